@@ -32,7 +32,9 @@ type Session interface {
 
 // Conn is one client's connection.
 type Conn struct {
-	net     net.Conn
+	socket  net.Conn
+	net     net.Conn                 // The socket, or TLS over it: that is settled before the first request.
+	secret  atomic.Pointer[tls.Conn] // Nil without TLS.
 	server  *Server
 	session Session
 	frames  frames
@@ -66,10 +68,10 @@ type Conn struct {
 }
 
 // RemoteAddr is the client's address.
-func (c *Conn) RemoteAddr() net.Addr { return c.net.RemoteAddr() }
+func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 
 // LocalAddr is the address that the client reached us by.
-func (c *Conn) LocalAddr() net.Addr { return c.net.LocalAddr() }
+func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 
 // Bound limits requests to a size in bytes, and how long the client may be silent, until it is called with
 // zeros: for who is not known yet. It is for when the session is made, and for its Handle.
@@ -440,7 +442,7 @@ func (c *Conn) stopReading() {
 		return
 	}
 	close(c.halt)
-	c.net.SetReadDeadline(time.Unix(1, 0))
+	c.socket.SetReadDeadline(time.Unix(1, 0))
 	c.mu.Lock()
 	c.space.Broadcast()
 	c.mu.Unlock()
@@ -493,18 +495,16 @@ func expected(err error) bool {
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
-	c := &Conn{net: nc, server: s, wake: make(chan struct{}, 1), gone: make(chan struct{}), halt: make(chan struct{}), cork: corker(nc)}
-	if s.opts.TLS != nil {
-		g := &gather{Conn: nc}
-		nc = tls.Server(g, s.opts.TLS)
-		c.net, c.cork = nc, g.hold
-	}
+	c := &Conn{socket: nc, net: nc, server: s, wake: make(chan struct{}, 1), gone: make(chan struct{}), halt: make(chan struct{}), cork: corker(nc)}
 	c.muted.born = time.Now()
 	c.space = sync.NewCond(&c.mu)
 	c.frames = frames{
 		conn: nc, budget: s.opts.Budget, max: s.opts.MaxFrame, idle: s.opts.Idle, body: 30 * time.Second,
 		stop: c.gone, busy: c.busy, flush: c.flush, stopping: &c.stopping,
 		muted: &c.muted, sitOut: c.sitOut, turn: c.takeTurn,
+	}
+	if s.opts.TLS != nil {
+		c.encrypt(nc, s.opts.TLS)
 	}
 	return c
 }

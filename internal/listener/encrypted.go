@@ -1,11 +1,13 @@
 package listener
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -15,10 +17,48 @@ import (
 // then nobody knows who holds the connection.
 const handshakePatience = 10 * time.Second
 
-// shakeHands begins TLS, if the listener wants it.
+// handshakeRecord is the first byte of TLS. A request that began so would have more than 350 MiB.
+const handshakeRecord = 0x16
+
+// encrypt has everything go through TLS.
+func (c *Conn) encrypt(over net.Conn, config *tls.Config) {
+	g := &gather{Conn: over}
+	t := tls.Server(g, config)
+	c.net, c.frames.conn, c.cork = t, t, g.hold
+	c.secret.Store(t)
+}
+
+// letChoose waits for the first bytes of a client that may speak TLS or not. One that does not keeps
+// the bare socket, and so sendfile.
+func (c *Conn) letChoose() error {
+	f := &c.frames
+	if err := f.fill(); err != nil || f.buf[0] != handshakeRecord {
+		return err
+	}
+	if config := c.server.opts.OptionalTLS(); config != nil {
+		c.encrypt(reread{c.socket, io.MultiReader(bytes.NewReader(bytes.Clone(f.buf[:f.w])), c.socket)}, config)
+		f.w = 0
+	}
+	return nil
+}
+
+// reread is a connection whose first bytes were looked at.
+type reread struct {
+	net.Conn
+	whole io.Reader
+}
+
+func (r reread) Read(b []byte) (int, error) { return r.whole.Read(b) }
+
+// shakeHands begins TLS, if the listener wants it, or the client does and may.
 func (c *Conn) shakeHands() error {
-	t, ok := c.net.(*tls.Conn)
-	if !ok {
+	if o := &c.server.opts; o.TLS == nil && o.OptionalTLS != nil {
+		if err := c.letChoose(); err != nil {
+			return err
+		}
+	}
+	t := c.secret.Load()
+	if t == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), handshakePatience)
@@ -32,7 +72,7 @@ func (c *Conn) shakeHands() error {
 
 // Certificate is the one that the client has shown and the listener trusts, nil if there is none. It is for Handle.
 func (c *Conn) Certificate() *x509.Certificate {
-	if t, ok := c.net.(*tls.Conn); ok {
+	if t := c.secret.Load(); t != nil {
 		if chain := t.ConnectionState().VerifiedChains; len(chain) > 0 {
 			return chain[0][0]
 		}
@@ -43,9 +83,9 @@ func (c *Conn) Certificate() *x509.Certificate {
 // hangUp closes the connection. TLS tells the client that this is the end, for which one that
 // does not listen may let it wait; nobody else waits for that.
 func (c *Conn) hangUp() {
-	t, ok := c.net.(*tls.Conn)
-	if !ok {
-		c.net.Close()
+	t := c.secret.Load()
+	if t == nil {
+		c.socket.Close()
 		return
 	}
 	if g, ok := t.NetConn().(*gather); ok {

@@ -1,10 +1,13 @@
 package listener
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -75,6 +78,43 @@ func TestTLSUnwanted(t *testing.T) {
 		synctest.Wait()
 		if d := w.dropped(); len(d) != 1 || !errors.Is(d[0], errFrameSize) || !strings.Contains(d[0].Error(), "speaks TLS") {
 			t.Errorf("%v", d)
+		}
+	})
+}
+
+// One port serves clients with and without TLS, from when it has a certificate.
+func TestOptionalTLS(t *testing.T) {
+	var config atomic.Pointer[tls.Config]
+	inWorld(t, Options{OptionalTLS: config.Load}, func(t *testing.T, w *world) {
+		echo := func(encrypted bool) error {
+			nc, err := w.l.dial("10.0.0.1")
+			if err != nil {
+				return err
+			}
+			defer nc.Close()
+			if encrypted {
+				nc = tls.Client(nc, &tls.Config{InsecureSkipVerify: true})
+			}
+			q := request(opEcho, 1, 'K')
+			if _, err := nc.Write(q); err != nil {
+				return err
+			}
+			want := answer(q[4:])
+			got := make([]byte, len(want))
+			if _, err = io.ReadFull(nc, got); err == nil && !bytes.Equal(got, want) {
+				t.Errorf("answer %x, want %x", got, want)
+			}
+			return err
+		}
+		if echo(true) == nil {
+			t.Error("TLS without a certificate")
+		}
+		config.Store(encryptedOptions(t).TLS)
+		if err := errors.Join(echo(true), echo(false)); err != nil {
+			t.Error(err)
+		}
+		if _, err := w.l.dial("10.0.0.2"); err != nil { // Has not chosen when the server stops.
+			t.Fatal(err)
 		}
 	})
 }

@@ -33,6 +33,9 @@ type Options struct {
 	Lane func(head []byte) Lane
 	// TLS is for connections that are encrypted; nil for none.
 	TLS *tls.Config
+	// OptionalTLS is asked when a client begins a handshake at a listener without TLS. Nil, or
+	// an answer of nil, refuses that client.
+	OptionalTLS func() *tls.Config
 	// Open makes the session of a new connection.
 	Open func(*Conn) Session
 	// Dropped is told of connections that ended by an error.
