@@ -26,7 +26,8 @@ func newClusterCmd() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.add(cmd)
-	cmd.AddCommand(newClusterStatusCmd(f), newClusterSpreadCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f), newClusterMaintenanceCmd(f), newClusterRebalanceCmd(f), newClusterVotersCmd(f), newClusterRecoverCmd(f))
+	cmd.AddCommand(newClusterStatusCmd(f), newClusterSpreadCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f), newClusterMaintenanceCmd(f), newClusterRebalanceCmd(f), newClusterVotersCmd(f), newClusterRecoverCmd(f),
+		newClusterSecureCmd(f), newClusterKeyCmd(f))
 	return cmd
 }
 
@@ -101,7 +102,11 @@ func showHealth(h *health.Cluster, out io.Writer) error {
 	if controlled {
 		controller = fmt.Sprintf("controller %d", h.Controller)
 	}
-	fmt.Fprintf(out, "cluster %s, %s, %s\n\n", h.ID, count(len(h.Nodes), "node"), controller)
+	secured := ""
+	if h.IsSecured() {
+		secured = ", secured"
+	}
+	fmt.Fprintf(out, "cluster %s, %s, %s%s\n\n", h.ID, count(len(h.Nodes), "node"), controller, secured)
 	w := newColumns(out)
 	roles := ""
 	if slices.ContainsFunc(h.Nodes, func(n *health.Node) bool { return n.Chains != nil }) {

@@ -45,15 +45,19 @@ type Options struct {
 	// Look connects to a node, as another one or this one does it, and hangs up.
 	// ECONNREFUSED says that nobody listens there.
 	Look func(ctx context.Context, by, at model.NodeID) error
-	Now  func() time.Time
-	Log  *slog.Logger
+	// AskTrust is a [trust.Line] to a node, this one included. NewKey makes a key for the cluster.
+	AskTrust func(ctx context.Context, of model.NodeID, question []byte) ([]byte, error)
+	NewKey   func() []byte
+	Now      func() time.Time
+	Log      *slog.Logger
 }
 
 // Controller answers nodes while its own node leads the quorum.
 type Controller struct {
-	opts   Options
-	news   chan struct{} // The cluster has changed.
-	doubts chan struct{} // Somebody may have crashed.
+	opts     Options
+	news     chan struct{} // The cluster has changed.
+	doubts   chan struct{} // Somebody may have crashed.
+	securing chan struct{} // Holds a token while Secure is under way.
 	// deadline is when somebody's session ends, in nanoseconds since 1970; 0 is never.
 	deadline atomic.Int64
 
@@ -66,7 +70,7 @@ type Controller struct {
 
 // New returns a Controller. Run looks after the cluster.
 func New(o Options) *Controller {
-	return &Controller{opts: o, news: make(chan struct{}, 1), doubts: make(chan struct{}, 1), term: model.NoEpoch}
+	return &Controller{opts: o, news: make(chan struct{}, 1), doubts: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch}
 }
 
 // Serve answers a request that nodes send to the active controller: BrokerRegistration,

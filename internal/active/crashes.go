@@ -74,9 +74,7 @@ func (c *Controller) findCrashed(ctx context.Context) {
 			looking.Go(func() { c.lookAt(ctx, b) })
 		}
 		looking.Wait()
-		select {
-		case <-time.After(lookAgain):
-		case <-ctx.Done():
+		if !wait(ctx, lookAgain) {
 			return
 		}
 		timer.Reset(rest)

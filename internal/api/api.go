@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/access"
 	"github.com/barnabas-log/barnabas/internal/acl"
 	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -23,6 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/partition"
 	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -69,6 +72,8 @@ type Options struct {
 	Loggers              Loggers // Nil: there is none to see or change.
 	// Cluster reaches the other nodes; nil if there will never be any.
 	Cluster Cluster
+	// Trust knows nodes by the key of the cluster; nil if it has none.
+	Trust *trust.Keeper
 	// Severed reports whether no controller has answered this node's heartbeats for a
 	// session; nil is never.
 	Severed func() bool
@@ -87,6 +92,7 @@ type API struct {
 	opts       Options
 	operations *table
 	configs    *Configs
+	nodeDoor   string // The listener by which nodes meet.
 	sessions   *sessions
 	producers  producerIDs
 	throttle   throttle
@@ -104,6 +110,7 @@ type API struct {
 // New returns the API of a node.
 func New(o Options) *API {
 	a := &API{opts: o, operations: newTable(), limit: newLogLimit(o.Now), denials: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
+	a.nodeDoor = o.Config.NodeDoor().Name
 	a.opts.Rules.Effective = a.configs.In
 	a.sessions = newSessions(o.Config.FetchSessions, o.Now)
 	a.throttle.init(o.Config, o.Now())
@@ -139,13 +146,21 @@ func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(
 	if by.Encrypted() && !by.Authenticated() {
 		names, _ = certificates.ParseNames(a.opts.Config.TLS(by.Name).Names) // The listener would not have opened.
 	}
+	var own *access.Own
+	if l := a.opts.Config.NodeLogin(by); l != nil {
+		own = access.NewOwn(l.Mechanism, l.User, l.Password)
+	}
 	return func(c *listener.Conn) listener.Session {
 		ctx, cancel := context.WithCancelCause(ctx)
 		s := &session{
 			API: a, conn: c, listener: by.Name, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware}, user: anonymous, host: addressOf(c.RemoteAddr()),
+			own: own, choosing: by.Plain(),
 		}
 		if s.names = names; by.Authenticated() {
 			s.login = a.newLogin(ctx, c, by.Name)
+		}
+		if own != nil {
+			own.AddTo(&s.login.users)
 		}
 		return s
 	}
@@ -194,6 +209,9 @@ type session struct {
 	conn       *listener.Conn
 	listener   string
 	login      *login             // Nil where nobody has to.
+	own        *access.Own        // The user of nodes; nil where they do not log in.
+	choosing   bool               // The client may speak the cluster's own TLS, and has asked nothing yet.
+	member     *x509.Certificate  // What it has shown if it does.
 	names      certificates.Names // Who a certificate is; nil once it was looked at.
 	user       string             // Who the client is. Written before anything is parked.
 	byToken    bool               // See call.
@@ -414,6 +432,9 @@ func (s *session) Handle(frame []byte, a *listener.Answer) {
 		a.Hangup()
 		return
 	}
+	if s.choosing {
+		s.choosing, s.member = false, s.conn.Certificate()
+	}
 	s.frame = frame
 	s.reader.Reset(frame)
 	defer func() {
@@ -433,6 +454,8 @@ func (s *session) Handle(frame []byte, a *listener.Answer) {
 	s.stats.received(h.Key, len(frame))
 	if s.login != nil && !s.login.admits(h.Key, c.began) {
 		s.malformed(a, h, errUnknownClient)
+	} else if h.Key != wire.ApiVersionsKey && s.isShutOut() {
+		s.malformed(a, h, errShutOut)
 	} else if op := s.operations.find(h); op != nil && (!op.nodes || s.isPeer()) {
 		s.run(op, c)
 	} else if op != nil && s.software.name == peers.SoftwareName {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/controller"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -93,12 +94,20 @@ func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 	if s.opts.Config.Cluster.IsForNodes(s.listener) { // The leader of a Kafka's quorum lets nobody vote who does not say so.
 		features = append(features, controller.KRaft())
 	}
+	step := s.opts.Trust.Step()
+	if step > trust.Plain {
+		features = append(features, controller.Feature{Name: trust.Feature, Max: int16(trust.RefusePlain)})
+	}
 	for _, f := range features {
 		if c.Version >= 4 || f.Min > 0 { // Older clients refuse a minimum of 0 (KAFKA-17011).
 			x := wire.Extend(&r.SupportedFeatures)
 			x.Name, x.MinVersion, x.MaxVersion = f.Name, f.Min, f.Max
 		}
-		if level := image.Feature(f.Name); level > 0 {
+		level := image.Feature(f.Name)
+		if f.Name == trust.Feature { // What holds: cluster.key goes before the metadata.
+			level = int16(step)
+		}
+		if level > 0 {
 			y := wire.Extend(&r.FinalizedFeatures)
 			y.Name, y.MinVersionLevel, y.MaxVersionLevel = f.Name, level, level
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/controller"
 	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -20,13 +21,7 @@ func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Re
 	for i, u := range q.FeatureUpdates {
 		updates[i] = controller.FeatureUpdate{Name: strings.Clone(u.Feature), Level: u.MaxVersionLevel, Type: controller.UpgradeType(u.UpgradeType)}
 	}
-	err := s.propose(max(q.TimeoutMs, featuresMillis), func(image *metadata.Image) ([]metadata.Record, error) {
-		records, err := s.opts.Rules.UpdateFeatures(image, updates)
-		if q.ValidateOnly {
-			records = nil
-		}
-		return records, err
-	})
+	err := s.changeFeatures(q, updates)
 	r := wire.NewUpdateFeaturesResponse()
 	if err != nil {
 		r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
@@ -46,4 +41,31 @@ func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Re
 		}
 	}
 	return r
+}
+
+func (s *session) changeFeatures(q *wire.UpdateFeaturesRequest, updates []controller.FeatureUpdate) error {
+	if len(updates) == 1 && updates[0].Name == trust.Feature && s.opts.Cluster != nil {
+		return s.secure(updates[0], q.ValidateOnly)
+	}
+	return s.propose(max(q.TimeoutMs, featuresMillis), func(image *metadata.Image) ([]metadata.Record, error) {
+		records, err := s.opts.Rules.UpdateFeatures(image, updates)
+		if q.ValidateOnly {
+			records = nil
+		}
+		return records, err
+	})
+}
+
+// secure changes the one feature that takes more than a record: all nodes confirm each level on the way.
+func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
+	to, at := trust.Step(u.Level), s.opts.Metadata.Image().Feature(u.Name)
+	switch {
+	case to < trust.Plain || to > trust.RefusePlain:
+		return invalidRequest("Feature %s has the levels %d to %d.", u.Name, trust.Plain, trust.RefusePlain)
+	case u.Level < at && u.Type != controller.SafeDowngrade && u.Type != controller.UnsafeDowngrade:
+		return invalidRequest("Feature %s is at level %d: a lower one is a downgrade.", u.Name, at)
+	}
+	began := s.opts.Now()
+	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
+	return s.opts.Cluster.Secure(s.ctx, to, dry)
 }

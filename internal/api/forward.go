@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/founding"
 	"github.com/barnabas-log/barnabas/internal/quorum"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -28,6 +29,8 @@ type Cluster interface {
 	CatchUp(ctx context.Context) error
 	// Everywhere waits until all nodes that live act on what this one, as the controller, has decided.
 	Everywhere(ctx context.Context) error
+	// Secure takes all nodes to a step, as the controller; with dry it only looks whether they are ready.
+	Secure(ctx context.Context, to trust.Step, dry bool) error
 	// Serve answers a request that only nodes send.
 	Serve(ctx context.Context, q wire.Request) wire.Response
 	// BrokerEpoch is what the cluster calls this life of the node.
@@ -129,7 +132,7 @@ func (s *session) serveEnvelope(c *call) {
 		s.malformed(c.a, c.RequestHeader, err)
 		return
 	}
-	if founding.IsQuestion(q.RequestData) {
+	if founding.IsQuestion(q.RequestData) || trust.IsQuestion(q.RequestData) {
 		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
 		return
 	}

@@ -2,7 +2,7 @@ package api
 
 import (
 	"bytes"
-	"encoding/binary"
+	"errors"
 	"net"
 
 	"github.com/barnabas-log/barnabas/internal/acl"
@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/listener"
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -22,17 +23,41 @@ func IsNode(c *config.Cluster, conn *listener.Conn, name string) bool {
 }
 
 // isPeer reports whether a connection may bring what only nodes ask. With rules of access it is they who say so, as
-// in Kafka, whatever the listener: who may act as a node can be any user.
+// in Kafka, whatever the listener: who may act as a node can be any user. The cluster's key counts more than they.
 func (s *session) isPeer() bool {
-	c := &s.opts.Config.Cluster
-	if s.opts.Cluster == nil || s.login != nil {
+	switch {
+	case s.opts.Cluster == nil:
+		return false
+	case s.opts.Trust.Vouches(s.member):
+		return true
+	case s.opts.Trust.Step() == trust.RefusePlain:
+		return false
+	case s.login != nil && (s.own == nil || !s.login.known || s.byToken):
 		return false
 	}
+	c := &s.opts.Config.Cluster
 	if j := s.judge(); j != nil {
 		isWay := c.IsForNodes(s.listener) || s.listener == c.Listener
 		return isWay && j.Decide(acl.Client{User: s.user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 	}
+	if s.login != nil {
+		return c.IsForNodes(s.listener) || s.own.Is(s.user)
+	}
 	return IsNode(c, s.conn, s.listener)
+}
+
+// claimsNode reports whether the client is a node by its own word, or by where it came in.
+func (s *session) claimsNode() bool {
+	return s.software.name == peers.SoftwareName || s.opts.Config.Cluster.IsForNodes(s.listener)
+}
+
+var errShutOut = errors.New("api: the cluster is secured, and its nodes have the cluster.key")
+
+// isShutOut reports whether the client comes as a node, or by their own listener, without the key of a cluster that
+// wants it. Other listeners that are named for nodes may be those of clients, too, and nodes do not use them.
+func (s *session) isShutOut() bool {
+	return s.opts.Trust.Step() == trust.RefusePlain && !s.isPeer() &&
+		(s.software.name == peers.SoftwareName || s.listener == s.nodeDoor && s.claimsNode())
 }
 
 // isLocal reports whether two ends of a connection are on one machine.
@@ -46,17 +71,16 @@ func isLocal(remote, local net.Addr) bool {
 }
 
 // isAdvertised reports whether a connection is told of an operation. Those of nodes
-// would confuse clients.
+// would confuse clients. A node is told before it logs in.
 func (s *session) isAdvertised(op *operation) bool {
-	return !op.nodes || s.isNode() || s.opts.Config.Cluster.IsForNodes(s.listener) && s.isPeer()
+	if s.isShutOut() {
+		return op.key == wire.ApiVersionsKey
+	}
+	return !op.nodes || s.claimsNode() && (s.own != nil || s.isPeer())
 }
 
 // isNode reports whether a node of ours is connected.
 func (s *session) isNode() bool { return s.software.name == peers.SoftwareName && s.isPeer() }
-
-// Introduce tells a session what the client has said of himself to another one, which had
-// the connection before.
-func Introduce(s, before listener.Session) { s.(*session).software = before.(*session).software }
 
 // ofNode makes an operation of two: one for nodes of ours, one for clients.
 func ofNode(node, client func(*session, *call)) func(*session, *call) {
@@ -91,18 +115,4 @@ func (s *session) serveNode(c *call, at int) {
 // isOfMetadataLog reports whether a node asks for more of the metadata log.
 func isOfMetadataLog(q *wire.FetchRequest) bool {
 	return len(q.Topics) == 1 && (q.Topics[0].TopicID == model.UUID(metadata.LogTopicID()) || q.Topics[0].Topic == metadata.LogTopic)
-}
-
-// IsEarly reports whether a node can answer the request that a frame holds before it has
-// opened its partitions: what nodes ask, and what needs no more than the metadata log.
-func (a *API) IsEarly(frame []byte) bool {
-	if len(frame) < 2 {
-		return true // To be refused.
-	}
-	k := binary.BigEndian.Uint16(frame)
-	switch wire.Key(k) {
-	case wire.ApiVersionsKey, wire.FetchKey:
-		return true
-	}
-	return int(k) >= len(a.operations) || a.operations[k] == nil || a.operations[k].nodes || a.operations[k].decided
 }

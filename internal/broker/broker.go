@@ -26,6 +26,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/partition"
 	"github.com/barnabas-log/barnabas/internal/quorum"
 	"github.com/barnabas-log/barnabas/internal/replicas"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -64,6 +65,7 @@ type Broker struct {
 	metadata *datadir.Dir // Holds the metadata log; one of dirs, or another.
 	quorum   *quorum.Quorum
 	cluster  *cluster
+	trust    *trust.Keeper
 	finder   *discovery.Finder
 	gossip   *discovery.Gossip // Nil without cluster.gossip.listen.
 	configs  *api.Configs
@@ -105,6 +107,9 @@ type Broker struct {
 func Start(o Options) (*Broker, error) {
 	if o.Listen == nil {
 		o.Listen = net.Listen
+	}
+	if o.Dial == nil {
+		o.Dial = dialTCP
 	}
 	if o.Alive == nil {
 		o.Alive = func() {}
@@ -159,6 +164,9 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.enter(ctx); err != nil {
 		return err
 	}
+	if err := b.followTrust(b.quorum.Image()); err != nil {
+		return err
+	}
 	r, err := b.openReplicas(ctx)
 	if err != nil {
 		return err
@@ -210,7 +218,8 @@ func (b *Broker) openQuorum() error {
 func (b *Broker) runCluster(ctx context.Context) {
 	b.cluster.active = active.New(active.Options{
 		Quorum: b.quorum, Rules: b.rules(), Self: b.self(), ClusterID: b.ClusterID(), SessionTimeout: b.config.Cluster.SessionTimeout,
-		Rebalance: b.config.Cluster.Rebalance, Replacement: b.config.Cluster.Replacement, Look: b.cluster.look, Now: b.opts.Now, Log: b.log("broker"),
+		Rebalance: b.config.Cluster.Rebalance, Replacement: b.config.Cluster.Replacement, Look: b.cluster.look,
+		AskTrust: b.cluster.askTrust, NewKey: b.trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 	})
 	b.running.Go(func() {
 		if err := b.quorum.Run(ctx); err != nil {
@@ -259,6 +268,9 @@ func (b *Broker) publish(d *metadata.Delta, i *metadata.Image) {
 	defer b.acting.Unlock()
 	b.newest = i
 	b.cluster.active.Publish(i)
+	if err := b.followTrust(i); err != nil {
+		b.log("broker").Error("a step of cluster secure is not taken", "err", err)
+	}
 	if d.Brokers {
 		b.cluster.forget(d.From, i)
 	}
@@ -320,7 +332,7 @@ func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
 		Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: partitions{b.replicas.Load()}, Disks: b.replicas.Load(),
 		Rules: b.rules(),
 		Now:   b.opts.Now, Log: b.log("api"), Loggers: b.logging, IsHost: isHost,
-		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Severed: b.cluster.isSevered, Busy: b.replicas.Load().Busy,
+		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Trust: b.trust, Severed: b.cluster.isSevered, Busy: b.replicas.Load().Busy,
 	})
 	b.coordinators.Load().start(ctx, image)
 	b.published.Store(b.api)

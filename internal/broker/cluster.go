@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/peers"
 	"github.com/barnabas-log/barnabas/internal/quorum"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -40,7 +41,8 @@ type cluster struct {
 const askAgain = 50 * time.Millisecond
 
 func newCluster(b *Broker) *cluster {
-	o := peers.Options{ClientID: fmt.Sprintf("node-%d", b.self()), Dial: b.dialNode(), RequestTimeout: b.config.Cluster.Fetch.Timeout}
+	o := b.calling(fmt.Sprintf("node-%d", b.self()))
+	o.RequestTimeout = b.config.Cluster.Fetch.Timeout
 	c := &cluster{b: b, nodes: peers.New(o)}
 	o.Reuse = true // One copier for each node.
 	c.copies, c.aside = peers.New(o), peers.New(o)
@@ -52,6 +54,12 @@ func (c *cluster) close() {
 	c.nodes.Close()
 	c.copies.Close()
 	c.aside.Close()
+}
+
+func (c *cluster) redial() {
+	c.nodes.Redial()
+	c.copies.Redial()
+	c.aside.Redial()
 }
 
 // Leads implements [api.Cluster].
@@ -88,6 +96,9 @@ func isForController(k wire.Key) bool {
 // node: its registration is passed on.
 func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 	if q, ok := q.(*wire.EnvelopeRequest); ok {
+		if trust.IsQuestion(q.RequestData) {
+			return &wire.EnvelopeResponse{ResponseData: c.b.answerTrust(q.RequestData)}
+		}
 		return introduce(q, func(founding.Status) founding.Status { return c.b.status() })
 	}
 	if !isForController(q.Key()) {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -8,70 +9,111 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/access"
 	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/sasl"
 )
 
-// dialNode returns how this node calls others: with TLS where their listener wants it. Nil is TCP, where no
-// listener of nodes has certificates.
-func (b *Broker) dialNode() func(ctx context.Context, address string) (net.Conn, error) {
-	ways := b.config.Cluster.Ways()
-	at := slices.IndexFunc(b.config.Doors(), func(l config.Listener) bool {
-		return l.Encrypted() && !l.Authenticated() && slices.Contains(ways, l.Name)
-	})
-	if at < 0 {
-		return b.opts.Dial
-	}
-	name := b.config.Doors()[at].Name
-	keeper := sync.OnceValues(func() (*certificates.Keeper, error) {
-		k, err := certificates.OpenToCall(b.config.TLS(name), func(err error) { b.doors.renewed(name, err) })
-		if err != nil {
-			err = fmt.Errorf("listener %s: %w", name, err)
-		}
-		return k, err
-	})
-	dial := b.opts.Dial
-	if dial == nil {
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}
-	}
-	return func(ctx context.Context, address string) (net.Conn, error) {
-		k, err := keeper()
-		if err != nil {
-			return nil, err
-		}
-		c, err := dial(ctx, address)
-		if err != nil || !b.wantsTLS(address) {
-			return c, err
-		}
-		return k.Call(ctx, c, address)
+// caller calls other nodes as their listeners want it.
+type caller struct {
+	b  *Broker
+	mu struct {
+		sync.Mutex
+		keepers map[string]*certificates.Keeper // By listener.
 	}
 }
 
-// wantsTLS reports whether the listener at an address of another node encrypts. What is known of voters, before
-// the metadata are, is its name: that is taken for what this node has by that name, and an address that nobody
-// knows for the listener by which nodes reach this one.
-func (b *Broker) wantsTLS(address string) bool {
-	isThere := func(host string, port uint16) bool { return net.JoinHostPort(host, strconv.Itoa(int(port))) == address }
-	door := b.nodeDoor()
-	if b.quorum == nil {
-		return door.Encrypted()
+// calling returns how this node calls others, under a name.
+func (b *Broker) calling(as string) peers.Options {
+	c := &caller{b: b}
+	c.mu.keepers = map[string]*certificates.Keeper{}
+	return peers.Options{ClientID: as, Dial: c.dial, Login: c.login}
+}
+
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+func (c *caller) dial(ctx context.Context, address string) (net.Conn, error) {
+	nc, err := c.b.opts.Dial(ctx, address)
+	if err != nil {
+		return nil, err
 	}
-	for _, n := range b.quorum.Image().Brokers() {
+	door := c.doorAt(address)
+	if !door.Encrypted() {
+		return c.b.trust.Call(ctx, nc)
+	}
+	k, err := c.keeper(door.Name)
+	if err != nil {
+		nc.Close()
+		return nil, fmt.Errorf("listener %s: %w", door.Name, err)
+	}
+	return k.Call(ctx, nc, address)
+}
+
+// keeper has the certificates of a listener, as they are set by now.
+func (c *caller) keeper(name string) (*certificates.Keeper, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k, settings := c.mu.keepers[name], cmp.Or(c.b.doors.secrets(name), c.b.config.TLS(name))
+	if k != nil {
+		return k, k.Follow(settings)
+	}
+	k, err := certificates.OpenToCall(settings, func(error) {}) // The listener tells of the same files.
+	if err == nil {
+		c.mu.keepers[name] = k
+	}
+	return k, err
+}
+
+// login is how this node proves who it is at an address; nil where nobody asks.
+func (c *caller) login(address string) sasl.Mechanism {
+	l := c.b.config.NodeLogin(c.doorAt(address))
+	switch {
+	case l == nil:
+		return nil
+	case l.Mechanism == access.ScramSHA256:
+		return sasl.ScramSHA256(l.User, l.Password)
+	case l.Mechanism == access.ScramSHA512:
+		return sasl.ScramSHA512(l.User, l.Password)
+	}
+	return sasl.Plain(l.User, l.Password)
+}
+
+// doorAt is this node's listener with the name of the one at an address. One that nobody knows is
+// taken for that of the controllers, or that by which nodes reach this one.
+func (c *caller) doorAt(address string) config.Listener {
+	doors, name := c.b.config.Doors(), c.nameAt(address)
+	if i := slices.IndexFunc(doors, func(l config.Listener) bool { return l.Name == name }); i >= 0 {
+		return doors[i]
+	}
+	if remote := c.b.config.Cluster.Remote; remote != nil {
+		return *remote
+	}
+	return c.b.config.NodeDoor()
+}
+
+// nameAt is the name of the listener at an address, or "". Voters are known before the metadata are.
+func (c *caller) nameAt(address string) string {
+	if c.b.quorum == nil {
+		return ""
+	}
+	isThere := func(host string, port uint16) bool { return net.JoinHostPort(host, strconv.Itoa(int(port))) == address }
+	for _, n := range c.b.quorum.Image().Brokers() {
 		for _, e := range n.Endpoints {
 			if isThere(e.Host, e.Port) {
-				return e.Security == metadata.SecuritySSL
+				return e.Listener
 			}
 		}
 	}
-	for _, v := range b.quorum.Status().Voters {
+	for _, v := range c.b.quorum.Voters() {
 		for _, e := range v.Endpoints {
-			if i := slices.IndexFunc(b.config.Doors(), func(l config.Listener) bool { return l.Name == e.Listener }); i >= 0 && isThere(e.Host, e.Port) {
-				return b.config.Doors()[i].Encrypted()
+			if isThere(e.Host, e.Port) {
+				return e.Listener
 			}
 		}
 	}
-	return door.Encrypted()
+	return ""
 }

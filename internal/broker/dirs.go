@@ -32,6 +32,9 @@ func (b *Broker) openDirs(ctx context.Context) error {
 	if err := b.checkMetadata(at); err != nil {
 		return err
 	}
+	if err := b.openTrust(at); err != nil {
+		return err
+	}
 	if here, err := datadir.Look(b.opts.FS, at); err == nil && here.Meta.Cluster == "" {
 		if want, err = b.identify(ctx, at, want); err != nil {
 			return err

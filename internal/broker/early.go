@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/api"
@@ -24,26 +25,26 @@ type early struct {
 	conn    *listener.Conn
 	serving <-chan struct{}
 	whole   func(*listener.Conn) listener.Session
-	api     *api.API // For nodes.
 	nodes   listener.Session
 	session listener.Session // Nil until clients are answered.
 }
 
 // receive makes the sessions of connections by a listener.
 func (b *Broker) receive(ctx context.Context, by config.Listener, at api.Address) func(*listener.Conn) listener.Session {
-	whole := func(c *listener.Conn) listener.Session { return b.api.Serving(ctx, by, at)(c) }
-	var nodes *api.API
+	serving := sync.OnceValue(func() func(*listener.Conn) listener.Session { return b.api.Serving(ctx, by, at) })
+	whole := func(c *listener.Conn) listener.Session { return serving()(c) }
+	var nodes func(*listener.Conn) listener.Session
 	if !b.serves() {
 		nodes = api.New(api.Options{
 			Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: noReplicas{}, Rules: b.rules(),
-			Now: b.opts.Now, Log: b.log("api"), Cluster: b.cluster,
-		})
+			Now: b.opts.Now, Log: b.log("api"), Cluster: b.cluster, Trust: b.trust,
+		}).Serving(ctx, by, at)
 	}
 	return func(c *listener.Conn) listener.Session {
 		if b.serves() {
 			return whole(c)
 		}
-		return &early{ctx: ctx, conn: c, serving: b.serving, whole: whole, api: nodes, nodes: nodes.Serving(ctx, by, at)(c)}
+		return &early{ctx: ctx, conn: c, serving: b.serving, whole: whole, nodes: nodes(c)}
 	}
 }
 
@@ -64,7 +65,7 @@ func (e *early) Handle(frame []byte, a *listener.Answer) {
 		select {
 		case <-e.serving:
 		default:
-			if e.api.IsEarly(frame) {
+			if api.IsEarly(e.nodes, frame) {
 				e.nodes.Handle(frame, a)
 				return
 			}

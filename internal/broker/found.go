@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,12 +15,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/datadir"
 	"github.com/barnabas-log/barnabas/internal/founding"
-	"github.com/barnabas-log/barnabas/internal/listener"
 	"github.com/barnabas-log/barnabas/internal/peers"
 	"github.com/barnabas-log/barnabas/internal/raft"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -110,7 +106,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *founding.Promis
 
 // stand makes this node a candidate, whom others can ask until stop is called.
 func (b *Broker) stand(dir string, me founding.Status) (c *candidate, stop func(), err error) {
-	door := b.nodeDoor()
+	door := b.config.NodeDoor()
 	if door.Port == 0 {
 		return nil, nil, fmt.Errorf("listener %s has no port by which the other nodes that found the cluster could know it: give it one", door)
 	}
@@ -123,10 +119,9 @@ func (b *Broker) stand(dir string, me founding.Status) (c *candidate, stop func(
 		return nil, nil, fmt.Errorf("listener %s: %w", door.Name, explainListen(err, "listeners"))
 	}
 	me.Life, me.Listener, me.Address = life.String(), door.Name, b.placeOf(door)
-	c = &candidate{
-		b: b, dir: dir, way: door.Name, machine: founding.New(me),
-		peers: peers.New(peers.Options{ClientID: "founding", Dial: b.dialNode(), RequestTimeout: time.Second}),
-	}
+	o := b.calling("founding")
+	o.RequestTimeout = time.Second
+	c = &candidate{b: b, dir: dir, way: door.Name, machine: founding.New(me), peers: peers.New(o)}
 	halt, err := c.serve(open, door)
 	if err != nil {
 		open.Close()
@@ -145,17 +140,6 @@ func (b *Broker) lockNew(dir string) (interface{ Close() error }, error) {
 	}
 	lock, err := b.opts.FS.Lock(filepath.Join(dir, datadir.LockFile))
 	return lock, explain(dir, err)
-}
-
-// nodeDoor is the listener by which other nodes reach this one.
-func (b *Broker) nodeDoor() config.Listener {
-	doors := b.config.Doors()
-	for _, w := range b.config.Cluster.Ways() {
-		if i := slices.IndexFunc(doors, func(l config.Listener) bool { return l.Name == w }); i >= 0 {
-			return doors[i]
-		}
-	}
-	return doors[0]
 }
 
 // placeOf is where others reach a listener.
@@ -203,19 +187,15 @@ func (c *candidate) ask(ctx context.Context, address string) {
 
 // exchange tells a node what this one is, and returns what that one is.
 func (c *candidate) exchange(ctx context.Context, address string, me founding.Status) (s founding.Status, err error) {
-	q := wire.NewEnvelopeRequest()
-	if q.RequestData, err = founding.Question(me); err != nil {
+	question, err := founding.Question(me)
+	if err != nil {
 		return s, err
 	}
-	q.ClientHostAddress = []byte{}
-	r, err := peers.As[*wire.EnvelopeResponse](c.peers.Ask(ctx, address, q))
+	answer, err := opened(c.peers.Ask(ctx, address, envelope(question)))
 	if err != nil {
 		return s, explainStranger(err, address)
 	}
-	if r.ErrorCode != 0 {
-		return s, wire.ErrorCode(r.ErrorCode)
-	}
-	return founding.Answered(r.ResponseData)
+	return founding.Answered(answer)
 }
 
 // next does what follows, and returns where a cluster is if there is one, or why this node
@@ -241,99 +221,6 @@ func (c *candidate) next() (cluster string, why, failed error) {
 		c.machine.Promised(out.Promise)
 	}
 }
-
-// serve answers other nodes until the function is called that it returns.
-func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(), err error) {
-	var secret *tls.Config
-	if door.Encrypted() {
-		keeper, err := certificates.Open(c.b.config.TLS(door.Name), func(error) {})
-		if err != nil {
-			return nil, fmt.Errorf("listener %s: %w", door.Name, err)
-		}
-		secret = keeper.Config()
-	}
-	server := listener.NewServer(listener.Options{
-		TLS:    secret,
-		Budget: listener.NewBudget(c.b.config.InFlightBytes), MaxFrame: maxPromise, Name: c.way, Idle: time.Minute,
-		Open:    func(conn *listener.Conn) listener.Session { return &candidateSession{c, conn} },
-		Dropped: func(net.Addr, error) {},
-	})
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Run(open) })
-	return func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		server.Stop(ctx)
-		serving.Wait()
-	}, nil
-}
-
-// candidateSession is a connection to a node that founds a cluster. Others may ask what it
-// is, and nobody may ask anything else.
-type candidateSession struct {
-	*candidate
-	conn *listener.Conn
-}
-
-// Handle implements [listener.Session].
-func (s *candidateSession) Handle(frame []byte, a *listener.Answer) {
-	r := wire.NewReader(frame)
-	h, err := wire.ReadRequestHeader(r)
-	if err != nil {
-		a.Hangup()
-		return
-	}
-	q, err := wire.ReadRequest(r, h)
-	if err != nil {
-		a.Hangup()
-		return
-	}
-	answer := s.answer(q)
-	if answer == nil {
-		a.Hangup()
-		return
-	}
-	out, err := wire.AppendResponse(a.Buffer(), h.Version, h.CorrelationID, answer)
-	if err != nil {
-		a.Hangup()
-		return
-	}
-	a.Send(out)
-}
-
-func (s *candidateSession) answer(q wire.Request) wire.Response {
-	isNode := api.IsNode(&s.b.config.Cluster, s.conn, s.way)
-	switch q := q.(type) {
-	case *wire.ApiVersionsRequest:
-		if q.ClientSoftwareName != peers.SoftwareName {
-			return nil // A client comes again, and would give up where it is told of nothing that it needs.
-		}
-		r := wire.NewApiVersionsResponse()
-		for _, k := range []wire.Key{wire.ApiVersionsKey, wire.EnvelopeKey} {
-			if k == wire.EnvelopeKey && !isNode {
-				continue
-			}
-			known, _ := wire.LookupAPI(k)
-			x := wire.Extend(&r.ApiKeys)
-			x.ApiKey, x.MinVersion, x.MaxVersion = int16(k), known.MinVersion, known.MaxVersion
-		}
-		return r
-	case *wire.EnvelopeRequest:
-		if !isNode {
-			return nil
-		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return introduce(q, func(asker founding.Status) founding.Status {
-			s.machine.Visited(asker)
-			return s.machine.Status()
-		})
-	}
-	return nil
-}
-
-// Close implements [listener.Session].
-func (s *candidateSession) Close() {}
 
 // introduce answers a node that asks what this one is.
 func introduce(q *wire.EnvelopeRequest, me func(asker founding.Status) founding.Status) wire.Response {

@@ -19,7 +19,7 @@ func (b *Broker) startGossip(ctx context.Context) error {
 		return err
 	}
 	tags := discovery.Tags{Node: model.NoNode}
-	if door := b.nodeDoor(); door.Port != 0 {
+	if door := b.config.NodeDoor(); door.Port != 0 {
 		tags.Address = b.placeOf(door)
 	}
 	b.gossip, err = discovery.NewGossip(discovery.GossipOptions{

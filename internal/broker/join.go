@@ -54,7 +54,7 @@ func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Ident
 	if err != nil {
 		return want, err
 	}
-	p := peers.New(peers.Options{ClientID: "joining", Dial: b.dialNode()})
+	p := peers.New(b.calling("joining"))
 	defer p.Close()
 	ctx, cancel := b.untilGivenUp(ctx)
 	defer cancel()
@@ -70,7 +70,7 @@ func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Ident
 		next++
 		cluster, highest, err := lookAround(ctx, p, seed)
 		if err != nil {
-			return errors.Join(err, unknown)
+			return errors.Join(explainStranger(err, seed), unknown)
 		}
 		q := wire.NewBrokerRegistrationRequest()
 		q.ClusterID, q.IncarnationID, q.LogDirs = cluster, incarnation, []model.UUID{directory}
@@ -127,7 +127,7 @@ func (b *Broker) compare(ctx context.Context) {
 // explainStranger says what to do where another node serves this one as it does clients.
 func explainStranger(err error, address string) error {
 	if errors.Is(err, conn.ErrUnsupported) {
-		return fmt.Errorf("%s does not take this node for one: nodes on several machines need a listener of their own (inter.broker.listener.name), and have to join by that", address)
+		return fmt.Errorf("%s does not take this node for one: nodes on several machines need a listener of their own (inter.broker.listener.name), and have to join by that; a secured cluster wants its cluster.key", address)
 	}
 	return err
 }

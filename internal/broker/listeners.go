@@ -126,6 +126,16 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*door, error) {
 	return d, nil
 }
 
+// secrets are the settings that a listener encrypts by; nil while it is not open.
+func (l *listeners) secrets(name string) *config.TLS {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.mu.open, func(d *door) bool { return d.Name == name }); i >= 0 {
+		return l.mu.open[i].tls
+	}
+	return nil
+}
+
 // renewed says what became of changed certificates.
 func (l *listeners) renewed(name string, err error) {
 	if err != nil {
@@ -212,7 +222,7 @@ func (l *listeners) run(ctx context.Context, d *door, limits *limits) {
 		Budget: l.b.budget, MaxFrame: int(c.RequestMaxBytes), Idle: c.ConnectionsMaxIdle,
 		Name: d.Name, Gate: limits.gate,
 		SendBuffer: c.SendBufferBytes, ReceiveBuffer: c.ReceiveBufferBytes,
-		Lane: api.Lane, TLS: d.config(),
+		Lane: api.Lane, TLS: d.config(), OptionalTLS: l.b.optionalTLS(d.Listener),
 		Open: l.b.receive(ctx, d.Listener, l.address(d)), Dropped: l.b.dropped,
 	})
 	limits.watch(d.server)

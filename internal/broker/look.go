@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"syscall"
 
 	"github.com/barnabas-log/barnabas/internal/peers"
@@ -22,13 +21,7 @@ func (c *cluster) look(ctx context.Context, by, at model.NodeID) error {
 	if err != nil {
 		return err
 	}
-	dial := c.b.opts.Dial
-	if dial == nil {
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}
-	}
-	to, err := dial(ctx, address)
+	to, err := c.b.opts.Dial(ctx, address)
 	if err == nil {
 		to.Close()
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"reflect"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 )
@@ -13,6 +14,16 @@ import (
 func OpenToCall(s *config.TLS, renewed func(error)) (*Keeper, error) {
 	k := &Keeper{renewed: renewed, calls: true}
 	return k, k.Set(s)
+}
+
+// Follow is Set, for settings that seldom are other ones.
+func (k *Keeper) Follow(s *config.TLS) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if reflect.DeepEqual(s, k.settings) {
+		return nil
+	}
+	return k.loadLocked(s)
 }
 
 // Call encrypts a connection to an address. Who is there has to prove that it is that host, or at least

@@ -38,7 +38,8 @@ func (b *Broker) openToAll() string {
 	var open []string
 	for _, l := range b.Doors() {
 		certain := l.Authenticated() || l.Encrypted() && strings.EqualFold(b.TLS(l.Name).ClientAuth, "required")
-		if !certain && !isLoopback(l.Host) {
+		keyed := b.Cluster.Key != nil && l == b.NodeDoor() && b.Cluster.IsForNodes(l.Name)
+		if !certain && !keyed && !isLoopback(l.Host) {
 			open = append(open, l.String())
 		}
 	}

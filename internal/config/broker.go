@@ -421,7 +421,10 @@ func (b *Broker) fillListeners() error {
 	if err := b.fillNodeListener(); err != nil {
 		return err
 	}
-	return errors.Join(b.fillNodeDoors(protocols), b.checkListeners(protocols), b.checkAdvertised())
+	if err := errors.Join(b.fillNodeDoors(protocols), b.checkListeners(protocols), b.checkAdvertised()); err != nil {
+		return err
+	}
+	return b.fillClusterKey()
 }
 
 func (b *Broker) checkListeners(protocols map[string]string) error {

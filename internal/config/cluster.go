@@ -16,6 +16,8 @@ type Cluster struct {
 	// one, or is one of its own.
 	Founders int
 	Gossip   Gossip
+	// Key is that of the cluster's own TLS (cluster.key), or nil.
+	Key []byte
 	// Observer says that this node never votes on the metadata (process.roles=broker).
 	Observer bool
 	// Listener is the name of the listener by which nodes reach each other (inter.broker.listener.name), or the first.
@@ -24,6 +26,8 @@ type Cluster struct {
 	OwnListener bool
 	// Controllers are listeners that only nodes use, too, in Kafka's way (controller.listener.names).
 	Controllers []string
+	// Remote is such a listener that others have and this node has not, as a broker of Kafka's; nil if it calls none.
+	Remote *Listener
 
 	SessionTimeout    time.Duration // broker.session.timeout.ms
 	HeartbeatInterval time.Duration // broker.heartbeat.interval.ms
@@ -138,7 +142,7 @@ func (b *Broker) fillNodeListener() error {
 		b.Cluster.Listener = b.nodeListener()
 	}
 	for _, l := range b.Listeners {
-		if l.Name == b.Cluster.Listener && b.Cluster.Joins() {
+		if l.Name == b.Cluster.Listener && b.Cluster.Joins() && len(b.NodeDoors) == 0 {
 			return b.checkNodeDoor(l)
 		}
 	}

@@ -165,19 +165,12 @@ func (b *Broker) fillNodeDoors(protocols map[string]string) error {
 		b.NodeDoors[i].Protocol = cmp.Or(protocols[l.Name], plaintext)
 		b.Cluster.Controllers = append(b.Cluster.Controllers, l.Name)
 	}
-	return errors.Join(errs...)
-}
-
-// checkNodeDoor refuses a listener by which nodes cannot meet.
-func (b *Broker) checkNodeDoor(l Listener) error {
-	s := b.TLS(l.Name)
-	switch {
-	case l.Protocol != plaintext && l.Protocol != "SSL":
-		return &InvalidError{fmt.Sprintf("listener %s wants %q: nodes meet by PLAINTEXT or SSL", l, l.Protocol)}
-	case l.Encrypted() && s.Keystore == "" && s.Key == "":
-		return &InvalidError{fmt.Sprintf("listener %s wants SSL: set ssl.keystore.location", l)}
+	names, _ := b.value("controller.listener.names")
+	if others, _, _ := b.controllers(); len(b.NodeDoors) == 0 && len(names.list) > 0 && len(others) > 0 && len(errs) == 0 {
+		b.Cluster.Remote = &Listener{Name: names.list[0], Protocol: cmp.Or(protocols[names.list[0]], plaintext)}
+		return b.checkCall(*b.Cluster.Remote)
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // Doors are all listeners: those of clients, then those that only nodes use.
@@ -187,7 +180,7 @@ func (b *Broker) Doors() []Listener { return slices.Concat(b.Listeners, b.NodeDo
 // known by their listener.
 func (b *Broker) hardToReach() string {
 	l := b.Listeners[0]
-	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || isLoopback(l.Host) {
+	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || b.Cluster.Key != nil || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
 		return ""
 	}
 	return fmt.Sprintf("clients use the listener %s, too, so only nodes on this machine may use it as nodes: give nodes one of their own (inter.broker.listener.name or controller.listener.names)", l.Name)

@@ -78,6 +78,8 @@ func proofs() map[string]string {
 		"simulation.TestSelectorSettings":     "replica.selector.class",
 		"simulation.TestNodeListenerSettings": "cluster.join inter.broker.listener.name",
 		"simulation.TestControllerSettings":   "controller.listener.names controller.quorum.bootstrap.servers controller.quorum.voters process.roles",
+		"simulation.TestKeySettings":          "cluster.key",
+		"simulation.TestNodeLoginSettings":    "sasl.mechanism.inter.broker.protocol sasl.mechanism.controller.protocol",
 		"simulation.TestNames":                "cluster.discover",
 		"simulation.TestFounders":             "cluster.bootstrap.expect",
 		"cmd/barnabas.TestGossip":             "cluster.gossip.listen cluster.gossip.join cluster.gossip.key",

@@ -90,11 +90,19 @@ const jaasQuoted = `"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'`
 
 var jaasEscape = regexp.MustCompile(`\\(.)`)
 
+// jaasOptions reads the options of a login module.
+func jaasOptions(jaas string) map[string]string {
+	options := map[string]string{}
+	for _, m := range jaasOption.FindAllStringSubmatch(jaas, -1) {
+		options[jaasEscape.ReplaceAllString(m[1]+m[2], "$1")+m[3]] = jaasEscape.ReplaceAllString(m[4]+m[5], "$1") + m[6]
+	}
+	return options
+}
+
 // plainUsers reads the users of Kafka's PlainLoginModule: user_olga="castle".
 func plainUsers(jaas string) map[string]string {
 	users := map[string]string{}
-	for _, m := range jaasOption.FindAllStringSubmatch(jaas, -1) {
-		name, value := jaasEscape.ReplaceAllString(m[1]+m[2], "$1")+m[3], jaasEscape.ReplaceAllString(m[4]+m[5], "$1")+m[6]
+	for name, value := range jaasOptions(jaas) {
 		if user, ok := strings.CutPrefix(name, "user_"); ok && user != "" {
 			users[user] = value
 		}

@@ -43,6 +43,9 @@ func (b *Broker) TLS(listener string) *TLS {
 	}
 }
 
+// Plain reports whether a listener neither encrypts nor asks who comes.
+func (l Listener) Plain() bool { return l.Protocol == plaintext }
+
 // Encrypted reports whether clients have to speak TLS.
 func (l Listener) Encrypted() bool { return strings.HasSuffix(l.Protocol, "SSL") }
 

@@ -19,7 +19,13 @@ func TestListenerRefusals(t *testing.T) {
 	f("sasl.enabled.mechanisms has GSSAPI: only PLAIN", "listeners=SASL_SSL://:9093")
 	f("sasl.enabled.mechanisms is empty", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=")
 	f("knows no user: set listener.name.sasl_ssl.plain.sasl.jaas.config", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=PLAIN")
-	f("nodes meet by PLAINTEXT or SSL", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.join=a:9092")
+	f("set sasl.mechanism.inter.broker.protocol to", "listeners=SASL_PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.join=a:9092")
+	f("lacks PLAIN", "listeners=SASL_PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.join=a:9092", "sasl.mechanism.inter.broker.protocol=PLAIN",
+		"sasl.jaas.config=x required username=node password=castle;")
+	f("set listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config", "listeners=SASL_PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.join=a:9092",
+		"sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512")
+	f("32 bytes in base64", "cluster.key=castle")
+	f("the key is for one of PLAINTEXT", "listeners=SSL://:9093", "ssl.keystore.location=x", "cluster.key="+strings.Repeat("A", 43)+"=")
 }
 
 // Options of a login module are written as Java's tokenizer reads them.

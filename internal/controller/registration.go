@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -25,6 +26,9 @@ func Supported(b *config.Broker) []metadata.Feature {
 	out := featuresOf(append(Features(), unserved()...))
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
+	}
+	if b.NodeDoor().Plain() {
+		out = append(out, metadata.Feature{Name: trust.Feature, Max: int16(trust.RefusePlain)})
 	}
 	return out
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -30,7 +31,9 @@ type Cluster struct {
 	Behind     int          `json:"withTooFewInSync"`
 	Moving     int          `json:"moving"`
 	Problems   []string     `json:"problems"`
-	voters     int          // Some may be no brokers.
+	// Secure is the step of cluster secure that the node has taken that was asked; "" for none.
+	Secure string `json:"secure,omitempty"`
+	voters int    // Some may be no brokers.
 }
 
 // Node is one of a cluster.
@@ -93,6 +96,9 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 		h.ID = *meta.ClusterID
 	}
 	if h.Nodes, err = Nodes(ctx, b, now); err != nil {
+		return nil, err
+	}
+	if err := h.askSecure(ctx, b); err != nil {
 		return nil, err
 	}
 	chained, err := chainedTopics(ctx, b, meta.Topics)
@@ -201,6 +207,25 @@ func (h *Cluster) Node(id int32) *Node {
 	}
 	return &Node{}
 }
+
+// askSecure finds out whether nodes know each other by the cluster's key.
+func (h *Cluster) askSecure(ctx context.Context, b cluster.Broker) error {
+	q := wire.NewApiVersionsRequest()
+	q.ClientSoftwareName, q.ClientSoftwareVersion = "barnabas", "health"
+	r, err := ask[*wire.ApiVersionsResponse](ctx, b, q)
+	if err != nil {
+		return err
+	}
+	for _, f := range r.FinalizedFeatures {
+		if f.Name == trust.Feature {
+			h.Secure = trust.Step(f.MaxVersionLevel).String()
+		}
+	}
+	return nil
+}
+
+// IsSecured reports whether nobody is a node without the cluster's key.
+func (h *Cluster) IsSecured() bool { return h.Secure == trust.RefusePlain.String() }
 
 // controllerPatience is how long an answer of the controller is waited for: a new one is there
 // sooner, if there can be one.
@@ -358,6 +383,7 @@ func (h *Cluster) judge() {
 		say(n.Fenced && n.Maintenance != nil, "node %d is away for maintenance", n.ID)
 	}
 	say(h.Controller >= 0 && len(h.Nodes) >= 3 && h.voters < 3, "the metadata depends on %s; others take part within seconds", plural(h.voters, "node"))
+	say(h.Secure != "" && !h.IsSecured(), "cluster secure has come as far as %q: run it again", h.Secure)
 	say(h.Leaderless > 0, "%s without a leader", plural(h.Leaderless, "partition"))
 	say(h.Behind > 0, "%s with fewer copies in sync than it has", plural(h.Behind, "partition"))
 }

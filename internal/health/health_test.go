@@ -31,8 +31,8 @@ func (survivor) Do(ctx context.Context, q wire.Request) (wire.Response, error) {
 			b.BrokerID, b.IsFenced = id+1, id == 0
 		}
 		return r, nil
-	case *wire.DescribeConfigsRequest:
-		return wire.NewDescribeConfigsResponse(), nil
+	case *wire.DescribeConfigsRequest, *wire.ApiVersionsRequest:
+		return q.NewResponse(), nil
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()

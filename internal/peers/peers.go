@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/ranked"
+	"github.com/barnabas-log/barnabas/sasl"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -35,6 +36,8 @@ type Options struct {
 	ClientID, SoftwareVersion string
 	// Dial opens a connection; nil means TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Login says how to log in at an address, and must not wait. Nil, or an answer of nil, is not at all.
+	Login func(address string) sasl.Mechanism
 	// ConnectTimeout bounds dialling and the first exchange; 0 means 10 s.
 	ConnectTimeout time.Duration
 	// RequestTimeout bounds what Ask takes in all; 0 means 30 s, as in Kafka. Who does
@@ -63,6 +66,8 @@ type Peers struct {
 		ranked.Mutex[ranked.Peers]
 		closed bool
 		peers  map[string]*peer
+		// retired have requests under way, and get no more. With each stands its address.
+		retired map[*peer]string
 	}
 	closing sync.WaitGroup // Connections that are forgotten.
 }
@@ -91,7 +96,7 @@ func New(o Options) *Peers {
 		o.RequestTimeout = 30 * time.Second
 	}
 	p := &Peers{opts: o}
-	p.mu.peers = map[string]*peer{}
+	p.mu.peers, p.mu.retired = map[string]*peer{}, map[*peer]string{}
 	return p
 }
 
@@ -121,15 +126,45 @@ func (p *Peers) Ask(ctx context.Context, address string, q wire.Request) (wire.R
 func (p *Peers) Forget(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.retireLocked(address)
+	for x, at := range p.mu.retired {
+		if at != address {
+			continue
+		}
+		for giveUp := range x.asking {
+			(*giveUp)(ErrElsewhere)
+		}
+		p.dropLocked(x)
+	}
+}
+
+// Redial has new connections made for all that is asked from now on. The old ones end when
+// their requests are answered.
+func (p *Peers) Redial() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for address := range p.mu.peers {
+		p.retireLocked(address)
+	}
+}
+
+func (p *Peers) retireLocked(address string) {
 	x := p.mu.peers[address]
 	if x == nil {
 		return
 	}
 	delete(p.mu.peers, address)
-	for giveUp := range x.asking {
-		(*giveUp)(ErrElsewhere)
+	if p.mu.retired[x] = address; len(x.asking) == 0 {
+		p.dropLocked(x)
 	}
-	p.closing.Go(x.close)
+}
+
+// dropLocked ends the connections of a peer, if it is retired.
+func (p *Peers) dropLocked(x *peer) {
+	if _, ok := p.mu.retired[x]; ok {
+		delete(p.mu.retired, x)
+		p.closing.Go(x.close)
+	}
 }
 
 // As is an answer of the type that belongs to the request.
@@ -183,21 +218,26 @@ func laneOf(q wire.Request) lane {
 func (p *Peers) Close() {
 	p.mu.Lock()
 	p.mu.closed = true
-	all := p.mu.peers
-	p.mu.peers = nil
-	p.mu.Unlock()
-	for _, x := range all {
-		p.closing.Go(x.close)
+	for address := range p.mu.peers {
+		p.retireLocked(address)
 	}
+	for x := range p.mu.retired {
+		p.dropLocked(x)
+	}
+	p.mu.Unlock()
 	p.closing.Wait()
 }
 
 func (p *Peers) connect(address string) *peer {
 	x := &peer{asking: map[*context.CancelCauseFunc]struct{}{}}
+	var login sasl.Mechanism
+	if p.opts.Login != nil {
+		login = p.opts.Login(address)
+	}
 	for i := range x.lanes {
 		x.lanes[i] = conn.New(address, conn.Options{
 			ClientID: p.opts.ClientID, SoftwareName: SoftwareName, SoftwareVersion: p.opts.SoftwareVersion,
-			Dial: p.opts.Dial, ConnectTimeout: p.opts.ConnectTimeout, Reuse: p.opts.Reuse && lane(i) == copying,
+			Dial: p.opts.Dial, SASL: login, ConnectTimeout: p.opts.ConnectTimeout, Reuse: p.opts.Reuse && lane(i) == copying,
 		})
 	}
 	return x
@@ -244,10 +284,7 @@ func (p *Peers) forgetLocked() {
 			oldest = address
 		}
 	}
-	if x := p.mu.peers[oldest]; x != nil {
-		delete(p.mu.peers, oldest)
-		p.closing.Go(x.close)
-	}
+	p.retireLocked(oldest)
 }
 
 // end notes what the outcome of a request says of the peer.
@@ -255,7 +292,9 @@ func (p *Peers) end(ctx context.Context, x *peer, l lane, giveUp *context.Cancel
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	delete(x.asking, giveUp)
+	if delete(x.asking, giveUp); len(x.asking) == 0 {
+		p.dropLocked(x)
+	}
 	x.used = now
 	x.trying[l] = false
 	switch {

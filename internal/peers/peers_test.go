@@ -149,6 +149,28 @@ func TestForget(t *testing.T) {
 	})
 }
 
+// New requests take new connections, and those under way keep theirs until the node is elsewhere.
+func TestRedial(t *testing.T) {
+	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+		n.is("a", silent)
+		old := make(chan error, 1)
+		go func() { old <- ask(t, p, "a") }()
+		synctest.Wait()
+		p.Redial()
+		n.is("a", answers)
+		if err := ask(t, p, "a"); err != nil || n.dialled("a") != 2 {
+			t.Errorf("%v after %d calls", err, n.dialled("a"))
+		}
+		if synctest.Wait(); len(old) > 0 {
+			t.Fatal("a request under way was ended:", <-old)
+		}
+		p.Forget("a")
+		if err := <-old; !errors.Is(err, peers.ErrElsewhere) {
+			t.Error(err)
+		}
+	})
+}
+
 // An address that refused is left alone for a while that doubles, and who asks
 // meanwhile is told at once; when it is back it is as good as any.
 func TestLeftAlone(t *testing.T) {

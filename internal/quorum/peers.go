@@ -155,6 +155,9 @@ func (q *Quorum) Leads() (model.Epoch, bool) {
 	return v.epoch, v.leads
 }
 
+// Voters are those that this node knows of. Nobody may change them.
+func (q *Quorum) Voters() []raft.Voter { return q.view.Load().voters }
+
 // IsAlone reports whether no other node has a vote.
 func (q *Quorum) IsAlone() bool { return len(q.view.Load().voters) == 1 }
 

@@ -20,6 +20,8 @@ type network struct {
 		cuts  map[way]chan struct{} // Closed when mended.
 		slow  time.Duration         // Bytes take up to so long.
 	}
+	// tap, if it is there before the first host, sees all bytes.
+	tap func(way, []byte)
 }
 
 // way is from one host to another. One without a name is all hosts.
@@ -196,6 +198,9 @@ func (h *host) carry(w way, from, to net.Conn) {
 		h.net.pass(w, nil)
 		if err != nil || h.isSilent() {
 			return
+		}
+		if h.net.tap != nil {
+			h.net.tap(w, b[:n])
 		}
 		if _, err := to.Write(b[:n]); err != nil {
 			return

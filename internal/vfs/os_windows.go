@@ -12,7 +12,7 @@ import (
 var errWindows = errors.New("logs cannot be kept on Windows itself: run this in WSL")
 
 func open(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, 0o644)
+	f, err := os.OpenFile(name, flag, modeOf(name))
 	if err != nil {
 		return nil, err
 	}

@@ -185,6 +185,17 @@ func PlaceTemporary(fs FS, name string) error { return fs.Rename(name+temporary,
 
 const temporary = ".tmp"
 
+// Secret ends the names of files that only their owner may read, from when they are made.
+const Secret = ".key"
+
+// modeOf is who may do what to a new file.
+func modeOf(name string) fs.FileMode {
+	if strings.HasSuffix(strings.TrimSuffix(name, temporary), Secret) {
+		return 0o600
+	}
+	return 0o644
+}
+
 func writeTemporary(fs FS, name string, data []byte, sync func(File) error) error {
 	f, err := fs.Create(name + temporary)
 	if err != nil {

@@ -73,7 +73,7 @@ func TestTroubleshooting(t *testing.T) {
 	all.serve(t, fresh(), "--listen", n.Addr)
 	all.serve(t, fresh(), "-o", "num.partition=3")
 	all.serve(t, fresh(), "-o", "listeners=SASL_PLAINTEXT://127.0.0.1:0")
-	all.serve(t, fresh(), "-o", "listeners=SASL_SSL://127.0.0.1:0", "-o", "sasl.enabled.mechanisms=SCRAM-SHA-512", "-o", "cluster.join=127.0.0.1:"+strconv.Itoa(port))
+	all.serve(t, fresh(), "-o", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "-o", "sasl.enabled.mechanisms=SCRAM-SHA-512", "-o", "cluster.join=127.0.0.1:"+strconv.Itoa(port))
 	all.serve(t, fresh(), "-o", "authorizer.class.name=org.example.Castle")
 
 	if said, err := exec.Command(node.Binary(t), "topic", "create", "letters", "-p", "12", "-b", n.Addr).CombinedOutput(); err != nil {

@@ -53,14 +53,23 @@ func startKafka(t *testing.T, dir string, port int, properties string) *kafka.Br
 	return k
 }
 
+// logins have nodes of either kind log in at the listener of controllers.
+func logins() []string {
+	return []string{
+		"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+		"sasl.mechanism.controller.protocol=PLAIN", "listener.name.controller.sasl.enabled.mechanisms=PLAIN",
+		`listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="castle" user_node="castle";`,
+	}
+}
+
 // A node of ours is a broker in a cluster whose metadata Kafka keeps.
 func TestJoinsKafka(t *testing.T) {
 	ports := freePorts(t, 2)
 	dir := t.TempDir()
-	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1]))
+	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1], logins()...))
 	defer k.Stop()
-	n := node.Start(t, fmt.Sprint("node.id=", guest), "process.roles=broker", "controller.listener.names=CONTROLLER",
-		fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]))
+	n := node.Start(t, append(logins(), fmt.Sprint("node.id=", guest), "process.roles=broker",
+		fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]))...)
 	l := ledger.Open(t, 2, k.Addr, n.Addr)
 	l.AwaitInSync("a node of ours has joined")
 	leadsSome(t, l)
@@ -85,21 +94,18 @@ func TestKafkaJoins(t *testing.T) {
 	ports := freePorts(t, 7)
 	var seeds []string
 	for i := range 3 {
-		options := []string{
-			fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[3+i]), "controller.listener.names=CONTROLLER",
-		}
+		options := append(logins(), fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[3+i]))
 		if i > 0 {
-			options = append(options, "cluster.join="+seeds[0])
+			options = append(options, fmt.Sprint("cluster.join=127.0.0.1:", ports[3]))
 		}
 		seeds = append(seeds, node.Start(t, options...).Addr)
 	}
 	dir := t.TempDir()
 	format(t, filepath.Join(dir, "data"), awaitNodes(t, seeds, 3))
-	properties := strings.Join([]string{
+	properties := strings.Join(append(logins(),
 		"process.roles=broker", fmt.Sprint("node.id=", guest), fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[3]),
-		"controller.listener.names=CONTROLLER", fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d", ports[6]),
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "log.dirs=" + filepath.Join(dir, "data"),
-	}, "\n")
+		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d", ports[6]), "log.dirs="+filepath.Join(dir, "data"),
+	), "\n")
 	k := startKafka(t, dir, ports[6], properties)
 	awaitNodes(t, seeds, 4)
 	l := ledger.Open(t, 3, append(seeds, k.Addr)...)

@@ -1,0 +1,42 @@
+package access
+
+import (
+	"crypto/pbkdf2"
+	"crypto/rand"
+)
+
+// ownRounds is as often as barnabas user add has a password hashed.
+const ownRounds = 8192
+
+// Own is the user that this node logs in with at others. They know it by their own configuration: the
+// users of SCRAM are in the metadata, which nodes get after they have logged in.
+type Own struct {
+	mechanism, user string
+	keys            Keys
+}
+
+// NewOwn takes as long as a client's side of a login.
+func NewOwn(mechanism, user, password string) *Own {
+	o := &Own{mechanism, user, Keys{Salt: []byte(rand.Text()), Iterations: ownRounds}}
+	of := newScram(mechanism, nil).hash
+	if salted, err := pbkdf2.Key(of, password, o.keys.Salt, ownRounds, of().Size()); err == nil { // Else no proof fits.
+		o.keys.StoredKey, o.keys.ServerKey = Proofs(of, salted)
+	}
+	return o
+}
+
+// Is reports whether a user is that one. Nobody is a nil Own.
+func (o *Own) Is(user string) bool { return o != nil && o.user == user }
+
+// AddTo lets it log in by SCRAM, unless there is a user of its name.
+func (o *Own) AddTo(u *Users) {
+	others := u.Scram
+	u.Scram = func(mechanism, user string) (Keys, bool) {
+		if others != nil {
+			if k, ok := others(mechanism, user); ok {
+				return k, true
+			}
+		}
+		return o.keys, mechanism == o.mechanism && user == o.user
+	}
+}

@@ -1,0 +1,174 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/access"
+	"github.com/barnabas-log/barnabas/internal/api"
+	"github.com/barnabas-log/barnabas/internal/certificates"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/founding"
+	"github.com/barnabas-log/barnabas/internal/listener"
+	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// serve answers other nodes until the function is called that it returns.
+func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(), err error) {
+	var secret *tls.Config
+	if door.Encrypted() {
+		keeper, err := certificates.Open(c.b.config.TLS(door.Name), func(error) {})
+		if err != nil {
+			return nil, fmt.Errorf("listener %s: %w", door.Name, err)
+		}
+		secret = keeper.Config()
+	}
+	first := candidateSession{candidate: c, login: c.b.config.NodeLogin(door)}
+	if l := first.login; l != nil {
+		first.users = &access.Users{Plain: c.b.config.Logins(door.Name).Plain, Secret: []byte(rand.Text())}
+		access.NewOwn(l.Mechanism, l.User, l.Password).AddTo(first.users)
+	}
+	server := listener.NewServer(listener.Options{
+		TLS: secret, OptionalTLS: c.b.optionalTLS(door),
+		Budget: listener.NewBudget(c.b.config.InFlightBytes), MaxFrame: maxPromise, Name: c.way, Idle: time.Minute,
+		Open: func(conn *listener.Conn) listener.Session {
+			s := first
+			s.conn = conn
+			return &s
+		},
+		Dropped: func(net.Addr, error) {},
+	})
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Run(open) })
+	return func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		server.Stop(ctx)
+		serving.Wait()
+	}, nil
+}
+
+// candidateSession is a connection to a node that founds a cluster. Others may ask what it
+// is, and nobody may ask anything else.
+type candidateSession struct {
+	*candidate
+	conn *listener.Conn
+
+	// Nil where nodes do not log in.
+	login    *config.NodeLogin
+	users    *access.Users
+	dialogue *access.Dialogue // From the handshake on.
+	refused  bool
+}
+
+// isNode is decided without rules of access: there are none yet.
+func (s *candidateSession) isNode() bool {
+	c := s.b.config
+	switch {
+	case s.b.trust.Step() == trust.RefusePlain:
+		return s.b.trust.Vouches(s.conn.Certificate())
+	case s.login == nil:
+		return api.IsNode(&c.Cluster, s.conn, s.way)
+	case s.dialogue == nil || s.dialogue.User() == "":
+		return false
+	case c.Authorizer != nil:
+		return s.dialogue.User() == s.login.User || slices.Contains(c.Authorizer.Super, "User:"+s.dialogue.User())
+	}
+	return s.dialogue.User() == s.login.User || c.Cluster.IsForNodes(s.way)
+}
+
+// logIn gives a connection one try.
+func (s *candidateSession) logIn(q wire.Request) wire.Response {
+	switch q := q.(type) {
+	case *wire.SaslHandshakeRequest:
+		if s.login == nil || s.dialogue != nil {
+			return nil
+		}
+		r := wire.NewSaslHandshakeResponse()
+		if r.Mechanisms = []string{s.login.Mechanism}; q.Mechanism != s.login.Mechanism {
+			r.ErrorCode = int16(wire.UnsupportedSaslMechanism)
+			return r
+		}
+		s.dialogue, _ = s.users.Begin(s.login.Mechanism) // The configuration has no other than those that work.
+		return r
+	case *wire.SaslAuthenticateRequest:
+		if s.dialogue == nil || s.refused || s.dialogue.User() != "" {
+			return nil
+		}
+		r := wire.NewSaslAuthenticateResponse()
+		words, _, err := s.dialogue.Next(q.AuthBytes)
+		if r.AuthBytes = append([]byte{}, words...); err != nil {
+			time.Sleep(s.b.config.Logins(s.way).Pause)
+			s.refused, r.ErrorCode = true, int16(wire.SaslAuthenticationFailed)
+		}
+		return r
+	}
+	return nil
+}
+
+// Handle implements [listener.Session].
+func (s *candidateSession) Handle(frame []byte, a *listener.Answer) {
+	r := wire.NewReader(frame)
+	h, err := wire.ReadRequestHeader(r)
+	if err != nil {
+		a.Hangup()
+		return
+	}
+	q, err := wire.ReadRequest(r, h)
+	if err != nil {
+		a.Hangup()
+		return
+	}
+	answer := s.answer(q)
+	if answer == nil {
+		a.Hangup()
+		return
+	}
+	out, err := wire.AppendResponse(a.Buffer(), h.Version, h.CorrelationID, answer)
+	if err != nil {
+		a.Hangup()
+		return
+	}
+	a.Send(out)
+}
+
+func (s *candidateSession) answer(q wire.Request) wire.Response {
+	switch q := q.(type) {
+	case *wire.ApiVersionsRequest:
+		if q.ClientSoftwareName != peers.SoftwareName {
+			return nil // A client comes again, and would give up where it is told of nothing that it needs.
+		}
+		r := wire.NewApiVersionsResponse()
+		for _, k := range []wire.Key{wire.SaslHandshakeKey, wire.ApiVersionsKey, wire.SaslAuthenticateKey, wire.EnvelopeKey} {
+			if k == wire.EnvelopeKey && s.login == nil && !s.isNode() {
+				continue
+			}
+			known, _ := wire.LookupAPI(k)
+			x := wire.Extend(&r.ApiKeys)
+			x.ApiKey, x.MinVersion, x.MaxVersion = int16(k), known.MinVersion, known.MaxVersion
+		}
+		return r
+	case *wire.EnvelopeRequest:
+		if !s.isNode() {
+			return nil
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return introduce(q, func(asker founding.Status) founding.Status {
+			s.machine.Visited(asker)
+			return s.machine.Status()
+		})
+	}
+	return s.logIn(q)
+}
+
+// Close implements [listener.Session].
+func (s *candidateSession) Close() {}

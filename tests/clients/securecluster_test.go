@@ -1,0 +1,48 @@
+package clients
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/tests/ledger"
+	"github.com/barnabas-log/barnabas/tests/node"
+)
+
+// Clients that check every record notice nothing of a cluster that is secured, and opened again.
+func TestSecuredWhileUsed(t *testing.T) {
+	first := node.Start(t)
+	seeds := []string{first.Addr, node.Start(t, "cluster.join="+first.Addr).Addr, node.Start(t, "cluster.join="+first.Addr).Addr}
+	l := ledger.Open(t, 3, seeds...)
+	l.AwaitVoters(3)
+	l.AwaitInSync("there are three")
+	run(t, "", node.Binary(t), "cluster", "secure", "-b", seeds[1])
+	l.GoesOn("it is secured")
+	first.Kill()
+	l.GoesOn("the controller was killed")
+	first.Again()
+	l.AwaitInSync("it is back")
+	run(t, "", node.Binary(t), "cluster", "secure", "--off", "-b", seeds[0])
+	l.GoesOn("it is open again")
+	l.Close()
+}
+
+// Nodes with one listener, of SASL_SSL, are a cluster as the manual says.
+func TestNodesLogIn(t *testing.T) {
+	at, ca := certificates(t)
+	const login = `org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="castle";`
+	options := []string{
+		"listeners=SASL_SSL://127.0.0.1:0", "security.inter.broker.protocol=SASL_SSL", "ssl.keystore.location=" + at("server.pem"), "ssl.truststore.location=" + ca,
+		"sasl.enabled.mechanisms=SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512", "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=" + login,
+	}
+	first := node.Start(t, options...)
+	second := node.Start(t, append(options, "cluster.join="+first.Addr)...)
+	t.Setenv("BARNABAS_PASSWORD", "castle")
+	tool := func(in, words string) string {
+		return run(t, in, node.Binary(t), append(strings.Fields(words), "-b", second.Addr, "--ca", ca, "--user", "node")...)
+	}
+	tool("", "topic create letters --replicas 2 -c min.insync.replicas=2")
+	tool("hello\n", "produce letters")
+	if got := tool("", "consume letters --from-beginning -n 1"); got != "hello\n" {
+		t.Errorf("read %q", got)
+	}
+}
