@@ -100,7 +100,7 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 		change := controller.ConfigChange{
 			Resource: metadata.Resource{Type: metadata.ResourceType(a.kind), Name: a.name}, Keys: a.keys, Replace: replace, Forwarded: c.envelope != nil,
 		}
-		if s.isElsewhere(c) {
+		if a.err = s.checkKeystores(&change); a.err == nil && s.isElsewhere(c) {
 			a.err = s.opts.Rules.CheckNode(s.opts.Metadata.Image(), &change)
 		}
 		if a.err == nil {

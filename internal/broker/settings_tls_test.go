@@ -98,43 +98,45 @@ func TestTLSSettings(t *testing.T) {
 		f("127.0.0.1:9094", &tls.Config{}, true)
 		w.restart()
 		f("127.0.0.1:9094", &tls.Config{}, true)
-		// What cannot be read does not replace what works, not even at the next start.
-		w.alter(ofBroker, "1", "listener.name.clients.ssl.keystore.location=/nowhere")
-		synctest.Wait()
+		// What cannot be read any more does not keep the listener from opening at the next start.
+		lost := filepath.Join(t.TempDir(), "lost")
+		if err := os.CopyFS(lost, os.DirFS(certificatesOfTests)); err != nil {
+			t.Fatal(err)
+		}
+		w.alter(ofBroker, "1", "listener.name.clients.ssl.keystore.location="+filepath.Join(lost, "server.pem"))
+		if err := os.RemoveAll(lost); err != nil {
+			t.Fatal(err)
+		}
 		f("127.0.0.1:9093", &tls.Config{}, true)
 		w.restart()
 		f("127.0.0.1:9093", &tls.Config{}, true)
 	})
 }
 
-// A keystore that comes after the setting that names it is taken with the next change of settings.
-func TestLateKeystore(t *testing.T) {
-	late := filepath.Join(t.TempDir(), "late.pem")
-	inWorld(t, []string{"listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location=" + certificatesOfTests + "server.pem"}, func(w *world) {
-		f := func(want string) {
-			t.Helper()
-			synctest.Wait()
+// A keystore that is set while the broker runs is refused, as by Kafka, if it cannot be read or is somebody else's.
+func TestOtherKeystoreSettings(t *testing.T) {
+	f := func(setting, refusal, met string, options ...string) {
+		inWorld(t, append(options, "listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location="+certificatesOfTests+"server.pem"), func(w *world) {
+			got := w.tryAlter(ofBroker, "1", "listener.name.ssl."+setting)
+			if !strings.Contains(got, refusal) || strings.Contains(got, "INVALID_REQUEST") != (refusal != "") {
+				t.Errorf("%s: %q, want %q", setting, got, refusal)
+			}
 			c := w.encrypted("127.0.0.1:9093", &tls.Config{InsecureSkipVerify: true})
 			defer c.conn.Close()
 			if !c.lives() {
 				t.Fatal("closed")
 			}
-			if got := c.conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName; got != want {
-				t.Errorf("met %s, want %s", got, want)
+			if got := c.conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName; got != met {
+				t.Errorf("%s: met %s, want %s", setting, got, met)
 			}
-		}
-		w.alter(ofBroker, "1", "listener.name.ssl.ssl.keystore.location="+late)
-		f("castle")
-		text, err := os.ReadFile(certificatesOfTests + "client.pem")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(late, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		w.alter(ofBroker, "1", "listener.name.ssl.ssl.keystore.location="+late)
-		f("olga")
-	})
+		})
+	}
+	const other = "ssl.keystore.location=" + certificatesOfTests + "client.pem"
+	f("ssl.keystore.location=/nowhere", "/nowhere", "castle")
+	f("ssl.truststore.location=/nowhere", "/nowhere", "castle")
+	f(other, "ssl.allow.dn.changes", "castle")
+	f(other, "ssl.allow.san.changes", "castle", "ssl.allow.dn.changes=true")
+	f(other, "", "olga", "ssl.allow.dn.changes=true", "ssl.allow.san.changes=true")
 }
 
 // Who asked for certificates of clients gets no listener without, whatever became of the files.

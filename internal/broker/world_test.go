@@ -350,6 +350,14 @@ func (w *world) setFor(broker, setting string) { w.t.Helper(); w.alter(ofBroker,
 // or takes them away: key alone.
 func (w *world) alter(kind int8, resource string, settings ...string) {
 	w.t.Helper()
+	if refusal := w.tryAlter(kind, resource, settings...); refusal != "" {
+		w.t.Fatalf("%v: %s", settings, refusal)
+	}
+}
+
+// tryAlter is alter, and returns why it was refused.
+func (w *world) tryAlter(kind int8, resource string, settings ...string) (refusal string) {
+	w.t.Helper()
 	x := wire.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: kind, ResourceName: resource}
 	for _, s := range settings {
 		name, value, set := strings.Cut(s, "=")
@@ -363,10 +371,11 @@ func (w *world) alter(kind int8, resource string, settings ...string) {
 	q.Resources = []wire.IncrementalAlterConfigsRequestAlterConfigsResource{x}
 	for _, r := range ask[*wire.IncrementalAlterConfigsResponse](w.main(), q).Responses {
 		if r.ErrorCode != 0 {
-			w.t.Fatalf("%v: %d %s", settings, r.ErrorCode, *r.ErrorMessage)
+			return wire.ErrorCode(r.ErrorCode).Error() + ": " + *r.ErrorMessage
 		}
 	}
 	synctest.Wait()
+	return ""
 }
 
 func (w *world) part(topic string, index int32) *partition.Partition {

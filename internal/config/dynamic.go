@@ -89,7 +89,7 @@ func (b *Broker) CheckDynamic(configs map[string]string, named bool) error {
 		return &RequestError{"max.connections=0 would let nobody in, not even who wants to change it back"}
 	}
 	if err := b.checkChange(n); err != nil {
-		return notDynamic(err)
+		return NotDynamic(err)
 	}
 	return nil
 }
@@ -141,14 +141,14 @@ func checkListenerValues(configs map[string]string) error {
 			continue
 		}
 		if err := key.validateDynamic(configs[name]); err != nil {
-			return notDynamic(err)
+			return NotDynamic(err)
 		}
 	}
 	return nil
 }
 
-// notDynamic wraps what is wrong with a change as Kafka does, whose running parts find it.
-func notDynamic(err error) error {
+// NotDynamic wraps what is wrong with a change as Kafka does, whose running parts find it.
+func NotDynamic(err error) error {
 	return &RequestError{"Invalid value org.apache.kafka.common.config.ConfigException: " + err.Error() + " for configuration Invalid dynamic configuration"}
 }
 

@@ -44,10 +44,11 @@ func proofs() map[string]string {
 		"broker.TestDelegationSettings":  "delegation.token.secret.key delegation.token.expiry.time.ms delegation.token.max.lifetime.ms",
 		"broker.TestTokenSettings": "sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.expected.issuer sasl.oauthbearer.expected.audience " +
 			"sasl.oauthbearer.sub.claim.name sasl.oauthbearer.clock.skew.seconds sasl.oauthbearer.allow.unverified.issuer sasl.oauthbearer.allow.unverified.audience",
-		"certificates.TestNameSettings": "ssl.principal.mapping.rules",
-		"certificates.TestCallSettings": "ssl.endpoint.identification.algorithm",
-		"config.TestProtocolOfNodes":    "security.inter.broker.protocol",
-		"broker.TestAuthorizerSettings": "authorizer.class.name super.users allow.everyone.if.no.acl.found",
+		"certificates.TestNameSettings":    "ssl.principal.mapping.rules",
+		"certificates.TestCallSettings":    "ssl.endpoint.identification.algorithm",
+		"broker.TestOtherKeystoreSettings": "ssl.allow.dn.changes ssl.allow.san.changes",
+		"config.TestProtocolOfNodes":       "security.inter.broker.protocol",
+		"broker.TestAuthorizerSettings":    "authorizer.class.name super.users allow.everyone.if.no.acl.found",
 		"broker.TestTLSSettings": "ssl.keystore.type ssl.truststore.type ssl.keystore.location ssl.keystore.key ssl.keystore.certificate.chain ssl.keystore.password ssl.key.password " +
 			"ssl.truststore.location ssl.truststore.certificates ssl.truststore.password ssl.client.auth ssl.enabled.protocols ssl.cipher.suites",
 		"broker.TestProfiles":          "http.pprof",

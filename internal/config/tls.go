@@ -21,6 +21,8 @@ type TLS struct {
 	AnyHost             bool     // Whom nodes call need not have the host's name in its certificate.
 	Protocols           []string // TLSv1.2, TLSv1.3
 	Ciphers             []string // all good ones if there is none
+	// AnySubject and FewerHosts say what another keystore may have (ssl.allow.dn.changes, ssl.allow.san.changes).
+	AnySubject, FewerHosts bool
 }
 
 func tlsKeys() []string {
@@ -28,6 +30,7 @@ func tlsKeys() []string {
 		"ssl.keystore.location", "ssl.keystore.type", "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.keystore.password", "ssl.key.password",
 		"ssl.truststore.location", "ssl.truststore.type", "ssl.truststore.certificates", "ssl.truststore.password",
 		"ssl.client.auth", "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.principal.mapping.rules", "ssl.endpoint.identification.algorithm",
+		"ssl.allow.dn.changes", "ssl.allow.san.changes",
 	}
 }
 
@@ -40,6 +43,7 @@ func (b *Broker) TLS(listener string) *TLS {
 		Truststore: text("ssl.truststore.location"), Trusted: text("ssl.truststore.certificates"), TruststorePassword: text("ssl.truststore.password"),
 		ClientAuth: text("ssl.client.auth"), Names: text("ssl.principal.mapping.rules"), AnyHost: text("ssl.endpoint.identification.algorithm") == "",
 		Protocols: b.listenerValue(listener, "ssl.enabled.protocols").list, Ciphers: b.listenerValue(listener, "ssl.cipher.suites").list,
+		AnySubject: b.listenerValue(listener, "ssl.allow.dn.changes").bool, FewerHosts: b.listenerValue(listener, "ssl.allow.san.changes").bool,
 	}
 }
 

@@ -226,6 +226,16 @@ func (r Rules) CheckNode(image *metadata.Image, c *ConfigChange) error {
 	return r.effective(image).CheckDynamic(want, named)
 }
 
+// After is this node's configuration once a change of its own settings is made; nil for other changes, and for
+// what CheckNode refuses.
+func (r Rules) After(image *metadata.Image, c *ConfigChange) *config.Broker {
+	if c.Resource.Type != metadata.ResourceBroker || c.Resource.Name == "" || r.CheckNode(image, c) != nil {
+		return nil
+	}
+	own, _ := c.onNode(image)
+	return Effective(r.Config, own, image.Config(allBrokers))
+}
+
 // checkForwarded checks what another node has let pass, as far as it does not depend on that
 // node's own configuration: an older release, or another program, may let too much pass.
 func (Rules) checkForwarded(image *metadata.Image, c *ConfigChange) error {
