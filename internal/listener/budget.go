@@ -12,9 +12,15 @@ import (
 // request that only asks or keeps alive fits, record data seldom does.
 const smallFrame = 16 << 10
 
+// maxStrangers is what the frames of all who have not logged in may hold: thousands of long tokens a second, or
+// sixteen requests of Kafka's sasl.server.max.receive.size.
+const maxStrangers = 8 << 20
+
 // Budget bounds the bytes of all frames in flight.
 type Budget struct {
 	large, small pool
+	// strangers is beside the total: who is known never waits for who is not.
+	strangers pool
 	// Waits is how often and how long a frame had to wait for its turn.
 	Waits histogram.Times
 }
@@ -26,6 +32,7 @@ func NewBudget(total int64) *Budget {
 	b := &Budget{}
 	b.large.init(max(total-reserve, 1))
 	b.small.init(reserve)
+	b.strangers.init(maxStrangers)
 	return b
 }
 

@@ -45,6 +45,7 @@ type Conn struct {
 	parked  atomic.Int32 // Answers that are.
 	hurried atomic.Bool  // The next request waits for them.
 	lane    Lane         // Of the last request. Used by the reader only.
+	unknown *time.Timer  // See Bound. Used by the reader only.
 
 	mu struct {
 		sync.Mutex
@@ -73,17 +74,20 @@ func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 // LocalAddr is the address that the client reached us by.
 func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 
-// Bound limits requests to a size in bytes, and how long the client may be silent, until it is called with
-// zeros: for who is not known yet. It is for when the session is made, and for its Handle.
-func (c *Conn) Bound(frame int, idle time.Duration) {
-	c.frames.max, c.frames.idle = c.server.opts.MaxFrame, c.server.opts.Idle
+// Bound is for a client that is not known yet, until it is called with zeros: a request has at most so many bytes,
+// takes nothing of what known clients share, and the connection ends after patience, whatever it does then. It is for
+// when the session is made, and for its Handle.
+func (c *Conn) Bound(frame int, patience time.Duration) {
+	c.frames.max, c.frames.stranger = c.server.opts.MaxFrame, frame > 0 || patience > 0
 	if frame > 0 {
 		c.frames.max = min(c.frames.max, frame)
 	}
-	if idle > 0 && (c.frames.idle <= 0 || idle < c.frames.idle) {
-		c.frames.idle = idle
+	if c.unknown != nil {
+		c.unknown.Stop()
 	}
-	c.frames.deadline = time.Time{} // It is set anew.
+	if patience > 0 {
+		c.unknown = time.AfterFunc(patience, func() { c.close(errIdle) })
+	}
 }
 
 // serve runs the connection until it ends.
@@ -96,6 +100,7 @@ func (c *Conn) serve() {
 	}
 	c.drain(err)
 	c.close(err)
+	c.Bound(0, 0)
 	writer.Wait()
 	c.abandon()
 	c.session.Close()
@@ -123,7 +128,7 @@ func (c *Conn) read() error {
 		if c.dying.Load() {
 			return errHangup
 		}
-		if !c.frames.hasFrame() {
+		if c.frames.stranger || !c.frames.hasFrame() { // Answers to a stranger do not pile up.
 			c.flush()
 		}
 	}

@@ -28,4 +28,5 @@
 // frames that are all half here would wait for each other.
 // Frames up to smallFrame bytes have a reserve of their own, so that heartbeats
 // and fetches pass while large produce requests wait.
+// Clients that have yet to log in share a small budget apart: see [Conn.Bound].
 package listener

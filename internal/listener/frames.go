@@ -53,6 +53,8 @@ type frames struct {
 	busy   func() bool // Whether answers are outstanding: then silence is not idleness.
 	flush  func()      // Sends what is ready: called before waiting for the budget.
 
+	stranger bool // See [Conn.Bound].
+
 	stopping *atomic.Bool // Set before a deadline in the past ends the wait.
 	muted    *mute
 	sitOut   func() error // Waits until muted is over.
@@ -108,8 +110,11 @@ func (f *frames) next() (frame []byte, err error) {
 		return nil, err
 	}
 	f.claim = f.budget.claim(n)
+	if f.stranger {
+		f.claim.pool = &f.budget.strangers
+	}
 	if f.w-f.r >= 4+n { // All here: hand out the buffer itself.
-		if !f.charge(n) {
+		if !f.stranger && !f.charge(n) { // A usual login fits, and so waits for no other.
 			return nil, errStopped
 		}
 		frame = f.buf[f.r+4 : f.r+4+n : f.r+4+n]
@@ -299,6 +304,7 @@ func (f *frames) arm() {
 
 // resize picks the buffer for what comes next; nothing is unread.
 func (f *frames) resize() {
+	f.filled = f.filled && !f.stranger
 	switch {
 	case f.filled && f.busyBuf == nil:
 		f.busyBuf = getBuffer(busyBuffer)

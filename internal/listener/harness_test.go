@@ -30,6 +30,7 @@ const (
 	opLarge  = 'l' // Answer at once with largeAnswer bytes.
 	opHold   = 'b' // Handle waits for the test: the frame stays in use.
 	opMute   = 'm' // Answer at once, and mute the connection for muteFor.
+	opLogIn  = 'i' // Answer at once: the client is no stranger any more.
 )
 
 const largeAnswer = 1 << 20
@@ -126,7 +127,7 @@ func (w *world) checkEnd() {
 	w.views.check(w.t, "views")
 	w.parks.check(w.t, "parked answers")
 	w.opens.check(w.t, "sessions")
-	if n := w.budget.InUse(); n != 0 {
+	if n := w.budget.InUse() + w.budget.strangers.inUse(); n != 0 {
 		w.t.Errorf("%d bytes are charged and nobody is there", n)
 	}
 	if n := w.server.Stats().Open.Load(); n != 0 {
@@ -136,6 +137,9 @@ func (w *world) checkEnd() {
 
 func (w *world) open(c *Conn) Session {
 	w.opens.begun.Add(1)
+	if addressOf(c.RemoteAddr()).String() == strangersHost {
+		c.Bound(512<<10, strangersTime)
+	}
 	return &session{w}
 }
 
@@ -186,6 +190,9 @@ func (s *session) Handle(frame []byte, a *Answer) {
 		a.Send(append(binary.BigEndian.AppendUint32(a.Buffer(), largeAnswer), make([]byte, largeAnswer)...))
 	case opMute:
 		a.Conn().Mute(muteFor)
+		a.Send(append(a.Buffer(), answer(frame)...))
+	case opLogIn:
+		a.Conn().Bound(0, 0)
 		a.Send(append(a.Buffer(), answer(frame)...))
 	case opHold:
 		<-s.w.hold
