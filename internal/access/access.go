@@ -32,7 +32,7 @@ type Keys struct {
 type Users struct {
 	// Plain has those of PLAIN by name.
 	Plain map[string]string
-	// Scram finds the keys of a user for a mechanism.
+	// Scram finds the keys of a user for a mechanism, and takes as long if there are none.
 	Scram func(mechanism, user string) (Keys, bool)
 	// Delegated finds the secret of a delegation token, which is its password in base64; nil is that there is none.
 	Delegated func(id string) (secret []byte, owner string, until time.Time)
@@ -43,6 +43,8 @@ type Users struct {
 	// Secret is a random text of this process. Who asks for a user that does not exist is
 	// answered as if there was one.
 	Secret []byte
+	// Cluster is a text that all nodes know, and that nobody is told before he has logged in.
+	Cluster string
 }
 
 // Refusal is why somebody is not let in, in Kafka's words.
@@ -76,10 +78,11 @@ func (u *Users) Begin(mechanism string) (*Dialogue, error) {
 		if isToken {
 			return d.tokenKeys(user)
 		}
+		invented := u.nobody(mechanism, user) // For everybody, or the time would tell who exists.
 		if k, ok := u.Scram(mechanism, user); ok {
 			return k
 		}
-		return u.nobody(mechanism, user)
+		return invented
 	})
 	return d, nil
 }
@@ -111,10 +114,10 @@ func (d *Dialogue) User() string { return d.user }
 
 // plain reads the one message of PLAIN (RFC 4616): who to be, who one is, the password.
 func (d *Dialogue) plain(words []byte) error {
-	parts := bytes.Split(words, []byte{0})
-	if len(parts) != 3 {
-		return refuse("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(parts))
+	if n := bytes.Count(words, []byte{0}) + 1; n != 3 {
+		return refuse("Invalid SASL/PLAIN response: expected 3 tokens, got %d", n)
 	}
+	parts := bytes.Split(words, []byte{0})
 	as, user, password := string(parts[0]), string(parts[1]), parts[2]
 	switch {
 	case user == "":

@@ -136,9 +136,38 @@ func TestNobody(t *testing.T) {
 	if first != again || first == other || !strings.HasSuffix(first, ",i=8192") {
 		t.Error(first, again, other)
 	}
-	u.Secret = []byte("of another process")
+	u.Cluster = "another"
 	if ask(u, "klamm") == first {
 		t.Error("the salt of nobody can be computed")
+	}
+
+	// Nor by asking another node, or by the work that an answer takes.
+	walks := 0
+	u.Others = func(mechanism string, each func(string, Keys)) {
+		walks++
+		for name := range u.Plain {
+			k, _ := u.Scram(mechanism, name)
+			each(name, k)
+		}
+	}
+	here := ask(u, "klamm")
+	u.Secret = []byte("of another node")
+	if there := ask(u, "klamm"); here != there || !strings.HasSuffix(here, ",i=4096") {
+		t.Error(here, there)
+	}
+	if ask(u, "olga"); walks != 3 {
+		t.Errorf("%d walks through all users for three answers", walks)
+	}
+}
+
+// What a stranger says first is kept, so it has to be short.
+func TestLongNonce(t *testing.T) {
+	d, err := users(t).Begin(ScramSHA256)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := d.Next([]byte("n,,n=olga,r=" + strings.Repeat("x", maxScram))); err == nil {
+		t.Error("it is answered")
 	}
 }
 

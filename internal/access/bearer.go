@@ -3,6 +3,7 @@ package access
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 )
@@ -32,7 +33,7 @@ func (d *Dialogue) bearerNext(words []byte) (answer []byte, done bool, err error
 		err = errors.New("access: the client wants to be " + as + ", and its token is of " + user)
 	}
 	if err != nil {
-		d.bearer.refused, d.why = true, err
+		d.bearer.refused, d.why = true, fmt.Errorf("%.500s", err.Error()) // It may quote a stranger, at any length.
 		return []byte(`{"status":"invalid_token"}`), false, nil
 	}
 	d.user, d.bearer.until = user, until
@@ -42,12 +43,12 @@ func (d *Dialogue) bearerNext(words []byte) (answer []byte, done bool, err error
 // readBearer reads n,a=WHO,^Aauth=Bearer TOKEN^A…^A^A.
 func readBearer(words []byte) (token, as string, err error) {
 	header, rest, ok := bytes.Cut(words, []byte{1})
-	parts := strings.Split(string(header), ",")
+	parts := strings.SplitN(string(header), ",", 4)
 	if !ok || len(parts) != 3 || parts[0] != "n" || parts[2] != "" || !bytes.HasSuffix(rest, []byte{1, 1}) && !bytes.Equal(rest, []byte{1}) {
 		return "", "", errNotBearer
 	}
 	as = strings.NewReplacer("=2C", ",", "=3D", "=").Replace(strings.TrimPrefix(parts[1], "a="))
-	for _, pair := range strings.Split(string(rest), "\x01") {
+	for pair := range strings.SplitSeq(string(rest), "\x01") {
 		if key, value, _ := strings.Cut(pair, "="); key == "auth" {
 			kind, text, _ := strings.Cut(value, " ")
 			if strings.EqualFold(kind, "Bearer") {

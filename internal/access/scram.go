@@ -11,7 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
-	"hash/maphash"
+	"hash/fnv"
 	"strings"
 )
 
@@ -29,6 +29,10 @@ type scram struct {
 	keys                Keys
 }
 
+// maxScram bounds a message in bytes, for the first is kept until the second comes: a name of 4 KiB, and more than any
+// client's nonce.
+const maxScram = 5 << 10
+
 var errScram = errors.New("access: not what SCRAM says")
 
 func newScram(mechanism string, find func(user string, isToken bool) Keys) *scram {
@@ -41,6 +45,9 @@ func newScram(mechanism string, find func(user string, isToken bool) Keys) *scra
 
 // next answers a message. After the second one without an error the client is s.user.
 func (s *scram) next(words string) (answer string, done bool, err error) {
+	if len(words) > maxScram {
+		return "", false, errScram
+	}
 	if s.exchanged == "" {
 		answer, err = s.first(words)
 		return answer, false, err
@@ -115,33 +122,42 @@ func (s *scram) mac(key []byte, text string) []byte {
 	return m.Sum(nil)
 }
 
-// seed chooses for whom each name that nobody has is taken.
-var seed = maphash.MakeSeed()
-
 // Whose salts are made of which letters: those of our commands, and of Kafka's tools.
 const (
 	ourSalts   = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 	kafkaSalts = "0123456789abcdefghijklmnopqrstuvwxyz"
 )
 
-// nobody are keys that no password fits, the same ones each time. They look like those of some user who exists: as
-// many rounds, and a salt of the same kind.
+// likeness chooses the user whom a name that nobody has is made to look like. All nodes choose the same one, and users
+// that come and go change that for few names (rendezvous hashing).
+func (u *Users) likeness(mechanism, user string) Keys {
+	like, best := Keys{Salt: []byte(ourSalts[:26]), Iterations: 8192}, uint64(0)
+	if u.Others == nil {
+		return like
+	}
+	name := sha256.Sum256([]byte(u.Cluster + user))
+	u.Others(mechanism, func(other string, k Keys) {
+		h := fnv.New64a()
+		h.Write([]byte(other))
+		h.Write(name[:8])
+		if n := h.Sum64(); n >= best {
+			like, best = k, n
+		}
+	})
+	return like
+}
+
+// nobody are keys that no password fits. They look like those of some user who exists: as many rounds, and a salt of
+// the same kind, which like a real one is the same on all nodes and after a restart. Nothing that comes of a password
+// may go into it: strangers could try guesses against it at home.
 func (u *Users) nobody(mechanism, user string) Keys {
-	text := func(what string) []byte {
-		m := hmac.New(sha512.New, u.Secret)
-		fmt.Fprintf(m, "%s\x00%s\x00%s", what, mechanism, user)
+	like := u.likeness(mechanism, user)
+	text := func(secret []byte, what string) []byte {
+		m := hmac.New(sha512.New, secret)
+		fmt.Fprintf(m, "%s\x00%s\x00%x\x00%s", what, mechanism, like.Salt, user)
 		return m.Sum(nil)
 	}
-	like, best := Keys{Salt: make([]byte, 26), Iterations: 8192}, uint64(0)
-	copy(like.Salt, ourSalts)
-	if u.Others != nil {
-		u.Others(mechanism, func(other string, k Keys) {
-			if n := maphash.String(seed, other+"\x00"+user); n >= best {
-				like, best = k, n
-			}
-		})
-	}
-	salt := text("salt")
+	salt := text([]byte(u.Cluster), "salt")
 	salt = salt[:min(len(salt), len(like.Salt))]
 	for _, letters := range []string{ourSalts, kafkaSalts} {
 		if !bytes.ContainsFunc(like.Salt, func(r rune) bool { return !strings.ContainsRune(letters, r) }) {
@@ -151,7 +167,7 @@ func (u *Users) nobody(mechanism, user string) Keys {
 			break
 		}
 	}
-	key := text("key")
+	key := text(u.Secret, "key")
 	if mechanism == ScramSHA256 {
 		key = key[:sha256.Size]
 	}

@@ -39,19 +39,29 @@ type login struct {
 func (a *API) newLogin(ctx context.Context, c *listener.Conn, name string) *login {
 	image := a.opts.Metadata.Image()
 	l := &login{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
-	l.users = access.Users{Plain: l.settings.Plain, Secret: a.secret, Token: a.tokensOf(ctx, name, l.settings.Tokens), Scram: func(mechanism, user string) (access.Keys, bool) {
-		k := a.opts.Metadata.Image().ScramKeys(user, scramNumber(mechanism))
-		if k == nil {
-			return access.Keys{}, false
-		}
-		return access.Keys{Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int(k.Iterations)}, true
-	}, Delegated: a.delegated, Others: func(mechanism string, each func(user string, k access.Keys)) {
-		a.opts.Metadata.Image().ScramCredentials(scramNumber(mechanism), func(k *wire.UserScramCredentialRecord) {
-			each(k.Name, access.Keys{Salt: k.Salt, Iterations: int(k.Iterations)})
-		})
-	}}
+	l.users = access.Users{
+		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID, Token: a.tokensOf(ctx, name, l.settings.Tokens),
+		Scram: a.scramKeysOf, Delegated: a.delegated, Others: a.eachScramUser,
+	}
 	c.Bound(l.settings.MaxBytes, loginPatience)
 	return l
+}
+
+// eachScramUser calls each for every user of a mechanism.
+func (a *API) eachScramUser(mechanism string, each func(user string, k access.Keys)) {
+	a.opts.Metadata.Image().ScramCredentials(scramNumber(mechanism), func(k *wire.UserScramCredentialRecord) {
+		each(k.Name, access.Keys{Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int(k.Iterations)})
+	})
+}
+
+// scramKeysOf looks at all users, also after it has found one: the time must not tell that it has.
+func (a *API) scramKeysOf(mechanism, user string) (keys access.Keys, found bool) {
+	a.eachScramUser(mechanism, func(name string, k access.Keys) {
+		if name == user {
+			keys, found = k, true
+		}
+	})
+	return keys, found
 }
 
 // delegated finds a delegation token that counts, whose it is and until when.
@@ -98,6 +108,10 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 	r, l := wire.NewSaslHandshakeResponse(), s.login
 	if l == nil || l.known && l.until.IsZero() {
 		r.ErrorCode = int16(wire.IllegalSaslState)
+		return r
+	}
+	if l.dialogue != nil { // Who could begin anew would try token after token without the pause.
+		l.refused, r.ErrorCode = true, int16(wire.IllegalSaslState)
 		return r
 	}
 	l.settings = s.configs.In(s.opts.Metadata.Image()).Logins(s.listener) // A password may have changed since the last login.
