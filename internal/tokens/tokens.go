@@ -150,9 +150,9 @@ func (j *Judge) take(keys *jose.JSONWebKeySet, err error) {
 // load reads keys from a file, or asks for them.
 func load(ctx context.Context, url string) (*jose.JSONWebKeySet, error) {
 	var text []byte
-	if file, ok := strings.CutPrefix(url, "file://"); ok {
+	if file, ok := strings.CutPrefix(url, "file:"); ok { // Java writes file:/etc/keys.json.
 		var err error
-		if text, err = os.ReadFile(file); err != nil {
+		if text, err = os.ReadFile(strings.TrimPrefix(file, "//")); err != nil {
 			return nil, err
 		}
 	} else {

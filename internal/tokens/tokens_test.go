@@ -67,7 +67,7 @@ func TestUser(t *testing.T) {
 	i.add("one")
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 	j := New(&config.Tokens{
-		KeysURL: "file://" + i.file, Issuer: "https://castle", Audiences: []string{"letters", "diary"}, UserClaim: "sub", Skew: 30 * time.Second, Refresh: time.Hour,
+		KeysURL: "file:" + i.file, Issuer: "https://castle", Audiences: []string{"letters", "diary"}, UserClaim: "sub", Skew: 30 * time.Second, Refresh: time.Hour,
 	}, func() time.Time { return now })
 	good := func(change map[string]any) map[string]any {
 		c := map[string]any{"iss": "https://castle", "aud": "letters", "sub": "olga", "iat": now.Unix(), "exp": now.Add(time.Minute).Unix()}
