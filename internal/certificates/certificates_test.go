@@ -61,7 +61,7 @@ func TestKeystores(t *testing.T) {
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Trusted: "x"}, "ssl.truststore.certificates: it has no certificate")
 }
 
-func readText(t *testing.T, file string) string {
+func readText(t testing.TB, file string) string {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {

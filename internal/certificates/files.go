@@ -2,6 +2,7 @@ package certificates
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/sha1"
 	"crypto/tls"
@@ -15,7 +16,6 @@ import (
 	"slices"
 
 	jks "github.com/pavlo-v-chernykh/keystore-go/v4"
-	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/barnabas-log/barnabas/internal/bom"
@@ -40,6 +40,31 @@ func formOf(text []byte) form {
 		return asPKCS12
 	}
 	return asPEM
+}
+
+// ReadKeys reads a keystore of a client, in any form.
+func ReadKeys(text []byte, password, keyPassword string) ([]tls.Certificate, error) {
+	all, err := keys(text, password, cmp.Or(keyPassword, password))
+	for i := 0; err == nil && i < len(all); i++ {
+		err = fits(&all[i])
+	}
+	return all, err
+}
+
+// ReadRoots reads a truststore of a client, in any form. In a bundle of PEM one that cannot be read harms no other.
+func ReadRoots(text []byte, password string) (*x509.CertPool, error) {
+	roots := x509.NewCertPool()
+	if roots.AppendCertsFromPEM(text) {
+		return roots, nil
+	}
+	all, err := trusted(text, password)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		roots.AddCert(c)
+	}
+	return roots, nil
 }
 
 // keys reads private keys with their certificates.
@@ -139,7 +164,7 @@ func keyOfPEM(text []byte, password string) (tls.Certificate, error) {
 		case "PRIVATE KEY":
 			c.PrivateKey, err = x509.ParsePKCS8PrivateKey(b.Bytes)
 		case "ENCRYPTED PRIVATE KEY":
-			c.PrivateKey, err = pkcs8.ParsePKCS8PrivateKey(b.Bytes, []byte(password))
+			c.PrivateKey, err = decryptKey(b.Bytes, password)
 		case "RSA PRIVATE KEY":
 			c.PrivateKey, err = x509.ParsePKCS1PrivateKey(b.Bytes)
 		case "EC PRIVATE KEY":
@@ -160,17 +185,40 @@ func keyOfPEM(text []byte, password string) (tls.Certificate, error) {
 	return c, nil
 }
 
-// trusted reads certificates of authorities.
+// trustedOfPKCS12 reads a truststore, which may be a keystore, too. There keytool writes the key's chain first, and
+// then those who are trusted.
+func trustedOfPKCS12(text []byte, password string) ([]*x509.Certificate, error) {
+	all, err := pkcs12.DecodeTrustStore(text, password)
+	if err == nil {
+		return all, nil
+	}
+	_, own, rest, notKeys := pkcs12.DecodeChain(text, password)
+	if notKeys != nil {
+		return nil, err
+	}
+	for last := own; len(rest) > 0 && !bytes.Equal(last.RawIssuer, last.RawSubject) && bytes.Equal(last.RawIssuer, rest[0].RawSubject); {
+		last, rest = rest[0], rest[1:]
+	}
+	return append(rest, own), nil
+}
+
+// trusted reads certificates of authorities. Of a private key in a store Java trusts its own certificate, and not who
+// signed that.
 func trusted(text []byte, password string) (all []*x509.Certificate, err error) {
 	switch formOf(text) {
 	case asPKCS12:
-		all, err = pkcs12.DecodeTrustStore(text, password)
+		all, err = trustedOfPKCS12(text, password)
 	case asJKS:
 		store, e := openJKS(text, password)
 		if e != nil {
 			return nil, e
 		}
 		for _, alias := range store.Aliases() {
+			if chain, e := store.GetPrivateKeyEntryCertificateChain(alias); e == nil && len(chain) > 0 {
+				if own, e := x509.ParseCertificate(chain[0].Content); e == nil {
+					all = append(all, own)
+				}
+			}
 			if !store.IsTrustedCertificateEntry(alias) {
 				continue
 			}
@@ -201,6 +249,9 @@ func trusted(text []byte, password string) (all []*x509.Certificate, err error) 
 
 // fits checks that a certificate is that of its key.
 func fits(c *tls.Certificate) error {
+	if len(c.Certificate) == 0 {
+		return errors.New("the private key has no certificate")
+	}
 	leaf, err := x509.ParseCertificate(c.Certificate[0])
 	if err != nil {
 		return err
