@@ -103,6 +103,7 @@ func (f *clientFlags) logIn() error {
 		}
 		l = login{
 			TLS: l.TLS || found.TLS, CA: cmp.Or(l.CA, found.CA), Cert: cmp.Or(l.Cert, found.Cert), Key: cmp.Or(l.Key, found.Key), AnyHost: found.AnyHost,
+			CAPassword: found.CAPassword, StorePassword: found.StorePassword, KeyPassword: found.KeyPassword,
 			SASL: cmp.Or(l.SASL, found.SASL), User: cmp.Or(l.User, found.User), Password: found.Password, Token: found.Token, Delegated: found.Delegated,
 			Registry: cmp.Or(l.Registry, found.Registry),
 		}

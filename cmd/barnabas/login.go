@@ -18,6 +18,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/bom"
+	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/sasl"
 )
@@ -27,10 +28,12 @@ import (
 type login struct {
 	Brokers []string `yaml:"brokers"`
 	TLS     bool     `yaml:"tls"`
-	// CA, Cert and Key are files in PEM. Each of them asks for TLS.
+	// CA, Cert and Key are files in PEM, PKCS12 or JKS. Each of them asks for TLS.
 	CA   string `yaml:"ca"`
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
+	// The passwords of those files come from properties.
+	CAPassword, StorePassword, KeyPassword string `yaml:"-"`
 	// AnyHost takes certificates that are for other names.
 	AnyHost  bool   `yaml:"any-host"`
 	SASL     string `yaml:"sasl"`
@@ -114,26 +117,43 @@ func (l *login) tls() (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.RootCAs = x509.NewCertPool()
-		if !c.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s has no certificate in PEM", l.CA)
+		if c.RootCAs, err = certificates.ReadRoots(text, l.CAPassword); err != nil {
+			return nil, fmt.Errorf("%s: %w", l.CA, err)
 		}
 	}
 	if (l.Cert == "") != (l.Key == "") {
 		return nil, usage("a client's certificate and its key belong together: want --cert and --key")
 	}
 	if l.Cert != "" {
-		pair, err := tls.LoadX509KeyPair(l.Cert, l.Key)
-		if err != nil {
+		var err error
+		if c.Certificates, err = l.keys(); err != nil {
 			return nil, fmt.Errorf("%s: %w", l.Cert, err)
 		}
-		c.Certificates = []tls.Certificate{pair}
 	}
 	if l.AnyHost { // The chain is checked all the same.
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s, c.RootCAs) }
 	}
 	return c, nil
+}
+
+// keys reads the client's certificate and key: two files in PEM, or one in any form.
+func (l *login) keys() ([]tls.Certificate, error) {
+	text, err := os.ReadFile(l.Cert)
+	if err != nil {
+		return nil, err
+	}
+	key, err := os.ReadFile(l.Key)
+	if err != nil {
+		return nil, err
+	}
+	if pair, err := tls.X509KeyPair(text, key); err == nil {
+		return []tls.Certificate{pair}, nil
+	}
+	if l.Key != l.Cert {
+		text = append(text, key...)
+	}
+	return certificates.ReadKeys(text, l.StorePassword, l.KeyPassword)
 }
 
 // verifyChain is what TLS checks by itself, but for the name.
@@ -217,12 +237,7 @@ func loginOf(values map[string]string) (*login, error) {
 	}
 	if l.TLS {
 		l.CA, l.Cert, l.Key = first("ssl.truststore.location", "ssl.ca.location"), first("ssl.keystore.location", "ssl.certificate.location"), first("ssl.key.location")
-		for _, key := range []string{"ssl.truststore.type", "ssl.keystore.type"} {
-			location := values[strings.Replace(key, "type", "location", 1)]
-			if kind := strings.ToUpper(values[key]); location != "" && kind != "PEM" {
-				return nil, fmt.Errorf("%s: want a file in PEM, with %s=PEM; keytool and openssl make one of a keystore", location, key)
-			}
-		}
+		l.CAPassword, l.StorePassword, l.KeyPassword = values["ssl.truststore.password"], values["ssl.keystore.password"], values["ssl.key.password"]
 		if l.Cert != "" && l.Key == "" { // Kafka has both in one file.
 			l.Key = l.Cert
 		}
@@ -235,11 +250,11 @@ func loginOf(values map[string]string) (*login, error) {
 // ofJAAS is a value of a line such as
 // org.apache.kafka.common.security.plain.PlainLoginModule required username="olga" password="…";
 func ofJAAS(line, name string) string {
-	m := regexp.MustCompile(`\b` + name + `\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s;]+))`).FindStringSubmatch(line)
+	m := regexp.MustCompile(`\b` + name + `\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;]+))`).FindStringSubmatch(line)
 	if m == nil {
 		return ""
 	}
-	return regexp.MustCompile(`\\(.)`).ReplaceAllString(m[1], "$1") + m[2]
+	return regexp.MustCompile(`\\(.)`).ReplaceAllString(m[1]+m[2], "$1") + m[3]
 }
 
 // relativeTo makes files of a login those of the directory in which it was found.

@@ -43,7 +43,8 @@ func TestLoginOfProperties(t *testing.T) {
 	f("security.protocol=sasl_plaintext\nsasl.mechanisms=PLAIN\nsasl.username=olga\nsasl.password=x", login{SASL: "PLAIN", User: "olga", Password: "x"}, "")
 	f("security.protocol=SSL\nssl.ca.location=ca.pem\nssl.certificate.location=c.pem\nssl.key.location=k.pem", login{TLS: true, CA: "ca.pem", Cert: "c.pem", Key: "k.pem"}, "")
 	f("security.protocol=SSL\nssl.truststore.location=ca.pem\nssl.truststore.type=PEM\nssl.endpoint.identification.algorithm=", login{TLS: true, CA: "ca.pem", AnyHost: true}, "")
-	f("security.protocol=SSL\nssl.truststore.location=ca.jks", login{}, "PEM")
+	f("security.protocol=SSL\nssl.truststore.location=ca.jks", login{TLS: true, CA: "ca.jks"}, "")
+	f("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+module+`username='olga' password='a "b';`, login{SASL: "PLAIN", User: "olga", Password: `a "b`}, "")
 	f("security.protocol=TLS", login{}, "want PLAINTEXT")
 }
 

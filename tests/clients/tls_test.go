@@ -126,3 +126,21 @@ func TestTLS(t *testing.T) {
 		}
 	})
 }
+
+// TestClientStores has our command take the keystores that Kafka's tools and kcat are given.
+func TestClientStores(t *testing.T) {
+	t.Parallel()
+	at, ca := certificates(t)
+	n := node.Start(t, "listeners=SSL://127.0.0.1:0", "ssl.client.auth=required", "ssl.keystore.location="+at("server.pem"), "ssl.truststore.location="+ca)
+	f := func(lines ...string) {
+		t.Helper()
+		file := filepath.Join(t.TempDir(), "client.properties")
+		if err := os.WriteFile(file, []byte("security.protocol=SSL\n"+strings.Join(lines, "\n")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		run(t, "", node.Binary(t), "topic", "list", "-b", n.Addr, "--command-config", file)
+	}
+	f("ssl.truststore.location="+at("server.jks"), "ssl.keystore.location="+at("server.jks"), "ssl.keystore.password=castle1", "ssl.key.password=village2")
+	f("ssl.truststore.location="+at("server.p12"), "ssl.truststore.password=castle1", "ssl.keystore.location="+at("server.p12"), "ssl.keystore.password=castle1")
+	f("ssl.ca.location="+ca, "ssl.certificate.location="+ca, "ssl.key.location="+at("encrypted.pem"), "ssl.key.password=village2")
+}
