@@ -150,6 +150,7 @@ func logHandler(w io.Writer, cfg *config.Broker) slog.Handler {
 func serve(cmd *cobra.Command, f *serveFlags) error {
 	began := time.Now()
 	outliveReaders()
+	forbidCore()
 	cfg, warnings, err := config.Load(f.sources())
 	if err != nil {
 		return &usageError{err}
