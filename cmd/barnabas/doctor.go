@@ -62,7 +62,7 @@ func newDoctorCmd() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check a machine and a broker, and say what to change",
 		Long: `Check the machine this runs on, and the broker that --brokers names: limits of open files, memory, clock, speed and honesty of the
-disks, how full they are, and whether clients can reach every address that the brokers tell them.
+disks, how full they are, whether clients can reach every address that the brokers tell them, and which ports are open to everybody.
 
 Directories are those of --data-dir, else those of the broker if it runs on this machine. Disks are measured with small writes and
 up to 64 MiB in a file that has no name. Without a broker it looks at the machine alone.

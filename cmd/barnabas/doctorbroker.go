@@ -80,22 +80,11 @@ func (d *doctor) checkNode(ctx context.Context, s *statusRun, n *seenNode) {
 		d.checkAPIs(ctx, s.m, n.ID)
 	}
 	_ = d.within(ctx, func(ctx context.Context) (err error) {
-		settings := brokerSettings(ctx, s.m, n.ID)
-		d.checkAccess(check, n, settings)
+		settings := settingsAndSecrets(ctx, s.m, n.ID)
+		d.checkAccess(check, settings)
 		n.metrics, err = nodeMetrics(ctx, &n.nodeStatus, settings)
 		return err // Not having them is no finding: many hide them on purpose.
 	})
-}
-
-// checkAccess tells of a node that has let the doctor in without asking who he is, and might do so with others.
-func (d *doctor) checkAccess(check string, n *seenNode, settings map[string]string) {
-	host, _, err := net.SplitHostPort(n.Address)
-	ip := net.ParseIP(host)
-	isNear := err != nil || host == "localhost" || ip != nil && ip.IsLoopback()
-	if _, told := settings["listeners"]; !told || isNear || settings["authorizer.class.name"] != "" || d.flags.login.User != "" || d.flags.login.Cert != "" {
-		return
-	}
-	d.note(check, "have clients log in, or say who may do what: docs/operating/tls.md and access.md", "whoever reaches %s may read and change everything", n.Address)
 }
 
 func (d *doctor) checkNodeDir(check string, x dirStatus) {

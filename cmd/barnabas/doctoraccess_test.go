@@ -1,0 +1,61 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+)
+
+// What a doctor calls open, by what a broker tells of its settings.
+func TestWhatIsOpen(t *testing.T) {
+	f := func(want string, options ...string) {
+		t.Helper()
+		cfg, _, err := config.Load(config.Sources{Options: options})
+		if err != nil {
+			t.Fatal(err)
+		}
+		settings := map[string]string{}
+		for _, e := range config.DescribeBroker(cfg) {
+			if e.Value != nil {
+				settings[e.Name] = *e.Value
+			} else if e.Source != config.Default {
+				settings[e.Name] = ""
+			}
+		}
+		d := newTestDoctor()
+		d.checkAccess("node 1", settings)
+		var found []string
+		for _, x := range d.findings {
+			found = append(found, x.Found)
+		}
+		if !regexp.MustCompile("^" + want + "$").MatchString(strings.Join(found, "\n")) {
+			t.Errorf("%q: %q, want %q", options, found, want)
+		}
+	}
+	const rules, keys = "authorizer.class.name=" + config.StandardAuthorizer, "ssl.keystore.location=broker.pem"
+	f("")
+	f("whoever reaches PLAINTEXT://:9092 may read and change everything\n.* records can be read on the way", "listeners=SSL://127.0.0.1:9093,PLAINTEXT://:9092", keys)
+	f("whoever .* everything", "listeners=SSL://:9093", keys, "ssl.client.auth=requested")
+	f("whoever .* everything", "listeners=SSL://:9093", keys, rules, "super.users=User:admin;User:ANONYMOUS")
+	f("whoever .* no rule is about", "listeners=SSL://:9093", keys, rules, "allow.everyone.if.no.acl.found=true")
+	f("whoever .* ANONYMOUS or everybody", "listeners=SSL://:9093", keys, rules)
+	f("every user of OUT://:9093 .*", "listeners=OUT://:9093", "listener.security.protocol.map=OUT:SSL", keys, "listener.name.out.ssl.client.auth=required")
+	f(".* heeds rules", "listeners=SASL_SSL://:9093", keys, rules, "sasl.enabled.mechanisms=SCRAM-SHA-512")
+	f(".* passwords or tokens.*", "listeners=SASL_PLAINTEXT://:9093", rules, "sasl.enabled.mechanisms=PLAIN", `listener.name.sasl_plaintext.plain.sasl.jaas.config=M required user_a="b";`)
+	f("whoever reaches 0.0.0.0:9644 sees metrics.*", "http.listen=0.0.0.0:9644")
+	f("", "http.listen=0.0.0.0:9644", "http.login=olga:castle")
+}
+
+// A secret that is set is known to be, without its value.
+func TestSecretIsSet(t *testing.T) {
+	t.Parallel()
+	m := (&clientFlags{brokers: []string{runBroker(t, t.Cleanup, t.TempDir(), "-o", "http.login=olga:castle")}}).open()
+	defer m.Close()
+	settings := settingsAndSecrets(t.Context(), m, 1)
+	_, other := settings["ssl.key.password"]
+	if value, set := settings["http.login"]; !set || value != "" || other {
+		t.Errorf("http.login: %q, %t; ssl.key.password: %t", value, set, other)
+	}
+}
