@@ -1,0 +1,122 @@
+package broker
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// shortLived makes a key and a certificate that count from now on, also as PEM. Without a signer it is an authority's.
+func shortLived(t testing.TB, name string, life time.Duration, signer *tls.Certificate) (tls.Certificate, []byte) {
+	t.Helper()
+	public, key, _ := ed25519.GenerateKey(nil) // The system's randomness does not fail.
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotBefore: time.Now(), NotAfter: time.Now().Add(life), IsCA: signer == nil, BasicConstraintsValid: true,
+	}
+	if signer == nil {
+		signer = &tls.Certificate{Leaf: template, PrivateKey: key}
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, signer.Leaf, public, signer.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	private, _ := x509.MarshalPKCS8PrivateKey(key) // It is read again below.
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	c, err := tls.X509KeyPair(text, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, text
+}
+
+// TestCertificatesExpire: while certificates of both sides end and are renewed, a producer of the first hour writes
+// on, and new ones get in exactly while both are good, also those who resume a session.
+func TestCertificatesExpire(t *testing.T) {
+	dir := t.TempDir()
+	inWorld(t, nil, func(w *world) {
+		write := func(name string, text []byte) string {
+			file := filepath.Join(dir, name)
+			if err := errors.Join(os.WriteFile(file, text, 0o600), os.Chtimes(file, time.Now(), time.Now())); err != nil {
+				w.t.Fatal(err)
+			}
+			return file
+		}
+		authority, text := shortLived(w.t, "count", time.Hour, nil)
+		renew := func() string {
+			_, text := shortLived(w.t, "castle", time.Minute, &authority)
+			return write("broker.pem", text)
+		}
+		const ssl = "listener.name.ssl.ssl."
+		w.alter(ofBroker, "1", ssl+"keystore.location="+renew(), ssl+"truststore.location="+write("ca.pem", text), ssl+"client.auth=required")
+		w.alter(ofBroker, "1", "listeners=PLAINTEXT://"+usual+",SSL://127.0.0.1:9093")
+		w.create("letters")
+		synctest.Wait()
+
+		olga, _ := shortLived(w.t, "olga", 165*time.Second, &authority)
+		o := &tls.Config{ServerName: "castle", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{olga}, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+		o.RootCAs.AddCert(authority.Leaf)
+		dial := func() *client {
+			c := w.dialFrom(local, "127.0.0.1:9093")
+			c.conn = tls.Client(readAhead(c.conn), o)
+			return c
+		}
+		next := int64(0)
+		produce := func(c *client) {
+			q := produceTo("letters", w.records(record.BuilderOptions{}, strings.Repeat("v", 40_000)))
+			if r := askAt[*wire.ProduceResponse](c, q, 9).Responses[0].PartitionResponses[0]; r.ErrorCode != 0 || r.BaseOffset != next {
+				w.t.Fatalf("record %d: %+v", next, r)
+			}
+			next++
+		}
+		first := dial()
+		defer first.conn.Close()
+		produce(first)
+		during := func(steps int, getsIn bool, what string) {
+			for i := range steps {
+				time.Sleep(7 * time.Second)
+				produce(first)
+				c := dial()
+				if c.lives() != getsIn {
+					w.t.Fatalf("%s, step %d: gets in: %t", what, i, !getsIn)
+				} else if getsIn {
+					produce(c)
+				}
+				c.conn.Close()
+			}
+		}
+		during(5, true, "new")
+		write("broker.pem", []byte("-----BEGIN"))
+		during(1, true, "half written")
+		renew()
+		during(8, true, "renewed in time")
+		during(3, false, "the broker's has ended")
+		renew()
+		during(6, true, "renewed late")
+		during(1, false, "the client's has ended")
+		o.Certificates[0], _ = shortLived(w.t, "olga", time.Minute, &authority)
+		during(1, true, "the client's is renewed")
+	})
+}
+
+// readAhead gives a pipe what a socket has: both sides may write at once, as they do when a handshake fails.
+func readAhead(c net.Conn) net.Conn {
+	near, far := net.Pipe()
+	go func() { _, _ = io.Copy(c, far); c.Close() }()
+	go func() { _, _ = io.Copy(far, c); far.Close() }()
+	return near
+}
