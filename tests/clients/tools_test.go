@@ -18,6 +18,7 @@ import (
 // other in one Java machine.
 type toolScript struct {
 	addr  string
+	flags []string // Of the Java machine.
 	calls []toolCall
 }
 
@@ -54,7 +55,7 @@ func (s *toolScript) run(t *testing.T) {
 	for _, c := range s.calls {
 		in.WriteString(strings.Join(c.words, "\t") + "\n")
 	}
-	printed := run(t, in.String(), java, slices.Concat(jvm, []string{"-Dlog4j2.level=ERROR", "-cp", dir + string(os.PathListSeparator) + jars, "Tools"})...)
+	printed := run(t, in.String(), java, slices.Concat(jvm, s.flags, []string{"-Dlog4j2.level=ERROR", "-cp", dir + string(os.PathListSeparator) + jars, "Tools"})...)
 	s.judge(t, printed)
 }
 

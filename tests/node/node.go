@@ -32,8 +32,9 @@ const patience = time.Minute
 
 // Node is one broker, started again after it has ended.
 type Node struct {
-	Addr string // host:port, the same after each start.
-	Data string // Its data directory: one directory per partition in it.
+	Addr  string   // host:port, the same after each start.
+	Addrs []string // Of all listeners, in their order. Not of Apache Kafka.
+	Data  string   // Its data directory: one directory per partition in it.
 	// Program is the binary that the next start runs; "" is the one under test.
 	Program string
 
@@ -123,7 +124,7 @@ func (n *Node) Again() {
 }
 
 // ready is what serve prints once it takes connections.
-var ready = regexp.MustCompile(`ready on ([^\s,]+:\d+)`)
+var ready = regexp.MustCompile(`ready on (\S+:\d+)`)
 
 func (n *Node) awaitReady(out io.Reader) {
 	n.t.Helper()
@@ -141,7 +142,8 @@ func (n *Node) awaitReady(out io.Reader) {
 		if a == "" {
 			n.t.Fatalf("the broker ended: %v\n%s", n.process.Wait(), n.log.tail())
 		}
-		n.Addr = a
+		n.Addrs = strings.Split(a, ",")
+		n.Addr = n.Addrs[0]
 	case <-time.After(patience):
 		n.Kill()
 		n.t.Fatalf("the broker is not ready after %v\n%s", patience, n.log.tail())
@@ -166,6 +168,9 @@ func (n *Node) startPeer() {
 	}
 	n.Addr = n.peer.Addr
 }
+
+// Log is the end of what the broker has said: 64 KiB.
+func (n *Node) Log() string { return n.log.tail() }
 
 // PID is the broker's process id, or 0 where Apache Kafka runs.
 func (n *Node) PID() int {
