@@ -24,10 +24,11 @@ const (
 // clients are the good ones. They notice every error, also those that a client
 // would hide by trying again.
 type clients struct {
-	t       *testing.T
-	running sync.WaitGroup
-	stop    atomic.Bool
-	ended   context.CancelFunc
+	t        *testing.T
+	patience time.Duration
+	running  sync.WaitGroup
+	stop     atomic.Bool
+	ended    context.CancelFunc
 
 	produced, consumed atomic.Int64
 	slowest            [2]atomic.Int64 // Nanoseconds: of a produce request; from produce to consume.
@@ -53,9 +54,9 @@ func (c *clients) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) 
 	}
 }
 
-func startClients(t *testing.T, addr string) *clients {
+func startClients(t *testing.T, addr string, patience time.Duration) *clients {
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &clients{t: t, ended: cancel}
+	c := &clients{t: t, ended: cancel, patience: patience}
 	for i := range int32(pairs) {
 		c.running.Go(func() { c.produce(ctx, addr, i) })
 		c.running.Go(func() { c.consume(ctx, addr, i) })
@@ -79,7 +80,7 @@ func (c *clients) slow(which int, d time.Duration, what string) {
 			break
 		}
 	}
-	if d > atMost {
+	if d > c.patience {
 		c.t.Errorf("a good client waited %v %s", d, what)
 	}
 }

@@ -70,7 +70,7 @@ func TestStorm(t *testing.T) {
 		}
 	}
 
-	good := startClients(t, n.Addr)
+	good := startClients(t, n.Addr, atMost)
 	a := &attack{addr: n.Addr}
 	a.run(t, seed, 200, false, badBatch) // Opens what stays open.
 	for _, b := range bombs(t) {         // And the decoders that any client of that codec leaves warm.
