@@ -6,10 +6,16 @@ import (
 	"crypto/cipher"
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/hmac"
+	"crypto/pbkdf2"
 	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/base64"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -17,8 +23,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
@@ -40,7 +48,11 @@ func compareSecure() error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("AES-128-GCM alone: %.3f CPU-s/GB\n", cipher)
+	openssl, err := opensslSpeed()
+	if err != nil {
+		return err
+	}
+	fmt.Printf("AES-128-GCM alone: %.3f CPU-s/GB by openssl speed, %.3f in Go\n", openssl, cipher)
 	ours, err := startGuarded(file, true)
 	if err != nil {
 		return err
@@ -53,8 +65,10 @@ func compareSecure() error {
 			return err
 		}
 		defer theirs.plain.stop()
-		if _, err := theirs.encrypted.measure(load{args: []string{"produce", "--tls", "--ca", file}, bytes: 2e9}); err != nil { // Warm.
-			return err
+		for _, verb := range []string{"produce", "consume"} { // Warm.
+			if _, err := theirs.encrypted.measure(load{args: []string{verb, "--tls", "--ca", file}, bytes: 2e9}); err != nil {
+				return err
+			}
 		}
 		brokers = append(brokers, theirs)
 	}
@@ -65,6 +79,7 @@ func compareSecure() error {
 		fmt.Println(l.name)
 		secret := l
 		secret.args = append(slices.Clone(l.args), "--tls", "--ca", file)
+		var first row
 		for _, b := range brokers {
 			time.Sleep(settle)
 			without, err := b.plain.measure(l)
@@ -76,7 +91,14 @@ func compareSecure() error {
 			if err != nil {
 				return err
 			}
-			fmt.Printf("  %-9s plain %.3f, TLS %.3f CPU-s/GB: %.2f × plain and AES together\n", b.plain.name, without.BrokerCPU, with.BrokerCPU, with.BrokerCPU/(without.BrokerCPU+cipher))
+			fmt.Printf("  %-9s plain %.3f, TLS %.3f CPU-s/GB at %.0f MB/s: %.2f × plain and openssl together (%.2f × with Go's AES)", b.plain.name,
+				without.BrokerCPU, with.BrokerCPU, with.MBps, with.BrokerCPU/(without.BrokerCPU+openssl), with.BrokerCPU/(without.BrokerCPU+cipher))
+			if b.plain.ours {
+				first = with
+			} else {
+				fmt.Printf("   ours: %s", first.against(with))
+			}
+			fmt.Println()
 		}
 	}
 	if name := "logins"; strings.Contains(name, *only) {
@@ -125,49 +147,123 @@ func startGuarded(file string, ours bool) (g guarded, err error) {
 	return g, nil
 }
 
-// logins has users log in, one after the other on a few connections: most of the work is the client's.
+// The user who logs in, and how often a second.
+const (
+	loginUser, loginPassword = "olga", "pawn to king four"
+	loginRate                = 1000
+)
+
+// logins shows what a login costs, and what producers wait without and beside loginRate of them.
 func (g guarded) logins() error {
-	const clients, each = 8, 500
-	const user, password = "olga", "pawn to king four"
-	add := exec.Command(*program, "user", "add", user, "--password-stdin", "-b", g.plain.addr)
-	add.Stdin, add.Stderr = strings.NewReader(password), os.Stderr
+	add := exec.Command(*program, "user", "add", loginUser, "--password-stdin", "-b", g.plain.addr)
+	add.Stdin, add.Stderr = strings.NewReader(loginPassword), os.Stderr
 	if err := add.Run(); err != nil {
 		return err
 	}
-	node := cluster{g.login}
-	before, err := node.cpu()
+	time.Sleep(settle)
+	seconds := max(1, 8**scale)
+	rest := func() error { time.Sleep(time.Duration(seconds / 2 * float64(time.Second))); return nil }
+	var waits []row
+	produce := func() error {
+		r, err := g.plain.measure(load{ours: "durability=os", args: []string{"latency", "--rate", "10000", "--seconds", fmt.Sprint(seconds)}})
+		waits = append(waits, r)
+		return err
+	}
+	if _, _, err := g.logInDuring(produce); err != nil { // Warm.
+		return err
+	}
+	_, cost, err := g.logInDuring(rest)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	failed := make(chan error, clients)
+	if err := produce(); err != nil {
+		return err
+	}
+	rate, _, err := g.logInDuring(produce)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("  %-9s %v of the broker's CPU each: %.0f a second and core\n", g.plain.name, cost.Round(time.Microsecond), 1/cost.Seconds())
+	fmt.Printf("  %-9s records alone: %s; beside %.0f logins a second: %s\n", "", waits[1].quantiles(), rate, waits[2].quantiles())
+	return nil
+}
+
+// logInDuring connects and logs in at loginRate while f runs. It returns the rate reached, and the broker's CPU for each.
+func (g guarded) logInDuring(f func() error) (rate float64, cost time.Duration, err error) {
+	const clients = 8
+	before, err := cluster{g.login}.cpu()
+	if err != nil {
+		return 0, 0, err
+	}
 	var all sync.WaitGroup
-	for range clients {
+	var count atomic.Int64
+	var over atomic.Bool
+	errs, began := make([]error, clients), time.Now()
+	for i := range clients {
 		all.Go(func() {
-			for range each {
-				c := conn.New(g.login.addr, conn.Options{SASL: sasl.ScramSHA256(user, password)})
-				_, err := c.Version(context.Background(), wire.MetadataKey)
+			for m := new(keptScram); !over.Load() && errs[i] == nil; {
+				time.Sleep(time.Until(began.Add(time.Duration(count.Add(1)) * time.Second / loginRate)))
+				c := conn.New(g.login.addr, conn.Options{SASL: m})
+				_, errs[i] = c.Version(context.Background(), wire.MetadataKey)
 				c.Close()
-				if err != nil {
-					failed <- err
-					return
-				}
 			}
 		})
 	}
+	failed := f()
+	over.Store(true)
 	all.Wait()
-	close(failed)
-	if err := <-failed; err != nil {
-		return err
+	after, err := cluster{g.login}.cpu()
+	n := max(1, count.Load())
+	return float64(n) / time.Since(began).Seconds(), (after - before) / time.Duration(n), errors.Join(append(errs, failed, err)...)
+}
+
+// keptScram logs in by SCRAM-SHA-256, one connection at a time, and keeps its salted password: to make that for each
+// login would take all the cores that the broker is measured on.
+type keptScram struct{ salted []byte }
+
+// Name implements [sasl.Mechanism].
+func (*keptScram) Name() string { return "SCRAM-SHA-256" }
+
+// Begin implements [sasl.Mechanism].
+func (s *keptScram) Begin(context.Context) (sasl.Exchange, error) { return s, nil }
+
+// Next implements [sasl.Exchange].
+func (s *keptScram) Next(said []byte) (_ []byte, done bool, err error) {
+	const first = "n=" + loginUser + ",r=bench"
+	if len(said) == 0 {
+		return []byte("n,," + first), false, nil
 	}
-	took := time.Since(began)
-	after, err := node.cpu()
+	if said[0] == 'v' {
+		return nil, true, nil
+	}
+	nonce, salt64, rounds := "", "", 0
+	if _, err := fmt.Sscanf(strings.ReplaceAll(string(said), ",", " "), "r=%s s=%s i=%d", &nonce, &salt64, &rounds); err != nil {
+		return nil, false, err
+	}
+	if s.salted == nil {
+		salt, _ := base64.StdEncoding.DecodeString(salt64) // With a wrong one the login fails.
+		s.salted, err = pbkdf2.Key(sha256.New, loginPassword, salt, rounds, sha256.Size)
+	}
+	mac := func(key []byte, text string) []byte {
+		m := hmac.New(sha256.New, key)
+		m.Write([]byte(text))
+		return m.Sum(nil)
+	}
+	key, last := mac(s.salted, "Client Key"), "c=biws,r="+nonce
+	stored := sha256.Sum256(key)
+	subtle.XORBytes(key, key, mac(stored[:], first+","+string(said)+","+last))
+	return []byte(last + ",p=" + base64.StdEncoding.EncodeToString(key)), false, err
+}
+
+// opensslSpeed is what openssl takes to encrypt records of TLS, in CPU-seconds a gigabyte.
+func opensslSpeed() (float64, error) {
+	out, err := exec.Command("openssl", "speed", "-mr", "-seconds", "2", "-bytes", "16384", "-evp", "aes-128-gcm").Output()
 	if err != nil {
-		return err
+		return 0, fmt.Errorf("openssl speed: %w", err)
 	}
-	cost := (after - before) / (clients * each)
-	fmt.Printf("  %-9s %6.0f/s, %v of the broker's CPU each: %.0f a core\n", g.plain.name, clients*each/took.Seconds(), cost.Round(time.Microsecond), time.Second.Seconds()/cost.Seconds())
-	return nil
+	text := strings.TrimSpace(string(out)) // Ends with +F:25:AES-128-GCM:BYTES A SECOND.
+	rate, err := strconv.ParseFloat(text[strings.LastIndex(text, ":")+1:], 64)
+	return 1e9 / rate, err
 }
 
 // encryption is what the cipher of a TLS connection costs here, in CPU-seconds a gigabyte.
