@@ -82,6 +82,11 @@ func (b *Broker) awaitEntry(ctx context.Context) {
 	b.running.Go(func() { b.live(beating, in) })
 	select {
 	case <-let:
+		if hasOthers(b.quorum.Image()) { // Until its own image says so, it would leave itself out of its answers.
+			soon, cancel := context.WithTimeout(ctx, sayFirst)
+			defer cancel()
+			_ = b.cluster.CatchUp(soon) // It is in, whether it hears of that in time or not.
+		}
 	case <-time.After(entryPatience):
 		b.log("broker").Warn("the controller has not let this node in yet")
 	case <-b.opts.GiveUp: // It can be stopped from now on.
