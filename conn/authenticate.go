@@ -44,6 +44,15 @@ func (c *Conn) dial(ctx context.Context) (net.Conn, error) {
 	return secure, nil
 }
 
+// hangUp closes a connection of which nothing is left to be lost. TLS would say farewell, and wait five seconds
+// for a broker that takes nothing any more; requests have sizes, and need none.
+func hangUp(nc net.Conn) {
+	if secure, ok := nc.(*tls.Conn); ok {
+		nc = secure.NetConn()
+	}
+	_ = nc.Close()
+}
+
 // authenticate proves who we are, if the program says how (KIP-43, KIP-152).
 func (s *session) authenticate(ctx context.Context) error {
 	m := s.opts.SASL

@@ -411,7 +411,7 @@ func (s *session) fail(cause error) {
 	s.mu.Unlock()
 	if first {
 		close(s.dead)
-		_ = s.conn.Close() // Nothing is left to be lost.
+		hangUp(s.conn)
 	}
 }
 

@@ -182,6 +182,19 @@ func TestSecure(t *testing.T) {
 	})
 }
 
+// A node that reaches nobody stops without waiting until each of its connections has said farewell.
+func TestSecuredNodeStops(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		err := errors.Join(c.secure(c.seeds[0], trust.RefusePlain), w.produce(0), w.commit(0))
+		c.net.cut(way{c.nodes[1].name, ""})
+		time.Sleep(time.Second)
+		began := time.Now()
+		if err := errors.Join(err, c.nodes[1].stop()); err != nil || time.Since(began) > 10*time.Second {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
+}
+
 // A cluster goes there and back all the time while nodes crash and ways are cut: none is ever left
 // outside, and nothing is lost.
 func TestSecureInStorms(t *testing.T) {
