@@ -26,7 +26,7 @@ func newClusterSecureCmd(f *clientFlags) *cobra.Command {
 		Long: `Have nodes meet by mutual TLS, while they run and without a setting. The cluster makes a certificate authority, and each node has a certificate that renews itself.
 
 All nodes have to be up: each confirms that it accepts both, then that it dials TLS, then that it refuses plain nodes. If that is cut short the cluster works on; run it again.
-A listener that nodes have to themselves serves nobody else from then on. Those of clients stay as they are.
+If nodes meet by a listener of their own, that one serves nobody else from then on. All others stay as they are.
 
 A new node needs the setting cluster.key: see "barnabas cluster key". For another key, go back with --off and secure the cluster again.`,
 		Example: "  barnabas cluster secure\n  barnabas cluster secure --off",
@@ -55,6 +55,12 @@ func (f *clientFlags) secure(cmd *cobra.Command, on bool) error {
 		_, err := io.WriteString(out, text)
 		return err
 	})
+}
+
+// isSecured reports whether the node of a directory refuses others without the key.
+func isSecured(dir string) bool {
+	s, err := trust.Read(vfs.OS{}, dir)
+	return err == nil && s.Step == trust.RefusePlain
 }
 
 func newClusterKeyCmd(f *clientFlags) *cobra.Command {

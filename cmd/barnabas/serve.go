@@ -151,7 +151,9 @@ func serve(cmd *cobra.Command, f *serveFlags) error {
 	began := time.Now()
 	outliveReaders()
 	forbidCore()
-	cfg, warnings, err := config.Load(f.sources())
+	sources := f.sources()
+	sources.Secured = isSecured
+	cfg, warnings, err := config.Load(sources)
 	if err != nil {
 		return &usageError{err}
 	}

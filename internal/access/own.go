@@ -28,15 +28,17 @@ func NewOwn(mechanism, user, password string) *Own {
 // Is reports whether a user is that one. Nobody is a nil Own.
 func (o *Own) Is(user string) bool { return o != nil && o.user == user }
 
-// AddTo lets it log in by SCRAM, unless there is a user of its name.
+// AddTo lets it log in by SCRAM. A user of its name in the metadata does not count: with another password there
+// nodes would stay apart, and nobody could change it back.
 func (o *Own) AddTo(u *Users) {
 	others := u.Scram
-	u.Scram = func(mechanism, user string) (Keys, bool) {
+	u.Scram = func(mechanism, user string) (k Keys, found bool) {
 		if others != nil {
-			if k, ok := others(mechanism, user); ok {
-				return k, true
-			}
+			k, found = others(mechanism, user) // For everybody, or the time would tell the name.
 		}
-		return o.keys, mechanism == o.mechanism && user == o.user
+		if mechanism == o.mechanism && user == o.user {
+			return o.keys, true
+		}
+		return k, found
 	}
 }

@@ -45,6 +45,8 @@ type Options struct {
 	// Look connects to a node, as another one or this one does it, and hangs up.
 	// ECONNREFUSED says that nobody listens there.
 	Look func(ctx context.Context, by, at model.NodeID) error
+	// TakesPlain reports whether a node takes this one for a node without the cluster's key.
+	TakesPlain func(ctx context.Context, id model.NodeID) (bool, error)
 	// AskTrust is a [trust.Line] to a node, this one included. NewKey makes a key for the cluster.
 	AskTrust func(ctx context.Context, of model.NodeID, question []byte) ([]byte, error)
 	NewKey   func() []byte

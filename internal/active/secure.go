@@ -25,9 +25,10 @@ const (
 // walk is the way of a cluster to a step of package trust, under one controller.
 type walk struct {
 	*Controller
-	epoch model.Epoch
-	to    trust.Step
-	key   []byte
+	epoch  model.Epoch
+	to     trust.Step
+	key    []byte
+	turned error // Why it goes back to where it came from.
 }
 
 // Secure takes the cluster to a step, by all that lie between, and returns when every node has
@@ -43,14 +44,19 @@ func (c *Controller) Secure(ctx context.Context, to trust.Step, dry bool) error 
 		return ctx.Err()
 	}
 	epoch, _ := c.opts.Quorum.Leads()
-	w := &walk{c, epoch, to, c.opts.NewKey()}
+	w := &walk{Controller: c, epoch: epoch, to: to, key: c.opts.NewKey()}
 	for {
 		var image *metadata.Image // The newest: the last step may be decided, and not acted on here.
 		if err := c.decide(ctx, func(i *metadata.Image) []metadata.Record { image = i; return nil }); err != nil {
 			return err
 		}
-		if err := w.confirm(ctx, image); err != nil || dry || stepOf(image) == to {
-			return err
+		if err := w.confirm(ctx, image); err != nil || dry || stepOf(image) == w.to {
+			return cmp.Or(err, w.turned)
+		}
+		if stepOf(image) == trust.DialTLS && w.to < trust.DialTLS && len(image.Brokers()) > 1 {
+			if err := w.tryPlain(ctx, image); err != nil {
+				return err
+			}
 		}
 		if err := w.step(ctx, image); err != nil {
 			return err
@@ -79,6 +85,19 @@ func (w *walk) confirm(ctx context.Context, image *metadata.Image) error {
 			return fmt.Errorf("it is at %q", s.Step)
 		}
 		return nil
+	})
+}
+
+// tryPlain turns round where the key is all that nodes know each other by: one step further there would be
+// no controller to take it back.
+func (w *walk) tryPlain(ctx context.Context, image *metadata.Image) error {
+	return w.each(ctx, image, func(b *metadata.Broker, _ trust.Line) error {
+		takes, err := w.opts.TakesPlain(ctx, b.ID)
+		if err == nil && !takes {
+			w.to, w.turned = trust.RefusePlain, refusal(trust.RefusePlain, b.ID,
+				errors.New("without the key it would take no other for a node: they need a listener of their own, and with rules of access have to be super users"))
+		}
+		return err
 	})
 }
 
@@ -121,11 +140,15 @@ func (w *walk) each(ctx context.Context, image *metadata.Image, try func(*metada
 				break
 			}
 			if errors.As(err, new(hopeless)) || !wait(ctx, confirmAgain) {
-				return &controller.Refusal{Why: wire.FeatureUpdateFailed, Message: fmt.Sprintf("The cluster stays at %q because of node %d: %v.", stepOf(image), b.ID, err)}
+				return refusal(stepOf(image), b.ID, err)
 			}
 		}
 	}
 	return nil
+}
+
+func refusal(at trust.Step, by model.NodeID, why error) error {
+	return &controller.Refusal{Why: wire.FeatureUpdateFailed, Message: fmt.Sprintf("The cluster stays at %q because of node %d: %v.", at, by, why)}
 }
 
 // wait reports whether a time has passed before ctx ended.

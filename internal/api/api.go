@@ -92,7 +92,7 @@ type API struct {
 	opts       Options
 	operations *table
 	configs    *Configs
-	nodeDoor   string // The listener by which nodes meet.
+	nodeDoor   config.Listener // The listener by which nodes meet.
 	sessions   *sessions
 	producers  producerIDs
 	throttle   throttle
@@ -110,7 +110,7 @@ type API struct {
 // New returns the API of a node.
 func New(o Options) *API {
 	a := &API{opts: o, operations: newTable(), limit: newLogLimit(o.Now), denials: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
-	a.nodeDoor = o.Config.NodeDoor().Name
+	a.nodeDoor = o.Config.NodeDoor()
 	a.opts.Rules.Effective = a.configs.In
 	a.sessions = newSessions(o.Config.FetchSessions, o.Now)
 	a.throttle.init(o.Config, o.Now())
@@ -365,7 +365,7 @@ func operations() []operation {
 		to(acl.Describe, controller(wire.ListPartitionReassignmentsKey, decided((*session).listPartitionReassignments))),
 		op(wire.DescribeProducersKey, answer((*session).describeProducers)),
 		to(acl.Describe, controller(wire.DescribeQuorumKey, decided((*session).describeQuorum))),
-		to(acl.Alter, controller(wire.UpdateFeaturesKey, decided((*session).updateFeatures))),
+		to(acl.Alter, controller(wire.UpdateFeaturesKey, decidedUnless((*session).shutsOutAsker, (*session).updateFeatures))),
 		to(acl.Alter, controller(wire.UnregisterBrokerKey, decided((*session).unregisterBroker))),
 		to(acl.Alter, controller(wire.AddRaftVoterKey, ofNode((*session).serveNodes, decided((*session).addRaftVoter)))),
 		to(acl.Alter, controller(wire.RemoveRaftVoterKey, decided((*session).removeRaftVoter))),

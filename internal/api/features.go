@@ -69,3 +69,15 @@ func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
 	return s.opts.Cluster.Secure(s.ctx, to, dry)
 }
+
+// shutsOutAsker refuses to secure a cluster by the listener that would serve nodes alone: clients use it, as one sees.
+func (s *session) shutsOutAsker(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
+	secures := len(q.FeatureUpdates) == 1 && q.FeatureUpdates[0].Feature == trust.Feature && q.FeatureUpdates[0].MaxVersionLevel == int16(trust.RefusePlain)
+	if !secures || c.envelope != nil || s.listener != s.nodeDoor.Name || !s.claimsNode() {
+		return nil
+	}
+	r := wire.NewUpdateFeaturesResponse()
+	r.ErrorCode = int16(wire.InvalidRequest)
+	r.ErrorMessage = fitting("Listener " + s.listener + " would serve nodes alone: move its clients to another one, and ask there.")
+	return r
+}

@@ -46,11 +46,20 @@ const forwardPatience = 25 * time.Second
 // decided makes an operation of a function that the active controller carries out,
 // whichever node was asked. The function may return nil, and answer later.
 func decided[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
+	return decidedUnless(func(*session, *call, Q) wire.Response { return nil }, serve)
+}
+
+// decidedUnless is decided, unless the node that was asked has a refusal that no other could know of.
+func decidedUnless[Q wire.Request](refuse, serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
 		q := api.NewRequest().(Q)
 		if err := q.ReadFrom(&s.reader, c.Version); err != nil {
 			s.malformed(c.a, c.RequestHeader, err)
+			return
+		}
+		if r := refuse(s, c, q); r != nil {
+			s.reply(c, r)
 			return
 		}
 		if s.isElsewhere(c) && s.forward(c) {

@@ -26,6 +26,8 @@ func (s *session) checkKeystores(c *controller.ConfigChange) error {
 		if !l.Encrypted() || reflect.DeepEqual(open[l.Name], next) {
 			continue
 		}
+		started := s.opts.Config.TLS(l.Name) // No change allows itself.
+		next.AnySubject, next.FewerHosts = started.AnySubject, started.FewerHosts
 		if err := certificates.CheckChange(open[l.Name], next); err != nil {
 			return config.NotDynamic(fmt.Errorf("listener %s: %w", l.Name, err))
 		}

@@ -36,14 +36,14 @@ func (s *session) isPeer() bool {
 		return false
 	}
 	c := &s.opts.Config.Cluster
+	isWay := c.IsForNodes(s.listener) || s.listener == c.Listener
 	if j := s.judge(); j != nil {
-		isWay := c.IsForNodes(s.listener) || s.listener == c.Listener
 		return isWay && j.Decide(acl.Client{User: s.user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 	}
 	if s.login != nil {
 		return c.IsForNodes(s.listener) || s.own.Is(s.user)
 	}
-	return IsNode(c, s.conn, s.listener)
+	return (isWay || s.nodeDoor.Plain()) && IsNode(c, s.conn, s.listener) // No side door beside one that asks who comes.
 }
 
 // claimsNode reports whether the client is a node by its own word, or by where it came in.
@@ -57,7 +57,7 @@ var errShutOut = errors.New("api: the cluster is secured, and its nodes have the
 // wants it. Other listeners that are named for nodes may be those of clients, too, and nodes do not use them.
 func (s *session) isShutOut() bool {
 	return s.opts.Trust.Step() == trust.RefusePlain && !s.isPeer() &&
-		(s.software.name == peers.SoftwareName || s.listener == s.nodeDoor && s.claimsNode())
+		(s.software.name == peers.SoftwareName || s.listener == s.nodeDoor.Name && s.claimsNode())
 }
 
 // isLocal reports whether two ends of a connection are on one machine.

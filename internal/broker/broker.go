@@ -178,6 +178,9 @@ func (b *Broker) start(ctx context.Context) error {
 	if b.config.Cluster.Joins() {
 		b.running.Go(func() { b.compare(ctx) })
 	}
+	if b.config.Cluster.Key != nil {
+		b.running.Go(func() { b.staySecured(ctx) })
+	}
 	b.opened.Store(true)
 	steps := append(r.Steps(), replicas.Beat("metadata log", b.quorum.Beat()), replicas.Beat("metadata images", b.quorum.PublishBeat()))
 	b.running.Go(func() { b.watch.walk(ctx, steps) })
@@ -219,7 +222,7 @@ func (b *Broker) runCluster(ctx context.Context) {
 	b.cluster.active = active.New(active.Options{
 		Quorum: b.quorum, Rules: b.rules(), Self: b.self(), ClusterID: b.ClusterID(), SessionTimeout: b.config.Cluster.SessionTimeout,
 		Rebalance: b.config.Cluster.Rebalance, Replacement: b.config.Cluster.Replacement, Look: b.cluster.look,
-		AskTrust: b.cluster.askTrust, NewKey: b.trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
+		TakesPlain: b.cluster.takesPlain, AskTrust: b.cluster.askTrust, NewKey: b.trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 	})
 	b.running.Go(func() {
 		if err := b.quorum.Run(ctx); err != nil {

@@ -127,7 +127,7 @@ func (b *Broker) compare(ctx context.Context) {
 // explainStranger says what to do where another node serves this one as it does clients.
 func explainStranger(err error, address string) error {
 	if errors.Is(err, conn.ErrUnsupported) {
-		return fmt.Errorf("%s does not take this node for one: nodes on several machines need a listener of their own (inter.broker.listener.name), and have to join by that; a secured cluster wants its cluster.key", address)
+		return fmt.Errorf("%s does not take this node for one: a secured cluster wants its cluster.key; without that, nodes on several machines need a listener of their own (inter.broker.listener.name), and have to join by that", address)
 	}
 	return err
 }

@@ -1,11 +1,14 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -41,10 +44,31 @@ func (b *Broker) enter(ctx context.Context) error {
 	b.openDoors(ctx)
 	ctx, cancel := b.untilGivenUp(ctx)
 	defer cancel()
-	if err := b.patiently(ctx, "the other nodes that keep the metadata log", b.quorum.Current); err != nil {
+	if err := b.patiently(ctx, "the other nodes that keep the metadata log", b.awaitQuorum); err != nil {
 		return err
 	}
 	return b.register(ctx)
+}
+
+// awaitQuorum waits until this node knows what the others have decided. If that takes long it finds out why: the
+// quorum only knows that no answer came.
+func (b *Broker) awaitQuorum(ctx context.Context) error {
+	soon, cancel := context.WithTimeout(ctx, registerPatience/2)
+	defer cancel()
+	err := b.quorum.Current(soon)
+	if err == nil {
+		return nil
+	}
+	soon, cancel = context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var why error
+	for _, v := range b.quorum.Voters() {
+		if v.ID != b.self() && len(v.Endpoints) > 0 {
+			at := net.JoinHostPort(v.Endpoints[0].Host, strconv.Itoa(int(v.Endpoints[0].Port)))
+			why = errors.Join(why, explainStranger(knock(soon, b.calling("starting"), at), at))
+		}
+	}
+	return cmp.Or(why, err)
 }
 
 // isAlone reports whether this node is all there is of its cluster.

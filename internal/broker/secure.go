@@ -3,9 +3,12 @@ package broker
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/peers"
@@ -39,6 +42,19 @@ func (b *Broker) followTrust(image *metadata.Image) error {
 	return b.trust.Follow(trust.Step(image.Feature(trust.Feature)), image.End())
 }
 
+// staySecured has the metadata, and so all disks, say what cluster.key does: a cluster that began with the setting
+// must not turn plain because it is missing one day.
+func (b *Broker) staySecured(ctx context.Context) {
+	for ; ctx.Err() == nil && b.quorum.Image().Feature(trust.Feature) < int16(trust.RefusePlain); pause(ctx, time.Second) {
+		if !b.cluster.Leads() {
+			continue
+		}
+		if err := b.cluster.Secure(ctx, trust.RefusePlain, false); err != nil {
+			b.log("broker").Debug("the key is not stored by all nodes yet", "err", err)
+		}
+	}
+}
+
 // optionalTLS is [listener.Options.OptionalTLS] of a listener.
 func (b *Broker) optionalTLS(l config.Listener) func() *tls.Config {
 	if !l.Plain() || !slices.Contains(b.config.Cluster.Ways(), l.Name) {
@@ -61,6 +77,27 @@ func (c *cluster) askTrust(ctx context.Context, id model.NodeID, question []byte
 		return c.b.answerTrust(question), nil
 	}
 	return opened(c.AskNode(ctx, id, envelope(question)))
+}
+
+// takesPlain implements [active.Options.TakesPlain].
+func (c *cluster) takesPlain(ctx context.Context, id model.NodeID) (bool, error) {
+	at, err := addressOf(c.b.quorum.Image(), id, c.b.config.Cluster.Ways())
+	if err != nil {
+		return false, err
+	}
+	if err = knock(ctx, peers.Options{ClientID: "plain", Dial: c.b.opts.Dial}, at); errors.Is(err, conn.ErrUnsupported) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// knock tries whether an address takes who calls so for a node: if not, that is [conn.ErrUnsupported]. An empty
+// envelope is refused by everybody, and only nodes hear that.
+func knock(ctx context.Context, o peers.Options, address string) error {
+	p := peers.New(o)
+	defer p.Close()
+	_, err := p.Ask(ctx, address, envelope([]byte{}))
+	return err
 }
 
 // envelope carries what no request of Kafka's is for.

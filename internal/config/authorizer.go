@@ -34,11 +34,11 @@ func SuperUsers(text string) (users []string) {
 }
 
 // openToAll warns of listeners beyond this machine that ask nobody who comes, where everybody may do everything.
-func (b *Broker) openToAll() string {
+func (b *Broker) openToAll(secured bool) string {
 	var open []string
 	for _, l := range b.Doors() {
 		certain := l.Authenticated() || l.Encrypted() && strings.EqualFold(b.TLS(l.Name).ClientAuth, "required")
-		keyed := b.Cluster.Key != nil && l == b.NodeDoor() && b.Cluster.IsForNodes(l.Name)
+		keyed := secured && l == b.NodeDoor() && b.Cluster.IsForNodes(l.Name)
 		if !certain && !keyed && !isLoopback(l.Host) {
 			open = append(open, l.String())
 		}

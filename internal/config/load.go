@@ -19,6 +19,8 @@ import (
 // Flags, Options, Environ, File, default. Where Kafka has several keys for one meaning (log.dirs and log.dir, the units of
 // log.retention), the strongest place that names any of them hides all of them in the weaker places.
 type Sources struct {
+	// Secured reports whether the directory of the metadata is that of a secured cluster, which needs fewer warnings; nil is no.
+	Secured   func(dir string) bool
 	Flags     map[string]string // key → value, of flags that stand for a key (--data-dir is log.dirs)
 	Listen    string            // --listen, HOST:PORT; listeners win over it
 	Advertise string            // --advertise, HOST:PORT; advertised.listeners win over it
@@ -114,7 +116,8 @@ func Load(s Sources) (*Broker, []string, error) {
 	for _, c := range b.contradictions() {
 		warnings = append(warnings, c+": Kafka does not start with these")
 	}
-	for _, w := range []string{b.hardToReach(), b.openToAll()} {
+	secured := b.Cluster.Key != nil || s.Secured != nil && s.Secured(b.Disks.Metadata)
+	for _, w := range []string{b.hardToReach(secured), b.openToAll(secured), b.cannotCall()} {
 		if w != "" {
 			warnings = append(warnings, w)
 		}

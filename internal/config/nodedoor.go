@@ -69,7 +69,7 @@ func (b *Broker) checkCall(l Listener) error {
 	case !slices.Contains([]string{plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, l.Protocol):
 		return &InvalidError{fmt.Sprintf("listener %s wants %q: give it a protocol in listener.security.protocol.map", l, l.Protocol)}
 	case l.Encrypted() && s.Keystore == "" && s.Key == "":
-		return &InvalidError{fmt.Sprintf("listener %s wants %s: set ssl.keystore.location", l, l.Protocol)}
+		return &InvalidError{fmt.Sprintf("listener %s wants %s: set ssl.keystore.location", l.Name, l.Protocol)}
 	case !l.Authenticated():
 		return nil
 	}

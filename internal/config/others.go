@@ -165,12 +165,29 @@ func (b *Broker) fillNodeDoors(protocols map[string]string) error {
 		b.NodeDoors[i].Protocol = cmp.Or(protocols[l.Name], plaintext)
 		b.Cluster.Controllers = append(b.Cluster.Controllers, l.Name)
 	}
-	names, _ := b.value("controller.listener.names")
-	if others, _, _ := b.controllers(); len(b.NodeDoors) == 0 && len(names.list) > 0 && len(others) > 0 && len(errs) == 0 {
-		b.Cluster.Remote = &Listener{Name: names.list[0], Protocol: cmp.Or(protocols[names.list[0]], plaintext)}
-		return b.checkCall(*b.Cluster.Remote)
+	if l := b.remote(); l != nil && b.checkCall(*l) == nil {
+		b.Cluster.Remote = l
 	}
 	return errors.Join(errs...)
+}
+
+// remote is the controllers' listener, if this node calls them and has none itself.
+func (b *Broker) remote() *Listener {
+	names, _ := b.value("controller.listener.names")
+	others, _, _ := b.controllers()
+	if len(b.NodeDoors) > 0 || len(names.list) == 0 || len(others) == 0 {
+		return nil
+	}
+	protocols, _ := b.protocols()
+	return &Listener{Name: names.list[0], Protocol: cmp.Or(protocols[names.list[0]], plaintext)}
+}
+
+// cannotCall warns of a listener of controllers for which something is missing: their addresses may be of another one.
+func (b *Broker) cannotCall() string {
+	if l := b.remote(); l != nil && b.Cluster.Remote == nil {
+		return fmt.Sprintf("controllers are called as listener %s wants it: %v", b.NodeDoor().Name, b.checkCall(*l))
+	}
+	return ""
 }
 
 // Doors are all listeners: those of clients, then those that only nodes use.
@@ -178,9 +195,9 @@ func (b *Broker) Doors() []Listener { return slices.Concat(b.Listeners, b.NodeDo
 
 // hardToReach warns of a node that others cannot copy from, unless they are on its machine: as long as nobody has to log in, nodes are
 // known by their listener.
-func (b *Broker) hardToReach() string {
+func (b *Broker) hardToReach(secured bool) string {
 	l := b.Listeners[0]
-	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || b.Cluster.Key != nil || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
+	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || secured || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
 		return ""
 	}
 	return fmt.Sprintf("clients use the listener %s, too, so only nodes on this machine may use it as nodes: give nodes one of their own (inter.broker.listener.name or controller.listener.names)", l.Name)

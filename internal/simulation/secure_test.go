@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -257,6 +258,58 @@ func TestKeySettings(t *testing.T) {
 		if err := c.secure(c.seeds[0], trust.Plain); !errors.Is(err, wire.ClusterAuthorizationFailed) {
 			t.Errorf("back for who may nothing: %v", err)
 		}
+		time.Sleep(5 * time.Second)
+		for _, n := range c.nodes {
+			n.options = slices.DeleteFunc(n.options, func(o string) bool { return strings.HasPrefix(o, "cluster.key=") })
+		}
+		must(t, c.blackout())
+		if bytes.Contains(heard(), []byte(peers.SoftwareName)) {
+			t.Error("nodes are overheard once the setting is gone")
+		}
+	})
+}
+
+// No command leaves its giver outside, or nodes that only the key makes nodes. One that has lost it says so.
+func TestSecureLocksNobodyOut(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		for range 3 {
+			c.prepare(t, append(threeFounders(), c.ownListener("PLAINTEXT", "inter.broker.listener.name=NODES",
+				"authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true")...))
+		}
+		must(t, c.together(), c.AddWriter(1), c.Settle())
+		if err := c.secure("10.0.0.2:9093", trust.RefusePlain); err == nil || !strings.Contains(err.Error(), "NODES would serve nodes alone") {
+			t.Errorf("secured by the listener that it closes: %v", err)
+		}
+		must(t, c.secure(c.seeds[0], trust.RefusePlain))
+		q := wire.NewCreateAclsRequest() // To alter the cluster, and so no longer to act for it.
+		x := wire.Extend(&q.Creations)
+		x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 4, "kafka-cluster", 3, "User:ANONYMOUS", "*", 7, 3
+		_, err := c.once(c.seeds[0], conn.Options{}, q)
+		must(t, err)
+		if err := c.secure(c.seeds[0], trust.Plain); err == nil || !strings.Contains(err.Error(), `stays at "refuse plain"`) {
+			t.Errorf("back to where nobody is a node: %v", err)
+		}
+		must(t, c.blackout(), c.Settle(), c.writers[0].produce(0))
+
+		n := c.nodes[2]
+		must(t, n.stop(), n.disk.Remove("/data/barnabas-cluster.key"))
+		var said bytes.Buffer
+		n.log = slog.New(slog.NewTextHandler(&said, nil))
+		n.start(1)
+		time.Sleep(15 * time.Second)
+		if must(t, n.stop()); !strings.Contains(said.String(), "wants its cluster.key") {
+			t.Errorf("it says: %s", &said)
+		}
+	})
+}
+
+// Where nodes have to log in, nobody on their machine is one by a listener that asks nothing.
+func TestNoSideDoor(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		must(t, c.add(t, "", c.ownListener("SASL_PLAINTEXT", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256")))
+		if c.passes(c.seeds[0], nil) {
+			t.Error("a client passes for a node")
+		}
 	})
 }
 
@@ -273,7 +326,12 @@ func TestNodeLoginSettings(t *testing.T) {
 				c.prepare(t, append(threeFounders(), options("castle")...))
 			}
 			must(t, c.together())
-			must(t, c.AddWriter(1), c.Settle(), c.writers[0].produce(0), c.blackout())
+			q := wire.NewAlterUserScramCredentialsRequest() // Another password for their user keeps none of them out.
+			u := wire.Extend(&q.Upsertions)
+			u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "node", 1, 4096, []byte("salt"), make([]byte, 32)
+			r, err := peers.As[*wire.AlterUserScramCredentialsResponse](c.once(c.seeds[0], conn.Options{}, q))
+			must(t, err)
+			must(t, errorOf(r.Results[0].ErrorCode), c.AddWriter(1), c.Settle(), c.writers[0].produce(0), c.blackout())
 			time.Sleep(30 * time.Second)
 			must(t, c.Settle(), c.writers[0].produce(0), c.writers[0].readAll(0))
 			const at = "10.0.0.1:9093"

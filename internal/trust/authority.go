@@ -106,5 +106,5 @@ func (a *authority) call(ctx context.Context, c net.Conn) (net.Conn, error) {
 	case errors.As(err, new(x509.CertificateInvalidError)):
 		return nil, fmt.Errorf("trust: the clock of the node there, or of this one, is weeks off: %w", err)
 	}
-	return nil, fmt.Errorf("trust: no TLS with the node there, which may lack the cluster.key: %w", err)
+	return nil, fmt.Errorf("trust: no TLS with the node there, which lacks the cluster.key, or has another listener for nodes: %w", err)
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,6 +83,9 @@ func Open(o Options) (*Keeper, error) {
 	var err error
 	if k.mu.stored, err = Read(o.FS, o.Dir); err != nil {
 		return nil, err
+	}
+	if s := k.mu.stored; o.Key != nil && s.Step >= DialTLS && !sameKey(o.Key, s.Key) {
+		return nil, fmt.Errorf("trust: cluster.key is not the key of this node's cluster: leave it out, or delete %s if all nodes are to have the new one", filepath.Join(o.Dir, file))
 	}
 	return k, k.act(k.mu.stored)
 }

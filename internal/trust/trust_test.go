@@ -132,6 +132,9 @@ func TestStepsAreStored(t *testing.T) {
 		t.Errorf("%v is confirmed on a full disk: %v", s.Step, err)
 	}
 	full = nil
+	if _, err := Open(Options{FS: o.FS, Dir: dir, Key: keyOf(2)}); err == nil {
+		t.Error("a setting replaces the key that is in use")
+	}
 	k = open(t, o)
 	shown, err := meet(t, k, open(t, Options{Key: keyOf(1)}))
 	must(t, err, k.Follow(Plain, 6))
