@@ -101,9 +101,12 @@ test-later: $(REPORT)
 # Tests of settings start whole brokers by the hundred, one after the other: no
 # race is in them that other tests do not have. Of worlds it plays a tenth. Each test
 # program has one processor: with more, timers in virtual time can crash the detector
-# itself (golang/go#78156). It finds races by order, not by chance.
+# itself (golang/go#78156). It finds races by order, not by chance. Nor does it need the second
+# that it waits at each exit, of which tests of commands have hundreds. Package raft has no
+# goroutine, and would take minutes.
 race: $(REPORT)
-	@{ $(TEST) -race -parallel 2 -exec 'env GOMAXPROCS=1' -skip 'Settings$$' $(PKG) $(FAILED); } 2>&1 | $(REPORT) -race
+	@{ $(TEST) -race -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' -skip 'Settings$$' \
+		$$($(GO) list $(PKG) | grep -v /internal/raft$$) $(FAILED); } 2>&1 | $(REPORT) -race
 
 # Rules
 
