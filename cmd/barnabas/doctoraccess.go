@@ -29,19 +29,43 @@ func settingsAndSecrets(ctx context.Context, m *cluster.Map, id model.NodeID) ma
 
 // checkAccess names what a node leaves open beyond its machine. It goes by the node's settings, so it also knows of
 // listeners by which the doctor did not come.
-func (d *doctor) checkAccess(check string, settings map[string]string) {
+func (d *doctor) checkAccess(check string, settings map[string]string, secured bool) {
 	if settings["listeners"] == "" {
 		d.note(check, "ask as a user who may describe-configs of the cluster", "it does not tell its settings: what is open is not known")
 		return
 	}
 	for _, listener := range commaParts(settings["listeners"]) {
-		if name, address, _ := strings.Cut(listener, "://"); isBeyond(address) {
+		name, address, _ := strings.Cut(listener, "://")
+		switch {
+		case !isBeyond(address):
+		case name != ownOfNodes(settings):
+			d.checkListener(check, listener, name, settings)
+		case secured:
+			d.ok(check, "%s is for nodes that have the cluster's key", listener)
+		case protocolOf(name, settings["listener.security.protocol.map"]) == "PLAINTEXT":
+			d.note(check, "barnabas cluster secure", "nodes meet by %s, without TLS", listener)
+			fallthrough
+		default:
 			d.checkListener(check, listener, name, settings)
 		}
 	}
 	if _, asks := settings["http.login"]; !asks && isBeyond(settings["http.listen"]) {
 		d.note(check, "set http.login and http.tls, or keep http.listen from strangers", "whoever reaches %s sees metrics, and names of topics and groups", settings["http.listen"])
 	}
+}
+
+// ownOfNodes is the name of the listener by which nodes meet, if they have one of their own.
+func ownOfNodes(settings map[string]string) string {
+	listeners := commaParts(settings["listeners"])
+	for _, l := range listeners {
+		if name, _, _ := strings.Cut(l, "://"); slices.Contains(commaParts(settings["controller.listener.names"]), name) {
+			return name
+		}
+	}
+	if len(listeners) > 1 {
+		return settings["inter.broker.listener.name"]
+	}
+	return ""
 }
 
 func (d *doctor) checkListener(check, listener, name string, settings map[string]string) {

@@ -25,7 +25,7 @@ func TestWhatIsOpen(t *testing.T) {
 			}
 		}
 		d := newTestDoctor()
-		d.checkAccess("node 1", settings)
+		d.checkAccess("node 1", settings, cfg.Cluster.Key != nil)
 		var found []string
 		for _, x := range d.findings {
 			found = append(found, x.Found)
@@ -44,6 +44,9 @@ func TestWhatIsOpen(t *testing.T) {
 	f("every user of OUT://:9093 .*", "listeners=OUT://:9093", "listener.security.protocol.map=OUT:SSL", keys, "listener.name.out.ssl.client.auth=required")
 	f(".* heeds rules", "listeners=SASL_SSL://:9093", keys, rules, "sasl.enabled.mechanisms=SCRAM-SHA-512")
 	f(".* passwords or tokens.*", "listeners=SASL_PLAINTEXT://:9093", rules, "sasl.enabled.mechanisms=PLAIN", `listener.name.sasl_plaintext.plain.sasl.jaas.config=M required user_a="b";`)
+	own := []string{"listeners=PLAINTEXT://127.0.0.1:9092,NODES://:9093", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,NODES:PLAINTEXT"}
+	f("nodes meet by NODES://:9093, without TLS\nwhoever .* everything\n.*", append(own, "inter.broker.listener.name=NODES")...)
+	f("NODES://:9093 is for nodes that have the cluster's key", append(own, "controller.listener.names=NODES", "cluster.key="+strings.Repeat("A", 43)+"=")...)
 	f("whoever reaches 0.0.0.0:9644 sees metrics.*", "http.listen=0.0.0.0:9644")
 	f("", "http.listen=0.0.0.0:9644", "http.login=olga:castle")
 }

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -81,7 +83,8 @@ func (d *doctor) checkNode(ctx context.Context, s *statusRun, n *seenNode) {
 	}
 	_ = d.within(ctx, func(ctx context.Context) (err error) {
 		settings := settingsAndSecrets(ctx, s.m, n.ID)
-		d.checkAccess(check, settings)
+		features, _ := admin.New(s.m).Features(ctx) // Without them nothing is known to be secured.
+		d.checkAccess(check, settings, features[trust.Feature].Level == int16(trust.RefusePlain))
 		n.metrics, err = nodeMetrics(ctx, &n.nodeStatus, settings)
 		return err // Not having them is no finding: many hide them on purpose.
 	})
