@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
@@ -27,9 +30,46 @@ func bootstrap(t testing.TB) string {
 	return barnabastest.Start(t, "group.consumer.heartbeat.interval.ms=100", "group.consumer.min.heartbeat.interval.ms=100").Address()
 }
 
+// site is where a broker is, and how it is reached.
+type site struct {
+	address string
+	options conn.Options
+}
+
+// timed runs a test in which time matters. That is virtual, unless $BARNABAS_TEST_CLUSTER names a Kafka.
+func timed(t *testing.T, f func(*testing.T, site)) {
+	if address := os.Getenv("BARNABAS_TEST_CLUSTER"); address != "" {
+		f(t, site{address: address})
+		return
+	}
+	synctest.Test(t, func(t *testing.T) { f(t, private(t)) })
+}
+
+// private starts a broker without a port: a socket would stop virtual time. Its tests must not use zstd,
+// whose pooled coders have channels that belong to one bubble.
+func private(t *testing.T) site {
+	t.Helper()
+	b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{"offsets.topic.num.partitions": "1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := b.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return site{b.Address(), conn.Options{Dial: func(ctx context.Context, a string) (net.Conn, error) { return b.DialContext(ctx, "tcp", a) }}}
+}
+
 func dial(t testing.TB, address string) *cluster.Map {
 	t.Helper()
-	m := cluster.New([]string{address}, func(a string) cluster.Conn { return conn.New(a, conn.Options{ClientID: t.Name()}) })
+	return site{address: address}.dial(t)
+}
+
+func (s site) dial(t testing.TB) *cluster.Map {
+	t.Helper()
+	s.options.ClientID = t.Name()
+	m := cluster.New([]string{s.address}, func(a string) cluster.Conn { return conn.New(a, s.options) })
 	t.Cleanup(func() {
 		if err := m.Close(); err != nil {
 			t.Error(err)

@@ -20,7 +20,7 @@ import (
 const quick = 100 * time.Millisecond
 
 // protocols runs a test with each way to be in a group.
-func protocols(t *testing.T, f func(*testing.T, consume.Options)) {
+func protocols(t *testing.T, f func(*testing.T, *cluster.Map, consume.Options)) {
 	for name, o := range map[string]consume.Options{
 		"consumer":    {Protocol: group.Consumer},
 		"eager":       {Protocol: group.Classic, Heartbeat: quick},
@@ -28,7 +28,7 @@ func protocols(t *testing.T, f func(*testing.T, consume.Options)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f(t, o)
+			timed(t, func(t *testing.T, s site) { f(t, s.dial(t), o) })
 		})
 	}
 }
@@ -36,8 +36,7 @@ func protocols(t *testing.T, f func(*testing.T, consume.Options)) {
 // A member goes on where the one before it ended.
 func TestGroupGoesOn(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, o consume.Options) {
-		m := dial(t, bootstrap(t))
+	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		topic := create(t, m, "a", 3)
 		o.Group, o.Topics = topic, []string{topic}
 		for p := range int32(3) {
@@ -95,8 +94,7 @@ func (y *tally) work(ctx context.Context, t *testing.T, c *consume.Consumer) {
 // leave in peace, each record is given once.
 func TestMembersComeAndGo(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, o consume.Options) {
-		m := dial(t, bootstrap(t))
+	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		topic := create(t, m, "a", 6)
 		o.Group, o.Topics, o.MaxRecords = topic, []string{topic}, 7
 		y := &tally{counts: map[string]int{}}
@@ -112,6 +110,7 @@ func TestMembersComeAndGo(t *testing.T) {
 					write(t, m, topic, p, numbers(total, total+10)...)
 				}
 				total += 10
+				time.Sleep(quick) // Virtual time passes only while all wait.
 				have = 0
 				for c := range members {
 					n := len(c.Assignment())
@@ -158,17 +157,21 @@ func TestMembersComeAndGo(t *testing.T) {
 // finds out that it was left behind, it is told, and cannot commit.
 func TestMemberDies(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, o consume.Options) {
-		address := bootstrap(t)
-		m := dial(t, address)
+	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		topic := create(t, m, "a", 2)
-		o.Group, o.Topics, o.SessionTimeout, o.RebalanceTimeout, o.CommitEvery = topic, []string{topic}, 6*time.Second, 5*time.Second, -1
+		o.Group, o.Topics, o.CommitEvery = topic, []string{topic}, -1
 		for p := range int32(2) {
 			write(t, m, topic, p, numbers(0, 20)...)
 		}
 		var lost []model.Partition
 		busy := o
-		busy.OnLost = func(_ context.Context, list []model.Partition) { lost = append(lost, list...) }
+		busy.RebalanceTimeout = 5 * time.Second
+		untold, told := context.WithCancel(enough(t))
+		defer told()
+		busy.OnLost = func(_ context.Context, list []model.Partition) {
+			lost = append(lost, list...)
+			told()
+		}
 		first := consume.New(m, busy)
 		defer first.Close(context.Background())
 		var records []cluster.Record
@@ -192,13 +195,9 @@ func TestMemberDies(t *testing.T) {
 		if err := first.CommitRecords(enough(t), records...); !errors.Is(err, consume.ErrNotAssigned) {
 			t.Errorf("records of lost partitions are committed: %v", err)
 		}
-		for polls := 0; polls == 0 || len(lost) == 0 && polls < 100; polls++ { // On a busy machine it hears of it later.
-			short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-			_, err := first.Poll(short)
-			cancel()
-			if polls == 0 && !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("who has nothing to read: %v", err)
-			}
+		second.close()
+		if _, err := first.Poll(untold); !errors.Is(err, context.Canceled) {
+			t.Errorf("who has nothing to read: %v", err)
 		}
 		if len(lost) != 2 {
 			t.Errorf("%v are lost", lost)
@@ -209,8 +208,7 @@ func TestMemberDies(t *testing.T) {
 // The program can finish and commit by hand what it is about to lose.
 func TestRevoked(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, o consume.Options) {
-		m := dial(t, bootstrap(t))
+	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		topic := create(t, m, "a", 2)
 		o.Group, o.Topics, o.CommitEvery = topic, []string{topic}, -1
 		for p := range int32(2) {
@@ -273,8 +271,7 @@ func TestRevoked(t *testing.T) {
 // notices.
 func TestStaticMember(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, o consume.Options) {
-		m := dial(t, bootstrap(t))
+	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		topic := create(t, m, "a", 2)
 		o.Group, o.Topics, o.SessionTimeout = topic, []string{topic}, 30*time.Second
 		changes := 0
@@ -315,8 +312,7 @@ func TestStaticMember(t *testing.T) {
 // A member may wait for a topic that is made later.
 func TestTopicComesLater(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, o consume.Options) {
-		m := dial(t, bootstrap(t))
+	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		first := create(t, m, "a", 1)
 		o.Group, o.Topics = first, []string{first, first + ".later"}
 		r := read(t, m, o)
@@ -333,8 +329,7 @@ func TestTopicComesLater(t *testing.T) {
 // A topic that is deleted does not keep the others from being read.
 func TestTopicDeleted(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, o consume.Options) {
-		m := dial(t, bootstrap(t))
+	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		gone, stays := create(t, m, "a", 1), create(t, m, "b", 1)
 		o.Group, o.Topics, o.Refresh, o.CommitEvery = stays, []string{gone, stays}, 100*time.Millisecond, 100*time.Millisecond
 		c := consume.New(m, o)

@@ -12,9 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"go.uber.org/goleak"
 
 	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -291,12 +290,19 @@ func TestRecords(t *testing.T) {
 
 // Nobody waits longer than it wants to, is told what is in the way, and nothing is left behind.
 func TestUnreachable(t *testing.T) {
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	m := cluster.New([]string{"127.0.0.1:1"}, func(a string) cluster.Conn { return conn.New(a, conn.Options{}) })
+	t.Parallel()
+	synctest.Test(t, unreachable) // It fails if a goroutine is left.
+}
+
+func unreachable(t *testing.T) {
+	refuse := func(context.Context, string) (net.Conn, error) {
+		return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+	}
+	m := cluster.New([]string{"127.0.0.1:1"}, func(a string) cluster.Conn { return conn.New(a, conn.Options{Dial: refuse}) })
 	defer m.Close()
 	for _, o := range []consume.Options{{Topics: []string{"a"}}, {Topics: []string{"a"}, Group: "g"}} {
 		c := consume.New(m, o)
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 350*time.Millisecond)
 		_, err := c.Poll(ctx)
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "127.0.0.1:1") {
 			t.Errorf("Poll: %v", err)

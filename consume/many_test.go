@@ -27,12 +27,22 @@ func TestManyPartitions(t *testing.T) {
 	r.want(60)
 	write(t, m, topic, 999, "last")
 	r.want(1)
-	if n := goroutines(); n > 4 { // Places, group, commits; and a fetch that is being sent.
+	if n := fallsTo(t, 3, goroutines); n > 3 { // Places, group, commits.
 		t.Errorf("the consumer has %d goroutines", n)
 	}
 	r.close()
-	if n := goroutines(); n > 0 {
+	if n := fallsTo(t, 0, goroutines); n > 0 {
 		t.Errorf("%d goroutines are left after Close", n)
+	}
+}
+
+// fallsTo counts until there are at most so many: a goroutine is still there for a moment after it has
+// said that it is done.
+func fallsTo(t *testing.T, most int, count func() int) int {
+	for late := enough(t); ; runtime.Gosched() {
+		if n := count(); n <= most || late.Err() != nil {
+			return n
+		}
 	}
 }
 
@@ -87,7 +97,7 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 		if err := own.Close(); err != nil {
 			t.Error(err)
 		}
-		if n := labelled(t.Name()); n > 1 {
+		if n := fallsTo(t, 1, func() int { return labelled(t.Name()) }); n > 1 {
 			t.Errorf("%d goroutines are left", n-1)
 		}
 	})
@@ -96,8 +106,9 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 // labelled is how many goroutines have a label of that value.
 func labelled(value string) (n int) {
 	var text strings.Builder
-	_ = pprof.Lookup("goroutine").WriteTo(&text, 1) // Into memory.
-	for group := range strings.SplitSeq(text.String(), "\n\n") {
+	_ = pprof.Lookup("goroutine").WriteTo(&text, 1)  // Into memory.
+	_, groups, _ := strings.Cut(text.String(), "\n") // The first line has the total.
+	for group := range strings.SplitSeq(groups, "\n\n") {
 		if strings.Contains(group, fmt.Sprintf("%q", value)) {
 			var alike int
 			_, _ = fmt.Sscanf(group, "%d @", &alike)

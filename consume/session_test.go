@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
@@ -33,10 +34,13 @@ func (w watched) Send(ctx context.Context, req wire.Request, done func(wire.Resp
 
 // Brokers have place for few fetch sessions: none is left when a consumer is closed.
 func TestCloseEndsSessions(t *testing.T) {
+	timed(t, closeEndsSessions)
+}
+
+func closeEndsSessions(t *testing.T, s site) {
 	late := enough(t)
-	address := bootstrap(t)
 	seen := &sessions{next: map[int32]int32{}}
-	m := cluster.New([]string{address}, func(a string) cluster.Conn { return watched{conn.New(a, conn.Options{}), seen} })
+	m := cluster.New([]string{s.address}, func(a string) cluster.Conn { return watched{conn.New(a, s.options), seen} })
 	defer m.Close()
 	topic := create(t, m, "a", 1)
 	r := read(t, m, consume.Options{Topics: []string{topic}})
@@ -59,6 +63,7 @@ func TestCloseEndsSessions(t *testing.T) {
 				t.Fatalf("the broker still has the session: %s, %v", code, err)
 			}
 			code = wire.ErrorCode(resp.ErrorCode)
+			time.Sleep(quick)
 		}
 	}
 }
