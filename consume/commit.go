@@ -40,14 +40,14 @@ func (c *Consumer) commits() error {
 // Commit commits all that Poll gave, and returns when the group's coordinator has it. Of
 // partitions that went to another member meanwhile it says ErrNotAssigned.
 func (c *Consumer) Commit(ctx context.Context) error {
-	return c.commit(ctx, func(p *partition) Committed { return Committed{p.position, p.epoch} }, nil)
+	return c.commit(ctx, func(p *partition) Committed { return Committed{p.position, p.epoch} }, c.held(nil))
 }
 
 // CommitRecords commits these records, and with them all before them in their partitions. Of
 // records that this consumer got before it lost, or sought in, their partition it says
 // ErrNotAssigned.
 func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record) error {
-	to := map[model.Partition]Committed{}
+	to := map[*partition]Committed{}
 	var strange error
 	c.mu.Lock()
 	for i := range records {
@@ -55,20 +55,29 @@ func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record)
 		at := model.Partition{Topic: r.Topic, Index: r.Partition}
 		if p := c.mu.partitions[at]; p == nil || r.Offset < p.floor || r.Offset >= p.position {
 			strange = fmt.Errorf("%w: %s, of which the record at %d was", ErrNotAssigned, at, r.Offset)
-		} else if r.Offset >= to[at].Offset && r.Offset >= p.kept { // What is committed further on stays so.
-			to[at] = Committed{r.Offset + 1, r.Epoch}
+		} else if r.Offset >= to[p].Offset && r.Offset >= p.kept { // What is committed further on stays so.
+			to[p] = Committed{r.Offset + 1, r.Epoch}
 		}
 	}
 	c.mu.Unlock()
 	if len(to) == 0 {
 		return strange
 	}
-	return errors.Join(strange, c.commit(ctx, func(p *partition) Committed { return to[p.Partition] }, slices.Collect(maps.Keys(to))))
+	held := slices.SortedFunc(maps.Keys(to), func(a, b *partition) int { return compare(a.Partition, b.Partition) })
+	return errors.Join(strange, c.commit(ctx, func(p *partition) Committed { return to[p] }, held))
 }
 
 // commitDone commits what was finished of some partitions, of all if there is no list.
 func (c *Consumer) commitDone(ctx context.Context, list []model.Partition) error {
-	return c.commit(ctx, func(p *partition) Committed { return Committed{p.done, p.doneAt} }, list)
+	return c.commit(ctx, func(p *partition) Committed { return Committed{p.done, p.doneAt} }, c.held(list))
+}
+
+// held are these partitions, or all, in their order. A commit is about them as they are when it is asked for: one
+// that is lost and comes back meanwhile is another one, in which others may have come further.
+func (c *Consumer) held(list []model.Partition) []*partition {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(c.sorted(), func(p *partition) bool { return list != nil && !slices.Contains(list, p.Partition) })
 }
 
 // commitOften commits what was finished, as long as ctx lasts.
@@ -99,7 +108,7 @@ func (c *Consumer) commitAtEnd(ctx context.Context) error {
 
 // commit tells the coordinator where partitions are, until it has it. Those that are there
 // already are left out. One goroutine at a time commits: offsets must not go back.
-func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, list []model.Partition) error {
+func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, list []*partition) error {
 	if err := c.commits(); err != nil {
 		return err
 	}
@@ -108,13 +117,13 @@ func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, li
 	}
 	defer func() { <-c.committing }()
 	for {
-		q, err := c.offsets(to, list)
-		if q == nil || err != nil {
-			return err
+		q, left := c.offsets(to, list)
+		if q == nil {
+			return left
 		}
 		again, err := c.commitOnce(ctx, q)
 		if !again {
-			return err
+			return cmp.Or(err, left)
 		}
 		select {
 		case <-ctx.Done():
@@ -124,15 +133,22 @@ func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, li
 	}
 }
 
-// offsets is the request for what is not committed yet, nil if there is nothing.
-func (c *Consumer) offsets(to func(*partition) Committed, list []model.Partition) (*wire.OffsetCommitRequest, error) {
+// offsets is the request for what is not committed yet, nil if there is nothing. The error is about what is
+// left out because it is somebody else's.
+func (c *Consumer) offsets(to func(*partition) Committed, list []*partition) (_ *wire.OffsetCommitRequest, left error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := wire.NewOffsetCommitRequest()
 	q.GroupID, q.GenerationIDOrMemberEpoch = c.opts.Group, -1
-	for _, p := range c.sorted() {
+	for _, p := range list {
 		at := to(p)
-		if list != nil && !slices.Contains(list, p.Partition) || at.Offset < 0 || at.Offset == p.kept {
+		if at.Offset < 0 || at.Offset == p.kept {
+			continue
+		}
+		if c.mu.partitions[p.Partition] != p {
+			if at.Offset > p.kept {
+				left = fmt.Errorf("%w: %s", ErrNotAssigned, p)
+			}
 			continue
 		}
 		if n := len(q.Topics); n == 0 || q.Topics[n-1].Name != p.Topic {
@@ -143,7 +159,7 @@ func (c *Consumer) offsets(to func(*partition) Committed, list []model.Partition
 		x.PartitionIndex, x.CommittedOffset, x.CommittedLeaderEpoch, x.CommittedMetadata = p.Index, int64(at.Offset), int32(at.Epoch), new("")
 	}
 	if len(q.Topics) == 0 {
-		return nil, nil
+		return nil, left
 	}
 	if m := c.mu.member; m != nil {
 		if change := m.Change(); len(change.Lost) > 0 { // Others may have read further by now.
@@ -157,7 +173,7 @@ func (c *Consumer) offsets(to func(*partition) Committed, list []model.Partition
 			q.GroupInstanceID = &c.opts.InstanceID
 		}
 	}
-	return q, nil
+	return q, left
 }
 
 // commitOnce reports whether to try again.
