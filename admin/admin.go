@@ -132,8 +132,8 @@ func left(ctx context.Context) int32 {
 }
 
 // ask sends a request to whom find names, until there is an answer in which nothing is to be
-// asked again, or time is up. The last answer counts.
-func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(context.Context) (cluster.Broker, error), again func(wire.ErrorCode), req wire.Request) (R, error) {
+// asked again, or time is up. The last answer counts. Where another broker may be the right one, it calls forget.
+func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(context.Context) (cluster.Broker, error), forget func(), req wire.Request) (R, error) {
 	var resp R
 	var answered bool
 	err := c.retry(ctx, func() error {
@@ -143,13 +143,16 @@ func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(c
 		}
 		r, err := cluster.Ask[R](ctx, b, req)
 		if err != nil {
+			if cluster.Retriable(err) { // One that is gone cannot say so.
+				forget()
+			}
 			return err
 		}
 		resp, answered = r, true
 		r.EachError(func(code wire.ErrorCode) {
 			if moved(code) {
 				err = code
-				again(code)
+				forget()
 			}
 		})
 		return err
@@ -162,7 +165,8 @@ func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(c
 
 // moved reports that another broker, or the same a little later, is to be asked.
 func moved(code wire.ErrorCode) bool {
-	return code == wire.NotController || code == wire.NotCoordinator || code == wire.CoordinatorNotAvailable || code == wire.CoordinatorLoadInProgress
+	return code == wire.NotController || code == wire.NotCoordinator || code == wire.CoordinatorNotAvailable || code == wire.CoordinatorLoadInProgress ||
+		code == wire.UnstableOffsetCommit
 }
 
 func codeOf(err error) wire.ErrorCode {
@@ -173,19 +177,19 @@ func codeOf(err error) wire.ErrorCode {
 
 // controlled asks the controller. Since KRaft any broker passes such requests on.
 func controlled[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
-	stale := func(wire.ErrorCode) { _, _ = c.c.Nodes(ctx) } // So the next answer names another one.
+	stale := func() { _, _ = c.c.Nodes(ctx) } // So the next answer names another one.
 	return ask[R](ctx, c, of, c.c.Controller, stale, req)
 }
 
 // anyOne asks any broker.
 func anyOne[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
-	return ask[R](ctx, c, of, func(context.Context) (cluster.Broker, error) { return c.c, nil }, func(wire.ErrorCode) {}, req)
+	return ask[R](ctx, c, of, func(context.Context) (cluster.Broker, error) { return c.c, nil }, func() {}, req)
 }
 
 // coordinated asks the coordinator of a group or a transactional id.
 func coordinated[R wire.Response](ctx context.Context, c *Client, kind cluster.CoordinatorKind, key, of string, req wire.Request) (R, error) {
 	find := func(ctx context.Context) (cluster.Broker, error) { return c.c.Coordinator(ctx, kind, key) }
-	return ask[R](ctx, c, of, find, func(wire.ErrorCode) { c.c.ForgetCoordinator(kind, key) }, req)
+	return ask[R](ctx, c, of, find, func() { c.c.ForgetCoordinator(kind, key) }, req)
 }
 
 // everyNode asks all live brokers, and calls each with their answers in the order of their ids.
@@ -205,7 +209,7 @@ func theseNodes[R wire.Response](ctx context.Context, c *Client, ids []model.Nod
 	var failed Errors
 	for _, id := range ids {
 		find := func(ctx context.Context) (cluster.Broker, error) { return c.c.Node(ctx, id) }
-		resp, err := ask[R](ctx, c, of, find, func(wire.ErrorCode) {}, req)
+		resp, err := ask[R](ctx, c, of, find, func() {}, req)
 		if err != nil {
 			failed = append(failed, &Error{id, of, errors.Unwrap(err)})
 			continue

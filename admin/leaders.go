@@ -48,12 +48,14 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 		all.Wait()
 		late := c.once || ctx.Err() != nil
 		for _, p := range wanted {
-			switch e := refused[p]; {
-			case e == nil:
-			case !late && cluster.Retriable(e.Err):
-				c.c.Forget(p.Topic)
+			e := refused[p]
+			if e == nil {
+				continue
+			}
+			c.c.Forget(p.Topic) // Also for the next call.
+			if !late && cluster.Retriable(e.Err) {
 				again = append(again, p)
-			default:
+			} else {
 				failed = append(failed, e)
 			}
 		}
@@ -82,6 +84,10 @@ func (c *Client) leaders(ctx context.Context, wanted []model.Partition, refused 
 	byNode := map[model.NodeID][]model.Partition{}
 	for _, p := range wanted {
 		t, err := c.c.Topic(ctx, p.Topic)
+		if err == nil && int(p.Index) >= len(t.Partitions) { // It may have grown.
+			c.c.Forget(p.Topic)
+			t, err = c.c.Topic(ctx, p.Topic)
+		}
 		if err == nil {
 			i, ok := slices.BinarySearchFunc(t.Partitions, p.Index, func(x cluster.Partition, i int32) int { return cmp.Compare(x.Index, i) })
 			switch {
@@ -117,8 +123,24 @@ func byTopic(parts []model.Partition, each func(topic string, indexes []int32)) 
 	}
 }
 
+// learner is a cluster that finds out about many topics with one request, as a *cluster.Map does.
+type learner interface {
+	Metadata(ctx context.Context, names []string, create bool) (*wire.MetadataResponse, error)
+}
+
+// refresh has topics looked at anew: no error would show that one has grown.
+func (c *Client) refresh(ctx context.Context, topics []string) {
+	for _, name := range topics {
+		c.c.Forget(name)
+	}
+	if l, ok := c.c.(learner); ok && len(topics) > 1 {
+		_, _ = l.Metadata(ctx, topics, false) // Else each is asked for by itself.
+	}
+}
+
 // partitionsOf are all partitions of topics.
 func (c *Client) partitionsOf(ctx context.Context, topics []string) ([]model.Partition, error) {
+	c.refresh(ctx, topics)
 	var parts []model.Partition
 	for _, name := range topics {
 		t, err := c.c.Topic(ctx, name)

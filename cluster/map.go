@@ -321,8 +321,7 @@ func (m *Map) learn(resp *wire.MetadataResponse) {
 	}
 }
 
-// topicOf copies what is kept beyond the answer's frame.
-// TopicOf is a topic as an answer with metadata has it.
+// TopicOf is a topic as an answer with metadata has it. It holds nothing of the answer's frame.
 func TopicOf(t *wire.MetadataResponseTopic) Topic {
 	out := Topic{Name: strings.Clone(*t.Name), ID: model.TopicID(t.TopicID), Internal: t.IsInternal}
 	for _, p := range t.Partitions {

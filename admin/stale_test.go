@@ -1,0 +1,130 @@
+package admin_test
+
+import (
+	"context"
+	"io"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// heir is one of two brokers. The first that lives is controller, coordinator and leader of all.
+type heir struct {
+	id    int32
+	first *int32
+}
+
+func (h heir) Do(_ context.Context, req wire.Request) (wire.Response, error) {
+	if h.id < *h.first {
+		return nil, io.EOF
+	}
+	switch req.(type) {
+	case *wire.MetadataRequest:
+		resp := wire.NewMetadataResponse()
+		resp.ControllerID = *h.first
+		for id := *h.first; id <= 2; id++ {
+			resp.Brokers = append(resp.Brokers, wire.MetadataResponseBroker{NodeID: id, Host: "castle", Port: id})
+		}
+		t := wire.Extend(&resp.Topics)
+		t.Name = new("letters")
+		wire.Extend(&t.Partitions).LeaderID = *h.first
+		return resp, nil
+	case *wire.FindCoordinatorRequest:
+		resp := wire.NewFindCoordinatorResponse()
+		wire.Extend(&resp.Coordinators).NodeID = *h.first
+		return resp, nil
+	case *wire.DeleteGroupsRequest:
+		return wire.NewDeleteGroupsResponse(), nil
+	case *wire.DeleteTopicsRequest:
+		return wire.NewDeleteTopicsResponse(), nil
+	}
+	return wire.NewDescribeProducersResponse(), nil
+}
+
+func (heir) Close() error { return nil }
+
+// A broker that is gone cannot say who has its office now. A client finds out; one that asks nobody twice
+// does so for the next call.
+func TestBrokerIsGone(t *testing.T) {
+	t.Parallel()
+	f := func(office string, call func(context.Context, *admin.Client) error) {
+		for _, once := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				first := int32(1)
+				brokers := map[string]heir{"castle:1": {1, &first}, "castle:2": {2, &first}}
+				a := admin.New(cluster.New([]string{"castle:1"}, func(a string) cluster.Conn { return brokers[a] }))
+				if err := call(t.Context(), a); err != nil {
+					t.Fatal(err)
+				}
+				first++
+				if once {
+					if a = a.Once(); call(t.Context(), a) == nil {
+						t.Errorf("%s: it asks twice", office)
+					}
+				}
+				if err := call(t.Context(), a); err != nil {
+					t.Errorf("%s, once %t: %v", office, once, err)
+				}
+			})
+		}
+	}
+	f("controller", func(ctx context.Context, a *admin.Client) error { return a.DeleteTopics(ctx, "parcels") })
+	f("coordinator", func(ctx context.Context, a *admin.Client) error { return a.DeleteGroups(ctx, "readers") })
+	f("leader", func(ctx context.Context, a *admin.Client) error {
+		_, err := a.Producers(ctx, model.Partition{Topic: "letters"})
+		return err
+	})
+}
+
+// A client that lives long sees the partitions that others add.
+func TestTopicGrows(t *testing.T) {
+	t.Parallel()
+	ctx, b := t.Context(), barnabastest.Start(t)
+	a, other := dial(t, b.Address()), dial(t, b.Address())
+	if err := other.CreateTopics(ctx, admin.NewTopic{Name: "letters", Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
+	for n := int32(1); n <= 2; n++ {
+		if ends, err := a.Ends(ctx, "letters"); err != nil || len(ends) != int(n) {
+			t.Errorf("ends of %d partitions: %v, %v", n, ends, err)
+		}
+		if err := other.AddPartitions(ctx, "letters", n+1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := a.Producers(ctx, model.Partition{Topic: "letters", Index: 2}); err != nil {
+		t.Error(err)
+	}
+}
+
+// Stable offsets are waited for.
+func TestStableOffsets(t *testing.T) {
+	t.Parallel()
+	var asked atomic.Bool
+	a := dial(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
+		if req.Key() != wire.OffsetFetchKey || asked.Swap(true) {
+			return nil, nil
+		}
+		resp := wire.NewOffsetFetchResponse()
+		topic := wire.Extend(&wire.Extend(&resp.Groups).Topics)
+		topic.Name = "letters"
+		wire.Extend(&topic.Partitions).ErrorCode = int16(wire.UnstableOffsetCommit)
+		return resp, nil
+	}))
+	if _, err := a.Committed(t.Context(), "readers", true); err != nil {
+		t.Error(err)
+	}
+}
+
+func dial(t *testing.T, address string) *admin.Client {
+	m := cluster.New([]string{address}, func(a string) cluster.Conn { return conn.New(a, conn.Options{}) })
+	t.Cleanup(func() { m.Close() })
+	return admin.New(m)
+}
