@@ -99,7 +99,7 @@ func (c *Client) Settings(ctx context.Context, resources []Resource, names ...st
 			}
 		}
 		var failed Errors
-		err := atNode(ctx, c, id, "settings", req, func(resp *wire.DescribeConfigsResponse) {
+		read := func(resp *wire.DescribeConfigsResponse) {
 			for i := range resp.Results {
 				x := &resp.Results[i]
 				r := Resource{ResourceKind(x.ResourceType), strings.Clone(x.ResourceName)}
@@ -113,7 +113,12 @@ func (c *Client) Settings(ctx context.Context, resources []Resource, names ...st
 					found[r] = append(found[r], setting)
 				}
 			}
-		})
+		}
+		err := atNode(ctx, c, id, "settings", req, read)
+		if tooOld(err) { // Before Kafka 2.6.
+			req.IncludeDocumentation = false
+			err = atNode(ctx, c, id, "settings", req, read)
+		}
 		if err != nil {
 			return err
 		}

@@ -29,6 +29,9 @@ func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	req := wire.NewDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
 	resp, err := anyOne[*wire.DescribeClusterResponse](ctx, c, "cluster", req)
+	if tooOld(err) {
+		return c.oldOverview(ctx)
+	}
 	if err != nil {
 		return Overview{}, err
 	}

@@ -41,7 +41,7 @@ func (c *Client) CheckTopics(ctx context.Context, topics ...NewTopic) error {
 type Created struct {
 	Name string
 	ID   model.TopicID
-	// Partitions and Replicas are -1 from brokers before Kafka 2.4.
+	// Partitions and Replicas are -1 where the broker does not say, and was not told.
 	Partitions int32
 	Replicas   int16
 }
@@ -75,6 +75,9 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 			s.Name, s.Value = key, new(t.Config[key])
 		}
 	}
+	if err := c.choose(ctx, req.Topics); err != nil {
+		return nil, err
+	}
 	resp, err := controlled[*wire.CreateTopicsResponse](ctx, c, "create topics", req)
 	if err != nil {
 		return nil, err
@@ -85,6 +88,7 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 		t := &resp.Topics[i]
 		c.c.Forget(t.Name)
 		if t.ErrorCode == int16(wire.None) {
+			asAsked(t, req)
 			made = append(made, Created{strings.Clone(t.Name), model.TopicID(t.TopicID), t.NumPartitions, t.ReplicationFactor})
 		}
 		failed.add(model.NoNode, "topic "+t.Name, t.ErrorCode, t.ErrorMessage)

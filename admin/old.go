@@ -1,0 +1,106 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// What older brokers are asked in other words.
+
+// tooOld reports that a broker lacks a request, or a field of it.
+func tooOld(err error) bool {
+	return errors.Is(err, conn.ErrUnsupported) || errors.As(err, new(*wire.EncodeError))
+}
+
+// oldOverview is for brokers before Kafka 4, which tell no more than metadata does.
+func (c *Client) oldOverview(ctx context.Context) (Overview, error) {
+	req := wire.NewMetadataRequest()
+	req.Topics = []wire.MetadataRequestTopic{}
+	resp, err := anyOne[*wire.MetadataResponse](ctx, c, "cluster", req)
+	if err != nil {
+		return Overview{}, err
+	}
+	o := Overview{ClusterID: text(resp.ClusterID), Controller: model.NodeID(resp.ControllerID)}
+	for _, b := range resp.Brokers {
+		o.Nodes = append(o.Nodes, cluster.Node{ID: model.NodeID(b.NodeID), Address: address(b.Host, int(b.Port)), Rack: text(b.Rack)})
+	}
+	return o, nil
+}
+
+// choose fills in the numbers that are left to a broker before Kafka 2.4, which would refuse that (KIP-464): they
+// are in its settings.
+func (c *Client) choose(ctx context.Context, topics []wire.CreateTopicsRequestCreatableTopic) error {
+	open := func(t wire.CreateTopicsRequestCreatableTopic) bool {
+		return len(t.Assignments) == 0 && (t.NumPartitions == -1 || t.ReplicationFactor == -1)
+	}
+	if !slices.ContainsFunc(topics, open) || !c.wantsNumbers(ctx) {
+		return nil
+	}
+	partitions, replicas, err := c.usualNumbers(ctx)
+	if err != nil {
+		return &Error{model.NoNode, "create topics", fmt.Errorf("brokers before Kafka 2.4 want the numbers of partitions and replicas: %v", err)}
+	}
+	for i, t := range topics {
+		if open(t) && t.NumPartitions == -1 {
+			topics[i].NumPartitions = partitions
+		}
+		if open(t) && t.ReplicationFactor == -1 {
+			topics[i].ReplicationFactor = replicas
+		}
+	}
+	return nil
+}
+
+// wantsNumbers reports that the controller is known to be older than Kafka 2.4.
+func (c *Client) wantsNumbers(ctx context.Context) bool {
+	const chooses = 4 // The first version of CreateTopics that does.
+	b, err := c.c.Controller(ctx)
+	if err != nil {
+		return false
+	}
+	resp, err := cluster.Ask[*wire.ApiVersionsResponse](ctx, b, wire.UpTo{Request: wire.NewApiVersionsRequest()})
+	if err != nil {
+		return false
+	}
+	for _, api := range resp.ApiKeys {
+		if wire.Key(api.ApiKey) == wire.CreateTopicsKey {
+			return api.MaxVersion < chooses
+		}
+	}
+	return false
+}
+
+// usualNumbers are those that the controller has for new topics.
+func (c *Client) usualNumbers(ctx context.Context) (partitions int32, replicas int16, err error) {
+	o, err := c.oldOverview(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	of := Resource{BrokerResource, strconv.Itoa(int(o.Controller))}
+	found, err := c.Settings(ctx, []Resource{of}, "num.partitions", "default.replication.factor")
+	numbers := map[string]int{}
+	for _, s := range found[of] {
+		numbers[s.Name], _ = strconv.Atoi(text(s.Value)) // 0 is refused.
+	}
+	return int32(numbers["num.partitions"]), int16(numbers["default.replication.factor"]), err
+}
+
+// asAsked gives a topic that was made the numbers that were asked for, where the answer has none.
+func asAsked(t *wire.CreateTopicsResponseCreatableTopicResult, req *wire.CreateTopicsRequest) {
+	if t.NumPartitions >= 0 {
+		return
+	}
+	for _, x := range req.Topics {
+		if x.Name == t.Name {
+			t.NumPartitions, t.ReplicationFactor = x.NumPartitions, x.ReplicationFactor
+		}
+	}
+}
