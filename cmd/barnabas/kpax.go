@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -119,16 +118,12 @@ func newCoordCmd() *cobra.Command {
 	}, func(cmd *cobra.Command, group string) error {
 		return f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 			req := wire.NewFindCoordinatorRequest()
-			req.KeyType, req.CoordinatorKeys = int8(cluster.OfGroup), []string{group}
+			req.KeyType, req.CoordinatorKey = int8(cluster.OfGroup), group // One key, as all brokers take it.
 			return cluster.Retry(ctx, func() error {
-				resp, err := ask[*wire.FindCoordinatorResponse](ctx, m, req)
+				c, err := ask[*wire.FindCoordinatorResponse](ctx, m, wire.UpTo{Request: req, Version: 3})
 				if err != nil {
 					return err
 				}
-				if len(resp.Coordinators) != 1 {
-					return errors.New("the broker's answer is about something else")
-				}
-				c := &resp.Coordinators[0]
 				if err := refusal(c.ErrorCode, c.ErrorMessage); err != nil {
 					return err
 				}

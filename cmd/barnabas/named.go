@@ -77,10 +77,10 @@ func (n *namedClusters) named(name, file string) (*login, error) {
 	}
 	l := n.Clusters[name]
 	if l == nil {
-		known := "none"
-		if len(n.Clusters) > 0 {
-			known = strings.Join(slices.Sorted(maps.Keys(n.Clusters)), ", ")
+		if len(n.Clusters) == 0 {
+			return nil, usage("%s names no cluster %q, nor any other", file, name)
 		}
+		known := strings.Join(slices.Sorted(maps.Keys(n.Clusters)), ", ")
 		return nil, usage("%s names no cluster %q, but %s", file, name, known)
 	}
 	return l, nil

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 )
 
@@ -368,7 +369,7 @@ func (s *shell) poll(ctx context.Context, rest string) error {
 			continue
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded):
 			return err
-		case s.group != "" && len(s.reader.Assignment()) == 0 && time.Since(began) < s.flags.timeout: // The group takes its time.
+		case time.Since(began) < s.flags.timeout && s.behind(ctx):
 			continue
 		}
 		break
@@ -380,6 +381,24 @@ func (s *shell) poll(ctx context.Context, rest string) error {
 		return nil
 	}
 	return s.reader.Commit(ctx)
+}
+
+// behind reports that records are still to come, because the group or a broker takes its time.
+func (s *shell) behind(ctx context.Context) bool {
+	ours := s.reader.Assignment()
+	if s.group != "" && len(ours) == 0 {
+		return true
+	}
+	ctx, cancel := s.flags.bounded(ctx)
+	defer cancel()
+	ends, _ := admin.New(s.m).Once().Ends(ctx, s.topics...) // What has no end is not waited for.
+	if len(ours) == 0 {
+		return len(ends) > 0
+	}
+	return slices.ContainsFunc(ours, func(p model.Partition) bool {
+		at, _ := s.reader.Position(p)
+		return max(at, 0) < ends[p]
+	})
 }
 
 func (s *shell) next(ctx context.Context, patience time.Duration) ([]cluster.Record, error) {

@@ -78,10 +78,22 @@ type topicLine struct {
 	Internal   bool   `json:"internal"`
 }
 
+// allTopics has those too of which a broker tells only the name, as while they are being made.
+func allTopics(ctx context.Context, a *admin.Client) ([]cluster.Topic, error) {
+	topics, err := a.Topics(ctx)
+	refused, err := outcomes(err)
+	for of := range refused {
+		name := strings.TrimPrefix(of, "topic ")
+		topics = append(topics, cluster.Topic{Name: name, Internal: strings.HasPrefix(name, "__")})
+	}
+	slices.SortFunc(topics, func(a, b cluster.Topic) int { return strings.Compare(a.Name, b.Name) })
+	return topics, err
+}
+
 func (f *clientFlags) listTopics(ctx context.Context, out io.Writer, internal bool) error {
 	lines := []topicLine{}
 	err := f.administer(ctx, func(ctx context.Context, a *admin.Client) error {
-		topics, err := a.Topics(ctx)
+		topics, err := allTopics(ctx, a)
 		for _, t := range topics {
 			if t.Internal && !internal {
 				continue
@@ -92,7 +104,7 @@ func (f *clientFlags) listTopics(ctx context.Context, out io.Writer, internal bo
 			}
 			lines = append(lines, l)
 		}
-		return why(err)
+		return err
 	})
 	if err != nil {
 		return err

@@ -47,13 +47,13 @@ func (f *clientFlags) topicsLike(ctx context.Context, words []string) (names []s
 	var topics []string
 	if slices.ContainsFunc(words, isPattern) {
 		err = f.administer(ctx, func(ctx context.Context, a *admin.Client) error {
-			all, err := a.Topics(ctx)
+			all, err := allTopics(ctx, a)
 			for _, t := range all {
 				if !t.Internal {
 					topics = append(topics, t.Name)
 				}
 			}
-			return why(err)
+			return err
 		})
 		if err != nil {
 			return nil, err
