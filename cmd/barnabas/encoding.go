@@ -159,6 +159,20 @@ func (e encoding) of(r cluster.Record) (text []byte, isJSON bool, err error) {
 	return text, isJSON, err
 }
 
+// legible detects the encoding of values that a terminal cannot show. Text stays as it is, also in Latin-1.
+func legible(valueOf valueReader) valueReader {
+	control := func(b byte) bool { return b < ' ' && !unicode.IsSpace(rune(b)) }
+	return func(r cluster.Record) ([]byte, bool, error) {
+		value, isJSON, err := valueOf(r)
+		if err == nil && !utf8.Valid(value) && (isMsgPack(value) || slices.ContainsFunc(value, control)) {
+			if text, isJSON, err := autoText.decode(value); err == nil {
+				return text, isJSON, nil
+			}
+		}
+		return value, isJSON, err
+	}
+}
+
 // queryToJSON makes an object of a=1&b=2, with a list for a name that comes more than once.
 func queryToJSON(text string) ([]byte, error) {
 	values, err := parseQuery(text)

@@ -138,3 +138,21 @@ func anyJSON(r *rand.Rand, depth int) any {
 	}
 	return strings.Repeat("é", r.IntN(300))
 }
+
+// No value does worse than an error, and what is said to be JSON is.
+func FuzzValue(f *testing.F) {
+	packed, _ := hex.DecodeString(fromPython)
+	f.Add(packed)
+	f.Add([]byte("\x81\x90\x01")) // MessagePack that JSON cannot say.
+	f.Add([]byte(`{"a":[1,"b"]}`))
+	f.Add([]byte("a=1&a=%20"))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		for _, e := range []encoding{autoText, urlQuery, msgPack} {
+			_, _ = e.encode(value)
+			text, isJSON, err := e.decode(value)
+			if err == nil && isJSON && !json.Valid(text) || err != nil && e == autoText {
+				t.Errorf("%s: %q, %v", e, text, err)
+			}
+		}
+	})
+}

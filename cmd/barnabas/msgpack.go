@@ -21,13 +21,13 @@ import (
 // maxNesting is how deep maps and arrays may be in each other, as in encoding/json.
 const maxNesting = 10_000
 
-// isMsgPack reports whether a value is one map or list of MessagePack and nothing else.
+// isMsgPack reports whether a value is one map or list of MessagePack that JSON can say, and nothing else.
 func isMsgPack(value []byte) bool {
 	if t := msgp.NextType(value); t != msgp.MapType && t != msgp.ArrayType {
 		return false
 	}
-	rest, err := msgp.Skip(value)
-	return err == nil && len(rest) == 0
+	_, err := msgPackToJSON(value)
+	return err == nil
 }
 
 // msgPackToJSON keeps the order of maps. Bytes that are not UTF-8 become Base64.

@@ -45,6 +45,9 @@ func (f *consumeFlags) begin(cmd *cobra.Command, topics []string) (*reading, err
 	if err != nil {
 		return nil, err
 	}
+	if f.encoding == asIs && !f.json && isTerminal(cmd.OutOrStdout()) {
+		valueOf = legible(valueOf)
+	}
 	if d.show, err = newPrinter(d.out, f.format, f.json, valueOf); err != nil {
 		return nil, err
 	}
