@@ -143,3 +143,23 @@ func TestSubscription(t *testing.T) {
 		_, _ = readShare(data[n:])
 	}
 }
+
+// Whatever other members say, a member reads it or refuses it, and can deal out.
+func FuzzMembers(f *testing.F) {
+	m := Member{topics: []string{"t"}, owned: []Partition{{Topic: "t", Index: 1}}}
+	m.previous = m.owned
+	all := []Strategy{Range, RoundRobin, Sticky, CooperativeSticky}
+	for _, s := range all {
+		f.Add(m.subscription(s))
+	}
+	f.Add(appendShares(nil, []subscriber{{}}, [][]place{{{"t", 0}}})[0].Assignment)
+	f.Fuzz(func(_ *testing.T, said []byte) {
+		_, _ = readShare(said)
+		_, _, _ = readPrevious(said)
+		for _, s := range all {
+			if roll, err := readRoll([]wire.JoinGroupResponseMember{{MemberID: "a", Metadata: said}, {MemberID: "b", Metadata: m.subscription(s)}}); err == nil {
+				divide(s, roll, []Topic{{Name: "t", Partitions: 3}})
+			}
+		}
+	})
+}

@@ -44,7 +44,7 @@ var fromPython = []struct{ value, text string }{
 var missing int
 
 // registry serves schemas: first those of fromPython, then others by their subjects.
-func registry(t *testing.T) *Registry {
+func registry(t testing.TB) *Registry {
 	type reference struct {
 		Name    string `json:"name"`
 		Subject string `json:"subject"`
@@ -270,4 +270,19 @@ func TestAddresses(t *testing.T) {
 	if _, err := r.Decode(t.Context(), []byte{0, 0, 0, 0, 1, 0}); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Error(err)
 	}
+}
+
+// No value does worse than an error.
+func FuzzDecode(f *testing.F) {
+	r := registry(f)
+	for i, x := range fromPython {
+		value, _ := hex.DecodeString(x.value)
+		f.Add(byte(i), value[frame:])
+	}
+	f.Fuzz(func(t *testing.T, schema byte, data []byte) {
+		value := append([]byte{0, 0, 0, 0, 1 + schema%byte(len(fromPython))}, data...)
+		if text, err := r.Decode(t.Context(), value); err == nil && !json.Valid(text) {
+			t.Errorf("it became %s", text)
+		}
+	})
 }
