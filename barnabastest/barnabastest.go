@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,13 +41,20 @@ func Start(t testing.TB, settings ...string) *broker.Broker {
 	return start(t, nil, settings)
 }
 
-// Cluster runs several brokers that are one cluster, each of which knows all others.
+// Cluster runs several brokers that are one cluster, each of which knows all others. With
+// "log.dirs=DIR" several have DIR/1, DIR/2 and so on.
 func Cluster(t testing.TB, nodes int, settings ...string) []*broker.Broker {
 	t.Helper()
 	var all []*broker.Broker
 	var join []string
-	for range nodes {
-		b := start(t, join, settings)
+	for i := range nodes {
+		own := slices.Clone(settings)
+		for j, s := range own {
+			if dir, ok := strings.CutPrefix(s, "log.dirs="); ok && dir != "" && nodes > 1 {
+				own[j] = "log.dirs=" + filepath.Join(dir, fmt.Sprint(i+1))
+			}
+		}
+		b := start(t, join, own)
 		all, join = append(all, b), append(join, b.Address())
 	}
 	for _, b := range all {

@@ -40,6 +40,14 @@ func TestCluster(t *testing.T) {
 	}
 }
 
+func TestClusterOnDisk(t *testing.T) {
+	dir := t.TempDir()
+	Cluster(t, 2, "log.dirs="+dir)
+	if _, err := os.Stat(filepath.Join(dir, "2", "meta.properties")); err != nil {
+		t.Error(err)
+	}
+}
+
 // BenchmarkStart says how long a test waits for its broker.
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
