@@ -57,7 +57,12 @@ type Broker struct {
 
 // Start starts a broker, and returns when it answers clients. When ctx ends before
 // that, the start is given up; later it means nothing.
-func Start(ctx context.Context, o Options) (*Broker, error) {
+func Start(ctx context.Context, o Options) (_ *Broker, err error) {
+	defer func() {
+		if err != nil && o.Listener != nil {
+			o.Listener.Close()
+		}
+	}()
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -78,9 +83,6 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 		to.Listen = func(string, string) (net.Listener, error) { return o.Listener, nil }
 	}
 	if b.node, err = node.Start(to); err != nil {
-		if o.Listener != nil {
-			o.Listener.Close()
-		}
 		return nil, errors.Join(err, ctx.Err())
 	}
 	b.stop = sync.OnceValue(b.node.Stop)

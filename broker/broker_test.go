@@ -106,6 +106,13 @@ func TestMistakes(t *testing.T) {
 	f(Options{Settings: map[string]string{"num.partitons": "3"}}, "num.partitions")
 	f(Options{Settings: map[string]string{"num.partitions": "many"}}, "num.partitions")
 	f(Options{Listen: "nowhere"}, "nowhere")
+	l := newPipes()
+	f(Options{Listener: l, Private: true}, "only one of")
+	select {
+	case <-l.closed:
+	default:
+		t.Error("the listener is left open")
+	}
 }
 
 // A start that waits for other nodes ends with its context.
