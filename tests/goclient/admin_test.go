@@ -60,7 +60,7 @@ func adminTopics(ctx context.Context, t *testing.T, a *admin.Client) {
 	is(t, "more partitions", a.AddPartitions(ctx, "a", 5), wire.None)
 	is(t, "fewer partitions", a.AddPartitions(ctx, "a", 3), wire.InvalidPartitions)
 	topics, err := a.Topics(ctx, "a", "b", "placed")
-	for len(topics) == 2 && len(topics[0].Partitions) == 2 && ctx.Err() == nil { // Kafka's brokers hear of it a little later.
+	for (len(topics) < 2 || len(topics[0].Partitions) == 2) && ctx.Err() == nil { // Kafka's brokers hear of it a little later.
 		topics, err = a.Topics(ctx, "a", "b", "placed")
 	}
 	is(t, "a topic that was only checked", err, wire.UnknownTopicOrPartition)
@@ -115,8 +115,7 @@ func adminSettings(ctx context.Context, t *testing.T, a *admin.Client) {
 		broker: {{Name: "log.cleaner.threads", Value: "2"}},
 	}), wire.None)
 	is(t, "nonsense", a.CheckSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Value: "soon"}}}), wire.InvalidConfig)
-	found, err := a.Settings(ctx, []admin.Resource{topic, broker}, "retention.ms", "cleanup.policy", "log.cleaner.threads")
-	is(t, "settings", err, wire.None)
+	var found map[admin.Resource][]admin.Setting
 	value := func(r admin.Resource, name string) string {
 		i := slices.IndexFunc(found[r], func(s admin.Setting) bool { return s.Name == name })
 		if i < 0 || found[r][i].Value == nil {
@@ -124,8 +123,12 @@ func adminSettings(ctx context.Context, t *testing.T, a *admin.Client) {
 		}
 		return *found[r][i].Value
 	}
-	if value(topic, "retention.ms") != "1234" || value(topic, "cleanup.policy") != "delete,compact" || value(broker, "log.cleaner.threads") != "2" {
-		t.Errorf("settings: %+v", found)
+	for value(topic, "retention.ms") != "1234" || value(topic, "cleanup.policy") != "delete,compact" || value(broker, "log.cleaner.threads") != "2" {
+		now, err := a.Settings(ctx, []admin.Resource{topic, broker}, "retention.ms", "cleanup.policy", "log.cleaner.threads")
+		if err != nil {
+			t.Fatalf("settings: %+v, %v", found, err)
+		}
+		found = now // Kafka's brokers hear of it a little later.
 	}
 	is(t, "unset", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Op: admin.Unset}}}), wire.None)
 	list, err := a.Resources(ctx, admin.TopicResource)

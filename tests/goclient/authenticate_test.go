@@ -30,7 +30,7 @@ import (
 )
 
 // TestAuthentication has a Kafka that wants TLS and a proof of who we are, anew every two
-// seconds. Barnabas does not ask yet.
+// seconds.
 func TestAuthentication(t *testing.T) {
 	t.Parallel()
 	key, roots := certificate(t)
@@ -46,6 +46,9 @@ func TestAuthentication(t *testing.T) {
 		if err := plain.Admin().SetPassword(ctx, user, "käse", how); err != nil {
 			t.Fatal(err)
 		}
+	}
+	for _, m := range []sasl.Mechanism{sasl.ScramSHA256("olga", "käse"), sasl.ScramSHA512("barnabas", "käse")} {
+		logIn(ctx, t, address, roots, m).Close()
 	}
 	f := func(name string, m sasl.Mechanism, ok bool) {
 		t.Run(name, func(t *testing.T) {
@@ -82,6 +85,21 @@ func TestAuthentication(t *testing.T) {
 	t.Run("streams groups", func(t *testing.T) { adminStreamsGroups(ctx, t, plain.Cluster()) })
 	if _, err := barnabas.Dial(ctx, address, barnabas.TLS(&tls.Config{}), barnabas.SASL(sasl.Plain("nicholas", "käse"))); !errors.As(err, new(*tls.CertificateVerificationError)) {
 		t.Errorf("an unknown authority: %v", err)
+	}
+}
+
+// logIn tries until the broker has heard of a new password or token.
+func logIn(ctx context.Context, t *testing.T, address string, roots *x509.CertPool, m sasl.Mechanism) *barnabas.Client {
+	t.Helper()
+	for {
+		cl, err := barnabas.Dial(ctx, address, barnabas.TLS(&tls.Config{RootCAs: roots}), barnabas.SASL(m))
+		if err == nil {
+			return cl
+		}
+		if ctx.Err() != nil {
+			t.Fatalf("log in by %s: %v", m.Name(), err)
+		}
+		time.Sleep(100 * time.Millisecond)
 	}
 }
 

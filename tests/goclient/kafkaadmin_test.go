@@ -46,11 +46,7 @@ func adminTokens(ctx context.Context, t *testing.T, address string, roots *x509.
 		t.Errorf("tokens of nobody: %+v", list)
 	}
 	for _, m := range []sasl.Mechanism{sasl.TokenSHA256(made.ID, made.Secret), sasl.TokenSHA512(made.ID, made.Secret)} {
-		by, err := barnabas.Dial(ctx, address, barnabas.TLS(&tls.Config{RootCAs: roots}), barnabas.SASL(m))
-		if err != nil {
-			t.Errorf("log in by %s: %v", m.Name(), err)
-			continue
-		}
+		by := logIn(ctx, t, address, roots, m)
 		_, err = by.Admin().CreateToken(ctx, admin.NewToken{})
 		is(t, "a token for a token", err, wire.DelegationTokenRequestNotAllowed)
 		if err := by.Close(); err != nil {

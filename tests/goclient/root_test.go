@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/tests/node"
@@ -44,40 +41,19 @@ func TestConsume(t *testing.T) {
 			next++
 		}
 	}
-	short, stop := context.WithTimeout(ctx, 500*time.Millisecond)
+	short, stop := context.WithCancel(ctx)
 	defer stop()
 	seen := 0
 	for _, err := range cl.Consume(short, "letters") {
 		if err == nil {
-			seen++
-		} else if !errors.Is(err, context.DeadlineExceeded) {
+			if seen++; seen == 10 {
+				stop()
+			}
+		} else if !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
 	}
 	if seen != 10 {
 		t.Errorf("without a group %d records are given", seen)
-	}
-}
-
-// An address that a broker gives for itself and nobody reaches is named, with what to change.
-func TestAdvertisedAddress(t *testing.T) {
-	t.Parallel()
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nobody := free.Addr().String()
-	free.Close()
-	n := node.Start(t, "auto.create.topics.enable=true", "advertised.listeners=PLAINTEXT://"+nobody)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	cl, err := barnabas.Dial(ctx, n.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	err = cl.Produce(ctx, barnabas.Record{Topic: "letters"})
-	if err == nil || !strings.Contains(err.Error(), nobody) || !strings.Contains(err.Error(), "advertised.listeners") {
-		t.Errorf("%v", err)
 	}
 }

@@ -1,0 +1,98 @@
+package barnabas_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/produce"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// An address that a broker gives for itself and nobody reaches is named, with what to change.
+func TestAdvertisedAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nobody = "127.0.0.1:1"
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		b, err := broker.Start(ctx, broker.Options{Private: true, Settings: map[string]string{"advertised.listeners": "PLAINTEXT://" + nobody}})
+		must(t, err)
+		defer b.Close()
+		cl, err := barnabas.Dial(ctx, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
+			if address == nobody {
+				return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+			}
+			return b.DialContext(ctx, "tcp", address)
+		}))
+		must(t, err)
+		defer cl.Close()
+		err = cl.Produce(ctx, barnabas.Record{Topic: "letters"})
+		if err == nil || !strings.Contains(err.Error(), nobody) || !strings.Contains(err.Error(), "advertised.listeners") {
+			t.Errorf("%v", err)
+		}
+	})
+}
+
+// One of three nodes ends within a transaction that it coordinates, and of which it leads a partition. What
+// is committed is there once and in its order, and nothing else.
+func TestCoordinatorEnds(t *testing.T) {
+	nodes := barnabastest.Cluster(t, 3)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	cl, err := barnabas.Dial(ctx, nodes[0].Address())
+	must(t, err)
+	defer cl.Close()
+	must(t, cl.Admin().CreateTopics(ctx, admin.NewTopic{Name: "letters", Partitions: 3, Replicas: 3}))
+	p := cl.Producer(produce.Options{TransactionalID: "crier", Partitioner: produce.ByHand})
+	defer p.Close(ctx)
+	write := func(value string) {
+		for i := range int32(3) {
+			must(t, p.Produce(ctx, barnabas.Record{Topic: "letters", Partition: i, Value: []byte(value)}))
+		}
+	}
+	must(t, p.Begin(ctx))
+	write("aborted")
+	must(t, errors.Join(p.Abort(ctx), p.Begin(ctx)))
+	write("a")
+	b, err := cl.Cluster().Coordinator(ctx, cluster.OfTransaction, "crier")
+	must(t, err)
+	for _, n := range nodes {
+		if n.Address() == b.(*conn.Conn).Address() {
+			must(t, n.Close())
+		}
+	}
+	if x, err := cl.Admin().Transaction(ctx, "crier"); err != nil || x.State != "Ongoing" {
+		t.Fatalf("%+v, %v", x, err)
+	}
+	write("b")
+	must(t, p.Commit(ctx))
+	var got [3]string
+	n := 0
+	for r, err := range cl.Consume(ctx, "letters", barnabas.Committed()) {
+		must(t, err)
+		got[r.Partition] += string(r.Value)
+		if n++; n == 6 {
+			break
+		}
+	}
+	if fmt.Sprint(got) != "[ab ab ab]" {
+		t.Errorf("%q are committed", got)
+	}
+}
