@@ -53,7 +53,7 @@ type Partition struct {
 	Recovery       int8         // 0 recovered, 1 recovering from an unclean election (KIP-704).
 	Directories    []model.UUID // Beside Replicas; KIP-858.
 	// Created is the offset of the record that made the partition, or NoOffset
-	// when it came from a snapshot.
+	// when it came from a snapshot. Of a leader's snapshot the quorum says what it knows.
 	Created model.Offset
 }
 

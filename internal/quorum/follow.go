@@ -253,6 +253,9 @@ func (q *Quorum) restore(at raft.Position, b []byte) error {
 	if err != nil {
 		return err
 	}
+	if err := q.keepCreated(s); err != nil {
+		return err
+	}
 	if err := q.opts.Dir.Spend(func() error { return vfs.WriteFile(q.fs, q.path(name), b) }); err != nil {
 		return err
 	}

@@ -184,6 +184,9 @@ func (q *Quorum) open() error {
 	if err != nil {
 		return err
 	}
+	if err := q.recallCreated(s); err != nil {
+		return err
+	}
 	if err := q.checkSound(s.Offset); err != nil {
 		return err
 	}
