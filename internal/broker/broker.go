@@ -154,6 +154,9 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.configs = api.NewConfigs(b.config, b.self())
 	b.doors.init(b)
+	if err := b.checkTwin(ctx, b.quorum.Hinted()); err != nil { // Before it votes, and before it could answer itself.
+		return err
+	}
 	if err := b.doors.openAll(b.configIn(b.quorum.Image())); err != nil {
 		return err
 	}

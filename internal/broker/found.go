@@ -175,7 +175,7 @@ func (c *candidate) ask(ctx context.Context, address string) {
 	c.mu.Lock()
 	question, me := c.machine.Ask(), c.machine.Status()
 	c.mu.Unlock()
-	s, err := c.exchange(ctx, address, me)
+	s, err := exchange(ctx, c.peers, address, me)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
@@ -186,12 +186,12 @@ func (c *candidate) ask(ctx context.Context, address string) {
 }
 
 // exchange tells a node what this one is, and returns what that one is.
-func (c *candidate) exchange(ctx context.Context, address string, me founding.Status) (s founding.Status, err error) {
+func exchange(ctx context.Context, p *peers.Peers, address string, me founding.Status) (s founding.Status, err error) {
 	question, err := founding.Question(me)
 	if err != nil {
 		return s, err
 	}
-	answer, err := opened(c.peers.Ask(ctx, address, envelope(question)))
+	answer, err := opened(p.Ask(ctx, address, envelope(question)))
 	if err != nil {
 		return s, explainStranger(err, address)
 	}
@@ -240,7 +240,7 @@ func (b *Broker) status() founding.Status {
 	name, host, port := b.endpoint()
 	return founding.Status{
 		Life: b.metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
-		Node: b.self(), Cluster: b.ClusterID(),
+		Node: b.self(), Cluster: b.ClusterID(), NowMillis: b.opts.Now().UnixMilli(),
 	}
 }
 

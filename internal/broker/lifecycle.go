@@ -47,6 +47,9 @@ func (b *Broker) enter(ctx context.Context) error {
 	if err := b.patiently(ctx, "the other nodes that keep the metadata log", b.awaitQuorum); err != nil {
 		return err
 	}
+	if err := b.checkClock(ctx); err != nil {
+		return err
+	}
 	return b.register(ctx)
 }
 
@@ -302,6 +305,11 @@ func (b *Broker) beat(ctx context.Context, in func()) time.Duration {
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, wire.StaleBrokerEpoch), errors.Is(err, wire.BrokerIDNotRegistered):
+		if err := b.checkTwin(ctx, b.quorum.Image()); err != nil {
+			b.fail(err)
+			b.beating()
+			return 0
+		}
 		b.log("broker").Warn("the cluster does not know this life of the node any more: it registers anew", "err", err)
 		if err := b.register(ctx); err != nil && ctx.Err() == nil {
 			b.fail(err)

@@ -34,6 +34,8 @@ type Status struct {
 	Promise  *Promise     `json:"promise,omitempty"` // What it has on disk.
 	Cluster  string       `json:"cluster,omitempty"` // Of a node that belongs to one.
 	Known    []string     `json:"known,omitempty"`   // Addresses of other nodes that answer it.
+	// NowMillis is the clock of a node that belongs to a cluster, since 1970; 0 if it does not say.
+	NowMillis int64 `json:"now,omitempty"`
 }
 
 // maxOthers is how many addresses are remembered: strangers may come by.

@@ -62,11 +62,7 @@ func (q *Quorum) anybody() string {
 	if q.opts.Seeds != nil {
 		known = slices.Clone(q.opts.Seeds())
 	}
-	image := q.given
-	if q.hints != nil && q.hints.End() > image.End() {
-		image = q.hints
-	}
-	for _, b := range image.Brokers() {
+	for _, b := range q.orHints(q.given).Brokers() {
 		if len(b.Endpoints) == 0 || b.ID == q.opts.Self {
 			continue
 		}
@@ -78,6 +74,17 @@ func (q *Quorum) anybody() string {
 	}
 	q.seed++
 	return known[q.seed%len(known)]
+}
+
+// Hinted is the newest image there is, be it of what was in the log at the start and is not
+// known to be committed. It says where nodes may be; nobody acts on it.
+func (q *Quorum) Hinted() *metadata.Image { return q.orHints(q.Image()) }
+
+func (q *Quorum) orHints(image *metadata.Image) *metadata.Image {
+	if q.hints != nil && q.hints.End() > image.End() {
+		return q.hints
+	}
+	return image
 }
 
 // hint reads of a log that this node cannot yet take for committed where other

@@ -26,6 +26,7 @@ type node struct {
 	// options are further settings, key=value.
 	options []string
 	names   discovery.Resolver // Nil is the system's.
+	ahead   time.Duration      // What its clock is ahead by, from the next start on.
 	// ghosts are lives that ended by force, and go on into nowhere for a while.
 	ghosts sync.WaitGroup
 }
@@ -82,8 +83,10 @@ func (n *node) boot(l *life, fs vfs.FS) (*broker.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	ahead := n.ahead
+	now := func() time.Time { return time.Now().Add(ahead) }
 	return broker.Start(broker.Options{
-		Config: cfg, FS: fs, Log: n.log, Now: time.Now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.names, GiveUp: l.giveUp,
+		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.names, GiveUp: l.giveUp,
 	})
 }
 
