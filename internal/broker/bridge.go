@@ -28,6 +28,9 @@ func (b *Broker) startBridge() error {
 		return fmt.Errorf("dafka: %w", err)
 	}
 	b.bridge.Store(x)
+	b.acting.Lock()
+	b.hearers = append(b.hearers, x.Publish)
+	b.acting.Unlock()
 	x.Publish(nil, b.quorum.Image()) // It may be newer.
 	return nil
 }

@@ -77,18 +77,17 @@ type Broker struct {
 	budget   *listener.Budget
 	logging  *logging
 	limits   atomic.Pointer[limits] // Nil until the image is known.
-	// published is api, for those who tell it of images: nil until it is there.
-	published atomic.Pointer[api.API]
 
 	bridge atomic.Pointer[bridge.Bridge] // Nil without dafka.enable.
 
 	// Nil until they may be asked.
 	coordinators atomic.Pointer[coordinators]
 
-	// acting is held while an image is acted on, and guards newest, the last one, and roles.
+	// acting is held while an image is acted on, and guards newest, the last one, hearers and roles.
 	// To open the partitions may take minutes, in which the cluster goes on.
 	acting  sync.Mutex
 	newest  *metadata.Image
+	hearers []hearer           // In this order; each from when it has started.
 	roles   map[string]string  // In chains, by their names: see sayRoles.
 	company chan struct{}      // Receives when there are other nodes.
 	awaited chan model.Offset  // Receives up to where somebody waits for this node to act on the metadata.
@@ -102,6 +101,9 @@ type Broker struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
+
+// hearer is a part of the node that acts on each new image.
+type hearer func(*metadata.Delta, *metadata.Image)
 
 // Start starts a node. It serves when Start returns, until Stop.
 func Start(o Options) (*Broker, error) {
@@ -258,6 +260,7 @@ func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 	c := newCoordinators(b)
 	b.coordinators.Store(c)
 	b.serve(ctx, image)
+	b.hearers = append(b.hearers, r.Publish, b.reconfigure, b.api.Publish, c.publish, b.restrict)
 	return r, nil
 }
 
@@ -286,31 +289,32 @@ func (b *Broker) publish(d *metadata.Delta, i *metadata.Image) {
 		default:
 		}
 	}
-	reconfigured := slices.ContainsFunc(d.Configs, func(c metadata.Resource) bool { return c.Type == metadata.ResourceBroker })
-	if d.Brokers || reconfigured {
+	if d.Brokers || reconfigures(d) {
 		b.sayRoles(i)
 	}
-	r := b.replicas.Load()
-	if r == nil {
-		return
+	for _, hear := range b.hearers {
+		hear(d, i)
 	}
-	r.Publish(d, i)
-	if reconfigured {
+}
+
+// reconfigures reports whether settings of brokers have changed.
+func reconfigures(d *metadata.Delta) bool {
+	return slices.ContainsFunc(d.Configs, func(c metadata.Resource) bool { return c.Type == metadata.ResourceBroker })
+}
+
+// reconfigure hands new settings to the partitions and the listeners.
+func (b *Broker) reconfigure(d *metadata.Delta, i *metadata.Image) {
+	if reconfigures(d) {
 		cfg := b.configIn(i)
-		r.Reconfigure(cfg)
+		b.replicas.Load().Reconfigure(cfg)
 		b.doors.want(cfg)
 	}
-	if a := b.published.Load(); a != nil {
-		a.Publish(d, i)
-	}
-	if c := b.coordinators.Load(); c != nil {
-		c.publish(d, i)
-	}
-	if x := b.bridge.Load(); x != nil {
-		x.Publish(d, i)
-	}
-	if l := b.limits.Load(); l != nil && (d.Quotas || reconfigured) {
-		l.set(i)
+}
+
+// restrict holds connections to new limits, and has the controller told that new rules of access count.
+func (b *Broker) restrict(d *metadata.Delta, i *metadata.Image) {
+	if d.Quotas || reconfigures(d) {
+		b.limits.Load().set(i)
 	}
 	if d.ACLs {
 		select {
@@ -341,7 +345,6 @@ func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
 		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Trust: b.trust, Severed: b.cluster.isSevered, Busy: b.replicas.Load().Busy,
 	})
 	b.coordinators.Load().start(ctx, image)
-	b.published.Store(b.api)
 	b.api.Publish(nil, image)
 	close(b.serving)
 	if l := b.limits.Load(); l != nil { // Nodes are let in already, as an older image had it.
