@@ -186,7 +186,6 @@ type found struct {
 // findOffset looks for an offset below what the reader may see.
 func findOffset(p *partition.Partition, s partition.State, timestamp int64, readable model.Offset) (found, error) {
 	nothing := found{model.NoOffset, -1, model.NoEpoch}
-	log := p.Log()
 	switch timestamp {
 	case latestOffset:
 		return found{readable, -1, s.Epoch}, nil
@@ -198,9 +197,9 @@ func findOffset(p *partition.Partition, s partition.State, timestamp int64, read
 	}
 	at, err := func() (commitlog.TimePoint, error) {
 		if timestamp == maxTimestampOffset {
-			return log.MaxTimestamp()
+			return p.MaxTimestamp()
 		}
-		return log.OffsetForTime(timestamp)
+		return p.OffsetForTime(timestamp)
 	}()
 	if err != nil || at.Offset == model.NoOffset || at.Offset >= readable {
 		return nothing, err

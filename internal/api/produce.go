@@ -248,7 +248,7 @@ func (p *produceAnswer) append(c *call, x *produceScratch, t *metadata.Topic, in
 	if err != nil {
 		err = leaderFirst(replica, err)
 		if tellsStart(code(err)) {
-			out.LogStartOffset = int64(replica.Log().Start())
+			out.LogStartOffset = int64(replica.Start())
 		}
 		return err
 	}

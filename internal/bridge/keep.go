@@ -95,7 +95,7 @@ func (k *keeper) keep(ctx context.Context, t *table, runs []fabric.Run) []outcom
 func (k *keeper) append(p *part, r *fabric.Run) (w commit, err error) {
 	next, rest := model.Offset(r.First), r.Contents
 	w.epoch, _ = p.replica.Epoch()
-	if has := p.replica.Log().End() - next; has > 0 {
+	if has := p.replica.End() - next; has > 0 {
 		n := min(int(has), len(rest))
 		next, rest = next+model.Offset(n), rest[n:]
 	}
@@ -152,7 +152,7 @@ func (k *keeper) finish(ctx context.Context, o *outcome, w commit, r *fabric.Run
 		o.err = k.await(ctx, o.part, w)
 	}
 	if o.part != nil && o.part.replica != nil {
-		o.end = uint64(o.part.replica.Log().End())
+		o.end = uint64(o.part.replica.End())
 		_, o.committed = o.part.holds()
 	}
 	switch {

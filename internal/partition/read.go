@@ -269,6 +269,20 @@ func (p *Partition) ForgetData(n *Need) {
 	p.mu.Unlock()
 }
 
+// Start is the first offset of this replica, whether it leads or not.
+func (p *Partition) Start() model.Offset { return p.Log().Start() }
+
+// End is behind the last record of this replica, committed or not.
+func (p *Partition) End() model.Offset { return p.Log().End() }
+
+// OffsetForTime is [commitlog.Log.OffsetForTime]. What it finds may not be committed.
+func (p *Partition) OffsetForTime(timestamp int64) (commitlog.TimePoint, error) {
+	return p.Log().OffsetForTime(timestamp)
+}
+
+// MaxTimestamp is [commitlog.Log.MaxTimestamp]. What it finds may not be committed.
+func (p *Partition) MaxTimestamp() (commitlog.TimePoint, error) { return p.Log().MaxTimestamp() }
+
 // EpochAt is the leader epoch of the record at an offset. Kafka's leader notes
 // its epoch when it is elected, we note it with the first record; an epoch
 // without records begins at the end all the same.
