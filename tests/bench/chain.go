@@ -9,62 +9,93 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-log/barnabas/tests/kafka"
 )
 
 // compareChains shows what more copies cost the leader when all get the records from it,
 // and when each gets them from the one before. One partition: all of it is the leader's.
 func compareChains() error {
-	c, err := startOurCluster(5)
+	port, err := kafka.FreePort()
+	if err != nil {
+		return err
+	}
+	pages := fmt.Sprintf("127.0.0.1:%d", port)
+	c, err := startOurCluster(5, pages)
 	defer c.stop()
 	if err != nil {
 		return err
 	}
-	leader := c[:1]
-	fmt.Println("the leader of one partition, page cache")
-	for _, l := range []struct {
-		mode   string
-		copies int
-	}{{"isr", 2}, {"isr", 3}, {"chain", 3}, {"isr", 5}, {"chain", 5}} {
-		name := fmt.Sprintf("%d copies, %s", l.copies, l.mode)
-		if !strings.Contains(name, *only) {
+	fmt.Println("the leader of one partition, page cache; latency at 1,000 records a second")
+	median := map[copying]float64{}
+	for _, l := range []copying{{"isr", 2}, {"isr", 3}, {"chain", 3}, {"isr", 5}, {"chain", 5}} {
+		if !strings.Contains(l.String(), *only) {
 			continue
 		}
-		if err := ledByFirst(c[0].addr, "chained", l.copies, append(recycle(1), "durability=os", "replication.mode="+l.mode)); err != nil {
+		if median[l], err = l.measure(c[0], pages); err != nil {
 			return err
 		}
-		time.Sleep(settle)
-		produce := func(bytes float64) (row, error) {
-			rows, err := bench("produce", "-b", c[0].addr, "--topic", "chained", "--bytes", fmt.Sprint(bytes))
-			if err != nil || len(rows) != 1 {
-				return row{}, fmt.Errorf("%d rows: %w", len(rows), err)
-			}
-			return rows[0], nil
-		}
-		if _, err := produce(5e8); err != nil { // Warm.
-			return err
-		}
-		before, err := leader.cpu()
-		if err != nil {
-			return err
-		}
-		r, err := produce(2e9 * *scale)
-		if err != nil {
-			return err
-		}
-		after, err := leader.cpu()
-		if err != nil {
-			return err
-		}
-		late, err := bench("latency", "-b", c[0].addr, "--topic", "chained", "--rate", "1000", "--seconds", "5")
-		if err != nil || len(late) != 1 {
-			return fmt.Errorf("%d rows: %w", len(late), err)
-		}
-		fmt.Printf("  %-15s  %6.0f MB/s  %6.3f CPU-s/GB  latency %v ms\n", name, r.MBps, (after-before).Seconds()/(r.MBps*r.Seconds/1e3), late[0].QuantileMs)
-		if err := barnabas("topic", "delete", "chained", "-b", c[0].addr, "--yes"); err != nil {
-			return err
+		if without, ok := median[copying{"isr", l.copies}]; ok && l.mode == "chain" {
+			fmt.Printf("  %-15s  each hop after the first: %+.2f ms at p50\n", "", (median[l]-without)/float64(l.copies-2))
 		}
 	}
 	return nil
+}
+
+// copying is how a partition is copied, and how often.
+type copying struct {
+	mode   string
+	copies int
+}
+
+// String is its name, for -only.
+func (l copying) String() string { return fmt.Sprintf("%d copies, %s", l.copies, l.mode) }
+
+// measure prints what it costs the leader, and returns the median latency in milliseconds.
+func (l copying) measure(leader *broker, pages string) (float64, error) {
+	if err := ledByFirst(leader.addr, "chained", l.copies, append(recycle(1), "durability=os", "replication.mode="+l.mode)); err != nil {
+		return 0, err
+	}
+	time.Sleep(settle)
+	load := func(args ...string) (row, error) {
+		rows, err := bench(append(args, "-b", leader.addr, "--topic", "chained")...)
+		if err != nil || len(rows) != 1 {
+			return row{}, fmt.Errorf("%d rows: %w", len(rows), err)
+		}
+		return rows[0], nil
+	}
+	if _, err := load("produce", "--bytes", fmt.Sprint(5e8**scale)); err != nil { // Warm.
+		return 0, err
+	}
+	cpuBefore, sentBefore, err := spent(leader, pages)
+	if err != nil {
+		return 0, err
+	}
+	r, err := load("produce", "--bytes", fmt.Sprint(2e9**scale))
+	if err != nil {
+		return 0, err
+	}
+	cpu, sent, err := spent(leader, pages)
+	if err != nil {
+		return 0, err
+	}
+	late, err := load("latency", "--rate", "1000", "--seconds", "5")
+	if err != nil {
+		return 0, err
+	}
+	gigabytes := r.MBps * r.Seconds / 1e3
+	fmt.Printf("  %-15s  %6.0f MB/s  %6.3f CPU-s/GB  %4.2f GB sent/GB  p50 %.2f  p99 %.2f ms\n", l, r.MBps,
+		(cpu-cpuBefore).Seconds()/gigabytes, (sent-sentBefore)/1e9/gigabytes, late.QuantileMs["p50"], late.QuantileMs["p99"])
+	return late.QuantileMs["p50"], barnabas("topic", "delete", "chained", "-b", leader.addr, "--yes")
+}
+
+// spent is the processor time that a node has used, and the bytes that its one listener has sent.
+func spent(b *broker, pages string) (cpu time.Duration, sent float64, err error) {
+	if sent, err = metric(pages, `barnabas_listener_sent_bytes_total{listener="PLAINTEXT"}`); err != nil {
+		return 0, 0, err
+	}
+	cpu, err = cluster{b}.cpu()
+	return cpu, sent, err
 }
 
 // ledByFirst makes a topic of one partition that node 1 leads.

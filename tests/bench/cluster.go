@@ -30,7 +30,7 @@ type replicated struct {
 
 func compareClusters() error {
 	var clusters []cluster
-	ours, err := startOurCluster(copies)
+	ours, err := startOurCluster(copies, "off")
 	defer ours.stop()
 	if err != nil {
 		return err
@@ -161,14 +161,15 @@ func (c cluster) cpu() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-func startOurCluster(nodes int) (c cluster, err error) {
+// startOurCluster starts nodes, the first of which has its metrics at an address, or "off".
+func startOurCluster(nodes int, pages string) (c cluster, err error) {
 	for i := range nodes {
 		port, err := kafka.FreePort()
 		if err != nil {
 			return c, err
 		}
 		addr := fmt.Sprintf("127.0.0.1:%d", port)
-		args := []string{"serve", "--data-dir", filepath.Join(*dir, fmt.Sprint("barnabas-", i)), "--listen", addr, "--http", "off", "--log-level", "warn"}
+		args := []string{"serve", "--data-dir", filepath.Join(*dir, fmt.Sprint("barnabas-", i)), "--listen", addr, "--http", pages, "--log-level", "warn"}
 		if i > 0 {
 			args = append(args, "--join", c[0].addr)
 		}
@@ -179,7 +180,7 @@ func startOurCluster(nodes int) (c cluster, err error) {
 		if err != nil {
 			return c, err
 		}
-		c = append(c, b)
+		c, pages = append(c, b), "off"
 	}
 	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr)
 }

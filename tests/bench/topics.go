@@ -110,23 +110,23 @@ func (m *manyTopics) step(name string, do func(context.Context) error) error {
 	if m.process == process { // Else it was started anew.
 		cpu -= before
 	}
-	heap, err := m.metric("go_memstats_heap_alloc_bytes")
+	heap, err := metric(m.pages, "go_memstats_heap_alloc_bytes")
 	if err != nil {
 		return err
 	}
-	rss, err := m.metric("process_resident_memory_bytes")
+	rss, err := metric(m.pages, "process_resident_memory_bytes")
 	if err != nil {
 		return err
 	}
-	files, err := m.metric("process_open_fds")
+	files, err := metric(m.pages, "process_open_fds")
 	fmt.Printf("  %-36s %8.2f s  CPU %6.2f s (%5.2f%%)  memory %4.0f MB, heap %4.0f MB  %6.0f open files\n",
 		name, took.Seconds(), cpu.Seconds(), 100*cpu.Seconds()/took.Seconds(), rss/1e6, heap/1e6, files)
 	return err
 }
 
-// metric asks the broker for one of its metrics that has no labels.
-func (m *manyTopics) metric(name string) (value float64, err error) {
-	r, err := http.Get("http://" + m.pages + "/metrics")
+// metric asks a broker for one of its metrics, named with its labels.
+func metric(pages, name string) (value float64, err error) {
+	r, err := http.Get("http://" + pages + "/metrics")
 	if err != nil {
 		return 0, err
 	}
