@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	usual   = flag.Int("replication.worlds", 5000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+	usual   = flag.Int("replication.worlds", 8500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 	oneSeed = flag.Int64("replication.seed", -1, "the only world of TestWorlds, if it is not negative")
 )
 
