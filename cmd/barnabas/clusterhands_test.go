@@ -118,6 +118,32 @@ func TestClusterHands(t *testing.T) {
 	}
 }
 
+// A plan knows what was written lately.
+func TestClusterTraffic(t *testing.T) {
+	t.Parallel()
+	at := runBroker(t, t.Cleanup, t.TempDir())
+	produce := exec.Command("barnabas", "produce", "a", "--compression", "none", "--brokers", at)
+	produce.Stdin = strings.NewReader(strings.Repeat(strings.Repeat("k", 999)+"\n", 100))
+	if out, err := produce.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	has := func(last string) holding {
+		t.Helper()
+		var r rebalancing
+		out, err := exec.Command("barnabas", "cluster", "rebalance", "--dry-run", "--json", "--traffic", last, "--brokers", at).Output()
+		if err != nil || json.Unmarshal(out, &r) != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return r.Nodes[0].Has
+	}
+	if h := has("1h"); h.Traffic == 0 || h.Traffic != h.Bytes/3600 || h.LedTraffic != h.Traffic {
+		t.Errorf("in an hour: %+v", h)
+	}
+	if h := has("0"); h.Traffic != 0 {
+		t.Errorf("left out: %+v", h)
+	}
+}
+
 // Who has gone for good is forgotten: with three nodes, only if told that there will be
 // fewer copies.
 func TestClusterRemove(t *testing.T) {

@@ -7,9 +7,11 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/balance"
 	"github.com/barnabas-log/barnabas/internal/units"
@@ -22,15 +24,19 @@ type rebalanceFlags struct {
 	*clientFlags
 	yes, dryRun, cancel bool
 	rate                rate
+	traffic             time.Duration
 }
 
 func newClusterRebalanceCmd(f *clientFlags) *cobra.Command {
 	r := &rebalanceFlags{clientFlags: f}
 	cmd := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Share copies, bytes and leaders out evenly among the nodes",
-		Long: `Share copies, bytes and leaders out evenly among the nodes that are up, with as few new copies as can be. It shows what would change, and
+		Short: "Share copies, bytes, leaders and traffic out evenly",
+		Long: `Share copies, bytes, leaders and traffic out evenly among the nodes that are up, with as few new copies as can be. It shows what would change, and
 on a terminal asks before it begins. Copies never come closer together: a partition is in as many racks as before, or in more.
+
+Traffic is what was written lately and is still there, by the timestamps of the records. Nodes exchange busy partitions for quiet ones
+where their disks stay as even as they are.
 
 It waits until all is done. Interrupted, it goes on when you run it again; --cancel takes back what is under way, whoever began it, and
 ends its throttle.`,
@@ -45,6 +51,7 @@ ends its throttle.`,
 	}
 	r.rate.add(cmd)
 	flags := cmd.Flags()
+	ageVar(flags, &r.traffic, "traffic", 15*time.Minute, "how far back traffic counts; 0 leaves it out")
 	flags.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVar(&r.cancel, "cancel", false, "take back what is under way")
@@ -77,6 +84,9 @@ type holding struct {
 	Copies int   `json:"copies"`
 	Leads  int   `json:"leads"`
 	Bytes  int64 `json:"bytes"`
+	// Bytes a second that are written to its copies, and to those of them that lead.
+	Traffic    int64 `json:"traffic"`
+	LedTraffic int64 `json:"ledTraffic"`
 }
 
 type shownMove struct {
@@ -104,14 +114,16 @@ func planOf(l *layout) *rebalancing {
 		of[n.ID] = &nodeShare{Node: n.ID, Rack: n.Rack}
 		r.Nodes = append(r.Nodes, of[n.ID])
 	}
-	add := func(replicas []model.NodeID, leader model.NodeID, bytes int64, to func(*nodeShare) *holding) {
+	add := func(replicas []model.NodeID, leader model.NodeID, p balance.Partition, to func(*nodeShare) *holding) {
 		for _, n := range replicas {
 			if x := of[n]; x != nil { // Else it was removed by force.
 				s := to(x)
 				s.Copies++
-				s.Bytes += bytes
+				s.Bytes += p.Bytes
+				s.Traffic += p.Traffic
 				if n == leader {
 					s.Leads++
+					s.LedTraffic += p.Traffic
 				}
 			}
 		}
@@ -121,8 +133,8 @@ func planOf(l *layout) *rebalancing {
 		if w, moves := will[p.Partition]; moves {
 			to = w
 		}
-		add(p.Replicas, leader, p.Bytes, func(x *nodeShare) *holding { return &x.Has })
-		add(to, to[0], p.Bytes, func(x *nodeShare) *holding { return &x.Will })
+		add(p.Replicas, leader, p, func(x *nodeShare) *holding { return &x.Has })
+		add(to, to[0], p, func(x *nodeShare) *holding { return &x.Will })
 		if to[0] != leader && !l.fenced[to[0]] {
 			r.Leaders++
 			r.misled = append(r.misled, p.Partition)
@@ -151,19 +163,41 @@ func (r *rebalancing) show(out io.Writer) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	if err := r.showTraffic(out); err != nil {
+		return err
+	}
 	_, err := fmt.Fprintf(out, "\n%s to make, %s; %s with another leader; %d moving already\n",
 		plural(int64(r.Copies), "copy", "copies"), units.Format(float64(r.Bytes)), count(r.Leaders, "partition"), r.Moving)
 	return err
+}
+
+// showTraffic is a table of its own, where there is any: one of all would be too wide.
+func (r *rebalancing) showTraffic(out io.Writer) error {
+	if !slices.ContainsFunc(r.Nodes, func(n *nodeShare) bool { return n.Has.Traffic > 0 }) {
+		return nil
+	}
+	fmt.Fprintln(out)
+	w := newColumns(out)
+	fmt.Fprintln(w, "NODE\tWRITTEN/S\t\tAS LEADER\t")
+	for _, n := range r.Nodes {
+		fmt.Fprintf(w, "%d\t%s\t→ %s\t%s\t→ %s\n", n.Node, units.Format(float64(n.Has.Traffic)), units.Format(float64(n.Will.Traffic)),
+			units.Format(float64(n.Has.LedTraffic)), units.Format(float64(n.Will.LedTraffic)))
+	}
+	return w.Flush()
 }
 
 func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 	var r *rebalancing
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 		l, err := survey(ctx, m)
-		if err == nil {
-			r = planOf(l)
+		if err != nil {
+			return err
 		}
-		return err
+		if err := l.weigh(ctx, admin.New(m).Once(), f.traffic); err != nil {
+			fmt.Fprintln(cmd.ErrOrStderr(), "the traffic of some partitions is not known: they count as quiet")
+		}
+		r = planOf(l)
+		return cmd.Context().Err()
 	})
 	if err != nil {
 		return err

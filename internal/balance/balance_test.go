@@ -74,6 +74,11 @@ func TestEven(t *testing.T) {
 	for seed := range uint64(3000) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		nodes, parts := random(r)
+		for i := range parts {
+			if seed%2 == 0 && r.IntN(4) == 0 {
+				parts[i].Traffic = r.Int64N(10 << 20)
+			}
+		}
 		moves := Even(nodes, parts)
 		after := apply(t, parts, moves)
 		for i, p := range after {
@@ -157,6 +162,38 @@ func TestEvenBytes(t *testing.T) {
 	}
 }
 
+// Three busy partitions that one node leads go to different ones: without a copy where all have
+// one, and not at all where it is not worth it, or disks would be uneven.
+func TestEvenTraffic(t *testing.T) {
+	f := func(replicas int, traffic int64, sizes [3]int64, wantLeaders, wantCopied int) {
+		t.Helper()
+		nodes := []Node{{ID: 1}, {ID: 2}, {ID: 3}}
+		var parts []Partition
+		for i := range 9 {
+			p := Partition{Partition: model.Partition{Topic: "a", Index: int32(i)}, Bytes: sizes[i%3]}
+			for j := range replicas {
+				p.Replicas = append(p.Replicas, nodes[(i/3+j)%3].ID)
+			}
+			if i < 3 {
+				p.Bytes, p.Traffic = 100, traffic
+			}
+			parts = append(parts, p)
+		}
+		moves := Even(nodes, parts)
+		leaders := map[model.NodeID]bool{}
+		for _, p := range apply(t, parts, moves)[:3] {
+			leaders[p.Replicas[0]] = true
+		}
+		if len(leaders) != wantLeaders || copied(moves) != wantCopied {
+			t.Errorf("led by %v, %d copied", leaders, copied(moves))
+		}
+	}
+	f(1, 1<<20, [3]int64{95, 98, 107}, 3, 4)
+	f(3, 1<<20, [3]int64{95, 98, 107}, 3, 0)
+	f(1, 1<<10, [3]int64{95, 98, 107}, 1, 0)
+	f(1, 1<<20, [3]int64{0, 0, 300}, 1, 0)
+}
+
 // What a node has goes elsewhere, to other racks if it can be; what has nowhere to go stays, and
 // is led by another.
 func TestDrain(t *testing.T) {
@@ -196,7 +233,7 @@ func BenchmarkEven(b *testing.B) {
 	}
 	var parts []Partition
 	for i := range 10_000 {
-		p := Partition{Partition: model.Partition{Topic: "a", Index: int32(i)}, Bytes: r.Int64N(1 << 30)}
+		p := Partition{Partition: model.Partition{Topic: "a", Index: int32(i)}, Bytes: r.Int64N(1 << 30), Traffic: 100 << 20 / (1 + r.Int64N(5000))}
 		for _, n := range r.Perm(40)[:3] {
 			p.Replicas = append(p.Replicas, nodes[n].ID)
 		}

@@ -5,14 +5,19 @@ import (
 	"slices"
 )
 
-// Even shares copies, bytes and leaders out among the nodes that are open, with as few new copies
+// Even shares copies, bytes, leaders and traffic out among the nodes that are open, with as few new copies
 // as can be. What closed nodes have stays there.
 func Even(nodes []Node, parts []Partition) []Move {
 	w := newWorld(nodes, parts)
 	w.spread()
-	w.even(w.copies, w.movable, w.move)
-	w.evenBytes()
-	w.evenLeaders()
+	// An exchange for traffic undoes nothing of what comes before it, but may let that get further.
+	for again := true; again; again = w.evenWritten() {
+		w.even(w.copies, w.movable, w.move)
+		w.evenBytes()
+	}
+	for again := true; again; again = w.evenLed() {
+		w.evenLeaders()
+	}
 	return w.moves()
 }
 
@@ -117,8 +122,7 @@ func (w *world) path(load []int, from int, find func(from, to int, not []int) in
 func (w *world) evenLeaders() {
 	w.even(w.leads, func(from, to int, not []int) int {
 		for _, p := range w.has[from] {
-			nodes := w.parts[p].nodes
-			if nodes[0] == from && slices.Contains(nodes, to) && !slices.Contains(not, p) {
+			if w.mayLead(p, from, to) && !slices.Contains(not, p) {
 				return p
 			}
 		}
@@ -132,18 +136,8 @@ const worth = 10
 
 // evenBytes lets nodes exchange large copies for small ones.
 func (w *world) evenBytes() {
-	var open []int
-	total := int64(0)
-	for n := range w.nodes {
-		if !w.nodes[n].Closed {
-			open = append(open, n)
-			total += w.bytes[n]
-		}
-	}
-	if len(open) == 0 {
-		return
-	}
-	slack := total / int64(len(open)) / worth
+	open := w.open()
+	slack := mean(w.bytes, open) / worth
 	for w.exchange(open, slack) {
 	}
 }

@@ -19,6 +19,7 @@ type Partition struct {
 	model.Partition
 	Replicas []model.NodeID // The first one is to lead.
 	Bytes    int64          // Of one copy.
+	Traffic  int64          // Bytes a second that are written to it.
 }
 
 // Move gives a partition other replicas, or the same in another order.
@@ -47,8 +48,8 @@ type world struct {
 
 // part is a partition with the places of its nodes.
 type part struct {
-	nodes []int
-	bytes int64
+	nodes          []int
+	bytes, traffic int64
 }
 
 // newWorld takes nodes and partitions; who is not among the nodes counts as one that is closed.
@@ -59,7 +60,7 @@ func newWorld(nodes []Node, parts []Partition) *world {
 		at[n.ID] = i
 	}
 	for i, p := range parts {
-		w.parts[i].bytes = p.Bytes
+		w.parts[i].bytes, w.parts[i].traffic = p.Bytes, p.Traffic
 		for _, id := range p.Replicas {
 			n, known := at[id]
 			if !known {
@@ -113,6 +114,29 @@ func (w *world) near(p, n, without int) (near int) {
 func (w *world) may(p, from, to int) bool {
 	nodes := w.parts[p].nodes
 	return !w.nodes[to].Closed && slices.Contains(nodes, from) && !slices.Contains(nodes, to) && w.near(p, to, from) <= w.near(p, from, from)
+}
+
+// mayLead reports whether a leadership may go from one node to another.
+func (w *world) mayLead(p, from, to int) bool {
+	return w.parts[p].nodes[0] == from && slices.Contains(w.parts[p].nodes, to)
+}
+
+// open are the nodes that may get something.
+func (w *world) open() (open []int) {
+	for n := range w.nodes {
+		if !w.nodes[n].Closed {
+			open = append(open, n)
+		}
+	}
+	return open
+}
+
+// mean is the average load of some nodes.
+func mean(load []int64, nodes []int) (sum int64) {
+	for _, n := range nodes {
+		sum += load[n]
+	}
+	return sum / int64(max(len(nodes), 1))
 }
 
 // move takes a copy from one node to another, which leads if that did.
