@@ -13,7 +13,7 @@ import (
 // commit has the writer's group keep how far it is with a partition.
 func (w *writer) commit(index int) error {
 	offset := w.parts[index].owed
-	err := w.askCoordinator(func(at string) error {
+	err := w.askCoordinator(ofGroup, func(at string) error {
 		q := wire.NewOffsetCommitRequest()
 		q.GroupID = w.topic
 		t := wire.Extend(&q.Topics)
@@ -36,7 +36,7 @@ func (w *writer) commit(index int) error {
 // checkCommitted looks whether the group knows the newest offset that was acknowledged.
 func (w *writer) checkCommitted(index int) error {
 	want := w.parts[index].committed
-	err := w.askCoordinator(func(at string) error {
+	err := w.askCoordinator(ofGroup, func(at string) error {
 		q := wire.NewOffsetFetchRequest()
 		g := wire.Extend(&q.Groups)
 		g.GroupID = w.topic
@@ -62,11 +62,17 @@ func (w *writer) checkCommitted(index int) error {
 	return nil
 }
 
-// askCoordinator asks who coordinates the writer's group, wherever that is.
-func (w *writer) askCoordinator(ask func(at string) error) error {
+// Kinds of coordinators.
+const (
+	ofGroup int8 = iota
+	ofTransactions
+)
+
+// askCoordinator asks who coordinates the writer's group, or its transactions, wherever that is.
+func (w *writer) askCoordinator(kind int8, ask func(at string) error) error {
 	return w.retry(func() error {
 		q := wire.NewFindCoordinatorRequest()
-		q.CoordinatorKeys = []string{w.topic}
+		q.KeyType, q.CoordinatorKeys = kind, []string{w.topic}
 		answer, err := w.ask(w.anybody(), q)
 		if err != nil {
 			return err

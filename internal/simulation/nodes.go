@@ -73,7 +73,7 @@ func (n *node) boot(l *life, fs vfs.FS) (*broker.Broker, error) {
 	flags := map[string]string{"log.dirs": "/data", "http.listen": ""}
 	options := []string{
 		"listeners=PLAINTEXT://" + n.address(), "advertised.listeners=PLAINTEXT://" + n.address(),
-		"log.segment.bytes=1048576", "offsets.topic.num.partitions=2",
+		"log.segment.bytes=1048576", "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
 	}
 	if n.join != "" {
 		options = append(options, "cluster.join="+n.join)

@@ -221,21 +221,10 @@ func (w *writer) produce(index int) error {
 		return err
 	}
 	err = w.retry(func() error {
-		at, err := w.leader(index)
+		r, err := w.send(index, batch, nil)
 		if err != nil {
 			return err
 		}
-		q := wire.NewProduceRequest()
-		q.Acks, q.TimeoutMs = -1, 3000
-		t := wire.Extend(&q.TopicData)
-		t.TopicID = w.id
-		p := wire.Extend(&t.PartitionData)
-		p.Index, p.Records = int32(index), slices.Clone(batch)
-		answer, err := w.ask(at, q)
-		if err != nil {
-			return err
-		}
-		r := answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0]
 		if r.ErrorCode == 0 && r.BaseOffset != int64(first) {
 			return wrong{fmt.Errorf("acknowledged at offset %d, not %d", r.BaseOffset, first)}
 		}
@@ -248,27 +237,32 @@ func (w *writer) produce(index int) error {
 	return nil
 }
 
+// send asks the leader of a partition once to take a batch.
+func (w *writer) send(index int, batch []byte, transaction *string) (r wire.ProduceResponsePartitionProduceResponse, err error) {
+	at, err := w.leader(index)
+	if err != nil {
+		return r, err
+	}
+	q := wire.NewProduceRequest()
+	q.Acks, q.TimeoutMs, q.TransactionalID = -1, 3000, transaction
+	t := wire.Extend(&q.TopicData)
+	t.TopicID = w.id
+	p := wire.Extend(&t.PartitionData)
+	p.Index, p.Records = int32(index), slices.Clone(batch)
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return r, err
+	}
+	return answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0], nil
+}
+
 // read reads a partition from some offset on. What was read once must stay.
 func (w *writer) read(index, from int) error {
 	s := &w.parts[index]
 	err := w.retry(func() error {
-		at, err := w.leader(index)
+		r, err := w.poll(index, from, readUncommitted)
 		if err != nil {
 			return err
-		}
-		q := wire.NewFetchRequest()
-		q.MaxWaitMs, q.MinBytes, q.SessionEpoch = 0, 0, -1
-		t := wire.Extend(&q.Topics)
-		t.TopicID = w.id
-		p := wire.Extend(&t.Partitions)
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(index), int64(from), 1<<20
-		answer, err := w.ask(at, q)
-		if err != nil {
-			return err
-		}
-		r := answer.(*wire.FetchResponse).Responses[0].Partitions[0]
-		if r.ErrorCode != 0 {
-			return errorOf(r.ErrorCode)
 		}
 		return s.compare(r.Records, from)
 	})
@@ -276,6 +270,32 @@ func (w *writer) read(index, from int) error {
 		return fmt.Errorf("read %s-%d from %d: %w", w.topic, index, from, err)
 	}
 	return nil
+}
+
+// Levels of isolation.
+const (
+	readUncommitted int8 = iota
+	readCommitted
+)
+
+// poll asks the leader of a partition once for records.
+func (w *writer) poll(index, from int, isolation int8) (r wire.FetchResponsePartitionData, err error) {
+	at, err := w.leader(index)
+	if err != nil {
+		return r, err
+	}
+	q := wire.NewFetchRequest()
+	q.MaxWaitMs, q.MinBytes, q.SessionEpoch, q.IsolationLevel = 0, 0, -1, isolation
+	t := wire.Extend(&q.Topics)
+	t.TopicID = w.id
+	p := wire.Extend(&t.Partitions)
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(index), int64(from), 1<<20
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return r, err
+	}
+	r = answer.(*wire.FetchResponse).Responses[0].Partitions[0]
+	return r, errorOf(r.ErrorCode)
 }
 
 // compare holds records that were read from an offset on against what was sent.
