@@ -91,7 +91,7 @@ type fetchAnswer struct {
 	urgent bool           // Some partition has an answer that cannot wait.
 	failed wire.ErrorCode // Of the whole.
 
-	severed  bool          // See session.isSevered.
+	severed  bool          // See API.isSevered.
 	copyRate int64         // Of a follower that catches up, in bytes per second.
 	busy     time.Duration // See givesWay.
 	held     time.Duration // Until a follower may have more of what is throttled; 0 if nothing is held back.

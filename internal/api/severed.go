@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/controller"
+	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication"
 	"github.com/barnabas-log/barnabas/model"
@@ -43,18 +45,36 @@ func (c *copiers) since(id model.NodeID, t time.Time) bool {
 }
 
 // isSevered reports whether no controller has answered this node for a session.
-func (s *session) isSevered() bool { return s.opts.Severed != nil && s.opts.Severed() }
+func (a *API) isSevered() bool { return a.opts.Severed != nil && a.opts.Severed() }
 
 // mayBeLedElsewhere reports whether others may have elected a leader for a partition, of
 // which a severed node would not know.
-func (s *session) mayBeLedElsewhere(p *metadata.Partition) bool {
-	since := s.opts.Now().Add(-s.opts.Config.Cluster.SessionTimeout)
+func (a *API) mayBeLedElsewhere(p *metadata.Partition) bool {
+	since := a.opts.Now().Add(-a.opts.Config.Cluster.SessionTimeout)
 	for _, members := range [][]model.NodeID{p.ISR, p.ELR} {
 		for _, id := range members {
-			if id != s.opts.Self && !s.copiers.since(id, since) {
+			if id != a.opts.Self && !a.copiers.since(id, since) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// doubting is the coordinator of transactions, which does not answer for shards that may be led
+// elsewhere: by what it knows, a producer that went on there is fenced, and that would be its end.
+type doubting struct {
+	Coordinator
+	api *API
+}
+
+// Submit implements [Coordinator].
+func (d doubting) Submit(shard int32, in any, done coordinator.Done) error {
+	if d.api.isSevered() {
+		t := d.api.opts.Metadata.Image().Topic(controller.TransactionsTopic)
+		if t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.mayBeLedElsewhere(t.Partitions[shard]) {
+			return coordinator.ErrNotCoordinator
+		}
+	}
+	return d.Coordinator.Submit(shard, in, done)
 }

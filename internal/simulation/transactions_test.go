@@ -62,6 +62,43 @@ func transactInStorm(c *Cluster) error {
 	return err
 }
 
+// A coordinator that is cut off from the other nodes does not tell a producer which went on with them that it was fenced.
+func TestSeveredCoordinator(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		x := &transactor{writer: w}
+		var old *node
+		err := cmp.Or(x.begin(), x.transact(true), c.Settle(), x.askCoordinator(ofTransactions, func(at string) error {
+			old = c.nodes[slices.Index(c.seeds, at)]
+			return nil
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // Its markers are written.
+		w.seeds = nil
+		for _, n := range c.nodes {
+			if n != old {
+				w.seeds = append(w.seeds, n.address())
+				for _, between := range []way{{n.name, old.name}, {old.name, n.name}} {
+					c.net.cut(between)
+					defer c.net.mend(between)
+				}
+			}
+		}
+		time.Sleep(30 * time.Second)
+		if err := x.transact(true); err != nil {
+			t.Fatal(err)
+		}
+		answer, err := x.ask(old.address(), &wire.EndTxnRequest{TransactionalID: x.topic, ProducerID: x.pid, ProducerEpoch: x.epoch})
+		if err == nil {
+			err = errorOf(answer.(*wire.EndTxnResponse).ErrorCode)
+		}
+		if !errors.Is(err, wire.NotCoordinator) {
+			t.Error(err)
+		}
+	})
+}
+
 // transactor is a writer whose transactions have one record for each partition (KIP-890).
 type transactor struct {
 	*writer
