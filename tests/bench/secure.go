@@ -132,7 +132,8 @@ func startGuarded(file string, ours bool) (g guarded, err error) {
 		cmd = exec.Command(*program, args...)
 	} else {
 		settings = append(settings, "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
-			"listeners="+listeners+",CONTROLLER://"+address(3), "advertised.listeners="+listeners)
+			"listeners="+listeners+",CONTROLLER://"+address(3), "advertised.listeners="+listeners,
+			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")
 		if cmd, err = kafkaNode(filepath.Join(*dir, "kafka"), ports[0], ports[3], settings); err != nil {
 			return g, err
 		}
