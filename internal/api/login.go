@@ -121,6 +121,10 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 		l.refused, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
 		return r
 	}
+	if l.known && q.Mechanism != l.mechanism { // Kafka, too, names no error, and hangs up.
+		l.refused = true
+		return r
+	}
 	var err error
 	l.mechanism = strings.Clone(q.Mechanism)
 	if l.dialogue, err = l.users.Begin(l.mechanism); err != nil {

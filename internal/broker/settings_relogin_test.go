@@ -83,3 +83,22 @@ func TestLoginOfOldClients(t *testing.T) {
 		}
 	})
 }
+
+// TestLoginKeepsMechanism: a login is renewed by the mechanism that it began with.
+func TestLoginKeepsMechanism(t *testing.T) {
+	options := []string{
+		"listeners=PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "connections.max.reauth.ms=60000",
+		"listener.name.sasl_plaintext.plain.sasl.jaas.config=" + plainModule + `user_olga="castle";`,
+	}
+	inWorld(t, options, func(w *world) {
+		c := w.dialFrom(local, "127.0.0.1:9093")
+		if _, refusal := c.logIn(sasl.Plain("olga", "castle")); refusal != "" {
+			t.Error(refusal)
+		}
+		h := wire.NewSaslHandshakeRequest()
+		h.Mechanism = "SCRAM-SHA-256"
+		if r := ask[*wire.SaslHandshakeResponse](c, h); r.ErrorCode != 0 || c.lives() {
+			t.Errorf("error %d, or the connection stays", r.ErrorCode)
+		}
+	})
+}
