@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -43,7 +44,7 @@ func saslMechanisms() []string {
 }
 
 // saslKeys are those of listeners. sasl.jaas.config has the mechanism before it, as a part of the listener's name, and
-// connections.max.reauth.ms may have it.
+// connections.max.reauth.ms and sasl.oauthbearer.… may have it.
 func saslKeys() []string {
 	return []string{
 		"sasl.enabled.mechanisms", "connections.max.reauth.ms", "sasl.server.max.receive.size", "sasl.jaas.config",
@@ -65,36 +66,56 @@ func (b *Broker) Logins(listener string) *Logins {
 		Pause:      b.millis("connection.failed.authentication.delay.ms"),
 	}
 	if slices.Contains(l.Mechanisms, bearerMechanism) {
-		of := func(key string) value { return b.listenerValue(listener, "sasl.oauthbearer."+key) }
+		of := func(key string) value { return b.mechanismValue(listener, bearerMechanism, "sasl.oauthbearer."+key) }
 		l.Tokens = &Tokens{
 			KeysURL: of("jwks.endpoint.url").text, Issuer: of("expected.issuer").text, Audiences: of("expected.audience").list, UserClaim: of("sub.claim.name").text,
 			Skew: time.Duration(of("clock.skew.seconds").int) * time.Second, Refresh: time.Duration(of("jwks.endpoint.refresh.ms").int) * time.Millisecond,
 		}
 	}
-	key, _ := LookupBrokerKey("connections.max.reauth.ms")
 	for _, m := range l.Mechanisms {
-		v, ok := b.ofListener(listener+"."+m, &key)
-		if !ok {
-			v = b.listenerValue(listener, key.Name)
-		}
-		l.Life[m] = time.Duration(v.int) * time.Millisecond
+		l.Life[m] = time.Duration(b.mechanismValue(listener, m, "connections.max.reauth.ms").int) * time.Millisecond
 	}
 	return l
 }
 
-// jaasOption is an option of a login module: a name and a value, each with or without quotes.
-var jaasOption = regexp.MustCompile(`(?:` + jaasQuoted + `|([^\s;"'=]+))\s*=\s*(?:` + jaasQuoted + `|([^\s;"']+))`)
+// mechanismValue is a key's value for one mechanism of a listener, or that for the listener.
+func (b *Broker) mechanismValue(listener, mechanism, name string) value {
+	key, _ := LookupBrokerKey(name)
+	if v, ok := b.ofListener(listener+"."+mechanism, &key); ok {
+		return v
+	}
+	return b.listenerValue(listener, name)
+}
+
+// jaasOption is an option of a login module: a name and a value, each with or without quotes. Or it is a comment, in
+// which nothing counts.
+var jaasOption = regexp.MustCompile(`//[^\r\n]*|/\*(?s:.*?)(?:\*/|$)|(?:` + jaasQuoted + `|([^\s;"'=]+))\s*=\s*(?:` + jaasQuoted + `|([^\s;"']+))`)
 
 // jaasQuoted is a text in quotes of either kind.
 const jaasQuoted = `"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'`
 
-var jaasEscape = regexp.MustCompile(`\\(.)`)
+var jaasEscape = regexp.MustCompile(`\\([0-3][0-7]{2}|[0-7]{1,2}|.)`)
+
+// jaasText reads what stood in quotes, as Java's StreamTokenizer does.
+func jaasText(quoted string) string {
+	return jaasEscape.ReplaceAllStringFunc(quoted, func(escape string) string {
+		if n, err := strconv.ParseUint(escape[1:], 8, 8); err == nil {
+			return string(rune(n))
+		}
+		if i := strings.Index("abfnrtv", escape[1:]); i >= 0 {
+			return "\a\b\f\n\r\t\v"[i : i+1]
+		}
+		return escape[1:]
+	})
+}
 
 // jaasOptions reads the options of a login module.
 func jaasOptions(jaas string) map[string]string {
 	options := map[string]string{}
 	for _, m := range jaasOption.FindAllStringSubmatch(jaas, -1) {
-		options[jaasEscape.ReplaceAllString(m[1]+m[2], "$1")+m[3]] = jaasEscape.ReplaceAllString(m[4]+m[5], "$1") + m[6]
+		if name := jaasText(m[1]+m[2]) + m[3]; name != "" {
+			options[name] = jaasText(m[4]+m[5]) + m[6]
+		}
 	}
 	return options
 }
@@ -132,7 +153,9 @@ func (b *Broker) checkLogins(l Listener) error {
 
 // checkTokens refuses to believe what nobody has looked at: a token for somebody else is good for him alone.
 func (b *Broker) checkTokens(l Listener, t *Tokens) error {
-	allows := func(what string) bool { return b.listenerValue(l.Name, "sasl.oauthbearer.allow.unverified."+what).bool }
+	allows := func(what string) bool {
+		return b.mechanismValue(l.Name, bearerMechanism, "sasl.oauthbearer.allow.unverified."+what).bool
+	}
 	missing := ""
 	switch {
 	case t == nil:

@@ -27,3 +27,15 @@ func FuzzPlainUsers(f *testing.F) {
 		}
 	})
 }
+
+// Keys of tokens may have the mechanism before them, as KIP-768 writes them.
+func TestTokenKeysOfMechanism(t *testing.T) {
+	const own = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer."
+	b, _ := load(t, Sources{Options: []string{
+		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.expected.issuer=village",
+		own + "jwks.endpoint.url=file:/keys", own + "expected.issuer=castle", own + "allow.unverified.audience=true",
+	}})
+	if s := b.Logins("SASL_PLAINTEXT").Tokens; s.KeysURL != "file:/keys" || s.Issuer != "castle" {
+		t.Errorf("%+v", s)
+	}
+}

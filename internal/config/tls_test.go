@@ -39,6 +39,8 @@ func TestPlainUsers(t *testing.T) {
 	f(`org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="x" user_admin="x" user_olga="a b";`, "admin:x olga:a b")
 	f("M required\n  user_a = 'b'\n  \"user_c@d.e\"=\"f\\\"=g;\\\\\" ;", `a:b c@d.e:f"=g;\`)
 	f(`M required user_="x" other="user_b=c";`, "")
+	f(`M required user_a="/*a//" /* user_old="x" */ user_t="a\t\101"; // user_late="x"`, "a:/*a// t:a\tA")
+	f("M required // it's user_old=x\n user_a='b'/*\n user_c=d */;", "a:b")
 	f("", "")
 }
 
