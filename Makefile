@@ -22,10 +22,11 @@ OBSERVERS  = observe/metrics observe/traces
 MODULES    = . tools tests $(OBSERVERS)
 
 .PHONY: help run build static release test test-unit test-clients check vet cross staticcheck fmt lint race bench bench-go bench-kafka fuzz \
-	test-worlds test-slow test-later cluster soak record-kafka generate clean barnabas
+	test-worlds test-slow test-later test-cluster cluster soak record-kafka generate clean barnabas
 
 help:
 	@echo 'make run           build ./barnabas and start one broker on $(LISTEN), data in $(DATA)'
+	@echo 'make cluster       build ./barnabas and start three nodes on this machine'
 	@echo 'make static        build ./barnabas without a C library, for any Linux'
 	@echo 'make release       build what people install into $(DIST): archives, packages, images, checksums'
 	@echo 'make test          run every test this machine can run'
@@ -36,7 +37,7 @@ help:
 	@echo 'make fuzz          every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
 	@echo 'make test-worlds   the seeded tests with many more seeds'
 	@echo 'make test-slow     the black-box tests with many more rounds'
-	@echo 'make cluster       clusters of real processes, harmed a hundred times; needs root'
+	@echo 'make test-cluster  clusters of real processes, harmed a hundred times; needs root'
 	@echo 'make soak          the same for SOAK=$(SOAK) each'
 	@echo 'make test-later    run every test as if it were $(DAYS) days later; needs libfaketime'
 	@echo 'make record-kafka  record the answers of a real Apache Kafka anew; needs Java and Maven'
@@ -60,6 +61,9 @@ release:
 
 run: barnabas
 	@exec ./barnabas serve --data-dir $(DATA) --listen $(LISTEN)
+
+cluster: barnabas
+	@exec ./barnabas dev cluster -n 3
 
 $(REPORT): $(wildcard tools/testreport/*.go)
 	@cd tools && $(GO) build -o ../$@ ./testreport
@@ -88,7 +92,7 @@ test-worlds: $(REPORT)
 test-slow: $(REPORT)
 	@{ (export $(SLOW); $(BLACK_BOX) -timeout 120m -count 1 ./...) $(FAILED); } 2>&1 | $(REPORT) $(SLOW)
 
-cluster: $(REPORT)
+test-cluster: $(REPORT)
 	@{ ($(BLACK_BOX) ./cluster) $(FAILED); } 2>&1 | $(REPORT)
 
 soak:
