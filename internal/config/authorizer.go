@@ -43,8 +43,12 @@ func (b *Broker) openToAll(secured bool) string {
 			open = append(open, l.String())
 		}
 	}
-	if b.Authorizer != nil && !slices.Contains(b.Authorizer.Super, "User:ANONYMOUS") || len(open) == 0 {
+	ruled := b.Authorizer != nil && !slices.Contains(b.Authorizer.Super, "User:ANONYMOUS")
+	switch {
+	case len(open) == 0 || ruled && !b.Authorizer.Open:
 		return ""
+	case ruled:
+		return "whoever reaches " + strings.Join(open, ", ") + " may do all that no rule is about: have clients log in, or set allow.everyone.if.no.acl.found=false"
 	}
 	return "whoever reaches " + strings.Join(open, ", ") + " may read and change everything: have clients log in (sasl.enabled.mechanisms, ssl.client.auth), or say who may do what (authorizer.class.name)"
 }

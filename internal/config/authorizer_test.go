@@ -23,6 +23,7 @@ func TestOpenToAll(t *testing.T) {
 	f(false, "listeners=PLAINTEXT://10.0.0.1:9092", "authorizer.class.name="+StandardAuthorizer)
 	f(true, "listeners=PLAINTEXT://10.0.0.1:9092", "authorizer.class.name="+StandardAuthorizer, "super.users=User:x;User:ANONYMOUS")
 	f(true, "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093", "controller.listener.names=CONTROLLER")
+	f(true, "listeners=PLAINTEXT://10.0.0.1:9092", "authorizer.class.name="+StandardAuthorizer, "allow.everyone.if.no.acl.found=true")
 	f(true, "listeners=SSL://:9093")
 	f(false, "listeners=SSL://:9093", "ssl.client.auth=required")
 }

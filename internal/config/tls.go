@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -37,11 +38,16 @@ func tlsKeys() []string {
 // TLS returns the settings of a listener: its own, and for the rest those of all.
 func (b *Broker) TLS(listener string) *TLS {
 	text := func(key string) string { return b.listenerValue(listener, key).text }
+	clientAuth := text("ssl.client.auth")
+	if key, _ := LookupBrokerKey("ssl.client.auth"); slices.ContainsFunc(b.Doors(), func(l Listener) bool { return l.Name == listener && l.Authenticated() }) {
+		own, _ := b.ofListener(listener, &key) // Who logs in needs a certificate only if the listener itself says so (KIP-684).
+		clientAuth = cmp.Or(own.text, "none")
+	}
 	return &TLS{
 		Keystore: text("ssl.keystore.location"), Key: text("ssl.keystore.key"), Chain: text("ssl.keystore.certificate.chain"),
 		KeystorePassword: text("ssl.keystore.password"), KeyPassword: text("ssl.key.password"),
 		Truststore: text("ssl.truststore.location"), Trusted: text("ssl.truststore.certificates"), TruststorePassword: text("ssl.truststore.password"),
-		ClientAuth: text("ssl.client.auth"), Names: text("ssl.principal.mapping.rules"), AnyHost: text("ssl.endpoint.identification.algorithm") == "",
+		ClientAuth: clientAuth, Names: text("ssl.principal.mapping.rules"), AnyHost: text("ssl.endpoint.identification.algorithm") == "",
 		Protocols: b.listenerValue(listener, "ssl.enabled.protocols").list, Ciphers: b.listenerValue(listener, "ssl.cipher.suites").list,
 		AnySubject: b.listenerValue(listener, "ssl.allow.dn.changes").bool, FewerHosts: b.listenerValue(listener, "ssl.allow.san.changes").bool,
 	}

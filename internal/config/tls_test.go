@@ -67,3 +67,19 @@ func TestProtocolOfNodes(t *testing.T) {
 	f("SSL", "security.inter.broker.protocol=SSL")
 	f("PLAINTEXT", "security.inter.broker.protocol=SASL_SSL") // No listener has it.
 }
+
+// As in Kafka, ssl.client.auth of all listeners is not about those at which clients log in.
+func TestCertificatesBesideLogins(t *testing.T) {
+	f := func(option, ssl, saslSSL string) {
+		t.Helper()
+		b, _, err := Load(Sources{Options: []string{option, "listeners=SSL://:1,SASL_SSL://:2", "ssl.keystore.location=x", "sasl.enabled.mechanisms=SCRAM-SHA-512"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if x, y := b.TLS("SSL").ClientAuth, b.TLS("SASL_SSL").ClientAuth; x != ssl || y != saslSSL {
+			t.Errorf("%s: %s and %s", option, x, y)
+		}
+	}
+	f("ssl.client.auth=required", "required", "none")
+	f("listener.name.sasl_ssl.ssl.client.auth=required", "none", "required")
+}
