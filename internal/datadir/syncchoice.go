@@ -21,6 +21,11 @@ const (
 	// A syncfs may turn out to cost seconds, so it is tried seldom.
 	retryEach = 64
 	retryAll  = 512
+	// maxTrial is the largest group that is synced file by file only to see what that costs: thousands
+	// take seconds, for which all producers wait. A larger one is where a syncfs takes so long that
+	// files would win at usualEach.
+	maxTrial  = 32
+	usualEach = time.Millisecond
 )
 
 // Together says whether to sync n files with one syncfs.
@@ -30,9 +35,9 @@ func (c *SyncChoice) Together(n int) bool {
 	switch {
 	case n < minTogether:
 		return false
-	case c.each == 0 || c.sinceEach > retryEach:
+	case (c.each == 0 || c.sinceEach > retryEach) && (n <= maxTrial || c.all > time.Duration(n)*usualEach):
 		return false
-	case c.all == 0 || c.sinceAll > retryAll:
+	case c.each == 0 || c.all == 0 || c.sinceAll > retryAll:
 		return true
 	}
 	return c.all < time.Duration(n)*c.each

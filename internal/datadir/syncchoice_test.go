@@ -34,5 +34,17 @@ func TestSyncChoiceFollowsTheDisk(t *testing.T) {
 	f("few files", 2, time.Millisecond, time.Microsecond, false)
 	f("many files", 16, 400*time.Microsecond, 1200*time.Microsecond, true)
 	f("gigabytes of others", 16, 400*time.Microsecond, 3*time.Second, false)
+	f("gigabytes of others, and large groups", 200, 400*time.Microsecond, 3*time.Second, false)
 	f("a disk that syncs for free", 16, time.Microsecond, 200*time.Microsecond, false)
+}
+
+// Nobody waits for thousands of syncs that are made to see what one costs.
+func TestNoTrialOfThousands(t *testing.T) {
+	var c SyncChoice
+	for i := range 1000 {
+		if !c.Together(3000) {
+			t.Fatalf("group %d is synced file by file", i)
+		}
+		c.Took(true, 3000, 100*time.Millisecond)
+	}
 }
