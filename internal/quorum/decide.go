@@ -46,6 +46,9 @@ func (q *Quorum) Decide(ctx context.Context, decide func(*metadata.Image) ([]met
 }
 
 func (q *Quorum) propose(ctx context.Context, p *proposal) error {
+	if err := ctx.Err(); err != nil { // Else chance would decide about a request that gives no time.
+		return err
+	}
 	p.decided, p.done = make(chan struct{}), make(chan error, 1)
 	select {
 	case q.queue <- p:
