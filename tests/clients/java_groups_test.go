@@ -62,7 +62,13 @@ func TestJavaGroups(t *testing.T) {
 		t.Errorf("%d restarts did not come to be", len(ends))
 	}
 	for _, name := range slices.Sorted(maps.Keys(printed)) {
-		wantRows(t, name, printed[name], javaGenerations[name])
+		got, want := printed[name], javaGenerations[name]
+		if name == "membership-cooperative" && slices.Contains(got, "three 6") {
+			// Two members have to give way to the third. If one joins again before the other has asked for its
+			// assignment, that takes a round more; and who has missed a round had no callback in it.
+			got, want = got[:len(got)-1], []string{"one 1", "two 3", "three 6", "two left 7", "one left 8"}
+		}
+		wantRows(t, name, got, want)
 	}
 	if len(printed) != len(javaGenerations) {
 		t.Errorf("%d groups reported, want %d", len(printed), len(javaGenerations))
