@@ -74,6 +74,8 @@ type Options struct {
 	Cluster Cluster
 	// Trust knows nodes by the key of the cluster; nil if it has none.
 	Trust *trust.Keeper
+	// Own is who this node is at others, by the listeners where nodes log in.
+	Own map[string]*access.Own
 	// Severed reports whether no controller has answered this node's heartbeats for a
 	// session; nil is never.
 	Severed func() bool
@@ -148,8 +150,8 @@ func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(
 		names, _ = certificates.ParseNames(a.opts.Config.TLS(by.Name).Names) // The listener would not have opened.
 	}
 	var own *access.Own
-	if l := a.opts.Config.NodeLogin(by); l != nil {
-		own = access.NewOwn(l.Mechanism, l.User, l.Password)
+	if by.Authenticated() {
+		own = a.opts.Own[by.Name]
 	}
 	return func(c *listener.Conn) listener.Session {
 		ctx, cancel := context.WithCancelCause(ctx)

@@ -66,6 +66,7 @@ type Broker struct {
 	quorum   *quorum.Quorum
 	cluster  *cluster
 	trust    *trust.Keeper
+	logins   logins
 	finder   *discovery.Finder
 	gossip   *discovery.Gossip // Nil without cluster.gossip.listen.
 	configs  *api.Configs
@@ -142,6 +143,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.serveHTTP(); err != nil {
 		return err
 	}
+	b.startLogins(ctx)
 	if err := b.startGossip(ctx); err != nil {
 		return err
 	}
@@ -342,7 +344,7 @@ func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
 		Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: partitions{b.replicas.Load()}, Disks: b.replicas.Load(),
 		Rules: b.rules(),
 		Now:   b.opts.Now, Log: b.log("api"), Loggers: b.logging, IsHost: isHost,
-		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Trust: b.trust, Severed: b.cluster.isSevered, Busy: b.replicas.Load().Busy,
+		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Trust: b.trust, Own: b.logins.users, Severed: b.cluster.isSevered, Busy: b.replicas.Load().Busy,
 	})
 	b.coordinators.Load().start(ctx, image)
 	b.api.Publish(nil, image)

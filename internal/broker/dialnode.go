@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/barnabas-log/barnabas/internal/access"
 	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/peers"
@@ -70,16 +69,7 @@ func (c *caller) keeper(name string) (*certificates.Keeper, error) {
 
 // login is how this node proves who it is at an address; nil where nobody asks.
 func (c *caller) login(address string) sasl.Mechanism {
-	l := c.b.config.NodeLogin(c.doorAt(address))
-	switch {
-	case l == nil:
-		return nil
-	case l.Mechanism == access.ScramSHA256:
-		return sasl.ScramSHA256(l.User, l.Password)
-	case l.Mechanism == access.ScramSHA512:
-		return sasl.ScramSHA512(l.User, l.Password)
-	}
-	return sasl.Plain(l.User, l.Password)
+	return c.b.logins.proofs[c.doorAt(address).Name]
 }
 
 // doorAt is this node's listener with the name of the one at an address. One that nobody knows is

@@ -37,7 +37,7 @@ func (b *Broker) receive(ctx context.Context, by config.Listener, at api.Address
 	if !b.serves() {
 		nodes = api.New(api.Options{
 			Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: noReplicas{}, Rules: b.rules(),
-			Now: b.opts.Now, Log: b.log("api"), Cluster: b.cluster, Trust: b.trust,
+			Now: b.opts.Now, Log: b.log("api"), Cluster: b.cluster, Trust: b.trust, Own: b.logins.users,
 		}).Serving(ctx, by, at)
 	}
 	return func(c *listener.Conn) listener.Session {

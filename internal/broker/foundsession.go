@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/founding"
 	"github.com/barnabas-log/barnabas/internal/listener"
 	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/tokens"
 	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -31,10 +32,11 @@ func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(),
 		}
 		secret = keeper.Config()
 	}
-	first := candidateSession{candidate: c, login: c.b.config.NodeLogin(door)}
-	if l := first.login; l != nil {
-		first.users = &access.Users{Plain: c.b.config.Logins(door.Name).Plain, Secret: []byte(rand.Text())}
-		access.NewOwn(l.Mechanism, l.User, l.Password).AddTo(first.users)
+	asking, giveUp := context.WithCancel(context.Background())
+	first := candidateSession{candidate: c, told: new(sync.Once), login: c.b.config.NodeLogin(door), own: c.b.logins.users[door.Name]}
+	if first.login != nil {
+		first.users = c.usersAt(asking, door.Name)
+		first.own.AddTo(first.users)
 	}
 	server := listener.NewServer(listener.Options{
 		TLS: secret, OptionalTLS: c.b.optionalTLS(door),
@@ -51,9 +53,21 @@ func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(),
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
+		giveUp()
 		server.Stop(ctx)
 		serving.Wait()
 	}, nil
+}
+
+// usersAt are those who can log in at a listener before there are metadata.
+func (c *candidate) usersAt(ctx context.Context, listener string) *access.Users {
+	s := c.b.config.Logins(listener)
+	u := &access.Users{Plain: s.Plain, Secret: []byte(rand.Text())}
+	if s.Tokens != nil {
+		judge := tokens.New(s.Tokens, c.b.opts.Now)
+		u.Token = func(text string) (string, time.Time, error) { return judge.User(ctx, text) }
+	}
+	return u
 }
 
 // candidateSession is a connection to a node that founds a cluster. Others may ask what it
@@ -61,9 +75,11 @@ func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(),
 type candidateSession struct {
 	*candidate
 	conn *listener.Conn
+	told *sync.Once // Of all connections: why a token was refused.
 
 	// Nil where nodes do not log in.
 	login    *config.NodeLogin
+	own      *access.Own
 	users    *access.Users
 	dialogue *access.Dialogue // From the handshake on.
 	refused  bool
@@ -80,9 +96,9 @@ func (s *candidateSession) isNode() bool {
 	case s.dialogue == nil || s.dialogue.User() == "":
 		return false
 	case c.Authorizer != nil:
-		return s.dialogue.User() == s.login.User || slices.Contains(c.Authorizer.Super, "User:"+s.dialogue.User())
+		return s.own.Is(s.dialogue.User()) || slices.Contains(c.Authorizer.Super, "User:"+s.dialogue.User())
 	}
-	return s.dialogue.User() == s.login.User || c.Cluster.IsForNodes(s.way)
+	return s.own.Is(s.dialogue.User()) || c.Cluster.IsForNodes(s.way)
 }
 
 // logIn gives a connection one try.
@@ -105,6 +121,9 @@ func (s *candidateSession) logIn(q wire.Request) wire.Response {
 		}
 		r := wire.NewSaslAuthenticateResponse()
 		words, _, err := s.dialogue.Next(q.AuthBytes)
+		if why := s.dialogue.Why(); why != nil {
+			s.told.Do(func() { s.b.log("broker").Warn("token refused", "peer", s.conn.RemoteAddr(), "err", why) })
+		}
 		if r.AuthBytes = append([]byte{}, words...); err != nil {
 			time.Sleep(s.b.config.Logins(s.way).Pause)
 			s.refused, r.ErrorCode = true, int16(wire.SaslAuthenticationFailed)

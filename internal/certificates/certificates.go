@@ -61,7 +61,7 @@ func (k *Keeper) loadLocked(s *config.TLS) error {
 		return err
 	}
 	if k.calls {
-		if k.roots, err = rootsOf(s); err != nil {
+		if k.roots, err = Roots(s); err != nil {
 			return err
 		}
 	}
@@ -131,12 +131,12 @@ func load(s *config.TLS) (*tls.Config, error) {
 	default:
 		return c, nil
 	}
-	c.ClientCAs, err = rootsOf(s)
+	c.ClientCAs, err = Roots(s)
 	return c, err
 }
 
-// rootsOf are those who may have signed a certificate. Nil is whom the system trusts, as in Java.
-func rootsOf(s *config.TLS) (*x509.CertPool, error) {
+// Roots are those who may have signed a certificate. Nil is whom the system trusts, as in Java.
+func Roots(s *config.TLS) (*x509.CertPool, error) {
 	if s.Truststore == "" && s.Trusted == "" {
 		return nil, nil
 	}

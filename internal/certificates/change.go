@@ -14,7 +14,7 @@ import (
 func CheckChange(was, will *config.TLS) error {
 	next, err := load(will)
 	if err == nil {
-		_, err = rootsOf(will)
+		_, err = Roots(will)
 	}
 	if err != nil || was == nil {
 		return err

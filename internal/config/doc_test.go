@@ -137,7 +137,7 @@ const restHead = `# The rest of the configuration
 
 ## Kafka's keys without effect so far
 
-They are taken and shown. They wait for what they are about: Kerberos, logins between nodes, and the client's side of OAUTHBEARER (sasl keys), tiered storage (remote keys), share groups and
+They are taken and shown. They wait for what they are about: Kerberos, and assertions and finer timing of OAUTHBEARER (sasl keys), tiered storage (remote keys), share groups and
 streams groups.
 
 `

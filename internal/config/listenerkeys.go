@@ -17,7 +17,7 @@ const listenerPrefix = "listener.name."
 
 // listenerKeys are the broker keys that a listener may have of its own, as far as they work here.
 func listenerKeys() []string {
-	return append(slices.Concat(tlsKeys(), saslKeys()), "max.connections", "max.connection.creation.rate")
+	return append(slices.Concat(tlsKeys(), saslKeys(), grantKeys()), "max.connections", "max.connection.creation.rate")
 }
 
 // splitListenerKey takes a key of one listener apart.

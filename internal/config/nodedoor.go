@@ -19,7 +19,10 @@ func (b *Broker) NodeDoor() Listener {
 }
 
 // NodeLogin is what a node logs in with at others.
-type NodeLogin struct{ Mechanism, User, Password string }
+type NodeLogin struct {
+	Mechanism, User, Password string
+	Grant                     *Grant // Of OAUTHBEARER, in place of user and password.
+}
 
 // NodeLogin returns that for a listener; nil where nodes do not log in.
 func (b *Broker) NodeLogin(l Listener) *NodeLogin {
@@ -41,12 +44,18 @@ func (b *Broker) nodeLogin(l Listener) (*NodeLogin, error) {
 	options := jaasOptions(b.listenerValue(prefix, "sasl.jaas.config").text)
 	missing := ""
 	switch {
-	case mechanism.text == bearerMechanism || !slices.Contains(saslMechanisms(), mechanism.text):
-		missing = "set " + key + " to PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512"
+	case !slices.Contains(saslMechanisms(), mechanism.text):
+		missing = "set " + key + " to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER; " + mechanism.text + " does not work so far"
+	case mechanism.text == bearerMechanism:
+		grant, keys := b.grant(l.Name)
+		if grant != nil {
+			return &NodeLogin{Mechanism: bearerMechanism, Grant: grant}, nil
+		}
+		missing = "set " + keys
 	case options["username"] == "" || options["password"] == "":
 		missing = "set " + listenerPrefix + prefix + `.sasl.jaas.config=… required username="NAME" password="PASSWORD";`
 	default:
-		return &NodeLogin{mechanism.text, options["username"], options["password"]}, nil
+		return &NodeLogin{Mechanism: mechanism.text, User: options["username"], Password: options["password"]}, nil
 	}
 	return nil, &InvalidError{fmt.Sprintf("nodes have to log in at listener %s: %s", l.Name, missing)}
 }

@@ -44,6 +44,9 @@ func proofs() map[string]string {
 		"broker.TestDelegationSettings":  "delegation.token.secret.key delegation.token.expiry.time.ms delegation.token.max.lifetime.ms",
 		"broker.TestTokenSettings": "sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.expected.issuer sasl.oauthbearer.expected.audience " +
 			"sasl.oauthbearer.sub.claim.name sasl.oauthbearer.clock.skew.seconds sasl.oauthbearer.allow.unverified.issuer sasl.oauthbearer.allow.unverified.audience",
+		"tokens.TestGrantSettings": "sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.client.credentials.client.secret " +
+			"sasl.oauthbearer.scope",
+		"tokens.TestRenewalSettings":       "sasl.login.refresh.window.factor sasl.login.retry.backoff.ms sasl.login.retry.backoff.max.ms",
 		"certificates.TestNameSettings":    "ssl.principal.mapping.rules",
 		"certificates.TestCallSettings":    "ssl.endpoint.identification.algorithm",
 		"broker.TestOtherKeystoreSettings": "ssl.allow.dn.changes ssl.allow.san.changes",

@@ -43,6 +43,9 @@ func resolve(values map[string]string, environ []string) error {
 			continue // It has no effect, and may be a secret.
 		}
 		value, err := resolveValue(values[key], providers)
+		if err != nil && isIdleGrantKey(values, key) {
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrSource, key, err)
 		}

@@ -50,6 +50,7 @@ func TestProviders(t *testing.T) {
 	refused("log.dirs=${dir:DIR:../x}", "no file's name")
 	refused("log.dirs=${env:HOME}", "there is no variable HOME")
 	refused("log.dirs=${vault:DIR:x}", "config.providers does not name a provider vault")
+	refused("sasl.mechanism.controller.protocol=OAUTHBEARER\nsasl.oauthbearer.client.credentials.client.secret=${vault:x:y}", "a provider vault")
 	refused("config.providers.file.class=com.example.Vault", "com.example.Vault")
 }
 

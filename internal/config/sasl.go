@@ -26,6 +26,7 @@ type Logins struct {
 // Tokens say which tokens of OAUTHBEARER are good: Kafka's keys sasl.oauthbearer.….
 type Tokens struct {
 	KeysURL   string   // of the issuer's public keys: https://…, file://…
+	Trust     TLS      // who has signed the certificate there
 	Issuer    string   // "" is any
 	Audiences []string // of which a token has to name one; none is any
 	UserClaim string   // which part of it is the user
@@ -69,7 +70,7 @@ func (b *Broker) Logins(listener string) *Logins {
 		of := func(key string) value { return b.mechanismValue(listener, bearerMechanism, "sasl.oauthbearer."+key) }
 		l.Tokens = &Tokens{
 			KeysURL: of("jwks.endpoint.url").text, Issuer: of("expected.issuer").text, Audiences: of("expected.audience").list, UserClaim: of("sub.claim.name").text,
-			Skew: time.Duration(of("clock.skew.seconds").int) * time.Second, Refresh: time.Duration(of("jwks.endpoint.refresh.ms").int) * time.Millisecond,
+			Trust: b.issuerTrust(listener), Skew: time.Duration(of("clock.skew.seconds").int) * time.Second, Refresh: time.Duration(of("jwks.endpoint.refresh.ms").int) * time.Millisecond,
 		}
 	}
 	for _, m := range l.Mechanisms {
@@ -121,14 +122,17 @@ func jaasOptions(jaas string) map[string]string {
 }
 
 // plainUsers reads the users of Kafka's PlainLoginModule: user_olga="castle".
-func plainUsers(jaas string) map[string]string {
-	users := map[string]string{}
-	for name, value := range jaasOptions(jaas) {
-		if user, ok := strings.CutPrefix(name, "user_"); ok && user != "" {
-			users[user] = value
+func plainUsers(jaas string) map[string]string { return prefixed(jaasOptions(jaas), "user_") }
+
+// prefixed are the options whose names begin so, by the rest of their names.
+func prefixed(options map[string]string, prefix string) map[string]string {
+	found := map[string]string{}
+	for name, value := range options {
+		if rest, ok := strings.CutPrefix(name, prefix); ok && rest != "" {
+			found[rest] = value
 		}
 	}
-	return users
+	return found
 }
 
 // checkLogins refuses a listener by which nobody could log in.

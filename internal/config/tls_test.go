@@ -24,6 +24,12 @@ func TestListenerRefusals(t *testing.T) {
 		"sasl.jaas.config=x required username=node password=castle;")
 	f("set listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config", "listeners=SASL_PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.join=a:9092",
 		"sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512")
+	bearer := []string{
+		"listeners=SASL_PLAINTEXT://:9093", "sasl.enabled.mechanisms=OAUTHBEARER", "cluster.join=a:9092", "sasl.mechanism.inter.broker.protocol=OAUTHBEARER",
+		"sasl.oauthbearer.jwks.endpoint.url=file:/keys", "sasl.oauthbearer.expected.issuer=castle", "sasl.oauthbearer.expected.audience=letters",
+	}
+	f("set sasl.oauthbearer.token.endpoint.url", bearer...)
+	f("set sasl.oauthbearer.client.credentials.client.id", append(bearer, "sasl.oauthbearer.token.endpoint.url=https://127.0.0.1/token")...)
 	f("32 bytes in base64", "cluster.key=castle")
 	f("the key is for one of PLAINTEXT", "listeners=SSL://:9093", "ssl.keystore.location=x", "cluster.key="+strings.Repeat("A", 43)+"=")
 }

@@ -1,14 +1,11 @@
-// Package tokens tells whose a token is, by the keys of who gives tokens out (OAUTHBEARER, KIP-768). It never
-// knows how a token came, or what its user may do.
+// Package tokens tells whose a token is, by the keys of who gives tokens out (OAUTHBEARER, KIP-768), and gets this
+// node its own. It never knows by which connection a token goes, or what its user may do.
 package tokens
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -20,8 +17,8 @@ import (
 )
 
 const (
-	// maxKeys bounds what an issuer may say of its keys.
-	maxKeys = 1 << 20
+	// maxAnswer bounds what an issuer may say.
+	maxAnswer = 1 << 20
 	// patience is how long it may take to say it: logins wait.
 	patience = 10 * time.Second
 	// askAgain is how long an issuer is left alone that did not answer, or lacked a key.
@@ -92,7 +89,7 @@ func (j *Judge) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, erro
 	found, mine, others := j.look(id)
 	switch {
 	case mine:
-		keys, err := load(ctx, j.settings.KeysURL)
+		keys, err := load(ctx, j.settings)
 		j.take(keys, err)
 	case len(found) > 0:
 		return found, nil
@@ -148,31 +145,10 @@ func (j *Judge) take(keys *jose.JSONWebKeySet, err error) {
 }
 
 // load reads keys from a file, or asks for them.
-func load(ctx context.Context, url string) (*jose.JSONWebKeySet, error) {
-	var text []byte
-	if file, ok := strings.CutPrefix(url, "file:"); ok { // Java writes file:/etc/keys.json.
-		var err error
-		if text, err = os.ReadFile(strings.TrimPrefix(file, "//")); err != nil {
-			return nil, err
-		}
-	} else {
-		ctx, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-		q, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-		if err != nil {
-			return nil, err
-		}
-		r, err := http.DefaultClient.Do(q)
-		if err != nil {
-			return nil, err
-		}
-		defer r.Body.Close()
-		if r.StatusCode != http.StatusOK {
-			return nil, fmt.Errorf("%s: %s", url, r.Status)
-		}
-		if text, err = io.ReadAll(io.LimitReader(r.Body, maxKeys)); err != nil {
-			return nil, err
-		}
+func load(ctx context.Context, s *config.Tokens) (*jose.JSONWebKeySet, error) {
+	text, err := get(ctx, s.KeysURL, &s.Trust)
+	if err != nil {
+		return nil, err
 	}
 	return parseKeys(text)
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -63,8 +62,7 @@ func (i *issuer) sign(id string, claims map[string]any) string {
 }
 
 func TestUser(t *testing.T) {
-	i := &issuer{t, filepath.Join(t.TempDir(), "keys.json"), map[string]*ecdsa.PrivateKey{}}
-	i.add("one")
+	i := newIssuer(t)
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 	j := New(&config.Tokens{
 		KeysURL: "file:" + i.file, Issuer: "https://castle", Audiences: []string{"letters", "diary"}, UserClaim: "sub", Skew: 30 * time.Second, Refresh: time.Hour,
