@@ -361,8 +361,8 @@ func newACLTestCmd(f *clientFlags) *cobra.Command {
 			}
 			who := acl.Client{User: strings.TrimPrefix(q.Principal, "User:"), Host: at}
 			v := j.Decide(who, q.Operation, q.Type, q.Name)
-			if q.Type == acl.Topic && q.Operation == acl.Create && !v.Allowed { // Who may make any may make this one.
-				if any := j.Decide(who, acl.Create, acl.Cluster, acl.ClusterName); any.Allowed {
+			if q.Type == acl.Topic && !v.Allowed {
+				if any := j.DecideAllTopics(who, q.Operation); any.Allowed {
 					v = any
 				}
 			}

@@ -214,3 +214,19 @@ func BenchmarkDecide(b *testing.B) {
 		}
 	}
 }
+
+// A rule about the cluster lets one delete every topic; that there is none does not.
+func TestAllTopics(t *testing.T) {
+	j, olga := Judge{Open: true}, Client{User: "olga"}
+	f := func(o Operation, want bool) {
+		t.Helper()
+		if got := j.DecideAllTopics(olga, o).Allowed; got != want {
+			t.Errorf("%s: %t", o, got)
+		}
+	}
+	f(Create, true)
+	f(Delete, false)
+	j.Rules = j.Rules.With(Rule{Type: Cluster, Pattern: Literal, Name: ClusterName, Principal: "User:olga", Host: Wildcard, Operation: All, Permission: Allow})
+	f(Delete, true)
+	f(Read, false)
+}

@@ -69,6 +69,15 @@ func (j *Judge) isSuper(user string) bool {
 	return false
 }
 
+// DecideAllTopics tells whether a client may create or delete every topic, whatever rules about topics say, because it may
+// do that to the cluster. To delete takes a rule: in Kafka an open cluster will do, and then no rule keeps a topic.
+func (j *Judge) DecideAllTopics(who Client, o Operation) Verdict {
+	if v := j.Decide(who, o, Cluster, ClusterName); o == Create || o == Delete && v.Rule != nil {
+		return v
+	}
+	return Verdict{}
+}
+
 // DecideAny tells whether there may be a resource of a type to which a client may do
 // something.
 func (j *Judge) DecideAny(who Client, o Operation, t ResourceType) bool {

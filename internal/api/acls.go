@@ -53,13 +53,16 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 			Principal: strings.Clone(x.Principal), Host: strings.Clone(x.Host), Operation: acl.Operation(x.Operation), Permission: acl.Permission(x.PermissionType),
 		}
 	}
-	err := s.changeACLs(func(image *metadata.Image) (records []metadata.Record, err error) {
+	decided, err := s.changeACLs(func(image *metadata.Image) (records []metadata.Record, err error) {
 		var each []error
 		records, each, err = controller.CreateACLs(image, rules, s.opts.Rules.Random)
 		copy(errs, each)
 		return records, err
 	})
 	for i := range rules {
+		if decided && errs[i] == nil {
+			s.auditRule(c, "rule added", &rules[i])
+		}
 		if err != nil {
 			errs[i] = err
 		}
@@ -73,19 +76,21 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 
 // changeACLs has the metadata log changed, where there is an authorizer, and returns when no node decides by the
 // old rules any more: who took a right away wants to know that.
-func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, error)) error {
+func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
 	if s.judge() == nil {
-		return &controller.Refusal{Why: wire.SecurityDisabled, Message: noAuthorizer}
+		return false, &controller.Refusal{Why: wire.SecurityDisabled, Message: noAuthorizer}
 	}
 	if err := s.propose(configMillis, decide); err != nil || s.opts.Cluster == nil {
-		return err
+		return err == nil, err
 	}
+	began := s.opts.Now()
+	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(s.ctx, configMillis*time.Millisecond)
 	defer cancel()
 	if s.opts.Cluster.Everywhere(ctx) != nil {
-		return wire.RequestTimedOut // It is decided, and some node may not know yet.
+		return true, wire.RequestTimedOut // Some node may not know yet.
 	}
-	return nil
+	return true, nil
 }
 
 // deleteACLs takes away the rules that filters select, and tells which they were.
@@ -100,13 +105,18 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 		}
 	}
 	gone, errs := make([][]*acl.Rule, len(filters)), make([]error, len(filters))
-	err := s.changeACLs(func(image *metadata.Image) ([]metadata.Record, error) {
+	decided, err := s.changeACLs(func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each, refused := controller.DeleteACLs(image, filters)
 		copy(gone, each)
 		copy(errs, refused)
 		return records, nil
 	})
 	for i := range filters {
+		if decided {
+			for _, rule := range gone[i] {
+				s.auditRule(c, "rule removed", rule)
+			}
+		}
 		if err != nil {
 			errs[i] = err
 		}

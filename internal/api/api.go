@@ -105,13 +105,13 @@ type API struct {
 	stats      Stats
 	secret     []byte                    // See [access.Users].
 	judged     atomic.Pointer[acl.Judge] // See judge.
-	denials    *logLimit
+	refusals   refusals
 	tokens     sync.Map // Of each listener by its name, who judges tokens there.
 }
 
 // New returns the API of a node.
 func New(o Options) *API {
-	a := &API{opts: o, operations: newTable(), limit: newLogLimit(o.Now), denials: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
+	a := &API{opts: o, operations: newTable(), limit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
 	a.nodeDoor = o.Config.NodeDoor()
 	a.opts.Rules.Effective = a.configs.In
 	a.opts.Transactions = doubting{o.Transactions, a}
@@ -259,13 +259,15 @@ type call struct {
 	host   netip.Addr
 	// byToken says that the client has logged in with a delegation token.
 	byToken bool
-	a       *listener.Answer
-	began   time.Time
-	bytes   int           // Of the request.
-	worked  time.Duration // Until it was parked.
-	idle    time.Duration // Of the time since began, waiting for the metadata log.
-	wait    time.Duration // What the client is told to wait, because of quotas.
-	parked  bool
+	// free says that its time counts for no quota: nobody knows yet whose it is, or it is the cluster's own work.
+	free   bool
+	a      *listener.Answer
+	began  time.Time
+	bytes  int           // Of the request.
+	worked time.Duration // Until it was parked.
+	idle   time.Duration // Of the time since began, waiting for the metadata log.
+	wait   time.Duration // What the client is told to wait, because of quotas.
+	parked bool
 	// amend changes the answer before it goes: it adds what others than its author have to say.
 	amend func(wire.Response)
 	// envelope is the request of another node that this one came in, or nil.
@@ -454,6 +456,7 @@ func (s *session) Handle(frame []byte, a *listener.Answer) {
 	if h.ClientID != nil {
 		c.client = *h.ClientID
 	}
+	c.free = s.login != nil && !s.login.known
 	s.stats.received(h.Key, len(frame))
 	if s.login != nil && !s.login.admits(h.Key, c.began) {
 		s.malformed(a, h, errUnknownClient)

@@ -61,14 +61,20 @@ func (s *session) looker(c *call) func(topic string) bool {
 
 // mayCreate reports whether who makes a call may make a topic: that one, or any.
 func (s *session) mayCreate(c *call, topic string) bool {
-	if s.judge() == nil {
+	return s.mayAny(c, acl.Create, topic) || s.mayTopic(c, acl.Create, topic)
+}
+
+// mayAny reports whether a right on the cluster covers a topic, and notes it down if so.
+func (s *session) mayAny(c *call, o acl.Operation, topic string) bool {
+	j := s.judge()
+	if j == nil {
 		return true
 	}
-	if v := s.decide(c, acl.Create, acl.Cluster, acl.ClusterName); v.Allowed {
-		s.audit(c, acl.Create, acl.Topic, topic, v)
-		return true
+	v := j.DecideAllTopics(c.who(), o)
+	if v.Allowed {
+		s.audit(c, o, acl.Topic, topic, v)
 	}
-	return s.mayTopic(c, acl.Create, topic)
+	return v.Allowed
 }
 
 // mayWriteSomewhere reports whether who makes a call may write to any topic, and so wants a producer id.
@@ -111,16 +117,6 @@ func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name stri
 }
 
 func (c *call) who() acl.Client { return acl.Client{User: c.user, Host: c.host} }
-
-// audit tells of what was refused, and of who changed something.
-func (s *session) audit(c *call, o acl.Operation, t acl.ResourceType, name string, v acl.Verdict) {
-	switch {
-	case !v.Allowed && s.denials.allow():
-		s.opts.Log.Warn("access denied", "user", c.user, "host", c.host, "operation", o, "type", t, "name", name, "api", c.Key)
-	case v.Allowed && (o == acl.Create || o == acl.Delete || o == acl.Alter || o == acl.AlterConfigs):
-		s.opts.Log.Info("access allowed", "user", c.user, "host", c.host, "operation", o, "type", t, "name", name, "api", c.Key)
-	}
-}
 
 // addressOf is the address of a client, or none if there is no network.
 func addressOf(a net.Addr) netip.Addr {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -31,33 +30,27 @@ func TestDenied(t *testing.T) {
 	}
 }
 
-// TestNobodyIsAsked holds every API to what Kafka answers somebody who may nothing: one that is not in
-// the scripts of tests/differential might forget to ask.
-func TestNobodyIsAsked(t *testing.T) {
+// TestEachRightIsAsked holds every API to what Kafka answers users who have one right each: one that is not in
+// that script of tests/differential might forget to ask, or ask for another.
+func TestEachRightIsAsked(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("../../tests/differential/testdata/scripts/access-*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%v, %v", files, err)
+	text, err := os.ReadFile("../../tests/differential/testdata/scripts/access-each.txt")
+	if err != nil {
+		t.Fatal(err)
 	}
 	asked := map[string]bool{}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range regexp.MustCompile(`(?m)^call (\w+) \S+ by=nobody\b`).FindAllSubmatch(text, -1) {
-			asked[string(m[1])] = true
-		}
+	for _, m := range regexp.MustCompile(`(?m)^call (\w+) \S+ by=\* `).FindAllSubmatch(text, -1) {
+		asked[string(m[1])] = true
 	}
-	// A login needs the first three, the next tells what the client itself has measured, and delegation tokens are one's
+	// A login needs the first three, the next two are about what the client itself has measured, and delegation tokens are one's
 	// own: tokens.txt asks for those of others.
 	open := []wire.Key{
-		wire.ApiVersionsKey, wire.SaslHandshakeKey, wire.SaslAuthenticateKey, wire.PushTelemetryKey,
+		wire.ApiVersionsKey, wire.SaslHandshakeKey, wire.SaslAuthenticateKey, wire.GetTelemetrySubscriptionsKey, wire.PushTelemetryKey,
 		wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey, wire.DescribeDelegationTokenKey,
 	}
 	for _, op := range operations() {
 		if !op.nodes && !slices.Contains(open, op.key) && !asked[op.key.String()] {
-			t.Errorf("%s is not asked by nobody", op.key)
+			t.Errorf("%s is not asked by each user", op.key)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (s *session) findCoordinator(c *call, q *wire.FindCoordinatorRequest) wire.
 		f := s.coordinatorOf(c, q.KeyType, key)
 		x := wire.Extend(&r.Coordinators)
 		x.Key, x.ErrorCode, x.NodeID, x.Host, x.Port = key, int16(f.code), int32(f.node), f.at.Host, f.at.Port
-		if q.KeyType < groupCoordinator || q.KeyType > shareCoordinator {
+		if q.KeyType < groupCoordinator || q.KeyType > shareCoordinator || f.code == wire.ClusterAuthorizationFailed {
 			x.ErrorMessage = new(f.code.Message())
 		}
 	}
@@ -62,7 +62,7 @@ func (s *session) coordinatorOf(c *call, keyType int8, key string) whereabouts {
 		return none(wire.GroupAuthorizationFailed)
 	case keyType == txnCoordinator && !s.may(c, acl.Describe, acl.TransactionalID, key):
 		return none(wire.TransactionalIDAuthorizationFailed)
-	case keyType == shareCoordinator && !s.actsForCluster(c):
+	case keyType == shareCoordinator && !s.mayCluster(c, acl.ClusterAction):
 		return none(wire.ClusterAuthorizationFailed)
 	case keyType == shareCoordinator && (c.Version < 6 || !sharePartition(key)):
 		return none(wire.InvalidRequest)

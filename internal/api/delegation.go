@@ -3,6 +3,7 @@ package api
 import (
 	"crypto/hmac"
 	"crypto/sha512"
+	"math"
 	"strings"
 	"time"
 
@@ -34,6 +35,11 @@ func (s *session) tokenLife() controller.TokenLife {
 	return controller.TokenLife{Renewal: s.opts.Config.TokenRenewal, Most: s.opts.Config.TokenLife}
 }
 
+// period is a time of a request. Clients say "for ever" with the largest number that they have.
+func period(ms int64) time.Duration {
+	return time.Duration(min(max(ms, -1), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
+}
+
 // createToken makes a delegation token for the client, or for somebody else.
 func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wire.Response {
 	r, requester := wire.NewCreateDelegationTokenResponse(), acl.Principal(strings.Clone(c.user))
@@ -57,7 +63,7 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 	for i := range q.Renewers {
 		renewers = append(renewers, q.Renewers[i].PrincipalType+":"+q.Renewers[i].PrincipalName)
 	}
-	life := time.Duration(q.MaxLifetimeMs) * time.Millisecond
+	life := period(q.MaxLifetimeMs)
 	var t *wire.DelegationTokenRecord
 	err := s.propose(configMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
 		records, t, err = controller.CreateToken(image, strings.Clone(owner), requester, renewers, life, s.tokenLife(), s.opts.Now(), s.opts.Rules.Random)
@@ -67,6 +73,7 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 		r.ErrorCode = s.codeOf(err, c)
 		return r
 	}
+	s.auditChange(c, "delegation token made", "token", t.TokenID, "owner", t.Owner, "until", time.UnixMilli(t.ExpirationTimestamp))
 	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.TokenID, r.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, s.tokenSecret(t.TokenID)
 	return r
 }
@@ -74,17 +81,21 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 // renewToken and expireToken change when a token ends.
 func (s *session) renewToken(c *call, q *wire.RenewDelegationTokenRequest) wire.Response {
 	r := wire.NewRenewDelegationTokenResponse()
-	r.ExpiryTimestampMs, r.ErrorCode = s.changeToken(c, q.Hmac, true, q.RenewPeriodMs)
+	d := s.opts.Config.TokenRenewal
+	if q.RenewPeriodMs > 0 {
+		d = min(d, period(q.RenewPeriodMs))
+	}
+	r.ExpiryTimestampMs, r.ErrorCode = s.changeToken(c, q.Hmac, true, d)
 	return r
 }
 
 func (s *session) expireToken(c *call, q *wire.ExpireDelegationTokenRequest) wire.Response {
 	r := wire.NewExpireDelegationTokenResponse()
-	r.ExpiryTimestampMs, r.ErrorCode = s.changeToken(c, q.Hmac, false, q.ExpiryTimePeriodMs)
+	r.ExpiryTimestampMs, r.ErrorCode = s.changeToken(c, q.Hmac, false, period(q.ExpiryTimePeriodMs))
 	return r
 }
 
-func (s *session) changeToken(c *call, secret []byte, renew bool, ms int64) (ends int64, e int16) {
+func (s *session) changeToken(c *call, secret []byte, renew bool, d time.Duration) (ends int64, e int16) {
 	if refused := s.refuseTokens(c); refused != wire.None {
 		return -1, int16(refused)
 	}
@@ -97,12 +108,13 @@ func (s *session) changeToken(c *call, secret []byte, renew bool, ms int64) (end
 	})
 	by := acl.Principal(strings.Clone(c.user))
 	err := s.propose(configMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, ends, err = controller.ChangeToken(image, id, by, renew, time.Duration(ms)*time.Millisecond, s.tokenLife(), s.opts.Now())
+		records, ends, err = controller.ChangeToken(image, id, by, renew, d, s.tokenLife(), s.opts.Now())
 		return records, err
 	})
 	if err != nil {
 		return 0, s.codeOf(err, c)
 	}
+	s.auditChange(c, "delegation token changed", "token", id, "until", time.UnixMilli(ends))
 	return ends, 0
 }
 

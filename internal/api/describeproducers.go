@@ -39,11 +39,11 @@ func (s *session) describeProducers(c *call, q *wire.DescribeProducersRequest) w
 
 // refuseTopic finds what is wrong with a topic's name, or that there is none or one may not read it.
 func (s *session) refuseTopic(c *call, image *metadata.Image, name string) error {
-	if !s.mayTopic(c, acl.Read, name) {
-		return deniedTopic()
-	}
 	if err := controller.CheckName(name); err != nil {
 		return err
+	}
+	if !s.mayTopic(c, acl.Read, name) {
+		return deniedTopic()
 	}
 	if image.Topic(name) == nil {
 		return &controller.Refusal{Why: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}

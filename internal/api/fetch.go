@@ -127,16 +127,17 @@ func (f *fetchAnswer) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
 	f.call.client, f.call.ClientID = f.session.named(c.client), nil // Both aliased the frame.
 	f.maxBytes = min(int(q.MaxBytes), int(f.session.opts.Config.FetchMaxBytes))
-	f.maxBytes = f.session.throttle.fetch.largest(c.user, c.client, f.maxBytes)
-	f.minBytes = min(int(q.MinBytes), f.maxBytes)
 	f.wait = time.Duration(q.MaxWaitMs) * time.Millisecond
 	f.follower = followerOf(q)
 	f.inSession, f.sessionID, f.incremental = nil, 0, false
 	f.parts, f.bytes, f.urgent, f.parked, f.failed = f.parts[:0], 0, false, false, wire.None
 	f.isolation, known = isolationOf(q.IsolationLevel)
 	if f.follower.ID != model.NoNode && f.session.isPeer() {
-		f.isolation = partition.Everything
+		f.isolation, f.call.free = partition.Everything, true
+	} else {
+		f.maxBytes = f.session.throttle.fetch.largest(c.user, c.client, f.maxBytes)
 	}
+	f.minBytes = min(int(q.MinBytes), f.maxBytes)
 	f.rack = strings.Clone(f.rackOf(q.RackID))
 	return known
 }

@@ -80,9 +80,12 @@ func (s *session) isElsewhere(c *call) bool {
 // forward passes a request on as it came, and its answer back. It reports false if
 // there is no controller.
 func (s *session) forward(c *call) bool {
-	answer, ok := s.forwarded(bytes.Clone(s.frame))
+	answer, ok := s.forwarded(bytes.Clone(s.frame), forwardPatience)
 	if !ok {
 		return false
+	}
+	if r, ok := readAnswer(c.RequestHeader, answer); ok {
+		c.mute(toldIn(r)) // The controller has the count, and this node the connection.
 	}
 	out, start := wire.BeginFrame(c.a.Buffer())
 	out = wire.EndFrame(append(out, answer...), start)
@@ -93,10 +96,10 @@ func (s *session) forward(c *call) bool {
 
 // forwarded has the active controller carry out a client's request, and returns its answer.
 // Both are without their sizes. It reports false if there is no controller.
-func (s *session) forwarded(request []byte) (answer []byte, ok bool) {
+func (s *session) forwarded(request []byte, patience time.Duration) (answer []byte, ok bool) {
 	q := wire.NewEnvelopeRequest()
 	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(s.user, s.byToken), hostOf(s.conn.RemoteAddr())
-	r, err := s.askController(q, forwardPatience)
+	r, err := s.askController(q, patience)
 	if err != nil {
 		return nil, false
 	}
@@ -105,6 +108,27 @@ func (s *session) forwarded(request []byte) (answer []byte, ok bool) {
 		return nil, false
 	}
 	return e.ResponseData, true
+}
+
+// forwardOwn is forwarded for a request that this node has made in its client's name.
+func (s *session) forwardOwn(h wire.RequestHeader, q wire.Request, patience time.Duration) (wire.Response, bool) {
+	request, err := wire.AppendRequest(nil, h, q)
+	if err != nil {
+		return nil, false
+	}
+	answer, ok := s.forwarded(request[wire.FrameSizeBytes:], patience)
+	if !ok {
+		return nil, false
+	}
+	return readAnswer(h, answer)
+}
+
+// readAnswer reads what came back in an envelope.
+func readAnswer(to wire.RequestHeader, answer []byte) (wire.Response, bool) {
+	api, _ := wire.LookupAPI(to.Key)
+	r, a := wire.NewReader(answer), api.NewRequest().NewResponse()
+	_, err := wire.ReadResponseHeader(r, to.Key, to.Version)
+	return a, err == nil && wire.ReadExactly(r, a, to.Version) == nil
 }
 
 // askController asks the active controller on another node, and returns when this one

@@ -11,33 +11,22 @@ import (
 // request and are named once, and returns what it says to each. It reports false if there
 // is no controller.
 func (s *session) forwardConfigs(c *call, changes []controller.ConfigChange, validateOnly bool) ([]error, bool) {
-	request, err := wire.AppendRequest(nil, c.RequestHeader, configsRequest(changes, validateOnly))
-	if err != nil {
-		return nil, false
-	}
-	answer, ok := s.forwarded(request[wire.FrameSizeBytes:])
+	answer, ok := s.forwardOwn(c.RequestHeader, configsRequest(changes, validateOnly), forwardPatience)
 	if !ok {
 		return nil, false
 	}
-	r := wire.NewReader(answer)
-	if _, err := wire.ReadResponseHeader(r, c.Key, c.Version); err != nil {
-		return nil, false
-	}
 	errs := make([]error, 0, len(changes))
-	if changes[0].Replace {
-		a := wire.NewAlterConfigsResponse()
-		err = wire.ReadExactly(r, a, c.Version)
+	switch a := answer.(type) {
+	case *wire.AlterConfigsResponse:
 		for _, x := range a.Responses {
 			errs = append(errs, refusedThere(x.ErrorCode, x.ErrorMessage))
 		}
-	} else {
-		a := wire.NewIncrementalAlterConfigsResponse()
-		err = wire.ReadExactly(r, a, c.Version)
+	case *wire.IncrementalAlterConfigsResponse:
 		for _, x := range a.Responses {
 			errs = append(errs, refusedThere(x.ErrorCode, x.ErrorMessage))
 		}
 	}
-	return errs, err == nil && len(errs) == len(changes)
+	return errs, len(errs) == len(changes)
 }
 
 // configsRequest asks for changes.

@@ -48,11 +48,11 @@ func (s *session) joinGroup(c *call, q *wire.JoinGroupRequest) {
 	s.askMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewJoinGroupResponse()
 		r.ErrorCode, r.MemberID = int16(e), member
-		switch {
-		case version < 7:
+		if e == wire.GroupAuthorizationFailed {
+			r.MemberID, r.ProtocolName = "", nil
+		}
+		if version < 7 {
 			r.ProtocolName = new("")
-		case e == wire.GroupAuthorizationFailed:
-			r.ProtocolName = nil
 		}
 		return r
 	})

@@ -179,10 +179,10 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 	}
 	ends := l.dialogue.Until()
 	if !l.known {
-		l.known, s.user, s.byToken = true, strings.Clone(l.dialogue.User()), l.dialogue.ByToken()
+		l.known, s.user = true, strings.Clone(l.dialogue.User())
 		s.conn.Bound(0, 0)
 	}
-	l.dialogue = nil
+	s.byToken, l.dialogue = l.dialogue.ByToken(), nil // Who goes on by a token must not make the next one.
 	l.until = time.Time{}
 	life := l.settings.Life[l.mechanism]
 	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (life <= 0 || left < life) {

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/acl"
 	"github.com/barnabas-log/barnabas/internal/controller"
 	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/quorum"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -215,13 +216,19 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 			specs = append(specs, controller.TopicSpec{Name: strings.Clone(name), Partitions: -1, Replication: -1})
 		}
 	}
-	switch {
-	case len(specs) == 0:
-		return
-	case s.isElsewhere(c):
-		s.autoCreateElsewhere(specs)
+	if len(specs) == 0 {
 		return
 	}
+	create := s.autoCreateHere
+	if s.isElsewhere(c) {
+		create = s.autoCreateElsewhere
+	}
+	if err := create(c, specs); err != nil && s.limit.allow() { // The client is told of an unknown topic only.
+		s.opts.Log.Warn("topics not created automatically", "peer", s.conn.RemoteAddr(), "err", err)
+	}
+}
+
+func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
 	changes := s.mutations(c, 0) // Kafka asks its controller in a version that refuses.
 	var refused error
 	err := s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
@@ -234,22 +241,27 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 		}
 		return records, err
 	})
-	// The client is told of an unknown topic only.
-	if err = errors.Join(err, refused); err != nil && s.limit.allow() {
-		s.opts.Log.Warn("topics not created automatically", "peer", s.conn.RemoteAddr(), "err", err)
-	}
+	return errors.Join(err, refused)
 }
 
-// autoCreateElsewhere has the controller make topics: it does so when it is asked for
-// them.
-func (s *session) autoCreateElsewhere(specs []controller.TopicSpec) {
-	q := wire.NewMetadataRequest()
+// autoCreateElsewhere has the controller make topics in the client's name: they count for its quota.
+func (s *session) autoCreateElsewhere(c *call, specs []controller.TopicSpec) error {
+	q := wire.NewCreateTopicsRequest()
+	q.TimeoutMs = autoCreateMillis
 	for _, t := range specs {
-		wire.Extend(&q.Topics).Name = &t.Name
+		x := wire.Extend(&q.Topics)
+		x.Name, x.NumPartitions, x.ReplicationFactor = t.Name, t.Partitions, t.Replication
 	}
-	if _, err := s.askController(q, autoCreateMillis*time.Millisecond); err != nil && s.limit.allow() {
-		s.opts.Log.Warn("topics not created automatically", "peer", s.conn.RemoteAddr(), "err", err)
+	r, ok := s.forwardOwn(wire.RequestHeader{Key: q.Key(), Version: strictCreate, ClientID: c.ClientID}, q, autoCreateMillis*time.Millisecond)
+	if !ok {
+		return quorum.ErrNoLeader
 	}
+	for _, t := range r.(*wire.CreateTopicsResponse).Topics {
+		if e := wire.ErrorCode(t.ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
+			return fmt.Errorf("%s: %w", t.Name, refusedThere(t.ErrorCode, t.ErrorMessage))
+		}
+	}
+	return nil
 }
 
 // autoCreateMillis is how long a Metadata request waits for its new topics.

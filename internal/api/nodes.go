@@ -107,6 +107,7 @@ func (s *session) serveNode(c *call, at int) {
 		s.malformed(c.a, c.RequestHeader, err)
 		return
 	}
+	c.free = true
 	p := s.coordinated(c)
 	s.serving.Go(func() { p.give(s.opts.Cluster.Serve(s.ctx, q)) })
 	p.park()

@@ -62,7 +62,9 @@ func (s *session) describeVoters(c *call, out *wire.DescribeQuorumResponsePartit
 	if s.opts.Cluster != nil {
 		status := s.opts.Cluster.Status()
 		named := c.Version >= quorumDirectories
-		out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(status.Leader), int32(status.Epoch), int64(status.Committed)
+		// A change may be answered a moment before the status has it, and the node that forwarded it asks how far to catch up.
+		committed := max(status.Committed, s.opts.Metadata.Image().End())
+		out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(status.Leader), int32(status.Epoch), int64(committed)
 		out.CurrentVoters, out.Observers = replicaStates(status.Voters, named && !isAlone(status)), replicaStates(status.Observers, named)
 		return
 	}

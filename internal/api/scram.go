@@ -56,12 +56,23 @@ func (s *session) alterScram(c *call, q *wire.AlterUserScramCredentialsRequest) 
 			results = append(results, controller.ScramResult{User: d.Name})
 		}
 	}
+	set := make(map[string]bool, len(q.Upsertions))
+	for _, u := range q.Upsertions {
+		set[u.Name] = true
+	}
 	for _, x := range results {
 		of := wire.Extend(&r.Results)
 		if x.Err == nil {
 			x.Err = err
 		}
 		of.User, of.ErrorCode, of.ErrorMessage = x.User, s.codeOf(x.Err, c), message(x.Err)
+		switch {
+		case x.Err != nil:
+		case set[x.User]:
+			s.auditChange(c, "password set", "of", x.User)
+		default:
+			s.auditChange(c, "password removed", "of", x.User)
+		}
 	}
 	return r
 }

@@ -167,7 +167,7 @@ func (s *session) chargeProduce(c *call) {
 
 // chargeTime counts the time that an answer took to make.
 func (s *session) chargeTime(c *call, now time.Time) {
-	if s.throttle.request.on.Load() && (c.envelope != nil || !s.isNode()) {
+	if s.throttle.request.on.Load() && !c.free && (c.envelope != nil || !s.isNode()) {
 		c.mute(s.throttle.request.charge(now, c.user, c.client, percent(c.work(now))))
 	}
 }
@@ -184,6 +184,14 @@ func (c *call) tell(r wire.Response) {
 	if f := reflect.ValueOf(r).Elem().FieldByName("ThrottleTimeMs"); f.IsValid() {
 		f.SetInt(c.wait.Milliseconds())
 	}
+}
+
+// toldIn reads what tell wrote on another node.
+func toldIn(r wire.Response) time.Duration {
+	if f := reflect.ValueOf(r).Elem().FieldByName("ThrottleTimeMs"); f.IsValid() {
+		return time.Duration(f.Int()) * time.Millisecond
+	}
+	return 0
 }
 
 // mutations is what one request may change, by its client's quota (KIP-599).

@@ -459,3 +459,18 @@ func BenchmarkNoQuota(b *testing.B) {
 		s.quotaChecks(c, now)
 	}
 }
+
+// Quotas of consumers, such as that of each user, make no follower's answers smaller.
+func TestFollowerHasNoQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollowed(t, 1)
+		f.limit(quota.Fetch, 1)
+		one := batch(t, record.BuilderOptions{}, "v")
+		for range 3 {
+			ask[*wire.ProduceResponse](f.client, produce("t", 0, 1, one), 9)
+		}
+		if got := len(ask[*wire.FetchResponse](f.client, f.fetch, 17).Responses[0].Partitions[0].Records); got != 3*len(one) {
+			t.Errorf("%d bytes of %d", got, 3*len(one))
+		}
+	})
+}

@@ -19,8 +19,12 @@ import (
 func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Response {
 	r := wire.NewCreateTopicsResponse()
 	specs := make([]controller.TopicSpec, 0, len(q.Topics))
+	named := make(map[string]int, len(q.Topics))
 	for i := range q.Topics {
-		if !s.mayCreate(c, q.Topics[i].Name) {
+		named[q.Topics[i].Name]++
+	}
+	for i := range q.Topics {
+		if named[q.Topics[i].Name] == 1 && !s.mayCreate(c, q.Topics[i].Name) { // The controller refuses the others, whoever asks.
 			x := wire.Extend(&r.Topics)
 			x.Name, x.ErrorCode, x.ErrorMessage = q.Topics[i].Name, int16(wire.TopicAuthorizationFailed), new("Authorization failed.")
 			continue
@@ -254,11 +258,12 @@ func (s *session) findName(c *call, d *deletion, image *metadata.Image) {
 		d.err = &controller.Refusal{Why: controller.ErrUnknownTopicID, Message: wire.UnknownTopicID.Message()}
 		return
 	}
-	if !s.mayTopic(c, acl.Describe, t.Name) {
+	all := s.mayAny(c, acl.Delete, t.Name)
+	if !all && !s.mayTopic(c, acl.Describe, t.Name) {
 		d.err = deniedTopic()
 		return
 	}
-	if d.name = &t.Name; !s.mayTopic(c, acl.Delete, t.Name) {
+	if d.name = &t.Name; !all && !s.mayTopic(c, acl.Delete, t.Name) {
 		d.err = deniedTopic()
 	}
 }
@@ -271,13 +276,13 @@ func (s *session) findID(c *call, d *deletion, image *metadata.Image) {
 	if d.err != nil {
 		return
 	}
-	if !s.mayTopic(c, acl.Delete, *d.name) {
+	t, all := image.Topic(*d.name), s.mayAny(c, acl.Delete, *d.name)
+	switch {
+	case !all && (!s.mayTopic(c, acl.Describe, *d.name) || t != nil && !s.mayTopic(c, acl.Delete, t.Name)):
 		d.err = deniedTopic()
-		return
-	}
-	if t := image.Topic(*d.name); t != nil {
+	case t == nil:
+		d.err = &controller.Refusal{Why: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}
+	default:
 		d.id = t.ID
-		return
 	}
-	d.err = &controller.Refusal{Why: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}
 }

@@ -105,7 +105,7 @@ func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnReq
 	image := s.opts.Metadata.Image()
 	denied, missing := map[string]bool{}, false
 	for i := range topics {
-		if name := topics[i].Name; c.Version < firstBatchedAdd && !s.mayTopic(c, acl.Write, name) {
+		if name := topics[i].Name; c.Version < firstBatchedAdd && (internalTopic(name) || !s.mayTopic(c, acl.Write, name)) {
 			denied[name] = true
 			continue
 		}
@@ -147,7 +147,7 @@ func addResults(topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, 
 
 // addForBrokers adds to, or verifies, several transactions.
 func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
-	if !s.actsForCluster(c) {
+	if !s.actsForCluster(c) && !s.mayCluster(c, acl.ClusterAction) {
 		r := wire.NewAddPartitionsToTxnResponse()
 		r.ErrorCode = int16(wire.ClusterAuthorizationFailed)
 		s.reply(c, r)

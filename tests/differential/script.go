@@ -14,6 +14,7 @@ import (
 
 // script is a parsed file.
 type script struct {
+	users      []string
 	name       string
 	properties []string
 	plugin     string // a class of Kafka's broker, under java
@@ -71,8 +72,11 @@ func parseScript(file, name string) (*script, error) {
 			continue
 		}
 		if st.verb == "users" {
-			s.properties = append(s.properties, authorized(st.args)...)
+			s.users, s.properties = st.args, append(s.properties, authorized(st.args)...)
 			continue
+		}
+		if st.options["by"] == "*" {
+			st.options["by"] = strings.Join(s.users, "+")
 		}
 		if st.verb == "plugin" {
 			s.plugin = st.args[0]
