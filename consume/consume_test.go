@@ -45,8 +45,7 @@ func timed(t *testing.T, f func(*testing.T, site)) {
 	synctest.Test(t, func(t *testing.T) { f(t, private(t)) })
 }
 
-// private starts a broker without a port: a socket would stop virtual time. Its tests must not use zstd,
-// whose pooled coders have channels that belong to one bubble.
+// private starts a broker without a port: a socket would stop virtual time.
 func private(t *testing.T) site {
 	t.Helper()
 	b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{"offsets.topic.num.partitions": "1"}})

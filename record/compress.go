@@ -155,6 +155,9 @@ func zstdFrame(level int, dst, src []byte) ([]byte, error) {
 		if z, err = zstd.NewWriter(nil, zstdOptions(level)...); err != nil {
 			return nil, fmt.Errorf("record: zstd: %w", err)
 		}
+		if inBubble() {
+			return z.EncodeAll(src, dst), nil
+		}
 	}
 	dst = z.EncodeAll(src, dst)
 	encoders.zstd[speed].Put(z)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -113,6 +114,16 @@ func (b *Buffer) resize(size int) {
 // before it is used.
 var pools struct {
 	buffers, wide, zstd, turns sync.Pool
+}
+
+// inBubble reports that the caller runs under testing/synctest. A zstd coder
+// that is made there is not kept: it has a channel, and using that outside its
+// bubble ends the program. Coders made elsewhere work in any bubble, so only who
+// makes one asks. Go has no call for this, but a bubble's clock alone lacks the
+// monotonic reading that Round strips.
+func inBubble() bool {
+	now := time.Now()
+	return now == now.Round(0)
 }
 
 // Decompress unpacks a batch's payload into at most limit bytes (0 means
@@ -249,6 +260,7 @@ func unzstd(buf *Buffer, src []byte, limit int) error {
 // for it.
 func unzstdAtOnce(buf *Buffer, src []byte, space int) bool {
 	z, _ := pools.zstd.Get().(*zstd.Decoder)
+	keep := z != nil || !inBubble()
 	if z == nil {
 		var err error
 		// The capacity given to DecodeAll is the only limit; the output is the
@@ -259,7 +271,9 @@ func unzstdAtOnce(buf *Buffer, src []byte, space int) bool {
 			return false
 		}
 	}
-	defer pools.zstd.Put(z)
+	if keep {
+		defer pools.zstd.Put(z)
+	}
 	if cap(buf.b) < space {
 		buf.resize(space)
 	}

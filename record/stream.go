@@ -249,6 +249,7 @@ type zstdStream struct {
 	head [6]byte
 	src  source
 	z    *zstd.Decoder
+	keep bool // The turn may have it for the next batch: see inBubble.
 }
 
 func (t *turn) openZstd(src []byte) (stream, error) {
@@ -259,7 +260,7 @@ func (t *turn) openZstd(src []byte) (stream, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: zstd: %w", ErrCompressed, err)
 		}
-		s = &zstdStream{turn: t, z: z}
+		s = &zstdStream{turn: t, z: z, keep: !inBubble()}
 	}
 	t.unzstd = nil
 	var n int
@@ -281,7 +282,7 @@ func (s *zstdStream) Read(p []byte) (int, error) {
 
 func (s *zstdStream) release(sound bool) {
 	s.src.b = nil
-	if sound && s.z.Reset(nil) == nil {
+	if sound && s.keep && s.z.Reset(nil) == nil {
 		s.turn.unzstd = s
 	}
 }
