@@ -259,7 +259,7 @@ func (c *Conn) make(ctx context.Context, making chan struct{}) (*session, error)
 	c.mu.Unlock()
 	close(making)
 	if err != nil {
-		return nil, fmt.Errorf("conn: connect %s: %w", c.address, err)
+		return nil, fmt.Errorf("conn: connect %s: %w", c.address, withCause(ctx, err))
 	}
 	if closed {
 		s.fail(ErrClosed)
@@ -267,6 +267,18 @@ func (c *Conn) make(ctx context.Context, making chan struct{}) (*session, error)
 		return nil, ErrClosed
 	}
 	return s, nil
+}
+
+// withCause adds why ctx has ended, if it has: dialers tell of that in words of their own.
+func withCause(ctx context.Context, err error) error {
+	cause := context.Cause(ctx)
+	if end, ok := ctx.Deadline(); cause == nil && ok && !time.Now().Before(end) { // The socket's timer was first.
+		cause = context.DeadlineExceeded
+	}
+	if cause == nil || errors.Is(err, cause) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, cause)
 }
 
 // Close ends the connection; requests in flight fail with ErrClosed. It returns

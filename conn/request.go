@@ -111,10 +111,7 @@ func (c *call) write(w *bufio.Writer) error {
 	return err
 }
 
+// header never has a null client id: Kafka 2.8 cannot store a group that has such a member.
 func (s *session) header(version int16) wire.RequestHeader {
-	h := wire.RequestHeader{Version: version}
-	if s.opts.ClientID != "" {
-		h.ClientID = &s.opts.ClientID
-	}
-	return h
+	return wire.RequestHeader{Version: version, ClientID: &s.opts.ClientID}
 }

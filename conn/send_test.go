@@ -273,3 +273,19 @@ func TestLiterals(t *testing.T) {
 	commit.GroupID, commit.Topics = "castle", []wire.OffsetCommitRequestTopic{}
 	f(&wire.OffsetCommitRequest{GroupID: "castle"}, commit)
 }
+
+// A context that ends while the connection is made is in the error, whatever the dialer says.
+func TestEndsWhileDialling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := conn.New("castle:1", conn.Options{Dial: func(context.Context, string) (net.Conn, error) {
+			time.Sleep(time.Second)
+			return nil, errors.New("i/o timeout")
+		}})
+		defer c.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := c.Do(ctx, wire.NewMetadataRequest()); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
+}
