@@ -12,6 +12,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -192,17 +194,44 @@ func coordinated[R wire.Response](ctx context.Context, c *Client, kind cluster.C
 	return ask[R](ctx, c, of, find, func() { c.c.ForgetCoordinator(kind, key) }, req)
 }
 
-// everyNode asks all live brokers, and calls each with their answers in the order of their ids.
+// hasLeft reports that a node could not be asked because it is no part of the cluster any more.
+func (c *Client) hasLeft(ctx context.Context, id model.NodeID, err error) bool {
+	if c.once || !errors.Is(err, cluster.ErrNoBroker) {
+		return false
+	}
+	nodes, err := c.c.Nodes(ctx)
+	return err == nil && !slices.ContainsFunc(nodes, func(n cluster.Node) bool { return n.ID == id })
+}
+
+// everyNode asks all live brokers, and calls each with their answers in the order of their ids. If one
+// dies meanwhile all are asked again: they have taken over what it had.
 func everyNode[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request, each func(model.NodeID, R)) error {
 	nodes, err := c.c.Nodes(ctx)
 	if err != nil {
 		return &Error{model.NoNode, of, err}
 	}
-	ids := make([]model.NodeID, len(nodes))
-	for i := range nodes {
-		ids[i] = nodes[i].ID
+	stale := func() {
+		if !c.once {
+			_, _ = c.c.Nodes(ctx) // So one that is dead is not waited for.
+		}
 	}
-	return theseNodes(ctx, c, ids, of, req, each)
+	var failed Errors
+	answers := map[model.NodeID]R{}
+	for _, n := range nodes {
+		find := func(ctx context.Context) (cluster.Broker, error) { return c.c.Node(ctx, n.ID) }
+		switch resp, err := ask[R](ctx, c, of, find, stale, req); {
+		case err == nil:
+			answers[n.ID] = resp
+		case c.hasLeft(ctx, n.ID, err):
+			return everyNode(ctx, c, of, req, each)
+		default:
+			failed = append(failed, &Error{n.ID, of, errors.Unwrap(err)})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		each(id, answers[id])
+	}
+	return failed.orNil()
 }
 
 func theseNodes[R wire.Response](ctx context.Context, c *Client, ids []model.NodeID, of string, req wire.Request, each func(model.NodeID, R)) error {

@@ -25,14 +25,17 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 		var again []model.Partition
 		refused := map[model.Partition]*Error{}
 		byNode := c.leaders(ctx, wanted, refused)
+		gone := map[model.NodeID]bool{}
 		var mu sync.Mutex
 		var all sync.WaitGroup
 		for id, parts := range byNode {
 			all.Go(func() {
 				resp, err := askNode[R](ctx, c, id, request(parts))
+				left := err != nil && c.hasLeft(ctx, id, err)
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
+					gone[id] = left
 					for _, p := range parts {
 						refused[p] = &Error{id, p.String(), err}
 					}
@@ -53,7 +56,7 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 				continue
 			}
 			c.c.Forget(p.Topic) // Also for the next call.
-			if !late && cluster.Retriable(e.Err) {
+			if !late && (cluster.Retriable(e.Err) || gone[e.Node]) {
 				again = append(again, p)
 			} else {
 				failed = append(failed, e)

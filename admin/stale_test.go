@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync/atomic"
 	"testing"
@@ -25,12 +26,15 @@ func (h heir) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 	if h.id < *h.first {
 		return nil, io.EOF
 	}
-	switch req.(type) {
+	switch req := req.(type) {
 	case *wire.MetadataRequest:
 		resp := wire.NewMetadataResponse()
 		resp.ControllerID = *h.first
 		for id := *h.first; id <= 2; id++ {
 			resp.Brokers = append(resp.Brokers, wire.MetadataResponseBroker{NodeID: id, Host: "castle", Port: id})
+		}
+		if len(req.Topics) == 0 {
+			return resp, nil
 		}
 		t := wire.Extend(&resp.Topics)
 		t.Name = new("letters")
@@ -39,6 +43,13 @@ func (h heir) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 	case *wire.FindCoordinatorRequest:
 		resp := wire.NewFindCoordinatorResponse()
 		wire.Extend(&resp.Coordinators).NodeID = *h.first
+		return resp, nil
+	case *wire.ListGroupsRequest: // It is the death of broker 1.
+		if *h.first = 2; h.id == 1 {
+			return nil, io.EOF
+		}
+		resp := wire.NewListGroupsResponse()
+		wire.Extend(&resp.Groups).GroupID = "readers"
 		return resp, nil
 	case *wire.DeleteGroupsRequest:
 		return wire.NewDeleteGroupsResponse(), nil
@@ -80,6 +91,47 @@ func TestBrokerIsGone(t *testing.T) {
 	f("leader", func(ctx context.Context, a *admin.Client) error {
 		_, err := a.Producers(ctx, model.Partition{Topic: "letters"})
 		return err
+	})
+}
+
+// A leader is gone of which the client has heard so already, though not who leads now.
+func TestLeaderIsUnknown(t *testing.T) {
+	t.Parallel()
+	f := func(call func(context.Context, *cluster.Map) error) {
+		synctest.Test(t, func(t *testing.T) {
+			first := int32(1)
+			brokers := map[string]heir{"castle:1": {1, &first}, "castle:2": {2, &first}}
+			m := cluster.New([]string{"castle:1"}, func(a string) cluster.Conn { return brokers[a] })
+			before := call(t.Context(), m)
+			first++
+			_, err := m.Nodes(t.Context())
+			if err := errors.Join(before, err, call(t.Context(), m)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	f(func(ctx context.Context, m *cluster.Map) error {
+		_, err := admin.New(m).Producers(ctx, model.Partition{Topic: "letters"})
+		return err
+	})
+	f(func(ctx context.Context, m *cluster.Map) error {
+		return cluster.Retry(ctx, func() error {
+			_, err := m.Leader(ctx, "letters", 0)
+			return err
+		})
+	})
+}
+
+// A node dies while all are asked. The others tell what it had.
+func TestNodeDiesWhenAsked(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		first := int32(1)
+		brokers := map[string]heir{"castle:1": {1, &first}, "castle:2": {2, &first}}
+		a := admin.New(cluster.New([]string{"castle:1"}, func(a string) cluster.Conn { return brokers[a] }))
+		if groups, err := a.Groups(t.Context()); err != nil || len(groups) != 1 {
+			t.Errorf("%v, %v", groups, err)
+		}
 	})
 }
 

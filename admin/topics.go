@@ -246,7 +246,8 @@ func (p Place) knownSince() int16 {
 
 // OffsetsAt are the offsets of a place. A partition that has none there has model.NoOffset.
 func (c *Client) OffsetsAt(ctx context.Context, at Place, topics ...string) (map[model.Partition]model.Offset, error) {
-	spoken, err := anyOne[*wire.ApiVersionsResponse](ctx, c, "offsets", wire.NewApiVersionsRequest())
+	oldest := wire.UpTo{Request: wire.NewApiVersionsRequest()} // Newer ones are refused without the software's name.
+	spoken, err := anyOne[*wire.ApiVersionsResponse](ctx, c, "offsets", oldest)
 	if err != nil {
 		return nil, err
 	}

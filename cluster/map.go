@@ -218,7 +218,12 @@ func (m *Map) Leader(ctx context.Context, topic string, partition int32) (Broker
 	if p := t.Partitions[i]; p.Leader == model.NoNode {
 		return nil, fmt.Errorf("cluster: %s-%d: %w", topic, partition, cmp.Or(p.Err, wire.LeaderNotAvailable))
 	}
-	return m.broker(t.Partitions[i].Leader)
+	b, err := m.broker(t.Partitions[i].Leader)
+	if errors.As(err, new(*unknownNode)) { // It has gone since the topic was asked for.
+		m.Forget(topic)
+		err = fmt.Errorf("cluster: %s-%d: %w: %w", topic, partition, wire.LeaderNotAvailable, err)
+	}
+	return b, err
 }
 
 // Topic is what metadata says of a topic, from memory if it is there.
