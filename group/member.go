@@ -141,10 +141,11 @@ type Member struct {
 	// The owner.
 	polling  bool
 	polledAt time.Time
-	away     bool // It has not polled for too long.
-	leaving  bool // For good.
-	parting  bool // The coordinator is being told.
-	old      bool // In the words of Kafka before 2.4.
+	away     bool   // It has not polled for too long.
+	leaving  bool   // For good.
+	parting  bool   // The coordinator is being told.
+	old      bool   // In the words of Kafka before 2.4.
+	tiredAs  string // The id that it gave up by tire, until the coordinator is told.
 
 	classicMember
 	consumerMember
@@ -286,6 +287,9 @@ func (m *Member) Next(now time.Time) Step {
 	switch idle := m.polledAt.Add(m.o.RebalanceTimeout); {
 	case m.busy, m.state == gone, m.err != nil && !m.leaving:
 		return Step{}
+	case m.tiredAs != "": // Once more, in the old words.
+		m.parting = true
+		return m.ask(&wire.LeaveGroupRequest{GroupID: m.o.Group, MemberID: m.tiredAs})
 	case m.leaving && m.changing(): // It commits what it has.
 		return m.wait(now)
 	case m.leaving:
@@ -358,6 +362,9 @@ func (m *Member) tire() Step {
 	m.drop()
 	m.away = true
 	if !m.consumer {
+		if m.parting {
+			m.tiredAs = m.id
+		}
 		m.id = ""
 	}
 	return s
@@ -394,6 +401,7 @@ func (m *Member) Answer(now time.Time, resp wire.Response, err error) {
 			m.old = true
 			return
 		}
+		m.tiredAs = ""
 		m.parted()
 		return
 	}

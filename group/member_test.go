@@ -47,8 +47,8 @@ func TestUnknownTopic(t *testing.T) {
 	}
 }
 
-// A member whose program was busy for too long joins again, also where the coordinator could not be
-// told that it leaves: before Kafka 2.4 there are other words for that.
+// A member whose program was busy for too long leaves and joins again, also before Kafka 2.4, which has
+// other words for leaving.
 func TestTiredMember(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", Protocol: Classic}, now)
@@ -78,6 +78,10 @@ func TestTiredMember(t *testing.T) {
 		t.Fatal("it does not leave")
 	}
 	m.Answer(now, nil, &wire.EncodeError{})
+	if q, ok := m.Next(now).Request.(*wire.LeaveGroupRequest); !ok || q.MemberID != "a" {
+		t.Fatalf("it leaves with %+v", q)
+	}
+	m.Answer(now, wire.NewLeaveGroupResponse(), nil)
 	if s := m.Next(now); s.Request != nil {
 		t.Fatalf("it asks %T before its program does", s.Request)
 	}
