@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
@@ -209,7 +210,17 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 		if err != nil {
 			return err
 		}
-		if err = ask(b); err != nil && !errors.Is(err, wire.ConcurrentTransactions) {
+		err = ask(b)
+		// The transaction before is still being ended. That takes a write or two, not an election.
+		for wait := time.Millisecond; wait < cluster.RetryPause && errors.Is(err, wire.ConcurrentTransactions); wait *= 2 {
+			select {
+			case <-ctx.Done():
+				return err
+			case <-time.After(wait):
+				err = ask(b)
+			}
+		}
+		if err != nil && !errors.Is(err, wire.ConcurrentTransactions) {
 			c.ForgetCoordinator(kind, key)
 		}
 		return err
