@@ -35,7 +35,8 @@ type Options struct {
 	Listen string
 	// Listener takes the place of Listen. The broker closes it.
 	Listener net.Listener
-	// Private opens no port: the program alone reaches the broker, by DialContext.
+	// Private opens no port: the program alone reaches the broker, by Dial or DialContext,
+	// over pipes in memory.
 	Private bool
 	// Join names nodes, HOST:PORT, whose cluster the broker joins; without it, it is a
 	// cluster of its own.
@@ -137,6 +138,13 @@ func (b *Broker) DialContext(ctx context.Context, _, _ string) (net.Conn, error)
 		return b.pipes.dial(ctx)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", b.Address())
+}
+
+// Dial is DialContext as this module's client takes it:
+//
+//	cl, err := barnabas.Dial(ctx, b.Address(), barnabas.Dialer(b.Dial))
+func (b *Broker) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return b.DialContext(ctx, "tcp", address)
 }
 
 // Metrics are the broker's metrics, for a registry: docs/operating/metrics.md says what

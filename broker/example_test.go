@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 
+	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/wire"
@@ -27,4 +28,30 @@ func ExampleStart() {
 	}
 	fmt.Println(len(answer.(*wire.DescribeClusterResponse).Brokers), "broker")
 	// Output: 1 broker
+}
+
+// Records go in and come out without a socket.
+func ExampleBroker_Dial() {
+	ctx := context.Background()
+	b, err := broker.Start(ctx, broker.Options{Private: true}) // With a Dir it keeps its records.
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer b.Close()
+	cl, err := barnabas.Dial(ctx, b.Address(), barnabas.Dialer(b.Dial))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer cl.Close()
+	if err := cl.Produce(ctx, barnabas.Record{Topic: "letters", Value: []byte("Dear K.")}); err != nil {
+		log.Fatal(err)
+	}
+	for rec, err := range cl.Consume(ctx, "letters") {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s\n", rec.Value)
+		break
+	}
+	// Output: Dear K.
 }
