@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -57,7 +57,7 @@ func private(t *testing.T) site {
 			t.Error(err)
 		}
 	})
-	return site{b.Address(), conn.Options{Dial: func(ctx context.Context, a string) (net.Conn, error) { return b.DialContext(ctx, "tcp", a) }}}
+	return site{b.Address(), conn.Options{Dial: b.Dial}}
 }
 
 func dial(t testing.TB, address string) *cluster.Map {
@@ -97,13 +97,21 @@ func create(t testing.TB, m *cluster.Map, name string, partitions int32) string 
 
 func makeTopic(t testing.TB, m *cluster.Map, topic string, partitions int32) {
 	t.Helper()
-	q := wire.NewCreateTopicsRequest()
-	q.TimeoutMs = 30_000
-	q.Topics = []wire.CreateTopicsRequestCreatableTopic{{Name: topic, NumPartitions: partitions, ReplicationFactor: -1}}
-	resp, err := cluster.Ask[*wire.CreateTopicsResponse](enough(t), m, q)
-	if err == nil {
-		err = cluster.Refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	ctx := enough(t)
+	for {
+		err := admin.New(m).CreateTopics(ctx, admin.NewTopic{Name: topic, Partitions: partitions})
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, wire.TopicAlreadyExists) { // With ZooKeeper one that was deleted takes a moment to go.
+			t.Fatal(err)
+		}
+		time.Sleep(quick)
 	}
+	err := cluster.Retry(ctx, func() error { // Brokers hear of it a little later.
+		_, err := m.Topic(ctx, topic)
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,14 +119,12 @@ func makeTopic(t testing.TB, m *cluster.Map, topic string, partitions int32) {
 
 func remove(t testing.TB, m *cluster.Map, topic string) {
 	t.Helper()
-	q := wire.NewDeleteTopicsRequest()
-	q.TimeoutMs, q.Topics = 30_000, []wire.DeleteTopicsRequestDeleteTopicState{{Name: &topic}}
-	resp, err := cluster.Ask[*wire.DeleteTopicsResponse](enough(t), m, q)
-	if err == nil {
-		err = cluster.Refusal(resp.Responses[0].ErrorCode, resp.Responses[0].ErrorMessage)
-	}
-	if err != nil {
+	ctx, a := enough(t), admin.New(m)
+	if err := a.DeleteTopics(ctx, topic); err != nil {
 		t.Fatal(err)
+	}
+	for _, err := a.Topics(ctx, topic); err == nil; _, err = a.Topics(ctx, topic) {
+		time.Sleep(time.Millisecond)
 	}
 }
 

@@ -16,7 +16,8 @@ var (
 	// ErrNoGroup says that offsets cannot be committed without a group.
 	ErrNoGroup = errors.New("consume: no group to commit to")
 	// ErrRecreated says that a topic was deleted, and another one made under its name. Reading
-	// goes on with the first record of the new one.
+	// goes on with the first record of the new one. Brokers whose topics have no ids (before Kafka 2.8)
+	// cannot tell: there it is the old log, perhaps a shorter one.
 	ErrRecreated = errors.New("consume: the topic was made anew")
 )
 

@@ -96,6 +96,8 @@ func (b scripted) fetch(q *wire.FetchRequest) wire.Response {
 		a.PreferredReadReplica = b.near
 	case model.Epoch(asked.CurrentLeaderEpoch) < b.epoch:
 		a.ErrorCode = int16(wire.FencedLeaderEpoch)
+	case model.Epoch(asked.CurrentLeaderEpoch) > b.epoch:
+		a.ErrorCode = int16(wire.UnknownLeaderEpoch)
 	case b.diverges && asked.LastFetchedEpoch >= 0 && (end < model.Offset(asked.FetchOffset) || epoch < model.Epoch(asked.LastFetchedEpoch)):
 		a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset = int32(epoch), int64(end)
 	case asked.FetchOffset > int64(len(b.log)):
@@ -157,6 +159,17 @@ func TestTruncated(t *testing.T) {
 	f("a new epoch", consume.Earliest, elected)
 	f("a new epoch, and the program decides", consume.Fail, elected)
 	f("the same epoch", consume.Earliest, func(s *script) { s.log, s.diverges = []model.Epoch{1, 1, 1, 2, 2, 2}, true })
+}
+
+// A topic that is made anew counts its leaders from 0 again. Where no id tells of that, it is read all
+// the same.
+func TestEpochFalls(t *testing.T) {
+	t.Parallel()
+	s := &script{log: []model.Epoch{3}, epoch: 3, near: -1}
+	r := read(t, s, consume.Options{Topics: []string{"t"}})
+	r.want(1)
+	s.set(func() { s.log, s.epoch = []model.Epoch{0, 0}, 0 })
+	r.want(1)
 }
 
 // Records come from the copy that the leader recommends.

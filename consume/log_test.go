@@ -190,9 +190,24 @@ func TestRecreated(t *testing.T) {
 	if got := r.want(1); got[0] != "last" {
 		t.Errorf("%q comes", got)
 	}
+	old, err := m.Topic(enough(t), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
 	remove(t, m, topic)
 	makeTopic(t, m, topic, 1)
 	write(t, m, topic, 0, numbers(10, 15)...)
+	if old.ID.IsZero() { // Nothing tells the two apart, but reading goes on.
+		for ctx := enough(t); ctx.Err() == nil; {
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			records, _ := r.Poll(short) // It may say that the log has become shorter.
+			if cancel(); len(records) > 0 {
+				return
+			}
+			write(t, m, topic, 0, "more")
+		}
+		t.Fatal("nothing comes of the new topic")
+	}
 	if _, err := r.Poll(enough(t)); !errors.Is(err, consume.ErrRecreated) {
 		t.Fatalf("Poll: %v", err)
 	}

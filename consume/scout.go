@@ -161,7 +161,8 @@ func (c *Consumer) settle(p *partition, at *place) error {
 		p.id, c.mu.ids[id] = id, p.Topic
 	}
 	epoch := at.topic.Partitions[i].Epoch
-	if epoch < p.leaderEpoch { // A broker that is behind.
+	// A broker that is behind. Without ids it may as well be a new topic, which would be waited for in vain.
+	if epoch < p.leaderEpoch && !p.id.IsZero() {
 		return wire.LeaderNotAvailable
 	}
 	if epoch > p.leaderEpoch && p.position != model.NoOffset && p.epoch != model.NoEpoch {

@@ -49,16 +49,20 @@ func closeEndsSessions(t *testing.T, s site) {
 		r.want(1)
 	}
 	r.close()
+	leader, err := m.Leader(late, topic, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
 	seen.Lock()
 	defer seen.Unlock()
-	if len(seen.next) != 1 {
-		t.Fatalf("%d sessions", len(seen.next))
+	if len(seen.next) == 0 { // With a broker before Kafka 2.7 it begins a second one, in an older version.
+		t.Fatal("there was no session")
 	}
 	for id, epoch := range seen.next {
 		q := wire.NewFetchRequest()
 		q.SessionID, q.SessionEpoch = id, epoch
 		for code := wire.None; code != wire.FetchSessionIDNotFound; { // A fetch that still waits for records has it until then.
-			resp, err := cluster.Ask[*wire.FetchResponse](late, m, q)
+			resp, err := cluster.Ask[*wire.FetchResponse](late, leader, q)
 			if err != nil {
 				t.Fatalf("the broker still has the session: %s, %v", code, err)
 			}
