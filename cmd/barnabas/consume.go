@@ -40,7 +40,8 @@ printed, and reading waits, or ends, before the oldest transaction that is open.
 With --time-field it prints records by a time that is in their values, from the beginning unless a place to start is given; --count prints only how many.
 
 With --encoding, values in MessagePack or of web forms are printed as JSON, others in hexadecimal numbers. With --registry, those that name their schema there (Avro, Protobuf, JSON Schema)
-are printed as JSON, too.
+are printed as JSON, too. Without --encoding, a terminal gets text as it is and other values as with --encoding auto; a pipe or a file gets the bytes as they are stored, so ask for
+--encoding auto there. --time-field finds out what each value is written in, wherever the output goes.
 
 With --json, a key or value that is not UTF-8 is null and stands in keyBase64 or valueBase64. With --encoding, too, values in JSON are a part of it.`,
 		Example: `  barnabas consume letters --from-beginning
