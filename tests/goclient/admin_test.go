@@ -3,6 +3,7 @@ package goclient
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -11,26 +12,23 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
-	"github.com/barnabas-log/barnabas/tests/node"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func TestAdmin(t *testing.T) {
-	t.Parallel()
-	n := node.Start(t)
-	a := admin.New(dial(t, n.Addr))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	t.Cleanup(cancel)
-	t.Run("topics", func(t *testing.T) { adminTopics(ctx, t, a) })
-	t.Run("records", func(t *testing.T) { adminRecords(ctx, t, n, a) })
-	t.Run("settings", func(t *testing.T) { adminSettings(ctx, t, a) })
-	t.Run("groups", func(t *testing.T) { adminGroups(ctx, t, n, a) })
-	t.Run("nodes", func(t *testing.T) { adminNodes(ctx, t, a) })
-	t.Run("transactions", func(t *testing.T) { adminTransactions(ctx, t, n, a) })
-	t.Run("quotas", func(t *testing.T) { adminQuotas(ctx, t, a) })
+func administer(t *testing.T, s *site) {
+	a := admin.New(dial(t, s.addr))
+	f := func(name string, test func(context.Context, *testing.T, *site, *admin.Client)) {
+		t.Run(name, func(t *testing.T) { test(enough(t), t, s, a) })
+	}
+	f("topics", adminTopics)
+	f("records", adminRecords)
+	f("settings", adminSettings)
+	f("groups", adminGroups)
+	f("nodes", adminNodes)
+	f("transactions", adminTransactions)
+	f("quotas", adminQuotas)
 }
 
 // is checks an error that is expected to wrap a code; wire.None stands for no error.
@@ -41,7 +39,7 @@ func is(t *testing.T, what string, err error, code wire.ErrorCode) {
 	}
 }
 
-func adminTopics(ctx context.Context, t *testing.T, a *admin.Client) {
+func adminTopics(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	err := a.CreateTopics(ctx, admin.NewTopic{Name: "a", Partitions: 2}, admin.NewTopic{Name: "no/name"}, admin.NewTopic{Name: "placed", Placed: [][]model.NodeID{{1}, {1}, {1}}})
 	var failed admin.Errors
 	if !errors.As(err, &failed) || len(failed) != 1 || failed[0].Of != "topic no/name" {
@@ -51,7 +49,7 @@ func adminTopics(ctx context.Context, t *testing.T, a *admin.Client) {
 	is(t, "once more", a.CreateTopics(ctx, admin.NewTopic{Name: "a"}), wire.TopicAlreadyExists)
 	is(t, "check", a.CheckTopics(ctx, admin.NewTopic{Name: "b"}), wire.None)
 	made, err := a.Create(ctx, admin.NewTopic{Name: "a"}, admin.NewTopic{Name: "made", Partitions: 3})
-	if len(made) != 1 || made[0].Name != "made" || made[0].ID == (model.TopicID{}) || made[0].Partitions != 3 || made[0].Replicas != 1 {
+	if len(made) != 1 || made[0].Name != "made" || (made[0].ID != model.TopicID{}) != s.speaks(wire.CreateTopicsKey, 7) || made[0].Partitions != 3 || int(made[0].Replicas) != len(s.nodes) {
 		t.Errorf("made: %+v", made)
 	}
 	is(t, "one is there", err, wire.TopicAlreadyExists)
@@ -60,20 +58,21 @@ func adminTopics(ctx context.Context, t *testing.T, a *admin.Client) {
 	is(t, "more partitions", a.AddPartitions(ctx, "a", 5), wire.None)
 	is(t, "fewer partitions", a.AddPartitions(ctx, "a", 3), wire.InvalidPartitions)
 	topics, err := a.Topics(ctx, "a", "b", "placed")
-	for (len(topics) < 2 || len(topics[0].Partitions) == 2) && ctx.Err() == nil { // Kafka's brokers hear of it a little later.
+	for (len(topics) < 2 || len(topics[0].Partitions) < 5) && ctx.Err() == nil { // Kafka's brokers hear of it a little later.
 		topics, err = a.Topics(ctx, "a", "b", "placed")
 	}
 	is(t, "a topic that was only checked", err, wire.UnknownTopicOrPartition)
-	if len(topics) != 2 || len(topics[0].Partitions) != 5 || len(topics[1].Partitions) != 3 || topics[0].Partitions[4].Leader != 1 {
+	if len(topics) != 2 || len(topics[0].Partitions) != 5 || len(topics[1].Partitions) != 3 || s.nodes[topics[0].Partitions[4].Leader] == nil || topics[1].Partitions[2].Leader != 1 {
 		t.Errorf("topics: %+v", topics)
 	}
 	is(t, "delete", a.DeleteTopics(ctx, "placed"), wire.None)
 	is(t, "delete again", a.DeleteTopics(ctx, "placed"), wire.UnknownTopicOrPartition)
 }
 
-func adminRecords(ctx context.Context, t *testing.T, n *node.Node, a *admin.Client) {
-	is(t, "create", a.CreateTopics(ctx, admin.NewTopic{Name: "records", Partitions: 2}), wire.None)
-	p := producer(t, n, produce.Options{Partitioner: produce.ByHand})
+func adminRecords(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+	last := model.NodeID(len(s.nodes))
+	s.create(t, admin.NewTopic{Name: "records", Placed: [][]model.NodeID{{1}, {last}}})
+	p := producer(t, s, produce.Options{Partitioner: produce.ByHand})
 	at := time.Now().Add(-time.Hour).Truncate(time.Millisecond)
 	for i := range 10 {
 		if err := p.Produce(ctx, cluster.Record{Topic: "records", Partition: 1, Timestamp: at.Add(time.Duration(i) * time.Minute)}); err != nil {
@@ -92,29 +91,40 @@ func adminRecords(ctx context.Context, t *testing.T, n *node.Node, a *admin.Clie
 	got, err = a.OffsetsSince(ctx, at.Add(150*time.Second), "records")
 	offsets("since", got, err, model.NoOffset, 3)
 	got, err = a.OffsetsAt(ctx, admin.Youngest, "records")
-	offsets("youngest", got, err, model.NoOffset, 9)
+	if s.has(t, wire.ListOffsetsKey, 7, err) {
+		offsets("youngest", got, err, model.NoOffset, 9)
+	}
 	got, err = a.DeleteRecords(ctx, map[model.Partition]model.Offset{first: 0, second: 4})
 	offsets("deleted before", got, err, 0, 4)
 	got, err = a.Starts(ctx, "records")
 	offsets("starts", got, err, 0, 4)
 	got, err = a.OffsetsAt(ctx, admin.LocalStart, "records")
-	offsets("local starts", got, err, 0, 4)
+	if s.has(t, wire.ListOffsetsKey, 8, err) {
+		offsets("local starts", got, err, 0, 4)
+	}
 	_, err = a.DeleteRecords(ctx, map[model.Partition]model.Offset{second: 99, {Topic: "records", Index: 7}: 1})
 	is(t, "delete past the end", err, wire.OffsetOutOfRange)
 	var failed admin.Errors
-	if !errors.As(err, &failed) || len(failed) != 2 || failed[0].Of != "records-1" || failed[0].Node != 1 || failed[1].Of != "records-7" {
+	if !errors.As(err, &failed) || len(failed) != 2 || failed[0].Of != "records-1" || failed[0].Node != last || failed[1].Of != "records-7" {
 		t.Errorf("%v", err)
 	}
 }
 
-func adminSettings(ctx context.Context, t *testing.T, a *admin.Client) {
+func adminSettings(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	topic := admin.Resource{Kind: admin.TopicResource, Name: "a"}
-	broker := admin.Resource{Kind: admin.BrokerResource, Name: "1"}
-	is(t, "set", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{
+	broker := admin.Resource{Kind: admin.BrokerResource, Name: fmt.Sprint(len(s.nodes))}
+	err := a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{
 		topic:  {{Name: "retention.ms", Value: "1234"}, {Name: "cleanup.policy", Op: admin.Add, Value: "compact"}},
 		broker: {{Name: "log.cleaner.threads", Value: "2"}},
-	}), wire.None)
-	is(t, "nonsense", a.CheckSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Value: "soon"}}}), wire.InvalidConfig)
+	})
+	if !s.has(t, wire.IncrementalAlterConfigsKey, 0, err) {
+		return
+	}
+	is(t, "set", err, wire.None)
+	err = a.CheckSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Value: "soon"}}})
+	if s.speaks(wire.DescribeQuorumKey, 0) || !errors.Is(err, wire.InvalidRequest) { // So says Kafka with ZooKeeper.
+		is(t, "nonsense", err, wire.InvalidConfig)
+	}
 	var found map[admin.Resource][]admin.Setting
 	value := func(r admin.Resource, name string) string {
 		i := slices.IndexFunc(found[r], func(s admin.Setting) bool { return s.Name == name })
@@ -132,14 +142,18 @@ func adminSettings(ctx context.Context, t *testing.T, a *admin.Client) {
 	}
 	is(t, "unset", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Op: admin.Unset}}}), wire.None)
 	list, err := a.Resources(ctx, admin.TopicResource)
-	if err != nil || !slices.Contains(list, topic) {
+	if s.has(t, wire.ListConfigResourcesKey, 1, err) && (err != nil || !slices.Contains(list, topic)) {
 		t.Errorf("resources: %v, %v", list, err)
 	}
 }
 
-func adminGroups(ctx context.Context, t *testing.T, n *node.Node, a *admin.Client) {
-	for _, group := range []string{"classic", "new"} {
-		options := []kgo.Opt{kgo.SeedBrokers(n.Addr), kgo.ConsumerGroup(group), kgo.ConsumeTopics("records"), kgo.ClientID("reader"), kgo.DisableAutoCommit()}
+func adminGroups(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+	names := []string{"classic"}
+	if s.speaks(wire.ConsumerGroupHeartbeatKey, 1) {
+		names = append(names, "new")
+	}
+	for _, group := range names {
+		options := []kgo.Opt{kgo.SeedBrokers(s.addr), kgo.ConsumerGroup(group), kgo.ConsumeTopics("records"), kgo.ClientID("reader"), kgo.DisableAutoCommit()}
 		if group == "new" {
 			options = append(options, kgo.ServerSideBalancer())
 		}
@@ -166,74 +180,98 @@ func adminGroups(ctx context.Context, t *testing.T, n *node.Node, a *admin.Clien
 		if err != nil || next[at] != 10 {
 			t.Errorf("committed: %v, %v", next, err)
 		}
-		is(t, "commit", a.Commit(ctx, group, map[model.Partition]model.Offset{at: 7}), wire.None)
+		is(t, "commit", a.Commit(ctx, group, map[model.Partition]model.Offset{at: 7, {Topic: "records"}: 0}), wire.None)
 		lag, err := a.Lag(ctx, group)
 		if err != nil || lag[at] != 3 {
 			t.Errorf("lag: %v, %v", lag, err)
 		}
-		is(t, "delete an offset", a.DeleteOffsets(ctx, group, at), wire.None)
+		if err := a.DeleteOffsets(ctx, group, at); s.has(t, wire.OffsetDeleteKey, 0, err) {
+			is(t, "delete an offset", err, wire.None)
+		}
 	}
 	groups, err := a.Groups(ctx)
-	if err != nil || len(groups) != 2 || groups[0].Group != "classic" || groups[0].Coordinator != 1 {
+	groups = slices.DeleteFunc(groups, func(g admin.ListedGroup) bool { return !slices.Contains(names, g.Group) })
+	if err != nil || len(groups) != len(names) || groups[0].Group != "classic" || groups[0].Coordinator != coordinator(t, dial(t, s.addr), cluster.OfGroup, "classic") {
 		t.Errorf("groups: %+v, %v", groups, err)
 	}
-	is(t, "delete", a.DeleteGroups(ctx, "classic", "new"), wire.None)
+	is(t, "delete", a.DeleteGroups(ctx, names...), wire.None)
 	_, err = a.Group(ctx, "classic")
 	is(t, "a group that is gone", err, wire.GroupIDNotFound)
 }
 
-func adminNodes(ctx context.Context, t *testing.T, a *admin.Client) {
+func adminNodes(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	o, err := a.Overview(ctx)
-	if err != nil || o.ClusterID == "" || len(o.Nodes) != 1 || o.Nodes[0].ID != 1 {
+	if err != nil || o.ClusterID == "" || len(o.Nodes) != len(s.nodes) || s.nodes[o.Nodes[0].ID] == nil {
 		t.Errorf("overview: %+v, %v", o, err)
 	}
+	last := model.NodeID(len(s.nodes))
 	dirs, err := a.LogDirs(ctx)
-	if err != nil || len(dirs[1]) != 1 || dirs[1][0].Err != nil || dirs[1][0].Bytes[model.Partition{Topic: "records", Index: 1}] == 0 {
+	if err != nil || len(dirs) != len(s.nodes) || len(dirs[last]) != 1 || dirs[last][0].Err != nil || dirs[last][0].Bytes[model.Partition{Topic: "records", Index: 1}] == 0 {
 		t.Errorf("log directories: %+v, %v", dirs, err)
 	}
 	q, err := a.Quorum(ctx)
-	if err != nil || q.Leader != 1 || len(q.Voters) != 1 {
+	if s.has(t, wire.DescribeQuorumKey, 0, err) && (err != nil || s.nodes[q.Leader] == nil || len(q.Voters) != len(s.nodes)) {
 		t.Errorf("quorum: %+v, %v", q, err)
 	}
 	f, err := a.Features(ctx)
-	if err != nil || f["metadata.version"].Level == 0 {
+	if err != nil || (f["metadata.version"].Level > 0) != s.speaks(wire.DescribeQuorumKey, 0) {
 		t.Errorf("features: %+v, %v", f, err)
 	}
-	is(t, "an upgrade to nowhere", a.Upgrade(ctx, map[string]int16{"metadata.version": 999}), wire.InvalidUpdateVersion)
-	is(t, "elect leaders", a.ElectLeaders(ctx), wire.None)
+	if f["metadata.version"].Level > 0 {
+		is(t, "an upgrade to nowhere", a.Upgrade(ctx, map[string]int16{"metadata.version": 999}), wire.InvalidUpdateVersion)
+	}
+	if err := a.ElectLeaders(ctx); s.has(t, wire.ElectLeadersKey, 0, err) {
+		is(t, "elect leaders", err, wire.None)
+	}
 	eligible, err := a.EligibleLeaders(ctx, "records")
-	if x, ok := eligible[model.Partition{Topic: "records", Index: 1}]; err != nil || !ok || len(x.Leaders) > 0 {
+	if x, ok := eligible[model.Partition{Topic: "records", Index: 1}]; s.has(t, wire.DescribeTopicPartitionsKey, 0, err) && (err != nil || !ok || len(x.Leaders) > 0) {
 		t.Errorf("eligible leaders: %v, %v", eligible, err)
 	}
-	is(t, "unregister a controller that is not there", a.UnregisterController(ctx, 77), wire.ControllerIDNotRegistered)
-	is(t, "want metrics", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{
-		{Kind: admin.ClientMetricsResource, Name: "all"}: {{Name: "interval.ms", Value: "100000"}, {Name: "metrics", Value: "org.apache.kafka.consumer."}},
-	}), wire.None)
-	wants, err := a.Telemetry(ctx)
-	if node.Peer() { // Kafka wants a plugin that takes the metrics.
-		if !errors.Is(err, conn.ErrUnsupported) {
-			t.Errorf("telemetry: %+v, %v", wants, err)
-		}
-	} else if err != nil || wants.Every != 100*time.Second || !slices.Equal(wants.Metrics, []string{"org.apache.kafka.consumer."}) || wants.Client == (model.UUID{}) {
-		t.Errorf("telemetry: %+v, %v", wants, err)
+	if err := a.UnregisterController(ctx, 77); s.has(t, wire.UnregisterControllerKey, 0, err) {
+		is(t, "unregister a controller that is not there", err, wire.ControllerIDNotRegistered)
 	}
-	is(t, "move to a node that is not there", a.Reassign(ctx, map[model.Partition][]model.NodeID{{Topic: "a"}: {77}}), wire.InvalidReplicaAssignment)
+	if s.speaks(wire.ListConfigResourcesKey, 0) {
+		is(t, "want metrics", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{
+			{Kind: admin.ClientMetricsResource, Name: "all"}: {{Name: "interval.ms", Value: "100000"}, {Name: "metrics", Value: "org.apache.kafka.consumer."}},
+		}), wire.None)
+	}
+	soon(t, func() error {
+		wants, err := a.Telemetry(ctx)
+		if !s.has(t, wire.GetTelemetrySubscriptionsKey, 0, err) { // Kafka wants a plugin that takes the metrics.
+			return nil
+		}
+		return unless(wants.Every == 100*time.Second && slices.Equal(wants.Metrics, []string{"org.apache.kafka.consumer."}) && wants.Client != model.UUID{}, "telemetry: %+v, %v", wants, err)
+	})
+	if err := a.Reassign(ctx, map[model.Partition][]model.NodeID{{Topic: "a"}: {77}}); s.has(t, wire.AlterPartitionReassignmentsKey, 0, err) {
+		is(t, "move to a node that is not there", err, wire.InvalidReplicaAssignment)
+	}
 	moving, err := a.Reassignments(ctx)
-	if err != nil || len(moving) != 0 {
+	if s.has(t, wire.ListPartitionReassignmentsKey, 0, err) && (err != nil || len(moving) != 0) {
 		t.Errorf("reassignments: %v, %v", moving, err)
 	}
 }
 
-func adminTransactions(ctx context.Context, t *testing.T, n *node.Node, a *admin.Client) {
-	p := producer(t, n, produce.Options{TransactionalID: "castle"})
+func adminTransactions(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+	p := producer(t, s, produce.Options{TransactionalID: "clerk"})
 	if err := errors.Join(p.Begin(ctx), p.Produce(ctx, cluster.Record{Topic: "a", Key: []byte("k")})); err != nil {
 		t.Fatal(err)
 	}
+	describeTransaction(ctx, t, s, a)
+	is(t, "fence", a.Fence(ctx, "clerk"), wire.None)
+	if err := p.Commit(ctx); !errors.Is(err, wire.ProducerFenced) && !errors.Is(err, wire.InvalidProducerEpoch) {
+		t.Errorf("commit of a fenced producer: %v", err)
+	}
+}
+
+func describeTransaction(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	all, err := a.Transactions(ctx, "Ongoing")
-	if err != nil || len(all) != 1 || all[0].ID != "castle" {
+	if !s.has(t, wire.ListTransactionsKey, 0, err) {
+		return
+	}
+	if err != nil || !slices.ContainsFunc(all, func(x admin.Transaction) bool { return x.ID == "clerk" }) {
 		t.Errorf("transactions: %+v, %v", all, err)
 	}
-	x, err := a.Transaction(ctx, "castle")
+	x, err := a.Transaction(ctx, "clerk")
 	if err != nil || x.State != "Ongoing" || len(x.Partitions) != 1 || x.Began.IsZero() {
 		t.Fatalf("transaction: %+v, %v", x, err)
 	}
@@ -244,22 +282,22 @@ func adminTransactions(ctx context.Context, t *testing.T, n *node.Node, a *admin
 	if hanging, err := a.Hanging(ctx, 0, x.Partitions...); err != nil || len(hanging) != 0 {
 		t.Errorf("one that its coordinator knows hangs: %+v, %v", hanging, err)
 	}
-	if all, err = a.FindTransactions(ctx, admin.TransactionFilter{OpenFor: time.Hour}); err != nil || len(all) != 0 {
+	if all, err = a.FindTransactions(ctx, admin.TransactionFilter{States: []string{"Ongoing"}, OpenFor: time.Hour}); s.has(t, wire.ListTransactionsKey, 1, err) && (err != nil || len(all) != 0) {
 		t.Errorf("open for an hour: %+v, %v", all, err)
 	}
 	if _, err := a.Transactions(ctx, "Odd"); !errors.Is(err, admin.UnknownState("Odd")) {
 		t.Errorf("a state that there is not: %v", err)
 	}
-	is(t, "fence", a.Fence(ctx, "castle"), wire.None)
-	if err := p.Commit(ctx); !errors.Is(err, wire.ProducerFenced) && !errors.Is(err, wire.InvalidProducerEpoch) {
-		t.Errorf("commit of a fenced producer: %v", err)
-	}
 }
 
-func adminQuotas(ctx context.Context, t *testing.T, a *admin.Client) {
-	name := "reader"
+func adminQuotas(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+	name := "slow"
 	e := admin.Entity{"client-id": &name}
-	is(t, "set", a.SetQuotas(ctx, e, map[string]float64{"consumer_byte_rate": 1e6, "producer_byte_rate": 2e6}), wire.None)
+	err := a.SetQuotas(ctx, e, map[string]float64{"consumer_byte_rate": 1e6, "producer_byte_rate": 2e6})
+	if !s.has(t, wire.AlterClientQuotasKey, 0, err) {
+		return
+	}
+	is(t, "set", err, wire.None)
 	is(t, "unset", a.UnsetQuotas(ctx, e, "producer_byte_rate"), wire.None)
 	is(t, "check", a.CheckQuotas(ctx, e, map[string]float64{"producer_byte_rate": 1}, "consumer_byte_rate"), wire.None)
 	is(t, "check nonsense", a.CheckQuotas(ctx, e, map[string]float64{"no_such_rate": 1}), wire.InvalidRequest)
@@ -267,10 +305,10 @@ func adminQuotas(ctx context.Context, t *testing.T, a *admin.Client) {
 	for err == nil && (len(list) == 0 || len(list[0].Limits) != 1) && ctx.Err() == nil { // Kafka's brokers hear of it a little later.
 		list, err = a.Quotas(ctx)
 	}
-	if err != nil || len(list) != 1 || list[0].Entity.String() != "client-id reader" || list[0].Limits["consumer_byte_rate"] != 1e6 || len(list[0].Limits) != 1 {
+	if err != nil || len(list) != 1 || list[0].Entity.String() != "client-id slow" || list[0].Limits["consumer_byte_rate"] != 1e6 || len(list[0].Limits) != 1 {
 		t.Errorf("quotas: %+v, %v", list, err)
 	}
-	is(t, "the reader of each user", a.SetQuotas(ctx, admin.Entity{"client-id": &name, "user": nil}, map[string]float64{"consumer_byte_rate": 3}), wire.None)
+	is(t, "that client of each user", a.SetQuotas(ctx, admin.Entity{"client-id": &name, "user": nil}, map[string]float64{"consumer_byte_rate": 3}), wire.None)
 	for list, err = a.QuotasWith(ctx, e); err == nil && len(list) < 2 && ctx.Err() == nil; {
 		list, err = a.QuotasWith(ctx, e)
 	}

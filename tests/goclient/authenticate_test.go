@@ -29,12 +29,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestAuthentication has a Kafka that wants TLS and a proof of who we are, anew every two
+// authentication has a Kafka that wants TLS and a proof of who we are, anew every two
 // seconds.
-func TestAuthentication(t *testing.T) {
-	t.Parallel()
-	key, roots := certificate(t)
-	address, open := secureKafka(t, key)
+func authentication(t *testing.T, address, open, key string, roots *x509.CertPool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	t.Cleanup(cancel)
 	plain, err := barnabas.Dial(ctx, open)
@@ -168,20 +165,15 @@ func certificate(t *testing.T) (string, *x509.CertPool) {
 
 // secureKafka starts a Kafka that has one listener for those who prove themselves, and an open
 // one.
-func secureKafka(t *testing.T, key string) (secure, open string) {
+func secureKafka(t *testing.T, key string) (_ *site, secure string) {
 	t.Helper()
-	var ports [3]int
-	for i := range ports {
-		var err error
-		if ports[i], err = kafka.FreePort(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	ports := []int{freePort(t), freePort(t), freePort(t)}
 	private, certificate, _ := strings.Cut(key, "-----BEGIN CERTIFICATE")
 	line := func(s string) string { return strings.ReplaceAll(s, "\n", `\n`) }
 	dir := t.TempDir()
 	const module = "org.apache.kafka.common.security."
-	b, err := kafka.Start(dir, ports[0], kafka.Properties(dir, ports[0], ports[1],
+	properties := kafka.Properties(dir, ports[0], ports[1], quick(
+		"share.coordinator.state.topic.num.partitions=1",
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d,SECURE://127.0.0.1:%d", ports[0], ports[1], ports[2]),
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d,SECURE://127.0.0.1:%d", ports[0], ports[2]),
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURE:SASL_SSL",
@@ -196,17 +188,7 @@ func secureKafka(t *testing.T, key string) (secure, open string) {
 		"listener.name.secure.ssl.keystore.type=PEM",
 		"listener.name.secure.ssl.keystore.key="+line(private),
 		"listener.name.secure.ssl.keystore.certificate.chain="+line("-----BEGIN CERTIFICATE"+certificate),
-	))
-	if errors.Is(err, kafka.ErrMissing) {
-		node.Missing(t, err.Error())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := b.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	return fmt.Sprintf("127.0.0.1:%d", ports[2]), b.Addr
+	)...)
+	p := startPeer(t, func() (*kafka.Broker, error) { return kafka.Start(dir, ports[0], properties) })
+	return newSite(t, p.broker.Addr, p), fmt.Sprintf("127.0.0.1:%d", ports[2])
 }

@@ -2,6 +2,12 @@ package goclient
 
 import (
 	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -9,13 +15,71 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-func TestMain(m *testing.M) { node.Main(m) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "64") // They mostly wait. The command line is read later, and wins.
+	node.Main(m)
+}
 
 // patience is how long anything may take on a busy machine.
 const patience = 2 * time.Minute
+
+func enough(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if errors.Is(err, kafka.ErrMissing) {
+		node.Missing(t, err.Error())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// soon waits until there is no error: brokers hear of changes a little later.
+func soon(t *testing.T, try func() error) {
+	t.Helper()
+	end := time.Now().Add(patience)
+	for err := try(); err != nil; err = try() {
+		if time.Now().After(end) {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func unless(ok bool, format string, args ...any) error {
+	if ok {
+		return nil
+	}
+	return fmt.Errorf(format, args...)
+}
+
+var portsTried atomic.Int32
+
+// freePort is below those that the system deals out: one of the many connections here would take
+// such a one while its broker is dead.
+func freePort(t *testing.T) (port int) {
+	t.Helper()
+	soon(t, func() error {
+		port = 20_000 + (os.Getpid()*50+int(portsTried.Add(1)))%10_000
+		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+		if err != nil {
+			return err
+		}
+		return l.Close()
+	})
+	return port
+}
+
+func freeAddress(t *testing.T) string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
 
 func dial(t *testing.T, address string) *cluster.Map {
 	t.Helper()
@@ -27,7 +91,8 @@ func dial(t *testing.T, address string) *cluster.Map {
 // readAll reads that many records of a topic with franz-go, which sees committed ones only.
 func readAll(t *testing.T, address, topic string, n int) []*kgo.Record {
 	t.Helper()
-	cl, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.MetadataMinAge(100*time.Millisecond), kgo.FetchMaxWait(200*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

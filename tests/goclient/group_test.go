@@ -1,56 +1,54 @@
 package goclient
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/group"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
-	"github.com/barnabas-log/barnabas/tests/kafka"
-	"github.com/barnabas-log/barnabas/tests/node"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 const partitions = 9
 
-// TestGroupOfAll has members of three clients in one group: this one, franz-go and Java's. Each
-// gets its share, all records are read once, and when this one leaves the others take over.
-func TestGroupOfAll(t *testing.T) {
-	node.Tool(t, "java")
-	n := node.Start(t, "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1", "offsets.topic.replication.factor=1",
-		"group.consumer.heartbeat.interval.ms=300", "group.consumer.min.heartbeat.interval.ms=300")
-	const assignor = "org.apache.kafka.clients.consumer."
-	quick := filepath.Join(t.TempDir(), "quick.properties")
-	if err := os.WriteFile(quick, []byte("heartbeat.interval.ms=300\n"), 0o644); err != nil {
-		t.Fatal(err)
+// protocols are the ways to be in a group that a site has.
+func (s *site) protocols() map[string]consume.Options {
+	const beat = 300 * time.Millisecond
+	all := map[string]consume.Options{
+		"eager":       {Protocol: group.Classic, Heartbeat: beat},
+		"cooperative": {Protocol: group.Classic, Heartbeat: beat, Strategies: []group.Strategy{group.CooperativeSticky}},
 	}
-	f := func(name string, ours consume.Options, franz kgo.Opt, java ...string) {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel() // They mostly wait for each other's heartbeats.
-			playGroup(t, n.Addr, "all-"+name, ours, franz, java)
-		})
+	if s.speaks(wire.ConsumerGroupHeartbeatKey, 1) {
+		all["consumer"] = consume.Options{}
 	}
-	f("eager", consume.Options{Protocol: group.Classic, Heartbeat: 300 * time.Millisecond}, kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()),
-		"--command-config", quick, "--assignment-strategy", assignor+"RangeAssignor")
-	f("cooperative", consume.Options{Protocol: group.Classic, Heartbeat: 300 * time.Millisecond, Strategies: []group.Strategy{group.CooperativeSticky}}, kgo.Balancers(kgo.CooperativeStickyBalancer()),
+	return all
+}
 
-		"--command-config", quick, "--assignment-strategy", assignor+"CooperativeStickyAssignor")
-	f("consumer", consume.Options{}, kgo.ServerSideBalancer(), "--group-protocol", "consumer")
+// groupOfAll has members of three clients in one group: this one, franz-go and Java's. Each
+// gets its share, all records are read once, and when this one leaves the others take over.
+func groupOfAll(t *testing.T, s *site, j *java) {
+	const assignor = "heartbeat.interval.ms=300 partition.assignment.strategy=org.apache.kafka.clients.consumer."
+	f := func(name string, franz kgo.Opt, settings string) {
+		if ours, ok := s.protocols()[name]; ok {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel() // They mostly wait for each other's heartbeats.
+				playGroup(t, s, "all-"+name, ours, franz, j, settings)
+			})
+		}
+	}
+	f("eager", kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()), assignor+"RangeAssignor")
+	f("cooperative", kgo.Balancers(kgo.CooperativeStickyBalancer()), assignor+"CooperativeStickyAssignor")
+	f("consumer", kgo.ServerSideBalancer(), "group.protocol=consumer")
 }
 
 // ledger has who owns what, and what was read.
@@ -118,23 +116,20 @@ func (l *ledger) await(t *testing.T, n int, members ...string) {
 	}
 }
 
-func playGroup(t *testing.T, address, name string, ours consume.Options, franz kgo.Opt, java []string) {
+func playGroup(t *testing.T, s *site, name string, ours consume.Options, franz kgo.Opt, j *java, settings string) {
 	l := &ledger{owned: map[string]map[int32]bool{}, read: map[string]int{}, more: make(chan struct{}, 1)}
-	m := cluster.New([]string{address}, func(a string) cluster.Conn { return conn.New(a, conn.Options{}) })
-	t.Cleanup(func() { m.Close() })
-	q := wire.NewCreateTopicsRequest()
-	q.TimeoutMs, q.Topics = 30_000, []wire.CreateTopicsRequestCreatableTopic{{Name: name, NumPartitions: partitions, ReplicationFactor: 1}}
-	if r, err := cluster.Ask[*wire.CreateTopicsResponse](t.Context(), m, q); err != nil || r.Topics[0].ErrorCode != 0 {
-		t.Fatal(err, r)
-	}
+	m := dial(t, s.addr)
+	s.create(t, admin.NewTopic{Name: name, Partitions: partitions})
 	ctx, stop := context.WithCancel(t.Context())
 	var others sync.WaitGroup
 	defer others.Wait()
 	defer stop()
-	others.Go(func() { consumeFranz(ctx, t, l, address, name, franz) })
-	others.Go(func() { consumeJava(ctx, t, l, address, name, java) })
+	others.Go(func() { consumeFranz(ctx, t, l, s.addr, name, franz) })
+	others.Go(func() { j.member(ctx, t, l, s.addr, name, settings) })
 	present, leave := context.WithCancel(ctx)
 	var we sync.WaitGroup
+	defer we.Wait()
+	defer leave()
 	we.Go(func() { consumeOurs(present, t, l, m, name, ours) })
 	l.await(t, 0, "ours", "franz", "java")
 	total := write(t, m, name)
@@ -149,11 +144,11 @@ func write(t *testing.T, m cluster.Cluster, topic string) (n int) {
 	t.Helper()
 	p := produce.New(m, produce.Options{Partitioner: produce.ByHand})
 	defer p.Close(t.Context())
+	var records []cluster.Record
 	for i := range 10 * partitions {
-		if err := p.Produce(t.Context(), cluster.Record{Topic: topic, Partition: int32(i % partitions), Value: []byte("v")}); err != nil {
-			t.Fatal(err)
-		}
+		records = append(records, cluster.Record{Topic: topic, Partition: int32(i % partitions), Value: []byte("v")})
 	}
+	must(t, p.Produce(enough(t), records...))
 	return 10 * partitions
 }
 
@@ -193,6 +188,7 @@ func consumeFranz(ctx context.Context, t *testing.T, l *ledger, address, topic s
 		}
 	}
 	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumerGroup(topic), kgo.ConsumeTopics(topic), opt, kgo.HeartbeatInterval(300*time.Millisecond),
+		kgo.MetadataMinAge(100*time.Millisecond), kgo.FetchMaxWait(500*time.Millisecond),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.OnPartitionsAssigned(told(true)), kgo.OnPartitionsRevoked(told(false)), kgo.OnPartitionsLost(told(false)))
 	if err != nil {
 		t.Error(err)
@@ -202,45 +198,5 @@ func consumeFranz(ctx context.Context, t *testing.T, l *ledger, address, topic s
 	for ctx.Err() == nil {
 		n := c.PollFetches(ctx).NumRecords()
 		l.change(func() { l.read["franz"] += n })
-	}
-}
-
-// consumeJava runs Kafka's own test program, which prints what happens.
-func consumeJava(ctx context.Context, t *testing.T, l *ledger, address, topic string, args []string) {
-	args = slices.Concat([]string{"--bootstrap-server", address, "--topic", topic, "--group-id", topic, "--reset-policy", "earliest"}, args)
-	cmd, err := kafka.Java(kafka.Tools, "org.apache.kafka.tools.VerifiableConsumer", args...)
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	defer cmd.Wait() // It was killed.
-	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })()
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		var e struct {
-			Name       string
-			Count      int
-			Partitions []struct{ Partition int32 }
-		}
-		if json.Unmarshal(lines.Bytes(), &e) != nil {
-			continue
-		}
-		var numbers []int32
-		for _, p := range e.Partitions {
-			numbers = append(numbers, p.Partition)
-		}
-		switch e.Name {
-		case "partitions_assigned", "partitions_revoked":
-			l.assign("java", numbers, e.Name == "partitions_assigned")
-		case "records_consumed":
-			l.change(func() { l.read["java"] += e.Count })
-		}
 	}
 }

@@ -7,16 +7,13 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas"
-	"github.com/barnabas-log/barnabas/tests/node"
 )
 
 // What a loop has not finished is given again, to the same group.
-func TestConsume(t *testing.T) {
-	t.Parallel()
-	n := node.Start(t, "auto.create.topics.enable=true")
+func consumeLoop(t *testing.T, s *site) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
-	cl, err := barnabas.Dial(ctx, n.Addr, barnabas.ClientID("reader"))
+	cl, err := barnabas.Dial(ctx, s.addr, barnabas.ClientID("reader"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +25,7 @@ func TestConsume(t *testing.T) {
 	}
 	next := 0
 	for _, until := range []int{3, 3, 7, 9} {
-		for rec, err := range cl.Consume(ctx, "letters", barnabas.Group("castle")) {
+		for rec, err := range cl.Consume(ctx, "letters", barnabas.Group("loopers")) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -160,6 +160,11 @@ func Start(dir string, port int, properties string, plugins ...string) (*Broker,
 	if err != nil {
 		return nil, err
 	}
+	return run(cmd, port)
+}
+
+// run starts a server and waits until it takes connections.
+func run(cmd *exec.Cmd, port int) (*Broker, error) {
 	b := &Broker{Addr: fmt.Sprintf("127.0.0.1:%d", port), cmd: cmd, done: make(chan error, 1)}
 	cmd.Stdout, cmd.Stderr = &b.log, &b.log
 	if err := cmd.Start(); err != nil {

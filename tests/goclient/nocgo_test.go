@@ -1,0 +1,5 @@
+//go:build !cgo
+
+package goclient
+
+func withLibrdkafka() stranger { return nil }
