@@ -14,7 +14,7 @@ REPORT     = bin/testreport
 # Tests hold locks to their order: see internal/ranked.
 TEST       = $(GO) test -json -tags ranked -timeout 20m
 # Tests that start brokers and foreign clients: one package after the other.
-BLACK_BOX  = cd tests && $(TEST) -count 1 -p 1
+BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) -count 1 -p 1
 SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
 # Each has its own dependencies, so that nobody links what they do not use.

@@ -264,6 +264,9 @@ func built() (string, error) {
 		if binary.released {
 			tags = ""
 		}
+		// What make has linked saves each package some seconds. The go command replaces it unless it is what it would build.
+		// A file that this process wrote itself could be open in a child of another test, and so refuse to run.
+		_ = exec.Command("cp", "../../bin/barnabas-ranked", binary.file).Run()
 		build := exec.Command("go", "build", "-tags", tags, "-o", binary.file, "./cmd/barnabas")
 		build.Dir = "../.." // Tests run in their package's directory.
 		if out, err := build.CombinedOutput(); err != nil {

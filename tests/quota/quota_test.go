@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"flag"
 	"net"
 	"os"
 	"testing"
@@ -10,7 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func TestMain(m *testing.M) { node.Main(m) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "4") // Clients with quotas wait nearly all the time: they need no core each.
+	node.Main(m)
+}
 
 func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
 
@@ -48,6 +52,7 @@ const smooth = "quota.window.num=2"
 // A producer with a quota gets what it is allowed, though it never waits by itself and has several requests in flight. Another
 // one does not notice.
 func TestProduce(t *testing.T) {
+	t.Parallel()
 	n := node.Start(t, smooth, "durability=os")
 	topic(t, n, "t")
 	limit(t, n, "limited", "producer_byte_rate", rate)
@@ -123,6 +128,7 @@ func produceFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 
 // A consumer with a quota gets what it is allowed, and empty answers when it is too early.
 func TestConsume(t *testing.T) {
+	t.Parallel()
 	n := node.Start(t, "quota.window.num=4")
 	topic(t, n, "t")
 	c := dial(t, n, "setup")
@@ -165,6 +171,7 @@ func fetchFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 
 // The share of the broker's time that a client may have is what it gets, by the broker's own count.
 func TestRequestPercentage(t *testing.T) {
+	t.Parallel()
 	if node.Peer() {
 		t.Skip("Kafka does not tell the time by the same name")
 	}
@@ -200,6 +207,7 @@ func TestRequestPercentage(t *testing.T) {
 
 // An address that connects faster than its quota is turned away, after a while; what is let in works.
 func TestConnectionRate(t *testing.T) {
+	t.Parallel()
 	n := node.Start(t, "quota.window.num=3")
 	q := wire.NewAlterClientQuotasRequest()
 	e := wire.Extend(&q.Entries)

@@ -97,12 +97,14 @@ func (w *world) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(w
 
 // TestExactlyOnce runs writers and copiers over a broker that is killed.
 func TestExactlyOnce(t *testing.T) {
+	t.Parallel()
 	exactlyOnce(t, 1, node.Start(t, slices.Concat(settings, alone)...))
 }
 
 // TestExactlyOnceInCluster is the same over three brokers, one of which at a time is
 // harmed.
 func TestExactlyOnceInCluster(t *testing.T) {
+	t.Parallel()
 	few := append([]string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}, settings...)
 	first := node.Start(t, few...)
 	joined := append([]string{"cluster.join=" + first.Addr}, few...)
