@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -24,6 +25,11 @@ func FuzzPlainUsers(f *testing.F) {
 			if user == "" {
 				t.Fatalf("%q has a user without a name", jaas)
 			}
+		}
+		// In quotes the same text is one password, whatever it looks like.
+		quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace(jaas)
+		if got := plainUsers(`M required user_a="` + quoted + `" user_b=c;`); len(got) != 2 || got["a"] != jaas || got["b"] != "c" {
+			t.Fatalf("the password %q makes %q", jaas, got)
 		}
 	})
 }

@@ -109,6 +109,7 @@ func startWays(t *testing.T, token, keys string) (*node.Node, []way) {
 		"sasl.oauthbearer.jwks.endpoint.url=" + keys, "sasl.oauthbearer.expected.issuer=castle", "sasl.oauthbearer.expected.audience=letters",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:olga",
 		"delegation.token.secret.key=" + tokenKey, "http.login=olga:" + httpPassword, "log.level=debug", "durability=os",
+		"listener.name.clear.oauthbearer.sasl.oauthbearer.client.credentials.client.secret=" + olgasPassword,
 	}
 	var doors []way
 	var listeners, protocols []string
