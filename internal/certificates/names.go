@@ -60,7 +60,7 @@ func parseRule(text string) (r rule, rest string, err error) {
 	if r.pattern, err = regexp.Compile("^(?:" + pattern + ")$"); err != nil {
 		return r, "", err
 	}
-	r.by = regexp.MustCompile(`\$(\d)`).ReplaceAllString(by, "$${$1}")
+	r.by = replacement(by, r.pattern.NumSubexp())
 	switch {
 	case strings.HasPrefix(rest, "L"):
 		r.spell, rest = strings.ToLower, rest[1:]
@@ -68,6 +68,24 @@ func parseRule(text string) (r rule, rest string, err error) {
 		r.spell, rest = strings.ToUpper, rest[1:]
 	}
 	return r, rest, nil
+}
+
+// replacement says in Go's way what Kafka reads in Java's: a backslash takes the meaning from what follows, a number is
+// as long as there is such a group, and that of no group stays as it is written.
+func replacement(java string, groups int) string {
+	return regexp.MustCompile(`\\(?s:.)|\$\d+`).ReplaceAllStringFunc(java, func(s string) string {
+		if s[0] == '\\' {
+			return strings.ReplaceAll(s[1:], "$", "$$")
+		}
+		group, end := 0, 1
+		for ; end < len(s) && group*10+int(s[end]-'0') <= groups; end++ {
+			group = group*10 + int(s[end]-'0')
+		}
+		if end == 1 {
+			return "$" + s
+		}
+		return fmt.Sprintf("${%d}%s", group, s[end:])
+	})
 }
 
 // cutSlash cuts a text at the first slash that has no backslash before it.

@@ -64,6 +64,10 @@ func TestNames(t *testing.T) {
 	f(`RULE:^.*CN=(.*?)\\=.*,O=.*$/$1/`, "Olga B.", "")
 	f(`RULE:^.*CN=(.*?)\\=.*,O=.*$/$1x/L , DEFAULT`, "olga b.x", "")
 	f(`RULE:^.*CN=(.*?)\\=.*,O=(.*?)\\,.*$/$1@$2/U`, "OLGA B.@CASTLE", "")
+	f(`RULE:^.*,C=(.*),DC=(.*)$/$2\/$1/`, "org/CZ", "") // A backslash is how a slash gets there.
+	f(`RULE:^.*,C=(.*),DC=(.*)$/$2\\$1\$1/`, `org\CZ$1`, "")
+	f(`RULE:^.*,C=(.*),DC=(?<top>.*)$/${top}$10$3/`, "orgCZ0$3", "") // Groups that there are not.
+	f(`RULE:^.*(,)(C)(=)(C)(Z)(,)(D)(C)(=)(.*)$/$10/`, "org", "")
 	f("RULE:^CN=(.*?)$/$1/,\n DEFAULT", whole, "")
 	f(`RULE:^CN=(.*?)$/$1/`, "", "no rule of ssl.principal.mapping.rules fits")
 	f(`RULE:^CN=(.*?$/$1/`, "", "missing closing )")
