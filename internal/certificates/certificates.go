@@ -29,7 +29,8 @@ type Keeper struct {
 	settings *config.TLS
 	current  *tls.Config
 	looked   time.Time
-	files    [2]state // Of keystore and truststore, as current has them.
+	files    [2]state // Of keystore and truststore, when they were read last.
+	failed   bool     // They could not be taken then.
 	// calls says that the node calls others, who have to be signed by roots; nil is whom the system trusts.
 	calls bool
 	roots *x509.CertPool
@@ -65,7 +66,7 @@ func (k *Keeper) loadLocked(s *config.TLS) error {
 			return err
 		}
 	}
-	k.settings, k.current, k.files, k.looked = s, c, files, time.Now()
+	k.settings, k.current, k.files, k.failed, k.looked = s, c, files, false, time.Now()
 	return nil
 }
 
@@ -81,11 +82,16 @@ func (k *Keeper) now() *tls.Config {
 		return k.current
 	}
 	k.looked = time.Now()
-	if files := [2]state{stateOf(k.settings.Keystore), stateOf(k.settings.Truststore)}; files != k.files {
-		err := k.loadLocked(k.settings)
-		if err != nil {
-			k.files = files // Said once. The next change is looked at again.
-		}
+	files := [2]state{stateOf(k.settings.Keystore), stateOf(k.settings.Truststore)}
+	changed := files != k.files
+	if !changed && !k.failed { // A file whose owner or rights were mended looks as before.
+		return k.current
+	}
+	err := k.loadLocked(k.settings)
+	if err != nil {
+		k.files, k.failed = files, true
+	}
+	if err == nil || changed { // What stays wrong is said once.
 		k.renewed(err)
 	}
 	return k.current
@@ -192,14 +198,21 @@ func versions(names []string) (least, most uint16, err error) {
 	return slices.Min(all), slices.Max(all), nil
 }
 
-// ciphers finds suites by their names. Those of TLS 1.3 are all good, and always there.
+// ciphers finds suites by their names. Those of TLS 1.3 are all good, and always there. Java has more of TLS 1.2 than
+// Go has or calls safe: they are left out if a good one stays.
 func ciphers(names []string) (ids []uint16, err error) {
+	known := tls.CipherSuites()
+	good := slices.ContainsFunc(known, func(c *tls.CipherSuite) bool {
+		return slices.Contains(names, c.Name) && slices.Contains(c.SupportedVersions, tls.VersionTLS12)
+	})
 	for _, n := range names {
-		i := slices.IndexFunc(tls.CipherSuites(), func(c *tls.CipherSuite) bool { return c.Name == n })
-		if i < 0 {
+		i := slices.IndexFunc(known, func(c *tls.CipherSuite) bool { return c.Name == n })
+		switch {
+		case i >= 0:
+			ids = append(ids, known[i].ID)
+		case !good || !strings.Contains(n, "_WITH_") && n != "TLS_EMPTY_RENEGOTIATION_INFO_SCSV":
 			return nil, errors.New("ssl.cipher.suites: " + n + " is not known, or not safe")
 		}
-		ids = append(ids, tls.CipherSuites()[i].ID)
 	}
 	return ids, nil
 }

@@ -2,8 +2,10 @@ package certificates
 
 import (
 	"crypto/tls"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -127,4 +129,55 @@ func TestRenewed(t *testing.T) {
 		}
 		f("olga", 3)
 	})
+}
+
+// A file that could not be read is tried again although it looks the same, as after its owner or its rights were mended.
+func TestRenewalIsTriedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file, written := filepath.Join(t.TempDir(), "server.pem"), time.Now()
+		write := func(text string) {
+			t.Helper()
+			if err := errors.Join(os.WriteFile(file, []byte(text), 0o600), os.Chtimes(file, written, written)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write(readText(t, "testdata/server.pem"))
+		var told []error
+		k, err := Open(&config.TLS{Keystore: file}, func(err error) { told = append(told, err) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := func(name string, times int) {
+			t.Helper()
+			for range 3 {
+				time.Sleep(lookEvery)
+				if got := k.now().Certificates[0].Leaf.Subject.CommonName; got != name || len(told) != times {
+					t.Fatalf("%s, told %v; want %s", got, told, name)
+				}
+			}
+		}
+		next := readText(t, "testdata/client.pem")
+		written = written.Add(time.Hour)
+		write(strings.Repeat("x", len(next)))
+		f("castle", 1)
+		write(next)
+		f("olga", 2)
+	})
+}
+
+// Lists that were written for Java name suites that Go does not have.
+func TestSuitesOfJava(t *testing.T) {
+	const good, javas = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384"
+	f := func(names, refused string, want ...uint16) {
+		t.Helper()
+		got, err := ciphers(strings.Fields(names))
+		if !slices.Equal(got, want) || (err != nil) != (refused != "") || err != nil && !strings.Contains(err.Error(), refused) {
+			t.Errorf("%s: %x, %v", names, got, err)
+		}
+	}
+	f(javas+" "+good+" TLS_RSA_WITH_RC4_128_SHA TLS_EMPTY_RENEGOTIATION_INFO_SCSV", "", tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384)
+	f("TLS_AES_256_GCM_SHA384", "", tls.TLS_AES_256_GCM_SHA384)
+	f(javas, javas)
+	f("TLS_AES_256_GCM_SHA384 "+javas, javas) // TLS 1.2 would be left without any.
+	f(good+" ECDHE-RSA-AES128-GCM-SHA256", "ECDHE-RSA-AES128-GCM-SHA256")
 }

@@ -152,7 +152,7 @@ func brokerRows() []row {
 		{"log.roll.ms", Long, null, nil, 0, works,
 			"Age at which a segment is closed; wins over log.roll.hours."},
 		{"ssl.cipher.suites", List, "", distinct(), perBroker, works,
-			"Cipher suites that are offered."},
+			"Cipher suites that are offered for TLS 1.2. Those that Go lacks or calls unsafe are left out if another stays. TLS 1.3 has all its three, whatever is said here."},
 		{"controller.quorum.retry.backoff.ms", Int, "20", atLeast(0), readOnly, notApplicable,
 			"Wait before a request between controllers is tried again."},
 		{"remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", atLeast(1), 0, later,
