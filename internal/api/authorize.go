@@ -118,10 +118,11 @@ func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name stri
 
 func (c *call) who() acl.Client { return acl.Client{User: c.user, Host: c.host} }
 
-// addressOf is the address of a client, or none if there is no network.
+// addressOf is the address of a client, or none if there is no network. With the zone of a local link it would be in no
+// network that a rule names.
 func addressOf(a net.Addr) netip.Addr {
 	if tcp, ok := a.(*net.TCPAddr); ok {
-		return tcp.AddrPort().Addr().Unmap()
+		return tcp.AddrPort().Addr().Unmap().WithZone("")
 	}
 	return netip.Addr{}
 }

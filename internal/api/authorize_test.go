@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net"
 	"os"
 	"regexp"
 	"slices"
@@ -84,5 +85,18 @@ func TestSessionOfLaterTopic(t *testing.T) {
 	r := ask[*wire.FetchResponse](c, next, 13)
 	if len(r.Responses) != 1 || wire.ErrorCode(r.Responses[0].Partitions[0].ErrorCode) != wire.TopicAuthorizationFailed {
 		t.Errorf("%+v", r)
+	}
+}
+
+// TestDeniedOnTheLink: an address of the local link comes with the name of an interface, which no rule has.
+func TestDeniedOnTheLink(t *testing.T) {
+	t.Parallel()
+	rule := func(p acl.Permission, host string) acl.Rule {
+		return acl.Rule{Type: acl.Topic, Pattern: acl.Literal, Name: "letters", Principal: acl.Principal("olga"), Host: host, Operation: acl.Read, Permission: p}
+	}
+	j := acl.Judge{Rules: new(acl.List).With(rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "fe80::/10"))}
+	who := acl.Client{User: "olga", Host: addressOf(&net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0"})}
+	if j.Decide(who, acl.Read, acl.Topic, "letters").Allowed {
+		t.Errorf("%v is let in", who.Host)
 	}
 }
