@@ -106,7 +106,7 @@ type API struct {
 	secret     []byte                    // See [access.Users].
 	judged     atomic.Pointer[acl.Judge] // See judge.
 	refusals   refusals
-	tokens     sync.Map // Of each listener by its name, who judges tokens there.
+	tokens     sync.Map // Of each listener by its name, an *issuer.
 }
 
 // New returns the API of a node.
@@ -145,10 +145,7 @@ func (a *API) FetchSessions() int { return a.sessions.len() }
 // a host of "" stands for the one that the connection came in by. ctx ends when
 // the node stops.
 func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(*listener.Conn) listener.Session {
-	var names certificates.Names // Of those who show a certificate.
-	if by.Encrypted() && !by.Authenticated() {
-		names, _ = certificates.ParseNames(a.opts.Config.TLS(by.Name).Names) // The listener would not have opened.
-	}
+	names := a.namesAt(by)
 	var own *access.Own
 	if by.Authenticated() {
 		own = a.opts.Own[by.Name]
@@ -159,8 +156,8 @@ func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(
 			API: a, conn: c, listener: by.Name, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware}, user: anonymous, host: addressOf(c.RemoteAddr()),
 			own: own, choosing: by.Plain(),
 		}
-		if s.names = names; by.Authenticated() {
-			s.login = a.newLogin(ctx, c, by.Name)
+		if s.names = names(); by.Authenticated() {
+			s.login = a.newLogin(c, by.Name)
 		}
 		if own != nil {
 			own.AddTo(&s.login.users)

@@ -5,11 +5,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/access"
+	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/listener"
 	"github.com/barnabas-log/barnabas/internal/metadata"
@@ -36,11 +39,11 @@ type login struct {
 }
 
 // newLogin makes a connection one that is good for nothing but to log in.
-func (a *API) newLogin(ctx context.Context, c *listener.Conn, name string) *login {
+func (a *API) newLogin(c *listener.Conn, name string) *login {
 	image := a.opts.Metadata.Image()
 	l := &login{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
 	l.users = access.Users{
-		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID, Token: a.tokensOf(ctx, name, l.settings.Tokens),
+		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID,
 		Scram: a.scramKeysOf, Delegated: a.delegated, Others: a.eachScramUser,
 	}
 	c.Bound(l.settings.MaxBytes, loginPatience)
@@ -86,8 +89,19 @@ func (a *API) tokensOf(ctx context.Context, listener string, s *config.Tokens) f
 	if s == nil {
 		return nil
 	}
-	known, _ := a.tokens.LoadOrStore(listener, tokens.New(s, a.opts.Now))
-	return func(text string) (string, time.Time, error) { return known.(*tokens.Judge).User(ctx, text) }
+	fresh := &issuer{s, tokens.New(s, a.opts.Now)}
+	known, _ := a.tokens.LoadOrStore(listener, fresh)
+	if !reflect.DeepEqual(known.(*issuer).settings, s) { // They were changed: the keys of the last issuer count no more.
+		a.tokens.CompareAndSwap(listener, known, fresh)
+		known = fresh
+	}
+	return func(text string) (string, time.Time, error) { return known.(*issuer).judge.User(ctx, text) }
+}
+
+// issuer is who judges the tokens of a listener, and by which settings.
+type issuer struct {
+	settings *config.Tokens
+	judge    *tokens.Judge
 }
 
 func newSecret() []byte { return []byte(rand.Text()) }
@@ -115,7 +129,7 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 		return r
 	}
 	l.settings = s.configs.In(s.opts.Metadata.Image()).Logins(s.listener) // A password may have changed since the last login.
-	l.users.Plain = l.settings.Plain
+	l.users.Plain, l.users.Token = l.settings.Plain, s.tokensOf(s.ctx, s.listener, l.settings.Tokens)
 	r.Mechanisms = l.settings.Mechanisms
 	if !slices.Contains(l.settings.Mechanisms, q.Mechanism) {
 		l.refused, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
@@ -195,6 +209,31 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 		}
 	}
 	return r
+}
+
+// namesAt returns who tells the rules by which certificates are users at a listener, as they are set at that time. They
+// are nil where certificates are no users.
+func (a *API) namesAt(by config.Listener) func() certificates.Names {
+	if !by.Encrypted() || by.Authenticated() {
+		return func() certificates.Names { return nil }
+	}
+	type parsed struct {
+		of    *config.Broker
+		names certificates.Names
+	}
+	var last atomic.Pointer[parsed]
+	return func() certificates.Names {
+		now := a.configs.In(a.opts.Metadata.Image())
+		if p := last.Load(); p != nil && p.of == now {
+			return p.names
+		}
+		names, err := certificates.ParseNames(now.TLS(by.Name).Names)
+		if err != nil { // Then the listener was opened by what the node was started with.
+			names, _ = certificates.ParseNames(a.opts.Config.TLS(by.Name).Names)
+		}
+		last.Store(&parsed{now, names})
+		return names
+	}
 }
 
 // identify finds out who a client is by its certificate, if it has shown one. That is known once it has said

@@ -169,3 +169,40 @@ func TestLostTruststore(t *testing.T) {
 		}
 	})
 }
+
+// Rules of names that are set while the broker runs count, for a listener that is added with them, too.
+func TestNamesChange(t *testing.T) {
+	olga, err := tls.LoadX509KeyPair(certificatesOfTests+"client.pem", certificatesOfTests+"client.pem")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const listeners, rules = "listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", ".ssl.principal.mapping.rules="
+	options := []string{
+		listeners, "listener.security.protocol.map=SSL:SSL,PLAINTEXT:PLAINTEXT,NEW:SSL", "ssl.keystore.location=" + certificatesOfTests + "server.pem",
+		"ssl.client.auth=required", "ssl.truststore.location=" + certificatesOfTests + "client.crt",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS;User:OLGA",
+	}
+	inWorld(t, options, func(w *world) {
+		f := func(listener string, want wire.ErrorCode) {
+			t.Helper()
+			synctest.Wait()
+			c := w.encrypted(listener, &tls.Config{Certificates: []tls.Certificate{olga}})
+			defer c.conn.Close()
+			if e := wire.ErrorCode(ask[*wire.DescribeLogDirsResponse](c, wire.NewDescribeLogDirsRequest()).ErrorCode); e != want {
+				t.Errorf("%s: %v, want %v", listener, e, want)
+			}
+		}
+		const capitals = "RULE:^.*CN=([a-z]*).*$/$1/U"
+		w.alter(ofBroker, "1", listeners+",NEW://127.0.0.1:9094", "listener.name.new"+rules+capitals)
+		f("127.0.0.1:9094", wire.None)
+		f("127.0.0.1:9093", wire.ClusterAuthorizationFailed)
+		w.alter(ofBroker, "1", "listener.name.ssl"+rules+capitals)
+		f("127.0.0.1:9093", wire.None)
+		// With these the listener would not open at the next start.
+		if got := w.tryAlter(ofBroker, "1", "listener.name.ssl"+rules+"RULE:("); !strings.Contains(got, "want RULE:PATTERN") {
+			t.Errorf("rules that cannot be read: %q", got)
+		}
+		w.restart()
+		f("127.0.0.1:9093", wire.None)
+	})
+}

@@ -42,7 +42,7 @@ func TestTokenSettings(t *testing.T) {
 		"sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file://" + file, "sasl.oauthbearer.jwks.endpoint.refresh.ms=60000",
 		prefix + "sasl.oauthbearer.expected.issuer=castle", prefix + "sasl.oauthbearer.expected.audience=letters", prefix + "sasl.oauthbearer.sub.claim.name=name",
 		prefix + "sasl.oauthbearer.clock.skew.seconds=1", "sasl.oauthbearer.allow.unverified.issuer=true", "sasl.oauthbearer.allow.unverified.audience=true",
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:olga",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:olga;User:ANONYMOUS",
 	}
 	inWorld(t, options, func(w *world) {
 		f := func(port string, claims map[string]any, want wire.ErrorCode) *client {
@@ -79,6 +79,11 @@ func TestTokenSettings(t *testing.T) {
 		if !strings.Contains(w.log.String(), `issuer \"village\", want \"castle\"`) {
 			t.Errorf("the log does not say why:\n%s", w.log.String())
 		}
+
+		// Another issuer is named while the broker runs: the old one is believed no more.
+		w.alter(ofBroker, "1", prefix+"sasl.oauthbearer.expected.issuer=village")
+		f("9093", map[string]any{"iss": "castle", "aud": "letters", "name": "olga", "exp": soon}, wire.SaslAuthenticationFailed)
+		f("9093", map[string]any{"iss": "village", "aud": "letters", "name": "olga", "exp": soon}, wire.None)
 
 		// The login ends with the token.
 		time.Sleep(time.Minute + time.Second)

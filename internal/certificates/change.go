@@ -16,6 +16,9 @@ func CheckChange(was, will *config.TLS) error {
 	if err == nil {
 		_, err = Roots(will)
 	}
+	if err == nil {
+		_, err = ParseNames(will.Names)
+	}
 	if err != nil || was == nil {
 		return err
 	}
