@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -8,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/pprof"
@@ -43,7 +46,7 @@ func (b *Broker) serveHTTP() error {
 		}
 		l = tls.NewListener(l, keeper.Config())
 	}
-	b.http = pageServer(askLogin(b.config.HTTPLogin, b.pages()))
+	b.http = pageServer(askLogin(b.config.HTTPLogin, b.pages()), b.log("broker"))
 	b.httpAddr = l.Addr()
 	b.running.Go(func() {
 		if err := b.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -67,8 +70,22 @@ const (
 )
 
 // pageServer bounds how long strangers may keep a connection.
-func pageServer(pages http.Handler) *http.Server {
-	return &http.Server{Handler: pages, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout}
+func pageServer(pages http.Handler, to *slog.Logger) *http.Server {
+	return &http.Server{
+		Handler: pages, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(pageLog{to}, "", 0),
+	}
+}
+
+// pageLog takes what the server of pages has to say, which would else go past the node's log and its format.
+type pageLog struct{ to *slog.Logger }
+
+func (p pageLog) Write(line []byte) (int, error) {
+	level := slog.LevelWarn
+	if bytes.Contains(line, []byte("TLS handshake error")) { // Whoever reaches the port can have that said, as often as he likes.
+		level = slog.LevelDebug
+	}
+	p.to.Log(context.Background(), level, "page not served", "err", string(bytes.TrimSpace(line)))
+	return len(line), nil
 }
 
 // askLogin lets in who knows a name and a password. Whether the broker lives, everybody may know.

@@ -204,7 +204,7 @@ func TestMixedClientMetrics(t *testing.T) {
 func TestSlowScrapesEnd(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		l := &pipes{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
-		server := pageServer(w.b.pages())
+		server := pageServer(w.b.pages(), w.b.log("broker"))
 		ended := make(chan error)
 		go func() { ended <- server.Serve(l) }()
 		scrape := func() net.Conn {

@@ -1,0 +1,32 @@
+package broker
+
+import (
+	"bytes"
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"regexp"
+	"testing"
+	"testing/synctest"
+)
+
+// Who does not speak TLS to pages that want it is in the node's own log, at a level that is usually off.
+func TestPagesLogStrangers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var said bytes.Buffer
+		server := pageServer(http.NotFoundHandler(), slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: LowestLevel})))
+		l := &pipes{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
+		go server.Serve(tls.NewListener(l, new(tls.Config)))
+		defer server.Close()
+		ours, theirs := net.Pipe()
+		l.conns <- theirs
+		io.WriteString(ours, "GET /metrics HTTP/1.1\r\n\r\n")
+		io.Copy(io.Discard, ours)
+		synctest.Wait()
+		if !regexp.MustCompile(`^\S+ level=DEBUG .*TLS handshake error.*\n$`).Match(said.Bytes()) {
+			t.Errorf("%q", said.String())
+		}
+	})
+}
