@@ -95,6 +95,7 @@ type Broker struct {
 	serving chan struct{}      // Closed when clients are answered.
 	beating context.CancelFunc // Ends the heartbeats.
 
+	founded atomic.Bool // See noticeWiped.
 	opened  atomic.Bool // Everything above is there, for who comes by http.
 	ready   atomic.Bool
 	watch   *watch
@@ -159,6 +160,9 @@ func (b *Broker) start(ctx context.Context) error {
 	b.configs = api.NewConfigs(b.config, b.self())
 	b.doors.init(b)
 	if err := b.checkTwin(ctx, b.quorum.Hinted()); err != nil { // Before it votes, and before it could answer itself.
+		return err
+	}
+	if err := b.checkCluster(ctx, b.quorum.Hinted()); err != nil {
 		return err
 	}
 	if err := b.doors.openAll(b.configIn(b.quorum.Image())); err != nil {

@@ -102,6 +102,7 @@ func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 		return introduce(q, func(founding.Status) founding.Status { return c.b.status() })
 	}
 	if !isForController(q.Key()) {
+		c.b.noticeWiped(q)
 		return c.b.quorum.Serve(ctx, q)
 	}
 	if h, ok := q.(*wire.BrokerHeartbeatRequest); ok && h.LookAt >= 0 {

@@ -32,6 +32,9 @@ func (b *Broker) openDirs(ctx context.Context) error {
 	if err := b.checkMetadata(at); err != nil {
 		return err
 	}
+	if err := b.checkWiped(at); err != nil {
+		return err
+	}
 	if err := b.openTrust(at); err != nil {
 		return err
 	}
@@ -39,6 +42,7 @@ func (b *Broker) openDirs(ctx context.Context) error {
 		if want, err = b.identify(ctx, at, want); err != nil {
 			return err
 		}
+		b.founded.Store(want.Cluster == "")
 	}
 	if b.metadata, err = b.openDir(at, want); err != nil {
 		return err

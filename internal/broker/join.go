@@ -105,8 +105,8 @@ func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Ident
 	return want, err
 }
 
-// compare warns if the addresses of other nodes lead to another cluster than this node's:
-// who added them to a node that had founded one waits for them in vain.
+// compare warns if the addresses of other nodes lead to another cluster than this node's, where
+// checkCluster could not see that: they came up later, or are Kafka's. A node that serves is not ended for it.
 func (b *Broker) compare(ctx context.Context) {
 	for ; ctx.Err() == nil; pause(ctx, sayWaiting) {
 		b.finder.Known()

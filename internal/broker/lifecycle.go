@@ -68,10 +68,21 @@ func (b *Broker) awaitQuorum(ctx context.Context) error {
 	for _, v := range b.quorum.Voters() {
 		if v.ID != b.self() && len(v.Endpoints) > 0 {
 			at := net.JoinHostPort(v.Endpoints[0].Host, strconv.Itoa(int(v.Endpoints[0].Port)))
-			why = errors.Join(why, explainStranger(knock(soon, b.calling("starting"), at), at))
+			why = errors.Join(why, b.whatKeeps(soon, v.ID, at))
 		}
 	}
 	return cmp.Or(why, err)
+}
+
+// whatKeeps says what is in the way of a voter's answers, if that can be seen.
+func (b *Broker) whatKeeps(ctx context.Context, voter model.NodeID, at string) error {
+	if err := knock(ctx, b.calling("starting"), at); err != nil {
+		return explainStranger(err, at)
+	}
+	if s, err := b.inquire(ctx, at); err == nil && s.Cluster != "" && s.Cluster != b.ClusterID() {
+		return fmt.Errorf("node %d was at %s, where one of another cluster is now: bring back its data directory, or see barnabas cluster recover", voter, at)
+	}
+	return nil
 }
 
 // isAlone reports whether this node is all there is of its cluster.
@@ -209,8 +220,8 @@ func refusedBroker(e wire.ErrorCode, self model.NodeID) error {
 	switch e {
 	case wire.None:
 		return nil
-	case wire.InconsistentClusterID:
-		return fmt.Errorf("%w: its data directory belongs to another one: start it with an empty one, or with the addresses of its own cluster", errRefused)
+	case wire.InconsistentClusterID: // Who registers has just heard from its own cluster, so this passes.
+		return errors.New("a node of another cluster is where the controller was")
 	case wire.DuplicateBrokerRegistration:
 		return fmt.Errorf("%w: another node with node.id %d is alive: give this one another, or stop that one", errTaken, self)
 	case wire.InvalidRegistration:
@@ -304,15 +315,10 @@ func (b *Broker) beat(ctx context.Context, in func()) time.Duration {
 	answer, err := b.heartbeat(ctx, false)
 	switch {
 	case ctx.Err() != nil:
-	case errors.Is(err, wire.StaleBrokerEpoch), errors.Is(err, wire.BrokerIDNotRegistered):
-		if err := b.checkTwin(ctx, b.quorum.Image()); err != nil {
+	case (errors.Is(err, wire.StaleBrokerEpoch) || errors.Is(err, wire.BrokerIDNotRegistered)) && !b.isRegistered():
+		if err := b.registerAnew(ctx); err != nil && ctx.Err() == nil {
 			b.fail(err)
 			b.beating()
-			return 0
-		}
-		b.log("broker").Warn("the cluster does not know this life of the node any more: it registers anew", "err", err)
-		if err := b.register(ctx); err != nil && ctx.Err() == nil {
-			b.fail(err)
 		}
 		return 0
 	case err != nil:
@@ -323,6 +329,22 @@ func (b *Broker) beat(ctx context.Context, in func()) time.Duration {
 		in()
 	}
 	return b.config.Cluster.HeartbeatInterval
+}
+
+// isRegistered reports whether the image has this life of the node. An answer that says otherwise is not
+// believed before: it may be that of another cluster's node at the controller's address.
+func (b *Broker) isRegistered() bool {
+	me := b.quorum.Image().Broker(b.self())
+	return me != nil && me.Epoch == b.cluster.BrokerEpoch()
+}
+
+// registerAnew is for a node whose life the cluster has forgotten.
+func (b *Broker) registerAnew(ctx context.Context) error {
+	if err := b.checkTwin(ctx, b.quorum.Image()); err != nil {
+		return err
+	}
+	b.log("broker").Warn("the cluster does not know this life of the node any more: it registers anew")
+	return b.register(ctx)
 }
 
 // rest waits until the next heartbeat is due: at once where somebody waits for it, and where the controller is another one

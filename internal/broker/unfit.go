@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,9 +12,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/peers"
 )
 
-// Two things make a node unfit for its cluster that no registration shows: a data directory
-// that is the copy of a living node's, and a clock that is far ahead. It finds them out by asking
-// others what they are. Who does not answer proves nothing, and keeps nobody from starting.
+// Three things make a node unfit for its cluster that no registration shows: a data directory
+// that is the copy of a living node's, one of another cluster, and a clock that is far ahead. It
+// finds them out by asking others what they are. Who does not answer proves nothing, and keeps
+// nobody from starting.
 
 const (
 	// inquiryPatience is how long another node has to say what it is: the address may be
@@ -24,17 +26,52 @@ const (
 	maxAhead = 24 * time.Hour
 )
 
-// inquire asks what is at an address, and reports whether that is a node of this cluster.
-// It has a connection of its own: one that fails is not tried again for a while.
-func (b *Broker) inquire(ctx context.Context, address string) (founding.Status, bool) {
+// inquire asks what is at an address. It has a connection of its own: one that fails is not tried
+// again for a while.
+func (b *Broker) inquire(ctx context.Context, address string) (founding.Status, error) {
 	o := b.calling("inquiring")
 	o.ConnectTimeout, o.RequestTimeout = inquiryPatience, inquiryPatience
 	p := peers.New(o)
 	defer p.Close()
 	me := b.status()
 	me.Address = b.placeOf(b.config.NodeDoor()) // It may not listen yet.
-	s, err := exchange(ctx, p, address, me)
-	return s, err == nil && s.Cluster == me.Cluster
+	return exchange(ctx, p, address, me)
+}
+
+// opinion is what the status of another node says about this one.
+type opinion int
+
+const (
+	abstains opinion = iota
+	agrees
+	objects
+)
+
+// objection asks at all addresses at once. If most of them object and none agrees, it returns what one of those has said.
+func (b *Broker) objection(ctx context.Context, addresses []string, judge func(founding.Status) opinion) *founding.Status {
+	asking, agree := context.WithCancel(ctx)
+	defer agree()
+	against := make(chan founding.Status, len(addresses))
+	var all sync.WaitGroup
+	for _, at := range addresses {
+		all.Go(func() {
+			s, err := b.inquire(asking, at)
+			if err != nil {
+				return
+			}
+			switch judge(s) {
+			case agrees:
+				agree()
+			case objects:
+				against <- s
+			}
+		})
+	}
+	all.Wait()
+	if asking.Err() != nil || 2*len(against) <= len(addresses) {
+		return nil
+	}
+	return new(<-against)
 }
 
 // checkTwin returns an error if another process has this node's data directory, or a copy,
@@ -47,44 +84,64 @@ func (b *Broker) checkTwin(ctx context.Context, image *metadata.Image) error {
 		return nil
 	}
 	me := b.status()
-	if s, ok := b.inquire(ctx, at); !ok || s.Life != me.Life || s.Address == me.Address {
+	if s, err := b.inquire(ctx, at); err != nil || s.Cluster != me.Cluster || s.Life != me.Life || s.Address == me.Address {
 		return nil
 	}
 	return fmt.Errorf("%w: node %d runs at %s, and one of the two data directories is a copy of the other: "+
 		"for a further node, start with an empty one and --join; to move the node, stop it there first", errRefused, b.self(), at)
 }
 
+// checkCluster returns an error if the addresses that this node is told to join lead to another cluster than that
+// of its data directory. One that an image has for a node of its own says nothing against it: that node has
+// lost its disk, or is still in the cluster from before a recovery.
+func (b *Broker) checkCluster(ctx context.Context, image *metadata.Image) error {
+	soon, cancel := context.WithTimeout(ctx, inquiryPatience)
+	defer cancel()
+	seeds, _ := b.finder.Look(soon) // Names that DNS does not know prove nothing.
+	own, others := b.placeOf(b.config.NodeDoor()), b.others(image)
+	seeds = slices.DeleteFunc(seeds, func(at string) bool { return at == own })
+	s := b.objection(ctx, seeds, func(s founding.Status) opinion {
+		switch {
+		case s.Cluster == b.ClusterID():
+			return agrees
+		case s.Cluster == "" || slices.Contains(others, s.Address):
+			return abstains
+		}
+		return objects
+	})
+	if s == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: its data directory belongs to cluster %s, and the node at %s to cluster %s: to join that one, start with an empty directory; "+
+		"to stay, take its addresses out of cluster.join (--join), cluster.discover and controller.quorum.*", errRefused, b.ClusterID(), s.Address, s.Cluster)
+}
+
 // checkClock returns an error if this node's clock is far ahead of those of most others, and
 // none agrees with it: retention would delete all that it has, and what it leads everywhere.
 func (b *Broker) checkClock(ctx context.Context) error {
-	image := b.quorum.Image()
-	asking, agree := context.WithCancel(ctx)
-	defer agree()
-	earlier := make(chan time.Time, len(image.Brokers()))
-	others := 0
-	var all sync.WaitGroup
-	for _, n := range image.Brokers() {
-		at, err := addressOf(image, n.ID, b.config.Cluster.Ways())
-		if err != nil || n.ID == b.self() {
-			continue
+	asked := b.opts.Now()
+	s := b.objection(ctx, b.others(b.quorum.Image()), func(s founding.Status) opinion {
+		switch {
+		case s.Cluster != b.ClusterID() || s.Node == b.self() || s.NowMillis == 0:
+			return abstains
+		case asked.Sub(time.UnixMilli(s.NowMillis)) > maxAhead:
+			return objects
 		}
-		others++
-		all.Go(func() {
-			asked := b.opts.Now()
-			s, ok := b.inquire(asking, at)
-			switch theirs := time.UnixMilli(s.NowMillis); {
-			case !ok || s.Node != n.ID || s.NowMillis == 0:
-			case asked.Sub(theirs) > maxAhead:
-				earlier <- theirs
-			default:
-				agree()
-			}
-		})
-	}
-	all.Wait()
-	if asking.Err() != nil || 2*len(earlier) <= others {
+		return agrees
+	})
+	if s == nil {
 		return nil
 	}
 	return fmt.Errorf("%w: its clock says %s, and those of the other nodes %s, so it would delete records before their time: set the clock that is wrong, and start again",
-		errRefused, b.opts.Now().UTC().Format(time.RFC3339), (<-earlier).UTC().Format(time.RFC3339))
+		errRefused, asked.UTC().Format(time.RFC3339), time.UnixMilli(s.NowMillis).UTC().Format(time.RFC3339))
+}
+
+// others are the addresses that an image has for the other nodes.
+func (b *Broker) others(image *metadata.Image) (all []string) {
+	for _, n := range image.Brokers() {
+		if at, err := addressOf(image, n.ID, b.config.Cluster.Ways()); err == nil && n.ID != b.self() {
+			all = append(all, at)
+		}
+	}
+	return all
 }

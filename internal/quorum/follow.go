@@ -133,11 +133,11 @@ func (q *Quorum) resign() error {
 // answered takes the answer to a request, and does to the log what it says.
 func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, response wire.Response, err error) error {
 	now := q.opts.Now()
+	if h := q.raft.Hard(); r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch && isGone(response, err) {
+		q.raft.Gone(now)
+	}
 	if err != nil {
 		q.sought(r, from, answer{}, err)
-		if h := q.raft.Hard(); r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch && errors.Is(err, syscall.ECONNREFUSED) {
-			q.raft.Gone(now)
-		}
 		q.raft.Failed(now, r)
 		return nil
 	}
@@ -169,6 +169,15 @@ func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, resp
 		q.asking.Go(func() { q.download(ctx, r, at, from) })
 	}
 	return nil
+}
+
+// isGone reports whether a fetch has met nobody where a node was, or one of another cluster.
+func isGone(response wire.Response, err error) bool {
+	if err != nil {
+		return errors.Is(err, syscall.ECONNREFUSED)
+	}
+	r, ok := response.(*wire.FetchResponse)
+	return ok && r.ErrorCode == int16(wire.InconsistentClusterID)
 }
 
 // errForeign says that another node sent what does not belong into the log.

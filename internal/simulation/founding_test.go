@@ -154,8 +154,8 @@ func (h heard) WithAttrs(a []slog.Attr) slog.Handler {
 	return h
 }
 
-// A node that has a cluster of its own stays there, and says so, when it is told to join
-// another.
+// A node that has a cluster of its own is refused when it is told to join another. Where that one
+// comes up later, the node goes on and says so.
 func TestOtherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -167,16 +167,23 @@ func TestOtherCluster(t *testing.T) {
 		if err := errors.Join(c.add(t, "", nil), c.add(t, "", nil)); err != nil {
 			t.Fatal(err)
 		}
-		n := c.nodes[1]
+		other, n := c.nodes[0], c.nodes[1]
 		if err := n.stop(); err != nil {
 			t.Fatal(err)
 		}
+		n.join = other.address()
+		refused(t, n, "and the node at "+other.address()+" to cluster")
+
+		if err := other.stop(); err != nil {
+			t.Fatal(err)
+		}
 		h := heard{clusterLog(t), "this node does not join the cluster", new(sync.Once), make(chan struct{})}
-		n.join, n.log = c.seeds[0], slog.New(h)
+		n.log = slog.New(h)
 		n.start(1)
 		if err := n.await(); err != nil {
 			t.Fatal(err)
 		}
+		other.start(1)
 		select {
 		case <-h.done:
 		case <-time.After(time.Minute):

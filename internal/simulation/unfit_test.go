@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // beside is a further machine with a disk, which is told to join.
@@ -67,6 +68,63 @@ func TestTwinComesBack(t *testing.T) {
 		case <-time.After(time.Minute):
 		}
 		if err == nil || !strings.Contains(err.Error(), "is a copy of the other") {
+			t.Error(err)
+		}
+	})
+}
+
+// The first node, which names no other, does not begin a second cluster at its address with a new disk. Told to join,
+// it is the old node again and has all that it had; a partition of which it had the only copy is not led empty.
+func TestWiped(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		n := c.nodes[0]
+		q := wire.NewCreateTopicsRequest()
+		q.TimeoutMs = 3000
+		q.Topics = []wire.CreateTopicsRequestCreatableTopic{{
+			Name: "single", NumPartitions: -1, ReplicationFactor: -1,
+			Assignments: []wire.CreateTopicsRequestCreatableReplicaAssignment{{BrokerIDs: []int32{1}}},
+		}}
+		_, err := w.ask(n.address(), q)
+		if err := errors.Join(err, w.produce(0), w.produce(1), w.produce(2)); err != nil {
+			t.Fatal(err)
+		}
+		n.crash(powerCut, 0)
+		n.disk = vfs.NewMem()
+		n.start(1)
+		if err := n.await(); err != nil {
+			t.Fatal(err)
+		}
+		const want = "has a node at this address, whose data directory was empty"
+		select {
+		case err = <-n.life.broker.Fatal():
+		case <-time.After(10 * time.Second):
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatal(err)
+		}
+
+		other := c.nodes[2] // It joins by that address, and is right to stay where it is.
+		err = other.stop()
+		other.start(1)
+		if err := errors.Join(err, other.await()); err != nil {
+			t.Fatal(err)
+		}
+
+		n.crash(kill, 0)
+		refused(t, n, want)
+
+		n.disk, n.join, n.options = vfs.NewMem(), c.seeds[1], []string{"node.id=1"}
+		n.start(1)
+		if err := n.await(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		single := *w
+		single.topic = "single"
+		if m, err := single.describe(n.address()); err != nil || m.Topics[0].Partitions[0].LeaderID != -1 {
+			t.Errorf("%+v, %v", m, err)
+		}
+		if err := errors.Join(w.remove("single"), c.Finish()); err != nil {
 			t.Error(err)
 		}
 	})
