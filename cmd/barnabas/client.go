@@ -103,7 +103,7 @@ func (f *clientFlags) logIn() error {
 		}
 		l = login{
 			TLS: l.TLS || found.TLS, CA: cmp.Or(l.CA, found.CA), Cert: cmp.Or(l.Cert, found.Cert), Key: cmp.Or(l.Key, found.Key), AnyHost: found.AnyHost,
-			CAPassword: found.CAPassword, StorePassword: found.StorePassword, KeyPassword: found.KeyPassword,
+			CAPassword: found.CAPassword, StorePassword: found.StorePassword, KeyPassword: found.KeyPassword, CAText: found.CAText, KeyText: found.KeyText,
 			SASL: cmp.Or(l.SASL, found.SASL), User: cmp.Or(l.User, found.User), Password: found.Password, Token: found.Token, Delegated: found.Delegated,
 			Registry: cmp.Or(l.Registry, found.Registry),
 		}

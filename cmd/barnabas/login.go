@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"golang.org/x/term"
@@ -34,6 +33,8 @@ type login struct {
 	Key  string `yaml:"key"`
 	// The passwords of those files come from properties.
 	CAPassword, StorePassword, KeyPassword string `yaml:"-"`
+	// CAText and KeyText are what properties have in PEM in place of those files: KeyText the key and its certificates.
+	CAText, KeyText string `yaml:"-"`
 	// AnyHost takes certificates that are for other names.
 	AnyHost  bool   `yaml:"any-host"`
 	SASL     string `yaml:"sasl"`
@@ -64,6 +65,9 @@ func (l *login) options(o *conn.Options, ask func(user string) (string, error)) 
 	mechanism := strings.ToUpper(l.SASL)
 	if mechanism == "" && l.Token != "" {
 		mechanism = "OAUTHBEARER"
+	}
+	if mechanism == "GSSAPI" { // Before a password is asked for, which it has not.
+		return usage("Kerberos (GSSAPI, Kafka's default) does not work yet: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
 	}
 	password := l.Password
 	if password == "" {
@@ -120,6 +124,11 @@ func (l *login) tls() (*tls.Config, error) {
 		if c.RootCAs, err = certificates.ReadRoots(text, l.CAPassword); err != nil {
 			return nil, fmt.Errorf("%s: %w", l.CA, err)
 		}
+	} else if l.CAText != "" {
+		var err error
+		if c.RootCAs, err = certificates.ReadRoots([]byte(l.CAText), ""); err != nil {
+			return nil, fmt.Errorf("the trusted certificates in the properties: %w", err)
+		}
 	}
 	if (l.Cert == "") != (l.Key == "") {
 		return nil, usage("a client's certificate and its key belong together: want --cert and --key")
@@ -128,6 +137,11 @@ func (l *login) tls() (*tls.Config, error) {
 		var err error
 		if c.Certificates, err = l.keys(); err != nil {
 			return nil, fmt.Errorf("%s: %w", l.Cert, err)
+		}
+	} else if l.KeyText != "" {
+		var err error
+		if c.Certificates, err = certificates.ReadKeys([]byte(l.KeyText), "", l.KeyPassword); err != nil {
+			return nil, fmt.Errorf("the key in the properties: %w", err)
 		}
 	}
 	if l.AnyHost { // The chain is checked all the same.
@@ -231,13 +245,15 @@ func loginOf(values map[string]string) (*login, error) {
 		l.SASL = cmp.Or(first("sasl.mechanism", "sasl.mechanisms"), "GSSAPI") // Kafka's default, which is refused by name.
 		l.User, l.Password = first("sasl.username"), first("sasl.password")
 		if jaas := values["sasl.jaas.config"]; jaas != "" {
-			l.User, l.Password = ofJAAS(jaas, "username"), ofJAAS(jaas, "password")
-			l.Delegated = strings.EqualFold(ofJAAS(jaas, "tokenauth"), "true")
+			options := config.JAASOptions(jaas)
+			l.User, l.Password, l.Delegated = options["username"], options["password"], strings.EqualFold(options["tokenauth"], "true")
 		}
 	}
 	if l.TLS {
 		l.CA, l.Cert, l.Key = first("ssl.truststore.location", "ssl.ca.location"), first("ssl.keystore.location", "ssl.certificate.location"), first("ssl.key.location")
 		l.CAPassword, l.StorePassword, l.KeyPassword = values["ssl.truststore.password"], values["ssl.keystore.password"], values["ssl.key.password"]
+		l.CAText = first("ssl.truststore.certificates", "ssl.ca.pem")
+		l.KeyText = strings.TrimSpace(first("ssl.keystore.key", "ssl.key.pem") + "\n" + first("ssl.keystore.certificate.chain", "ssl.certificate.pem"))
 		if l.Cert != "" && l.Key == "" { // Kafka has both in one file.
 			l.Key = l.Cert
 		}
@@ -245,16 +261,6 @@ func loginOf(values map[string]string) (*login, error) {
 		l.AnyHost = named && (algorithm == "" || algorithm == "none")
 	}
 	return l, nil
-}
-
-// ofJAAS is a value of a line such as
-// org.apache.kafka.common.security.plain.PlainLoginModule required username="olga" password="…";
-func ofJAAS(line, name string) string {
-	m := regexp.MustCompile(`\b` + name + `\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;]+))`).FindStringSubmatch(line)
-	if m == nil {
-		return ""
-	}
-	return regexp.MustCompile(`\\(.)`).ReplaceAllString(m[1]+m[2], "$1") + m[3]
 }
 
 // relativeTo makes files of a login those of the directory in which it was found.

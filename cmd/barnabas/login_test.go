@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
@@ -45,7 +46,43 @@ func TestLoginOfProperties(t *testing.T) {
 	f("security.protocol=SSL\nssl.truststore.location=ca.pem\nssl.truststore.type=PEM\nssl.endpoint.identification.algorithm=", login{TLS: true, CA: "ca.pem", AnyHost: true}, "")
 	f("security.protocol=SSL\nssl.truststore.location=ca.jks", login{TLS: true, CA: "ca.jks"}, "")
 	f("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+module+`username='olga' password='a "b';`, login{SASL: "PLAIN", User: "olga", Password: `a "b`}, "")
+	f("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+module+`/* password="old" */ username="olga" password="new";`, login{SASL: "PLAIN", User: "olga", Password: "new"}, "")
 	f("security.protocol=TLS", login{}, "want PLAINTEXT")
+}
+
+// Properties may have certificates and keys themselves, by Kafka's names or librdkafka's.
+func TestPEMInProperties(t *testing.T) {
+	text, err := os.ReadFile("../../internal/certificates/testdata/server.pem")
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := strings.Join(strings.Fields(string(text)), " ")
+	at := strings.Index(line, "-----BEGIN CERT")
+	for _, names := range [][3]string{{"ssl.truststore.certificates", "ssl.keystore.certificate.chain", "ssl.keystore.key"}, {"ssl.ca.pem", "ssl.certificate.pem", "ssl.key.pem"}} {
+		file := filepath.Join(t.TempDir(), "client.properties")
+		properties := "security.protocol=SSL\n" + names[0] + "=" + line[at:] + "\n" + names[1] + "=" + line[at:] + "\n" + names[2] + "=" + line[:at]
+		if err := os.WriteFile(file, []byte(properties), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c := &clientFlags{quiet: true}
+		cmd := &cobra.Command{Use: "x", RunE: func(*cobra.Command, []string) error { return nil }}
+		c.add(cmd)
+		cmd.SetArgs([]string{"--command-config", file})
+		if err := cmd.Execute(); err != nil || c.conn.TLS.RootCAs == nil || len(c.conn.TLS.Certificates) != 1 {
+			t.Errorf("%v: not taken: %v", names, err)
+		}
+	}
+}
+
+func TestKerberosIsRefused(t *testing.T) {
+	t.Setenv("BARNABAS_PASSWORD", "")
+	l, err := loginOf(map[string]string{"security.protocol": "SASL_PLAINTEXT"})
+	if err == nil {
+		err = l.options(new(conn.Options), nil)
+	}
+	if err == nil || !strings.Contains(err.Error(), "Kerberos") {
+		t.Error(err)
+	}
 }
 
 // Flags come before the file of clusters, and a password goes with its user only.

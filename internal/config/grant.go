@@ -35,7 +35,7 @@ func isIdleGrantKey(values map[string]string, name string) bool {
 // grant returns that of a listener, or the keys that it lacks. They go before the options of the login module (KIP-1139).
 func (b *Broker) grant(listener string) (g *Grant, missing string) {
 	of := func(key string) value { return b.mechanismValue(listener, bearerMechanism, "sasl."+key) }
-	options := jaasOptions(of("jaas.config").text)
+	options := JAASOptions(of("jaas.config").text)
 	g = &Grant{
 		URL:        of("oauthbearer.token.endpoint.url").text,
 		Client:     cmp.Or(of("oauthbearer.client.credentials.client.id").text, options["clientId"]),
@@ -61,6 +61,6 @@ func (b *Broker) grant(listener string) (g *Grant, missing string) {
 
 // issuerTrust is not the truststore of the listener: Kafka takes it from the options of the login module.
 func (b *Broker) issuerTrust(listener string) TLS {
-	options := prefixed(jaasOptions(b.mechanismValue(listener, bearerMechanism, "sasl.jaas.config").text), "ssl.truststore.")
+	options := prefixed(JAASOptions(b.mechanismValue(listener, bearerMechanism, "sasl.jaas.config").text), "ssl.truststore.")
 	return TLS{Truststore: options["location"], Trusted: options["certificates"], TruststorePassword: options["password"]}
 }

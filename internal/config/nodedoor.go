@@ -41,7 +41,7 @@ func (b *Broker) nodeLogin(l Listener) (*NodeLogin, error) {
 	}
 	mechanism, _ := b.value(key)
 	prefix := strings.ToLower(l.Name + "." + mechanism.text)
-	options := jaasOptions(b.listenerValue(prefix, "sasl.jaas.config").text)
+	options := JAASOptions(b.listenerValue(prefix, "sasl.jaas.config").text)
 	missing := ""
 	switch {
 	case !slices.Contains(saslMechanisms(), mechanism.text):

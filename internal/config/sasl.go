@@ -110,8 +110,8 @@ func jaasText(quoted string) string {
 	})
 }
 
-// jaasOptions reads the options of a login module.
-func jaasOptions(jaas string) map[string]string {
+// JAASOptions reads the options of a login module.
+func JAASOptions(jaas string) map[string]string {
 	options := map[string]string{}
 	for _, m := range jaasOption.FindAllStringSubmatch(jaas, -1) {
 		if name := jaasText(m[1]+m[2]) + m[3]; name != "" {
@@ -122,7 +122,7 @@ func jaasOptions(jaas string) map[string]string {
 }
 
 // plainUsers reads the users of Kafka's PlainLoginModule: user_olga="castle".
-func plainUsers(jaas string) map[string]string { return prefixed(jaasOptions(jaas), "user_") }
+func plainUsers(jaas string) map[string]string { return prefixed(JAASOptions(jaas), "user_") }
 
 // prefixed are the options whose names begin so, by the rest of their names.
 func prefixed(options map[string]string, prefix string) map[string]string {
