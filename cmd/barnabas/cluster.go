@@ -41,6 +41,7 @@ func newClusterStatusCmd(f *clientFlags) *cobra.Command {
 VOTE is "leads" for the active controller, "yes" for the others of whom most must live, "-" for those who only copy the metadata.
 LAG is how many records of the metadata a node has yet to copy. BEHIND are partitions whose copy on the node is not in sync.
 Where topics are copied in chains, SOLO, HEAD, MIDDLE and TAIL are how many of these partitions have the node in that place. One is solo while no other copy is in sync.
+Where some nodes only keep the metadata, ROLE says which.
 
 With --wait it comes back when all is well, or fails after that time: the pause between two nodes of a rolling restart.`,
 		Example: "  barnabas cluster status\n  barnabas cluster status --wait 2m",
@@ -106,14 +107,18 @@ func showHealth(h *health.Cluster, out io.Writer) error {
 	if h.IsSecured() {
 		secured = ", secured"
 	}
-	fmt.Fprintf(out, "cluster %s, %s, %s%s\n\n", h.ID, count(len(h.Nodes), "node"), controller, secured)
+	fmt.Fprintf(out, "cluster %s, %s, %s%s\n\n", h.ID, count(len(h.Nodes)+len(h.Controllers), "node"), controller, secured)
 	w := newColumns(out)
 	roles := ""
 	if slices.ContainsFunc(h.Nodes, func(n *health.Node) bool { return n.Chains != nil }) {
 		roles = "\tSOLO\tHEAD\tMIDDLE\tTAIL"
 	}
+	chained := roles != ""
+	if len(h.Controllers) > 0 {
+		roles += "\tROLE"
+	}
 	fmt.Fprintln(w, "NODE\tADDRESS\tRACK\tSTATE\tVOTE\tLAG\tLEADS\tCOPIES\tBEHIND"+roles)
-	for _, n := range h.Nodes {
+	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
 		state, vote, lag := stateOf(n), "-", "-"
 		if n.Votes {
 			vote = "yes"
@@ -128,8 +133,11 @@ func showHealth(h *health.Cluster, out io.Writer) error {
 			lag = strconv.FormatInt(*n.Lag, 10)
 		}
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.ID, n.Address, cmp.Or(n.Rack, "-"), state, vote, lag, n.Leads, n.Copies, n.Behind)
-		if c := n.Chains; c != nil {
+		if c := cmp.Or(n.Chains, &health.Roles{}); chained {
 			fmt.Fprintf(w, "\t%d\t%d\t%d\t%d", c.Solo, c.Head, c.Middle, c.Tail)
+		}
+		if len(h.Controllers) > 0 {
+			fmt.Fprintf(w, "\t%s", cmp.Or(n.Role, "broker"))
 		}
 		fmt.Fprintln(w)
 	}

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/health"
 	"github.com/barnabas-log/barnabas/model"
@@ -32,7 +34,18 @@ only copy are lost. A removed node that starts again on its old directory is a m
 
 func (f *clientFlags) removeNode(cmd *cobra.Command, id model.NodeID, force bool) error {
 	d := &drain{Node: id, fewer: force}
+	isBroker := true
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+		h, _, err := quorumOf(ctx, m)
+		if err != nil {
+			return err
+		}
+		if n := h.Node(int32(id)); slices.Contains(h.Controllers, n) {
+			if isBroker = false; !n.Fenced {
+				return fmt.Errorf("node %d is up, or was a few seconds ago: stop it, and remove it then", id)
+			}
+			return nil
+		}
 		l, err := survey(ctx, m)
 		if err != nil {
 			return err
@@ -48,14 +61,16 @@ func (f *clientFlags) removeNode(cmd *cobra.Command, id model.NodeID, force bool
 	if err != nil {
 		return err
 	}
-	err = f.empty(cmd, d)
+	if isBroker {
+		err = f.empty(cmd, d)
+	}
 	if left := d.left("--force"); err == nil && left != nil && !force {
 		err = fmt.Errorf("not removed: %w", left)
 	}
 	if err != nil {
 		return err
 	}
-	err = f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return forget(ctx, f, m, id) })
+	err = f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return forget(ctx, f, m, id, isBroker) })
 	if err != nil {
 		return err
 	}
@@ -66,7 +81,7 @@ func (f *clientFlags) removeNode(cmd *cobra.Command, id model.NodeID, force bool
 }
 
 // forget takes a node out of all that the cluster keeps of it.
-func forget(ctx context.Context, f *clientFlags, m *cluster.Map, id model.NodeID) error {
+func forget(ctx context.Context, f *clientFlags, m *cluster.Map, id model.NodeID, isBroker bool) error {
 	list, err := voters(ctx, m)
 	if err != nil {
 		return err
@@ -77,6 +92,12 @@ func forget(ctx context.Context, f *clientFlags, m *cluster.Map, id model.NodeID
 				return err
 			}
 		}
+	}
+	if !isBroker {
+		if err := admin.New(m).UnregisterController(ctx, id); err != nil && !errors.Is(err, wire.ControllerIDNotRegistered) {
+			return err
+		}
+		return f.changeList(ctx, m, health.Drained, id, false) // It may have been a broker.
 	}
 	q := wire.NewUnregisterBrokerRequest()
 	q.BrokerID = int32(id)

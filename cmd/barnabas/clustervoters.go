@@ -54,14 +54,20 @@ type voter struct {
 	Lag       *int64       `json:"lag"` // nil if nobody knows
 }
 
+// quorumOf asks for the nodes, those that only keep the metadata, too, and for who has how much of it.
+func quorumOf(ctx context.Context, m *cluster.Map) (h *health.Cluster, p *wire.DescribeQuorumResponsePartitionData, err error) {
+	h = &health.Cluster{}
+	if h.Nodes, err = health.Nodes(ctx, m, time.Now()); err != nil {
+		return nil, nil, err
+	}
+	p, err = h.Quorum(ctx, m)
+	return h, p, err
+}
+
 // voters are all nodes that have the metadata log, by their numbers.
 func voters(ctx context.Context, m *cluster.Map) (list []voter, err error) {
-	p, err := health.Quorum(ctx, m)
+	h, p, err := quorumOf(ctx, m)
 	if err != nil {
-		return nil, err
-	}
-	h := &health.Cluster{}
-	if h.Nodes, err = health.Nodes(ctx, m, time.Now()); err != nil {
 		return nil, err
 	}
 	for i, of := range [][]wire.DescribeQuorumResponseReplicaState{p.CurrentVoters, p.Observers} {

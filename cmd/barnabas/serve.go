@@ -185,7 +185,7 @@ func serve(cmd *cobra.Command, f *serveFlags) error {
 		return err
 	}
 	warnUnreachable(log, cfg)
-	announce(cmd.OutOrStdout(), b, time.Since(began))
+	announce(cmd.OutOrStdout(), b, cfg, time.Since(began))
 	select {
 	case <-told:
 		return b.Stop()
@@ -195,12 +195,15 @@ func serve(cmd *cobra.Command, f *serveFlags) error {
 }
 
 // announce says in one line that the broker is ready, and in another what to try.
-func announce(w io.Writer, b *broker.Broker, took time.Duration) {
+func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Duration) {
 	var addrs []string
 	for _, l := range b.Bound() {
 		addrs = append(addrs, l.Addr.String())
 	}
 	try := fmt.Sprintf(`echo "hello, K." | %s produce letters%s`, os.Args[0], reaching(addrs[0]))
+	if cfg.Cluster.ControllerOnly { // It takes no records.
+		try = os.Args[0] + " cluster status" + reaching(addrs[0])
+	}
 	if b.Bound()[0].TLS {
 		try += " --tls"
 	}

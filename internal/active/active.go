@@ -96,7 +96,7 @@ func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 		case *wire.AllocateProducerIDsRequest:
 			records, answer = c.opts.Rules.AllocateProducerIDs(image, q)
 		case *wire.ControllerRegistrationRequest:
-			records, answer = c.opts.Rules.ControllerRegistration(q)
+			records, answer = c.opts.Rules.ControllerRegistration(image, q)
 		case *wire.AssignReplicasToDirsRequest:
 			records, answer = c.opts.Rules.AssignReplicasToDirs(image, q)
 		}
@@ -104,6 +104,9 @@ func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 	})
 	if err != nil || answer == nil {
 		return refuse(q, err)
+	}
+	if q.Key() == wire.BrokerRegistrationKey && c.opts.Quorum.Image().HasControllers() {
+		c.tend(ctx, c.opts.Rules.LetInSilent)
 	}
 	return answer
 }
@@ -190,13 +193,19 @@ func refuse(q wire.Request, err error) wire.Response {
 
 // Publish tells of a new image.
 func (c *Controller) Publish(image *metadata.Image) {
-	if len(image.Brokers()) < 2 {
+	if !c.hearsBrokers(image) {
 		return
 	}
 	select {
 	case c.news <- struct{}{}:
 	default:
 	}
+}
+
+// hearsBrokers reports whether a broker on another node owes this one heartbeats.
+func (c *Controller) hearsBrokers(image *metadata.Image) bool {
+	all := image.Brokers()
+	return len(all) > 1 || len(all) == 1 && all[0].ID != c.opts.Self && !controller.CountsBrokersOnly(all[0])
 }
 
 // lookEvery is how often a node of several looks whether it leads now.
@@ -212,7 +221,7 @@ func (c *Controller) Run(ctx context.Context) {
 	defer timer.Stop()
 	for {
 		image := c.opts.Quorum.Image()
-		if len(image.Brokers()) > 1 {
+		if c.hearsBrokers(image) {
 			timer.Reset(c.pause())
 		}
 		select {
@@ -221,7 +230,7 @@ func (c *Controller) Run(ctx context.Context) {
 		case <-c.news:
 		case <-timer.C:
 		}
-		if _, leads := c.opts.Quorum.Leads(); !leads || len(c.opts.Quorum.Image().Brokers()) < 2 {
+		if _, leads := c.opts.Quorum.Leads(); !leads || !c.hearsBrokers(c.opts.Quorum.Image()) {
 			balanced = time.Time{}
 			c.deadline.Store(0)
 			continue

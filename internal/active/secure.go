@@ -53,7 +53,7 @@ func (c *Controller) Secure(ctx context.Context, to trust.Step, dry bool) error 
 		if err := w.confirm(ctx, image); err != nil || dry || stepOf(image) == w.to {
 			return cmp.Or(err, w.turned)
 		}
-		if stepOf(image) == trust.DialTLS && w.to < trust.DialTLS && len(image.Brokers()) > 1 {
+		if stepOf(image) == trust.DialTLS && w.to < trust.DialTLS && len(image.Nodes()) > 1 {
 			if err := w.tryPlain(ctx, image); err != nil {
 				return err
 			}
@@ -112,7 +112,7 @@ func (w *walk) step(ctx context.Context, confirmed *metadata.Image) error {
 	}
 	sameLife := func(a, b *metadata.Broker) bool { return a.ID == b.ID && a.Epoch == b.Epoch }
 	return w.decide(ctx, func(image *metadata.Image) []metadata.Record {
-		if !w.leads() || !slices.EqualFunc(image.Brokers(), confirmed.Brokers(), sameLife) {
+		if !w.leads() || !slices.EqualFunc(image.Nodes(), confirmed.Nodes(), sameLife) {
 			return nil
 		}
 		return []metadata.Record{{Message: metadata.FeatureRecord(trust.Feature, int16(next))}}
@@ -129,7 +129,7 @@ type hopeless struct{ error }
 
 // each tries something with every node until it works.
 func (w *walk) each(ctx context.Context, image *metadata.Image, try func(*metadata.Broker, trust.Line) error) error {
-	for _, b := range image.Brokers() {
+	for _, b := range image.Nodes() {
 		line := func(question []byte) ([]byte, error) { return w.opts.AskTrust(ctx, b.ID, question) }
 		for {
 			if !w.leads() {

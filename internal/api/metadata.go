@@ -34,7 +34,7 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 		}
 	}
 	r.ClusterID = &s.opts.ClusterID
-	r.ControllerID = int32(s.opts.Self) // Any live broker: each forwards.
+	r.ControllerID = s.forwarder(image)
 	if q.IncludeClusterAuthorizedOperations {
 		r.ClusterAuthorizedOperations = s.clusterRights(c)
 	}

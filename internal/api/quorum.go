@@ -1,15 +1,16 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/quorum"
+	"github.com/barnabas-log/barnabas/internal/raft"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// describeQuorum tells who keeps the metadata log (KIP-595). There is no listener of
-// controllers: those of nodes serve all requests.
+// describeQuorum tells who keeps the metadata log (KIP-595).
 func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Response {
 	r := wire.NewDescribeQuorumResponse()
 	only := len(q.Topics) == 1 && q.Topics[0].TopicName == metadata.LogTopic &&
@@ -42,10 +43,10 @@ func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
 		return
 	}
 	status := s.opts.Cluster.Status()
-	for _, v := range status.Voters {
+	for _, v := range s.keepers(status) {
 		x := wire.Extend(&r.Nodes)
 		x.NodeID = int32(v.ID)
-		if isAlone(status) {
+		if isAlone(status) && !s.opts.Config.Cluster.ControllerOnly {
 			continue
 		}
 		for _, e := range v.Endpoints {
@@ -53,6 +54,22 @@ func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
 			y.Name, y.Host, y.Port = e.Listener, e.Host, e.Port
 		}
 	}
+}
+
+// keepers are the voters, and the nodes that are there for nothing else and have no vote at present.
+func (s *session) keepers(status quorum.Status) []quorum.Member {
+	all, image := status.Voters, s.opts.Metadata.Image()
+	for _, n := range image.Nodes() {
+		if image.Controller(n.ID) == nil || slices.ContainsFunc(all, func(m quorum.Member) bool { return m.ID == n.ID }) {
+			continue
+		}
+		m := quorum.Member{ID: n.ID}
+		for _, e := range n.Endpoints {
+			m.Endpoints = append(m.Endpoints, raft.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
+		}
+		all = append(all, m)
+	}
+	return all
 }
 
 // quorumDirectories is the first DescribeQuorum that tells of directories, and of nodes (KIP-853).

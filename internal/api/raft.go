@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -83,14 +84,12 @@ func checkVoterListeners(list []wire.AddRaftVoterRequestListener) (wire.ErrorCod
 		strings.Join(endpoints, ", "), controllerListener)
 }
 
-// unregisterController forgets a controller that will not come back. This one
-// is all there is.
-func (s *session) unregisterController(_ *call, q *wire.UnregisterControllerRequest) wire.Response {
+// unregisterController forgets a node that only kept the metadata, and will not come back.
+func (s *session) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
 	r := wire.NewUnregisterControllerResponse()
-	code, text := wire.ControllerIDNotRegistered, fmt.Sprintf("Controller ID %d is not currently registered.", q.ControllerID)
-	if model.NodeID(q.ControllerID) == s.opts.Self {
-		code, text = wire.InvalidRequest, "Controller cannot unregister itself while it is active."
-	}
-	r.ErrorCode, r.ErrorMessage = int16(code), &text
+	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		return s.opts.Rules.UnregisterController(image, model.NodeID(q.ControllerID))
+	})
+	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
 	return r
 }

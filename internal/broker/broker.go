@@ -214,7 +214,7 @@ func (b *Broker) openQuorum() error {
 		Dir: b.metadata, Self: b.self(), Now: b.opts.Now, Log: b.log("quorum"),
 		Publish: b.publish, AllMade: b.allMade, SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval,
 		SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge, Synced: b.applied(), Copied: replicas.Copied(b.metadata),
-		Peers: b.cluster.nodes, Seeds: b.seeds, Founders: founders, Moved: b.moved, Join: cluster.Joins() || founders != nil, Observer: cluster.Observer, Endpoint: b.endpoint,
+		Peers: b.cluster.nodes, Seeds: b.seeds, Founders: founders, Moved: b.moved, Join: cluster.Joins() || founders != nil, Observer: cluster.Observer, MayVote: b.mayVote, Endpoint: b.endpoint,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
 	}, controller.Format())
 	if err != nil {

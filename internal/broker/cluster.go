@@ -31,7 +31,7 @@ type cluster struct {
 	// and no others wait for them.
 	nodes, copies, aside *peers.Peers
 	active               *active.Controller
-	epoch                atomic.Int64 // Broker epoch; -1 until the node is registered.
+	epoch                atomic.Int64 // Broker epoch, or where a controller's life begins in the log; -1 until the node is registered.
 	// heard is when the last heartbeat was sent that a controller has answered; nil if
 	// there was none yet.
 	heard atomic.Pointer[time.Time]
@@ -190,7 +190,7 @@ func (c *cluster) forget(was, is *metadata.Image) {
 
 // addressOf is where a node is reached by the others, who know these ways.
 func addressOf(image *metadata.Image, id model.NodeID, ways []string) (string, error) {
-	if b := image.Broker(id); b != nil {
+	if b := image.Node(id); b != nil {
 		if e, ok := reached(b.Endpoints, ways); ok {
 			return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))), nil
 		}
@@ -232,7 +232,7 @@ func (c *cluster) CatchUp(ctx context.Context) error {
 // this node led.
 func (c *cluster) isSevered() bool {
 	heard := c.heard.Load()
-	return heard != nil && c.b.opts.Now().Sub(*heard) > c.b.config.Cluster.SessionTimeout && hasOthers(c.b.quorum.Image())
+	return heard != nil && c.b.opts.Now().Sub(*heard) > c.b.config.Cluster.SessionTimeout && c.b.sendsHeartbeats()
 }
 
 // answered notes that the controller has answered a heartbeat, and counts this node as
@@ -244,4 +244,4 @@ func (c *cluster) answered(ctx context.Context, sent time.Time) {
 }
 
 // hasOthers reports whether a cluster has more nodes than one.
-func hasOthers(image *metadata.Image) bool { return len(image.Brokers()) > 1 }
+func hasOthers(image *metadata.Image) bool { return len(image.Nodes()) > 1 }

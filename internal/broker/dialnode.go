@@ -79,7 +79,7 @@ func (c *caller) doorAt(address string) config.Listener {
 	if i := slices.IndexFunc(doors, func(l config.Listener) bool { return l.Name == name }); i >= 0 {
 		return doors[i]
 	}
-	if remote := c.b.config.Cluster.Remote; remote != nil {
+	if remote := c.b.config.Cluster.Remote; remote != nil && (remote.Name == name || !c.b.config.Cluster.ControllerOnly) {
 		return *remote
 	}
 	return c.b.config.NodeDoor()
@@ -91,7 +91,7 @@ func (c *caller) nameAt(address string) string {
 		return ""
 	}
 	isThere := func(host string, port uint16) bool { return net.JoinHostPort(host, strconv.Itoa(int(port))) == address }
-	for _, n := range c.b.quorum.Image().Brokers() {
+	for _, n := range c.b.quorum.Image().Nodes() {
 		for _, e := range n.Endpoints {
 			if isThere(e.Host, e.Port) {
 				return e.Listener

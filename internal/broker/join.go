@@ -72,11 +72,15 @@ func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Ident
 		if err != nil {
 			return errors.Join(explainStranger(err, seed), unknown)
 		}
+		if b.config.Cluster.ControllerOnly { // It has an id, and registers when it knows the metadata.
+			want.Cluster = cluster
+			return nil
+		}
 		q := wire.NewBrokerRegistrationRequest()
 		q.ClusterID, q.IncarnationID, q.LogDirs = cluster, incarnation, []model.UUID{directory}
 		if q.BrokerID = int32(want.Node); want.Node == model.NoNode {
 			if free == 0 || highest != free { // Else it may be this node's: the answer was lost.
-				free = max(free, highest+1)
+				free = max(free, highest+1, highestController(ctx, p, seed)+1)
 			}
 			q.BrokerID = int32(free)
 		}

@@ -38,7 +38,7 @@ const (
 
 // enter makes this node one of its cluster.
 func (b *Broker) enter(ctx context.Context) error {
-	if b.isAlone() {
+	if b.isAlone() && !b.config.Cluster.ControllerOnly {
 		return b.registerAlone(ctx)
 	}
 	b.openDoors(ctx)
@@ -49,6 +49,9 @@ func (b *Broker) enter(ctx context.Context) error {
 	}
 	if err := b.checkClock(ctx); err != nil {
 		return err
+	}
+	if b.config.Cluster.ControllerOnly {
+		return b.registerController(ctx)
 	}
 	return b.register(ctx)
 }
@@ -115,12 +118,16 @@ const entryPatience = 30 * time.Second
 func (b *Broker) awaitEntry(ctx context.Context) {
 	beating, cancel := context.WithCancel(ctx)
 	b.beating = cancel
+	if b.config.Cluster.ControllerOnly {
+		b.running.Go(func() { b.stayRegistered(beating) })
+		return
+	}
 	let := make(chan struct{})
 	in := sync.OnceFunc(func() { close(let) })
 	b.running.Go(func() { b.live(beating, in) })
 	select {
 	case <-let:
-		if hasOthers(b.quorum.Image()) { // Until its own image says so, it would leave itself out of its answers.
+		if b.sendsHeartbeats() { // Until its own image says so, it would leave itself out of its answers.
 			soon, cancel := context.WithTimeout(ctx, sayFirst)
 			defer cancel()
 			_ = b.cluster.CatchUp(soon) // It is in, whether it hears of that in time or not.
@@ -292,11 +299,18 @@ func (b *Broker) heartbeat(ctx context.Context, wantShutDown bool) (*wire.Broker
 	return answer, err
 }
 
+// sendsHeartbeats reports whether this node is a broker that others have to let in. The controllers
+// of one that does not vote may be Kafka's, which are no nodes of the image.
+func (b *Broker) sendsHeartbeats() bool {
+	c := &b.config.Cluster
+	return !c.ControllerOnly && (c.Observer && !b.cluster.Leads() || hasOthers(b.quorum.Image()))
+}
+
 // live sends heartbeats until ctx ends, as long as there are other nodes, and calls in
 // whenever this node has been let in.
 func (b *Broker) live(ctx context.Context, in func()) {
 	for ctx.Err() == nil {
-		if hasOthers(b.quorum.Image()) {
+		if b.sendsHeartbeats() {
 			_, heard := b.quorum.Leader()
 			b.rest(ctx, b.beat(ctx, in), heard)
 			continue
@@ -382,7 +396,7 @@ func pause(ctx context.Context, d time.Duration) {
 // handOver lets other nodes lead what this one leads, before it stops. Where no
 // controller answers, the others are stopping, too, or cut off: nobody would lead.
 func (b *Broker) handOver() {
-	if !hasOthers(b.quorum.Image()) || b.cluster.BrokerEpoch() < 0 {
+	if !b.sendsHeartbeats() || b.cluster.BrokerEpoch() < 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopLeading)

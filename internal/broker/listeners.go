@@ -74,7 +74,7 @@ func (l *listeners) openAll(wanted *config.Broker) error {
 	for _, w := range wanted.Doors() {
 		own := slices.IndexFunc(l.b.config.Doors(), func(s config.Listener) bool { return s.Name == w.Name })
 		d, err := l.bind(wanted, w)
-		if err != nil && slices.Contains(l.b.config.NodeDoors, w) && !l.b.config.Cluster.Joins() {
+		if err != nil && slices.Contains(l.b.config.NodeDoors, w) && !l.b.config.Cluster.NeedsNodeDoors() {
 			l.b.log("broker").Warn("no node can join by this listener", "listener", w.String(), "err", err)
 			continue
 		}

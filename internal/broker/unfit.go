@@ -98,7 +98,7 @@ func (b *Broker) checkCluster(ctx context.Context, image *metadata.Image) error 
 	soon, cancel := context.WithTimeout(ctx, inquiryPatience)
 	defer cancel()
 	seeds, _ := b.finder.Look(soon) // Names that DNS does not know prove nothing.
-	own, others := b.placeOf(b.config.NodeDoor()), b.others(image)
+	own, others := b.placeOf(b.config.NodeDoor()), append(b.others(image), controllerAddresses(image)...)
 	seeds = slices.DeleteFunc(seeds, func(at string) bool { return at == own })
 	s := b.objection(ctx, seeds, func(s founding.Status) opinion {
 		switch {

@@ -428,7 +428,7 @@ func (b *Broker) fillListeners() error {
 }
 
 func (b *Broker) checkListeners(protocols map[string]string) error {
-	if len(b.Listeners) == 0 {
+	if len(b.Listeners) == 0 && (!b.Cluster.ControllerOnly || len(b.NodeDoors) == 0) {
 		return &InvalidError{"listeners names no address that clients may use."}
 	}
 	var errs []error

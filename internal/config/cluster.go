@@ -20,13 +20,16 @@ type Cluster struct {
 	Key []byte
 	// Observer says that this node never votes on the metadata (process.roles=broker).
 	Observer bool
+	// ControllerOnly says that this node keeps the metadata, and no partitions (process.roles=controller).
+	ControllerOnly bool
 	// Listener is the name of the listener by which nodes reach each other (inter.broker.listener.name), or the first.
 	Listener string
 	// OwnListener says that clients have other listeners: then who comes by that one is a node.
 	OwnListener bool
 	// Controllers are listeners that only nodes use, too, in Kafka's way (controller.listener.names).
 	Controllers []string
-	// Remote is such a listener that others have and this node has not, as a broker of Kafka's; nil if it calls none.
+	// Remote is such a listener that others have and this node has not, as a broker of Kafka's; nil if it calls none. Of a node that
+	// only keeps the metadata it is the listener of brokers.
 	Remote *Listener
 
 	SessionTimeout    time.Duration // broker.session.timeout.ms
@@ -131,6 +134,12 @@ func (b *Broker) fillNodeListener() error {
 	if b.Dafka.Enable && b.Cluster.Joins() {
 		return invalid("dafka.enable", "true", "a node of a cluster is no store of a Dafka mesh yet")
 	}
+	if b.Dafka.Enable && b.Cluster.ControllerOnly {
+		return invalid("dafka.enable", "true", "a node with process.roles=controller stores no records")
+	}
+	if b.Cluster.ControllerOnly && len(b.NodeDoors) > 0 {
+		return b.fillControllerListener()
+	}
 	name, given := b.value("inter.broker.listener.name")
 	known := slices.ContainsFunc(b.Listeners, func(l Listener) bool { return l.Name == name.text })
 	switch {
@@ -142,7 +151,7 @@ func (b *Broker) fillNodeListener() error {
 		b.Cluster.Listener = b.nodeListener()
 	}
 	for _, l := range b.Listeners {
-		if l.Name == b.Cluster.Listener && b.Cluster.Joins() && len(b.NodeDoors) == 0 {
+		if l.Name == b.Cluster.Listener && b.Cluster.NeedsNodeDoors() && len(b.NodeDoors) == 0 {
 			return b.checkNodeDoor(l)
 		}
 	}

@@ -105,8 +105,11 @@ func Load(s Sources) (*Broker, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if b.Cluster.ControllerOnly && !nodeIDGiven {
+		return nil, nil, invalid("process.roles", "controller", "such a node is given no id by its cluster: set node.id, to one that no other node has")
+	}
 	b.NodeIDGiven = nodeIDGiven
-	if b.ReplicationFactor > 1 && !b.Cluster.Joins() {
+	if b.ReplicationFactor > 1 && !b.Cluster.NeedsNodeDoors() {
 		warnings = append(warnings, fmt.Sprintf("default.replication.factor=%d: while there are fewer nodes, topics are refused unless they are made with fewer replicas; leave it out, and topics get as many as the nodes allow",
 			b.ReplicationFactor))
 	}

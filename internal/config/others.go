@@ -24,12 +24,10 @@ func (b *Broker) fillOthers() error {
 	ours := slices.Concat(join.list, discover.list)
 	named, members, err := b.controllers()
 	b.Cluster.Join = slices.Concat(ours, named)
-	b.Cluster.Observer = !controls
+	b.Cluster.Observer, b.Cluster.ControllerOnly = !controls, slices.Equal(roles.list, []string{"controller"})
 	switch {
 	case err != nil:
 		return err
-	case controls && given && !slices.Contains(roles.list, "broker") && len(roles.list) > 0:
-		return invalid("process.roles", roles.String(), "a node keeps partitions, too: take broker,controller. Five nodes vote at most, so more of them cost the metadata nothing")
 	case !controls && members > 0:
 		return invalid("process.roles", roles.String(), "the controllers' addresses name this node: take broker,controller, or take it out of them")
 	case !controls && len(b.Cluster.Join) == 0 && b.Cluster.Gossip.Listen == "":
@@ -156,7 +154,7 @@ func (b *Broker) fillNodeDoors(protocols map[string]string) error {
 			l.Protocol = plaintext
 		}
 		err := b.checkNodeDoor(l)
-		if err != nil && b.Cluster.Joins() {
+		if err != nil && b.Cluster.NeedsNodeDoors() {
 			errs = append(errs, err)
 		}
 		return err != nil
@@ -196,7 +194,7 @@ func (b *Broker) Doors() []Listener { return slices.Concat(b.Listeners, b.NodeDo
 // hardToReach warns of a node that others cannot copy from, unless they are on its machine: as long as nobody has to log in, nodes are
 // known by their listener.
 func (b *Broker) hardToReach(secured bool) string {
-	l := b.Listeners[0]
+	l := b.Doors()[0]
 	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || secured || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
 		return ""
 	}

@@ -55,8 +55,34 @@ func TestOthers(t *testing.T) {
 
 	f("k1:9093 0 true", "process.roles=broker", "controller.quorum.bootstrap.servers=k1:9093")
 	f("a broker needs controllers", "process.roles=broker")
-	f("take broker,controller", "process.roles=controller")
 	f("name this node", "process.roles=broker", "node.id=2", "controller.quorum.voters=2@k1:9093")
+}
+
+// TestControllerOnly: Kafka's controller.properties is taken, and says by which listeners brokers are called.
+func TestControllerOnly(t *testing.T) {
+	f := func(want string, options ...string) {
+		t.Helper()
+		b, _, err := Load(Sources{Options: append(options, "process.roles=controller"), MemoryBytes: 1 << 30})
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprintf("%t %s %s %d", b.Cluster.ControllerOnly, b.NodeDoor().Name, b.Cluster.Ways(), b.Cluster.Founders)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%q: %s, want %s", options, got, want)
+		}
+	}
+	kafka := func(more ...string) []string {
+		return append([]string{"node.id=2", "listeners=CONTROLLER://:9093", "controller.listener.names=CONTROLLER"}, more...)
+	}
+	f("true CONTROLLER [CONTROLLER PLAINTEXT] 0", kafka("controller.quorum.bootstrap.servers=localhost:9093")...)
+	f("true CONTROLLER [CONTROLLER PLAINTEXT] 3", kafka("controller.quorum.voters=1@k1:9093,2@k2:9093,3@k3:9093")...)
+	f("[CONTROLLER NODES]", kafka("inter.broker.listener.name=NODES", "listener.security.protocol.map=CONTROLLER:PLAINTEXT,NODES:PLAINTEXT")...)
+	f("[CONTROLLER CONTROLLER]", kafka("inter.broker.listener.name=NODES", "listener.security.protocol.map=CONTROLLER:PLAINTEXT,NODES:SSL")...)
+	f("true PLAINTEXT [PLAINTEXT] 0", "node.id=2", "cluster.join=a:1")
+	f("take out PLAINTEXT", kafka("listeners=PLAINTEXT://:9092,CONTROLLER://:9093")...)
+	f("set ssl.keystore.location", kafka("listener.security.protocol.map=CONTROLLER:SSL")...)
+	f("stores no records", kafka("dafka.enable=true")...)
+	f("set node.id")
 }
 
 // TestHardToReach: who has a listener for nodes only is warned of nothing.

@@ -172,7 +172,7 @@ func (r Rules) updateFeature(image *metadata.Image, u FeatureUpdate) error {
 // unable says which other broker cannot serve a level, or nothing. One that was
 // registered before we kept what it can is not asked.
 func (r Rules) unable(image *metadata.Image, u FeatureUpdate) string {
-	for _, b := range image.Brokers() {
+	for _, b := range image.Nodes() {
 		if u.Level == 0 || b.ID == model.NodeID(r.Config.NodeID) || len(b.Features) == 0 {
 			continue
 		}

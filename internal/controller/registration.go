@@ -23,7 +23,7 @@ const DirectVersion = "barnabas.direct.version"
 
 // Supported are the features that a broker registers with.
 func Supported(b *config.Broker) []metadata.Feature {
-	out := featuresOf(append(Features(), unserved()...))
+	out := append(featuresOf(append(Features(), unserved()...)), metadata.Feature{Name: metadata.ControllerVersion, Max: 1})
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}
@@ -67,6 +67,9 @@ func (r Rules) BrokerRegistration(
 	answer.BrokerEpoch = m.BrokerEpoch
 	records := []metadata.Record{{Message: m, Version: metadata.RegisterBrokerVersion}}
 	next := &metadata.Broker{ID: model.NodeID(q.BrokerID), Fenced: true}
+	if image.Controller(next.ID) != nil { // It has got the other role, too.
+		records = append(records, unregisteredController(next.ID))
+	}
 	lost := func(t *metadata.Topic, p *metadata.Partition) bool { return !kept(image, q, old, t, p) }
 	return append(records, r.follow(image, lost, next)...), answer
 }
@@ -105,18 +108,25 @@ func refuseBroker(
 	case old != nil && old.Incarnation != q.IncarnationID && !sameDirectories(old.Directories, q.LogDirs) && heard(old.ID):
 		return wire.DuplicateBrokerRegistration
 	}
+	if c := image.Controller(model.NodeID(q.BrokerID)); c != nil && !slices.Contains(q.LogDirs, c.Incarnation) {
+		return wire.DuplicateBrokerRegistration
+	}
 	for _, b := range image.Brokers() {
 		if b.ID != model.NodeID(q.BrokerID) && slices.ContainsFunc(b.Directories, func(d model.UUID) bool { return slices.Contains(q.LogDirs, d) }) {
 			return wire.InvalidRegistration // A copied disk.
 		}
 	}
-	for name, level := range image.Features() {
-		i := slices.IndexFunc(q.Features, func(f wire.BrokerRegistrationRequestFeature) bool { return f.Name == name })
-		if i < 0 || level < q.Features[i].MinSupportedVersion || level > q.Features[i].MaxSupportedVersion {
-			return wire.UnsupportedVersion
-		}
+	if !servesAll(image, featuresIn(q)) {
+		return wire.UnsupportedVersion
 	}
 	return wire.None
+}
+
+func featuresIn(q *wire.BrokerRegistrationRequest) (out []metadata.Feature) {
+	for _, f := range q.Features {
+		out = append(out, metadata.Feature{Name: f.Name, Min: f.MinSupportedVersion, Max: f.MaxSupportedVersion})
+	}
+	return out
 }
 
 // reserved reports the ids that mean no directory (KIP-858): 0 to 99.

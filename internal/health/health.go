@@ -26,11 +26,13 @@ type Cluster struct {
 	ID         string       `json:"cluster"`
 	Controller model.NodeID `json:"controller"`
 	Nodes      []*Node      `json:"nodes"`
-	Partitions int          `json:"partitions"`
-	Leaderless int          `json:"withoutLeader"`
-	Behind     int          `json:"withTooFewInSync"`
-	Moving     int          `json:"moving"`
-	Problems   []string     `json:"problems"`
+	// Controllers only keep the metadata, and are not among Nodes. Without an active one they are not known.
+	Controllers []*Node  `json:"controllers,omitempty"`
+	Partitions  int      `json:"partitions"`
+	Leaderless  int      `json:"withoutLeader"`
+	Behind      int      `json:"withTooFewInSync"`
+	Moving      int      `json:"moving"`
+	Problems    []string `json:"problems"`
 	// Secure is the step of cluster secure that the node has taken that was asked; "" for none.
 	Secure string `json:"secure,omitempty"`
 	voters int    // Some may be no brokers.
@@ -40,13 +42,15 @@ type Cluster struct {
 type Node struct {
 	ID      model.NodeID `json:"node"`
 	Address string       `json:"address"`
-	Rack    string       `json:"rack,omitempty"`
-	Fenced  bool         `json:"fenced"`
-	Votes   bool         `json:"votes"`
-	Lag     *int64       `json:"lag"` // nil if nobody knows
-	Leads   int          `json:"leads"`
-	Copies  int          `json:"copies"`
-	Behind  int          `json:"behind"`
+	// Role is "controller" for a node that only keeps the metadata, else "".
+	Role   string `json:"role,omitempty"`
+	Rack   string `json:"rack,omitempty"`
+	Fenced bool   `json:"fenced"`
+	Votes  bool   `json:"votes"`
+	Lag    *int64 `json:"lag"` // nil if nobody knows
+	Leads  int    `json:"leads"`
+	Copies int    `json:"copies"`
+	Behind int    `json:"behind"`
 	// Chains has how many copies are in chains, nil if the cluster has none.
 	Chains *Roles `json:"chains,omitempty"`
 	// Drained nodes get no copies.
@@ -198,11 +202,13 @@ func defaults(ctx context.Context, b cluster.Broker) (map[string][]string, error
 	return out, nil
 }
 
-// Node returns a node, or one without anything: it is gone, or keeps the metadata only.
+// Node returns a node, or one without anything: it is gone.
 func (h *Cluster) Node(id int32) *Node {
-	for _, n := range h.Nodes {
-		if n.ID == model.NodeID(id) {
-			return n
+	for _, of := range [][]*Node{h.Nodes, h.Controllers} {
+		for _, n := range of {
+			if n.ID == model.NodeID(id) {
+				return n
+			}
 		}
 	}
 	return &Node{}
@@ -264,7 +270,7 @@ func (h *Cluster) askMoving(ctx context.Context, b cluster.Broker) error {
 
 // askQuorum finds out who keeps the metadata log.
 func (h *Cluster) askQuorum(ctx context.Context, b cluster.Broker) error {
-	p, err := Quorum(ctx, b)
+	p, err := h.Quorum(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -282,8 +288,8 @@ func (h *Cluster) askQuorum(ctx context.Context, b cluster.Broker) error {
 	return nil
 }
 
-// Quorum asks who has the metadata log.
-func Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorumResponsePartitionData, error) {
+// Quorum asks who has the metadata log. Who is there for that and not among h.Nodes becomes one of h.Controllers.
+func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorumResponsePartitionData, error) {
 	q := wire.NewDescribeQuorumRequest()
 	t := wire.Extend(&q.Topics)
 	t.TopicName = "__cluster_metadata"
@@ -298,7 +304,32 @@ func Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorumResponse
 	if err != nil {
 		return nil, err
 	}
+	h.findControllers(r)
 	return &r.Topics[0].Partitions[0], nil
+}
+
+// silence is after how long without a fetch a controller is away: it sends two in a second, and
+// no heartbeats.
+const silence = 3 * time.Second
+
+// findControllers notes the nodes of the quorum that are no brokers.
+func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
+	p := &r.Topics[0].Partitions[0]
+	fetched := map[int32]int64{}
+	for _, v := range slices.Concat(p.CurrentVoters, p.Observers) {
+		fetched[v.ReplicaID] = max(fetched[v.ReplicaID], v.LastFetchTimestamp)
+	}
+	h.Controllers = nil
+	for _, x := range r.Nodes {
+		if len(x.Listeners) == 0 || h.Node(x.NodeID).Address != "" {
+			continue
+		}
+		h.Controllers = append(h.Controllers, &Node{
+			ID: model.NodeID(x.NodeID), Address: net.JoinHostPort(x.Listeners[0].Host, strconv.Itoa(int(x.Listeners[0].Port))), Role: "controller",
+			Fenced: fetched[p.LeaderID]-fetched[x.NodeID] > silence.Milliseconds(), // By the leader's clock alone.
+		})
+	}
+	slices.SortFunc(h.Controllers, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })
 }
 
 // count gives the partitions of a topic to the nodes that have them.
@@ -378,11 +409,15 @@ func (h *Cluster) judge() {
 		}
 	}
 	say(h.Controller < 0, "no controller answers: nothing is decided until most of the nodes that vote are up")
-	for _, n := range h.Nodes {
+	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
 		say(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
 		say(n.Fenced && n.Maintenance != nil, "node %d is away for maintenance", n.ID)
 	}
-	say(h.Controller >= 0 && len(h.Nodes) >= 3 && h.voters < 3, "the metadata depends on %s; others take part within seconds", plural(h.voters, "node"))
+	able := len(h.Controllers) // To vote. Brokers beside controllers do not, as a rule.
+	if able == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
+		able += len(h.Nodes)
+	}
+	say(h.Controller >= 0 && able >= 3 && h.voters < 3, "the metadata depends on %s; others take part within seconds", plural(h.voters, "node"))
 	say(h.Secure != "" && !h.IsSecured(), "cluster secure has come as far as %q: run it again", h.Secure)
 	say(h.Leaderless > 0, "%s without a leader", plural(h.Leaderless, "partition"))
 	say(h.Behind > 0, "%s with fewer copies in sync than it has", plural(h.Behind, "partition"))

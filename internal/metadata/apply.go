@@ -95,8 +95,9 @@ func (b *builder) apply(offset model.Offset, r Record, created model.Offset) err
 	case *wire.RemoveDelegationTokenRecord:
 		b.forgetToken(m.TokenID)
 	case *wire.RegisterControllerRecord:
+		b.registerController(offset, r, m)
+	case *wire.UnregisterControllerRecord:
 		b.forgetController(m.ControllerID)
-		b.carry(r)
 	default:
 		b.carry(r)
 	}
@@ -369,15 +370,6 @@ func (b *builder) carry(r Record) {
 	if m, v, err := wire.ReadMetadataRecord(raw); err == nil {
 		b.others = append(b.others, Record{m, v})
 	}
-}
-
-// forgetController drops what a controller of Kafka's said in an earlier life.
-func (b *builder) forgetController(id int32) {
-	b.others = slices.DeleteFunc(slices.Clone(b.others), func(r Record) bool {
-		m, ok := r.Message.(*wire.RegisterControllerRecord)
-		return ok && m.ControllerID == id
-	})
-	b.ownOthers = true
 }
 
 func nodes(ids []int32) []model.NodeID {

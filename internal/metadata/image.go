@@ -125,6 +125,8 @@ type Image struct {
 	// others are records that are looked at one by one (SCRAM credentials), or that we do not
 	// act on. They are carried on in order, so that nothing is lost in a snapshot.
 	others []Record
+	// controllers are those of ours. Their records are among the others.
+	controllers map[model.NodeID]*Broker
 }
 
 // degree of the trees: nodes of this size make a clone of a large image cheap.
@@ -145,6 +147,8 @@ func Empty() *Image {
 		quotas:   btree.NewG(degree, lessQuota),
 		brokers:  map[model.NodeID]*Broker{},
 		features: map[string]int16{},
+
+		controllers: map[model.NodeID]*Broker{},
 	}
 }
 

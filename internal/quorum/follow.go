@@ -51,7 +51,7 @@ func (q *Quorum) send(ctx context.Context, r raft.Request) {
 	}
 }
 
-// anybody is the address of a node that may know who leads: a seed, or a broker that
+// anybody is the address of a node that may know who leads: a seed, or one that
 // this node has heard of.
 func (q *Quorum) anybody() string {
 	listener := ""
@@ -62,7 +62,7 @@ func (q *Quorum) anybody() string {
 	if q.opts.Seeds != nil {
 		known = slices.Clone(q.opts.Seeds())
 	}
-	for _, b := range q.orHints(q.given).Brokers() {
+	for _, b := range q.orHints(q.given).Nodes() {
 		if len(b.Endpoints) == 0 || b.ID == q.opts.Self {
 			continue
 		}
@@ -311,6 +311,8 @@ func (q *Quorum) tend(ctx context.Context) error {
 	var message wire.Request = q.addRequest(me)
 	if q.raft.IsVoter(q.me) {
 		message = q.updateRequest(me)
+	} else if !q.opts.MayVote(q.me.ID) {
+		return nil
 	}
 	q.asking.Go(func() {
 		asking, cancel := context.WithTimeout(ctx, tendEvery)

@@ -69,6 +69,9 @@ type Options struct {
 	Founders []raft.Voter
 	// Observer says that this node never votes.
 	Observer bool
+	// MayVote reports whether a node may get a vote that has none, this one or another; nil is
+	// all. It must not wait.
+	MayVote func(model.NodeID) bool
 	// Endpoint is where other nodes reach this one; nil is nowhere.
 	Endpoint func() (listener, host string, port uint16)
 	// ElectionTimeout and FetchTimeout are Kafka's controller.quorum.election.timeout.ms
@@ -84,6 +87,9 @@ func (o *Options) fill() {
 	}
 	if o.FetchTimeout <= 0 {
 		o.FetchTimeout = 2 * time.Second
+	}
+	if o.MayVote == nil {
+		o.MayVote = func(model.NodeID) bool { return true }
 	}
 	if o.Random == nil {
 		o.Random = rand.NewPCG(rand.Uint64(), rand.Uint64())

@@ -41,7 +41,7 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 		return nil, ErrMajority
 	}
 	me := raft.Voter{Replica: q.me}
-	if b := image.Broker(q.me.ID); b != nil {
+	if b := image.Node(q.me.ID); b != nil {
 		for _, e := range b.Endpoints {
 			me.Endpoints = append(me.Endpoints, raft.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
 		}
@@ -70,6 +70,10 @@ func renewed(records []metadata.Record, self int32, lost []model.NodeID) (out []
 				continue
 			}
 			m.Fenced = m.BrokerID != self
+		case *wire.RegisterControllerRecord:
+			if isLost(m.ControllerID) {
+				continue
+			}
 		case *wire.PartitionRecord:
 			m.LeaderEpoch += ahead
 			m.PartitionEpoch += ahead

@@ -113,6 +113,9 @@ func (q *Quorum) wants(v raft.Voter) (bool, error) {
 		q.preferred = v.Replica
 		return q.raft.IsVoter(v.Replica), q.steer()
 	}
+	if !q.raft.IsVoter(v.Replica) && !q.opts.MayVote(v.ID) {
+		return false, nil
+	}
 	q.wishes = slices.DeleteFunc(q.wishes, func(w wish) bool { return w.voter.ID == v.ID || now.Sub(w.at) > wishFor })
 	if len(q.wishes) < maxWishes || v.Replica == q.preferred {
 		q.wishes = append(q.wishes, wish{v, now})

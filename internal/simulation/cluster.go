@@ -21,7 +21,8 @@ type Cluster struct {
 	net     *network
 	nodes   []*node
 	writers []*writer
-	seeds   []string // Addresses of the nodes.
+	seeds   []string // Addresses of the brokers, which are the first of nodes.
+	voters  int      // How many nodes are to vote; 0 is all.
 }
 
 // NewCluster starts so many nodes that know each other.
@@ -97,7 +98,7 @@ func (w *writer) work(done <-chan struct{}) error {
 // sync again: sessions end, elections are held, logs are copied.
 const healing = 2 * time.Minute
 
-// Settle returns when every node votes, and says that all copies of all topics are in
+// Settle returns when every node votes that is to, and says that all copies of all topics are in
 // sync.
 func (c *Cluster) Settle() error {
 	began := time.Now()
@@ -119,7 +120,7 @@ func (c *Cluster) inSync() error {
 		if err != nil {
 			return fmt.Errorf("quorum: %w", err)
 		}
-		if len(q.CurrentVoters) != len(c.nodes) {
+		if len(q.CurrentVoters) != cmp.Or(c.voters, len(c.nodes)) {
 			return fmt.Errorf("%d voters", len(q.CurrentVoters))
 		}
 		for _, at := range c.seeds {
@@ -127,7 +128,7 @@ func (c *Cluster) inSync() error {
 			if err != nil {
 				return fmt.Errorf("%s: %s: %w", at, w.topic, err)
 			}
-			if err := isWhole(m, len(c.nodes), len(w.parts)); err != nil {
+			if err := isWhole(m, len(c.seeds), len(w.parts)); err != nil {
 				return fmt.Errorf("%s: %w", at, err)
 			}
 			if err := w.checkOthers(at); err != nil {

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -108,80 +107,84 @@ func (w *writer) newest(at string) int64 {
 func TestCommandsHaveAnOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
-		if err = cmp.Or(err, c.AddWriter(1), c.Settle()); err != nil {
-			t.Fatal(err)
-		}
-		began := time.Now()
-		var mu sync.Mutex // Guards history.
-		var history []porcupine.Operation
-		var working sync.WaitGroup
-		for id := range 6 {
-			working.Go(func() {
-				w := newWriter(c.net, 10+id, rand.New(rand.NewPCG(uint64(id), 13)), c.seeds)
-				defer w.close()
-				for range 40 {
-					in := command{fmt.Sprint("topic-", w.rng.IntN(3)), w.rng.IntN(2) == 0}
-					call := time.Since(began)
-					out := w.order(in)
-					back := time.Since(began)
-					if out == unheard {
-						back = 24 * time.Hour
-					}
-					mu.Lock()
-					history = append(history, porcupine.Operation{ClientId: id, Input: in, Call: int64(call), Output: out, Return: int64(back)})
-					mu.Unlock()
-					if out == unheard { // A client has one command at a time.
-						id += 100
-					}
-					time.Sleep(time.Duration(w.rng.IntN(500)) * time.Millisecond)
-				}
-			})
-		}
+		must(t, err)
+		commandInOrder(t, c)
+	})
+	withApart(t, 3, 3, commandInOrder)
+}
+
+func commandInOrder(t *testing.T, c *Cluster) {
+	must(t, c.AddWriter(1), c.Settle())
+	began := time.Now()
+	var mu sync.Mutex // Guards history.
+	var history []porcupine.Operation
+	var working sync.WaitGroup
+	for id := range 6 {
 		working.Go(func() {
-			w := newWriter(c.net, 20, rand.New(rand.NewPCG(1, 14)), c.seeds)
+			w := newWriter(c.net, 10+id, rand.New(rand.NewPCG(uint64(id), 13)), c.seeds)
 			defer w.close()
-			known := map[string]int64{}
-			for time.Since(began) < 20*time.Second {
-				at := w.anybody()
-				switch now := w.newest(at); {
-				case now == 0:
-					known[at] = 0 // It may be another life.
-				case now < known[at]:
-					t.Errorf("%s knew of %d, and now of %d", at, known[at], now)
-				default:
-					known[at] = now
+			for range 40 {
+				in := command{fmt.Sprint("topic-", w.rng.IntN(3)), w.rng.IntN(2) == 0}
+				call := time.Since(began)
+				out := w.order(in)
+				back := time.Since(began)
+				if out == unheard {
+					back = 24 * time.Hour
 				}
-				time.Sleep(20 * time.Millisecond)
+				mu.Lock()
+				history = append(history, porcupine.Operation{ClientId: id, Input: in, Call: int64(call), Output: out, Return: int64(back)})
+				mu.Unlock()
+				if out == unheard { // A client has one command at a time.
+					id += 100
+				}
+				time.Sleep(time.Duration(w.rng.IntN(500)) * time.Millisecond)
 			}
 		})
-		for range 2 {
-			time.Sleep(4 * time.Second)
-			n, err := c.controller(c.writers[0])
-			if err != nil {
-				t.Fatal(err)
+	}
+	working.Go(func() {
+		w := newWriter(c.net, 20, rand.New(rand.NewPCG(1, 14)), c.seeds)
+		defer w.close()
+		known := map[string]int64{}
+		for time.Since(began) < 20*time.Second {
+			at := w.anybody()
+			switch now := w.newest(at); {
+			case now == 0:
+				known[at] = 0 // It may be another life.
+			case now < known[at]:
+				t.Errorf("%s knew of %d, and now of %d", at, known[at], now)
+			default:
+				known[at] = now
 			}
-			n.crash(kill, 1)
-			time.Sleep(3 * time.Second)
-			n.start(1)
-			if err := n.await(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		working.Wait()
-		heard := 0
-		for _, o := range history {
-			if o.Output != unheard {
-				heard++
-			}
-		}
-		if heard < len(history)/2 {
-			t.Errorf("%d of %d commands were answered", heard, len(history))
-		}
-		if !porcupine.CheckOperations(topics(), history) {
-			t.Errorf("no order explains what %d commands were answered", len(history))
-		}
-		if err := c.Stop(); err != nil {
-			t.Error(err)
+			time.Sleep(20 * time.Millisecond)
 		}
 	})
+	for range 2 {
+		time.Sleep(4 * time.Second)
+		n, err := c.controller(c.writers[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.crash(kill, 1)
+		time.Sleep(3 * time.Second)
+		n.start(1)
+		if err := n.await(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	working.Wait()
+	heard := 0
+	for _, o := range history {
+		if o.Output != unheard {
+			heard++
+		}
+	}
+	if heard < len(history)/2 {
+		t.Errorf("%d of %d commands were answered", heard, len(history))
+	}
+	if !porcupine.CheckOperations(topics(), history) {
+		t.Errorf("no order explains what %d commands were answered", len(history))
+	}
+	if err := c.Stop(); err != nil {
+		t.Error(err)
+	}
 }

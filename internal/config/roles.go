@@ -1,0 +1,28 @@
+package config
+
+import (
+	"cmp"
+	"slices"
+)
+
+// fillControllerListener finds the listener by which a node that only keeps the metadata calls brokers. As in Kafka's
+// controller.properties it need not have that one itself. Where it cannot call there, it knows no way to them.
+func (b *Broker) fillControllerListener() error {
+	if len(b.Listeners) > 0 {
+		listeners, _ := b.value("listeners")
+		return invalid("listeners", listeners.String(), "with process.roles=controller it must only contain those of controller.listener.names: take out "+b.Listeners[0].Name)
+	}
+	name, _ := b.value("inter.broker.listener.name")
+	protocol, _ := b.value("security.inter.broker.protocol")
+	protocols, _ := b.protocols() // They were checked.
+	l := Listener{Name: cmp.Or(name.text, protocol.text)}
+	l.Protocol = protocols[l.Name]
+	b.Cluster.Listener = b.NodeDoors[0].Name
+	if b.checkCall(l) == nil && !slices.ContainsFunc(b.NodeDoors, func(d Listener) bool { return d.Name == l.Name }) {
+		b.Cluster.Listener, b.Cluster.Remote = l.Name, &l
+	}
+	return nil
+}
+
+// NeedsNodeDoors reports whether the node is of no use without the listeners of controller.listener.names.
+func (c *Cluster) NeedsNodeDoors() bool { return c.Joins() || c.ControllerOnly }

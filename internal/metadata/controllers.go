@@ -1,0 +1,62 @@
+package metadata
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// ControllerVersion is a feature of ours that a node registers if it knows nodes that only keep
+// the metadata (process.roles=controller). It tells those from Kafka's controllers, which are
+// registered whatever else they are, and stay so when they have left.
+const ControllerVersion = "barnabas.controller.version"
+
+// Controller returns a node of ours that only keeps the metadata, or nil. It is no broker, and
+// shares the type for what all nodes have: ID, Endpoints, Features. Its Epoch is another with each
+// registration; its Incarnation is the id of its metadata directory.
+func (i *Image) Controller(id model.NodeID) *Broker { return i.controllers[id] }
+
+// HasControllers reports whether some nodes of ours only keep the metadata.
+func (i *Image) HasControllers() bool { return len(i.controllers) > 0 }
+
+// Node returns a broker or a controller, or nil.
+func (i *Image) Node(id model.NodeID) *Broker { return cmp.Or(i.controllers[id], i.brokers[id]) }
+
+// Nodes returns the brokers and the controllers in the order of their ids.
+func (i *Image) Nodes() []*Broker {
+	all := maps.Clone(i.brokers)
+	maps.Copy(all, i.controllers)
+	return slices.SortedFunc(maps.Values(all), func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// registerController takes note of a controller, ours or Kafka's.
+func (b *builder) registerController(offset model.Offset, r Record, m *wire.RegisterControllerRecord) {
+	b.forgetController(m.ControllerID)
+	b.carry(r)
+	n := &Broker{ID: model.NodeID(m.ControllerID), Epoch: int64(offset), Incarnation: m.IncarnationID}
+	for _, e := range m.EndPoints {
+		n.Endpoints = append(n.Endpoints, Endpoint{strings.Clone(e.Name), strings.Clone(e.Host), e.Port, e.SecurityProtocol})
+	}
+	for _, f := range m.Features {
+		n.Features = append(n.Features, Feature{strings.Clone(f.Name), f.MinSupportedVersion, f.MaxSupportedVersion})
+	}
+	if n.Supports(ControllerVersion) {
+		b.controllers[n.ID] = n
+	}
+}
+
+// forgetController drops what a controller said in an earlier life, and leaves the builder
+// with controllers of its own.
+func (b *builder) forgetController(id int32) {
+	b.others = slices.DeleteFunc(slices.Clone(b.others), func(r Record) bool {
+		m, ok := r.Message.(*wire.RegisterControllerRecord)
+		return ok && m.ControllerID == id
+	})
+	b.ownOthers = true
+	b.controllers = maps.Clone(b.controllers)
+	delete(b.controllers, model.NodeID(id))
+}
