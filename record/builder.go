@@ -223,8 +223,9 @@ func (b Batch) renumber(payload []byte) ([]byte, error) {
 		return payload, nil
 	}
 	out := make([]byte, 0, len(payload))
+	var room headerRoom
 	for i := range b.Count() {
-		r, rest, err := b.cut(payload)
+		r, rest, err := b.cut(payload, &room, int(b.Count()-i))
 		if err != nil {
 			return nil, err
 		}

@@ -50,6 +50,38 @@ type Reader struct {
 	batch Batch
 	data  []byte
 	left  int32
+	room  headerRoom
+}
+
+// headerRoom saves the records of a batch an allocation for their list of headers, and one for each key: most
+// have the keys of the record before them.
+type headerRoom struct {
+	free []Header
+	keys [8]string // of the record before, by their places
+}
+
+// headersAtOnce is for how many headers memory is taken at a time, 5 KiB: a record that is held keeps all of it.
+const headersAtOnce = 128
+
+// list returns n headers; so many records are still to come that may want as many.
+func (h *headerRoom) list(n, records int) []Header {
+	if len(h.free) < n {
+		h.free = make([]Header, n*max(1, min(records, headersAtOnce/n)))
+	}
+	list := h.free[:n:n]
+	h.free = h.free[n:]
+	return list
+}
+
+// key is that of a record's header i.
+func (h *headerRoom) key(i int, key []byte) string {
+	if i >= len(h.keys) {
+		return string(key)
+	}
+	if h.keys[i] != string(key) {
+		h.keys[i] = string(key)
+	}
+	return h.keys[i]
 }
 
 // Reader begins with the first record; limit and memory are those of [Batch.Records].
@@ -63,7 +95,7 @@ func (b Batch) Reader(limit int) (Reader, error) {
 		data = append([]byte(nil), buf.Bytes()...)
 		buf.Release()
 	}
-	return Reader{b, data, b.Count()}, nil
+	return Reader{batch: b, data: data, left: b.Count()}, nil
 }
 
 // Next returns the next record, and io.EOF behind the last one.
@@ -74,7 +106,7 @@ func (r *Reader) Next() (Record, error) {
 		}
 		return Record{}, io.EOF
 	}
-	rec, rest, err := r.batch.cut(r.data)
+	rec, rest, err := r.batch.cut(r.data, &r.room, int(r.left))
 	if err != nil {
 		return Record{}, err
 	}
@@ -83,8 +115,8 @@ func (r *Reader) Next() (Record, error) {
 	return rec, nil
 }
 
-// cut reads the first record of data.
-func (b Batch) cut(data []byte) (r Record, rest []byte, err error) {
+// cut reads the first of so many records in data.
+func (b Batch) cut(data []byte, room *headerRoom, records int) (r Record, rest []byte, err error) {
 	u, p := uvarint(data, 0)
 	size := unzigzag(u)
 	if p == invalid {
@@ -100,7 +132,7 @@ func (b Batch) cut(data []byte) (r Record, rest []byte, err error) {
 	r.Value, p = field(body, p)
 	n, p := uvarint(body, p)
 	if n != 0 {
-		r.Headers, p = headers(body, p, unzigzag(n))
+		r.Headers, p = room.read(body, p, unzigzag(n), records)
 	}
 	if p != len(body) {
 		return Record{}, nil, badBody(size, p, start, len(body))
@@ -127,19 +159,19 @@ func field(body []byte, p int) ([]byte, int) {
 	return body[p:end:end], end
 }
 
-func headers(body []byte, p int, n int32) ([]Header, int) {
+func (h *headerRoom) read(body []byte, p int, n int32, records int) ([]Header, int) {
 	// Each header takes two bytes at least: a count cannot cost more memory
-	// than some twenty times the bytes that it came in.
-	if p > len(body) || n < 0 || int(n) > (len(body)-p)/2 {
+	// than some twenty times the bytes that it came in, or headersAtOnce.
+	if p > len(body) || n <= 0 || int(n) > (len(body)-p)/2 {
 		return nil, invalid
 	}
-	hs := make([]Header, n)
+	hs := h.list(int(n), records)
 	for i := range hs {
 		var key []byte
 		if key, p = field(body, p); key == nil {
 			return nil, invalid
 		}
-		hs[i].Key = string(key)
+		hs[i].Key = h.key(i, key)
 		if hs[i].Value, p = field(body, p); p == invalid {
 			return nil, invalid
 		}
