@@ -57,7 +57,7 @@ func Retriable(err error) bool {
 const RetryPause = 100 * time.Millisecond
 
 // Retry calls f until it succeeds, fails for good or ctx ends. It returns the last failure,
-// not only that time is up.
+// not only that time is up: [errors.Is] finds both in it.
 func Retry(ctx context.Context, f func() error) error {
 	for {
 		err := f()
@@ -66,8 +66,16 @@ func Retry(ctx context.Context, f func() error) error {
 		}
 		select {
 		case <-ctx.Done():
-			return err
+			return &givenUp{err, context.Cause(ctx)}
 		case <-time.After(RetryPause):
 		}
 	}
 }
+
+// givenUp is the last failure before a context ended. It reads as that failure, which is what
+// people can do something about.
+type givenUp struct{ last, cause error }
+
+func (e *givenUp) Error() string        { return e.last.Error() }
+func (e *givenUp) Unwrap() error        { return e.last }
+func (e *givenUp) Is(target error) bool { return errors.Is(e.cause, target) }

@@ -1,0 +1,26 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Who gives up hears what was in the way, and can tell that it was its own context that ended.
+func TestRetryGivenUp(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	err := cluster.Retry(ctx, func() error {
+		cancel()
+		return wire.LeaderNotAvailable
+	})
+	if !errors.Is(err, wire.LeaderNotAvailable) || !errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("%#v", err)
+	}
+	if err.Error() != wire.LeaderNotAvailable.Error() {
+		t.Errorf("it says %q", err)
+	}
+}
