@@ -18,6 +18,8 @@ type consumerMember struct {
 	// claiming is true from when the broker is told what the member has, until it answers:
 	// what was not told may be given to others.
 	claiming bool
+	// knocked says that a heartbeat with which it joins had no answer: the group may count it in.
+	knocked bool
 	// knowAt is when to look again for topics of which only the id is known.
 	knowAt time.Time
 	// unreleased is since when another member is thought to have the instance id.
@@ -87,7 +89,7 @@ func (m *Member) ownedByID() []wire.ConsumerGroupHeartbeatRequestTopicPartitions
 
 // leave is how a member says goodbye in its protocol, nil if nobody has to know.
 func (m *Member) leave() wire.Request {
-	if m.state == out && m.epoch <= 0 && (m.id == "" || m.consumer) {
+	if m.state == out && m.epoch <= 0 && (m.id == "" || m.consumer && !m.knocked) {
 		return nil
 	}
 	if !m.consumer {
@@ -103,6 +105,7 @@ func (m *Member) leave() wire.Request {
 
 // heard takes the answer to a heartbeat of the consumer protocol.
 func (m *Member) heard(now time.Time, r *wire.ConsumerGroupHeartbeatResponse) {
+	m.knocked = m.knocked && wire.ErrorCode(r.ErrorCode) != wire.None
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 	case wire.UnsupportedVersion, wire.GroupIDNotFound, wire.InconsistentGroupProtocol:

@@ -439,6 +439,7 @@ func (m *Member) unanswered(now time.Time, err error) {
 	case errors.As(err, &code):
 		m.refuse(now, code, nil)
 	default:
+		m.knocked = m.consumer && m.epoch == epochJoin
 		m.pause(now, err)
 	}
 }

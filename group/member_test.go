@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -123,5 +124,23 @@ func TestCommitRefused(t *testing.T) {
 	m.Changed(c)
 	if q, ok := m.Next(now).Request.(*wire.JoinGroupRequest); !ok || q.MemberID != "" {
 		t.Errorf("then it asks %+v", q)
+	}
+}
+
+// A member that leaves while its first heartbeat has no answer says goodbye: the group may have given it
+// partitions, which would wait for its session to end.
+func TestLeaveWhileJoining(t *testing.T) {
+	now := time.Unix(1_700_000_000, 0)
+	m := New(Options{Group: "g", ID: "a"}, now)
+	m.Subscribe([]string{"t"})
+	m.Poll(now, true)
+	m.Next(now)
+	m.Leave()
+	m.Answer(now, nil, context.Canceled)
+	if q, ok := m.Next(now).Request.(*wire.ConsumerGroupHeartbeatRequest); !ok || q.MemberID != "a" || q.MemberEpoch != epochLeave {
+		t.Fatalf("it leaves with %+v", q)
+	}
+	if m.Answer(now, nil, context.Canceled); !m.Gone() {
+		t.Error("it stays until somebody hears it")
 	}
 }
