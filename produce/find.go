@@ -110,12 +110,29 @@ func (p *Producer) prepare(lanes []*lane) {
 			p.cluster.Forget(l.t.name)
 		}
 	}
+	var topics []*topic
+	of := map[*topic][]*lane{}
 	for _, l := range lanes {
-		b, err := p.cluster.Leader(ctx, l.t.name, l.index)
-		var t cluster.Topic
-		if err == nil {
-			t, err = p.cluster.Topic(ctx, l.t.name)
+		if of[l.t] == nil {
+			topics = append(topics, l.t)
 		}
+		of[l.t] = append(of[l.t], l)
+	}
+	for _, t := range topics {
+		p.route(ctx, t.name, of[t])
+	}
+}
+
+// route gives the lanes of one topic to their leaders. The topic comes first: where it is not to be had,
+// each of thousands of partitions would ask for it again.
+func (p *Producer) route(ctx context.Context, name string, lanes []*lane) {
+	t, err := p.cluster.Topic(ctx, name)
+	if err != nil {
+		p.putOff(lanes, err)
+		return
+	}
+	for _, l := range lanes {
+		b, err := p.cluster.Leader(ctx, name, l.index)
 		if err != nil {
 			p.putOff([]*lane{l}, err)
 			continue

@@ -83,7 +83,7 @@ func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, erro
 		}
 		select {
 		case <-ctx.Done():
-			return t, err
+			return t, fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		case <-time.After(cluster.RetryPause):
 		}
 	}

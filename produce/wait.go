@@ -145,7 +145,7 @@ func (p *Producer) whyLocked(ctx context.Context) error {
 
 // Close sends what is left and waits for the outcomes as long as ctx allows; what has none
 // then fails with [ErrClosed], though it may be stored. An open transaction is left to be
-// aborted by the broker. After Close no goroutine of the producer is left.
+// aborted by the broker. After Close no goroutine of the producer is left, and no buffer.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	first := !p.mu.closing
@@ -165,6 +165,7 @@ func (p *Producer) Close(ctx context.Context) error {
 			l.giveUpLocked(ErrClosed)
 		}
 	}
+	p.mu.spare, p.mu.record = nil, cluster.Record{}
 	p.mu.Unlock()
 	p.tell()
 	return errors.Join(err, p.Flush(context.WithoutCancel(ctx))) // Until somebody else has told the last outcome.

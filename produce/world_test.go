@@ -42,6 +42,7 @@ type world struct {
 	leaders []int // of partitions
 	logs    []*partition
 	ids     int64
+	seen    func(records []byte) // is shown the producer's own memory, if it is not nil
 }
 
 type partition struct {
@@ -122,6 +123,9 @@ func (b *broker) Send(ctx context.Context, req wire.Request, done func(wire.Resp
 	}
 	answer := b.newID
 	if p, ok := req.(*wire.ProduceRequest); ok {
+		if b.w.seen != nil {
+			b.w.seen(p.TopicData[0].PartitionData[0].Records)
+		}
 		p = copied(p) // The producer may use it again.
 		answer = func() wire.Response { return b.produce(p) }
 	}
