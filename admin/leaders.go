@@ -67,7 +67,12 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 		}
 		wanted = again
 		select {
-		case <-ctx.Done():
+		case <-ctx.Done(): // Another round would say only that.
+			for _, p := range again {
+				e := refused[p]
+				failed = append(failed, &Error{e.Node, e.Of, fmt.Errorf("%w: %w", context.Cause(ctx), e.Err)})
+			}
+			return failed
 		case <-time.After(cluster.RetryPause):
 		}
 	}

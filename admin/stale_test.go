@@ -122,6 +122,38 @@ func TestLeaderIsUnknown(t *testing.T) {
 	})
 }
 
+// refuser is a broker that names itself as leader, and then says that it is none.
+type refuser struct{ heir }
+
+func (r refuser) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if req.Key() != wire.DescribeProducersKey {
+		return r.heir.Do(ctx, req)
+	}
+	resp := wire.NewDescribeProducersResponse()
+	t := wire.Extend(&resp.Topics)
+	t.Name = "letters"
+	wire.Extend(&t.Partitions).ErrorCode = int16(wire.NotLeaderOrFollower)
+	return resp, nil
+}
+
+// When time is up the error still says which node refused which partition, and why.
+func TestRefusedUntilTimeIsUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := admin.New(cluster.New([]string{"castle:1"}, func(string) cluster.Conn { return refuser{heir{1, new(int32(1))}} }))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*cluster.RetryPause/2)
+		defer cancel()
+		_, err := a.Producers(ctx, model.Partition{Topic: "letters"})
+		e := new(admin.Error)
+		if !errors.As(err, &e) || e.Node != 1 || e.Of != "letters-0" || !errors.Is(err, wire.NotLeaderOrFollower) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("%v", err)
+		}
+	})
+}
+
 // A node dies while all are asked. The others tell what it had.
 func TestNodeDiesWhenAsked(t *testing.T) {
 	t.Parallel()
