@@ -55,7 +55,7 @@ func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record)
 		at := model.Partition{Topic: r.Topic, Index: r.Partition}
 		if p := c.mu.partitions[at]; p == nil || r.Offset < p.floor || r.Offset >= p.position {
 			strange = fmt.Errorf("%w: %s, of which the record at %d was", ErrNotAssigned, at, r.Offset)
-		} else if r.Offset >= to[p].Offset && r.Offset >= p.kept { // What is committed further on stays so.
+		} else if r.Offset >= to[p].Offset && r.Offset >= p.kept {
 			to[p] = Committed{r.Offset + 1, r.Epoch}
 		}
 	}
@@ -64,7 +64,12 @@ func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record)
 		return strange
 	}
 	held := slices.SortedFunc(maps.Keys(to), func(a, b *partition) int { return compare(a.Partition, b.Partition) })
-	return errors.Join(strange, c.commit(ctx, func(p *partition) Committed { return to[p] }, held))
+	return errors.Join(strange, c.commit(ctx, func(p *partition) Committed {
+		if to[p].Offset < p.kept { // What is committed further on stays so, also if that came while we waited.
+			return Committed{model.NoOffset, model.NoEpoch}
+		}
+		return to[p]
+	}, held))
 }
 
 // commitDone commits what was finished of some partitions, of all if there is no list.
@@ -77,7 +82,8 @@ func (c *Consumer) commitDone(ctx context.Context, list []model.Partition) error
 func (c *Consumer) held(list []model.Partition) []*partition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.DeleteFunc(c.sorted(), func(p *partition) bool { return list != nil && !slices.Contains(list, p.Partition) })
+	wanted := setOf(list)
+	return slices.DeleteFunc(slices.Clone(c.sorted()), func(p *partition) bool { return list != nil && !wanted[p.Partition] })
 }
 
 // commitOften commits what was finished, as long as ctx lasts.

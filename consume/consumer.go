@@ -38,6 +38,7 @@ type Consumer struct {
 		sync.Mutex
 		started, closed bool
 		partitions      map[model.Partition]*partition
+		order           []*partition // The same, sorted; nil after a change.
 		ids             map[model.TopicID]string
 		sources         map[cluster.Broker]*source
 		queue           []*chunk
@@ -137,10 +138,11 @@ func (c *Consumer) begin() error {
 // Without an error there is at least one record. When ctx ends, the error wraps its cause and
 // says what is in the way, if something is.
 func (c *Consumer) Poll(ctx context.Context) ([]cluster.Record, error) {
-	return c.poll(ctx, c.opts.MaxRecords)
+	return c.poll(ctx, c.opts.MaxRecords, nil)
 }
 
-func (c *Consumer) poll(ctx context.Context, most int) ([]cluster.Record, error) {
+// poll appends to room, if there is any.
+func (c *Consumer) poll(ctx context.Context, most int, room []cluster.Record) ([]cluster.Record, error) {
 	if err := acquire(ctx, c.turn); err != nil {
 		return nil, err
 	}
@@ -158,7 +160,7 @@ func (c *Consumer) poll(ctx context.Context, most int) ([]cluster.Record, error)
 		if err := c.rebalance(ctx); err != nil {
 			return nil, err
 		}
-		records, err := c.take(most)
+		records, err := c.take(most, room)
 		if len(records) > 0 {
 			for _, o := range c.opts.Observers {
 				o.Given(records)
@@ -181,8 +183,12 @@ func (c *Consumer) poll(ctx context.Context, most int) ([]cluster.Record, error)
 // the loop if that is not wanted. The loop ends where [Consumer.StopAt] says.
 func (c *Consumer) Records(ctx context.Context) iter.Seq2[cluster.Record, error] {
 	return func(yield func(cluster.Record, error) bool) {
+		var room []cluster.Record
+		if len(c.opts.Observers) == 0 { // They may keep the list that they are shown.
+			room = make([]cluster.Record, 0, 1)
+		}
 		for {
-			records, err := c.poll(ctx, 1)
+			records, err := c.poll(ctx, 1, room)
 			switch {
 			case err == io.EOF:
 				return
@@ -221,14 +227,18 @@ func (c *Consumer) Again() {
 func (c *Consumer) finish() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.finishLocked()
+}
+
+func (c *Consumer) finishLocked() {
 	for _, p := range c.mu.given {
 		p.done, p.doneAt, p.given = p.position, p.epoch, false
 	}
 	c.mu.given = c.mu.given[:0]
 }
 
-// take returns what waits for the program.
-func (c *Consumer) take(most int) ([]cluster.Record, error) {
+// take appends what waits for the program.
+func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.mu.reports) > 0 {
@@ -239,7 +249,6 @@ func (c *Consumer) take(most int) ([]cluster.Record, error) {
 	if c.mu.member != nil && c.mu.member.Err() != nil {
 		return nil, c.mu.member.Err()
 	}
-	var out []cluster.Record
 	for len(c.mu.queue) > 0 && len(out) < most {
 		k := c.mu.queue[0]
 		empty, err := k.life != k.partition.life, error(nil)
@@ -262,10 +271,14 @@ func (c *Consumer) take(most int) ([]cluster.Record, error) {
 		c.mu.queue = c.mu.queue[1:]
 	}
 	c.fetch()
-	if len(out) == 0 && c.finished() {
+	if len(out) > 0 {
+		return out, nil
+	}
+	c.finishLocked() // Markers and aborted records leave nothing to do, and the next Poll may be far off.
+	if c.finished() {
 		return nil, io.EOF
 	}
-	return out, nil
+	return nil, nil
 }
 
 // waiting is how many records the next Poll can give at most.
@@ -350,14 +363,28 @@ func (c *Consumer) whyNothing(cause error) error {
 	return cause
 }
 
-// sorted are all partitions in their order.
+// sorted are all partitions in their order. The list is shared, and never changed: sorting thousands for
+// each commit and each look of the scout would cost more than reading them.
 func (c *Consumer) sorted() []*partition {
+	if c.mu.order != nil {
+		return c.mu.order
+	}
 	list := make([]*partition, 0, len(c.mu.partitions))
 	for _, p := range c.mu.partitions {
 		list = append(list, p)
 	}
 	slices.SortFunc(list, func(a, b *partition) int { return compare(a.Partition, b.Partition) })
+	c.mu.order = list
 	return list
+}
+
+// setOf is for lists that each of thousands of partitions is looked up in.
+func setOf(list []model.Partition) map[model.Partition]bool {
+	set := make(map[model.Partition]bool, len(list))
+	for _, p := range list {
+		set[p] = true
+	}
+	return set
 }
 
 func compare(a, b model.Partition) int {
@@ -367,7 +394,7 @@ func compare(a, b model.Partition) int {
 // add begins to read a partition, and drop ends it.
 func (c *Consumer) add(p *partition) {
 	p.stop = c.endOf(p.Partition)
-	c.mu.partitions[p.Partition] = p
+	c.mu.partitions[p.Partition], c.mu.order = p, nil
 	wake(c.look)
 }
 
@@ -376,13 +403,20 @@ func (c *Consumer) drop(p *partition) {
 	p.frozen = true
 	c.leaveSource(p)
 	delete(c.mu.partitions, p.Partition)
+	c.mu.order = nil
 }
 
 // Close commits what was finished, unless only Commit does, leaves the group, and ends all that the
 // consumer has begun. What the last Poll gave may not be finished: call Commit before if it is. A
-// Poll that waits returns ErrClosed. If ctx ends before that, the group is left to find out.
+// Poll that waits returns ErrClosed. If ctx ends before that, the group is left to find out. Where it has
+// ended already, as that of a program which is interrupted, all this is still given a second.
 func (c *Consumer) Close(ctx context.Context) error {
 	c.close()
+	if ctx.Err() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), farewell)
+		defer cancel()
+	}
 	if err := acquire(ctx, c.turn); err != nil { // The program is busy in one of its own functions.
 		c.end()
 		return err
@@ -404,8 +438,8 @@ func (c *Consumer) Close(ctx context.Context) error {
 // end stops what works in the background.
 func (c *Consumer) end() {
 	c.mu.Lock()
-	c.mu.closed = true
-	c.mu.Unlock()
+	c.mu.closed, c.mu.queue = true, nil
 	c.stop()
+	c.mu.Unlock()
 	c.closeSources()
 }

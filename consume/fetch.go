@@ -179,7 +179,7 @@ func (c *Consumer) abandon(s *source) {
 	})
 }
 
-// farewell is how long brokers may take to end sessions.
+// farewell is how long brokers may take for what is said in parting.
 const farewell = time.Second
 
 // endSession has a broker forget a fetch session; 0 is none. It has place for a thousand of all its
@@ -226,7 +226,9 @@ func (c *Consumer) leaveSource(p *partition) {
 func (c *Consumer) answered(s *source, r *wire.FetchResponse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.busy = false
+	if s.busy = false; c.ctx.Err() != nil { // Nobody would take the records.
+		return
+	}
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 	case wire.FetchSessionIDNotFound, wire.InvalidFetchSessionEpoch, wire.FetchSessionTopicIDError:
@@ -274,7 +276,7 @@ func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData) {
 		return
 	}
 	s := p.source
-	p.since, p.last = time.Time{}, nil
+	p.since, p.last, p.overtaken = time.Time{}, nil, false
 	p.high, p.stable = model.Offset(a.HighWatermark), model.Offset(a.LastStableOffset)
 	if a.DivergingEpoch.EndOffset >= 0 { // The log is another one than that which we read.
 		c.verify(p)
@@ -315,7 +317,7 @@ func (c *Consumer) outOfRange(p *partition) {
 		c.leaveSource(p)
 		wake(c.look)
 	case p.next != p.position: // What was fetched before is read first.
-		p.rewind()
+		p.overtaken = true
 	default:
 		p.beyond = true
 		c.verify(p)

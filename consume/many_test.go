@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // A thousand partitions have no goroutine of their own, nor has a fetch that waits.
@@ -116,4 +117,27 @@ func labelled(value string) (n int) {
 		}
 	}
 	return n
+}
+
+// A program that says for each of thousands of partitions where to begin pays for one each time, not for all.
+func TestSeekInManyPartitions(t *testing.T) {
+	all := make([]model.Partition, 2000)
+	for i := range all {
+		all[i] = model.Partition{Topic: "a", Index: int32(i)}
+	}
+	c := consume.New(nil, consume.Options{}) // Nobody is asked before the first Poll.
+	if err := c.Assign(all...); err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for _, p := range all {
+		if err := c.Seek(p, 7); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / uint64(len(all)); each > uint64(len(all)) {
+		t.Errorf("a Seek takes %d bytes", each)
+	}
 }

@@ -72,9 +72,9 @@ func (c *Consumer) next() (step group.Step, gone bool) {
 		c.mu.identity = identity{id, epoch}
 	}
 	change := m.Change()
-	going := placesOf(slices.Concat(change.Revoked, change.Lost))
+	going := setOf(placesOf(slices.Concat(change.Revoked, change.Lost)))
 	for _, p := range c.mu.partitions { // The group may also have changed its mind.
-		if frozen := p.revoked || slices.Contains(going, p.Partition); frozen != p.frozen {
+		if frozen := p.revoked || going[p.Partition]; frozen != p.frozen {
 			p.frozen = frozen
 			p.rewind()
 			wake(c.look)
@@ -299,9 +299,9 @@ func (c *Consumer) untold(revoked []model.Partition) (list []model.Partition) {
 
 // returned are those that the program was told to let go of, and may keep now.
 func (c *Consumer) returned(change group.Change) (list []model.Partition) {
-	going := placesOf(change.Revoked)
+	going := setOf(placesOf(change.Revoked))
 	for _, p := range c.sorted() {
-		if p.revoked && !slices.Contains(going, p.Partition) && len(change.Lost) == 0 {
+		if p.revoked && !going[p.Partition] && len(change.Lost) == 0 {
 			p.revoked, p.frozen, p.unknown = false, false, c.opts.OnAssigned != nil
 			list = append(list, p.Partition)
 		}

@@ -38,6 +38,7 @@ type partition struct {
 	nextEpoch model.Epoch
 	life      int          // Counts what makes waiting records useless.
 	stop      model.Offset // Records from there on are not wanted; NoOffset if all are.
+	overtaken bool         // The log does not have next: it is asked for again when the program is there.
 	paused    bool
 	unknown   bool // OnAssigned has not returned.
 	frozen    bool // The group takes it away.
@@ -103,7 +104,7 @@ func (p *partition) commit(to Committed) {
 
 // rewind forgets what was fetched and not given.
 func (p *partition) rewind() {
-	p.next, p.nextEpoch = p.position, p.epoch
+	p.next, p.nextEpoch, p.overtaken = p.position, p.epoch, false
 	p.life++
 }
 
@@ -111,7 +112,8 @@ func (p *partition) rewind() {
 func (p *partition) ended() bool { return p.stop != model.NoOffset && p.position >= p.stop }
 
 func (p *partition) fetchable() bool {
-	return !p.ended() && p.position != model.NoOffset && !p.paused && !p.frozen && !p.unknown && !p.check && !p.held && p.source != nil
+	return !p.ended() && p.position != model.NoOffset && !p.paused && !p.frozen && !p.unknown && !p.check && !p.held && p.source != nil &&
+		(!p.overtaken || p.next == p.position)
 }
 
 // end is where there is nothing more to read, now.

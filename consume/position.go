@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -21,8 +20,9 @@ func (c *Consumer) Assign(partitions ...model.Partition) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	wanted := setOf(partitions)
 	for _, p := range c.sorted() {
-		if !slices.Contains(partitions, p.Partition) {
+		if !wanted[p.Partition] {
 			c.drop(p)
 		}
 	}
@@ -50,9 +50,9 @@ func (c *Consumer) Assignment() []model.Partition {
 func (c *Consumer) with(partitions []model.Partition, f func(*partition)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	list := c.sorted()
-	if len(partitions) > 0 {
-		list = nil
+	var list []*partition
+	if len(partitions) == 0 {
+		list = c.sorted()
 	}
 	for _, at := range partitions {
 		p := c.mu.partitions[at]

@@ -239,7 +239,7 @@ func (c *Consumer) placeCommitted(ctx context.Context, list []*partition) {
 	defer c.mu.Unlock()
 	for _, p := range list {
 		switch at, known := committed[p.Partition]; {
-		case ctx.Err() != nil, !c.has(p), p.position != model.NoOffset:
+		case ctx.Err() != nil, !c.has(p), p.position != model.NoOffset, p.asked: // The program may have said where, meanwhile.
 		case err != nil:
 			c.rest(p, fmt.Errorf("consume: %s: committed offset: %w", p, err))
 		case known:
@@ -273,6 +273,7 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 	q := wire.NewListOffsetsRequest()
 	q.ReplicaID, q.IsolationLevel = -1, int8(c.opts.Isolation)
 	c.mu.Lock()
+	lives := livesOf(list)
 	for _, p := range list {
 		if n := len(q.Topics); n == 0 || q.Topics[n-1].Name != p.Topic {
 			wire.Extend(&q.Topics).Name = p.Topic
@@ -296,10 +297,10 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range list {
+	for i, p := range list {
 		a, err := answers[p.Partition], err
 		switch {
-		case ctx.Err() != nil, !c.has(p), p.position != model.NoOffset:
+		case ctx.Err() != nil, !c.has(p), p.position != model.NoOffset, p.life != lives[i]:
 			continue
 		case err == nil && a == nil:
 			err = errNotThis
@@ -318,6 +319,16 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 			p.seek(model.Offset(a.Offset), model.Epoch(a.LeaderEpoch))
 		}
 	}
+}
+
+// livesOf is noted with a question. The program may seek before the answer comes, which then is about another
+// place: the question is asked again.
+func livesOf(list []*partition) []int {
+	lives := make([]int, len(list))
+	for i, p := range list {
+		lives[i] = p.life
+	}
+	return lives
 }
 
 // errNotThis says that an answer lacks what was asked for.
@@ -344,6 +355,7 @@ func (c *Consumer) askEpochs(ctx context.Context, s *source, list []*partition) 
 	q := wire.NewOffsetForLeaderEpochRequest()
 	q.ReplicaID = -1
 	c.mu.Lock()
+	lives := livesOf(list)
 	for _, p := range list {
 		if n := len(q.Topics); n == 0 || q.Topics[n-1].Topic != p.Topic {
 			wire.Extend(&q.Topics).Topic = p.Topic
@@ -365,10 +377,10 @@ func (c *Consumer) askEpochs(ctx context.Context, s *source, list []*partition) 
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range list {
+	for i, p := range list {
 		a, err := answers[p.Partition], err
 		switch {
-		case ctx.Err() != nil, !c.has(p), !p.check:
+		case ctx.Err() != nil, !c.has(p), !p.check, p.life != lives[i]:
 			continue
 		case silent:
 			c.compare(p, model.NoEpoch, model.NoOffset)
