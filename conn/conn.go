@@ -139,7 +139,8 @@ func (c *Conn) Address() string { return c.address }
 //
 // When ctx ends, Do returns its cause. If that is a deadline the connection is
 // given up, since a broker that let one pass would make the next request wait
-// too. An error says nothing about whether the broker acted.
+// too. An error says nothing about whether the broker acted, but nothing is sent for a ctx
+// that has ended before.
 func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 	s, err := c.session(ctx)
 	if err != nil {

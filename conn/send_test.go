@@ -289,3 +289,36 @@ func TestEndsWhileDialling(t *testing.T) {
 		}
 	})
 }
+
+// Nothing is sent for a context that has ended, and the connection, which others use, stays.
+func TestEndedContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int32
+		f := &fake{serve: func(nc net.Conn) {
+			for err := greet(nc, metadata()); err == nil; {
+				var h wire.RequestHeader
+				if h, _, err = readRequest(nc); err == nil {
+					asked.Add(1)
+					err = respond(nc, h.Version, h.CorrelationID, wire.NewMetadataResponse())
+				}
+			}
+		}}
+		c := f.conn(t)
+		cancelled, cancel := context.WithCancel(t.Context())
+		cancel()
+		late, cancel := context.WithTimeout(t.Context(), 0)
+		defer cancel()
+		for _, ctx := range []context.Context{t.Context(), cancelled, late, t.Context()} {
+			if _, err := c.Do(ctx, ask("a")); !errors.Is(err, ctx.Err()) {
+				t.Errorf("Do: %v, want %v", err, ctx.Err())
+			}
+			if err := c.Send(ctx, ask("b"), func(wire.Response, error) {}); !errors.Is(err, ctx.Err()) {
+				t.Errorf("Send: %v, want %v", err, ctx.Err())
+			}
+			synctest.Wait()
+		}
+		if asked.Load() != 4 || f.dials.Load() != 1 {
+			t.Errorf("%d requests came over %d connections, want 4 over 1", asked.Load(), f.dials.Load())
+		}
+	})
+}

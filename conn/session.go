@@ -166,6 +166,9 @@ func (s *session) await(ctx context.Context, c *call) error {
 // send puts c behind those that were sent before. An error means that it is not sent, and
 // that done will not be called.
 func (s *session) send(ctx context.Context, c *call) error {
+	if ctx.Err() != nil { // The broker would act on it, and a deadline that has passed would end the session.
+		return context.Cause(ctx)
+	}
 	select {
 	case s.places <- struct{}{}:
 	default:
