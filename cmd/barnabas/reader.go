@@ -50,7 +50,7 @@ func newReader(m *cluster.Map, level consume.Isolation, next, ends offsets) (*re
 }
 
 // run gives each record to each, in the order of its partition, until all ends are reached, each
-// returns an error or ctx ends. Pause is called when there is nothing more at once.
+// returns an error or ctx ends. Pause is called before each wait for more.
 func (r *reader) run(ctx context.Context, each func(cluster.Record) error, pause func() error) error {
 	defer r.Close(context.WithoutCancel(ctx)) //nolint:errcheck // It has nothing to commit.
 	for {
@@ -66,10 +66,8 @@ func (r *reader) run(ctx context.Context, each func(cluster.Record) error, pause
 				return err
 			}
 		}
-		if len(records) == 0 {
-			if err := pause(); err != nil {
-				return err
-			}
+		if err := pause(); err != nil {
+			return err
 		}
 	}
 }

@@ -3,11 +3,16 @@ package main
 import (
 	"context"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -40,6 +45,43 @@ func topicAnswer(id byte, code wire.ErrorCode) *wire.MetadataResponse {
 	}
 	resp.Topics = []wire.MetadataResponseTopic{t}
 	return resp
+}
+
+// Records that come one by one are shown one by one, also where there is never a long pause between them.
+func TestTrickleIsShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, err := broker.Start(t.Context(), broker.Options{Private: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer b.Close()
+		m := cluster.New([]string{b.Address()}, func(a string) cluster.Conn { return conn.New(a, conn.Options{Dial: b.Dial}) })
+		defer m.Close()
+		p := produce.New(m, produce.Options{})
+		defer p.Close(t.Context())
+		r, err := newReader(m, consume.ReadUncommitted, offsets{{Topic: "letters"}: 0}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		defer cancel()
+		var read, shown atomic.Int32
+		for i := range int32(3) {
+			if err := p.Produce(ctx, cluster.Record{Topic: "letters"}); err != nil {
+				t.Fatal(err)
+			}
+			if i == 0 { // Now there is a topic.
+				reading.Go(func() {
+					_ = r.run(ctx, func(cluster.Record) error { read.Add(1); return nil }, func() error { shown.Store(read.Load()); return nil })
+				})
+			}
+			if time.Sleep(readPause / 2); shown.Load() != i+1 {
+				t.Fatalf("%d of %d records are shown", shown.Load(), i+1)
+			}
+		}
+	})
 }
 
 // TestFullDisk: who writes to a broker whose disk is full is told within a second,
