@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -83,6 +84,7 @@ type top struct {
 type sample struct {
 	at        time.Time
 	topics    []cluster.Topic
+	starts    map[model.Partition]model.Offset
 	ends      map[model.Partition]model.Offset
 	groups    []admin.ListedGroup
 	committed map[string]map[model.Partition]model.Offset
@@ -117,7 +119,11 @@ func lookAtTopics(ctx context.Context, a *admin.Client, s *sample) (err error) {
 	for i := range names {
 		names[i] = s.topics[i].Name
 	}
+	// Side by side: a partition without a leader takes all the time there is, and the ends will say so.
+	var both sync.WaitGroup
+	both.Go(func() { s.starts, _ = a.Starts(ctx, names...) })
 	s.ends, err = a.Ends(ctx, names...)
+	both.Wait()
 	dirs, trouble := a.LogDirs(ctx)
 	s.dirs = dirs
 	return errors.Join(err, trouble)
@@ -137,7 +143,7 @@ func topicRows(now, before *sample) [][]any {
 		records, written, behind := int64(0), int64(0), 0
 		for _, p := range t.Partitions {
 			at := model.Partition{Topic: t.Name, Index: p.Index}
-			records += int64(now.ends[at])
+			records += max(0, int64(now.ends[at]-now.starts[at]))
 			if old, ok := before.ends[at]; ok {
 				written += max(0, int64(now.ends[at]-old))
 			}
