@@ -68,7 +68,8 @@ func TestReplace(t *testing.T) {
 // comes back in time.
 func TestMissing(t *testing.T) {
 	const delay = 10 * time.Minute
-	l := newLives(t, 1, 2, 3)
+	l := newLives(t, 1, 2, 3, 4)
+	l.create(on(1, 2, 3))
 	f := func(what string, after time.Duration, want model.NodeID) {
 		t.Helper()
 		l.now = l.now.Add(after)
@@ -85,9 +86,42 @@ func TestMissing(t *testing.T) {
 	l.beat(2, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true })
 	f("gone again", 0, model.NoNode)
 	f("for long", delay, 2)
+	l.fence(4)
+	f("and one without copies", delay, 2)
 	l.fence(3)
 	f("two are gone", delay, model.NoNode)
 	f("for long", delay, model.NoNode)
+}
+
+// Copies that were on their way to a broker that dies go to another, also if they are
+// as many as may move at a time.
+func TestReplaceGoal(t *testing.T) {
+	l := newLives(t, 1, 2, 3, 4, 5)
+	var parts []Replicas
+	var moves []Reassignment
+	for i := range int32(maxMoving) {
+		parts = append(parts, Replicas{i, ids(1, 2, 3)})
+		moves = append(moves, Reassignment{model.Partition{Topic: "t", Index: i}, ids(1, 2, 4)})
+	}
+	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: parts})
+	records, errs := l.cluster.rules.Reassign(l.track.Image(), moves, true)
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+	l.apply(records)
+	l.fence(4)
+	l.apply(l.cluster.rules.Replace(l.track.Image(), l.Missing(l.track.Image(), 0, l.now), l.now))
+	if again := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(again) > 0 {
+		t.Errorf("once more: %v", again)
+	}
+	topic := l.track.Image().Topic("t")
+	for i, p := range topic.Partitions {
+		v := revise(l.track.Image(), policy{minISR: 2, elr: true}, topic, int32(i))
+		v.ISR = slices.Concat(v.ISR, ids(5))
+		if v.conclude(); !slices.Equal(p.Replicas, ids(1, 2, 5, 3)) || !slices.Equal(v.Replicas, ids(1, 2, 5)) {
+			t.Fatalf("on the way %+v, and then %v", p, v.Replicas)
+		}
+	}
 }
 
 // set sets a default of all brokers.
