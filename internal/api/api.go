@@ -114,7 +114,8 @@ func New(o Options) *API {
 	a := &API{opts: o, operations: newTable(), limit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
 	a.nodeDoor = o.Config.NodeDoor()
 	a.opts.Rules.Effective = a.configs.In
-	a.opts.Transactions = doubting{o.Transactions, a}
+	a.opts.Groups = doubting{o.Groups, a, controller.OffsetsTopic}
+	a.opts.Transactions = doubting{o.Transactions, a, controller.TransactionsTopic}
 	a.sessions = newSessions(o.Config.FetchSessions, o.Now)
 	a.throttle.init(o.Config, o.Now())
 	a.metrics.init(o.Config.TelemetryMaxBytes)

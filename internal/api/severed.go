@@ -5,11 +5,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/controller"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // A node that no controller has answered for a session does not know what has become of its
@@ -50,7 +51,13 @@ func (a *API) isSevered() bool { return a.opts.Severed != nil && a.opts.Severed(
 // mayBeLedElsewhere reports whether others may have elected a leader for a partition, of
 // which a severed node would not know.
 func (a *API) mayBeLedElsewhere(p *metadata.Partition) bool {
-	since := a.opts.Now().Add(-a.opts.Config.Cluster.SessionTimeout)
+	return a.lacksFollower(p, a.opts.Config.Cluster.SessionTimeout)
+}
+
+// lacksFollower reports whether a replica that could be elected has not copied from this
+// node for some time.
+func (a *API) lacksFollower(p *metadata.Partition, silence time.Duration) bool {
+	since := a.opts.Now().Add(-silence)
 	for _, members := range [][]model.NodeID{p.ISR, p.ELR} {
 		for _, id := range members {
 			if id != a.opts.Self && !a.copiers.since(id, since) {
@@ -61,20 +68,62 @@ func (a *API) mayBeLedElsewhere(p *metadata.Partition) bool {
 	return false
 }
 
-// doubting is the coordinator of transactions, which does not answer for shards that may be led
-// elsewhere: by what it knows, a producer that went on there is fenced, and that would be its end.
+// doubting is a coordinator that does not answer for shards that may be led elsewhere. By
+// what it knows, a producer that went on there is fenced, which would be its end, and a group
+// has the offsets of before, to which a consumer would go back.
 type doubting struct {
 	Coordinator
-	api *API
+	api   *API
+	topic string // Whose partitions the shards are.
 }
 
 // Submit implements [Coordinator].
 func (d doubting) Submit(shard int32, in any, done coordinator.Done) error {
-	if d.api.isSevered() {
-		t := d.api.opts.Metadata.Image().Topic(controller.TransactionsTopic)
-		if t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.mayBeLedElsewhere(t.Partitions[shard]) {
-			return coordinator.ErrNotCoordinator
-		}
+	if d.doubts(shard) {
+		return coordinator.ErrNotCoordinator
+	}
+	if d.api.isSevered() && asksOffsets(in) {
+		done = d.confirming(shard, done)
 	}
 	return d.Coordinator.Submit(shard, in, done)
+}
+
+// doubts reports whether a shard may be led elsewhere.
+func (d doubting) doubts(shard int32) bool {
+	if !d.api.isSevered() {
+		return false
+	}
+	t := d.api.opts.Metadata.Image().Topic(d.topic)
+	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.lacksFollower(t.Partitions[shard], d.patience())
+}
+
+// patience is how long a follower may be silent: two of its fetches, or a second. That is
+// less than for records, since followers go on copying until there is another leader, and
+// what is answered after that is wrong.
+func (d doubting) patience() time.Duration {
+	c := &d.api.opts.Config.Cluster
+	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
+}
+
+// confirming holds an answer back until the followers have asked anew: then none of them had
+// another leader when it was made. A write needs no such thing, as it waits for them anyway.
+func (d doubting) confirming(shard int32, done coordinator.Done) coordinator.Done {
+	return func(answer any, err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		time.AfterFunc(d.api.opts.Config.Cluster.Fetch.Wait+d.patience(), func() {
+			if !d.api.isSevered() || d.doubts(shard) { // Who is back may have heard of another leader.
+				done(nil, coordinator.ErrNotCoordinator)
+				return
+			}
+			done(answer, nil)
+		})
+	}
+}
+
+func asksOffsets(in any) bool {
+	q, ok := in.(group.Request)
+	return ok && q.Body.Key() == wire.OffsetFetchKey
 }

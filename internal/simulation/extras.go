@@ -35,31 +35,33 @@ func (w *writer) commit(index int) error {
 
 // checkCommitted looks whether the group knows the newest offset that was acknowledged.
 func (w *writer) checkCommitted(index int) error {
-	want := w.parts[index].committed
-	err := w.askCoordinator(ofGroup, func(at string) error {
-		q := wire.NewOffsetFetchRequest()
-		g := wire.Extend(&q.Groups)
-		g.GroupID = w.topic
-		t := wire.Extend(&g.Topics)
-		t.Name, t.TopicID, t.PartitionIndexes = w.topic, w.id, []int32{int32(index)}
-		answer, err := w.ask(at, q)
-		if err != nil {
-			return err
-		}
-		r := answer.(*wire.OffsetFetchResponse).Groups[0]
-		if r.ErrorCode != 0 {
-			return errorOf(r.ErrorCode)
-		}
-		p := r.Topics[0].Partitions[0]
-		if p.ErrorCode == 0 && max(0, p.CommittedOffset) != int64(want) {
-			return wrong{fmt.Errorf("committed %d, and the group knows %d", want, p.CommittedOffset)}
-		}
-		return errorOf(p.ErrorCode)
-	})
-	if err != nil {
+	if err := w.askCoordinator(ofGroup, func(at string) error { return w.checkCommittedAt(at, index) }); err != nil {
 		return fmt.Errorf("offset of %s-%d: %w", w.topic, index, err)
 	}
 	return nil
+}
+
+// checkCommittedAt asks one node for that, once.
+func (w *writer) checkCommittedAt(at string, index int) error {
+	want := w.parts[index].committed
+	q := wire.NewOffsetFetchRequest()
+	g := wire.Extend(&q.Groups)
+	g.GroupID = w.topic
+	t := wire.Extend(&g.Topics)
+	t.Name, t.TopicID, t.PartitionIndexes = w.topic, w.id, []int32{int32(index)}
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return err
+	}
+	r := answer.(*wire.OffsetFetchResponse).Groups[0]
+	if r.ErrorCode != 0 {
+		return errorOf(r.ErrorCode)
+	}
+	p := r.Topics[0].Partitions[0]
+	if p.ErrorCode == 0 && max(0, p.CommittedOffset) != int64(want) {
+		return wrong{fmt.Errorf("committed %d, and the group knows %d", want, p.CommittedOffset)}
+	}
+	return errorOf(p.ErrorCode)
 }
 
 // Kinds of coordinators.

@@ -216,3 +216,81 @@ func TestSeveredNodeDeletes(t *testing.T) {
 		}
 	})
 }
+
+// withGroupOn runs f beside three nodes that vote and two that do not, 4 and 5, with a group that
+// has committed an offset. Its coordinator is node 4, and some others have copies.
+func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *Cluster, w *writer, controller *node)) {
+	t.Helper()
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		never := []string{"process.roles=broker"}
+		controller, err := c.controller(w)
+		if err := cmp.Or(err, w.produce(0), w.commit(0), c.add(t, c.seeds[0], never), c.add(t, c.seeds[0], never)); err != nil {
+			t.Fatal(err)
+		}
+		for _, to := range [][]int32{{4}, append([]int32{4}, others(int32(controller.life.broker.NodeID()))...)} {
+			q := wire.NewAlterPartitionReassignmentsRequest()
+			topic := wire.Extend(&q.Topics)
+			topic.Name = "__consumer_offsets"
+			topic.Partitions = []wire.AlterPartitionReassignmentsRequestReassignablePartition{{PartitionIndex: 0, Replicas: to}, {PartitionIndex: 1, Replicas: to}}
+			answer, err := w.ask(controller.address(), q)
+			if err != nil {
+				t.Fatal(err)
+			}
+			answer.EachError(func(e wire.ErrorCode) { err = cmp.Or(err, errorOf(int16(e))) })
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+		if err := w.checkCommittedAt(c.seeds[3], 0); err != nil {
+			t.Fatal(err)
+		}
+		f(c, w, controller)
+	})
+}
+
+// A group's coordinator that has lost the controller does not give out the offsets that it has when
+// another has taken newer ones: a consumer would read those records again. Its followers copy from it
+// until that moment.
+func TestSeveredGroup(t *testing.T) {
+	withGroupOn(t, func(controller int32) []int32 { return []int32{5, controller%3 + 1} }, func(c *Cluster, w *writer, controller *node) {
+		old := c.nodes[3]
+		between := way{old.name, controller.name}
+		c.net.cut(between)
+		defer c.net.mend(between)
+		err := w.askCoordinator(ofGroup, func(at string) error { // No longer than until there is another.
+			if at == old.address() {
+				return wire.NotCoordinator
+			}
+			return nil
+		})
+		if err := cmp.Or(err, w.produce(0), w.commit(0)); err != nil {
+			t.Fatal(err)
+		}
+		for _, when := range []string{"at once", "later"} {
+			if err := w.checkCommittedAt(old.address(), 0); !errors.Is(err, wire.NotCoordinator) {
+				t.Errorf("the old coordinator, %s: %v", when, err)
+			}
+		}
+		if err := w.checkCommitted(0); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Without a controller a group goes on as long as its copies do.
+func TestGroupWithoutQuorum(t *testing.T) {
+	withGroupOn(t, func(int32) []int32 { return []int32{5} }, func(c *Cluster, w *writer, _ *node) {
+		if err := w.produce(0); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range c.nodes[:3] {
+			n.crash(powerCut, 0)
+		}
+		w.seeds = c.seeds[3:]
+		time.Sleep(20 * time.Second)
+		if err := cmp.Or(w.commit(0), w.checkCommittedAt(c.seeds[3], 0)); err != nil {
+			t.Error(err)
+		}
+	})
+}
