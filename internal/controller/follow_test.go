@@ -195,6 +195,22 @@ func TestCrash(t *testing.T) {
 	f("crashed, syncs from now on", false, same, synced, nil)
 	f("crashed, had synced all but this topic", false, synced, synced, nil, "durability", "os")
 	f("wiped", true, synced, wiped, nil)
+	f("restored from when it had stopped before", false, synced, func(q *wire.BrokerRegistrationRequest) { synced(q); q.PreviousBrokerEpoch = 1 }, nil)
+
+	stopped := func(what string, clean bool, elr []model.NodeID, more ...model.UUID) {
+		t.Helper()
+		l := threeCopies(t)
+		l.restart(3, true, synced)
+		l.beat(3)
+		l.join(2, 3, 1)
+		l.fence(2)
+		l.beat(3, wantShutDown)
+		l.restart(3, clean, synced, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = append(q.LogDirs, more...) })
+		l.stand(what, standing{Leader: 1, ISR: ids(1), ELR: elr})
+	}
+	stopped("handed over, and stopped", true, ids(3))
+	stopped("handed over, and was restored from when it ran", false, nil)
+	stopped("handed over, and got another disk", false, ids(3), model.UUID{33})
 }
 
 func TestAlterPartition(t *testing.T) {

@@ -91,9 +91,22 @@ func kept(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadat
 	if q.PreviousBrokerEpoch == old.Epoch {
 		return true
 	}
+	if isRestored(q, old) {
+		return false
+	}
 	own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})["durability"]
 	return own != "os" && old.Supports(SyncedVersion) &&
 		slices.ContainsFunc(q.Features, func(f wire.BrokerRegistrationRequestFeature) bool { return f.Name == SyncedVersion })
+}
+
+// isRestored reports whether directories that lack the mark of the last life's end may be
+// older than that life: they have the mark of an earlier one, or the life was seen to stop
+// in order. What a backup holds was synced, and is not all that was. A broker that died while
+// it started or stopped looks the same, and only leaves the lead to another. One that has got
+// or lost a directory names no mark, whatever became of it.
+func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
+	return q.PreviousBrokerEpoch >= 0 || old.Stopping && len(q.LogDirs) == len(old.Directories) &&
+		!slices.ContainsFunc(q.LogDirs, func(d model.UUID) bool { return !slices.Contains(old.Directories, d) })
 }
 
 // refuseBroker returns why a broker may not register, or None.
