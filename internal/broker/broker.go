@@ -95,7 +95,9 @@ type Broker struct {
 	serving chan struct{}      // Closed when clients are answered.
 	beating context.CancelFunc // Ends the heartbeats.
 
-	founded atomic.Bool // See noticeWiped.
+	founded  atomic.Bool // See noticeWiped.
+	restored atomic.Bool // See noticeRestored.
+
 	opened  atomic.Bool // Everything above is there, for who comes by http.
 	ready   atomic.Bool
 	watch   *watch

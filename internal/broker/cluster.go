@@ -103,7 +103,9 @@ func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 	}
 	if !isForController(q.Key()) {
 		c.b.noticeWiped(q)
-		return c.b.quorum.Serve(ctx, q)
+		answer := c.b.quorum.Serve(ctx, q)
+		c.b.noticeRestored(q, answer)
+		return answer
 	}
 	if h, ok := q.(*wire.BrokerHeartbeatRequest); ok && h.LookAt >= 0 {
 		return c.serveLook(ctx, model.NodeID(h.LookAt))

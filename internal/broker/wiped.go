@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -32,12 +33,36 @@ func (b *Broker) noticeWiped(q wire.Request) {
 	if cluster == nil || *cluster == b.ClusterID() || b.config.NodeDoor().Port == 0 || !b.isAlone() || !b.founded.Swap(false) {
 		return
 	}
-	why := fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, and so began a cluster of its own", *cluster)
+	b.endForGood(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, and so began a cluster of its own", *cluster))
+}
+
+// noticeRestored ends a node that knows of no time when others voted, if one of its own cluster calls
+// it as a voter, by the id of its directory. That was put back from a backup, and the node would
+// decide alone under the id of a cluster that goes on without it.
+func (b *Broker) noticeRestored(q wire.Request, answer wire.Response) {
+	var called model.UUID
+	switch a := answer.(type) {
+	case *wire.VoteResponse:
+		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet { // So it was about one partition, the log's.
+			called = q.(*wire.VoteRequest).Topics[0].Partitions[0].VoterDirectoryID
+		}
+	case *wire.BeginQuorumEpochResponse:
+		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet {
+			called = q.(*wire.BeginQuorumEpochRequest).Topics[0].Partitions[0].VoterDirectoryID
+		}
+	}
+	if !called.IsZero() && called == b.metadata.Meta().Directory && !b.restored.Swap(true) {
+		b.endForGood("this node's data directory is from before other nodes voted in its cluster, so it would decide without them")
+	}
+}
+
+// endForGood ends the node, and has further starts on its directory refused.
+func (b *Broker) endForGood(why string) {
 	file := filepath.Join(b.metadata.Path(), wipedFile)
 	b.fail(errors.Join(wiped(why, file), vfs.WriteFile(b.opts.FS, file, []byte(why))))
 }
 
-// checkWiped refuses a directory of which noticeWiped has spoken.
+// checkWiped refuses a directory of which endForGood has spoken.
 func (b *Broker) checkWiped(dir string) error {
 	file := filepath.Join(dir, wipedFile)
 	why, err := vfs.ReadFile(b.opts.FS, file, 1<<20)

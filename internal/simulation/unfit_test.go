@@ -1,10 +1,12 @@
 package simulation
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -158,5 +160,63 @@ func TestClockAhead(t *testing.T) {
 			t.Fatal(err)
 		}
 		restart(c.nodes[1], 0)
+	})
+}
+
+// The first node is restored from a backup of the time when it was alone. It does not go on as a
+// second cluster with the id of the first.
+func TestRestoredFromAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := NewCluster(1, 1, clusterLog(t))
+		defer func() {
+			if err := c.Stop(); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Second) // What is on its way arrives.
+		}()
+		n := c.nodes[0]
+		backup := n.disk.KillClone()
+		if err := cmp.Or(err, c.add(t, n.address(), nil), c.add(t, n.address(), nil), c.AddWriter(1), c.Settle(), c.writers[0].produce(0), n.stop()); err != nil {
+			t.Fatal(err)
+		}
+		n.disk = backup
+		n.start(1)
+		if err := n.await(); err != nil {
+			t.Fatal(err)
+		}
+		const want = "is from before other nodes voted"
+		select {
+		case err = <-n.life.broker.Fatal():
+		case <-time.After(10 * time.Second):
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatal(err)
+		}
+		n.crash(kill, 0)
+		refused(t, n, want)
+
+		n.disk, n.join, n.options = vfs.NewMem(), c.seeds[1], []string{"node.id=1"}
+		n.start(1)
+		if err := n.await(); err != nil {
+			t.Fatal(err)
+		}
+		goesOn(t, c, c.writers[0])
+	})
+}
+
+// Nodes come back each at the address of another, as containers do.
+func TestAddressesGoRound(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		if err := w.produce(0); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range c.nodes {
+			n.crash(kill, 0)
+		}
+		c.nodes[0].disk, c.nodes[1].disk, c.nodes[2].disk = c.nodes[1].disk, c.nodes[2].disk, c.nodes[0].disk
+		for _, n := range c.nodes {
+			n.start(1)
+		}
+		goesOn(t, c, w)
 	})
 }
