@@ -25,7 +25,8 @@ func newClusterRemoveCmd(f *clientFlags) *cobra.Command {
 cluster waits for it no longer. Stop it first, and drain it before that if you can.
 
 It is refused where copies have nowhere to go. With --force such partitions go on with a copy less, and those of which the node has the
-only copy are lost. A removed node that starts again on its old directory is a member again, with none of its copies.`,
+only copy are lost. A removed node that starts again on its old directory is a member again, with none of its copies,
+unless a new node has its id by then.`,
 		Example: "  barnabas cluster drain 3\n  barnabas cluster remove 3",
 	}, func(cmd *cobra.Command, id model.NodeID) error { return f.removeNode(cmd, id, force) })
 	cmd.Flags().BoolVar(&force, "force", false, "also if partitions have fewer copies then, or none")
