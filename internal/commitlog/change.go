@@ -80,7 +80,7 @@ func (l *Log) cutSegments(gone int, s *segment, pos int64, end model.Offset) err
 	l.mu.generation++
 	l.mu.places.forget()
 	l.mu.end = end
-	l.mu.start, l.mu.synced = min(l.mu.start, end), min(l.mu.synced, end)
+	l.mu.start, l.mu.synced, l.mu.journaled = min(l.mu.start, end), min(l.mu.synced, end), min(l.mu.journaled, end)
 	shrunk := pos < s.size
 	s.size = pos
 	l.mu.Unlock()
@@ -205,7 +205,7 @@ func (l *Log) restartAt(o model.Offset) error {
 	}
 	l.mu.generation++
 	l.mu.places.forget()
-	l.mu.start, l.mu.end, l.mu.synced = o, o, o
+	l.mu.start, l.mu.end, l.mu.synced, l.mu.journaled = o, o, o, o
 	l.mu.Unlock()
 	for _, s := range slices.Backward(removed) {
 		if err := l.removeFiles(s.base); err != nil {
@@ -298,6 +298,9 @@ func (l *Log) RollExpired(now time.Time, r Retention) error {
 func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
+	if err := l.syncJournaled(); err != nil {
+		return 0, err
+	}
 	gone, err := l.takeOut(now, r)
 	if err != nil || len(gone) == 0 {
 		return 0, l.wrap("retain", err)

@@ -20,6 +20,8 @@
 // indexes, epochs and snapshot are all durable. The caller keeps it and gives it back to Open, which
 // then reads only what lies above it, and nothing at all if there is nothing.
 //
+// Who has many logs may keep what they gain in one file, and sync that instead: see Gain.
+//
 // A failed sync is never retried: the kernel may have dropped the dirty pages
 // and marked them clean, so a second sync would lie. The log goes offline
 // (ErrOffline) until it is opened anew. A full disk is not that: the partial

@@ -40,8 +40,9 @@ type Log struct {
 		// segments by base; never empty. The last one is active.
 		segments   []*segment
 		start, end model.Offset
-		// synced is the end of what is durable.
-		synced model.Offset
+		// synced is the end of what is durable in the files, journaled of what is so
+		// elsewhere: see Gain.
+		synced, journaled model.Offset
 		// dirChanges counts the files that were made, dirSynced those of them
 		// whose names are durable.
 		dirChanges, dirSynced int64
@@ -101,7 +102,7 @@ func (l *Log) End() model.Offset {
 func (l *Log) SyncedEnd() model.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.mu.synced
+	return max(l.mu.synced, l.mu.journaled)
 }
 
 // Err returns nil, or why the log can no longer be used: ErrOffline, ErrClosed.

@@ -21,8 +21,9 @@ func isFull(err error) bool {
 // without any lock held.
 type Syncing struct {
 	l          *Log
-	end        model.Offset
+	from, end  model.Offset // SyncedEnd, as it is and as it will be.
 	generation int64
+	journaled  bool
 	// dir says that names have to be synced too, up to the change dirSeq.
 	dir    bool
 	dirSeq int64
@@ -51,7 +52,7 @@ func (l *Log) BeginSync() (Syncing, error) {
 		return Syncing{}, l.mu.err
 	}
 	s := Syncing{
-		l: l, end: l.mu.end, generation: l.mu.generation,
+		l: l, from: max(l.mu.synced, l.mu.journaled), end: l.mu.end, generation: l.mu.generation,
 		dir: l.mu.dirChanges > l.mu.dirSynced, dirSeq: l.mu.dirChanges,
 	}
 	for i := len(l.mu.segments) - 1; i >= 0; i-- {
@@ -143,9 +144,15 @@ func (l *Log) FinishSync(s Syncing, err error) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.dirSynced = max(l.mu.dirSynced, s.dirSeq)
+	if !s.journaled {
+		l.mu.dirSynced = max(l.mu.dirSynced, s.dirSeq)
+	}
 	if s.generation != l.mu.generation {
 		return nil // A truncation came between; it synced what it left.
+	}
+	if s.journaled {
+		l.mu.journaled = max(l.mu.journaled, s.end)
+		return nil
 	}
 	s.each(func(t *syncTarget) { t.s.synced = max(t.s.synced, t.size) })
 	l.mu.synced = max(l.mu.synced, s.end)

@@ -265,7 +265,7 @@ func (p *Partition) NeedsFlush(now time.Time) bool {
 // done.
 type Syncing struct {
 	commitlog.Syncing
-	log *commitlog.Log // It began with.
+	Log *commitlog.Log // It began with.
 	// Gained is how many bytes were appended since the last sync began.
 	Gained int64
 }
@@ -297,15 +297,15 @@ func (p *Partition) BeginSyncOf(h Home) (Syncing, error) {
 // have thrown the dirty pages away. A log that was closed meanwhile has ended
 // already, and one that the partition left has a copy.
 func (p *Partition) Synced(s Syncing, err error) {
-	if err := s.log.FinishSync(s.Syncing, err); err != nil {
-		if !errors.Is(err, commitlog.ErrClosed) && s.log == p.Log() {
+	if err := s.Log.FinishSync(s.Syncing, err); err != nil {
+		if !errors.Is(err, commitlog.ErrClosed) && s.Log == p.Log() {
 			p.Fail(err)
 		}
 		return
 	}
 	var w woken
 	p.mu.Lock()
-	if p.mu.replica.Handle(replication.Synced{End: s.End()}) {
+	if p.mu.replica.Handle(replication.Synced{End: s.Log.SyncedEnd()}) { // Less than s.End after a truncation.
 		p.releaseLocked(&w)
 	}
 	p.mu.Unlock()

@@ -72,6 +72,8 @@ type (
 	Retention [500]struct{}
 	// Dirty guards the partitions that a disk's flusher has to sync.
 	Dirty [510]struct{}
+	// Journal guards which file of a disk's journal is written.
+	Journal [515]struct{}
 	// Pacer guards how fast the cleaner and moves may work.
 	Pacer [520]struct{}
 

@@ -150,6 +150,7 @@ func (c *cluster) start(id model.NodeID) {
 	}
 	x.Replicas, err = Open(Options{
 		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: random,
+		JournalFrom: int(id) % 3, // Of three nodes one has too few logs for a journal.
 		AskNode: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
 			return c.ask(ctx, x, to, q)
 		},

@@ -32,6 +32,8 @@ type disk struct {
 	// failed is nil while the disk can be used. It has no lock: who holds that of the
 	// table of partitions asks, too.
 	failed atomic.Pointer[error]
+	// unread is why the start could not read the journal: any log may lack what was acknowledged.
+	unread error
 
 	mu struct {
 		ranked.Mutex[ranked.Disk]
@@ -43,6 +45,7 @@ type disk struct {
 	early       chan struct{} // Wakes the keeper.
 	beat        chan struct{} // See Beat.
 	marks       marks
+	journal     journal
 	retention   retention
 	trimmer     *trimmer
 	cleaned     cleaned
@@ -51,6 +54,7 @@ type disk struct {
 
 func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	k := &disk{owner: r, dir: d, early: make(chan struct{}, 1), beat: make(chan struct{})}
+	k.journal.init(k)
 	k.trimmer = newTrimmer(k)
 	k.trimmer.reconfigure(r.config.Load())
 	k.retention.init(k)
@@ -240,6 +244,7 @@ func (d *disk) close(brokerEpoch int64) error {
 		d.checkpoints.forget()
 		err = errors.Join(d.checkpoints.writeCommitted(), d.checkpoints.writeStarts())
 	}
+	err = errors.Join(err, d.journal.close())
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
 	if err == nil && failed == nil {
 		err = d.dir.WriteClean(brokerEpoch)
@@ -256,5 +261,6 @@ func (d *disk) closeFailed() {
 	for _, x := range d.all() {
 		x.Close()
 	}
+	d.journal.abandon()
 	d.dir.Close()
 }

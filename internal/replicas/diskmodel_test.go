@@ -76,7 +76,10 @@ func newDiskModel(t *testing.T, seed uint64, options ...string) *diskModel {
 		times: map[model.Partition][]int64{}, safe: map[model.Partition]model.Offset{}, start: map[model.Partition]model.Offset{},
 	}
 	m.crash.rng = rand.New(rand.NewPCG(seed, 4))
-	m.change = append(m.change, func(*Options) { m.crashAfter(m.early) })
+	m.change = append(m.change, func(o *Options) {
+		o.JournalFrom = []int{0, 1, 3}[seed%3]
+		m.crashAfter(m.early)
+	})
 	return m
 }
 

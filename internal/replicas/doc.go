@@ -4,7 +4,7 @@
 //
 // # Who runs what
 //
-// Each data directory has a flusher, which makes appends durable in groups, a
+// Each data directory has a flusher, which makes appends durable in groups (small ones by the journal), a
 // keeper, which writes marks and checkpoints, applies retention and removes what
 // was deleted, and a trimmer, which keeps the file system below
 // log.retention.disk.percent. All call the partitions; partitions have no

@@ -113,31 +113,29 @@ func (f *flusher) flush() {
 	}
 	clear(f.group)
 	began := f.disk.owner.opts.Now()
-	together := f.disk.dir.SyncsTogether() && f.choice.Together(len(f.syncs))
-	if together {
-		f.together()
-	} else {
-		f.oneByOne()
-	}
-	took := f.disk.owner.opts.Now().Sub(began)
-	if len(f.syncs) > 0 {
-		f.choice.Took(together, len(f.syncs), took)
-	}
-	synced := len(f.syncs)
+	f.syncFiles(f.disk.journal.sync(f.syncs))
+	f.disk.owner.stats.flushed(f.disk.owner.opts.Now().Sub(began), gained, len(f.syncs))
 	clear(f.syncs)
-	f.disk.owner.stats.flushed(took, gained, synced)
 	f.disk.marks.synced(gained)
 }
 
-func (f *flusher) oneByOne() {
-	for i := range f.syncs {
-		f.syncs[i].p.Synced(f.syncs[i].s, f.syncs[i].s.Flush())
+// syncFiles syncs the files of some logs: each by itself, or all that the disk has.
+func (f *flusher) syncFiles(some []syncing) {
+	if len(some) == 0 {
+		return
 	}
-}
-
-func (f *flusher) together() {
-	err := f.disk.dir.SyncAll()
-	for i := range f.syncs {
-		f.syncs[i].p.Synced(f.syncs[i].s, err)
+	began := f.disk.owner.opts.Now()
+	together := f.disk.dir.SyncsTogether() && f.choice.Together(len(some))
+	var err error
+	if together {
+		err = f.disk.dir.SyncAll()
 	}
+	for i := range some {
+		x := &some[i]
+		if !together {
+			err = x.s.Flush()
+		}
+		x.p.Synced(x.s, err)
+	}
+	f.choice.Took(together, len(some), f.disk.owner.opts.Now().Sub(began))
 }

@@ -23,7 +23,7 @@ const (
 func (d *disk) keep(ctx context.Context) {
 	c := d.owner.config.Load()
 	jobs := []*job{
-		marking:   {every: markEvery, do: d.marks.renew},
+		marking:   {every: markEvery, do: d.journal.renew},
 		retaining: {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.retain},
 		{every: flushEvery(c), do: d.flushDue},
 		{every: time.Second, do: d.restore},

@@ -49,6 +49,8 @@ type Options struct {
 	// PutAwayStrays lets a start put away logs of unknown topics even where these
 	// are nearly all.
 	PutAwayStrays bool
+	// JournalFrom is how many logs of one group have a disk's journal begin; 0 is the usual number.
+	JournalFrom int
 	// Config is the effective configuration: see Reconfigure.
 	Config *config.Broker
 	// AskNode asks another node; nil in a node that is alone.
@@ -144,6 +146,9 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 // load opens every partition of the image that is ours, the disks side by
 // side, and puts away directories that no topic of the image owns.
 func (r *Replicas) load(image *metadata.Image) error {
+	for _, d := range r.disks {
+		d.unread = d.journal.restore()
+	}
 	ours := r.ours(image)
 	dirs, failed := r.survey()
 	reclaimed, err := r.reclaim(image, ours, dirs)
@@ -478,10 +483,15 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	}
 	options := d.partitionOptions(p, cfg, d.logOptions(p, found))
 	var x *partition.Partition
-	err = d.dir.Spend(func() (err error) { // Recovery writes indexes.
-		x, err = partition.Open(options)
-		return err
-	})
+	if found {
+		err = d.journal.restoreRest(p)
+	}
+	if err == nil {
+		err = d.dir.Spend(func() (err error) { // Recovery writes indexes.
+			x, err = partition.Open(options)
+			return err
+		})
+	}
 	if err != nil {
 		r.failed(d, p, id, err)
 		if isShortage(err) {
@@ -578,6 +588,9 @@ func (r *Replicas) Resign() { r.each(func(x *replica) { x.Resign() }) }
 // has returned.
 func (r *Replicas) Close(brokerEpoch int64) error {
 	var errs []error
+	for _, m := range r.moves.finishing { // Its journal may go before the new place is synced.
+		m.from.judge(m.left.Sync())
+	}
 	r.closeLeft()
 	for _, d := range r.disks {
 		errs = append(errs, d.close(brokerEpoch))
@@ -600,4 +613,7 @@ func (r *Replicas) Abandon() { r.closeAll() }
 func (r *Replicas) closeAll() {
 	r.closeLeft()
 	r.eachOpened(func(x *replica) { x.Close() })
+	for _, d := range r.disks {
+		d.journal.abandon()
+	}
 }

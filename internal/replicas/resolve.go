@@ -28,7 +28,7 @@ func (r *Replicas) survey() (all []found, errs map[*disk]error) {
 	errs = map[*disk]error{}
 	for _, d := range r.disks {
 		logs, err := d.dir.Logs()
-		if err != nil {
+		if err = cmp.Or(d.unread, err); err != nil {
 			errs[d] = err
 			continue
 		}
@@ -169,6 +169,9 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 
 // extent opens a log to see where it starts and ends.
 func (d *disk) extent(f found) (start, end model.Offset, err error) {
+	if err := d.journal.restoreRest(f.Partition); err != nil {
+		return 0, 0, err
+	}
 	err = d.look(f, func(l *commitlog.Log) error {
 		start, end = l.Start(), l.End()
 		return nil
