@@ -12,7 +12,10 @@ import (
 )
 
 func open(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, modeOf(name))
+	f, err := os.OpenFile(name, flag|noAccessTime, modeOf(name))
+	if errors.Is(err, unix.EPERM) { // Only a file's owner may ask for that.
+		f, err = os.OpenFile(name, flag, modeOf(name))
+	}
 	if err != nil {
 		return nil, err
 	}

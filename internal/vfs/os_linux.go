@@ -13,6 +13,10 @@ import (
 // another descriptor of the same file is closed in this process.
 const setLock = unix.F_OFD_SETLK
 
+// noAccessTime keeps reads from changing a file's inode. Even with relatime each read after a write
+// would, and so each fetch of a reader who keeps up.
+const noAccessTime = unix.O_NOATIME
+
 // SyncsFS implements FS.
 func (OS) SyncsFS(name string) bool {
 	var st unix.Statfs_t

@@ -10,6 +10,9 @@ import (
 
 const setLock = unix.F_SETLK
 
+// noAccessTime is a flag that only Linux has.
+const noAccessTime = 0
+
 // SyncsFS implements FS: sync(2) may return before anything is written.
 func (OS) SyncsFS(string) bool { return false }
 
