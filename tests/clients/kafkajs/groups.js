@@ -20,6 +20,10 @@ const finished = new Promise((resolve) => { finish = resolve })
 async function member(index) {
   const consumer = kafka.consumer({ groupId: 'js', sessionTimeout: 10_000, heartbeatInterval: 500, maxWaitTimeInMs: 100, maxBytesPerPartition: 500 })
   const producer = kafka.producer({ transactionalId: `js-${index}`, idempotent: true, maxInFlightRequests: 1 })
+  consumer.on(consumer.events.CRASH, ({ payload }) => { // Else it would wait for ever, and nobody know why.
+    console.error(payload.error)
+    if (!payload.restart) process.exit(1)
+  })
   await Promise.all([consumer.connect(), producer.connect()])
   await consumer.subscribe({ topic: 'js', fromBeginning: true })
   await consumer.run({
