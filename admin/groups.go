@@ -251,6 +251,62 @@ func (c *Client) Commits(ctx context.Context, group string, stable bool) (map[mo
 	return found, failed.orNil()
 }
 
+// CommitsOf are the [Client.Commits] of groups that [Client.Groups] has listed, by their names. Each
+// coordinator is asked once for all its groups; before Kafka 3.0 each group takes a request.
+func (c *Client) CommitsOf(ctx context.Context, groups []ListedGroup) (map[string]map[model.Partition]GroupOffset, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	requests := map[model.NodeID]*wire.OffsetFetchRequest{}
+	for _, g := range groups {
+		if requests[g.Coordinator] == nil {
+			requests[g.Coordinator] = wire.NewOffsetFetchRequest()
+		}
+		x := wire.Extend(&requests[g.Coordinator].Groups)
+		x.GroupID, x.Topics = g.Group, nil
+	}
+	found := make(map[string]map[model.Partition]GroupOffset, len(groups))
+	for id, req := range requests {
+		resp, err := askNode[*wire.OffsetFetchResponse](ctx, c, id, wire.UpTo{Request: req, Version: newestByName})
+		if err != nil {
+			continue
+		}
+		for i := range resp.Groups {
+			if commits, whole := commitsIn(&resp.Groups[i]); whole {
+				found[resp.Groups[i].GroupID] = commits
+			}
+		}
+	}
+	// What is missing is asked for by itself, which follows a group that has moved and says what is wrong.
+	var failed Errors
+	for _, g := range groups {
+		if found[g.Group] == nil {
+			commits, err := c.Commits(ctx, g.Group, false)
+			failed.join(model.NoNode, err)
+			if commits != nil {
+				found[g.Group] = commits
+			}
+		}
+	}
+	return found, failed.orNil()
+}
+
+// commitsIn reads one group's part of an answer. It is whole if nothing was refused.
+func commitsIn(g *wire.OffsetFetchResponseGroup) (commits map[model.Partition]GroupOffset, whole bool) {
+	commits = map[model.Partition]GroupOffset{}
+	for _, t := range g.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != int16(wire.None) {
+				return nil, false
+			}
+			if p.CommittedOffset >= 0 {
+				at := model.Partition{Topic: t.Name, Index: p.PartitionIndex}
+				commits[at] = GroupOffset{model.Offset(p.CommittedOffset), model.Epoch(p.CommittedLeaderEpoch), text(p.Metadata)}
+			}
+		}
+	}
+	return commits, g.ErrorCode == int16(wire.None)
+}
+
 // text is a string that may be missing.
 func text(s *string) string {
 	if s == nil {
