@@ -17,6 +17,10 @@ type member struct {
 	reader *reader
 	group  string
 	unread error // Why what was printed last did not arrive.
+	// The consumer tells of partitions without an offset one by one. Their starts are looked up
+	// together, for the first of them, and kept until it tells of something else.
+	lookedUp map[model.Partition]bool
+	choose   startChooser
 }
 
 // runGroup reads as a member until ctx ends, enough was read, or, without
@@ -49,6 +53,7 @@ func (g *member) read() error {
 		case err != nil:
 			return fmt.Errorf("group %s: %w", shown(g.group), err)
 		}
+		g.lookedUp, g.choose = nil, nil
 		if left > 0 && len(records) >= left {
 			records = records[:left]
 		}
@@ -84,9 +89,16 @@ func (g *member) read() error {
 
 // start finds where to begin a partition of which the group has no offset.
 func (g *member) start(p model.Partition) error {
-	d := *g.reading
-	d.parts = []model.Partition{p}
-	starts, err := d.starts()
+	if !g.lookedUp[p] {
+		d := *g.reading
+		d.parts = append(g.unplaced(), p)
+		choose, err := d.lookForStarts()
+		if err != nil {
+			return err
+		}
+		g.lookedUp, g.choose = setOf(d.parts), choose
+	}
+	starts, err := g.choose([]model.Partition{p})
 	if err != nil {
 		return err
 	}
@@ -95,6 +107,36 @@ func (g *member) start(p model.Partition) error {
 		return nil
 	}
 	return err
+}
+
+// unplaced are our partitions that have no position yet. Those without a leader are left out, or
+// the others would wait for them.
+func (g *member) unplaced() (parts []model.Partition) {
+	ctx, cancel := g.flags.bounded(g.ctx)
+	defer cancel()
+	placed := g.reader.Positions()
+	for topic, indexes := range indexesByTopic(g.reader.Assignment()) {
+		t, err := g.m.Topic(ctx, topic)
+		if err != nil { // The consumer tells of it if it lasts.
+			continue
+		}
+		for _, q := range t.Partitions {
+			p := model.Partition{Topic: topic, Index: q.Index}
+			_, mine := slices.BinarySearch(indexes, q.Index)
+			if _, has := placed[p]; mine && !has && q.Leader != model.NoNode {
+				parts = append(parts, p)
+			}
+		}
+	}
+	return parts
+}
+
+func setOf(parts []model.Partition) map[model.Partition]bool {
+	set := make(map[model.Partition]bool, len(parts))
+	for _, p := range parts {
+		set[p] = true
+	}
+	return set
 }
 
 func (g *member) atEnd(mine []model.Partition) bool {
@@ -108,8 +150,9 @@ func (g *member) atEnd(mine []model.Partition) bool {
 // ours.
 func (g *member) noteOthers(mine []model.Partition) {
 	var others []string
+	ours := setOf(mine)
 	for _, p := range g.parts {
-		if !slices.Contains(mine, p) {
+		if !ours[p] {
 			others = append(others, p.String())
 		}
 	}

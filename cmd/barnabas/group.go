@@ -142,6 +142,18 @@ type offsetView struct {
 	Metadata  string `json:"metadata,omitempty"`
 }
 
+func (o *offsetView) partition() model.Partition {
+	return model.Partition{Topic: o.Topic, Index: o.Partition}
+}
+
+func partitionsOfViews(views []offsetView) []model.Partition {
+	parts := make([]model.Partition, len(views))
+	for i := range views {
+		parts[i] = views[i].partition()
+	}
+	return parts
+}
+
 // describeGroup finds a group of either protocol.
 func describeGroup(ctx context.Context, m *cluster.Map, group string) (groupView, error) {
 	g, err := admin.New(m).Group(ctx, group)
@@ -170,6 +182,11 @@ func groupOffsets(ctx context.Context, m *cluster.Map, group string) ([]offsetVi
 
 func committedOffsets(ctx context.Context, m *cluster.Map, group string) ([]offsetView, error) {
 	found, err := admin.New(m).Commits(ctx, group, false)
+	return viewsOf(found), first(err)
+}
+
+// viewsOf are a group's commits in the order of their partitions, without the ends.
+func viewsOf(found map[model.Partition]admin.GroupOffset) []offsetView {
 	views := make([]offsetView, 0, len(found))
 	for p, x := range found {
 		views = append(views, offsetView{Topic: p.Topic, Partition: p.Index, Offset: int64(x.Next), Lag: -1, Metadata: x.Metadata})
@@ -177,28 +194,18 @@ func committedOffsets(ctx context.Context, m *cluster.Map, group string) ([]offs
 	slices.SortFunc(views, func(a, b offsetView) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	return views, first(err)
+	return views
 }
 
 // withEnds fills in where the partitions end.
 func withEnds(ctx context.Context, m *cluster.Map, views []offsetView) error {
-	partitions := map[string]map[int32]bool{}
-	for _, v := range views {
-		if partitions[v.Topic] == nil {
-			partitions[v.Topic] = map[int32]bool{}
-		}
-		partitions[v.Topic][v.Partition] = true
-	}
-	ends := map[string]map[int32]model.Offset{}
-	for topic, of := range partitions {
-		var err error
-		if ends[topic], err = offsetsAt(ctx, m, topic, slices.Collect(maps.Keys(of)), timeLatest); err != nil {
-			return err
-		}
+	ends, err := offsetsAt(ctx, m, partitionsOfViews(views), timeLatest, readUncommitted)
+	if err != nil {
+		return err
 	}
 	for i := range views {
 		v := &views[i]
-		if v.End = int64(ends[v.Topic][v.Partition]); v.Offset >= 0 {
+		if v.End = int64(ends[v.partition()]); v.Offset >= 0 {
 			v.Lag = max(0, v.End-v.Offset)
 		}
 	}

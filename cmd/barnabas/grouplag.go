@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 )
 
@@ -62,17 +63,19 @@ type topicLag struct {
 func (f *clientFlags) allLags(cmd *cobra.Command) error {
 	lags := []topicLag{}
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-		groups, err := listGroups(ctx, m)
+		a := admin.New(m)
+		groups, err := a.Groups(ctx)
 		if err != nil {
-			return err
+			return first(err)
+		}
+		commits, err := a.CommitsOf(ctx, groups)
+		if err != nil {
+			return first(err)
 		}
 		var offsets []offsetView
 		var of []string // The group of each offset.
 		for _, g := range groups {
-			its, err := committedOffsets(ctx, m, g.Group)
-			if err != nil {
-				return fmt.Errorf("group %s: %w", g.Group, err)
-			}
+			its := viewsOf(commits[g.Group])
 			offsets = append(offsets, its...)
 			of = append(of, slices.Repeat([]string{g.Group}, len(its))...)
 		}

@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -114,12 +116,7 @@ func (f *resetFlags) targets(ctx context.Context, m *cluster.Map, group string, 
 	if err != nil {
 		return nil, err
 	}
-	for i := range now {
-		if err := f.move(ctx, m, &now[i]); err != nil {
-			return nil, err
-		}
-	}
-	return now, nil
+	return now, f.move(ctx, m, now)
 }
 
 // current is where the group stands, and -1 for partitions of --topic in which
@@ -134,6 +131,7 @@ func (f *resetFlags) current(ctx context.Context, m *cluster.Map, group string) 
 		known[model.Partition{Topic: o.Topic, Index: o.Partition}] = o
 	}
 	var out []offsetView
+	learnTopics(ctx, m, f.topics)
 	for _, topic := range f.topics {
 		t, err := m.Topic(ctx, topic)
 		if err != nil {
@@ -150,39 +148,42 @@ func (f *resetFlags) current(ctx context.Context, m *cluster.Map, group string) 
 	return out, withEnds(ctx, m, out)
 }
 
-// move sets the offset of one partition, within what there is.
-func (f *resetFlags) move(ctx context.Context, m *cluster.Map, o *offsetView) error {
-	at := func(ts int64) (int64, error) {
-		got, err := offsetsAt(ctx, m, o.Topic, []int32{o.Partition}, ts)
-		return int64(got[o.Partition]), err
-	}
-	start, err := at(timeEarliest)
+// move sets the offsets, within what there is.
+func (f *resetFlags) move(ctx context.Context, m *cluster.Map, views []offsetView) error {
+	parts := partitionsOfViews(views)
+	starts, err := offsetsAt(ctx, m, parts, timeEarliest, readUncommitted)
 	if err != nil {
 		return err
 	}
-	want := o.Offset
-	switch {
-	case f.earliest:
-		want = start
-	case f.latest:
-		want = o.End
-	case f.offsetSet:
-		want = f.offset
-	case f.shifted:
-		want = max(o.Offset, start) + f.shift
-	case f.time != "":
+	var since offsets
+	if f.time != "" {
 		ts, err := parseTime(f.time, time.Now())
 		if err != nil {
 			return usage("--to-time %q: %w", f.time, err)
 		}
-		if want, err = at(ts); err != nil {
+		if since, err = offsetsAt(ctx, m, parts, ts, readUncommitted); err != nil {
 			return err
 		}
-		if want < 0 {
-			want = o.End // Nothing is as young.
-		}
 	}
-	o.moveTo(want, start)
+	for i, p := range parts {
+		o, start := &views[i], int64(starts[p])
+		want := o.Offset
+		switch {
+		case f.earliest:
+			want = start
+		case f.latest:
+			want = o.End
+		case f.offsetSet:
+			want = f.offset
+		case f.shifted:
+			want = max(o.Offset, start) + f.shift
+		case f.time != "":
+			if want = int64(since[p]); want < 0 {
+				want = o.End // Nothing is as young.
+			}
+		}
+		o.moveTo(want, start)
+	}
 	return nil
 }
 
@@ -260,10 +261,14 @@ func parseOffset(fields []string) (o offsetView, err error) {
 // withinPartitions moves offsets to the beginning or end of their partitions if
 // they are outside.
 func withinPartitions(ctx context.Context, m *cluster.Map, offsets []offsetView) error {
-	for i := range offsets { // Else one would be waited for that may never come.
-		t, err := m.Topic(ctx, offsets[i].Topic)
+	parts := partitionsOfViews(offsets)
+	of := indexesByTopic(parts)
+	topics := slices.Sorted(maps.Keys(of))
+	learnTopics(ctx, m, topics)
+	for _, topic := range topics { // Else one would be waited for that may never come.
+		t, err := m.Topic(ctx, topic)
 		if err == nil {
-			_, err = choosePartitions(t, []int32{offsets[i].Partition})
+			_, err = choosePartitions(t, of[topic])
 		}
 		if err != nil {
 			return err
@@ -272,13 +277,12 @@ func withinPartitions(ctx context.Context, m *cluster.Map, offsets []offsetView)
 	if err := withEnds(ctx, m, offsets); err != nil {
 		return err
 	}
-	for i := range offsets {
-		o := &offsets[i]
-		starts, err := offsetsAt(ctx, m, o.Topic, []int32{o.Partition}, timeEarliest)
-		if err != nil {
-			return err
-		}
-		o.moveTo(o.Offset, int64(starts[o.Partition]))
+	starts, err := offsetsAt(ctx, m, parts, timeEarliest, readUncommitted)
+	if err != nil {
+		return err
+	}
+	for i, p := range parts {
+		offsets[i].moveTo(offsets[i].Offset, int64(starts[p]))
 	}
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
@@ -24,33 +26,55 @@ func indexesOf(t cluster.Topic) []int32 {
 	return out
 }
 
-// offsetsAt asks each partition's leader for the offset of the first record at
-// or after a time (milliseconds since 1970, or one of the above). A partition
-// without such a record has model.NoOffset.
-func offsetsAt(ctx context.Context, m *cluster.Map, topic string, partitions []int32, timestamp int64) (map[int32]model.Offset, error) {
-	return offsetsSeenAt(ctx, m, topic, partitions, timestamp, readUncommitted)
+// partitionsIn names partitions of one topic.
+func partitionsIn(topic string, indexes []int32) []model.Partition {
+	parts := make([]model.Partition, len(indexes))
+	for i, index := range indexes {
+		parts[i] = model.Partition{Topic: topic, Index: index}
+	}
+	return parts
 }
 
-// offsetsSeenAt is offsetsAt for who sees records at that level: readCommitted
-// ends where the oldest open transaction begins.
-func offsetsSeenAt(ctx context.Context, m *cluster.Map, topic string, partitions []int32, timestamp int64, level isolation) (map[int32]model.Offset, error) {
-	out := make(map[int32]model.Offset, len(partitions))
+// indexesByTopic has each of the partitions once: brokers refuse a request that names one twice.
+func indexesByTopic(parts []model.Partition) map[string][]int32 {
+	of := map[string][]int32{}
+	for _, p := range parts {
+		of[p.Topic] = append(of[p.Topic], p.Index)
+	}
+	for topic, indexes := range of {
+		slices.Sort(indexes)
+		of[topic] = slices.Compact(indexes)
+	}
+	return of
+}
+
+// learnTopics looks up several topics with one request, so that the map need not ask for each.
+func learnTopics(ctx context.Context, m *cluster.Map, topics []string) {
+	if len(topics) > 1 {
+		_, _ = m.Metadata(ctx, topics, false) // Who needs a topic is told what is wrong with it.
+	}
+}
+
+// offsetsAt asks each partition's leader for the offset of the first record at
+// or after a time (milliseconds since 1970, or one of the above). A partition
+// without such a record has model.NoOffset. For readCommitted a partition ends
+// where its oldest open transaction begins.
+func offsetsAt(ctx context.Context, m *cluster.Map, parts []model.Partition, timestamp int64, level isolation) (offsets, error) {
+	out := make(offsets, len(parts))
 	err := cluster.Retry(ctx, func() error {
 		var failed error
-		left := partitions
-		partitions = nil
-		for _, a := range listOffsets(ctx, m, topic, left, timestamp, level) {
+		left := parts
+		parts = nil
+		for i, a := range listOffsets(ctx, m, left, timestamp, level) {
 			switch {
 			case a.err == nil:
-				out[a.partition] = a.offset
+				out[left[i]] = a.offset
 				continue
 			case failed == nil || !cluster.Retriable(a.err): // Of several the one that does not pass.
 				failed = a.err
 			}
-			partitions = append(partitions, a.partition)
-		}
-		if failed != nil {
-			m.Forget(topic)
+			parts = append(parts, left[i])
+			m.Forget(left[i].Topic)
 		}
 		return failed
 	})
@@ -60,63 +84,96 @@ func offsetsSeenAt(ctx context.Context, m *cluster.Map, topic string, partitions
 	return out, nil
 }
 
-// partitionOffset is the answer of one partition's leader.
-type partitionOffset struct {
-	partition int32
-	offset    model.Offset
-	err       error
+// offsetsOrEnd is offsetsAt with the end where no record is that late.
+func offsetsOrEnd(ctx context.Context, m *cluster.Map, parts []model.Partition, timestamp int64, level isolation) (offsets, error) {
+	// The ends are asked for first: what comes in between is later than both.
+	ends, err := offsetsAt(ctx, m, parts, timeLatest, level)
+	if err != nil {
+		return nil, err
+	}
+	at, err := offsetsAt(ctx, m, parts, timestamp, level)
+	if err != nil {
+		return nil, err
+	}
+	for p, o := range at {
+		if o == model.NoOffset {
+			at[p] = ends[p]
+		}
+	}
+	return at, nil
 }
 
-// listOffsets asks each leader once, for all its partitions, and answers in the order of the partitions.
-func listOffsets(ctx context.Context, m *cluster.Map, topic string, partitions []int32, timestamp int64, level isolation) []partitionOffset {
+// partitionOffset is the answer of one partition's leader.
+type partitionOffset struct {
+	offset model.Offset
+	err    error
+}
+
+// listOffsets asks each leader once, for all its partitions of all topics, and answers in the order of the partitions.
+func listOffsets(ctx context.Context, m *cluster.Map, parts []model.Partition, timestamp int64, level isolation) []partitionOffset {
 	requests := make(map[cluster.Broker]*wire.ListOffsetsRequest)
-	answers := make(map[int32]partitionOffset, len(partitions))
-	for _, p := range partitions {
-		b, err := m.Leader(ctx, topic, p)
-		if err != nil {
-			answers[p] = partitionOffset{p, model.NoOffset, err}
-			continue
+	answers := make(map[model.Partition]partitionOffset, len(parts))
+	of := indexesByTopic(parts)
+	topics := slices.Sorted(maps.Keys(of))
+	learnTopics(ctx, m, topics)
+	for _, topic := range topics {
+		_, unknown := m.Topic(ctx, topic) // The map keeps no failure, and would ask again for each partition.
+		for _, p := range partitionsIn(topic, of[topic]) {
+			b, err := cluster.Broker(nil), unknown
+			if err == nil {
+				b, err = m.Leader(ctx, topic, p.Index)
+			}
+			if err != nil {
+				answers[p] = partitionOffset{model.NoOffset, err}
+				continue
+			}
+			req := requests[b]
+			if req == nil {
+				req = wire.NewListOffsetsRequest()
+				req.ReplicaID, req.IsolationLevel = -1, int8(level)
+				requests[b] = req
+			}
+			if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != topic {
+				wire.Extend(&req.Topics).Name = topic
+			}
+			q := wire.Extend(&req.Topics[len(req.Topics)-1].Partitions)
+			q.PartitionIndex, q.CurrentLeaderEpoch, q.Timestamp = p.Index, -1, timestamp
 		}
-		req := requests[b]
-		if req == nil {
-			req = wire.NewListOffsetsRequest()
-			req.ReplicaID, req.IsolationLevel = -1, int8(level)
-			req.Topics = []wire.ListOffsetsRequestListOffsetsTopic{{Name: topic}}
-			requests[b] = req
-		}
-		q := wire.Extend(&req.Topics[0].Partitions)
-		q.PartitionIndex, q.CurrentLeaderEpoch, q.Timestamp = p, -1, timestamp
 	}
 	for b, req := range requests {
 		askOffsets(ctx, b, req, answers)
 	}
-	out := make([]partitionOffset, len(partitions))
-	for i, p := range partitions {
+	out := make([]partitionOffset, len(parts))
+	for i, p := range parts {
 		out[i] = answers[p]
 	}
 	return out
 }
 
 // askOffsets asks one leader and notes what it says of each partition.
-func askOffsets(ctx context.Context, b cluster.Broker, req *wire.ListOffsetsRequest, answers map[int32]partitionOffset) {
-	topic := req.Topics[0].Name
+func askOffsets(ctx context.Context, b cluster.Broker, req *wire.ListOffsetsRequest, answers map[model.Partition]partitionOffset) {
+	note := func(topic string, index int32, offset int64, err error) {
+		p := model.Partition{Topic: topic, Index: index}
+		answers[p] = partitionOffset{model.Offset(offset), nil}
+		if err != nil {
+			answers[p] = partitionOffset{model.NoOffset, fmt.Errorf("offsets of %s: %w", p, err)}
+		}
+	}
 	resp, err := ask[*wire.ListOffsetsResponse](ctx, b, req)
 	if err == nil {
 		err = errors.New("the answer is about something else")
 	}
-	for _, q := range req.Topics[0].Partitions { // Until the answer says better.
-		answers[q.PartitionIndex] = partitionOffset{q.PartitionIndex, model.NoOffset, fmt.Errorf("offsets of %s-%d: %w", topic, q.PartitionIndex, err)}
+	for _, t := range req.Topics {
+		for _, q := range t.Partitions {
+			note(t.Name, q.PartitionIndex, 0, err) // Until the answer says better.
+		}
 	}
 	if resp == nil {
 		return
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			a := partitionOffset{p.PartitionIndex, model.Offset(p.Offset), nil}
-			if err := refusal(p.ErrorCode, nil); err != nil {
-				a.offset, a.err = model.NoOffset, fmt.Errorf("offsets of %s-%d: %w", topic, p.PartitionIndex, err)
-			}
-			answers[p.PartitionIndex] = a
+			note(t.Name, p.PartitionIndex, p.Offset, refusal(p.ErrorCode, nil))
 		}
 	}
 }

@@ -86,6 +86,9 @@ func (d *reading) find(named []string) error {
 	if d.topics, err = d.flags.topicsLike(d.ctx, named); err != nil {
 		return err
 	}
+	ctx, cancel := d.flags.bounded(d.ctx)
+	learnTopics(ctx, d.m, d.topics)
+	cancel()
 	for _, name := range d.topics {
 		t, err := d.await(name)
 		if err != nil {
@@ -128,7 +131,7 @@ func (d *reading) await(name string) (cluster.Topic, error) {
 func choosePartitions(t cluster.Topic, wanted []int32) ([]int32, error) {
 	all := indexesOf(t)
 	for _, p := range wanted {
-		if !slices.Contains(all, p) {
+		if _, ok := slices.BinarySearch(all, p); !ok {
 			return nil, fmt.Errorf("topic %s has no partition %d", t.Name, p)
 		}
 	}
@@ -140,56 +143,44 @@ func choosePartitions(t cluster.Topic, wanted []int32) ([]int32, error) {
 
 // offsetsAt are the offsets at a time, of records that are to be seen.
 func (d *reading) offsetsAt(ctx context.Context, timestamp int64) (offsets, error) {
-	return d.ofEach(func(topic string, parts []int32) (map[int32]model.Offset, error) {
-		return offsetsSeenAt(ctx, d.m, topic, parts, timestamp, d.flags.level)
-	})
-}
-
-// ofEach asks for offsets topic by topic.
-func (d *reading) ofEach(ask func(topic string, parts []int32) (map[int32]model.Offset, error)) (offsets, error) {
-	of := map[string][]int32{}
-	for _, p := range d.parts {
-		of[p.Topic] = append(of[p.Topic], p.Index)
-	}
-	out := offsets{}
-	for topic, parts := range of {
-		got, err := ask(topic, parts)
-		if err != nil {
-			return nil, err
-		}
-		for p, o := range got {
-			out[model.Partition{Topic: topic, Index: p}] = o
-		}
-	}
-	return out, nil
+	return offsetsAt(ctx, d.m, d.parts, timestamp, d.flags.level)
 }
 
 // starts are the offsets to begin with.
 func (d *reading) starts() (offsets, error) {
+	choose, err := d.lookForStarts()
+	if err != nil {
+		return nil, err
+	}
+	return choose(d.parts)
+}
+
+// startChooser tells where some of the partitions begin that were looked up, and asks nobody. It
+// complains only about those, which matters in a group: the others may have offsets.
+type startChooser func([]model.Partition) (offsets, error)
+
+// lookForStarts asks the brokers about all partitions together.
+func (d *reading) lookForStarts() (startChooser, error) {
 	ctx, cancel := d.flags.bounded(d.ctx)
 	defer cancel()
+	known := func(starts offsets, err error) (startChooser, error) {
+		return func([]model.Partition) (offsets, error) { return starts, nil }, err
+	}
 	switch f := d.flags; {
 	case f.fromBeginning:
-		return d.offsetsAt(ctx, timeEarliest)
+		return known(d.offsetsAt(ctx, timeEarliest))
 	case f.from != "":
 		at, err := parseTime(f.from, time.Now())
 		if err != nil {
 			return nil, usage("--from-time %q: %w", f.from, err)
 		}
-		return d.offsetsOrEnd(ctx, at)
+		return known(d.offsetsOrEnd(ctx, at))
 	}
 	offset := cmp.Or(d.flags.offset, "-0")
 	n, err := strconv.ParseInt(offset, 10, 64)
 	if err != nil {
 		return nil, usage("--offset %q: want a number", offset)
 	}
-	return d.startsAt(ctx, model.Offset(n), strings.HasPrefix(offset, "-"))
-}
-
-// startsAt are the offsets to begin with for --offset: the same in each
-// partition, or that far from its end. Where it was deleted, the oldest record
-// is next; where it is past the end, that is said.
-func (d *reading) startsAt(ctx context.Context, offset model.Offset, fromEnd bool) (offsets, error) {
 	firsts, err := d.offsetsAt(ctx, timeEarliest)
 	if err != nil {
 		return nil, err
@@ -198,9 +189,18 @@ func (d *reading) startsAt(ctx context.Context, offset model.Offset, fromEnd boo
 	if err != nil {
 		return nil, err
 	}
-	starts := make(offsets, len(ends))
+	return func(parts []model.Partition) (offsets, error) {
+		return d.startsAt(parts, firsts, ends, model.Offset(n), strings.HasPrefix(offset, "-"))
+	}, nil
+}
+
+// startsAt are the offsets to begin with for --offset: the same in each
+// partition, or that far from its end. Where it was deleted, the oldest record
+// is next; where it is past the end, that is said.
+func (d *reading) startsAt(parts []model.Partition, firsts, ends offsets, offset model.Offset, fromEnd bool) (offsets, error) {
+	starts := make(offsets, len(parts))
 	var past []string
-	for _, p := range d.parts {
+	for _, p := range parts {
 		switch end := ends[p]; {
 		case fromEnd && d.awaited[p.Topic]:
 			starts[p] = firsts[p]
@@ -244,26 +244,5 @@ func (d *reading) ends() (offsets, error) {
 }
 
 func (d *reading) offsetsOrEnd(ctx context.Context, timestamp int64) (offsets, error) {
-	return d.ofEach(func(topic string, parts []int32) (map[int32]model.Offset, error) {
-		return offsetsOrEnd(ctx, d.m, topic, parts, timestamp, d.flags.level)
-	})
-}
-
-// offsetsOrEnd is offsetsSeenAt with the end where no record is that late.
-func offsetsOrEnd(ctx context.Context, m *cluster.Map, topic string, parts []int32, timestamp int64, level isolation) (map[int32]model.Offset, error) {
-	// The ends are asked for first: what comes in between is later than both.
-	ends, err := offsetsSeenAt(ctx, m, topic, parts, timeLatest, level)
-	if err != nil {
-		return nil, err
-	}
-	at, err := offsetsSeenAt(ctx, m, topic, parts, timestamp, level)
-	if err != nil {
-		return nil, err
-	}
-	for p, o := range at {
-		if o == model.NoOffset {
-			at[p] = ends[p]
-		}
-	}
-	return at, nil
+	return offsetsOrEnd(ctx, d.m, d.parts, timestamp, d.flags.level)
 }

@@ -87,7 +87,7 @@ type sample struct {
 	starts    map[model.Partition]model.Offset
 	ends      map[model.Partition]model.Offset
 	groups    []admin.ListedGroup
-	committed map[string]map[model.Partition]model.Offset
+	committed map[string]map[model.Partition]admin.GroupOffset
 	nodes     admin.Overview
 	dirs      map[model.NodeID][]admin.LogDir
 }
@@ -158,18 +158,16 @@ func lookAtGroups(ctx context.Context, a *admin.Client, s *sample) (err error) {
 	if s.groups, err = a.Groups(ctx); err != nil {
 		return err
 	}
-	s.committed = map[string]map[model.Partition]model.Offset{}
+	commits, trouble := a.CommitsOf(ctx, s.groups)
+	s.committed = commits
 	topics := map[string]bool{}
-	var troubles []error
-	for _, g := range s.groups {
-		s.committed[g.Group], err = a.Committed(ctx, g.Group, false)
-		troubles = append(troubles, err)
-		for p := range s.committed[g.Group] {
+	for _, of := range commits {
+		for p := range of {
 			topics[p.Topic] = true
 		}
 	}
 	s.ends, err = a.Ends(ctx, slices.Sorted(maps.Keys(topics))...)
-	return errors.Join(append(troubles, err)...)
+	return errors.Join(trouble, err)
 }
 
 func groupRows(now, before *sample) [][]any {
@@ -177,9 +175,9 @@ func groupRows(now, before *sample) [][]any {
 	for _, g := range now.groups {
 		lag, read := int64(0), int64(0)
 		for p, at := range now.committed[g.Group] {
-			lag += max(0, int64(now.ends[p]-at))
+			lag += max(0, int64(now.ends[p]-at.Next))
 			if old, ok := before.committed[g.Group][p]; ok {
-				read += max(0, int64(at-old))
+				read += max(0, int64(at.Next-old.Next))
 			}
 		}
 		rows = append(rows, []any{shown(g.Group), g.State, perSecond(read, now, before), lag})

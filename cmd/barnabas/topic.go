@@ -173,8 +173,8 @@ func (f *clientFlags) describeTopic(ctx context.Context, out io.Writer, name str
 		d.RetentionPercents = retentionPercents(ctx, m, t.Partitions)
 	}
 	producer := dafkaProducers(t.ID, d.Configs)
-	starts := listOffsets(ctx, m, name, indexesOf(t), timeEarliest, readUncommitted)
-	ends := listOffsets(ctx, m, name, indexesOf(t), timeLatest, readUncommitted)
+	starts := listOffsets(ctx, m, partitionsIn(name, indexesOf(t)), timeEarliest, readUncommitted)
+	ends := listOffsets(ctx, m, partitionsIn(name, indexesOf(t)), timeLatest, readUncommitted)
 	for i, p := range t.Partitions {
 		l := partitionLine{
 			Partition: p.Index, Leader: p.Leader, Epoch: p.Epoch, Replicas: p.Replicas, InSync: p.InSync, Producer: producer(p.Index),

@@ -175,19 +175,28 @@ func (f *trimFlags) limits(ctx context.Context, m *cluster.Map, topic string) (m
 	}
 	switch {
 	case f.all: // Not "up to the end" at the broker: what comes while we ask the user stays.
-		return offsetsAt(ctx, m, topic, parts, timeLatest)
+		return byIndex(offsetsAt(ctx, m, partitionsIn(topic, parts), timeLatest, readUncommitted))
 	case f.time != "":
 		at, err := parseTime(f.time, time.Now())
 		if err != nil {
 			return nil, usage("--before-time %q: %w", f.time, err)
 		}
-		return offsetsOrEnd(ctx, m, topic, parts, at, readUncommitted)
+		return byIndex(offsetsOrEnd(ctx, m, partitionsIn(topic, parts), at, readUncommitted))
 	}
 	out := make(map[int32]model.Offset, len(parts))
 	for _, p := range parts {
 		out[p] = model.Offset(f.offset)
 	}
 	return out, nil
+}
+
+// byIndex is for what was found out about one topic.
+func byIndex(found offsets, err error) (map[int32]model.Offset, error) {
+	out := make(map[int32]model.Offset, len(found))
+	for p, o := range found {
+		out[p.Index] = o
+	}
+	return out, err
 }
 
 func (f *trimFlags) question(topic string, before map[int32]model.Offset) string {
