@@ -41,10 +41,14 @@ func newTopCmd() *cobra.Command {
 		Long: `Watch topics, groups and nodes: what is written and read now, how much there is, and who is behind.
 
 Keys: t, g and n show topics, groups and nodes; s sorts by the next column, r the other way round; q ends. With --once, or where nobody looks, the table is
-printed once, with the rates of one interval.`,
+printed once, with the rates of one interval.
+
+With --json it prints one object a line after each interval, also into a pipe, until it is interrupted; with --once, one. It has the time, the rows under
+the name of the view, and an error if a part of the cluster did not answer.`,
 		Example: `  barnabas top
   barnabas top groups --every 10s
-  barnabas top topics --once`,
+  barnabas top topics --once
+  barnabas top groups --json | jq .groups`,
 		Args:      args(cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs)),
 		ValidArgs: names,
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -57,6 +61,9 @@ printed once, with the rates of one interval.`,
 			if len(a) > 0 {
 				t.view = views[slices.Index(names, a[0])]
 			}
+			if f.json {
+				return t.lines(cmd.Context(), once, func(v any) error { return f.print(cmd.OutOrStdout(), v, nil) })
+			}
 			if once || !isTerminal(cmd.OutOrStdout()) || !isTerminal(cmd.InOrStdin()) {
 				return t.once(cmd.Context(), cmd.OutOrStdout())
 			}
@@ -65,7 +72,7 @@ printed once, with the rates of one interval.`,
 	}
 	f.add(cmd)
 	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "how long from one look to the next")
-	cmd.Flags().BoolVar(&once, "once", false, "print the table once")
+	cmd.Flags().BoolVar(&once, "once", false, "print the table, or its JSON, once")
 	return cmd
 }
 
@@ -97,6 +104,8 @@ type topView struct {
 	name string
 	key  byte
 	head []string
+	// fields are the names of the columns in JSON.
+	fields []string
 	// look fills a sample, as far as there are answers.
 	look func(ctx context.Context, a *admin.Client, s *sample) error
 	rows func(now, before *sample) [][]any
@@ -104,9 +113,24 @@ type topView struct {
 
 func topViews() []*topView {
 	return []*topView{
-		{"topics", 't', []string{"TOPIC", "PARTITIONS", "RECORDS/S", "RECORDS", "BYTES", "BEHIND"}, lookAtTopics, topicRows},
-		{"groups", 'g', []string{"GROUP", "STATE", "READ/S", "LAG"}, lookAtGroups, groupRows},
-		{"nodes", 'n', []string{"NODE", "ADDRESS", "RACK", "LEADS", "COPIES", "BYTES", "FREE"}, lookAtNodes, nodeRows},
+		{
+			"topics", 't',
+			[]string{"TOPIC", "PARTITIONS", "RECORDS/S", "RECORDS", "BYTES", "BEHIND"},
+			[]string{"topic", "partitions", "recordsPerSecond", "records", "bytes", "behind"},
+			lookAtTopics, topicRows,
+		},
+		{
+			"groups", 'g',
+			[]string{"GROUP", "STATE", "READ/S", "LAG"},
+			[]string{"group", "state", "readPerSecond", "lag"},
+			lookAtGroups, groupRows,
+		},
+		{
+			"nodes", 'n',
+			[]string{"NODE", "ADDRESS", "RACK", "LEADS", "COPIES", "BYTES", "FREE"},
+			[]string{"node", "address", "rack", "leads", "copies", "bytes", "free"},
+			lookAtNodes, nodeRows,
+		},
 	}
 }
 
@@ -149,7 +173,7 @@ func topicRows(now, before *sample) [][]any {
 			}
 			behind += len(p.Replicas) - len(p.InSync)
 		}
-		rows = append(rows, []any{shown(t.Name), len(t.Partitions), perSecond(written, now, before), records, size[t.Name], behind})
+		rows = append(rows, []any{nameCell(t.Name), len(t.Partitions), perSecond(written, now, before), records, size[t.Name], behind})
 	}
 	return rows
 }
@@ -180,7 +204,7 @@ func groupRows(now, before *sample) [][]any {
 				read += max(0, int64(at.Next-old.Next))
 			}
 		}
-		rows = append(rows, []any{shown(g.Group), g.State, perSecond(read, now, before), lag})
+		rows = append(rows, []any{nameCell(g.Group), g.State, perSecond(read, now, before), lag})
 	}
 	return rows
 }
@@ -214,10 +238,15 @@ func nodeRows(now, _ *sample) [][]any {
 			}
 			free += byteCount(max(0, d.Free))
 		}
-		rows = append(rows, []any{int(n.ID), n.Address, orDash(n.Rack), leads[n.ID], copies[n.ID], used, free})
+		rows = append(rows, []any{int(n.ID), n.Address, nameCell(n.Rack), leads[n.ID], copies[n.ID], used, free})
 	}
 	return rows
 }
+
+// nameCell is a name that strangers chose. JSON has it as it is, a table as a terminal may have it.
+type nameCell string
+
+func (n nameCell) String() string { return orDash(string(n)) }
 
 // byteCount is shown with a unit.
 type byteCount int64
@@ -262,8 +291,8 @@ func (t *top) take(f found) {
 	}
 }
 
-// table is the view as text.
-func (t *top) table() (string, error) {
+// rows are those of the view, in the order that the user wants.
+func (t *top) rows() [][]any {
 	rows := t.view.rows(t.now, t.before)
 	slices.SortStableFunc(rows, func(a, b []any) int {
 		c := compareCells(a[t.sort], b[t.sort])
@@ -272,9 +301,14 @@ func (t *top) table() (string, error) {
 		}
 		return c
 	})
+	return rows
+}
+
+// table is the view as text.
+func (t *top) table() (string, error) {
 	var b bytes.Buffer
 	err := table(&b, strings.Join(t.view.head, "\t"), func(out io.Writer) {
-		for _, row := range rows {
+		for _, row := range t.rows() {
 			words := make([]string, len(row))
 			for i := range row {
 				words[i] = fmt.Sprint(row[i])
@@ -290,6 +324,8 @@ func compareCells(a, b any) int {
 	switch x := a.(type) {
 	case string:
 		return strings.Compare(x, b.(string))
+	case nameCell:
+		return strings.Compare(x.String(), b.(nameCell).String())
 	case int:
 		return cmp.Compare(b.(int), x)
 	case int64:
@@ -313,6 +349,44 @@ func (t *top) once(ctx context.Context, out io.Writer) error {
 		_, err = io.WriteString(out, text)
 	}
 	return errors.Join(err, f.trouble)
+}
+
+// lines prints the view as an object after each interval. What went wrong is a part of it: a program
+// that watches a cluster wants to go on while a node is away.
+func (t *top) lines(ctx context.Context, once bool, print func(any) error) error {
+	t.take(look(ctx, t.a, t.view))
+	for {
+		select {
+		case <-time.After(t.every):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		f := look(ctx, t.a, t.view)
+		if ctx.Err() != nil { // Half a look would read as trouble of the cluster.
+			return ctx.Err()
+		}
+		t.take(f)
+		if err := print(t.object(f.trouble)); err != nil || once {
+			return errors.Join(err, f.trouble)
+		}
+	}
+}
+
+// object is the view for JSON.
+func (t *top) object(trouble error) map[string]any {
+	rows := []map[string]any{}
+	for _, cells := range t.rows() {
+		row := make(map[string]any, len(cells))
+		for i, cell := range cells {
+			row[t.view.fields[i]] = cell
+		}
+		rows = append(rows, row)
+	}
+	object := map[string]any{"time": t.now.at.UTC().Truncate(time.Millisecond), t.view.name: rows}
+	if trouble != nil {
+		object["error"] = trouble.Error()
+	}
+	return object
 }
 
 // live shows the table until the user has seen enough.
