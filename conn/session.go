@@ -262,7 +262,8 @@ func (s *session) read() {
 			s.fail(err)
 			break
 		}
-		trusted = max(trusted, len(frame))
+		// Full answers differ a little in size, and one that is a byte too large would be copied whole.
+		trusted = max(trusted, 2*len(frame))
 		if s.opts.Reuse && len(frame) >= large {
 			last = frame
 		}
