@@ -298,8 +298,10 @@ func (l *Log) RollExpired(now time.Time, r Retention) error {
 func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if err := l.syncJournaled(); err != nil {
-		return 0, err
+	if l.relies(l.ActiveBase()) {
+		if err := l.Sync(); err != nil {
+			return 0, err
+		}
 	}
 	gone, err := l.takeOut(now, r)
 	if err != nil || len(gone) == 0 {
@@ -342,7 +344,7 @@ func (l *Log) retainable(now time.Time, r Retention) (int, error) {
 	sealed := len(l.mu.segments) - 1
 	for i, s := range l.mu.segments[:sealed] {
 		end := l.mu.segments[i+1].base
-		if end > r.Limit {
+		if end > r.Limit || l.relies(end) { // It may have been sealed since Retain looked.
 			return i, nil
 		}
 		gone := r.All || end <= l.Start() || i < r.Oldest || r.Bytes > 0 && surplus >= s.size

@@ -18,7 +18,8 @@ type Gain struct {
 }
 
 // Gain appends to buf what this sync is about, as Batches. It reports false if that is more than so many bytes, or
-// not one piece, or cannot be read: then the files have to be synced.
+// cannot be read, or if a sealed segment is not on disk: then the files have to be synced. Recovery may go on behind
+// a gap between segments, and no gain could fill that.
 func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
 	l := s.l
 	v, err := l.Read(s.from, s.end, maxBytes, false)
@@ -38,7 +39,8 @@ func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return t, s.generation == l.mu.generation // Else it may be bytes from before and after a truncation.
+	// In another generation it may be bytes from before and after a truncation.
+	return t, s.generation == l.mu.generation && l.mu.synced >= l.active().base
 }
 
 // Journaled says that the gain is durable elsewhere: FinishSync raises SyncedEnd, and leaves the files to a later sync.
@@ -51,21 +53,18 @@ func (l *Log) Holds(end model.Offset) bool {
 	return l.mu.synced >= min(end, l.mu.end)
 }
 
-// syncJournaled syncs a log of which a sealed segment relies on a gain. It comes before segments are taken out, for
-// syncs pass those over: a power cut could bring one back without its end, and recovery would drop all behind it.
-func (l *Log) syncJournaled() error {
+// relies reports whether something below an offset is durable by a gain only. Such a segment must not be taken out, for
+// syncs would pass it over: a power cut could bring it back without its end, and recovery would drop all behind it.
+func (l *Log) relies(below model.Offset) bool {
 	l.mu.Lock()
-	relies := l.mu.synced < min(l.mu.journaled, l.active().base)
-	l.mu.Unlock()
-	if !relies {
-		return nil
-	}
-	return l.Sync()
+	defer l.mu.Unlock()
+	return l.mu.synced < min(l.mu.journaled, below)
 }
 
 // Restore appends what gains have beyond the end of the log, and returns how many bytes that was. They come in the order
 // in which they were taken, and may be of any age: what does not continue this log is left out. What a truncation has
 // cut may come back, if nothing has taken its place; then it is as if the crash had come before the truncation.
+// The gains are needed until the next sync.
 func (l *Log) Restore(gains []Gain) (bytes int, err error) {
 	var chain []Gain // One batch each.
 	for _, t := range gains {
@@ -80,6 +79,11 @@ func (l *Log) Restore(gains []Gain) (bytes int, err error) {
 			}
 			chain = append(chain, Gain{t.From, t.Epoch, b})
 			t = Gain{b.End(), max(t.Epoch, b.LeaderEpoch()), rest}
+		}
+	}
+	if len(chain) > 0 {
+		if err := l.rewrite(chain[0].From, record.Batch(chain[len(chain)-1].Batches).End()); err != nil {
+			return 0, err
 		}
 	}
 	for _, t := range chain {
@@ -99,4 +103,24 @@ func (l *Log) Restore(gains []Gain) (bytes int, err error) {
 		bytes += len(t.Batches)
 	}
 	return bytes, nil
+}
+
+// rewrite writes what the log has between two offsets over itself, unless a mark vouches for it. After a sync that failed
+// the page cache may have bytes that the disk has not, and call them clean: the next sync would not write them.
+func (l *Log) rewrite(from, to model.Offset) error {
+	var buf []byte
+	for from, to = max(from, l.SyncedEnd(), l.Start()), min(to, l.End()); from < to; {
+		v, err := l.Read(from, to, copyBlock, true)
+		if err != nil || v.Size() == 0 {
+			return err
+		}
+		if buf, err = v.Bytes(buf); err == nil {
+			_, err = v.file.WriteAt(buf, v.pos)
+		}
+		from = v.End()
+		if v.Close(); err != nil {
+			return l.wrap("restore", err)
+		}
+	}
+	return nil
 }
