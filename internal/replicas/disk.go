@@ -32,7 +32,7 @@ type disk struct {
 	// failed is nil while the disk can be used. It has no lock: who holds that of the
 	// table of partitions asks, too.
 	failed atomic.Pointer[error]
-	// unread is why the start could not read the journal: any log may lack what was acknowledged.
+	// unread is why the start could not read the journal, or list the logs: what is here is not known.
 	unread error
 
 	mu struct {
@@ -244,9 +244,10 @@ func (d *disk) close(brokerEpoch int64) error {
 		d.checkpoints.forget()
 		err = errors.Join(d.checkpoints.writeCommitted(), d.checkpoints.writeStarts())
 	}
+	d.judge(err)
 	err = errors.Join(err, d.journal.close())
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
-	if err == nil && failed == nil {
+	if err == nil && failed == nil && d.hasFailed() == nil {
 		err = d.dir.WriteClean(brokerEpoch)
 	}
 	if err = errors.Join(err, d.dir.Close()); err != nil {

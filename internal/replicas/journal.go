@@ -121,6 +121,7 @@ func (j *journal) renew() error {
 	}
 	j.mu.Unlock()
 	err := j.disk.marks.renew()
+	j.disk.judge(err)
 	j.mu.Lock()
 	old, due := j.mu.old, j.mu.old.used && !j.mu.old.writing
 	j.mu.Unlock()
@@ -131,7 +132,7 @@ func (j *journal) renew() error {
 }
 
 // release syncs the logs that still rely on a half, and empties it. For one that is offline the half stays as it is, and the
-// other fills up.
+// other fills up. On a disk that has failed both stay: a sync that came after the one that failed may have lied.
 func (j *journal) release(h *half) error {
 	forget := func() {
 		for l, end := range h.ends {
@@ -150,7 +151,7 @@ func (j *journal) release(h *half) error {
 			j.disk.judge(l.Sync())
 		}
 	}
-	if forget(); len(h.ends) > 0 {
+	if forget(); len(h.ends) > 0 || j.disk.hasFailed() != nil {
 		return nil
 	}
 	err := h.file.Empty()

@@ -212,3 +212,58 @@ func TestJournalUnread(t *testing.T) {
 		t.Errorf("%v, files %v", err, w.files("/a")[:10])
 	}
 }
+
+// When a sync of the whole disk has failed, those of single files may lie: the journal is all that is sure.
+func TestJournalOutlivesFailedMarks(t *testing.T) {
+	f := func(name string, mark func(w *journalWorld) error) {
+		w := newJournalWorld(t)
+		w.write()
+		w.fault = vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)
+		if err := mark(w); !errors.Is(err, syscall.EIO) || w.journalBytes() <= 0 {
+			t.Errorf("%s: the journal has %d bytes after %.100v", name, w.journalBytes(), err)
+		}
+	}
+	f("keeper", func(w *journalWorld) error { return w.disks[0].journal.renew() })
+	f("stop", func(w *journalWorld) error {
+		defer func() { w.Replicas = nil }()
+		return w.Close(1)
+	})
+}
+
+// The power fails when a copy has the partition's name, and lacks what only the journal of the old place has. It is not
+// the partition because that cannot be had at the moment.
+func TestJournalOfPlaceThatIsLeft(t *testing.T) {
+	for name, fault := range map[string]func(vfs.Op) error{
+		"unread": vfs.FailAt(vfs.OpRead, "barnabas-journal-*", 1, syscall.EIO),
+		"full": func(o vfs.Op) error {
+			if o.Kind == vfs.OpWrite && strings.HasPrefix(o.Path, "/a/x-0/") {
+				return syscall.ENOSPC
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := &journalWorld{world: newWorld(t, nil)}
+			w.paths = []string{"/a", "/b"}
+			w.change = append(w.change, func(o *Options) { o.JournalFrom = 1 })
+			w.startOn(vfs.NewMem())
+			w.create("x", 1)
+			w.mustAppend("x", 0, 100, 1)
+			w.flush()
+			to := w.disks[1].dir
+			copied, err := to.CreateFuture(x0(), w.id("x"), w.random)
+			w.ok(err)
+			w.ok(to.Promote(copied, x0(), w.disks[0].id()))
+			w.fault = fault
+			w.powerCut()
+			if p, err := w.Partition(x0()); err == nil {
+				t.Errorf("it is served with %d records", p.Log().End())
+			}
+			w.fault = nil
+			w.powerCut()
+			if got := w.committed("x", 0); got != 1 {
+				t.Errorf("%d records", got)
+			}
+		})
+	}
+}

@@ -28,8 +28,8 @@ func (r *Replicas) survey() (all []found, errs map[*disk]error) {
 	errs = map[*disk]error{}
 	for _, d := range r.disks {
 		logs, err := d.dir.Logs()
-		if err = cmp.Or(d.unread, err); err != nil {
-			errs[d] = err
+		if d.unread = cmp.Or(d.unread, err); d.unread != nil {
+			errs[d] = d.unread
 			continue
 		}
 		for _, l := range logs {
@@ -99,11 +99,11 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f found) bool 
 		r.opts.Log.Error("directory unreadable", "dir", f.path(), "err", err)
 	}
 	believed := r.believed(t.Partitions[p.Index])
-	if moved && r.diskByID(from) != nil {
+	if d := r.diskByID(from); moved && d != nil && d.unread == nil {
 		f.disk.failUnlessShort("forget", f.disk.dir.ForgetMovedFrom(p)) // What it left was put away.
 		return true
 	}
-	if believed.IsZero() || believed == f.disk.id() || r.diskByID(believed) != nil || len(r.opts.Unusable) == 0 {
+	if d := r.diskByID(believed); believed.IsZero() || d != nil && d.unread == nil || d == nil && len(r.opts.Unusable) == 0 {
 		return true
 	}
 	r.opts.Log.Error("partition offline: it lies in a data directory that cannot be used, and what is here may be older; to use that, remove the other directory from log.dirs",
@@ -130,8 +130,8 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 		begin, end, err := f.disk.extent(f)
 		if err != nil {
 			r.opts.Log.Error("one of several directories of a partition is unreadable", "dir", f.path(), "err", err)
-			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil {
-				// It took the place of another one, which lacks what has come since.
+			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journal.owes(p, t.ID) {
+				// It took the place of another one, which lacks what has come since; or it was written up to the crash.
 				r.opts.Log.Error("partition offline, until that directory can be read", "topic", p.Topic, "partition", p.Index)
 				return nil
 			}

@@ -38,6 +38,11 @@ func (j *journal) restore() (err error) {
 	return d.dir.RemoveJournal()
 }
 
+// owes reports whether the start could not give a log what the journal has of it.
+func (j *journal) owes(p model.Partition, topic model.TopicID) bool {
+	return j.rest[datadir.Journaled{Partition: p, TopicID: topic}] != nil
+}
+
 // restoreRest comes before a log that was found is opened: without all that the journal has of it, it must not be.
 func (j *journal) restoreRest(p model.Partition) error {
 	if len(j.rest) == 0 {
