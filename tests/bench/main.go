@@ -26,6 +26,7 @@ var (
 	only      = flag.String("only", "", "run the loads whose name contains this")
 	inCluster = flag.Bool("cluster", false, "measure clusters of three nodes instead")
 	inChain   = flag.Bool("chain", false, "measure what copies cost the leader, in a chain and without")
+	ofDeaths  = flag.Bool("deaths", false, "measure how long the death of one of three nodes stops producers")
 	isSecure  = flag.Bool("secure", false, "measure encryption and logins instead")
 	ofClients = flag.Bool("clients", false, "measure client libraries for Go instead")
 	topics    = flag.Int("topics", 0, "measure a broker with so many topics instead")
@@ -129,6 +130,9 @@ func run() error {
 	}
 	if *inChain {
 		return compareChains()
+	}
+	if *ofDeaths {
+		return compareDeaths()
 	}
 	if *isSecure {
 		return compareSecure()

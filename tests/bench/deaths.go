@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// deathPartitions gives each of three nodes a thousand to lead.
+	deathPartitions = 3000
+	// deathRound is how often each gets a record: 10,000 a second in all.
+	deathRound = 300 * time.Millisecond
+	// deathRuns have their deaths at different moments between two marks.
+	deathRuns = 5
+)
+
+// compareDeaths kills a node, again and again in a new cluster, and says how long it takes until all can be written to.
+func compareDeaths() error {
+	for _, durability := range []string{"os", "fsync"} {
+		for _, victim := range []int{2, 0} { // The first node is the controller.
+			var writable, p50, p99 []time.Duration
+			for run := range deathRuns {
+				d, err := oneDeath(durability, victim, 3*time.Second+time.Duration(run)*time.Second)
+				if err != nil {
+					return err
+				}
+				slices.Sort(d.before)
+				writable = append(writable, slices.Max(d.writable).Round(time.Millisecond))
+				p50, p99 = append(p50, d.before[len(d.before)/2].Round(time.Millisecond)), append(p99, d.before[len(d.before)*99/100].Round(time.Millisecond))
+			}
+			fmt.Printf("  durability=%-5s controller: %-5t writable after %v; before that p50 %v, p99 %v\n", durability, victim == 0, writable, p50, p99)
+		}
+	}
+	return nil
+}
+
+// death is what a producer has seen of one.
+type death struct {
+	mu       sync.Mutex
+	at       time.Time
+	before   []time.Duration // What records waited for their answers until then.
+	writable []time.Duration // By partition: until the answer to one that was sent after it.
+	stored   []int64
+	err      error
+}
+
+func oneDeath(durability string, victim int, after time.Duration) (*death, error) {
+	c, err := startOurCluster(copies, "off")
+	defer func() {
+		for i, b := range c {
+			_ = b.process.Process.Kill()
+			_ = b.process.Wait()
+			_ = os.RemoveAll(filepath.Join(*dir, fmt.Sprint("barnabas-", i)))
+		}
+	}()
+	if err != nil {
+		return nil, err
+	}
+	if err := barnabas("topic", "create", "wide", "-b", c[0].addr, "-p", strconv.Itoa(deathPartitions), "-c", "durability="+durability); err != nil {
+		return nil, err
+	}
+	syscall.Sync()
+	time.Sleep(settle)
+	const again = 20 * time.Millisecond
+	client, err := kgo.NewClient(kgo.SeedBrokers(c[0].addr, c[1].addr, c[2].addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.MetadataMinAge(again), kgo.RetryBackoffFn(func(int) time.Duration { return again }), kgo.MaxBufferedRecords(1<<20))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	d := &death{writable: make([]time.Duration, deathPartitions), stored: make([]int64, deathPartitions)}
+	for began := time.Now(); time.Since(began) < after+3*time.Second; time.Sleep(deathRound - time.Since(began)%deathRound) {
+		if d.at.IsZero() && time.Since(began) >= after { // Right before a round: no record is sent later than it could be.
+			d.mu.Lock()
+			d.at, d.err = time.Now(), errors.Join(d.err, c[victim].process.Process.Kill())
+			d.mu.Unlock()
+		}
+		d.round(ctx, client)
+	}
+	if err := errors.Join(client.Flush(ctx), d.err); err != nil {
+		return nil, err
+	}
+	return d, d.check(ctx, client)
+}
+
+// round sends a record to each partition.
+func (d *death) round(ctx context.Context, client *kgo.Client) {
+	sent := time.Now()
+	for p := range int32(deathPartitions) {
+		client.Produce(ctx, &kgo.Record{Topic: "wide", Partition: p, Value: []byte("letter")}, func(_ *kgo.Record, err error) {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			switch d.stored[p]++; {
+			case err != nil:
+				d.err = err
+			case d.at.IsZero():
+				d.before = append(d.before, time.Since(sent))
+			case !sent.Before(d.at) && d.writable[p] == 0:
+				d.writable[p] = time.Since(d.at)
+			}
+		})
+	}
+}
+
+// check sees that no record was lost, and none stored twice.
+func (d *death) check(ctx context.Context, client *kgo.Client) error {
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, "wide")
+	for p := 0; p < deathPartitions && err == nil; p++ {
+		if end, _ := ends.Lookup("wide", int32(p)); end.Offset != d.stored[p] {
+			err = fmt.Errorf("partition %d has %d records, and %d were acknowledged: %v", p, end.Offset, d.stored[p], end.Err)
+		}
+	}
+	return err
+}
