@@ -384,7 +384,7 @@ func readFrame(r io.Reader, most, trusted int, old []byte) ([]byte, error) {
 		_, err := io.ReadFull(r, old[:size])
 		return old[:size], err
 	}
-	frame := uncleared(min(size, trusted))
+	frame := make([]byte, min(size, trusted))
 	for n := 0; ; {
 		m, err := io.ReadFull(r, frame[n:])
 		if n += m; err != nil {
@@ -393,7 +393,7 @@ func readFrame(r io.Reader, most, trusted int, old []byte) ([]byte, error) {
 		if n == size {
 			return frame, nil
 		}
-		grown := uncleared(min(size, 4*n))
+		grown := make([]byte, min(size, 4*n))
 		copy(grown, frame)
 		frame = grown
 	}
