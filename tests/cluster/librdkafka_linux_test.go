@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -159,6 +160,7 @@ func readNumbers(common kafka.ConfigMap, topic string, partitions int, written *
 func copyNumbers(common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) (failed error) {
 	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
 		"group.id": topic + "-copiers", "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
+		"statistics.interval.ms": 30_000,
 	}))
 	must(err)
 	defer in.Close()
@@ -181,7 +183,11 @@ func copyNumbers(common kafka.ConfigMap, topic string, partitions int, written *
 	}
 	to := topic + "-copy"
 	for {
-		m, ok := in.Poll(100).(*kafka.Message)
+		event := in.Poll(100)
+		if stats, ok := event.(*kafka.Stats); ok && written.Load() >= 0 {
+			sayWhere(stats)
+		}
+		m, ok := event.(*kafka.Message)
 		if !ok {
 			if all, err := isCopied(in, topic, partitions, written.Load()); err != nil || all {
 				return err
@@ -218,6 +224,24 @@ func copyNumbers(common kafka.ConfigMap, topic string, partitions int, written *
 		}
 		time.Sleep(200 * time.Millisecond) // There are many all the same.
 	}
+}
+
+// sayWhere tells where a copier stands that should have ended: whether it has partitions, fetches them, and has read more than is committed.
+func sayWhere(stats *kafka.Stats) {
+	var s struct {
+		Group  map[string]any `json:"cgrp"`
+		Topics map[string]struct {
+			Partitions map[string]struct {
+				Broker    int    `json:"broker"`
+				State     string `json:"fetch_state"`
+				Next      int64  `json:"next_offset"`
+				Committed int64  `json:"committed_offset"`
+				Stable    int64  `json:"ls_offset"`
+			}
+		}
+	}
+	must(json.Unmarshal([]byte(stats.String()), &s))
+	log.Printf("the copier has not ended: %+v", s)
 }
 
 var errStuck = errors.New("the producer waits for a coordinator that is gone")

@@ -63,7 +63,8 @@ func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 		defer close(ended)
 		h.hear(out)
 		if err := cmd.Wait(); err != nil && l.t.Context().Err() == nil {
-			l.t.Errorf("%s: %v\n%s", name, err, errs.Bytes()[max(0, errs.Len()-30_000):])
+			said, stacks, _ := strings.Cut(errs.String(), "SIGQUIT")
+			l.t.Errorf("%s: %v\n%s%s", name, err, said[max(0, len(said)-15_000):], stacks[:min(len(stacks), 15_000)])
 		}
 	}()
 	l.t.Cleanup(func() {
