@@ -41,10 +41,7 @@ func newTopCmd() *cobra.Command {
 		Long: `Watch topics, groups and nodes: what is written and read now, how much there is, and who is behind.
 
 Keys: t, g and n show topics, groups and nodes; s sorts by the next column, r the other way round; q ends. With --once, or where nobody looks, the table is
-printed once, with the rates of one interval.
-
-With --json it prints one object a line after each interval, also into a pipe, until it is interrupted; with --once, one. It has the time, the rows under
-the name of the view, and an error if a part of the cluster did not answer.`,
+printed once, with the rates of one interval. So is what --json prints: the time, and the rows under the name of the view.`,
 		Example: `  barnabas top
   barnabas top groups --every 10s
   barnabas top topics --once
@@ -61,18 +58,15 @@ the name of the view, and an error if a part of the cluster did not answer.`,
 			if len(a) > 0 {
 				t.view = views[slices.Index(names, a[0])]
 			}
-			if f.json {
-				return t.lines(cmd.Context(), once, func(v any) error { return f.print(cmd.OutOrStdout(), v, nil) })
-			}
-			if once || !isTerminal(cmd.OutOrStdout()) || !isTerminal(cmd.InOrStdin()) {
-				return t.once(cmd.Context(), cmd.OutOrStdout())
+			if once || f.json || !isTerminal(cmd.OutOrStdout()) || !isTerminal(cmd.InOrStdin()) {
+				return t.once(cmd.Context(), f, cmd.OutOrStdout())
 			}
 			return t.live(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
 	f.add(cmd)
 	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "how long from one look to the next")
-	cmd.Flags().BoolVar(&once, "once", false, "print the table, or its JSON, once")
+	cmd.Flags().BoolVar(&once, "once", false, "print the table once")
 	return cmd
 }
 
@@ -334,8 +328,8 @@ func compareCells(a, b any) int {
 	return cmp.Compare(b.(byteCount), a.(byteCount))
 }
 
-// once prints the table with the rates of one interval.
-func (t *top) once(ctx context.Context, out io.Writer) error {
+// once prints the view with the rates of one interval.
+func (t *top) once(ctx context.Context, flags *clientFlags, out io.Writer) error {
 	t.take(look(ctx, t.a, t.view))
 	select {
 	case <-time.After(t.every):
@@ -344,36 +338,17 @@ func (t *top) once(ctx context.Context, out io.Writer) error {
 	}
 	f := look(ctx, t.a, t.view)
 	t.take(f)
-	text, err := t.table()
-	if err == nil {
-		_, err = io.WriteString(out, text)
-	}
-	return errors.Join(err, f.trouble)
-}
-
-// lines prints the view as an object after each interval. What went wrong is a part of it: a program
-// that watches a cluster wants to go on while a node is away.
-func (t *top) lines(ctx context.Context, once bool, print func(any) error) error {
-	t.take(look(ctx, t.a, t.view))
-	for {
-		select {
-		case <-time.After(t.every):
-		case <-ctx.Done():
-			return ctx.Err()
+	return errors.Join(f.trouble, flags.print(out, t.object(), func(out io.Writer) error {
+		text, err := t.table()
+		if err == nil {
+			_, err = io.WriteString(out, text)
 		}
-		f := look(ctx, t.a, t.view)
-		if ctx.Err() != nil { // Half a look would read as trouble of the cluster.
-			return ctx.Err()
-		}
-		t.take(f)
-		if err := print(t.object(f.trouble)); err != nil || once {
-			return errors.Join(err, f.trouble)
-		}
-	}
+		return err
+	}))
 }
 
 // object is the view for JSON.
-func (t *top) object(trouble error) map[string]any {
+func (t *top) object() map[string]any {
 	rows := []map[string]any{}
 	for _, cells := range t.rows() {
 		row := make(map[string]any, len(cells))
@@ -382,11 +357,7 @@ func (t *top) object(trouble error) map[string]any {
 		}
 		rows = append(rows, row)
 	}
-	object := map[string]any{"time": t.now.at.UTC().Truncate(time.Millisecond), t.view.name: rows}
-	if trouble != nil {
-		object["error"] = trouble.Error()
-	}
-	return object
+	return map[string]any{"time": t.now.at.UTC().Truncate(time.Millisecond), t.view.name: rows}
 }
 
 // live shows the table until the user has seen enough.
