@@ -431,6 +431,11 @@ func (l *Log) rollTo(base model.Offset) error {
 	old := l.active()
 	l.mu.Lock()
 	old.noteTime() // Kafka's: the last entry of a sealed time index is its greatest timestamp.
+	if old.base == l.mark.Segment && old.size == l.mark.Position {
+		// It was trusted as it was found. But a start may have cut it to that size and been killed before its sync:
+		// the next one takes it along, or a power cut would bring the torn tail back, before all that follows.
+		old.synced = 0
+	}
 	l.mu.Unlock()
 	if err := l.flushIndexes(old); err != nil {
 		return err

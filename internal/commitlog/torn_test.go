@@ -1,0 +1,41 @@
+package commitlog
+
+import (
+	"errors"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// A start cuts a torn tail at the mark, and is killed before that is synced. The next finds nothing to recover, and goes on
+// in a new segment. No power cut may bring the tail back: recovery would drop all that is behind it.
+func TestTornTailStaysCut(t *testing.T) {
+	ok := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mem := durableDir(t)
+	l := mustOpen(t, mem, Options{})
+	mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+	mark, err := l.Checkpoint(nil)
+	ok(err, l.Close())
+	f, err := mem.OpenWrite(l.path(0, logSuffix))
+	ok(err)
+	_, err = f.WriteAt(makeBatch(1, 100, 2, 1)[:80], mark.Position)
+	ok(err, f.Sync(), f.Close())
+	killed := errors.New("killed")
+	if _, err := Open(vfs.NewFaulty(mem, vfs.FailAt(vfs.OpSync, "*.log", 1, killed)), "/d", Options{Mark: mark}); !errors.Is(err, killed) {
+		t.Fatal(err)
+	}
+
+	l = mustOpen(t, mem, Options{Mark: mark})
+	ok(l.Roll())
+	mustAppend(t, l, makeBatch(1, 100, 3, 1), 1)
+	ok(l.Sync())
+	if end := mustOpen(t, mem.CrashClone(rand.New(worst{})), Options{Mark: mark}).End(); end != 2 {
+		t.Errorf("ends at %d", end)
+	}
+}
