@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/wire"
@@ -258,6 +259,9 @@ func echo(t *testing.T, in *bytes.Buffer) []string {
 	return lines
 }
 
+// fetching is held while the jars are looked for: on a new machine two Mavens would write the same files.
+var fetching sync.Mutex
+
 // kafkaJars returns the directory of Kafka's jars, or skips; with CI=true it
 // fails instead.
 func kafkaJars(t *testing.T) string {
@@ -265,7 +269,9 @@ func kafkaJars(t *testing.T) string {
 	cmd := exec.Command("sh", "../../tools/wiregen/generate.sh", "-jars")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
+	fetching.Lock()
 	out, err := cmd.Output()
+	fetching.Unlock()
 	if err == nil {
 		_, err = exec.LookPath("javac")
 	}
