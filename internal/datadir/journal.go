@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The journal holds the gains of many logs for a few seconds, so that one sync makes all of them
+// The journal holds the gains of many logs for a while, so that one sync makes all of them
 // durable: see docs/formats/data-directory.md. It has two files, of which one is written while the
 // logs that the other is about are synced.
 

@@ -3,6 +3,7 @@ package replicas
 import (
 	"cmp"
 	"errors"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/commitlog"
 	"github.com/barnabas-log/barnabas/internal/datadir"
@@ -18,13 +19,16 @@ const (
 	maxGain = 16 << 10
 	// maxFrame bounds the memory of one group: it is a hundred bytes for each of 40,000 logs.
 	maxFrame = 4 << 20
+	// turnEvery and turnBytes say when the logs that rely on the journal are marked. For thousands that keeps disk and
+	// processor busy for a second, and saves a start the reading of a few pages of each.
+	turnEvery = time.Minute
+	turnBytes = datadir.MaxJournalBytes / 4
 )
 
 // journal makes a few bytes of each of many logs durable with one write and one sync, where a sync of
-// all would write a page and an inode of each. Their own files follow with the next marks.
+// all would write a page and an inode of each. Their own files follow within a minute.
 //
-// The flusher writes to one half. Before the marks the keeper turns it to the other, and after them he
-// empties the first.
+// The flusher writes to one half. The keeper turns it to the other, has the logs marked, and empties the first.
 type journal struct {
 	disk *disk
 	mu   struct {
@@ -33,8 +37,9 @@ type journal struct {
 	}
 	// Only the start writes these. kept says that it could not give back all that the files have: they stay
 	// as they are for the next one. rest is what that is.
-	kept bool
-	rest map[datadir.Journaled][]commitlog.Gain
+	kept   bool
+	rest   map[datadir.Journaled][]commitlog.Gain
+	turned time.Time // The keeper's own: since when the current half has been filled, at most.
 	// The flusher's own.
 	frame  datadir.Frame
 	frames uint64
@@ -50,7 +55,7 @@ type half struct {
 
 func (j *journal) init(d *disk) {
 	files := d.dir.JournalFiles()
-	j.disk = d
+	j.disk, j.turned = d, d.owner.opts.Now()
 	j.mu.current = &half{file: &files[0], ends: map[*commitlog.Log]model.Offset{}}
 	j.mu.old = &half{file: &files[1], ends: map[*commitlog.Log]model.Offset{}}
 }
@@ -84,6 +89,9 @@ func (j *journal) sync(group []syncing) (rest []syncing) {
 		x.s.Journaled()
 		x.p.Synced(x.s, nil)
 	}
+	if h.file.Size() >= turnBytes {
+		j.disk.marks.synced(markBytes) // That calls the keeper.
+	}
 	return group[taken:]
 }
 
@@ -113,8 +121,21 @@ func (j *journal) end(h *half) {
 	h.writing, h.used = false, len(h.ends) > 0
 }
 
-// renew has the logs marked, and empties the half whose logs are on disk by that.
+// renew has the logs marked that have grown: those that rely on the journal only when it is time to turn it.
 func (j *journal) renew() error {
+	d := j.disk
+	j.mu.Lock()
+	mayWait := j.mu.current.used && !j.mu.old.used
+	j.mu.Unlock()
+	if !mayWait || d.owner.opts.Now().Sub(j.turned).Abs() >= turnEvery || d.marks.behind.Load() >= markBytes {
+		return j.turn()
+	}
+	return d.marks.renewSome(func(x *replica) bool { return x.Config().FsyncAcks && x.Log().Holds(x.Log().SyncedEnd()) })
+}
+
+// turn has all logs marked, and empties the half whose logs are on disk by that.
+func (j *journal) turn() error {
+	j.turned = j.disk.owner.opts.Now()
 	j.mu.Lock()
 	if old := j.mu.old; !old.used && !old.writing {
 		j.mu.current, j.mu.old = old, j.mu.current

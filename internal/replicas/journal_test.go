@@ -106,7 +106,7 @@ func TestJournal(t *testing.T) {
 	}
 	w.powerCut()
 	w.write()
-	w.ok(w.disks[0].journal.renew())
+	w.ok(w.disks[0].journal.turn())
 	if n := w.journalBytes(); n != 0 {
 		t.Errorf("%d bytes after the marks", n)
 	}
@@ -120,6 +120,36 @@ func TestJournal(t *testing.T) {
 	}
 	w.powerCut()
 	w.has(0, 4)
+}
+
+// Logs that rely on the journal are marked after a minute, or when it has grown large; the others as often as ever.
+func TestJournalTurns(t *testing.T) {
+	w := newJournalWorld(t)
+	w.create("large", 1)
+	d := w.disks[0]
+	marked := func(topic string) model.Offset { return d.marks.written(model.Partition{Topic: topic}).Offset }
+	w.mustAppend("large", 0, maxGain, 1)
+	w.write()
+	w.now = w.now.Add(markEvery)
+	w.ok(d.journal.renew())
+	if marked("x") != 0 || marked("large") != 1 {
+		t.Errorf("marks at %d and %d, want 0 and 1", marked("x"), marked("large"))
+	}
+	w.now = w.now.Add(turnEvery)
+	w.ok(d.journal.renew())
+	if marked("x") != 1 || w.journalBytes() != 0 {
+		t.Errorf("after a minute: mark at %d, journal of %d bytes", marked("x"), w.journalBytes())
+	}
+	for w.journalBytes() < turnBytes {
+		for i := range int32(journalParts) {
+			w.mustAppend("x", i, maxGain-200, 1)
+		}
+		w.flush()
+	}
+	w.ok(d.journal.renew())
+	if n := w.journalBytes(); n != 0 {
+		t.Errorf("%d bytes are left of a large journal", n)
+	}
 }
 
 // Few logs, and much for each of many, are synced where they are.
@@ -141,7 +171,7 @@ func TestJournalWithoutMarks(t *testing.T) {
 	w.remove("x")
 	w.create("x", journalParts, "durability=os", "flush.messages=1")
 	w.write()
-	w.ok(w.disks[0].journal.renew())
+	w.ok(w.disks[0].journal.turn())
 	if n := w.journalBytes(); n != 0 {
 		t.Errorf("%d bytes are left", n)
 	}
@@ -190,7 +220,7 @@ func TestJournalOutlivesWhatCannotBeRestored(t *testing.T) {
 		if w.fault = nil; isShortage(cause) {
 			w.ok(w.disks[0].restore())
 		} else {
-			w.ok(w.disks[0].journal.renew())
+			w.ok(w.disks[0].journal.turn())
 			w.ok(w.Close(1))
 			w.Replicas = nil
 			w.powerCut()
@@ -223,7 +253,7 @@ func TestJournalOutlivesFailedMarks(t *testing.T) {
 			t.Errorf("%s: the journal has %d bytes after %.100v", name, w.journalBytes(), err)
 		}
 	}
-	f("keeper", func(w *journalWorld) error { return w.disks[0].journal.renew() })
+	f("keeper", func(w *journalWorld) error { return w.disks[0].journal.turn() })
 	f("stop", func(w *journalWorld) error {
 		defer func() { w.Replicas = nil }()
 		return w.Close(1)

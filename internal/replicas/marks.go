@@ -113,11 +113,16 @@ func (m *marks) synced(bytes int64) {
 // are not synced anyway, a mark costs a sync, and so comes seldom, unless
 // compaction waits for it.
 func (m *marks) renew() error {
-	now := m.disk.owner.opts.Now()
 	m.behind.Store(0)
+	return m.renewSome(func(x *replica) bool { return x.Config().FsyncAcks })
+}
+
+// renewSome is renew for who says which logs are synced anyway.
+func (m *marks) renewSome(isSynced func(*replica) bool) error {
+	now := m.disk.owner.opts.Now()
 	var due []*replica
 	m.eachGrown(func(x *replica) {
-		if x.Config().FsyncAcks || m.cleanerWaits(x) || now.Sub(time.Unix(0, x.marked.Load())) >= m.disk.owner.config.Load().RecoveryCheckpoint {
+		if isSynced(x) || m.cleanerWaits(x) || now.Sub(time.Unix(0, x.marked.Load())) >= m.disk.owner.config.Load().RecoveryCheckpoint {
 			due = append(due, x)
 		}
 	})

@@ -529,7 +529,7 @@ func (m *moveModel) step() {
 		}
 	case 11:
 		for _, d := range m.disks {
-			err := errors.Join(d.journal.renew(), d.retention.dropTrimmed(), d.retention.remove())
+			err := errors.Join(d.journal.turn(), d.retention.dropTrimmed(), d.retention.remove())
 			if err != nil && !m.crashed() {
 				m.t.Error(err)
 			}

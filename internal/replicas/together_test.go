@@ -213,7 +213,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	w.put("x", "k1=1")
 	w.cleaner.cleanOne(t.Context(), w.tools())
 	d.Grown(w.part("x", 0))
-	for _, do := range []func() error{d.journal.renew, d.retention.remove, d.checkpoints.writeStarts, d.checkpoints.writeCommitted} {
+	for _, do := range []func() error{d.journal.turn, d.retention.remove, d.checkpoints.writeStarts, d.checkpoints.writeCommitted} {
 		d.judge(do())
 	}
 	w.create("y", 1)

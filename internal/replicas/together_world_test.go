@@ -109,7 +109,7 @@ func (m *togetherModel) life(steps int) {
 func (m *togetherModel) keepOn(ctx context.Context, d *disk, rng *rand.Rand) {
 	jobs := []func() error{
 		func() error { d.flusher.flush(); return nil },
-		d.journal.renew, d.retention.retain, d.retention.dropTrimmed, d.retention.remove, d.idle, d.checkpoints.writeStarts,
+		d.journal.turn, d.journal.renew, d.retention.retain, d.retention.dropTrimmed, d.retention.remove, d.idle, d.checkpoints.writeStarts,
 	}
 	for ctx.Err() == nil {
 		err := jobs[rng.IntN(len(jobs))]()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -21,7 +22,7 @@ const (
 	deathPartitions = 3000
 	// deathRound is how often each gets a record: 10,000 a second in all.
 	deathRound = 300 * time.Millisecond
-	// deathRuns have their deaths at different moments between two marks.
+	// deathRuns have their deaths at different moments between two rounds of the keeper.
 	deathRuns = 5
 )
 
@@ -29,6 +30,10 @@ const (
 func compareDeaths() error {
 	for _, durability := range []string{"os", "fsync"} {
 		for _, victim := range []int{2, 0} { // The first node is the controller.
+			name := fmt.Sprintf("durability=%s, controller=%t", durability, victim == 0)
+			if !strings.Contains(name, *only) {
+				continue
+			}
 			var writable, p50, p99 []time.Duration
 			for run := range deathRuns {
 				d, err := oneDeath(durability, victim, 3*time.Second+time.Duration(run)*time.Second)
@@ -39,7 +44,7 @@ func compareDeaths() error {
 				writable = append(writable, slices.Max(d.writable).Round(time.Millisecond))
 				p50, p99 = append(p50, d.before[len(d.before)/2].Round(time.Millisecond)), append(p99, d.before[len(d.before)*99/100].Round(time.Millisecond))
 			}
-			fmt.Printf("  durability=%-5s controller: %-5t writable after %v; before that p50 %v, p99 %v\n", durability, victim == 0, writable, p50, p99)
+			fmt.Printf("%s: writable after %v; before that p50 %v, p99 %v\n", name, writable, p50, p99)
 		}
 	}
 	return nil
