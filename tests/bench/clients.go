@@ -96,10 +96,14 @@ func measureProduce(addr, name string, l library, size, n int) error {
 	if f := failed.Load(); f != nil {
 		err = errors.Join(err, *f)
 	}
-	used = use().since(used)
-	fmt.Printf("%-28s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name,
-		float64(n)/used.wall.Seconds(), float64(n)/used.cpu.Seconds(), float64(used.mallocs)/float64(n))
+	use().since(used).print(name, n)
 	return err
+}
+
+// print says what each of n records has cost.
+func (u usage) print(name string, n int) {
+	fmt.Printf("%-28s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name,
+		float64(n)/u.wall.Seconds(), float64(n)/u.cpu.Seconds(), float64(u.mallocs)/float64(n))
 }
 
 // measureLatency sends a record every 100 µs and looks at how long each takes.
@@ -112,6 +116,8 @@ func measureLatency(addr, name string, l library) error {
 	if err != nil {
 		return err
 	}
+	syscall.Sync() // Else the first library would wait for the gigabytes of the loads before.
+	time.Sleep(settle)
 	n := int(80000 * *scale)
 	took := make([]time.Duration, n)
 	value := make([]byte, 1024)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/IBM/sarama"
@@ -25,7 +27,11 @@ func readers() []reader {
 	return []reader{{"barnabas", ourReader}, {"franz-go", franzReader}, {"sarama", saramaReader}}
 }
 
-const readPartitions = 4
+const (
+	readPartitions = 4
+	// readRounds are taken in turn, and the median counts: one is half a second, and differs from the next by a fifth.
+	readRounds = 11
+)
 
 // compareReaders has client libraries read the same records of one broker: what a record costs
 // the program.
@@ -44,18 +50,24 @@ func compareReaders(addr string) error {
 		if err := fillTopic(addr, topic, n, size); err != nil {
 			return err
 		}
-		for range 3 { // The first round warms up.
+		rounds := map[string][]usage{}
+		for range readRounds {
 			for _, r := range readers() {
 				if !strings.Contains(name(r), *only) {
 					continue
 				}
+				runtime.GC() // Nobody pays for what the last one has left.
 				used := use()
 				if err := r.read(addr, topic, n); err != nil {
 					return fmt.Errorf("%s: %w", name(r), err)
 				}
-				used = use().since(used)
-				fmt.Printf("%-28s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name(r),
-					float64(n)/used.wall.Seconds(), float64(n)/used.cpu.Seconds(), float64(used.mallocs)/float64(n))
+				rounds[r.name] = append(rounds[r.name], use().since(used))
+			}
+		}
+		for _, r := range readers() {
+			if all := rounds[r.name]; all != nil {
+				slices.SortFunc(all, func(a, b usage) int { return cmp.Compare(a.cpu, b.cpu) })
+				all[readRounds/2].print(name(r), n)
 			}
 		}
 	}

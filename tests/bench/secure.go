@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -81,13 +82,11 @@ func compareSecure() error {
 		secret.args = append(slices.Clone(l.args), "--tls", "--ca", file)
 		var first row
 		for _, b := range brokers {
-			time.Sleep(settle)
-			without, err := b.plain.measure(l)
+			without, err := b.plain.median(l)
 			if err != nil {
 				return err
 			}
-			time.Sleep(settle)
-			with, err := b.encrypted.measure(secret)
+			with, err := b.encrypted.median(secret)
 			if err != nil {
 				return err
 			}
@@ -110,6 +109,22 @@ func compareSecure() error {
 		}
 	}
 	return nil
+}
+
+// median is the middle one of three measurements. A load that recycles its pages goes on at once: those that rest are
+// given back to the host of a virtual machine, and cost more than the cipher to get again.
+func (b *broker) median(l load) (_ row, err error) {
+	var rows [3]row
+	for i := range rows {
+		if i == 0 || len(l.topic) == 0 {
+			time.Sleep(settle)
+		}
+		if rows[i], err = b.measure(l); err != nil {
+			return row{}, err
+		}
+	}
+	slices.SortFunc(rows[:], func(a, b row) int { return cmp.Compare(a.BrokerCPU, b.BrokerCPU) })
+	return rows[1], nil
 }
 
 // startGuarded starts a broker whose certificate is in a file. Its users come by SCRAM.
