@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -56,7 +56,7 @@ func compareReaders(addr string) error {
 				if !strings.Contains(name(r), *only) {
 					continue
 				}
-				runtime.GC() // Nobody pays for what the last one has left.
+				debug.FreeOSMemory() // Nobody pays for giving back what the last one has left.
 				used := use()
 				if err := r.read(addr, topic, n); err != nil {
 					return fmt.Errorf("%s: %w", name(r), err)
