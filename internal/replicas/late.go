@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/datadir"
 	"github.com/barnabas-log/barnabas/internal/metadata"
@@ -97,20 +96,7 @@ func (d *disk) openLate(l *late) {
 func (r *Replicas) openRest() {
 	began, n := r.opts.Now(), 0
 	for rest := r.rest(); len(rest) > 0; rest = r.rest() {
-		todo := make(chan model.Partition)
-		var workers sync.WaitGroup
-		for range max(r.config.Load().RecoveryThreads, 1) * len(r.disks) {
-			workers.Go(func() {
-				for p := range todo {
-					r.openLate(p)
-				}
-			})
-		}
-		for _, p := range rest {
-			todo <- p
-		}
-		close(todo)
-		workers.Wait()
+		sideBySide(max(r.config.Load().RecoveryThreads, 1)*len(r.disks), len(rest), func(i int) { r.openLate(rest[i]) })
 		n += len(rest)
 	}
 	if n > 0 {

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/datadir"
 	"github.com/barnabas-log/barnabas/internal/metadata"
@@ -11,22 +12,11 @@ import (
 // load opens the partitions whose directories are here.
 func (d *disk) load(image *metadata.Image, ours map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
 	began := d.owner.opts.Now()
-	todo := make(chan datadir.LogDir)
-	var workers sync.WaitGroup
-	for range max(d.owner.config.Load().RecoveryThreads, 1) {
-		workers.Go(func() {
-			for l := range todo {
-				if t := ours[l.Partition]; !d.postpone(t, l) {
-					d.loadOne(image, t, l)
-				}
-			}
-		})
-	}
-	for _, l := range logs {
-		todo <- l
-	}
-	close(todo)
-	workers.Wait()
+	sideBySide(d.owner.config.Load().RecoveryThreads, len(logs), func(i int) {
+		if t := ours[logs[i].Partition]; !d.postpone(t, logs[i]) {
+			d.loadOne(image, t, logs[i])
+		}
+	})
 	d.forgetStrangers(ours)
 	if n := d.outdated.Load(); n > 0 {
 		d.owner.opts.Log.Warn("others have these partitions by now, because this node was removed, or away for long: its old logs are kept as *-stray, and can be deleted; "+
@@ -50,6 +40,20 @@ func (d *disk) load(image *metadata.Image, ours map[model.Partition]*metadata.To
 	say("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
 		"took", d.owner.opts.Now().Sub(began))
 	return nil
+}
+
+// sideBySide has so many goroutines, one at least, do n things.
+func sideBySide(workers, n int, do func(i int)) {
+	var next atomic.Int64
+	var all sync.WaitGroup
+	for range min(max(workers, 1), n) {
+		all.Go(func() {
+			for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
+				do(int(i))
+			}
+		})
+	}
+	all.Wait()
 }
 
 // loadOne opens a log, or puts it away. t is the topic of its name, nil if there is none here.

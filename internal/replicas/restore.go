@@ -2,6 +2,8 @@ package replicas
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/commitlog"
 	"github.com/barnabas-log/barnabas/internal/datadir"
@@ -15,14 +17,18 @@ func (j *journal) restore() (err error) {
 	if j.rest, err = d.dir.ReadJournal(); err != nil {
 		return err
 	}
-	syncAll, logs, bytes := d.dir.SyncFor(len(j.rest)), 0, 0
-	for of, gains := range j.rest {
-		n, err := j.restoreOne(of, gains, syncAll == nil)
-		if err != nil {
+	all, syncAll := slices.Collect(maps.Keys(j.rest)), d.dir.SyncFor(len(j.rest))
+	gained, errs := make([]int, len(all)), make([]error, len(all))
+	sideBySide(d.owner.config.Load().RecoveryThreads, len(all), func(i int) {
+		gained[i], errs[i] = j.restoreOne(all[i], j.rest[all[i]], syncAll == nil)
+	})
+	logs, bytes := 0, 0
+	for i, of := range all {
+		if errs[i] != nil {
 			continue // Who opens the log tries again, and says why it is offline.
 		}
-		if delete(j.rest, of); n > 0 {
-			logs, bytes = logs+1, bytes+n
+		if delete(j.rest, of); gained[i] > 0 {
+			logs, bytes = logs+1, bytes+gained[i]
 		}
 	}
 	if logs > 0 {
