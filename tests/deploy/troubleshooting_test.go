@@ -91,6 +91,8 @@ func TestTroubleshooting(t *testing.T) {
 	})
 	all.serve(t, n.Data+","+other)
 
+	all.amongThree(t, n.Data)
+
 	const log = "__cluster_metadata-0/00000000000000000000.log"
 	old, broken := copied(t, n.Data), copied(t, n.Data)
 	edit(t, filepath.Join(old, log), func(b []byte) []byte { return b[:300] })
@@ -102,23 +104,29 @@ func TestTroubleshooting(t *testing.T) {
 		})
 		all.serve(t, dir)
 	}
-	all.serve(t, copied(t, voter(t), "__cluster_metadata-0/quorum-state"))
 	for text := range all {
 		t.Errorf("the page has a message that nothing here prints: %s", text)
 	}
 }
 
-// voter is the data directory of a node that was one of three which vote.
-func voter(t *testing.T) string {
+// amongThree starts nodes with wrong directories beside three that vote; foreign is one of another cluster.
+func (all messages) amongThree(t *testing.T, foreign string) {
 	t.Helper()
 	first := node.Start(t)
+	first.Stop()
+	alone := copied(t, first.Data)
+	first.Again()
 	last := node.Start(t, "cluster.join="+first.Addr)
 	node.Start(t, "cluster.join="+first.Addr)
 	if said, err := exec.Command(node.Binary(t), "cluster", "status", "--wait", "1m", "-b", first.Addr).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, said)
 	}
+	all.serve(t, foreign, "--join", first.Addr)
+	first.Stop()
+	all.serve(t, filepath.Join(t.TempDir(), "wiped"), "--listen", first.Addr)
+	all.serve(t, alone, "--listen", first.Addr)
 	last.Stop()
-	return last.Data
+	all.serve(t, copied(t, last.Data, "__cluster_metadata-0/quorum-state"))
 }
 
 // copied is a copy of a data directory without some of what is in it.
