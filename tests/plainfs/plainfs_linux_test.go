@@ -5,12 +5,14 @@ package plainfs
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -35,26 +37,42 @@ func TestPlainFileSystem(t *testing.T) {
 	}
 	defer c.Close()
 	const rounds = 40
-	for round := range rounds {
+	write := func(bytes int) {
+		t.Helper()
 		var records []*kgo.Record
 		for p := range int32(partitions) {
-			records = append(records, &kgo.Record{Topic: "t", Partition: p, Value: []byte{byte(round)}})
+			value := make([]byte, bytes)
+			rand.Read(value)
+			records = append(records, &kgo.Record{Topic: "t", Partition: p, Value: value})
 		}
 		if err := c.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
+	}
+	for round := range rounds { // Too large for the journal.
+		write(17 << 10)
 		if dirty := disk.unsynced(); len(dirty) > 0 {
 			t.Fatalf("round %d: acknowledged and not synced: %v", round, dirty)
 		}
 	}
+	for round := range rounds { // What a segment has not on disk, the journal has.
+		before := disk.journalSyncs.Load()
+		write(1)
+		if dirty := disk.unsynced(); len(dirty) > 0 && disk.journalSyncs.Load() == before {
+			t.Fatalf("round %d: acknowledged, and neither synced nor in the journal: %v", round, dirty)
+		}
+	}
 	n.Kill()
 	n.Again()
+	if dirty := disk.unsynced(); len(dirty) > 0 {
+		t.Fatalf("not synced by the start, which removes the journal: %v", dirty)
+	}
 	reader, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.ConsumeTopics("t"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	for seen := 0; seen < partitions*rounds; {
+	for seen := 0; seen < 2*partitions*rounds; {
 		fetches := reader.PollFetches(t.Context())
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
@@ -68,6 +86,8 @@ func TestPlainFileSystem(t *testing.T) {
 type disk struct {
 	mu    sync.Mutex
 	dirty map[string]bool
+
+	journalSyncs atomic.Int64
 }
 
 func (d *disk) unsynced() (names []string) {
@@ -83,6 +103,9 @@ func (d *disk) note(name string, dirty bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !dirty {
+		if strings.HasPrefix(filepath.Base(name), "barnabas-journal") {
+			d.journalSyncs.Add(1)
+		}
 		delete(d.dirty, name)
 	} else if strings.HasSuffix(name, ".log") && strings.HasPrefix(filepath.Base(filepath.Dir(name)), "t-") {
 		d.dirty[name] = true
