@@ -90,7 +90,7 @@ func (r Rules) Replace(image *metadata.Image, gone model.NodeID, now time.Time) 
 			v := revise(image, policies(t), t, int32(i))
 			replicas := without(p.Replicas, p.Removing)
 			replicas[slices.Index(replicas, gone)] = to
-			if slices.Contains(p.Adding, gone) { // It never had a copy, to which a cancelled move could go back.
+			if slices.Contains(p.Adding, gone) && !slices.Contains(p.ISR, gone) { // It never had a copy, to which a cancelled move could go back.
 				v.Replicas = without(v.Replicas, []model.NodeID{gone})
 			}
 			v.move(replicas)

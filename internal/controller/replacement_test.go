@@ -124,6 +124,19 @@ func TestReplaceGoal(t *testing.T) {
 	}
 }
 
+// A new copy that is in sync while its move waits for another stays a replica until the move is over.
+func TestReplaceGoalInSync(t *testing.T) {
+	l := newLives(t, 1, 2, 3, 4, 5)
+	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, ids(1, 2)}}})
+	l.state("t", func(m *wire.PartitionChangeRecord) {
+		m.Replicas, m.AddingReplicas, m.Isr, m.Directories = []int32{1, 2, 3, 4}, []int32{3, 4}, []int32{1, 2, 3}, make([]model.UUID, 4)
+	})
+	l.apply(l.cluster.rules.Replace(l.track.Image(), 3, l.now))
+	if p := l.partition(); !slices.Equal(p.Replicas, ids(1, 2, 5, 4, 3)) || !slices.Equal(p.Removing, ids(3)) {
+		t.Errorf("%+v", p)
+	}
+}
+
 // set sets a default of all brokers.
 func (l *lives) set(key, value string) {
 	l.t.Helper()

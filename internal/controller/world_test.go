@@ -260,6 +260,9 @@ func (w *world) apply(records []metadata.Record) {
 	}
 	w.images = append(w.images, w.image())
 	if now := partitionOf(w.image()); was != nil && now != was {
+		if len(without(now.ISR, now.Replicas)) > 0 {
+			w.fail("in sync, and no replica: %+v", now)
+		}
 		w.judge(was, now)
 	}
 }
