@@ -99,15 +99,19 @@ func (s *session) changeToken(c *call, secret []byte, renew bool, d time.Duratio
 	if refused := s.refuseTokens(c); refused != wire.None {
 		return -1, int16(refused)
 	}
+	image, err := s.decidedImage(configMillis)
+	if err != nil {
+		return 0, s.codeOf(err, c)
+	}
 	id := ""
-	s.opts.Metadata.Image().Tokens(func(t *wire.DelegationTokenRecord) bool {
+	image.Tokens(func(t *wire.DelegationTokenRecord) bool {
 		if hmac.Equal(s.tokenSecret(t.TokenID), secret) {
 			id = t.TokenID
 		}
 		return id == ""
 	})
 	by := acl.Principal(strings.Clone(c.user))
-	err := s.propose(configMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+	err = s.propose(configMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
 		records, ends, err = controller.ChangeToken(image, id, by, renew, d, s.tokenLife(), s.opts.Now())
 		return records, err
 	})

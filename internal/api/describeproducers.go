@@ -46,7 +46,7 @@ func (s *session) refuseTopic(c *call, image *metadata.Image, name string) error
 		return deniedTopic()
 	}
 	if image.Topic(name) == nil {
-		return &controller.Refusal{Why: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}
+		return unknownTopic()
 	}
 	return nil
 }

@@ -22,7 +22,11 @@ func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Respon
 	if q.TopicPartitions != nil && len(q.TopicPartitions) == 0 {
 		return r
 	}
-	parts := electionParts(q, s.opts.Metadata.Image())
+	image, err := s.decidedImage(q.TimeoutMs)
+	if err != nil {
+		return electedNone(c, q, s.codeOf(err, c))
+	}
+	parts := electionParts(q, image)
 	broken := map[model.Partition]bool{}
 	for _, p := range parts {
 		if s.brokenPartition(p) {
@@ -30,7 +34,7 @@ func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Respon
 		}
 	}
 	errs := make([]error, len(parts))
-	err := s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
+	err = s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each := s.opts.Rules.ElectLeaders(image, how, parts, func(p model.Partition) bool { return broken[p] })
 		copy(errs, each)
 		return records, nil

@@ -44,6 +44,8 @@ type node struct {
 	slow, slowLog atomic.Int64
 	// found counts how often a partition was looked for.
 	found atomic.Int64
+	// behind is the image that the node acts on, if that is not the newest.
+	behind atomic.Pointer[metadata.Image]
 
 	mu      sync.Mutex
 	tracker *metadata.Tracker
@@ -93,6 +95,9 @@ func (n *node) stop() {
 
 // Image, Epoch, Propose and Partition are what the API needs of its node.
 func (n *node) Image() *metadata.Image {
+	if image := n.behind.Load(); image != nil {
+		return image
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.tracker.Image()

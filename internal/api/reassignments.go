@@ -5,7 +5,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/controller"
 	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/quorum"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -53,12 +52,10 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 // listPartitionReassignments tells which partitions are being moved.
 func (s *session) listPartitionReassignments(c *call, q *wire.ListPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewListPartitionReassignmentsResponse()
-	if s.isElsewhere(c) { // No controller was found, and what this node does not know of may be under way.
-		r.ErrorCode, r.ErrorMessage = s.codeOf(quorum.ErrNoLeader, c), message(quorum.ErrNoLeader)
+	image, err := s.decidedImage(configMillis)
+	if r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err); err != nil {
 		return r
 	}
-	r.ErrorMessage = nil
-	image := s.opts.Metadata.Image()
 	if q.Topics == nil {
 		image.Topics("", func(t *metadata.Topic) bool {
 			all := make([]int32, len(t.Partitions))

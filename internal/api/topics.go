@@ -1,16 +1,14 @@
 package api
 
 import (
-	"context"
+	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/acl"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/controller"
 	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/quorum"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -55,17 +53,6 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 		s.topicCreated(c, &created[i], wire.Extend(&r.Topics))
 	}
 	return r
-}
-
-// propose waits for the metadata log as long as the client does. Decide may be
-// called even after propose has given up: it must not touch the frame.
-func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	began := s.opts.Now()
-	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
-	timeout := min(time.Duration(timeoutMs)*time.Millisecond, adminTimeout)
-	ctx, cancel := context.WithTimeout(s.ctx, timeout)
-	defer cancel()
-	return s.opts.Metadata.Propose(ctx, decide)
 }
 
 // The first versions of requests that change topics whose clients know
@@ -125,6 +112,7 @@ type deletion struct {
 	name   *string
 	id     model.TopicID
 	err    error
+	byName bool // The id was looked up.
 	merged bool // It is answered under its name.
 }
 
@@ -144,10 +132,11 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 	if q.TimeoutMs <= 0 {
 		return s.deleted(c, asked, wire.RequestTimedOut) // Kafka has looked for none by then.
 	}
-	if s.isElsewhere(c) { // No controller was found, and a topic that this node does not know may be there.
-		return s.deleted(c, asked, quorum.ErrNoLeader)
+	image, err := s.decidedImage(q.TimeoutMs)
+	if err != nil {
+		return s.deleted(c, asked, err)
 	}
-	asked = s.resolveDeletions(c, asked)
+	asked = s.resolveDeletions(c, asked, image)
 	var ids []model.TopicID
 	for i := range asked {
 		if asked[i].err == nil {
@@ -160,7 +149,7 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 	changes := s.mutations(c, strictDelete)
 	defer changes.end(c)
 	refused := map[model.TopicID]error{}
-	err := s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
+	err = s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, errs := changes.rules().DeleteTopics(image, ids)
 		for i, id := range ids {
 			refused[id] = errs[i]
@@ -169,7 +158,9 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 	})
 	for i := range asked {
 		if d := &asked[i]; d.err == nil && err == nil {
-			d.err = refused[d.id]
+			if d.err = refused[d.id]; d.byName && errors.Is(d.err, controller.ErrUnknownTopicID) {
+				d.err = unknownTopic() // Another was quicker.
+			}
 		}
 	}
 	return s.deleted(c, asked, err)
@@ -202,9 +193,8 @@ func (s *session) deleted(c *call, asked []deletion, err error) wire.Response {
 
 // resolveDeletions finds the topics, and refuses what is unknown or said twice:
 // then nothing of it is deleted.
-func (s *session) resolveDeletions(c *call, asked []deletion) []deletion {
+func (s *session) resolveDeletions(c *call, asked []deletion, image *metadata.Image) []deletion {
 	var (
-		image                 = s.opts.Metadata.Image()
 		refused, byID, byName []deletion
 		ids                   places[model.TopicID]
 		names                 places[string]
@@ -268,6 +258,10 @@ func (s *session) findName(c *call, d *deletion, image *metadata.Image) {
 	}
 }
 
+func unknownTopic() error {
+	return &controller.Refusal{Why: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}
+}
+
 func deniedTopic() error {
 	return &controller.Refusal{Why: wire.TopicAuthorizationFailed, Message: wire.TopicAuthorizationFailed.Message()}
 }
@@ -281,8 +275,8 @@ func (s *session) findID(c *call, d *deletion, image *metadata.Image) {
 	case !all && (!s.mayTopic(c, acl.Describe, *d.name) || t != nil && !s.mayTopic(c, acl.Delete, t.Name)):
 		d.err = deniedTopic()
 	case t == nil:
-		d.err = &controller.Refusal{Why: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}
+		d.err = unknownTopic()
 	default:
-		d.id = t.ID
+		d.id, d.byName = t.ID, true
 	}
 }

@@ -282,14 +282,14 @@ func checkReplicas(image *metadata.Image, replicas []model.NodeID, want int) err
 	return nil
 }
 
-// DeleteTopics decides about the topics of ids; errors stand beside them. One
-// that is gone already is as good as deleted.
+// DeleteTopics decides about the topics of ids; errors stand beside them.
 func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metadata.Record, []error) {
 	var records []metadata.Record
 	errs := make([]error, len(ids))
 	for i, id := range ids {
 		t := image.TopicByID(id)
 		if t == nil {
+			errs[i] = refuse(ErrUnknownTopicID, "%s", wire.UnknownTopicID.Message())
 			continue
 		}
 		if errs[i] = r.charge(len(t.Partitions)); errs[i] != nil {

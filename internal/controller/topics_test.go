@@ -280,9 +280,11 @@ func TestRestartAndDelete(t *testing.T) {
 	ids := []model.TopicID{c.track.Image().Topic("alone").ID, {9}}
 	records, errs := c.rules.DeleteTopics(c.track.Image(), ids)
 	c.apply(records)
-	again, _ := c.rules.DeleteTopics(c.track.Image(), ids)
-	if c.track.Image().Topic("alone") != nil || len(again) != 0 || errors.Join(errs...) != nil {
-		t.Error("deleted badly")
+	if c.track.Image().Topic("alone") != nil || errs[0] != nil || !errors.Is(errs[1], ErrUnknownTopicID) {
+		t.Errorf("deleted badly: %v", errs)
+	}
+	if records, errs = c.rules.DeleteTopics(c.track.Image(), ids); len(records) != 0 || !errors.Is(errs[0], ErrUnknownTopicID) {
+		t.Errorf("deleted again with %d records: %v", len(records), errs)
 	}
 }
 
