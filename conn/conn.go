@@ -211,6 +211,21 @@ func (c *Conn) Version(ctx context.Context, key wire.Key) (int16, error) {
 	return most, err
 }
 
+// Feature is the level that the cluster had finalised for a feature, such as transaction.version,
+// when the connection was made; 0 if the broker told of none (KIP-584).
+func (c *Conn) Feature(ctx context.Context, name string) (int16, error) {
+	s, err := c.session(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, f := range s.features {
+		if f.Name == name {
+			return f.MaxVersionLevel, nil
+		}
+	}
+	return 0, nil
+}
+
 // session returns the live session, or makes one; of several callers one dials
 // and the others wait for it.
 func (c *Conn) session(ctx context.Context) (*session, error) {

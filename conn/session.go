@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,7 @@ type session struct {
 	opts     Options
 	conn     net.Conn
 	versions map[wire.Key]wire.ApiVersionsResponseApiVersion
+	features []wire.ApiVersionsResponseFinalizedFeatureKey
 	places   chan struct{} // one for each request on its way
 	out      *bufio.Writer // of whoever writes
 	dead     chan struct{} // closed by fail
@@ -126,6 +128,10 @@ func (s *session) negotiate(ctx context.Context, version int16) error {
 			s.versions[wire.Key(v.ApiKey)] = v
 		}
 		if wire.ErrorCode(resp.ErrorCode) == wire.None {
+			for _, f := range resp.FinalizedFeatures {
+				f.Name = strings.Clone(f.Name) // See Options.Reuse.
+				s.features = append(s.features, f)
+			}
 			return nil
 		}
 		var err error

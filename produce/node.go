@@ -193,10 +193,6 @@ type unfit struct {
 	err   error
 }
 
-// newestTransactional is the newest produce request that leaves it to the producer to say
-// which partitions are part of a transaction.
-const newestTransactional = 11
-
 // request makes one of the batches. The buffer is for those that are compressed.
 func (n *node) request(batches []*batch, buffer *[]byte) (wire.Request, []unfit) {
 	o := &n.p.opts
@@ -227,10 +223,12 @@ func (n *node) request(batches []*batch, buffer *[]byte) (wire.Request, []unfit)
 		q := wire.Extend(partitions)
 		q.Index, q.Records = b.lane.index, records
 	}
-	if o.TransactionalID != "" {
-		return wire.UpTo{Request: req, Version: newestTransactional}, bad
+	if o.TransactionalID == "" {
+		return req, bad
 	}
-	return req, bad
+	n.p.mu.Lock()
+	defer n.p.mu.Unlock()
+	return n.p.mu.txnVersion.of(req), bad
 }
 
 // answersOf returns what one answer says of a batch.

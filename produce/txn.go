@@ -20,25 +20,17 @@ var (
 	ErrCommitted = errors.New("produce: the transaction was committed")
 )
 
-// The newest versions of requests in which a producer itself names the partitions of its
-// transactions, and keeps its epoch from one to the next.
-const (
-	newestAddPartitions = 3
-	newestTxnOffsets    = 4
-	newestEndTxn        = 4
-)
-
 // transaction is the one that is open, if one is.
 type transaction struct {
 	open bool
 	// ending says that Commit was called, so that no more records are taken.
 	ending bool
-	// told says that the coordinator knows of it, spoiled why it cannot be committed.
+	// told says that the coordinator may know of it, spoiled why it cannot be committed.
 	told    bool
 	spoiled error
 	// asked says that the coordinator was told to commit it.
 	asked bool
-	// bump says that a sequence is missing, so that a new epoch is needed.
+	// bump says that a new epoch is needed: a sequence is missing, or a request may still arrive.
 	bump bool
 }
 
@@ -50,7 +42,7 @@ func (p *Producer) Begin(ctx context.Context) error {
 		return errors.New("produce: a transaction needs Options.TransactionalID")
 	}
 	p.mu.Lock()
-	id, open, err := p.mu.id, p.mu.txn.open, p.mu.broken
+	id, txn, err := p.mu.id, p.mu.txn, p.mu.broken
 	if p.mu.closing {
 		err = ErrClosed
 	}
@@ -58,9 +50,9 @@ func (p *Producer) Begin(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case open:
+	case txn.open:
 		return errors.New("produce: a transaction is open already")
-	case id == noIdentity:
+	case id == noIdentity, txn.bump:
 		if err := p.renew(ctx); err != nil {
 			return fmt.Errorf("produce: begin: %w", err)
 		}
@@ -123,7 +115,7 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 		return fmt.Errorf("produce: end of the transaction: %w", context.Cause(ctx))
 	}
 	p.mu.Lock()
-	txn, id, broken := p.mu.txn, p.mu.id, p.mu.broken
+	txn, version, broken := p.mu.txn, p.mu.txnVersion, p.mu.broken
 	p.mu.Unlock()
 	switch {
 	case broken != nil:
@@ -135,35 +127,28 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 	}
 	var late error
 	if txn.told {
-		p.mu.Lock()
-		p.mu.txn.asked = p.mu.txn.asked || commit
-		p.mu.Unlock()
-		req := wire.NewEndTxnRequest()
-		req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Committed = p.opts.TransactionalID, int64(id.id), id.epoch, commit
-		err := p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
-			resp, err := cluster.Ask[*wire.EndTxnResponse](ctx, b, wire.UpTo{Request: req, Version: newestEndTxn})
-			if err != nil {
-				return err
-			}
-			return cluster.Refusal(resp.ErrorCode, nil)
-		})
+		err := p.endTxn(ctx, commit)
 		if !commit && errors.Is(err, wire.InvalidTxnState) { // It is over, or never began.
 			if err = nil; txn.asked {
 				late = ErrCommitted
+			}
+			if txn.asked && version == txnV2 { // The next epoch was in the answer that is lost.
+				err = p.endTxn(ctx, true)
 			}
 		}
 		if err != nil {
 			return fmt.Errorf("produce: end of the transaction: %w", p.fenced(err))
 		}
 	}
-	if txn.bump {
-		if err := p.renew(ctx); err != nil {
-			return fmt.Errorf("produce: a new epoch: %w", err)
-		}
+	p.mu.Lock()
+	bump := p.mu.txn.bump
+	p.mu.Unlock()
+	if bump {
+		_ = p.renew(ctx) // The transaction is over all the same. Begin tries again, and says what is in the way.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.txn = transaction{}
+	p.mu.txn = transaction{bump: p.mu.txn.bump}
 	for _, t := range p.mu.topics {
 		for _, l := range t.lanes {
 			l.enlisted = false // The next transaction has to name it again.
@@ -171,6 +156,28 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 		}
 	}
 	return late
+}
+
+// endTxn tells the coordinator to commit or abort.
+func (p *Producer) endTxn(ctx context.Context, commit bool) error {
+	p.mu.Lock()
+	id, version := p.mu.id, p.mu.txnVersion
+	p.mu.txn.asked = p.mu.txn.asked || commit
+	p.mu.Unlock()
+	req := wire.NewEndTxnRequest()
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Committed = p.opts.TransactionalID, int64(id.id), id.epoch, commit
+	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
+		resp, err := cluster.Ask[*wire.EndTxnResponse](ctx, b, version.of(req))
+		if err != nil {
+			return err
+		}
+		if resp.ErrorCode == 0 && version == txnV2 {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.becomeLocked(identity{model.ProducerID(resp.ProducerID), resp.ProducerEpoch})
+		}
+		return cluster.Refusal(resp.ErrorCode, nil)
+	})
 }
 
 // renew gets the next epoch for the transactional id, and with it sequences from 0 (KIP-360).
@@ -181,8 +188,11 @@ func (p *Producer) renew(ctx context.Context) error {
 	req.ProducerID, req.ProducerEpoch = int64(p.mu.id.id), p.mu.id.epoch
 	p.mu.Unlock()
 	var id identity
+	var version txnVersion
 	err := p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) (err error) {
-		id, err = initProducer(ctx, b, req)
+		if version, err = txnVersionOf(ctx, b); err == nil {
+			id, err = initProducer(ctx, b, req)
+		}
 		return err
 	})
 	if err != nil {
@@ -190,13 +200,19 @@ func (p *Producer) renew(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.id = id
+	p.mu.txnVersion = version
+	p.becomeLocked(id)
+	return nil
+}
+
+// becomeLocked goes on with a new epoch, between two transactions.
+func (p *Producer) becomeLocked(id identity) {
+	p.mu.id, p.mu.txn.bump = id, false
 	for _, t := range p.mu.topics {
 		for _, l := range t.lanes {
 			l.begin(id)
 		}
 	}
-	return nil
 }
 
 // coordinated asks the coordinator of a group or transactional id until it answers.
@@ -223,6 +239,11 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 		if err != nil && !errors.Is(err, wire.ConcurrentTransactions) {
 			c.ForgetCoordinator(kind, key)
 		}
+		if err != nil && !errors.As(err, new(wire.ErrorCode)) { // Should the request arrive yet, it must not count for the next transaction.
+			p.mu.Lock()
+			p.mu.txn.bump = true
+			p.mu.Unlock()
+		}
 		return err
 	})
 }
@@ -238,7 +259,7 @@ func (p *Producer) fenced(err error) error {
 	return err
 }
 
-// enlist tells the coordinator which partitions the transaction has.
+// enlist makes partitions part of the transaction. In txnV1 the coordinator has to hear of them first.
 func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 	select {
 	case p.enlisting <- struct{}{}:
@@ -255,6 +276,10 @@ func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 		if l.enlisted || l.empty() {
 			continue
 		}
+		if p.mu.txn.told = true; p.mu.txnVersion == txnV2 {
+			l.enlisted = true
+			continue
+		}
 		fresh = append(fresh, l)
 		i, ok := at[l.t]
 		if !ok {
@@ -264,9 +289,6 @@ func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 		}
 		t := &req.V3AndBelowTopics[i]
 		t.Partitions = append(t.Partitions, l.index)
-	}
-	if len(fresh) > 0 {
-		p.mu.txn.told = true
 	}
 	p.mu.Unlock()
 	if len(fresh) == 0 {
@@ -294,84 +316,4 @@ func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 		l.enlisted = true
 	}
 	return nil
-}
-
-// GroupOffsets are how far a member of a consumer group has come.
-type GroupOffsets struct {
-	Group string
-	// Member, Instance and Generation are those of the member, so that one which has lost its
-	// partitions cannot commit (KIP-447). Without a Member all are left out.
-	Member     string
-	Instance   string // "" if it has none
-	Generation int32
-	// Next is the offset that is to be read next, by partition.
-	Next map[model.Partition]model.Offset
-}
-
-// SendOffsets makes the offsets of a consumer part of the transaction: they are committed with
-// its records, or not at all. So records are read, worked on and written exactly once.
-func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
-	p.mu.Lock()
-	err := p.usableLocked()
-	id := p.mu.id
-	if err == nil {
-		p.mu.txn.told = true
-	}
-	p.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	add := wire.NewAddOffsetsToTxnRequest()
-	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.GroupID = p.opts.TransactionalID, int64(id.id), id.epoch, o.Group
-	err = p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
-		resp, err := cluster.Ask[*wire.AddOffsetsToTxnResponse](ctx, b, add)
-		if err != nil {
-			return err
-		}
-		return cluster.Refusal(resp.ErrorCode, nil)
-	})
-	if err == nil {
-		err = p.coordinated(ctx, cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, &o) })
-	}
-	if err != nil {
-		err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, p.fenced(err))
-		p.mu.Lock()
-		p.spoilLocked(err)
-		p.mu.Unlock()
-		p.tell()
-	}
-	return err
-}
-
-func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id identity, o *GroupOffsets) error {
-	req := wire.NewTxnOffsetCommitRequest()
-	req.TransactionalID, req.GroupID, req.ProducerID, req.ProducerEpoch = p.opts.TransactionalID, o.Group, int64(id.id), id.epoch
-	if o.Member != "" {
-		req.MemberID, req.GenerationIDOrMemberEpoch = o.Member, o.Generation
-		if o.Instance != "" {
-			req.GroupInstanceID = &o.Instance
-		}
-	}
-	at := map[string]int{}
-	for place, next := range o.Next {
-		i, ok := at[place.Topic]
-		if !ok {
-			i = len(req.Topics)
-			at[place.Topic] = i
-			wire.Extend(&req.Topics).Name = place.Topic
-		}
-		q := wire.Extend(&req.Topics[i].Partitions)
-		q.PartitionIndex, q.CommittedOffset, q.CommittedMetadata = place.Index, int64(next), new("")
-	}
-	resp, err := cluster.Ask[*wire.TxnOffsetCommitResponse](ctx, b, wire.UpTo{Request: req, Version: newestTxnOffsets})
-	if err != nil {
-		return err
-	}
-	var first error
-	resp.EachError(func(code wire.ErrorCode) {
-		if first == nil {
-			first = code
-		}
-	})
-	return first
 }

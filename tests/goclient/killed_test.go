@@ -305,7 +305,7 @@ func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts
 		for _, r := range records {
 			n, _ := strconv.ParseInt(string(r.Value), 10, 64)
 			if n < least[r.Partition] || n > next[r.Partition] {
-				w.t.Errorf("%s: record %d of partition %d comes where %d should", o.Group, n, r.Partition, next[r.Partition])
+				w.t.Errorf("%s: record %d of partition %d comes where %d should, in\n%s", o.Group, n, r.Partition, next[r.Partition], w.around(ctx, r))
 				return
 			}
 			next[r.Partition], least[r.Partition] = n+1, n+1
@@ -318,6 +318,39 @@ func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts
 			w.passes(ctx, err)
 		}
 	}
+}
+
+// around tells what the log has before a record, aborted or not: so one sees whether the copier has
+// left something out, its commit came to nothing, or the reader is wrong.
+func (w *mill) around(ctx context.Context, r cluster.Record) string {
+	q := wire.NewFetchRequest()
+	q.IsolationLevel = int8(consume.ReadCommitted)
+	topic := wire.Extend(&q.Topics)
+	topic.Topic = r.Topic
+	p := wire.Extend(&topic.Partitions)
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.Partition, int64(max(0, r.Offset-100)), 1<<20
+	leader, err := w.m.Leader(ctx, r.Topic, r.Partition)
+	if err != nil {
+		return err.Error()
+	}
+	answer, err := cluster.Ask[*wire.FetchResponse](ctx, leader, q)
+	if err != nil || len(answer.Responses) == 0 {
+		return fmt.Sprint(answer, err)
+	}
+	a := answer.Responses[0].Partitions[0]
+	text := fmt.Sprintf("%v; aborted: %v\n", wire.ErrorCode(a.ErrorCode), a.AbortedTransactions)
+	for b, rest, err := record.Next(a.Records); err == nil && b.BaseOffset() <= r.Offset; b, rest, err = record.Next(rest) {
+		text += fmt.Sprintf("offset %d, leader's epoch %d, producer's %d:", b.BaseOffset(), b.LeaderEpoch(), b.ProducerEpoch())
+		if marker, err := b.Control(); err == nil {
+			text += fmt.Sprintf(" %+v\n", marker)
+			continue
+		}
+		for r := range b.Records(0) {
+			text += " " + string(r.Value)
+		}
+		text += "\n"
+	}
+	return text
 }
 
 // passes lets an error go by that tells of a broker which is away for long.

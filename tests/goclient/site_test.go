@@ -43,7 +43,7 @@ func quick(further ...string) []string {
 }
 
 // unverified has nobody notice a partition that the coordinator of its transaction does not know of,
-// as before Kafka 3.6: then all depends on the client.
+// as before Kafka 3.6: with the first version of transactions all then depends on the client.
 const unverified = "transaction.partition.verification.enable=false"
 
 // tools are what all sites share.
@@ -63,6 +63,7 @@ func TestBehaviour(t *testing.T) {
 	}
 	f("one node", func(t *testing.T) {
 		n := node.Start(t, quick(unverified, "listeners=PLAINTEXT://"+freeAddress(t))...)
+		must(t, admin.New(dial(t, n.Addr)).Downgrade(enough(t), map[string]int16{"transaction.version": 1}))
 		behave(t, newSite(t, n.Addr, n), with)
 	})
 	f("three nodes", func(t *testing.T) { behave(t, threeNodes(t), with) })

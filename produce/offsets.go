@@ -1,0 +1,97 @@
+package produce
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// GroupOffsets are how far a member of a consumer group has come.
+type GroupOffsets struct {
+	Group string
+	// Member, Instance and Generation are those of the member, so that one which has lost its
+	// partitions cannot commit (KIP-447). Without a Member all are left out.
+	Member     string
+	Instance   string // "" if it has none
+	Generation int32
+	// Next is the offset that is to be read next, by partition.
+	Next map[model.Partition]model.Offset
+}
+
+// SendOffsets makes the offsets of a consumer part of the transaction: they are committed with
+// its records, or not at all. So records are read, worked on and written exactly once.
+func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
+	p.mu.Lock()
+	err := p.usableLocked()
+	id, version := p.mu.id, p.mu.txnVersion
+	if err == nil {
+		p.mu.txn.told = true
+	}
+	p.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if version == txnV1 {
+		err = p.enlistGroup(ctx, id, o.Group)
+	}
+	if err == nil {
+		err = p.coordinated(ctx, cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
+	}
+	if err != nil {
+		err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, p.fenced(err))
+		p.mu.Lock()
+		p.spoilLocked(err)
+		p.mu.Unlock()
+		p.tell()
+	}
+	return err
+}
+
+// enlistGroup tells the coordinator that the transaction has offsets of a group.
+func (p *Producer) enlistGroup(ctx context.Context, id identity, group string) error {
+	req := wire.NewAddOffsetsToTxnRequest()
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.GroupID = p.opts.TransactionalID, int64(id.id), id.epoch, group
+	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
+		resp, err := cluster.Ask[*wire.AddOffsetsToTxnResponse](ctx, b, req)
+		if err != nil {
+			return err
+		}
+		return cluster.Refusal(resp.ErrorCode, nil)
+	})
+}
+
+func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id identity, version txnVersion, o *GroupOffsets) error {
+	req := wire.NewTxnOffsetCommitRequest()
+	req.TransactionalID, req.GroupID, req.ProducerID, req.ProducerEpoch = p.opts.TransactionalID, o.Group, int64(id.id), id.epoch
+	if o.Member != "" {
+		req.MemberID, req.GenerationIDOrMemberEpoch = o.Member, o.Generation
+		if o.Instance != "" {
+			req.GroupInstanceID = &o.Instance
+		}
+	}
+	at := map[string]int{}
+	for place, next := range o.Next {
+		i, ok := at[place.Topic]
+		if !ok {
+			i = len(req.Topics)
+			at[place.Topic] = i
+			wire.Extend(&req.Topics).Name = place.Topic
+		}
+		q := wire.Extend(&req.Topics[i].Partitions)
+		q.PartitionIndex, q.CommittedOffset, q.CommittedMetadata = place.Index, int64(next), new("")
+	}
+	resp, err := cluster.Ask[*wire.TxnOffsetCommitResponse](ctx, b, version.of(req))
+	if err != nil {
+		return err
+	}
+	var first error
+	resp.EachError(func(code wire.ErrorCode) {
+		if first == nil {
+			first = code
+		}
+	})
+	return first
+}

@@ -1,0 +1,231 @@
+package barnabas_test
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// crier writes transactions over a line that can keep a request back.
+type crier struct {
+	*produce.Producer
+	t      *testing.T
+	client *barnabas.Client
+	broker *broker.Broker
+	// The next request with the key that keep points to goes to kept, and its connection breaks.
+	keep atomic.Pointer[wire.Key]
+	kept chan []byte
+	// enlisted counts the requests that only the first version of transactions has.
+	enlisted atomic.Int32
+}
+
+// inBothVersions runs f with the second version of transactions, and for each reason to use the first.
+func inBothVersions(t *testing.T, f func(t *testing.T, c *crier, second bool)) {
+	for _, name := range []string{"second", "first, by the feature", "first, by a pin"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, err := broker.Start(t.Context(), broker.Options{Private: true})
+				must(t, err)
+				defer b.Close()
+				first, err := barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(b.Dial))
+				must(t, err)
+				defer first.Close()
+				must(t, first.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "letters", Partitions: 1}))
+				var pins map[wire.Key]int16
+				switch name {
+				case "first, by the feature":
+					must(t, first.Admin().Downgrade(t.Context(), map[string]int16{"transaction.version": 1}))
+				case "first, by a pin":
+					pins = map[wire.Key]int16{wire.ProduceKey: 9}
+				}
+				c := &crier{t: t, broker: b, kept: make(chan []byte, 1)}
+				c.client, err = barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(c.dial), barnabas.Observe(c.count), func(o *conn.Options) { o.Versions = pins })
+				must(t, err)
+				defer c.client.Close()
+				c.Producer = c.client.Producer(produce.Options{TransactionalID: "crier"})
+				defer c.Close(t.Context())
+				f(t, c, name == "second")
+			})
+		})
+	}
+}
+
+func (c *crier) count(e conn.Exchange) {
+	if e.Key == wire.AddPartitionsToTxnKey || e.Key == wire.AddOffsetsToTxnKey {
+		c.enlisted.Add(1)
+	}
+}
+
+func (c *crier) dial(ctx context.Context, address string) (net.Conn, error) {
+	nc, err := c.broker.Dial(ctx, address)
+	return line{nc, c}, err
+}
+
+type line struct {
+	net.Conn
+	c *crier
+}
+
+func (l line) Write(frame []byte) (int, error) {
+	// Only the first part of a large request begins with its size and key. Those here are small.
+	if key := l.c.keep.Load(); key != nil && *key == wire.Key(binary.BigEndian.Uint16(frame[wire.FrameSizeBytes:])) {
+		l.c.keep.Store(nil)
+		l.c.kept <- slices.Clone(frame)
+		return 0, &net.OpError{Op: "write", Err: net.ErrClosed}
+	}
+	return l.Conn.Write(frame)
+}
+
+// deliver has the broker get what was kept, and returns when it has answered.
+func (c *crier) deliver() {
+	nc, err := c.broker.Dial(c.t.Context(), c.broker.Address())
+	must(c.t, err)
+	defer nc.Close()
+	_, err = nc.Write(<-c.kept)
+	must(c.t, err)
+	_, err = nc.Read(make([]byte, 100))
+	must(c.t, err)
+}
+
+func (c *crier) begin(value string) {
+	c.t.Helper()
+	must(c.t, c.Begin(c.t.Context()))
+	must(c.t, c.Produce(c.t.Context(), barnabas.Record{Topic: "letters", Value: []byte(value)}))
+}
+
+func (c *crier) sendOffset(next model.Offset) {
+	c.t.Helper()
+	must(c.t, c.SendOffsets(c.t.Context(), produce.GroupOffsets{Group: "criers", Next: map[model.Partition]model.Offset{{Topic: "letters"}: next}}))
+}
+
+func (c *crier) commit() {
+	c.t.Helper()
+	must(c.t, c.Commit(c.t.Context()))
+}
+
+func (c *crier) want(committed ...string) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
+	defer cancel()
+	var got []string
+	for r, err := range c.client.Consume(ctx, "letters", barnabas.Committed()) {
+		if err == nil {
+			got = append(got, string(r.Value))
+		}
+	}
+	if !slices.Equal(got, committed) {
+		c.t.Errorf("%q are committed, want %q", got, committed)
+	}
+}
+
+// Where brokers name the partitions of a transaction, the producer does not.
+func TestTransactionVersions(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *crier, second bool) {
+		for _, value := range []string{"a", "b"} {
+			c.begin(value)
+			c.sendOffset(1)
+			c.commit()
+		}
+		c.want("a", "b")
+		if n := c.enlisted.Load(); (n == 0) != second {
+			t.Errorf("%d requests named partitions and groups", n)
+		}
+	})
+}
+
+// An abort that is held up on its way, and was sent again, does not take records from the next transaction.
+func TestLateAbort(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
+		c.begin("aborted")
+		c.keep.Store(new(wire.EndTxnKey))
+		must(t, c.Abort(t.Context()))
+		c.begin("a")
+		c.deliver()
+		c.commit()
+		c.want("a")
+	})
+}
+
+// Nor are the offsets of an aborted transaction committed with the next one: records would be skipped.
+func TestLateOffsets(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
+		c.begin("aborted")
+		c.keep.Store(new(wire.TxnOffsetCommitKey))
+		c.sendOffset(9)
+		must(t, c.Abort(t.Context()))
+		c.begin("a")
+		c.sendOffset(1)
+		c.deliver()
+		c.commit()
+		reader := c.client.Consumer(consume.Options{Group: "criers"})
+		defer reader.Close(t.Context())
+		at := model.Partition{Topic: "letters"}
+		if got, err := reader.Committed(t.Context(), at); err != nil || got[at].Offset != 1 {
+			t.Errorf("the group is at %v, %v", got, err)
+		}
+	})
+}
+
+// A commit that was given up arrives before the abort, or after it. Abort says which, and the producer goes on.
+func TestLateCommit(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
+		giveUp := func(value string) {
+			c.begin(value)
+			c.keep.Store(new(wire.EndTxnKey))
+			short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			defer cancel()
+			if err := c.Commit(short); !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("a commit without an answer: %v", err)
+			}
+		}
+		giveUp("a")
+		c.deliver()
+		if err := c.Abort(t.Context()); !errors.Is(err, produce.ErrCommitted) {
+			t.Fatalf("an abort after the commit: %v", err)
+		}
+		giveUp("aborted")
+		must(t, c.Abort(t.Context()))
+		c.begin("aborted, too")
+		c.deliver()
+		must(t, c.Abort(t.Context()))
+		c.begin("b")
+		c.commit()
+		c.want("a", "b")
+	})
+}
+
+// A transaction that took too long is not committed. In the second version the producer can go on.
+func TestTransactionTimesOut(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *crier, second bool) {
+		c.begin("slow")
+		time.Sleep(2 * time.Minute)
+		if c.Commit(t.Context()) == nil {
+			t.Fatal("it was committed")
+		}
+		if err := c.Abort(t.Context()); !second {
+			if !errors.Is(err, wire.ProducerFenced) {
+				t.Errorf("abort: %v", err)
+			}
+			c.want()
+			return
+		}
+		c.begin("a")
+		c.commit()
+		c.want("a")
+	})
+}
