@@ -216,7 +216,9 @@ func (c *Consumer) leaveSource(p *partition) {
 		return
 	}
 	p.source = nil
-	s.partitions = slices.DeleteFunc(s.partitions, func(other *partition) bool { return other == p })
+	last := s.partitions[len(s.partitions)-1] // Thousands leave at once when a broker dies: none is looked for.
+	s.partitions[p.slot], last.slot = last, p.slot
+	s.partitions = slices.Delete(s.partitions, len(s.partitions)-1, len(s.partitions))
 	if p.told.in == s {
 		s.forgotten = append(s.forgotten, p)
 	}

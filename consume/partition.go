@@ -46,6 +46,7 @@ type partition struct {
 
 	// Where it is.
 	source      *source
+	slot        int // In the source's list.
 	leaderEpoch model.Epoch
 	near        model.NodeID // The copy that its leader recommends, or NoNode.
 	nearUntil   time.Time

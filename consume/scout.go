@@ -185,7 +185,7 @@ func (c *Consumer) settle(p *partition, at *place) error {
 		}
 		c.mu.sources[at.broker] = s
 	}
-	p.source = s
+	p.source, p.slot = s, len(s.partitions)
 	s.partitions = append(s.partitions, p)
 	return nil
 }

@@ -348,13 +348,13 @@ func TestSpaceComesBack(t *testing.T) {
 	if _, err := w.Partition(model.Partition{Topic: "x-later"}); !errors.Is(err, ErrDiskFull) {
 		t.Fatal(err)
 	}
-	w.ok(w.disks[0].restore())
+	w.ok(w.disks[0].regainSpace())
 	if _, err := w.Partition(model.Partition{Topic: "x", Index: 1}); err == nil {
 		t.Fatal("opened without space")
 	}
 	full = false
-	w.ok(w.disks[0].restore())
-	w.ok(w.disks[0].restore())
+	w.ok(w.disks[0].regainSpace())
+	w.ok(w.disks[0].regainSpace())
 	w.mustAppend("x", 1, 10, 1)
 	w.mustAppend("x-later", 0, 10, 1)
 	w.flush()

@@ -218,7 +218,7 @@ func TestJournalOutlivesWhatCannotBeRestored(t *testing.T) {
 		}
 		w.has(1, 1)
 		if w.fault = nil; isShortage(cause) {
-			w.ok(w.disks[0].restore())
+			w.ok(w.disks[0].regainSpace())
 		} else {
 			w.ok(w.disks[0].journal.turn())
 			w.ok(w.Close(1))

@@ -26,7 +26,7 @@ func (d *disk) keep(ctx context.Context) {
 		marking:   {every: markEvery, do: d.journal.renew},
 		retaining: {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.retain},
 		{every: flushEvery(c), do: d.flushDue},
-		{every: time.Second, do: d.restore},
+		{every: time.Second, do: d.regainSpace},
 		{every: markEvery, do: d.tellOffline},
 		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeCommitted},
 		{every: c.StartCheckpoint, do: d.checkpoints.writeStarts},

@@ -14,9 +14,9 @@ func (d *disk) refuse(p model.Partition, found bool) {
 	d.mu.refused[p] = found
 }
 
-// restore takes a reserve again when a full disk has space, and opens what
+// regainSpace takes a reserve again when a full disk has space, and opens what
 // could not be opened.
-func (d *disk) restore() error {
+func (d *disk) regainSpace() error {
 	switch {
 	case !d.dir.Full():
 	case d.dir.Restore():

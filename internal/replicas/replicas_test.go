@@ -343,8 +343,8 @@ func TestFullDisk(t *testing.T) {
 	}
 	var said strings.Builder
 	w.Replicas.opts.Log = slog.New(slog.NewTextHandler(&said, nil))
-	w.ok(w.disks[0].restore())
-	w.ok(w.disks[0].restore())
+	w.ok(w.disks[0].regainSpace())
+	w.ok(w.disks[0].regainSpace())
 	if !w.dirs[0].Full() {
 		t.Error("the reserve came back without space")
 	}
@@ -353,7 +353,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	w.remove("big")
 	w.ok(w.disks[0].retention.remove())
-	w.ok(w.disks[0].restore())
+	w.ok(w.disks[0].regainSpace())
 	w.mustAppend("small", 0, 1000, 10)
 	w.flush()
 	if got := w.committed("small", 0); got != 11 {

@@ -220,12 +220,12 @@ func TestOutOfDescriptors(t *testing.T) {
 	if _, err := w.Partition(model.Partition{Topic: "y"}); !errors.Is(err, partition.ErrOffline) {
 		t.Errorf("made without descriptors: %v", err)
 	}
-	d.judge(d.restore())
+	d.judge(d.regainSpace())
 	if err := d.hasFailed(); err != nil {
 		t.Error(err)
 	}
 	out.Store(false)
-	w.ok(d.restore())
+	w.ok(d.regainSpace())
 	w.ok(d.marks.renew())
 	w.fill("x", 10, 7)
 	w.mustAppend("y", 0, 100, 1)
