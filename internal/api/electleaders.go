@@ -34,7 +34,7 @@ func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Respon
 		}
 	}
 	errs := make([]error, len(parts))
-	err = s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
+	err = s.propose(s.left(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each := s.opts.Rules.ElectLeaders(image, how, parts, func(p model.Partition) bool { return broken[p] })
 		copy(errs, each)
 		return records, nil

@@ -58,7 +58,11 @@ func (s *session) changeFeatures(q *wire.UpdateFeaturesRequest, updates []contro
 
 // secure changes the one feature that takes more than a record: all nodes confirm each level on the way.
 func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
-	to, at := trust.Step(u.Level), s.opts.Metadata.Image().Feature(u.Name)
+	image, err := s.decidedImage(featuresMillis)
+	if err != nil {
+		return err
+	}
+	to, at := trust.Step(u.Level), image.Feature(u.Name)
 	switch {
 	case to < trust.Plain || to > trust.RefusePlain:
 		return invalidRequest("Feature %s has the levels %d to %d.", u.Name, trust.Plain, trust.RefusePlain)

@@ -28,3 +28,8 @@ func (s *session) decidedImage(timeoutMs int32) (image *metadata.Image, err erro
 	})
 	return image, err
 }
+
+// left is what remains now of the time that a request gives.
+func (s *session) left(c *call, timeoutMs int32) int32 {
+	return int32(max(0, int64(timeoutMs)-s.opts.Now().Sub(c.began).Milliseconds()))
+}

@@ -52,8 +52,9 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 // listPartitionReassignments tells which partitions are being moved.
 func (s *session) listPartitionReassignments(c *call, q *wire.ListPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewListPartitionReassignmentsResponse()
-	image, err := s.decidedImage(configMillis)
-	if r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err); err != nil {
+	image, err := s.decidedImage(max(q.TimeoutMs, 1000)) // Who gives no time is answered, too, as a rule.
+	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+	if err != nil {
 		return r
 	}
 	if q.Topics == nil {

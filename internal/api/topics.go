@@ -149,7 +149,7 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 	changes := s.mutations(c, strictDelete)
 	defer changes.end(c)
 	refused := map[model.TopicID]error{}
-	err = s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
+	err = s.propose(s.left(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
 		records, errs := changes.rules().DeleteTopics(image, ids)
 		for i, id := range ids {
 			refused[id] = errs[i]
