@@ -36,33 +36,35 @@ type crier struct {
 
 // inBothVersions runs f with the second version of transactions, and for each reason to use the first.
 func inBothVersions(t *testing.T, f func(t *testing.T, c *crier, second bool)) {
-	for _, name := range []string{"second", "first, by the feature", "first, by a pin"} {
+	run := func(name string, level int16, pins map[wire.Key]int16) {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				b, err := broker.Start(t.Context(), broker.Options{Private: true})
-				must(t, err)
-				defer b.Close()
-				first, err := barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(b.Dial))
-				must(t, err)
-				defer first.Close()
-				must(t, first.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "letters", Partitions: 1}))
-				var pins map[wire.Key]int16
-				switch name {
-				case "first, by the feature":
-					must(t, first.Admin().Downgrade(t.Context(), map[string]int16{"transaction.version": 1}))
-				case "first, by a pin":
-					pins = map[wire.Key]int16{wire.ProduceKey: 9}
-				}
-				c := &crier{t: t, broker: b, kept: make(chan []byte, 1)}
-				c.client, err = barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(c.dial), barnabas.Observe(c.count), func(o *conn.Options) { o.Versions = pins })
-				must(t, err)
-				defer c.client.Close()
-				c.Producer = c.client.Producer(produce.Options{TransactionalID: "crier"})
-				defer c.Close(t.Context())
-				f(t, c, name == "second")
-			})
+			withCrier(t, level, pins, func(t *testing.T, c *crier) { f(t, c, level == 2 && pins == nil) })
 		})
 	}
+	run("second", 2, nil)
+	run("first, by the feature", 1, nil)
+	run("first, by a pin", 2, map[wire.Key]int16{wire.ProduceKey: 9})
+}
+
+// withCrier runs f in virtual time, at a broker with that level of transaction.version.
+func withCrier(t *testing.T, level int16, pins map[wire.Key]int16, f func(t *testing.T, c *crier)) {
+	synctest.Test(t, func(t *testing.T) {
+		b, err := broker.Start(t.Context(), broker.Options{Private: true})
+		must(t, err)
+		defer b.Close()
+		other, err := barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(b.Dial))
+		must(t, err)
+		defer other.Close()
+		must(t, other.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "letters", Partitions: 1}))
+		must(t, other.Admin().Downgrade(t.Context(), map[string]int16{"transaction.version": level}))
+		c := &crier{t: t, broker: b, kept: make(chan []byte, 1)}
+		c.client, err = barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(c.dial), barnabas.Observe(c.count), func(o *conn.Options) { o.Versions = pins })
+		must(t, err)
+		defer c.client.Close()
+		c.Producer = c.client.Producer(produce.Options{TransactionalID: "crier"})
+		defer c.Close(t.Context())
+		f(t, c)
+	})
 }
 
 func (c *crier) count(e conn.Exchange) {
@@ -110,7 +112,11 @@ func (c *crier) begin(value string) {
 
 func (c *crier) sendOffset(next model.Offset) {
 	c.t.Helper()
-	must(c.t, c.SendOffsets(c.t.Context(), produce.GroupOffsets{Group: "criers", Next: map[model.Partition]model.Offset{{Topic: "letters"}: next}}))
+	must(c.t, c.SendOffsets(c.t.Context(), offset(next)))
+}
+
+func offset(next model.Offset) produce.GroupOffsets {
+	return produce.GroupOffsets{Group: "criers", Next: map[model.Partition]model.Offset{{Topic: "letters"}: next}}
 }
 
 func (c *crier) commit() {
@@ -209,23 +215,65 @@ func TestLateCommit(t *testing.T) {
 	})
 }
 
-// A transaction that took too long is not committed. In the second version the producer can go on.
+// A transaction that took too long is not committed, whichever call finds that out. In the second version the
+// producer can go on.
 func TestTransactionTimesOut(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, c *crier, second bool) {
-		c.begin("slow")
-		time.Sleep(2 * time.Minute)
-		if c.Commit(t.Context()) == nil {
-			t.Fatal("it was committed")
-		}
-		if err := c.Abort(t.Context()); !second {
-			if !errors.Is(err, wire.ProducerFenced) {
-				t.Errorf("abort: %v", err)
+	for _, withOffsets := range []bool{false, true} {
+		inBothVersions(t, func(t *testing.T, c *crier, second bool) {
+			c.begin("slow")
+			time.Sleep(2 * time.Minute)
+			if withOffsets && c.SendOffsets(t.Context(), offset(1)) == nil {
+				t.Error("it takes offsets")
 			}
-			c.want()
-			return
-		}
+			commit, abort := c.Commit(t.Context()), c.Abort(t.Context())
+			if !second {
+				if !errors.Is(commit, wire.ProducerFenced) || !errors.Is(abort, wire.ProducerFenced) {
+					t.Errorf("commit: %v; abort: %v", commit, abort)
+				}
+				c.want()
+				return
+			}
+			if !errors.Is(commit, produce.ErrSpoiled) || abort != nil {
+				t.Errorf("commit: %v; abort: %v", commit, abort)
+			}
+			c.begin("a")
+			c.commit()
+			c.want("a")
+		})
+	}
+}
+
+// Offsets that are sent again after their transaction was aborted are refused. The producer does not take
+// that for the sign of another one.
+func TestAbortOvertakesOffsets(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
 		c.begin("a")
+		c.sendOffset(1)
 		c.commit()
-		c.want("a")
+		c.begin("aborted")
+		c.keep.Store(new(wire.TxnOffsetCommitKey))
+		sent := make(chan error)
+		go func() { sent <- c.SendOffsets(t.Context(), offset(2)) }()
+		<-c.kept
+		synctest.Wait()
+		must(t, c.Abort(t.Context()))
+		c.begin("b")
+		if <-sent == nil {
+			t.Error("the offsets were taken")
+		}
+		c.commit()
+		c.want("a", "b")
+	})
+}
+
+// Before Kafka 2.5 whoever asks for an epoch fences all others. So a broken connection is no reason to ask.
+func TestOldestKeepsItsEpoch(t *testing.T) {
+	withCrier(t, 2, map[wire.Key]int16{wire.InitProducerIDKey: 2}, func(t *testing.T, c *crier) {
+		c.begin("a")
+		c.keep.Store(new(wire.EndTxnKey))
+		c.commit()
+		if x, err := c.client.Admin().Transaction(t.Context(), "crier"); err != nil || x.Epoch != 0 {
+			t.Errorf("%+v, %v", x, err)
+		}
 	})
 }

@@ -27,23 +27,24 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 	p.mu.Lock()
 	err := p.usableLocked()
 	id, version := p.mu.id, p.mu.txnVersion
-	if err == nil {
-		p.mu.txn.told = true
-	}
+	some := err == nil && len(o.Next) > 0 // Without offsets Kafka would not begin a transaction, and then not commit it.
+	p.mu.txn.told = p.mu.txn.told || some
 	p.mu.Unlock()
-	if err != nil {
+	if !some {
 		return err
 	}
-	if version == txnV1 {
+	if version != txnV2 {
 		err = p.enlistGroup(ctx, id, o.Group)
 	}
 	if err == nil {
 		err = p.coordinated(ctx, cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
 	}
 	if err != nil {
-		err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, p.fenced(err))
+		err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, err) // Whether we are fenced, Abort finds out: the epoch may be one that we ourselves have left.
 		p.mu.Lock()
-		p.spoilLocked(err)
+		if p.mu.id == id && p.mu.txn.open {
+			p.spoilLocked(err)
+		}
 		p.mu.Unlock()
 		p.tell()
 	}

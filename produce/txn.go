@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -128,6 +129,12 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 	var late error
 	if txn.told {
 		err := p.endTxn(ctx, commit)
+		if commit && version == txnV2 && errors.Is(err, wire.InvalidTxnState) { // The coordinator has aborted it.
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.spoilLocked(err)
+			return fmt.Errorf("%w: %w", ErrSpoiled, err)
+		}
 		if !commit && errors.Is(err, wire.InvalidTxnState) { // It is over, or never began.
 			if err = nil; txn.asked {
 				late = ErrCommitted
@@ -241,7 +248,7 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 		}
 		if err != nil && !errors.As(err, new(wire.ErrorCode)) { // Should the request arrive yet, it must not count for the next transaction.
 			p.mu.Lock()
-			p.mu.txn.bump = true
+			p.mu.txn.bump = p.mu.txn.bump || p.mu.txnVersion == txnV1
 			p.mu.Unlock()
 		}
 		return err
@@ -259,7 +266,7 @@ func (p *Producer) fenced(err error) error {
 	return err
 }
 
-// enlist makes partitions part of the transaction. In txnV1 the coordinator has to hear of them first.
+// enlist makes partitions part of the transaction. Before txnV2 the coordinator has to hear of them first.
 func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 	select {
 	case p.enlisting <- struct{}{}:
@@ -268,19 +275,28 @@ func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 		return context.Cause(ctx)
 	}
 	p.mu.Lock()
-	req := wire.NewAddPartitionsToTxnRequest()
-	req.V3AndBelowTransactionalID, req.V3AndBelowProducerID, req.V3AndBelowProducerEpoch = p.opts.TransactionalID, int64(p.mu.id.id), p.mu.id.epoch
-	at := map[*topic]int{}
-	var fresh []*lane
+	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l *lane) bool { return l.enlisted || l.empty() })
+	p.mu.txn.told = p.mu.txn.told || len(lanes) > 0
+	id, version := p.mu.id, p.mu.txnVersion
+	p.mu.Unlock()
+	if len(lanes) > 0 && version != txnV2 {
+		if err := p.addPartitions(ctx, id, lanes); err != nil {
+			return p.fenced(err)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for _, l := range lanes {
-		if l.enlisted || l.empty() {
-			continue
-		}
-		if p.mu.txn.told = true; p.mu.txnVersion == txnV2 {
-			l.enlisted = true
-			continue
-		}
-		fresh = append(fresh, l)
+		l.enlisted = true
+	}
+	return nil
+}
+
+func (p *Producer) addPartitions(ctx context.Context, id identity, lanes []*lane) error {
+	req := wire.NewAddPartitionsToTxnRequest()
+	req.V3AndBelowTransactionalID, req.V3AndBelowProducerID, req.V3AndBelowProducerEpoch = p.opts.TransactionalID, int64(id.id), id.epoch
+	at := map[*topic]int{}
+	for _, l := range lanes {
 		i, ok := at[l.t]
 		if !ok {
 			i = len(req.V3AndBelowTopics)
@@ -290,11 +306,7 @@ func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 		t := &req.V3AndBelowTopics[i]
 		t.Partitions = append(t.Partitions, l.index)
 	}
-	p.mu.Unlock()
-	if len(fresh) == 0 {
-		return nil
-	}
-	err := p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
+	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
 		resp, err := cluster.Ask[*wire.AddPartitionsToTxnResponse](ctx, b, wire.UpTo{Request: req, Version: newestAddPartitions})
 		if err != nil {
 			return err
@@ -307,13 +319,4 @@ func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 		})
 		return first
 	})
-	if err != nil {
-		return p.fenced(err)
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, l := range fresh {
-		l.enlisted = true
-	}
-	return nil
 }

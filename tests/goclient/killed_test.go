@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -100,6 +101,8 @@ type mill struct {
 	m    *cluster.Map
 	sent counts
 	read map[string]*counts // By group.
+	// ending is held while the copier ends a transaction.
+	ending sync.Mutex
 }
 
 type counts [lanes]atomic.Int64
@@ -149,7 +152,7 @@ func brokersKilled(t *testing.T, s *site) {
 func (w *mill) harm() {
 	t, nodes := w.t, w.site.nodes
 	if len(nodes) == 1 {
-		nodes[1].Kill()
+		w.killOnly(nodes[1])
 		nodes[1].Again()
 		w.catchUp(1)
 		return
@@ -164,6 +167,20 @@ func (w *mill) harm() {
 		w.catchUp(1)
 		n.Again()
 	}
+}
+
+// killOnly kills the only node: ours at any moment, Kafka's when no transaction is being ended. Kafka 4.4.0
+// would start without leaders, take their partitions for deleted, and leave their markers out.
+func (w *mill) killOnly(n process) {
+	if _, isKafka := n.(*peer); isKafka && w.site.speaks(wire.DescribeTransactionsKey, 0) {
+		w.ending.Lock()
+		defer w.ending.Unlock()
+		soon(w.t, func() error {
+			x, err := admin.New(w.m).Transaction(enough(w.t), miller)
+			return unless(err == nil && !strings.HasPrefix(x.State, "Prepare"), "%+v, %v", x, err)
+		})
+	}
+	n.Kill()
 }
 
 // lead makes a node the leader of the mill's partitions, and the coordinator of everything.
@@ -271,14 +288,14 @@ func (w *mill) copy(ctx context.Context) {
 		}
 		err = errors.Join(out.Begin(ctx), out.Produce(ctx, records...), out.SendOffsets(ctx, offsets))
 		if err == nil && round%5 != 0 {
-			if err = out.Commit(ctx); err == nil {
+			if err = w.end(ctx, out.Commit); err == nil {
 				continue
 			}
 		}
 		if err != nil && ctx.Err() == nil {
 			w.t.Logf("a transaction fails: %v", err)
 		}
-		switch err := out.Abort(ctx); {
+		switch err := w.end(ctx, out.Abort); {
 		case err == nil:
 			in.Again()
 		case !errors.Is(err, produce.ErrCommitted) && ctx.Err() == nil:
@@ -286,6 +303,12 @@ func (w *mill) copy(ctx context.Context) {
 			return
 		}
 	}
+}
+
+func (w *mill) end(ctx context.Context, how func(context.Context) error) error {
+	w.ending.Lock()
+	defer w.ending.Unlock()
+	return how(ctx)
 }
 
 // consume counts what it has committed. Only after losing partitions may it go back, to there at most.

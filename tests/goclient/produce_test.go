@@ -148,6 +148,8 @@ func produceAborts(t *testing.T, s *site) {
 			t.Fatal(err)
 		}
 	}
+	// A round that has found nothing to do.
+	must(t, errors.Join(p.Begin(ctx), p.SendOffsets(ctx, produce.GroupOffsets{Group: "idle"}), p.Commit(ctx)))
 	// A record that is withdrawn is missing in its transaction.
 	gone, end := context.WithCancel(ctx)
 	end()
