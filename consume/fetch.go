@@ -93,7 +93,7 @@ func (c *Consumer) request(s *source) *wire.FetchRequest {
 			t.Topic, t.TopicID = p.Topic, wire.UUID(p.id)
 		}
 		x := wire.Extend(&q.Topics[len(q.Topics)-1].Partitions)
-		x.Partition, x.FetchOffset, x.PartitionMaxBytes = p.Index, int64(now.next), int32(c.opts.PartitionBytes)
+		x.Partition, x.FetchOffset, x.PartitionMaxBytes = p.Index, int64(now.next), c.opts.partitionBytes(len(s.partitions))
 		x.CurrentLeaderEpoch, x.LastFetchedEpoch = int32(now.leaderEpoch), int32(now.nextEpoch)
 	}
 	if !something {

@@ -9,12 +9,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // A thousand partitions have no goroutine of their own, nor has a fetch that waits.
@@ -140,4 +142,35 @@ func TestSeekInManyPartitions(t *testing.T) {
 	if each := (after.TotalAlloc - before.TotalAlloc) / uint64(len(all)); each > uint64(len(all)) {
 		t.Errorf("a Seek takes %d bytes", each)
 	}
+}
+
+// Few partitions share a large answer, unless the program says how much one may have of it.
+func TestAnswersOfFewPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := private(t)
+		var largest atomic.Int64
+		s.options.Observe = func(e conn.Exchange) {
+			if e.Key == wire.FetchKey && int64(e.Received) > largest.Load() {
+				largest.Store(int64(e.Received))
+			}
+		}
+		m := s.dial(t)
+		f := func(name string, partitions int32, bytes int, wantMiB int64) {
+			topic := create(t, m, name, partitions)
+			for range 24 {
+				write(t, m, topic, 0, strings.Repeat("x", 512<<10-100))
+			}
+			largest.Store(0)
+			r := read(t, m, consume.Options{Topics: []string{topic}, PartitionBytes: bytes})
+			defer r.close()
+			r.want(24)
+			if got := (largest.Load() + 4096) >> 20; got != wantMiB {
+				t.Errorf("%s: answers of up to %d MiB, want %d", name, got, wantMiB)
+			}
+		}
+		f("one", 1, 0, 8)
+		f("four", 4, 0, 2)
+		f("twenty", 20, 0, 1)
+		f("told", 1, 3<<20, 3)
+	})
 }

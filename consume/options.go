@@ -62,7 +62,7 @@ type Options struct {
 	MinBytes int
 	MaxWait  time.Duration
 	// MaxBytes and PartitionBytes bound one answer, and one partition in it; 0 means 50 MiB and
-	// 1 MiB. A larger batch comes nevertheless.
+	// 1 MiB, or 8 MiB shared out where a broker has fewer than eight. A larger batch comes nevertheless.
 	MaxBytes, PartitionBytes int
 	// BufferBytes bounds what was fetched and not given yet; 0 means 64 MiB.
 	BufferBytes int
@@ -126,10 +126,16 @@ func (o Options) filled() Options {
 	o.MinBytes = cmp.Or(o.MinBytes, 1)
 	o.MaxWait = cmp.Or(o.MaxWait, 500*time.Millisecond)
 	o.MaxBytes = min(cmp.Or(o.MaxBytes, 50<<20), math.MaxInt32)
-	o.PartitionBytes = min(cmp.Or(o.PartitionBytes, 1<<20), math.MaxInt32)
+	o.PartitionBytes = min(o.PartitionBytes, math.MaxInt32)
 	o.BufferBytes = cmp.Or(o.BufferBytes, 64<<20)
 	o.Refresh = cmp.Or(o.Refresh, 5*time.Minute)
 	return o
+}
+
+// partitionBytes bounds one of so many partitions in an answer. With 1 MiB for each of a few, a reader that
+// is behind would spend more on round trips and collections than on its records.
+func (o *Options) partitionBytes(of int) int32 {
+	return int32(cmp.Or(o.PartitionBytes, max(1<<20, 8<<20/of)))
 }
 
 // check says what makes no sense, before anybody is asked.

@@ -27,19 +27,18 @@ func readers() []reader {
 	return []reader{{"barnabas", ourReader}, {"franz-go", franzReader}, {"sarama", saramaReader}}
 }
 
-const (
-	readPartitions = 4
-	// readRounds are taken in turn, and the median counts: one is half a second, and differs from the next by a fifth.
-	readRounds = 11
-)
+// readRounds are taken in turn, and the median counts: one differs from the next by a fifth.
+const readRounds = 11
 
 // compareReaders has client libraries read the same records of one broker: what a record costs
 // the program.
 func compareReaders(addr string) error {
-	for _, size := range []int{100, 1024} {
-		topic := fmt.Sprintf("read-%d", size)
-		n := int(4e8 * *scale / float64(size+100))
-		name := func(r reader) string { return fmt.Sprintf("consume, %d B, %s", size, r.name) }
+	for _, load := range []struct{ size, partitions int }{{100, 4}, {1024, 4}, {1024, 64}} {
+		size, topic := load.size, fmt.Sprintf("read-%d-%d", load.size, load.partitions)
+		n := int(1e9 * *scale / float64(size+100))
+		name := func(r reader) string {
+			return fmt.Sprintf("consume, %d B, %d partitions, %s", size, load.partitions, r.name)
+		}
 		wanted := false
 		for _, r := range readers() {
 			wanted = wanted || strings.Contains(name(r), *only)
@@ -47,7 +46,7 @@ func compareReaders(addr string) error {
 		if !wanted {
 			continue
 		}
-		if err := fillTopic(addr, topic, n, size); err != nil {
+		if err := fillTopic(addr, topic, load.partitions, n, size); err != nil {
 			return err
 		}
 		rounds := map[string][]usage{}
@@ -74,8 +73,8 @@ func compareReaders(addr string) error {
 	return nil
 }
 
-func fillTopic(addr, topic string, n, size int) error {
-	if err := barnabas("topic", "create", topic, "-b", addr, "-p", fmt.Sprint(readPartitions), "-c", "durability=os"); err != nil {
+func fillTopic(addr, topic string, partitions, n, size int) error {
+	if err := barnabas("topic", "create", topic, "-b", addr, "-p", fmt.Sprint(partitions), "-c", "durability=os"); err != nil {
 		return err
 	}
 	p, err := ourProducer(addr, topic)
@@ -129,12 +128,16 @@ func saramaReader(addr, topic string, n int) error {
 	}
 	defer c.Close()
 	all := make(chan *sarama.ConsumerMessage, 256)
-	for p := range int32(readPartitions) {
+	partitions, err := c.Partitions(topic)
+	if err != nil {
+		return err
+	}
+	for _, p := range partitions {
 		part, err := c.ConsumePartition(topic, p, sarama.OffsetOldest)
 		if err != nil {
 			return err
 		}
-		defer part.Close()
+		defer part.AsyncClose() // Close would wait for a fetch, for each partition in turn.
 		go func() {
 			for m := range part.Messages() {
 				all <- m
