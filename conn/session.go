@@ -67,8 +67,9 @@ type call struct {
 	resp           wire.Response
 	silent         bool // there will be no answer
 	// until is when the session is given up if the answer is not there, zero for never.
-	until time.Time
-	done  func(error)
+	until  time.Time
+	memory func(size int) []byte // See Conn.SendInto; may be nil.
+	done   func(error)
 }
 
 // attempts are the versions of ApiVersions to try. A broker that does not know
@@ -259,19 +260,12 @@ func (s *session) write() {
 // read hands answers to the calls they are for. When the session ends, it tells those that
 // got none.
 func (s *session) read() {
-	r := bufio.NewReaderSize(s.conn, 16<<10)
-	var last []byte // The memory of the last large answer.
-	trusted := firstRead
+	in := frames{r: bufio.NewReaderSize(s.conn, 16<<10), most: s.opts.MaxResponse, reuse: s.opts.Reuse, trusted: firstRead}
 	for {
-		frame, err := readFrame(r, s.opts.MaxResponse, trusted, last)
+		frame, err := in.next(s.memory)
 		if err != nil {
 			s.fail(err)
 			break
-		}
-		// Full answers differ a little in size, and one that is a byte too large would be copied whole.
-		trusted = max(trusted, 2*len(frame))
-		if s.opts.Reuse && len(frame) >= large {
-			last = frame
 		}
 		c := s.oldest()
 		if c == nil {
@@ -307,6 +301,20 @@ func (s *session) finish(c *call, err error) {
 		}
 	}
 	c.done(err)
+}
+
+// memory is what the call that the next answer is for has to read it into, nil if it has none.
+func (s *session) memory(size int) []byte {
+	var lend func(int) []byte
+	s.mu.Lock()
+	if len(s.mu.inFlight) > 0 {
+		lend = s.mu.inFlight[0].memory
+	}
+	s.mu.Unlock()
+	if lend == nil {
+		return nil
+	}
+	return lend(size)
 }
 
 // oldest takes the call that the next answer is for, nil if there is none.
@@ -360,49 +368,6 @@ func (c *call) take(frame []byte) error {
 		return fmt.Errorf("%w: %s version %d: %w", ErrProtocol, c.key, version, err)
 	}
 	return nil
-}
-
-// firstRead is what a frame gets before its bytes have come, unless the broker has sent larger ones.
-const firstRead = 1 << 20
-
-const (
-	// large is from which size on answers use memory again: see Options.Reuse.
-	large = 4 << 10
-	// wasteful is how many times larger than a frame the memory of an older one may be.
-	wasteful = 1000
-)
-
-// readFrame reads one frame, into the memory of an older one if that fits. A size alone
-// costs no more than trusted.
-func readFrame(r io.Reader, most, trusted int, old []byte) ([]byte, error) {
-	var head [wire.FrameSizeBytes]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return nil, err
-	}
-	size := int(int32(binary.BigEndian.Uint32(head[:])))
-	if size>>16 == 0x1503 && size > most { // How TLS refuses what is none.
-		return nil, fmt.Errorf("%w: the broker speaks TLS", ErrProtocol)
-	}
-	if size < 4 || size > most {
-		return nil, fmt.Errorf("%w: an answer of %d bytes, at most %d are taken", ErrProtocol, size, most)
-	}
-	if size >= large && size <= cap(old) && cap(old)/wasteful <= size {
-		_, err := io.ReadFull(r, old[:size])
-		return old[:size], err
-	}
-	frame := make([]byte, min(size, trusted))
-	for n := 0; ; {
-		m, err := io.ReadFull(r, frame[n:])
-		if n += m; err != nil {
-			return nil, err
-		}
-		if n == size {
-			return frame, nil
-		}
-		grown := make([]byte, min(size, 4*n))
-		copy(grown, frame)
-		frame = grown
-	}
 }
 
 // fail ends the session; the first cause counts. Read tells the calls in flight.

@@ -33,6 +33,7 @@ type Consumer struct {
 	ctx                 context.Context // Ends with Close, and with it all that works in the background.
 	stop                context.CancelFunc
 	running             sync.WaitGroup
+	spares              spares
 
 	mu struct {
 		sync.Mutex
@@ -43,6 +44,8 @@ type Consumer struct {
 		sources         map[cluster.Broker]*source
 		queue           []*chunk
 		given           []*partition                     // Their positions moved since the last Poll.
+		spent           []*buffer                        // Of the chunks that were used up since then.
+		list            []cluster.Record                 // What it returned, with Options.Reuse.
 		ends            map[model.Partition]model.Offset // Of StopAt, or nil.
 		reports         []error                          // For Poll; at most maxReports.
 		member          *group.Member
@@ -133,7 +136,7 @@ func (c *Consumer) begin() error {
 // Poll returns the next records, in the order of each partition, and waits for them as long as
 // ctx allows. By asking for more the program says that it has finished those before. The
 // records are the program's: their keys and values stay valid for as long as they are held, and
-// hold the answer that they came in.
+// hold the answer that they came in; but see [Options.Reuse].
 //
 // Without an error there is at least one record. When ctx ends, the error wraps its cause and
 // says what is in the way, if something is.
@@ -235,6 +238,10 @@ func (c *Consumer) finishLocked() {
 		p.done, p.doneAt, p.given = p.position, p.epoch, false
 	}
 	c.mu.given = c.mu.given[:0]
+	for _, b := range c.mu.spent {
+		c.spares.drop(b)
+	}
+	c.mu.spent = nil
 }
 
 // take appends what waits for the program.
@@ -248,6 +255,11 @@ func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error
 	}
 	if c.mu.member != nil && c.mu.member.Err() != nil {
 		return nil, c.mu.member.Err()
+	}
+	if out == nil && c.opts.Reuse {
+		clear(c.mu.list) // Else it would hold their buffers while nothing comes.
+		out = c.mu.list[:0]
+		defer func() { c.mu.list = out }()
 	}
 	for len(c.mu.queue) > 0 && len(out) < most {
 		k := c.mu.queue[0]
@@ -267,6 +279,9 @@ func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error
 			break
 		}
 		k.source.waiting -= k.size
+		if k.in != nil {
+			c.mu.spent = append(c.mu.spent, k.in)
+		}
 		c.mu.queue[0] = nil
 		c.mu.queue = c.mu.queue[1:]
 	}
@@ -438,7 +453,7 @@ func (c *Consumer) Close(ctx context.Context) error {
 // end stops what works in the background.
 func (c *Consumer) end() {
 	c.mu.Lock()
-	c.mu.closed, c.mu.queue = true, nil
+	c.mu.closed, c.mu.queue, c.mu.spent, c.mu.list = true, nil, nil, nil
 	c.stop()
 	c.mu.Unlock()
 	c.closeSources()

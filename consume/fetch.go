@@ -111,10 +111,18 @@ func (c *Consumer) request(s *source) *wire.FetchRequest {
 
 // send hands a request over; what comes of it goes to answered.
 func (c *Consumer) send(s *source, q *wire.FetchRequest) {
+	var in *buffer
+	memory := func(size int) []byte {
+		if size > int(q.MaxBytes)+1<<20 { // A batch beyond the bounds, or a size that is not to be believed.
+			return nil
+		}
+		in = c.spares.get(size)
+		return in.bytes
+	}
 	done := func(resp wire.Response, err error) {
 		if err == nil {
 			if r, ok := resp.(*wire.FetchResponse); ok {
-				c.answered(s, r)
+				c.answered(s, r, in)
 				return
 			}
 			err = fmt.Errorf("consume: a fetch is answered with %T", resp)
@@ -127,13 +135,17 @@ func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.opts.MaxWait+answerPatience)
 	defer cancel()
-	if sender, ok := b.(cluster.Sender); ok { // No goroutine waits for the answer.
-		if err := sender.Send(ctx, q, done); err != nil {
-			done(nil, err)
-		}
-		return
+	var err error
+	if r, ok := b.(reusing); ok && c.opts.Reuse {
+		err = r.SendInto(ctx, q, memory, done)
+	} else if sender, ok := b.(cluster.Sender); ok { // No goroutine waits for the answer.
+		err = sender.Send(ctx, q, done)
+	} else {
+		done(b.Do(ctx, q))
 	}
-	done(b.Do(ctx, q))
+	if err != nil {
+		done(nil, err)
+	}
 }
 
 // unanswered has the source's partitions look for their leaders anew.
@@ -225,9 +237,11 @@ func (c *Consumer) leaveSource(p *partition) {
 	p.told = told{}
 }
 
-func (c *Consumer) answered(s *source, r *wire.FetchResponse) {
+// answered takes an answer, which lies in a buffer if that is not nil.
+func (c *Consumer) answered(s *source, r *wire.FetchResponse, in *buffer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer c.spares.drop(in)
 	if s.busy = false; c.ctx.Err() != nil { // Nobody would take the records.
 		return
 	}
@@ -258,7 +272,7 @@ func (c *Consumer) answered(s *source, r *wire.FetchResponse) {
 			a := &t.Partitions[j]
 			p := c.mu.partitions[model.Partition{Topic: name, Index: a.PartitionIndex}]
 			if p != nil && p.told.in == s && p.told.next == p.next && p.fetchable() { // Else it was moved meanwhile.
-				c.receive(p, a)
+				c.receive(p, a, in)
 			}
 		}
 	}
@@ -266,7 +280,7 @@ func (c *Consumer) answered(s *source, r *wire.FetchResponse) {
 }
 
 // receive takes one partition's part of an answer.
-func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData) {
+func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData, in *buffer) {
 	switch code := wire.ErrorCode(a.ErrorCode); code {
 	case wire.None:
 	case wire.OffsetOutOfRange:
@@ -289,7 +303,7 @@ func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData) {
 		c.leaveSource(p)
 		wake(c.look)
 	}
-	k := &chunk{partition: p, life: p.life, source: s, rest: a.Records, aborts: newAborts(a.AbortedTransactions)}
+	k := &chunk{partition: p, life: p.life, source: s, in: in, rest: a.Records, aborts: newAborts(a.AbortedTransactions)}
 	for rest := a.Records; ; {
 		b, after, err := record.Next(rest)
 		if errors.Is(err, record.ErrShort) { // The broker may cut the last batch.
@@ -306,6 +320,9 @@ func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData) {
 	if len(a.Records) > 0 {
 		k.size = len(a.Records)
 		s.waiting += k.size
+		if in != nil {
+			in.users++
+		}
 		c.mu.queue = append(c.mu.queue, k)
 		wake(c.more)
 	}

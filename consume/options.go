@@ -66,6 +66,10 @@ type Options struct {
 	MaxBytes, PartitionBytes int
 	// BufferBytes bounds what was fetched and not given yet; 0 means 64 MiB.
 	BufferBytes int
+	// Reuse says that what a Poll returns, with all keys, values and headers, counts only until the
+	// next Poll: its memory is used again. That saves the collector most of its work, and may take twice
+	// BufferBytes. The program, and its Observers, have to copy what they keep.
+	Reuse bool
 	// Refresh is how often new partitions, and new topics of the Pattern, are looked for; 0
 	// means 5 min.
 	Refresh time.Duration

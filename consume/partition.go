@@ -130,6 +130,7 @@ type chunk struct {
 	*partition
 	life   int
 	source *source
+	in     *buffer // Nil if its memory is the program's.
 	size   int
 	count  int    // Records at most.
 	rest   []byte // Batches that were not begun.

@@ -24,7 +24,7 @@ type reader struct {
 }
 
 func readers() []reader {
-	return []reader{{"barnabas", ourReader}, {"franz-go", franzReader}, {"sarama", saramaReader}}
+	return []reader{{"barnabas", ourReader(false)}, {"barnabas, Reuse", ourReader(true)}, {"franz-go", franzReader}, {"sarama", saramaReader}}
 }
 
 // readRounds are taken in turn, and the median counts: one differs from the next by a fifth.
@@ -91,18 +91,20 @@ func fillTopic(addr, topic string, partitions, n, size int) error {
 	return cmp.Or(failed, err)
 }
 
-func ourReader(addr, topic string, n int) error {
-	ctx := context.Background()
-	m := routing.New([]string{addr}, func(a string) routing.Conn { return conn.New(a, conn.Options{}) })
-	c := consume.New(m, consume.Options{Topics: []string{topic}})
-	for n > 0 {
-		records, err := c.Poll(ctx)
-		if err != nil {
-			return err
+func ourReader(reuse bool) func(addr, topic string, n int) error {
+	return func(addr, topic string, n int) error {
+		ctx := context.Background()
+		m := routing.New([]string{addr}, func(a string) routing.Conn { return conn.New(a, conn.Options{}) })
+		c := consume.New(m, consume.Options{Topics: []string{topic}, Reuse: reuse})
+		for n > 0 {
+			records, err := c.Poll(ctx)
+			if err != nil {
+				return err
+			}
+			n -= len(records)
 		}
-		n -= len(records)
+		return errors.Join(c.Close(ctx), m.Close())
 	}
-	return errors.Join(c.Close(ctx), m.Close())
 }
 
 func franzReader(addr, topic string, n int) error {
