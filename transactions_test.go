@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/model"
@@ -44,6 +45,17 @@ func inBothVersions(t *testing.T, f func(t *testing.T, c *crier, second bool)) {
 	run("second", 2, nil)
 	run("first, by the feature", 1, nil)
 	run("first, by a pin", 2, map[wire.Key]int16{wire.ProduceKey: 9})
+	t.Run("first, behind a wrapper", func(t *testing.T) {
+		withCrier(t, 2, nil, func(t *testing.T, c *crier) {
+			m := cluster.New([]string{c.broker.Address()}, func(address string) cluster.Conn {
+				return &struct{ cluster.Conn }{conn.New(address, conn.Options{Dial: c.dial, Observe: c.count})}
+			})
+			defer m.Close()
+			c.Producer = produce.New(m, produce.Options{TransactionalID: "crier"})
+			defer c.Close(t.Context())
+			f(t, c, false)
+		})
+	})
 }
 
 // withCrier runs f in virtual time, at a broker with that level of transaction.version.
@@ -243,32 +255,36 @@ func TestTransactionTimesOut(t *testing.T) {
 	}
 }
 
-// Offsets that are sent again after their transaction was aborted are refused. The producer does not take
-// that for the sign of another one.
+// Offsets that are still to be sent again when their transaction is aborted do not touch the next one.
 func TestAbortOvertakesOffsets(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
+	overtake := func(t *testing.T, c *crier) {
 		c.begin("a")
 		c.sendOffset(1)
 		c.commit()
 		c.begin("aborted")
 		c.keep.Store(new(wire.TxnOffsetCommitKey))
 		sent := make(chan error)
-		go func() { sent <- c.SendOffsets(t.Context(), offset(2)) }()
+		go func() { sent <- c.SendOffsets(t.Context(), offset(9)) }()
 		<-c.kept
 		synctest.Wait()
 		must(t, c.Abort(t.Context()))
 		c.begin("b")
+		c.sendOffset(2)
 		if <-sent == nil {
 			t.Error("the offsets were taken")
 		}
 		c.commit()
 		c.want("a", "b")
-	})
+	}
+	inBothVersions(t, func(t *testing.T, c *crier, _ bool) { overtake(t, c) })
+	withCrier(t, 2, beforeKafka25(), overtake)
 }
+
+func beforeKafka25() map[wire.Key]int16 { return map[wire.Key]int16{wire.InitProducerIDKey: 2} }
 
 // Before Kafka 2.5 whoever asks for an epoch fences all others. So a broken connection is no reason to ask.
 func TestOldestKeepsItsEpoch(t *testing.T) {
-	withCrier(t, 2, map[wire.Key]int16{wire.InitProducerIDKey: 2}, func(t *testing.T, c *crier) {
+	withCrier(t, 2, beforeKafka25(), func(t *testing.T, c *crier) {
 		c.begin("a")
 		c.keep.Store(new(wire.EndTxnKey))
 		c.commit()

@@ -26,42 +26,54 @@ type GroupOffsets struct {
 func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 	p.mu.Lock()
 	err := p.usableLocked()
-	id, version := p.mu.id, p.mu.txnVersion
+	id, version, number := p.mu.id, p.mu.txnVersion, p.mu.begun
 	some := err == nil && len(o.Next) > 0 // Without offsets Kafka would not begin a transaction, and then not commit it.
 	p.mu.txn.told = p.mu.txn.told || some
 	p.mu.Unlock()
 	if !some {
 		return err
 	}
+	overLocked := func() bool { return !p.mu.txn.open || p.mu.begun != number }
+	ask := func(kind cluster.CoordinatorKind, key string, once func(cluster.Broker) error) error {
+		return p.coordinated(ctx, kind, key, func(b cluster.Broker) error {
+			p.mu.Lock()
+			over := overLocked()
+			p.mu.Unlock()
+			if over { // Another goroutine has ended it. The offsets must not become the next one's.
+				return wire.InvalidTxnState
+			}
+			return once(b)
+		})
+	}
 	if version != txnV2 {
-		err = p.enlistGroup(ctx, id, o.Group)
+		err = ask(cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error { return p.addOffsets(ctx, b, id, o.Group) })
 	}
 	if err == nil {
-		err = p.coordinated(ctx, cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
+		err = ask(cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
 	}
-	if err != nil {
-		err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, err) // Whether we are fenced, Abort finds out: the epoch may be one that we ourselves have left.
-		p.mu.Lock()
-		if p.mu.id == id && p.mu.txn.open {
-			p.spoilLocked(err)
-		}
-		p.mu.Unlock()
-		p.tell()
+	if err == nil {
+		return nil
 	}
+	// Whether we are fenced, Abort finds out: the epoch may be one that we ourselves have left.
+	err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, err)
+	p.mu.Lock()
+	if !overLocked() {
+		p.spoilLocked(err)
+	}
+	p.mu.Unlock()
+	p.tell()
 	return err
 }
 
-// enlistGroup tells the coordinator that the transaction has offsets of a group.
-func (p *Producer) enlistGroup(ctx context.Context, id identity, group string) error {
+// addOffsets tells the coordinator that the transaction has offsets of a group.
+func (p *Producer) addOffsets(ctx context.Context, b cluster.Broker, id identity, group string) error {
 	req := wire.NewAddOffsetsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.GroupID = p.opts.TransactionalID, int64(id.id), id.epoch, group
-	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
-		resp, err := cluster.Ask[*wire.AddOffsetsToTxnResponse](ctx, b, req)
-		if err != nil {
-			return err
-		}
-		return cluster.Refusal(resp.ErrorCode, nil)
-	})
+	resp, err := cluster.Ask[*wire.AddOffsetsToTxnResponse](ctx, b, req)
+	if err != nil {
+		return err
+	}
+	return cluster.Refusal(resp.ErrorCode, nil)
 }
 
 func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id identity, version txnVersion, o *GroupOffsets) error {

@@ -145,6 +145,7 @@ type Producer struct {
 		news           chan struct{} // closed when outcomes were told; nil if nobody waits
 		id             identity
 		txn            transaction
+		begun          int        // counts transactions
 		txnVersion     txnVersion // changes only with the epoch
 		// broken is why nothing can be sent any more, such as another producer with the same
 		// transactional id.

@@ -61,6 +61,7 @@ func (p *Producer) Begin(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.txn = transaction{open: true}
+	p.mu.begun++
 	return nil
 }
 

@@ -50,8 +50,8 @@ type negotiated interface {
 // program, or a proxy, may hold requests to older versions.
 func txnVersionOf(ctx context.Context, coordinator cluster.Broker) (txnVersion, error) {
 	b, ok := coordinator.(negotiated)
-	if !ok {
-		return txnOldest, nil
+	if !ok { // To fence a successor at an old broker is less bad than to let something late count at any.
+		return txnV1, nil
 	}
 	if version, err := b.Version(ctx, wire.InitProducerIDKey); err != nil || version < initSinceV1 {
 		return txnOldest, err
