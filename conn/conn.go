@@ -170,13 +170,6 @@ func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) 
 // given up if the answer is not there by then. The request may be used again once Send has
 // returned, but for the records of a produce request: they must stay until done is called.
 func (c *Conn) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
-	return c.SendInto(ctx, req, nil, done)
-}
-
-// SendInto is Send for who has memory to read answers into. When the size of the answer is known,
-// memory is asked for so many bytes; the answer's strings and records point into them. If it
-// returns fewer, the answer gets memory of its own. Like done it must return soon.
-func (c *Conn) SendInto(ctx context.Context, req wire.Request, memory func(size int) []byte, done func(wire.Response, error)) error {
 	s, err := c.session(ctx)
 	if err != nil {
 		return err
@@ -191,12 +184,12 @@ func (c *Conn) SendInto(ctx context.Context, req wire.Request, memory func(size 
 			}
 			done(call.resp, nil)
 		}
-		call.memory = memory
+		call.memory, _ = ctx.Value(memoryKey{}).(memory)
 		call.until, _ = ctx.Deadline()
 		err = s.send(ctx, call)
 	}
 	if errors.Is(err, errRetired) {
-		return c.SendInto(ctx, req, memory, done)
+		return c.Send(ctx, req, done)
 	}
 	if err != nil {
 		return c.about(key, err)

@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -17,6 +18,18 @@ const (
 	wasteful = 1000
 )
 
+// WithMemory has [Conn.Send] read the answer into memory of the caller's. When the size is known, f is
+// asked for so many bytes, and must return soon; the answer's strings and records point into them. If
+// it returns fewer, the connection finds memory as it does for others.
+func WithMemory(ctx context.Context, f func(size int) []byte) context.Context {
+	return context.WithValue(ctx, memoryKey{}, memory(f))
+}
+
+type (
+	memory    func(size int) []byte
+	memoryKey struct{}
+)
+
 // frames reads what a broker sends, and finds memory for it.
 type frames struct {
 	r       io.Reader
@@ -26,23 +39,20 @@ type frames struct {
 	last    []byte // The memory of the last large frame, with reuse.
 }
 
-// next reads a frame, into what memory returns if that is large enough.
-func (f *frames) next(memory func(size int) []byte) ([]byte, error) {
+// next reads a frame, into what is lent if that is large enough.
+func (f *frames) next(lend memory) ([]byte, error) {
 	size, err := f.size()
 	if err != nil {
 		return nil, err
 	}
-	frame := memory(size)
-	switch {
-	case len(frame) >= size:
-		_, err = io.ReadFull(f.r, frame[:size])
-	case size >= large && size <= cap(f.last) && cap(f.last)/wasteful <= size:
+	frame := lend(size)
+	if len(frame) < size && size >= large && cap(f.last)/wasteful <= size {
 		frame = f.last
+	}
+	if len(frame) >= size {
 		_, err = io.ReadFull(f.r, frame[:size])
-	default:
-		if frame, err = f.fresh(size); f.reuse && size >= large {
-			f.last = frame
-		}
+	} else if frame, err = f.fresh(size); f.reuse && size >= large {
+		f.last = frame
 	}
 	if err != nil {
 		return nil, err

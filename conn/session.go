@@ -68,7 +68,7 @@ type call struct {
 	silent         bool // there will be no answer
 	// until is when the session is given up if the answer is not there, zero for never.
 	until  time.Time
-	memory func(size int) []byte // See Conn.SendInto; may be nil.
+	memory memory // Nil if the caller has none.
 	done   func(error)
 }
 
@@ -305,7 +305,7 @@ func (s *session) finish(c *call, err error) {
 
 // memory is what the call that the next answer is for has to read it into, nil if it has none.
 func (s *session) memory(size int) []byte {
-	var lend func(int) []byte
+	var lend memory
 	s.mu.Lock()
 	if len(s.mu.inFlight) > 0 {
 		lend = s.mu.inFlight[0].memory

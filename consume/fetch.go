@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -112,13 +113,6 @@ func (c *Consumer) request(s *source) *wire.FetchRequest {
 // send hands a request over; what comes of it goes to answered.
 func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 	var in *buffer
-	memory := func(size int) []byte {
-		if size > int(q.MaxBytes)+1<<20 { // A batch beyond the bounds, or a size that is not to be believed.
-			return nil
-		}
-		in = c.spares.get(size)
-		return in.bytes
-	}
 	done := func(resp wire.Response, err error) {
 		if err == nil {
 			if r, ok := resp.(*wire.FetchResponse); ok {
@@ -135,17 +129,22 @@ func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.opts.MaxWait+answerPatience)
 	defer cancel()
-	var err error
-	if r, ok := b.(reusing); ok && c.opts.Reuse {
-		err = r.SendInto(ctx, q, memory, done)
-	} else if sender, ok := b.(cluster.Sender); ok { // No goroutine waits for the answer.
-		err = sender.Send(ctx, q, done)
-	} else {
-		done(b.Do(ctx, q))
+	if c.opts.Reuse {
+		ctx = conn.WithMemory(ctx, func(size int) []byte {
+			if size > int(q.MaxBytes)+1<<20 { // A batch beyond the bounds, or a size that is not to be believed.
+				return nil
+			}
+			in = c.spares.get(size)
+			return in.bytes
+		})
 	}
-	if err != nil {
-		done(nil, err)
+	if sender, ok := b.(cluster.Sender); ok { // No goroutine waits for the answer.
+		if err := sender.Send(ctx, q, done); err != nil {
+			done(nil, err)
+		}
+		return
 	}
+	done(b.Do(ctx, q))
 }
 
 // unanswered has the source's partitions look for their leaders anew.

@@ -66,9 +66,9 @@ type Options struct {
 	MaxBytes, PartitionBytes int
 	// BufferBytes bounds what was fetched and not given yet; 0 means 64 MiB.
 	BufferBytes int
-	// Reuse says that what a Poll returns, with all keys, values and headers, counts only until the
-	// next Poll: its memory is used again. That saves the collector most of its work, and may take twice
-	// BufferBytes. The program, and its Observers, have to copy what they keep.
+	// Reuse says that what a Poll returns, with all keys, values and headers, counts only until the next
+	// Poll is called, so not in OnRevoked: its memory is used again. The program and its Observers have
+	// to copy what they keep. That saves the collector most of its work; buffers may take four times BufferBytes.
 	Reuse bool
 	// Refresh is how often new partitions, and new topics of the Pattern, are looked for; 0
 	// means 5 min.

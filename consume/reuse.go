@@ -1,17 +1,9 @@
 package consume
 
 import (
-	"context"
 	"math/bits"
 	"sync"
-
-	"github.com/barnabas-log/barnabas/wire"
 )
-
-// reusing is a broker that reads answers into memory of ours; a conn.Conn is one.
-type reusing interface {
-	SendInto(ctx context.Context, req wire.Request, memory func(size int) []byte, done func(wire.Response, error)) error
-}
 
 // buffer is the memory of an answer, with Options.Reuse. It is spare again when the program has
 // finished all chunks in it.

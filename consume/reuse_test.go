@@ -2,36 +2,16 @@ package consume_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
-	"github.com/barnabas-log/barnabas/wire"
+	"github.com/barnabas-log/barnabas/model"
 )
-
-// lent is a connection that counts the answers which are read into the consumer's memory, by their places.
-type lent struct {
-	*conn.Conn
-	mu     *sync.Mutex
-	places map[*byte]int
-}
-
-func (c *lent) SendInto(ctx context.Context, req wire.Request, memory func(int) []byte, done func(wire.Response, error)) error {
-	return c.Conn.SendInto(ctx, req, func(size int) []byte {
-		b := memory(size)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.places[&b[0]]++
-		return b
-	}, done)
-}
 
 // While a slow program looks at its records further answers come, and some records are given again. With Reuse
 // those of the last Poll stay as they are, and memory is used again; without it all stay.
@@ -39,9 +19,7 @@ func TestReuse(t *testing.T) {
 	for _, reuse := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const partitions, each = 3, 200
-			s, places, mu := private(t), map[*byte]int{}, new(sync.Mutex)
-			m := cluster.New([]string{s.address}, func(a string) cluster.Conn { return &lent{conn.New(a, s.options), mu, places} })
-			defer m.Close()
+			m := private(t).dial(t)
 			topic := create(t, m, "a", partitions)
 			value := func(partition int32, offset int) string {
 				return strings.Repeat(fmt.Sprintf("%d %03d,", partition, offset), 200)
@@ -54,6 +32,7 @@ func TestReuse(t *testing.T) {
 			r := read(t, m, consume.Options{Topics: []string{topic}, Reuse: reuse, MaxRecords: 5, PartitionBytes: 6000, BufferBytes: 60_000})
 			defer r.close()
 			var held []cluster.Record
+			places, shared := map[*byte]model.Offset{}, false // Its keys keep the collector from using any again.
 			for n, polls := 0, 1; n < partitions*each; polls++ {
 				records, err := r.Poll(enough(t))
 				if err != nil {
@@ -63,6 +42,10 @@ func TestReuse(t *testing.T) {
 					held = nil
 				}
 				held = append(held, records...)
+				for _, x := range records {
+					before, known := places[&x.Value[0]]
+					places[&x.Value[0]], shared = x.Offset, shared || known && before != x.Offset
+				}
 				if polls%7 == 0 {
 					r.Again()
 				} else {
@@ -75,14 +58,8 @@ func TestReuse(t *testing.T) {
 					}
 				}
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			answers := 0
-			for _, n := range places {
-				answers += n
-			}
-			if reuse && answers <= len(places) || !reuse && answers > 0 {
-				t.Errorf("reuse %v: %d answers were read into %d places", reuse, answers, len(places))
+			if shared != reuse {
+				t.Errorf("reuse %v: records have shared a place: %v", reuse, shared)
 			}
 		})
 	}
