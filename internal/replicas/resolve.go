@@ -100,7 +100,12 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f found) bool 
 	}
 	believed := r.believed(t.Partitions[p.Index])
 	if d := r.diskByID(from); moved && d != nil && d.unread == nil {
-		f.disk.failUnlessShort("forget", f.disk.dir.ForgetMovedFrom(p)) // What it left was put away.
+		// What it left was put away; after a kill, perhaps only in the page cache.
+		if err := d.dir.SyncNames(); err != nil {
+			d.failUnlessShort("sync", err)
+		} else {
+			f.disk.failUnlessShort("forget", f.disk.dir.ForgetMovedFrom(p))
+		}
 		return true
 	}
 	if d := r.diskByID(believed); believed.IsZero() || d != nil && d.unread == nil || d == nil && len(r.opts.Unusable) == 0 {

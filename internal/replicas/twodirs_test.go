@@ -2,10 +2,12 @@ package replicas
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -92,4 +94,46 @@ func TestNewerUnreadable(t *testing.T) {
 		t.Errorf("it can be read again, and ends at %d", end)
 	}
 	m.drop()
+}
+
+// The process is killed when a move has renamed what it left, and the power fails in the next start. What
+// comes back under the old name is still known for what it is, and removed.
+func TestLeftComesBack(t *testing.T) {
+	for seed := range uint64(6) {
+		m := newDiskModel(t, seed)
+		m.cluster()
+		m.boot()
+		m.create("x", modelParts)
+		m.create("y", modelParts)
+		p := model.Partition{Topic: "x"}
+		from := m.where(p)[0]
+		to := m.paths[1-slices.Index(m.paths, from)]
+		m.crash.next = []bool{true, false}
+		m.before = func(o vfs.Op) error {
+			if o.Kind == vfs.OpSyncDir && o.Path == from {
+				m.crashAfter(1)
+			}
+			return nil
+		}
+		m.ok(m.Move(p, to))
+		m.carryAll(t.Context())
+		if m.before = nil; !m.crashed() {
+			t.Fatal("no kill")
+		}
+		m.before = func(o vfs.Op) error {
+			if o.Kind == vfs.OpRemove && filepath.Base(o.Path) == datadir.MovedFile {
+				m.before = nil
+				m.crashAfter(2) // This one is done.
+			}
+			return nil
+		}
+		m.restart()
+		if len(m.crash.next) > 0 {
+			t.Fatal("no power cut")
+		}
+		if got := m.where(p); !slices.Equal(got, []string{to}) {
+			t.Errorf("seed %d: directories in %v", seed, got)
+		}
+		m.drop()
+	}
 }
