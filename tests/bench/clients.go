@@ -102,7 +102,7 @@ func measureProduce(addr, name string, l library, size, n int) error {
 
 // print says what each of n records has cost.
 func (u usage) print(name string, n int) {
-	fmt.Printf("%-48s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name,
+	fmt.Printf("%-47s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name,
 		float64(n)/u.wall.Seconds(), float64(n)/u.cpu.Seconds(), float64(u.mallocs)/float64(n))
 }
 
