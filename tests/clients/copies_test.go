@@ -35,7 +35,8 @@ func writeNumbers(t *testing.T, n *node.Node, name string) {
 	for i := range numbers {
 		records = append(records, &kgo.Record{Topic: name, Partition: int32(i % partitions), Value: fmt.Append(nil, i)})
 	}
-	produceAll(t, oracle(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1000)), records)
+	plain := kgo.ProducerBatchCompression(kgo.NoCompression()) // Not all readers have Snappy.
+	produceAll(t, oracle(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1000), plain), records)
 }
 
 // wantCopied checks that the copies that are committed are the numbers, once

@@ -21,6 +21,7 @@ import (
 	promodel "github.com/prometheus/common/model"
 
 	"github.com/barnabas-log/barnabas/dafka"
+	"github.com/barnabas-log/barnabas/internal/zmtp"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
@@ -221,7 +222,7 @@ func TestPages(t *testing.T) {
 			awaitStatus(t, "http://"+at+"/"+page, http.StatusOK)
 		}
 		if x.args[0] == "store" {
-			if err := m.tower.Close(ended()); err != nil {
+			if err := m.tower.Close(ended()); err != nil && !errors.Is(err, zmtp.ErrUnsent) { // Beacons may be on their way.
 				t.Fatal(err)
 			}
 			awaitStatus(t, "http://"+at+"/ready", http.StatusServiceUnavailable)

@@ -13,48 +13,60 @@ const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
 
 let done = 0
 let turns = 0
-let restart // The promise of it: nobody goes on before.
+let restarted = false
 let finish
 const finished = new Promise((resolve) => { finish = resolve })
+
+// Members take turns, so that none is within a call of a transaction while the broker is away: KafkaJS would give up.
+let last = Promise.resolve()
+function inTurn(work) {
+  const mine = last.then(work)
+  last = mine.catch(() => {})
+  return mine
+}
+
+// copy reports whether the messages are committed.
+async function copy(producer, partition, messages) {
+  const transaction = await producer.transaction()
+  await transaction.send({ topic: 'js.out', messages: messages.map(({ value }) => ({ value, partition })) })
+  if (done >= numbers / 2 && !restarted) {
+    restarted = true
+    console.log('half')
+    await input.next()
+  }
+  const offset = String(BigInt(messages.at(-1).offset) + 1n)
+  await transaction.sendOffsets({ consumerGroupId: 'js', topics: [{ topic: 'js', partitions: [{ partition, offset }] }] })
+  if (++turns % 3 === 0) {
+    await transaction.abort()
+    return false
+  }
+  await transaction.commit()
+  done += messages.length
+  if (done >= numbers) finish()
+  return true
+}
 
 async function member(index) {
   const consumer = kafka.consumer({ groupId: 'js', sessionTimeout: 10_000, heartbeatInterval: 500, maxWaitTimeInMs: 100, maxBytesPerPartition: 500 })
   const producer = kafka.producer({ transactionalId: `js-${index}`, idempotent: true, maxInFlightRequests: 1 })
+  const run = () => consumer.run({
+    autoCommit: false,
+    eachBatchAutoResolve: false, // What is not resolved comes again.
+    eachBatch: async ({ batch, resolveOffset, heartbeat }) => {
+      const messages = batch.messages.slice(0, 8)
+      if (await inTurn(() => copy(producer, batch.partition, messages))) resolveOffset(messages.at(-1).offset)
+      await heartbeat()
+    },
+  })
   consumer.on(consumer.events.CRASH, ({ payload }) => { // Else it would wait for ever, and nobody know why.
     console.error(payload.error)
-    if (!payload.restart) process.exit(1)
+    if (payload.restart) return
+    if (payload.error.name !== 'KafkaJSGroupCoordinatorNotFound') process.exit(1)
+    inTurn(() => { run() }) // It has looked for one while the broker was away.
   })
   await Promise.all([consumer.connect(), producer.connect()])
   await consumer.subscribe({ topic: 'js', fromBeginning: true })
-  await consumer.run({
-    autoCommit: false,
-    eachBatchAutoResolve: false,
-    eachBatch: async ({ batch, resolveOffset, heartbeat, isRunning, isStale }) => {
-      if (!isRunning() || isStale()) return
-      const messages = batch.messages.slice(0, 8)
-      const last = messages[messages.length - 1].offset
-      const transaction = await producer.transaction()
-      await transaction.send({ topic: 'js.out', messages: messages.map(({ value }) => ({ value, partition: batch.partition })) })
-      if (done >= numbers / 2 && !restart) {
-        console.log('half')
-        restart = input.next()
-      }
-      if (restart) await restart
-      const offset = String(BigInt(last) + 1n)
-      await transaction.sendOffsets({ consumerGroupId: 'js', topics: [{ topic: 'js', partitions: [{ partition: batch.partition, offset }] }] })
-      if (++turns % 3 === 0) {
-        await transaction.abort()
-        const first = messages[0].offset
-        consumer.seek({ topic: 'js', partition: batch.partition, offset: first })
-        return
-      }
-      await transaction.commit()
-      resolveOffset(last)
-      done += messages.length
-      await heartbeat()
-      if (done >= numbers) finish()
-    },
-  })
+  await run()
   return async () => { await consumer.disconnect(); await producer.disconnect() }
 }
 
