@@ -87,6 +87,24 @@ func (n *Node) Again() {
 		n.startPeer()
 		return
 	}
+	n.awaitReady(n.launch())
+}
+
+// StartAll starts nodes that need each other for a quorum, and waits until all are ready.
+func StartAll(nodes ...*Node) {
+	outputs := make([]io.Reader, len(nodes))
+	for i, n := range nodes {
+		n.t.Helper()
+		outputs[i] = n.launch()
+	}
+	for i, n := range nodes {
+		n.awaitReady(outputs[i])
+	}
+}
+
+// launch starts the process and returns its standard output.
+func (n *Node) launch() io.Reader {
+	n.t.Helper()
 	file := n.Program
 	if file == "" {
 		file = Binary(n.t)
@@ -120,7 +138,7 @@ func (n *Node) Again() {
 	if err := n.process.Start(); err != nil {
 		n.t.Fatal(err)
 	}
-	n.awaitReady(out)
+	return out
 }
 
 // ready is what serve prints once it takes connections.

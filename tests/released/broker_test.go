@@ -73,11 +73,17 @@ func (l *load) ok(err error) {
 	}
 }
 
-func (l *load) barnabas(args ...string) {
+// barnabas runs a command against the broker and returns its standard output.
+func (l *load) barnabas(args ...string) string {
 	l.t.Helper()
-	if out, err := exec.Command(node.Binary(l.t), append(args, "-b", l.node.Addr)...).CombinedOutput(); err != nil {
-		l.t.Fatalf("%v: %v: %s", args, err, out)
+	var stderr strings.Builder
+	cmd := exec.Command(node.Binary(l.t), append(args, "-b", l.node.Addr)...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		l.t.Fatalf("%v: %v: %s%s", args, err, out, &stderr)
 	}
+	return string(out)
 }
 
 func (l *load) topic(name string, partitions int32, settings ...string) {
@@ -87,7 +93,7 @@ func (l *load) topic(name string, partitions int32, settings ...string) {
 		key, value, _ := strings.Cut(s, "=")
 		configs[key] = &value
 	}
-	_, err := l.adm.CreateTopic(l.t.Context(), partitions, 1, configs, name)
+	_, err := l.adm.CreateTopic(l.t.Context(), partitions, -1, configs, name)
 	l.ok(err)
 }
 
@@ -249,6 +255,12 @@ func lookBroker(t *testing.T, dir string) string {
 	l := &load{t: t, node: node.Start(t, settings(dir, "log.cleaner.enable=false")...)}
 	l.kgo = l.client()
 	l.adm = kadm.NewClient(l.kgo)
+	return l.show()
+}
+
+// show returns the topics, records, groups, quotas and settings that clients see.
+func (l *load) show() string {
+	t := l.t
 	var out strings.Builder
 	meta, err := l.adm.Metadata(t.Context())
 	l.ok(err)

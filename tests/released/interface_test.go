@@ -84,6 +84,7 @@ func lookInterface(t *testing.T) []string {
 		i.json(n.Addr, strings.Fields(c))
 	}
 	i.mesh()
+	i.cluster()
 	var lines []string
 	for l := range i.lines {
 		lines = append(lines, l)
@@ -174,6 +175,18 @@ func (s *seen) pages(at string) {
 			}
 			s.add("metric %s{%s}", m[1], strings.Join(labels, ","))
 		}
+	}
+}
+
+// cluster notes what the commands print for three nodes.
+func (s *seen) cluster() {
+	archives, err := filepath.Glob("testdata/*/cluster.tar.gz")
+	if err != nil || len(archives) == 0 {
+		s.t.Fatalf("no cluster archive: %v", err)
+	}
+	c := openCluster(s.t, unpack(s.t, archives[0]))
+	for _, command := range []string{"cluster status", "cluster voters", "chain list", "chain describe tail", "acl list", "user list"} {
+		s.json(c.node.Addr, strings.Fields(command))
 	}
 }
 

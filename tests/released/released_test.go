@@ -41,6 +41,7 @@ func kinds() []kind {
 	return []kind{
 		{"broker", fillBroker, lookBroker},
 		{"killed-broker", fillKilled, lookBroker},
+		{"cluster", fillCluster, lookCluster},
 		{"mesh", fillMesh, lookMesh},
 	}
 }

@@ -13,12 +13,17 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// firstCluster is a commit whose clusters users have. Nodes of later ones work together with its nodes.
-const firstCluster = "77ae142"
-
-// TestClusterUpgrades: a cluster is upgraded node by node, and back, while it is written to and read from.
+// TestClusterUpgrades performs a rolling upgrade from each released commit, and a rolling downgrade back to it, under load.
 func TestClusterUpgrades(t *testing.T) {
-	old := build(t, firstCluster)
+	for _, commit := range []string{"77ae142", "ce34421"} {
+		t.Run("from "+commit, func(t *testing.T) {
+			t.Parallel()
+			upgradeAndDowngrade(t, build(t, commit))
+		})
+	}
+}
+
+func upgradeAndDowngrade(t *testing.T, old string) {
 	var nodes []*node.Node
 	var seeds []string
 	for i := range 3 {

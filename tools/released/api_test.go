@@ -9,6 +9,7 @@ package released
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"flag"
 	"go/token"
@@ -26,10 +27,10 @@ import (
 
 var write = flag.String("write", "", "write what the packages export, as that of this commit")
 
-const module = "github.com/barnabas-log/barnabas/"
+const module = "github.com/barnabas-log/barnabas"
 
 // exported are the packages that programs of others can import, by their path in
-// the module.
+// the module. The root package is "barnabas".
 func exported(t *testing.T) map[string]*types.Package {
 	c := &packages.Config{Dir: "../..", Mode: packages.NeedName | packages.NeedTypes | packages.NeedExportFile}
 	all, err := packages.Load(c, "./...")
@@ -38,7 +39,7 @@ func exported(t *testing.T) map[string]*types.Package {
 	}
 	out := map[string]*types.Package{}
 	for _, p := range all {
-		name := strings.TrimPrefix(p.PkgPath, module)
+		name := cmp.Or(strings.TrimPrefix(strings.TrimPrefix(p.PkgPath, module), "/"), "barnabas")
 		if len(p.Errors) > 0 {
 			t.Fatal(p.Errors)
 		}
@@ -68,7 +69,7 @@ func TestExportedNames(t *testing.T) {
 			t.Errorf("package %s is gone", name)
 			continue
 		}
-		for _, change := range apidiff.Changes(load(t, file, module+name), p).Changes {
+		for _, change := range apidiff.Changes(load(t, file, p.Path()), p).Changes {
 			if !change.Compatible {
 				t.Errorf("%s: %s, and programs written against %s need it", name, change.Message, filepath.Base(filepath.Dir(file)))
 			}

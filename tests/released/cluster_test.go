@@ -1,0 +1,124 @@
+package released
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-log/barnabas/tests/kafka"
+	"github.com/barnabas-log/barnabas/tests/node"
+)
+
+// cluster is three nodes whose data directories are DIR/1 to DIR/3. Its clients bootstrap from node 1.
+type cluster struct {
+	*load
+	nodes []*node.Node
+}
+
+// openCluster starts three nodes on new ports and waits until all replicas are in sync.
+func openCluster(t *testing.T, dir string, more ...string) *cluster {
+	addresses := make([]string, 3)
+	for i := range addresses {
+		port, err := kafka.FreePort()
+		if err != nil {
+			t.Fatal(err)
+		}
+		addresses[i] = fmt.Sprintf("127.0.0.1:%d", port)
+	}
+	c := &cluster{}
+	for i, address := range addresses {
+		n := node.New(t, slices.Concat(settings(dir), []string{
+			"log.dirs=" + filepath.Join(dir, fmt.Sprint(i+1)), fmt.Sprint("node.id=", i+1),
+			"cluster.join=" + strings.Join(addresses, ","), "cluster.bootstrap.expect=3", "min.insync.replicas=2",
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
+		}, more)...)
+		n.Addr = address
+		c.nodes = append(c.nodes, n)
+	}
+	node.StartAll(c.nodes...)
+	t.Cleanup(c.kill) // A controlled shutdown of the last node would wait for the others.
+	c.load = &load{t: t, node: c.nodes[0]}
+	c.kgo = c.client()
+	c.adm = kadm.NewClient(c.kgo)
+	c.barnabas("cluster", "status", "--wait", "1m")
+	return c
+}
+
+func (c *cluster) kill() {
+	for _, n := range c.nodes {
+		n.Kill()
+	}
+}
+
+// fillCluster leaves a secured cluster with users, ACLs and a chain, as a power cut would: the records of topic "journaled"
+// are only in the journals.
+func fillCluster(t *testing.T, dir string) {
+	c := openCluster(t, dir)
+	c.barnabas("cluster", "secure")
+	c.barnabas("acl", "allow", "olga", "read", "topic", "letters*", "--group", "castle*")
+	c.barnabas("chain", "create", "tail", "--nodes", "3,1,2", "--from", "t", "--to", "u")
+	_, err := c.adm.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "olga", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "example"}})
+	c.ok(err)
+	c.records()
+	c.transactions()
+	var at kadm.Offsets
+	at.AddOffset("letters", 1, 17, -1)
+	c.ok(c.adm.CommitAllOffsets(t.Context(), "keeper", at))
+
+	const partitions = 24
+	c.topic("journaled", partitions)
+	for round := range 5 {
+		var records []*kgo.Record
+		for p := range int32(partitions) {
+			records = append(records, &kgo.Record{Topic: "journaled", Partition: p, Value: fmt.Appendf(nil, "round %d", round)})
+		}
+		c.ok(c.kgo.ProduceSync(t.Context(), records...).FirstErr())
+	}
+	c.barnabas("cluster", "status", "--wait", "1m")
+	c.kill()
+	c.dropLastBatches(dir)
+}
+
+// dropLastBatches removes the last batch from each segment of topic "journaled" if the node's journal holds that batch.
+func (c *cluster) dropLastBatches(dir string) {
+	segments, err := filepath.Glob(filepath.Join(dir, "*", "journaled-*", "*.log"))
+	c.ok(err)
+	dropped := 0
+	for _, segment := range segments {
+		batches, err := os.ReadFile(segment)
+		c.ok(err)
+		journal, _ := os.ReadFile(filepath.Join(segment, "..", "..", "barnabas-journal-0"))
+		if keep := len(batches) / 5 * 4; strings.Contains(string(journal), string(batches[keep:])) {
+			c.ok(os.Truncate(segment, int64(keep)))
+			dropped++
+		}
+	}
+	if dropped == 0 {
+		c.t.Fatal("no batch went through a journal")
+	}
+}
+
+func lookCluster(t *testing.T, dir string) string {
+	c := openCluster(t, dir, "log.cleaner.enable=false")
+	var out strings.Builder
+	// The cluster-wide min.insync.replicas is left out: ce34421 stored 1 whatever the configuration said.
+	for line := range strings.Lines(c.show()) {
+		if !strings.HasPrefix(line, "broker min.insync.replicas=") {
+			out.WriteString(line)
+		}
+	}
+	users, err := c.adm.DescribeUserSCRAMs(t.Context())
+	c.ok(err)
+	for _, u := range users.Sorted() {
+		fmt.Fprintf(&out, "user %s %v\n", u.User, u.CredInfos)
+	}
+	out.WriteString(c.barnabas("acl", "list", "--json"))
+	out.WriteString(c.barnabas("cluster", "key", "--data-dir", filepath.Join(dir, "2")))
+	return out.String()
+}
