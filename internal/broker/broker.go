@@ -188,6 +188,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.awaitEntry(ctx)
+	b.reconcileMinISR(ctx)
 	if b.config.Cluster.Joins() {
 		b.running.Go(func() { b.compare(ctx) })
 	}
@@ -218,7 +219,7 @@ func (b *Broker) openQuorum() error {
 		SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge, Synced: b.applied(), Copied: replicas.Copied(b.metadata),
 		Peers: b.cluster.nodes, Seeds: b.seeds, Founders: founders, Moved: b.moved, Join: cluster.Joins() || founders != nil, Observer: cluster.Observer, MayVote: b.mayVote, Endpoint: b.endpoint,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
-	}, controller.Format())
+	}, controller.Bootstrap(b.config.Topic.MinISR))
 	if err != nil {
 		return err
 	}

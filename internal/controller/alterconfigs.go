@@ -66,6 +66,9 @@ func (r Rules) AlterConfigs(image *metadata.Image, changes []ConfigChange) ([]me
 			records = append(records, made...)
 		}
 	}
+	if IsExplicitMinISROne(records) {
+		records = append(records, MinISRMarker())
+	}
 	if elr(image) {
 		records = append(records, clearELR(image, records)...)
 	}

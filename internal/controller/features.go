@@ -72,16 +72,19 @@ func known(name string) (f Feature, ok bool) {
 	return all[i], true
 }
 
-// Format returns the records of a new cluster. Like Kafka's formatter, it sets
-// min.insync.replicas for all brokers: eligible leader replicas need it.
-func Format() []metadata.Record {
+// Format returns the records of a new cluster with default settings.
+func Format() []metadata.Record { return Bootstrap(1) }
+
+// Bootstrap returns the records of a new cluster. As in Kafka, the configured
+// min.insync.replicas becomes the cluster-wide value: eligible leader replicas need one.
+func Bootstrap(minInSync int) []metadata.Record {
 	var records []metadata.Record
 	for _, f := range Features() {
 		if f.New > 0 {
 			records = append(records, metadata.Record{Message: metadata.FeatureRecord(f.Name, f.New)})
 		}
 	}
-	return append(records, metadata.Record{Message: metadata.ConfigRecord(allBrokers, minISR, new("1"))})
+	return append(records, metadata.Record{Message: metadata.ConfigRecord(allBrokers, minISR, new(strconv.Itoa(minInSync)))})
 }
 
 // CheckLevel refuses an image of a newer Kafka, whose records we might
