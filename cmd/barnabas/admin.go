@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,8 +11,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -118,26 +115,4 @@ func parsePairs(what string, list []string) ([]keyValue, error) {
 		out = append(out, keyValue{key, value})
 	}
 	return out, nil
-}
-
-// errNotConfirmed ends what was not wanted after all.
-var errNotConfirmed = errors.New("not done: it was not confirmed")
-
-// confirm asks a person before something is lost for ever. Programs, and those
-// who said --yes, are not asked.
-func confirm(cmd *cobra.Command, yes bool, question string) error {
-	if yes || !isTerminal(cmd.InOrStdin()) {
-		return nil
-	}
-	return askYes(cmd.InOrStdin(), cmd.ErrOrStderr(), question)
-}
-
-func askYes(in io.Reader, out io.Writer, question string) error {
-	fmt.Fprintf(out, "%s [y/N] ", question)
-	line, _ := bufio.NewReader(in).ReadString('\n')
-	switch strings.ToLower(strings.TrimSpace(line)) {
-	case "y", "yes":
-		return nil
-	}
-	return errNotConfirmed
 }
