@@ -8,6 +8,8 @@
 package barnabastest
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -19,6 +21,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/health"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -42,7 +45,8 @@ func Start(t testing.TB, settings ...string) *broker.Broker {
 }
 
 // Cluster runs several brokers that are one cluster, each of which knows all others. With
-// "log.dirs=DIR" several have DIR/1, DIR/2 and so on.
+// "log.dirs=DIR" several have DIR/1, DIR/2 and so on. It returns once the metadata quorum is
+// complete, so a test may stop any one node of three or more right away.
 func Cluster(t testing.TB, nodes int, settings ...string) []*broker.Broker {
 	t.Helper()
 	var all []*broker.Broker
@@ -62,7 +66,25 @@ func Cluster(t testing.TB, nodes int, settings ...string) []*broker.Broker {
 			time.Sleep(time.Millisecond)
 		}
 	}
+	if nodes > 0 {
+		awaitVoters(t, all[0], nodes)
+	}
 	return all
+}
+
+// awaitVoters waits until the metadata quorum is complete. The timeout is generous because test machines are often overloaded.
+func awaitVoters(t testing.TB, b *broker.Broker, nodes int) {
+	t.Helper()
+	c := conn.New(b.Address(), conn.Options{})
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	switch err := health.AwaitVoters(ctx, c, nodes); {
+	case errors.Is(err, wire.ClusterAuthorizationFailed):
+		t.Logf("barnabastest: cannot confirm that the metadata quorum is complete: %v", err)
+	case err != nil:
+		t.Fatal(fmt.Errorf("barnabastest: %w", err))
+	}
 }
 
 // knows is how many nodes a broker knows to be alive.

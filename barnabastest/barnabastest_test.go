@@ -67,3 +67,21 @@ func BenchmarkHundred(b *testing.B) {
 		all.Wait()
 	}
 }
+
+// TestClusterSurvivesFirstNode stops the node that bootstrapped the cluster as soon as Cluster returns.
+func TestClusterSurvivesFirstNode(t *testing.T) {
+	nodes := Cluster(t, 3)
+	if err := nodes[0].Close(); err != nil {
+		t.Fatal(err)
+	}
+	c := conn.New(nodes[1].Address(), conn.Options{})
+	defer c.Close()
+	req := wire.NewCreateTopicsRequest()
+	req.TimeoutMs = 20_000
+	topic := wire.Extend(&req.Topics)
+	topic.Name, topic.NumPartitions, topic.ReplicationFactor = "letters", 1, 2
+	r, err := c.Do(t.Context(), req)
+	if err != nil || r.(*wire.CreateTopicsResponse).Topics[0].ErrorCode != 0 {
+		t.Errorf("%+v %v", r, err)
+	}
+}

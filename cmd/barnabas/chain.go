@@ -53,6 +53,7 @@ type chainEdit struct {
 	name  string
 	nodes []int32
 	rate  rate
+	yes   bool
 	// change makes the new chain of the one there is, nil if there is none.
 	change func(was *config.Chain) (*config.Chain, error)
 }
@@ -71,6 +72,7 @@ func (e *chainEdit) command(cmd *cobra.Command) *cobra.Command {
 		return e.run(cmd)
 	}
 	e.rate.add(cmd)
+	addYesFlag(cmd, &e.yes)
 	return cmd
 }
 
@@ -114,7 +116,10 @@ func newChainCreateCmd(f *clientFlags) *cobra.Command {
 		Use:   "create NAME",
 		Short: "Make a chain, and move the topics of its range to it",
 		Long: `Make a chain, and move the topics of its range to it, while they are used. Its range begins with the name --from, and ends before the name --to:
-so chains meet at a border without having a topic in common.`,
+so chains meet at a border without having a topic in common.
+
+Every topic in the range gets one replica per node of the chain. If that lowers a replication factor, the command prints a warning
+and asks first on a terminal.`,
 		Example: "  barnabas chain create letters --nodes 1,2,3 --from a --to n",
 	})
 	e.addNodes(cmd, "`ids` of its nodes: the head first, the tail last")

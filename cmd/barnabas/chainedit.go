@@ -20,66 +20,103 @@ import (
 // copyModeKey is how the copies of a topic get their records.
 const copyModeKey = "replication.mode"
 
-// run changes the chain, and returns when all topics are where they belong.
-func (e *chainEdit) run(cmd *cobra.Command) error {
-	var was, next *config.Chain
-	var plan []balance.Move
-	var begun []model.Partition
-	err := e.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-		l, err := survey(ctx, m)
-		if err != nil {
-			return err
-		}
-		all := l.chains.Chains
-		at := slices.IndexFunc(all, func(c config.Chain) bool { return c.Name == e.name })
-		if at >= 0 {
-			was = &all[at]
-		}
-		if next, err = e.change(was); err != nil {
-			return err
-		}
-		if next != nil {
-			for _, n := range next.Nodes {
-				if err := l.check(model.NodeID(n)); err != nil {
-					return err
-				}
-			}
-		}
-		to := replaceChain(all, at, next)
-		if err := check(to); err != nil {
-			return err
-		}
-		if !l.chainsKept { // From now on what the nodes are configured with does not count.
-			if err := keep(ctx, m, all); err != nil {
-				return err
-			}
-		}
-		if err := e.store(ctx, m, was, next); err != nil {
-			return err
-		}
-		l.takeLeaderless()
-		if err := modes(ctx, m, l, was, to); err != nil {
-			return err
-		}
-		plan, begun = homeward(l, to)
-		return nil
-	})
-	if err == nil {
-		err = e.move(cmd, plan, begun, e.rate)
-	}
+// chainChange is a validated change of one chain.
+type chainChange struct {
+	layout    *layout
+	was, next *config.Chain  // was is nil for a new chain, and next is nil for a deleted one.
+	chains    []config.Chain // All chains after the change.
+	plan      []balance.Move
+	begun     []model.Partition
+}
+
+// prepare validates the change and plans its reassignments, without changing the cluster.
+func (e *chainEdit) prepare(ctx context.Context, m *cluster.Map) (*chainChange, error) {
+	l, err := survey(ctx, m)
 	if err != nil {
+		return nil, err
+	}
+	c, all := &chainChange{layout: l}, l.chains.Chains
+	at := slices.IndexFunc(all, func(c config.Chain) bool { return c.Name == e.name })
+	if at >= 0 {
+		c.was = &all[at]
+	}
+	if c.next, err = e.change(c.was); err != nil {
+		return nil, err
+	}
+	if c.next != nil {
+		for _, n := range c.next.Nodes {
+			if err := l.check(model.NodeID(n)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	c.chains = replaceChain(all, at, c.next)
+	if err := check(c.chains); err != nil {
+		return nil, err
+	}
+	l.takeLeaderless()
+	c.plan, c.begun = homeward(l, c.chains)
+	return c, nil
+}
+
+// apply stores the changed chain and sets the replication mode of its topics.
+func (e *chainEdit) apply(ctx context.Context, m *cluster.Map, c *chainChange) error {
+	if !c.layout.chainsKept { // From now on the chains in the nodes' configuration files no longer apply.
+		if err := keep(ctx, m, c.layout.chains.Chains); err != nil {
+			return err
+		}
+	}
+	if err := e.store(ctx, m, c.was, c.next); err != nil {
 		return err
 	}
+	return modes(ctx, m, c.layout, c.was, c.chains)
+}
+
+// run changes the chain, and returns when all topics are where they belong.
+func (e *chainEdit) run(cmd *cobra.Command) error {
+	var c *chainChange
+	prepare := func(ctx context.Context, m *cluster.Map) (err error) {
+		c, err = e.prepare(ctx, m)
+		return err
+	}
+	// The user may sit at the prompt for a long time, so the plan is made again until it has no unconfirmed effects.
+	for confirmed := []string(nil); ; {
+		if err := e.with(cmd.Context(), prepare); err != nil {
+			return err
+		}
+		effects := replicationEffects(c.plan)
+		if slices.Equal(effects, confirmed) {
+			break
+		}
+		if err := confirmDestructive(cmd, e.yes, effects...); err != nil {
+			return err
+		}
+		if confirmed = effects; !willAsk(cmd, e.yes) {
+			break
+		}
+	}
+	if err := e.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return e.apply(ctx, m, c) }); err != nil {
+		return err
+	}
+	if err := e.move(cmd, c.plan, c.begun, e.rate); err != nil {
+		return err
+	}
+	return e.report(cmd, c)
+}
+
+func (e *chainEdit) report(cmd *cobra.Command, c *chainChange) error {
 	report := struct {
-		Chain string `json:"chain"`
-		Moved int    `json:"moved"` // Partitions.
-	}{e.name, len(plan)}
+		Chain   string `json:"chain"`
+		Moved   int    `json:"moved"`             // Partitions.
+		Lowered int    `json:"lowered,omitempty"` // Moved partitions that now have fewer replicas.
+	}{e.name, len(c.plan), len(shrinkingMoves(c.plan))}
 	return e.print(cmd.OutOrStdout(), report, func(out io.Writer) error {
-		if next == nil {
+		if c.next == nil {
 			_, err := fmt.Fprintf(out, "chain %s is no more, and its topics are where they were\n", e.name)
 			return err
 		}
-		_, err := fmt.Fprintf(out, "chain %s has %s on %s; %s moved\n", e.name, rangeText(next), count(len(next.Nodes), "node"), count(len(plan), "partition"))
+		_, err := fmt.Fprintf(out, "chain %s has %s on %s; %s moved%s\n", e.name, rangeText(c.next), count(len(c.next.Nodes), "node"),
+			count(report.Moved, "partition"), textIf(report.Lowered > 0, "; replication factor lowered for "+count(report.Lowered, "partition")))
 		return err
 	})
 }

@@ -58,6 +58,7 @@ Where each other node has a copy already there is nowhere to go: with three node
 	})
 	cmd.Flags().BoolVar(&d.fewer, "fewer-copies", false, "where there is nowhere to go, go on with a copy less")
 	d.rate.add(cmd)
+	addYesFlag(cmd, &d.yes)
 	cmd.Flags().BoolVar(&end, "end", false, "let the node have copies again")
 	return cmd
 }
@@ -69,7 +70,7 @@ type drain struct {
 	Moved      int          `json:"moved"`      // Of those.
 	Stay       int          `json:"stay"`       // There is nowhere to go.
 	Leaderless int          `json:"leaderless"` // Nobody has what could be copied.
-	fewer      bool
+	fewer, yes bool
 	rate       rate
 }
 
@@ -99,6 +100,22 @@ func (d *drain) left(anyway string) error {
 }
 
 func (f *clientFlags) drain(cmd *cobra.Command, d *drain) error {
+	if d.fewer {
+		var plan []balance.Move
+		err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+			l, err := survey(ctx, m)
+			if err == nil {
+				plan, _ = d.plan(l)
+			}
+			return err
+		})
+		if err == nil {
+			err = confirmDestructive(cmd, d.yes, replicationEffects(plan)...)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	if err := f.empty(cmd, d); err != nil {
 		return err
 	}

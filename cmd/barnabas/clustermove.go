@@ -251,7 +251,7 @@ func (r *mover) step(ctx context.Context, m *cluster.Map) error {
 	if err != nil {
 		return err
 	}
-	r.refused = append(r.refused, refused...) // A topic that was deleted meanwhile holds up no other.
+	r.refused = append(r.refused, refused...) // A rejected partition does not hold up the others.
 	for _, x := range r.plan[:n] {
 		r.begun[x.Partition.Partition] = true
 	}

@@ -107,8 +107,8 @@ func (r *recovery) beginAnew(cmd *cobra.Command, dirs []*datadir.Dir) error {
 			return usage("--lost %d: this is node %d", id, id)
 		}
 	}
-	question := fmt.Sprintf("Begin a new cluster with what node %d has? What only lost nodes have is lost.", r.Node)
-	if err := confirm(cmd, r.yes, question); err != nil {
+	effect := fmt.Sprintf("this starts a new cluster from the metadata of node %d; data that only the lost nodes have is lost", r.Node)
+	if err := confirmDestructive(cmd, r.yes, effect); err != nil {
 		return err
 	}
 	image, err := quorum.Recover(dirs[0], lost, time.Now())
@@ -153,8 +153,8 @@ func (f *clientFlags) rejoin(cmd *cobra.Command, r *recovery, dirs []*datadir.Di
 	case id == "" || id == dirs[0].Meta().Cluster:
 		return fmt.Errorf("node %d belongs to that cluster already: start it", r.Node)
 	}
-	question := fmt.Sprintf("Have node %d join the cluster %s? What it has and the cluster lacks is put away.", r.Node, id)
-	if err := confirm(cmd, r.yes, question); err != nil {
+	effect := fmt.Sprintf("this joins node %d to cluster %s; its logs that the cluster does not know are renamed to *-stray", r.Node, id)
+	if err := confirmDestructive(cmd, r.yes, effect); err != nil {
 		return err
 	}
 	for _, d := range dirs {

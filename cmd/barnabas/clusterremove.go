@@ -17,7 +17,7 @@ import (
 )
 
 func newClusterRemoveCmd(f *clientFlags) *cobra.Command {
-	var force bool
+	var force, yes bool
 	cmd := f.ofNode(&cobra.Command{
 		Use:   "remove NODE",
 		Short: "Forget a node that will not come back",
@@ -28,19 +28,25 @@ It is refused where copies have nowhere to go. With --force such partitions go o
 only copy are lost. A removed node that starts again on its old directory is a member again, with none of its copies,
 unless a new node has its id by then.`,
 		Example: "  barnabas cluster drain 3\n  barnabas cluster remove 3",
-	}, func(cmd *cobra.Command, id model.NodeID) error { return f.removeNode(cmd, id, force) })
+	}, func(cmd *cobra.Command, id model.NodeID) error { return f.removeNode(cmd, &drain{Node: id, fewer: force, yes: yes}) })
 	cmd.Flags().BoolVar(&force, "force", false, "also if partitions have fewer copies then, or none")
+	addYesFlag(cmd, &yes)
 	return cmd
 }
 
-func (f *clientFlags) removeNode(cmd *cobra.Command, id model.NodeID, force bool) error {
-	d := &drain{Node: id, fewer: force}
-	isBroker := true
+func (f *clientFlags) removeNode(cmd *cobra.Command, d *drain) error {
+	id, force, isBroker := d.Node, d.fewer, true
+	var effects []string
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 		h, _, err := quorumOf(ctx, m)
 		if err != nil {
 			return err
 		}
+		members, err := voters(ctx, m)
+		if err != nil {
+			return err
+		}
+		effects = quorumEffects(members, id)
 		if n := h.Node(int32(id)); slices.Contains(h.Controllers, n) {
 			if isBroker = false; !n.Fenced {
 				return fmt.Errorf("node %d is up, or was a few seconds ago: stop it, and remove it then", id)
@@ -57,8 +63,15 @@ func (f *clientFlags) removeNode(cmd *cobra.Command, id model.NodeID, force bool
 		if !l.fenced[id] {
 			return fmt.Errorf("node %d is up, or was a few seconds ago: drain it, stop it, and remove it then", id)
 		}
+		effects = append(removalEffects(l, d), effects...)
+		if !force && d.left("--force") != nil {
+			effects = nil // The node will not be removed.
+		}
 		return nil
 	})
+	if err == nil {
+		err = confirmDestructive(cmd, d.yes, effects...)
+	}
 	if err != nil {
 		return err
 	}
@@ -79,6 +92,29 @@ func (f *clientFlags) removeNode(cmd *cobra.Command, id model.NodeID, force bool
 		_, err := fmt.Fprintf(out, "node %d is removed\n", id)
 		return err
 	})
+}
+
+// removalEffects describes the replicas that are given up when a node is removed with --force.
+func removalEffects(l *layout, d *drain) []string {
+	var lost, offline []model.Partition
+	for _, p := range l.parts {
+		switch {
+		case !slices.Contains(p.Replicas, d.Node):
+		case len(p.Replicas) == 1:
+			lost = append(lost, p.Partition)
+		case l.leader[p.Partition] == model.NoNode:
+			offline = append(offline, p.Partition)
+		}
+	}
+	plan, _ := d.plan(l)
+	effects := replicationEffects(plan)
+	if len(lost) > 0 {
+		effects = append(effects, fmt.Sprintf("node %d has the only replica of %s; their records are lost", d.Node, describePartitions(lost)))
+	}
+	if len(offline) > 0 {
+		effects = append(effects, fmt.Sprintf("node %d has replicas of %s without a leader; records that only this node has are lost", d.Node, describePartitions(offline)))
+	}
+	return effects
 }
 
 // forget takes a node out of all that the cluster keeps of it.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -29,7 +30,9 @@ func newClusterSpreadCmd(f *clientFlags) *cobra.Command {
 New copies go to other racks first, then to the nodes that have least. Leaders stay.
 
 It waits until the copies are in sync. Then a topic without a min.insync.replicas of its own gets 2, if it has three copies or more:
-one dead node loses nothing, and stops nobody. An interrupted run goes on by itself, but for that setting: run it again.`,
+one dead node loses nothing, and stops nobody. An interrupted run goes on by itself, but for that setting: run it again.
+
+A partition without a leader cannot get new replicas. The command names it, and fails if it still has no leader after --timeout.`,
 		Example: "  barnabas cluster spread\n  barnabas cluster spread letters audit --copies 3",
 		Args:    args(cobra.ArbitraryArgs),
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
@@ -61,53 +64,164 @@ func (s *spreadReport) show(out io.Writer) error {
 	return err
 }
 
+// spreadRun is the state of one cluster spread command.
+type spreadRun struct {
+	flags  *clientFlags
+	names  []string // The topics that the user named, or nil for all.
+	copies int
+	// topics has the topics that still exist, and whether each is finished. It is nil before the first step.
+	topics     map[string]bool
+	reassigned map[model.Partition]bool
+	// catchingUp and leaderless are the partitions that the last step found with too few in-sync replicas.
+	catchingUp, leaderless []string
+}
+
 func (f *clientFlags) spread(cmd *cobra.Command, names []string, copies int) error {
-	done := &spreadReport{Topics: []string{}, Copies: copies}
-	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-		meta, err := m.Metadata(ctx, names, false)
-		if err != nil {
+	r := &spreadRun{flags: f, names: names, copies: copies, reassigned: map[model.Partition]bool{}}
+	reported, progressed, hadLeaderless := time.Now(), time.Now(), false
+	for {
+		if err := f.with(cmd.Context(), r.step); err != nil {
 			return err
 		}
-		nodes, err := health.Nodes(ctx, m, time.Now())
-		if err != nil {
-			return err
+		if len(r.catchingUp) > 0 {
+			progressed = time.Now()
 		}
-		meta.Brokers = slices.DeleteFunc(meta.Brokers, func(b wire.MetadataResponseBroker) bool {
-			return slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.ID == model.NodeID(b.NodeID) && n.Drained })
-		})
-		if len(meta.Brokers) < copies {
-			return fmt.Errorf("%d copies need as many nodes, and there are %d", copies, len(meta.Brokers))
+		switch {
+		case len(r.catchingUp)+len(r.leaderless) == 0:
+			report := r.report()
+			return f.print(cmd.OutOrStdout(), report, report.show)
+		case time.Since(progressed) >= f.timeout:
+			return fmt.Errorf("cannot add replicas to %s without a leader (%s): start the nodes that have their replicas, and run the command again",
+				count(len(r.leaderless), "partition"), abbreviate(r.leaderless))
+		case time.Since(reported) >= progressEvery || len(r.leaderless) > 0 && !hadLeaderless:
+			reported, hadLeaderless = time.Now(), len(r.leaderless) > 0
+			r.printProgress(cmd.ErrOrStderr())
 		}
-		q := newSpreader(meta.Brokers).plan(meta, names, copies)
-		for _, t := range q.Topics {
-			done.Partitions += len(t.Partitions)
+		if pause(cmd.Context(), lookAgain); cmd.Context().Err() != nil {
+			return cmd.Context().Err()
 		}
-		for i := range meta.Topics {
-			if err := refusal(meta.Topics[i].ErrorCode, nil); err != nil {
-				return fmt.Errorf("topic %s: %w", *meta.Topics[i].Name, err)
-			}
-			if !meta.Topics[i].IsInternal || slices.Contains(names, *meta.Topics[i].Name) {
-				done.Topics = append(done.Topics, *meta.Topics[i].Name)
-			}
+	}
+}
+
+func (r *spreadRun) printProgress(out io.Writer) {
+	if len(r.leaderless) > 0 {
+		fmt.Fprintf(out, "waiting for a leader of %s\n", abbreviate(r.leaderless))
+	}
+	if len(r.catchingUp) > 0 {
+		fmt.Fprintf(out, "waiting for %d in-sync replicas of %s\n", r.copies, abbreviate(r.catchingUp))
+	}
+}
+
+func (r *spreadRun) report() *spreadReport {
+	report := &spreadReport{Topics: append([]string{}, slices.Sorted(maps.Keys(r.topics))...), Copies: r.copies}
+	for p := range r.reassigned {
+		if r.topics[p.Topic] {
+			report.Partitions++
 		}
-		if done.Partitions == 0 {
-			return nil
-		}
-		refused, err := f.reassign(ctx, m, q)
-		return errors.Join(append(refused, err)...)
-	})
+	}
+	return report
+}
+
+// step adds replicas to the partitions that can take them now, and finishes the topics whose replicas are in sync.
+func (r *spreadRun) step(ctx context.Context, m *cluster.Map) error {
+	meta, err := m.Metadata(ctx, r.names, false)
 	if err != nil {
 		return err
 	}
-	for _, t := range done.Topics {
-		if err := f.whenInSync(cmd.Context(), t, copies); err != nil {
+	first := r.topics == nil
+	if err := r.trackTopics(meta); err != nil {
+		return err
+	}
+	if first { // Checks the number of nodes before any topic is changed.
+		if err := r.addReplicas(ctx, m, meta); err != nil {
 			return err
 		}
 	}
-	return f.print(cmd.OutOrStdout(), done, done.show)
+	needsReplicas := false
+	r.catchingUp, r.leaderless = nil, nil
+	for i := range meta.Topics {
+		t := &meta.Topics[i]
+		if finished, tracked := r.topics[*t.Name]; finished || !tracked {
+			continue
+		}
+		ready := true
+		for _, p := range t.Partitions {
+			name := model.Partition{Topic: *t.Name, Index: p.PartitionIndex}.String()
+			switch {
+			case len(p.IsrNodes) >= r.copies:
+				continue
+			case model.NodeID(p.LeaderID) == model.NoNode:
+				r.leaderless = append(r.leaderless, name)
+			default:
+				r.catchingUp = append(r.catchingUp, name)
+			}
+			ready, needsReplicas = false, needsReplicas || r.canExtend(*t.Name, p)
+		}
+		if ready {
+			if err := r.finish(ctx, m, *t.Name); err != nil {
+				return err
+			}
+		}
+	}
+	if !needsReplicas {
+		return nil
+	}
+	return r.addReplicas(ctx, m, meta)
 }
 
-// reassign gives partitions other replicas. Each may be refused for itself.
+// trackTopics selects the topics at the first step, and later drops those that were deleted.
+func (r *spreadRun) trackTopics(meta *wire.MetadataResponse) error {
+	topics := map[string]bool{}
+	for i := range meta.Topics {
+		t := &meta.Topics[i]
+		finished, tracked := r.topics[*t.Name]
+		err := refusal(t.ErrorCode, nil)
+		switch {
+		case r.topics != nil && (!tracked || errors.Is(err, wire.UnknownTopicOrPartition)):
+		case err != nil:
+			return fmt.Errorf("topic %s: %w", *t.Name, err)
+		case !t.IsInternal || slices.Contains(r.names, *t.Name): // The controller extends internal topics by itself.
+			topics[*t.Name] = finished
+		}
+	}
+	r.topics = topics
+	return nil
+}
+
+// canExtend reports whether a partition should be reassigned now. A leaderless one must wait: its new replicas would be
+// empty, and an unclean election could choose one of them.
+func (r *spreadRun) canExtend(topic string, p wire.MetadataResponsePartition) bool {
+	_, tracked := r.topics[topic]
+	return tracked && len(p.ReplicaNodes) < r.copies && model.NodeID(p.LeaderID) != model.NoNode &&
+		!r.reassigned[model.Partition{Topic: topic, Index: p.PartitionIndex}]
+}
+
+func (r *spreadRun) addReplicas(ctx context.Context, m *cluster.Map, meta *wire.MetadataResponse) error {
+	nodes, err := health.Nodes(ctx, m, time.Now())
+	if err != nil {
+		return err
+	}
+	brokers := slices.DeleteFunc(meta.Brokers, func(b wire.MetadataResponseBroker) bool {
+		return slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.ID == model.NodeID(b.NodeID) && n.Drained })
+	})
+	if len(brokers) < r.copies {
+		return fmt.Errorf("%d copies need as many nodes, and there are %d", r.copies, len(brokers))
+	}
+	q := newSpreader(brokers).plan(meta, r.copies, r.canExtend)
+	if len(q.Topics) == 0 {
+		return nil
+	}
+	for _, t := range q.Topics {
+		for _, p := range t.Partitions {
+			r.reassigned[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = true
+		}
+	}
+	refused, err := r.flags.reassign(ctx, m, q)
+	return errors.Join(append(refused, err)...)
+}
+
+// reassign submits reassignments and returns the errors of single partitions. A topic that was deleted since the plan was made
+// has nothing left to move, which is not an error.
 func (f *clientFlags) reassign(ctx context.Context, m *cluster.Map, q *wire.AlterPartitionReassignmentsRequest) (refused []error, err error) {
 	answer, err := f.controller(ctx, m, q)
 	if err != nil {
@@ -119,7 +233,7 @@ func (f *clientFlags) reassign(ctx context.Context, m *cluster.Map, q *wire.Alte
 	}
 	for _, t := range r.Responses {
 		for _, p := range t.Partitions {
-			if err := refusal(p.ErrorCode, p.ErrorMessage); err != nil {
+			if err := refusal(p.ErrorCode, p.ErrorMessage); err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) {
 				refused = append(refused, fmt.Errorf("%s-%d: %w", t.Name, p.PartitionIndex, err))
 			}
 		}
@@ -127,35 +241,22 @@ func (f *clientFlags) reassign(ctx context.Context, m *cluster.Map, q *wire.Alte
 	return refused, refusal(r.ErrorCode, r.ErrorMessage)
 }
 
-// whenInSync waits until a topic has its copies, and then has it need two of them.
-func (f *clientFlags) whenInSync(ctx context.Context, topic string, copies int) error {
-	for {
-		ready := false
-		err := f.with(ctx, func(ctx context.Context, m *cluster.Map) error {
-			meta, err := m.Metadata(ctx, []string{topic}, false)
-			if err != nil {
-				return err
-			}
-			ready = !slices.ContainsFunc(meta.Topics[0].Partitions, func(p wire.MetadataResponsePartition) bool { return len(p.IsrNodes) < copies })
-			if !ready || copies < 3 {
-				return nil
-			}
-			r := resource{kindTopic, topic}
-			own, err := describeConfig(ctx, m, r, describeOptions{keys: []string{minISRKey}})
-			if err != nil || slices.ContainsFunc(own, r.own) {
-				return err
-			}
-			return alterConfig(ctx, m, r, &alteration{set: []keyValue{{minISRKey, "2"}}})
-		})
-		if err != nil || ready {
-			return err
-		}
-		select {
-		case <-time.After(lookAgain):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+// finish sets min.insync.replicas=2 for a topic that now has three or more replicas in sync, unless the topic has its own value.
+func (r *spreadRun) finish(ctx context.Context, m *cluster.Map, topic string) error {
+	r.topics[topic] = true
+	if r.copies < 3 {
+		return nil
 	}
+	target := resource{kindTopic, topic}
+	settings, err := describeConfig(ctx, m, target, describeOptions{keys: []string{minISRKey}})
+	if err == nil && !slices.ContainsFunc(settings, target.own) {
+		err = alterConfig(ctx, m, target, &alteration{set: []keyValue{{minISRKey, "2"}}})
+	}
+	if errors.Is(err, wire.UnknownTopicOrPartition) {
+		delete(r.topics, topic)
+		return nil
+	}
+	return err
 }
 
 // spreader knows how many copies each node has.
@@ -177,8 +278,8 @@ func newSpreader(brokers []wire.MetadataResponseBroker) *spreader {
 	return s
 }
 
-// plan gives the partitions that have fewer copies the ones that are missing.
-func (s *spreader) plan(meta *wire.MetadataResponse, names []string, copies int) *wire.AlterPartitionReassignmentsRequest {
+// plan assigns additional replicas to the selected partitions.
+func (s *spreader) plan(meta *wire.MetadataResponse, copies int, selected func(string, wire.MetadataResponsePartition) bool) *wire.AlterPartitionReassignmentsRequest {
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
 			for _, n := range p.ReplicaNodes {
@@ -189,14 +290,11 @@ func (s *spreader) plan(meta *wire.MetadataResponse, names []string, copies int)
 	q := wire.NewAlterPartitionReassignmentsRequest()
 	for i := range meta.Topics {
 		t := &meta.Topics[i]
-		if t.IsInternal && !slices.Contains(names, *t.Name) {
-			continue // They grow by themselves.
-		}
 		x := wire.AlterPartitionReassignmentsRequestReassignableTopic{Name: *t.Name}
 		for _, p := range t.Partitions {
-			if have := slices.Clone(p.ReplicaNodes); len(have) < copies {
+			if selected(*t.Name, p) {
 				x.Partitions = append(x.Partitions, wire.AlterPartitionReassignmentsRequestReassignablePartition{
-					PartitionIndex: p.PartitionIndex, Replicas: s.more(have, copies),
+					PartitionIndex: p.PartitionIndex, Replicas: s.more(slices.Clone(p.ReplicaNodes), copies),
 				})
 			}
 		}

@@ -35,11 +35,18 @@ there is something to change by hand.`,
 		Long:    "Let a node vote in the place of another: of one whose rack has several votes, if there is one, and never of the controller.",
 		Example: "  barnabas cluster voters add 6",
 	}, func(cmd *cobra.Command, id model.NodeID) error { return f.changeVoter(cmd, id, true) })
+	var yes bool
 	remove := f.ofNode(&cobra.Command{
 		Use:     "remove NODE",
 		Short:   "Let another node vote in the place of one",
 		Example: "  barnabas cluster voters remove 2",
-	}, func(cmd *cobra.Command, id model.NodeID) error { return f.changeVoter(cmd, id, false) })
+	}, func(cmd *cobra.Command, id model.NodeID) error {
+		if err := f.confirmVoterRemoval(cmd, id, yes); err != nil {
+			return err
+		}
+		return f.changeVoter(cmd, id, false)
+	})
+	addYesFlag(remove, &yes)
 	cmd.AddCommand(add, remove)
 	return cmd
 }
@@ -116,6 +123,24 @@ func (f *clientFlags) showVoters(cmd *cobra.Command) error {
 		}
 		return w.Flush()
 	})
+}
+
+// confirmVoterRemoval asks before the quorum shrinks. That only happens if the voter is down: a live one waits for a replacement.
+func (f *clientFlags) confirmVoterRemoval(cmd *cobra.Command, id model.NodeID, yes bool) error {
+	var effects []string
+	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+		h, _, err := quorumOf(ctx, m)
+		if err != nil || !h.Node(int32(id)).Fenced {
+			return err
+		}
+		members, err := voters(ctx, m)
+		effects = quorumEffects(members, id)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return confirmDestructive(cmd, yes, effects...)
 }
 
 // changeVoter gives a node a vote, or takes it away. Another one loses it, or gets it.

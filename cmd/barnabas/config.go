@@ -221,7 +221,7 @@ func shownValue(v *string, sensitive bool) string {
 type changeFlags struct {
 	configFlags
 	appended, subtracted []string
-	all, dryRun          bool
+	all, dryRun, yes     bool
 }
 
 func newConfigSetCmd(client *clientFlags) *cobra.Command {
@@ -229,7 +229,8 @@ func newConfigSetCmd(client *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set TYPE NAME KEY=VALUE…",
 		Short: "Change settings",
-		Long: `Change settings, all of them or, if one is refused, none.
+		Long: `Change settings, all of them or, if one is refused, none. A change that deletes records or weakens durability, such as a shorter
+retention, prints a warning and asks first on a terminal.
 
 Times and sizes may have units: 90s, 12h, 7d; 500kB, 64MiB. What is kept is Kafka's number, in the unit that the key names.`,
 		Example: `  barnabas config set topic letters retention.ms=7d segment.bytes=64MiB cleanup.policy=delete
@@ -247,6 +248,7 @@ Times and sizes may have units: 90s, 12h, 7d; 500kB, 64MiB. What is kept is Kafk
 	flags.StringArrayVar(&f.appended, "append", nil, "add to a list, `key=value`; may be repeated")
 	flags.StringArrayVar(&f.subtracted, "subtract", nil, "take out of a list, `key=value`; may be repeated")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "check only")
+	addYesFlag(cmd, &f.yes)
 	cmd.ValidArgsFunction = f.completePairs
 	return cmd
 }
@@ -270,7 +272,7 @@ func (f *changeFlags) set(cmd *cobra.Command, a []string) error {
 		return usage("nothing to set: want key=value")
 	}
 	f.noteUnknown(cmd, r, change)
-	return f.alter(cmd, r, change)
+	return f.alter(cmd, r, change, f.yes)
 }
 
 // noteUnknown tells of keys that a broker takes, for some plugin of Kafka's may
@@ -295,14 +297,25 @@ func (f *changeFlags) alteration(pairs []string) (*alteration, error) {
 	return a, errors.Join(err1, err2, err3)
 }
 
-// alter makes a change and tells of it.
-func (f *clientFlags) alter(cmd *cobra.Command, r resource, a *alteration) error {
+// alter applies a change of settings and prints it. A change that deletes records or weakens durability needs confirmation.
+func (f *clientFlags) alter(cmd *cobra.Command, r resource, a *alteration, yes bool) error {
+	var effects []string
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 		if err := checkUnset(ctx, m, r, a.unset, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
-		return alterConfig(ctx, m, r, a)
+		if effects = configEffects(ctx, m, r, a); len(effects) == 0 {
+			return alterConfig(ctx, m, r, a)
+		}
+		check := *a // Do not warn about a change that the broker would reject.
+		check.dryRun = true
+		return alterConfig(ctx, m, r, &check)
 	})
+	if err == nil && len(effects) > 0 {
+		if err = confirmDestructive(cmd, yes || a.dryRun, effects...); err == nil {
+			err = f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return alterConfig(ctx, m, r, a) })
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -355,6 +368,7 @@ func newConfigUnsetCmd(client *clientFlags) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVar(&f.all, "all", false, "all that was set for it")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "check only")
+	addYesFlag(cmd, &f.yes)
 	cmd.ValidArgsFunction = f.completeKeys
 	return cmd
 }
@@ -382,7 +396,7 @@ func (f *changeFlags) unset(cmd *cobra.Command, a []string) error {
 	if change.empty() {
 		return f.print(cmd.OutOrStdout(), change.report(r), func(out io.Writer) error { return nothingSet(out, r.String()) })
 	}
-	return f.alter(cmd, r, change)
+	return f.alter(cmd, r, change, f.yes)
 }
 
 // withoutMinISR leaves out what cannot be unset: a cluster with eligible leader replicas (KIP-966) always has its

@@ -18,20 +18,22 @@ func addYesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
 }
 
-// confirmDestructive must be called before a command deletes data or lowers redundancy. It always prints the effect on
-// stderr as a warning, so that the effect also shows in a script's log, and then asks as confirm does.
+// confirmDestructive must be called before a command deletes data or lowers redundancy. It always prints the effects on
+// stderr as warnings, so that they also show in a script's log, and then asks as confirm does. Without effects it does nothing.
 //
-// The effect starts in lower case and may have several lines, for example "this deletes topic letters and all its records".
+// An effect starts in lower case, for example "this deletes topic letters and all its records".
 // The time at the prompt must not count against a request timeout, so do not call this inside clientFlags.with.
-func confirmDestructive(cmd *cobra.Command, yes bool, effect string) error {
+func confirmDestructive(cmd *cobra.Command, yes bool, effects ...string) error {
 	stderr := cmd.ErrOrStderr()
-	fmt.Fprintln(stderr, styled(stderr, red, "warning:"), effect)
-	return confirm(cmd, yes, "Continue?")
+	for _, effect := range effects {
+		fmt.Fprintln(stderr, styled(stderr, red, "warning:"), effect)
+	}
+	return confirm(cmd, yes || len(effects) == 0, "Continue?")
 }
 
 // confirm asks the question if stdin is a terminal and --yes was not given. Scripts are never asked.
 func confirm(cmd *cobra.Command, yes bool, question string) error {
-	if yes || !isTerminal(cmd.InOrStdin()) {
+	if !willAsk(cmd, yes) {
 		return nil
 	}
 	// The process catches SIGINT, so Ctrl-C does not interrupt the read. The reader goroutine is abandoned in that case,
@@ -46,6 +48,9 @@ func confirm(cmd *cobra.Command, yes bool, question string) error {
 		return cmd.Context().Err()
 	}
 }
+
+// willAsk reports whether confirm waits for an answer.
+func willAsk(cmd *cobra.Command, yes bool) bool { return !yes && isTerminal(cmd.InOrStdin()) }
 
 func askYes(in io.Reader, out io.Writer, question string) error {
 	fmt.Fprintf(out, "%s [y/N] ", question)

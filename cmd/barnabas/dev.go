@@ -14,10 +14,13 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/health"
 )
 
 func newDevCmd() *cobra.Command {
@@ -147,6 +150,10 @@ func (d *devCluster) await(ctx context.Context, nodes int, first string) error {
 		select {
 		case <-d.ready:
 			if up++; up == nodes {
+				d.awaitVoters(ctx, nodes, first)
+				if ctx.Err() != nil {
+					return nil
+				}
 				d.say("%s ready. Try in another terminal:  barnabas cluster status -b %s", count(nodes, "node"), first)
 			}
 		case <-d.ended:
@@ -156,6 +163,21 @@ func (d *devCluster) await(ctx context.Context, nodes int, first string) error {
 		}
 	}
 	return errors.New("all nodes have ended")
+}
+
+// quorumTimeout bounds the wait for the metadata quorum, which normally forms within a second.
+const quorumTimeout = 30 * time.Second
+
+// awaitVoters waits until the cluster survives the loss of its first node. Options such as an authorizer can make that
+// impossible to check, so a failure is only a warning.
+func (d *devCluster) awaitVoters(ctx context.Context, nodes int, first string) {
+	c := conn.New(first, conn.Options{ClientID: "barnabas-cli"})
+	defer c.Close()
+	bounded, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	if err := health.AwaitVoters(bounded, c, nodes); err != nil && ctx.Err() == nil {
+		d.say("warning: cannot confirm that the metadata quorum is complete: %v", err)
+	}
 }
 
 // stop ends all nodes.

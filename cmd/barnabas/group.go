@@ -293,7 +293,7 @@ func newGroupDeleteCmd(f *clientFlags) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return f.ofGroup(cmd, func(cmd *cobra.Command, group string) error {
-		if err := confirm(cmd, yes, fmt.Sprintf("Delete group %s and its offsets?", group)); err != nil {
+		if err := confirmDestructive(cmd, yes, fmt.Sprintf("this deletes group %s and its committed offsets", shown(group))); err != nil {
 			return err
 		}
 		return f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {

@@ -36,6 +36,7 @@ type mender struct {
 
 func newLogCompactCmd() *cobra.Command {
 	m := &mender{}
+	var yes bool
 	cmd := &cobra.Command{
 		Use:   "compact DIR…",
 		Short: "Compact the logs of a broker that is stopped",
@@ -52,8 +53,20 @@ memory it takes more passes. When it is stopped the log is sound, and the next r
 		Example: `  barnabas log compact barnabas-data/letters-0
   barnabas log compact --delete-retention 0s --json /var/lib/kafka/__consumer_offsets-7`,
 		Args: args(cobra.MinimumNArgs(1)),
-		RunE: func(cmd *cobra.Command, dirs []string) error { return m.each(cmd, dirs, m.compact) },
+		RunE: func(cmd *cobra.Command, dirs []string) error {
+			var err error
+			if m.dropNoKey {
+				err = confirmDestructive(cmd, yes, "this deletes all records without a key, and all but the latest record of each key, in "+abbreviate(dirs))
+			} else { // A script that runs compaction expects superseded records to go, and the report counts them.
+				err = confirm(cmd, yes, "Delete all but the latest record of each key in "+abbreviate(dirs)+"?")
+			}
+			if err != nil {
+				return err
+			}
+			return m.each(cmd, dirs, m.compact)
+		},
 	}
+	addYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&m.asJSON, "json", false, "print a JSON object per log")
 	ageVar(cmd.Flags(), &m.retention, "delete-retention", 24*time.Hour, "how long tombstones stay (the topic's delete.retention.ms)")
 	cmd.Flags().StringVar(&m.segment, "segment-size", "1GiB", "up to which size segments are merged (the topic's segment.bytes)")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -167,14 +168,16 @@ func serve(cmd *cobra.Command, f *serveFlags) error {
 	}
 	limitMemory(log, cfg)
 	log.Debug("configuration", "settings", settings(cfg))
-	signals, told := make(chan os.Signal, 2), make(chan struct{})
-	signal.Notify(signals, stopSignals()...)
-	go func() {
-		log.Info("stopping", "signal", (<-signals).String())
+	// The command's context has caught signals since the process started, so one that arrived before this point still counts.
+	told := make(chan struct{})
+	defer context.AfterFunc(cmd.Context(), func() {
+		again := make(chan os.Signal, 1)
+		signal.Notify(again, stopSignals()...)
+		log.Info("stopping", "signal", strings.TrimSuffix(context.Cause(cmd.Context()).Error(), " signal received"))
 		close(told)
-		<-signals
-		os.Exit(1) // Asked twice: at once.
-	}()
+		<-again
+		os.Exit(1) // A second signal skips the clean shutdown.
+	})()
 	b, err := broker.Start(broker.Options{
 		Config: cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, PutAwayStrays: f.putAwayStrays, Alive: tellSupervisor(), GiveUp: told,
 	})

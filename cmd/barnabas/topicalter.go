@@ -19,7 +19,7 @@ import (
 
 func newTopicAlterCmd(f *clientFlags) *cobra.Command {
 	var configs, unset []string
-	var dryRun bool
+	var dryRun, yes bool
 	cmd := f.ofTopic(&cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change a topic's settings",
@@ -35,11 +35,12 @@ func newTopicAlterCmd(f *clientFlags) *cobra.Command {
 		if a.empty() {
 			return usage("nothing to alter: want -c key=value or --unset key")
 		}
-		return f.alter(cmd, resource{kindTopic, name}, a)
+		return f.alter(cmd, resource{kindTopic, name}, a, yes)
 	})
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
 	cmd.Flags().StringArrayVar(&unset, "unset", nil, "`key` of a setting to go back to the default; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
+	addYesFlag(cmd, &yes)
 	complete(cmd, "config", f.completeTopicConfig)
 	complete(cmd, "unset", func(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {
 		return f.completeKeysOf(resource{kindTopic, strings.Join(have, "")}, "")
@@ -148,7 +149,7 @@ func (f *trimFlags) run(cmd *cobra.Command, topic string) error {
 	if err != nil {
 		return err
 	}
-	if err := confirm(cmd, f.yes, f.question(topic, before)); err != nil {
+	if err := confirmDestructive(cmd, f.yes, trimEffect(topic, before)); err != nil {
 		return err
 	}
 	var done []trimmed
@@ -199,16 +200,13 @@ func byIndex(found offsets, err error) (map[int32]model.Offset, error) {
 	return out, err
 }
 
-func (f *trimFlags) question(topic string, before map[int32]model.Offset) string {
+func trimEffect(topic string, before map[int32]model.Offset) string {
 	var where []string
 	for p, o := range before {
 		where = append(where, fmt.Sprintf("%d before offset %d", p, o))
 	}
 	slices.Sort(where)
-	if len(where) > 8 {
-		where = append(where[:8], "…")
-	}
-	return fmt.Sprintf("Delete records of %s, for ever? Partition %s", topic, strings.Join(where, ", "))
+	return fmt.Sprintf("this deletes records of topic %s: partition %s", topic, abbreviate(where))
 }
 
 // deleteRecords deletes what lies before the offsets, and says of each partition what became of it.

@@ -29,11 +29,11 @@ that the brokers keep for themselves are like no pattern.`,
 		if err != nil {
 			return err
 		}
-		which := "topic " + names[0]
+		which := "topic " + names[0] + " and all its records"
 		if len(names) > 1 {
-			which = fmt.Sprintf("%d topics (%s)", len(names), strings.Join(names, ", "))
+			which = fmt.Sprintf("%d topics (%s) and all their records", len(names), strings.Join(names, ", "))
 		}
-		if err := confirm(cmd, yes, "Delete "+which+" and all records, for ever?"); err != nil {
+		if err := confirmDestructive(cmd, yes, "this deletes "+which); err != nil {
 			return err
 		}
 		return f.deleteTopics(cmd, names)

@@ -195,12 +195,13 @@ a transaction that its producer still writes would be torn.`,
 		if partition < 0 || start < 0 {
 			return usage("want --partition and --start-offset")
 		}
-		return f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+		p := model.Partition{Topic: topic, Index: partition}
+		var producer admin.ActiveProducer
+		err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 			if _, err := m.Leader(ctx, topic, partition); err != nil {
 				return err
 			}
-			a, p := admin.New(m), model.Partition{Topic: topic, Index: partition}
-			found, err := a.Producers(ctx, p)
+			found, err := admin.New(m).Producers(ctx, p)
 			if err != nil {
 				return why(err)
 			}
@@ -208,11 +209,18 @@ a transaction that its producer still writes would be torn.`,
 			if at < 0 {
 				return fmt.Errorf("no open transaction begins at offset %d of %s", start, p)
 			}
-			question := fmt.Sprintf("Abort what producer %d wrote to %s from offset %d on?", found[p][at].ID, p, start)
-			if err := confirm(cmd, yes, question); err != nil {
-				return err
-			}
-			return why(a.AbortHanging(ctx, p, found[p][at]))
+			producer = found[p][at]
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		effect := fmt.Sprintf("this aborts the records that producer %d wrote to %s from offset %d on", producer.ID, p, start)
+		if err := confirmDestructive(cmd, yes, effect); err != nil {
+			return err
+		}
+		return f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+			return why(admin.New(m).AbortHanging(ctx, p, producer))
 		})
 	})
 }

@@ -1,0 +1,47 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// voterPollInterval is short because tests wait in AwaitVoters, and a new quorum forms within tens of milliseconds.
+const voterPollInterval = 10 * time.Millisecond
+
+// AwaitVoters waits until a cluster with the given number of nodes has its full metadata quorum: three voters with three or
+// four nodes, and five with more. Nodes join as observers, so before that the loss of the first node stops the cluster.
+func AwaitVoters(ctx context.Context, b cluster.Broker, nodes int) error {
+	if nodes < 3 {
+		return nil
+	}
+	want := 3
+	if nodes >= 5 {
+		want = 5
+	}
+	for {
+		p, err := new(Cluster).Quorum(ctx, b)
+		switch {
+		case err == nil && len(p.CurrentVoters) >= want && votersCaughtUp(p):
+			return nil
+		case err == nil:
+			err = fmt.Errorf("the metadata quorum has %d of %d voters, or a voter is still catching up", len(p.CurrentVoters), want)
+		case !cluster.Retriable(err):
+			return err
+		}
+		select {
+		case <-time.After(voterPollInterval):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		}
+	}
+}
+
+// votersCaughtUp reports whether every voter has the whole metadata log, and so knows that it is a voter.
+func votersCaughtUp(p *wire.DescribeQuorumResponsePartitionData) bool {
+	return !slices.ContainsFunc(p.CurrentVoters, func(v wire.DescribeQuorumResponseReplicaState) bool { return v.LogEndOffset != p.HighWatermark })
+}
