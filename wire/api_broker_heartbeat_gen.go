@@ -12,6 +12,9 @@ type BrokerHeartbeatRequest struct {
 	OfflineLogDirs        []UUID // versions 1+, tag 0
 	CordonedLogDirs       []UUID // versions 2+, nullable 2+, default null, tag 1
 	LookAt                int32  // versions 0+, default -1, tag 10000
+	FullLogDirs           []UUID // versions 0+, tag 10001
+	DiskStalled           bool   // versions 0+, tag 10002
+	LogDirReport          []byte // versions 0+, tag 10003
 }
 
 // NewBrokerHeartbeatRequest returns a BrokerHeartbeatRequest with Kafka's defaults.
@@ -54,6 +57,9 @@ func (m *BrokerHeartbeatRequest) Reset() {
 	m.OfflineLogDirs = m.OfflineLogDirs[:0]
 	m.CordonedLogDirs = nil
 	m.LookAt = -1
+	m.FullLogDirs = m.FullLogDirs[:0]
+	m.DiskStalled = false
+	m.LogDirReport = nil
 }
 
 func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -76,6 +82,15 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		tags++
 	}
 	if m.LookAt != -1 {
+		tags++
+	}
+	if len(m.FullLogDirs) != 0 {
+		tags++
+	}
+	if m.DiskStalled {
+		tags++
+	}
+	if len(m.LogDirReport) != 0 {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -101,6 +116,25 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		dst = AppendTag(dst, 10000, 4)
 		dst = AppendInt32(dst, m.LookAt)
 	}
+	if len(m.FullLogDirs) != 0 {
+		dst = openTag(dst, 10001)
+		start := len(dst)
+		dst = appendLen(dst, len(m.FullLogDirs), true)
+		for _, v := range m.FullLogDirs {
+			dst = AppendUUID(dst, v)
+		}
+		dst = closeTag(dst, start)
+	}
+	if m.DiskStalled {
+		dst = AppendTag(dst, 10002, 1)
+		dst = AppendBool(dst, m.DiskStalled)
+	}
+	if len(m.LogDirReport) != 0 {
+		dst = openTag(dst, 10003)
+		start := len(dst)
+		dst = appendBlob(dst, m.LogDirReport, true, false)
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -113,6 +147,9 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 	m.OfflineLogDirs = m.OfflineLogDirs[:0]
 	m.CordonedLogDirs = nil
 	m.LookAt = -1
+	m.FullLogDirs = m.FullLogDirs[:0]
+	m.DiskStalled = false
+	m.LogDirReport = nil
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -145,6 +182,21 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 		case 10000:
 			end := r.enter(size)
 			m.LookAt = r.Int32()
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.FullLogDirs = sized(r, m.FullLogDirs, r.arrayLen(true, false, 16))
+			for i := range m.FullLogDirs {
+				m.FullLogDirs[i] = r.UUID()
+			}
+			r.leave(end)
+		case 10002:
+			end := r.enter(size)
+			m.DiskStalled = r.Bool()
+			r.leave(end)
+		case 10003:
+			end := r.enter(size)
+			m.LogDirReport = r.blob(true, false)
 			r.leave(end)
 		default:
 			r.skip(size)

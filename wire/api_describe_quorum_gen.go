@@ -4,7 +4,8 @@ package wire
 
 // DescribeQuorumRequest is Kafka's DescribeQuorum request, key 55: versions 0-2, flexible from 0.
 type DescribeQuorumRequest struct {
-	Topics []DescribeQuorumRequestTopicData // versions 0+
+	Topics               []DescribeQuorumRequestTopicData // versions 0+
+	IncludeLogDirReports bool                             // versions 0+, tag 10000
 }
 
 // NewDescribeQuorumRequest returns a DescribeQuorumRequest with Kafka's defaults.
@@ -40,6 +41,7 @@ func (m *DescribeQuorumRequest) ReadFrom(r *Reader, version int16) error {
 // Reset implements [Message].
 func (m *DescribeQuorumRequest) Reset() {
 	m.Topics = m.Topics[:0]
+	m.IncludeLogDirReports = false
 }
 
 func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -50,7 +52,15 @@ func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, err
 			return dst, err
 		}
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.IncludeLogDirReports {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.IncludeLogDirReports {
+		dst = AppendTag(dst, 10000, 1)
+		dst = AppendBool(dst, m.IncludeLogDirReports)
+	}
 	return dst, nil
 }
 
@@ -62,7 +72,18 @@ func (m *DescribeQuorumRequest) readFrom(r *Reader, version int16) {
 			return
 		}
 	}
-	r.SkipTags()
+	m.IncludeLogDirReports = false
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.IncludeLogDirReports = r.Bool()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // DescribeQuorumRequestTopicData is Kafka's TopicData, inside DescribeQuorumRequest.
@@ -128,10 +149,11 @@ func (m *DescribeQuorumRequestPartitionData) readFrom(r *Reader, version int16) 
 
 // DescribeQuorumResponse is Kafka's DescribeQuorum response, key 55: versions 0-2, flexible from 0.
 type DescribeQuorumResponse struct {
-	ErrorCode    int16                             // versions 0+
-	ErrorMessage *string                           // versions 2+, nullable 2+, ignorable
-	Topics       []DescribeQuorumResponseTopicData // versions 0+
-	Nodes        []DescribeQuorumResponseNode      // versions 2+
+	ErrorCode     int16                                // versions 0+
+	ErrorMessage  *string                              // versions 2+, nullable 2+, ignorable
+	Topics        []DescribeQuorumResponseTopicData    // versions 0+
+	Nodes         []DescribeQuorumResponseNode         // versions 2+
+	LogDirReports []DescribeQuorumResponseLogDirReport // versions 0+, tag 10000
 }
 
 // NewDescribeQuorumResponse returns a DescribeQuorumResponse with Kafka's defaults.
@@ -167,6 +189,7 @@ func (m *DescribeQuorumResponse) Reset() {
 	m.ErrorMessage = new("")
 	m.Topics = m.Topics[:0]
 	m.Nodes = m.Nodes[:0]
+	m.LogDirReports = m.LogDirReports[:0]
 }
 
 func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -194,7 +217,22 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 	} else if len(m.Nodes) != 0 {
 		return dst, errAbsent("DescribeQuorumResponse", "Nodes", version)
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if len(m.LogDirReports) != 0 {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if len(m.LogDirReports) != 0 {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		dst = appendLen(dst, len(m.LogDirReports), true)
+		for i := range m.LogDirReports {
+			if dst, err = m.LogDirReports[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -223,7 +261,24 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 	} else {
 		m.Nodes = m.Nodes[:0]
 	}
-	r.SkipTags()
+	m.LogDirReports = m.LogDirReports[:0]
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.LogDirReports = sized(r, m.LogDirReports, r.arrayLen(true, false, 6))
+			for i := range m.LogDirReports {
+				m.LogDirReports[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // EachError implements [Response].
@@ -495,5 +550,30 @@ func (m *DescribeQuorumResponseListener) readFrom(r *Reader, version int16) {
 	m.Name = r.Text(true)
 	m.Host = r.Text(true)
 	m.Port = r.Uint16()
+	r.SkipTags()
+}
+
+// DescribeQuorumResponseLogDirReport is Kafka's LogDirReport, inside DescribeQuorumResponse.
+type DescribeQuorumResponseLogDirReport struct {
+	NodeID int32  // versions 0+
+	Report []byte // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *DescribeQuorumResponseLogDirReport) Reset() {
+	m.NodeID = 0
+	m.Report = nil
+}
+
+func (m *DescribeQuorumResponseLogDirReport) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.NodeID)
+	dst = appendBlob(dst, m.Report, true, false)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *DescribeQuorumResponseLogDirReport) readFrom(r *Reader, version int16) {
+	m.NodeID = r.Int32()
+	m.Report = r.blob(true, false)
 	r.SkipTags()
 }

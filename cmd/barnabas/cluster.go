@@ -88,6 +88,11 @@ func stateOf(n *health.Node) string {
 	if n.Fenced {
 		state = "away"
 	}
+	for _, s := range []health.DirState{health.DirFull, health.DirStalled, health.DirOffline} {
+		if slices.ContainsFunc(n.LogDirs, func(d health.LogDir) bool { return d.State == s }) {
+			state += ", disk " + string(s)
+		}
+	}
 	if n.Drained {
 		state += ", drained"
 	}

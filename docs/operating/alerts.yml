@@ -82,6 +82,13 @@ groups:
           summary: "{{ $labels.dir }} of {{ $labels.instance }} is full: writes are refused."
           description: Delete topics or records, shorten retention, or add space. Nothing is lost, and writing goes on by itself.
 
+      - alert: BarnabasDiskStalled
+        expr: barnabas_datadir_stalled == 1
+        labels: {severity: page}
+        annotations:
+          summary: "The disk of {{ $labels.dir }} on {{ $labels.instance }} does not complete writes."
+          description: Check the device and its mount. In-sync replicas on other brokers have taken over, and this broker rejoins when the disk responds.
+
       - alert: BarnabasDiskAlmostFull
         # Where log.retention.disk.percent is above 90, the disk is meant to be that full.
         expr: barnabas_datadir_used_ratio > 0.9 unless on (job, instance, dir) barnabas_datadir_percent_limit > 90

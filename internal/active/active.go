@@ -29,8 +29,10 @@ type Quorum interface {
 
 // Options are what a Controller needs.
 type Options struct {
-	Quorum    Quorum
-	Rules     controller.Rules
+	Quorum Quorum
+	Rules  controller.Rules
+	// Disks receives the brokers' disk reports; Rules.Storage should read from it. It may be nil.
+	Disks     *Disks
 	Self      model.NodeID
 	ClusterID string
 	// SessionTimeout is after how long without a heartbeat a broker counts as dead
@@ -72,6 +74,9 @@ type Controller struct {
 
 // New returns a Controller. Run looks after the cluster.
 func New(o Options) *Controller {
+	if o.Disks == nil {
+		o.Disks = new(Disks)
+	}
 	return &Controller{opts: o, news: make(chan struct{}, 1), doubts: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch}
 }
 
@@ -89,6 +94,7 @@ func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 			var a *wire.BrokerHeartbeatResponse
 			if records, a = c.liveness.Heartbeat(image, q, now); a.ErrorCode == 0 {
 				c.attend(ctx, q)
+				records = c.afterHeartbeat(image, q, records)
 			}
 			answer = a
 		case *wire.AlterPartitionRequest:
@@ -144,6 +150,7 @@ func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationR
 	})
 	if answer.ErrorCode == 0 {
 		c.joined[model.NodeID(q.BrokerID)] = now
+		c.opts.Disks.reports.Delete(model.NodeID(q.BrokerID))
 	}
 	return records, answer
 }
@@ -155,6 +162,7 @@ func (c *Controller) decide(ctx context.Context, follow func(*metadata.Image) []
 		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
 			c.term, c.joined, c.lines = term, map[model.NodeID]time.Time{}, map[model.NodeID]line{}
 			c.liveness = controller.NewLiveness(c.opts.Rules, image, c.opts.Self, c.opts.SessionTimeout, c.opts.Now())
+			c.opts.Disks.reports.Clear()
 			c.doubt() // Whoever does not send heartbeats by now: the last controller, perhaps.
 		}
 		records := follow(image)

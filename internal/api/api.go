@@ -79,6 +79,10 @@ type Options struct {
 	// Severed reports whether no controller has answered this node's heartbeats for a
 	// session; nil is never.
 	Severed func() bool
+	// Stalled reports whether a hung disk may be keeping this node's metadata out of date; nil is never.
+	Stalled func() bool
+	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
+	LogDirReport func(model.NodeID) []byte
 	// IsHost tells whether a name is that of a host. Nil knows addresses only.
 	IsHost func(ctx context.Context, name string) bool
 }
@@ -114,6 +118,7 @@ func New(o Options) *API {
 	a := &API{opts: o, operations: newTable(), limit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
 	a.nodeDoor = o.Config.NodeDoor()
 	a.opts.Rules.Effective = a.configs.In
+	a.opts.Replicas = stallGuard{o.Replicas, a}
 	a.opts.Groups = doubting{o.Groups, a, controller.OffsetsTopic}
 	a.opts.Transactions = doubting{o.Transactions, a, controller.TransactionsTopic}
 	a.sessions = newSessions(o.Config.FetchSessions, o.Now)
@@ -460,7 +465,10 @@ func (s *session) Handle(frame []byte, a *listener.Answer) {
 		s.malformed(a, h, errUnknownClient)
 	} else if h.Key != wire.ApiVersionsKey && s.isShutOut() {
 		s.malformed(a, h, errShutOut)
-	} else if op := s.operations.find(h); op != nil && (!op.nodes || s.isPeer()) {
+	} else if op := s.operations.find(h); op != nil && s.isStalled() && !servedWhileStalled(op) {
+		s.stats.unanswered(h.Key)
+		a.Hangup()
+	} else if op != nil && (!op.nodes || s.isPeer()) {
 		s.run(op, c)
 	} else if op != nil && s.software.name == peers.SoftwareName {
 		s.malformed(a, h, fmt.Errorf("%w: %s may not act as a node: see super.users", errNotServed, c.user))

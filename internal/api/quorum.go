@@ -33,6 +33,13 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 	if only && c.Version >= quorumDirectories {
 		s.describeNodes(r)
 	}
+	if q.IncludeLogDirReports && s.opts.LogDirReport != nil {
+		for _, b := range s.opts.Metadata.Image().Brokers() {
+			if report := s.opts.LogDirReport(b.ID); report != nil {
+				r.LogDirReports = append(r.LogDirReports, wire.DescribeQuorumResponseLogDirReport{NodeID: int32(b.ID), Report: report})
+			}
+		}
+	}
 	return r
 }
 

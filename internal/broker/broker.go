@@ -101,6 +101,7 @@ type Broker struct {
 	opened  atomic.Bool // Everything above is there, for who comes by http.
 	ready   atomic.Bool
 	watch   *watch
+	disks   diskState
 	fatal   chan error // Receives what ends the process.
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -161,6 +162,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.configs = api.NewConfigs(b.config, b.self())
 	b.doors.init(b)
+	b.monitorDisks(ctx)
 	if err := b.checkTwin(ctx, b.quorum.Hinted()); err != nil { // Before it votes, and before it could answer itself.
 		return err
 	}
@@ -234,7 +236,7 @@ func (b *Broker) openQuorum() error {
 // node leads it.
 func (b *Broker) runCluster(ctx context.Context) {
 	b.cluster.active = active.New(active.Options{
-		Quorum: b.quorum, Rules: b.rules(), Self: b.self(), ClusterID: b.ClusterID(), SessionTimeout: b.config.Cluster.SessionTimeout,
+		Quorum: b.quorum, Rules: b.rules(), Disks: &b.disks.reported, Self: b.self(), ClusterID: b.ClusterID(), SessionTimeout: b.config.Cluster.SessionTimeout,
 		Rebalance: b.config.Cluster.Rebalance, Replacement: b.config.Cluster.Replacement, Look: b.cluster.look,
 		TakesPlain: b.cluster.takesPlain, AskTrust: b.cluster.askTrust, NewKey: b.trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 	})
@@ -349,8 +351,8 @@ func (b *Broker) Fatal() <-chan error { return b.fatal }
 func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
 	b.api = api.New(api.Options{
 		Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: partitions{b.replicas.Load()}, Disks: b.replicas.Load(),
-		Rules: b.rules(),
-		Now:   b.opts.Now, Log: b.log("api"), Loggers: b.logging, IsHost: isHost,
+		Rules: b.rules(), Stalled: b.disks.outdated.Load, LogDirReport: b.logDirReport,
+		Now: b.opts.Now, Log: b.log("api"), Loggers: b.logging, IsHost: isHost,
 		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Trust: b.trust, Own: b.logins.users, Severed: b.cluster.isSevered, Busy: b.replicas.Load().Busy,
 	})
 	b.coordinators.Load().start(ctx, image)
@@ -376,7 +378,7 @@ func (b *Broker) openDoors(ctx context.Context) {
 // rules are those of this node about topics.
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
-		Config: b.config, Effective: b.configs.In, Random: rand.Reader,
+		Config: b.config, Effective: b.configs.In, Random: rand.Reader, Storage: b.disks.reported.Storage,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)

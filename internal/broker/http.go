@@ -131,8 +131,11 @@ func (b *Broker) pages() http.Handler {
 // notReady says why the node cannot do what it is for: "" if it serves and none
 // of its partitions is offline.
 func (b *Broker) notReady() string {
-	if why := b.watch.standsStill(); why != "" {
+	if why := b.stallReason(); why != "" {
 		return why // Else the question would wait, too.
+	}
+	if dir := b.disks.monitor.Load().blockedDir(1); dir != "" {
+		return stalledMessage(dir)
 	}
 	if !b.ready.Load() {
 		return "not ready"
@@ -144,7 +147,7 @@ func (b *Broker) notReady() string {
 }
 
 func (b *Broker) answerLive(w http.ResponseWriter, _ *http.Request) {
-	if why := b.watch.standsStill(); why != "" {
+	if why := b.stallReason(); why != "" {
 		http.Error(w, why, http.StatusServiceUnavailable)
 		return
 	}
@@ -158,7 +161,7 @@ func (b *Broker) answerReady(w http.ResponseWriter, _ *http.Request) {
 	}
 	io.WriteString(w, "ready\n")
 	for _, d := range b.allDirs() { // Reading and deleting go on, so it stays ready.
-		if d.Refuses() {
+		if d.Refuses() || d.OutOfSpace() {
 			fmt.Fprintf(w, "%s is full: records are refused until there is space\n", d.Path())
 		}
 	}

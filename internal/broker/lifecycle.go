@@ -280,9 +280,8 @@ func (b *Broker) patiently(ctx context.Context, what string, try func(context.Co
 
 // heartbeat tells the active controller that this node lives, and returns what it says.
 func (b *Broker) heartbeat(ctx context.Context, wantShutDown bool) (*wire.BrokerHeartbeatResponse, error) {
-	q := wire.NewBrokerHeartbeatRequest()
-	q.BrokerID, q.BrokerEpoch = int32(b.self()), b.cluster.BrokerEpoch()
-	q.CurrentMetadataOffset, q.WantShutDown = int64(b.quorum.Image().End())-1, wantShutDown
+	q := b.heartbeatRequest()
+	q.WantShutDown = wantShutDown
 	ctx, cancel := context.WithTimeout(ctx, b.config.Cluster.SessionTimeout/2)
 	defer cancel()
 	sent := b.opts.Now()

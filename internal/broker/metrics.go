@@ -77,7 +77,7 @@ func (c *collector) Describe(chan<- *prometheus.Desc) {}
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	s := sink{out, described()}
 	c.node(s)
-	if !c.b.opened.Load() {
+	if c.stalledDirs(s) || !c.b.opened.Load() {
 		return
 	}
 	c.listeners(s)

@@ -34,6 +34,7 @@ func replicaMetrics() []metric {
 		{"datadir_size_bytes", gauge, "Size of the file system of a data directory. Smaller than the disk: the directory is not where you think, or not mounted.", dir},
 		{"datadir_used_ratio", gauge, "How full the file system of a data directory is, from 0 to 1. Above 0.9: shorten retention, set log.retention.disk.percent, or add space.", dir},
 		{"datadir_full", gauge, "1 while the disk of a data directory is too full for records. Make space at once.", dir},
+		{"datadir_stalled", gauge, "1 while the disk of a data directory does not complete writes. Most other metrics are absent while it hangs: check the device and its mount.", dir},
 		{"datadir_partitions", gauge, "Partitions in a data directory, copies on their way there included. Uneven: move some with kafka-reassign-partitions.", dir},
 		{"datadir_moving_partitions", gauge, "Partitions that are being copied to a data directory. For long: raise replica.alter.log.dirs.io.max.bytes.per.second.", dir},
 		{"datadir_deleted_segments_total", counter, "Segments deleted in a data directory, for whatever reason. Many a second: raise segment.bytes or segment.ms of small topics.", dir},
@@ -122,7 +123,7 @@ func (c *collector) disks(s sink) {
 		s.level("datadir_free_bytes", u.Free, dir)
 		s.level("datadir_size_bytes", u.Total, dir)
 		s.send("datadir_used_ratio", u.Percent()/100, dir)
-		s.level("datadir_full", number(d.Refuses()), dir)
+		s.level("datadir_full", number(d.Refuses() || d.OutOfSpace()), dir)
 	}
 }
 

@@ -144,7 +144,7 @@ func (l *Log) Segments() int {
 // are. now matters for batches without timestamps.
 //
 // It returns the offset of the first record and the end of the log. An error
-// leaves the log as it was; syscall.ENOSPC, and only it, may go away by itself.
+// leaves the log as it was; only a lack of space ([vfs.IsNoSpace]) may go away by itself.
 func (l *Log) Append(b []byte, epoch model.Epoch, now time.Time) (base, end model.Offset, err error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -277,7 +277,7 @@ func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 			return l.fail(errors.Join(err, terr))
 		}
 	}
-	if !isFull(err) {
+	if !vfs.IsNoSpace(err) {
 		return l.fail(err)
 	}
 	return err

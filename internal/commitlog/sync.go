@@ -5,16 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"syscall"
 
 	"github.com/barnabas-log/barnabas/internal/invariant"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
-
-func isFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
 
 // Syncing is a sync between BeginSync and FinishSync. In between the caller
 // makes the files durable, by Flush or by one vfs.FS.SyncFS for many logs,

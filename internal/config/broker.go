@@ -67,6 +67,7 @@ type Broker struct {
 	StartCheckpoint      time.Duration // log.flush.start.offset.checkpoint.interval.ms
 	WatermarkCheckpoint  time.Duration // replica.high.watermark.checkpoint.interval.ms
 	LogDirFailureTimeout time.Duration
+	LogDirStallTimeout   time.Duration // log.dir.stall.timeout.ms
 	RecoveryThreads      int // per data directory
 	Disks                Disks
 	Cleaner              Cleaner
@@ -288,6 +289,7 @@ func (b *Broker) fillTimes() {
 	b.RecoveryCheckpoint = b.millis("log.flush.offset.checkpoint.interval.ms")
 	b.StartCheckpoint = b.millis("log.flush.start.offset.checkpoint.interval.ms")
 	b.WatermarkCheckpoint = b.millis("replica.high.watermark.checkpoint.interval.ms")
+	b.LogDirStallTimeout = b.millis("log.dir.stall.timeout.ms")
 	b.LogDirFailureTimeout = b.millis("log.dir.failure.timeout.ms")
 	b.QuotaSample = time.Duration(b.int("quota.window.size.seconds")) * time.Second
 	b.MutationSample = time.Duration(b.int("controller.quota.window.size.seconds")) * time.Second

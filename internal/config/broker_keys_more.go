@@ -429,6 +429,8 @@ func moreBrokerRows() []row {
 			"Most bytes per second that moves of partitions between data directories copy, all together; 0 halts them."},
 		{"log.retention.disk.percent", Int, "-1", percentOrOff, ours, works,
 			"How full, in percent as df shows it, the file system of a data directory may be before its oldest segments are deleted, whatever the topics' retention says, those of compacted topics excepted; -1 is off."},
+		{"log.dir.stall.timeout.ms", Int, "5000", atLeast(1000), readOnly | ours, works,
+			"How long a one-block write to a log directory may take before the directory counts as stalled and the broker's replicas leave the ISR. After twice this time /live fails. Rounded up to whole seconds."},
 		{"log.retention.topic.bytes", Long, "-1", atLeast(-1), ours, works,
 			"Bytes all partitions of a topic keep together; see the topic's retention.topic.bytes."},
 		{"replica.replacement.delay.ms", Long, "600000", atLeast(-1), readOnly | ours, works,

@@ -63,6 +63,7 @@ func proofs() map[string]string {
 		"broker.TestDirectorySettings":        "log.dir log.dirs metadata.log.dir cordoned.log.dirs",
 		"broker.TestMoveSettings":             "num.replica.alter.log.dirs.threads replica.alter.log.dirs.io.max.bytes.per.second",
 		"broker.TestDiskPercent":              "log.retention.disk.percent",
+		"simulation.TestSlowDisk":             "log.dir.stall.timeout.ms",
 		"broker.TestDirectoryFailureSettings": "log.dir.failure.timeout.ms",
 		"broker.TestMetadataLogSettings": "metadata.log.segment.ms metadata.log.segment.bytes metadata.log.max.snapshot.interval.ms " +
 			"metadata.log.max.record.bytes.between.snapshots",

@@ -34,7 +34,7 @@ func (r Rules) AlterPartition(image *metadata.Image, q *wire.AlterPartitionReque
 				a.ErrorCode = int16(wire.OperationNotAttempted)
 			default:
 				var made []metadata.Record
-				made, a = alterPartition(image, policies, t, model.NodeID(q.BrokerID), &asked.Partitions[j])
+				made, a = r.alterPartition(image, policies, t, model.NodeID(q.BrokerID), &asked.Partitions[j])
 				records = append(records, made...)
 			}
 			a.PartitionIndex = asked.Partitions[j].PartitionIndex
@@ -45,11 +45,11 @@ func (r Rules) AlterPartition(image *metadata.Image, q *wire.AlterPartitionReque
 	return records, answer
 }
 
-func alterPartition(
+func (r Rules) alterPartition(
 	image *metadata.Image, policies func(*metadata.Topic) policy, t *metadata.Topic, from model.NodeID, q *wire.AlterPartitionRequestPartitionData,
 ) (records []metadata.Record, answer wire.AlterPartitionResponsePartitionData) {
 	isr := wanted(q)
-	if refused := refuseISR(image, t, from, q, isr); refused != wire.None {
+	if refused := r.refuseISR(image, t, from, q, isr); refused != wire.None {
 		answer.ErrorCode = int16(refused)
 		return nil, answer
 	}
@@ -85,7 +85,7 @@ func wanted(q *wire.AlterPartitionRequestPartitionData) []wire.AlterPartitionReq
 const anyEpoch = -1
 
 // refuseISR returns why a leader does not get the in-sync set it wants, or None.
-func refuseISR(
+func (r Rules) refuseISR(
 	image *metadata.Image, t *metadata.Topic, from model.NodeID, q *wire.AlterPartitionRequestPartitionData, isr []wire.AlterPartitionRequestBrokerState,
 ) wire.ErrorCode {
 	if t == nil {
@@ -113,6 +113,9 @@ func refuseISR(
 		b := image.Broker(model.NodeID(m.BrokerID))
 		if !serves(b, p) || m.BrokerEpoch != anyEpoch && m.BrokerEpoch != b.Epoch {
 			return wire.IneligibleReplica
+		}
+		if !slices.Contains(p.ISR, b.ID) && r.outranked(image, p, b.ID) {
+			return wire.IneligibleReplica // It may have caught up, but it cannot append the next record.
 		}
 	}
 	return wire.None

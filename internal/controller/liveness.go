@@ -119,7 +119,7 @@ func (l *Liveness) isNeeded(image *metadata.Image, b *metadata.Broker) (needed b
 				continue
 			}
 			needed = needed || slices.ContainsFunc(without(p.Replicas, slices.Concat(p.ISR, p.Adding)), func(n model.NodeID) bool {
-				return serves(image.Broker(n), p)
+				return serves(image.Broker(n), p) && !l.rules.outranked(image, p, n)
 			})
 		}
 		return !needed
@@ -141,7 +141,7 @@ func (l *Liveness) mayStop(image *metadata.Image, b *metadata.Broker, s *session
 	}
 	return !slices.ContainsFunc(image.Brokers(), func(other *metadata.Broker) bool {
 		behind := l.sessions[other.ID] == nil || l.sessions[other.ID].seen < s.led
-		return behind && !other.Fenced && other.ID != b.ID
+		return behind && !other.Fenced && other.ID != b.ID && !l.rules.storage(other.ID).Stalled
 	})
 }
 

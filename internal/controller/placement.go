@@ -114,7 +114,7 @@ func (r Rules) place(image *metadata.Image, ordinal, partitions, copies int) ([]
 			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached because only %d broker(s) are registered or some brokers have all their log directories cordoned.",
 			copies, copies, len(brokers))
 	}
-	p := newPlacer(brokers, ordinal)
+	p := newPlacer(r.preferWritable(brokers, copies), ordinal)
 	out := make([][]model.NodeID, partitions)
 	for i := range out {
 		out[i] = p.next(copies)

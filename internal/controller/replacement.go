@@ -77,7 +77,7 @@ func (r Rules) Replace(image *metadata.Image, gone model.NodeID, now time.Time) 
 		return true
 	})
 	var records []metadata.Record
-	policies, live := r.policies(image), r.open(image)
+	policies, live := r.policies(image), slices.DeleteFunc(r.open(image), r.isUnwritable)
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
 			if !stays(p, gone) || p.Leader == model.NoNode || moving >= maxMoving {

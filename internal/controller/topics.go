@@ -23,6 +23,8 @@ type Rules struct {
 	Place func(model.Partition) model.UUID
 	// Cordoned, if not nil, reports that no directory takes new partitions.
 	Cordoned func() bool
+	// Storage returns the state of a broker's disks; nil means that all are healthy.
+	Storage func(model.NodeID) Storage
 	// Random is where topic ids come from.
 	Random io.Reader
 	// Charge is told how many partitions are about to be made or deleted, once for
@@ -184,15 +186,13 @@ func (r Rules) partitionRecord(image *metadata.Image, topic string, id model.Top
 	p.TopicID, p.PartitionID, p.LeaderEpoch, p.PartitionEpoch = id, index, 0, 0
 	for _, n := range replicas {
 		p.Replicas = append(p.Replicas, int32(n))
-		if isLive(image, n) {
-			p.Isr = append(p.Isr, int32(n))
-		}
 		dir := directoryOf(image.Broker(n))
 		if n == model.NodeID(r.Config.NodeID) {
 			dir = r.Place(model.Partition{Topic: topic, Index: index})
 		}
 		p.Directories = append(p.Directories, dir)
 	}
+	p.Isr = r.initialISR(image, replicas)
 	p.Leader = p.Isr[0]
 	return metadata.Record{Message: p, Version: metadata.PartitionRecordVersion}
 }

@@ -27,6 +27,7 @@ type Dir struct {
 	marks ranked.Mutex[ranked.MarksFile]
 	// apart says that there is no call that syncs all files together.
 	apart atomic.Bool
+	space space
 	// reserve is guarded by its lock, which is held while the file is made or
 	// removed.
 	reserve struct {

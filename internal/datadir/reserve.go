@@ -4,7 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"syscall"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
 // reserveBytes is enough for the metadata records of many thousand deletions, for
@@ -49,7 +50,7 @@ func (d *Dir) HasReserve() bool { return !d.reserve.none.Load() }
 // the reserve.
 func (d *Dir) Spend(f func() error) error {
 	err := f()
-	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+	if !vfs.IsNoSpace(err) {
 		return err
 	}
 	if !d.giveUpReserve() {

@@ -57,6 +57,8 @@ type Node struct {
 	Drained bool `json:"drained,omitempty"`
 	// Maintenance is until when nobody else gets the node's copies, nil if it has none.
 	Maintenance *time.Time `json:"maintenance,omitempty"`
+	// LogDirs is empty if the broker is fenced, or it or the controller does not report directories.
+	LogDirs []LogDir `json:"logDirs,omitempty"`
 }
 
 // Roles are how often a node has each role in chains.
@@ -291,6 +293,7 @@ func (h *Cluster) askQuorum(ctx context.Context, b cluster.Broker) error {
 // Quorum asks who has the metadata log. Who is there for that and not among h.Nodes becomes one of h.Controllers.
 func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorumResponsePartitionData, error) {
 	q := wire.NewDescribeQuorumRequest()
+	q.IncludeLogDirReports = true
 	t := wire.Extend(&q.Topics)
 	t.TopicName = "__cluster_metadata"
 	wire.Extend(&t.Partitions).PartitionIndex = 0
@@ -305,6 +308,7 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 		return nil, err
 	}
 	h.findControllers(r)
+	h.attachLogDirs(r.LogDirReports)
 	return &r.Topics[0].Partitions[0], nil
 }
 
@@ -412,6 +416,7 @@ func (h *Cluster) judge() {
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
 		say(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
 		say(n.Fenced && n.Maintenance != nil, "node %d is away for maintenance", n.ID)
+		h.Problems = append(h.Problems, n.logDirProblems()...)
 	}
 	able := len(h.Controllers) // To vote. Brokers beside controllers do not, as a rule.
 	if able == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/producers"
 	"github.com/barnabas-log/barnabas/internal/replication"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -192,7 +193,8 @@ func (p *Partition) grewLocked(end model.Offset, bytes, records int64, now time.
 // partition.
 func (p *Partition) appendFailedLocked(err error, w *woken) error {
 	switch {
-	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
+	case vfs.IsNoSpace(err):
+		p.Home().NoSpace()
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	case errors.Is(err, commitlog.ErrNotNext):
 		return err

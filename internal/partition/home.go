@@ -11,7 +11,7 @@ import (
 var ErrMoved = errors.New("partition: moved to another data directory")
 
 // Home keeps the data directory that partitions lie in. It hears what they need,
-// from many goroutines at once; all calls but Full come without a partition's
+// from many goroutines at once; all calls but Full and NoSpace come without a partition's
 // lock, and none may wait but Space.
 type Home interface {
 	// Dirty is told, once until the next BeginSyncOf, that there is something to
@@ -22,6 +22,8 @@ type Home interface {
 	// Full is asked before each append, under the partition's lock: records are
 	// refused while it says so, because the space left is for other things.
 	Full() bool
+	// NoSpace is told, under the partition's lock, that an append failed for lack of space.
+	NoSpace()
 	// Space is told before each append how many bytes come, the settings of the topic, and
 	// whether somebody waits for them: nobody does for those of a copy that catches up. It
 	// may take a moment to make space.
@@ -46,6 +48,9 @@ func (NoHome) Grown(*Partition) {}
 
 // Full implements [Home].
 func (NoHome) Full() bool { return false }
+
+// NoSpace implements [Home].
+func (NoHome) NoSpace() {}
 
 // Space implements [Home].
 func (NoHome) Space(*config.Topic, int, bool) {}

@@ -148,7 +148,7 @@ func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, resp
 	}
 	switch do, at := q.raft.Answered(now, r, a.Answer); do {
 	case raft.Append:
-		if err := q.copy(a.records); errors.Is(err, errForeign) || errors.Is(err, syscall.ENOSPC) {
+		if err := q.copy(a.records); errors.Is(err, errForeign) || vfs.IsNoSpace(err) {
 			q.opts.Log.Error("metadata log not copied", "node", r.To.ID, "err", err)
 			q.raft.Failed(now, r)
 			return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/partition"
 	"github.com/barnabas-log/barnabas/internal/ranked"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -323,7 +324,7 @@ func isShortage(err error) bool {
 			return true
 		}
 	}
-	return full(err)
+	return vfs.IsNoSpace(err)
 }
 
 // cleanMargin is what compaction leaves free, as others need space, too.

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/barnabas-log/barnabas/internal/commitlog"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/datadir"
 	"github.com/barnabas-log/barnabas/internal/partition"
 	"github.com/barnabas-log/barnabas/internal/ranked"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -169,7 +169,7 @@ func (d *disk) tell(p model.Partition) func(commitlog.Event) {
 func (d *disk) failUnlessShort(what string, err error) {
 	switch {
 	case err == nil:
-	case full(err):
+	case vfs.IsNoSpace(err):
 		d.owner.opts.Log.Error("disk full", "dir", d.dir.Path(), "doing", what, "err", err)
 	case isShortage(err):
 		d.owner.opts.Log.Error("out of descriptors or memory", "dir", d.dir.Path(), "doing", what, "err", err)
@@ -177,8 +177,6 @@ func (d *disk) failUnlessShort(what string, err error) {
 		d.fail(err)
 	}
 }
-
-func full(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // retire closes a partition of a deleted topic and renames its directory; it is
 // removed after file.delete.delay.ms.

@@ -19,6 +19,9 @@ func (d *disk) Grown(p *partition.Partition) {
 // Full implements [partition.Home].
 func (d *disk) Full() bool { return d.dir.Full() }
 
+// NoSpace implements [partition.Home].
+func (d *disk) NoSpace() { d.dir.NoteNoSpace() }
+
 // Space implements [partition.Home].
 func (d *disk) Space(cfg *config.Topic, bytes int, awaited bool) {
 	if awaited {

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/datadir"
 	"github.com/barnabas-log/barnabas/internal/partition"
 	"github.com/barnabas-log/barnabas/internal/ranked"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -154,7 +155,7 @@ func (r *Replicas) beginMove(p model.Partition, x *replica, to *disk) error {
 	}
 	if err != nil {
 		to.judge(err)
-		if full(err) {
+		if vfs.IsNoSpace(err) {
 			return fmt.Errorf("%w: %w", ErrDiskFull, err)
 		}
 		return fmt.Errorf("%w: %w", partition.ErrOffline, err)
@@ -366,7 +367,7 @@ func (r *Replicas) copyAll(ctx context.Context, m *move, x *replica, f *partitio
 		m.size.Store(f.Size())
 		m.end.Store(int64(f.End()))
 		switch {
-		case full(err):
+		case vfs.IsNoSpace(err):
 			pause(ctx, moveRetry)
 			continue
 		case err != nil:

@@ -17,17 +17,25 @@ const maxPreferred = 10_000
 // for, or the one with the fewest partitions, those that are decided and not
 // made yet among them. The zero UUID if there is none that takes any.
 func (r *Replicas) Place(p model.Partition) model.UUID {
+	if d := r.chooseDisk(p); d != nil {
+		return d.id()
+	}
+	return model.UUID{}
+}
+
+// chooseDisk is Place by disk, or nil. The choice counts at once: all partitions of a topic are
+// assigned before the first one is created, and would otherwise all see the same emptiest disk.
+func (r *Replicas) chooseDisk(p model.Partition) *disk {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.mu.preferred[p]
 	if d == nil || d.hasFailed() != nil {
 		d = r.emptiestLocked()
 	}
-	if d == nil {
-		return model.UUID{}
+	if d != nil {
+		r.planLocked(p, d)
 	}
-	r.planLocked(p, d)
-	return d.id()
+	return d
 }
 
 // plan is where a partition goes that is decided, or was about to be.
@@ -68,14 +76,21 @@ func (r *Replicas) emptiest() *disk {
 	return r.emptiestLocked()
 }
 
-// emptiestLocked is nil if every disk has failed or is cordoned.
+// emptiestLocked is nil if every disk has failed or is cordoned. A full disk is the last resort.
 func (r *Replicas) emptiestLocked() *disk {
 	var best *disk
 	for _, d := range r.disks {
 		if d.hasFailed() != nil || d.cordoned(r.config.Load()) {
 			continue
 		}
-		if best == nil || d.placed.Load()+d.planned < best.placed.Load()+best.planned {
+		switch {
+		case best == nil:
+			best = d
+		case d.dir.OutOfSpace() != best.dir.OutOfSpace():
+			if best.dir.OutOfSpace() {
+				best = d
+			}
+		case d.placed.Load()+d.planned < best.placed.Load()+best.planned:
 			best = d
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/partition"
 	"github.com/barnabas-log/barnabas/internal/ranked"
 	"github.com/barnabas-log/barnabas/internal/replication"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -214,7 +215,7 @@ func (r *Replicas) ours(image *metadata.Image) map[model.Partition]*metadata.Top
 // stopped; one that had been made is offline, unless others have what it had.
 func (r *Replicas) makeMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
 	decided := t.Partitions[p.Index]
-	d := r.homeOf(decided)
+	d := r.homeOf(p, decided)
 	if d == nil || d.hasFailed() != nil || d.wasMade(decided.Created) && !r.mayBeginAnew(decided) {
 		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
 		r.put(p, &replica{id: t.ID, err: ErrMissing})
@@ -234,15 +235,15 @@ func (r *Replicas) mayBeginAnew(p *metadata.Partition) bool {
 
 // homeOf is the disk on which to make our replica of a partition: the one that the
 // image says, nil if that is not here. Where it says none, and where the one that was
-// here was replaced and has nothing to give, it is the emptiest.
-func (r *Replicas) homeOf(p *metadata.Partition) *disk {
+// here was replaced and has nothing to give, chooseDisk decides.
+func (r *Replicas) homeOf(name model.Partition, p *metadata.Partition) *disk {
 	switch id := r.believed(p); {
 	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayBeginAnew(p)):
 		return r.diskByID(id)
 	case len(r.opts.Unusable) > 0:
 		return nil
 	}
-	return r.emptiest()
+	return r.chooseDisk(name)
 }
 
 // entry is this node's replica, nil if there is none. One that a start has left for later
@@ -380,7 +381,7 @@ func (r *Replicas) topic(from, to *metadata.Topic, image *metadata.Image) (add [
 		case !slices.Contains(p.Replicas, r.opts.Self):
 			r.leave(name, to.ID)
 		case x == nil || errors.Is(x.err, ErrMissing) && r.mayBeginAnew(p):
-			if d := r.homeOf(p); d != nil {
+			if d := r.homeOf(name, p); d != nil {
 				add = append(add, made{d, name, to.ID})
 			} else {
 				r.put(name, &replica{id: to.ID, err: ErrMissing})
@@ -466,7 +467,7 @@ func (d *disk) isMade(p model.Partition) {
 func (r *Replicas) failed(d *disk, p model.Partition, id model.TopicID, err error) {
 	r.opts.Log.Error("partition offline", "topic", p.Topic, "partition", p.Index, "err", err)
 	why := partition.ErrOffline
-	if full(err) {
+	if vfs.IsNoSpace(err) {
 		why = ErrDiskFull
 	}
 	r.put(p, &replica{id: id, disk: d, err: fmt.Errorf("%w: %w", why, err)})

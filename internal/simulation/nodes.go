@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/broker"
@@ -27,6 +28,8 @@ type node struct {
 	options []string
 	names   discovery.Resolver // Nil is the system's.
 	ahead   time.Duration      // What its clock is ahead by, from the next start on.
+	// fault, if set, sees each disk operation first, and may delay or fail it.
+	fault atomic.Pointer[func(vfs.Op) error]
 	// ghosts are lives that ended by force, and go on into nowhere for a while.
 	ghosts sync.WaitGroup
 }
@@ -64,15 +67,18 @@ func (n *node) start(seed uint64) {
 			if op.Durable() {
 				l.count(disk)
 			}
+			if fault := n.fault.Load(); fault != nil {
+				return (*fault)(op)
+			}
 			return nil
 		}))
 	}()
 }
 
 func (n *node) boot(l *life, fs vfs.FS) (*broker.Broker, error) {
-	flags := map[string]string{"log.dirs": "/data", "http.listen": ""}
+	flags := map[string]string{"http.listen": ""}
 	options := []string{
-		"listeners=PLAINTEXT://" + n.address(), "advertised.listeners=PLAINTEXT://" + n.address(),
+		"log.dirs=/data", "listeners=PLAINTEXT://" + n.address(), "advertised.listeners=PLAINTEXT://" + n.address(),
 		"log.segment.bytes=1048576", "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
 	}
 	if n.join != "" {

@@ -133,6 +133,7 @@ func mayPass(err error) bool {
 		wire.NotLeaderOrFollower, wire.LeaderNotAvailable, wire.NotEnoughReplicas, wire.NotEnoughReplicasAfterAppend, wire.RequestTimedOut,
 		wire.UnknownTopicOrPartition, wire.UnknownTopicID, wire.NotController, wire.CoordinatorNotAvailable, wire.CoordinatorLoadInProgress,
 		wire.FencedLeaderEpoch, wire.UnknownLeaderEpoch, wire.InvalidReplicationFactor, wire.BrokerNotAvailable, wire.OffsetNotAvailable, wire.OffsetOutOfRange, wire.NotCoordinator,
+		wire.KafkaStorageError,
 	}, e)
 }
 

@@ -20,6 +20,9 @@ func (c *calls) end()   { c.ended.Add(1) }
 // Watch counts the calls to a file system.
 func Watch(fs FS) *Watched { return &Watched{fs: fs} }
 
+// Unwatched returns the file system below, whose calls are not counted.
+func (w *Watched) Unwatched() FS { return w.fs }
+
 // Calls is how many calls have ended so far, and how many are under way.
 func (w *Watched) Calls() (ended, underWay uint64) {
 	ended = w.calls.ended.Load() // First, or more may have ended than begun.

@@ -1,0 +1,106 @@
+package datadir
+
+import (
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// probeFile exists only while a Probe tests whether space can be allocated.
+const probeFile = "barnabas-probe"
+
+// recoveryRounds is how many consecutive rounds must find free space before a full directory
+// counts as writable again. It bounds how often a nearly full disk can leave and join the ISR.
+const recoveryRounds = 3
+
+// space tracks whether records can be written to a directory.
+type space struct {
+	rejected  atomic.Bool // An append has failed for lack of space since the last round.
+	exhausted atomic.Bool
+}
+
+// NoteNoSpace records that an append failed for lack of space. Free space alone does not show
+// this: a quota may be exhausted, or the batch may be larger than what is left.
+func (d *Dir) NoteNoSpace() { d.space.rejected.Store(true) }
+
+// OutOfSpace reports whether the last Probe round found the directory full. It does no I/O.
+func (d *Dir) OutOfSpace() bool { return d.space.exhausted.Load() }
+
+// Probe checks a directory with operations so small that even a heavily loaded disk completes
+// each of them quickly. It ignores I/O errors, which the writers of real data detect. It is used
+// by one goroutine.
+type Probe struct {
+	dir      *Dir
+	fs       vfs.FS
+	progress atomic.Uint64
+	clear    int // Consecutive rounds that found free space.
+}
+
+// NewProbe returns a probe that reaches the directory through fs.
+func (d *Dir) NewProbe(fs vfs.FS) *Probe { return &Probe{dir: d, fs: fs} }
+
+// Progress counts the completed steps of all rounds. Any goroutine may call it.
+func (p *Probe) Progress() uint64 { return p.progress.Load() }
+
+// Round probes the directory once and blocks for as long as the disk does. Without write it
+// changes nothing on disk, so that an idle disk stays idle.
+func (p *Probe) Round(write bool) {
+	// Removing a file blocks on a frozen file system, even if the file does not exist.
+	_ = p.fs.Remove(p.path(probeFile))
+	p.progress.Add(1)
+	low := p.checkSpace()
+	p.progress.Add(1)
+	if write {
+		p.writeThrough(low)
+		p.progress.Add(1)
+	}
+}
+
+func (p *Probe) path(name string) string { return filepath.Join(p.dir.path, name) }
+
+// checkSpace updates OutOfSpace and reports whether free space is low.
+func (p *Probe) checkSpace() (low bool) {
+	s := &p.dir.space
+	u, err := p.fs.DiskUsage(p.dir.path)
+	known := err == nil
+	switch {
+	case s.rejected.Swap(false) || p.dir.Full() || known && u.Free < leastFree:
+		p.clear = 0
+		s.exhausted.Store(true)
+	case !s.exhausted.Load():
+	case known && u.Free < min(2*reserveBytes, u.Total/10) || !p.canAllocate():
+		p.clear = 0
+	default:
+		p.clear++
+		s.exhausted.Store(p.clear < recoveryRounds)
+	}
+	return s.exhausted.Load() || known && u.Free < 2*reserveBytes
+}
+
+// canAllocate reports whether a batch of the default maximum size would fit within any quota.
+func (p *Probe) canAllocate() bool {
+	f, err := p.fs.Create(p.path(probeFile))
+	if err == nil {
+		err = f.Allocate(leastFree)
+		f.Close()
+		_ = p.fs.Remove(p.path(probeFile)) // The next round tries again.
+	}
+	return !vfs.IsNoSpace(err)
+}
+
+// writeThrough makes the device write one block. It overwrites the reserve, because that needs
+// no allocation and so does not wait for the file system's journal. When space is low it leaves
+// the reserve alone: an open descriptor would keep Spend from freeing it.
+func (p *Probe) writeThrough(low bool) {
+	if !low {
+		if f, err := p.fs.OpenWrite(p.path(ReserveFile)); err == nil {
+			defer f.Close()
+			_, _ = f.WriteAt([]byte{0}, 0)
+			p.progress.Add(1)
+			_ = f.Sync()
+			return
+		}
+	}
+	_ = p.fs.SyncDir(p.dir.path)
+}

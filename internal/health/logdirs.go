@@ -1,0 +1,55 @@
+package health
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// LogDir is the state of one log directory of a broker.
+//
+// A broker sends the JSON of all its directories with each heartbeat. The active controller keeps
+// the latest report without parsing it and returns it in DescribeQuorum. A new field therefore
+// needs no protocol change, and a broker whose disk hangs does not have to be asked.
+type LogDir struct {
+	Path  string   `json:"path"`
+	State DirState `json:"state"`
+}
+
+// DirState says whether a log directory can be written.
+type DirState string
+
+// The states of a log directory.
+const (
+	DirOnline  DirState = "online"
+	DirFull    DirState = "full"    // It has no space for records.
+	DirStalled DirState = "stalled" // Its disk does not complete writes.
+	DirOffline DirState = "offline" // It has failed, or could not be opened.
+)
+
+// EncodeLogDirs returns the report that a broker sends with its heartbeats.
+func EncodeLogDirs(dirs []LogDir) []byte {
+	report, _ := json.Marshal(dirs) // Strings and numbers always encode.
+	return report
+}
+
+// attachLogDirs gives each broker its directories. The last report of a fenced broker is outdated.
+func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirReport) {
+	for _, r := range reports {
+		var dirs []LogDir
+		if n := h.Node(r.NodeID); !n.Fenced && json.Unmarshal(r.Report, &dirs) == nil {
+			n.LogDirs = dirs
+		}
+	}
+}
+
+// logDirProblems describes the directories of a broker that need attention.
+func (n *Node) logDirProblems() (problems []string) {
+	for _, d := range n.LogDirs {
+		if d.State != DirOnline {
+			problems = append(problems, fmt.Sprintf("log directory %s of node %d is %s", d.Path, n.ID, d.State))
+		}
+	}
+	return problems
+}
