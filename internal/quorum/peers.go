@@ -85,6 +85,9 @@ func (q *Quorum) report() {
 			q.opts.Log.Info("the metadata log has a leader", "leader", v.leader, "epoch", v.epoch)
 		}
 	}
+	if old != nil && old.epoch != v.epoch && q.raft.OutOfEpochs() {
+		q.opts.Log.Error("the metadata quorum has reached its last epoch, and no further controller can be elected", "epoch", v.epoch, "action", exhaustedAdvice)
+	}
 	isNew := old == nil || old.leader != v.leader || old.at != v.at
 	if v.reign = make(chan struct{}); !isNew {
 		v.reign = old.reign

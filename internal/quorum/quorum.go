@@ -251,6 +251,9 @@ func (q *Quorum) startMachine(s snapshot) error {
 	if err != nil {
 		return err
 	}
+	if state, err = q.usableState(state, s); err != nil {
+		return err
+	}
 	voters := s.voters
 	if q.static = alone && voters == nil; q.static {
 		voters = []raft.Voter{{Replica: q.me}}

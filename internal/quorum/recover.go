@@ -37,7 +37,8 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 		return nil, err
 	}
 	left := slices.DeleteFunc(slices.Clone(voters), func(v raft.Voter) bool { return slices.Contains(lost, v.ID) })
-	if len(left) > len(voters)/2 || len(voters) == 0 {
+	epoch, startsOver := recoveredEpoch(q.epoch)
+	if len(left) > len(voters)/2 && !startsOver || len(voters) == 0 {
 		return nil, ErrMajority
 	}
 	me := raft.Voter{Replica: q.me}
@@ -50,7 +51,7 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 	if err != nil {
 		return nil, err
 	}
-	q.acted = step{image: image, epoch: q.epoch + ahead, time: now.UnixMilli(), voters: []raft.Voter{me}}
+	q.acted = step{image: image, epoch: epoch, time: now.UnixMilli(), voters: []raft.Voter{me}}
 	nobody := int32(model.NoNode)
 	if err := q.writeState(dynamic{nobody, int32(q.acted.epoch), nobody, model.UUID{}.String(), 1}); err != nil {
 		return nil, err
@@ -160,7 +161,7 @@ func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
 // Forget empties the metadata log of a data directory whose node is stopped: it copies the
 // one of the cluster that it joins.
 func Forget(dir *datadir.Dir) error {
-	q := &Quorum{opts: Options{Dir: dir}, fs: dir.FS(), dir: dir.LogPath(datadir.MetadataLog)}
+	q := &Quorum{opts: Options{Dir: dir, Log: slog.New(slog.DiscardHandler)}, fs: dir.FS(), dir: dir.LogPath(datadir.MetadataLog)}
 	if err := q.fs.RemoveAll(q.dir); err != nil {
 		return err
 	}

@@ -214,6 +214,9 @@ func (m *Machine) continued(now time.Time, r Request, a Answer) (Do, Position) {
 
 // hear takes note of an epoch and its leader, and reports whether that was news.
 func (m *Machine) hear(now time.Time, epoch model.Epoch, leader model.NodeID) bool {
+	if epoch == LastEpoch && m.hard.Epoch < LastEpoch {
+		return false
+	}
 	news := epoch > m.hard.Epoch
 	if leader == m.opts.Self.ID {
 		leader = model.NoNode // It led, before it was restarted or resigned.

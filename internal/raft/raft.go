@@ -316,6 +316,10 @@ func (m *Machine) turn() time.Duration {
 // campaign asks whether others would vote, and then, in an epoch of its own, that
 // they do.
 func (m *Machine) campaign(now time.Time, role Role) {
+	if m.OutOfEpochs() {
+		m.giveUp(now)
+		return
+	}
 	epoch, leader := m.hard.Epoch, m.hard.Leader
 	if role == Candidate {
 		epoch, leader = epoch+1, model.NoNode

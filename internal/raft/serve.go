@@ -17,6 +17,9 @@ func (m *Machine) Serve(now time.Time, r Request) Answer {
 	if r.Epoch < m.hard.Epoch {
 		return m.answer(wire.FencedLeaderEpoch)
 	}
+	if !m.acceptsEpoch(r.Epoch) {
+		return m.answer(wire.InvalidRequest)
+	}
 	if r.Epoch > m.hard.Epoch {
 		m.unattach(now, r.Epoch)
 	}

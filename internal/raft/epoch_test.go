@@ -1,0 +1,59 @@
+package raft
+
+import (
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func machineAt(epoch model.Epoch, voters int) *Machine {
+	var all []Voter
+	for i := range voters {
+		all = append(all, Voter{Replica: Replica{ID: model.NodeID(i + 1)}})
+	}
+	o := Options{Self: all[0].Replica, Random: rand.New(rand.NewPCG(1, 1)), ElectionTimeout: time.Second, FetchTimeout: time.Second}
+	return New(o, Hard{Epoch: epoch, Voted: Nobody()}, Position{}, all, time.Unix(0, 0))
+}
+
+func TestRequestsCannotExhaustEpochs(t *testing.T) {
+	for _, c := range []struct {
+		own, requested model.Epoch
+		accepted       bool
+	}{
+		{5, 1_000_005, true},
+		{5, math.MaxInt32, false},
+		{5, math.MaxInt32 - 1, false},
+		{1 << 30, 1<<30 + 1, true},
+		{1 << 30, 1<<30 + 2, false},
+		{math.MaxInt32 - 1, math.MaxInt32, false},
+	} {
+		for _, kind := range []Kind{PreVote, Vote, BeginEpoch, EndEpoch} {
+			m := machineAt(c.own, 3)
+			a := m.Serve(time.Unix(0, 0), Request{Kind: kind, From: Replica{ID: 2}, To: Replica{ID: 1}, Epoch: c.requested})
+			if adopted := m.Hard().Epoch == c.requested; adopted != c.accepted || (a.Error == wire.None) != c.accepted {
+				t.Errorf("request %d with epoch %d at epoch %d: %v, now at epoch %d", kind, c.requested, c.own, a.Error, m.Hard().Epoch)
+			}
+		}
+	}
+}
+
+// A node of an earlier release may still report the last epoch.
+func TestResponsesCannotExhaustEpochs(t *testing.T) {
+	m := machineAt(5, 3)
+	m.Answered(time.Unix(0, 0), Request{Kind: PreVote, Epoch: 5}, Answer{Error: wire.FencedLeaderEpoch, Epoch: math.MaxInt32, Leader: model.NoNode})
+	if got := m.Hard().Epoch; got != 5 {
+		t.Errorf("epoch %d, want 5", got)
+	}
+}
+
+func TestElectionsDoNotOverflow(t *testing.T) {
+	m := machineAt(math.MaxInt32, 1)
+	m.Tick(time.Unix(60, 0))
+	if got := m.Hard().Epoch; got != math.MaxInt32 || m.Role() == Leader {
+		t.Errorf("epoch %d, role %d", got, m.Role())
+	}
+}
