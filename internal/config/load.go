@@ -329,6 +329,7 @@ func readFile(s Sources, warnings *[]string) (layer, error) {
 	switch strings.ToLower(filepath.Ext(s.File)) {
 	case ".yaml", ".yml":
 		if l.values, err = parseYAML(data); err == nil {
+			warnIfExposed(s, l.values, warnings)
 			return l, errors.Join(checkAllKnown(s.File, l.values), l.plain())
 		}
 	default:
@@ -337,6 +338,7 @@ func readFile(s Sources, warnings *[]string) (layer, error) {
 	if err != nil {
 		return l, fmt.Errorf("%w: %s: %w", ErrSource, s.File, err)
 	}
+	warnIfExposed(s, l.values, warnings)
 	if unknown := slices.DeleteFunc(sortedKeys(l.values), known); len(unknown) > 0 {
 		for i, name := range unknown {
 			unknown[i] += didYouMean(name)

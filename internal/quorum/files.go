@@ -38,6 +38,10 @@ func (q *Quorum) prepareDir() error {
 	if err != nil {
 		return err
 	}
+	// The log holds credentials, and earlier releases and Kafka create it world-readable.
+	if err := vfs.RestrictDir(q.fs, q.dir); err != nil {
+		q.opts.Log.Warn("cannot remove other users' access to the metadata log, which holds credentials", "dir", q.dir, "err", err)
+	}
 	// An earlier start may have been killed before it synced the name.
 	return q.fs.SyncDir(q.opts.Dir.Path())
 }

@@ -188,10 +188,16 @@ const temporary = ".tmp"
 // Secret ends the names of files that only their owner may read, from when they are made.
 const Secret = ".key"
 
+// RestrictedDir is the name of the directory whose files other users may not read, from when they are created.
+const RestrictedDir = "__cluster_metadata-0"
+
 // modeOf is who may do what to a new file.
 func modeOf(name string) fs.FileMode {
 	if strings.HasSuffix(strings.TrimSuffix(name, temporary), Secret) {
 		return 0o600
+	}
+	if filepath.Base(filepath.Dir(name)) == RestrictedDir {
+		return 0o640
 	}
 	return 0o644
 }

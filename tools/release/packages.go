@@ -34,7 +34,7 @@ func (r *release) packages(t target, program file) error {
 		contents = append(contents, &files.Content{Source: from, Destination: to, Type: kind, FileInfo: &files.ContentFileInfo{Mode: os.FileMode(f.mode), MTime: r.time}})
 	}
 	add(program, "/usr/bin/barnabas", "")
-	add(file{"", 0o644, settings}, "/etc/barnabas/server.properties", files.TypeConfigNoReplace)
+	add(file{"", 0o640, settings}, "/etc/barnabas/server.properties", files.TypeConfigNoReplace)
 	places := map[string]string{
 		"LICENSE": "/usr/share/doc/barnabas/copyright", "NOTICE": "/usr/share/doc/barnabas/NOTICE", "README.md": "/usr/share/doc/barnabas/README.md",
 		"barnabas.service": "/usr/lib/systemd/system/barnabas.service", "barnabas.1": "/usr/share/man/man1/barnabas.1",

@@ -1,0 +1,46 @@
+//go:build unix
+
+package broker
+
+import (
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// The metadata log holds SCRAM credentials and passwords. The second start finds the modes of an earlier release.
+func TestMetadataLogIsNotWorldReadable(t *testing.T) {
+	dir := t.TempDir()
+	cfg, _, err := config.Load(config.Sources{Listen: "127.0.0.1:0", Flags: map[string]string{"log.dirs": dir, "http.listen": ""}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, start := range []string{"first", "second"} {
+		b, err := Start(Options{Config: cfg, FS: vfs.OS{}, Log: slog.New(slog.DiscardHandler), Now: time.Now})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := b.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		err = filepath.Walk(filepath.Join(dir, datadir.MetadataLog), func(path string, info fs.FileInfo, err error) error {
+			if err != nil {
+				return err
+			}
+			if info.Mode()&0o007 != 0 {
+				t.Errorf("after the %s start, %s has mode %v", start, info.Name(), info.Mode())
+			}
+			return os.Chmod(path, info.Mode()|0o004)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
