@@ -28,7 +28,9 @@ It is refused where copies have nowhere to go. With --force such partitions go o
 only copy are lost. A removed node that starts again on its old directory is a member again, with none of its copies,
 unless a new node has its id by then.`,
 		Example: "  barnabas cluster drain 3\n  barnabas cluster remove 3",
-	}, func(cmd *cobra.Command, id model.NodeID) error { return f.removeNode(cmd, &drain{Node: id, fewer: force, yes: yes}) })
+	}, func(cmd *cobra.Command, id model.NodeID) error {
+		return f.removeNode(cmd, &drain{Node: id, fewer: force, yes: yes})
+	})
 	cmd.Flags().BoolVar(&force, "force", false, "also if partitions have fewer copies then, or none")
 	addYesFlag(cmd, &yes)
 	return cmd
