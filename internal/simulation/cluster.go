@@ -75,7 +75,10 @@ func (w *writer) work(done <-chan struct{}) error {
 		i := w.rng.IntN(len(w.parts))
 		err := w.produce(i)
 		if owed := w.parts[i].owed; err == nil && owed > 0 && w.rng.IntN(3) == 0 {
-			err = w.read(i, w.rng.IntN(owed))
+			err = w.read(i, max(w.parts[i].start, w.rng.IntN(owed)))
+		}
+		if err == nil && w.trims && w.rng.IntN(8) == 0 {
+			err = w.trim(i, max(0, w.parts[i].owed-1-w.rng.IntN(8)))
 		}
 		if err == nil && w.rng.IntN(4) == 0 {
 			err = w.commit(i)
@@ -176,7 +179,7 @@ func (c *Cluster) Finish() error {
 func (w *writer) readAll(index int) error {
 	s := &w.parts[index]
 	owed := s.owed
-	for s.owed = 0; s.owed < owed; {
+	for s.owed = s.start; s.owed < owed; {
 		before := s.owed
 		if err := w.read(index, before); err != nil {
 			return err
@@ -215,6 +218,7 @@ func (c *Cluster) compare() error {
 			return err
 		}
 		for name, log := range logs {
+			log = c.withoutDeleted(name, log)
 			if one, ok := first[name]; ok && one.log != log {
 				return fmt.Errorf("%s differs: %d bytes at %s, %d at %s", name, len(one.log), one.at, len(log), n.name)
 			}

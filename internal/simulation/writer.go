@@ -27,6 +27,7 @@ type writer struct {
 	id    model.TopicID
 	pid   int64
 	parts []stream
+	trims bool // Whether its work includes DeleteRecords.
 	// others are further topics, and whether they are there.
 	others    map[string]bool
 	removable []string // Those of them that nobody else may make again.
@@ -37,6 +38,9 @@ type writer struct {
 type stream struct {
 	sent []string
 	owed int // So many of them are acknowledged, or were read.
+	// start is the highest offset before which the writer has asked to delete records, and deleted
+	// the highest before which they must never be served again.
+	start, deleted int
 	// committed is the offset that the writer's group was told last.
 	committed int
 	epoch     int32 // Of the newest leader that was heard of.
@@ -262,6 +266,9 @@ func (w *writer) read(index, from int) error {
 	s := &w.parts[index]
 	err := w.retry(func() error {
 		r, err := w.poll(index, from, readUncommitted)
+		if err == nil {
+			err = s.checkStart(r.LogStartOffset)
+		}
 		if err != nil {
 			return err
 		}

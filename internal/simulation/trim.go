@@ -1,0 +1,73 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// trim deletes the records of a partition before an offset, and returns when that is acknowledged.
+func (w *writer) trim(index, to int) error {
+	s := &w.parts[index]
+	s.start = max(s.start, to)
+	err := w.retry(func() error {
+		at, err := w.leader(index)
+		if err != nil {
+			return err
+		}
+		q := wire.NewDeleteRecordsRequest()
+		q.TimeoutMs = 3000
+		t := wire.Extend(&q.Topics)
+		t.Name = w.topic
+		p := wire.Extend(&t.Partitions)
+		p.PartitionIndex, p.Offset = int32(index), int64(to)
+		answer, err := w.ask(at, q)
+		if err != nil {
+			return err
+		}
+		if err := errorOf(answer.(*wire.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode); err != nil {
+			return err
+		}
+		// Below min.insync.replicas, a replica that is down can be elected without the new start.
+		if m, err := w.describe(at); err == nil && slices.ContainsFunc(m.Topics[0].Partitions, func(p wire.MetadataResponsePartition) bool {
+			return p.PartitionIndex == int32(index) && p.LeaderEpoch == s.epoch && len(p.IsrNodes) > 1
+		}) {
+			s.deleted = max(s.deleted, to)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("delete records of %s-%d before %d: %w", w.topic, index, to, err)
+	}
+	return nil
+}
+
+// checkStart fails if a leader's log start offset exposes records whose deletion was acknowledged.
+func (s *stream) checkStart(start int64) error {
+	if start < int64(s.deleted) {
+		return wrong{fmt.Errorf("the log starts at %d, although the records before %d were deleted", start, s.deleted)}
+	}
+	return nil
+}
+
+// withoutDeleted drops the leading batches of a replica's log that a writer has deleted: replicas
+// remove those at different times.
+func (c *Cluster) withoutDeleted(name, log string) string {
+	for _, w := range c.writers {
+		for i, s := range w.parts {
+			if s.start == 0 || name != fmt.Sprintf("%s-%d", w.topic, i) {
+				continue
+			}
+			for rest := []byte(log); ; {
+				b, tail, err := record.Next(rest)
+				if err != nil || int(b.End()) > s.start {
+					return string(rest)
+				}
+				rest = tail
+			}
+		}
+	}
+	return log
+}
