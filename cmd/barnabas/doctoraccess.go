@@ -34,6 +34,9 @@ func (d *doctor) checkAccess(check string, settings map[string]string, secured b
 		d.note(check, "ask as a user who may describe-configs of the cluster", "it does not tell its settings: what is open is not known")
 		return
 	}
+	for _, plugin := range config.AccessPlugins(settings) {
+		d.change(check, "configure access with built-in settings and remove this one: docs/operating/access.md", "%s is not enforced: Barnabas cannot load Java classes", plugin)
+	}
 	for _, listener := range commaParts(settings["listeners"]) {
 		name, address, _ := strings.Cut(listener, "://")
 		switch {

@@ -36,6 +36,7 @@ func TestWhatIsOpen(t *testing.T) {
 	}
 	const rules, keys = "authorizer.class.name=" + config.StandardAuthorizer, "ssl.keystore.location=broker.pem"
 	f("")
+	f("principal.builder.class=com.example.Builder is not enforced.*", "principal.builder.class=com.example.Builder")
 	f("whoever reaches PLAINTEXT://:9092 may read and change everything\n.* records can be read on the way", "listeners=SSL://127.0.0.1:9093,PLAINTEXT://:9092", keys)
 	f("whoever .* everything", "listeners=SSL://:9093", keys, "ssl.client.auth=requested")
 	f("whoever .* everything", "listeners=SSL://:9093", keys, rules, "super.users=User:admin;User:ANONYMOUS")

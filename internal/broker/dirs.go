@@ -32,6 +32,9 @@ func (b *Broker) openDirs(ctx context.Context) error {
 	if err := b.checkMetadata(at); err != nil {
 		return err
 	}
+	if err := b.checkAccessPlugins(at); err != nil {
+		return err
+	}
 	if err := b.checkWiped(at); err != nil {
 		return err
 	}
