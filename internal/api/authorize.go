@@ -14,6 +14,9 @@ func (a *API) judge() *acl.Judge {
 	if x == nil {
 		return nil
 	}
+	if a.awaitsACLs() {
+		return &acl.Judge{Super: x.Super}
+	}
 	rules := a.opts.Metadata.Image().ACLs()
 	j := a.judged.Load()
 	if j == nil || j.Rules != rules {
@@ -21,6 +24,12 @@ func (a *API) judge() *acl.Judge {
 		a.judged.Store(j)
 	}
 	return j
+}
+
+// awaitsACLs reports whether there is an authorizer whose ACLs are not loaded yet. As in Kafka, only super users are
+// authorized until then.
+func (a *API) awaitsACLs() bool {
+	return a.opts.Config.Authorizer != nil && a.opts.Cluster != nil && !a.opts.Cluster.MetadataLoaded()
 }
 
 // Whoever gives something of a resource away, or changes it, asks one of these first.
@@ -31,6 +40,9 @@ func (s *session) may(c *call, o acl.Operation, t acl.ResourceType, name string)
 		return true
 	}
 	v := s.decide(c, o, t, name)
+	if o == acl.ClusterAction {
+		v.Allowed = s.actsForCluster(c)
+	}
 	s.audit(c, o, t, name, v)
 	return v.Allowed
 }
@@ -85,7 +97,12 @@ func (s *session) mayWriteSomewhere(c *call) bool {
 
 // actsForCluster reports whether a node asks, or somebody who may act as one.
 func (s *session) actsForCluster(c *call) bool {
-	return c.envelope == nil && s.isPeer() || s.decide(c, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+	j := s.judge()
+	if j == nil || c.envelope == nil && s.isPeer() {
+		return true
+	}
+	granted := acl.Judge{Rules: j.Rules, Super: j.Super} // allow.everyone.if.no.acl.found makes no client a node.
+	return granted.Decide(c.who(), acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 }
 
 // rights are the operations that who makes a call may do, a bit for each.
@@ -106,11 +123,11 @@ func (s *session) clusterRights(c *call) int32 {
 	return s.rights(c, acl.Cluster, acl.ClusterName)
 }
 
-// decide is what all of them come to. Without an authorizer everybody may do everything, and nodes
-// may always: they carry out what clients were allowed.
+// decide is what all of them come to. Without an authorizer everything is allowed, and so it is for a node with the
+// cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
 func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Verdict {
 	j := s.judge()
-	if j == nil || c.envelope == nil && s.isNode() {
+	if j == nil || c.envelope == nil && (s.opts.Trust.Vouches(s.member) || isSentByNodes(c.Key) && s.isNode()) {
 		return acl.Verdict{Allowed: true}
 	}
 	return j.Decide(c.who(), o, t, name)

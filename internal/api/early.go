@@ -21,6 +21,9 @@ func IsEarly(of listener.Session, frame []byte) bool {
 		return s.claimsNode()
 	case s.login != nil && !s.isPeer(): // See Introduce.
 		return false
+	case s.awaitsACLs() && !s.actsForCluster(&call{user: s.user}):
+		// A client waits for the ACLs: it would not retry after an authorization error. Node requests are rejected at once.
+		return int(k) < len(s.operations) && s.operations[k] != nil && s.operations[k].nodes
 	case key == wire.FetchKey:
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/founding"
+	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/quorum"
 	"github.com/barnabas-log/barnabas/internal/trust"
 	"github.com/barnabas-log/barnabas/model"
@@ -37,6 +38,12 @@ type Cluster interface {
 	BrokerEpoch() int64
 	// Status tells who keeps the metadata log.
 	Status() quorum.Status
+	// MetadataLoaded reports whether this node has caught up with the metadata log since it started.
+	MetadataLoaded() bool
+	// LocalImage is the newest image in the local metadata log. While the node starts it may be stale or uncommitted.
+	LocalImage() *metadata.Image
+	// CertificatePrincipal is the user that this node is at other nodes on a listener without SASL.
+	CertificatePrincipal(listener string) string
 }
 
 // forwardPatience is how long a request waits for a controller: less than Kafka's
@@ -169,7 +176,7 @@ func (s *session) serveEnvelope(c *call) {
 		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
 		return
 	}
-	if !s.opts.Cluster.Leads() {
+	if !s.opts.Cluster.Leads() || s.awaitsACLs() {
 		s.refuseEnvelope(c, wire.NotController)
 		return
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 
-	"github.com/barnabas-log/barnabas/internal/acl"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/listener"
 	"github.com/barnabas-log/barnabas/internal/metadata"
@@ -22,8 +21,8 @@ func IsNode(c *config.Cluster, conn *listener.Conn, name string) bool {
 	return c.IsForNodes(name) || !c.OwnListener && isLocal(conn.RemoteAddr(), conn.LocalAddr())
 }
 
-// isPeer reports whether a connection may bring what only nodes ask. With rules of access it is they who say so, as
-// in Kafka, whatever the listener: who may act as a node can be any user. The cluster's key counts more than they.
+// isPeer reports whether a connection may send node requests. The cluster key takes precedence over the authorizer,
+// and the authorizer over the listener.
 func (s *session) isPeer() bool {
 	switch {
 	case s.opts.Cluster == nil:
@@ -37,13 +36,13 @@ func (s *session) isPeer() bool {
 	}
 	c := &s.opts.Config.Cluster
 	isWay := c.IsForNodes(s.listener) || s.listener == c.Listener
-	if j := s.judge(); j != nil {
-		return isWay && j.Decide(acl.Client{User: s.user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+	if a := s.opts.Config.Authorizer; a != nil {
+		return isWay && s.authorizesAsNode(a)
 	}
 	if s.login != nil {
 		return c.IsForNodes(s.listener) || s.own.Is(s.user)
 	}
-	return (isWay || s.nodeDoor.Plain()) && IsNode(c, s.conn, s.listener) // No side door beside one that asks who comes.
+	return s.isNodeByAddress(isWay)
 }
 
 // claimsNode reports whether the client is a node by its own word, or by where it came in.

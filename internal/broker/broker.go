@@ -271,7 +271,9 @@ func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 	c := newCoordinators(b)
 	b.coordinators.Store(c)
 	b.serve(ctx, image)
-	b.hearers = append(b.hearers, r.Publish, b.reconfigure, b.api.Publish, c.publish, b.restrict)
+	audit := b.auditAccess()
+	audit(nil, image)
+	b.hearers = append(b.hearers, audit, r.Publish, b.reconfigure, b.api.Publish, c.publish, b.restrict)
 	return r, nil
 }
 

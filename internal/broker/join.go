@@ -26,6 +26,9 @@ func (b *Broker) identify(ctx context.Context, dir string, want datadir.Identity
 	if err != nil {
 		return want, err
 	}
+	if err := b.checkNodeCredentials(); err != nil && !b.joinsRunningCluster(ctx) {
+		return want, err
+	}
 	if promise != nil || b.config.Cluster.Founders > 1 {
 		founder, cluster, err := b.found(ctx, dir, promise, want)
 		if err != nil || cluster == "" {
@@ -37,6 +40,14 @@ func (b *Broker) identify(ctx context.Context, dir string, want datadir.Identity
 		return want, nil
 	}
 	return b.join(ctx, want)
+}
+
+// joinsRunningCluster reports whether a seed accepts this node, as it does if a node with a replaced disk returns.
+func (b *Broker) joinsRunningCluster(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, sayFirst)
+	defer cancel()
+	seeds, _ := b.finder.Look(ctx)
+	return slices.ContainsFunc(seeds, func(at string) bool { return knock(ctx, b.calling("joining"), at) == nil })
 }
 
 // join gets an id in a cluster, which no other node has. It never founds one, but waits
@@ -84,7 +95,7 @@ func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Ident
 			}
 			q.BrokerID = int32(free)
 		}
-		for _, l := range b.config.Listeners { // The real ones come when they are open. A Kafka's controller does not survive port 0.
+		for _, l := range b.config.Doors() { // The real ones come when they are open. A Kafka's controller does not survive port 0.
 			x := wire.Extend(&q.Listeners)
 			x.Name, x.Host, x.Port = l.Name, cmp.Or(l.Host, "localhost"), uint16(max(l.Port, 1))
 		}
@@ -131,7 +142,7 @@ func (b *Broker) compare(ctx context.Context) {
 // explainStranger says what to do where another node serves this one as it does clients.
 func explainStranger(err error, address string) error {
 	if errors.Is(err, conn.ErrUnsupported) {
-		return fmt.Errorf("%s does not take this node for one: a secured cluster wants its cluster.key; without that, nodes on several machines need a listener of their own (inter.broker.listener.name), and have to join by that", address)
+		return fmt.Errorf("%s does not take this node for one: a secured cluster wants its cluster.key, and with authentication or an authorizer nodes need that key, a principal that may act as a node, or a listener that only nodes use; in any case nodes on several machines need a listener of their own (inter.broker.listener.name), and have to join by that", address)
 	}
 	return err
 }

@@ -14,10 +14,12 @@ import (
 type logins struct {
 	users  map[string]*access.Own
 	proofs map[string]sasl.Mechanism
+	// certified has the principal of this node's certificate where that is what identifies it.
+	certified map[string]string
 }
 
 func (b *Broker) startLogins(ctx context.Context) {
-	b.logins = logins{map[string]*access.Own{}, map[string]sasl.Mechanism{}}
+	b.logins = logins{map[string]*access.Own{}, map[string]sasl.Mechanism{}, certifiedUsers(b.config)}
 	doors := slices.Clone(b.config.Doors())
 	if remote := b.config.Cluster.Remote; remote != nil {
 		doors = append(doors, *remote)

@@ -16,6 +16,23 @@ func OpenToCall(s *config.TLS, renewed func(error)) (*Keeper, error) {
 	return k, k.Set(s)
 }
 
+// OwnUser returns the principal that a listener with these settings assigns to its own certificate.
+func OwnUser(s *config.TLS) (string, error) {
+	k, err := OpenToCall(s, func(error) {})
+	if err != nil {
+		return "", err
+	}
+	names, err := ParseNames(s.Names)
+	if err != nil {
+		return "", err
+	}
+	leaf, err := x509.ParseCertificate(k.now().Certificates[0].Certificate[0])
+	if err != nil {
+		return "", err
+	}
+	return names.User(leaf)
+}
+
 // Follow is Set, for settings that seldom are other ones.
 func (k *Keeper) Follow(s *config.TLS) error {
 	k.mu.Lock()

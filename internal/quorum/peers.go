@@ -212,6 +212,17 @@ func (q *Quorum) Reached(ctx context.Context, end model.Offset) error {
 // Current waits until Image has what was committed when a leader was first heard
 // of: what a node should know before it acts. A node alone always does.
 func (q *Quorum) Current(ctx context.Context) error {
+	err := q.awaitCurrent(ctx)
+	if err == nil {
+		q.wasCurrent.Store(true)
+	}
+	return err
+}
+
+// HasBeenCurrent reports whether Current has succeeded since Open.
+func (q *Quorum) HasBeenCurrent() bool { return q.wasCurrent.Load() }
+
+func (q *Quorum) awaitCurrent(ctx context.Context) error {
 	for {
 		v := q.view.Load()
 		if v.leads {

@@ -114,6 +114,7 @@ type Quorum struct {
 	stopped chan struct{}
 
 	beat, publishBeat chan struct{}
+	wasCurrent        atomic.Bool
 
 	// removed are topics whose deletion was seen in the log, nil once they were taken.
 	removed struct {

@@ -1,0 +1,17 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// AuthenticatesClients reports whether a listener asks clients for SASL credentials or a certificate.
+func (b *Broker) AuthenticatesClients(l Listener) bool {
+	return l.Authenticated() || l.Encrypted() && !strings.EqualFold(b.listenerValue(l.Name, "ssl.client.auth").text, "none")
+}
+
+// RestrictsAccess reports whether an authorizer, or authentication on any listener, is configured. On such a node
+// an address or a software name does not make a client a node.
+func (b *Broker) RestrictsAccess() bool {
+	return b.Authorizer != nil || slices.ContainsFunc(b.Listeners, b.AuthenticatesClients) || slices.ContainsFunc(b.NodeDoors, b.AuthenticatesClients)
+}
