@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"weak"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -46,10 +47,13 @@ type Client struct {
 		sync.Mutex
 		closed   bool
 		producer *produce.Producer // of Produce, nil before the first record
+		// producers are flushed by Close. A producer with buffered records is kept alive by its goroutines or its linger timer,
+		// so weak pointers lose nothing, and producers that the program has dropped do not pile up.
+		producers []weak.Pointer[produce.Producer]
 	}
 }
 
-// closePatience is how long Close waits for records of calls that were given up.
+// closePatience is how long Close waits for buffered records.
 const closePatience = 10 * time.Second
 
 // Dial connects to a cluster by the address of one of its brokers, host:port, or of several,
@@ -131,7 +135,7 @@ func (c *Client) Produce(ctx context.Context, records ...Record) error {
 		return produce.ErrClosed
 	}
 	if c.mu.producer == nil {
-		c.mu.producer = c.Producer(produce.Options{})
+		c.mu.producer = c.newProducerLocked(produce.Options{})
 	}
 	p := c.mu.producer
 	c.mu.Unlock()
@@ -139,10 +143,19 @@ func (c *Client) Produce(ctx context.Context, records ...Record) error {
 }
 
 // Producer is for programs that do not wait for each record, compress, or write transactions.
-// It is the caller's to close, before the client.
+// Close it to choose how long to wait for buffered records; otherwise [Client.Close] does.
 func (c *Client) Producer(o produce.Options) *produce.Producer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.newProducerLocked(o)
+}
+
+func (c *Client) newProducerLocked(o produce.Options) *produce.Producer {
 	o.Observers = observing(c, o.Observers)
-	return produce.New(c.cluster, o)
+	p := produce.New(c.cluster, o)
+	c.mu.producers = slices.DeleteFunc(c.mu.producers, func(w weak.Pointer[produce.Producer]) bool { return w.Value() == nil })
+	c.mu.producers = append(c.mu.producers, weak.Make(p))
+	return p
 }
 
 // Consumer is for programs that commit by themselves, seek, or read many topics. It is the
@@ -214,17 +227,25 @@ func (c *Client) Admin() *admin.Client { return admin.New(c.cluster) }
 // Cluster is for requests that none of the packages makes.
 func (c *Client) Cluster() *cluster.Map { return c.cluster }
 
-// Close ends all connections. Producers and consumers are closed before it.
+// Close closes the producers that are still open, and then all connections. It waits up to ten seconds for buffered records,
+// and returns an error if some have no outcome by then. Close consumers before the client.
 func (c *Client) Close() error {
 	c.mu.Lock()
-	p := c.mu.producer
-	c.mu.producer, c.mu.closed = nil, true
-	c.mu.Unlock()
-	var err error
-	if p != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), closePatience)
-		defer cancel()
-		err = p.Close(ctx)
+	var producers []*produce.Producer
+	for _, w := range c.mu.producers {
+		if p := w.Value(); p != nil {
+			producers = append(producers, p)
+		}
 	}
-	return errors.Join(err, c.cluster.Close())
+	c.mu.producer, c.mu.producers, c.mu.closed = nil, nil, true
+	c.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
+	defer cancel()
+	errs := make([]error, len(producers))
+	var closing sync.WaitGroup
+	for i, p := range producers {
+		closing.Go(func() { errs[i] = p.Close(ctx) })
+	}
+	closing.Wait()
+	return errors.Join(append(errs, c.cluster.Close())...)
 }

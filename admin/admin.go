@@ -139,11 +139,7 @@ func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(c
 	var resp R
 	var answered bool
 	err := c.retry(ctx, func() error {
-		b, err := find(ctx)
-		if err != nil {
-			return err
-		}
-		r, err := cluster.Ask[R](ctx, b, req)
+		r, err := send[R](ctx, c, find, req)
 		if err != nil {
 			if cluster.Retriable(err) { // One that is gone cannot say so.
 				forget()
@@ -206,7 +202,7 @@ func (c *Client) hasLeft(ctx context.Context, id model.NodeID, err error) bool {
 // everyNode asks all live brokers, and calls each with their answers in the order of their ids. If one
 // dies meanwhile all are asked again: they have taken over what it had.
 func everyNode[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request, each func(model.NodeID, R)) error {
-	nodes, err := c.c.Nodes(ctx)
+	nodes, err := c.liveNodes(ctx)
 	if err != nil {
 		return &Error{model.NoNode, of, err}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/backoff"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -21,7 +22,7 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 ) error {
 	wanted = inOrder(slices.Values(wanted))
 	var failed Errors
-	for {
+	for failures := 0; ; failures++ {
 		var again []model.Partition
 		refused := map[model.Partition]*Error{}
 		byNode := c.leaders(ctx, wanted, refused)
@@ -73,18 +74,13 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 				failed = append(failed, &Error{e.Node, e.Of, fmt.Errorf("%w: %w", context.Cause(ctx), e.Err)})
 			}
 			return failed
-		case <-time.After(cluster.RetryPause):
+		case <-time.After(backoff.Delay(failures)):
 		}
 	}
 }
 
 func askNode[R wire.Response](ctx context.Context, c *Client, id model.NodeID, req wire.Request) (R, error) {
-	b, err := c.c.Node(ctx, id)
-	if err != nil {
-		var none R
-		return none, err
-	}
-	return cluster.Ask[R](ctx, b, req)
+	return send[R](ctx, c, func(ctx context.Context) (cluster.Broker, error) { return c.c.Node(ctx, id) }, req)
 }
 
 // leaders deals partitions out to their leaders, and notes those that have none.
@@ -151,7 +147,7 @@ func (c *Client) partitionsOf(ctx context.Context, topics []string) ([]model.Par
 	c.refresh(ctx, topics)
 	var parts []model.Partition
 	for _, name := range topics {
-		t, err := c.c.Topic(ctx, name)
+		t, err := c.lookUpTopic(ctx, name)
 		if err != nil {
 			return nil, &Error{model.NoNode, "topic " + name, err}
 		}

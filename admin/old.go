@@ -62,11 +62,7 @@ func (c *Client) choose(ctx context.Context, topics []wire.CreateTopicsRequestCr
 // wantsNumbers reports that the controller is known to be older than Kafka 2.4.
 func (c *Client) wantsNumbers(ctx context.Context) bool {
 	const chooses = 4 // The first version of CreateTopics that does.
-	b, err := c.c.Controller(ctx)
-	if err != nil {
-		return false
-	}
-	resp, err := cluster.Ask[*wire.ApiVersionsResponse](ctx, b, wire.UpTo{Request: wire.NewApiVersionsRequest()})
+	resp, err := send[*wire.ApiVersionsResponse](ctx, c, c.c.Controller, wire.UpTo{Request: wire.NewApiVersionsRequest()})
 	if err != nil {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/backoff"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -42,24 +43,24 @@ func Refusal(code int16, message *string) error {
 }
 
 // Retriable reports an error that may pass: Kafka says so of its code, or the connection
-// could not be made or broke.
+// could not be made, broke, or reached the wrong broker.
 func Retriable(err error) bool {
 	var code wire.ErrorCode
 	if errors.As(err, &code) {
-		return code.Retriable()
+		return code.Retriable() || code == wire.RebootstrapRequired
 	}
 	return errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe)
 }
 
-// RetryPause is how long [Retry] waits before it asks again: long enough for an election,
-// short enough not to be noticed.
+// RetryPause is how long [Retry] waits after the first failure. The delay doubles with each further failure, up to a
+// second, and varies at random by 20% (KIP-580).
 const RetryPause = 100 * time.Millisecond
 
 // Retry calls f until it succeeds, fails for good or ctx ends. It returns the last failure,
 // not only that time is up: [errors.Is] finds both in it.
 func Retry(ctx context.Context, f func() error) error {
-	for {
+	for failures := 0; ; failures++ {
 		err := f()
 		if err == nil || !Retriable(err) {
 			return err
@@ -67,7 +68,7 @@ func Retry(ctx context.Context, f func() error) error {
 		select {
 		case <-ctx.Done():
 			return &givenUp{err, context.Cause(ctx)}
-		case <-time.After(RetryPause):
+		case <-time.After(backoff.Delay(failures)):
 		}
 	}
 }

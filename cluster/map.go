@@ -25,14 +25,19 @@ type Conn interface {
 
 // Map is a Cluster that learns its way from metadata answers. It keeps one Conn
 // for each address. Its methods may be called by many goroutines at once.
+//
+// A Map stays with the first cluster id that it sees. A broker of another cluster counts as
+// unreachable, with an error that wraps [wire.RebootstrapRequired].
 type Map struct {
 	seeds []string
 	dial  func(address string) Conn
 	mu    struct {
 		sync.Mutex
 		closed     bool
+		clusterID  string // from the first metadata response
 		conns      map[string]Conn
-		answered   string // address of the broker that answered last
+		answered   string   // address of the broker that answered last
+		former     []string // addresses of the brokers before a rebootstrap, until metadata arrives
 		brokers    map[model.NodeID]Node
 		controller model.NodeID
 		topics     map[string]Topic // at most maxTopics
@@ -78,7 +83,7 @@ func (m *Map) conn(address string) (Broker, error) {
 	}
 	c := m.mu.conns[address]
 	if c == nil {
-		c = m.dial(address)
+		c = m.connect(address)
 		m.mu.conns[address] = c
 	}
 	return c, nil
@@ -90,7 +95,7 @@ func (m *Map) Open(b Broker) (Conn, error) {
 	defer m.mu.Unlock()
 	for address, c := range m.mu.conns {
 		if Broker(c) == b {
-			return m.dial(address), nil
+			return m.connect(address), nil
 		}
 	}
 	return nil, fmt.Errorf("%w: a broker of another cluster, or of one that is closed", ErrNoBroker)
@@ -104,7 +109,7 @@ func (m *Map) addresses() []string {
 	for _, id := range slices.Sorted(maps.Keys(m.mu.brokers)) {
 		out = append(out, m.mu.brokers[id].Address)
 	}
-	for _, s := range m.seeds {
+	for _, s := range slices.Concat(m.seeds, m.mu.former) {
 		if !slices.Contains(out, s) {
 			out = append(out, s)
 		}
@@ -124,8 +129,21 @@ func (m *Map) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 // whose machine is gone does not say so.
 const turnPatience = 3 * time.Second
 
-// ask is Do with a limit for each broker but the last; 0 is none.
+// lastTurnTimeout bounds a lookup at the last broker, so that a connection that died silently is replaced. It is the default of
+// request.timeout.ms in Kafka's clients.
+const lastTurnTimeout = 30 * time.Second
+
+// ask is askEach, followed by a rebootstrap if no broker answered and the known addresses have proved to be wrong.
 func (m *Map) ask(ctx context.Context, req wire.Request, limit time.Duration) (wire.Response, error) {
+	resp, err := m.askEach(ctx, req, limit)
+	if errors.Is(err, wire.RebootstrapRequired) && ctx.Err() == nil && m.rebootstrap() {
+		return m.askEach(ctx, req, limit)
+	}
+	return resp, err
+}
+
+// askEach is Do with a time limit for each broker but the last. With a limit of 0, no broker has one.
+func (m *Map) askEach(ctx context.Context, req wire.Request, limit time.Duration) (wire.Response, error) {
 	err := ErrNoBroker
 	addresses := m.addresses()
 	for i, address := range addresses {
@@ -134,11 +152,17 @@ func (m *Map) ask(ctx context.Context, req wire.Request, limit time.Duration) (w
 			return nil, dead
 		}
 		turn, cancel := ctx, func() {}
-		if limit > 0 && i < len(addresses)-1 {
+		if limit > 0 && i == len(addresses)-1 {
+			limit = lastTurnTimeout
+		}
+		if limit > 0 {
 			turn, cancel = context.WithTimeout(ctx, limit)
 		}
 		resp, failed := b.Do(turn, req)
 		cancel()
+		if failed == nil {
+			failed = m.checkMetadata(address, resp)
+		}
 		if failed == nil {
 			m.mu.Lock()
 			m.mu.answered = address
@@ -301,6 +325,7 @@ func (m *Map) learn(resp *wire.MetadataResponse) {
 	defer m.mu.Unlock()
 	if len(resp.Brokers) > 0 {
 		clear(m.mu.brokers)
+		m.mu.former = nil
 	}
 	for _, b := range resp.Brokers {
 		n := Node{ID: model.NodeID(b.NodeID), Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))}

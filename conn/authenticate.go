@@ -26,9 +26,9 @@ func (c *Conn) dial(ctx context.Context) (net.Conn, error) {
 		return nc, err
 	}
 	config := c.opts.TLS
-	if config.ServerName == "" && !config.InsecureSkipVerify {
+	if config.ServerName == "" { // Proxies route by the server name (SNI), so it is sent even if it is not verified.
 		host, _, err := net.SplitHostPort(c.address)
-		if err != nil {
+		if err != nil && !config.InsecureSkipVerify {
 			return nil, errors.Join(err, nc.Close())
 		}
 		config = config.Clone()

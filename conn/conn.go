@@ -11,8 +11,10 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/sasl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -109,10 +111,12 @@ type Exchange struct {
 // Conn is a connection to one broker. Its methods may be called by many
 // goroutines at once.
 type Conn struct {
-	address  string
-	opts     Options
-	retiring sync.WaitGroup
-	mu       struct {
+	address     string
+	opts        Options
+	retiring    sync.WaitGroup
+	expected    atomic.Pointer[func() (string, model.NodeID)] // See ExpectBroker.
+	disconnects atomic.Uint64
+	mu          struct {
 		sync.Mutex
 		closed  bool
 		session *session      // nil when there is none, or it is being made
@@ -129,6 +133,10 @@ func New(address string, o Options) *Conn {
 // Address is what New was given.
 func (c *Conn) Address() string { return c.address }
 
+// Disconnects counts the connections that have ended so far. A broker reports an error in a produce request with acks=0 only
+// by closing the connection.
+func (c *Conn) Disconnects() uint64 { return c.disconnects.Load() }
+
 // Do sends a request and returns the answer, whose memory is the caller's. Requests are
 // sent in the order of the calls. A produce request with acks=0 has no answer: an empty one
 // is returned once the request is handed to the connection.
@@ -141,8 +149,10 @@ func (c *Conn) Address() string { return c.address }
 // given up, since a broker that let one pass would make the next request wait
 // too. An error says nothing about whether the broker acted, but nothing is sent for a ctx
 // that has ended before.
+//
+// After a response with a throttle time, Do waits that long before it sends (KIP-219).
 func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
-	s, err := c.session(ctx)
+	s, err := c.unthrottledSession(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -169,8 +179,15 @@ func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) 
 // many requests are without an answer. Later only its deadline counts: the connection is
 // given up if the answer is not there by then. The request may be used again once Send has
 // returned, but for the records of a produce request: they must stay until done is called.
+//
+// Send also waits while the broker throttles the connection, and that time does not count against the deadline of the response.
 func (c *Conn) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
-	s, err := c.session(ctx)
+	var timeout time.Duration
+	until, limited := ctx.Deadline()
+	if limited {
+		timeout = time.Until(until)
+	}
+	s, err := c.unthrottledSession(ctx)
 	if err != nil {
 		return err
 	}
@@ -185,7 +202,7 @@ func (c *Conn) Send(ctx context.Context, req wire.Request, done func(wire.Respon
 			done(call.resp, nil)
 		}
 		call.memory, _ = ctx.Value(memoryKey{}).(memory)
-		call.until, _ = ctx.Deadline()
+		call.until, call.timeout = until, timeout
 		err = s.send(ctx, call)
 	}
 	if errors.Is(err, errRetired) {

@@ -30,10 +30,11 @@ type session struct {
 	conn     net.Conn
 	versions map[wire.Key]wire.ApiVersionsResponseApiVersion
 	features []wire.ApiVersionsResponseFinalizedFeatureKey
-	places   chan struct{} // one for each request on its way
-	out      *bufio.Writer // of whoever writes
-	dead     chan struct{} // closed by fail
-	expires  time.Time     // when we have to prove anew who we are, zero for never
+	places   chan struct{}  // one for each request on its way
+	out      *bufio.Writer  // of whoever writes
+	dead     chan struct{}  // closed by fail
+	expires  time.Time      // when we have to prove anew who we are, zero for never
+	ended    *atomic.Uint64 // incremented by fail
 	reader   sync.WaitGroup
 	writer   sync.WaitGroup
 	mu       struct {
@@ -45,6 +46,9 @@ type session struct {
 		// until is when an answer has to be there, zero if nobody says.
 		until time.Time
 		cause error // why the session ended
+		// throttledUntil is when the broker reads from the connection again. writeTimeout is that of the write in progress.
+		throttledUntil time.Time
+		writeTimeout   time.Duration
 	}
 }
 
@@ -67,9 +71,10 @@ type call struct {
 	resp           wire.Response
 	silent         bool // there will be no answer
 	// until is when the session is given up if the answer is not there, zero for never.
-	until  time.Time
-	memory memory // Nil if the caller has none.
-	done   func(error)
+	until   time.Time
+	timeout time.Duration // from the call of Send to until
+	memory  memory        // Nil if the caller has none.
+	done    func(error)
 }
 
 // attempts are the versions of ApiVersions to try. A broker that does not know
@@ -82,15 +87,20 @@ func (c *Conn) connect(ctx context.Context) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.ConnectTimeout)
 	defer cancel()
 	var first error
+	expected := c.expectedIdentity()
 	for _, version := range attempts() {
 		nc, err := c.dial(ctx)
 		if err != nil {
 			return nil, errors.Join(first, err)
 		}
-		s := &session{address: c.address, opts: c.opts, conn: nc, places: make(chan struct{}, maxInFlight), out: bufio.NewWriterSize(nc, 64<<10), dead: make(chan struct{})}
+		s := &session{address: c.address, opts: c.opts, conn: nc, places: make(chan struct{}, maxInFlight), out: bufio.NewWriterSize(nc, 64<<10), dead: make(chan struct{}), ended: &c.disconnects}
 		s.reader.Go(s.read)
-		if err = s.negotiate(ctx, version); err == nil {
-			if err = s.authenticate(ctx); err == nil {
+		verified, err := s.negotiate(ctx, version, expected)
+		if err == nil {
+			if err = s.authenticate(ctx); err == nil && !verified && expected.cluster != "" {
+				err = s.checkCluster(ctx, expected.cluster)
+			}
+			if err == nil {
 				return s, nil
 			}
 			s.fail(err)
@@ -99,7 +109,7 @@ func (c *Conn) connect(ctx context.Context) (*session, error) {
 		}
 		s.fail(err)
 		s.wait()
-		if ctx.Err() != nil || errors.Is(err, ErrProtocol) {
+		if ctx.Err() != nil || errors.Is(err, ErrProtocol) || errors.Is(err, wire.RebootstrapRequired) {
 			return nil, err
 		}
 		if first == nil {
@@ -112,17 +122,23 @@ func (c *Conn) connect(ctx context.Context) (*session, error) {
 	return nil, first
 }
 
-// negotiate asks for the broker's versions (KIP-35, KIP-511).
-func (s *session) negotiate(ctx context.Context, version int16) error {
+// negotiate asks for the broker's versions (KIP-35, KIP-511), and reports whether the broker has confirmed the expected identity.
+func (s *session) negotiate(ctx context.Context, version int16, expected identity) (verified bool, _ error) {
 	req := wire.NewApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = s.opts.SoftwareName, s.opts.SoftwareVersion
+	if expected.complete() {
+		req.ClusterID, req.NodeID = &expected.cluster, int32(expected.node)
+	}
 	for range 2 {
 		resp := wire.NewApiVersionsResponse()
 		if err := s.exchange(ctx, req, version, resp); err != nil {
-			return err
+			return false, err
 		}
-		if code := wire.ErrorCode(resp.ErrorCode); code != wire.None && code != wire.UnsupportedVersion {
-			return code
+		switch code := wire.ErrorCode(resp.ErrorCode); {
+		case code == wire.RebootstrapRequired && expected.complete():
+			return false, fmt.Errorf("%w: the broker is not node %d of cluster %q", code, expected.node, expected.cluster)
+		case code != wire.None && code != wire.UnsupportedVersion:
+			return false, code
 		}
 		s.versions = make(map[wire.Key]wire.ApiVersionsResponseApiVersion, len(resp.ApiKeys))
 		for _, v := range resp.ApiKeys {
@@ -133,14 +149,14 @@ func (s *session) negotiate(ctx context.Context, version int16) error {
 				f.Name = strings.Clone(f.Name) // See Options.Reuse.
 				s.features = append(s.features, f)
 			}
-			return nil
+			return expected.complete() && version >= checksIdentity, nil
 		}
 		var err error
 		if _, version, err = s.spoken(wire.ApiVersionsKey); err != nil {
 			version = 0
 		}
 	}
-	return fmt.Errorf("%w: no agreement on ApiVersions", ErrProtocol)
+	return false, fmt.Errorf("%w: no agreement on ApiVersions", ErrProtocol)
 }
 
 // exchange sends the request in one version and waits for the answer.
@@ -222,18 +238,19 @@ func (s *session) write() {
 		calls := s.mu.queue
 		s.mu.queue = nil
 		s.mu.writing = len(calls) > 0
-		s.mu.Unlock()
 		if len(calls) == 0 {
+			s.mu.Unlock()
 			return
 		}
-		// Who takes no bytes is given up when an answer would be.
+		// A write times out when the first response would. The lock keeps this from overwriting a deadline that throttle extends.
 		var until time.Time
 		for _, c := range calls {
-			if until = c.until; !until.IsZero() {
+			if until, s.mu.writeTimeout = s.deadlineLocked(c), c.timeout; !until.IsZero() {
 				break
 			}
 		}
 		err := s.conn.SetWriteDeadline(until)
+		s.mu.Unlock()
 		for _, c := range calls {
 			if err == nil {
 				err = c.write(s.out)
@@ -274,8 +291,15 @@ func (s *session) read() {
 		}
 		c.received = len(frame) + wire.FrameSizeBytes
 		err = c.take(frame)
-		if err != nil {
+		switch {
+		case err != nil:
 			s.fail(err)
+		case demandsRebootstrap(c.resp):
+			s.fail(wire.RebootstrapRequired)
+		default:
+			if d := throttleTime(c.resp); d > 0 {
+				s.throttle(d)
+			}
 		}
 		s.finish(c, err)
 		if err != nil {
@@ -336,7 +360,7 @@ func (s *session) watchLocked() {
 	var until time.Time
 	for _, c := range s.mu.inFlight {
 		if !c.until.IsZero() {
-			until = c.until
+			until = s.deadlineLocked(c)
 			break
 		}
 	}
@@ -385,6 +409,7 @@ func (s *session) fail(cause error) {
 	}
 	s.mu.Unlock()
 	if first {
+		s.ended.Add(1)
 		close(s.dead)
 		hangUp(s.conn)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/backoff"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -122,7 +123,7 @@ func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, li
 		return err
 	}
 	defer func() { <-c.committing }()
-	for {
+	for failures := 0; ; failures++ {
 		q, left := c.offsets(to, list)
 		if q == nil {
 			return left
@@ -134,7 +135,7 @@ func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, li
 		select {
 		case <-ctx.Done():
 			return errors.Join(context.Cause(ctx), err)
-		case <-time.After(cluster.RetryPause):
+		case <-time.After(backoff.Delay(failures)):
 		}
 	}
 }

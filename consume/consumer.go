@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/group"
+	"github.com/barnabas-log/barnabas/internal/backoff"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -50,6 +51,8 @@ type Consumer struct {
 		reports         []error                          // For Poll; at most maxReports.
 		member          *group.Member
 		subscribed      bool               // The topics were looked for once.
+		retries         backoff.Schedule   // Of the partitions that have failed.
+		lookupFailures  int                // Consecutive failures to look up the subscribed topics.
 		obstacle        error              // Why nothing could be found out, last time.
 		interrupt       context.CancelFunc // Ends what is asked of the group's coordinator.
 		stirred         bool               // The group may want something of the program.
@@ -331,7 +334,8 @@ func (c *Consumer) rest(p *partition, err error) {
 	if p.since.IsZero() {
 		p.since = now
 	}
-	p.last, p.retryAt = err, now.Add(cluster.RetryPause)
+	p.last, p.retryAt = err, c.mu.retries.Next(now, p.failures)
+	p.failures++
 	if !passes(err) {
 		p.retryAt = now.Add(time.Second)
 	}

@@ -291,7 +291,7 @@ func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData, in 
 		return
 	}
 	s := p.source
-	p.since, p.last, p.overtaken = time.Time{}, nil, false
+	p.since, p.last, p.overtaken, p.failures = time.Time{}, nil, false, 0
 	p.high, p.stable = model.Offset(a.HighWatermark), model.Offset(a.LastStableOffset)
 	if a.DivergingEpoch.EndOffset >= 0 { // The log is another one than that which we read.
 		c.verify(p)

@@ -38,8 +38,8 @@ func (c *Consumer) belong(ctx context.Context) {
 		case gone:
 			return
 		case step.Know: // It waits for that.
-			again := c.know(ctx)
-			if news = time.Now().Add(again); again <= cluster.RetryPause {
+			again, failed := c.know(ctx)
+			if news = time.Now().Add(again); failed || again <= cluster.RetryPause {
 				pause(ctx, again, c.belongs)
 			}
 		case step.Request != nil:
@@ -90,15 +90,14 @@ func (c *Consumer) learn(ctx context.Context) time.Duration {
 	defer cancel()
 	names, err := c.names(ctx)
 	c.mu.Lock()
-	failed := c.hinder(err)
-	if !failed {
-		c.mu.member.Subscribe(names)
+	if c.hinder(err) {
+		defer c.mu.Unlock()
+		return c.lookupBackoffLocked()
 	}
+	c.mu.member.Subscribe(names)
 	c.mu.Unlock()
-	if failed {
-		return cluster.RetryPause
-	}
-	return c.know(ctx)
+	again, _ := c.know(ctx)
+	return again
 }
 
 // knowPatience lets the group hear of the member in time, whatever other brokers do.
@@ -107,7 +106,7 @@ func (c *Consumer) knowPatience() time.Duration {
 }
 
 // know tells the member what there is of the topics that it wants, and returns when to look again.
-func (c *Consumer) know(ctx context.Context) time.Duration {
+func (c *Consumer) know(ctx context.Context) (again time.Duration, failed bool) {
 	ctx, cancel := context.WithTimeout(ctx, c.knowPatience())
 	defer cancel()
 	c.mu.Lock()
@@ -117,8 +116,9 @@ func (c *Consumer) know(ctx context.Context) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.hinder(err) {
-		return cluster.RetryPause
+		return c.lookupBackoffLocked(), true
 	}
+	c.mu.lookupFailures = 0
 	topics := make([]group.Topic, len(found))
 	for i, t := range found {
 		topics[i] = group.Topic{Name: t.Name, ID: t.ID, Partitions: int32(len(t.Partitions))}
@@ -131,9 +131,9 @@ func (c *Consumer) know(ctx context.Context) time.Duration {
 	}
 	c.mu.member.Know(time.Now(), topics)
 	if len(found) < len(names) {
-		return min(missingPause, c.opts.Refresh)
+		return min(missingPause, c.opts.Refresh), false
 	}
-	return c.opts.Refresh
+	return c.opts.Refresh, false
 }
 
 // identity is by what a group knows a member.

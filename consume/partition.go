@@ -56,9 +56,10 @@ type partition struct {
 	high, stable model.Offset
 
 	// Trouble.
-	last    error
-	since   time.Time // None of it was there before.
-	retryAt time.Time
+	last     error
+	failures int       // Consecutive ones, for the backoff.
+	since    time.Time // None of it was there before.
+	retryAt  time.Time
 }
 
 // told is what a fetch says of a partition.

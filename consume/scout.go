@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/backoff"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -494,8 +495,9 @@ func (c *Consumer) subscribe(ctx context.Context) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.hinder(err) {
-		return cluster.RetryPause
+		return c.lookupBackoffLocked()
 	}
+	c.mu.lookupFailures = 0
 	for i := range found {
 		for _, q := range found[i].Partitions {
 			at := model.Partition{Topic: found[i].Name, Index: q.Index}
@@ -513,6 +515,12 @@ func (c *Consumer) subscribe(ctx context.Context) time.Duration {
 		return min(missingPause, c.opts.Refresh)
 	}
 	return c.opts.Refresh
+}
+
+// lookupBackoffLocked counts a failed lookup of the subscribed topics, and returns how long to wait before the next one.
+func (c *Consumer) lookupBackoffLocked() time.Duration {
+	c.mu.lookupFailures++
+	return backoff.Delay(c.mu.lookupFailures - 1)
 }
 
 // hinder notes why nothing can be found out, for those who wait, and reports whether that is so.

@@ -464,7 +464,7 @@ func (m *Member) refuse(now time.Time, code wire.ErrorCode, message *string) {
 	case wire.InconsistentGroupProtocol:
 		m.fail(ErrStrategy)
 	default:
-		if code.Retriable() {
+		if code.Retriable() || code == wire.RebootstrapRequired {
 			m.pause(now, code)
 			return
 		}

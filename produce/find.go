@@ -79,7 +79,7 @@ func (p *Producer) find() {
 	}
 }
 
-// look learns of new partitions.
+// look learns of new partitions and, for acks=0, of new leaders.
 func (p *Producer) look(t *topic) {
 	ctx, cancel := context.WithTimeout(p.ctx, answerPatience)
 	defer cancel()
@@ -87,6 +87,9 @@ func (p *Producer) look(t *topic) {
 	if found, err := p.cluster.Topic(ctx, t.name); err == nil { // Else there is another time.
 		p.mu.Lock()
 		t.grow(found)
+		for _, l := range t.lanes {
+			l.refreshed = true
+		}
 		p.mu.Unlock()
 	}
 }
@@ -171,6 +174,7 @@ func (p *Producer) joinLocked(l *lane, b cluster.Broker, id model.TopicID) {
 		p.mu.nodes[b] = n
 	}
 	l.node, l.moved, l.waiting = n, false, false
+	l.disconnects, l.refreshed = disconnects(b), false
 	n.full += len(l.queue)
 	if !l.empty() {
 		n.wantLocked(l)

@@ -58,6 +58,11 @@ type lane struct {
 	trouble error
 	moved   bool
 	pause   time.Time // no attempt before
+	// failures counts the attempts that have failed since a batch was last stored.
+	failures int
+	// With acks=0, disconnects is the leader's count when the lane was routed, and refreshed says that newer metadata has arrived.
+	disconnects uint64
+	refreshed   bool
 	// enlisted says that the partition is part of the open transaction.
 	enlisted bool
 }
@@ -218,7 +223,7 @@ func (l *lane) settleLocked(b *batch, o outcome) {
 	switch {
 	case o.err == nil, code == wire.DuplicateSequenceNumber: // Stored before, further back than the broker remembers.
 		b.result.Offset = o.offset
-		l.stored, l.trouble = time.Now(), nil
+		l.stored, l.trouble, l.failures = time.Now(), nil, 0
 		l.progress = l.stored
 		b.finishLocked(nil)
 	case p.mu.txn.spoiled != nil:
@@ -257,7 +262,8 @@ func (l *lane) settleLocked(b *batch, o outcome) {
 
 // wait has the lane look for its leader after a pause.
 func (l *lane) wait(why error) {
-	l.trouble, l.moved, l.pause = why, true, time.Now().Add(cluster.RetryPause)
+	l.trouble, l.moved, l.pause = why, true, l.t.retries.Next(time.Now(), l.failures)
+	l.failures++
 	if p := l.t.p; p.opts.OnTrouble != nil {
 		p.mu.troubles = append(p.mu.troubles, trouble{model.Partition{Topic: l.t.name, Index: l.index}, why})
 	}

@@ -91,6 +91,9 @@ func (n *node) collectLocked(now time.Time) []*batch {
 	if n.inFlight >= requestsInFlight || n.p.ctx.Err() != nil {
 		return nil
 	}
+	if n.p.opts.Acks == NoAck {
+		n.rerouteLocked()
+	}
 	all := n.inFlight == 0 || n.p.mu.hurried > 0
 	var batches []*batch
 	var again []*lane

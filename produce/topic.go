@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/backoff"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -30,6 +31,8 @@ type topic struct {
 	checked time.Time
 	// sticky is where records go that may go anywhere, nil if that is to be chosen.
 	sticky *lane
+	// retries schedules the lanes that have failed.
+	retries backoff.Schedule
 }
 
 // creator is a cluster that can have a missing topic made, as a cluster.Map can.
@@ -43,7 +46,7 @@ func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) 
 		return nil, err
 	}
 	if t := p.mu.topics[name]; t != nil {
-		if now.Sub(t.checked) > growthCheck {
+		if age := now.Sub(t.checked); age > growthCheck || age > noAckRefresh && p.opts.Acks == NoAck {
 			t.checked = now
 			p.mu.finder.grown = append(p.mu.finder.grown, t)
 			p.findLocked()
@@ -73,7 +76,7 @@ func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, erro
 	ctx, cancel := context.WithTimeout(ctx, p.opts.Timeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
-	for began := time.Now(); ; {
+	for began, failures := time.Now(), 0; ; failures++ {
 		t, err := ask(ctx, name)
 		if err == nil && len(t.Partitions) == 0 {
 			err = fmt.Errorf("topic %s has no partitions: %w", name, wire.LeaderNotAvailable)
@@ -84,7 +87,7 @@ func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, erro
 		select {
 		case <-ctx.Done():
 			return t, fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case <-time.After(cluster.RetryPause):
+		case <-time.After(backoff.Delay(failures)):
 		}
 	}
 }

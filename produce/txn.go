@@ -21,6 +21,9 @@ var (
 	ErrCommitted = errors.New("produce: the transaction was committed")
 )
 
+// abortTimeout bounds an abort during shutdown. It covers a few round trips and retries, but not a coordinator that is down.
+const abortTimeout = 5 * time.Second
+
 // transaction is the one that is open, if one is.
 type transaction struct {
 	open bool
@@ -81,7 +84,15 @@ func (p *Producer) Commit(ctx context.Context) error {
 // Abort gives the transaction up: records that are not sent yet fail, and nobody who reads
 // committed records only sees the others. If a Commit before has worked after all, the error is
 // ErrCommitted.
+//
+// If ctx has already ended, as in a program that was interrupted, Abort still takes up to five seconds: an open transaction
+// blocks read_committed consumers until it times out.
 func (p *Producer) Abort(ctx context.Context) error {
+	if ctx.Err() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+		defer cancel()
+	}
 	p.mu.Lock()
 	if !p.mu.txn.open {
 		p.mu.Unlock()
@@ -94,6 +105,18 @@ func (p *Producer) Abort(ctx context.Context) error {
 		return err
 	}
 	return p.end(ctx, false)
+}
+
+// abortOnClose aborts the open transaction, if there is one. If that fails, the coordinator aborts it when it times out.
+func (p *Producer) abortOnClose(ctx context.Context) {
+	p.mu.Lock()
+	open := p.mu.txn.open && p.mu.broken == nil
+	p.mu.Unlock()
+	if open {
+		ctx, cancel := context.WithTimeout(ctx, abortTimeout)
+		defer cancel()
+		_ = p.Abort(ctx)
+	}
 }
 
 // spoilLocked fails all that is not on its way, and what comes.

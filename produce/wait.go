@@ -144,8 +144,8 @@ func (p *Producer) whyLocked(ctx context.Context) error {
 }
 
 // Close sends what is left and waits for the outcomes as long as ctx allows; what has none
-// then fails with [ErrClosed], though it may be stored. An open transaction is left to be
-// aborted by the broker. After Close no goroutine of the producer is left, and no buffer.
+// then fails with [ErrClosed], though it may be stored. An open transaction is aborted, which may
+// take up to five seconds even if ctx has ended. After Close no goroutine of the producer is left, and no buffer.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	first := !p.mu.closing
@@ -155,6 +155,7 @@ func (p *Producer) Close(ctx context.Context) error {
 		return nil
 	}
 	err := p.Flush(ctx)
+	p.abortOnClose(ctx)
 	p.mu.Lock()
 	p.cancel() // With the lock nobody starts a goroutine after that.
 	p.mu.Unlock()
