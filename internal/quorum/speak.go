@@ -235,7 +235,8 @@ func (q *Quorum) requestIn(r wire.Request) (a asked, ok bool) {
 			Epoch: model.Epoch(p.CurrentLeaderEpoch), Committed: model.Offset(p.HighWatermark),
 			Last: raft.Position{Epoch: model.Epoch(p.LastFetchedEpoch), Offset: model.Offset(p.FetchOffset)},
 		}
-		a.maxBytes, a.waitMs = int(min(m.MaxBytes, p.PartitionMaxBytes, fetchBytes)), m.MaxWaitMs
+		// Kafka's followers leave PartitionMaxBytes at 0, and its leaders ignore it.
+		a.maxBytes, a.waitMs = int(min(m.MaxBytes, fetchBytes)), m.MaxWaitMs
 		return a, a.From.ID >= 0 && p.FetchOffset >= 0
 	}
 	return a, false
