@@ -18,7 +18,7 @@ func (a *API) isStalled() bool { return a.opts.Stalled != nil && a.opts.Stalled(
 func servedWhileStalled(op *operation) bool {
 	switch op.key {
 	case wire.ApiVersionsKey, wire.SaslHandshakeKey, wire.SaslAuthenticateKey,
-		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.OffsetForLeaderEpochKey:
+		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.OffsetForLeaderEpochKey, wire.DeleteRecordsKey:
 		return true
 	}
 	return op.nodes

@@ -89,6 +89,7 @@ func (q *Quorum) Run(ctx context.Context) error {
 	defer close(q.stopped)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	q.ending = ctx.Done()
 	var publishing sync.WaitGroup
 	var failed error
 	publishing.Go(func() {
@@ -371,7 +372,7 @@ func (q *Quorum) encode(records []metadata.Record) (record.Batch, error) {
 
 // append writes a batch of this leader's, from the reserve if the disk is full.
 func (q *Quorum) append(b record.Batch) error {
-	err := q.opts.Dir.Spend(func() error {
+	err := q.write(func() error {
 		_, _, err := q.log.Append(b, q.stored.Epoch, q.opts.Now())
 		return err
 	})

@@ -204,7 +204,7 @@ func (q *Quorum) copy(b []byte) error {
 	if size == 0 {
 		return nil
 	}
-	err := q.opts.Dir.Spend(func() error {
+	err := q.write(func() error {
 		_, err := q.log.AppendAt(b[:size])
 		return err
 	})

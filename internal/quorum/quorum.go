@@ -112,6 +112,8 @@ type Quorum struct {
 	steps   chan step
 	space   chan struct{} // Received from when steps has got shorter.
 	stopped chan struct{}
+	ending  <-chan struct{} // Closed when Run is to return; nil before Run.
+	noSpace atomic.Bool     // See OutOfSpace.
 
 	beat, publishBeat chan struct{}
 	wasCurrent        atomic.Bool

@@ -112,7 +112,7 @@ func (q *Quorum) writeState(s any) error {
 	if err != nil {
 		return err
 	}
-	return q.opts.Dir.Spend(func() error { return vfs.WriteFile(q.fs, q.path(stateFile), b) })
+	return q.write(func() error { return vfs.WriteFile(q.fs, q.path(stateFile), b) })
 }
 
 // checkVoters refuses a log whose other voters cannot be reached, or may have got a
