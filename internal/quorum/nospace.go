@@ -18,10 +18,10 @@ const spaceRetry = 500 * time.Millisecond
 // stay the active controller without being able to decide anything, and a follower that cannot
 // store a new epoch would have to exit. A sole voter gets the error, because nobody can take over.
 func (q *Quorum) write(f func() error) error {
+	isOther := func(v raft.Voter) bool { return v.ID != q.opts.Self }
 	for {
 		err := q.opts.Dir.Spend(f)
-		others := slices.ContainsFunc(q.raft.Voters(), func(v raft.Voter) bool { return v.ID != q.opts.Self })
-		if !vfs.IsNoSpace(err) || !others || q.ending == nil {
+		if !vfs.IsNoSpace(err) || q.ending == nil || !slices.ContainsFunc(q.raft.Voters(), isOther) {
 			if q.noSpace.Swap(false) && err == nil {
 				q.opts.Log.Info("the metadata log has space again", "dir", q.dir)
 			}
