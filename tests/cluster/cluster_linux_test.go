@@ -166,7 +166,7 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 	for id := 1; id <= nodes; id++ {
 		c.nodes[id] = node.New(t, append([]string{
 			fmt.Sprintf("node.id=%d", id), fmt.Sprintf("listeners=CLIENTS://0.0.0.0:%d,NODES://0.0.0.0:%d", clientsPort, nodesPort),
-			"listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT", "inter.broker.listener.name=NODES",
+			"listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT", "inter.broker.listener.name=NODES", fmt.Sprintf("http.listen=0.0.0.0:%d", httpPort),
 			"broker.session.timeout.ms=1000", "broker.heartbeat.interval.ms=200",
 			"controller.quorum.fetch.timeout.ms=1000", "controller.quorum.election.timeout.ms=500",
 			"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=5", "transaction.state.log.num.partitions=5",
@@ -205,8 +205,11 @@ const diskSize = "256m"
 func (c *cluster) disk(id int) {
 	c.t.Helper()
 	at := filepath.Dir(c.nodes[id].Data)
-	c.net.ok(syscall.Mount("tmpfs", at, "tmpfs", 0, "size="+diskSize))
-	c.t.Cleanup(func() { _ = syscall.Unmount(at, syscall.MNT_DETACH) })
+	c.net.ok(syscall.Mount("tmpfs", at, "tmpfs", 0, "size=1g"))
+	unmount := func() { _ = syscall.Unmount(at, syscall.MNT_DETACH) }
+	c.t.Cleanup(unmount)
+	c.mountExt4(at)
+	c.t.Cleanup(unmount)
 }
 
 // start starts nodes that are down, together.

@@ -44,7 +44,9 @@ func faults() []fault {
 		{name: "a leader comes back elsewhere", three: 1, five: 1, whom: leader, harm: kill, mend: (*cluster).move},
 		{name: "the controller and its address are gone", three: 1, five: 1, whom: controller, harm: (*cluster).leave},
 		{name: "all are killed and come back elsewhere", three: 1, whom: leader, harm: (*cluster).allLeave, stops: true},
-		{name: "the disk of a leader is full", three: 1, whom: leader, harm: (*cluster).fillDisk, mend: (*cluster).emptyDisk, stops: true},
+		{name: "the disk of a leader is full", three: 1, whom: leader, harm: (*cluster).fillDiskOfLeader, mend: (*cluster).emptyDisk},
+		// Harm has seen clients make progress; a failure between harm and mend would leave the disk frozen.
+		{name: "the disk of the controller hangs", three: 1, whom: controller, harm: (*cluster).freezeDisk, mend: (*cluster).thawDisk, stops: true},
 
 		{name: "a leader stands still", three: 1, five: 2, whom: leader, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},
 		{name: "the controller stands still", three: 1, five: 2, whom: controller, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},
