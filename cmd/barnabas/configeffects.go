@@ -98,7 +98,7 @@ func configEffects(ctx context.Context, m *cluster.Map, r resource, a *alteratio
 			effects = append(effects, fmt.Sprintf("changing %s of %s from %s to %s %s", key, r, shown(before), shown(after), effect))
 		}
 	}
-	return effects
+	return append(effects, diskPercentEffects(ctx, m, r, a)...)
 }
 
 // settingValues returns the current value of a setting, and the value that applies once it is unset for r. It assumes the
