@@ -16,6 +16,7 @@ type FetchRequest struct {
 	Topics              []FetchRequestFetchTopic     // versions 4+
 	ForgottenTopicsData []FetchRequestForgottenTopic // versions 7+
 	RackID              string                       // versions 11+, ignorable
+	Repair              bool                         // versions 12+, tag 10000, ignorable
 }
 
 // NewFetchRequest returns a FetchRequest with Kafka's defaults.
@@ -62,6 +63,7 @@ func (m *FetchRequest) Reset() {
 	m.Topics = m.Topics[:0]
 	m.ForgottenTopicsData = m.ForgottenTopicsData[:0]
 	m.RackID = ""
+	m.Repair = false
 }
 
 func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -115,6 +117,9 @@ func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 		if version >= 15 && !m.ReplicaState.isDefault() {
 			tags++
 		}
+		if m.Repair {
+			tags++
+		}
 		dst = AppendUvarint(dst, tags)
 		if m.ClusterID != nil {
 			dst = openTag(dst, 0)
@@ -132,6 +137,10 @@ func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 				return dst, err
 			}
 			dst = closeTag(dst, start)
+		}
+		if m.Repair {
+			dst = AppendTag(dst, 10000, 1)
+			dst = AppendBool(dst, m.Repair)
 		}
 	}
 	return dst, nil
@@ -183,6 +192,7 @@ func (m *FetchRequest) readFrom(r *Reader, version int16) {
 	} else {
 		m.RackID = ""
 	}
+	m.Repair = false
 	if flexible {
 		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 			tag, size := r.tag()
@@ -198,6 +208,10 @@ func (m *FetchRequest) readFrom(r *Reader, version int16) {
 				}
 				end := r.enter(size)
 				m.ReplicaState.readFrom(r, version)
+				r.leave(end)
+			case 10000:
+				end := r.enter(size)
+				m.Repair = r.Bool()
 				r.leave(end)
 			default:
 				r.skip(size)
@@ -217,6 +231,9 @@ func (m *FetchRequest) omits(version int16) bool {
 		return true
 	}
 	if !(version >= 11) && m.RackID != "" {
+		return true
+	}
+	if !(version >= 12) && m.Repair {
 		return true
 	}
 	for i := range m.Topics {
@@ -772,6 +789,8 @@ type FetchResponsePartitionData struct {
 	AbortedTransactions  []FetchResponseAbortedTransaction // versions 4+, nullable 4+, ignorable
 	PreferredReadReplica int32                             // versions 11+, default -1
 	Records              []byte                            // versions 4+, nullable 4+, default null
+	RemovedEndOffset     int64                             // versions 12+, tag 10000
+	CleanedEndOffset     int64                             // versions 12+, default -1, tag 10001
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -787,6 +806,8 @@ func (m *FetchResponsePartitionData) Reset() {
 	m.AbortedTransactions = emptied(m.AbortedTransactions)
 	m.PreferredReadReplica = -1
 	m.Records = nil
+	m.RemovedEndOffset = 0
+	m.CleanedEndOffset = -1
 }
 
 func (m *FetchResponsePartitionData) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -820,6 +841,12 @@ func (m *FetchResponsePartitionData) appendTo(dst []byte, version int16) ([]byte
 		return dst, errAbsent("FetchResponsePartitionData", "PreferredReadReplica", version)
 	}
 	dst = appendBlob(dst, m.Records, flexible, true)
+	if !(version >= 12) && m.RemovedEndOffset != 0 {
+		return dst, errAbsent("FetchResponsePartitionData", "RemovedEndOffset", version)
+	}
+	if !(version >= 12) && m.CleanedEndOffset != -1 {
+		return dst, errAbsent("FetchResponsePartitionData", "CleanedEndOffset", version)
+	}
 	if flexible {
 		tags := uint32(0)
 		if !m.DivergingEpoch.isDefault() {
@@ -829,6 +856,12 @@ func (m *FetchResponsePartitionData) appendTo(dst []byte, version int16) ([]byte
 			tags++
 		}
 		if !m.SnapshotID.isDefault() {
+			tags++
+		}
+		if m.RemovedEndOffset != 0 {
+			tags++
+		}
+		if m.CleanedEndOffset != -1 {
 			tags++
 		}
 		dst = AppendUvarint(dst, tags)
@@ -855,6 +888,14 @@ func (m *FetchResponsePartitionData) appendTo(dst []byte, version int16) ([]byte
 				return dst, err
 			}
 			dst = closeTag(dst, start)
+		}
+		if m.RemovedEndOffset != 0 {
+			dst = AppendTag(dst, 10000, 8)
+			dst = AppendInt64(dst, m.RemovedEndOffset)
+		}
+		if m.CleanedEndOffset != -1 {
+			dst = AppendTag(dst, 10001, 8)
+			dst = AppendInt64(dst, m.CleanedEndOffset)
 		}
 	}
 	return dst, nil
@@ -891,6 +932,8 @@ func (m *FetchResponsePartitionData) readFrom(r *Reader, version int16) {
 		m.PreferredReadReplica = -1
 	}
 	m.Records = r.blob(flexible, true)
+	m.RemovedEndOffset = 0
+	m.CleanedEndOffset = -1
 	if flexible {
 		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 			tag, size := r.tag()
@@ -906,6 +949,14 @@ func (m *FetchResponsePartitionData) readFrom(r *Reader, version int16) {
 			case 2:
 				end := r.enter(size)
 				m.SnapshotID.readFrom(r, version)
+				r.leave(end)
+			case 10000:
+				end := r.enter(size)
+				m.RemovedEndOffset = r.Int64()
+				r.leave(end)
+			case 10001:
+				end := r.enter(size)
+				m.CleanedEndOffset = r.Int64()
 				r.leave(end)
 			default:
 				r.skip(size)

@@ -93,6 +93,9 @@ func stateOf(n *health.Node) string {
 			state += ", disk " + string(s)
 		}
 	}
+	if slices.ContainsFunc(n.LogDirs, func(d health.LogDir) bool { return d.DamagedPartitions > 0 }) {
+		state += ", damaged logs"
+	}
 	if n.Drained {
 		state += ", drained"
 	}

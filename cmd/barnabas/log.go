@@ -26,14 +26,14 @@ func newLogCmd() *cobra.Command {
 		Long: `Look into log directories, ours and Apache Kafka's, and mend them.
 
 dump and verify change nothing, and no broker needs to run; one that does may be
-writing the last segment meanwhile. compact and reindex refuse directories that
+writing the last segment meanwhile. compact, reindex and repair refuse directories that
 a broker has.`,
 		Example: `  barnabas log dump --records barnabas-data/letters-0
   barnabas log verify barnabas-data`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newLogDumpCmd(), newLogVerifyCmd(), newLogCompactCmd(), newLogReindexCmd())
+	cmd.AddCommand(newLogDumpCmd(), newLogVerifyCmd(), newLogCompactCmd(), newLogReindexCmd(), newLogRepairCmd())
 	return cmd
 }
 
@@ -322,6 +322,9 @@ func (d *dumper) snapshot(path string) error {
 	if err != nil {
 		return err
 	}
+	if isUnwritten(b) {
+		return nil
+	}
 	s := producers.New(producers.Options{})
 	if err := s.Load(b); err != nil {
 		return err
@@ -543,6 +546,9 @@ func (v *verifyRun) beside(dir string) (problems []string, err error) {
 		if err != nil {
 			return nil, err
 		}
+		if isSnapshot && isUnwritten(b) {
+			continue
+		}
 		if isSnapshot {
 			err = producers.New(producers.Options{}).Load(b)
 		} else {
@@ -553,6 +559,12 @@ func (v *verifyRun) beside(dir string) (problems []string, err error) {
 		}
 	}
 	return problems, nil
+}
+
+// isUnwritten reports whether a producer snapshot never reached the disk before a power cut.
+// That is no damage: a broker ignores the file and replays the log from an earlier snapshot.
+func isUnwritten(snapshot []byte) bool {
+	return !slices.ContainsFunc(snapshot, func(b byte) bool { return b != 0 })
 }
 
 // wholeBatches reads a snapshot of the metadata log, which is batches like those of a log.

@@ -89,6 +89,15 @@ groups:
           summary: "The disk of {{ $labels.dir }} on {{ $labels.instance }} does not complete writes."
           description: Check the device and its mount. In-sync replicas on other brokers have taken over, and this broker rejoins when the disk responds.
 
+      - alert: BarnabasLogDamaged
+        # Damage that another replica can repair is gone within seconds.
+        expr: barnabas_replicas_damaged_partitions > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} partitions with corrupt or missing records that no other replica has repaired."
+          description: Consumers stop at these offsets. barnabas cluster status names them. Start the other replicas, or use barnabas log repair.
+
       - alert: BarnabasDiskAlmostFull
         # Where log.retention.disk.percent is above 90, the disk is meant to be that full.
         expr: barnabas_datadir_used_ratio > 0.9 unless on (job, instance, dir) barnabas_datadir_percent_limit > 90

@@ -35,6 +35,8 @@ type Replicas interface {
 	// Partition returns this node's replica, or an error: ErrNoReplica when the
 	// node has none, or why it is offline.
 	Partition(p model.Partition) (*partition.Partition, error)
+	// CleanedEnd returns the offset up to which this node has compacted a partition, or 0.
+	CleanedEnd(p model.Partition) model.Offset
 }
 
 // ErrNoReplica says that this node has no replica of a partition.

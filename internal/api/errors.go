@@ -36,6 +36,7 @@ func sentinels() []sentinel {
 		{partition.ErrTooFewInSync, wire.NotEnoughReplicas},
 		{partition.ErrTooLargeForSegment, wire.RecordListTooLarge},
 		{commitlog.ErrOffline, wire.KafkaStorageError},
+		{commitlog.ErrDamaged, wire.KafkaStorageError},
 		{commitlog.ErrClosed, wire.NotLeaderOrFollower},
 		{commitlog.ErrOutOfRange, wire.OffsetOutOfRange},
 		{commitlog.ErrTooLarge, wire.RecordListTooLarge},

@@ -34,6 +34,10 @@ func (s *session) serveFetch(c *call) {
 		s.serveNode(c, body)
 		return
 	}
+	if q.Repair && s.isPeer() {
+		s.serveRepairFetch(c, q)
+		return
+	}
 	f := s.fetches.get()
 	if f == nil {
 		f = &fetchAnswer{session: s}

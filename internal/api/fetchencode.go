@@ -80,18 +80,18 @@ func (f *fetchAnswer) encodePart(out []byte, p *fetchPart, flexible bool) []byte
 	return f.encodeTags(out, p)
 }
 
-// encodeTags appends what few partitions have: where their log diverges, who leads them.
+// encodeTags appends what few partitions have: the diverging epoch, the leader, the removed end offset.
 func (f *fetchAnswer) encodeTags(out []byte, p *fetchPart) []byte {
 	diverged := p.read.Diverged
 	named := f.call.Version >= fetchNamesLeaders && p.leader.LeaderEpoch >= 0
-	switch {
-	case diverged == nil && !named:
-		return wire.AppendNoTags(out)
-	case diverged != nil && named:
-		out = wire.AppendUvarint(out, 2)
-	default:
-		out = wire.AppendUvarint(out, 1)
+	removed := p.read.RemovedEnd > 0
+	tags := uint32(0)
+	for _, present := range [...]bool{diverged != nil, named, removed} {
+		if present {
+			tags++
+		}
 	}
+	out = wire.AppendUvarint(out, tags)
 	if diverged != nil {
 		out = wire.AppendTag(out, 0, 4+8+1)
 		out = wire.AppendInt32(out, int32(diverged.Epoch))
@@ -103,6 +103,10 @@ func (f *fetchAnswer) encodeTags(out []byte, p *fetchPart) []byte {
 		out = wire.AppendInt32(out, p.leader.LeaderID)
 		out = wire.AppendInt32(out, p.leader.LeaderEpoch)
 		out = wire.AppendNoTags(out)
+	}
+	if removed {
+		out = wire.AppendTag(out, 10000, 8)
+		out = wire.AppendInt64(out, int64(p.read.RemovedEnd))
 	}
 	return out
 }

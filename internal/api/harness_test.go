@@ -196,6 +196,8 @@ func (n *node) Partition(p model.Partition) (*partition.Partition, error) {
 	return nil, ErrNoReplica
 }
 
+func (n *node) CleanedEnd(model.Partition) model.Offset { return 0 }
+
 // KeepStarts, LogDirs and Move are what the API needs of data directories: one,
 // whose starts are always durable.
 func (n *node) KeepStarts(ps []model.Partition) []error { return make([]error, len(ps)) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/active"
 	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/internal/replicas"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -118,12 +119,36 @@ func (b *Broker) logDirs() (dirs []health.LogDir) {
 		case d.OutOfSpace():
 			dir.State = health.DirFull
 		}
+		if r != nil {
+			addDamage(&dir, r.Damage())
+		}
 		dirs = append(dirs, dir)
 	}
 	for _, u := range b.unusable {
 		dirs = append(dirs, health.LogDir{Path: u.Path, State: health.DirOffline})
 	}
 	return dirs
+}
+
+// addDamage adds the damage that lies in a directory to its description. all is sorted by partition.
+func addDamage(dir *health.LogDir, all []replicas.Damage) {
+	var last model.Partition
+	for _, d := range all {
+		if d.Dir != dir.Path {
+			continue
+		}
+		if d.Partition != last {
+			last = d.Partition
+			dir.DamagedPartitions++
+		}
+		damage := health.Damage{Topic: d.Topic, Partition: d.Index, FirstOffset: int64(d.From), LastOffset: int64(d.To - 1)}
+		if d.From == d.To {
+			damage.FirstOffset, damage.LastOffset = -1, -1
+		}
+		if len(dir.Damage) < health.MaxDamage {
+			dir.Damage = append(dir.Damage, damage)
+		}
+	}
 }
 
 // logDirReport is the active controller's latest description of a broker's directories. Its own is

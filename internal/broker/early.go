@@ -107,3 +107,6 @@ type noReplicas struct{}
 func (noReplicas) Partition(model.Partition) (*partition.Partition, error) {
 	return nil, api.ErrNoReplica
 }
+
+// CleanedEnd implements [api.Replicas].
+func (noReplicas) CleanedEnd(model.Partition) model.Offset { return 0 }

@@ -38,6 +38,9 @@ func (l *Log) truncate(to model.Offset) error {
 	if err != nil {
 		return err
 	}
+	if err := l.forgetSegments(end); err != nil {
+		return err
+	}
 	if err := l.outdateMarks(truncation{offset: end, segment: s.base}); err != nil {
 		return err
 	}
@@ -83,6 +86,8 @@ func (l *Log) cutSegments(gone int, s *segment, pos int64, end model.Offset) err
 	l.mu.start, l.mu.synced, l.mu.journaled = min(l.mu.start, end), min(l.mu.synced, end), min(l.mu.journaled, end)
 	shrunk := pos < s.size
 	s.size = pos
+	s.health = segmentHealth{suspect: len(s.health.damage) > 0}
+	l.recentFrom.Store(min(l.recentFrom.Load(), int64(end)))
 	l.mu.Unlock()
 	for _, r := range slices.Backward(removed) {
 		l.mu.Lock()
@@ -187,6 +192,9 @@ func (l *Log) TruncateFullyAndStartAt(o model.Offset) error {
 }
 
 func (l *Log) restart(o model.Offset) error {
+	if err := l.forgetSegments(0); err != nil {
+		return err
+	}
 	if err := l.outdateMarks(truncation{offset: o, segment: o, restart: true, pending: true}); err != nil {
 		return err
 	}
@@ -206,6 +214,7 @@ func (l *Log) restartAt(o model.Offset) error {
 	l.mu.generation++
 	l.mu.places.forget()
 	l.mu.start, l.mu.end, l.mu.synced, l.mu.journaled = o, o, o, o
+	l.recentFrom.Store(int64(o))
 	l.mu.Unlock()
 	for _, s := range slices.Backward(removed) {
 		if err := l.removeFiles(s.base); err != nil {

@@ -41,6 +41,9 @@ type CleanOptions struct {
 	// Producers are those that are remembered, with their last batches, which
 	// are kept for their sequences, if empty. Asked once for each new segment.
 	Producers func() map[model.ProducerID]LastBatch
+	// RemovalLimit, if not nil, returns the offset from which tombstones and markers stay
+	// even after their delete horizon. It is called once for each new segment.
+	RemovalLimit func() model.Offset
 	// Map is emptied and filled. What does not fit is left for another pass.
 	Map *OffsetMap
 	// BufferBytes is how much is read at once, and how much written; 0 means 256
@@ -210,6 +213,14 @@ type pass struct {
 	producers   map[model.ProducerID]LastBatch
 	// sourceAborted are the aborted transactions of the segments being cleaned.
 	sourceAborted []AbortedTxn
+
+	// cleanedTo is where the previous pass ended.
+	cleanedTo model.Offset
+	// keepFrom is the current RemovalLimit; removedEnd is one past the last tombstone or
+	// marker that this pass removed.
+	keepFrom, removedEnd model.Offset
+	// records are not yet stored in the compaction state.
+	records []segmentRecord
 }
 
 func (l *Log) newPass(o CleanOptions) (*pass, error) {
@@ -225,7 +236,7 @@ func (l *Log) newPass(o CleanOptions) (*pass, error) {
 		return nil, l.mu.err
 	}
 	p := &pass{
-		l: l, o: o, generation: l.mu.generation, segments: l.mu.segments,
+		l: l, o: o, cleanedTo: o.From, generation: l.mu.generation, segments: l.mu.segments,
 		segmentBytes: l.opts.SegmentBytes, maxIndex: l.opts.MaxIndexBytes, indexInterval: l.opts.IndexInterval, most: maxRelative,
 		reader: cleanReader{buf: make([]byte, o.BufferBytes)}, out: make([]byte, 0, o.BufferBytes),
 	}
@@ -247,6 +258,9 @@ func (p *pass) run(ctx context.Context) error {
 	if p.o.From >= p.o.Limit {
 		return nil
 	}
+	if err := p.checkKnownDamage(); err != nil {
+		return err
+	}
 	if err := p.fillMap(ctx); err != nil {
 		return err
 	}
@@ -256,6 +270,9 @@ func (p *pass) run(ctx context.Context) error {
 		if err := p.clean(ctx, group); err != nil {
 			return err
 		}
+	}
+	if err := p.storeLastRecords(); err != nil {
+		return err
 	}
 	p.done.End = p.latest + 1
 	return nil
@@ -345,7 +362,9 @@ func (p *pass) each(ctx context.Context, s *segment, from model.Offset, do func(
 	for p.reader.more() {
 		pos := p.reader.pos
 		b, err := p.reader.read()
-		if err != nil {
+		if isMalformed(err) {
+			return p.l.suspect(s, err)
+		} else if err != nil {
 			return err
 		}
 		stop, err := do(b, pos)
@@ -465,6 +484,9 @@ func (p *pass) cleanGroup(ctx context.Context, group []*segment) error {
 	w := p.newWriter(group[0].base)
 	w.left = sizeOf(group)
 	changed, err := p.cleanInto(ctx, w, group)
+	if err == nil {
+		p.records = append(p.records, w.record(p.endOf(group[len(group)-1])))
+	}
 	if err == nil && changed {
 		err = p.l.swap(group, w, p.generation, p.o.Now)
 	}
@@ -479,7 +501,7 @@ func (p *pass) cleanGroup(ctx context.Context, group []*segment) error {
 
 // cleanInto writes what is left of a group.
 func (p *pass) cleanInto(ctx context.Context, w *cleanWriter, group []*segment) (changed bool, err error) {
-	p.producers = nil
+	p.producers, p.keepFrom = nil, p.removalLimit()
 	if p.o.Producers != nil {
 		p.producers = p.o.Producers()
 	}
@@ -510,7 +532,9 @@ func (p *pass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment) err
 			p.sourceAborted = append(p.sourceAborted, t)
 		}
 	}
-	return p.each(ctx, s, s.base, func(b record.Batch, pos int64) (bool, error) {
+	summary := segmentSummary{end: s.base}
+	err = p.each(ctx, s, s.base, func(b record.Batch, pos int64) (bool, error) {
+		summary.add(b)
 		size := p.reader.pos - pos
 		p.done.BytesRead += size
 		w.left -= size
@@ -520,4 +544,8 @@ func (p *pass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment) err
 		}
 		return false, w.take(ctx, out, pos, same && !p.reader.old)
 	})
+	if err != nil {
+		return err
+	}
+	return p.checkSegment(s, summary)
 }

@@ -464,6 +464,7 @@ func (w *cleanWorld) check() {
 	w.checkKeys(s)
 	w.checkTimes(s)
 	verify(w.t, w.l)
+	mustBeUndamaged(w.t, w.l, true)
 	report, err := Verify(w.mem, "/d")
 	if err != nil {
 		w.t.Fatal(err)

@@ -18,7 +18,7 @@ func (p *pass) batch(b record.Batch, atMost int64) (out record.Batch, same bool,
 	due := set && horizon <= p.o.Now.UnixMilli()
 	// A marker stays for readers that may still be at its transaction's records,
 	// although those are gone.
-	discard := spent && (!b.IsControl() || due)
+	discard := spent && (!b.IsControl() || due && (b.Count() == 0 || p.mayRemove(b.LastOffset())))
 	keepEmpty := p.mustKeep(b)
 	if discard {
 		if keepEmpty {
@@ -84,10 +84,10 @@ func (p *pass) keepItem(i record.Item, set, due bool) bool {
 		p.done.Keyless++
 		return false
 	}
-	if i.Tombstone && set && due {
+	if i.Offset < p.o.Map.Get(i.Key) {
 		return false
 	}
-	return i.Offset >= p.o.Map.Get(i.Key)
+	return !(i.Tombstone && set && due && p.mayRemove(i.Offset))
 }
 
 // horizon is the delete horizon that is set in this pass; one that no clock

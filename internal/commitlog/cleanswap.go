@@ -58,6 +58,9 @@ func (l *Log) swap(old []*segment, w *cleanWriter, generation int64, now time.Ti
 	if err := l.mayReplace(old, generation); err != nil {
 		return err
 	}
+	if err := w.p.storeRecords(); err != nil {
+		return err
+	}
 	suffixes := w.suffixes()
 	if err := l.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
 		return l.unswap(w, err)

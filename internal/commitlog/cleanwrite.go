@@ -39,7 +39,8 @@ type cleanWriter struct {
 	written, begun, out int64
 	aborted             []AbortedTxn
 	// left is how many bytes of the originals were not read yet.
-	left int64
+	left    int64
+	summary segmentSummary
 }
 
 func (p *pass) newWriter(base model.Offset) *cleanWriter {
@@ -73,6 +74,7 @@ func (w *cleanWriter) take(ctx context.Context, b record.Batch, pos int64, same 
 		interval = maxRelative // The index is full: readers look a little further.
 	}
 	w.s.note(b, w.s.size, interval)
+	w.summary.add(b)
 	if w.file == nil {
 		return nil
 	}
@@ -171,6 +173,9 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 		return false, err
 	}
 	info, err := w.p.l.fs.Stat(w.p.l.path(old[len(old)-1].base, logSuffix))
+	if errors.Is(err, fs.ErrNotExist) { // A repair replaces a deleted file.
+		info, err = w.p.l.fs.Stat(w.path(logSuffix))
+	}
 	if err != nil {
 		return false, err
 	}

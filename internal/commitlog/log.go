@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/invariant"
@@ -54,7 +55,18 @@ type Log struct {
 		deleted []deletedSegment
 		// held are removed files that readers keep open.
 		held []deletedSegment
+		// repairs counts repairs, each of which voids the scrubs under way.
+		repairs int64
+		// endAtLastAging is the log end offset at the last call of AgeAppends.
+		endAtLastAging model.Offset
 	}
+
+	// recentFrom is the offset from which ReadChecked trusts the log. It is written under mu.
+	recentFrom atomic.Int64
+	// compaction is nil until it is first needed.
+	compaction atomic.Pointer[compactionState]
+	// cleanedAtOpen is Options.CleanedTo.
+	cleanedAtOpen model.Offset
 
 	epochs epochs
 	// mark is what was known at open; vouched is the end of what open did not
@@ -458,6 +470,7 @@ func (l *Log) rollTo(base model.Offset) error {
 		}
 	}
 	l.mu.Lock()
+	s.snapshotDirty = l.opts.Snapshot != nil
 	if empty {
 		l.mu.segments = l.mu.segments[:len(l.mu.segments)-1]
 		old.closeLocked()

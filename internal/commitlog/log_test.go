@@ -156,6 +156,7 @@ func cutBatches(t testing.TB, b []byte, from, limit model.Offset) []byte {
 // verify checks that the indexes of every segment agree with its batches.
 func verify(t testing.TB, l *Log) {
 	t.Helper()
+	mustBeUndamaged(t, l, false)
 	l.append.Lock()
 	defer l.append.Unlock()
 	for i, s := range l.mu.segments {

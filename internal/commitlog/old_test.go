@@ -82,6 +82,7 @@ func TestOldRecords(t *testing.T) {
 			if p, err := l.MaxTimestamp(); p.Offset != 24 || err != nil {
 				t.Errorf("max timestamp: %+v %v", p, err)
 			}
+			mustBeUndamaged(t, l, true)
 			mark, err := l.Checkpoint(nil)
 			if err != nil {
 				t.Fatal(err)

@@ -35,6 +35,8 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 		}
 		return nil, l.wrap("open", err)
 	}
+	l.cleanedAtOpen = max(0, opts.CleanedTo)
+	l.recentFrom.Store(int64(l.mu.end))
 	return l, nil
 }
 

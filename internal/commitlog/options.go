@@ -68,6 +68,9 @@ type Options struct {
 	// Foreign says that Kafka wrote the directory: compaction may have left
 	// gaps between segments above the recovery point.
 	Foreign bool
+	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
+	// not taken for lost records.
+	CleanedTo model.Offset
 
 	// Snapshot returns the encoded producer state at the end of the log, nil if
 	// it is empty. Called when a segment is rolled, within an append, before
@@ -175,6 +178,9 @@ const (
 	EventCleaned EventKind = "segment cleaned"
 	// EventTruncated: the log was cut back to Offset.
 	EventTruncated EventKind = "log truncated"
+	// EventSuspect: a read of the segment at Offset failed verification because of Err. The
+	// owner should scrub the log.
+	EventSuspect EventKind = "segment failed verification"
 	// EventOffline: the log went offline because of Err.
 	EventOffline EventKind = "log offline"
 )

@@ -228,10 +228,10 @@ func (l *Log) rebuildIndexes(s *segment) error {
 	for sc.next() {
 		s.noteHeader(sc.header, sc.pos, sc.size, l.opts.IndexInterval)
 	}
-	if sc.err != nil {
-		return sc.err
+	if err := unlessMalformed(sc.err); err != nil {
+		return err
 	}
-	s.synced = size
+	s.size, s.synced = size, size
 	s.noteTime()
 	l.event(Event{Kind: EventIndexRebuilt, Segment: s.base})
 	return l.flushIndexes(s)

@@ -58,6 +58,11 @@ type segment struct {
 	hasTxns, txnsKnown bool
 	aborted            []AbortedTxn
 	txnsDirty          bool
+
+	// snapshotDirty is set while the producer snapshot at base is not synced. Guarded by mu.
+	snapshotDirty bool
+
+	health segmentHealth
 }
 
 // handle is an open file that closes when nobody refers to it any more. The first
@@ -277,7 +282,7 @@ func (l *Log) findTimes(s *segment, offsets, times sparse, size int64) (maxTime 
 			maxTime, at = ts, sc.header.LastOffset()
 		}
 	}
-	return maxTime, at, sc.err
+	return maxTime, at, unlessMalformed(sc.err)
 }
 
 // loadFirstTime finds the max timestamp of the first batch.
@@ -294,7 +299,7 @@ func (l *Log) loadFirstTime(s *segment) error {
 	if err == nil {
 		s.firstKnown, s.firstTime = true, ts
 	}
-	return err
+	return unlessMalformed(err)
 }
 
 // firstTime is the max timestamp of the first batch of a file.

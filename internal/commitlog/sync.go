@@ -225,6 +225,10 @@ func (m *Marking) collectIndexesLocked() {
 				m.indexes = append(m.indexes, x.path())
 			}
 		}
+		if s.snapshotDirty { // Recovery keeps the snapshots below a mark, so they must be whole.
+			s.snapshotDirty = false
+			m.indexes = append(m.indexes, m.l.path(s.base, snapshotSuffix))
+		}
 		if s.txnsDirty {
 			s.txnsDirty = false
 			m.indexes = append(m.indexes, m.l.path(s.base, txnSuffix))

@@ -9,11 +9,20 @@ import (
 // end that the log has now. The batch is valid during the call only. An error
 // of each ends the scan and is returned as it is.
 func (l *Log) Scan(from model.Offset, each func(record.Batch) error) error {
+	return l.scan(from, l.Read, each)
+}
+
+// ScanChecked is [Log.Scan] with the verification of [Log.ReadChecked].
+func (l *Log) ScanChecked(from model.Offset, each func(record.Batch) error) error {
+	return l.scan(from, l.ReadChecked, each)
+}
+
+func (l *Log) scan(from model.Offset, read func(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error), each func(record.Batch) error) error {
 	end := l.End()
 	buf := *copyBuffers.Get().(*[]byte)
 	defer func() { copyBuffers.Put(&buf) }()
 	for from < end {
-		v, err := l.Read(from, end, copyBlock, true)
+		v, err := read(from, end, copyBlock, true)
 		if err != nil {
 			return err
 		}

@@ -68,9 +68,10 @@ type Broker struct {
 	WatermarkCheckpoint  time.Duration // replica.high.watermark.checkpoint.interval.ms
 	LogDirFailureTimeout time.Duration
 	LogDirStallTimeout   time.Duration // log.dir.stall.timeout.ms
-	RecoveryThreads      int // per data directory
+	RecoveryThreads      int           // per data directory
 	Disks                Disks
 	Cleaner              Cleaner
+	Scrub                Scrub
 	Coordinators         Coordinators
 	MetadataLog          MetadataLog
 	Cluster              Cluster
@@ -210,6 +211,7 @@ func (b *Broker) fill() {
 	b.fillTimes()
 	b.fillCoordinators()
 	b.fillCleaner()
+	b.fillScrub()
 	b.fillMetadataLog()
 	b.fillCluster()
 	b.fillAuthorizer()

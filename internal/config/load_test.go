@@ -51,6 +51,7 @@ func TestDefaults(t *testing.T) {
 			Enabled: true, Threads: 1, MapBytes: 128 << 20, MapLoad: 0.9, BufferBytes: 512 << 10,
 			BytesPerSecond: math.Inf(1), Backoff: 15 * time.Second,
 		},
+		Scrub: Scrub{BytesPerSecond: 8 << 20, Interval: 24 * time.Hour},
 		Coordinators: Coordinators{
 			Offsets:      StateTopic{Partitions: 50, Replication: 3, SegmentBytes: 100 << 20},
 			Transactions: StateTopic{Partitions: 50, Replication: 3, MinISR: 2, SegmentBytes: 100 << 20},

@@ -62,6 +62,7 @@ func proofs() map[string]string {
 
 		"broker.TestDirectorySettings":        "log.dir log.dirs metadata.log.dir cordoned.log.dirs",
 		"broker.TestMoveSettings":             "num.replica.alter.log.dirs.threads replica.alter.log.dirs.io.max.bytes.per.second",
+		"simulation.TestScrubberSettings":     "log.scrub.bytes.per.second log.scrub.interval.ms",
 		"broker.TestDiskPercent":              "log.retention.disk.percent",
 		"simulation.TestSlowDisk":             "log.dir.stall.timeout.ms",
 		"broker.TestDirectoryFailureSettings": "log.dir.failure.timeout.ms",

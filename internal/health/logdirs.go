@@ -3,6 +3,7 @@ package health
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -15,6 +16,30 @@ import (
 type LogDir struct {
 	Path  string   `json:"path"`
 	State DirState `json:"state"`
+	// DamagedPartitions counts the replicas with damage that is not yet repaired. Damage lists
+	// at most MaxDamage of their ranges.
+	DamagedPartitions int      `json:"damagedPartitions,omitempty"`
+	Damage            []Damage `json:"damage,omitempty"`
+}
+
+// MaxDamage keeps heartbeats small when a whole disk goes bad.
+const MaxDamage = 10
+
+// Damage is a range of corrupt or missing records in a replica.
+type Damage struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// FirstOffset and LastOffset are inclusive. Both are -1 if only an index is damaged.
+	FirstOffset int64 `json:"firstOffset"`
+	LastOffset  int64 `json:"lastOffset"`
+}
+
+// String names the partition and the offsets.
+func (d Damage) String() string {
+	if d.FirstOffset < 0 {
+		return fmt.Sprintf("%s-%d index", d.Topic, d.Partition)
+	}
+	return fmt.Sprintf("%s-%d offsets %d to %d", d.Topic, d.Partition, d.FirstOffset, d.LastOffset)
 }
 
 // DirState says whether a log directory can be written.
@@ -49,6 +74,14 @@ func (n *Node) logDirProblems() (problems []string) {
 	for _, d := range n.LogDirs {
 		if d.State != DirOnline {
 			problems = append(problems, fmt.Sprintf("log directory %s of node %d is %s", d.Path, n.ID, d.State))
+		}
+		if d.DamagedPartitions > 0 {
+			ranges := make([]string, len(d.Damage))
+			for i, damage := range d.Damage {
+				ranges[i] = damage.String()
+			}
+			problems = append(problems, fmt.Sprintf("log directory %s of node %d has %s (%s); if no other replica repairs it, see 'barnabas log repair --help'",
+				d.Path, n.ID, plural(d.DamagedPartitions, "damaged partition"), strings.Join(ranges, ", ")))
 		}
 	}
 	return problems

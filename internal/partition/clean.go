@@ -76,7 +76,8 @@ func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, mark commi
 	scope.From, scope.Limit = d.From, min(scope.Limit, d.Limit)
 	done, err := log.Clean(ctx, commitlog.CleanOptions{
 		CleanScope: scope, Committed: committed, Now: now, DeleteRetention: p.config.Load().DeleteRetention,
-		Producers: p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, Space: t.Space, KeysRequired: t.KeysRequired,
+		RemovalLimit: func() model.Offset { return p.removalLimit(now) },
+		Producers:    p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, Space: t.Space, KeysRequired: t.KeysRequired,
 	})
 	if lerr := log.Err(); lerr != nil && !errors.Is(lerr, commitlog.ErrClosed) && log == p.Log() {
 		p.Fail(lerr)

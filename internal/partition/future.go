@@ -118,7 +118,7 @@ func (f *Future) copy(atMost int) (int, error) {
 	from := f.p.Log()
 	// Retention may have overtaken the copy, or it has not begun.
 	at, end := max(f.log.End(), from.Start()), from.End()
-	v, err := from.Read(at, end, atMost, true)
+	v, err := from.ReadChecked(at, end, atMost, true)
 	if errors.Is(err, commitlog.ErrOutOfRange) && at < from.Start() {
 		return f.copy(atMost) // Retention came between.
 	}
@@ -126,6 +126,11 @@ func (f *Future) copy(atMost int) (int, error) {
 		return 0, err
 	}
 	defer v.Close()
+	if stale, err := f.restartIfStale(from); err != nil {
+		return 0, err
+	} else if stale {
+		return f.copy(atMost)
+	}
 	if v.Size() == 0 && at < end {
 		return f.copyHole(at, end)
 	}

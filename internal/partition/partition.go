@@ -114,6 +114,8 @@ type Partition struct {
 		// flush.ms with durability=os.
 		unflushed   int64
 		unflushedAt time.Time
+		// catchUps are the followers for which the cleaner keeps tombstones.
+		catchUps map[model.NodeID]catchUp
 	}
 }
 

@@ -88,6 +88,8 @@ type Read struct {
 	// Diverged is set instead when the reader's last record is not in this log:
 	// it should go back to End of Epoch (KIP-595).
 	Diverged *EpochEnd
+	// RemovedEnd is set for a follower whose fetch offset is below [commitlog.Log.RemovedEnd].
+	RemovedEnd model.Offset
 }
 
 // EpochEnd is where an epoch ends in the log.
@@ -152,15 +154,16 @@ func (p *Partition) Read(w Want) (Read, error) {
 			return r, err
 		}
 		r.State = s
+		p.noteCatchUp(&w, s)
 	}
 	limit := s.Readable(w.Isolation)
 	if w.From >= limit || w.MaxBytes <= 0 && !w.AtLeast {
 		return r, nil
 	}
 	log := p.Log()
-	view, err := log.Read(w.From, limit, w.MaxBytes, w.AtLeast)
+	view, err := log.ReadChecked(w.From, limit, w.MaxBytes, w.AtLeast)
 	if errors.Is(err, commitlog.ErrClosed) && log != p.Log() { // It moved.
-		view, err = p.Log().Read(w.From, limit, w.MaxBytes, w.AtLeast)
+		view, err = p.Log().ReadChecked(w.From, limit, w.MaxBytes, w.AtLeast)
 	}
 	switch {
 	case errors.Is(err, commitlog.ErrOutOfRange): // Retention came between.
@@ -168,6 +171,12 @@ func (p *Partition) Read(w Want) (Read, error) {
 		return r, ErrOutOfRange
 	case err != nil:
 		return r, p.readFailed(err)
+	}
+	if w.Isolation == Everything {
+		if r.RemovedEnd, err = p.removedEndFor(w.From); err != nil {
+			view.Close()
+			return r, p.readFailed(err)
+		}
 	}
 	r.View = view
 	return r, nil
@@ -179,6 +188,8 @@ func (p *Partition) readFailed(err error) error {
 	switch {
 	case errors.Is(err, commitlog.ErrClosed):
 		return ErrNotLeader
+	case errors.Is(err, commitlog.ErrDamaged): // The log stays online, so that it can be repaired.
+		return err
 	case shortage(err):
 		return offline(err)
 	}

@@ -76,6 +76,8 @@ type (
 	Journal [515]struct{}
 	// Pacer guards how fast the cleaner and moves may work.
 	Pacer [520]struct{}
+	// Scrubber guards which partitions are damaged or wait for verification.
+	Scrubber [525]struct{}
 
 	// MarksFile is held while the marks of a data directory are replaced.
 	MarksFile [600]struct{}

@@ -16,6 +16,8 @@ type cleaned struct {
 	offsets datadir.Offsets
 	// stale are partitions that are gone and still in the file.
 	stale map[model.Partition]struct{}
+	// atStart is what the file held when the node started. It is read without the lock.
+	atStart datadir.Offsets
 }
 
 // loadCleaned reads the checkpoint. One that cannot be read costs compacting
@@ -27,6 +29,7 @@ func (d *disk) loadCleaned() {
 		d.owner.opts.Log.Warn("checkpoint of compaction unreadable, logs are compacted from their beginning", "err", err)
 		d.cleaned.offsets = datadir.Offsets{}
 	}
+	d.cleaned.atStart = maps.Clone(d.cleaned.offsets)
 }
 
 // setCleaned keeps where a pass ended, unless the partition is gone.

@@ -135,6 +135,7 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 	if !found {
 		return o
 	}
+	o.CleanedTo = d.cleaned.atStart[p]
 	return d.recovery.Options(p, o)
 }
 
@@ -154,6 +155,9 @@ func (d *disk) tell(p model.Partition) func(commitlog.Event) {
 			log.Error(string(e.Kind), attrs...)
 		case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventIndexRebuilt:
 			log.Warn(string(e.Kind), attrs...)
+		case commitlog.EventSuspect: // The scrubber logs what it finds.
+			d.owner.scrubber.schedule(p)
+			log.Debug(string(e.Kind), attrs...)
 		case commitlog.EventDeleted: // There may be many: who deletes sums them up.
 			d.retention.deleted.segments.Add(1)
 			d.retention.deleted.bytes.Add(e.Bytes)

@@ -59,8 +59,9 @@ func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
 // open opens the log as the only replica of its partition: all of it is
 // committed that is synced.
 func (o *Offline) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic) (err error) {
+	log := commitlog.Options{CleanedTo: o.cleanedEnd(p)}
 	o.Partition, err = partition.Open(partition.Options{
-		FS: fsys, Dir: dir, ID: p, Self: 0, Log: o.recovery.Options(p, commitlog.Options{}), Config: c, ProducerExpiry: time.Hour,
+		FS: fsys, Dir: dir, ID: p, Self: 0, Log: o.recovery.Options(p, log), Config: c, ProducerExpiry: time.Hour,
 	})
 	if err != nil {
 		return err

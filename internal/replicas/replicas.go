@@ -88,7 +88,8 @@ type Replicas struct {
 	wishes   wishes
 	later    later
 
-	cleaner *cleaner
+	cleaner  *cleaner
+	scrubber scrubber
 
 	// changing is held by whoever makes, opens, moves or removes partitions.
 	changing ranked.Mutex[ranked.Changing]
@@ -130,6 +131,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.wishes.init(r)
 	r.later.wake = make(chan struct{}, 1)
 	r.cleaner = newCleaner(r)
+	r.scrubber.init(r)
 	for _, d := range o.Dirs {
 		k, err := openDisk(r, d)
 		if err != nil {
@@ -572,6 +574,7 @@ func (r *Replicas) Run(ctx context.Context) {
 	all.Go(r.openRest)
 	all.Go(func() { r.tellCluster(ctx) })
 	all.Go(func() { r.cleaner.run(ctx) })
+	all.Go(func() { r.scrubber.run(ctx) })
 	if len(r.disks) > 1 {
 		for range max(1, r.config.Load().Disks.MoveThreads) {
 			all.Go(func() { r.carryMoves(ctx) })

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ours are fields that Kafka does not know, by message. Only Barnabas nodes and tools send
+// ours are fields that Kafka does not know, by message or by the path of a struct in it. Only Barnabas nodes and tools send
 // them. A reader skips tags that it does not know, and Kafka's are small.
 const ours = `{
 	"BrokerHeartbeatRequest": [
@@ -23,6 +23,13 @@ const ours = `{
 			{"name": "Report", "type": "bytes", "versions": "0+"}
 		]}
 	],
+	"FetchRequest": [
+		{"name": "Repair", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10000, "ignorable": true}
+	],
+	"FetchResponse.Responses.Partitions": [
+		{"name": "RemovedEndOffset", "type": "int64", "versions": "12+", "taggedVersions": "12+", "tag": 10000},
+		{"name": "CleanedEndOffset", "type": "int64", "versions": "12+", "taggedVersions": "12+", "tag": 10001, "default": "-1"}
+	],
 	"FetchResponse": [
 		{"name": "BusyMs", "type": "int32", "versions": "12+", "taggedVersions": "12+", "tag": 10000}
 	]
@@ -35,11 +42,20 @@ func addOurs(messages []*message) error {
 		return err
 	}
 	for _, m := range messages {
-		m.Fields = append(m.Fields, fields[m.Name]...)
-		delete(fields, m.Name)
+		m.Fields = extend(m.Fields, m.Name, fields)
 	}
 	for name := range fields {
 		return fmt.Errorf("fields for %s, which Kafka does not have", name)
 	}
 	return nil
+}
+
+// extend adds our fields to the struct at a path and to the structs in it, and deletes them from ours.
+func extend(fields []*field, path string, ours map[string][]*field) []*field {
+	for _, f := range fields {
+		f.Fields = extend(f.Fields, path+"."+f.Name, ours)
+	}
+	fields = append(fields, ours[path]...)
+	delete(ours, path)
+	return fields
 }

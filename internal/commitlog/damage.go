@@ -1,0 +1,198 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"slices"
+	"sort"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// ErrDamaged reports that the requested records failed verification, or cannot be located
+// until a damaged part of the log is repaired. The rest of the log stays usable.
+var ErrDamaged = errors.New("commitlog: damaged records")
+
+// Reasons for damage that the batch checksum does not reveal.
+var (
+	errMissing     = errors.New("records are missing: a segment was shortened or deleted")
+	errLeaderEpoch = errors.New("leader epoch differs from " + EpochFile)
+	errOffsetSum   = errors.New("base offsets differ from those recorded at compaction")
+	errIndex       = errors.New("index does not match the segment")
+)
+
+// DamagedRange is a part of a segment that [Log.Scrub] found to be damaged.
+type DamagedRange struct {
+	// Segment is the base offset of the segment.
+	Segment model.Offset
+	// From and To bound the unreadable offsets, To exclusive. They are equal if no record
+	// is affected, for example if only an index is damaged.
+	From, To model.Offset
+	// Position and End bound the damaged bytes in the segment file.
+	Position, End int64
+	// Err is the first reason found.
+	Err error
+}
+
+// File returns the name of the segment file.
+func (d DamagedRange) File() string { return FileName(d.Segment, logSuffix) }
+
+// segmentHealth is what verification has found out about a segment. It is not stored: after
+// a restart, reads and the scrubber find the same damage again. Guarded by the log's mu.
+type segmentHealth struct {
+	// suspect asks for a scrub, because a reader or the cleaner failed on the segment.
+	suspect bool
+	// damage is sorted by position and is never modified in place.
+	damage []DamagedRange
+	// aborted is the correct transaction index if the file was found to be wrong.
+	aborted []AbortedTxn
+	// scrubbedTo is the end offset that the last full scrub reached.
+	scrubbedTo model.Offset
+	// tailAccepted is set once a gap before the next segment is known to be legitimate.
+	tailAccepted bool
+	// epochsDiffer is set if the batches are right and the leader epoch checkpoint is not,
+	// epochsConfirmed if another replica has confirmed that.
+	epochsDiffer, epochsConfirmed bool
+}
+
+// Damaged returns the damage that has been found and not yet repaired, in offset order.
+func (l *Log) Damaged() []DamagedRange {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var all []DamagedRange
+	for _, s := range l.mu.segments {
+		all = append(all, s.health.damage...)
+	}
+	return all
+}
+
+// suspect asks the owner of the log to scrub a segment, and returns the error to report.
+func (l *Log) suspect(s *segment, reason error) error {
+	l.mu.Lock()
+	first := !s.health.suspect
+	s.health.suspect = true
+	l.mu.Unlock()
+	if first {
+		l.event(Event{Kind: EventSuspect, Segment: s.base, Offset: s.base, Err: reason})
+	}
+	return fmt.Errorf("%w: %w", ErrDamaged, reason)
+}
+
+// isMalformed reports whether an error describes the content of a file rather than a
+// failure of the disk.
+func isMalformed(err error) bool {
+	return err != nil && (errors.Is(err, record.ErrShort) || errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrMagic) ||
+		errors.Is(err, errShape) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*Damage)))
+}
+
+// unlessMalformed drops the error of a header scan whose partial result is good enough.
+// Damage must not stop appends or a start, or the log could never be repaired.
+func unlessMalformed(err error) error {
+	if isMalformed(err) {
+		return nil
+	}
+	return err
+}
+
+// segmentSummary accumulates the batch headers of a segment, in order.
+type segmentSummary struct {
+	// end is the end offset of the last batch, or the segment's base offset.
+	end       model.Offset
+	offsetSum uint32
+	// compacted is set if a batch shows that compaction has worked on these offsets.
+	compacted bool
+}
+
+func (m *segmentSummary) add(b record.Batch) {
+	m.compacted = m.compacted || b.BaseOffset() > m.end || b.Count() <= b.LastOffsetDelta() || b.HasDeleteHorizon()
+	m.offsetSum = crc32.Update(m.offsetSum, castagnoli, b[:8]) // A batch starts with its base offset.
+	m.end = b.End()
+}
+
+// missingTail decides whether records are missing between the intact batches of a sealed
+// segment and the next segment, and returns the first missing offset.
+//
+// Only the cleaner leaves a gap there, and it records each one. Kafka's cleaner and earlier
+// releases do not, so an unrecorded gap is accepted in a segment that was evidently
+// compacted, unless its indexes still refer to the missing batches.
+func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleanedTo model.Offset) (from model.Offset, missing bool, err error) {
+	if m.end >= next || next <= l.Start() || next-s.base > maxRelative {
+		return 0, false, nil
+	}
+	state, err := l.loadCompactionState()
+	if err != nil {
+		return 0, false, err
+	}
+	// A crash during a swap may leave some of the originals whose records were all removed.
+	if slices.ContainsFunc(state.segments, func(r segmentRecord) bool { return r.base < s.base && r.next >= next }) {
+		return 0, false, nil
+	}
+	if r, ok := state.find(s.base, size); ok {
+		return r.next, r.next < next, nil
+	}
+	if !m.compacted && size > 0 && s.base >= max(cleanedTo, l.cleanedAtOpen) {
+		return m.end, true, nil
+	}
+	offsets, times, err := l.readIndexes(s)
+	beyond := slices.ContainsFunc(offsets, func(e IndexEntry) bool { return e.Position >= size }) ||
+		slices.ContainsFunc(times, func(e TimeEntry) bool { return e.Offset >= m.end })
+	return m.end, beyond, err
+}
+
+// checkOffsetSum compares the batches of a sealed segment with its record, if it has one.
+func (l *Log) checkOffsetSum(s *segment, size int64, m segmentSummary) (ok bool, err error) {
+	state, err := l.loadCompactionState()
+	if err != nil {
+		return false, err
+	}
+	r, recorded := state.find(s.base, size)
+	return !recorded || r.offsetSum == m.offsetSum, nil
+}
+
+// readIndexes returns all entries of a segment's offset index and time index.
+func (l *Log) readIndexes(s *segment) ([]IndexEntry, []TimeEntry, error) {
+	l.mu.Lock()
+	indexes := [...]sparse{s.offsets, s.times}
+	l.mu.Unlock()
+	var raw [len(indexes)][]byte
+	for i, x := range indexes {
+		b, err := vfs.ReadFile(l.fs, x.path(), maxIndexFile)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, nil, err
+		}
+		if !x.unknown {
+			b = append(b[:min(len(b), x.inFile*x.width)], x.tail...)
+		}
+		raw[i] = b
+	}
+	return ParseIndex(raw[0], s.base), ParseTimeIndex(raw[1], s.base), nil
+}
+
+// epochHistory is a snapshot of the leader epoch checkpoint.
+type epochHistory []EpochStart
+
+// epochHistory returns no entries if the checkpoint cannot be read; its other users report that.
+func (l *Log) epochHistory() epochHistory {
+	list, _ := l.viewEpochs()
+	return list
+}
+
+// at returns the leader epoch of an offset, or model.NoEpoch if it is unknown.
+func (h epochHistory) at(o model.Offset) model.Epoch {
+	if i := sort.Search(len(h), func(i int) bool { return h[i].Start > o }); i > 0 {
+		return h[i-1].Epoch
+	}
+	return model.NoEpoch
+}
+
+// matches reports whether a batch has the leader epoch that the history expects, as far as
+// both are known.
+func (h epochHistory) matches(b record.Batch) bool {
+	want := h.at(b.BaseOffset())
+	return want == model.NoEpoch || b.LeaderEpoch() == model.NoEpoch || b.LeaderEpoch() == want
+}

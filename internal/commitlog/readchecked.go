@@ -1,0 +1,185 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// ReadChecked is [Log.Read] for records that leave the broker. Recently appended records
+// were verified on their way in and are returned unread, so that consumers at the end of the
+// log and followers keep the zero-copy path. Older records go through [Log.ReadVerified].
+func (l *Log) ReadChecked(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
+	if int64(from) >= l.recentFrom.Load() {
+		if v, err := l.Read(from, limit, maxBytes, minOneBatch); !isMalformed(err) && !errors.Is(err, fs.ErrNotExist) {
+			return v, err
+		}
+	}
+	return l.ReadVerified(from, limit, maxBytes, minOneBatch)
+}
+
+// AgeAppends ends the trust of [Log.ReadChecked] in the records that were appended before
+// the previous call. The owner calls it at a fixed interval.
+func (l *Log) AgeAppends() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.distrustLocked(min(l.mu.endAtLastAging, l.mu.end))
+	l.mu.endAtLastAging = l.mu.end
+}
+
+// distrustLocked makes ReadChecked verify everything below an offset.
+func (l *Log) distrustLocked(below model.Offset) {
+	l.recentFrom.Store(max(l.recentFrom.Load(), int64(below)))
+}
+
+// ReadVerified is [Log.Read], but it verifies the checksums, offsets and leader epochs of
+// the batches that it returns. The view ends before known damage. If the first batch is
+// damaged, or if the read runs into new damage, it returns [ErrDamaged]; new damage also
+// raises [EventSuspect].
+func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
+	for at := from; ; {
+		r, ok, err := l.noteReading(at, from, limit)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = l.suspect(r.segment, errFileMissing)
+		}
+		if err != nil || !ok {
+			return View{from: from, end: from}, l.wrap("read", err)
+		}
+		v, err := l.readVerified(r, from, limit, maxBytes, minOneBatch)
+		l.mu.Lock()
+		changed := r.segment.replaced || l.mu.generation != r.generation
+		l.mu.Unlock()
+		if err == nil && v.size > 0 && !changed {
+			return v, nil
+		}
+		r.file.release()
+		switch {
+		case changed:
+		case isMalformed(err):
+			return View{}, l.wrap("read", l.suspect(r.segment, err))
+		case err != nil || !v.past:
+			return View{from: from, end: from}, l.wrap("read", err)
+		default:
+			at = r.end
+		}
+	}
+}
+
+// intactPart is the part of a segment between two damaged ranges.
+type intactPart struct {
+	position, end int64
+	from, to      model.Offset
+	// cut is set if damage follows; indexed, if position comes from the offset index.
+	cut, indexed bool
+}
+
+// intactPartAt finds where to read an offset. The part starts before the batch that holds
+// the offset, because a wrong base offset only shows next to the neighbouring batches.
+func (l *Log) intactPartAt(r *reading, from model.Offset, damage []DamagedRange) (intactPart, error) {
+	p := intactPart{position: l.floor(r, from-1), end: r.size, from: r.base, to: r.end}
+	p.indexed = p.position > 0
+	for _, d := range damage {
+		switch {
+		case errors.Is(d.Err, errIndex): // Sorted first.
+			p.position, p.indexed = 0, false
+		case d.To <= from && d.End > p.position:
+			p.position, p.from, p.indexed = d.End, d.To, false
+		case d.To <= from:
+		case d.From <= from && d.From < d.To:
+			return p, damagedAt(d)
+		default:
+			p.end, p.to, p.cut = d.Position, d.From, d.From < d.To
+			return p, nil
+		}
+	}
+	return p, nil
+}
+
+func damagedAt(d DamagedRange) error {
+	return fmt.Errorf("%w: offsets %d to %d in %s", ErrDamaged, d.From, d.To-1, d.File())
+}
+
+// readVerified cuts a verified view out of one segment.
+func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
+	l.mu.Lock()
+	health := r.segment.health
+	l.mu.Unlock()
+	v := View{file: r.file, from: from, end: from, past: true}
+	part, err := l.intactPartAt(&r, from, health.damage)
+	if err != nil {
+		return v, err
+	}
+	var epochs epochHistory
+	if !health.epochsDiffer {
+		epochs = l.epochHistory()
+	}
+	bad := func(pos int64, err error) (View, error) { return v, &Damage{FileName(r.base, logSuffix), pos, err} }
+
+	// The loop also checks the header of the first batch that does not fit the view.
+	sc := newScanner(r.file, part.position, part.end)
+	defer sc.close()
+	verifyFrom, verifyTo, next := part.position, part.position, part.from
+	for sc.next() {
+		b := sc.header
+		if b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= part.to ||
+			part.indexed && sc.pos == part.position && b.BaseOffset() >= from {
+			return bad(sc.pos, errShape)
+		}
+		next = b.End()
+		if b.LastOffset() < from {
+			// If a gap follows, this batch is verified too: it may hold the offset after all.
+			verifyFrom, verifyTo = sc.pos, sc.pos+sc.size
+			continue
+		}
+		if v.past {
+			v.past, v.pos = false, sc.pos
+			if b.BaseOffset() <= from {
+				verifyFrom, verifyTo = sc.pos, sc.pos
+			}
+		}
+		if b.LastOffset() >= limit || int64(v.size)+sc.size > int64(maxBytes) && (v.size > 0 || !minOneBatch) {
+			break
+		}
+		if !epochs.matches(b) {
+			return bad(sc.pos, errLeaderEpoch)
+		}
+		v.size, v.end, verifyTo = v.size+int(sc.size), b.End(), sc.pos+sc.size
+	}
+	if sc.err != nil {
+		return v, sc.err
+	}
+	if err := verifyBatches(&r, verifyFrom, verifyTo); err != nil || !v.past {
+		return v, err
+	}
+	switch {
+	case part.cut:
+		return v, fmt.Errorf("%w: from offset %d in %s", ErrDamaged, part.to, FileName(r.base, logSuffix))
+	case r.last:
+		return bad(r.size, errMissing)
+	case health.tailAccepted:
+		return v, nil
+	}
+	if _, missing, err := l.missingTail(r.segment, r.size, segmentSummary{end: next}, r.end, 0); err != nil {
+		return v, err
+	} else if missing {
+		return bad(r.size, errMissing)
+	}
+	return v, nil
+}
+
+// verifyBatches verifies the checksums of the batches between two positions.
+func verifyBatches(r *reading, from, to int64) error {
+	buf := copyBuffers.Get().(*[]byte)
+	defer copyBuffers.Put(buf)
+	c := checker{f: r.file, pos: from, end: to, base: r.base, next: r.base, buf: *buf}
+	for c.pos < to {
+		if _, bad, err := c.step(); err != nil {
+			return err
+		} else if bad != nil {
+			return &Damage{FileName(r.base, logSuffix), c.pos, bad}
+		}
+	}
+	return nil
+}

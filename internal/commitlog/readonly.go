@@ -1,0 +1,43 @@
+package commitlog
+
+import (
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// OpenReadOnly opens a log directory, such as a backup, without recovering or changing it.
+// Only [Log.Scrub], [Log.ReadReplacement], [Log.RemovedEnd] and [Log.Close] may be called.
+func OpenReadOnly(fsys vfs.FS, dir string) (*Log, error) {
+	l := &Log{fs: readOnlyFS{fsys}, dir: dir}
+	l.opts.setDefaults()
+	ls, err := l.list()
+	if err == nil && len(ls.logs) == 0 {
+		err = errors.New("no segment files")
+	}
+	if err != nil {
+		return nil, l.wrap("open", err)
+	}
+	for _, base := range ls.logs {
+		s := l.newSegment(base)
+		info, err := fsys.Stat(l.path(base, logSuffix))
+		if err != nil {
+			return nil, l.wrap("open", err)
+		}
+		s.size, s.hasTxns = info.Size, ls.beside[FileName(base, txnSuffix)]
+		l.mu.segments = append(l.mu.segments, s)
+	}
+	// A copy of a running broker's directory may end with an incomplete batch.
+	end, err := l.readEnd(l.active())
+	l.mu.start, l.mu.end = ls.logs[0], max(end, l.active().base)
+	if err := unlessMalformed(err); err != nil {
+		l.Close()
+		return nil, l.wrap("open", err)
+	}
+	return l, nil
+}
+
+// readOnlyFS opens segments for reading only, so that a backup may be on a read-only mount.
+type readOnlyFS struct{ vfs.FS }
+
+func (f readOnlyFS) OpenWrite(name string) (vfs.File, error) { return f.Open(name) }

@@ -1,0 +1,287 @@
+package commitlog
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// ErrNotSealed reports that a repair has to rewrite a segment that is still active or that
+// the recovery point still refers to. The caller rolls the log, stores a new mark and retries.
+var ErrNotSealed = errors.New("commitlog: segment to rewrite is not below the recovery point")
+
+// maxOverwrite is the largest range that is repaired by overwriting it, which needs the
+// whole replacement in memory.
+const maxOverwrite = 32 << 20
+
+// Replacement holds intact batches from another replica.
+type Replacement struct {
+	// Batches are all that the replica has from the requested offset up to End.
+	Batches []byte
+	End     model.Offset
+	// Aborted are the aborted transactions that overlap them. Only ProducerID and First are used.
+	Aborted []AbortedTxn
+}
+
+// ReadReplacement returns verified batches from an offset on, at least one if there is any.
+func (l *Log) ReadReplacement(from model.Offset, maxBytes int) (r Replacement, err error) {
+	v, err := l.ReadVerified(from, l.End(), maxBytes, true)
+	if err != nil {
+		return r, err
+	}
+	defer v.Close()
+	if r.Batches, err = v.Bytes(nil); err != nil {
+		return r, err
+	}
+	r.End = v.End()
+	if r.Aborted, err = l.Aborted(from, r.End); err != nil {
+		return r, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	return r, nil
+}
+
+// RepairOptions configure [Log.Repair] and [Log.Resync].
+type RepairOptions struct {
+	// Fetch returns the first batches of an offset range, starting with the one that holds
+	// from. If it is nil, only damage that needs no other replica is repaired.
+	Fetch func(ctx context.Context, from, to model.Offset) (Replacement, error)
+	// Mark is the last mark that the caller has stored durably.
+	Mark Mark
+	// Compacted must be set if the log is or was compacted.
+	Compacted bool
+	// Pace, if not nil, is called with the number of bytes written and may wait.
+	Pace func(ctx context.Context, bytes int) error
+	// Now starts the delay after which replaced files are deleted.
+	Now time.Time
+}
+
+// ErrNoReplica reports that a repair needs records and has no replica to fetch them from.
+var ErrNoReplica = errors.New("commitlog: no other replica")
+
+// Repair replaces the ranges that [Log.Damaged] returns, and nothing else. It never truncates.
+//
+// If the replacement has the size of the damaged bytes, it overwrites them; a crash during that
+// write can only leave damage where there was damage. Otherwise the segment is rewritten and
+// swapped in as the cleaner does it. Repair continues after a range that it cannot repair and
+// returns all errors. It cannot run while [Log.Clean] does.
+func (l *Log) Repair(ctx context.Context, o RepairOptions) error {
+	ctx, end, err := l.cleaning.begin(ctx)
+	if err != nil {
+		return l.wrap("repair", err)
+	}
+	defer end()
+	r, err := l.newRepair(o)
+	if err != nil {
+		return l.wrap("repair", err)
+	}
+	var errs []error
+	for _, s := range r.segments {
+		errs = append(errs, r.segment(ctx, s))
+	}
+	return l.wrap("repair", errors.Join(errs...))
+}
+
+// Resync replaces all segments that hold offsets of a range with the batches of another
+// replica, one segment at a time, in the given order. It stops at the first error.
+func (l *Log) Resync(ctx context.Context, from, to model.Offset, descending bool, o RepairOptions) error {
+	ctx, end, err := l.cleaning.begin(ctx)
+	if err != nil {
+		return l.wrap("resync", err)
+	}
+	defer end()
+	r, err := l.newRepair(o)
+	if err != nil {
+		return l.wrap("resync", err)
+	}
+	segments := r.between(from, to)
+	if len(segments) > 0 && !r.mayRewrite(segments[len(segments)-1]) {
+		return l.wrap("resync", ErrNotSealed)
+	}
+	if descending {
+		slices.Reverse(segments)
+	}
+	for _, s := range segments {
+		if err := r.rewriteSegment(ctx, s, []DamagedRange{{From: s.base, To: r.endOf(s), End: s.size}}); err != nil {
+			return l.wrap("resync", err)
+		}
+	}
+	return nil
+}
+
+// repair borrows the segment list, the reader and the writer of a compaction pass.
+type repair struct {
+	*pass
+	opts   RepairOptions
+	epochs epochHistory
+}
+
+func (l *Log) newRepair(o RepairOptions) (*repair, error) {
+	p, err := l.newPass(CleanOptions{CleanScope: CleanScope{Limit: math.MaxInt64, Mark: o.Mark}, Pace: o.Pace})
+	return &repair{p, o, l.epochHistory()}, err
+}
+
+func (r *repair) mayRewrite(s *segment) bool { return s.base < r.o.Limit }
+
+func (r *repair) segment(ctx context.Context, s *segment) error {
+	r.l.mu.Lock()
+	damage := s.health.damage
+	r.l.mu.Unlock()
+	var rest []DamagedRange
+	var errs []error
+	for _, d := range damage {
+		if done, err := r.overwrite(ctx, s, d); err != nil {
+			errs = append(errs, err)
+		} else if !done {
+			rest = append(rest, d)
+		}
+	}
+	if len(rest) == 0 || len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	// Copying a segment is expensive, so check first that every range has a replacement.
+	for _, d := range rest {
+		if _, err := r.fetch(ctx, d, func(record.Batch, *AbortedTxn) (bool, error) { return false, nil }); err != nil {
+			return err
+		}
+	}
+	if !r.mayRewrite(s) {
+		return ErrNotSealed
+	}
+	return r.rewriteSegment(ctx, s, rest)
+}
+
+// overwrite repairs a range in the segment file itself. It reports false if the replacement
+// is not what was there originally, so that the indexes would no longer fit.
+func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (done bool, err error) {
+	size := d.End - d.Position
+	if size == 0 || size > maxOverwrite || d.From == d.To || errors.Is(d.Err, errFileMissing) {
+		return false, nil
+	}
+	h, err := r.l.openFile(s)
+	if err != nil {
+		return false, err
+	}
+	defer h.release()
+	old := make([]byte, size)
+	n, _ := h.ReadAt(old, d.Position) // What cannot be read differs from the replacement.
+	if errors.Is(d.Err, errLeaderEpoch) && r.opts.Fetch == nil && n == len(old) {
+		err := eachBatch(old, func(b record.Batch) error {
+			b.SetLeaderEpoch(r.epochs.at(b.BaseOffset()))
+			return nil
+		})
+		return true, cmp.Or(err, r.write(s, h, d, old))
+	}
+	var fetched []byte
+	summary, epochsMatch := segmentSummary{end: d.From}, true
+	_, err = r.fetch(ctx, d, func(b record.Batch, _ *AbortedTxn) (more bool, err error) {
+		summary.add(b)
+		fetched, epochsMatch = append(fetched, b...), epochsMatch && r.epochs.matches(b)
+		return int64(len(fetched)) <= size, nil
+	})
+	switch {
+	case err != nil:
+		return false, err
+	case errors.Is(d.Err, errLeaderEpoch) && bytes.Equal(fetched, old[:n]):
+		return true, r.write(s, h, d, nil)
+	case int64(len(fetched)) != size || summary.compacted || summary.end != d.To:
+		return false, nil
+	case !epochsMatch:
+		return false, fmt.Errorf("replacement for offsets %d to %d: %w", d.From, d.To-1, errLeaderEpoch)
+	}
+	return true, r.write(s, h, d, fetched)
+}
+
+// write overwrites a damaged range durably and makes it readable. If b is nil, another
+// replica has confirmed the bytes that are there.
+func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
+	l := r.l
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	l.mu.Lock()
+	err := l.mu.err
+	if err == nil && (s.gone || l.mu.generation != r.generation) {
+		err = ErrChanged
+	}
+	l.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if b != nil {
+		if _, err := h.WriteAt(b, d.Position); err != nil {
+			return err
+		}
+		if err := h.Sync(); err != nil {
+			return l.fail(err)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.repairs++
+	health := &s.health
+	health.damage = slices.DeleteFunc(slices.Clone(health.damage), func(x DamagedRange) bool { return x.Position == d.Position })
+	health.suspect = true // The next scrub verifies the result and the indexes.
+	if b == nil {
+		health.epochsDiffer, health.epochsConfirmed = true, true
+	}
+	return nil
+}
+
+// fetch passes the verified replacement of a range to take, batch by batch, together with the
+// aborted transaction that the batch belongs to, if any. It returns the offset that it reached.
+// Records below the log start offset are deleted and need no replacement.
+func (r *repair) fetch(ctx context.Context, d DamagedRange, take func(record.Batch, *AbortedTxn) (more bool, err error)) (model.Offset, error) {
+	next := d.From
+	for from := max(d.From, r.l.Start()); from < d.To; {
+		if r.opts.Fetch == nil {
+			return 0, ErrNoReplica
+		}
+		got, err := r.opts.Fetch(ctx, from, d.To)
+		if err != nil {
+			return 0, err
+		}
+		if got.End <= from {
+			return 0, fmt.Errorf("the other replica has no records from offset %d", from)
+		}
+		txns := newCleanTxns()
+		txns.add(got.Aborted)
+		for rest := got.Batches; len(rest) > 0; {
+			var b record.Batch
+			if b, rest, err = record.Next(rest); err != nil {
+				return 0, err
+			}
+			if b.BaseOffset() >= d.To {
+				break
+			}
+			if b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= d.To || b.CRC() != b.ComputeCRC() {
+				return 0, fmt.Errorf("replacement for offsets %d to %d: invalid batch at offset %d", d.From, d.To-1, b.BaseOffset())
+			}
+			next = b.End()
+			if more, err := take(b, abortedOf(txns, b)); err != nil || !more {
+				return next, err
+			}
+		}
+		from = got.End
+	}
+	return d.To, nil
+}
+
+// abortedOf returns the aborted transaction of a batch or of its marker, as a consumer finds it.
+func abortedOf(txns *cleanTxns, b record.Batch) *AbortedTxn {
+	txns.upTo(b.LastOffset())
+	txn := txns.aborting[b.ProducerID()]
+	if txn == nil || !b.IsTransactional() {
+		return nil
+	}
+	if b.IsControl() {
+		delete(txns.aborting, b.ProducerID())
+	}
+	return &txn.AbortedTxn
+}

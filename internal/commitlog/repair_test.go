@@ -1,0 +1,450 @@
+package commitlog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// storedLog is a closed log with the mark that vouches for all of it.
+type storedLog struct {
+	fs   *vfs.Mem
+	mark Mark
+}
+
+func store(t *testing.T, fs *vfs.Mem, l *Log) storedLog {
+	t.Helper()
+	mark, err := l.Checkpoint(nil)
+	if err = errors.Join(err, l.Close(), fs.SyncFS("/")); err != nil {
+		t.Fatal(err)
+	}
+	return storedLog{fs, mark}
+}
+
+func (s storedLog) clone() storedLog { return storedLog{s.fs.KillClone(), s.mark} }
+
+func (s storedLog) open(t *testing.T) *Log {
+	return mustOpen(t, s.fs, Options{Mark: s.mark, IndexInterval: 100})
+}
+
+func (s storedLog) edit(t *testing.T, name string, change func([]byte) []byte) {
+	t.Helper()
+	b, err := vfs.ReadFile(s.fs, "/d/"+name, 1<<20)
+	if err == nil {
+		err = vfs.WriteFile(s.fs, "/d/"+name, change(b))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s storedLog) flip(t *testing.T, name string, bit int) {
+	t.Helper()
+	s.edit(t, name, func(b []byte) []byte { b[bit/8] ^= 1 << (bit % 8); return b })
+}
+
+func (s storedLog) remove(t *testing.T, base model.Offset) {
+	t.Helper()
+	if err := errors.Join((&Log{fs: s.fs, dir: "/d"}).removeFiles(base), s.fs.SyncDir("/d")); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// batchBytes is the size of each batch of plainLog.
+const batchBytes = 81
+
+// plainLog has segments at 0, 8, 16 and 24, each of four batches of two records, in three epochs.
+func plainLog(t *testing.T) storedLog {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{IndexInterval: 100})
+	for i := range 16 {
+		if i > 0 && i%4 == 0 {
+			seal(t, l)
+		}
+		b := keyed(t, record.BuilderOptions{}, int64(1000+i), fmt.Sprintf("a=%02d", i), fmt.Sprintf("b=%02d", i))
+		if len(b) != batchBytes {
+			t.Fatalf("batch of %d bytes", len(b))
+		}
+		mustAppend(t, l, b, model.Epoch(2+i/6))
+	}
+	return store(t, fs, l)
+}
+
+// fetchFrom serves a repair from the first of some logs that has the offset intact.
+func fetchFrom(logs ...*Log) func(context.Context, model.Offset, model.Offset) (Replacement, error) {
+	return func(_ context.Context, from, _ model.Offset) (r Replacement, err error) {
+		for _, l := range logs {
+			if r, err = l.ReadReplacement(from, batchBytes); err == nil {
+				break
+			}
+		}
+		return r, err
+	}
+}
+
+// consume reads a log as a consumer does, until the first error.
+func consume(l *Log, maxBytes int) (all []byte, _ error) {
+	for from := l.Start(); from < l.End(); {
+		v, err := l.ReadChecked(from, l.End(), maxBytes, true)
+		if err != nil {
+			return all, err
+		}
+		if v.Size() == 0 {
+			return all, fmt.Errorf("nothing at offset %d", from)
+		}
+		b, _ := v.Bytes(nil)
+		all, from = append(all, b...), v.End()
+		v.Close()
+	}
+	return all, nil
+}
+
+func mustScrub(t *testing.T, l *Log) []DamagedRange {
+	t.Helper()
+	if err := l.Scrub(t.Context(), ScrubOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	return l.Damaged()
+}
+
+// mustBeUndamaged fails if the scrubber or a verified read raises a false alarm. txns says
+// that the test maintains the transaction indexes as a partition does.
+func mustBeUndamaged(t testing.TB, l *Log, txns bool) {
+	t.Helper()
+	l.mu.Lock()
+	for _, s := range l.mu.segments {
+		s.health.suspect = true
+	}
+	l.mu.Unlock()
+	if err := l.Scrub(t.Context(), ScrubOptions{SuspectOnly: !txns}); err != nil || len(l.Damaged()) > 0 {
+		t.Fatalf("scrub: %+v, %v", l.Damaged(), err)
+	}
+	for from := l.Start(); from < l.End(); {
+		r, err := l.ReadReplacement(from, 1000)
+		if err != nil {
+			t.Fatalf("verified read from %d: %v", from, err)
+		}
+		from = max(r.End, from+1)
+	}
+}
+
+// mustRepair repairs a log as its owner does, and verifies the result.
+func mustRepair(t *testing.T, l *Log, o RepairOptions) {
+	t.Helper()
+	for range 5 {
+		if len(mustScrub(t, l)) == 0 {
+			if r, err := Verify(l.fs, l.dir); err != nil || len(r.Problems) > 0 {
+				t.Fatalf("after the repair: %v, %v", r.Problems, err)
+			}
+			return
+		}
+		var err error
+		if o.Mark, err = l.Checkpoint(nil); err == nil {
+			err = l.Repair(t.Context(), o)
+		}
+		if errors.Is(err, ErrNotSealed) {
+			err = l.Roll()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Fatalf("still damaged: %v", l.Damaged())
+}
+
+func mustEqual(t *testing.T, l *Log, want []byte) {
+	t.Helper()
+	if got, err := consume(l, 1<<20); err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("read %d of %d bytes, or other ones: %v", len(got), len(want), err)
+	}
+}
+
+// Whichever bit of a batch flips, no reader gets a wrong or incomplete log, and the repair
+// restores the original bytes.
+func TestRepairAnyFlippedBit(t *testing.T) {
+	good := plainLog(t)
+	peer := good.clone().open(t)
+	want, _ := consume(peer, 1<<20)
+	for _, at := range []struct {
+		segment model.Offset
+		batch   int
+	}{{8, 0}, {8, 2}, {8, 3}, {24, 0}, {24, 3}} {
+		for bit := range batchBytes * 8 {
+			if bit >= crcFrom*8 && bit%11 != 0 {
+				continue // The checksum treats these alike.
+			}
+			t.Run(fmt.Sprint(at, bit), func(t *testing.T) {
+				s := good.clone()
+				s.flip(t, FileName(at.segment, logSuffix), at.batch*batchBytes*8+bit)
+				l := s.open(t)
+				for _, maxBytes := range []int{1, 1 << 20} {
+					if got, err := consume(l, maxBytes); !errors.Is(err, ErrDamaged) || !bytes.HasPrefix(want, got) {
+						t.Fatalf("a consumer got %d bytes and %v", len(got), err)
+					}
+				}
+				mustAppend(t, l, keyed(t, record.BuilderOptions{}, 2000, "c=1"), 4)
+				first := at.segment + model.Offset(2*at.batch)
+				if d := mustScrub(t, l); len(d) != 1 || d[0].From != first || d[0].To > first+4 {
+					t.Fatalf("damage: %+v", d)
+				}
+				mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
+				if got, err := consume(l, 1<<20); err != nil || !bytes.HasPrefix(got, want) || l.Segments() != 4 {
+					t.Fatalf("%d bytes in %d segments, %v", len(got), l.Segments(), err)
+				}
+			})
+		}
+	}
+}
+
+// Replicas whose lengths are damaged in neighbouring batches still repair each other.
+func TestRepairFromDamagedReplica(t *testing.T) {
+	good := plainLog(t)
+	want, _ := consume(good.clone().open(t), 1<<20)
+	a, b := good.clone(), good.clone()
+	a.flip(t, FileName(8, logSuffix), (1*batchBytes+11)*8)
+	b.flip(t, FileName(8, logSuffix), (2*batchBytes+10)*8)
+	la, lb := a.open(t), b.open(t)
+	mustScrub(t, la)
+	mustScrub(t, lb)
+	mustRepair(t, lb, RepairOptions{Fetch: fetchFrom(la)})
+	mustRepair(t, la, RepairOptions{Fetch: fetchFrom(lb)})
+	mustEqual(t, la, want)
+	mustEqual(t, lb, want)
+}
+
+func fileDamage() map[string]func(*testing.T, storedLog) {
+	shorten := func(size int) func(*testing.T, storedLog) {
+		return func(t *testing.T, s storedLog) {
+			s.edit(t, FileName(8, logSuffix), func(b []byte) []byte { return b[:size] })
+		}
+	}
+	return map[string]func(*testing.T, storedLog){
+		"shortened in a batch":      shorten(2*batchBytes + 30),
+		"shortened between batches": shorten(2 * batchBytes),
+		"emptied":                   shorten(0),
+		"deleted":                   func(t *testing.T, s storedLog) { s.remove(t, 8) },
+		"two deleted":               func(t *testing.T, s storedLog) { s.remove(t, 8); s.remove(t, 16) },
+		"flipped":                   func(t *testing.T, s storedLog) { s.flip(t, FileName(8, logSuffix), 70*8) },
+		"flipped, and no index": func(t *testing.T, s storedLog) {
+			s.flip(t, FileName(8, logSuffix), (batchBytes+9)*8)
+			if err := s.fs.Remove("/d/" + FileName(8, indexSuffix)); err != nil {
+				t.Fatal(err)
+			}
+		},
+	}
+}
+
+// Lost parts of a log are never skipped or compacted away, and a power cut at any point of
+// their repair loses nothing more.
+func TestRepairLostSegments(t *testing.T) {
+	good := plainLog(t)
+	peer := good.clone().open(t)
+	want, _ := consume(peer, 1<<20)
+	for name, damage := range fileDamage() {
+		t.Run(name, func(t *testing.T) {
+			s := good.clone()
+			damage(t, s)
+			var cuts []*vfs.Mem
+			rng := rand.New(rand.NewPCG(1, 2))
+			l := mustOpen(t, vfs.NewFaulty(s.fs, func(op vfs.Op) error {
+				if op.Durable() {
+					cuts = append(cuts, s.fs.CrashClone(rng), s.fs.KillClone())
+				}
+				return nil
+			}), Options{Mark: s.mark, IndexInterval: 100, SegmentBytes: 5 * batchBytes})
+			if got, err := consume(l, 1<<20); !errors.Is(err, ErrDamaged) || !bytes.HasPrefix(want, got) {
+				t.Fatalf("a consumer got %d bytes and %v", len(got), err)
+			}
+			compacted := s.clone().open(t)
+			if _, err := compacted.Clean(t.Context(), cleanOptions(t, compacted)); !errors.Is(err, ErrDamaged) {
+				t.Fatalf("the cleaner: %v", err)
+			}
+			mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
+			mustEqual(t, l, want)
+			for _, fs := range cuts {
+				l := storedLog{fs, s.mark}.open(t)
+				mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
+				mustEqual(t, l, want)
+			}
+		})
+	}
+}
+
+// transactionalLog has an aborted transaction that spans segments 0 and 3, and a committed one.
+func transactionalLog(t *testing.T) storedLog {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{IndexInterval: 100})
+	txn := record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}
+	mustAppend(t, l, keyed(t, txn, 1000, "a=1"), 0)
+	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Commit, 1001), 0)
+	mustAppend(t, l, keyed(t, txn, 1002, "a=2"), 0)
+	seal(t, l)
+	for i := range 3 {
+		mustAppend(t, l, keyed(t, txn, int64(1003+i), "b=1"), 0)
+	}
+	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1006), 0)
+	if err := l.AppendAborted(AbortedTxn{ProducerID: 1, First: 2, Last: 6, LastStable: 7}); err != nil {
+		t.Fatal(err)
+	}
+	seal(t, l)
+	mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1007, "c=1"), 0)
+	return store(t, fs, l)
+}
+
+// A flipped bit in an index is either harmless or repaired without another replica, and a
+// deleted segment comes back with its aborted transactions.
+func TestRepairIndexes(t *testing.T) {
+	good := transactionalLog(t)
+	peer := good.clone().open(t)
+	want, _ := consume(peer, 1<<20)
+	check := func(t *testing.T, l *Log) {
+		mustEqual(t, l, want)
+		if list, err := l.Aborted(0, 3); err != nil || len(list) != 1 || list[0].ProducerID != 1 || list[0].First != 2 || list[0].Last != 6 {
+			t.Errorf("aborted: %+v, %v", list, err)
+		}
+		for o := range l.End() {
+			if p, err := l.OffsetForTime(1000 + int64(o)); err != nil || p.Offset != o {
+				t.Errorf("offset %d by time: %+v, %v", o, p, err)
+			}
+		}
+	}
+	for suffix, size := range map[string]int{indexSuffix: offsetWidth, timeSuffix: 2 * timeWidth, txnSuffix: txnWidth} {
+		for bit := range size * 8 {
+			t.Run(fmt.Sprint(suffix, bit), func(t *testing.T) {
+				s := good.clone()
+				s.flip(t, FileName(3, suffix), bit)
+				l := s.open(t)
+				mustRepair(t, l, RepairOptions{})
+				check(t, l)
+			})
+		}
+	}
+	s := good.clone()
+	s.remove(t, 3)
+	l := s.open(t)
+	mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
+	check(t, l)
+}
+
+// In a compacted log, gaps are normal. Losses are still found, and the replacement may come
+// from a replica that has compacted more or less.
+func TestRepairCompacted(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	put(t, l, "a=1", "x=1", "x=2")
+	put(t, l, "x=3", "x=4", "b=1", "x=5")
+	put(t, l, "c=1", "x=6")
+	dirty := store(t, fs, l)
+	compacted := dirty.clone()
+	l = mustOpen(t, compacted.fs, Options{Mark: dirty.mark, SegmentBytes: 300})
+	mustClean(t, l)
+	compacted = store(t, compacted.fs, l)
+	const cleaned = "0:a=1 5:b=1 7:c=1 8:x=6"
+	if l := compacted.clone().open(t); len(mustScrub(t, l)) > 0 || contents(t, l) != cleaned {
+		t.Fatalf("%s: %v", contents(t, l), l.Damaged())
+	}
+	for name, damage := range map[string]func(storedLog){
+		"deleted":                func(s storedLog) { s.remove(t, 3) },
+		"emptied":                func(s storedLog) { s.edit(t, FileName(3, logSuffix), func([]byte) []byte { return nil }) },
+		"flipped":                func(s storedLog) { s.flip(t, FileName(3, logSuffix), 65*8) },
+		"base offset into a gap": func(s storedLog) { s.flip(t, FileName(3, logSuffix), 7*8) },
+	} {
+		for _, pair := range [][2]storedLog{{compacted, dirty}, {dirty, compacted}} {
+			s := pair[0].clone()
+			damage(s)
+			l := s.open(t)
+			if _, err := l.Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, ErrDamaged) {
+				t.Fatalf("%s: the cleaner: %v", name, err)
+			}
+			mustRepair(t, l, RepairOptions{Fetch: fetchFrom(pair[1].clone().open(t)), Compacted: true})
+			mustClean(t, l)
+			if got := contents(t, l); got != cleaned || len(mustScrub(t, l)) > 0 {
+				t.Errorf("%s: %s, %v", name, got, l.Damaged())
+			}
+		}
+	}
+}
+
+// Without another replica, a wrong leader epoch is restored from the checkpoint, and damaged
+// records can be given up or deleted.
+func TestRepairWithoutReplica(t *testing.T) {
+	good := plainLog(t)
+	want, _ := consume(good.clone().open(t), 1<<20)
+	s := good.clone()
+	s.flip(t, FileName(8, logSuffix), 14*8)
+	l := s.open(t)
+	mustRepair(t, l, RepairOptions{})
+	mustEqual(t, l, want)
+
+	for name, damage := range fileDamage() {
+		s := good.clone()
+		damage(t, s)
+		l := s.clone().open(t)
+		d := mustScrub(t, l)[0]
+		if err := l.Repair(t.Context(), RepairOptions{Mark: s.mark}); !errors.Is(err, ErrNoReplica) {
+			t.Fatalf("%s: %v", name, err)
+		}
+		mustRepair(t, l, RepairOptions{Fetch: l.Placeholder})
+		if got := strings.Fields(contents(t, l)); len(got) != int(33-d.To+d.From) || !slices.Contains(got, fmt.Sprintf("[%d,%d)", d.From, d.To)) {
+			t.Errorf("%s: %v", name, got)
+		}
+
+		l = s.open(t)
+		if err := l.SetStart(d.To); err != nil {
+			t.Fatal(err)
+		}
+		mustScrub(t, l)
+		if err := l.Repair(t.Context(), RepairOptions{Mark: s.mark}); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		mustEqual(t, l, want[d.To/2*batchBytes:])
+	}
+}
+
+// A wrong leader epoch checkpoint does not make intact batches unreadable.
+func TestScrubWithDamagedEpochCheckpoint(t *testing.T) {
+	good := plainLog(t)
+	peer := good.clone().open(t)
+	want, _ := consume(peer, 1<<20)
+	for _, wrong := range []string{"3 14", "3 18"} {
+		s := good.clone()
+		s.edit(t, EpochFile, func(b []byte) []byte { return bytes.Replace(b, []byte("3 12"), []byte(wrong), 1) })
+		l := s.open(t)
+		mustScrub(t, l)
+		if err := l.Repair(t.Context(), RepairOptions{Fetch: fetchFrom(peer)}); err != nil || len(mustScrub(t, l)) > 0 {
+			t.Fatalf("%s: %v, %v", wrong, err, l.Damaged())
+		}
+		mustEqual(t, l, want)
+	}
+}
+
+// The scrubber finds nothing in logs that Kafka wrote.
+func TestScrubKafkaLogs(t *testing.T) {
+	kafkaDirs(t, func(t *testing.T, name string) {
+		mustBeUndamaged(t, mustOpen(t, loadKafka(t, name), Options{Clean: true, Foreign: true}), true)
+	})
+}
+
+// The removed end survives a restart, and the cleaner respects the removal limit.
+func TestRemovedEnd(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	put(t, l, "a=1", "b=1", "a", "b")
+	mustClean(t, l)
+	put(t, l, "c=1")
+	mustClean(t, l, at(testNow.Add(2*time.Hour)), func(o *CleanOptions) { o.RemovalLimit = func() model.Offset { return 3 } })
+	expect(t, l, "3:b 4:c=1")
+	if end, err := store(t, fs, l).open(t).RemovedEnd(); end != 3 || err != nil {
+		t.Errorf("removed end %d, %v", end, err)
+	}
+}

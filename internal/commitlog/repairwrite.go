@@ -1,0 +1,190 @@
+package commitlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// segmentRewrite writes the intact batches of a segment and the replacements for its damaged
+// ranges to a new file, with new indexes.
+type segmentRewrite struct {
+	*repair
+	w *cleanWriter
+	// aborted is the transaction index of the damaged segment.
+	aborted []AbortedTxn
+}
+
+// rewriteSegment replaces a sealed segment. If only records after its last batch are missing,
+// they get a segment of their own instead.
+func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []DamagedRange) error {
+	first := damage[0]
+	insert := errors.Is(first.Err, errMissing) && first.From > s.base
+	x := &segmentRewrite{repair: r, w: r.newWriter(s.base)}
+	if insert {
+		x.w = r.newWriter(first.From)
+	} else {
+		x.aborted = r.abortedIn(s)
+	}
+	next, err := x.fill(ctx, s, damage, insert)
+	if err == nil {
+		_, err = x.w.finish(ctx, []*segment{s})
+	}
+	if err == nil {
+		r.records = append(r.records, x.w.record(next))
+		if insert {
+			err = r.insertAfter(s, x.w)
+		} else {
+			err = r.l.swap([]*segment{s}, x.w, r.generation, r.opts.Now)
+		}
+	}
+	if err != nil {
+		r.records = nil
+		return errors.Join(err, x.w.discard())
+	}
+	r.l.mu.Lock()
+	defer r.l.mu.Unlock()
+	r.l.mu.repairs++
+	x.w.s.health.suspect = true // The next scrub verifies the result, and finds what is still missing.
+	if next < r.endOf(s) {
+		r.l.distrustLocked(r.endOf(s))
+	}
+	return nil
+}
+
+// abortedIn returns the transaction index of a segment. If it cannot be read, the other
+// replica and the next full scrub supply its entries.
+func (r *repair) abortedIn(s *segment) []AbortedTxn {
+	_ = r.l.loadAborted(s)
+	r.l.mu.Lock()
+	defer r.l.mu.Unlock()
+	// The corrected index may have been made while the segment was still growing.
+	correct := s.health.aborted
+	if correct == nil {
+		return s.aborted
+	}
+	return slices.Concat(correct, slices.DeleteFunc(slices.Clone(s.aborted), func(t AbortedTxn) bool { return t.Last < s.health.scrubbedTo }))
+}
+
+// fill writes the new file and returns the offset up to which it is complete. That is the
+// base offset of the next segment, unless more is missing than fits one segment.
+func (x *segmentRewrite) fill(ctx context.Context, s *segment, damage []DamagedRange, insert bool) (model.Offset, error) {
+	pos, end := int64(0), x.endOf(s)
+	if insert {
+		pos = s.size
+	}
+	for _, d := range damage {
+		if err := x.copyIntact(ctx, s, pos, d.Position); err != nil {
+			return 0, err
+		}
+		pos = d.End
+		reached, err := x.fetch(ctx, d, func(b record.Batch, txn *AbortedTxn) (bool, error) {
+			return d.To < end || x.w.s.size < max(s.size, x.segmentBytes-int64(len(b))), x.addFetched(ctx, b, txn)
+		})
+		if err != nil || reached < d.To {
+			return reached, err
+		}
+	}
+	return end, x.copyIntact(ctx, s, pos, s.size)
+}
+
+func (x *segmentRewrite) copyIntact(ctx context.Context, s *segment, from, to int64) error {
+	if from >= to {
+		return nil
+	}
+	h, err := x.l.openFile(s)
+	if err != nil {
+		return err
+	}
+	defer h.release()
+	for x.reader.open(h, s.base, from, to); x.reader.more(); {
+		b, err := x.reader.read()
+		if isMalformed(err) {
+			return x.l.suspect(s, err)
+		} else if err != nil {
+			return err
+		}
+		if err := x.add(ctx, b, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (x *segmentRewrite) addFetched(ctx context.Context, b record.Batch, txn *AbortedTxn) error {
+	if !x.epochs.matches(b) {
+		return fmt.Errorf("replacement at offset %d: %w", b.BaseOffset(), errLeaderEpoch)
+	}
+	if x.opts.Compacted && txn != nil && !b.IsControl() {
+		// Our cleaner may have removed these records and their index entry already, and then
+		// nothing would hide them from consumers.
+		b = record.AppendEmptied(nil, b)
+	}
+	return x.add(ctx, b, txn)
+}
+
+// add appends a batch, and the index entry of an abort marker.
+func (x *segmentRewrite) add(ctx context.Context, b record.Batch, txn *AbortedTxn) error {
+	if b.IsControl() && isAbortMarker(b) {
+		id, at := b.ProducerID(), b.BaseOffset()
+		if i := slices.IndexFunc(x.aborted, func(t AbortedTxn) bool { return t.Last == at && t.ProducerID == id }); i >= 0 {
+			x.w.aborted = append(x.w.aborted, x.aborted[i])
+		} else if txn != nil {
+			// A last stable offset of 0 only makes lookups read on.
+			x.w.aborted = append(x.w.aborted, AbortedTxn{ProducerID: id, First: txn.First, Last: at})
+		}
+	}
+	return x.w.take(ctx, b, 0, false)
+}
+
+// insertAfter adds a segment after s. The files take the same steps as in a swap, so that a
+// start after a crash finds all of them or none.
+func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
+	l := r.l
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if err := l.mayReplace([]*segment{s}, r.generation); err != nil {
+		return err
+	}
+	if err := r.storeRecords(); err != nil {
+		return err
+	}
+	suffixes := w.suffixes()
+	if err := l.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
+		return l.unswap(w, err)
+	}
+	added := w.sealed()
+	l.append.Lock()
+	l.mu.Lock()
+	i := slices.Index(l.mu.segments, s) + 1
+	l.mu.segments = slices.Concat(l.mu.segments[:i], []*segment{added}, l.mu.segments[i:])
+	l.mu.places.forget()
+	s.health.damage, s.health.suspect = nil, true // Its indexes may refer to the lost batches.
+	l.mu.Unlock()
+	l.append.Unlock()
+	if err := l.completeSwap(nil, added, suffixes); err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+// Placeholder is a [RepairOptions.Fetch] that gives up the damaged records. It covers their
+// offsets with an empty batch, so that consumers and followers move past them.
+func (l *Log) Placeholder(_ context.Context, from, to model.Offset) (Replacement, error) {
+	to = min(to, from+maxRelative)
+	builder := record.NewBuilder(record.BuilderOptions{BaseOffset: from})
+	if err := builder.AddAt(record.Record{Offset: to - 1, Timestamp: record.NoTimestamp}); err != nil {
+		return Replacement{}, err
+	}
+	_, full, err := builder.Build(nil)
+	if err != nil {
+		return Replacement{}, err
+	}
+	b := record.Batch(record.AppendEmptied(nil, full))
+	b.SetLeaderEpoch(l.epochHistory().at(from))
+	return Replacement{Batches: b, End: to}, nil
+}

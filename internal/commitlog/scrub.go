@@ -1,0 +1,387 @@
+package commitlog
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"syscall"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// scrubBlock is how much a scrub reads at once, and between two calls of Pace.
+const scrubBlock = 64 << 10
+
+// errFileMissing reports a segment whose file was deleted while the log was open.
+var errFileMissing = errors.New("the segment file was deleted")
+
+// ScrubOptions configure [Log.Scrub].
+type ScrubOptions struct {
+	// SuspectOnly restricts the scrub to the segments for which [EventSuspect] was raised.
+	SuspectOnly bool
+	// Pace, if not nil, is called with the number of bytes read and may wait.
+	Pace func(ctx context.Context, bytes int) error
+	// Found, if not nil, is called after each segment in which damage was found.
+	Found func()
+}
+
+// Scrub reads the log and verifies the length, checksum, offsets and leader epoch of every
+// batch, that no records are missing between segments, and the indexes. [Log.Damaged]
+// returns the result; the error only reports why the scrub could not finish. All other
+// operations continue meanwhile.
+func (l *Log) Scrub(ctx context.Context, o ScrubOptions) error {
+	var txns *txnScrub // Transactions span segments, so only a full scrub can follow them.
+	if !o.SuspectOnly {
+		txns = newTxnScrub(l)
+	}
+	buf := make([]byte, scrubBlock)
+	for at, end := model.NoOffset, l.End(); at <= end; {
+		x, err := l.nextScrub(at, o.SuspectOnly)
+		if x == nil {
+			return l.wrap("scrub", err)
+		}
+		x.ctx, x.pace, x.txns, x.checker.buf = ctx, o.Pace, txns, buf
+		err = x.run()
+		switch current := x.publish(err); {
+		case !current:
+			txns = nil // Compaction, retention or a truncation changed the segment.
+		case err != nil:
+			return l.wrap("scrub", err)
+		case len(x.damage) > 0 && o.Found != nil:
+			o.Found()
+		}
+		if slices.ContainsFunc(x.damage, func(d DamagedRange) bool { return d.From < d.To }) {
+			txns = nil
+		}
+		at = x.s.base + 1
+	}
+	return nil
+}
+
+// segmentScrub verifies one segment, as far as it was written when the scrub began.
+type segmentScrub struct {
+	l    *Log
+	ctx  context.Context
+	pace func(context.Context, int) error
+
+	s          *segment
+	size       int64
+	end        model.Offset // Of the log or, if the segment is sealed, the next base offset.
+	sealed     bool
+	generation int64
+	repairs    int64
+	epochs     epochHistory
+
+	checker checker
+	paced   int64 // The position up to which Pace has been called.
+	summary segmentSummary
+	indexes indexScrub
+	txns    *txnScrub
+
+	damage       []DamagedRange
+	aborted      []AbortedTxn
+	epochsDiffer bool
+}
+
+// nextScrub prepares the scrub of the first segment whose base offset is at least from.
+func (l *Log) nextScrub(from model.Offset, suspectOnly bool) (*segmentScrub, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.err != nil {
+		return nil, l.mu.err
+	}
+	for i := l.segmentIndexLocked(from); i < len(l.mu.segments); i++ {
+		s := l.mu.segments[i]
+		if s.base < from || suspectOnly && !s.health.suspect {
+			continue
+		}
+		x := &segmentScrub{l: l, s: s, size: s.size, end: l.mu.end, generation: l.mu.generation, repairs: l.mu.repairs}
+		if x.sealed = i+1 < len(l.mu.segments); x.sealed {
+			x.end = l.mu.segments[i+1].base
+		}
+		x.summary.end, x.epochsDiffer = s.base, s.health.epochsConfirmed
+		return x, nil
+	}
+	return nil, nil
+}
+
+// publish stores the result. It reports false if the segment changed during the scrub, which
+// makes the result void.
+func (x *segmentScrub) publish(err error) (current bool) {
+	l := x.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if x.s.gone || x.generation != l.mu.generation || x.repairs != l.mu.repairs {
+		return false
+	}
+	if err != nil {
+		return true
+	}
+	h := &x.s.health
+	h.suspect, h.damage, h.aborted = false, x.damage, x.aborted
+	h.tailAccepted, h.epochsDiffer = x.sealed, x.epochsDiffer
+	if x.txns != nil {
+		h.scrubbedTo = x.end
+	}
+	if len(x.damage) > 0 {
+		l.distrustLocked(x.end)
+	}
+	return true
+}
+
+func (x *segmentScrub) run() error {
+	l, s := x.l, x.s
+	if !x.epochsDiffer {
+		x.epochs = l.epochHistory()
+	}
+	h, err := l.openFile(s)
+	if errors.Is(err, fs.ErrNotExist) {
+		x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errFileMissing}}
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer h.release()
+	x.checker.f, x.checker.end, x.checker.base = h, x.size, s.base
+	if err := x.indexes.load(x); err != nil {
+		return err
+	}
+	if err := x.walk(); err != nil {
+		return err
+	}
+	if err := x.checkEnd(); err != nil || len(x.damage) > 0 {
+		return err
+	}
+	return x.checkFiles()
+}
+
+// scrubbed is a batch that passed verification.
+type scrubbed struct {
+	position int64
+	// after is the end offset of the batch before it, offsets the number of offsets it spans.
+	after, offsets model.Offset
+	epoch          model.Epoch
+	// gap is set if nothing proves that its base offset is not too high.
+	gap bool
+}
+
+// walk verifies all batches. After a damaged one it continues with the next intact batch, so
+// that the ranges are as small as possible: another replica may be damaged right next to them.
+func (x *segmentScrub) walk() error {
+	previous := scrubbed{position: -1, epoch: model.NoEpoch}
+	for pos := int64(0); pos < x.size; {
+		size, bad, err := x.batchAt(pos)
+		if err != nil {
+			return err
+		}
+		b, next := x.checker.header, x.summary.end
+		switch {
+		case bad != nil:
+			x.addDamage(pos, next, bad)
+		case b.BaseOffset() < next && previous.gap:
+			// Either base offset may be the wrong one, unless the previous batch fills its
+			// gap exactly and this one fits what follows it.
+			x.addDamage(previous.position, previous.after, errShape)
+			if previous.after+previous.offsets == b.BaseOffset() && x.baseAt(pos+size) == b.End() {
+				previous.gap = false
+				continue
+			}
+		case b.BaseOffset() < next:
+			x.addDamage(pos, next, errShape)
+		case !x.epochIsPlausible(pos+size, previous.epoch):
+			x.addDamage(pos, next, errLeaderEpoch)
+		default:
+			x.endDamage(pos, b.BaseOffset())
+			afterDamage := len(x.damage) > 0 && x.damage[len(x.damage)-1].End == pos
+			previous = scrubbed{pos, next, b.End() - b.BaseOffset(), b.LeaderEpoch(), b.BaseOffset() > next || afterDamage}
+			x.summary.add(b)
+			x.indexes.batch(pos, b)
+			if err := x.txns.batch(x, pos, size); err != nil {
+				return err
+			}
+			pos += size
+			continue
+		}
+		previous.gap = false
+		if pos, err = x.skipDamage(pos, size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// batchAt verifies the batch at a position by itself. A sector that cannot be read is damage
+// like any other: writing it again lets the disk replace it.
+func (x *segmentScrub) batchAt(pos int64) (size int64, bad, err error) {
+	c := &x.checker
+	c.pos, c.next = pos, x.s.base
+	size, bad, err = c.step()
+	if isMalformed(err) || errors.Is(err, syscall.EIO) {
+		c.filled = 0
+		return 0, err, nil
+	}
+	if err == nil && bad == nil && c.header.LastOffset() >= x.end {
+		bad = errShape
+	}
+	if err == nil {
+		err = x.paceTo(pos + size)
+	}
+	return size, bad, err
+}
+
+func (x *segmentScrub) paceTo(pos int64) error {
+	if pos-x.paced < scrubBlock && pos < x.size {
+		return nil
+	}
+	n := max(0, pos-x.paced)
+	x.paced += n
+	if x.pace != nil {
+		if err := x.pace(x.ctx, int(n)); err != nil {
+			return err
+		}
+	}
+	if err := x.l.Err(); err != nil {
+		return err
+	}
+	return x.ctx.Err()
+}
+
+// epochIsPlausible checks the leader epoch of the batch that was verified last. If a
+// neighbour disagrees with the checkpoint in the same way, the checkpoint is what is wrong.
+func (x *segmentScrub) epochIsPlausible(following int64, previous model.Epoch) bool {
+	b := x.checker.header
+	if x.epochs.matches(b) || x.epochsDiffer && b.LeaderEpoch() == previous {
+		return true
+	}
+	sc := newScanner(x.checker.f, following, x.size)
+	defer sc.close()
+	if sc.next() && sc.header.LeaderEpoch() == b.LeaderEpoch() && !x.epochs.matches(sc.header) {
+		x.epochsDiffer = true
+		return true
+	}
+	return false
+}
+
+// addDamage starts a damaged range, or continues the last one if they touch. The range
+// reaches to the end of the segment until endDamage is called.
+func (x *segmentScrub) addDamage(pos int64, from model.Offset, reason error) {
+	n := len(x.damage)
+	if n == 0 || x.damage[n-1].End < pos {
+		x.damage = append(x.damage, DamagedRange{Segment: x.s.base, From: from, Position: pos, Err: reason})
+	} else if errors.Is(x.damage[n-1].Err, errLeaderEpoch) {
+		x.damage[n-1].Err = reason // More than the leader epoch is wrong.
+	}
+	d := &x.damage[len(x.damage)-1]
+	d.To, d.End, x.summary.end = x.end, x.size, d.From
+}
+
+// endDamage ends an open range at an intact batch.
+func (x *segmentScrub) endDamage(pos int64, base model.Offset) {
+	if n := len(x.damage); n > 0 && x.damage[n-1].End > pos {
+		x.damage[n-1].To, x.damage[n-1].End = base, pos
+	}
+}
+
+// skipDamage returns the position of the next batch after a damaged one. size is that of the
+// damaged batch if its checksum is right, and 0 otherwise.
+func (x *segmentScrub) skipDamage(pos, size int64) (int64, error) {
+	if size > 0 {
+		return pos + size, nil
+	}
+	// The length field is tried first, because a search could stop at a batch that is the
+	// payload of a record.
+	if n := x.plausibleSize(pos); n > 0 {
+		if pos+n == x.size {
+			return x.size, nil
+		}
+		if _, bad, err := x.batchAt(pos + n); bad == nil {
+			return pos + n, err
+		}
+	}
+	for pos++; pos+record.HeaderSize <= x.size; pos++ {
+		head, err := x.checker.bytes(pos, record.HeaderSize)
+		if err != nil {
+			x.checker.filled = 0
+			pos += scrubBlock / 16 // An unreadable page, or the file ends early.
+		} else if b := record.Batch(head); b.BaseOffset() >= x.summary.end && b.BaseOffset() < x.end && (b.Magic() == record.MagicV2 || record.IsOld(b)) {
+			if _, bad, err := x.batchAt(pos); bad == nil {
+				return pos, err
+			}
+		}
+		if err := x.paceTo(pos); err != nil {
+			return 0, err
+		}
+	}
+	return x.size, nil
+}
+
+// plausibleSize returns the size that the header at a position claims, or 0.
+func (x *segmentScrub) plausibleSize(pos int64) int64 {
+	sc := newScanner(x.checker.f, pos, x.size)
+	defer sc.close()
+	sc.next()
+	return sc.size
+}
+
+// baseAt returns the base offset that the header at a position claims, or where the segment ends.
+func (x *segmentScrub) baseAt(pos int64) model.Offset {
+	sc := newScanner(x.checker.f, pos, x.size)
+	defer sc.close()
+	if sc.next() {
+		return sc.header.BaseOffset()
+	}
+	return x.end
+}
+
+// checkEnd verifies that no records are missing after the last batch.
+func (x *segmentScrub) checkEnd() error {
+	l, s, n := x.l, x.s, len(x.damage)
+	if n > 0 && x.damage[n-1].End == x.size {
+		return nil
+	}
+	from, missing := x.summary.end, x.summary.end < x.end
+	if x.sealed {
+		if ok, err := l.checkOffsetSum(s, x.size, x.summary); err != nil {
+			return err
+		} else if !ok && n == 0 {
+			x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errOffsetSum}}
+			return nil
+		}
+		var err error
+		if from, missing, err = l.missingTail(s, x.size, x.summary, x.end, 0); err != nil {
+			return err
+		}
+	}
+	if missing {
+		x.damage = append(x.damage, DamagedRange{s.base, from, x.end, x.size, x.size, errMissing})
+	}
+	return nil
+}
+
+// checkFiles looks for damage that affects no record, in a segment whose batches are intact.
+func (x *segmentScrub) checkFiles() error {
+	s := x.s
+	reason := x.indexes.finish(x)
+	aborted, err := x.txns.finish(x)
+	if err != nil {
+		return err
+	}
+	if x.aborted = aborted; aborted != nil {
+		reason = indexError(s, txnSuffix)
+	}
+	x.l.mu.Lock()
+	renaming := s.swapping
+	if x.txns == nil && s.health.aborted != nil { // Found by an earlier, full scrub.
+		x.aborted, reason = s.health.aborted, indexError(s, txnSuffix)
+	}
+	x.l.mu.Unlock()
+	if _, err := x.l.fs.Stat(x.l.path(s.base, logSuffix)); errors.Is(err, fs.ErrNotExist) && !renaming {
+		reason = errFileMissing // The open file still has the records.
+	}
+	if reason != nil {
+		x.damage = []DamagedRange{{Segment: s.base, From: s.base, To: s.base, Err: reason}}
+	}
+	return nil
+}

@@ -1,0 +1,182 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+func indexError(s *segment, suffix string) error {
+	return fmt.Errorf("%s: %w", FileName(s.base, suffix), errIndex)
+}
+
+// indexScrub compares the offset index and the time index with the batches of a segment.
+type indexScrub struct {
+	// offsets and times are the entries that no batch has matched yet.
+	offsets []IndexEntry
+	times   []TimeEntry
+	// last is the previous offset entry, lastTime the timestamp of the previous time entry.
+	last              IndexEntry
+	lastTime, maxTime int64
+	// maxTimeBeforeLast is the greatest timestamp before the batch of last.
+	maxTimeBeforeLast int64
+	// wrong is the suffix of a file with a wrong entry.
+	wrong string
+}
+
+func (i *indexScrub) load(x *segmentScrub) (err error) {
+	i.last.Offset, i.lastTime, i.maxTime = model.NoOffset, record.NoTimestamp, record.NoTimestamp
+	i.offsets, i.times, err = x.l.readIndexes(x.s)
+	return err
+}
+
+func (i *indexScrub) batch(pos int64, b record.Batch) {
+	for ; len(i.offsets) > 0 && i.offsets[0].Position <= pos; i.offsets = i.offsets[1:] {
+		// Kafka indexes several batches of one append by the last offset of them all.
+		e := i.offsets[0]
+		if e.Position < pos || e.Offset < b.LastOffset() || i.last.Offset >= b.BaseOffset() {
+			i.wrong = indexSuffix
+		}
+		i.last, i.maxTimeBeforeLast = e, i.maxTime
+	}
+	before := i.maxTime
+	i.maxTime = max(i.maxTime, b.MaxTimestamp())
+	for ; len(i.times) > 0 && i.times[0].Offset <= b.LastOffset(); i.times = i.times[1:] {
+		e := i.times[0]
+		if e.Timestamp < before || e.Offset == b.LastOffset() && e.Timestamp < i.maxTime || e.Timestamp > i.maxTime || e.Timestamp <= i.lastTime {
+			i.wrong = timeSuffix
+		}
+		i.lastTime = e.Timestamp
+	}
+}
+
+// finish returns the reason if an index is wrong. The indexes of the active segment may
+// have entries for batches that were appended during the scrub.
+func (i *indexScrub) finish(x *segmentScrub) error {
+	x.l.mu.Lock()
+	grown := x.s.size > x.size
+	x.l.mu.Unlock()
+	switch {
+	case !grown && (len(i.offsets) > 0 || i.last.Offset >= x.end):
+		i.wrong = indexSuffix
+	case !grown && len(i.times) > 0:
+		i.wrong = timeSuffix
+	case x.sealed && i.lastTime > 0 && i.lastTime < i.maxTimeBeforeLast: // Retention relies on the last entry.
+		i.wrong = timeSuffix
+	}
+	if i.wrong == "" {
+		return nil
+	}
+	return indexError(x.s, i.wrong)
+}
+
+// txnScrub follows the transactions of a log from its first segment on, and compares the
+// abort markers with the transaction indexes. A nil *txnScrub checks nothing.
+type txnScrub struct {
+	start model.Offset // Of the log, when the scrub began.
+	// open maps a producer to the first offset of its open transaction, ended to its last marker.
+	open, ended map[model.ProducerID]model.Offset
+	// segments have been read; markers are the abort markers of the current one.
+	segments []*segment
+	markers  []abortMarker
+}
+
+// abortMarker is an abort marker, with the index entry that the batches before it imply.
+// First is model.NoOffset if compaction or retention has removed the transaction's records.
+type abortMarker struct {
+	AbortedTxn
+	// notBefore is the lowest offset at which the transaction can have started.
+	notBefore model.Offset
+}
+
+func newTxnScrub(l *Log) *txnScrub {
+	return &txnScrub{start: l.Start(), open: map[model.ProducerID]model.Offset{}, ended: map[model.ProducerID]model.Offset{}}
+}
+
+// batch takes the batch that the scrub has just verified.
+func (t *txnScrub) batch(x *segmentScrub, pos, size int64) error {
+	b := x.checker.header
+	if t == nil || !b.IsTransactional() {
+		return nil
+	}
+	id := b.ProducerID()
+	first, open := t.open[id]
+	if !b.IsControl() {
+		if !open && b.Count() > 0 && b.BaseOffset() >= t.start {
+			t.open[id] = b.BaseOffset()
+		}
+		return nil
+	}
+	m := abortMarker{AbortedTxn{id, model.NoOffset, b.BaseOffset(), b.End()}, t.ended[id]}
+	delete(t.open, id)
+	t.ended[id] = b.End()
+	whole, err := x.checker.bytes(pos, int(min(size, scrubBlock)))
+	if err != nil || !isAbortMarker(whole) {
+		return err
+	}
+	if open {
+		m.First = first
+	}
+	for _, first := range t.open {
+		m.LastStable = min(m.LastStable, first)
+	}
+	t.markers = append(t.markers, m)
+	return nil
+}
+
+func isAbortMarker(b record.Batch) bool {
+	c, err := b.Control()
+	return err == nil && c.Type == record.Abort
+}
+
+// finish returns the correct entries, never nil, if the segment's transaction index is wrong.
+func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
+	if t == nil {
+		return nil, nil
+	}
+	l, markers := x.l, t.markers
+	t.markers, t.segments = nil, append(t.segments, x.s)
+	b, err := vfs.ReadFile(l.fs, l.path(x.s.base, txnSuffix), maxTxnIndex)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	stored, err := ParseAborted(b)
+	wrong, correct := err != nil, []AbortedTxn{}
+	for _, m := range markers {
+		i := slices.IndexFunc(stored, func(e AbortedTxn) bool { return e.Last == m.Last })
+		switch {
+		case i >= 0 && m.allows(stored[i]):
+			correct = append(correct, stored[i])
+		case m.First != model.NoOffset:
+			// The entry of a marker that was just appended may not be written yet.
+			wrong = wrong || x.sealed || int64(m.Last) < l.recentFrom.Load()
+			correct = append(correct, m.AbortedTxn)
+		}
+	}
+	for _, e := range stored {
+		wrong = wrong || (x.sealed || e.Last < x.end) && !slices.Contains(correct, e)
+	}
+	if !wrong || !t.isCurrent(x) {
+		return nil, nil
+	}
+	return correct, nil
+}
+
+// allows reports whether an index entry hides exactly the aborted records.
+func (m abortMarker) allows(e AbortedTxn) bool {
+	return e.ProducerID == m.ProducerID && e.First >= m.notBefore && e.First < m.Last && e.LastStable <= m.LastStable &&
+		(m.First == model.NoOffset || e.First <= m.First)
+}
+
+// isCurrent reports whether the batches that were followed are still those of the log.
+func (t *txnScrub) isCurrent(x *segmentScrub) bool {
+	l := x.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.start == t.start && !slices.ContainsFunc(t.segments, func(s *segment) bool { return s.gone || s.swapping })
+}
