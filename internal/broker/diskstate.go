@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/active"
 	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/internal/peers"
 	"github.com/barnabas-log/barnabas/internal/replicas"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -27,7 +28,7 @@ type diskState struct {
 // stalledHeartbeat is how often a stalled broker sends heartbeats to the voters.
 const stalledHeartbeat = 500 * time.Millisecond
 
-var errDiskStalled = errors.New("a log directory is stalled")
+var errDiskStalled = errors.New("a log directory is stalled or full")
 
 // monitorDisks starts watching the log directories.
 func (b *Broker) monitorDisks(ctx context.Context) {
@@ -42,23 +43,30 @@ func (b *Broker) monitorDisks(ctx context.Context) {
 	b.running.Go(func() { m.run(ctx) })
 	b.running.Go(func() {
 		for {
+			var again <-chan time.Time
+			if b.metadata.OutOfSpace() { // The metadata log may run out of space at any time from now on.
+				again = time.After(stalledHeartbeat)
+			}
 			select {
 			case <-changes:
+				select {
+				case b.awaited <- 0: // Send the next heartbeat now.
+				default:
+				}
+			case <-again:
 			case <-ctx.Done():
 				return
 			}
-			select {
-			case b.awaited <- 0: // Send the next heartbeat now.
-			default:
-			}
-			if m.blockedDir(1) != "" && b.sendsHeartbeats() {
+			// If no controller responds to a node without space, no leadership has moved, and the
+			// node keeps serving reads. That is the case when the disks of all nodes are full.
+			if (m.blockedDir(1) != "" || b.quorum.OutOfSpace() && b.heartbeatVoters(ctx)) && b.sendsHeartbeats() {
 				b.rideOutStall(ctx, m)
 			}
 		}
 	})
 }
 
-// rideOutStall sends clients to other nodes until the disk responds again and the node has caught
+// rideOutStall sends clients to other nodes until the disk can be written again and the node has caught
 // up with the metadata log.
 func (b *Broker) rideOutStall(ctx context.Context, m *diskMonitor) {
 	b.disks.outdated.Store(true)
@@ -67,7 +75,7 @@ func (b *Broker) rideOutStall(ctx context.Context, m *diskMonitor) {
 	for _, server := range b.doors.servers() {
 		server.CloseAll(errDiskStalled)
 	}
-	for ; ctx.Err() == nil && m.blockedDir(1) != ""; pause(ctx, stalledHeartbeat) {
+	for ; ctx.Err() == nil && (m.blockedDir(1) != "" || b.quorum.OutOfSpace()); pause(ctx, stalledHeartbeat) {
 		b.heartbeatVoters(ctx)
 	}
 	soon, cancel := context.WithTimeout(ctx, b.config.Cluster.SessionTimeout)
@@ -77,17 +85,24 @@ func (b *Broker) rideOutStall(ctx context.Context, m *diskMonitor) {
 
 // heartbeatVoters sends a heartbeat to every other voter; all but the active controller reject it.
 // A node whose metadata log is stalled does not learn of elections, and may even still consider
-// itself the active controller.
-func (b *Broker) heartbeatVoters(ctx context.Context) {
+// itself the active controller. It reports whether a controller accepted the heartbeat.
+func (b *Broker) heartbeatVoters(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*stalledHeartbeat)
 	defer cancel()
 	var sending sync.WaitGroup
+	var accepted atomic.Bool
 	for _, v := range b.quorum.Voters() {
 		if v.ID != b.self() {
-			sending.Go(func() { _, _ = b.cluster.AskNode(ctx, v.ID, b.heartbeatRequest()) })
+			sending.Go(func() {
+				r, err := peers.As[*wire.BrokerHeartbeatResponse](b.cluster.AskNode(ctx, v.ID, b.heartbeatRequest()))
+				if err == nil && r.ErrorCode == 0 {
+					accepted.Store(true)
+				}
+			})
 		}
 	}
 	sending.Wait()
+	return accepted.Load()
 }
 
 // heartbeatRequest describes this broker to the controller. It must not wait for a disk.

@@ -94,6 +94,12 @@ func fillDisk(n *node) func() {
 	return func() { n.disk.SetCapacity(0) }
 }
 
+// overfillDisk also takes the space that the broker frees, so the metadata log cannot be written.
+func overfillDisk(n *node) func() {
+	n.disk.SetCapacity(1)
+	return func() { n.disk.SetCapacity(0) }
+}
+
 // exhaustQuota fails writes to the data of topics, although the file system reports free space.
 func exhaustQuota(n *node) func() {
 	n.fault.Store(new(func(op vfs.Op) error {
@@ -181,6 +187,8 @@ func TestUnwritableDisk(t *testing.T) {
 	}
 	f("full", "isr", fillDisk, health.DirFull, false, 5*time.Second)
 	f("full controller", "chain", fillDisk, health.DirFull, true, 5*time.Second)
+	f("no reserve", "chain", overfillDisk, health.DirFull, false, 10*time.Second)
+	f("no reserve on controller", "isr", overfillDisk, health.DirFull, true, 10*time.Second)
 	f("quota", "isr", exhaustQuota, health.DirFull, false, 5*time.Second)
 	f("hung", "isr", hangDisk, health.DirStalled, false, 10*time.Second)
 	f("hung", "chain", hangDisk, health.DirStalled, false, 10*time.Second)
