@@ -28,6 +28,7 @@ func (s *session) readForRepair(topic model.TopicID, in *wire.FetchRequestFetchP
 	if err != nil {
 		return err
 	}
+	out.LogStartOffset = int64(replica.Start())
 	// The cleaned end is read before the batches and the removed end after them, so that
 	// both hold for the batches even if the cleaner runs meanwhile.
 	cleanedEnd := s.opts.Replicas.CleanedEnd(replica.ID)

@@ -34,6 +34,12 @@
 // safe at any crash. The caller says how far, how fast, and with how much
 // memory. There is one pass at a time; Close ends it.
 //
+// # Damage
+//
+// ReadChecked and Scrub find corrupt and missing batches, Damaged lists them, and
+// Repair replaces them with batches that the caller fetches from another replica.
+// Damage does not take the log offline.
+//
 // # Locks
 //
 // Three locks. `removal` is held by what takes segments away or replaces them, disk work

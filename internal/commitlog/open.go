@@ -26,6 +26,7 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 	opts.setDefaults()
 	l := &Log{fs: fs, dir: dir, opts: opts, mark: opts.Mark, kept: opts.Mark.Start}
 	l.files, _ = fs.(*Files)
+	l.cleanedAtOpen = max(0, opts.CleanedTo)
 	if l.mark.IsZero() {
 		l.kept = opts.Start
 	}
@@ -35,7 +36,6 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 		}
 		return nil, l.wrap("open", err)
 	}
-	l.cleanedAtOpen = max(0, opts.CleanedTo)
 	l.recentFrom.Store(int64(l.mu.end))
 	return l, nil
 }
@@ -45,6 +45,7 @@ func (l *Log) open() error {
 	if err != nil {
 		return err
 	}
+	retired := ls.hasRetired()
 	if ls.swapped || len(ls.stale) > 0 {
 		if ls, err = l.tidy(ls); err != nil {
 			return err
@@ -69,6 +70,9 @@ func (l *Log) open() error {
 	}
 	if t, ok := l.interrupted(); ok {
 		return l.restartAt(t.offset)
+	}
+	if err := l.noteLostFirstSegments(retired); err != nil {
+		return err
 	}
 	if err := l.recover(ls); err != nil {
 		return err

@@ -71,6 +71,9 @@ type Options struct {
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
 	CleanedTo model.Offset
+	// Replicated says that other replicas exist. Missing segments at the start of the log then
+	// count as damage to repair, and not as deleted.
+	Replicated bool
 
 	// Snapshot returns the encoded producer state at the end of the log, nil if
 	// it is empty. Called when a segment is rolled, within an append, before

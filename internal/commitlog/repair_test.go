@@ -435,6 +435,26 @@ func TestScrubKafkaLogs(t *testing.T) {
 	})
 }
 
+// A power cut after a mark leaves the producer snapshots of rolled segments whole.
+func TestSnapshotsBelowMarkAreDurable(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{Snapshot: func() []byte { return []byte("producers") }})
+	if err := fs.SyncDir("/"); err != nil {
+		t.Fatal(err)
+	}
+	put(t, l, "a=1")
+	mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, "b=1"), 0)
+	if _, err := l.Checkpoint([]byte("producers")); err != nil {
+		t.Fatal(err)
+	}
+	for seed := range uint64(20) {
+		b, err := vfs.ReadFile(fs.CrashClone(rand.New(rand.NewPCG(seed, 1))), "/d/"+FileName(1, snapshotSuffix), 100)
+		if string(b) != "producers" {
+			t.Fatalf("seed %d: %q, %v", seed, b, err)
+		}
+	}
+}
+
 // The removed end survives a restart, and the cleaner respects the removal limit.
 func TestRemovedEnd(t *testing.T) {
 	fs := vfs.NewMem()

@@ -85,8 +85,11 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		return commitlog.Replacement{}, err
 	}
 	var errs []error
+	deletedBelow := to
 	for i, node := range s.replicas {
 		got, theirs, err := s.fetchFrom(ctx, node, from)
+		deleted, _ := errors.AsType[deletedError](err)
+		deletedBelow = min(deletedBelow, deleted.logStart)
 		if err == nil && (lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)) {
 			s.diverged = cmp.Or(s.diverged, &divergence{theirs, node, from, to})
 			err = errors.New("compacted too differently")
@@ -97,8 +100,18 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		}
 		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
 	}
+	if log := s.x.Log(); deletedBelow > from && from <= log.Start() {
+		// Retention has deleted these records on every other replica, so they go here as well.
+		s.x.disk.marks.grew(s.x.Partition)
+		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
+	}
 	return commitlog.Replacement{}, errors.Join(errs...)
 }
+
+// deletedError reports that a replica's log starts above the requested offset.
+type deletedError struct{ logStart model.Offset }
+
+func (e deletedError) Error() string { return fmt.Sprintf("its log start offset is %d", e.logStart) }
 
 // lacksTombstones reports whether log a may have removed a tombstone in an offset range while
 // log b still has the record that it deleted.
@@ -193,6 +206,9 @@ func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, id par
 		return nil, errors.New("fetch response without the partition")
 	}
 	data := &response.Responses[0].Partitions[0]
+	if start := model.Offset(data.LogStartOffset); wire.ErrorCode(data.ErrorCode) == wire.OffsetOutOfRange && start > from {
+		return nil, deletedError{start}
+	}
 	if data.ErrorCode != 0 {
 		return nil, wire.ErrorCode(data.ErrorCode)
 	}

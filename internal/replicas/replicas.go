@@ -485,6 +485,9 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		return
 	}
 	options := d.partitionOptions(p, cfg, d.logOptions(p, found))
+	if t := image.TopicByID(id); t != nil && int(p.Index) < len(t.Partitions) {
+		options.Log.Replicated = len(t.Partitions[p.Index].Replicas) > 1
+	}
 	var x *partition.Partition
 	if found {
 		err = d.journal.restoreRest(p)

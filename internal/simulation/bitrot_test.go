@@ -179,6 +179,42 @@ func TestEveryReplicaDamaged(t *testing.T) {
 	}
 }
 
+// If the leader loses its first segment, it restores it, and does not make its followers
+// delete theirs. If retention has deleted it on all other replicas, it stays deleted.
+func TestFirstSegmentLost(t *testing.T) {
+	for _, onAll := range []bool{false, true} {
+		withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
+			w.fillSegments(t)
+			must(t, w.trim(0, 1)) // The log start offset may be inside a batch.
+			time.Sleep(10 * time.Second)
+			leader, second := c.leaderOf(t, w), 0
+			c.restartAll(t, func() {
+				segments := leader.segmentsOf(t, "t-0-0")
+				second = int(segments[1][0].from)
+				must(t, leader.disk.Remove(segments[0][0].path))
+				for _, n := range c.nodes {
+					if n != leader && onAll {
+						for _, s := range n.segmentsOf(t, "t-0-0") {
+							if int(s[0].from) < second {
+								must(t, n.disk.Rename(s[0].path, s[0].path+".deleted"))
+							}
+						}
+					}
+				}
+			})
+			must(t, cmp.Or(c.Settle(), w.produce(0)))
+			time.Sleep(20 * time.Second)
+			c.shows(t, "[] [1* 2* 3*] []")
+			if onAll {
+				must(t, w.trim(0, second))
+			} else if got := leader.segmentsOf(t, "t-0-0")[0][0].from; got > 1 {
+				t.Errorf("the log of %s begins at %d", leader.name, got)
+			}
+			must(t, c.Finish())
+		})
+	}
+}
+
 // The scrubber finds damage that no client reads, as soon as its interval and rate allow.
 func TestScrubberSettings(t *testing.T) {
 	f := func(atLeast, atMost time.Duration, options ...string) {

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -155,6 +156,16 @@ func compareArray(path string, v reflect.Value, tree any) error {
 	return nil
 }
 
+// ourFields are the names of the tagged fields that the generator adds to Kafka's messages.
+var ourFields = sync.OnceValue(func() map[string]bool {
+	source, _ := os.ReadFile("../../tools/wiregen/ours.go") // Without it the comparison fails.
+	names := map[string]bool{}
+	for _, m := range regexp.MustCompile(`"name": "(\w+)".*"tag": 1\d{4}`).FindAllSubmatch(source, -1) {
+		names[string(m[1])] = true
+	}
+	return names
+})
+
 func compareObject(path string, v reflect.Value, tree any) error {
 	object, ok := tree.(map[string]any)
 	if !ok {
@@ -173,7 +184,7 @@ func compareObject(path string, v reflect.Value, tree any) error {
 		name := v.Type().Field(i).Name
 		x, present := byName[strings.ToLower(name)]
 		delete(byName, strings.ToLower(name))
-		if field := path + "." + name; field == "BrokerHeartbeatRequest.LookAt" || field == "FetchResponse.BusyMs" {
+		if ourFields()[name] {
 			continue // Ours: Kafka passes it over.
 		}
 		if !present {

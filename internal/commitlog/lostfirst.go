@@ -1,0 +1,46 @@
+package commitlog
+
+import (
+	"slices"
+	"strings"
+)
+
+// maxBatchSpan is how many offsets before the log start offset its batch is assumed to begin.
+const maxBatchSpan = 1 << 20
+
+// noteLostFirstSegments handles a log whose first segment begins above the stored log start
+// offset. Taking that for retention would make the followers of this replica delete the same
+// records. Instead an empty segment stands in for the missing ones and counts as damaged,
+// until a repair fills it or finds that the other replicas have deleted those records too.
+// retired is the result of hasRetired.
+func (l *Log) noteLostFirstSegments(retired bool) error {
+	if !l.opts.Replicated || len(l.mu.segments) == 0 {
+		return nil
+	}
+	first := l.mu.segments[0].base
+	if first <= l.kept || first > l.mark.Segment || retired {
+		return nil
+	}
+	base := max(0, l.kept-maxBatchSpan)
+	err := l.updateCompactionState(func(c *compactionState) {
+		c.segments = slices.DeleteFunc(c.segments, func(r segmentRecord) bool { return r.base < first })
+		c.segments = append(c.segments, segmentRecord{base: base, next: base})
+	})
+	if err != nil {
+		return err
+	}
+	s, err := l.createSegment(base)
+	if err != nil {
+		return err
+	}
+	l.mu.segments = slices.Insert(l.mu.segments, 0, s)
+	return l.fs.SyncDir(l.dir)
+}
+
+// hasRetired reports whether retention was deleting segments when the log was last open.
+func (ls *listing) hasRetired() bool {
+	return len(ls.logs) > 0 && slices.ContainsFunc(ls.stale, func(name string) bool {
+		base, _, _ := ParseFileName(name)
+		return base < ls.logs[0] && strings.HasSuffix(name, logSuffix+deletedSuffix)
+	})
+}
