@@ -51,9 +51,10 @@ func survey(ctx context.Context, m *cluster.Map) (*layout, error) {
 		return nil, err
 	}
 	l.all = nodes
+	unwritable := unwritableNodes(ctx, m, nodes)
 	for _, n := range nodes {
 		l.fenced[n.ID] = n.Fenced
-		l.nodes = append(l.nodes, balance.Node{ID: n.ID, Rack: n.Rack, Closed: n.Fenced || n.Drained})
+		l.nodes = append(l.nodes, balance.Node{ID: n.ID, Rack: n.Rack, Closed: n.Fenced || n.Drained || unwritable[n.ID]})
 	}
 	if l.chains.Chains, l.chainsKept, err = chainsOf(ctx, m); err != nil {
 		return nil, err
@@ -74,6 +75,22 @@ func survey(ctx context.Context, m *cluster.Map) (*layout, error) {
 		}
 	}
 	return l, nil
+}
+
+// unwritableNodes returns the brokers whose log directories are all full, stalled or offline. New replicas would never catch
+// up there. If the controller does not report directories, no broker is excluded.
+func unwritableNodes(ctx context.Context, b cluster.Broker, nodes []*health.Node) map[model.NodeID]bool {
+	ctx, cancel := context.WithTimeout(ctx, sizePatience)
+	defer cancel()
+	h := &health.Cluster{Nodes: slices.Clone(nodes)}
+	if _, err := h.Quorum(ctx, b); err != nil {
+		return nil
+	}
+	unwritable := map[model.NodeID]bool{}
+	for _, n := range nodes {
+		unwritable[n.ID] = len(n.LogDirs) > 0 && !slices.ContainsFunc(n.LogDirs, func(d health.LogDir) bool { return d.State == health.DirOnline })
+	}
+	return unwritable
 }
 
 // reassignments are the partitions that move, and the nodes that lose their copies then.

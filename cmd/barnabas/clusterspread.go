@@ -201,8 +201,9 @@ func (r *spreadRun) addReplicas(ctx context.Context, m *cluster.Map, meta *wire.
 	if err != nil {
 		return err
 	}
-	brokers := slices.DeleteFunc(meta.Brokers, func(b wire.MetadataResponseBroker) bool {
-		return slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.ID == model.NodeID(b.NodeID) && n.Drained })
+	unwritable := unwritableNodes(ctx, m, nodes)
+	brokers := slices.DeleteFunc(slices.Clone(meta.Brokers), func(b wire.MetadataResponseBroker) bool {
+		return slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.ID == model.NodeID(b.NodeID) && (n.Drained || unwritable[n.ID]) })
 	})
 	if len(brokers) < r.copies {
 		return fmt.Errorf("%d copies need as many nodes, and there are %d", r.copies, len(brokers))
