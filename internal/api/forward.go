@@ -172,7 +172,7 @@ func (s *session) serveEnvelope(c *call) {
 		s.malformed(c.a, c.RequestHeader, err)
 		return
 	}
-	if founding.IsQuestion(q.RequestData) || trust.IsQuestion(q.RequestData) {
+	if founding.IsQuestion(q.RequestData) || trust.IsQuestion(q.RequestData) || IsLagQuery(q.RequestData) {
 		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
 		return
 	}
@@ -201,6 +201,13 @@ func (s *session) serveEnvelope(c *call) {
 	}
 	s.run(op, c)
 }
+
+// LagQueryPrefix marks an envelope in which a group coordinator asks a leader for the figures behind consumer lag. No request
+// header starts like this, so an older node rejects it.
+const LagQueryPrefix = "\xffbarnabas lag 1\n"
+
+// IsLagQuery reports whether the data of an envelope is a lag query.
+func IsLagQuery(data []byte) bool { return bytes.HasPrefix(data, []byte(LagQueryPrefix)) }
 
 // hostIn reads what hostOf wrote.
 func hostIn(b []byte) netip.Addr {

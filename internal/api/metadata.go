@@ -235,7 +235,8 @@ func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
 		records, created, err := changes.rules().CreateTopics(image, specs)
 		refused = nil
 		for _, t := range created {
-			if t.Err != nil && refused == nil {
+			// Another request may have created the topic since this one looked, which is just as good.
+			if t.Err != nil && refused == nil && image.Topic(t.Name) == nil {
 				refused = fmt.Errorf("%s: %w", t.Name, t.Err)
 			}
 		}

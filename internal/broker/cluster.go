@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/active"
+	"github.com/barnabas-log/barnabas/internal/api"
 	"github.com/barnabas-log/barnabas/internal/founding"
 	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/internal/peers"
@@ -30,8 +31,10 @@ type cluster struct {
 	// own: a node answers in order, and they wait. Those of copies that catch up are many,
 	// and no others wait for them.
 	nodes, copies, aside *peers.Peers
-	active               *active.Controller
-	epoch                atomic.Int64 // Broker epoch, or where a controller's life begins in the log; -1 until the node is registered.
+	// monitoring carries lag queries, so that a slow one delays no other request.
+	monitoring *peers.Peers
+	active     *active.Controller
+	epoch      atomic.Int64 // Broker epoch, or where a controller's life begins in the log; -1 until the node is registered.
 	// heard is when the last heartbeat was sent that a controller has answered; nil if
 	// there was none yet.
 	heard atomic.Pointer[time.Time]
@@ -43,7 +46,7 @@ const askAgain = 50 * time.Millisecond
 func newCluster(b *Broker) *cluster {
 	o := b.calling(fmt.Sprintf("node-%d", b.self()))
 	o.RequestTimeout = b.config.Cluster.Fetch.Timeout
-	c := &cluster{b: b, nodes: peers.New(o)}
+	c := &cluster{b: b, nodes: peers.New(o), monitoring: peers.New(o)}
 	o.Reuse = true // One copier for each node.
 	c.copies, c.aside = peers.New(o), peers.New(o)
 	c.epoch.Store(-1)
@@ -54,12 +57,14 @@ func (c *cluster) close() {
 	c.nodes.Close()
 	c.copies.Close()
 	c.aside.Close()
+	c.monitoring.Close()
 }
 
 func (c *cluster) redial() {
 	c.nodes.Redial()
 	c.copies.Redial()
 	c.aside.Redial()
+	c.monitoring.Redial()
 }
 
 // Leads implements [api.Cluster].
@@ -96,6 +101,9 @@ func isForController(k wire.Key) bool {
 // node: its registration is passed on.
 func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 	if q, ok := q.(*wire.EnvelopeRequest); ok {
+		if api.IsLagQuery(q.RequestData) {
+			return c.serveLagQuery(q.RequestData)
+		}
 		if trust.IsQuestion(q.RequestData) {
 			return &wire.EnvelopeResponse{ResponseData: c.b.answerTrust(q.RequestData)}
 		}
@@ -184,6 +192,7 @@ func (c *cluster) forget(was, is *metadata.Image) {
 		}
 		c.copies.Forget(at)
 		c.aside.Forget(at)
+		c.monitoring.Forget(at)
 		if now, err := addressOf(is, old.ID, ways); err != nil || now != at {
 			c.nodes.Forget(at)
 		}

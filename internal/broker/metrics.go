@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -105,10 +106,21 @@ func (s sink) of(name string) describedMetric {
 	return d
 }
 
+// validLabels escapes invalid UTF-8 in place, so that no label value can fail a scrape. Names that clients choose should go
+// through inLabel first, which also keeps them distinct.
+func validLabels(values []string) []string {
+	for i, v := range values {
+		if !utf8.ValidString(v) {
+			values[i] = inLabel(v)
+		}
+	}
+	return values
+}
+
 // send sends a counter or a gauge.
 func (s sink) send(name string, v float64, labels ...string) {
 	d := s.of(name)
-	s.out <- prometheus.MustNewConstMetric(d.desc, d.kind.valueType(), v, labels...)
+	s.out <- prometheus.MustNewConstMetric(d.desc, d.kind.valueType(), v, validLabels(labels)...)
 }
 
 func (s sink) count(name string, v uint64, labels ...string) { s.send(name, float64(v), labels...) }
@@ -117,12 +129,12 @@ func (s sink) level(name string, v int64, labels ...string) { s.send(name, float
 
 // times sends a histogram of durations.
 func (s sink) times(name string, c histogram.Counts, labels ...string) {
-	s.out <- prometheus.MustNewConstHistogram(s.of(name).desc, c.Total(), c.Sum.Seconds(), c.Buckets(), labels...)
+	s.out <- prometheus.MustNewConstHistogram(s.of(name).desc, c.Total(), c.Sum.Seconds(), c.Buckets(), validLabels(labels)...)
 }
 
 // mean sends a sum and a count.
 func (s sink) mean(name string, n uint64, sum float64, labels ...string) {
-	s.out <- prometheus.MustNewConstSummary(s.of(name).desc, n, sum, nil, labels...)
+	s.out <- prometheus.MustNewConstSummary(s.of(name).desc, n, sum, nil, validLabels(labels)...)
 }
 
 func nodeMetrics() []metric {

@@ -30,7 +30,7 @@ func (c *collector) listeners(s sink) {
 		s.count("listener_connections_accepted_total", st.Accepted.Load(), name)
 		s.count("listener_connections_refused_total", st.Refused.Load(), name)
 		s.count("listener_connections_throttled_total", st.Throttled.Load(), name)
-		s.send("listener_accept_wait_seconds_total", float64(st.WaitNanos.Load())/1e9, name)
+		s.send("listener_accept_wait_seconds_total", st.AcceptWait().Seconds(), name)
 		s.count("listener_sent_bytes_total", st.BytesOut.Load(), name)
 		s.times("listener_send_seconds", st.Sends.Counts(), name)
 		s.level("listener_muted_connections", st.Muted.Load(), name)
@@ -57,7 +57,7 @@ func apiMetrics() []metric {
 		{"api_produced_records_total", counter, "Records appended for clients. 0 although producers run: look at api_produce_errors_total, and at their logs.", nil},
 		{"api_produced_batches_total", counter, "Batches appended for clients. Few records in each: raise linger.ms and batch.size of the producers.", nil},
 		{"api_produce_errors_total", counter, "Partitions of Produce requests answered with an error. Rising: api_errors_total has the codes.", nil},
-		{"api_fetched_bytes_total", counter, "Bytes of record batches given to readers. Far more than is produced: somebody reads topics from their start again and again; find out who.", nil},
+		{"api_fetched_bytes_total", counter, "Bytes of record batches sent to consumers and to followers. If it is far more than replication and the known consumers explain, find the client that keeps re-reading topics.", nil},
 		{"api_fetch_errors_total", counter, "Partitions of Fetch requests answered with an error. Rising: api_errors_total has the codes.", nil},
 		{"api_fetch_sessions", gauge, "Fetch sessions cached. At max.incremental.fetch.session.cache.slots readers send longer requests: raise it.", nil},
 		{"coordinator_memory_bytes", gauge, "What groups, committed offsets and transactional ids take in memory, roughly. Near four fifths of the limit, where new ones are refused: delete groups that nobody needs (barnabas group list), find the client that makes ever new ones, or raise coordinator.memory.max.bytes.", nil},

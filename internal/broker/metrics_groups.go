@@ -19,7 +19,7 @@ const maxLags = 1000
 func groupMetrics() []metric {
 	of := []string{"group", "topic"}
 	return []metric{
-		{"group_lag_records", gauge, "Records of a topic that a consumer group has not read, from what it committed to the end. Growing: add consumers, or find out why they are slow. A group that nobody needs: delete it (barnabas group delete).", of},
+		{"group_lag_records", gauge, "Consumer lag: records of a topic between the offsets that a group committed and the high watermarks, over all partitions whose leader responds. The group's coordinator reports it. Growing: add consumers, or find out why they are slow. A group that nobody needs: delete it (barnabas group delete).", of},
 		{"group_lag_seconds", gauge, "Age of the oldest record of a topic that a consumer group has not read, by the record's timestamp; 0 if it has read all. Growing by 1 a second: the group stands still, so look whether its consumers run.", of},
 		{"group_lags_hidden", gauge, "Groups, each with each of its topics, whose lag is not shown: only the 1000 that are furthest behind are. Not 0: delete groups that nobody needs; barnabas group lag --all has them all.", nil},
 	}
@@ -29,7 +29,7 @@ func groupMetrics() []metric {
 type lag struct {
 	group, topic string
 	records      int64
-	behind       []position // Where there is something to read.
+	behind       []lagProbe // The committed offsets of the partitions that have unread records.
 }
 
 // position is where a group goes on reading.
@@ -44,10 +44,17 @@ func (c *collector) groups(s sink) {
 		return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
 	})
 	shown := lags[:min(len(lags), maxLags)]
+	probes := map[lagProbe]bool{}
+	for _, l := range shown {
+		for _, p := range l.behind {
+			probes[p] = true
+		}
+	}
+	timestamps := c.b.cluster.probeLeaders(probes)
 	for _, l := range shown {
 		var oldest int64
 		for _, p := range l.behind {
-			if at := p.unreadSince(); at > 0 && (oldest == 0 || at < oldest) {
+			if at := timestamps[p].UnreadSince; at > 0 && (oldest == 0 || at < oldest) {
 				oldest = at
 			}
 		}
@@ -57,8 +64,8 @@ func (c *collector) groups(s sink) {
 	s.level("group_lags_hidden", int64(len(lags)-len(shown)))
 }
 
-// lags compares what the groups of this node have committed with the partitions that this node leads.
-func (c *collector) lags() (all []lag) {
+// committedOffsets returns the offsets of the groups that this node coordinates.
+func (c *collector) committedOffsets() (groups []wire.OffsetFetchResponseGroup) {
 	questions := map[int32]wire.Request{}
 	for _, shard := range c.b.coordinators.Load().groups.Shards() {
 		questions[shard] = wire.NewListGroupsRequest()
@@ -73,34 +80,45 @@ func (c *collector) lags() (all []lag) {
 		questions[shard] = q
 	}
 	for _, offsets := range askGroups[*wire.OffsetFetchResponse](c, questions) {
-		for i := range offsets.Groups {
-			g := &offsets.Groups[i]
-			for j := range g.Topics {
-				if l, ok := c.lagIn(g.GroupID, &g.Topics[j]); ok {
-					all = append(all, l)
-				}
+		groups = append(groups, offsets.Groups...)
+	}
+	return groups
+}
+
+// lags compares the offsets of the groups that this node coordinates with the high watermarks at the partitions' leaders.
+func (c *collector) lags() (all []lag) {
+	groups := c.committedOffsets()
+	probes := map[lagProbe]bool{}
+	for _, g := range groups {
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				probes[lagProbe{t.Name, p.PartitionIndex, model.NoOffset}] = true
+			}
+		}
+	}
+	ends := c.b.cluster.probeLeaders(probes)
+	for _, g := range groups {
+		for i := range g.Topics {
+			if l, ok := lagIn(g.GroupID, &g.Topics[i], ends); ok {
+				all = append(all, l)
 			}
 		}
 	}
 	return all
 }
 
-// lagIn is a group's lag in a topic, if this node leads any of its partitions.
-func (c *collector) lagIn(group string, t *wire.OffsetFetchResponseTopics) (l lag, ok bool) {
+// lagIn returns a group's lag in a topic, if the high watermark of any of its partitions is known.
+func lagIn(group string, t *wire.OffsetFetchResponseTopics, ends map[lagProbe]lagResult) (l lag, ok bool) {
 	l.group, l.topic = group, t.Name
 	for _, p := range t.Partitions {
-		replica, err := c.b.replicas.Load().Partition(model.Partition{Topic: t.Name, Index: p.PartitionIndex})
-		if err != nil {
-			continue
-		}
-		state, err := replica.State(model.NoEpoch)
-		if err != nil || p.CommittedOffset < 0 {
+		end := ends[lagProbe{t.Name, p.PartitionIndex, model.NoOffset}]
+		if !end.Known || p.CommittedOffset < 0 {
 			continue
 		}
 		ok = true
-		if n := int64(state.Committed) - p.CommittedOffset; n > 0 {
+		if n := int64(end.HighWatermark) - p.CommittedOffset; n > 0 {
 			l.records += n
-			l.behind = append(l.behind, position{replica, max(state.Start, model.Offset(p.CommittedOffset))})
+			l.behind = append(l.behind, lagProbe{t.Name, p.PartitionIndex, model.Offset(p.CommittedOffset)})
 		}
 	}
 	return l, ok
@@ -134,7 +152,7 @@ func (p position) unreadSince() int64 {
 	return 0
 }
 
-// lagPatience is how long a scrape waits for coordinators: those whose disk hangs are left out.
+// lagPatience is how long a scrape waits for coordinators, and for leaders: those that hang are left out.
 const lagPatience = time.Second
 
 // groupsVersion is of OffsetFetch, the last in which topics have names.

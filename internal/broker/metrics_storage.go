@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/health"
@@ -127,8 +129,25 @@ func (c *collector) disks(s sink) {
 	}
 }
 
-// inLabel makes a path fit for a label, which must be UTF-8: a path need not.
-func inLabel(path string) string { return strings.ToValidUTF8(path, "\uFFFD") }
+// inLabel makes a name valid UTF-8, as Prometheus requires. Each invalid byte becomes U+FFFD followed by its hex value, and
+// a real U+FFFD is escaped the same way. Different names must stay different: a duplicate series fails the whole scrape.
+func inLabel(name string) string {
+	if !strings.ContainsRune(name, utf8.RuneError) { // This also matches invalid bytes.
+		return name
+	}
+	var b strings.Builder
+	for name != "" {
+		r, size := utf8.DecodeRuneInString(name)
+		if r == utf8.RuneError {
+			size = 1
+			fmt.Fprintf(&b, "\uFFFD%02X", name[0])
+		} else {
+			b.WriteRune(r)
+		}
+		name = name[size:]
+	}
+	return b.String()
+}
 
 // number is 1 for true.
 func number(b bool) int64 {
@@ -144,8 +163,8 @@ func clusterMetrics() []metric {
 		{"metadata_partitions", gauge, "Partitions of the cluster. Tens of thousands make starts longer: let topics have fewer.", nil},
 		{"metadata_brokers", gauge, "Brokers that are registered, by whether they may be given work. A fenced one: start it again, or unregister it.", []string{"state"}},
 		{"metadata_offset", gauge, "End of the metadata log. It grows with every change of topics and configurations: when it never rests, find out who changes them.", nil},
-		{"metadata_epoch", gauge, "Leader epoch of the metadata log. It rises with every start: when nobody started the node, look in the log why it ended.", nil},
-		{"metadata_controller", gauge, "1 while this node decides for the cluster. The sum over a cluster is 1: else nobody, or more than one, does; look whether its nodes run and reach each other.", []string{"cluster"}},
+		{"metadata_epoch", gauge, "Leader epoch of the metadata log. It rises with every controller election, and with every start of a single node. If it keeps rising, look in the logs for restarts and network trouble.", nil},
+		{"metadata_controller", gauge, "1 on the active controller and 0 on all other nodes. If the sum over a cluster is not 1, check that a majority of voters is up and connected.", []string{"cluster"}},
 		{"metadata_leaders", gauge, "Partitions that this node leads. 0 in a cluster that works: it is fenced, or has just started.", nil},
 		{"metadata_leaderless_partitions", gauge, "Partitions without a leader, which nobody can use. Not 0: start the brokers that have them.", nil},
 		{"metadata_under_replicated_partitions", gauge, "Partitions that this node leads and not all replicas of which are in sync. Not 0 for long: a broker is down or slow.", nil},
@@ -164,7 +183,7 @@ func (c *collector) cluster(s sink) {
 	s.level("metadata_brokers", int64(len(image.Brokers())-live), "fenced")
 	s.level("metadata_offset", int64(image.End()))
 	s.level("metadata_epoch", int64(c.b.quorum.Epoch()))
-	s.level("metadata_controller", 1, c.b.ClusterID())
+	s.level("metadata_controller", number(c.b.cluster.Leads()), c.b.ClusterID())
 	h := c.health(image)
 	s.level("metadata_leaders", h.leaders)
 	s.level("metadata_leaderless_partitions", h.leaderless)
@@ -215,14 +234,15 @@ func (h *condition) look(p *metadata.Partition, self model.NodeID, minISR int) {
 		return
 	}
 	h.leaders++
-	minISR = min(minISR, len(p.Replicas))
+	replicationFactor := p.Copies() // Replicas that a reassignment is still adding do not count as missing, as in Kafka.
+	minISR = min(minISR, replicationFactor)
 	switch n := len(p.ISR); {
 	case n < minISR:
 		h.underMinISR++
-	case n == minISR && len(p.Replicas) > minISR:
+	case n == minISR && replicationFactor > minISR:
 		h.atMinISR++
 	}
-	if len(p.ISR) < len(p.Replicas) {
+	if len(p.ISR) < replicationFactor {
 		h.underReplicated++
 	}
 }

@@ -57,8 +57,9 @@ type Stats struct {
 	// Refused counts connections that were turned away, Throttled those of them
 	// that came too fast.
 	Refused, Throttled atomic.Uint64
-	// WaitNanos is how long accepting waited for the gate.
+	// WaitNanos is the sum of the finished waits for the gate. See AcceptWait.
 	WaitNanos atomic.Uint64
+	waits     acceptWaits
 	// Sends is how long answers took to be written: as long as the client takes to
 	// make space for them.
 	Sends histogram.Times
@@ -139,9 +140,9 @@ func (s *Server) Admit(nc net.Conn) {
 	}
 	s.tune(nc)
 	from := addressOf(nc.RemoteAddr())
-	began := time.Now()
+	endWait := s.stats.beginAcceptWait()
 	v := s.opts.Gate.enter(s.opts.Name, from, s.halt)
-	s.stats.WaitNanos.Add(uint64(time.Since(began)))
+	endWait()
 	if !v.admitted {
 		s.refuse(nc, v.wait)
 		return

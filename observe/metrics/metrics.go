@@ -4,6 +4,7 @@ package metrics
 import (
 	"context"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -66,16 +67,16 @@ func (o *Observer) Collect(to chan<- prometheus.Metric) {
 // Connected implements [conn.Observer].
 func (o *Observer) Connected(address string, _ time.Duration, err error) {
 	if err != nil {
-		o.connectFailures.WithLabelValues(address).Inc()
+		o.connectFailures.WithLabelValues(label(address)).Inc()
 		return
 	}
-	o.connects.WithLabelValues(address).Inc()
+	o.connects.WithLabelValues(label(address)).Inc()
 }
 
 // Exchanged implements [conn.Observer].
 func (o *Observer) Exchanged(_ context.Context, e conn.Exchange) {
-	o.sent.WithLabelValues(e.Address).Add(float64(e.Sent))
-	o.received.WithLabelValues(e.Address).Add(float64(e.Received))
+	o.sent.WithLabelValues(label(e.Address)).Add(float64(e.Sent))
+	o.received.WithLabelValues(label(e.Address)).Add(float64(e.Received))
 	if e.Err != nil {
 		o.failures.WithLabelValues(e.Key.String()).Inc()
 		return
@@ -88,10 +89,10 @@ func (o *Observer) Sending(context.Context, *cluster.Record) func(produce.Result
 	began := time.Now()
 	return func(r produce.Result) {
 		if r.Err != nil {
-			o.lost.WithLabelValues(r.Topic).Inc()
+			o.lost.WithLabelValues(label(r.Topic)).Inc()
 			return
 		}
-		o.stored.WithLabelValues(r.Topic).Observe(time.Since(began).Seconds())
+		o.stored.WithLabelValues(label(r.Topic)).Observe(time.Since(began).Seconds())
 	}
 }
 
@@ -103,8 +104,8 @@ func (o *Observer) Given(records []cluster.Record) {
 			bytes += len(records[n].Key) + len(records[n].Value)
 			n++
 		}
-		o.given.WithLabelValues(topic).Add(float64(n))
-		o.givenBytes.WithLabelValues(topic).Add(float64(bytes))
+		o.given.WithLabelValues(label(topic)).Add(float64(n))
+		o.givenBytes.WithLabelValues(label(topic)).Add(float64(bytes))
 		records = records[n:]
 	}
 }
@@ -132,3 +133,6 @@ func (l *lag) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 }
+
+// label replaces invalid UTF-8 in a name from the program or a broker, on which the Prometheus client would panic.
+func label(name string) string { return strings.ToValidUTF8(name, "\uFFFD") }

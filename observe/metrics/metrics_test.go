@@ -55,3 +55,14 @@ func Example() {
 	fmt.Println(families[0].GetName())
 	// Output: barnabas_conn_received_bytes_total
 }
+
+func TestInvalidUTF8InLabels(t *testing.T) {
+	o := metrics.New()
+	o.Connected("\xff:1", time.Second, nil)
+	o.Sending(t.Context(), new(cluster.Record))(produce.Result{Topic: "\xff", Err: errors.New("invalid topic")})
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(o)
+	if _, err := registry.Gather(); err != nil {
+		t.Error(err)
+	}
+}

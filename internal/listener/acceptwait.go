@@ -1,0 +1,40 @@
+package listener
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// acceptWaits has the start times of the connections that are waiting for the gate. There is one per accepting goroutine at most.
+type acceptWaits struct {
+	sync.Mutex
+	began []time.Time
+}
+
+// beginAcceptWait records that a connection waits for the gate, until the returned function is called.
+func (s *Stats) beginAcceptWait() (end func()) {
+	began := time.Now()
+	s.waits.Lock()
+	defer s.waits.Unlock()
+	s.waits.began = append(s.waits.began, began)
+	return func() {
+		s.waits.Lock()
+		defer s.waits.Unlock()
+		i := slices.Index(s.waits.began, began)
+		s.waits.began = slices.Delete(s.waits.began, i, i+1)
+		s.WaitNanos.Add(uint64(time.Since(began)))
+	}
+}
+
+// AcceptWait returns how long accepting has waited for the gate, including a wait that is still going on. Without that, the
+// total would stand still exactly while the listener accepts no connection at all.
+func (s *Stats) AcceptWait() time.Duration {
+	s.waits.Lock()
+	defer s.waits.Unlock()
+	total := time.Duration(s.WaitNanos.Load())
+	for _, began := range s.waits.began {
+		total += time.Since(began)
+	}
+	return total
+}
