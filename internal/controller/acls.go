@@ -18,7 +18,10 @@ func CreateACLs(image *metadata.Image, rules []acl.Rule, random io.Reader) (reco
 	refused = make([]error, len(rules))
 	made := map[acl.Rule]bool{}
 	for i, r := range rules {
-		if refused[i] = checkRule(&r); refused[i] != nil || made[r] || image.ACLs().Has(&r) {
+		if refused[i] = checkRule(&r); refused[i] == nil && strings.Contains(r.Host, "/") {
+			refused[i] = requireLevel(image, cidrACLLevel, "CIDR-based ACL host patterns require metadata version 4.4-IV1 or later.")
+		}
+		if refused[i] != nil || made[r] || image.ACLs().Has(&r) {
 			continue
 		}
 		made[r] = true

@@ -67,6 +67,9 @@ func Copies(image *metadata.Image, id model.NodeID) (n int) {
 
 // UnregisterController forgets a node of ours that only kept the metadata.
 func (r Rules) UnregisterController(image *metadata.Image, id model.NodeID) ([]metadata.Record, error) {
+	if err := requireLevel(image, unregisterControllerLevel, "The current MetadataVersion is too old to support controller unregistration."); err != nil {
+		return nil, err
+	}
 	switch {
 	case id == model.NodeID(r.Config.NodeID):
 		return nil, refuse(ErrInvalidRequest, "Controller cannot unregister itself while it is active.")

@@ -116,7 +116,8 @@ type FeatureUpdate struct {
 // UpdateFeatures decides about several features at once: all change, or none.
 func (r Rules) UpdateFeatures(image *metadata.Image, updates []FeatureUpdate) ([]metadata.Record, error) {
 	var records []metadata.Record
-	for _, u := range lastOfEach(updates) {
+	updates = lastOfEach(updates)
+	for _, u := range updates {
 		if err := r.updateFeature(image, u); err != nil {
 			return nil, err
 		}
@@ -126,6 +127,9 @@ func (r Rules) UpdateFeatures(image *metadata.Image, updates []FeatureUpdate) ([
 		if u.Name != kraftVersion {
 			records = append(records, metadata.Record{Message: metadata.FeatureRecord(u.Name, u.Level)})
 		}
+	}
+	if err := checkDependencies(image, updates); err != nil {
+		return nil, err
 	}
 	return records, nil
 }
@@ -166,7 +170,7 @@ func (r Rules) updateFeature(image *metadata.Image, u FeatureUpdate) error {
 		return bad("Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.")
 	case u.Level > now && u.Type != Upgrade:
 		return bad("Can't downgrade to a newer version.")
-	case u.Name == metadata.MetadataVersion && u.Level < now:
+	case u.Name == metadata.MetadataVersion && !isLosslessDowngrade(now, u.Level):
 		return noOlderRecords(u, now)
 	}
 	return nil

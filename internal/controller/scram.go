@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/sha512"
 
@@ -26,6 +27,7 @@ func AlterScram(image *metadata.Image, q *wire.AlterUserScramCredentialsRequest)
 	decided := map[string]int{} // Index of a user's result.
 	made := map[string]metadata.Record{}
 	decide := func(user string, err error, r wire.MetadataRecord) {
+		err = cmp.Or(requireLevel(image, scramLevel, "The current metadata.version does not support SCRAM"), err)
 		if i, again := decided[user]; again {
 			if results[i].Err == nil {
 				results[i].Err = refuse(wire.DuplicateResource, "A user credential cannot be altered twice in the same request")

@@ -4,13 +4,12 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/metadata"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // The answers are those of Apache Kafka 4.4.0.
 func TestAlterScram(t *testing.T) {
-	tracker := metadata.NewTracker(metadata.Empty())
+	tracker := newCluster(t).track
 	type change struct {
 		user       string
 		mechanism  int8

@@ -18,6 +18,9 @@ type TokenLife struct{ Renewal, Most time.Duration }
 
 // CreateToken makes a token. Those that have expired go at the same time: they count for nothing any more.
 func CreateToken(image *metadata.Image, owner, requester string, renewers []string, life time.Duration, l TokenLife, now time.Time, random io.Reader) (records []metadata.Record, t *wire.DelegationTokenRecord, err error) {
+	if err := requireLevel(image, tokenLevel, "Delegation tokens need metadata.version 3.6-IV2 or later."); err != nil {
+		return nil, nil, err
+	}
 	for _, r := range renewers {
 		if !strings.HasPrefix(r, "User:") {
 			return nil, nil, wire.InvalidPrincipalType
@@ -34,13 +37,18 @@ func CreateToken(image *metadata.Image, owner, requester string, renewers []stri
 	t.TokenID, t.Owner, t.Requester, t.Renewers = id.String(), owner, requester, renewers
 	t.IssueTimestamp, t.MaxTimestamp = now.UnixMilli(), now.Add(life).UnixMilli()
 	t.ExpirationTimestamp = min(t.MaxTimestamp, now.Add(l.Renewal).UnixMilli())
-	image.Tokens(func(old *wire.DelegationTokenRecord) bool {
-		if old.ExpirationTimestamp < now.UnixMilli() {
-			records = append(records, removedToken(old.TokenID))
+	return append(ExpiredTokens(image, now), metadata.Record{Message: t}), t, nil
+}
+
+// ExpiredTokens returns the records that remove expired tokens, as many as fit into one batch with another record.
+func ExpiredTokens(image *metadata.Image, now time.Time) (records []metadata.Record) {
+	image.Tokens(func(t *wire.DelegationTokenRecord) bool {
+		if t.ExpirationTimestamp < now.UnixMilli() {
+			records = append(records, removedToken(t.TokenID))
 		}
-		return true
+		return len(records) < maxRecords-1
 	})
-	return append(records, metadata.Record{Message: t}), t, nil
+	return records
 }
 
 func removedToken(id string) metadata.Record {
