@@ -30,7 +30,16 @@ func (s *session) serveApiVersions(c *call) {
 		s.malformed(c.a, c.RequestHeader, err)
 		return
 	}
-	s.reply(c, s.apiVersions(c, q))
+	// As in Kafka, a client that has to authenticate gets one response before the handshake, and none during the exchange.
+	switch l := s.login; {
+	case l != nil && l.dialogue != nil:
+		l.refused = true
+		s.reply(c, &wire.ApiVersionsResponse{ErrorCode: int16(wire.IllegalSaslState), FinalizedFeaturesEpoch: -1})
+	case l != nil && !l.known && l.toldVersions:
+		s.malformed(c.a, c.RequestHeader, errUnknownClient)
+	default:
+		s.reply(c, s.apiVersions(c, q))
+	}
 }
 
 func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response {
@@ -38,6 +47,9 @@ func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response
 	if refused := s.acquainted(c, q); refused != wire.None {
 		r.ErrorCode = int16(refused)
 		return r
+	}
+	if s.login != nil {
+		s.login.toldVersions = true
 	}
 	for _, op := range slices.SortedFunc(slices.Values(operations()), byKey) {
 		if !s.isAdvertised(&op) {
@@ -90,10 +102,8 @@ func (s *session) expected(q *wire.ApiVersionsRequest) wire.ErrorCode {
 func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 	image := s.opts.Metadata.Image()
 	r.FinalizedFeaturesEpoch = int64(image.End()) - 1
-	features := controller.Features()
-	if s.opts.Config.Cluster.IsForNodes(s.listener) { // The leader of a Kafka's quorum lets nobody vote who does not say so.
-		features = append(features, controller.KRaft())
-	}
+	kraft := controller.KRaft()
+	features := append(controller.Features(), kraft)
 	step := s.opts.Trust.Step()
 	if step > trust.Plain {
 		features = append(features, controller.Feature{Name: trust.Feature, Max: int16(trust.RefusePlain)})
@@ -106,6 +116,9 @@ func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 		level := image.Feature(f.Name)
 		if f.Name == trust.Feature { // What holds: cluster.key goes before the metadata.
 			level = int16(step)
+		}
+		if f.Name == kraft.Name && s.hasVoters() { // Its level is in the quorum's control records, not in the image.
+			level = kraft.Max
 		}
 		if level > 0 {
 			y := wire.Extend(&r.FinalizedFeatures)

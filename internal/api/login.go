@@ -36,6 +36,8 @@ type login struct {
 	until     time.Time // When it has to prove it again; zero is never.
 	refused   bool      // The next request ends the connection.
 	bare      bool      // What comes next is no request, but words of the dialogue.
+	// toldVersions says that an ApiVersions request has succeeded.
+	toldVersions bool
 }
 
 // newLogin makes a connection one that is good for nothing but to log in.

@@ -56,10 +56,11 @@ func differences() []difference {
 			helps: "the client that else would choose a group protocol that nobody serves",
 			edit: func(a map[string]any) {
 				isOurs := func(f map[string]any) bool {
-					return f["Name"] != "share.version" && f["Name"] != "streams.version" && f["Name"] != "kraft.version"
+					return f["Name"] != "share.version" && f["Name"] != "streams.version"
 				}
 				keep(a, "SupportedFeatures", isOurs)
-				keep(a, "FinalizedFeatures", isOurs)
+				// The reference clusters have static voters, and ours always has a dynamic quorum.
+				keep(a, "FinalizedFeatures", func(f map[string]any) bool { return isOurs(f) && f["Name"] != "kraft.version" })
 			},
 		},
 		{
