@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/acl"
@@ -98,9 +99,10 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 			continue
 		}
 		change := controller.ConfigChange{
-			Resource: metadata.Resource{Type: metadata.ResourceType(a.kind), Name: a.name}, Keys: a.keys, Replace: replace, Forwarded: c.envelope != nil,
+			Resource: metadata.Resource{Type: metadata.ResourceType(a.kind), Name: a.name}, Keys: a.keys, Replace: replace,
+			Forwarded: c.envelope != nil || s.altersOtherNode(a),
 		}
-		if a.err = s.checkKeystores(&change); a.err == nil && s.isElsewhere(c) {
+		if a.err = s.checkKeystores(&change); a.err == nil && s.isElsewhere(c) && !change.Forwarded {
 			a.err = s.opts.Rules.CheckNode(s.opts.Metadata.Image(), &change)
 		}
 		if a.err == nil {
@@ -132,6 +134,14 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 			asks[n].err = errs[i]
 		}
 	}
+}
+
+// altersOtherNode reports whether a client on a controller listener names another node (KIP-919). That node does not
+// see the change first, so it is checked like a forwarded one.
+func (s *session) altersOtherNode(a *configAsk) bool {
+	id, err := parseNode(a.name)
+	return metadata.ResourceType(a.kind) == metadata.ResourceBroker && err == nil && id != s.opts.Self &&
+		slices.Contains(s.opts.Config.Cluster.Controllers, s.listener)
 }
 
 // refuseRepeats refuses resources that come more than once: which one would

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/quorum"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -65,10 +66,24 @@ func (s *session) describeControllers(c *call, q *wire.DescribeClusterRequest) w
 		r.ClusterAuthorizedOperations = s.clusterRights(c)
 	}
 	for _, k := range s.keepers(status) {
-		if len(k.Endpoints) > 0 {
+		if at, ok := s.controllerAddress(k); ok {
 			x := wire.Extend(&r.Brokers)
-			x.BrokerID, x.Host, x.Port = int32(k.ID), k.Endpoints[0].Host, int32(k.Endpoints[0].Port)
+			x.BrokerID, x.Host, x.Port = int32(k.ID), at.Host, at.Port
 		}
 	}
 	return r
+}
+
+// controllerAddress is where a controller has the listener that this client uses. The quorum knows only the
+// listener that nodes use; the others are in the controller's registration.
+func (s *session) controllerAddress(m quorum.Member) (Address, bool) {
+	if n := s.opts.Metadata.Image().Node(m.ID); n != nil {
+		if i := slices.IndexFunc(n.Endpoints, func(e metadata.Endpoint) bool { return e.Listener == s.listener }); i >= 0 {
+			return Address{n.Endpoints[i].Host, int32(n.Endpoints[i].Port)}, true
+		}
+	}
+	if len(m.Endpoints) == 0 {
+		return Address{}, false
+	}
+	return Address{m.Endpoints[0].Host, int32(m.Endpoints[0].Port)}, true
 }

@@ -178,7 +178,7 @@ func (l *listeners) address(d *door) api.Address {
 		}
 	}
 	if tcp, ok := d.net.Addr().(*net.TCPAddr); ok {
-		return api.Address{Port: int32(tcp.Port)}
+		return api.Address{Host: l.b.config.ControllerHost(d.Name), Port: int32(tcp.Port)}
 	}
 	return api.Address{Port: int32(d.Port)}
 }

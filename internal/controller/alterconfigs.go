@@ -250,8 +250,8 @@ func (Rules) checkForwarded(image *metadata.Image, c *ConfigChange) error {
 		switch id, err := c.node(); {
 		case err != nil:
 			return err
-		case image.Broker(id) == nil:
-			return refuse(ErrInvalidRequest, "There is no broker with id %s", c.Resource.Name)
+		case image.Node(id) == nil:
+			return refuse(wire.BrokerIDNotRegistered, "No node with id %d found.", id)
 		}
 	}
 	want, err := c.onNode(image)

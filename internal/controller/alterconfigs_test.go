@@ -301,7 +301,7 @@ func TestForwardedBrokerConfigs(t *testing.T) {
 	f("", "", "log.cleaner.threads=2")
 	f("", "1", "log.cleaner.threads=2")
 	f("must be an integer", "one", "log.cleaner.threads=2")
-	f("no broker with id 9", "9", "log.cleaner.threads=2")
+	f("No node with id 9", "9", "log.cleaner.threads=2")
 	f("Cannot update these configs dynamically", "1", "node.id=2")
 	f("Cannot update these configs at default cluster level", "", "listeners=PLAINTEXT://:1")
 	f("log.cleaner.threads", "1", "log.cleaner.threads=many")
