@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
 	"github.com/barnabas-log/barnabas/internal/listener"
 	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/peers"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -181,9 +182,16 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 	return nil, errNoCoordinator // Another node has it by now, this one soon.
 }
 
-// makeStateTopic makes the topic of a coordinator, or has the controller make it: that
-// does so when it is asked where a coordinator is.
+// makeStateTopic creates the topic of a coordinator. As in Kafka, the settings of the broker that needs it apply. If
+// that broker has none, the controller's do: it creates the topic when it is asked where a coordinator is.
 func (s *session) makeStateTopic(name string) error {
+	prefix := "offsets.topic."
+	if name == controller.TransactionsTopic {
+		prefix = "transaction.state.log."
+	}
+	if s.isElsewhere(&s.call) && s.opts.Config.SetsAny(prefix) {
+		return s.requestStateTopic(name)
+	}
 	if s.isElsewhere(&s.call) {
 		q := wire.NewFindCoordinatorRequest()
 		q.CoordinatorKeys = []string{""}
@@ -196,6 +204,24 @@ func (s *session) makeStateTopic(name string) error {
 	return s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		return s.opts.Rules.StateTopic(image, name)
 	})
+}
+
+// requestStateTopic asks the controller, in this node's name, for a coordinator's topic with this node's settings.
+func (s *session) requestStateTopic(name string) error {
+	spec := s.opts.Rules.StateTopicSpec(s.opts.Metadata.Image(), name)
+	q := wire.NewCreateTopicsRequest()
+	q.TimeoutMs = autoCreateMillis
+	t := wire.Extend(&q.Topics)
+	t.Name, t.NumPartitions, t.ReplicationFactor = name, spec.Partitions, spec.Replication
+	for _, o := range spec.Configs {
+		x := wire.Extend(&t.Configs)
+		x.Name, x.Value = o.Name, o.Value
+	}
+	r, err := peers.As[*wire.CreateTopicsResponse](s.askController(q, autoCreateMillis*time.Millisecond))
+	if err != nil || len(r.Topics) != 1 || r.Topics[0].ErrorCode == int16(wire.TopicAlreadyExists) {
+		return err
+	}
+	return refusedThere(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
 }
 
 // shardOf is the partition of a coordinator that has a key; -1 if its topic

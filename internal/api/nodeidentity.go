@@ -72,8 +72,16 @@ func SharesListenerWithNodes(c *config.Broker, image *metadata.Image, self model
 	})
 }
 
-// isSentByNodes reports whether nodes send each other a client API, for which Kafka would demand more than
-// CLUSTER_ACTION.
-func isSentByNodes(k wire.Key) bool {
-	return k == wire.ListOffsetsKey || k == wire.DescribeQuorumKey || k == wire.AddRaftVoterKey
+// isSentByNodes reports whether nodes send each other a request of a client API about a resource. Kafka would demand
+// more than CLUSTER_ACTION for these.
+func isSentByNodes(k wire.Key, resource string) bool {
+	switch k {
+	case wire.ListOffsetsKey, wire.DescribeQuorumKey, wire.AddRaftVoterKey:
+		return true
+	case wire.FindCoordinatorKey: // See makeStateTopic.
+		return resource == ""
+	case wire.CreateTopicsKey:
+		return internalTopic(resource)
+	}
+	return false
 }

@@ -101,10 +101,7 @@ func turned(list []model.NodeID, by int) []model.NodeID {
 
 // place chooses the replicas of new partitions. ordinal is how many there are.
 func (r Rules) place(image *metadata.Image, ordinal, partitions, copies int) ([][]model.NodeID, error) {
-	brokers := r.usable(image)
-	if r.Cordoned != nil && r.Cordoned() {
-		brokers = slices.DeleteFunc(brokers, func(b *metadata.Broker) bool { return b.ID == model.NodeID(r.Config.NodeID) })
-	}
+	brokers := slices.DeleteFunc(r.usable(image), func(b *metadata.Broker) bool { return r.isCordoned(image, b) })
 	switch {
 	case !slices.ContainsFunc(brokers, func(b *metadata.Broker) bool { return !b.Fenced }):
 		return nil, refuse(ErrInvalidReplication,

@@ -21,13 +21,18 @@ func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record
 	if image.Topic(name) != nil {
 		return nil, nil
 	}
-	spec := r.stateTopic(name)
-	spec.Replication = r.stateCopies(image, spec.Replication)
-	records, created, err := r.CreateTopics(image, []TopicSpec{spec})
+	records, created, err := r.CreateTopics(image, []TopicSpec{r.StateTopicSpec(image, name)})
 	if err != nil {
 		return nil, err
 	}
 	return records, created[0].Err
+}
+
+// StateTopicSpec describes a coordinator's topic as this node's configuration and the current brokers allow it.
+func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
+	spec := r.stateTopic(name)
+	spec.Replication = r.stateCopies(image, spec.Replication)
+	return spec
 }
 
 func (r Rules) stateTopic(name string) TopicSpec {
