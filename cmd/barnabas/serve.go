@@ -184,6 +184,9 @@ func serve(cmd *cobra.Command, f *serveFlags) error {
 	if errors.Is(err, broker.ErrGivenUp) {
 		return nil
 	}
+	if errors.As(err, new(*config.InvalidError)) {
+		return &usageError{err} // Restarting does not fix a configuration, and the exit status tells systemd so.
+	}
 	if err != nil {
 		return err
 	}
