@@ -56,6 +56,11 @@ func (r *Replicas) reclaim(image *metadata.Image, ours map[model.Partition]*meta
 }
 
 func (r *Replicas) checkStrays(image *metadata.Image, ours map[model.Partition]*metadata.Topic, all []found, known int) error {
+	if len(image.Nodes()) > 1 {
+		// The metadata log is the quorum's, so it is the right one. A node that was down for long
+		// may have nothing but logs of deleted topics and of replicas that were replaced.
+		return nil
+	}
 	unknown, example := 0, found{}
 	for _, f := range all {
 		switch {
