@@ -18,7 +18,7 @@ func (l *Log) noteLostFirstSegments(retired bool) error {
 		return nil
 	}
 	first := l.mu.segments[0].base
-	if first <= l.kept || first > l.mark.Segment || retired {
+	if first <= l.kept || l.opts.Foreign && first > l.mark.Segment || retired {
 		return nil
 	}
 	base := max(0, l.kept-maxBatchSpan)
@@ -35,6 +35,20 @@ func (l *Log) noteLostFirstSegments(retired bool) error {
 	}
 	l.mu.segments = slices.Insert(l.mu.segments, 0, s)
 	return l.fs.SyncDir(l.dir)
+}
+
+// standsIn reports whether a segment stands in for lost ones. The gap after it is for a repair to fill, so recovery
+// keeps the segments that follow.
+func (l *Log) standsIn(s *segment) bool {
+	if s != l.mu.segments[0] || s.size > 0 {
+		return false
+	}
+	state, err := l.loadCompactionState()
+	if err != nil {
+		return false
+	}
+	r, ok := state.find(s.base, 0)
+	return ok && r.next == s.base
 }
 
 // hasRetired reports whether retention was deleting segments when the log was last open.

@@ -289,7 +289,7 @@ func (l *Log) mayGap(before, s *segment, from int64, end model.Offset) bool {
 	if s.base < end {
 		return false
 	}
-	return l.opts.Foreign || from < 0 || s.base-before.base > maxRelative
+	return l.opts.Foreign || from < 0 || s.base-before.base > maxRelative || l.standsIn(before)
 }
 
 // trust takes a segment as it is and returns its end, if that is known. One
