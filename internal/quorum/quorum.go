@@ -264,6 +264,7 @@ func (q *Quorum) startMachine(s snapshot) error {
 	now := q.opts.Now()
 	q.raft = raft.New(raft.Options{
 		Self: q.me, Random: rand.New(q.opts.Random), ElectionTimeout: q.opts.ElectionTimeout, FetchTimeout: q.opts.FetchTimeout, Retry: retry,
+		UnanimousUntil: q.unanimousUntil(now),
 	}, state, s.Position, voters, now)
 	err = q.log.Scan(s.Offset, func(b record.Batch) error {
 		voters, err := votersIn(b)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/commitlog"
 	"github.com/barnabas-log/barnabas/model"
@@ -96,4 +97,15 @@ func (q *Quorum) segments() (bases []model.Offset, err error) {
 	}
 	slices.Sort(bases)
 	return bases, err
+}
+
+// restoreWindow is how long a node that was restored from a backup waits for all voters before a majority is enough.
+const restoreWindow = time.Minute
+
+// unanimousUntil returns [raft.Options.UnanimousUntil].
+func (q *Quorum) unanimousUntil(now time.Time) time.Time {
+	if !q.opts.Copied {
+		return time.Time{}
+	}
+	return now.Add(restoreWindow)
 }

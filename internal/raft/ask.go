@@ -207,7 +207,7 @@ func (m *Machine) continued(now time.Time, r Request, a Answer) (Do, Position) {
 		m.retry = now.Add(m.opts.Retry)
 		return Nothing, Position{}
 	}
-	m.fetched, m.fetching = true, do == Restore
+	m.fetched, m.fetching, m.opts.UnanimousUntil = true, do == Restore, time.Time{}
 	m.Heard(now)
 	return do, at
 }

@@ -58,6 +58,10 @@ type Options struct {
 	ElectionTimeout, FetchTimeout time.Duration
 	// Retry is the pause before something that failed is asked again.
 	Retry time.Duration
+	// UnanimousUntil is for a log that was restored from a backup, which may lack records that this replica once
+	// acknowledged. Until then, or until a leader is found, it needs the pre-vote of every voter to become a
+	// candidate, so that the newest log wins even if its node starts last.
+	UnanimousUntil time.Time
 }
 
 // Role is what a replica does in its epoch.
@@ -358,6 +362,7 @@ func (m *Machine) vote(now time.Time, from Replica, granted bool) {
 	}
 	most := len(m.Voters())/2 + 1
 	switch {
+	case len(yes) >= most && m.role == Prospective && len(yes) < len(m.Voters()) && now.Before(m.opts.UnanimousUntil):
 	case len(yes) >= most && m.role == Prospective:
 		m.campaign(now, Candidate)
 	case len(yes) >= most:
@@ -369,6 +374,7 @@ func (m *Machine) vote(now time.Time, from Replica, granted bool) {
 
 // lead begins a leadership.
 func (m *Machine) lead(now time.Time, granting []model.NodeID) {
+	m.opts.UnanimousUntil = time.Time{}
 	m.enter(now, Leader, m.hard.Epoch, m.opts.Self.ID)
 	m.began, m.granting, m.members = m.end, granting, map[Replica]*Member{}
 	m.others(func(r Replica) { m.member(r).LastFetch = now })
