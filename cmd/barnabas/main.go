@@ -96,6 +96,7 @@ func commands() []*cobra.Command {
 	return []*cobra.Command{
 		newServeCmd(),
 		newTopicCmd(),
+		newPartitionCmd(),
 		newProduceCmd(),
 		newConsumeCmd(),
 		newTailCmd(),
