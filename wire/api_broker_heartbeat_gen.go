@@ -4,17 +4,18 @@ package wire
 
 // BrokerHeartbeatRequest is Kafka's BrokerHeartbeat request, key 63: versions 0-2, flexible from 0.
 type BrokerHeartbeatRequest struct {
-	BrokerID              int32  // versions 0+
-	BrokerEpoch           int64  // versions 0+, default -1
-	CurrentMetadataOffset int64  // versions 0+
-	WantFence             bool   // versions 0+
-	WantShutDown          bool   // versions 0+
-	OfflineLogDirs        []UUID // versions 1+, tag 0
-	CordonedLogDirs       []UUID // versions 2+, nullable 2+, default null, tag 1
-	LookAt                int32  // versions 0+, default -1, tag 10000
-	FullLogDirs           []UUID // versions 0+, tag 10001
-	DiskStalled           bool   // versions 0+, tag 10002
-	LogDirReport          []byte // versions 0+, tag 10003
+	BrokerID              int32                              // versions 0+
+	BrokerEpoch           int64                              // versions 0+, default -1
+	CurrentMetadataOffset int64                              // versions 0+
+	WantFence             bool                               // versions 0+
+	WantShutDown          bool                               // versions 0+
+	OfflineLogDirs        []UUID                             // versions 1+, tag 0
+	CordonedLogDirs       []UUID                             // versions 2+, nullable 2+, default null, tag 1
+	LookAt                int32                              // versions 0+, default -1, tag 10000
+	FullLogDirs           []UUID                             // versions 0+, tag 10001
+	DiskStalled           bool                               // versions 0+, tag 10002
+	LogDirReport          []byte                             // versions 0+, tag 10003
+	ReplicaLogs           []BrokerHeartbeatRequestReplicaLog // versions 0+, tag 10004
 }
 
 // NewBrokerHeartbeatRequest returns a BrokerHeartbeatRequest with Kafka's defaults.
@@ -60,9 +61,11 @@ func (m *BrokerHeartbeatRequest) Reset() {
 	m.FullLogDirs = m.FullLogDirs[:0]
 	m.DiskStalled = false
 	m.LogDirReport = nil
+	m.ReplicaLogs = m.ReplicaLogs[:0]
 }
 
 func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, error) {
+	var err error
 	dst = AppendInt32(dst, m.BrokerID)
 	dst = AppendInt64(dst, m.BrokerEpoch)
 	dst = AppendInt64(dst, m.CurrentMetadataOffset)
@@ -91,6 +94,9 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		tags++
 	}
 	if len(m.LogDirReport) != 0 {
+		tags++
+	}
+	if len(m.ReplicaLogs) != 0 {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -135,6 +141,17 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		dst = appendBlob(dst, m.LogDirReport, true, false)
 		dst = closeTag(dst, start)
 	}
+	if len(m.ReplicaLogs) != 0 {
+		dst = openTag(dst, 10004)
+		start := len(dst)
+		dst = appendLen(dst, len(m.ReplicaLogs), true)
+		for i := range m.ReplicaLogs {
+			if dst, err = m.ReplicaLogs[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -150,6 +167,7 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 	m.FullLogDirs = m.FullLogDirs[:0]
 	m.DiskStalled = false
 	m.LogDirReport = nil
+	m.ReplicaLogs = m.ReplicaLogs[:0]
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -198,10 +216,118 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 			end := r.enter(size)
 			m.LogDirReport = r.blob(true, false)
 			r.leave(end)
+		case 10004:
+			end := r.enter(size)
+			m.ReplicaLogs = sized(r, m.ReplicaLogs, r.arrayLen(true, false, 60))
+			for i := range m.ReplicaLogs {
+				m.ReplicaLogs[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
+			r.leave(end)
 		default:
 			r.skip(size)
 		}
 	}
+}
+
+// BrokerHeartbeatRequestReplicaLog is Kafka's ReplicaLog, inside BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestReplicaLog struct {
+	TopicID        UUID                               // versions 0+
+	PartitionIndex int32                              // versions 0+
+	LeaderEpoch    int32                              // versions 0+
+	PartitionEpoch int32                              // versions 0+
+	LogStartOffset int64                              // versions 0+
+	HighWatermark  int64                              // versions 0+
+	LogEndOffset   int64                              // versions 0+
+	Epochs         []BrokerHeartbeatRequestEpochStart // versions 0+
+	LostRecords    bool                               // versions 0+
+	Verified       bool                               // versions 0+
+	ConflictEpoch  int32                              // versions 0+, default -1
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatRequestReplicaLog) Reset() {
+	m.TopicID = UUID{}
+	m.PartitionIndex = 0
+	m.LeaderEpoch = 0
+	m.PartitionEpoch = 0
+	m.LogStartOffset = 0
+	m.HighWatermark = 0
+	m.LogEndOffset = 0
+	m.Epochs = m.Epochs[:0]
+	m.LostRecords = false
+	m.Verified = false
+	m.ConflictEpoch = -1
+}
+
+func (m *BrokerHeartbeatRequestReplicaLog) appendTo(dst []byte, version int16) ([]byte, error) {
+	var err error
+	dst = AppendUUID(dst, m.TopicID)
+	dst = AppendInt32(dst, m.PartitionIndex)
+	dst = AppendInt32(dst, m.LeaderEpoch)
+	dst = AppendInt32(dst, m.PartitionEpoch)
+	dst = AppendInt64(dst, m.LogStartOffset)
+	dst = AppendInt64(dst, m.HighWatermark)
+	dst = AppendInt64(dst, m.LogEndOffset)
+	dst = appendLen(dst, len(m.Epochs), true)
+	for i := range m.Epochs {
+		if dst, err = m.Epochs[i].appendTo(dst, version); err != nil {
+			return dst, err
+		}
+	}
+	dst = AppendBool(dst, m.LostRecords)
+	dst = AppendBool(dst, m.Verified)
+	dst = AppendInt32(dst, m.ConflictEpoch)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatRequestReplicaLog) readFrom(r *Reader, version int16) {
+	m.TopicID = r.UUID()
+	m.PartitionIndex = r.Int32()
+	m.LeaderEpoch = r.Int32()
+	m.PartitionEpoch = r.Int32()
+	m.LogStartOffset = r.Int64()
+	m.HighWatermark = r.Int64()
+	m.LogEndOffset = r.Int64()
+	m.Epochs = sized(r, m.Epochs, r.arrayLen(true, false, 13))
+	for i := range m.Epochs {
+		m.Epochs[i].readFrom(r, version)
+		if r.failed() {
+			return
+		}
+	}
+	m.LostRecords = r.Bool()
+	m.Verified = r.Bool()
+	m.ConflictEpoch = r.Int32()
+	r.SkipTags()
+}
+
+// BrokerHeartbeatRequestEpochStart is Kafka's EpochStart, inside BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestEpochStart struct {
+	Epoch       int32 // versions 0+
+	StartOffset int64 // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatRequestEpochStart) Reset() {
+	m.Epoch = 0
+	m.StartOffset = 0
+}
+
+func (m *BrokerHeartbeatRequestEpochStart) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.Epoch)
+	dst = AppendInt64(dst, m.StartOffset)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatRequestEpochStart) readFrom(r *Reader, version int16) {
+	m.Epoch = r.Int32()
+	m.StartOffset = r.Int64()
+	r.SkipTags()
 }
 
 // BrokerHeartbeatResponse is Kafka's BrokerHeartbeat response, key 63: versions 0-2, flexible from 0.

@@ -17,6 +17,7 @@ type PartitionRecord struct {
 	Directories            []UUID  // versions 1+
 	EligibleLeaderReplicas []int32 // versions 2+, nullable 2+, default null, tag 1
 	LastKnownElr           []int32 // versions 2+, nullable 2+, default null, tag 2
+	UncleanEpoch           int32   // versions 0+, tag 10000
 }
 
 // NewPartitionRecord returns a PartitionRecord with Kafka's defaults.
@@ -61,6 +62,7 @@ func (m *PartitionRecord) Reset() {
 	m.Directories = m.Directories[:0]
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
+	m.UncleanEpoch = 0
 }
 
 func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -109,6 +111,9 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if version >= 2 && m.LastKnownElr != nil {
 		tags++
 	}
+	if m.UncleanEpoch != 0 {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.LeaderRecoveryState != 0 {
 		dst = AppendTag(dst, 0, 1)
@@ -131,6 +136,10 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 			dst = AppendInt32(dst, v)
 		}
 		dst = closeTag(dst, start)
+	}
+	if m.UncleanEpoch != 0 {
+		dst = AppendTag(dst, 10000, 4)
+		dst = AppendInt32(dst, m.UncleanEpoch)
 	}
 	return dst, nil
 }
@@ -168,6 +177,7 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 	}
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
+	m.UncleanEpoch = 0
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -204,6 +214,10 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 			for i := range m.LastKnownElr {
 				m.LastKnownElr[i] = r.Int32()
 			}
+			r.leave(end)
+		case 10000:
+			end := r.enter(size)
+			m.UncleanEpoch = r.Int32()
 			r.leave(end)
 		default:
 			r.skip(size)

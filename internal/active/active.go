@@ -41,6 +41,9 @@ type Options struct {
 	// Rebalance is how often partitions go back to their first replicas; 0 is never
 	// (leader.imbalance.check.interval.seconds).
 	Rebalance time.Duration
+	// UncleanInterval is how often offline partitions are checked for an unclean election
+	// (unclean.leader.election.interval.ms).
+	UncleanInterval time.Duration
 	// Replacement is how long a node may be away until others get its copies; below 0 is
 	// for ever.
 	Replacement time.Duration
@@ -145,7 +148,9 @@ func (c *Controller) Everywhere(ctx context.Context) error {
 // register decides about a broker that registers. One that did so a moment ago counts
 // as alive: two that join at the same time may have chosen the same id.
 func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationRequest, now time.Time) ([]metadata.Record, wire.Response) {
-	records, answer := c.opts.Rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
+	rules := c.opts.Rules
+	rules.Silent = func(id model.NodeID) bool { return c.liveness.Silent(id, now) }
+	records, answer := rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
 		return c.liveness.Heard(id, now) || now.Sub(c.joined[id]) < c.opts.SessionTimeout
 	})
 	if answer.ErrorCode == 0 {
@@ -224,7 +229,7 @@ func (c *Controller) Run(ctx context.Context) {
 	var finding sync.WaitGroup
 	defer finding.Wait()
 	finding.Go(func() { c.findCrashed(ctx) })
-	var balanced time.Time
+	var balanced, elected time.Time
 	timer := time.NewTimer(lookEvery)
 	defer timer.Stop()
 	for {
@@ -245,6 +250,11 @@ func (c *Controller) Run(ctx context.Context) {
 		}
 		now := c.opts.Now()
 		c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.expire(image, now) })
+		c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.opts.Rules.ActOnLogReports(image, now) })
+		if now.Sub(elected) >= c.opts.UncleanInterval {
+			elected = now
+			c.tend(ctx, c.opts.Rules.ElectOffline)
+		}
 		c.tend(ctx, c.opts.Rules.GrowStateTopics)
 		if c.opts.Replacement >= 0 {
 			c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.replace(image, now) })

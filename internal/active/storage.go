@@ -51,7 +51,7 @@ func (c *Controller) noteDisks(q *wire.BrokerHeartbeatRequest) {
 	c.opts.Disks.reports.Store(id, diskReport{now, bytes.Clone(q.LogDirReport)})
 }
 
-// afterHeartbeat adds the consequences of a heartbeat's disk state to its records. If the
+// afterHeartbeat adds the consequences of a heartbeat's disk state and log reports to its records. If the
 // heartbeat already changes the broker's registration, they wait for the next one: a partition
 // must not be revised twice from the same image.
 func (c *Controller) afterHeartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, records []metadata.Record) []metadata.Record {
@@ -59,5 +59,8 @@ func (c *Controller) afterHeartbeat(image *metadata.Image, q *wire.BrokerHeartbe
 	if len(records) > 0 {
 		return records
 	}
-	return c.opts.Rules.RemoveImpaired(image, model.NodeID(q.BrokerID))
+	if records = c.opts.Rules.RemoveImpaired(image, model.NodeID(q.BrokerID)); len(records) > 0 || len(q.ReplicaLogs) == 0 {
+		return records
+	}
+	return c.opts.Rules.ActOnLogReports(image, c.opts.Now())
 }

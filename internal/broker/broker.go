@@ -70,6 +70,7 @@ type Broker struct {
 	finder   *discovery.Finder
 	gossip   *discovery.Gossip // Nil without cluster.gossip.listen.
 	configs  *api.Configs
+	logs     *controller.LogReports
 	replicas atomic.Pointer[replicas.Replicas] // Nil until the image is known.
 	api      *api.API
 	doors    listeners
@@ -161,6 +162,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.configs = api.NewConfigs(b.config, b.self())
+	b.logs = controller.NewLogReports(b.config.Cluster.SessionTimeout)
 	b.doors.init(b)
 	b.monitorDisks(ctx)
 	if err := b.checkTwin(ctx, b.quorum.Hinted()); err != nil { // Before it votes, and before it could answer itself.
@@ -237,7 +239,7 @@ func (b *Broker) openQuorum() error {
 func (b *Broker) runCluster(ctx context.Context) {
 	b.cluster.active = active.New(active.Options{
 		Quorum: b.quorum, Rules: b.rules(), Disks: &b.disks.reported, Self: b.self(), ClusterID: b.ClusterID(), SessionTimeout: b.config.Cluster.SessionTimeout,
-		Rebalance: b.config.Cluster.Rebalance, Replacement: b.config.Cluster.Replacement, Look: b.cluster.look,
+		Rebalance: b.config.Cluster.Rebalance, UncleanInterval: b.config.Cluster.UncleanInterval, Replacement: b.config.Cluster.Replacement, Look: b.cluster.look,
 		TakesPlain: b.cluster.takesPlain, AskTrust: b.cluster.askTrust, NewKey: b.trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 	})
 	b.running.Go(func() {
@@ -254,7 +256,7 @@ func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 	r, err := replicas.Open(replicas.Options{
 		Self: b.self(), Dirs: b.dirs, Unusable: b.unusable, MetadataDir: b.metadata.Path(), Removed: b.quorum.TakeRemoved(),
 		Config: b.configIn(image), Ask: b.cluster.Ask, BrokerEpoch: b.cluster.BrokerEpoch, AskNode: b.cluster.copyFrom, AskAside: b.cluster.copyAside, Fatal: b.fail,
-		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader, PutAwayStrays: b.opts.PutAwayStrays,
+		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader, PutAwayStrays: b.opts.PutAwayStrays, Heartbeat: b.heartbeatSoon,
 	}, image)
 	if err != nil {
 		return nil, err
@@ -380,7 +382,7 @@ func (b *Broker) openDoors(ctx context.Context) {
 // rules are those of this node about topics.
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
-		Config: b.config, Effective: b.configs.In, Random: rand.Reader, Storage: b.disks.reported.Storage,
+		Config: b.config, Effective: b.configs.In, Logs: b.logs, Random: rand.Reader, Storage: b.disks.reported.Storage,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)

@@ -258,12 +258,18 @@ func (b *Broker) untilGivenUp(ctx context.Context) (context.Context, context.Can
 // patiently tries until it works, is refused for good, or ctx ends, and says from time
 // to time for what it waits.
 func (b *Broker) patiently(ctx context.Context, what string, try func(context.Context) error) error {
-	began := b.opts.Now()
-	for said := began.Add(sayFirst - sayWaiting); ; {
+	var taken time.Time // Since when the controller has been saying that the node id is in use.
+	for said := b.opts.Now().Add(sayFirst - sayWaiting); ; {
 		one, cancel := context.WithTimeout(ctx, registerPatience)
 		err := try(one)
 		cancel()
-		mayEnd := errors.Is(err, errTaken) && b.opts.Now().Sub(began) < 2*b.config.Cluster.SessionTimeout
+		// A new controller gives the old incarnation a whole session, so time spent waiting for one does not count.
+		if !errors.Is(err, errTaken) {
+			taken = time.Time{}
+		} else if taken.IsZero() {
+			taken = b.opts.Now()
+		}
+		mayEnd := !taken.IsZero() && b.opts.Now().Sub(taken) < 2*b.config.Cluster.SessionTimeout
 		if err == nil || errors.Is(err, errRefused) && !mayEnd {
 			return err
 		}
@@ -282,6 +288,9 @@ func (b *Broker) patiently(ctx context.Context, what string, try func(context.Co
 func (b *Broker) heartbeat(ctx context.Context, wantShutDown bool) (*wire.BrokerHeartbeatResponse, error) {
 	q := b.heartbeatRequest()
 	q.WantShutDown = wantShutDown
+	if r := b.replicas.Load(); r != nil && !q.DiskStalled { // A report needs the partition's lock, which a stalled disk can block.
+		q.ReplicaLogs = r.LogReports()
+	}
 	ctx, cancel := context.WithTimeout(ctx, b.config.Cluster.SessionTimeout/2)
 	defer cancel()
 	sent := b.opts.Now()
@@ -358,6 +367,14 @@ func (b *Broker) registerAnew(ctx context.Context) error {
 	}
 	b.log("broker").Warn("the cluster does not know this life of the node any more: it registers anew")
 	return b.register(ctx)
+}
+
+// heartbeatSoon sends the next heartbeat as soon as the node has acted on the newest metadata.
+func (b *Broker) heartbeatSoon() {
+	select {
+	case b.awaited <- b.quorum.Image().End():
+	default:
+	}
 }
 
 // rest waits until the next heartbeat is due: at once where somebody waits for it, and where the controller is another one

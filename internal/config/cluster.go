@@ -37,6 +37,8 @@ type Cluster struct {
 
 	// Rebalance is how often partitions go back to their first replicas, 0 for never (auto.leader.rebalance.enable, leader.imbalance.check.interval.seconds).
 	Rebalance time.Duration
+	// UncleanInterval is how often offline partitions are checked for an unclean election (unclean.leader.election.interval.ms).
+	UncleanInterval time.Duration
 
 	// Replacement is how long a node may be away until others get its copies (replica.replacement.delay.ms); below 0 is for ever.
 	Replacement time.Duration
@@ -121,6 +123,7 @@ func (b *Broker) fillCluster() {
 	}
 	selector, _ := b.value("replica.selector.class")
 	b.Cluster.Nearest = selector.text == "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+	b.Cluster.UncleanInterval = b.millis("unclean.leader.election.interval.ms")
 	if b.bool("auto.leader.rebalance.enable") {
 		b.Cluster.Rebalance = time.Duration(b.int("leader.imbalance.check.interval.seconds")) * time.Second
 	}

@@ -42,7 +42,7 @@ func TestDefaults(t *testing.T) {
 			SegmentBytes: 1 << 30, SegmentAge: 7 * 24 * time.Hour, SnapshotBytes: 20 << 20, SnapshotInterval: time.Hour,
 		},
 		Cluster: Cluster{
-			Listener: "PLAINTEXT", SessionTimeout: 9 * time.Second, HeartbeatInterval: 2 * time.Second, Rebalance: 5 * time.Minute, Replacement: 10 * time.Minute,
+			Listener: "PLAINTEXT", SessionTimeout: 9 * time.Second, HeartbeatInterval: 2 * time.Second, Rebalance: 5 * time.Minute, UncleanInterval: 5 * time.Minute, Replacement: 10 * time.Minute,
 			ElectionTimeout: time.Second, QuorumFetch: 2 * time.Second,
 			Lag: 30 * time.Second, Throttle: Throttle{Unlimited, Unlimited},
 			Fetch: ReplicaFetch{500 * time.Millisecond, 1, 1 << 20, 10 << 20, time.Second, 30 * time.Second},

@@ -76,9 +76,10 @@ func proofs() map[string]string {
 		"controller.TestChainsSetting":      "cluster.chains",
 		"replicas.TestLagSetting":           "replica.lag.time.max.ms",
 
-		"simulation.TestSessionSettings":     "broker.session.timeout.ms broker.heartbeat.interval.ms",
-		"simulation.TestRebalanceSettings":   "auto.leader.rebalance.enable leader.imbalance.check.interval.seconds",
-		"simulation.TestReplacementSettings": "replica.replacement.delay.ms",
+		"simulation.TestSessionSettings":         "broker.session.timeout.ms broker.heartbeat.interval.ms",
+		"simulation.TestUncleanElectionSettings": "unclean.leader.election.interval.ms",
+		"simulation.TestRebalanceSettings":       "auto.leader.rebalance.enable leader.imbalance.check.interval.seconds",
+		"simulation.TestReplacementSettings":     "replica.replacement.delay.ms",
 		"simulation.TestThrottleSettings": "leader.replication.throttled.rate leader.replication.throttled.replicas " +
 			"follower.replication.throttled.rate follower.replication.throttled.replicas",
 		"simulation.TestSelectorSettings":     "replica.selector.class",

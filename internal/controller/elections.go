@@ -42,7 +42,7 @@ func (r Rules) electLeader(
 		return nil, refuse(ErrUnknownTopic, "No such partition as %s", id)
 	}
 	v := revise(image, policies(t), t, id.Index)
-	v.preferred, v.unclean = e == Preferred, e == Unclean
+	v.preferred, v.unclean, v.requested = e == Preferred, e == Unclean, true
 	able := v.able
 	v.able = func(n model.NodeID) bool { return able(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id)) }
 	if v.Leader != model.NoNode && v.able(v.Leader) && (e == Unclean || v.Leader == v.Replicas[0]) {
@@ -78,6 +78,22 @@ func (r Rules) PreferLeaders(image *metadata.Image) []metadata.Record {
 			records = append(records, v.conclude()...)
 		}
 		return len(records) < maxElections
+	})
+	return records
+}
+
+// ElectOffline elects leaders for offline partitions whose topic allows an unclean election. It covers
+// replicas on brokers that do not report their logs; the others are handled by [Rules.ActOnLogReports].
+func (r Rules) ElectOffline(image *metadata.Image) []metadata.Record {
+	var records []metadata.Record
+	policies := r.policies(image)
+	image.Topics("", func(t *metadata.Topic) bool {
+		for i, p := range t.Partitions {
+			if p.Leader == model.NoNode && len(records) < maxAltered {
+				records = append(records, revise(image, policies(t), t, int32(i)).conclude()...)
+			}
+		}
+		return len(records) < maxAltered
 	})
 	return records
 }

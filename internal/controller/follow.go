@@ -69,9 +69,23 @@ func (r Rules) follow(image *metadata.Image, lost func(*metadata.Topic, *metadat
 					v.lost = append(v.lost, b.ID)
 				}
 			}
+			r.dropSilentISR(v)
 			records = append(records, v.conclude()...)
 		}
 		return true
 	})
 	return records
+}
+
+// dropSilentISR empties a shrinking ISR whose remaining members are probably all down, as after a
+// power failure. If they left one at a time, the first would not become eligible, although the others
+// never committed a record without it. Leaving together puts every member into the ELR. A member that
+// is up after all is elected again with its next heartbeat.
+func (r Rules) dropSilentISR(v *revision) {
+	if r.Silent == nil || !v.elr || len(v.ISR) == len(v.from.ISR) || !v.allReportLogs() {
+		return
+	}
+	if !slices.ContainsFunc(v.ISR, func(n model.NodeID) bool { return !r.Silent(n) }) {
+		v.ISR = nil
+	}
 }

@@ -37,6 +37,7 @@ type session struct {
 	// led is the end of the metadata log when a broker that stops was first seen
 	// to lead nothing, or 0.
 	led    model.Offset
+	beaten bool // A heartbeat has arrived in this term.
 	direct bool // See [DirectVersion].
 	death
 }
@@ -85,7 +86,8 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	b := image.Broker(model.NodeID(q.BrokerID))
 	s := l.of(b, now)
 	s.until, s.seen = now.Add(l.timeout), model.Offset(q.CurrentMetadataOffset)+1
-	s.death = death{stopping: q.WantShutDown}
+	s.beaten, s.death = true, death{stopping: q.WantShutDown}
+	l.rules.Logs.note(q, now)
 	answer.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
 
 	next := *b
@@ -180,8 +182,22 @@ func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Recor
 			silent = append(silent, &next)
 		}
 	}
-	return l.rules.amend(image, silent...)
+	rules := l.rules
+	// Right after a controller failover, healthy brokers have not been heard either.
+	rules.Silent = func(id model.NodeID) bool {
+		s := l.sessions[id]
+		return s != nil && (s.beaten && s.hungUp || l.isOverdue(s, now))
+	}
+	return rules.amend(image, silent...)
 }
+
+// Silent reports whether a broker has no connection to this controller or has missed heartbeats.
+func (l *Liveness) Silent(id model.NodeID, now time.Time) bool {
+	s := l.sessions[id]
+	return s != nil && (s.hungUp || l.isOverdue(s, now))
+}
+
+func (l *Liveness) isOverdue(s *session, now time.Time) bool { return s.until.Sub(now) < l.timeout/2 }
 
 // Deadline is when to call Expire; the zero time is never.
 func (l *Liveness) Deadline() (first time.Time) {

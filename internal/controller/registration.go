@@ -23,7 +23,8 @@ const DirectVersion = "barnabas.direct.version"
 
 // Supported are the features that a broker registers with.
 func Supported(b *config.Broker) []metadata.Feature {
-	out := append(featuresOf(append(Features(), unserved()...)), metadata.Feature{Name: metadata.ControllerVersion, Max: 1})
+	out := append(featuresOf(append(Features(), unserved()...)), metadata.Feature{Name: metadata.ControllerVersion, Max: 1},
+		metadata.Feature{Name: LogReportsVersion, Max: 1})
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}

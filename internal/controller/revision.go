@@ -26,6 +26,10 @@ type revision struct {
 	able func(model.NodeID) bool
 	// lost are brokers that may lack records which they once had.
 	lost []model.NodeID
+	// logs are the replicas' current reports, in the order of Replicas.
+	logs []replicaLog
+	// requested says that an administrator asked for this election, so it waits for no report.
+	requested bool
 	// preferred gives the leadership to the first replica, if it is in sync.
 	preferred bool
 }
@@ -36,6 +40,8 @@ type policy struct {
 	unclean bool // Any replica may lead if nobody is left that has all records.
 	elr     bool // The feature of eligible leader replicas is on.
 	nearby  bool // Clients read from followers, too.
+	synced  bool // Records are committed only after they are synced (durability=fsync).
+	reports *LogReports
 }
 
 // policies returns what holds for each topic. To find what holds for all costs
@@ -45,7 +51,10 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) policy {
 	base, nearest := b.Topic, b.Cluster.Nearest
 	return func(t *metadata.Topic) policy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
-		of := policy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, nearby: base.Chain}
+		of := policy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, nearby: base.Chain, synced: base.FsyncAcks, reports: r.Logs}
+		if mode, set := own["durability"]; set {
+			of.synced = mode != "os"
+		}
 		if mode, set := own[replicationMode]; set {
 			of.nearby = mode == "chain"
 		}
@@ -88,6 +97,7 @@ func directoryOf(b *metadata.Broker) (d model.UUID) {
 func (v *revision) conclude() []metadata.Record {
 	v.finishMove()
 	v.house()
+	v.readLogReports()
 	v.keepEligible()
 	v.lead()
 	m, changed := v.record()
@@ -146,6 +156,9 @@ func (v *revision) lead() {
 		v.ISR, v.ELR, v.LastKnownELR, v.Recovery = []model.NodeID{leader}, nil, nil, recovering
 	case !slices.Contains(v.ISR, leader):
 		v.ISR, v.ELR, v.LastKnownELR = []model.NodeID{leader}, without(v.ELR, []model.NodeID{leader}), nil
+		if min(v.minISR, v.Copies()) <= 1 {
+			v.ELR = nil // The leader commits alone, so the others fall behind.
+		}
 	default:
 		v.LastKnownELR = nil
 	}
@@ -160,11 +173,14 @@ func (v *revision) lead() {
 // has every committed record; if nobody has, who led last, if he is all that is
 // known (KIP-966); or, if it is allowed, any.
 func (v *revision) elect() (leader model.NodeID, clean bool) {
+	if v.comparesLogs() {
+		return v.electByLogs()
+	}
 	complete := v.ISR
 	if len(complete) == 0 {
 		complete = v.ELR
 	}
-	fit := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.able(n) }
+	fit := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.able(n) && !v.reportsLoss(n) }
 	if !(v.preferred && fit(v.Replicas[0])) && fit(v.from.Leader) {
 		return v.from.Leader, true
 	}

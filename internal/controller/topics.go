@@ -25,6 +25,10 @@ type Rules struct {
 	Cordoned func() bool
 	// Storage returns the state of a broker's disks; nil means that all are healthy.
 	Storage func(model.NodeID) Storage
+	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
+	Logs *LogReports
+	// Silent, if not nil, reports an unfenced broker that is probably down. See [Rules.follow].
+	Silent func(model.NodeID) bool
 	// Random is where topic ids come from.
 	Random io.Reader
 	// Charge is told how many partitions are about to be made or deleted, once for

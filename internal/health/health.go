@@ -424,7 +424,7 @@ func (h *Cluster) judge() {
 	}
 	say(h.Controller >= 0 && able >= 3 && h.voters < 3, "the metadata depends on %s; others take part within seconds", plural(h.voters, "node"))
 	say(h.Secure != "" && !h.IsSecured(), "cluster secure has come as far as %q: run it again", h.Secure)
-	say(h.Leaderless > 0, "%s without a leader", plural(h.Leaderless, "partition"))
+	say(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", plural(h.Leaderless, "partition"))
 	say(h.Behind > 0, "%s with fewer copies in sync than it has", plural(h.Behind, "partition"))
 }
 

@@ -141,7 +141,9 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 		Replicas: nodes(m.Replicas), ISR: nodes(m.Isr), Removing: nodes(m.RemovingReplicas), Adding: nodes(m.AddingReplicas),
 		ELR: nodes(m.EligibleLeaderReplicas), LastKnownELR: nodes(m.LastKnownElr),
 		Recovery: m.LeaderRecoveryState, Directories: slices.Clone(m.Directories), Created: created,
+		UncleanEpoch: model.Epoch(m.UncleanEpoch),
 	}
+	p.noteUncleanElection()
 	switch n := int(m.PartitionID); {
 	case n == len(t.Partitions):
 		t.Partitions = append(t.Partitions, p)
@@ -186,10 +188,19 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 	if m.Leader != noLeaderChange {
 		p.Leader = model.NodeID(m.Leader)
 		p.LeaderEpoch++
+		p.noteUncleanElection()
 	}
 	p.PartitionEpoch++
 	t.Partitions[m.PartitionID] = &p
 	return nil
+}
+
+// noteUncleanElection remembers the epoch of a leader that is recovering. The recovery state itself
+// is cleared as soon as one follower joins the ISR, which is too early for a follower that is down.
+func (p *Partition) noteUncleanElection() {
+	if p.Recovery != 0 && p.Leader != model.NoNode {
+		p.UncleanEpoch = p.LeaderEpoch
+	}
 }
 
 // movedDirectories keeps the directories of the replicas that stay; those of new

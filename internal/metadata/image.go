@@ -52,6 +52,10 @@ type Partition struct {
 	LastKnownELR   []model.NodeID
 	Recovery       int8         // 0 recovered, 1 recovering from an unclean election (KIP-704).
 	Directories    []model.UUID // Beside Replicas; KIP-858.
+	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none. Only
+	// records of earlier epochs may be truncated after they were committed. Snapshots keep it in a
+	// tagged field, so it is lost in a snapshot that Kafka wrote.
+	UncleanEpoch model.Epoch
 	// Created is the offset of the record that made the partition, or NoOffset
 	// when it came from a snapshot. Of a leader's snapshot the quorum says what it knows.
 	Created model.Offset

@@ -75,6 +75,7 @@ func (p *Partition) record(topic model.TopicID, index int32) *wire.PartitionReco
 	m.Replicas, m.Isr = ints(p.Replicas), ints(p.ISR)
 	m.RemovingReplicas, m.AddingReplicas = ints(p.Removing), ints(p.Adding)
 	m.LeaderRecoveryState, m.Directories = p.Recovery, p.Directories
+	m.UncleanEpoch = int32(p.UncleanEpoch)
 	if len(p.ELR) > 0 {
 		m.EligibleLeaderReplicas = ints(p.ELR)
 	}

@@ -79,6 +79,7 @@ func (p *Partition) followsLocked(epoch model.Epoch) error {
 func (p *Partition) Replicate(at Position, batches []byte, leader Progress, now time.Time) error {
 	return p.take(at, batches, now, p.followsLocked, func(w *woken) error {
 		p.mu.aligned = at.Epoch // Else the leader would have said so.
+		p.mu.integrity.set(p.mu.integrity.lost, model.NoEpoch)
 		return p.learnLocked(leader, w)
 	})
 }
@@ -187,11 +188,14 @@ func (p *Partition) learnLocked(leader Progress, w *woken) error {
 // where it ends there. What follows in this log is cut off, and the follower asks
 // again; more may have to go.
 //
-// ErrFencedEpoch, ErrNotFollower, ErrOffline.
+// ErrFencedEpoch, ErrNotFollower, ErrOffline, ErrLeaderLacksCommitted.
 func (p *Partition) Diverged(at Position, leader EpochEnd) error {
 	return p.cut(at, func(log *commitlog.Log) error {
 		to, err := sharedEnd(log, leader)
 		if err != nil || to >= log.End() {
+			return err
+		}
+		if err := p.checkTruncationLocked(to); err != nil {
 			return err
 		}
 		return log.Truncate(to)
@@ -201,9 +205,14 @@ func (p *Partition) Diverged(at Position, leader EpochEnd) error {
 // RestartAt empties the log and lets it go on at an offset, because the leader has
 // deleted what would come next at a position.
 //
-// ErrFencedEpoch, ErrNotFollower, ErrOffline.
+// ErrFencedEpoch, ErrNotFollower, ErrOffline, ErrLeaderLacksCommitted.
 func (p *Partition) RestartAt(at Position, start model.Offset) error {
-	return p.cut(at, func(log *commitlog.Log) error { return log.TruncateFullyAndStartAt(start) })
+	return p.cut(at, func(log *commitlog.Log) error {
+		if err := p.checkTruncationLocked(start); err != nil {
+			return err
+		}
+		return log.TruncateFullyAndStartAt(start)
+	})
 }
 
 // cut truncates a log that still ends as it did at a position: else the answer is of
@@ -223,7 +232,9 @@ func (p *Partition) cut(at Position, truncate func(*commitlog.Log) error) error 
 	case at.End != log.End() || at.LastEpoch != last:
 		return nil
 	}
-	if err := truncate(log); err != nil {
+	if err := truncate(log); errors.Is(err, ErrLeaderLacksCommitted) {
+		return err
+	} else if err != nil {
 		return p.appendFailedLocked(err, &w)
 	}
 	if err := p.cutLocked(); err != nil {

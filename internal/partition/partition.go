@@ -48,6 +48,10 @@ type Options struct {
 	// Log holds the mark, start and so on of the directory; sizes come from
 	// Config.
 	Log commitlog.Options
+	// HighWatermark is the checkpointed high watermark, 0 if there is none.
+	HighWatermark model.Offset
+	// Verified is the initial value of [Report.Verified].
+	Verified bool
 	// Config is the topic's.
 	Config *config.Topic
 	// ProducerExpiry is how long a silent producer is remembered
@@ -95,6 +99,7 @@ type Partition struct {
 		ranked.Mutex[ranked.Partition]
 		producers *producers.State
 		replica   *replication.Replica
+		integrity integrity
 		waiters   waiters
 		dirty     bool  // Dirty was called and BeginSync not yet.
 		grown     bool  // Grown was called and BeginMark not yet.
@@ -135,8 +140,15 @@ func Open(o Options) (*Partition, error) {
 		log.Close()
 		return nil, fmt.Errorf("partition: replay %s: %w", o.ID, err)
 	}
+	lost, err := log.DetectLoss(o.HighWatermark)
+	if err != nil {
+		log.Close()
+		return nil, fmt.Errorf("partition: open %s: %w", o.ID, err)
+	}
+	p.mu.integrity.set(lost, model.NoEpoch)
+	p.mu.integrity.verified = o.Verified
 	p.mu.aligned = model.NoEpoch
-	p.mu.replica = replication.New(o.Self, p.settings(o.Config), log.Start())
+	p.mu.replica = replication.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil
 }
 
@@ -171,6 +183,12 @@ func applyBatch(log *commitlog.Log, state *producers.State, b record.Batch) erro
 func (p *Partition) Assign(a replication.Assignment) {
 	var w woken
 	p.mu.Lock()
+	a, resolved := p.admitLocked(a)
+	if resolved {
+		if err := p.Log().ForgetLoss(); err != nil {
+			p.failLocked(err, &w)
+		}
+	}
 	was, led := p.mu.replica.Epoch(), p.mu.replica.Leads()
 	p.mu.nearby = p.mu.nearby && was == a.Epoch
 	p.mu.replica.Handle(replication.Assigned{Assignment: a, End: p.Log().End(), Synced: p.Log().SyncedEnd()})

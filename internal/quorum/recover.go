@@ -77,6 +77,7 @@ func renewed(records []metadata.Record, self int32, lost []model.NodeID) (out []
 			}
 		case *wire.PartitionRecord:
 			m.LeaderEpoch += ahead
+			m.UncleanEpoch = m.LeaderEpoch // The ISR may be outdated, and nodes that join later have to follow.
 			m.PartitionEpoch += ahead
 			m.Leader = int32(model.NoNode)
 			giveUp(m, isLost)

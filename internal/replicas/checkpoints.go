@@ -17,8 +17,10 @@ type checkpoints struct {
 	// file has something else.
 	committed datadir.Offsets
 	unwritten bool
-	starts    datadir.Offsets
-	mu        struct {
+	// loaded is what the file said at start, as long as committed is nil.
+	loaded datadir.Offsets
+	starts datadir.Offsets
+	mu     struct {
 		ranked.Mutex[ranked.Uncertain]
 		// uncertain are partitions of which the checkpoint of what is committed may say
 		// something else, besides those that have grown.
@@ -27,6 +29,25 @@ type checkpoints struct {
 }
 
 func (c *checkpoints) init(d *disk) { c.disk, c.mu.uncertain = d, map[model.Partition]struct{}{} }
+
+// fresh prepares a partition that is created now. The high watermark of a deleted one with the same name must
+// be gone from the file, or a start after a crash would apply it to the new log.
+func (c *checkpoints) fresh(p model.Partition) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	file := c.committed
+	if file == nil {
+		file = c.loaded
+	}
+	if _, listed := file[p]; !listed && !c.unwritten {
+		return nil
+	}
+	// Dropping all deleted partitions at once keeps a re-created topic at one write.
+	maps.DeleteFunc(file, func(q model.Partition, _ model.Offset) bool { return q == p || !c.disk.owner.has(q) })
+	err := c.disk.dir.WriteCheckpoint(datadir.HighWatermarkFile, file)
+	c.unwritten = err != nil
+	return err
+}
 
 // forget has the next checkpoint of what is committed look at all partitions.
 func (c *checkpoints) forget() {

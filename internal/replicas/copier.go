@@ -397,7 +397,8 @@ func (c *copier) takeOne(x *copied, p *wire.FetchResponsePartitionData) {
 	case code != wire.None:
 		err = code
 	case p.DivergingEpoch.EndOffset >= 0:
-		err = x.Diverged(x.at, partition.EpochEnd{Epoch: model.Epoch(p.DivergingEpoch.Epoch), End: model.Offset(p.DivergingEpoch.EndOffset)})
+		end := partition.EpochEnd{Epoch: model.Epoch(p.DivergingEpoch.Epoch), End: model.Offset(p.DivergingEpoch.EndOffset)}
+		err = c.owner.truncate(x.Partition, func() error { return x.Diverged(x.at, end) })
 	default:
 		leader := partition.Progress{Committed: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
 		err = x.Replicate(x.at, p.Records, leader, c.owner.opts.Now())
@@ -491,7 +492,7 @@ func (c *copier) findLost(ctx context.Context) {
 		case !ok || start.Offset < 0:
 			c.rest(x, wire.OffsetOutOfRange)
 		default:
-			c.went(x, x.RestartAt(x.at, model.Offset(start.Offset)), true)
+			c.went(x, c.owner.truncate(x.Partition, func() error { return x.RestartAt(x.at, model.Offset(start.Offset)) }), true)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package replicas
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"sync/atomic"
 
@@ -69,6 +70,7 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 		r.opts.Log.Warn("checkpoint not used, and made anew", "err", err)
 	}
 	k.marks.load(k, k.recovery.Marks)
+	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
 	k.loadCleaned()
 	offsets, err := d.Checkpoint(appliedFile)
 	switch {
@@ -200,6 +202,9 @@ func (d *disk) retire(x *replica) error {
 // name must not count.
 func (d *disk) fresh(p model.Partition) error {
 	if err := d.freshCleaned(p); err != nil {
+		return err
+	}
+	if err := d.checkpoints.fresh(p); err != nil {
 		return err
 	}
 	return d.marks.fresh(p)

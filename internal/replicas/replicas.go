@@ -64,6 +64,8 @@ type Options struct {
 	Ask func(context.Context, wire.Request) (wire.Response, error)
 	// BrokerEpoch is what the cluster calls this life of the node.
 	BrokerEpoch func() int64
+	// Heartbeat, if not nil, asks for a heartbeat soon, because [Replicas.LogReports] has news. It must not block.
+	Heartbeat func()
 	// Fatal is told what ends the node.
 	Fatal  func(error)
 	Now    func() time.Time
@@ -80,6 +82,8 @@ type Replicas struct {
 	effective atomic.Pointer[effective]
 	image     atomic.Pointer[metadata.Image] // The newest that was published.
 	news      chan struct{}                  // There is something to tell the cluster.
+	// hasReports is false while LogReports is known to return nothing.
+	hasReports atomic.Bool
 
 	moves    moves
 	copiers  copiers
@@ -122,6 +126,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r := &Replicas{opts: o, news: make(chan struct{}, 1)}
 	r.config.Store(o.Config)
 	r.image.Store(image)
+	r.hasReports.Store(true) // Missing logs are never assigned.
 	r.mu.parts, r.mu.late = map[model.Partition]*replica{}, map[model.Partition]*late{}
 	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plan{}
 	r.moves.under, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
@@ -489,7 +494,9 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		options.Log.Replicated = len(t.Partitions[p.Index].Replicas) > 1
 	}
 	var x *partition.Partition
+	options.Verified = !found || d.recovery.Clean
 	if found {
+		options.HighWatermark = d.recovery.HighWatermarks[p]
 		err = d.journal.restoreRest(p)
 	}
 	if err == nil {
@@ -513,16 +520,23 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	d.retention.touch(x)
 	d.trimmer.hasRolled(p) // It may have segments to give.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
+		if x.Troubled() {
+			r.logLoss(y, t.Partitions[p.Index])
+		}
 		r.assign(y, t.Partitions[p.Index])
 	}
 }
 
 func (r *Replicas) assign(x *replica, p *metadata.Partition) {
+	if len(p.Replicas) > 1 && (p.Leader == model.NoNode || x.err == nil && x.Troubled()) {
+		defer r.reportLogs()
+	}
 	if x.err != nil {
 		return
 	}
 	x.Assign(replication.Assignment{
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, Members: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
+		UncleanEpoch: p.UncleanEpoch, Sole: r.isSole(p),
 	})
 	r.follow(x, p)
 	r.wishes.lead(x, p)

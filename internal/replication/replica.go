@@ -18,6 +18,10 @@ type Assignment struct {
 	// Adding is how many of them are there only because the partition moves, or gets
 	// more copies: they have to come in sync before anybody counts on them.
 	Adding int
+	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.
+	UncleanEpoch model.Epoch
+	// Sole says that no other broker in the cluster has a replica.
+	Sole bool
 }
 
 // Settings are what a topic and its broker ask of replication.

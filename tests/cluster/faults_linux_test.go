@@ -32,7 +32,7 @@ func faults() []fault {
 	leader, controller, follower := (*cluster).leader, (*cluster).controller, (*cluster).follower
 	kill, stop, again := (*cluster).kill, (*cluster).stop, (*cluster).killAgain
 	says, hears, talks := silence{says: true}, silence{hears: true}, silence{true, true}
-	return []fault{
+	return append(dataLossFaults(), []fault{
 		{name: "a leader is killed", three: 4, five: 6, whom: leader, harm: kill},
 		{name: "the controller is killed", three: 4, five: 6, whom: controller, harm: kill},
 		{name: "a follower is killed", three: 2, five: 4, whom: follower, harm: kill},
@@ -56,7 +56,7 @@ func faults() []fault {
 		{name: "the controller hears nobody", five: 1, whom: controller, harm: hears.lose, mend: hears.pass, isSlow: true},
 		{name: "a leader is cut off", five: 1, whom: leader, harm: talks.lose, mend: talks.pass, isSlow: true},
 		{name: "the controller is cut off", three: 1, five: 1, whom: controller, harm: talks.lose, mend: talks.pass, isSlow: true},
-	}
+	}...)
 }
 
 func (c *cluster) leader() int { return int(c.ledger.Leader(0)) }

@@ -12,7 +12,26 @@ const ours = `{
 		{"name": "LookAt", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "default": "-1"},
 		{"name": "FullLogDirs", "type": "[]uuid", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
 		{"name": "DiskStalled", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002},
-		{"name": "LogDirReport", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 10003}
+		{"name": "LogDirReport", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 10003},
+		{"name": "ReplicaLogs", "type": "[]ReplicaLog", "versions": "0+", "taggedVersions": "0+", "tag": 10004, "fields": [
+			{"name": "TopicId", "type": "uuid", "versions": "0+"},
+			{"name": "PartitionIndex", "type": "int32", "versions": "0+"},
+			{"name": "LeaderEpoch", "type": "int32", "versions": "0+"},
+			{"name": "PartitionEpoch", "type": "int32", "versions": "0+"},
+			{"name": "LogStartOffset", "type": "int64", "versions": "0+"},
+			{"name": "HighWatermark", "type": "int64", "versions": "0+"},
+			{"name": "LogEndOffset", "type": "int64", "versions": "0+"},
+			{"name": "Epochs", "type": "[]EpochStart", "versions": "0+", "fields": [
+				{"name": "Epoch", "type": "int32", "versions": "0+"},
+				{"name": "StartOffset", "type": "int64", "versions": "0+"}
+			]},
+			{"name": "LostRecords", "type": "bool", "versions": "0+"},
+			{"name": "Verified", "type": "bool", "versions": "0+"},
+			{"name": "ConflictEpoch", "type": "int32", "versions": "0+", "default": "-1"}
+		]}
+	],
+	"PartitionRecord": [
+		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
 	],
 	"DescribeQuorumRequest": [
 		{"name": "IncludeLogDirReports", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000}

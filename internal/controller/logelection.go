@@ -1,0 +1,133 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The ISR and ELR say which replicas once had every committed record, not which still have them: a disk
+// can lose synced data, and a data directory can be restored from a backup. So before an offline partition
+// gets a leader, the controller compares the logs that its replicas report.
+// docs/decisions/0009-elections-compare-logs.md has the reasoning.
+
+// readLogReports takes replicas that are known to lack committed records out of the ISR and ELR.
+func (v *revision) readLogReports() {
+	v.logs = v.reports.current(v.image, onceKey{v.topic.ID, v.index}, v.from)
+	if v.from.Leader != model.NoNode {
+		// A report is outdated if the follower has caught up since, and has joined the ISR or is joining it now.
+		joining := without(v.ISR, v.from.ISR)
+		v.logs = slices.DeleteFunc(v.logs, func(l replicaLog) bool {
+			return l.PartitionEpoch != v.from.PartitionEpoch || slices.Contains(joining, l.broker)
+		})
+	}
+	for _, l := range v.logs {
+		if l.LostRecords || v.from.Leader == model.NoNode && v.lacksCommitted(l) {
+			v.lost = append(v.lost, l.broker)
+			v.ISR = without(v.ISR, []model.NodeID{l.broker})
+		}
+		// A follower has committed records that the leader lacks. Taking the partition offline makes all
+		// replicas report. This happens once, in the epoch in which the follower first noticed.
+		if l.ConflictEpoch == int32(v.from.LeaderEpoch) && v.from.Leader != model.NoNode && v.elr && v.allReportLogs() {
+			v.ISR = nil
+		}
+	}
+}
+
+// reportsLoss reports whether a replica says that it lost records.
+func (v *revision) reportsLoss(n model.NodeID) bool {
+	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n && l.LostRecords })
+}
+
+// lacksCommitted reports whether another replica has committed records that a log lacks. If each lacks
+// committed records of the other, neither is preferred, and the ELR decides.
+func (v *revision) lacksCommitted(l replicaLog) bool {
+	return slices.ContainsFunc(v.logs, func(other replicaLog) bool {
+		return !l.holds(&other, other.HighWatermark) && other.holds(&l, l.HighWatermark)
+	})
+}
+
+// registeredReplicas returns the replicas whose brokers are still in the cluster.
+func (v *revision) registeredReplicas() []model.NodeID {
+	return slices.DeleteFunc(slices.Clone(v.Replicas), func(n model.NodeID) bool { return v.image.Broker(n) == nil })
+}
+
+// allReportLogs reports whether there are logs to compare. Kafka's brokers and earlier releases send none.
+func (v *revision) allReportLogs() bool {
+	replicas := v.registeredReplicas()
+	return v.reports != nil && len(replicas) > 1 &&
+		!slices.ContainsFunc(replicas, func(n model.NodeID) bool { return !v.image.Broker(n).Supports(LogReportsVersion) })
+}
+
+// comparesLogs reports whether the next leader is chosen by the replicas' logs.
+func (v *revision) comparesLogs() bool {
+	return (v.from.Leader == model.NoNode || len(v.ISR) == 0) && v.allReportLogs()
+}
+
+// electByLogs chooses the leader of an offline partition, or NoNode to keep waiting.
+func (v *revision) electByLogs() (leader model.NodeID, clean bool) {
+	// A report is final only while there is no leader to append to the log.
+	if v.from.Leader != model.NoNode || len(v.logs) == 0 || slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.lastEpoch() > v.LeaderEpoch }) {
+		return model.NoNode, true
+	}
+	eligible := without(slices.Concat(v.ISR, v.ELR), v.lost)
+	absent := slices.DeleteFunc(v.registeredReplicas(), v.hasReported)
+	liveReported := !slices.ContainsFunc(absent, v.able)
+	waited := v.requested || len(absent) == 0 || v.unclean && liveReported ||
+		slices.ContainsFunc(v.logs, func(l replicaLog) bool { return v.reports.now.Sub(l.since) >= v.reports.wait })
+
+	if best, ok := v.bestLog(func(l replicaLog) bool { return slices.Contains(eligible, l.broker) }); ok {
+		// After a crash, a log that lost its last records looks like one with a torn write. Only the other
+		// replicas can tell, so they get time to return.
+		verified := slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.Verified && slices.Contains(eligible, l.broker) })
+		if !waited && (!verified || !liveReported) {
+			return model.NoNode, true
+		}
+		if leader := v.longestExtension(best, eligible); leader != model.NoNode {
+			return leader, true
+		}
+	}
+	best, ok := v.bestLog(func(replicaLog) bool { return true })
+	switch {
+	case !ok || !waited:
+	case v.unclean:
+		if best, ok = v.bestLog(func(l replicaLog) bool { return v.able(l.broker) }); ok {
+			return best.broker, false
+		}
+	case len(eligible) > 0 || !v.able(best.broker):
+	case len(absent) == 0, // No better log exists anywhere.
+		!v.synced && slices.ContainsFunc(v.LastKnownELR, v.hasReported): // The last leader is back, which is all that Kafka waits for.
+		return best.broker, false
+	}
+	return model.NoNode, true
+}
+
+func (v *revision) hasReported(n model.NodeID) bool {
+	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n })
+}
+
+// bestLog returns the most complete of the logs that pass a test. The first replica wins a tie.
+func (v *revision) bestLog(test func(replicaLog) bool) (replicaLog, bool) {
+	logs := slices.DeleteFunc(slices.Clone(v.logs), func(l replicaLog) bool { return l.isMissing() || !test(l) })
+	if len(logs) == 0 {
+		return replicaLog{}, false
+	}
+	if complete := slices.DeleteFunc(slices.Clone(logs), v.lacksCommitted); len(complete) > 0 {
+		logs = complete
+	}
+	return slices.MaxFunc(logs, compareLogs), true
+}
+
+// longestExtension returns the live replica with the longest log that contains an eligible replica's log.
+// Such a replica has every committed record, even if it is not in the ELR.
+func (v *revision) longestExtension(base replicaLog, eligible []model.NodeID) model.NodeID {
+	best, ok := v.bestLog(func(l replicaLog) bool {
+		// An equal log outside the ELR is no better, unless the eligible replica cannot lead.
+		gains := slices.Contains(eligible, l.broker) || l.LogEndOffset > base.LogEndOffset || !v.able(base.broker)
+		return gains && v.able(l.broker) && !l.LostRecords && l.holds(&base, base.LogEndOffset)
+	})
+	if !ok {
+		return model.NoNode
+	}
+	return best.broker
+}

@@ -1,0 +1,177 @@
+package simulation
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// dataLoss is a way in which a stopped node loses records that it had synced.
+type dataLoss int
+
+const (
+	shortenSegment dataLoss = iota
+	flipBitInLastSegment
+	deleteLastSegment
+	deleteFirstSegment
+	deletePartitionDirectory
+	restoreBackup    // A copy of the data directory is put in its place.
+	rollBackSnapshot // The file system returns to a snapshot, which looks like a crash.
+	wipeDisk
+	dataLosses
+)
+
+func (d dataLoss) String() string {
+	return [...]string{
+		"shortened segment", "flipped bit", "deleted last segment", "deleted first segment", "deleted partition directory",
+		"restored backup", "rolled back snapshot", "wiped disk",
+	}[d]
+}
+
+// lose applies a data loss to every partition of the writers' topics on a stopped node. earlier is its disk at an earlier time.
+func (c *Cluster) lose(n *node, how dataLoss, earlier *vfs.Mem) error {
+	switch how {
+	case restoreBackup:
+		// The recovery points are tied to the directory's inode, so they are void in a copy.
+		n.disk = earlier
+		return n.disk.Remove("/data/barnabas-marks")
+	case rollBackSnapshot:
+		n.disk = earlier
+		return nil
+	case wipeDisk:
+		i := slices.Index(c.nodes, n)
+		n.disk, n.join = vfs.NewMem(), strings.Join(slices.Delete(slices.Clone(c.seeds), i, i+1), ",")
+		n.options = append(slices.Clone(n.options), fmt.Sprint("node.id=", i+1))
+		return nil
+	}
+	for _, w := range c.writers {
+		for i := range w.parts {
+			if err := damageLog(n.disk, fmt.Sprintf("/data/%s-%d", w.topic, i), how, c.rng); err != nil {
+				return err
+			}
+		}
+	}
+	return n.disk.SyncFS("/data")
+}
+
+func damageLog(disk *vfs.Mem, dir string, how dataLoss, rng *rand.Rand) error {
+	files, _ := disk.ReadDir(dir) // The node may have no replica of this partition.
+	segments := slices.DeleteFunc(files, func(f vfs.Info) bool {
+		info, err := disk.Stat(dir + "/" + f.Name)
+		return err != nil || info.Size == 0 || !strings.HasSuffix(f.Name, ".log")
+	})
+	if len(segments) == 0 {
+		return nil
+	}
+	slices.SortFunc(segments, func(a, b vfs.Info) int { return strings.Compare(a.Name, b.Name) })
+	last := dir + "/" + segments[len(segments)-1].Name
+	switch how {
+	case deletePartitionDirectory:
+		return disk.RemoveAll(dir)
+	case deleteFirstSegment:
+		return disk.Remove(dir + "/" + segments[0].Name)
+	case deleteLastSegment:
+		return disk.Remove(last)
+	}
+	content, err := vfs.ReadFile(disk, last, 1<<30)
+	if err != nil {
+		return err
+	}
+	if at := rng.IntN(len(content)); how == shortenSegment {
+		content = content[:at]
+	} else {
+		content[at] ^= 1 << rng.IntN(8)
+	}
+	return vfs.WriteFile(disk, last, content)
+}
+
+// endAll stops or crashes nodes at the same moment.
+func endAll(nodes []*node, how ending) error {
+	errs := make([]error, len(nodes))
+	var stopping sync.WaitGroup
+	for i, n := range nodes {
+		if how == stop {
+			stopping.Go(func() { errs[i] = n.stop() })
+		} else {
+			n.crash(how, 0)
+		}
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
+}
+
+// startAll starts nodes in the given order, with a pause between them, and waits until all serve.
+func (c *Cluster) startAll(pause time.Duration, nodes ...*node) error {
+	for _, n := range nodes {
+		n.start(c.rng.Uint64())
+		time.Sleep(pause)
+	}
+	var errs []error
+	for _, n := range nodes {
+		select {
+		case <-n.life.started:
+			errs = append(errs, n.await())
+		case <-time.After(healing):
+			errs = append(errs, fmt.Errorf("%s has not started after %v", n.name, healing))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// DataLossStorm lets clients work while one node after the other loses synced data. Half of the time the whole cluster
+// goes down with it. The cluster has to repair each loss before the next.
+func (c *Cluster) DataLossStorm(losses int) error {
+	for i := range losses {
+		victim, how, end := c.nodes[c.rng.IntN(len(c.nodes))], dataLoss(c.rng.IntN(int(dataLosses))), ending(c.rng.IntN(int(endings)))
+		down := []*node{victim}
+		if c.rng.IntN(2) == 0 {
+			down = slices.Clone(c.nodes)
+			c.rng.Shuffle(len(down), func(i, j int) { down[i], down[j] = down[j], down[i] })
+		}
+		if err := c.loseUnderLoad(victim, how, down, end); err != nil {
+			return fmt.Errorf("loss %d (%v on %s, ending %d of %d nodes): %w", i, how, victim.name, end, len(down), err)
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) loseUnderLoad(victim *node, how dataLoss, down []*node, end ending) error {
+	earlier := victim.disk.KillClone()
+	done := make(chan struct{})
+	worked := make(chan error)
+	go func() { worked <- c.Work(done) }()
+	c.wait(10 * time.Second)
+	err := cmp.Or(endAll(down, end), c.lose(victim, how, earlier))
+	if err == nil {
+		err = c.startAll(draw(c.rng, time.Second), down...)
+	}
+	close(done)
+	if err = errors.Join(err, <-worked); err != nil {
+		return err
+	}
+	err = c.settleAfter(how)
+	for _, w := range c.writers {
+		for i := range w.parts {
+			err = cmp.Or(err, w.readAll(i))
+		}
+	}
+	return err
+}
+
+// settleAfter waits until the cluster has repaired a loss and can take the next one.
+func (c *Cluster) settleAfter(how dataLoss) error {
+	switch how {
+	case wipeDisk:
+		time.Sleep(10 * time.Second) // The new directory replaces the old one among the voters.
+	case flipBitInLastSegment, deleteFirstSegment:
+		time.Sleep(10 * time.Second) // The scrubber finds it.
+	}
+	return c.Settle()
+}
