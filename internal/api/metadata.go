@@ -205,6 +205,7 @@ func (s *session) createsTopics(c *call, q *wire.MetadataRequest) bool {
 // sends its client round once more.
 func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 	image := s.opts.Metadata.Image()
+	partitions, replication := s.opts.Config.AutoTopicDefaults()
 	var specs []controller.TopicSpec
 	var seen places[string]
 	for i := range q.Topics {
@@ -213,7 +214,7 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 			continue
 		}
 		if _, isNew := seen.at(name); isNew {
-			specs = append(specs, controller.TopicSpec{Name: strings.Clone(name), Partitions: -1, Replication: -1})
+			specs = append(specs, controller.TopicSpec{Name: strings.Clone(name), Partitions: partitions, Replication: replication})
 		}
 	}
 	if len(specs) == 0 {
