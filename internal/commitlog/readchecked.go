@@ -118,9 +118,12 @@ func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, mi
 	bad := func(pos int64, err error) (View, error) { return v, &Damage{FileName(r.base, logSuffix), pos, err} }
 
 	// The loop also checks the header of the first batch that does not fit the view.
-	sc := newScanner(r.file, part.position, part.end)
+	buf := copyBuffers.Get().(*[]byte)
+	defer copyBuffers.Put(buf)
+	c := &checker{f: r.file, end: part.end, base: r.base, buf: (*buf)[:min(len(*buf), 2*scanBlock+min(max(maxBytes, 0), copyBlock))]}
+	sc := newScanner(checkerReader{c}, part.position, part.end)
 	defer sc.close()
-	verifyFrom, verifyTo, next := part.position, part.position, part.from
+	skipped, next := int64(-1), part.from
 	for sc.next() {
 		b := sc.header
 		if b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= part.to ||
@@ -129,14 +132,13 @@ func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, mi
 		}
 		next = b.End()
 		if b.LastOffset() < from {
-			// If a gap follows, this batch is verified too: it may hold the offset after all.
-			verifyFrom, verifyTo = sc.pos, sc.pos+sc.size
+			skipped = sc.pos
 			continue
 		}
 		if v.past {
 			v.past, v.pos = false, sc.pos
 			if b.BaseOffset() <= from {
-				verifyFrom, verifyTo = sc.pos, sc.pos
+				skipped = -1
 			}
 		}
 		if b.LastOffset() >= limit || int64(v.size)+sc.size > int64(maxBytes) && (v.size > 0 || !minOneBatch) {
@@ -145,15 +147,22 @@ func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, mi
 		if !epochs.matches(b) {
 			return bad(sc.pos, errLeaderEpoch)
 		}
-		v.size, v.end, verifyTo = v.size+int(sc.size), b.End(), sc.pos+sc.size
+		if err := c.verify(sc.pos); err != nil {
+			return v, err
+		}
+		v.size, v.end = v.size+int(sc.size), b.End()
 	}
 	if sc.err != nil {
 		return v, sc.err
 	}
-	if err := verifyBatches(&r, verifyFrom, verifyTo); err != nil || !v.past {
-		return v, err
+	if skipped >= 0 { // The offset seems to lie in a gap, but the batch before may hold it after all.
+		if err := c.verify(skipped); err != nil {
+			return v, err
+		}
 	}
 	switch {
+	case !v.past:
+		return v, nil
 	case part.cut:
 		return v, fmt.Errorf("%w: from offset %d in %s", ErrDamaged, part.to, FileName(r.base, logSuffix))
 	case r.last:
@@ -169,17 +178,25 @@ func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, mi
 	return v, nil
 }
 
-// verifyBatches verifies the checksums of the batches between two positions.
-func verifyBatches(r *reading, from, to int64) error {
-	buf := copyBuffers.Get().(*[]byte)
-	defer copyBuffers.Put(buf)
-	c := checker{f: r.file, pos: from, end: to, base: r.base, next: r.base, buf: *buf}
-	for c.pos < to {
-		if _, bad, err := c.step(); err != nil {
-			return err
-		} else if bad != nil {
-			return &Damage{FileName(r.base, logSuffix), c.pos, bad}
-		}
+// verify verifies the checksum of the batch at a position.
+func (c *checker) verify(pos int64) error {
+	c.pos, c.next = pos, c.base
+	_, bad, err := c.step()
+	if bad != nil {
+		return &Damage{FileName(c.base, logSuffix), pos, bad}
 	}
-	return nil
+	return err
+}
+
+// checkerReader lets a scanner read through the buffer of a checker, so that the file is read once.
+type checkerReader struct{ c *checker }
+
+func (r checkerReader) ReadAt(p []byte, off int64) (int, error) {
+	if len(p) <= len(r.c.buf) {
+		if b, err := r.c.bytes(off, len(p)); err == nil {
+			return copy(p, b), nil
+		}
+		r.c.filled = 0
+	}
+	return r.c.f.ReadAt(p, off)
 }
