@@ -17,6 +17,7 @@ type FetchRequest struct {
 	ForgottenTopicsData []FetchRequestForgottenTopic // versions 7+
 	RackID              string                       // versions 11+, ignorable
 	Repair              bool                         // versions 12+, tag 10000, ignorable
+	DurableLogStart     bool                         // versions 12+, tag 10001, ignorable
 }
 
 // NewFetchRequest returns a FetchRequest with Kafka's defaults.
@@ -64,6 +65,7 @@ func (m *FetchRequest) Reset() {
 	m.ForgottenTopicsData = m.ForgottenTopicsData[:0]
 	m.RackID = ""
 	m.Repair = false
+	m.DurableLogStart = false
 }
 
 func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -120,6 +122,9 @@ func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 		if m.Repair {
 			tags++
 		}
+		if m.DurableLogStart {
+			tags++
+		}
 		dst = AppendUvarint(dst, tags)
 		if m.ClusterID != nil {
 			dst = openTag(dst, 0)
@@ -141,6 +146,10 @@ func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 		if m.Repair {
 			dst = AppendTag(dst, 10000, 1)
 			dst = AppendBool(dst, m.Repair)
+		}
+		if m.DurableLogStart {
+			dst = AppendTag(dst, 10001, 1)
+			dst = AppendBool(dst, m.DurableLogStart)
 		}
 	}
 	return dst, nil
@@ -193,6 +202,7 @@ func (m *FetchRequest) readFrom(r *Reader, version int16) {
 		m.RackID = ""
 	}
 	m.Repair = false
+	m.DurableLogStart = false
 	if flexible {
 		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 			tag, size := r.tag()
@@ -212,6 +222,10 @@ func (m *FetchRequest) readFrom(r *Reader, version int16) {
 			case 10000:
 				end := r.enter(size)
 				m.Repair = r.Bool()
+				r.leave(end)
+			case 10001:
+				end := r.enter(size)
+				m.DurableLogStart = r.Bool()
 				r.leave(end)
 			default:
 				r.skip(size)
@@ -234,6 +248,9 @@ func (m *FetchRequest) omits(version int16) bool {
 		return true
 	}
 	if !(version >= 12) && m.Repair {
+		return true
+	}
+	if !(version >= 12) && m.DurableLogStart {
 		return true
 	}
 	for i := range m.Topics {

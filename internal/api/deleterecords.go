@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/acl"
@@ -19,11 +20,12 @@ type trim struct {
 	topic     int // Place of its topic.
 	to        model.Offset
 	start     model.Offset
+	replica   *partition.Partition // Set once it is trimmed.
 	err       error
 }
 
 // deleteRecords ends reading of what lies before offsets (KIP-107). It is
-// answered when the new starts are durable. Of a partition that comes more than
+// answered when the new starts are durable, here and on the followers. Of a partition that comes more than
 // once, the last offset counts.
 func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Response {
 	trims, topics := trimsOf(q)
@@ -46,6 +48,7 @@ func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Resp
 		}
 	}
 	s.keepStarts(trims, moved)
+	s.awaitFollowerStarts(trims, patience-s.opts.Now().Sub(c.began))
 	r := wire.NewDeleteRecordsResponse()
 	answers := make([]int, topics) // By topic: 1 more than where in the answer.
 	for i := range trims {
@@ -106,7 +109,35 @@ func (s *session) trim(topic *metadata.Topic, t *trim, late map[*partition.Parti
 	case late[replica]:
 		return model.NoOffset, wire.RequestTimedOut
 	}
+	t.replica = replica
 	return replica.Trim(t.to)
+}
+
+// startPoll is how often DeleteRecords checks the followers' log start offsets.
+const startPoll = 5 * time.Millisecond
+
+// awaitFollowerStarts waits until no failover can bring the deleted records back. A partition for
+// which that takes too long gets REQUEST_TIMED_OUT; its deletion still takes effect.
+func (s *session) awaitFollowerStarts(trims []trim, timeout time.Duration) {
+	began := s.opts.Now()
+	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	defer cancel()
+	poll := time.NewTicker(startPoll)
+	defer poll.Stop()
+	for i := range trims {
+		for t := &trims[i]; t.err == nil; {
+			var done bool
+			if done, t.err = t.replica.StartReplicated(t.start); done || t.err != nil {
+				break
+			}
+			select {
+			case <-poll.C:
+			case <-ctx.Done():
+				t.err = wire.RequestTimedOut
+			}
+		}
+	}
 }
 
 // keepStarts makes durable what was trimmed.

@@ -84,6 +84,9 @@ type fetchAnswer struct {
 	isolation partition.Isolation
 	follower  replication.Follower // Who copies; its ID is model.NoNode for a client.
 
+	// durableStart says that the follower reports each change of its log start offset, once it is durable.
+	durableStart bool
+
 	// In a fetch session: which, and that only changes are answered.
 	inSession   *fetchSession
 	sessionID   int32
@@ -132,7 +135,7 @@ func (f *fetchAnswer) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call.client, f.call.ClientID = f.session.named(c.client), nil // Both aliased the frame.
 	f.maxBytes = min(int(q.MaxBytes), int(f.session.opts.Config.FetchMaxBytes))
 	f.wait = time.Duration(q.MaxWaitMs) * time.Millisecond
-	f.follower = followerOf(q)
+	f.follower, f.durableStart = followerOf(q), q.DurableLogStart
 	f.inSession, f.sessionID, f.incremental = nil, 0, false
 	f.parts, f.bytes, f.urgent, f.parked, f.failed = f.parts[:0], 0, false, false, wire.None
 	f.isolation, known = isolationOf(q.IsolationLevel)
@@ -212,7 +215,7 @@ func (f *fetchAnswer) resolve(image *metadata.Image, name string, id model.Topic
 
 func newFetchPart(name string, id model.TopicID, q *wire.FetchRequestFetchPartition) fetchPart {
 	return fetchPart{topic: name, id: id, index: q.Partition, near: model.NoNode, want: partition.Want{
-		From: model.Offset(q.FetchOffset), MaxBytes: int(q.PartitionMaxBytes),
+		From: model.Offset(q.FetchOffset), MaxBytes: int(q.PartitionMaxBytes), Start: model.Offset(q.LogStartOffset),
 		Believes: max(model.NoEpoch, model.Epoch(q.CurrentLeaderEpoch)), LastEpoch: max(model.NoEpoch, model.Epoch(q.LastFetchedEpoch)),
 	}}
 }
@@ -244,6 +247,8 @@ func (f *fetchAnswer) look() {
 			f.urgent = true
 		case p.read.State.Nearby && f.isolation == partition.Everything && p.cached != nil && p.cached.known && p.cached.committed < p.read.State.Committed:
 			f.urgent = true // It may let others read more.
+		case f.isolation == partition.Everything && p.cached != nil && p.cached.known && p.cached.logStart < p.read.State.Start:
+			f.urgent = true // DeleteRecords may be waiting for this follower.
 		}
 		n := p.read.View.Size()
 		f.exist++
@@ -297,6 +302,11 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 		want.MaxBytes, want.AtLeast = 0, false
 	}
 	want.Follower, want.Synced, want.Now = f.follower, model.NoOffset, f.session.opts.Now()
+	if !f.durableStart && p.cached != nil && p.cached.known {
+		// Earlier releases report a new log start offset only with their next records, but they have
+		// applied the previous response when they fetch again.
+		want.Start = max(want.Start, min(p.cached.logStart, want.From))
+	}
 	want.Anywhere = f.call.Version >= fetchNear && f.isolation != partition.Everything
 	if p.near = f.nearest(p, t); p.near != model.NoNode {
 		p.read.State, p.err = p.partition.State(want.Believes)

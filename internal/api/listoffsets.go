@@ -19,6 +19,12 @@ const (
 	earliestPendingOffset = -6 // KIP-1023: the first not yet in remote storage.
 )
 
+// Replica ids of ListOffsets. Any other is that of a follower.
+const (
+	consumerReplica  = -1
+	debuggingReplica = -2 // May ask any replica, not only the leader.
+)
+
 // replicaOf finds this node's replica of a partition of a topic, which is nil
 // if there is none.
 func (s *session) replicaOf(t *metadata.Topic, index int32) (*partition.Partition, error) {
@@ -71,6 +77,9 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response
 // endsAsked lists the partitions of which the request asks for what depends on
 // their ends.
 func (s *session) endsAsked(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
+	if q.ReplicaID != consumerReplica {
+		return nil
+	}
 	for i := range q.Topics {
 		topic := image.Topic(q.Topics[i].Name)
 		if !s.sees(c, acl.Topic, q.Topics[i].Name) {
@@ -127,16 +136,27 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 	if err != nil {
 		return err
 	}
-	state, err := replica.State(model.Epoch(in.CurrentLeaderEpoch))
+	stateOf := replica.State
+	if q.ReplicaID == debuggingReplica {
+		stateOf = replica.LocalState
+	}
+	state, err := stateOf(model.Epoch(in.CurrentLeaderEpoch))
 	if err != nil {
 		return err
 	}
 	if late[replica] && dependsOnEnd(in.Timestamp) {
 		return endUnknown(c.Version)
 	}
+	if q.ReplicaID != consumerReplica {
+		isolation = partition.Everything
+	}
 	at, err := findOffset(replica, state, in.Timestamp, state.Readable(isolation))
 	if err != nil {
 		return err
+	}
+	// A new leader must not return less than its predecessor may have (KIP-207).
+	if state.NewLeader && q.ReplicaID == consumerReplica && dependsOnEnd(in.Timestamp) && (in.Timestamp == latestOffset || at.offset == model.NoOffset) {
+		return endUnknown(c.Version)
 	}
 	out.Timestamp, out.Offset = at.timestamp, int64(at.offset)
 	if c.Version >= 4 {

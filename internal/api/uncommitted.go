@@ -11,6 +11,11 @@ import (
 // was there when a request came.
 const leastCommitWait = 5 * time.Second
 
+// followerGrace is how long a request waits for followers to replicate what the leader had when
+// it came. It covers a healthy round of replication; after it the high watermark is used as it
+// is, which is what Kafka does at once.
+const followerGrace = 200 * time.Millisecond
+
 // uncommitted is a partition that has records below an offset, and not all of them
 // committed, when a request comes that asks about them. A producer with acks=1
 // has been answered by then, and who asks after that must find its records.
@@ -18,22 +23,24 @@ type uncommitted struct {
 	replica *partition.Partition
 	end     model.Offset
 	epoch   model.Epoch
+	// replicated says that the commit depends on followers, and not only on the leader's disk.
+	replicated bool
 }
 
 // everything stands for where a log ends.
 const everything = partition.ToCommitted
 
 // addUncommitted adds a partition to a list, if what it has below an offset is
-// not all committed.
+// not all committed and can be.
 func addUncommitted(all []uncommitted, replica *partition.Partition, below model.Offset) []uncommitted {
 	state, err := replica.State(model.NoEpoch)
 	if below == everything {
 		below = state.End
 	}
-	if err != nil || below <= state.Committed || below > state.End {
+	if err != nil || below <= state.Committed || below > state.End || state.UnderMinISR {
 		return all
 	}
-	return append(all, uncommitted{replica, below, state.Epoch})
+	return append(all, uncommitted{replica, below, state.Epoch, state.Replicated})
 }
 
 // bell is rung when a partition may have got as far as somebody waits for.
@@ -48,8 +55,22 @@ func (b bell) Wake() {
 }
 
 // awaitCommitted waits until all that was there is committed, and returns the
-// partitions where that takes too long.
+// partitions whose own disk takes too long. Slow followers do not make a partition late.
 func (s *session) awaitCommitted(all []uncommitted, patience time.Duration) (late map[*partition.Partition]bool) {
+	var local, replicated []uncommitted
+	for _, u := range all {
+		if u.replicated {
+			replicated = append(replicated, u)
+		} else {
+			local = append(local, u)
+		}
+	}
+	s.awaitAll(replicated, followerGrace)
+	return s.awaitAll(local, patience)
+}
+
+// awaitAll returns the partitions that are still uncommitted when the time is up.
+func (s *session) awaitAll(all []uncommitted, patience time.Duration) (late map[*partition.Partition]bool) {
 	if len(all) == 0 {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -25,6 +26,10 @@ type Position struct {
 	Start     model.Offset // First offset that exists.
 	Synced    model.Offset // What is before it is on disk.
 	End       model.Offset // Here it goes on.
+	// DurableStart is the log start offset that survives a crash. KeepingStart says that it is
+	// about to rise.
+	DurableStart model.Offset
+	KeepingStart bool
 }
 
 // Progress is how far a leader is, as its answers say.
@@ -43,6 +48,7 @@ func (p *Partition) Position() (Position, error) {
 	at := Position{
 		Leader: p.mu.replica.Leader(), Epoch: p.mu.replica.Epoch(),
 		Start: log.Start(), Synced: log.SyncedEnd(), End: log.End(),
+		DurableStart: p.mu.start.durable, KeepingStart: p.mu.start.wanted > p.mu.start.durable,
 	}
 	err := p.followsLocked(at.Epoch)
 	if err == nil {
@@ -108,8 +114,8 @@ func (p *Partition) take(at Position, batches []byte, now time.Time, may func(mo
 		dirty, grown = p.markDirtyLocked(), !p.mu.grown
 		p.mu.grown = true
 	}
-	if err == nil {
-		err = learn(&w)
+	if err == nil || errors.Is(err, ErrDiskFull) { // A full follower still has to learn of deletions.
+		err = cmp.Or(learn(&w), err)
 	}
 	p.mu.Unlock()
 	w.wake()
@@ -154,10 +160,18 @@ func (p *Partition) copyLocked(b []byte, now time.Time, w *woken) error {
 		return ErrDiskFull
 	}
 	log := p.Log()
+	start := log.Start()
+	rewound, err := p.rewindToBatchLocked(b)
+	if err != nil {
+		return p.appendFailedLocked(err, w)
+	}
 	from := log.End()
-	err := appendCopied(log, p.mu.producers, p.config.Load(), b)
+	err = appendCopied(log, p.mu.producers, p.config.Load(), b)
 	if end := log.End(); end > from {
 		p.grewLocked(end, int64(len(b)), int64(end-from), now, w)
+	}
+	if rewound {
+		err = cmp.Or(p.restoreStartLocked(start, w), err)
 	}
 	if err != nil {
 		return p.appendFailedLocked(err, w)
@@ -170,17 +184,7 @@ func (p *Partition) learnLocked(leader Progress, w *woken) error {
 	if p.mu.replica.Handle(replication.Learned{Committed: leader.Committed}) {
 		p.releaseLocked(w)
 	}
-	log := p.Log()
-	start := min(leader.Start, p.mu.replica.Committed())
-	if start <= log.Start() {
-		return nil
-	}
-	if err := log.SetStart(start); err != nil {
-		return p.failLocked(err, w)
-	}
-	p.mu.producers.LogStart(start)
-	p.mu.waiters.noReaders(w) // Who waits below the start has to be told.
-	return nil
+	return p.followStartLocked(min(leader.Start, p.mu.replica.Committed()), w)
 }
 
 // Diverged takes the leader's answer that its log is another than this one was at a
@@ -270,6 +274,7 @@ func (p *Partition) cutLocked() error {
 	}
 	p.mu.replica.Handle(replication.Cut{Start: log.Start(), End: log.End()})
 	p.mu.above = p.mu.above[:0]
+	p.truncatedStartLocked()
 	p.committedLocked()
 	return nil
 }

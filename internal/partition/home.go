@@ -30,6 +30,9 @@ type Home interface {
 	Space(cfg *config.Topic, bytes int, awaited bool)
 	// Wrote is told the same bytes when that append has ended, whatever came of it.
 	Wrote(bytes int)
+	// StartMoved is told that a follower has taken a new log start offset from its leader. It makes
+	// that durable and then calls [Partition.StartKept].
+	StartMoved(*Partition)
 	// Failed is told, once, that the partition went offline and why.
 	Failed(*Partition, error)
 	// InSync is told that the partition, whose leader this is, has an in-sync set to
@@ -57,6 +60,9 @@ func (NoHome) Space(*config.Topic, int, bool) {}
 
 // Wrote implements [Home].
 func (NoHome) Wrote(int) {}
+
+// StartMoved implements [Home].
+func (NoHome) StartMoved(*Partition) {}
 
 // Failed implements [Home].
 func (NoHome) Failed(*Partition, error) {}

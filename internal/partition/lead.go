@@ -41,6 +41,7 @@ func (p *Partition) reportLocked(w *Want) (rose bool, err error) {
 	case w.Believes == model.NoEpoch:
 		return false, ErrFencedEpoch // What it has counts in one epoch only.
 	}
+	p.mu.replica.NoteStart(w.Follower, w.Start)
 	r := replication.Reported{Follower: w.Follower, End: w.From, Synced: w.Synced, Now: w.Now}
 	if r.Synced == model.NoOffset {
 		r.Synced = r.End

@@ -101,6 +101,7 @@ type Partition struct {
 		replica   *replication.Replica
 		integrity integrity
 		waiters   waiters
+		start     logStart
 		dirty     bool  // Dirty was called and BeginSync not yet.
 		grown     bool  // Grown was called and BeginMark not yet.
 		failed    error // Why the partition is offline.
@@ -147,7 +148,7 @@ func Open(o Options) (*Partition, error) {
 	}
 	p.mu.integrity.set(lost, model.NoEpoch)
 	p.mu.integrity.verified = o.Verified
-	p.mu.aligned = model.NoEpoch
+	p.mu.aligned, p.mu.start.durable = model.NoEpoch, log.Start()
 	p.mu.replica = replication.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil
 }
@@ -193,6 +194,9 @@ func (p *Partition) Assign(a replication.Assignment) {
 	p.mu.nearby = p.mu.nearby && was == a.Epoch
 	p.mu.replica.Handle(replication.Assigned{Assignment: a, End: p.Log().End(), Synced: p.Log().SyncedEnd()})
 	p.committedLocked()
+	if was != a.Epoch {
+		p.mu.replica.RequireStart(p.Log().Start())
+	}
 	if !led || !p.mu.replica.Leads() {
 		p.mu.since = a.Epoch
 	}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -30,6 +31,11 @@ type State struct {
 	// at once what is committed. Else that comes with the next records, or the end of a
 	// follower's wait, which saves each of them a question for each append.
 	Nearby bool
+	// NewLeader says that the high watermark may still be below one that an earlier leader exposed.
+	NewLeader bool
+	// Replicated says that the ISR has other members, UnderMinISR that it has too few for the high
+	// watermark to rise.
+	Replicated, UnderMinISR bool
 }
 
 // Readable is how far a reader of that isolation may read.
@@ -51,6 +57,21 @@ func (p *Partition) State(believes model.Epoch) (State, error) {
 	return p.stateForLocked(&Want{Believes: believes})
 }
 
+// LocalState is State for any replica, also a follower.
+func (p *Partition) LocalState(believes model.Epoch) (State, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stateLocked(), cmp.Or(p.openLocked(), p.checkEpochLocked(believes))
+}
+
+// openLocked returns why this replica can answer nothing, whatever its role.
+func (p *Partition) openLocked() error {
+	if p.mu.failed == nil && p.mu.closed {
+		return ErrNotLeader
+	}
+	return p.mu.failed
+}
+
 // stateForLocked is the state for a reader, if this replica serves him.
 func (p *Partition) stateForLocked(w *Want) (State, error) {
 	s, err := p.stateLocked(), p.usableLocked()
@@ -65,8 +86,8 @@ func (p *Partition) stateForLocked(w *Want) (State, error) {
 	case w.Isolation == Everything:
 		err = p.chainsLocked(w)
 	}
-	if err == nil {
-		err = p.checkEpochLocked(w.Believes)
+	if p.mu.failed == nil { // As in Kafka, a wrong epoch takes precedence over a wrong role.
+		err = cmp.Or(p.checkEpochLocked(w.Believes), err)
 	}
 	return s, err
 }
@@ -77,6 +98,7 @@ func (p *Partition) stateLocked() State {
 		// What a transaction holds may have been deleted.
 		Start: start, Committed: committed, Stable: max(start, p.mu.producers.Stable(committed)),
 		End: p.Log().End(), Epoch: p.mu.replica.Epoch(), Nearby: p.mu.nearby,
+		NewLeader: !p.mu.replica.KnowsCommitted(), Replicated: p.mu.replica.HasFollowersInSync(), UnderMinISR: p.mu.replica.TooFewInSync(),
 	}
 }
 
@@ -114,6 +136,7 @@ type Want struct {
 	// before Synced on disk; NoOffset if it does not say.
 	Follower replication.Follower
 	Synced   model.Offset
+	Start    model.Offset // The follower's log start offset.
 	Now      time.Time
 }
 

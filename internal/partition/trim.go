@@ -41,6 +41,7 @@ func (p *Partition) Trim(to model.Offset) (start model.Offset, err error) {
 	}
 	start = p.Log().Start()
 	p.mu.producers.LogStart(start)
+	p.mu.replica.RequireStart(start)
 	p.mu.waiters.noReaders(&w) // Who waits below the start has to be told.
 	return start, nil
 }

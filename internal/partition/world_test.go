@@ -260,7 +260,7 @@ func (w *world) ask(m *member) {
 	a := late{to: m.p, at: at}
 	a.read, a.err = leader.Read(Want{
 		From: at.End, MaxBytes: 1 + w.rng.IntN(2000), AtLeast: true, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
-		Follower: replication.Follower{ID: m.id, Epoch: m.life}, Synced: at.Synced, Now: w.now,
+		Follower: replication.Follower{ID: m.id, Epoch: m.life}, Synced: at.Synced, Start: at.Start, Now: w.now,
 	})
 	if a.err == nil {
 		a.bytes, err = a.read.View.Bytes(nil)

@@ -461,7 +461,7 @@ func (c *cluster) read(
 	}
 	r, err := x.Read(partition.Want{
 		From: model.Offset(p.FetchOffset), MaxBytes: int(p.PartitionMaxBytes), AtLeast: p.PartitionMaxBytes > 0, Isolation: partition.Everything,
-		Believes: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Synced: model.NoOffset, Now: time.Now(),
+		Believes: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Synced: model.NoOffset, Start: model.Offset(p.LogStartOffset), Now: time.Now(),
 		Follower: replication.Follower{ID: from, Epoch: q.ReplicaState.ReplicaEpoch},
 	})
 	defer func() { r.View.Close() }() // Nothing, if there is an error.

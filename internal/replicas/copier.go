@@ -58,6 +58,9 @@ type copier struct {
 	failures  int
 	said      time.Time
 	pursuit   pursuit // Of what is late.
+	// keepingStart are the partitions whose log start offset is being written; see pollStarts.
+	keepingStart map[*copied]struct{}
+	startWait    time.Duration
 }
 
 // copyNews is what a copier has to know of a partition.
@@ -83,7 +86,7 @@ type copied struct {
 func newCopier(r *Replicas, s source) *copier {
 	return &copier{
 		source: s, owner: r, wake: make(chan struct{}, 1), news: map[partID]copyNews{},
-		parts: map[partID]*copied{}, forgotten: map[partID]struct{}{},
+		parts: map[partID]*copied{}, forgotten: map[partID]struct{}{}, keepingStart: map[*copied]struct{}{},
 	}
 }
 
@@ -278,8 +281,10 @@ func (c *copier) request() *wire.FetchRequest {
 		c.want(x)
 		return true
 	})
+	c.pollStarts()
 	cfg := c.owner.config.Load().Cluster.Fetch
 	q := wire.NewFetchRequest()
+	q.DurableLogStart = true
 	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(c.owner.opts.Self), c.owner.brokerEpoch()
 	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(c.pursuit.most(now, cfg.ResponseBytes))
 	q.SessionID, q.SessionEpoch = c.session, c.epoch
@@ -302,7 +307,7 @@ func (c *copier) request() *wire.FetchRequest {
 	}
 	switch {
 	case c.named > 0 && len(c.due) == 0:
-		q.MaxWaitMs = int32((c.longest(cfg.Wait) + time.Millisecond - 1).Milliseconds()) // Not to ask again and again in the last one.
+		q.MaxWaitMs = int32((c.longest(c.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Not to ask again and again in the last one.
 	case c.named == 0 && len(c.due) == 0:
 		return nil
 	case c.named == 0: // There is nothing to continue.
@@ -324,7 +329,7 @@ func (x *copied) askFor(all []wire.FetchRequestFetchTopic, places map[model.Topi
 	p := wire.FetchRequestFetchPartition{}
 	p.Reset()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = x.id.index, int64(at.End), maxBytes
-	p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.LogStartOffset = int32(at.Epoch), int32(at.LastEpoch), int64(at.Start)
+	p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.LogStartOffset = int32(at.Epoch), int32(at.LastEpoch), int64(at.DurableStart)
 	all[n].Partitions = append(all[n].Partitions, p)
 	return all
 }
@@ -354,7 +359,10 @@ func (c *copier) place(x *copied, now time.Time) bool {
 		c.rest(x, err)
 		return false
 	}
-	known := x.named && at.Epoch == x.at.Epoch && at.LastEpoch == x.at.LastEpoch && at.End == x.at.End
+	known := x.named && at.Epoch == x.at.Epoch && at.LastEpoch == x.at.LastEpoch && at.End == x.at.End && at.DurableStart == x.at.DurableStart
+	if at.KeepingStart && !x.chained {
+		c.keepingStart[x] = struct{}{}
+	}
 	if x.at = at; !x.named {
 		x.named = true
 		c.named++
@@ -405,7 +413,7 @@ func (c *copier) takeOne(x *copied, p *wire.FetchResponsePartitionData) {
 		x.caughtUp = x.Log().End() >= leader.Committed
 		c.gained(x, leader.Committed)
 		c.owner.throttle.spend(x, len(p.Records), time.Now())
-		moved = len(p.Records) > 0
+		moved = len(p.Records) > 0 || leader.Start > x.at.DurableStart
 	}
 	c.went(x, err, moved)
 }

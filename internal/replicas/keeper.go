@@ -23,8 +23,9 @@ const (
 func (d *disk) keep(ctx context.Context) {
 	c := d.owner.config.Load()
 	jobs := []*job{
-		marking:   {every: markEvery, do: d.journal.renew},
-		retaining: {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.retain},
+		marking:       {every: markEvery, do: d.journal.renew},
+		retaining:     {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.retain},
+		keepingStarts: {every: time.Second, do: d.keepPendingStarts},
 		{every: flushEvery(c), do: d.flushDue},
 		{every: time.Second, do: d.regainSpace},
 		{every: markEvery, do: d.tellOffline},
@@ -69,6 +70,7 @@ func (d *disk) hurry(jobs []*job) {
 	if d.marks.behind.Load() >= markBytes {
 		jobs[marking].due = time.Time{}
 	}
+	jobs[keepingStarts].due = time.Time{}
 	if d.retention.soon.Swap(false) { // A check is under way.
 		jobs[retaining].due = time.Time{}
 	}
@@ -78,6 +80,7 @@ func (d *disk) hurry(jobs []*job) {
 const (
 	marking = iota
 	retaining
+	keepingStarts
 )
 
 type job struct {

@@ -103,7 +103,7 @@ func (r *reporter) run(ctx context.Context) {
 func (r *reporter) ask(ctx context.Context, open map[partID]*copied) (wait bool) {
 	q := wire.NewFetchRequest()
 	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(r.owner.opts.Self), r.owner.brokerEpoch()
-	q.MaxWaitMs, q.MinBytes, q.SessionEpoch = 0, 0, -1
+	q.MaxWaitMs, q.MinBytes, q.SessionEpoch, q.DurableLogStart = 0, 0, -1, true
 	told, now := map[partID]partition.Position{}, time.Now()
 	topics := map[model.TopicID]int{}
 	for id, x := range open {

@@ -58,16 +58,22 @@ func (d *disk) keepStarts(moved []*replica, failed map[model.Partition]error) {
 	if len(todo) == 0 {
 		return // Somebody else did it meanwhile.
 	}
+	kept := make([]model.Offset, len(todo))
+	for i, x := range todo {
+		kept[i] = x.Start()
+	}
 	errs := d.keepStartsOf(todo)
 	d.marks.mu.Lock()
 	for i, x := range todo {
-		if errs[i] == nil {
+		if errs[i] == nil && x.Start() == kept[i] { // Otherwise it has moved again, and stays pending.
 			delete(d.marks.mu.starts, x.ID)
 		}
 	}
 	d.marks.mu.Unlock()
 	for i, x := range todo {
-		if errs[i] != nil && mine[x] {
+		if errs[i] == nil {
+			x.StartKept(kept[i])
+		} else if mine[x] {
 			failed[x.ID] = errs[i]
 			d.judge(errs[i])
 		}

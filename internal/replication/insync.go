@@ -35,7 +35,8 @@ type peer struct {
 	// end and synced are what it has; model.NoOffset until it has said so in this
 	// epoch.
 	end, synced model.Offset
-	heard       time.Time // When it last said so.
+	start       model.Offset // Its durable log start offset; 0 until it has said so.
+	heard       time.Time    // When it last said so.
 	// caughtUp is a moment at which the log held nothing that the peer has not got
 	// since; zero if there was none in this epoch.
 	caughtUp time.Time
@@ -61,6 +62,9 @@ func (r *Replica) assign(in Assigned) {
 	if was.Epoch != in.Epoch || was.Leader != in.Leader {
 		if was.Leader == in.Leader {
 			late = slices.DeleteFunc(known, func(p peer) bool { return r.counted(p.end, p.synced) >= end })
+		}
+		if was.Leader != in.Leader || in.Epoch != was.Epoch+1 {
+			r.elected = in.End
 		}
 		known, r.begun, r.asking = nil, in.End, false
 	}
@@ -129,9 +133,9 @@ func (r *Replica) nears(p *peer) bool {
 
 // joins reports whether a replica can be asked for: it has what is committed and,
 // because a new leader does not know how far that was, all that the log held when
-// the epoch began.
+// the epoch began. It must also have dropped what DeleteRecords has deleted.
 func (r *Replica) joins(p *peer) bool {
-	return r.nears(p) && r.counted(p.end, p.synced) >= max(r.committed, r.begun)
+	return r.nears(p) && r.counted(p.end, p.synced) >= max(r.committed, r.begun) && p.start >= r.minStart
 }
 
 // lags reports whether a member has not kept up for too long.

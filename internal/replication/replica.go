@@ -95,12 +95,17 @@ type Replica struct {
 
 	// What follows is the leader's.
 
-	begun  model.Offset // Where the log ended when the epoch began.
-	now    time.Time    // The latest that it was told.
-	peers  []peer       // The other replicas.
-	asked  Wish         // Under way if asking.
-	asking bool
-	wishes uint64 // That there were.
+	begun model.Offset // Where the log ended when the epoch began.
+	// elected is where the log ended when this replica became the leader. Unlike begun, it stays
+	// when the same leader continues in the next epoch.
+	elected model.Offset
+	// minStart is the log start offset that a follower needs to join the ISR.
+	minStart model.Offset
+	now      time.Time // The latest that it was told.
+	peers    []peer    // The other replicas.
+	asked    Wish      // Under way if asking.
+	asking   bool
+	wishes   uint64 // That there were.
 }
 
 // New returns a replica that leads nothing yet. committed is what it is known

@@ -149,6 +149,7 @@ func storm(seed uint64, log slog.Handler) error {
 		err = cmp.Or(err, c.AddWriter(2))
 	}
 	if err == nil {
+		c.writers[0].trims = true
 		err = c.Storm(8)
 	}
 	if err == nil {

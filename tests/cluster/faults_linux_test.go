@@ -47,6 +47,7 @@ func faults() []fault {
 		{name: "the disk of a leader is full", three: 1, whom: leader, harm: (*cluster).fillDiskOfLeader, mend: (*cluster).emptyDisk},
 		// Harm has seen clients make progress; a failure between harm and mend would leave the disk frozen.
 		{name: "the disk of the controller hangs", three: 1, whom: controller, harm: (*cluster).freezeDisk, mend: (*cluster).thawDisk, stops: true},
+		{name: "a leader is killed after DeleteRecords", three: 1, whom: (*cluster).trimmedLeader, harm: (*cluster).killAfterTrim, mend: (*cluster).startAndCatchUp},
 
 		{name: "a leader stands still", three: 1, five: 2, whom: leader, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},
 		{name: "the controller stands still", three: 1, five: 2, whom: controller, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},

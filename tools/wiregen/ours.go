@@ -43,7 +43,8 @@ const ours = `{
 		]}
 	],
 	"FetchRequest": [
-		{"name": "Repair", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10000, "ignorable": true}
+		{"name": "Repair", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10000, "ignorable": true},
+		{"name": "DurableLogStart", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10001, "ignorable": true}
 	],
 	"FetchResponse.Responses.Partitions": [
 		{"name": "RemovedEndOffset", "type": "int64", "versions": "12+", "taggedVersions": "12+", "tag": 10000},

@@ -1,0 +1,95 @@
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+func inBothModes(t *testing.T, options []string, f func(t *testing.T, c *Cluster, w *writer)) {
+	for _, mode := range []string{"isr", "chain"} {
+		t.Run(mode, func(t *testing.T) { withTopic(t, mode, options, f) })
+	}
+}
+
+// Once DeleteRecords is acknowledged, the records stay deleted even if every node loses power at
+// that moment and the leader does not come back.
+func TestDeletedRecordsStayDeleted(t *testing.T) {
+	inBothModes(t, nil, func(t *testing.T, c *Cluster, w *writer) {
+		must(t, w.produce(0))
+		leader, err := c.leader(w, 0)
+		must(t, err)
+		for _, n := range c.nodes { // A follower that knows the new start has not yet made it durable.
+			if n != leader {
+				n.fault.Store(new(func(op vfs.Op) error {
+					if op.Matches(vfs.OpRename, "barnabas-marks") {
+						time.Sleep(700 * time.Millisecond)
+					}
+					return nil
+				}))
+			}
+		}
+		to := w.parts[0].owed - 1
+		must(t, w.trim(0, to))
+		for _, n := range c.nodes {
+			n.crash(powerCut, 0)
+			n.fault.Store(nil)
+		}
+		followers := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == leader })
+		for _, n := range followers {
+			n.start(1)
+		}
+		must(t, cmp.Or(followers[0].await(), followers[1].await(), w.produce(0), w.read(0, to)))
+		if w.parts[0].deleted != to {
+			t.Error("the deletion was acknowledged with a shrunken ISR")
+		}
+		leader.start(1)
+		must(t, cmp.Or(leader.await(), c.Settle(), c.Finish()))
+	})
+}
+
+// A follower that was down while records were deleted catches up, also if the leader's log now
+// starts inside a batch, and does not expose the deleted records when it leads.
+func TestFollowerCatchesUpFromInsideBatch(t *testing.T) {
+	inBothModes(t, nil, func(t *testing.T, c *Cluster, w *writer) {
+		absent, err := c.leader(w, 0)
+		must(t, cmp.Or(err, absent.stop()))
+		s := &w.parts[0]
+		for before := s.owed; s.owed-before < 2; { // Until the last batch has several records.
+			before = s.owed
+			must(t, w.produce(0))
+		}
+		to := s.owed - 1
+		must(t, w.trim(0, to))
+		absent.start(1)
+		must(t, cmp.Or(absent.await(), c.Settle()))
+
+		next, err := c.leader(w, 0)
+		must(t, cmp.Or(err, next.stop(), w.produce(0), w.read(0, to)))
+		if n, _ := c.leader(w, 0); n != absent {
+			t.Errorf("%s leads, want %s", n.name, absent.name)
+		}
+		next.start(1)
+		must(t, cmp.Or(next.await(), c.Settle(), c.Finish()))
+	})
+}
+
+// A follower with a full disk is outside the ISR. It does not delay DeleteRecords, and it applies
+// the deletion, which is how an operator frees its space.
+func TestDeleteRecordsReachesFullFollower(t *testing.T) {
+	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
+		full, err := c.leader(w, 0)
+		must(t, err)
+		defer exhaustQuota(full)()
+		to := w.parts[0].owed
+		must(t, cmp.Or(w.produce(0), w.trim(0, to)))
+		time.Sleep(3 * time.Second)
+		if got, want := w.listOffset(full.address(), debuggingReplica, -1, earliestOffset), fmt.Sprint("offset ", to); got != want {
+			t.Errorf("the log of the full follower starts at %s, want %s", got, want)
+		}
+	})
+}
