@@ -275,7 +275,7 @@ func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 	b.serve(ctx, image)
 	audit := b.auditAccess()
 	audit(nil, image)
-	b.hearers = append(b.hearers, audit, r.Publish, b.reconfigure, b.api.Publish, c.publish, b.restrict)
+	b.hearers = append(b.hearers, audit, r.Publish, b.reconfigure, b.api.Publish, c.publish, b.restrict, active.NewEventLog(b.log("broker"), b.cluster.Leads).Publish)
 	return r, nil
 }
 
