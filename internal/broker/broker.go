@@ -199,6 +199,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if b.config.Cluster.Key != nil {
 		b.running.Go(func() { b.staySecured(ctx) })
 	}
+	b.running.Go(func() { b.quorum.AskToVote(ctx) })
 	b.opened.Store(true)
 	steps := append(r.Steps(), replicas.Beat("metadata log", b.quorum.Beat()), replicas.Beat("metadata images", b.quorum.PublishBeat()))
 	b.running.Go(func() { b.watch.walk(ctx, steps) })
