@@ -409,12 +409,16 @@ func (c *copier) takeOne(x *copied, p *wire.FetchResponsePartitionData) {
 		err = c.owner.truncate(x.Partition, func() error { return x.Diverged(x.at, end) })
 	default:
 		leader := partition.Progress{Committed: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
-		err = x.Replicate(x.at, p.Records, leader, c.owner.opts.Now())
+		var admitted bool
+		if admitted, err = c.admit(x, p); admitted {
+			err = x.Replicate(x.at, p.Records, leader, c.owner.opts.Now())
+		}
 		x.caughtUp = x.Log().End() >= leader.Committed
 		c.gained(x, leader.Committed)
 		c.owner.throttle.spend(x, len(p.Records), time.Now())
 		moved = len(p.Records) > 0 || leader.Start > x.at.DurableStart
 	}
+	c.noteCorrupt(x, err)
 	c.went(x, err, moved)
 }
 
@@ -426,6 +430,9 @@ func (c *copier) takeFed(x *copied, p *wire.FetchResponsePartitionData) error {
 		return wire.ErrorCode(p.ErrorCode)
 	case p.DivergingEpoch.EndOffset >= 0:
 		return partition.ErrNotAligned
+	}
+	if err := x.AdmitPredecessor(x.at, model.Offset(p.RemovedEndOffset)); err != nil {
+		return err
 	}
 	now := time.Now()
 	err := x.Chained(x.at, p.Records, model.Offset(p.HighWatermark), c.owner.opts.Now())

@@ -179,6 +179,33 @@ func TestEveryReplicaDamaged(t *testing.T) {
 	}
 }
 
+// A follower that fetches a corrupt batch makes the leader verify, log and repair it, and
+// then catches up. The batch is so recent that the leader serves it unread.
+func TestFollowerReportsCorruption(t *testing.T) {
+	withTopic(t, "isr", []string{scrubberOff}, func(t *testing.T, c *Cluster, w *writer) {
+		logs := []*messages{c.nodes[0].restartLogging(t), c.nodes[1].restartLogging(t)}
+		must(t, cmp.Or(c.Settle(), c.nodes[2].stop()))
+		w.seeds = c.seeds[:2]
+		w.fillSegments(t)
+		leader := c.leaderOf(t, w)
+		damaged := leader.segmentsOf(t, "t-0-0")[2][0]
+		leader.flip(t, damaged, inRecords)
+		began := time.Now()
+		c.nodes[2].start(2)
+		must(t, cmp.Or(c.nodes[2].await(), c.Settle()))
+		if took := time.Since(began); took > 30*time.Second {
+			t.Errorf("the follower caught up after %v", took)
+		}
+		logged := logs[slices.Index(c.nodes, leader)].String()
+		for _, want := range []string{"corrupt records in log segment", fmt.Sprintf("firstOffset=%d lastOffset=%d", damaged.from, damaged.end-1), "damaged log repaired"} {
+			if !strings.Contains(logged, want) {
+				t.Errorf("the leader did not log %q:\n%s", want, logged)
+			}
+		}
+		must(t, c.Finish())
+	})
+}
+
 // If the leader loses its first segment, it restores it, and does not make its followers
 // delete theirs. If retention has deleted it on all other replicas, it stays deleted.
 func TestFirstSegmentLost(t *testing.T) {
