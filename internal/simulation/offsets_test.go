@@ -93,6 +93,32 @@ func TestListOffsetsWhileDegraded(t *testing.T) {
 	}
 }
 
+// A new leader whose high watermark may be behind its predecessor's does not return it (KIP-207).
+func TestListOffsetsAtNewLeader(t *testing.T) {
+	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, _ *writer) {
+		w := newWriter(c.net, 1, rand.New(rand.NewPCG(2, 12)), c.seeds)
+		defer w.close()
+		must(t, w.create(1, map[string]string{"min.insync.replicas": "3"}))
+		must(t, w.produce(0))
+		replicas := w.partitionsAt(t, c.seeds[0])[0].ReplicaNodes
+		next, last := c.nodes[replicas[1]-1], c.nodes[replicas[2]-1]
+		must(t, last.stop())
+		w.seeds = []string{next.address()}
+		w.produceUnreplicated(t, c.seeds[replicas[0]-1])
+		time.Sleep(time.Second)
+		w.electNextReplica(t)
+		if got, want := w.listOffset(next.address(), consumerReplica, -1, latestOffset), wire.OffsetNotAvailable.Error(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		last.start(1)
+		must(t, last.await())
+		must(t, c.Settle())
+		if got, want := w.listOffset(next.address(), consumerReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].owed+1); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
+
 var kafkaCluster = flag.String("kafka", "", "HOST:PORT of a three-node Kafka cluster whose responses replace "+kafkaResponses)
 
 // kafkaResponses were recorded from Kafka 4.4.0.
