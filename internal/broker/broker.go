@@ -193,6 +193,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.awaitEntry(ctx)
 	b.reconcileMinISR(ctx)
+	b.running.Go(func() { b.removeExpiredTokens(ctx) })
 	if b.config.Cluster.Joins() {
 		b.running.Go(func() { b.compare(ctx) })
 	}

@@ -412,7 +412,7 @@ func pause(ctx context.Context, d time.Duration) {
 // handOver lets other nodes lead what this one leads, before it stops. Where no
 // controller answers, the others are stopping, too, or cut off: nobody would lead.
 func (b *Broker) handOver() {
-	if !b.sendsHeartbeats() || b.cluster.BrokerEpoch() < 0 {
+	if !b.config.ControlledShutdown() || !b.sendsHeartbeats() || b.cluster.BrokerEpoch() < 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopLeading)

@@ -253,7 +253,7 @@ func brokerRows() []row {
 			"Where the data lives; wins over log.dir."},
 		{"early.start.listeners", List, null, distinct(), readOnly, notApplicable,
 			"Listeners that open before the broker may serve."},
-		{"controlled.shutdown.enable", Boolean, "true", nil, readOnly, later,
+		{"controlled.shutdown.enable", Boolean, "true", nil, readOnly, works,
 			"Moves leadership away before a broker stops."},
 		{"share.coordinator.state.topic.compression.codec", Int, "0", nil, readOnly, later,
 			"Codec of the share state topic, by number."},

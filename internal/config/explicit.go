@@ -23,7 +23,9 @@ func (b *Broker) SetsAny(prefix string) bool {
 func (b *Broker) ControlledShutdown() bool { return b.bool("controlled.shutdown.enable") }
 
 // TokenExpiryCheck is delegation.token.expiry.check.interval.ms.
-func (b *Broker) TokenExpiryCheck() time.Duration { return b.millis("delegation.token.expiry.check.interval.ms") }
+func (b *Broker) TokenExpiryCheck() time.Duration {
+	return b.millis("delegation.token.expiry.check.interval.ms")
+}
 
 // AllCordoned reports whether cordoned.log.dirs covers every log directory.
 func (b *Broker) AllCordoned() bool {

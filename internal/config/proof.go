@@ -68,13 +68,16 @@ func proofs() map[string]string {
 		"broker.TestDirectoryFailureSettings": "log.dir.failure.timeout.ms",
 		"broker.TestMetadataLogSettings": "metadata.log.segment.ms metadata.log.segment.bytes metadata.log.max.snapshot.interval.ms " +
 			"metadata.log.max.record.bytes.between.snapshots",
-		"partition.TestTooFewInSync": "min.insync.replicas",
 		"replicas.TestFetchSettings": "replica.fetch.min.bytes replica.fetch.max.bytes replica.fetch.response.max.bytes replica.fetch.wait.max.ms " +
 			"replica.fetch.backoff.ms replica.socket.timeout.ms",
 		"controller.TestDrainedSetting":     "cluster.drained",
 		"controller.TestMaintenanceSetting": "cluster.maintenance",
 		"controller.TestChainsSetting":      "cluster.chains",
 		"replicas.TestLagSetting":           "replica.lag.time.max.ms",
+
+		"simulation.TestControlledShutdownSetting": "controlled.shutdown.enable",
+		"simulation.TestExpiredTokensAreRemoved":   "delegation.token.expiry.check.interval.ms",
+		"simulation.TestMinISRFromConfiguration":   "min.insync.replicas",
 
 		"simulation.TestSessionSettings":         "broker.session.timeout.ms broker.heartbeat.interval.ms",
 		"simulation.TestUncleanElectionSettings": "unclean.leader.election.interval.ms",

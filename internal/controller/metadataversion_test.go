@@ -23,8 +23,13 @@ func TestMetadataVersionDowngrades(t *testing.T) {
 		how      UpgradeType
 		lossless bool
 	}{
-		{10, 9, SafeDowngrade, true}, {10, 8, UnsafeDowngrade, true}, {8, 7, UnsafeDowngrade, false},
-		{25, 23, SafeDowngrade, true}, {23, 22, SafeDowngrade, false}, {33, 32, SafeDowngrade, false}, {33, 27, SafeDowngrade, false},
+		{10, 9, SafeDowngrade, true},
+		{10, 8, UnsafeDowngrade, true},
+		{8, 7, UnsafeDowngrade, false},
+		{25, 23, SafeDowngrade, true},
+		{23, 22, SafeDowngrade, false},
+		{33, 32, SafeDowngrade, false},
+		{33, 27, SafeDowngrade, false},
 	} {
 		c := clusterAtLevel(t, x.from)
 		if _, err := c.rules.UpdateFeatures(c.track.Image(), []FeatureUpdate{{metadata.MetadataVersion, x.to, x.how}}); (err == nil) != x.lossless {

@@ -28,6 +28,9 @@ func Supported(b *config.Broker) []metadata.Feature {
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}
+	if b.AllCordoned() {
+		out = append(out, metadata.Feature{Name: CordonedVersion, Max: 1})
+	}
 	if b.NodeDoor().Plain() {
 		out = append(out, metadata.Feature{Name: trust.Feature, Max: int16(trust.RefusePlain)})
 	}
