@@ -1,23 +1,34 @@
 package main
 
 import (
+	"context"
+	"maps"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A broker is no target for reassignments only if none of its log directories has space.
-func TestAllFull(t *testing.T) {
-	type dirs = []wire.DescribeLogDirsResponseDescribeLogDirsResult
-	f := func(name string, d dirs, want bool) {
-		t.Helper()
-		if got := allFull(d); got != want {
-			t.Errorf("%s: got %v, want %v", name, got, want)
-		}
+// fixedResponse is a broker that gives the same response to every request.
+type fixedResponse struct{ wire.Response }
+
+func (f fixedResponse) Do(context.Context, wire.Request) (wire.Response, error) {
+	return f.Response, nil
+}
+
+func TestUnwritableNodes(t *testing.T) {
+	r := wire.NewDescribeQuorumResponse()
+	wire.Extend(&wire.Extend(&r.Topics).Partitions)
+	for id, dirs := range map[int32][]health.LogDir{
+		1: {{State: health.DirFull}, {State: health.DirOnline}},
+		2: {{State: health.DirFull}, {State: health.DirStalled}},
+	} {
+		report := wire.Extend(&r.LogDirReports)
+		report.NodeID, report.Report = id, health.EncodeLogDirs(dirs)
 	}
-	f("full", dirs{{UsableBytes: 0}}, true)
-	f("full and offline", dirs{{UsableBytes: 0}, {ErrorCode: int16(wire.KafkaStorageError), UsableBytes: -1}}, true)
-	f("one of two has space", dirs{{UsableBytes: 0}, {UsableBytes: 1 << 30}}, false)
-	f("free space is unknown", dirs{{UsableBytes: -1}}, false)
-	f("nothing is described", nil, false)
+	got := unwritableNodes(t.Context(), fixedResponse{r}, []*health.Node{{ID: 1}, {ID: 2}, {ID: 3}})
+	if want := map[model.NodeID]bool{1: false, 2: true, 3: false}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }
