@@ -31,10 +31,12 @@ func TestPlacementInLogDirs(t *testing.T) {
 		spread := w.createAssigned(t, c.seeds[0], "spread", 3)
 		must(t, c.Settle())
 		q := wire.NewAlterReplicaLogDirsRequest()
-		dir := wire.Extend(&q.Dirs)
-		dir.Path = "/data"
-		topic := wire.Extend(&dir.Topics)
-		topic.Name, topic.Partitions = "preferred", []int32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}
+		for path, partitions := range map[string][]int32{"/data": {0, 1, 2, 3, 4, 5, 6, 7, 8, 9}, "/second": {10, 11}} {
+			dir := wire.Extend(&q.Dirs)
+			dir.Path = path
+			topic := wire.Extend(&dir.Topics)
+			topic.Name, topic.Partitions = "preferred", partitions
+		}
 		for _, at := range c.seeds {
 			if got := spread.dirsOf(t, at); got["/data"] != 6 || got["/second"] != 6 {
 				t.Errorf("%s has placed the replicas in %v, want six in each directory", at, got)
@@ -45,8 +47,8 @@ func TestPlacementInLogDirs(t *testing.T) {
 		preferred := w.createAssigned(t, c.seeds[0], "preferred", 3)
 		must(t, c.Settle())
 		for _, at := range c.seeds {
-			if got := preferred.dirsOf(t, at); got["/data"] != 12 {
-				t.Errorf("%s has placed the replicas in %v, want all in /data", at, got)
+			if got := preferred.dirsOf(t, at); got["/data"] != 10 || got["/second"] != 2 {
+				t.Errorf("%s has placed the replicas in %v, want ten in /data and two in /second", at, got)
 			}
 		}
 	})
