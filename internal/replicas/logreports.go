@@ -84,12 +84,12 @@ func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
 	err := do()
 	switch d, onDisk := p.Home().(*disk); {
 	case errors.Is(err, partition.ErrLeaderLacksCommitted):
-		if !troubled {
+		if !troubled { // The fetcher retries, and the regular heartbeats repeat the report.
+			r.reportLogs()
 			r.opts.Log.Error("follower refuses to truncate committed records that its leader lacks; if the partition stays under-replicated, "+
 				"stop this broker and move the partition's directory out of the data directory, which keeps the records and rebuilds the replica",
 				"topic", p.ID.Topic, "partition", p.ID.Index, "err", err)
 		}
-		r.reportLogs()
 	case err == nil && p.End() < committed && onDisk:
 		r.opts.Log.Warn("truncated committed records after an unclean leader election",
 			"topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)

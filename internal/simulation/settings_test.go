@@ -85,7 +85,13 @@ func TestSessionSettings(t *testing.T) {
 		t.Errorf("with a session of 3 s a dead node is away after %v", soon)
 	}
 	withNodes(t, []string{"broker.heartbeat.interval.ms=20000"}, func(c *Cluster, w *writer) {
-		if after := until(c, w, time.Minute, func(m *wire.MetadataResponse) bool { return len(m.Brokers) < 3 }); after >= time.Minute {
+		// A broker whose partitions go offline sends a heartbeat at once, so the fencing may show only in the leader epoch.
+		before, err := w.describe(c.seeds[0])
+		must(t, err)
+		fenced := func(m *wire.MetadataResponse) bool {
+			return len(m.Brokers) < 3 || m.Topics[0].Partitions[1].LeaderEpoch > before.Topics[0].Partitions[1].LeaderEpoch
+		}
+		if after := until(c, w, time.Minute, fenced); after >= time.Minute {
 			t.Error("nodes that send no heartbeat within their session are there all the time")
 		}
 	})
