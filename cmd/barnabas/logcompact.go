@@ -31,6 +31,7 @@ type mender struct {
 	segment   string
 	memory    string
 	dropNoKey bool
+	repairs   bool // The log is opened for log repair.
 	out, err  io.Writer
 }
 
@@ -139,7 +140,11 @@ func (m *mender) one(ctx context.Context, dir string, c *config.Topic, do func(c
 	if err := hasLog(dir); err != nil {
 		return err
 	}
-	o, err := replicas.OpenOffline(vfs.OS{}, dir, c)
+	open := replicas.OpenOffline
+	if m.repairs {
+		open = replicas.OpenForRepair
+	}
+	o, err := open(vfs.OS{}, dir, c)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return fmt.Errorf("a broker has %s: stop it first", filepath.Dir(dir))

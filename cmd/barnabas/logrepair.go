@@ -21,7 +21,7 @@ type logRepair struct {
 }
 
 func newLogRepairCmd() *cobra.Command {
-	r := &logRepair{mender: mender{segment: "1GiB"}}
+	r := &logRepair{mender: mender{segment: "1GiB", repairs: true}}
 	cmd := &cobra.Command{
 		Use:   "repair DIR",
 		Short: "Restore or discard the damaged records of a partition on a stopped broker",
@@ -33,7 +33,8 @@ Without flags it lists the damaged offsets and repairs what needs no other copy,
 --discard gives up the damaged records that remain: consumers skip their offsets. If a transaction marker is among
 them, read_committed consumers may see records of that transaction although it was aborted.
 
-All other records keep their offsets. Exit code 1 if damage remains.`,
+All other records keep their offsets. After a crash the end of the log is first recovered, as at a start.
+Exit code 1 if damage remains.`,
 		Example: `  barnabas log repair barnabas-data/letters-0
   barnabas log repair --from /backup/barnabas-data/letters-0 barnabas-data/letters-0
   barnabas log repair --discard barnabas-data/letters-0`,

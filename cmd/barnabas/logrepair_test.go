@@ -15,20 +15,9 @@ func TestLogRepair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The damage must be below the recovery point: above it, opening the log cuts it off.
+	// These logs have no recovery point, so an ordinary recovery would cut them at the damage.
 	damaged := func() string {
 		dir := logOf(t, "txn-0")
-		if err := os.WriteFile(filepath.Join(dir, "00000000000000000027.log"), nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		data := filepath.Dir(dir)
-		for name, content := range map[string]string{
-			"meta.properties": "version=1\nnode.id=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qk\n", ".kafka_cleanshutdown": `{"version":0,"brokerEpoch":1}`,
-		} {
-			if err := os.WriteFile(filepath.Join(data, name), []byte(content), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
 		damage(t, dir, segment, 200)
 		return dir
 	}

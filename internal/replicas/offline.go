@@ -34,6 +34,16 @@ type Offline struct {
 // vfs.ErrLocked if a broker has it, ErrNoLog if it is not a log. What a crash
 // left is recovered, as at a start. c is how the topic is kept.
 func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
+	return openOffline(fsys, dir, c, false)
+}
+
+// OpenForRepair is OpenOffline, but a log that has no recovery point, such as a copy outside
+// its data directory, is taken as it is. Recovery would cut it off at the first damaged batch.
+func OpenForRepair(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
+	return openOffline(fsys, dir, c, true)
+}
+
+func openOffline(fsys vfs.FS, dir string, c *config.Topic, asIs bool) (*Offline, error) {
 	name, ok := datadir.ParseLogDir(filepath.Base(dir))
 	if info, err := fsys.Stat(dir); err != nil {
 		return nil, err
@@ -50,7 +60,7 @@ func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
 			return nil, errors.Join(err, o.data.Close())
 		}
 	}
-	if err := o.open(fsys, dir, name.Partition, c); err != nil {
+	if err := o.open(fsys, dir, name.Partition, c, asIs); err != nil {
 		return nil, errors.Join(err, o.release())
 	}
 	return o, nil
@@ -58,10 +68,11 @@ func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
 
 // open opens the log as the only replica of its partition: all of it is
 // committed that is synced.
-func (o *Offline) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic) (err error) {
-	log := commitlog.Options{CleanedTo: o.cleanedEnd(p)}
+func (o *Offline) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, asIs bool) (err error) {
+	log := o.recovery.Options(p, commitlog.Options{CleanedTo: o.cleanedEnd(p)})
+	log.Clean = log.Clean || asIs
 	o.Partition, err = partition.Open(partition.Options{
-		FS: fsys, Dir: dir, ID: p, Self: 0, Log: o.recovery.Options(p, log), Config: c, ProducerExpiry: time.Hour,
+		FS: fsys, Dir: dir, ID: p, Self: 0, Log: log, Config: c, ProducerExpiry: time.Hour,
 	})
 	if err != nil {
 		return err
