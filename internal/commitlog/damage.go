@@ -49,6 +49,8 @@ type segmentHealth struct {
 	suspect bool
 	// damage is sorted by position and is never modified in place.
 	damage []DamagedRange
+	// repairs counts the repairs of the segment, each of which voids a scrub under way.
+	repairs int64
 	// aborted is the correct transaction index if the file was found to be wrong.
 	aborted []AbortedTxn
 	// scrubbedTo is the end offset that the last full scrub reached.

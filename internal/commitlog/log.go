@@ -55,8 +55,6 @@ type Log struct {
 		deleted []deletedSegment
 		// held are removed files that readers keep open.
 		held []deletedSegment
-		// repairs counts repairs, each of which voids the scrubs under way.
-		repairs int64
 		// endAtLastAging is the log end offset at the last call of AgeAppends.
 		endAtLastAging model.Offset
 	}

@@ -224,8 +224,8 @@ func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.repairs++
 	health := &s.health
+	health.repairs++
 	health.damage = slices.DeleteFunc(slices.Clone(health.damage), func(x DamagedRange) bool { return x.Position == d.Position })
 	health.suspect = true // The next scrub verifies the result and the indexes.
 	if b == nil {

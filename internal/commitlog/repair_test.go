@@ -455,6 +455,17 @@ func TestSnapshotsBelowMarkAreDurable(t *testing.T) {
 	}
 }
 
+// A truncation during a scrub voids the result for a segment, but does not make the scrub skip it.
+func TestScrubDuringTruncation(t *testing.T) {
+	s := plainLog(t)
+	s.flip(t, FileName(0, logSuffix), 70*8)
+	l := s.open(t)
+	err := l.Scrub(t.Context(), ScrubOptions{Pace: func(context.Context, int) error { return l.Truncate(30) }})
+	if err != nil || len(l.Damaged()) != 1 {
+		t.Errorf("damage %v, %v", l.Damaged(), err)
+	}
+}
+
 // The removed end survives a restart, and the cleaner respects the removal limit.
 func TestRemovedEnd(t *testing.T) {
 	fs := vfs.NewMem()

@@ -48,7 +48,6 @@ func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []Damage
 	}
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
-	r.l.mu.repairs++
 	x.w.s.health.suspect = true // The next scrub verifies the result, and finds what is still missing.
 	if next < r.endOf(s) {
 		r.l.distrustLocked(r.endOf(s))
@@ -163,6 +162,7 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	i := slices.Index(l.mu.segments, s) + 1
 	l.mu.segments = slices.Concat(l.mu.segments[:i], []*segment{added}, l.mu.segments[i:])
 	l.mu.places.forget()
+	s.health.repairs++
 	s.health.damage, s.health.suspect = nil, true // Its indexes may refer to the lost batches.
 	l.mu.Unlock()
 	l.append.Unlock()

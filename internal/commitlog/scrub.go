@@ -14,6 +14,10 @@ import (
 // scrubBlock is how much a scrub reads at once, and between two calls of Pace.
 const scrubBlock = 64 << 10
 
+// maxScrubRetries is how often a segment is read again because it changed during its scrub.
+// The limit keeps a log that is compacted all the time from holding up the others.
+const maxScrubRetries = 2
+
 // errFileMissing reports a segment whose file was deleted while the log was open.
 var errFileMissing = errors.New("the segment file was deleted")
 
@@ -36,7 +40,7 @@ func (l *Log) Scrub(ctx context.Context, o ScrubOptions) error {
 	if !o.SuspectOnly {
 		txns = newTxnScrub(l)
 	}
-	buf := make([]byte, scrubBlock)
+	buf, retries := make([]byte, scrubBlock), 0
 	for at, end := model.NoOffset, l.End(); at <= end; {
 		x, err := l.nextScrub(at, o.SuspectOnly)
 		if x == nil {
@@ -46,7 +50,10 @@ func (l *Log) Scrub(ctx context.Context, o ScrubOptions) error {
 		err = x.run()
 		switch current := x.publish(err); {
 		case !current:
-			txns = nil // Compaction, retention or a truncation changed the segment.
+			// Compaction, retention, a repair or a truncation changed the segment.
+			if txns, retries = nil, retries+1; retries <= maxScrubRetries {
+				continue
+			}
 		case err != nil:
 			return l.wrap("scrub", err)
 		case len(x.damage) > 0 && o.Found != nil:
@@ -55,7 +62,7 @@ func (l *Log) Scrub(ctx context.Context, o ScrubOptions) error {
 		if slices.ContainsFunc(x.damage, func(d DamagedRange) bool { return d.From < d.To }) {
 			txns = nil
 		}
-		at = x.s.base + 1
+		at, retries = x.s.base+1, 0
 	}
 	return nil
 }
@@ -97,7 +104,7 @@ func (l *Log) nextScrub(from model.Offset, suspectOnly bool) (*segmentScrub, err
 		if s.base < from || suspectOnly && !s.health.suspect {
 			continue
 		}
-		x := &segmentScrub{l: l, s: s, size: s.size, end: l.mu.end, generation: l.mu.generation, repairs: l.mu.repairs}
+		x := &segmentScrub{l: l, s: s, size: s.size, end: l.mu.end, generation: l.mu.generation, repairs: s.health.repairs}
 		if x.sealed = i+1 < len(l.mu.segments); x.sealed {
 			x.end = l.mu.segments[i+1].base
 		}
@@ -113,7 +120,7 @@ func (x *segmentScrub) publish(err error) (current bool) {
 	l := x.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if x.s.gone || x.generation != l.mu.generation || x.repairs != l.mu.repairs {
+	if x.s.gone || x.generation != l.mu.generation || x.repairs != x.s.health.repairs {
 		return false
 	}
 	if err != nil {
