@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/group"
 	"github.com/barnabas-log/barnabas/internal/backoff"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Consumer reads records. Its methods may be called by many goroutines at once; one Poll runs at
@@ -320,6 +321,10 @@ func (c *Consumer) moved(p *partition) {
 // patience is how long what may pass is not spoken of.
 const patience = 30 * time.Second
 
+// maxElectionBackoffSteps stops the backoff at 400 ms while brokers respond with an error, as during a leader election. They are
+// reachable, and a longer delay would only add to the consumer's failover time.
+const maxElectionBackoffSteps = 2
+
 // trouble has a partition look for its leader anew, after a rest.
 func (c *Consumer) trouble(p *partition, err error) {
 	c.leaveSource(p)
@@ -334,7 +339,11 @@ func (c *Consumer) rest(p *partition, err error) {
 	if p.since.IsZero() {
 		p.since = now
 	}
-	p.last, p.retryAt = err, c.mu.retries.Next(now, p.failures)
+	failures := p.failures
+	if errors.As(err, new(wire.ErrorCode)) {
+		failures = min(failures, maxElectionBackoffSteps)
+	}
+	p.last, p.retryAt = err, c.mu.retries.Next(now, failures)
 	p.failures++
 	if !passes(err) {
 		p.retryAt = now.Add(time.Second)

@@ -106,7 +106,8 @@ func (w *writer) tell(at model.Partition, err error) {
 	if w.began.IsZero() {
 		w.began = time.Now()
 	}
-	if w.told || time.Since(w.began) < troublePatience {
+	// A storage error rarely passes in a moment, so it is reported at once.
+	if w.told || time.Since(w.began) < troublePatience && !errors.Is(err, wire.KafkaStorageError) {
 		return
 	}
 	w.told = true
