@@ -47,7 +47,7 @@ With --unclean, elect a leader for each offline partition instead. The command s
 		Example: "  barnabas partition elect\n  barnabas partition elect --unclean --dry-run\n  barnabas partition elect letters -p 3 --unclean",
 		RunE:    func(cmd *cobra.Command, topics []string) error { return f.elect(cmd, &e, topics) },
 	}
-	cmd.Flags().Int32SliceVarP(&e.partitions, "partition", "p", nil, "only these partitions")
+	cmd.Flags().Int32SliceVarP(&e.partitions, "partition", "p", nil, "only the partition with this `number`; may be repeated")
 	cmd.Flags().BoolVar(&e.unclean, "unclean", false, "elect leaders for offline partitions, accepting data loss")
 	cmd.Flags().BoolVar(&e.dryRun, "dry-run", false, "show the partitions and their replicas, and elect nothing")
 	addYesFlag(cmd, &e.yes)
