@@ -128,7 +128,7 @@ func (m *diskMonitor) judgeSpace(d *monitoredDir) {
 		return
 	}
 	if d.full = !d.full; d.full {
-		m.log.Warn("log directory is full, in-sync replicas on other brokers take over", "dir", d.Path())
+		m.log.Warn("log directory is full", "dir", d.Path())
 	} else {
 		m.log.Info("log directory is no longer full", "dir", d.Path())
 	}

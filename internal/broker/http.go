@@ -161,7 +161,7 @@ func (b *Broker) answerReady(w http.ResponseWriter, _ *http.Request) {
 	}
 	io.WriteString(w, "ready\n")
 	for _, d := range b.allDirs() { // Reading and deleting go on, so it stays ready.
-		if d.Refuses() || d.OutOfSpace() {
+		if d.Refuses() {
 			fmt.Fprintf(w, "%s is full: records are refused until there is space\n", d.Path())
 		}
 	}

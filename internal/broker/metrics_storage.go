@@ -125,7 +125,7 @@ func (c *collector) disks(s sink) {
 		s.level("datadir_free_bytes", u.Free, dir)
 		s.level("datadir_size_bytes", u.Total, dir)
 		s.send("datadir_used_ratio", u.Percent()/100, dir)
-		s.level("datadir_full", number(d.Refuses() || d.OutOfSpace()), dir)
+		s.level("datadir_full", number(d.Refuses()), dir)
 	}
 }
 

@@ -18,13 +18,15 @@ const recoveryRounds = 3
 type space struct {
 	rejected  atomic.Bool // An append has failed for lack of space since the last round.
 	exhausted atomic.Bool
+	overQuota atomic.Bool // The last round could not allocate space.
 }
 
 // NoteNoSpace records that an append failed for lack of space. Free space alone does not show
 // this: a quota may be exhausted, or the batch may be larger than what is left.
 func (d *Dir) NoteNoSpace() { d.space.rejected.Store(true) }
 
-// OutOfSpace reports whether the last Probe round found the directory full. It does no I/O.
+// OutOfSpace reports whether the Probe considers the directory full. Unlike Refuses it does no I/O,
+// and it stays set for a few rounds after space was freed.
 func (d *Dir) OutOfSpace() bool { return d.space.exhausted.Load() }
 
 // Probe checks a directory with operations so small that even a heavily loaded disk completes
@@ -64,12 +66,16 @@ func (p *Probe) checkSpace() (low bool) {
 	s := &p.dir.space
 	u, err := p.fs.DiskUsage(p.dir.path)
 	known := err == nil
+	rejected := s.rejected.Swap(false)
+	// A test allocation must not take the last free space from the writers.
+	ample := !known || u.Free >= min(2*reserveBytes, u.Total/10)
+	s.overQuota.Store((rejected || s.exhausted.Load()) && ample && !p.canAllocate())
 	switch {
-	case s.rejected.Swap(false) || p.dir.Full() || known && u.Free < leastFree:
+	case rejected || p.dir.Full() || known && u.Free < leastFree:
 		p.clear = 0
 		s.exhausted.Store(true)
 	case !s.exhausted.Load():
-	case known && u.Free < min(2*reserveBytes, u.Total/10) || !p.canAllocate():
+	case !ample || s.overQuota.Load():
 		p.clear = 0
 	default:
 		p.clear++

@@ -75,9 +75,9 @@ func (d *Dir) Full() bool { return d.reserve.spent.Load() }
 // leastFree is what a batch may take by default (message.max.bytes), in bytes.
 const leastFree = 1 << 20
 
-// Refuses reports that the disk is too full for records: the reserve is spent, or less is free than a batch may take.
+// Refuses reports that the disk is too full for records: the reserve is spent, a quota is exhausted, or less is free than a batch may take.
 func (d *Dir) Refuses() bool {
-	if d.Full() {
+	if d.Full() || d.space.overQuota.Load() {
 		return true
 	}
 	free, _, err := d.Free()

@@ -49,7 +49,7 @@ func (d *disk) describe() LogDir {
 	if l.Usage, l.Err = d.dir.Usage(); l.Err != nil {
 		return l
 	}
-	if d.dir.Refuses() || d.dir.OutOfSpace() {
+	if d.dir.Refuses() {
 		l.Usage.Free = 0 // What is left is no use to records.
 	}
 	l.Cordoned = d.cordoned(d.owner.config.Load())
