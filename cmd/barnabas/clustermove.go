@@ -116,7 +116,7 @@ func reassignments(ctx context.Context, m *cluster.Map) (map[model.Partition][]i
 const sizePatience = 5 * time.Second
 
 // sizes are the bytes of one copy of each partition, the largest. A node that does not
-// answer, or whose disks are full, gets no new replicas.
+// answer gets no copies.
 func (l *layout) sizes(ctx context.Context, m *cluster.Map) map[model.Partition]int64 {
 	out := map[model.Partition]int64{}
 	for i := range l.nodes {
@@ -125,7 +125,7 @@ func (l *layout) sizes(ctx context.Context, m *cluster.Map) map[model.Partition]
 			continue
 		}
 		dirs, err := logDirs(ctx, m, n.ID)
-		n.Closed = n.Closed || err != nil || allFull(dirs)
+		n.Closed = n.Closed || err != nil
 		for _, d := range dirs {
 			for _, t := range d.Topics {
 				for _, p := range t.Partitions {
@@ -136,13 +136,6 @@ func (l *layout) sizes(ctx context.Context, m *cluster.Map) map[model.Partition]
 		}
 	}
 	return out
-}
-
-// allFull reports whether a broker has log directories and none of them can store records.
-func allFull(dirs []wire.DescribeLogDirsResponseDescribeLogDirsResult) bool {
-	return len(dirs) > 0 && !slices.ContainsFunc(dirs, func(d wire.DescribeLogDirsResponseDescribeLogDirsResult) bool {
-		return d.ErrorCode == 0 && d.UsableBytes != 0 // -1 is unknown.
-	})
 }
 
 func logDirs(ctx context.Context, m *cluster.Map, id model.NodeID) ([]wire.DescribeLogDirsResponseDescribeLogDirsResult, error) {
