@@ -294,7 +294,7 @@ func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.
 		c.stats.Uncleanable.Store(int64(len(c.mu.bad)))
 		c.mu.Unlock()
 		if errors.Is(err, commitlog.ErrDamaged) { // The scrubber logs the damage, and retries after the repair.
-			log.Warn("log cannot be compacted until it is repaired", "err", err)
+			log.Error("log cannot be compacted until it is repaired", "err", err)
 			return
 		}
 		log.Error("log cannot be compacted, and is left as it is until its configuration changes or the node starts anew", "err", err)
