@@ -18,6 +18,7 @@ func dataLossFaults() []fault {
 	return []fault{
 		{name: "a leader's segments are shortened", three: 1, whom: leader, harm: (*cluster).killAndShorten},
 		{name: "all are killed and a leader's segments are shortened", three: 1, whom: leader, harm: (*cluster).killAllAndShorten, stops: true},
+		{name: "bits flip in a leader's logs", three: 1, whom: leader, harm: (*cluster).stopAndFlipBits, mend: (*cluster).startAndAwaitRepair},
 		{name: "a leader's disk is wiped", three: 1, five: 1, whom: leader, harm: (*cluster).wipe},
 		{name: "all are killed and a leader is restored from a backup", three: 1, whom: leader, harm: (*cluster).killAllAndRestore, stops: true},
 	}
