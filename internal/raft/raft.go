@@ -58,9 +58,7 @@ type Options struct {
 	ElectionTimeout, FetchTimeout time.Duration
 	// Retry is the pause before something that failed is asked again.
 	Retry time.Duration
-	// UnanimousUntil is for a log that was restored from a backup, which may lack records that this replica once
-	// acknowledged. Until then, or until a leader is found, it needs the pre-vote of every voter to become a
-	// candidate, so that the newest log wins even if its node starts last.
+	// UnanimousUntil is set if the log was restored from a backup: see restored.go.
 	UnanimousUntil time.Time
 }
 
@@ -85,11 +83,12 @@ type Machine struct {
 	retry time.Time // When to ask again.
 	out   []Request
 
-	votes    map[Replica]bool // Answers to who is Prospective or Candidate.
-	granting []model.NodeID   // Who voted for this leader.
-	sequence int              // Of the newest fetch.
-	fetching bool
-	fetched  bool // From the leader that is followed.
+	votes     map[Replica]bool    // Answers to who is Prospective or Candidate.
+	canvassed map[Replica]Request // The last pre-vote request of each voter, while this replica counts as restored.
+	granting  []model.NodeID      // Who voted for this leader.
+	sequence  int                 // Of the newest fetch.
+	fetching  bool
+	fetched   bool // From the leader that is followed.
 
 	began   model.Offset // Where the leader's epoch begins.
 	members map[Replica]*Member
@@ -362,7 +361,7 @@ func (m *Machine) vote(now time.Time, from Replica, granted bool) {
 	}
 	most := len(m.Voters())/2 + 1
 	switch {
-	case len(yes) >= most && m.role == Prospective && len(yes) < len(m.Voters()) && now.Before(m.opts.UnanimousUntil):
+	case len(yes) >= most && m.role == Prospective && len(yes) < len(m.Voters()) && m.isRestored(now):
 	case len(yes) >= most && m.role == Prospective:
 		m.campaign(now, Candidate)
 	case len(yes) >= most:

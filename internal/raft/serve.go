@@ -41,7 +41,7 @@ func (m *Machine) Serve(now time.Time, r Request) Answer {
 		if r.Kind == Vote && m.role == Candidate { // Another one wants the same epoch: perhaps nobody gets it.
 			m.until = earlier(m.until, now.Add(m.turn()))
 		}
-		granted := m.grants(r)
+		granted := m.restoredGrants(now, r) && m.grants(r)
 		if granted && r.Kind == Vote && m.hard.Voted != r.From {
 			m.unattach(now, r.Epoch)
 			m.hard.Voted = r.From

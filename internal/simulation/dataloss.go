@@ -23,7 +23,7 @@ const (
 	deleteFirstSegment
 	deletePartitionDirectory
 	restoreBackup    // A copy of the data directory is put in its place.
-	rollBackSnapshot // The file system returns to a snapshot, which looks like a crash.
+	rollBackSnapshot // The partitions return to a file system snapshot, which looks like a crash.
 	wipeDisk
 	dataLosses
 )
@@ -43,8 +43,9 @@ func (c *Cluster) lose(n *node, how dataLoss, earlier *vfs.Mem) error {
 		n.disk = earlier
 		return n.disk.Remove("/data/barnabas-marks")
 	case rollBackSnapshot:
+		err := keepMetadata(n.disk, earlier)
 		n.disk = earlier
-		return nil
+		return err
 	case wipeDisk:
 		i := slices.Index(c.nodes, n)
 		n.disk, n.join = vfs.NewMem(), strings.Join(slices.Delete(slices.Clone(c.seeds), i, i+1), ",")
@@ -59,6 +60,19 @@ func (c *Cluster) lose(n *node, how dataLoss, earlier *vfs.Mem) error {
 		}
 	}
 	return n.disk.SyncFS("/data")
+}
+
+// keepMetadata copies the metadata log into a snapshot, as if it had a disk of its own. Raft is not safe if a voter
+// forgets its votes without being able to tell.
+func keepMetadata(from, to *vfs.Mem) error {
+	const dir = "/data/__cluster_metadata-0"
+	files, err := from.ReadDir(dir)
+	err = cmp.Or(err, to.RemoveAll(dir), to.MkdirAll(dir))
+	for _, f := range files {
+		content, readErr := vfs.ReadFile(from, dir+"/"+f.Name, 1<<30)
+		err = cmp.Or(err, readErr, vfs.WriteFile(to, dir+"/"+f.Name, content))
+	}
+	return cmp.Or(err, to.SyncFS(dir))
 }
 
 func damageLog(disk *vfs.Mem, dir string, how dataLoss, rng *rand.Rand) error {
