@@ -18,19 +18,20 @@ import (
 // the reason.
 func TestErrorMapIsComplete(t *testing.T) {
 	elsewhere := map[string]string{
-		"producers.ErrSnapshot":         "met when a partition is opened",
-		"partition.ErrNotFollower":      "met by those who copy from other nodes",
-		"partition.ErrNotAligned":       "met by those who copy from other nodes",
-		"partition.ErrMissedTombstones": "met by replica fetchers",
-		"commitlog.ErrNotSealed":        "met by repairs",
-		"commitlog.ErrNoReplica":        "met by repairs",
-		"replicas.ErrBadBackup":         "met by commands on a broker that is stopped",
-		"commitlog.ErrNotNext":          "followers append with offsets, clients without",
-		"commitlog.ErrNoSpace":          "met by the cleaner",
-		"commitlog.ErrNoKey":            "met by the cleaner",
-		"commitlog.ErrChanged":          "met by the cleaner",
-		"replicas.ErrNoLog":             "met by commands on a broker that is stopped",
-		"quorum.ErrMajority":            "met by commands on a broker that is stopped",
+		"producers.ErrSnapshot":             "met when a partition is opened",
+		"partition.ErrNotFollower":          "met by those who copy from other nodes",
+		"partition.ErrLeaderLacksCommitted": "met by replica fetchers",
+		"partition.ErrNotAligned":           "met by those who copy from other nodes",
+		"partition.ErrMissedTombstones":     "met by replica fetchers",
+		"commitlog.ErrNotSealed":            "met by repairs",
+		"commitlog.ErrNoReplica":            "met by repairs",
+		"replicas.ErrBadBackup":             "met by commands on a broker that is stopped",
+		"commitlog.ErrNotNext":              "followers append with offsets, clients without",
+		"commitlog.ErrNoSpace":              "met by the cleaner",
+		"commitlog.ErrNoKey":                "met by the cleaner",
+		"commitlog.ErrChanged":              "met by the cleaner",
+		"replicas.ErrNoLog":                 "met by commands on a broker that is stopped",
+		"quorum.ErrMajority":                "met by commands on a broker that is stopped",
 	}
 	source, err := os.ReadFile("errors.go")
 	if err != nil {

@@ -156,5 +156,8 @@ func (c *cleaner) exclude(ctx context.Context, x *replica) (_ context.Context, r
 		c.mu.Unlock()
 		c.choosing.Unlock()
 	}
-	return ctx, func() { c.release(dirtyLog{replica: x}) }
+	return ctx, func() {
+		c.release(dirtyLog{replica: x})
+		stop()
+	}
 }

@@ -104,11 +104,11 @@ func (n *names) value(name string, v reflect.Value) any {
 func (n *names) fields(v reflect.Value) any {
 	m := map[string]any{}
 	for i := range v.NumField() {
-		f := v.Field(i)
-		if f.IsZero() {
+		f, field := v.Field(i), v.Type().Field(i).Name
+		// CleanedEndOffset is a tagged field that only Barnabas has. It is -1 when it was not sent.
+		if f.IsZero() || field == "CleanedEndOffset" && f.Int() == -1 {
 			continue
 		}
-		field := v.Type().Field(i).Name
 		m[field] = n.value(field, f)
 		if growing(v.Type().Name(), field) {
 			m[field] = "<grows>"

@@ -107,12 +107,8 @@ func (c *cluster) dropLastBatches(dir string) {
 func lookCluster(t *testing.T, dir string) string {
 	c := openCluster(t, dir, "log.cleaner.enable=false")
 	var out strings.Builder
-	// The cluster-wide min.insync.replicas is left out: ce34421 stored 1 whatever the configuration said.
-	for line := range strings.Lines(c.show()) {
-		if !strings.HasPrefix(line, "broker min.insync.replicas=") {
-			out.WriteString(line)
-		}
-	}
+	// ce34421 stored min.insync.replicas=1 whatever the configuration said. The expected text has the repaired value.
+	out.WriteString(c.show())
 	users, err := c.adm.DescribeUserSCRAMs(t.Context())
 	c.ok(err)
 	for _, u := range users.Sorted() {
