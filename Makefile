@@ -11,7 +11,7 @@ SOAK      ?= 10m
 BYTES     ?= 1e9
 PKG       ?= ./...
 REPORT     = bin/testreport
-# Tests hold locks to their order: see internal/ranked.
+# Tests hold locks to their order: see internal/lib/lockorder.
 TEST       = $(GO) test -json -tags ranked -timeout 20m
 # Tests that start brokers and foreign clients: one package after the other.
 BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) -count 1 -p 1
@@ -110,7 +110,7 @@ test-later: $(REPORT)
 # goroutine, and would take minutes.
 race: $(REPORT)
 	@{ $(TEST) -race -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' -skip 'Settings$$' \
-		$$($(GO) list $(PKG) | grep -v /internal/raft$$) $(FAILED); } 2>&1 | $(REPORT) -race
+		$$($(GO) list $(PKG) | grep -v /internal/kraft/raft$$) $(FAILED); } 2>&1 | $(REPORT) -race
 
 # Rules
 
@@ -133,7 +133,7 @@ fmt: bin/gofumpt
 	if [ -n "$$out" ]; then echo "bin/gofumpt -w would change:"; echo "$$out"; exit 1; fi
 
 lint:
-	@$(GO) test ./internal/lint
+	@$(GO) test ./internal/test/lint
 
 # Long runs
 

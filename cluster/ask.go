@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/bom"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/units"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
-	"github.com/barnabas-log/barnabas/internal/zpl"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/zpl"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
 // ErrConfig is the answer to a configuration that is wrong.

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // Record is what a producer published.
@@ -60,12 +60,12 @@ type Consumer struct {
 	log    *slog.Logger
 
 	mu      sync.Mutex
-	machine *fabric.Consumer
-	done    map[fabric.Partition]uint64 // Positions of what Next and Receive returned, and Sink took.
-	held    map[fabric.Partition]uint64 // Where what the last Next or Receive returned begins.
-	saved   bool                        // They are kept.
-	ended   bool                        // By Close: nothing is returned any more.
-	keeper  keeper                      // Nil if they are not to be.
+	machine *rfc46.Consumer
+	done    map[rfc46.Partition]uint64 // Positions of what Next and Receive returned, and Sink took.
+	held    map[rfc46.Partition]uint64 // Where what the last Next or Receive returned begins.
+	saved   bool                       // They are kept.
+	ended   bool                       // By Close: nothing is returned any more.
+	keeper  keeper                     // Nil if they are not to be.
 
 	records chan []Record
 	pending struct { // What Next has not returned yet.
@@ -86,7 +86,7 @@ const inletOfRecords = 0
 func NewConsumer(o ConsumerOptions) (*Consumer, error) {
 	c := &Consumer{
 		config: orDefault(o.Config), o: o, log: orSilent(o.Log),
-		done: map[fabric.Partition]uint64{}, held: map[fabric.Partition]uint64{}, saved: true,
+		done: map[rfc46.Partition]uint64{}, held: map[rfc46.Partition]uint64{}, saved: true,
 		records: make(chan []Record, 16), wake: mesh.NewBell(),
 	}
 	if err := c.config.Check(); err != nil {
@@ -114,15 +114,15 @@ func (c *Consumer) closeKeeper() error {
 func (c *Consumer) join() error {
 	x := &c.config.Consumer
 	address := mesh.NewAddress()
-	resets := map[Reset]fabric.Reset{Latest: fabric.Latest, AfterLatest: fabric.AfterLatest, Earliest: fabric.Earliest}
-	c.machine = fabric.NewConsumer(fabric.ConsumerOptions{Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: maps.Clone(c.done)})
+	resets := map[Reset]rfc46.Reset{Latest: rfc46.Latest, AfterLatest: rfc46.AfterLatest, Earliest: rfc46.Earliest}
+	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: maps.Clone(c.done)})
 	c.closing, c.close = context.WithCancel(context.Background())
 	mo, err := c.config.node(c.log)
 	if err != nil {
 		return err
 	}
 	mo.Address, mo.Publisher, mo.HighWater = address, zmtp.XPub, x.HighWatermark
-	mo.Inlets = []mesh.Inlet{{Prefixes: fabric.ConsumerPrefixes(address), HighWater: x.HighWatermark, Receive: c.receive}}
+	mo.Inlets = []mesh.Inlet{{Prefixes: rfc46.ConsumerPrefixes(address), HighWater: x.HighWatermark, Receive: c.receive}}
 	mo.Subscribed = c.subscribed
 	c.mu.Lock() // What is received first waits for node.
 	defer c.mu.Unlock()
@@ -138,7 +138,7 @@ func (c *Consumer) Stats() Stats { return Stats(c.node.Stats()) }
 
 // Subscribe begins to consume a topic; the empty one stands for all.
 func (c *Consumer) Subscribe(topic string) error {
-	if fabric.CheckName(topic) != nil {
+	if rfc46.CheckName(topic) != nil {
 		return fmt.Errorf("%w: %q", ErrTopic, topic)
 	}
 	c.mu.Lock()
@@ -146,7 +146,7 @@ func (c *Consumer) Subscribe(topic string) error {
 	if slices.Contains(c.machine.Subscription(), topic) {
 		return nil
 	}
-	for _, prefix := range fabric.TopicPrefixes(topic) {
+	for _, prefix := range rfc46.TopicPrefixes(topic) {
 		if err := c.node.Subscribe(inletOfRecords, prefix); err != nil {
 			return errors.Join(ErrClosed, err)
 		}
@@ -165,7 +165,7 @@ func (c *Consumer) Unsubscribe(topic string) error {
 	}
 	c.machine.Unsubscribe(topic)
 	var err error
-	for _, prefix := range fabric.TopicPrefixes(topic) {
+	for _, prefix := range rfc46.TopicPrefixes(topic) {
 		err = errors.Join(err, c.node.Unsubscribe(inletOfRecords, prefix))
 	}
 	return err
@@ -194,7 +194,7 @@ func (c *Consumer) Positions() map[Partition]uint64 {
 	return exported(c.done)
 }
 
-func exported(m map[fabric.Partition]uint64) map[Partition]uint64 {
+func exported(m map[rfc46.Partition]uint64) map[Partition]uint64 {
 	out := make(map[Partition]uint64, len(m))
 	for p, n := range m {
 		out[Partition{p.Subject, p.Address}] = n
@@ -271,7 +271,7 @@ func (c *Consumer) passed(records []Record, held bool) bool {
 		if i > 0 {
 			c.passLocked(&records[i-1])
 		}
-		if at := (fabric.Partition{Subject: r.Topic, Address: r.Producer}); held && c.keeper != nil {
+		if at := (rfc46.Partition{Subject: r.Topic, Address: r.Producer}); held && c.keeper != nil {
 			if _, ok := c.held[at]; !ok {
 				c.held[at] = r.Sequence
 			}
@@ -282,7 +282,7 @@ func (c *Consumer) passed(records []Record, held bool) bool {
 }
 
 func (c *Consumer) passLocked(last *Record) {
-	c.done[fabric.Partition{Subject: last.Topic, Address: last.Producer}] = last.Sequence + 1
+	c.done[rfc46.Partition{Subject: last.Topic, Address: last.Producer}] = last.Sequence + 1
 	c.saved = false
 }
 
@@ -319,7 +319,7 @@ func (c *Consumer) end(ctx context.Context) error {
 func (c *Consumer) receive(b *zmtp.Batch, from string) {
 	c.mu.Lock()
 	now := time.Now()
-	var m fabric.Message
+	var m rfc46.Message
 	for _, frames := range b.Messages {
 		content, err := m.ParseFrames(frames)
 		if err != nil {
@@ -387,7 +387,7 @@ func (c *Consumer) run() {
 
 // turnLocked does what the machine wants done, and returns what is to be
 // delivered, and, of a tick, what is skipped.
-func (c *Consumer) turnLocked() (records []Record, skips []fabric.Skip) {
+func (c *Consumer) turnLocked() (records []Record, skips []rfc46.Skip) {
 	e := c.machine.Drain()
 	c.node.Publish(e.Sends)
 	if len(e.Deliveries) > 0 {
@@ -402,7 +402,7 @@ func (c *Consumer) turnLocked() (records []Record, skips []fabric.Skip) {
 }
 
 // tell tells of gaps, without the lock: who hears of them may ask the consumer.
-func (c *Consumer) tell(skips []fabric.Skip) {
+func (c *Consumer) tell(skips []rfc46.Skip) {
 	for _, s := range skips {
 		c.log.Warn("records are gone", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 		if c.o.Skipped != nil {

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/commitlog"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -52,7 +52,7 @@ const (
 )
 
 // openOutbox opens or makes a directory, and reads what is in it.
-func openOutbox(dir, topic string, sync bool) (*outbox, string, *fabric.ProducerState, error) {
+func openOutbox(dir, topic string, sync bool) (*outbox, string, *rfc46.ProducerState, error) {
 	if err := os.MkdirAll(filepath.Join(dir, outboxLog), 0o755); err != nil {
 		return nil, "", nil, fmt.Errorf("%w: %w", ErrDir, err)
 	}
@@ -68,7 +68,7 @@ func openOutbox(dir, topic string, sync bool) (*outbox, string, *fabric.Producer
 	return o, address, state, nil
 }
 
-func (o *outbox) open(dir, topic string) (string, *fabric.ProducerState, error) {
+func (o *outbox) open(dir, topic string) (string, *rfc46.ProducerState, error) {
 	o.name = filepath.Join(dir, identityFile)
 	var err error
 	if o.id, err = readIdentity(o.name, topic); err != nil {
@@ -81,7 +81,7 @@ func (o *outbox) open(dir, topic string) (string, *fabric.ProducerState, error) 
 	if first > o.log.End() {
 		return "", nil, fmt.Errorf("records up to %d are missing: the log ends at %d", first, o.log.End())
 	}
-	state := &fabric.ProducerState{First: uint64(first)}
+	state := &rfc46.ProducerState{First: uint64(first)}
 	err = o.log.Scan(first, func(b record.Batch) error {
 		for r, err := range b.Records(0) {
 			if err != nil {
@@ -110,7 +110,7 @@ func readIdentity(name, topic string) (id identity, err error) {
 	if err := json.Unmarshal(text, &id); err != nil {
 		return id, fmt.Errorf("%s: %w", identityFile, err)
 	}
-	if id.Address == "" || fabric.CheckName(id.Address) != nil {
+	if id.Address == "" || rfc46.CheckName(id.Address) != nil {
 		return id, fmt.Errorf("%s has no address", identityFile)
 	}
 	if id.Topic != topic {
@@ -128,11 +128,11 @@ func (id identity) write(name string) error {
 }
 
 // keep writes the new records among sends. It returns when they survive a crash.
-func (o *outbox) keep(sends []fabric.Send) error {
+func (o *outbox) keep(sends []rfc46.Send) error {
 	end := o.log.End()
 	for i := range sends {
 		s := &sends[i]
-		if s.Kind != fabric.Record || model.Offset(s.Sequence) != o.log.End()+model.Offset(o.build.Count()) {
+		if s.Kind != rfc46.Record || model.Offset(s.Sequence) != o.log.End()+model.Offset(o.build.Count()) {
 			continue
 		}
 		if err := o.build.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: s.Content}); err != nil {

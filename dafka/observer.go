@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // Role is what a node does in a mesh.
@@ -88,7 +88,7 @@ func Observe(c *Config, log *slog.Logger) (*Observer, error) {
 		return nil, err
 	}
 	mo.Address, mo.Publisher, mo.HighWater = mesh.NewAddress(), zmtp.XPub, 1000
-	prefixes := [][]byte{fabric.Head.Prefix(""), fabric.DirectHead.Prefix(mo.Address), fabric.StoreHello.Prefix(mo.Address)}
+	prefixes := [][]byte{rfc46.Head.Prefix(""), rfc46.DirectHead.Prefix(mo.Address), rfc46.StoreHello.Prefix(mo.Address)}
 	mo.Inlets = []mesh.Inlet{{Prefixes: prefixes, HighWater: 1 << 16, Receive: o.receive}}
 	mo.SubscribedBy = o.subscribed
 	o.mu.Lock() // What is received first waits for node.
@@ -121,20 +121,20 @@ func (o *Observer) subscribed(prefix []byte, by *zmtp.Peer) {
 		return
 	}
 	name := string(prefix[1:])
-	switch fabric.Kind(prefix[0]) {
-	case fabric.Ack:
+	switch rfc46.Kind(prefix[0]) {
+	case rfc46.Ack:
 		s.producer = name
-	case fabric.DirectRecord:
+	case rfc46.DirectRecord:
 		s.direct = name
-	case fabric.ConsumerHello:
+	case rfc46.ConsumerHello:
 		s.reader = name
-	case fabric.Record:
+	case rfc46.Record:
 		s.records = true
 		if len(s.topics) < maxObservedTopics && o.topics < maxAllTopics && !slices.Contains(s.topics, name) {
 			s.topics = append(s.topics, name)
 			o.topics++
 		}
-	case fabric.GetHeads:
+	case rfc46.GetHeads:
 		o.askLocked()
 	}
 }
@@ -158,29 +158,29 @@ func (o *Observer) pruneLocked() {
 }
 
 func (o *Observer) askLocked() {
-	o.node.Publish([]fabric.Send{{Message: fabric.Message{Kind: fabric.GetHeads, Address: []byte(o.node.Address())}}})
+	o.node.Publish([]rfc46.Send{{Message: rfc46.Message{Kind: rfc46.GetHeads, Address: []byte(o.node.Address())}}})
 }
 
 func (o *Observer) receive(b *zmtp.Batch, from string) {
 	defer b.Release()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var m fabric.Message
+	var m rfc46.Message
 	for _, frames := range b.Messages {
 		if _, err := m.ParseFrames(frames); err != nil {
 			o.node.Malformed()
 			continue
 		}
 		switch m.Kind {
-		case fabric.Head, fabric.DirectHead:
+		case rfc46.Head, rfc46.DirectHead:
 			o.headLocked(&m, from)
-		case fabric.StoreHello:
+		case rfc46.StoreHello:
 			o.askLocked()
 		}
 	}
 }
 
-func (o *Observer) headLocked(m *fabric.Message, from string) {
+func (o *Observer) headLocked(m *rfc46.Message, from string) {
 	at := Partition{string(m.Subject), string(m.Address)}
 	p := o.partitions[at]
 	if p == nil {
@@ -192,7 +192,7 @@ func (o *Observer) headLocked(m *fabric.Message, from string) {
 	}
 	end := m.Sequence + 1
 	p.Published = max(p.Published, end)
-	if known, ok := p.Stored[from]; m.Kind == fabric.DirectHead && from != "" && (ok || len(p.Stored) < maxObservedStores) {
+	if known, ok := p.Stored[from]; m.Kind == rfc46.DirectHead && from != "" && (ok || len(p.Stored) < maxObservedStores) {
 		p.Stored[from] = max(known, end)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // TestObserverIsBounded: strangers who come and go, and say much, do not make an
@@ -34,7 +34,7 @@ func TestObserverIsBounded(t *testing.T) {
 	if len(o.heard) > 200 || topics != o.topics {
 		t.Errorf("%d connections that have ended are remembered, %d topics, counted %d", len(o.heard), topics, o.topics)
 	}
-	m := fabric.Message{Kind: fabric.DirectHead, Subject: []byte("a"), Address: []byte("b"), Sequence: 6}
+	m := rfc46.Message{Kind: rfc46.DirectHead, Subject: []byte("a"), Address: []byte("b"), Sequence: 6}
 	o.headLocked(&m, "") // Nobody knows who.
 	for i := range 1000 {
 		o.headLocked(&m, strconv.Itoa(i))

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/fabric"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
 // positions are the sequences wanted next.
-type positions map[fabric.Partition]uint64
+type positions map[rfc46.Partition]uint64
 
 // keeper keeps them over the lives of a consumer.
 type keeper interface {
@@ -50,7 +50,7 @@ func keeperOf(c *Config) keeper {
 // options.
 func (c *Consumer) loadPositions() error {
 	for p, next := range c.o.Positions {
-		c.done[fabric.Partition{Subject: p.Topic, Address: p.Producer}] = next
+		c.done[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = next
 	}
 	if c.keeper = keeperOf(c.config); c.keeper == nil {
 		return nil
@@ -128,10 +128,10 @@ func (name positionsFile) load(context.Context) (positions, error) {
 	}
 	kept := positions{}
 	for _, p := range list {
-		if fabric.CheckName(p.Topic) != nil || fabric.CheckName(p.Producer) != nil || p.Next > fabric.MaxSequence+1 {
+		if rfc46.CheckName(p.Topic) != nil || rfc46.CheckName(p.Producer) != nil || p.Next > rfc46.MaxSequence+1 {
 			return nil, fmt.Errorf("%w: consumer/positions: %s: no position: %+v", ErrConfig, name, p)
 		}
-		kept[fabric.Partition{Subject: p.Topic, Address: p.Producer}] = p.Next
+		kept[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = p.Next
 	}
 	return kept, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/fabric"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -77,21 +77,21 @@ func (g *positionsGroup) load(ctx context.Context) (positions, error) {
 	g.saved = positions{}
 	for p, at := range next {
 		if producers := g.producers[p.Topic]; p.Index >= 0 && int(p.Index) < len(producers) {
-			g.saved[fabric.Partition{Subject: p.Topic, Address: producers[p.Index]}] = uint64(at)
+			g.saved[rfc46.Partition{Subject: p.Topic, Address: producers[p.Index]}] = uint64(at)
 		}
 	}
 	return maps.Clone(g.saved), nil
 }
 
 // partition is a producer's on its topic, if the broker has it.
-func (g *positionsGroup) partition(of fabric.Partition) (p model.Partition, ok bool) {
+func (g *positionsGroup) partition(of rfc46.Partition) (p model.Partition, ok bool) {
 	i := slices.Index(g.producers[of.Subject], of.Address)
 	return model.Partition{Topic: of.Subject, Index: int32(i)}, i >= 0
 }
 
 func (g *positionsGroup) save(ctx context.Context, done positions) error {
 	changed := maps.Clone(done)
-	maps.DeleteFunc(changed, func(of fabric.Partition, next uint64) bool {
+	maps.DeleteFunc(changed, func(of rfc46.Partition, next uint64) bool {
 		saved, ok := g.saved[of]
 		return ok && saved == next
 	})

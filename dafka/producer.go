@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // Errors of producers and consumers.
@@ -47,7 +47,7 @@ type Producer struct {
 	outbox *outbox // Nil unless it is durable; the running goroutine's.
 
 	mu      sync.Mutex
-	machine *fabric.Producer
+	machine *rfc46.Producer
 	moved   chan struct{}   // Closed, and made anew, when something was acknowledged or kept.
 	kept    uint64          // One past the last record that the outbox has.
 	failed  error           // Of the outbox: nothing is published any more.
@@ -57,7 +57,7 @@ type Producer struct {
 	// kept or sent; 0 also if nothing is.
 	gathered int
 	sending  bool
-	leaving  []fabric.Send // What is being kept or sent; memory that run uses again.
+	leaving  []rfc46.Send // What is being kept or sent; memory that run uses again.
 
 	wake    mesh.Bell
 	closing context.Context
@@ -71,7 +71,7 @@ type Producer struct {
 // from 0. With a directory (producer/dir) it is durable: it goes on as who it was
 // there, and publishes again what is not acknowledged.
 func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
-	if topic == "" || fabric.CheckName(topic) != nil {
+	if topic == "" || rfc46.CheckName(topic) != nil {
 		return nil, fmt.Errorf("%w: %q", ErrTopic, topic)
 	}
 	p := &Producer{topic: topic, config: orDefault(o.Config), log: orSilent(o.Log), moved: make(chan struct{}), wake: mesh.NewBell()}
@@ -90,7 +90,7 @@ func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 
 func (p *Producer) join() error {
 	x, address := &p.config.Producer, mesh.NewAddress()
-	var resume *fabric.ProducerState
+	var resume *rfc46.ProducerState
 	var err error
 	if x.Dir != "" {
 		if p.outbox, address, resume, err = openOutbox(x.Dir, p.topic, x.Sync); err != nil {
@@ -98,7 +98,7 @@ func (p *Producer) join() error {
 		}
 		p.kept = resume.First + uint64(len(resume.Contents))
 	}
-	p.machine = fabric.NewProducer(time.Now(), fabric.ProducerOptions{
+	p.machine = rfc46.NewProducer(time.Now(), rfc46.ProducerOptions{
 		Address: address, Topic: p.topic, HeadInterval: x.HeadInterval, MinAcks: x.MinAcks, TerminateUnacked: x.TerminateUnacked,
 		MaxRecords: x.MaxRecords, MaxBytes: x.MaxBytes, Resume: resume,
 	})
@@ -108,7 +108,7 @@ func (p *Producer) join() error {
 	}
 	mo.Address, mo.Publisher, mo.HighWater = address, zmtp.XPub, x.HighWatermark // To peers an XPUB is a PUB.
 	mo.HighWaterBytes = queueSpace(x.MaxBytes, x.MaxRecords, p.topic)
-	mo.Inlets = []mesh.Inlet{{Prefixes: fabric.ProducerPrefixes(address), HighWater: x.HighWatermark, Receive: p.receive}}
+	mo.Inlets = []mesh.Inlet{{Prefixes: rfc46.ProducerPrefixes(address), HighWater: x.HighWatermark, Receive: p.receive}}
 	mo.Subscribed, mo.Left = p.subscribed, p.left
 	p.mu.Lock() // What is received first waits for node.
 	defer p.mu.Unlock()
@@ -174,11 +174,11 @@ func (p *Producer) Publish(ctx context.Context, record []byte) (sequence uint64,
 		case err == nil:
 			p.wake.Ring()
 			return sequence, nil
-		case errors.Is(err, fabric.ErrTerminated):
+		case errors.Is(err, rfc46.ErrTerminated):
 			return 0, ErrClosed
-		case errors.Is(err, fabric.ErrTooLarge):
+		case errors.Is(err, rfc46.ErrTooLarge):
 			return 0, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(record))
-		case !errors.Is(err, fabric.ErrFull):
+		case !errors.Is(err, rfc46.ErrFull):
 			return 0, err
 		}
 		if err := p.await(ctx, moved); err != nil {
@@ -193,7 +193,7 @@ const maxGathered = 1 << 14
 
 func (p *Producer) publishOneLocked(record []byte) (uint64, error) {
 	if p.sending && p.gathered >= maxGathered {
-		return 0, fabric.ErrFull
+		return 0, rfc46.ErrFull
 	}
 	sequence, err := p.machine.Publish(time.Now(), record)
 	if err == nil {
@@ -355,7 +355,7 @@ func (p *Producer) part(ctx context.Context) {
 func (p *Producer) unknown() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.machine.Welcomes() || slices.ContainsFunc(p.node.Peers(), func(x fabric.Peer) bool { return !p.met[x.Address] })
+	return p.machine.Welcomes() || slices.ContainsFunc(p.node.Peers(), func(x rfc46.Peer) bool { return !p.met[x.Address] })
 }
 
 func pause(ctx context.Context, d time.Duration) {
@@ -369,7 +369,7 @@ func pause(ctx context.Context, d time.Duration) {
 func (p *Producer) receive(b *zmtp.Batch, from string) {
 	p.mu.Lock()
 	first := p.machine.First()
-	var m fabric.Message
+	var m rfc46.Message
 	for _, frames := range b.Messages {
 		if _, err := m.ParseFrames(frames); err != nil {
 			p.node.Malformed()
@@ -405,7 +405,7 @@ func (p *Producer) subscribed(prefix []byte) {
 	p.wake.Ring()
 }
 
-func (p *Producer) left(peer fabric.Peer) {
+func (p *Producer) left(peer rfc46.Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.machine.Gone(peer.Address)
@@ -494,11 +494,11 @@ func (p *Producer) publishLocked() (slow bool) {
 	return len(unsent) > 0
 }
 
-func isAnswer(s *fabric.Send) bool {
-	return s.Kind == fabric.DirectRecord || s.Kind == fabric.DirectHead
+func isAnswer(s *rfc46.Send) bool {
+	return s.Kind == rfc46.DirectRecord || s.Kind == rfc46.DirectHead
 }
 
-func (p *Producer) publish(sends []fabric.Send) {
+func (p *Producer) publish(sends []rfc46.Send) {
 	if !p.config.Producer.BackPressure {
 		p.node.Publish(sends)
 		return
@@ -510,7 +510,7 @@ func (p *Producer) publish(sends []fabric.Send) {
 
 // answer waits a little for who asked and reads slowly, and returns what could not
 // be sent.
-func (p *Producer) answer(sends []fabric.Send) (unsent []fabric.Send) {
+func (p *Producer) answer(sends []rfc46.Send) (unsent []rfc46.Send) {
 	if len(sends) == 0 {
 		return nil
 	}
@@ -523,7 +523,7 @@ func (p *Producer) answer(sends []fabric.Send) (unsent []fabric.Send) {
 // keepLocked writes new records to the outbox, without the lock: what is
 // published meanwhile is written together then. It reports whether they may be
 // published.
-func (p *Producer) keepLocked(sends []fabric.Send) bool {
+func (p *Producer) keepLocked(sends []rfc46.Send) bool {
 	if p.failed != nil {
 		return false
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/worlds"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -51,7 +51,7 @@ func TestDivide(t *testing.T) {
 // Whatever members claim to have, sticky strategies deal everything out, evenly if all want the
 // same, move no more than that takes, and give nothing to a cooperative member that another has.
 func TestStickyWorlds(t *testing.T) {
-	for seed := range worlds.Count(2000) {
+	for seed := range seeds.Count(2000) {
 		r := rand.New(rand.NewPCG(uint64(seed), 11))
 		var topics []Topic
 		for i := range 1 + r.IntN(4) {

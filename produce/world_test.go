@@ -18,8 +18,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/producers"
-	"github.com/barnabas-log/barnabas/internal/worlds"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/record"
@@ -46,7 +46,7 @@ type world struct {
 }
 
 type partition struct {
-	state  *producers.State
+	state  *producerstate.State
 	values []string // by offset
 }
 
@@ -66,7 +66,7 @@ func newWorld(seed uint64) *world {
 	}
 	for range 1 + w.rnd.IntN(4) {
 		w.leaders = append(w.leaders, w.rnd.IntN(len(w.brokers)))
-		w.logs = append(w.logs, &partition{state: producers.New(producers.Options{})})
+		w.logs = append(w.logs, &partition{state: producerstate.New(producerstate.Options{})})
 	}
 	return w
 }
@@ -205,11 +205,11 @@ func (b *broker) append(i int, records []byte) (wire.ErrorCode, model.Offset) {
 		return wire.NotEnoughReplicas, model.NoOffset
 	}
 	p := w.logs[i]
-	verdict, err := p.state.Check(batch, producers.CheckOptions{})
+	verdict, err := p.state.Check(batch, producerstate.CheckOptions{})
 	switch {
-	case errors.Is(err, producers.ErrOutOfOrderSequence):
+	case errors.Is(err, producerstate.ErrOutOfOrderSequence):
 		return wire.OutOfOrderSequenceNumber, model.NoOffset
-	case errors.Is(err, producers.ErrInvalidEpoch):
+	case errors.Is(err, producerstate.ErrInvalidEpoch):
 		return wire.InvalidProducerEpoch, model.NoOffset
 	case err != nil:
 		panic(err)
@@ -277,7 +277,7 @@ type outcome struct {
 // to be, and behind those that were sent before it to its partition.
 func TestWorlds(t *testing.T) {
 	stored, failed := 0, 0
-	for seed := range worlds.Count(*usual) {
+	for seed := range seeds.Count(*usual) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(uint64(seed))
 			defer w.end()

@@ -60,7 +60,7 @@ func TestUpgradeRefuses(t *testing.T) {
 
 // Batches stay as they are, and where they are if there is nothing else.
 func TestUpgradeAll(t *testing.T) {
-	b, err := os.ReadFile("../internal/commitlog/testdata/kafka/old-0/00000000000000000000.log")
+	b, err := os.ReadFile("../internal/storage/commitlog/testdata/kafka/old-0/00000000000000000000.log")
 	if err != nil {
 		t.Fatal(err)
 	}

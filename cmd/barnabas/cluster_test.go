@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
 // A topic of a node that was alone gets copies when there are others, and status says

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
 )
 

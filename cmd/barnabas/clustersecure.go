@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -38,12 +38,12 @@ A new node needs the setting cluster.key: see "barnabas cluster key". For anothe
 }
 
 func (f *clientFlags) secure(cmd *cobra.Command, on bool) error {
-	change, to, text := (*admin.Client).Downgrade, trust.Plain, "all nodes meet without TLS, and have forgotten the key\n"
+	change, to, text := (*admin.Client).Downgrade, clustertls.Plain, "all nodes meet without TLS, and have forgotten the key\n"
 	if on {
-		change, to, text = (*admin.Client).Upgrade, trust.RefusePlain, "all nodes meet by mutual TLS, and refuse others\nnew nodes need the key: barnabas cluster key\n"
+		change, to, text = (*admin.Client).Upgrade, clustertls.RefusePlain, "all nodes meet by mutual TLS, and refuse others\nnew nodes need the key: barnabas cluster key\n"
 	}
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-		return change(admin.New(m), ctx, map[string]int16{trust.Feature: int16(to)})
+		return change(admin.New(m), ctx, map[string]int16{clustertls.Feature: int16(to)})
 	})
 	if errors.Is(err, wire.InvalidUpdateVersion) {
 		return errors.New("the controller does not know how to secure a cluster: it is of an older release, or Kafka")
@@ -59,8 +59,8 @@ func (f *clientFlags) secure(cmd *cobra.Command, on bool) error {
 
 // isSecured reports whether the node of a directory refuses others without the key.
 func isSecured(dir string) bool {
-	s, err := trust.Read(vfs.OS{}, dir)
-	return err == nil && s.Step == trust.RefusePlain
+	s, err := clustertls.Read(vfs.OS{}, dir)
+	return err == nil && s.Step == clustertls.RefusePlain
 }
 
 func newClusterKeyCmd(f *clientFlags) *cobra.Command {
@@ -75,11 +75,11 @@ The new node wants it as cluster.key, or in BARNABAS_CLUSTER_KEY, for its first 
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			dir, _, _ := strings.Cut(dirs, ",")
-			s, err := trust.Read(vfs.OS{}, dir)
+			s, err := clustertls.Read(vfs.OS{}, dir)
 			if err != nil {
 				return err
 			}
-			if s.Step < trust.DialTLS { // Until then it may become another one.
+			if s.Step < clustertls.DialTLS { // Until then it may become another one.
 				return fmt.Errorf("%s has no key: name the directory with a node's metadata, after barnabas cluster secure", dir)
 			}
 			key := base64.StdEncoding.EncodeToString(s.Key)

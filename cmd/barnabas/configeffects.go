@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/units"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
 // riskySetting is a setting whose change can delete records or weaken durability.

@@ -1,6 +1,6 @@
 package main
 
-import "github.com/barnabas-log/barnabas/internal/units"
+import "github.com/barnabas-log/barnabas/internal/lib/units"
 
 // parseSettings reads key=value words like [parsePairs], and values with units: retention.ms=7d, segment.bytes=64MiB.
 func parseSettings(what string, list []string) ([]keyValue, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
 
 type dafkaProduceFlags struct {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 

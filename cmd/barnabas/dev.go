@@ -20,7 +20,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
 func newDevCmd() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -84,7 +84,7 @@ func (d *doctor) checkNode(ctx context.Context, s *statusRun, n *seenNode) {
 	_ = d.within(ctx, func(ctx context.Context) (err error) {
 		settings := settingsAndSecrets(ctx, s.m, n.ID)
 		features, _ := admin.New(s.m).Features(ctx) // Without them nothing is known to be secured.
-		d.checkAccess(check, settings, features[trust.Feature].Level == int16(trust.RefusePlain))
+		d.checkAccess(check, settings, features[clustertls.Feature].Level == int16(clustertls.RefusePlain))
 		n.metrics, err = nodeMetrics(ctx, &n.nodeStatus, settings)
 		return err // Not having them is no finding: many hide them on purpose.
 	})

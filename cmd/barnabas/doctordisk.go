@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/datadir"
-	"github.com/barnabas-log/barnabas/internal/units"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )

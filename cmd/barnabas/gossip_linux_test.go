@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
 // Nodes that know nothing but where another gossips (cluster.gossip.listen,

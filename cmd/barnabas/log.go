@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/commitlog"
-	"github.com/barnabas-log/barnabas/internal/datadir"
-	"github.com/barnabas-log/barnabas/internal/producers"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -325,7 +325,7 @@ func (d *dumper) snapshot(path string) error {
 	if isUnwritten(b) {
 		return nil
 	}
-	s := producers.New(producers.Options{})
+	s := producerstate.New(producerstate.Options{})
 	if err := s.Load(b); err != nil {
 		return err
 	}
@@ -550,7 +550,7 @@ func (v *verifyRun) beside(dir string) (problems []string, err error) {
 			continue
 		}
 		if isSnapshot {
-			err = producers.New(producers.Options{}).Load(b)
+			err = producerstate.New(producerstate.Options{}).Load(b)
 		} else {
 			_, err = datadir.ParseTopicID(b)
 		}

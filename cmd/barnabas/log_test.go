@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-const kafkaLogs = "../../internal/commitlog/testdata/kafka"
+const kafkaLogs = "../../internal/storage/commitlog/testdata/kafka"
 
 func runLog(t *testing.T, args ...string) (string, error) {
 	t.Helper()

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/term"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/bom"
-	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
@@ -121,12 +121,12 @@ func (l *login) tls() (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c.RootCAs, err = certificates.ReadRoots(text, l.CAPassword); err != nil {
+		if c.RootCAs, err = keystore.ReadRoots(text, l.CAPassword); err != nil {
 			return nil, fmt.Errorf("%s: %w", l.CA, err)
 		}
 	} else if l.CAText != "" {
 		var err error
-		if c.RootCAs, err = certificates.ReadRoots([]byte(l.CAText), ""); err != nil {
+		if c.RootCAs, err = keystore.ReadRoots([]byte(l.CAText), ""); err != nil {
 			return nil, fmt.Errorf("the trusted certificates in the properties: %w", err)
 		}
 	}
@@ -140,7 +140,7 @@ func (l *login) tls() (*tls.Config, error) {
 		}
 	} else if l.KeyText != "" {
 		var err error
-		if c.Certificates, err = certificates.ReadKeys([]byte(l.KeyText), "", l.KeyPassword); err != nil {
+		if c.Certificates, err = keystore.ReadKeys([]byte(l.KeyText), "", l.KeyPassword); err != nil {
 			return nil, fmt.Errorf("the key in the properties: %w", err)
 		}
 	}
@@ -167,7 +167,7 @@ func (l *login) keys() ([]tls.Certificate, error) {
 	if l.Key != l.Cert {
 		text = append(text, key...)
 	}
-	return certificates.ReadKeys(text, l.StorePassword, l.KeyPassword)
+	return keystore.ReadKeys(text, l.StorePassword, l.KeyPassword)
 }
 
 // verifyChain is what TLS checks by itself, but for the name.

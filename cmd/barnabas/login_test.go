@@ -52,7 +52,7 @@ func TestLoginOfProperties(t *testing.T) {
 
 // Properties may have certificates and keys themselves, by Kafka's names or librdkafka's.
 func TestPEMInProperties(t *testing.T) {
-	text, err := os.ReadFile("../../internal/certificates/testdata/server.pem")
+	text, err := os.ReadFile("../../internal/security/keystore/testdata/server.pem")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/barnabas-log/barnabas/internal/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
 
 // namedClusters is the file in which people name their clusters.

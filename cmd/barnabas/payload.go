@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/schemas"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
 // payloadTimes chooses records by a time that is in their values, of which brokers know nothing.
@@ -63,7 +63,7 @@ func (p *payloadTimes) chooses(r cluster.Record) (bool, error) {
 		return true, nil
 	}
 	value, _, err := p.valueOf(r)
-	if missing := new(schemas.SchemaError); errors.As(err, &missing) {
+	if missing := new(serde.SchemaError); errors.As(err, &missing) {
 		return false, err
 	}
 	at, ok := timeIn(value, strings.Split(p.field, "."))

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/balance"
+	"github.com/barnabas-log/barnabas/internal/ops/balance"
 	"github.com/barnabas-log/barnabas/model"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/schemas"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
 // errNoRegistry says that a schema is wanted and nobody said where it is.
@@ -23,11 +23,11 @@ func (f *clientFlags) addRegistry(cmd *cobra.Command) {
 }
 
 // schemas returns the registry that the flags or the file of clusters name.
-func (f *clientFlags) schemas() (*schemas.Registry, error) {
+func (f *clientFlags) schemas() (*serde.Registry, error) {
 	if f.registry == "" {
 		return nil, errNoRegistry
 	}
-	r, err := schemas.New(f.registry, f.timeout)
+	r, err := serde.New(f.registry, f.timeout)
 	if err != nil {
 		err = usage("the address of the schema registry: %w", err)
 	}
@@ -44,11 +44,11 @@ func (f *clientFlags) valueReader(ctx context.Context, e encoding) (valueReader,
 		return nil, err
 	}
 	return func(r cluster.Record) ([]byte, bool, error) {
-		if r.Value == nil || e != bySchema && !schemas.Framed(r.Value) {
+		if r.Value == nil || e != bySchema && !serde.Framed(r.Value) {
 			return e.of(r)
 		}
 		text, err := registry.Decode(ctx, r.Value)
-		if errors.Is(err, schemas.ErrUnknown) && (e == autoText || e == asIs && f.login.Registry == "") { // Nobody said that all values have one.
+		if errors.Is(err, serde.ErrUnknown) && (e == autoText || e == asIs && f.login.Registry == "") { // Nobody said that all values have one.
 			return e.of(r)
 		}
 		if err != nil {

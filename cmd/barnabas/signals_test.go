@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 )
 
 // TestBrokerOutlivesReader: a broker goes on when who reads its log goes away, and

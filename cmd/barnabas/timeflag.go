@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/units"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
 // Numbers that say which unit they are in: what is between the first two, taken for seconds, and between the last two, taken for

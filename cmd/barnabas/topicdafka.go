@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/barnabas-log/barnabas/internal/bridge"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
 	"github.com/barnabas-log/barnabas/model"
 )
 

@@ -8,11 +8,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/commitlog"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/storelog"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -33,7 +33,7 @@ type reader struct {
 }
 
 func newReader(logs *storelog.Logs, address, writer string, log *slog.Logger) *reader {
-	machine := fabric.NewReader(fabric.ReaderOptions{Address: address, Writer: writer})
+	machine := rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: writer})
 	r := &reader{Desk: mesh.NewDesk(machine), logs: logs, log: log}
 	for _, p := range logs.Partitions() {
 		r.holds(p)
@@ -126,7 +126,7 @@ const complainInterval = time.Minute
 
 // complain says that records cannot be read. Other stores may have them. That
 // retention was faster than the asker is no reason.
-func (r *reader) complain(read *fabric.Read, err error) {
+func (r *reader) complain(read *rfc46.Read, err error) {
 	if err == nil || errors.Is(err, commitlog.ErrOutOfRange) || time.Since(r.complained) < complainInterval {
 		return
 	}

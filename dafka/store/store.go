@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/storelog"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/dafka/tower"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/storelog"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -89,13 +89,13 @@ func TestTooManyProducers(t *testing.T) {
 	var said bytes.Buffer
 	w := newWriter(logs, "WRITER", "READER", slog.New(slog.NewTextHandler(&said, nil)))
 	now := time.Now()
-	w.machine = fabric.NewWriter(now, fabric.WriterOptions{Address: "WRITER", MaxPartitions: 1}, nil, nil)
+	w.machine = rfc46.NewWriter(now, rfc46.WriterOptions{Address: "WRITER", MaxPartitions: 1}, nil, nil)
 	told := func() int {
 		w.take()
 		return strings.Count(said.String(), "too many partitions")
 	}
 	publish := func(producer string, sequence uint64) {
-		w.machine.Handle(now, &fabric.Message{Kind: fabric.Record, Subject: []byte("t"), Address: []byte(producer), Sequence: sequence}, []byte("x"), producer)
+		w.machine.Handle(now, &rfc46.Message{Kind: rfc46.Record, Subject: []byte("t"), Address: []byte(producer), Sequence: sequence}, []byte("x"), producer)
 	}
 	publish("A", 0)
 	if n := told(); n != 0 {

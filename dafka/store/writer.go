@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/storelog"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // maxHeld bounds the messages whose records wait to be stored, in bytes. As much
@@ -22,16 +22,16 @@ type writer struct {
 	logs *storelog.Logs
 	log  *slog.Logger
 	node *mesh.Node
-	o    fabric.WriterOptions
+	o    rfc46.WriterOptions
 
 	mu      sync.Mutex
-	machine *fabric.Writer
+	machine *rfc46.Writer
 	backlog *mesh.Backlog
 
 	wake mesh.Bell
 
 	// Those of run.
-	work     fabric.Work
+	work     rfc46.Work
 	storing  []*zmtp.Batch
 	outcomes []storelog.Outcome
 	// turnedAway is how many messages there was no space for when that was said
@@ -41,22 +41,22 @@ type writer struct {
 }
 
 func newWriter(logs *storelog.Logs, address, reader string, log *slog.Logger) *writer {
-	w := &writer{logs: logs, log: log, wake: mesh.NewBell(), o: fabric.WriterOptions{Address: address, Reader: reader}}
+	w := &writer{logs: logs, log: log, wake: mesh.NewBell(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
 	w.backlog = mesh.NewBacklog(&w.mu, maxHeld)
-	var has []fabric.Partition
+	var has []rfc46.Partition
 	var ends []uint64
 	for _, p := range logs.Partitions() {
 		has, ends = append(has, p.Partition), append(ends, p.End())
 	}
-	w.machine = fabric.NewWriter(time.Now(), w.o, has, ends)
+	w.machine = rfc46.NewWriter(time.Now(), w.o, has, ends)
 	return w
 }
 
 func (w *writer) join(o mesh.Options) (err error) {
 	o.Address, o.Publisher, o.Subscribed = w.o.Address, zmtp.XPub, w.subscribed
 	o.Inlets = []mesh.Inlet{
-		{Prefixes: fabric.WriterPrefixes(o.Address), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, true) }},
-		{Prefixes: fabric.PublishedPrefixes(), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, false) }},
+		{Prefixes: rfc46.WriterPrefixes(o.Address), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, true) }},
+		{Prefixes: rfc46.PublishedPrefixes(), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, false) }},
 	}
 	w.mu.Lock() // What is received first waits for node.
 	defer w.mu.Unlock()
@@ -74,7 +74,7 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	}
 	before, _ := w.machine.Pending()
 	now := time.Now()
-	var m fabric.Message
+	var m rfc46.Message
 	for _, frames := range b.Messages {
 		content, err := m.ParseFrames(frames)
 		if err != nil {

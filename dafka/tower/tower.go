@@ -13,16 +13,16 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // Tower is a meeting point.
 type Tower struct {
 	hears, speaks *zmtp.Socket
 	sub, pub      string
-	rewrite       fabric.Tower
+	rewrite       rfc46.Tower
 	log           *slog.Logger
 	told, odd     atomic.Uint64
 	cancel        context.CancelFunc
@@ -50,9 +50,9 @@ func New(c *dafka.Config, log *slog.Logger) (*Tower, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tower{log: log, rewrite: fabric.Tower{Own: ownAddress()}}
+	t := &Tower{log: log, rewrite: rfc46.Tower{Own: ownAddress()}}
 	t.hears = zmtp.New(security.Listening(zmtp.Options{Kind: zmtp.XSub, Log: log}))
-	t.speaks = zmtp.New(security.Listening(zmtp.Options{Kind: zmtp.XPub, Welcome: fabric.Welcome(), Log: log}))
+	t.speaks = zmtp.New(security.Listening(zmtp.Options{Kind: zmtp.XPub, Welcome: rfc46.Welcome(), Log: log}))
 	if err := t.bind(c.Tower.Sub, c.Tower.Pub); err != nil {
 		return nil, errors.Join(err, t.closeSockets(context.Background()))
 	}
@@ -66,7 +66,7 @@ func New(c *dafka.Config, log *slog.Logger) (*Tower, error) {
 // bind listens. Every publisher is asked for beacons, whether somebody listens
 // to us yet or not.
 func (t *Tower) bind(sub, pub string) (err error) {
-	for _, prefix := range fabric.BeaconPrefixes() {
+	for _, prefix := range rfc46.BeaconPrefixes() {
 		err = errors.Join(err, t.hears.Subscribe(prefix))
 	}
 	if err != nil {
@@ -94,7 +94,7 @@ func (t *Tower) run(ctx context.Context) {
 		}
 		from := addressOf(b.From.Remote())
 		for _, m := range b.Messages {
-			beacon, err := fabric.ParseBeacon(m)
+			beacon, err := rfc46.ParseBeacon(m)
 			if err != nil {
 				t.odd.Add(1)
 				continue

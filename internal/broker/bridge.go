@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/bridge"
+	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
 )
 
 // startBridge makes the broker a node of a Dafka mesh, if it is to be one.

@@ -13,20 +13,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/active"
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/bridge"
-	"github.com/barnabas-log/barnabas/internal/commitlog"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/controller"
-	"github.com/barnabas-log/barnabas/internal/datadir"
-	"github.com/barnabas-log/barnabas/internal/discovery"
-	"github.com/barnabas-log/barnabas/internal/listener"
-	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/partition"
-	"github.com/barnabas-log/barnabas/internal/quorum"
-	"github.com/barnabas-log/barnabas/internal/replicas"
-	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -65,14 +65,14 @@ type Broker struct {
 	metadata *datadir.Dir // Holds the metadata log; one of dirs, or another.
 	quorum   *quorum.Quorum
 	cluster  *cluster
-	trust    *trust.Keeper
+	trust    *clustertls.Keeper
 	logins   logins
 	finder   *discovery.Finder
 	gossip   *discovery.Gossip // Nil without cluster.gossip.listen.
-	configs  *api.Configs
+	configs  *kafkaapi.Configs
 	logs     *controller.LogReports
 	replicas atomic.Pointer[replicas.Replicas] // Nil until the image is known.
-	api      *api.API
+	api      *kafkaapi.API
 	doors    listeners
 	http     *http.Server
 	httpAddr net.Addr
@@ -161,7 +161,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.openQuorum(); err != nil {
 		return err
 	}
-	b.configs = api.NewConfigs(b.config, b.self())
+	b.configs = kafkaapi.NewConfigs(b.config, b.self())
 	b.logs = controller.NewLogReports(b.config.Cluster.SessionTimeout)
 	b.doors.init(b)
 	b.monitorDisks(ctx)
@@ -355,7 +355,7 @@ func (b *Broker) Fatal() <-chan error { return b.fatal }
 
 // serve lets clients in, who find the node as an image says.
 func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
-	b.api = api.New(api.Options{
+	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: partitions{b.replicas.Load()}, Disks: b.replicas.Load(),
 		Rules: b.rules(), Stalled: b.disks.outdated.Load, LogDirReport: b.logDirReport,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.logging, IsHost: isHost,
@@ -406,7 +406,7 @@ func (d partitions) Partition(p model.Partition) (*partition.Partition, error) {
 	x, err := d.Replicas.Partition(p)
 	switch {
 	case errors.Is(err, replicas.ErrUnknown):
-		return nil, api.ErrNoReplica
+		return nil, kafkaapi.ErrNoReplica
 	case errors.Is(err, replicas.ErrMissing):
 		return nil, fmt.Errorf("%w: %w", partition.ErrOffline, err)
 	}

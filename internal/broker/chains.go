@@ -3,7 +3,7 @@ package broker
 import (
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 )
 

@@ -12,19 +12,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/active"
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/founding"
-	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/peers"
-	"github.com/barnabas-log/barnabas/internal/quorum"
-	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // cluster is how this node reaches the others, and what answers them. It implements
-// [api.Cluster]. A node that is alone has no connections.
+// [kafkaapi.Cluster]. A node that is alone has no connections.
 type cluster struct {
 	b *Broker
 	// nodes brings all but the records of partitions. Those have connections of their
@@ -67,16 +67,16 @@ func (c *cluster) redial() {
 	c.monitoring.Redial()
 }
 
-// Leads implements [api.Cluster].
+// Leads implements [kafkaapi.Cluster].
 func (c *cluster) Leads() bool {
 	_, leads := c.b.quorum.Leads()
 	return leads
 }
 
-// BrokerEpoch implements [api.Cluster].
+// BrokerEpoch implements [kafkaapi.Cluster].
 func (c *cluster) BrokerEpoch() int64 { return c.epoch.Load() }
 
-// Everywhere implements [api.Cluster].
+// Everywhere implements [kafkaapi.Cluster].
 func (c *cluster) Everywhere(ctx context.Context) error {
 	if !hasOthers(c.b.quorum.Image()) {
 		return nil
@@ -84,7 +84,7 @@ func (c *cluster) Everywhere(ctx context.Context) error {
 	return c.active.Everywhere(ctx)
 }
 
-// Status implements [api.Cluster].
+// Status implements [kafkaapi.Cluster].
 func (c *cluster) Status() quorum.Status { return c.b.quorum.Status() }
 
 // isForController reports requests of nodes that the active controller answers.
@@ -97,17 +97,17 @@ func isForController(k wire.Key) bool {
 	return false
 }
 
-// Serve implements [api.Cluster]. A node that joins knows one address, of whichever
+// Serve implements [kafkaapi.Cluster]. A node that joins knows one address, of whichever
 // node: its registration is passed on.
 func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 	if q, ok := q.(*wire.EnvelopeRequest); ok {
-		if api.IsLagQuery(q.RequestData) {
+		if kafkaapi.IsLagQuery(q.RequestData) {
 			return c.serveLagQuery(q.RequestData)
 		}
-		if trust.IsQuestion(q.RequestData) {
+		if clustertls.IsQuestion(q.RequestData) {
 			return &wire.EnvelopeResponse{ResponseData: c.b.answerTrust(q.RequestData)}
 		}
-		return introduce(q, func(founding.Status) founding.Status { return c.b.status() })
+		return introduce(q, func(bootstrap.Status) bootstrap.Status { return c.b.status() })
 	}
 	if !isForController(q.Key()) {
 		c.b.noticeWiped(q)
@@ -129,7 +129,7 @@ func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 // errHere says that this node has become the controller, and can answer by itself.
 var errHere = errors.New("broker: this node is the controller")
 
-// Ask implements [api.Cluster].
+// Ask implements [kafkaapi.Cluster].
 func (c *cluster) Ask(ctx context.Context, q wire.Request) (wire.Response, error) {
 	for {
 		answer, err := c.askOnce(ctx, q)
@@ -158,7 +158,7 @@ func isMisled(answer wire.Response) (misled bool) {
 	return misled
 }
 
-// AskNode implements [api.Cluster].
+// AskNode implements [kafkaapi.Cluster].
 func (c *cluster) AskNode(ctx context.Context, id model.NodeID, q wire.Request) (wire.Response, error) {
 	return c.askNode(ctx, c.nodes, id, q)
 }
@@ -219,7 +219,7 @@ func reached(endpoints []metadata.Endpoint, ways []string) (metadata.Endpoint, b
 	return metadata.Endpoint{}, false
 }
 
-// CatchUp implements [api.Cluster].
+// CatchUp implements [kafkaapi.Cluster].
 func (c *cluster) CatchUp(ctx context.Context) error {
 	q := wire.NewDescribeQuorumRequest()
 	t := wire.Extend(&q.Topics)

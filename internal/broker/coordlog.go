@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
-	"github.com/barnabas-log/barnabas/internal/partition"
-	"github.com/barnabas-log/barnabas/internal/producers"
-	"github.com/barnabas-log/barnabas/internal/replication"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -51,7 +51,7 @@ func openPartition(t *testing.T, fs vfs.FS, epoch model.Epoch) *partition.Partit
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.Close() })
-	p.Assign(replication.Assignment{Epoch: epoch, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1}})
+	p.Assign(isr.Assignment{Epoch: epoch, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1}})
 	return p
 }
 
@@ -200,10 +200,10 @@ func TestCoordLogErrors(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	f(3, nil, producers.ErrInvalidEpoch)
-	f(4, nil, producers.ErrInvalidTxnState)
+	f(3, nil, producerstate.ErrInvalidEpoch)
+	f(4, nil, producerstate.ErrInvalidTxnState)
 	f(4, &coordinator.Marker{CoordinatorEpoch: 9, TransactionVersion: 2}, nil)
-	f(5, &coordinator.Marker{CoordinatorEpoch: 8}, producers.ErrCoordinatorFenced)
+	f(5, &coordinator.Marker{CoordinatorEpoch: 8}, producerstate.ErrCoordinatorFenced)
 	p.Retire()
 	if _, err := l.Append(3, batch()); !errors.Is(err, coordinator.ErrNotCoordinator) {
 		t.Error(err)

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
@@ -20,14 +20,14 @@ type caller struct {
 	b  *Broker
 	mu struct {
 		sync.Mutex
-		keepers map[string]*certificates.Keeper // By listener.
+		keepers map[string]*keystore.Keeper // By listener.
 	}
 }
 
 // calling returns how this node calls others, under a name.
 func (b *Broker) calling(as string) peers.Options {
 	c := &caller{b: b}
-	c.mu.keepers = map[string]*certificates.Keeper{}
+	c.mu.keepers = map[string]*keystore.Keeper{}
 	return peers.Options{ClientID: as, Dial: c.dial, Login: c.login}
 }
 
@@ -53,14 +53,14 @@ func (c *caller) dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // keeper has the certificates of a listener, as they are set by now.
-func (c *caller) keeper(name string) (*certificates.Keeper, error) {
+func (c *caller) keeper(name string) (*keystore.Keeper, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k, settings := c.mu.keepers[name], cmp.Or(c.b.doors.secrets(name), c.b.config.TLS(name))
 	if k != nil {
 		return k, k.Follow(settings)
 	}
-	k, err := certificates.OpenToCall(settings, func(error) {}) // The listener tells of the same files.
+	k, err := keystore.OpenToCall(settings, func(error) {}) // The listener tells of the same files.
 	if err == nil {
 		c.mu.keepers[name] = k
 	}

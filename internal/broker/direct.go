@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/controller"
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
 // direct says that nobody stands between this node and others: see [controller.DirectVersion].

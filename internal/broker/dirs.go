@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/barnabas-log/barnabas/internal/datadir"
-	"github.com/barnabas-log/barnabas/internal/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/api"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/listener"
-	"github.com/barnabas-log/barnabas/internal/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -30,12 +30,12 @@ type early struct {
 }
 
 // receive makes the sessions of connections by a listener.
-func (b *Broker) receive(ctx context.Context, by config.Listener, at api.Address) func(*listener.Conn) listener.Session {
+func (b *Broker) receive(ctx context.Context, by config.Listener, at kafkaapi.Address) func(*listener.Conn) listener.Session {
 	serving := sync.OnceValue(func() func(*listener.Conn) listener.Session { return b.api.Serving(ctx, by, at) })
 	whole := func(c *listener.Conn) listener.Session { return serving()(c) }
 	var nodes func(*listener.Conn) listener.Session
 	if !b.serves() {
-		nodes = api.New(api.Options{
+		nodes = kafkaapi.New(kafkaapi.Options{
 			Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: noReplicas{}, Rules: b.rules(),
 			Now: b.opts.Now, Log: b.log("api"), Cluster: b.cluster, Trust: b.trust, Own: b.logins.users,
 		}).Serving(ctx, by, at)
@@ -65,7 +65,7 @@ func (e *early) Handle(frame []byte, a *listener.Answer) {
 		select {
 		case <-e.serving:
 		default:
-			if api.IsEarly(e.nodes, frame) {
+			if kafkaapi.IsEarly(e.nodes, frame) {
 				e.nodes.Handle(frame, a)
 				return
 			}
@@ -73,7 +73,7 @@ func (e *early) Handle(frame []byte, a *listener.Answer) {
 		select {
 		case <-e.serving:
 			e.session = e.whole(e.conn)
-			api.Introduce(e.session, e.nodes)
+			kafkaapi.Introduce(e.session, e.nodes)
 		case <-e.ctx.Done():
 			a.Hangup()
 			return
@@ -103,10 +103,10 @@ func (b *Broker) dropped(remote net.Addr, err error) {
 // noReplicas are the partitions of a node that has not opened them.
 type noReplicas struct{}
 
-// Partition implements [api.Replicas].
+// Partition implements [kafkaapi.Replicas].
 func (noReplicas) Partition(model.Partition) (*partition.Partition, error) {
-	return nil, api.ErrNoReplica
+	return nil, kafkaapi.ErrNoReplica
 }
 
-// CleanedEnd implements [api.Replicas].
+// CleanedEnd implements [kafkaapi.Replicas].
 func (noReplicas) CleanedEnd(model.Partition) model.Offset { return 0 }

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/datadir"
-	"github.com/barnabas-log/barnabas/internal/founding"
-	"github.com/barnabas-log/barnabas/internal/peers"
-	"github.com/barnabas-log/barnabas/internal/raft"
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -40,17 +40,17 @@ type candidate struct {
 	way     string // The listener by which nodes reach each other.
 	peers   *peers.Peers
 	mu      sync.Mutex // Guards machine.
-	machine *founding.Machine
+	machine *bootstrap.Machine
 }
 
 // readPromise returns what a node has promised, nil if nothing.
-func readPromise(fsys vfs.FS, dir string) (*founding.Promise, error) {
+func readPromise(fsys vfs.FS, dir string) (*bootstrap.Promise, error) {
 	path := filepath.Join(dir, promiseFile)
 	b, err := vfs.ReadFile(fsys, path, maxPromise)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	p := &founding.Promise{}
+	p := &bootstrap.Promise{}
 	if err == nil {
 		err = json.Unmarshal(b, p)
 	}
@@ -65,7 +65,7 @@ func readPromise(fsys vfs.FS, dir string) (*founding.Promise, error) {
 
 // found makes this node one of those that found a cluster. It says who the node is then
 // or, if there is a cluster by now, where.
-func (b *Broker) found(ctx context.Context, dir string, promise *founding.Promise, want datadir.Identity) (id datadir.Identity, cluster string, err error) {
+func (b *Broker) found(ctx context.Context, dir string, promise *bootstrap.Promise, want datadir.Identity) (id datadir.Identity, cluster string, err error) {
 	founders := b.config.Cluster.Founders
 	if promise != nil {
 		founders = len(promise.Members)
@@ -78,7 +78,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *founding.Promis
 		return want, "", err
 	}
 	defer lock.Close()
-	c, stop, err := b.stand(dir, founding.Status{Node: want.Node, Founders: founders, Promise: promise})
+	c, stop, err := b.stand(dir, bootstrap.Status{Node: want.Node, Founders: founders, Promise: promise})
 	if err != nil {
 		return want, "", err
 	}
@@ -105,7 +105,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *founding.Promis
 }
 
 // stand makes this node a candidate, whom others can ask until stop is called.
-func (b *Broker) stand(dir string, me founding.Status) (c *candidate, stop func(), err error) {
+func (b *Broker) stand(dir string, me bootstrap.Status) (c *candidate, stop func(), err error) {
 	door := b.config.NodeDoor()
 	if door.Port == 0 {
 		return nil, nil, fmt.Errorf("listener %s has no port by which the other nodes that found the cluster could know it: give it one", door)
@@ -121,7 +121,7 @@ func (b *Broker) stand(dir string, me founding.Status) (c *candidate, stop func(
 	me.Life, me.Listener, me.Address = life.String(), door.Name, b.placeOf(door)
 	o := b.calling("founding")
 	o.RequestTimeout = time.Second
-	c = &candidate{b: b, dir: dir, way: door.Name, machine: founding.New(me), peers: peers.New(o)}
+	c = &candidate{b: b, dir: dir, way: door.Name, machine: bootstrap.New(me), peers: peers.New(o)}
 	halt, err := c.serve(open, door)
 	if err != nil {
 		open.Close()
@@ -186,8 +186,8 @@ func (c *candidate) ask(ctx context.Context, address string) {
 }
 
 // exchange tells a node what this one is, and returns what that one is.
-func exchange(ctx context.Context, p *peers.Peers, address string, me founding.Status) (s founding.Status, err error) {
-	question, err := founding.Question(me)
+func exchange(ctx context.Context, p *peers.Peers, address string, me bootstrap.Status) (s bootstrap.Status, err error) {
+	question, err := bootstrap.Question(me)
 	if err != nil {
 		return s, err
 	}
@@ -195,7 +195,7 @@ func exchange(ctx context.Context, p *peers.Peers, address string, me founding.S
 	if err != nil {
 		return s, explainStranger(err, address)
 	}
-	return founding.Answered(answer)
+	return bootstrap.Answered(answer)
 }
 
 // next does what follows, and returns where a cluster is if there is one, or why this node
@@ -223,11 +223,11 @@ func (c *candidate) next() (cluster string, why, failed error) {
 }
 
 // introduce answers a node that asks what this one is.
-func introduce(q *wire.EnvelopeRequest, me func(asker founding.Status) founding.Status) wire.Response {
+func introduce(q *wire.EnvelopeRequest, me func(asker bootstrap.Status) bootstrap.Status) wire.Response {
 	r := wire.NewEnvelopeResponse()
-	asker, err := founding.Asker(q.RequestData)
+	asker, err := bootstrap.Asker(q.RequestData)
 	if err == nil {
-		r.ResponseData, err = founding.Answer(me(asker))
+		r.ResponseData, err = bootstrap.Answer(me(asker))
 	}
 	if err != nil {
 		r.ErrorCode = int16(wire.InvalidRequest)
@@ -236,9 +236,9 @@ func introduce(q *wire.EnvelopeRequest, me func(asker founding.Status) founding.
 }
 
 // status is what this node says of itself when it belongs to a cluster.
-func (b *Broker) status() founding.Status {
+func (b *Broker) status() bootstrap.Status {
 	name, host, port := b.endpoint()
-	return founding.Status{
+	return bootstrap.Status{
 		Life: b.metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
 		Node: b.self(), Cluster: b.ClusterID(), NowMillis: b.opts.Now().UnixMilli(),
 	}

@@ -10,15 +10,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/access"
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/founding"
-	"github.com/barnabas-log/barnabas/internal/listener"
-	"github.com/barnabas-log/barnabas/internal/peers"
-	"github.com/barnabas-log/barnabas/internal/tokens"
-	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/security/authn"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/security/oauth"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -26,7 +26,7 @@ import (
 func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(), err error) {
 	var secret *tls.Config
 	if door.Encrypted() {
-		keeper, err := certificates.Open(c.b.config.TLS(door.Name), func(error) {})
+		keeper, err := keystore.Open(c.b.config.TLS(door.Name), func(error) {})
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: %w", door.Name, err)
 		}
@@ -60,11 +60,11 @@ func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(),
 }
 
 // usersAt are those who can log in at a listener before there are metadata.
-func (c *candidate) usersAt(ctx context.Context, listener string) *access.Users {
+func (c *candidate) usersAt(ctx context.Context, listener string) *authn.Users {
 	s := c.b.config.Logins(listener)
-	u := &access.Users{Plain: s.Plain, Secret: []byte(rand.Text())}
+	u := &authn.Users{Plain: s.Plain, Secret: []byte(rand.Text())}
 	if s.Tokens != nil {
-		judge := tokens.New(s.Tokens, c.b.opts.Now)
+		judge := oauth.New(s.Tokens, c.b.opts.Now)
 		u.Token = func(text string) (string, time.Time, error) { return judge.User(ctx, text) }
 	}
 	return u
@@ -79,9 +79,9 @@ type candidateSession struct {
 
 	// Nil where nodes do not log in.
 	login    *config.NodeLogin
-	own      *access.Own
-	users    *access.Users
-	dialogue *access.Dialogue // From the handshake on.
+	own      *authn.Own
+	users    *authn.Users
+	dialogue *authn.Dialogue // From the handshake on.
 	refused  bool
 }
 
@@ -89,10 +89,10 @@ type candidateSession struct {
 func (s *candidateSession) isNode() bool {
 	c := s.b.config
 	switch {
-	case s.b.trust.Step() == trust.RefusePlain:
+	case s.b.trust.Step() == clustertls.RefusePlain:
 		return s.b.trust.Vouches(s.conn.Certificate())
 	case s.login == nil:
-		return api.IsNode(&c.Cluster, s.conn, s.way)
+		return kafkaapi.IsNode(&c.Cluster, s.conn, s.way)
 	case s.dialogue == nil || s.dialogue.User() == "":
 		return false
 	case c.Authorizer != nil:
@@ -181,7 +181,7 @@ func (s *candidateSession) answer(q wire.Request) wire.Response {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return introduce(q, func(asker founding.Status) founding.Status {
+		return introduce(q, func(asker bootstrap.Status) bootstrap.Status {
 			s.machine.Visited(asker)
 			return s.machine.Status()
 		})

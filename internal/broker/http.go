@@ -20,8 +20,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
 )
 
 // serveHTTP serves /metrics, /live, /ready and /cluster, and Go's profiles if they are
@@ -39,7 +39,7 @@ func (b *Broker) serveHTTP() error {
 		return nil
 	}
 	if b.config.HTTPTLS {
-		keeper, err := certificates.Open(b.config.TLS(config.HTTPListener), func(err error) { b.doors.renewed(config.HTTPListener, err) })
+		keeper, err := keystore.Open(b.config.TLS(config.HTTPListener), func(err error) { b.doors.renewed(config.HTTPListener, err) })
 		if err != nil {
 			l.Close()
 			return fmt.Errorf("http.tls: %w", err)

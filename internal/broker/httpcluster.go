@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/health"
-	"github.com/barnabas-log/barnabas/internal/listener"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
 )
 
 const (
@@ -56,7 +56,7 @@ func (b *Broker) examine(ctx context.Context) (*health.Cluster, error) {
 	name, at := b.forClients()
 	ctx, cancel := context.WithCancel(ctx)
 	within := listener.NewServer(listener.Options{
-		Budget: b.budget, MaxFrame: int(b.config.RequestMaxBytes), Idle: clusterPatience, Name: name, Lane: api.Lane,
+		Budget: b.budget, MaxFrame: int(b.config.RequestMaxBytes), Idle: clusterPatience, Name: name, Lane: kafkaapi.Lane,
 		Open: b.api.Inside(ctx, name, at), Dropped: b.dropped,
 	})
 	defer within.Stop(ctx)
@@ -71,7 +71,7 @@ func (b *Broker) examine(ctx context.Context) (*health.Cluster, error) {
 }
 
 // forClients is the first listener that nodes do not have to themselves, and where its clients find the node.
-func (b *Broker) forClients() (name string, at api.Address) {
+func (b *Broker) forClients() (name string, at kafkaapi.Address) {
 	for _, l := range b.Bound() {
 		if b.config.Cluster.OwnListener && l.Name == b.config.Cluster.Listener {
 			continue

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/health"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
 // The page about the cluster is what a client finds out.

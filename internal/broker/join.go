@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/datadir"
-	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )

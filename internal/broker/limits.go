@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/listener"
-	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/quota"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/server/quota"
 	"github.com/barnabas-log/barnabas/model"
 )
 

@@ -12,10 +12,10 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/listener"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
 )
 
 // listeners are the doors of the node: those of its file, and those that were
@@ -38,10 +38,10 @@ type listeners struct {
 type door struct {
 	config.Listener
 	net    net.Listener
-	keeper *certificates.Keeper // Nil without TLS.
-	tls    *config.TLS          // What the keeper was told.
-	server *listener.Server     // Nil until clients are let in.
-	giveUp func()               // Ends what requests wait for.
+	keeper *keystore.Keeper // Nil without TLS.
+	tls    *config.TLS      // What the keeper was told.
+	server *listener.Server // Nil until clients are let in.
+	giveUp func()           // Ends what requests wait for.
 }
 
 // Bound is a listener and the address it got.
@@ -108,10 +108,10 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*door, error) {
 	if w.Encrypted() {
 		var err error
 		d.tls = c.TLS(w.Name)
-		if _, err = certificates.ParseNames(d.tls.Names); err != nil {
+		if _, err = keystore.ParseNames(d.tls.Names); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", w.Name, err)
 		}
-		if d.keeper, err = certificates.Open(d.tls, func(err error) { l.renewed(w.Name, err) }); err != nil {
+		if d.keeper, err = keystore.Open(d.tls, func(err error) { l.renewed(w.Name, err) }); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", w.Name, err)
 		}
 	}
@@ -159,10 +159,10 @@ func explainListen(err error, key string) error {
 }
 
 // advertised is where clients are told to go, by listener.
-func (l *listeners) advertised() map[string]api.Address {
+func (l *listeners) advertised() map[string]kafkaapi.Address {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := map[string]api.Address{}
+	out := map[string]kafkaapi.Address{}
 	for _, d := range l.mu.open {
 		out[d.Name] = l.address(d)
 	}
@@ -171,16 +171,16 @@ func (l *listeners) advertised() map[string]api.Address {
 
 // address is where clients of a listener are told to go. Without a host it is
 // the address that a client came in by.
-func (l *listeners) address(d *door) api.Address {
+func (l *listeners) address(d *door) kafkaapi.Address {
 	for _, a := range slices.Concat(l.b.config.Advertised, l.b.config.AdvertisedNodes) {
 		if a.Name == d.Name {
-			return api.Address{Host: a.Host, Port: int32(a.Port)}
+			return kafkaapi.Address{Host: a.Host, Port: int32(a.Port)}
 		}
 	}
 	if tcp, ok := d.net.Addr().(*net.TCPAddr); ok {
-		return api.Address{Host: l.b.config.ControllerHost(d.Name), Port: int32(tcp.Port)}
+		return kafkaapi.Address{Host: l.b.config.ControllerHost(d.Name), Port: int32(tcp.Port)}
 	}
-	return api.Address{Port: int32(d.Port)}
+	return kafkaapi.Address{Port: int32(d.Port)}
 }
 
 // security is Kafka's number for the protocol of a listener.
@@ -222,7 +222,7 @@ func (l *listeners) run(ctx context.Context, d *door, limits *limits) {
 		Budget: l.b.budget, MaxFrame: int(c.RequestMaxBytes), Idle: c.ConnectionsMaxIdle,
 		Name: d.Name, Gate: limits.gate,
 		SendBuffer: c.SendBufferBytes, ReceiveBuffer: c.ReceiveBufferBytes,
-		Lane: api.Lane, TLS: d.config(), OptionalTLS: l.b.optionalTLS(d.Listener),
+		Lane: kafkaapi.Lane, TLS: d.config(), OptionalTLS: l.b.optionalTLS(d.Listener),
 		Open: l.b.receive(ctx, d.Listener, l.address(d)), Dropped: l.b.dropped,
 	})
 	limits.watch(d.server)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/barnabas-log/barnabas/internal/api"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 )
 
 // LowestLevel is what the handler of [Options.Log] has to let through for
@@ -59,7 +59,7 @@ func rooms() []string {
 
 // logging gives each room a logger whose level can be changed at any time. A
 // room without a level of its own follows the root. It implements
-// [api.Loggers].
+// [kafkaapi.Loggers].
 type logging struct {
 	base slog.Handler
 
@@ -82,7 +82,7 @@ func newLogging(base slog.Handler, levels string) (*logging, error) {
 	for _, e := range strings.Split(levels, ",") {
 		name, level, of := strings.Cut(e, "=")
 		if !of {
-			name, level = api.RootLogger, name
+			name, level = kafkaapi.RootLogger, name
 		}
 		if err := l.Set(name, level); err != nil && e != "" {
 			return nil, fmt.Errorf("log.level: %w", err)
@@ -114,7 +114,7 @@ func RootLogger(base slog.Handler, levels string) (*slog.Logger, error) {
 func (l *logging) Levels() map[string]string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := map[string]string{api.RootLogger: levelName(l.root)}
+	out := map[string]string{kafkaapi.RootLogger: levelName(l.root)}
 	for name, r := range l.rooms {
 		out[name] = levelName(r.level.Level())
 	}
@@ -131,7 +131,7 @@ func (l *logging) Set(name, level string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch r := l.rooms[name]; {
-	case name == api.RootLogger:
+	case name == kafkaapi.RootLogger:
 		if l.root = wanted; level == "" {
 			l.root = slog.LevelInfo
 		}
@@ -152,7 +152,7 @@ func (l *logging) Set(name, level string) error {
 var errRoom = errors.New("no such logger")
 
 func errNoRoom(name string, known []string) error {
-	return fmt.Errorf("%w: %q; there are %s and %s", errRoom, name, api.RootLogger, strings.Join(known, ", "))
+	return fmt.Errorf("%w: %q; there are %s and %s", errRoom, name, kafkaapi.RootLogger, strings.Join(known, ", "))
 }
 
 // roomHandler lets through what its room's level says.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -54,7 +54,7 @@ func TestLevels(t *testing.T) {
 	if !strings.Contains(out.String(), "room=replicas topic=t") {
 		t.Errorf("the room is not told: %s", &out)
 	}
-	set(api.RootLogger, "FATAL")
+	set(kafkaapi.RootLogger, "FATAL")
 	f("api", "FATAL")
 	f("replicas", "DEBUG INFO WARN ERROR FATAL")
 	set("replicas", "")
@@ -65,7 +65,7 @@ func TestLevels(t *testing.T) {
 	if d := cmp.Diff(want, l.Levels()); d != "" {
 		t.Error(d)
 	}
-	set(api.RootLogger, "")
+	set(kafkaapi.RootLogger, "")
 	f("quorum", "INFO WARN ERROR FATAL")
 }
 

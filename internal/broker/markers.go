@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
-	"github.com/barnabas-log/barnabas/internal/partition"
-	"github.com/barnabas-log/barnabas/internal/producers"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -135,7 +135,7 @@ func overtaken(err error) bool {
 	if errors.As(err, &c) {
 		return c == wire.TransactionCoordinatorFenced || c == wire.InvalidProducerEpoch
 	}
-	return errors.Is(err, producers.ErrCoordinatorFenced) || errors.Is(err, producers.ErrInvalidEpoch)
+	return errors.Is(err, producerstate.ErrCoordinatorFenced) || errors.Is(err, producerstate.ErrInvalidEpoch)
 }
 
 // run tries again what was not taken, until ctx ends.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
-	"github.com/barnabas-log/barnabas/internal/partition"
-	"github.com/barnabas-log/barnabas/internal/producers"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -73,7 +73,7 @@ func TestMarkers(t *testing.T) {
 		w := newWriter()
 		go w.run(ctx)
 		defer cancel()
-		w.says[1], w.says[2], w.gone[3] = errors.New("no disk"), producers.ErrInvalidEpoch, true
+		w.says[1], w.says[2], w.gone[3] = errors.New("no disk"), producerstate.ErrInvalidEpoch, true
 		w.start(0, 5, attempt(1, 0, 1, 2, 3))
 		w.want(t, []string{"1/0", "1/1", "1/2"}, []string{"1/0", "1/3"})
 		time.Sleep(markerPause)

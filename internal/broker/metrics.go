@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/barnabas-log/barnabas/internal/histogram"
-	"github.com/barnabas-log/barnabas/internal/invariant"
+	"github.com/barnabas-log/barnabas/internal/lib/histogram"
+	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 )
 
 // metric is a row of the tables of metrics: what /metrics shows, and what

@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/barnabas-log/barnabas/internal/api"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -77,7 +77,7 @@ func (c *collector) api(s sink) {
 	s.count("coordinator_refusals_total", memory.Refused())
 	a := c.b.api
 	st := a.Stats()
-	st.APIs(func(k wire.Key, x *api.APIStats) {
+	st.APIs(func(k wire.Key, x *kafkaapi.APIStats) {
 		name := k.String()
 		s.count("api_requests_total", x.Received, name)
 		s.times("api_request_seconds", x.Whole, name)

@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/barnabas-log/barnabas/internal/bridge"
+import "github.com/barnabas-log/barnabas/internal/dafka/bridge"
 
 func bridgeMetrics() []metric {
 	return []metric{

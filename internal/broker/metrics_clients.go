@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/barnabas-log/barnabas/internal/telemetry"
+import "github.com/barnabas-log/barnabas/internal/server/clientmetrics"
 
 func clientMetrics() []metric {
 	of := []string{"metric", "software", "version"}
@@ -38,13 +38,13 @@ func (c *collector) clients(s sink) {
 	}
 }
 
-func (c *collector) client(s sink, t *telemetry.Total) {
+func (c *collector) client(s sink, t *clientmetrics.Total) {
 	switch t.Kind {
-	case telemetry.Delta:
+	case clientmetrics.Delta:
 		s.send("client_counts_total", t.Sum, t.Metric, t.Software, t.Version)
-	case telemetry.Distribution:
+	case clientmetrics.Distribution:
 		s.mean("client_values", t.Count, t.Sum, t.Metric, t.Software, t.Version)
-	case telemetry.Value:
+	case clientmetrics.Value:
 		s.mean("client_values", t.Count, t.Sum, t.Metric, t.Software, t.Version)
 		s.send("client_values_max", t.Max, t.Metric, t.Software, t.Version)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
-	"github.com/barnabas-log/barnabas/internal/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"

@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -71,7 +71,7 @@ func (c *cluster) probeLeader(ctx context.Context, leader model.NodeID, probes [
 		return c.probeLocally(probes)
 	}
 	query, _ := json.Marshal(probes) // Strings and numbers always encode.
-	data, err := opened(c.askNode(ctx, c.monitoring, leader, envelope(append([]byte(api.LagQueryPrefix), query...))))
+	data, err := opened(c.askNode(ctx, c.monitoring, leader, envelope(append([]byte(kafkaapi.LagQueryPrefix), query...))))
 	switch {
 	case errors.As(err, new(wire.ErrorCode)), errors.Is(err, conn.ErrUnsupported):
 		return c.listHighWatermarks(ctx, leader, probes)
@@ -118,7 +118,7 @@ func (c *cluster) listHighWatermarks(ctx context.Context, leader model.NodeID, p
 func (c *cluster) serveLagQuery(query []byte) wire.Response {
 	r := wire.NewEnvelopeResponse()
 	var probes []lagProbe
-	if json.Unmarshal(bytes.TrimPrefix(query, []byte(api.LagQueryPrefix)), &probes) != nil {
+	if json.Unmarshal(bytes.TrimPrefix(query, []byte(kafkaapi.LagQueryPrefix)), &probes) != nil {
 		r.ErrorCode = int16(wire.InvalidRequest)
 		return r
 	}

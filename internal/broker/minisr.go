@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/controller"
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
 // minISRCheckInterval is how often a node checks whether it has become the controller that can repair the

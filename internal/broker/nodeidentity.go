@@ -3,11 +3,11 @@ package broker
 import (
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/api"
-	"github.com/barnabas-log/barnabas/internal/certificates"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 )
 
 const (
@@ -17,13 +17,13 @@ const (
 		"(inter.broker.listener.name, controller.listener.names)"
 )
 
-// LocalImage implements [api.Cluster].
+// LocalImage implements [kafkaapi.Cluster].
 func (c *cluster) LocalImage() *metadata.Image { return c.b.quorum.Hinted() }
 
-// MetadataLoaded implements [api.Cluster].
+// MetadataLoaded implements [kafkaapi.Cluster].
 func (c *cluster) MetadataLoaded() bool { return c.b.quorum.HasBeenCurrent() || c.b.serves() }
 
-// CertificatePrincipal implements [api.Cluster].
+// CertificatePrincipal implements [kafkaapi.Cluster].
 func (c *cluster) CertificatePrincipal(listener string) string {
 	return c.b.certificatePrincipal(listener)
 }
@@ -43,7 +43,7 @@ func certifiedUsers(c *config.Broker) map[string]string {
 		if l.Authenticated() || !c.AuthenticatesClients(l) || !slices.Contains(c.Cluster.Ways(), l.Name) {
 			continue
 		}
-		if user, err := certificates.OwnUser(c.TLS(l.Name)); err == nil {
+		if user, err := keystore.OwnUser(c.TLS(l.Name)); err == nil {
 			users[l.Name] = user
 		}
 	}
@@ -54,7 +54,7 @@ func certifiedUsers(c *config.Broker) map[string]string {
 // on the inter-broker listener.
 func (b *Broker) lacksNodeCredentials(c *config.Broker) bool {
 	i := slices.IndexFunc(c.Listeners, func(l config.Listener) bool { return l.Name == c.Cluster.Listener })
-	if i < 0 || c.Listeners[i].Authenticated() || c.Cluster.IsForNodes(c.Cluster.Listener) || !c.RestrictsAccess() || b.trust.Step() == trust.RefusePlain {
+	if i < 0 || c.Listeners[i].Authenticated() || c.Cluster.IsForNodes(c.Cluster.Listener) || !c.RestrictsAccess() || b.trust.Step() == clustertls.RefusePlain {
 		return false
 	}
 	return c.Authorizer == nil || !slices.Contains(c.Authorizer.Super, "User:"+b.certificatePrincipal(c.Cluster.Listener))
@@ -76,12 +76,12 @@ func (b *Broker) auditAccess() hearer {
 	var reportedNodes, reportedSecrets bool
 	return func(_ *metadata.Delta, image *metadata.Image) {
 		c := b.configIn(image)
-		if !reportedNodes && b.lacksNodeCredentials(c) && api.SharesListenerWithNodes(c, image, b.self()) {
+		if !reportedNodes && b.lacksNodeCredentials(c) && kafkaapi.SharesListenerWithNodes(c, image, b.self()) {
 			reportedNodes = true
 			b.log("broker").Error("nodes have no credentials on a listener that clients use too, so clients can send node requests and read the metadata log",
 				"listener", c.Cluster.Listener, "action", nodeCredentialsAdvice)
 		}
-		if !reportedSecrets && !c.RestrictsAccess() && b.trust.Step() != trust.RefusePlain && holdsSecrets(image) {
+		if !reportedSecrets && !c.RestrictsAccess() && b.trust.Step() != clustertls.RefusePlain && holdsSecrets(image) {
 			reportedSecrets = true
 			b.log("broker").Warn("the metadata log holds secrets, and without authentication or an authorizer a client can fetch it by acting as a joining node",
 				"action", "run barnabas cluster secure, or configure authentication")

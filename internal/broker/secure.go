@@ -10,25 +10,25 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/peers"
-	"github.com/barnabas-log/barnabas/internal/trust"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // openTrust comes before any other node is called.
 func (b *Broker) openTrust(dir string) (err error) {
-	b.trust, err = trust.Open(trust.Options{FS: b.opts.FS, Dir: dir, Key: b.config.Cluster.Key, Now: b.opts.Now, Stepped: b.stepped})
-	if door := b.config.NodeDoor(); err == nil && b.trust.Step() > trust.Plain && !door.Plain() {
+	b.trust, err = clustertls.Open(clustertls.Options{FS: b.opts.FS, Dir: dir, Key: b.config.Cluster.Key, Now: b.opts.Now, Stepped: b.stepped})
+	if door := b.config.NodeDoor(); err == nil && b.trust.Step() > clustertls.Plain && !door.Plain() {
 		err = fmt.Errorf("the cluster is secured by its own key, and listener %s, by which nodes meet, wants %s: make it PLAINTEXT again, until after barnabas cluster secure --off", door.Name, door.Protocol)
 	}
 	return err
 }
 
-func (b *Broker) stepped(from, to trust.Step) {
+func (b *Broker) stepped(from, to clustertls.Step) {
 	b.log("broker").Info("nodes meet in another way", "step", to.String())
-	if from >= trust.DialTLS != (to >= trust.DialTLS) {
+	if from >= clustertls.DialTLS != (to >= clustertls.DialTLS) {
 		b.cluster.redial()
 	}
 }
@@ -39,17 +39,17 @@ func (b *Broker) followTrust(image *metadata.Image) error {
 	if epoch := b.cluster.BrokerEpoch(); epoch < 0 || int64(image.End()) <= epoch {
 		return nil
 	}
-	return b.trust.Follow(trust.Step(image.Feature(trust.Feature)), image.End())
+	return b.trust.Follow(clustertls.Step(image.Feature(clustertls.Feature)), image.End())
 }
 
 // staySecured has the metadata, and so all disks, say what cluster.key does: a cluster that began with the setting
 // must not turn plain because it is missing one day.
 func (b *Broker) staySecured(ctx context.Context) {
-	for ; ctx.Err() == nil && b.quorum.Image().Feature(trust.Feature) < int16(trust.RefusePlain); pause(ctx, time.Second) {
+	for ; ctx.Err() == nil && b.quorum.Image().Feature(clustertls.Feature) < int16(clustertls.RefusePlain); pause(ctx, time.Second) {
 		if !b.cluster.Leads() {
 			continue
 		}
-		if err := b.cluster.Secure(ctx, trust.RefusePlain, false); err != nil {
+		if err := b.cluster.Secure(ctx, clustertls.RefusePlain, false); err != nil {
 			b.log("broker").Debug("the key is not stored by all nodes yet", "err", err)
 		}
 	}
@@ -66,7 +66,7 @@ func (b *Broker) optionalTLS(l config.Listener) func() *tls.Config {
 // answerTrust answers the controller. A step that could not be written is tried again, and it is told why.
 func (b *Broker) answerTrust(question []byte) []byte {
 	if err := b.followTrust(b.quorum.Image()); err != nil {
-		return trust.Refusal(err)
+		return clustertls.Refusal(err)
 	}
 	return b.trust.Answer(question, b.quorum.Epoch())
 }
@@ -119,7 +119,7 @@ func opened(answer wire.Response, err error) ([]byte, error) {
 	return r.ResponseData, nil
 }
 
-// Secure implements [api.Cluster].
-func (c *cluster) Secure(ctx context.Context, to trust.Step, dry bool) error {
+// Secure implements [kafkaapi.Cluster].
+func (c *cluster) Secure(ctx context.Context, to clustertls.Step, dry bool) error {
 	return c.active.Secure(ctx, to, dry)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-const certificatesOfTests = "../certificates/testdata/"
+const certificatesOfTests = "../security/keystore/testdata/"
 
 // encrypted dials a listener as a client that trusts the certificate of tests.
 func (w *world) encrypted(listener string, o *tls.Config) *client {

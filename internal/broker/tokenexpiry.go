@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/barnabas-log/barnabas/internal/controller"
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
 // removeExpiredTokens removes expired delegation tokens from the metadata whenever this node is the active controller.

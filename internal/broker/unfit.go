@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/founding"
-	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/peers"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
 )
 
 // Three things make a node unfit for its cluster that no registration shows: a data directory
@@ -28,7 +28,7 @@ const (
 
 // inquire asks what is at an address. It has a connection of its own: one that fails is not tried
 // again for a while.
-func (b *Broker) inquire(ctx context.Context, address string) (founding.Status, error) {
+func (b *Broker) inquire(ctx context.Context, address string) (bootstrap.Status, error) {
 	o := b.calling("inquiring")
 	o.ConnectTimeout, o.RequestTimeout = inquiryPatience, inquiryPatience
 	p := peers.New(o)
@@ -48,10 +48,10 @@ const (
 )
 
 // objection asks at all addresses at once. If most of them object and none agrees, it returns what one of those has said.
-func (b *Broker) objection(ctx context.Context, addresses []string, judge func(founding.Status) opinion) *founding.Status {
+func (b *Broker) objection(ctx context.Context, addresses []string, judge func(bootstrap.Status) opinion) *bootstrap.Status {
 	asking, agree := context.WithCancel(ctx)
 	defer agree()
-	against := make(chan founding.Status, len(addresses))
+	against := make(chan bootstrap.Status, len(addresses))
 	var all sync.WaitGroup
 	for _, at := range addresses {
 		all.Go(func() {
@@ -100,7 +100,7 @@ func (b *Broker) checkCluster(ctx context.Context, image *metadata.Image) error 
 	seeds, _ := b.finder.Look(soon) // Names that DNS does not know prove nothing.
 	own, others := b.placeOf(b.config.NodeDoor()), append(b.others(image), controllerAddresses(image)...)
 	seeds = slices.DeleteFunc(seeds, func(at string) bool { return at == own })
-	s := b.objection(ctx, seeds, func(s founding.Status) opinion {
+	s := b.objection(ctx, seeds, func(s bootstrap.Status) opinion {
 		switch {
 		case s.Cluster == b.ClusterID():
 			return agrees
@@ -120,7 +120,7 @@ func (b *Broker) checkCluster(ctx context.Context, image *metadata.Image) error 
 // none agrees with it: retention would delete all that it has, and what it leads everywhere.
 func (b *Broker) checkClock(ctx context.Context) error {
 	asked := b.opts.Now()
-	s := b.objection(ctx, b.others(b.quorum.Image()), func(s founding.Status) opinion {
+	s := b.objection(ctx, b.others(b.quorum.Image()), func(s bootstrap.Status) opinion {
 		switch {
 		case s.Cluster != b.ClusterID() || s.Node == b.self() || s.NowMillis == 0:
 			return abstains

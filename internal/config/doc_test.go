@@ -165,7 +165,7 @@ func restPage() string {
 	table("\n## Kafka's keys that do not apply\n\nThey belong to the JVM, or to a part of Kafka that is solved otherwise here.\n\n"+
 		"| Key | Of | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == NotApplicable }, doc)
 	table("\n## Tests\n\nWhich test fails when a setting is ignored, below internal or the root of the repository.\n\n"+
-		"| Key | Of | Test |\n|---|---|---|\n", hasEffect, func(k Key) string { return k.Test })
+		"| Key | Of | Test |\n|---|---|---|\n", hasEffect, func(k Key) string { return testOf()[k.Name] })
 	return b.String()
 }
 

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/bom"
-	"github.com/barnabas-log/barnabas/internal/units"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
 // Sources are the places a broker's configuration may come from. Of one key the first wins:

@@ -11,17 +11,18 @@ import (
 // TestEveryKeyIsTested: a key of which the page says that it works names a test
 // that is there, in a file that names the key.
 func TestEveryKeyIsTested(t *testing.T) {
-	known := map[string]bool{}
+	known, tests := map[string]bool{}, testOf()
 	for _, k := range slices.Concat(TopicKeys(), BrokerKeys(), GroupKeys(), ClientMetricsKeys()) {
 		known[k.Name] = true
+		test := tests[k.Name]
 		works := k.Status == Works || k.Status == Partial
 		switch {
-		case !works && k.Test != "":
+		case !works && test != "":
 			continue // A key of groups may work before the broker's of the same name, or the other way round.
-		case works && k.Test == "":
-			t.Errorf("%s works, says its status, but no test is named in proof.go", k.Name)
+		case works && test == "":
+			t.Errorf("%s works, says its status, but no test is named in settingtests_test.go", k.Name)
 		case works:
-			checkProof(t, k)
+			checkProof(t, k, test)
 		}
 	}
 	once := map[string]string{}
@@ -38,15 +39,15 @@ func TestEveryKeyIsTested(t *testing.T) {
 	}
 }
 
-func checkProof(t *testing.T, k Key) {
+func checkProof(t *testing.T, k Key, test string) {
 	t.Helper()
-	i := strings.LastIndexByte(k.Test, '.')
+	i := strings.LastIndexByte(test, '.')
 	if i < 0 {
-		t.Fatalf("%s: %q is no package.TestName", k.Name, k.Test)
+		t.Fatalf("%s: %q is no package.TestName", k.Name, test)
 	}
-	dir := filepath.Join("..", k.Test[:i])
+	dir := filepath.Join("..", test[:i])
 	if _, err := os.Stat(dir); err != nil {
-		dir = filepath.Join("..", "..", k.Test[:i])
+		dir = filepath.Join("..", "..", test[:i])
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	if err != nil {
@@ -57,13 +58,13 @@ func checkProof(t *testing.T, k Key) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(string(b), "\nfunc "+k.Test[i+1:]+"(t *testing.T) {") {
+		if !strings.Contains(string(b), "\nfunc "+test[i+1:]+"(t *testing.T) {") {
 			continue
 		}
 		if !strings.Contains(string(b), k.Name) {
-			t.Errorf("%s: %s is in %s, which does not name the key", k.Name, k.Test, file)
+			t.Errorf("%s: %s is in %s, which does not name the key", k.Name, test, file)
 		}
 		return
 	}
-	t.Errorf("%s: there is no test %s", k.Name, k.Test)
+	t.Errorf("%s: there is no test %s", k.Name, test)
 }

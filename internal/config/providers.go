@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
 
 const providersKey = "config.providers"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/ranked"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -43,7 +43,7 @@ type Runtime struct {
 	running sync.WaitGroup
 	stats   Stats
 	mu      struct {
-		ranked.RWMutex[ranked.Shards]
+		lockorder.RWMutex[lockorder.Shards]
 		shards map[int32]*shard
 	}
 }

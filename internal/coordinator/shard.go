@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/ranked"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -31,7 +31,7 @@ type shard struct {
 	wake      chan struct{}
 
 	mu struct {
-		ranked.Mutex[ranked.Shard]
+		lockorder.Mutex[lockorder.Shard]
 		state state
 		queue []input
 	}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/worlds"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -21,7 +21,7 @@ var usual = flag.Int("coordinator.worlds", 1000, "worlds of TestWorlds, times $B
 // nothing is answered before it is committed, what was answered is there in the
 // end, once, and nobody waits for ever.
 func TestWorlds(t *testing.T) {
-	n := worlds.Count(*usual)
+	n := seeds.Count(*usual)
 	seen := map[string]int{}
 	for seed := range uint64(n) {
 		play(t, true, func(s *stage) {

@@ -18,7 +18,7 @@ import (
 // certificates are the files that a broker and its clients have: at finds one, ca is what clients trust.
 func certificates(t *testing.T) (at func(name string) string, ca string) {
 	t.Helper()
-	dir, err := filepath.Abs("../../internal/certificates/testdata")
+	dir, err := filepath.Abs("../../internal/security/keystore/testdata")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	nodes "github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/storelog"
+	nodes "github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
 )
 
 // asker is a node that asks for records and takes them when it is let.
@@ -25,7 +25,7 @@ type asker struct {
 
 // answer is a DIRECT-RECORD or a DIRECT-HEAD.
 type answer struct {
-	kind            fabric.Kind
+	kind            rfc46.Kind
 	sequence, first uint64
 	size            int
 }
@@ -39,13 +39,13 @@ func (m *mesh) asker() *asker {
 		ToTowers: m.config.Beacon.Sub, FromTowers: m.config.Beacon.Pub, Interval: 50 * time.Millisecond, Timeout: 4 * time.Second,
 		HighWater: 1000, Log: slog.New(slog.DiscardHandler),
 		Subscribed: func(prefix []byte) {
-			if !heard && string(prefix) == string(fabric.Fetch) {
+			if !heard && string(prefix) == string(rfc46.Fetch) {
 				heard = true
 				close(a.hears)
 			}
 		},
 	}
-	o.Inlets = []nodes.Inlet{{Prefixes: fabric.ConsumerPrefixes(o.Address), HighWater: 1, Receive: a.receive}}
+	o.Inlets = []nodes.Inlet{{Prefixes: rfc46.ConsumerPrefixes(o.Address), HighWater: 1, Receive: a.receive}}
 	var err error
 	if a.node, err = nodes.Join(o); err != nil {
 		m.Fatal(err)
@@ -62,13 +62,13 @@ func (m *mesh) asker() *asker {
 }
 
 func (a *asker) receive(b *zmtp.Batch, _ string) {
-	var m fabric.Message
+	var m rfc46.Message
 	for _, frames := range b.Messages {
 		content, err := m.ParseFrames(frames)
 		switch {
 		case err != nil:
 			a.Error(err)
-		case m.Kind == fabric.StoreHello:
+		case m.Kind == rfc46.StoreHello:
 			close(a.heard)
 		default:
 			<-a.let
@@ -92,8 +92,8 @@ func (a *asker) ask(topic, producer string, first uint64, count uint32) {
 			a.Fatal("there is no store")
 		}
 	}
-	a.node.Publish([]fabric.Send{{Message: fabric.Message{
-		Kind: fabric.Fetch, Topic: []byte(producer), Address: []byte(a.node.Address()), Subject: []byte(topic), Sequence: first, Count: count,
+	a.node.Publish([]rfc46.Send{{Message: rfc46.Message{
+		Kind: rfc46.Fetch, Topic: []byte(producer), Address: []byte(a.node.Address()), Subject: []byte(topic), Sequence: first, Count: count,
 	}}})
 }
 
@@ -112,12 +112,12 @@ func (a *asker) next() answer {
 func (a *asker) expect(first, n, size int, head uint64) {
 	a.Helper()
 	for i := first; i < first+n; i++ {
-		if x := a.next(); x.kind != fabric.DirectRecord || x.sequence != uint64(i) || x.size != size {
+		if x := a.next(); x.kind != rfc46.DirectRecord || x.sequence != uint64(i) || x.size != size {
 			a.Fatalf("record %d is %c %+v", i, x.kind, x)
 		}
 	}
 	if head > 0 {
-		if x := a.next(); x.kind != fabric.DirectHead || x.sequence != head {
+		if x := a.next(); x.kind != rfc46.DirectHead || x.sequence != head {
 			a.Fatalf("the head is %c %+v", x.kind, x)
 		}
 	}
@@ -190,9 +190,9 @@ func TestGap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := fabric.Partition{Subject: "letters", Address: "GONE"}
+	p := rfc46.Partition{Subject: "letters", Address: "GONE"}
 	for _, first := range []uint64{100, 200} {
-		if o := logs.Append([]fabric.Run{{Partition: p, First: first, Contents: make([][]byte, 10)}}); o[0].Err != nil {
+		if o := logs.Append([]rfc46.Run{{Partition: p, First: first, Contents: make([][]byte, 10)}}); o[0].Err != nil {
 			t.Fatal(o[0].Err)
 		}
 	}
@@ -205,11 +205,11 @@ func TestGap(t *testing.T) {
 	for _, x := range []struct{ first, want, gone uint64 }{{105, 5, 200}, {110, 0, 200}, {150, 0, 200}, {50, 0, 100}} {
 		a.ask("letters", "GONE", x.first, 1000)
 		for i := range x.want {
-			if r := a.next(); r.kind != fabric.DirectRecord || r.sequence != x.first+i {
+			if r := a.next(); r.kind != rfc46.DirectRecord || r.sequence != x.first+i {
 				t.Errorf("%+v", r)
 			}
 		}
-		if r := a.next(); r.kind != fabric.DirectHead || r.sequence != 209 || r.first != x.gone {
+		if r := a.next(); r.kind != rfc46.DirectHead || r.sequence != 209 || r.first != x.gone {
 			t.Errorf("asked from %d: %+v", x.first, r)
 		}
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
@@ -538,8 +538,8 @@ func TestBridgedFirstRecords(t *testing.T) {
 	var all []zmtp.Message
 	for i := range uint64(3000) {
 		for _, topic := range []string{"letters", "parcels"} {
-			m := fabric.Message{Kind: fabric.Record, Topic: []byte(topic), Address: []byte("X"), Subject: []byte(topic), Sequence: i}
-			all = append(all, zmtp.Message{fabric.Append(nil, &m), fmt.Appendf(nil, "%d", i)})
+			m := rfc46.Message{Kind: rfc46.Record, Topic: []byte(topic), Address: []byte("X"), Subject: []byte(topic), Sequence: i}
+			all = append(all, zmtp.Message{rfc46.Append(nil, &m), fmt.Appendf(nil, "%d", i)})
 		}
 	}
 	if _, err := x.publisher.SendWait(patiently(t), all); err != nil {
@@ -578,8 +578,8 @@ func TestBridgeStrangers(t *testing.T) {
 			if strings.Contains(name, "%") {
 				name = fmt.Sprintf(name, i)
 			}
-			m := fabric.Message{Kind: fabric.Head, Topic: []byte(name), Address: fmt.Appendf(nil, "X%d", i), Subject: []byte(name), Sequence: 5}
-			x.publisher.Send(fabric.Append(nil, &m))
+			m := rfc46.Message{Kind: rfc46.Head, Topic: []byte(name), Address: fmt.Appendf(nil, "X%d", i), Subject: []byte(name), Sequence: 5}
+			x.publisher.Send(rfc46.Append(nil, &m))
 			x.publisher.Send([]byte("M\x00\x07"))
 		}
 	}

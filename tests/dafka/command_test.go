@@ -21,7 +21,7 @@ import (
 	promodel "github.com/prometheus/common/model"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )

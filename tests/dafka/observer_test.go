@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	nodes "github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	nodes "github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // TestObserverHearsLate: a store is heard before it can answer. When it can, it says hello,
@@ -19,10 +19,10 @@ func TestObserverHearsLate(t *testing.T) {
 	store, err := nodes.Join(nodes.Options{
 		Address: nodes.NewAddress(), Publisher: zmtp.XPub, Bind: m.config.Beacon.Bind, Host: "127.0.0.1", HighWater: 1000, Log: slog.New(slog.DiscardHandler),
 		ToTowers: m.config.Beacon.Sub, FromTowers: m.config.Beacon.Pub, Interval: m.config.Beacon.Interval, Timeout: m.config.Beacon.Timeout,
-		Inlets: []nodes.Inlet{{Prefixes: [][]byte{fabric.GetHeads.Prefix("")}, HighWater: 1000, Receive: func(b *zmtp.Batch, _ string) {
+		Inlets: []nodes.Inlet{{Prefixes: [][]byte{rfc46.GetHeads.Prefix("")}, HighWater: 1000, Receive: func(b *zmtp.Batch, _ string) {
 			defer b.Release()
 			for _, frames := range b.Messages {
-				var q fabric.Message
+				var q rfc46.Message
 				if _, err := q.ParseFrames(frames); err == nil {
 					asked <- string(q.Address)
 				}
@@ -40,7 +40,7 @@ func TestObserverHearsLate(t *testing.T) {
 	defer o.Close(ended())
 	who, ctx := <-asked, patiently(t) // The answer to this one is lost.
 	for again := ""; again == ""; {
-		store.Publish([]fabric.Send{{Message: fabric.Message{Kind: fabric.StoreHello, Topic: []byte(who), Address: []byte(store.Address())}}})
+		store.Publish([]rfc46.Send{{Message: rfc46.Message{Kind: rfc46.StoreHello, Topic: []byte(who), Address: []byte(store.Address())}}})
 		select {
 		case again = <-asked:
 		case <-time.After(10 * time.Millisecond): // Its connection is not there yet.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	nodes "github.com/barnabas-log/barnabas/internal/mesh"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	nodes "github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // TestPart: a producer that owes nothing stays until a peer that it knows, and
@@ -39,7 +39,7 @@ func TestPart(t *testing.T) {
 	}
 	s := zmtp.New(zmtp.Options{Kind: zmtp.Sub})
 	defer s.Close(ended())
-	for _, prefix := range append(fabric.TopicPrefixes("letters"), fabric.DirectRecord.Prefix(slow.Address())) {
+	for _, prefix := range append(rfc46.TopicPrefixes("letters"), rfc46.DirectRecord.Prefix(slow.Address())) {
 		if err := s.Subscribe(prefix); err != nil {
 			t.Fatal(err)
 		}
@@ -51,8 +51,8 @@ func TestPart(t *testing.T) {
 	if err != nil {
 		t.Fatal("it went without a word: ", err)
 	}
-	var head fabric.Message
-	if _, err := head.ParseFrames(b.Messages[0]); err != nil || head.Kind != fabric.Head || string(head.Address) != p.Address() {
+	var head rfc46.Message
+	if _, err := head.ParseFrames(b.Messages[0]); err != nil || head.Kind != rfc46.Head || string(head.Address) != p.Address() {
 		t.Fatalf("%q %v", b.Messages, err)
 	}
 	if err := <-closed; err != nil {

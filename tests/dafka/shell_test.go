@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/dafka"
-	"github.com/barnabas-log/barnabas/internal/fabric"
-	nodes "github.com/barnabas-log/barnabas/internal/mesh"
+	nodes "github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
 )
 
 // stalled is a node that subscribes to records and reads none. It returns when a
@@ -29,7 +29,7 @@ func (m *mesh) stalled(p *dafka.Producer) {
 		HighWater: 1000, Log: slog.New(slog.DiscardHandler),
 	}
 	first, over := make(chan struct{}, 1), make(chan struct{})
-	o.Inlets = []nodes.Inlet{{Prefixes: [][]byte{fabric.Record.Prefix("")}, HighWater: 1, Receive: func(*zmtp.Batch, string) {
+	o.Inlets = []nodes.Inlet{{Prefixes: [][]byte{rfc46.Record.Prefix("")}, HighWater: 1, Receive: func(*zmtp.Batch, string) {
 		select {
 		case first <- struct{}{}:
 		default:

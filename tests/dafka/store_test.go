@@ -15,9 +15,9 @@ import (
 
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/dafka/store"
-	"github.com/barnabas-log/barnabas/internal/fabric"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/internal/zmtp"
 )
 
 // store starts a store on a disk of its own.
@@ -334,7 +334,7 @@ func (m *mesh) stranger() *stranger {
 	if err := beacons.Connect(m.tower.Sub()); err != nil {
 		m.Fatal(err)
 	}
-	frames := fabric.Beacon{Address: "STRANGER", Host: "127.0.0.1", Port: uint16(port)}.Frames()
+	frames := rfc46.Beacon{Address: "STRANGER", Host: "127.0.0.1", Port: uint16(port)}.Frames()
 	alive, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	m.Cleanup(func() { stop(); running.Wait() })
@@ -377,7 +377,7 @@ func TestStrangers(t *testing.T) {
 	x := m.stranger()
 	x.heard("M", "H", "F", "G")
 	record := func(sequence uint64) []byte {
-		return fabric.Append(nil, &fabric.Message{Kind: fabric.Record, Topic: []byte("t"), Address: []byte("X"), Subject: []byte("t"), Sequence: sequence})
+		return rfc46.Append(nil, &rfc46.Message{Kind: rfc46.Record, Topic: []byte("t"), Address: []byte("X"), Subject: []byte("t"), Sequence: sequence})
 	}
 	good := record(0)
 	malformed := 0
@@ -395,8 +395,8 @@ func TestStrangers(t *testing.T) {
 		x.publisher.Send([]byte(first))
 		malformed++
 	}
-	many := fabric.Message{Kind: fabric.Fetch, Topic: []byte("X"), Address: []byte("Y"), Subject: []byte("t"), Count: math.MaxUint32}
-	x.publisher.Send(fabric.Append(nil, &many))
+	many := rfc46.Message{Kind: rfc46.Fetch, Topic: []byte("X"), Address: []byte("Y"), Subject: []byte("t"), Count: math.MaxUint32}
+	x.publisher.Send(rfc46.Append(nil, &many))
 	x.publisher.Send(good, []byte("content"))
 	m.await("all are counted", func() bool {
 		st := s.Stats()

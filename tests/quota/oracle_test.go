@@ -12,14 +12,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/quota"
+	"github.com/barnabas-log/barnabas/internal/server/quota"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-var recordAnew = flag.Bool("record", false, "write down what Kafka's classes say, for internal/quota")
+var recordAnew = flag.Bool("record", false, "write down what Kafka's classes say, for internal/server/quota")
 
-const recording = "../../internal/quota/testdata/kafka.txt"
+const recording = "../../internal/server/quota/testdata/kafka.txt"
 
 // use is one line for the oracle.
 type use struct {

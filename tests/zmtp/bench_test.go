@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 // Messages per second from publisher to subscriber over loopback TCP, none of them

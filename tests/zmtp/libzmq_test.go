@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/zmtp"
+	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
 func patient(t testing.TB) context.Context {

@@ -1,7 +1,7 @@
 package group
 
 import (
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

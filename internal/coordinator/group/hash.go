@@ -7,7 +7,7 @@ import (
 	"slices"
 	"unicode/utf16"
 
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
 // Kafka keeps, with the epoch of a consumer group, a hash of the topics that the

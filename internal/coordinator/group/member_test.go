@@ -9,7 +9,7 @@ import (
 	"time"
 
 	clients "github.com/barnabas-log/barnabas/group"
-	"github.com/barnabas-log/barnabas/internal/worlds"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -24,7 +24,7 @@ func TestMemberWorlds(t *testing.T) {
 		}
 		return
 	}
-	for seed := range worlds.Count(*worldSeeds / 4) {
+	for seed := range seeds.Count(*worldSeeds / 4) {
 		if err := playMembers(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/leap"
-	"github.com/barnabas-log/barnabas/internal/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -14,7 +14,7 @@ import (
 
 // soft is what a failover may lose.
 type soft struct {
-	wall   leap.Clock
+	wall   clockjump.Clock
 	clock  time.Time     // When it is, by the clock on the wall; zero while the log is replayed.
 	now    time.Duration // The same, as time that ran since the machine was loaded: all moments are such.
 	millis int64         // The same, in milliseconds since 1970.

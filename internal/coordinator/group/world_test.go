@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/metadata"
-	"github.com/barnabas-log/barnabas/internal/worlds"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -38,7 +38,7 @@ func TestWorlds(t *testing.T) {
 		}
 		return
 	}
-	for seed := range worlds.Count(*worldSeeds) {
+	for seed := range seeds.Count(*worldSeeds) {
 		if err := playWorld(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/leap"
+	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -20,7 +20,7 @@ type Machine struct {
 	bytes int // What ids take.
 
 	// Soft: see soft.go.
-	wall     leap.Clock
+	wall     clockjump.Clock
 	open     map[string]*entry // Those that are ongoing.
 	resend   []string          // Those whose markers must be sent again after a load.
 	attempts uint64            // The last attempt.

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/barnabas-log/barnabas/internal/producers"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -216,7 +216,7 @@ func (c *client) produce() {
 		switch {
 		case err != nil:
 			c.answered(txn, p, 0, err)
-		case g == producers.NoGuard:
+		case g == producerstate.NoGuard:
 			c.append(txn, p, batch, g)
 		default:
 			c.verify(txn, p, batch, g)
@@ -231,7 +231,7 @@ type sent struct {
 }
 
 // verify asks the coordinator on the leader's behalf.
-func (c *client) verify(txn sent, p *part, batch record.Batch, g producers.Guard) {
+func (c *client) verify(txn sent, p *part, batch record.Batch, g producerstate.Guard) {
 	who := identity{batch.ProducerID(), batch.ProducerEpoch()}
 	c.request(func() (wire.Request, int16) {
 		q := wire.NewAddPartitionsToTxnRequest()
@@ -253,8 +253,8 @@ func (c *client) verify(txn sent, p *part, batch record.Batch, g producers.Guard
 	})
 }
 
-func (c *client) append(txn sent, p *part, batch record.Batch, g producers.Guard) {
-	end, err := p.append(batch, producers.CheckOptions{Guard: g})
+func (c *client) append(txn sent, p *part, batch record.Batch, g producerstate.Guard) {
+	end, err := p.append(batch, producerstate.CheckOptions{Guard: g})
 	if err != nil {
 		c.answered(txn, p, 0, err)
 		return
@@ -283,7 +283,7 @@ func (c *client) answered(txn sent, p *part, end model.Offset, err error) {
 	case errors.Is(err, errAgain):
 	case errors.As(err, &code):
 		c.fail(code)
-	case errors.Is(err, producers.ErrInvalidEpoch):
+	case errors.Is(err, producerstate.ErrInvalidEpoch):
 		c.fail(wire.InvalidProducerEpoch)
 	default:
 		c.fail(wire.InvalidTxnState)

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/producers"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -13,7 +13,7 @@ import (
 type part struct {
 	w       *world
 	id      model.Partition
-	s       *producers.State
+	s       *producerstate.State
 	batches []record.Batch
 	end, hw model.Offset
 	waits   []partWait
@@ -25,7 +25,7 @@ type partWait struct {
 }
 
 // append returns one past where a batch is. A repeat is where the original is.
-func (p *part) append(b record.Batch, o producers.CheckOptions) (model.Offset, error) {
+func (p *part) append(b record.Batch, o producerstate.CheckOptions) (model.Offset, error) {
 	v, err := p.s.Check(b, o)
 	if err != nil {
 		p.w.refused++
@@ -70,7 +70,7 @@ func (p *part) crash() {
 		return
 	}
 	keep := p.hw + model.Offset(p.w.rng.Int64N(int64(p.end-p.hw)+1))
-	p.s, p.end = producers.New(producers.Options{}), 0
+	p.s, p.end = producerstate.New(producerstate.Options{}), 0
 	kept := p.batches[:0:0]
 	for _, b := range p.batches {
 		if b.End() <= keep {

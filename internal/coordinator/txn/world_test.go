@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/producers"
-	"github.com/barnabas-log/barnabas/internal/worlds"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -27,7 +27,7 @@ var (
 // fails over, markers on the way: no transaction is torn, none hangs, no record
 // of an aborted one is visible, none of a committed one is lost.
 func TestWorlds(t *testing.T) {
-	n := worlds.Count(*usual)
+	n := seeds.Count(*usual)
 	if testing.Short() {
 		n = min(n, 50)
 	}
@@ -123,7 +123,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		w.share = coordinator.NewMemory(1100 + w.rng.Int64N(2500)).Share() // For one producer at least.
 	}
 	for i := range 1 + w.rng.IntN(4) {
-		w.parts = append(w.parts, &part{w: w, id: model.Partition{Topic: "t", Index: int32(i)}, s: producers.New(producers.Options{})})
+		w.parts = append(w.parts, &part{w: w, id: model.Partition{Topic: "t", Index: int32(i)}, s: producerstate.New(producerstate.Options{})})
 	}
 	w.load()
 	for i := range 1 + w.rng.IntN(3) {
@@ -352,7 +352,7 @@ func (w *world) writeMarker(s WriteMarkers, epoch int32, p *part) {
 			kind = record.Commit
 		}
 		b := record.EndTxnMarker(s.ProducerID, s.Epoch, epoch, kind, w.now.UnixMilli())
-		end, err := p.append(b, producers.CheckOptions{Origin: producers.Coordinator, TransactionVersion: s.TransactionVersion})
+		end, err := p.append(b, producerstate.CheckOptions{Origin: producerstate.Coordinator, TransactionVersion: s.TransactionVersion})
 		if err != nil {
 			if e := w.m.ids[s.TransactionalID]; epoch == w.epoch && e != nil && e.attempt == s.Attempt && e.missing > 0 &&
 				slices.Contains(e.unmarked(), p.id) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/worlds"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -99,7 +99,7 @@ func kept(before, after Assignment) (n int) {
 // partition has one owner, and those who may be even are.
 func TestWorlds(t *testing.T) {
 	t.Parallel()
-	for seed := range worlds.Count(1000) {
+	for seed := range seeds.Count(1000) {
 		r := rand.New(rand.NewPCG(uint64(seed), 1))
 		if err := play(r); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

@@ -1,0 +1,310 @@
+// Package active is what the active controller does: it answers the nodes, and looks
+// after the cluster without being asked. It never decides what follows from what
+// (that is controller's), nor how the decision is kept (quorum's).
+//
+// Every node has one; it rests where the quorum is led by another, and where there is
+// no other node.
+package active
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Quorum is the metadata log: see [quorum.Quorum].
+type Quorum interface {
+	Leads() (model.Epoch, bool)
+	Image() *metadata.Image
+	Decide(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error
+}
+
+// Options are what a Controller needs.
+type Options struct {
+	Quorum Quorum
+	Rules  controller.Rules
+	// Disks receives the brokers' disk reports; Rules.Storage should read from it. It may be nil.
+	Disks     *Disks
+	Self      model.NodeID
+	ClusterID string
+	// SessionTimeout is after how long without a heartbeat a broker counts as dead
+	// (broker.session.timeout.ms).
+	SessionTimeout time.Duration
+	// Rebalance is how often partitions go back to their first replicas; 0 is never
+	// (leader.imbalance.check.interval.seconds).
+	Rebalance time.Duration
+	// UncleanInterval is how often offline partitions are checked for an unclean election
+	// (unclean.leader.election.interval.ms).
+	UncleanInterval time.Duration
+	// Replacement is how long a node may be away until others get its copies; below 0 is
+	// for ever.
+	Replacement time.Duration
+	// Look connects to a node, as another one or this one does it, and hangs up.
+	// ECONNREFUSED says that nobody listens there.
+	Look func(ctx context.Context, by, at model.NodeID) error
+	// TakesPlain reports whether a node takes this one for a node without the cluster's key.
+	TakesPlain func(ctx context.Context, id model.NodeID) (bool, error)
+	// AskTrust is a [clustertls.Line] to a node, this one included. NewKey makes a key for the cluster.
+	AskTrust func(ctx context.Context, of model.NodeID, question []byte) ([]byte, error)
+	NewKey   func() []byte
+	Now      func() time.Time
+	Log      *slog.Logger
+}
+
+// Controller answers nodes while its own node leads the quorum.
+type Controller struct {
+	opts     Options
+	news     chan struct{} // The cluster has changed.
+	doubts   chan struct{} // Somebody may have crashed.
+	securing chan struct{} // Holds a token while Secure is under way.
+	// deadline is when somebody's session ends, in nanoseconds since 1970; 0 is never.
+	deadline atomic.Int64
+
+	// Of the goroutine on which the quorum decides, which asks one after the other.
+	term     model.Epoch
+	liveness *controller.Liveness
+	joined   map[model.NodeID]time.Time // When a broker registered in this term.
+	lines    map[model.NodeID]line
+}
+
+// New returns a Controller. Run looks after the cluster.
+func New(o Options) *Controller {
+	if o.Disks == nil {
+		o.Disks = new(Disks)
+	}
+	return &Controller{opts: o, news: make(chan struct{}, 1), doubts: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch}
+}
+
+// Serve answers a request that nodes send to the active controller: BrokerRegistration,
+// BrokerHeartbeat, ControllerRegistration, AlterPartition, AllocateProducerIds or
+// AssignReplicasToDirs.
+func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
+	var answer wire.Response
+	err := c.decide(ctx, func(image *metadata.Image) (records []metadata.Record) {
+		now := c.opts.Now()
+		switch q := q.(type) {
+		case *wire.BrokerRegistrationRequest:
+			records, answer = c.register(image, q, now)
+		case *wire.BrokerHeartbeatRequest:
+			var a *wire.BrokerHeartbeatResponse
+			if records, a = c.liveness.Heartbeat(image, q, now); a.ErrorCode == 0 {
+				c.attend(ctx, q)
+				records = c.afterHeartbeat(image, q, records)
+			}
+			answer = a
+		case *wire.AlterPartitionRequest:
+			records, answer = c.opts.Rules.AlterPartition(image, q)
+		case *wire.AllocateProducerIDsRequest:
+			records, answer = c.opts.Rules.AllocateProducerIDs(image, q)
+		case *wire.ControllerRegistrationRequest:
+			records, answer = c.opts.Rules.ControllerRegistration(image, q)
+		case *wire.AssignReplicasToDirsRequest:
+			records, answer = c.opts.Rules.AssignReplicasToDirs(image, q)
+		}
+		return records
+	})
+	if err != nil || answer == nil {
+		return refuse(q, err)
+	}
+	if q.Key() == wire.BrokerRegistrationKey && c.opts.Quorum.Image().HasControllers() {
+		c.tend(ctx, c.opts.Rules.LetInSilent)
+	}
+	return answer
+}
+
+// seeAgain is how often Everywhere looks: nodes send a heartbeat as soon as they act on new rules.
+const seeAgain = 10 * time.Millisecond
+
+// Everywhere waits until all nodes that live act on the metadata as they are now.
+func (c *Controller) Everywhere(ctx context.Context) error {
+	end := c.opts.Quorum.Image().End()
+	t := time.NewTicker(seeAgain)
+	defer t.Stop()
+	for {
+		behind := false
+		err := c.decide(ctx, func(image *metadata.Image) []metadata.Record {
+			behind = c.liveness.Behind(image, end, c.opts.Now())
+			return nil
+		})
+		if err != nil || !behind {
+			return err
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// register decides about a broker that registers. One that did so a moment ago counts
+// as alive: two that join at the same time may have chosen the same id.
+func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationRequest, now time.Time) ([]metadata.Record, wire.Response) {
+	rules := c.opts.Rules
+	rules.Silent = func(id model.NodeID) bool { return c.liveness.Silent(id, now) }
+	records, answer := rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
+		return c.liveness.Heard(id, now) || now.Sub(c.joined[id]) < c.opts.SessionTimeout
+	})
+	if answer.ErrorCode == 0 {
+		c.joined[model.NodeID(q.BrokerID)] = now
+		c.opts.Disks.reports.Delete(model.NodeID(q.BrokerID))
+	}
+	return records, answer
+}
+
+// decide has the quorum carry out what follows from the newest image. The liveness of
+// this term is there by then.
+func (c *Controller) decide(ctx context.Context, follow func(*metadata.Image) []metadata.Record) error {
+	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
+			c.term, c.joined, c.lines = term, map[model.NodeID]time.Time{}, map[model.NodeID]line{}
+			c.liveness = controller.NewLiveness(c.opts.Rules, image, c.opts.Self, c.opts.SessionTimeout, c.opts.Now())
+			c.opts.Disks.reports.Clear()
+			c.doubt() // Whoever does not send heartbeats by now: the last controller, perhaps.
+		}
+		records := follow(image)
+		c.deadline.Store(0)
+		if d := c.liveness.Deadline(); !d.IsZero() {
+			c.deadline.Store(d.UnixNano())
+		}
+		return records, nil
+	})
+}
+
+// refuse answers a request of which nothing became. Who asked looks for the
+// controller and asks again.
+func refuse(q wire.Request, err error) wire.Response {
+	code := int16(wire.NotController)
+	if errors.Is(err, context.DeadlineExceeded) {
+		code = int16(wire.RequestTimedOut)
+	}
+	answer := q.NewResponse()
+	switch a := answer.(type) {
+	case *wire.BrokerRegistrationResponse:
+		a.ErrorCode = code
+	case *wire.BrokerHeartbeatResponse:
+		a.ErrorCode = code
+	case *wire.AlterPartitionResponse:
+		a.ErrorCode = code
+	case *wire.AllocateProducerIDsResponse:
+		a.ErrorCode = code
+	case *wire.ControllerRegistrationResponse:
+		a.ErrorCode = code
+	case *wire.AssignReplicasToDirsResponse:
+		a.ErrorCode = code
+	}
+	return answer
+}
+
+// Publish tells of a new image.
+func (c *Controller) Publish(image *metadata.Image) {
+	if !c.hearsBrokers(image) {
+		return
+	}
+	select {
+	case c.news <- struct{}{}:
+	default:
+	}
+}
+
+// hearsBrokers reports whether a broker on another node owes this one heartbeats.
+func (c *Controller) hearsBrokers(image *metadata.Image) bool {
+	all := image.Brokers()
+	return len(all) > 1 || len(all) == 1 && all[0].ID != c.opts.Self && !controller.CountsBrokersOnly(all[0])
+}
+
+// lookEvery is how often a node of several looks whether it leads now.
+const lookEvery = time.Second
+
+// Run looks after the cluster until ctx ends.
+func (c *Controller) Run(ctx context.Context) {
+	var finding sync.WaitGroup
+	defer finding.Wait()
+	finding.Go(func() { c.findCrashed(ctx) })
+	var balanced, elected time.Time
+	timer := time.NewTimer(lookEvery)
+	defer timer.Stop()
+	for {
+		image := c.opts.Quorum.Image()
+		if c.hearsBrokers(image) {
+			timer.Reset(c.pause())
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.news:
+		case <-timer.C:
+		}
+		if _, leads := c.opts.Quorum.Leads(); !leads || !c.hearsBrokers(c.opts.Quorum.Image()) {
+			balanced = time.Time{}
+			c.deadline.Store(0)
+			continue
+		}
+		now := c.opts.Now()
+		c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.expire(image, now) })
+		c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.opts.Rules.ActOnLogReports(image, now) })
+		if now.Sub(elected) >= c.opts.UncleanInterval {
+			elected = now
+			c.tend(ctx, c.opts.Rules.ElectOffline)
+		}
+		c.tend(ctx, c.opts.Rules.GrowStateTopics)
+		if c.opts.Replacement >= 0 {
+			c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.replace(image, now) })
+		}
+		switch {
+		case balanced.IsZero():
+			balanced = now
+		case c.opts.Rebalance > 0 && now.Sub(balanced) >= c.opts.Rebalance:
+			balanced = now
+			c.tend(ctx, c.opts.Rules.PreferLeaders)
+		}
+	}
+}
+
+// expire has others lead in the place of brokers that are dead.
+func (c *Controller) expire(image *metadata.Image, now time.Time) []metadata.Record {
+	records := c.liveness.Expire(image, now)
+	for _, r := range records {
+		if b, ok := r.Message.(*wire.BrokerRegistrationChangeRecord); ok {
+			c.opts.Log.Warn("a node is away: others lead in its place", "node", b.BrokerID)
+		}
+	}
+	return records
+}
+
+// replace has others copy what a node had that has been away for too long.
+func (c *Controller) replace(image *metadata.Image, now time.Time) []metadata.Record {
+	gone := c.liveness.Missing(image, c.opts.Replacement, now)
+	if gone == model.NoNode {
+		return nil
+	}
+	records := c.opts.Rules.Replace(image, gone, now)
+	if len(records) > 0 {
+		c.opts.Log.Info("a node does not come back: others get its copies", "node", gone, "changes", len(records))
+	}
+	return records
+}
+
+// pause is how long nothing is due.
+func (c *Controller) pause() time.Duration {
+	wait := lookEvery
+	if d := c.deadline.Load(); d != 0 {
+		wait = min(wait, time.Unix(0, d).Sub(c.opts.Now()))
+	}
+	return max(wait, time.Millisecond)
+}
+
+// tend does what nobody asked for. What is not done now is looked at again.
+func (c *Controller) tend(ctx context.Context, follow func(*metadata.Image) []metadata.Record) {
+	if err := c.decide(ctx, follow); err != nil && ctx.Err() == nil {
+		c.opts.Log.Debug("the cluster could not be looked after", "err", err)
+	}
+}

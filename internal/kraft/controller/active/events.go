@@ -1,0 +1,124 @@
+package active
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// EventLog logs the changes in availability that an operator follows during an outage: partitions that go offline or come
+// back, and brokers that return and catch up.
+//
+// It compares committed metadata images, so it does not matter which decision caused a change. Every node tracks the state
+// and only the active controller logs, so a controller failover in the middle of an outage loses no event.
+type EventLog struct {
+	log      *slog.Logger
+	isActive func() bool
+	// down has the brokers that were fenced or restarted. It is nil before the first image.
+	down map[model.NodeID]bool
+	// catchingUp has the brokers that are back but not yet in every ISR.
+	catchingUp map[model.NodeID]bool
+}
+
+// NewEventLog returns an EventLog that logs while isActive reports true.
+func NewEventLog(log *slog.Logger, isActive func() bool) *EventLog {
+	return &EventLog{log: log, isActive: isActive, catchingUp: map[model.NodeID]bool{}}
+}
+
+// Publish must be called with every image, in order and by one goroutine at a time.
+func (e *EventLog) Publish(d *metadata.Delta, image *metadata.Image) {
+	if e.down == nil {
+		e.down = map[model.NodeID]bool{}
+		for _, b := range d.From.Brokers() {
+			e.down[b.ID] = b.Fenced
+		}
+	}
+	log := e.log
+	if e.isActive() {
+		defer logPartitionChanges(log, d, image)
+	} else {
+		log = slog.New(slog.DiscardHandler)
+	}
+	if d.Brokers {
+		e.trackBrokers(log, d.From, image)
+	}
+	for _, b := range image.Brokers() {
+		if e.catchingUp[b.ID] && isInEveryISR(image, b.ID) {
+			delete(e.catchingUp, b.ID)
+			log.Info("broker is in sync: it is in the ISR of all its partitions", "node", b.ID)
+		}
+	}
+}
+
+func (e *EventLog) trackBrokers(log *slog.Logger, before, image *metadata.Image) {
+	for _, old := range before.Brokers() {
+		now := image.Broker(old.ID)
+		switch {
+		case now == nil:
+			delete(e.down, old.ID)
+			delete(e.catchingUp, old.ID)
+			continue
+		case !old.Fenced && (now.Fenced || now.Epoch != old.Epoch):
+			e.down[old.ID] = true
+			delete(e.catchingUp, old.ID)
+		}
+		if e.down[old.ID] && !now.Fenced {
+			e.down[old.ID], e.catchingUp[old.ID] = false, true
+			log.Info("broker is back: it is unfenced and its replicas are catching up", "node", old.ID)
+		}
+	}
+}
+
+func isInEveryISR(image *metadata.Image, id model.NodeID) bool {
+	inSync := true
+	image.Topics("", func(t *metadata.Topic) bool {
+		inSync = !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool {
+			return slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id)
+		})
+		return inSync
+	})
+	return inSync
+}
+
+func logPartitionChanges(log *slog.Logger, d *metadata.Delta, image *metadata.Image) {
+	var offline, online []model.Partition
+	for _, id := range d.Topics {
+		before, after := d.From.TopicByID(id), image.TopicByID(id)
+		if before == nil || after == nil {
+			continue
+		}
+		for i := range min(len(before.Partitions), len(after.Partitions)) {
+			partition := model.Partition{Topic: after.Name, Index: int32(i)}
+			switch had, has := before.Partitions[i].Leader != model.NoNode, after.Partitions[i].Leader != model.NoNode; {
+			case had && !has:
+				offline = append(offline, partition)
+			case has && !had:
+				online = append(online, partition)
+			}
+		}
+	}
+	if len(offline) > 0 {
+		log.Warn("partitions are offline: no in-sync replica is available to become leader", "count", len(offline), "partitions", listPartitions(offline))
+	}
+	if len(online) > 0 {
+		log.Info("partitions are back online", "count", len(online), "partitions", listPartitions(online))
+	}
+}
+
+// maxListed keeps the log line short when a broker with thousands of partitions fails.
+const maxListed = 10
+
+func listPartitions(partitions []model.Partition) string {
+	var names []string
+	for _, p := range partitions[:min(len(partitions), maxListed)] {
+		names = append(names, p.String())
+	}
+	if more := len(partitions) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(names, ",")
+}

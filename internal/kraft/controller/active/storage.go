@@ -1,0 +1,66 @@
+package active
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Disks holds what brokers have reported about their disks to this controller in its current
+// term. The zero value is ready for concurrent use.
+type Disks struct {
+	reports sync.Map // From model.NodeID to diskReport.
+}
+
+type diskReport struct {
+	controller.Storage
+	logDirs []byte
+}
+
+func (d *Disks) of(id model.NodeID) diskReport {
+	v, _ := d.reports.Load(id)
+	report, _ := v.(diskReport)
+	return report
+}
+
+// Storage is the state of a broker's disks; see [controller.Rules.Storage].
+func (d *Disks) Storage(id model.NodeID) controller.Storage { return d.of(id).Storage }
+
+// LogDirReport is a broker's last description of its log directories, or nil.
+func (d *Disks) LogDirReport(id model.NodeID) []byte { return d.of(id).logDirs }
+
+// noteDisks stores the disk state of a heartbeat. A heartbeat without a report says nothing about
+// disks: it comes from Kafka or an earlier release, or only announces an offline directory.
+func (c *Controller) noteDisks(q *wire.BrokerHeartbeatRequest) {
+	if len(q.LogDirReport) == 0 {
+		return
+	}
+	id := model.NodeID(q.BrokerID)
+	now := controller.Storage{Full: slices.Clone(q.FullLogDirs), Stalled: q.DiskStalled}
+	switch was := c.opts.Disks.Storage(id); {
+	case now.Impaired() && !was.Impaired():
+		c.opts.Log.Warn("broker cannot write to a log directory, moving its replicas out of the ISR", "node", id, "full", len(now.Full) > 0, "stalled", now.Stalled)
+	case was.Impaired() && !now.Impaired():
+		c.opts.Log.Info("broker can write again, its replicas may rejoin the ISR", "node", id)
+	}
+	c.opts.Disks.reports.Store(id, diskReport{now, bytes.Clone(q.LogDirReport)})
+}
+
+// afterHeartbeat adds the consequences of a heartbeat's disk state and log reports to its records. If the
+// heartbeat already changes the broker's registration, they wait for the next one: a partition
+// must not be revised twice from the same image.
+func (c *Controller) afterHeartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, records []metadata.Record) []metadata.Record {
+	c.noteDisks(q)
+	if len(records) > 0 {
+		return records
+	}
+	if records = c.opts.Rules.RemoveImpaired(image, model.NodeID(q.BrokerID)); len(records) > 0 || len(q.ReplicaLogs) == 0 {
+		return records
+	}
+	return c.opts.Rules.ActOnLogReports(image, c.opts.Now())
+}

@@ -1,0 +1,48 @@
+package controller
+
+import (
+	"maps"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// replicationMode is how the copies of a topic get their records.
+const replicationMode = "replication.mode"
+
+// chained gives new partitions to the nodes of the chain that has the topic's name; nil if
+// none has. Whoever asked for a number of copies gets those of the chain.
+func (r Rules) chained(image *metadata.Image, topic string, partitions int) ([][]model.NodeID, error) {
+	chain := r.effective(image).Cluster.ChainOf(topic)
+	if chain == nil {
+		return nil, nil
+	}
+	var nodes []model.NodeID
+	for _, n := range chain.Nodes {
+		if image.Broker(model.NodeID(n)) != nil {
+			nodes = append(nodes, model.NodeID(n))
+		}
+	}
+	if !anyLive(image, nodes) {
+		return nil, refuse(ErrInvalidReplication, "The topic belongs to the chain %s, none of whose nodes is up.", chain.Name)
+	}
+	out := make([][]model.NodeID, partitions)
+	for i := range out {
+		out[i] = nodes
+	}
+	return out, nil
+}
+
+// inChain has the copies of a new topic of a chain copy each other, unless somebody says
+// otherwise.
+func (r Rules) inChain(image *metadata.Image, s *TopicSpec, configs map[string]string) map[string]string {
+	if _, said := configs[replicationMode]; said || len(s.Assignment) > 0 || r.effective(image).Cluster.ChainOf(s.Name) == nil {
+		return configs
+	}
+	chained := maps.Clone(configs)
+	if chained == nil {
+		chained = map[string]string{}
+	}
+	chained[replicationMode] = "chain"
+	return chained
+}

@@ -1,0 +1,47 @@
+package controller
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// A topic in the range of a chain is given to its nodes, with the head as leader, and so are
+// partitions that it gets later. Others, and internal ones, go where they would.
+func TestChainsSetting(t *testing.T) {
+	l := newLives(t, 1, 2, 3, 4, 5)
+	l.set("cluster.chains", "letters:3-1-5:a:m,gone:8-9:x:")
+	check := func(name string, chained bool) {
+		t.Helper()
+		topic := l.track.Image().Topic(name)
+		for _, p := range topic.Partitions {
+			if in := slices.Equal(p.Replicas, []model.NodeID{3, 1, 5}); in != chained || chained && p.Leader != 3 {
+				t.Errorf("%s: copies on %v, led by %d", name, p.Replicas, p.Leader)
+			}
+		}
+		mode := l.track.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})[replicationMode]
+		if (mode == "chain") != chained {
+			t.Errorf("%s: replication.mode is %q", name, mode)
+		}
+	}
+	l.create(TopicSpec{Name: "hello", Partitions: 4, Replication: 2})
+	l.create(TopicSpec{Name: "m", Partitions: 4, Replication: 3})
+	check("hello", true)
+	check("m", false)
+	more, errs, err := l.cluster.rules.CreatePartitions(l.track.Image(), []MorePartitions{{Topic: "hello", Count: 6}})
+	if err := errors.Join(append(errs, err)...); err != nil {
+		t.Fatal(err)
+	}
+	l.apply(more)
+	check("hello", true)
+	if _, err := l.cluster.rules.StateTopic(l.track.Image(), OffsetsTopic); err != nil {
+		t.Error(err)
+	}
+	_, made, err := l.cluster.rules.CreateTopics(l.track.Image(), []TopicSpec{{Name: "xylophone", Partitions: 1, Replication: 1}})
+	if err != nil || !errors.Is(made[0].Err, ErrInvalidReplication) {
+		t.Errorf("a chain whose nodes are gone: %v, %v", err, made[0].Err)
+	}
+}

@@ -1,0 +1,79 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// registerController registers a controller with the features of new clusters, and more.
+func (c *cluster) registerController(id byte, more ...string) wire.ErrorCode {
+	c.t.Helper()
+	q := wire.NewControllerRegistrationRequest()
+	q.ControllerID, q.IncarnationID = int32(id), model.UUID{id}
+	for _, f := range broker(id).Features {
+		q.Features = append(q.Features, wire.ControllerRegistrationRequestFeature(f))
+	}
+	for _, name := range more {
+		q.Features = append(q.Features, wire.ControllerRegistrationRequestFeature{Name: name, MaxSupportedVersion: 1})
+	}
+	records, answer := c.rules.ControllerRegistration(c.track.Image(), q)
+	c.apply(records)
+	return wire.ErrorCode(answer.ErrorCode)
+}
+
+// A controller of ours is no broker any more, unless copies would be lost. One of Kafka's may be both.
+func TestControllerRegistration(t *testing.T) {
+	c := newCluster(t)
+	for id := range byte(3) {
+		c.register(broker(2+id), nobody)
+	}
+	id := model.TopicID{7}
+	p := wire.NewPartitionRecord()
+	p.TopicID, p.PartitionID, p.Replicas, p.Isr = id, 0, []int32{4}, []int32{4}
+	c.apply([]metadata.Record{{Message: &wire.TopicRecord{Name: "a", TopicID: id}}, {Message: p}})
+	f := func(id byte, want wire.ErrorCode, isBroker bool, features ...string) {
+		t.Helper()
+		got, n := c.registerController(id, features...), model.NodeID(id)
+		image, err := metadata.FromSnapshot(c.track.Image().End(), c.track.Image().Snapshot())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got != want || image.Broker(n) != nil != isBroker || image.Controller(n) == nil != isBroker {
+			t.Errorf("node %d: %v, broker %+v, controller %+v", id, got, image.Broker(n), image.Controller(n))
+		}
+	}
+	f(2, wire.None, true)
+	f(3, wire.None, false, metadata.ControllerVersion)
+	f(4, wire.InvalidRegistration, true, metadata.ControllerVersion)
+	c.apply([]metadata.Record{{Message: metadata.FeatureRecord("newer.version", 1)}})
+	f(2, wire.UnsupportedVersion, true, metadata.ControllerVersion)
+}
+
+// Only the sole broker of a release that does not know of controllers is let in without a heartbeat.
+func TestLetInSilent(t *testing.T) {
+	f := func(want bool, brokers byte, features ...string) {
+		t.Helper()
+		c := newCluster(t)
+		for _, b := range c.track.Image().Brokers() {
+			c.apply([]metadata.Record{{Message: &wire.UnregisterBrokerRecord{BrokerID: int32(b.ID)}}})
+		}
+		for id := range brokers {
+			q := broker(2 + id)
+			for _, name := range features {
+				q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: name, MaxSupportedVersion: 1})
+			}
+			c.register(q, nobody)
+		}
+		c.apply(c.rules.LetInSilent(c.track.Image()))
+		if got := !c.track.Image().Broker(2).Fenced; got != want {
+			t.Errorf("%d brokers with %q: let in %t", brokers, features, got)
+		}
+	}
+	f(true, 1, SyncedVersion)
+	f(false, 2, SyncedVersion)
+	f(false, 1, SyncedVersion, metadata.ControllerVersion)
+	f(false, 1) // Kafka.
+}

@@ -1,0 +1,28 @@
+package controller
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// CordonedVersion is a Barnabas feature that a broker registers if its configuration file cordons all of its log
+// directories. The controller sees dynamic settings in the image, but no other node's file.
+const CordonedVersion = "barnabas.cordoned.version"
+
+// isCordoned reports whether none of a broker's log directories takes new replicas (KIP-1066).
+func (r Rules) isCordoned(image *metadata.Image, b *metadata.Broker) bool {
+	if b.ID == model.NodeID(r.Config.NodeID) && r.Cordoned != nil {
+		return r.Cordoned()
+	}
+	own, _ := Dynamic(image, b.ID)
+	value, set := own["cordoned.log.dirs"]
+	if !set {
+		return b.Supports(CordonedVersion)
+	}
+	// The broker has checked that each entry is one of its directories, and that none is repeated.
+	dirs := slices.DeleteFunc(strings.Split(value, ","), func(dir string) bool { return strings.TrimSpace(dir) == "" })
+	return strings.TrimSpace(value) == "*" || len(dirs) > 0 && len(dirs) >= len(b.Directories)
+}

@@ -1,0 +1,91 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// partitionChangeVersion has directories (KIP-858) and eligible leaders
+// (KIP-966), brokerChangeVersion the broker's directories.
+const (
+	partitionChangeVersion = 2
+	brokerChangeVersion    = 2
+)
+
+// LostDirectory is where Kafka says that a replica lies whose directory is offline, and not
+// named (KIP-858). Ours say it of one whose log alone has failed.
+var LostDirectory = model.UUID{15: 1}
+
+// Restart elects this broker anew for the partitions of which it holds the only
+// replica. A member that restarts gets a new epoch, even where it led before:
+// what it had not made durable may be gone, and readers notice by the epoch
+// (KIP-320). Partitions in a directory that is not online get no leader.
+func Restart(image *metadata.Image, self model.NodeID, online []model.UUID) []metadata.Record {
+	var records []metadata.Record
+	eachAlone(image, self, func(t *metadata.Topic, index int32, p *metadata.Partition) {
+		switch {
+		case isOnline(p, self, online):
+			m := change(t, index)
+			lead(m, p, self)
+			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
+		case p.Leader != model.NoNode:
+			m := leaderless(t, index, self)
+			m.EligibleLeaderReplicas = []int32{} // What it has is not known: nobody says that it is all.
+			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
+		}
+	})
+	return records
+}
+
+// Placement is where a broker keeps its replica of a partition.
+type Placement struct {
+	Topic     model.TopicID
+	Partition int32
+	Directory model.UUID
+}
+
+// eachAlone visits the partitions of which a broker holds the only replica, or leads the
+// only one of a broker that is still there.
+func eachAlone(image *metadata.Image, self model.NodeID, visit func(t *metadata.Topic, index int32, p *metadata.Partition)) {
+	image.Topics("", func(t *metadata.Topic) bool {
+		for i, p := range t.Partitions {
+			mayLead := p.Leader == self || len(p.Replicas) == 1 && p.Replicas[0] == self
+			if mayLead && !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool { return n != self && image.Broker(n) != nil }) {
+				visit(t, int32(i), p)
+			}
+		}
+		return true
+	})
+}
+
+// isOnline reports whether a broker's replica of a partition is in one of the
+// directories, or nobody knows where it is.
+func isOnline(p *metadata.Partition, of model.NodeID, online []model.UUID) bool {
+	i := slices.Index(p.Replicas, of)
+	return i < 0 || i >= len(p.Directories) || p.Directories[i].IsZero() || slices.Contains(online, p.Directories[i])
+}
+
+func change(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
+	m := wire.NewPartitionChangeRecord()
+	m.TopicID, m.PartitionID = t.ID, index
+	return m
+}
+
+// lead makes the only replica that there is the leader of a partition.
+func lead(m *wire.PartitionChangeRecord, p *metadata.Partition, self model.NodeID) {
+	m.Leader, m.Isr = int32(self), []int32{int32(self)}
+	if len(p.ELR)+len(p.LastKnownELR) > 0 {
+		m.EligibleLeaderReplicas, m.LastKnownElr = []int32{}, []int32{}
+	}
+}
+
+// leaderless takes the leader from a partition that has no other replica.
+func leaderless(t *metadata.Topic, index int32, self model.NodeID) *wire.PartitionChangeRecord {
+	m := change(t, index)
+	m.Leader, m.Isr = int32(model.NoNode), []int32{}
+	m.EligibleLeaderReplicas, m.LastKnownElr = []int32{int32(self)}, []int32{int32(self)}
+	return m
+}

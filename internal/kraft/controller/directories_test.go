@@ -1,0 +1,183 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// seen is what the cluster says of a partition whose directory comes and goes.
+type seen struct {
+	Leader             model.NodeID
+	Epoch              model.Epoch
+	ISR, ELR, LastKnow []model.NodeID
+	Directory          model.UUID
+}
+
+func (c *cluster) see(topic string) seen {
+	p := c.track.Image().Topic(topic).Partitions[0]
+	return seen{p.Leader, p.LeaderEpoch, p.ISR, p.ELR, p.LastKnownELR, p.Directories[0]}
+}
+
+// enroll registers a broker that is alone, with the directories that are online.
+func (c *cluster) enroll(id model.NodeID, online ...model.UUID) {
+	c.t.Helper()
+	records, err := Register(c.track.Image(), metadata.Broker{ID: id, Directories: online}, c.rules.Random)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.apply(records)
+}
+
+// start is what such a broker does when it starts.
+func (c *cluster) start(id model.NodeID, online ...model.UUID) {
+	c.t.Helper()
+	c.enroll(id, online...)
+	c.apply(Restart(c.track.Image(), id, online))
+}
+
+// lose is a broker's heartbeat which says that a directory has failed.
+func (c *cluster) lose(id model.NodeID, dir model.UUID) []metadata.Record {
+	image, now := c.track.Image(), time.Unix(1e9, 0)
+	q := wire.NewBrokerHeartbeatRequest()
+	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset, q.OfflineLogDirs = int32(id), image.Broker(id).Epoch, int64(image.End())-1, []model.UUID{dir}
+	records, _ := NewLiveness(c.rules, image, id, sessionTimeout, now).Heartbeat(image, q, now)
+	return records
+}
+
+// place is what a broker says of where its replicas lie, one partition in a request.
+func (c *cluster) place(id model.NodeID, where []Placement) (records []metadata.Record) {
+	image := c.track.Image()
+	for _, w := range where {
+		q := wire.NewAssignReplicasToDirsRequest()
+		q.BrokerID, q.BrokerEpoch = int32(id), image.Broker(id).Epoch
+		d := wire.Extend(&q.Directories)
+		d.ID = w.Directory
+		t := wire.Extend(&d.Topics)
+		t.TopicID = w.Topic
+		wire.Extend(&t.Partitions).PartitionIndex = w.Partition
+		made, _ := c.rules.AssignReplicasToDirs(image, q)
+		records = append(records, made...)
+	}
+	return records
+}
+
+// What Kafka 4.4.0 tells of partitions whose directory fails, at run time and
+// at the start, and comes back: testdata of tests/differential has its answers.
+func TestDirectories(t *testing.T) {
+	a, b := model.UUID{1}, model.UUID{2}
+	me := []model.NodeID{1}
+	c := newCluster(t, 1, 2)
+	c.start(1, a, b)
+	at := a
+	c.rules.Place = func(model.Partition) model.UUID { return at }
+	c.create(named("good"))
+	at = b
+	c.create(TopicSpec{Name: "bad", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, me}}}, TopicSpec{Name: "others", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, []model.NodeID{2}}}})
+	f := func(what, topic string, want seen) {
+		t.Helper()
+		if d := cmp.Diff(want, c.see(topic)); d != "" {
+			t.Errorf("%s: %s: %s", what, topic, d)
+		}
+	}
+	c.apply(c.lose(1, b))
+	f("failed", "bad", seen{model.NoNode, 1, nil, me, me, b})
+	f("failed", "good", seen{1, 0, me, nil, nil, a})
+	f("failed", "others", seen{2, 0, []model.NodeID{2}, nil, nil, model.UUID{7}})
+	if got := c.track.Image().Broker(1).Directories; !cmp.Equal(got, []model.UUID{a}) {
+		t.Error(got)
+	}
+	if again := c.lose(1, b); len(again) != 0 {
+		t.Errorf("told twice: %v", again)
+	}
+
+	c.start(1, a)
+	f("restarted without it", "bad", seen{model.NoNode, 1, nil, me, me, b})
+	f("restarted without it", "good", seen{1, 1, me, nil, nil, a})
+	c.start(1, a, b)
+	f("back", "bad", seen{1, 2, me, nil, nil, b})
+	c.start(1, a)
+	f("missing at the start", "bad", seen{model.NoNode, 3, nil, nil, me, b})
+
+	c.enroll(1, a, b)
+	topic := c.track.Image().Topic("good")
+	moved := []Placement{{topic.ID, 0, b}, {topic.ID, 7, b}, {model.TopicID{9}, 0, b}, {c.track.Image().Topic("others").ID, 0, a}}
+	c.apply(c.place(1, moved))
+	f("moved", "good", seen{1, 3, me, nil, nil, b})
+	f("not ours", "others", seen{2, 0, []model.NodeID{2}, nil, nil, model.UUID{7}})
+	if again := c.place(1, moved); len(again) != 0 {
+		t.Errorf("assigned twice: %v", again)
+	}
+	c.apply(c.place(1, []Placement{{c.track.Image().Topic("bad").ID, 0, a}}))
+	f("found elsewhere", "bad", seen{1, 4, me, nil, nil, a})
+	c.start(1, b)
+	f("gone again", "bad", seen{model.NoNode, 5, nil, nil, me, a})
+	// The records survive a snapshot.
+	copied, err := metadata.FromSnapshot(c.track.Image().End(), c.track.Image().Snapshot())
+	if err != nil || !cmp.Equal(copied.Topic("bad").Partitions[0].LastKnownELR, me) {
+		t.Error(err)
+	}
+}
+
+// The only replica of a partition is led again where its log is found in a directory that
+// has another id than before, also in clusters that remember no eligible replicas.
+func TestFoundInRenamedDirectory(t *testing.T) {
+	for _, elr := range []int16{0, 1} {
+		l := newLives(t, 1)
+		feature := wire.NewFeatureLevelRecord()
+		feature.Name, feature.FeatureLevel = ELRVersion, elr
+		l.apply([]metadata.Record{{Message: feature}})
+		if c := l.create(on(1)); c[0].Err != nil {
+			t.Fatal(c[0].Err)
+		}
+		l.start(1, model.UUID{101})
+		l.apply(l.place(1, []Placement{{l.track.Image().Topic("t").ID, 0, model.UUID{101}}}))
+		l.start(1, model.UUID{102})
+		if p := l.partition(); p.Leader != model.NoNode {
+			t.Fatalf("ELR %d: led by %d, whose directory is gone", elr, p.Leader)
+		}
+		l.apply(l.place(1, []Placement{{l.track.Image().Topic("t").ID, 0, model.UUID{102}}}))
+		if p := l.partition(); p.Leader != 1 || len(p.ISR) != 1 {
+			t.Errorf("ELR %d: found again, and led by %d with %v in sync", elr, p.Leader, p.ISR)
+		}
+	}
+}
+
+// A replica whose log has failed has others lead, and is not remembered as one that has all
+// records; the last one that is in sync stays what it is.
+func TestLostReplica(t *testing.T) {
+	l := newLives(t, 1, 2)
+	feature := wire.NewFeatureLevelRecord()
+	feature.Name, feature.FeatureLevel = ELRVersion, 1
+	l.apply([]metadata.Record{{Message: feature}})
+	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, ids(1, 2)}}, Configs: []config.Override{{Name: minISR, Value: new("2")}}})
+	id := l.track.Image().Topic("t").ID
+	l.apply(l.place(1, []Placement{{id, 0, LostDirectory}}))
+	if p := l.partition(); p.Leader != 2 || !slices.Equal(p.ISR, ids(2)) || len(p.ELR) != 0 {
+		t.Errorf("%+v", p)
+	}
+	if records := l.place(2, []Placement{{id, 0, LostDirectory}}); len(records) > 0 {
+		t.Errorf("%v", records)
+	}
+}
+
+// The last node of a former cluster takes a new epoch where it leads, as one does that was
+// always alone: see decision 0005.
+func TestRestartOfTheLastNode(t *testing.T) {
+	c := newCluster(t, 1, 2)
+	c.create(on(1, 2))
+	gone := wire.NewUnregisterBrokerRecord()
+	gone.BrokerID, gone.BrokerEpoch = 2, c.track.Image().Broker(2).Epoch
+	c.apply([]metadata.Record{{Message: gone}})
+	c.start(1, model.UUID{7})
+	if p := c.partition(); p.Leader != 1 || p.LeaderEpoch != 1 || !slices.Equal(p.ISR, ids(1)) {
+		t.Errorf("%+v", p)
+	}
+}

@@ -1,0 +1,107 @@
+package controller
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Election says which replicas may lead.
+type Election int8
+
+// The elections, by Kafka's numbers.
+const (
+	// Preferred gives the leadership to the first replica.
+	Preferred Election = 0
+	// Unclean gives it, where nobody leads, to any replica, whatever it lacks.
+	Unclean Election = 1
+)
+
+// ElectLeaders decides who leads some partitions. The errors stand beside the
+// partitions; that of one that needs no election is ELECTION_NOT_NEEDED. broken
+// reports replicas of this node that cannot serve.
+func (r Rules) ElectLeaders(image *metadata.Image, e Election, parts []model.Partition, broken func(model.Partition) bool) ([]metadata.Record, []error) {
+	var records []metadata.Record
+	errs := make([]error, len(parts))
+	policies := r.policies(image)
+	for i, p := range parts {
+		made, err := r.electLeader(image, policies, e, p, broken)
+		records, errs[i] = append(records, made...), err
+	}
+	return records, errs
+}
+
+func (r Rules) electLeader(
+	image *metadata.Image, policies func(*metadata.Topic) policy, e Election, id model.Partition, broken func(model.Partition) bool,
+) ([]metadata.Record, error) {
+	t := image.Topic(id.Topic)
+	switch {
+	case t == nil:
+		return nil, refuse(ErrUnknownTopic, "No such topic as %s", id.Topic)
+	case id.Index < 0 || int(id.Index) >= len(t.Partitions):
+		return nil, refuse(ErrUnknownTopic, "No such partition as %s", id)
+	}
+	v := revise(image, policies(t), t, id.Index)
+	v.preferred, v.unclean, v.requested = e == Preferred, e == Unclean, true
+	able := v.able
+	v.able = func(n model.NodeID) bool { return able(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id)) }
+	if v.Leader != model.NoNode && v.able(v.Leader) && (e == Unclean || v.Leader == v.Replicas[0]) {
+		return nil, refuse(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
+	}
+	records := v.conclude()
+	if v.Leader == model.NoNode || v.Leader == v.from.Leader {
+		why := wire.PreferredLeaderNotAvailable
+		if e == Unclean {
+			why = wire.EligibleLeadersNotAvailable
+		}
+		return nil, refuse(why, "%s", why.Message())
+	}
+	return records, nil
+}
+
+// maxElections is how many leaders change at once when nobody asked for it.
+const maxElections = 1000
+
+// PreferLeaders gives partitions back to their first replicas, where those are in
+// sync again; and to any, where nobody leads and the topic allows it since.
+func (r Rules) PreferLeaders(image *metadata.Image) []metadata.Record {
+	var records []metadata.Record
+	policies := r.policies(image)
+	image.Topics("", func(t *metadata.Topic) bool {
+		of := policies(t)
+		for i, p := range t.Partitions {
+			if p.Leader == p.Replicas[0] || len(records) == maxElections {
+				continue
+			}
+			v := revise(image, of, t, int32(i))
+			v.preferred = true
+			records = append(records, v.conclude()...)
+		}
+		return len(records) < maxElections
+	})
+	return records
+}
+
+// ElectOffline elects leaders for offline partitions whose topic allows an unclean election. It covers
+// replicas on brokers that do not report their logs; the others are handled by [Rules.ActOnLogReports].
+func (r Rules) ElectOffline(image *metadata.Image) []metadata.Record {
+	var records []metadata.Record
+	policies := r.policies(image)
+	image.Topics("", func(t *metadata.Topic) bool {
+		for i, p := range t.Partitions {
+			if p.Leader == model.NoNode && len(records) < maxAltered {
+				records = append(records, revise(image, policies(t), t, int32(i)).conclude()...)
+			}
+		}
+		return len(records) < maxAltered
+	})
+	return records
+}
+
+// recovering marks a partition that was elected uncleanly (KIP-704).
+const recovering = 1
+
+func isLive(image *metadata.Image, n model.NodeID) bool {
+	b := image.Broker(n)
+	return b != nil && !b.Fenced && !b.Stopping
+}

@@ -1,0 +1,91 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// amend returns the records by which registered brokers become what next says:
+// their own, and those of the partitions that follow them.
+func (r Rules) amend(image *metadata.Image, next ...*metadata.Broker) []metadata.Record {
+	var records []metadata.Record
+	for _, n := range next {
+		b := image.Broker(n.ID)
+		m := wire.NewBrokerRegistrationChangeRecord()
+		m.BrokerID, m.BrokerEpoch = int32(b.ID), b.Epoch
+		switch {
+		case n.Fenced && !b.Fenced:
+			m.Fenced = 1
+		case b.Fenced && !n.Fenced:
+			m.Fenced = -1
+		}
+		if n.Stopping && !b.Stopping {
+			m.InControlledShutdown = 1
+		}
+		if !slices.Equal(n.Directories, b.Directories) {
+			m.LogDirs = n.Directories
+		}
+		if m.Fenced != 0 || m.InControlledShutdown != 0 || m.LogDirs != nil {
+			records = append(records, metadata.Record{Message: m, Version: brokerChangeVersion})
+		}
+	}
+	if len(records) == 0 {
+		return nil
+	}
+	return append(records, r.follow(image, nil, next...)...)
+}
+
+// follow lets partitions follow brokers into a next state, of which the image
+// does not know yet: one that does not serve leaves the in-sync sets and leads
+// nothing; one that serves again leads what nobody else could. lost, if not nil,
+// reports partitions of which the brokers may lack records that they once had.
+func (r Rules) follow(image *metadata.Image, lost func(*metadata.Topic, *metadata.Partition) bool, next ...*metadata.Broker) []metadata.Record {
+	var records []metadata.Record
+	policies := r.policies(image)
+	image.Topics("", func(t *metadata.Topic) bool {
+		var of policy
+		for i, p := range t.Partitions {
+			if !slices.ContainsFunc(next, func(b *metadata.Broker) bool { return slices.Contains(p.Replicas, b.ID) }) {
+				continue
+			}
+			if of == (policy{}) {
+				of = policies(t)
+			}
+			v := revise(image, of, t, int32(i))
+			v.able = func(n model.NodeID) bool {
+				if i := slices.IndexFunc(next, func(b *metadata.Broker) bool { return b.ID == n }); i >= 0 {
+					return serves(next[i], &v.Partition)
+				}
+				return serves(image.Broker(n), &v.Partition)
+			}
+			for _, b := range next {
+				if !v.able(b.ID) {
+					v.ISR = without(v.ISR, []model.NodeID{b.ID})
+				}
+				if lost != nil && lost(t, p) {
+					v.lost = append(v.lost, b.ID)
+				}
+			}
+			r.dropSilentISR(v)
+			records = append(records, v.conclude()...)
+		}
+		return true
+	})
+	return records
+}
+
+// dropSilentISR empties a shrinking ISR whose remaining members are probably all down, as after a
+// power failure. If they left one at a time, the first would not become eligible, although the others
+// never committed a record without it. Leaving together puts every member into the ELR. A member that
+// is up after all is elected again with its next heartbeat.
+func (r Rules) dropSilentISR(v *revision) {
+	if r.Silent == nil || !v.elr || len(v.ISR) == len(v.from.ISR) || !v.allReportLogs() {
+		return
+	}
+	if !slices.ContainsFunc(v.ISR, func(n model.NodeID) bool { return !r.Silent(n) }) {
+		v.ISR = nil
+	}
+}

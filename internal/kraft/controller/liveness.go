@@ -1,0 +1,210 @@
+package controller
+
+import (
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Liveness is what the active controller knows about who lives. It is a machine
+// that begins with the controller's term and ends with it:
+//
+//	registered: fenced ──heartbeat that has seen the registration──▶ unfenced
+//	unfenced ──no heartbeat for a session──▶ fenced
+//	unfenced ──wants to stop──▶ stopping ──leads nothing, and all know──▶ fenced, may stop
+//
+// What it says are records to propose and answers to give once they are
+// committed. A proposal may ask it again, on another image: that does no harm.
+// The caller sees to it that one at a time asks.
+type Liveness struct {
+	rules    Rules
+	self     model.NodeID
+	timeout  time.Duration
+	sessions map[model.NodeID]*session // Of registered brokers only.
+	// lastDeath is when a broker was last taken for dead before its session ended.
+	lastDeath time.Time
+	away      map[model.NodeID]time.Time // Since when, as [Liveness.Missing] saw it.
+}
+
+// session is the time in which a broker counts as alive.
+type session struct {
+	epoch int64     // Of the broker.
+	until time.Time // Without another heartbeat.
+	seen  model.Offset
+	// led is the end of the metadata log when a broker that stops was first seen
+	// to lead nothing, or 0.
+	led    model.Offset
+	beaten bool // A heartbeat has arrived in this term.
+	direct bool // See [DirectVersion].
+	death
+}
+
+// NewLiveness begins a controller's term: nobody has been heard yet, so everybody
+// gets a whole session.
+func NewLiveness(r Rules, image *metadata.Image, self model.NodeID, timeout time.Duration, now time.Time) *Liveness {
+	l := &Liveness{rules: r, self: self, timeout: timeout, sessions: map[model.NodeID]*session{}}
+	for _, b := range image.Brokers() {
+		if !b.Fenced {
+			l.of(b, now)
+		}
+	}
+	return l
+}
+
+// of returns the session of a broker, a new one for a new incarnation.
+func (l *Liveness) of(b *metadata.Broker, now time.Time) *session {
+	s := l.sessions[b.ID]
+	if s == nil || s.epoch != b.Epoch {
+		s = &session{epoch: b.Epoch, until: now.Add(l.timeout), direct: b.Supports(DirectVersion), death: death{hungUp: true, stopping: b.Stopping}}
+		l.sessions[b.ID] = s
+	}
+	return s
+}
+
+// Heard reports whether a broker's session still runs.
+func (l *Liveness) Heard(id model.NodeID, now time.Time) bool {
+	s := l.sessions[id]
+	return s != nil && now.Before(s.until)
+}
+
+// Behind reports whether a broker that lives has yet to act on the metadata up to an offset.
+func (l *Liveness) Behind(image *metadata.Image, end model.Offset, now time.Time) bool {
+	return slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool {
+		return !b.Fenced && l.Heard(b.ID, now) && l.sessions[b.ID].seen < end
+	})
+}
+
+// Heartbeat takes a broker's word that it lives, and decides about what it wants.
+func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, now time.Time) ([]metadata.Record, *wire.BrokerHeartbeatResponse) {
+	answer := wire.NewBrokerHeartbeatResponse()
+	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
+		return nil, answer
+	}
+	b := image.Broker(model.NodeID(q.BrokerID))
+	s := l.of(b, now)
+	s.until, s.seen = now.Add(l.timeout), model.Offset(q.CurrentMetadataOffset)+1
+	s.beaten, s.death = true, death{stopping: q.WantShutDown}
+	l.rules.Logs.note(q, now)
+	answer.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
+
+	next := *b
+	online := slices.DeleteFunc(slices.Clone(b.Directories), func(d model.UUID) bool { return slices.Contains(q.OfflineLogDirs, d) })
+	if len(online) > 0 {
+		next.Directories = online
+	}
+	switch {
+	case q.WantShutDown && !q.WantFence && !b.Fenced && !b.Stopping && l.isNeeded(image, b):
+		// Later.
+	case q.WantShutDown:
+		answer.ShouldShutDown = b.Fenced || q.WantFence || l.mayStop(image, b, s)
+		next.Fenced, next.Stopping = answer.ShouldShutDown, !answer.ShouldShutDown
+	case q.WantFence, len(online) == 0 && len(b.Directories) > 0:
+		next.Fenced = true
+	default:
+		next.Fenced = b.Fenced && !answer.IsCaughtUp
+	}
+	answer.IsFenced = next.Fenced
+	return l.rules.amend(image, &next), answer
+}
+
+// isNeeded reports whether a partition would fall below its minimum without a
+// broker, while another member is back and about to catch up: who restarts the
+// nodes one by one does not have to know when. When all stop, none waits.
+func (l *Liveness) isNeeded(image *metadata.Image, b *metadata.Broker) (needed bool) {
+	policies := l.rules.policies(image)
+	image.Topics("", func(t *metadata.Topic) bool {
+		for _, p := range t.Partitions {
+			if !slices.Contains(p.ISR, b.ID) || len(p.ISR) != min(policies(t).minISR, p.Copies()) {
+				continue
+			}
+			needed = needed || slices.ContainsFunc(without(p.Replicas, slices.Concat(p.ISR, p.Adding)), func(n model.NodeID) bool {
+				return serves(image.Broker(n), p) && !l.rules.outranked(image, p, n)
+			})
+		}
+		return !needed
+	})
+	return needed
+}
+
+// mayStop reports whether a broker leads nothing, and all others have seen it:
+// they send nobody there any more.
+func (l *Liveness) mayStop(image *metadata.Image, b *metadata.Broker, s *session) bool {
+	if leads(image, b.ID) {
+		return false
+	}
+	if !b.Stopping {
+		return true
+	}
+	if s.led == 0 {
+		s.led = image.End()
+	}
+	return !slices.ContainsFunc(image.Brokers(), func(other *metadata.Broker) bool {
+		behind := l.sessions[other.ID] == nil || l.sessions[other.ID].seen < s.led
+		return behind && !other.Fenced && other.ID != b.ID && !l.rules.storage(other.ID).Stalled
+	})
+}
+
+// leads reports whether a broker leads any partition.
+func leads(image *metadata.Image, id model.NodeID) (any bool) {
+	image.Topics("", func(t *metadata.Topic) bool {
+		any = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == id })
+		return !any
+	})
+	return any
+}
+
+// Expire fences the brokers whose sessions are over, all at once, so that none of
+// them is made a leader. This node is never among them: it is here.
+func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Record {
+	for id, s := range l.sessions {
+		if b := image.Broker(id); b == nil || b.Fenced && !now.Before(s.until) {
+			delete(l.sessions, id)
+		}
+	}
+	var silent []*metadata.Broker
+	for _, b := range image.Brokers() {
+		if b.Fenced || b.ID == l.self {
+			continue
+		}
+		s := l.of(b, now)
+		late := now.Sub(s.until)
+		switch {
+		case late < 0:
+		case late > l.timeout/2: // Nobody asked in time: it was this node that slept.
+			s.until = now.Add(l.timeout)
+		default:
+			s.until = now.Add(l.timeout / 8) // By then it is fenced, or asked about again.
+			next := *b
+			next.Fenced = true
+			silent = append(silent, &next)
+		}
+	}
+	rules := l.rules
+	// Right after a controller failover, healthy brokers have not been heard either.
+	rules.Silent = func(id model.NodeID) bool {
+		s := l.sessions[id]
+		return s != nil && (s.beaten && s.hungUp || l.isOverdue(s, now))
+	}
+	return rules.amend(image, silent...)
+}
+
+// Silent reports whether a broker has no connection to this controller or has missed heartbeats.
+func (l *Liveness) Silent(id model.NodeID, now time.Time) bool {
+	s := l.sessions[id]
+	return s != nil && (s.hungUp || l.isOverdue(s, now))
+}
+
+func (l *Liveness) isOverdue(s *session, now time.Time) bool { return s.until.Sub(now) < l.timeout/2 }
+
+// Deadline is when to call Expire; the zero time is never.
+func (l *Liveness) Deadline() (first time.Time) {
+	for id, s := range l.sessions {
+		if id != l.self && (first.IsZero() || s.until.Before(first)) {
+			first = s.until
+		}
+	}
+	return first
+}

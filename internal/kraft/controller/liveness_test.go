@@ -1,0 +1,269 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const sessionTimeout = 9 * time.Second
+
+// lives is a cluster whose brokers register and send heartbeats; 1 is the
+// controller's own node.
+type lives struct {
+	*cluster
+	now time.Time
+	*Liveness
+}
+
+func newLives(t *testing.T, brokers ...byte) *lives {
+	t.Helper()
+	l := &lives{cluster: newCluster(t), now: time.Unix(1e9, 0)}
+	l.cluster.rules.Place = func(model.Partition) model.UUID { return model.UUID{1} }
+	l.Liveness = NewLiveness(l.cluster.rules, l.track.Image(), 1, sessionTimeout, l.now)
+	for _, id := range brokers {
+		l.register(broker(id), nobody)
+		l.beat(model.NodeID(id))
+	}
+	return l
+}
+
+// beat sends a heartbeat of a broker that has seen all metadata and wants to
+// serve, unless change says otherwise.
+func (l *lives) beat(id model.NodeID, change ...func(*wire.BrokerHeartbeatRequest)) *wire.BrokerHeartbeatResponse {
+	l.t.Helper()
+	image := l.track.Image()
+	q := wire.NewBrokerHeartbeatRequest()
+	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(id), image.Broker(id).Epoch, int64(image.End())-1
+	for _, c := range change {
+		c(q)
+	}
+	records, answer := l.Heartbeat(image, q, l.now)
+	l.apply(records)
+	return answer
+}
+
+func (l *lives) pass(d time.Duration) {
+	l.t.Helper()
+	l.now = l.now.Add(d)
+	l.apply(l.Expire(l.track.Image(), l.now))
+}
+
+// live are the brokers that may be given work.
+func (l *lives) live() (ids []model.NodeID) {
+	for _, b := range l.track.Image().Live() {
+		ids = append(ids, b.ID)
+	}
+	return ids
+}
+
+func wantShutDown(q *wire.BrokerHeartbeatRequest) { q.WantShutDown = true }
+
+func on(nodes ...model.NodeID) TopicSpec {
+	return TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, nodes}}}
+}
+
+func (c *cluster) partition() *metadata.Partition { return c.track.Image().Topic("t").Partitions[0] }
+
+func TestHeartbeat(t *testing.T) {
+	l := newLives(t)
+	l.register(broker(1), nobody)
+	f := func(what string, got, want *wire.BrokerHeartbeatResponse, live ...model.NodeID) {
+		t.Helper()
+		if d := cmp.Diff(want, got); d != "" || !cmp.Equal(l.live(), live) {
+			t.Errorf("%s: %s; live are %v", what, d, l.live())
+		}
+	}
+	f("has not seen its registration", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.CurrentMetadataOffset = q.BrokerEpoch - 1 }),
+		&wire.BrokerHeartbeatResponse{IsFenced: true})
+	f("not yet", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true }), &wire.BrokerHeartbeatResponse{IsFenced: true, IsCaughtUp: true})
+	f("serves", l.beat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
+	f("an old incarnation", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerEpoch-- }),
+		&wire.BrokerHeartbeatResponse{ErrorCode: int16(wire.StaleBrokerEpoch), IsFenced: true}, 1)
+	f("unknown", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerID = 7 }),
+		&wire.BrokerHeartbeatResponse{ErrorCode: int16(wire.StaleBrokerEpoch), IsFenced: true}, 1)
+	end := l.track.Image().End()
+	f("serves on", l.beat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
+	if l.track.Image().End() != end {
+		t.Error("a heartbeat that changes nothing was written")
+	}
+	f("lost all directories", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.OfflineLogDirs = []model.UUID{{1}} }),
+		&wire.BrokerHeartbeatResponse{IsCaughtUp: true, IsFenced: true})
+}
+
+// Who is silent for a session is fenced, at the deadline and not before; not
+// the controller's own node.
+func TestSessions(t *testing.T) {
+	l := newLives(t, 1, 2, 3)
+	l.create(on(2, 3, 1))
+	if got := l.Deadline(); !got.Equal(l.now.Add(sessionTimeout)) {
+		t.Errorf("deadline %v", got.Sub(l.now))
+	}
+	l.pass(sessionTimeout / 2)
+	l.beat(3)
+	l.pass(sessionTimeout/2 - 1)
+	if !cmp.Equal(l.live(), []model.NodeID{1, 2, 3}) || !l.Heard(2, l.now) {
+		t.Errorf("too early: %v", l.live())
+	}
+	l.pass(1)
+	if !cmp.Equal(l.live(), []model.NodeID{1, 3}) {
+		t.Errorf("live are %v", l.live())
+	}
+	if p := l.partition(); p.Leader != 3 || p.LeaderEpoch != 1 || !cmp.Equal(p.ISR, []model.NodeID{3, 1}) {
+		t.Errorf("%+v", p)
+	}
+	l.beat(2)
+	if !cmp.Equal(l.live(), []model.NodeID{1, 2, 3}) {
+		t.Errorf("back: %v", l.live())
+	}
+}
+
+// A fence that could not be written is tried again, soon but not at once.
+func TestFenceAgain(t *testing.T) {
+	l := newLives(t, 1, 2)
+	l.now = l.now.Add(sessionTimeout)
+	for range 2 {
+		if len(l.Expire(l.track.Image(), l.now)) != 1 || !l.Deadline().After(l.now) {
+			t.Fatalf("deadline %v", l.Deadline().Sub(l.now))
+		}
+		l.now = l.Deadline()
+	}
+}
+
+// A new controller has heard nobody, and neither has one that slept: both
+// wait for a whole session.
+func TestWholeSession(t *testing.T) {
+	l := newLives(t, 1, 2)
+	l.now = l.now.Add(time.Hour)
+	l.Liveness = NewLiveness(l.cluster.rules, l.track.Image(), 1, sessionTimeout, l.now)
+	f := func(what string, after time.Duration, live ...model.NodeID) {
+		t.Helper()
+		if l.pass(after); !cmp.Equal(l.live(), live) {
+			t.Errorf("%s: live are %v", what, l.live())
+		}
+	}
+	f("new", sessionTimeout-1, 1, 2)
+	f("slept", time.Hour, 1, 2)
+	f("awake", sessionTimeout-1, 1, 2)
+	f("silence", 1, 1)
+}
+
+// A broker that wants to stop gives its leaders away, and may go when all
+// others know.
+func TestControlledShutdown(t *testing.T) {
+	l := newLives(t, 1, 2, 3)
+	l.create(on(2, 3, 1))
+	f := func(what string, stop bool, leader model.NodeID) {
+		t.Helper()
+		if a := l.beat(2, wantShutDown); a.ShouldShutDown != stop || a.IsFenced != stop || l.partition().Leader != leader {
+			t.Errorf("%s: %+v, leader %d", what, a, l.partition().Leader)
+		}
+	}
+	f("leads", false, 3)
+	f("nobody knows", false, 3)
+	l.beat(1)
+	f("3 does not know", false, 3)
+	l.beat(3)
+	f("all know", true, 3)
+	if p := l.partition(); !cmp.Equal(p.ISR, []model.NodeID{3, 1}) || !cmp.Equal(l.live(), []model.NodeID{1, 3}) {
+		t.Errorf("%+v; live are %v", p, l.live())
+	}
+	f("asks again", true, 3)
+}
+
+// Nodes that are restarted one by one wait for each other; nodes that all stop do
+// not.
+func TestRollingRestart(t *testing.T) {
+	l := threeCopies(t)
+	stop := func(id model.NodeID) bool {
+		l.beat(id, wantShutDown)
+		for _, b := range l.track.Image().Live() {
+			l.beat(b.ID)
+		}
+		return l.beat(id, wantShutDown).ShouldShutDown
+	}
+	if !stop(2) {
+		t.Error("the first one waits")
+	}
+	l.restart(2, true)
+	l.beat(2)
+	if stop(3) || !slices.Equal(l.partition().ISR, ids(3, 1)) {
+		t.Errorf("the second one does not wait for the first: %+v", l.partition())
+	}
+	l.join(3, 1, 2)
+	if !stop(3) {
+		t.Error("the second one waits, though the first is back")
+	}
+	if !stop(2) || !stop(1) {
+		t.Error("who stops last waits")
+	}
+}
+
+// direct restarts a broker as one that others reach at its own address.
+func (l *lives) direct(id model.NodeID) {
+	l.t.Helper()
+	q := broker(byte(id))
+	q.IncarnationID[1]++
+	q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: DirectVersion, MaxSupportedVersion: 1})
+	l.register(q, nobody)
+	l.beat(id)
+}
+
+// A broker is taken for dead before its session is over only if all say so.
+func TestCrashedProcess(t *testing.T) {
+	type event func(l *lives)
+	hangup := func(l *lives) { l.HungUp(2, l.track.Image().Broker(2).Epoch, l.now) }
+	refused := func(by model.NodeID) event {
+		return func(l *lives) { l.Refused(2, l.track.Image().Broker(2).Epoch, by, l.now) }
+	}
+	f := func(what string, dead bool, events ...event) {
+		t.Helper()
+		l := newLives(t, 1, 2, 3, 4)
+		for _, id := range ids(2, 4) {
+			l.direct(id)
+		}
+		for _, e := range events {
+			e(l)
+		}
+		if dead != l.Deadline().Equal(l.now) {
+			t.Errorf("%s: deadline in %v", what, l.Deadline().Sub(l.now))
+		}
+		l.pass(0)
+		if got := l.track.Image().Broker(2).Fenced; got != dead {
+			t.Errorf("%s: fenced %v", what, got)
+		}
+	}
+	f("crashed", true, hangup, refused(1), refused(3), refused(1))
+	f("there may be a proxy", false, func(l *lives) {
+		l.register(broker(2), nobody)
+		l.beat(2)
+	}, hangup, refused(1), refused(3), refused(1))
+	f("it took a connection in between", false, hangup, refused(1), refused(3), func(l *lives) {
+		l.Reached(2, l.track.Image().Broker(2).Epoch, l.now)
+	}, refused(1), refused(3))
+	f("still connected", false, refused(1), refused(3), refused(1))
+	f("refused once", false, hangup, refused(1), refused(3))
+	f("nobody else sees it", false, hangup, refused(1), refused(1), refused(1))
+	f("it is no witness of its own death", false, hangup, refused(1), refused(2), refused(1))
+	f("only others see it", false, hangup, refused(3), refused(4), refused(3))
+	f("a heartbeat came since", false, hangup, refused(1), refused(3), func(l *lives) { l.beat(2) }, refused(1))
+	f("it stops", false, func(l *lives) {
+		l.create(on(2, 3, 1))
+		l.beat(2, wantShutDown)
+	}, hangup, refused(1), refused(3), refused(1))
+	f("an old incarnation", false, hangup, refused(1), refused(3), func(l *lives) { l.Refused(2, 0, 1, l.now) })
+	f("the second one in a short time", false, func(l *lives) {
+		epoch := l.track.Image().Broker(4).Epoch
+		l.HungUp(4, epoch, l.now)
+		for _, by := range ids(1, 1, 3) {
+			l.Refused(4, epoch, by, l.now)
+		}
+		l.pass(0)
+	}, hangup, refused(1), refused(3), refused(1))
+}

@@ -1,0 +1,176 @@
+package controller
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// LogReportsVersion is the feature of a broker whose heartbeats describe the logs of its offline
+// partitions and of replicas that lost records.
+const LogReportsVersion = "barnabas.logreports.version"
+
+// LogReports holds the logs that each broker described in its last heartbeat. A report names the broker
+// epoch and leader epoch it is valid for, so an outdated one is ignored. Only the goroutine on which
+// the quorum decides may use it.
+type LogReports struct {
+	wait    time.Duration
+	now     time.Time
+	brokers map[model.NodeID]brokerLogs
+}
+
+type brokerLogs struct {
+	epoch int64
+	logs  map[onceKey]replicaLog
+}
+
+// NewLogReports returns an empty set. An election waits at most wait for replicas that are down.
+func NewLogReports(wait time.Duration) *LogReports {
+	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}}
+}
+
+// note replaces a broker's reports with those in its heartbeat.
+func (r *LogReports) note(q *wire.BrokerHeartbeatRequest, now time.Time) {
+	if r == nil {
+		return
+	}
+	r.now = now
+	id := model.NodeID(q.BrokerID)
+	before := r.brokers[id].logs
+	if len(q.ReplicaLogs) == 0 {
+		delete(r.brokers, id)
+		return
+	}
+	logs := make(map[onceKey]replicaLog, len(q.ReplicaLogs))
+	for _, reported := range q.ReplicaLogs {
+		key, log := onceKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reported, id, now}
+		if old, ok := before[key]; ok && old.LeaderEpoch == log.LeaderEpoch {
+			log.since = old.since
+		}
+		logs[key] = log
+	}
+	r.brokers[id] = brokerLogs{q.BrokerEpoch, logs}
+}
+
+// current returns the reports about a partition that were made in its present leader epoch.
+func (r *LogReports) current(image *metadata.Image, key onceKey, p *metadata.Partition) (logs []replicaLog) {
+	if r == nil || len(r.brokers) == 0 {
+		return nil
+	}
+	for _, id := range p.Replicas {
+		of, b := r.brokers[id], image.Broker(id)
+		if log, ok := of.logs[key]; ok && b != nil && b.Epoch == of.epoch && log.LeaderEpoch == int32(p.LeaderEpoch) {
+			logs = append(logs, log)
+		}
+	}
+	return logs
+}
+
+// partitions returns every partition that has a report, in a fixed order.
+func (r *LogReports) partitions() []onceKey {
+	all := once{}
+	for _, of := range r.brokers {
+		for key := range of.logs {
+			all[key] = struct{}{}
+		}
+	}
+	return slices.SortedFunc(maps.Keys(all), func(a, b onceKey) int {
+		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.index, b.index))
+	})
+}
+
+// ActOnLogReports returns the partition changes that the reports call for: it elects leaders, and takes
+// replicas that lost records out of the ISR and ELR.
+func (r Rules) ActOnLogReports(image *metadata.Image, now time.Time) (records []metadata.Record) {
+	if r.Logs == nil || len(r.Logs.brokers) == 0 {
+		return nil
+	}
+	r.Logs.now = now
+	policies := r.policies(image)
+	for _, key := range r.Logs.partitions() {
+		t := image.TopicByID(key.topic)
+		if t == nil || key.index < 0 || int(key.index) >= len(t.Partitions) || len(records) >= maxAltered {
+			continue
+		}
+		v := revise(image, policies(t), t, key.index)
+		if skipped := v.skipUsedEpochs(maxAltered - len(records)); len(skipped) > 0 {
+			records = append(records, skipped...)
+			continue
+		}
+		records = append(records, v.conclude()...)
+	}
+	return records
+}
+
+// skipUsedEpochs raises the leader epoch of an offline partition to the newest epoch in its logs. A log
+// is ahead of the metadata if the metadata was restored from an older backup, and two leaders must never
+// write under one epoch. A change record can add only one to the epoch.
+func (v *revision) skipUsedEpochs(limit int) (records []metadata.Record) {
+	if v.Leader != model.NoNode {
+		return nil
+	}
+	newest := v.LeaderEpoch
+	for _, log := range v.reports.current(v.image, onceKey{v.topic.ID, v.index}, v.from) {
+		newest = max(newest, log.lastEpoch())
+	}
+	for range min(int(newest-v.LeaderEpoch), limit) {
+		m := change(v.topic, v.index)
+		m.Leader = int32(model.NoNode)
+		records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
+	}
+	return records
+}
+
+// replicaLog is one replica's description of its log. LogEndOffset is -1 if the log's directory is missing.
+type replicaLog struct {
+	wire.BrokerHeartbeatRequestReplicaLog
+	broker model.NodeID
+	since  time.Time // When the broker first reported the partition in this leader epoch.
+}
+
+func (l *replicaLog) isMissing() bool { return l.LogEndOffset < 0 }
+
+// epochAt returns the leader epoch of the record at an offset, or NoEpoch if the report does not reach back that far.
+func (l *replicaLog) epochAt(offset int64) model.Epoch {
+	for _, e := range slices.Backward(l.Epochs) {
+		if e.StartOffset <= offset {
+			return model.Epoch(e.Epoch)
+		}
+	}
+	return model.NoEpoch
+}
+
+func (l *replicaLog) lastEpoch() model.Epoch { return l.epochAt(l.LogEndOffset - 1) }
+
+// holds reports whether this log has the other log's records below an offset. Only one leader writes in an
+// epoch, so two logs that have the same epoch at an offset are equal up to there. If either epoch is unknown,
+// the record is older than what the replicas could disagree about.
+func (l *replicaLog) holds(other *replicaLog, end int64) bool {
+	if l.LogEndOffset < end {
+		return false
+	}
+	own, theirs := l.epochAt(end-1), other.epochAt(end-1)
+	return own == theirs || own == model.NoEpoch || theirs == model.NoEpoch
+}
+
+// compareLogs orders logs as Raft does: by the epoch of the last record, then by length. Of equal logs, an
+// undamaged one is better, and then the one that starts earlier.
+func compareLogs(a, b replicaLog) int {
+	undamaged := func(l replicaLog) int {
+		if l.LostRecords {
+			return 0
+		}
+		return 1
+	}
+	byEpoch := 0
+	if a.lastEpoch() != model.NoEpoch && b.lastEpoch() != model.NoEpoch { // Retention may have emptied a log.
+		byEpoch = cmp.Compare(a.lastEpoch(), b.lastEpoch())
+	}
+	return cmp.Or(byEpoch, cmp.Compare(a.LogEndOffset, b.LogEndOffset), cmp.Compare(undamaged(a), undamaged(b)), cmp.Compare(b.LogStartOffset, a.LogStartOffset))
+}

@@ -1,0 +1,187 @@
+package controller
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// racked returns brokers 1, 2, … in racks that are named by letters; those in
+// capitals are fenced.
+func racked(racks string) (list []*metadata.Broker) {
+	for i, c := range racks {
+		list = append(list, &metadata.Broker{ID: model.NodeID(i + 1), Fenced: c < 'a', Rack: new(strings.ToLower(string(c)))})
+	}
+	return list
+}
+
+// Whatever the racks: no broker twice, a leader that lives, no rack twice while
+// there are others, and nobody has much more than his share.
+func TestPlacement(t *testing.T) {
+	f := func(racks string, copies, mostLeaders, mostReplicas int) {
+		t.Helper()
+		brokers := racked(racks)
+		const partitions = 60
+		leaders, replicas := map[model.NodeID]int{}, map[model.NodeID]int{}
+		p := newPlacer(brokers, 0)
+		for range partitions {
+			nodes := p.next(copies)
+			inRack := map[string]int{}
+			for _, n := range nodes {
+				replicas[n]++
+				inRack[*brokers[n-1].Rack]++
+			}
+			leaders[nodes[0]]++
+			unique := slices.Compact(slices.Sorted(slices.Values(nodes)))
+			if len(nodes) != copies || len(unique) != copies || brokers[nodes[0]-1].Fenced || len(inRack) < min(copies, len(p.racks)) {
+				t.Fatalf("%s: %v", racks, nodes)
+			}
+		}
+		for _, b := range brokers {
+			if leaders[b.ID] > mostLeaders || replicas[b.ID] > mostReplicas {
+				t.Errorf("%s: %d leads %d and has %d", racks, b.ID, leaders[b.ID], replicas[b.ID])
+			}
+		}
+	}
+	f("a", 1, 60, 60)
+	f("aaa", 3, 20, 60)
+	f("aaaaaa", 3, 10, 36)
+	f("abc", 3, 20, 60)
+	f("aabbcc", 3, 10, 30)
+	f("aaabbbccc", 3, 9, 24)
+	f("aabbcc", 2, 10, 24)
+	f("aaB", 3, 30, 60)
+	f("aaA", 2, 30, 60)
+	f("aBC", 3, 60, 60)
+}
+
+// After the death of a broker its leaders are spread over the others.
+func TestPlacementAfterDeath(t *testing.T) {
+	p := newPlacer(racked("aaaa"), 0)
+	next := map[model.NodeID]int{}
+	for range 120 {
+		if nodes := p.next(3); nodes[0] == 1 {
+			next[nodes[1]]++
+		}
+	}
+	for n := model.NodeID(2); n <= 4; n++ {
+		if next[n] < 5 || next[n] > 15 {
+			t.Errorf("of the 30 leaders of broker 1, %v", next)
+			break
+		}
+	}
+}
+
+// From three nodes on, a topic of which nobody says it has three copies, two of
+// which must have a record.
+func TestSafeWithoutSettings(t *testing.T) {
+	f := func(what string, brokers int, options []string, s TopicSpec, copies int, min string) {
+		t.Helper()
+		c := newCluster(t, nodes(brokers)...)
+		b, _, err := config.Load(config.Sources{Options: options, MemoryBytes: 1 << 30})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.rules.Config, s.Name, s.Partitions = b, "t", 1
+		x := c.create(s)[0]
+		set := c.track.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: "t"})[minISR]
+		if x.Err != nil || int(x.Replication) != copies || set != min || x.Configs[minISR] != min {
+			t.Errorf("%s: %+v, and %q is set", what, x, set)
+		}
+	}
+	unsaid := TopicSpec{Replication: -1}
+	f("one node", 1, nil, unsaid, 1, "")
+	f("two nodes", 2, nil, unsaid, 1, "")
+	f("three nodes", 3, nil, unsaid, 3, "2")
+	f("five nodes", 5, nil, unsaid, 3, "2")
+	f("one copy is wanted", 3, nil, TopicSpec{Replication: 1}, 1, "")
+	f("two copies are wanted", 3, nil, TopicSpec{Replication: 2}, 2, "")
+	f("three copies are wanted", 3, nil, TopicSpec{Replication: 3}, 3, "2")
+	f("a minimum is wanted", 3, nil, TopicSpec{Replication: -1, Configs: []config.Override{{Name: minISR, Value: new("1")}}}, 3, "1")
+	f("the broker says one copy", 3, []string{"default.replication.factor=1"}, unsaid, 1, "")
+	f("the broker says a minimum", 3, []string{"min.insync.replicas=1"}, unsaid, 3, "")
+}
+
+// Fenced brokers get replicas, which are not in sync yet; leaders they are not.
+func TestPlacementOnFenced(t *testing.T) {
+	c := newCluster(t, 1, 2, 3)
+	c.fence(1)
+	if x := c.create(TopicSpec{Name: "t", Partitions: 3, Replication: 3})[0]; x.Err != nil {
+		t.Fatal(x.Err)
+	}
+	for i, p := range c.track.Image().Topic("t").Partitions {
+		if len(p.Replicas) != 3 || len(p.ISR) != 2 || slices.Contains(p.ISR, 1) || p.Leader != p.ISR[0] {
+			t.Errorf("t-%d: %+v", i, p)
+		}
+	}
+	alone := TopicSpec{Name: "u", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, ids(1)}}}
+	if x := c.create(alone)[0]; !errors.Is(x.Err, ErrInvalidAssignment) {
+		t.Error(x.Err)
+	}
+}
+
+// What one node made for coordinators grows to three copies, some partitions at a
+// time, and then insists on two.
+func TestGrowStateTopics(t *testing.T) {
+	c := newCluster(t, 1)
+	records, err := c.rules.StateTopic(c.track.Image(), OffsetsTopic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.apply(records)
+	join := func(id model.NodeID) {
+		records, err := Register(c.track.Image(), metadata.Broker{ID: id, Directories: []model.UUID{{7}}}, c.rules.Random)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.apply(records)
+	}
+	join(2)
+	if records := c.rules.GrowStateTopics(c.track.Image()); len(records) > 0 {
+		t.Fatalf("two nodes: %v", records)
+	}
+	join(3)
+	steps := 0
+	for records := c.rules.GrowStateTopics(c.track.Image()); len(records) > 0; records = c.rules.GrowStateTopics(c.track.Image()) {
+		c.apply(records)
+		topic := c.track.Image().Topic(OffsetsTopic)
+		growing := 0
+		for i, p := range topic.Partitions {
+			if len(p.Adding) > 0 {
+				growing++
+				v := revise(c.track.Image(), c.rules.policies(c.track.Image())(topic), topic, int32(i))
+				v.ISR = v.Replicas
+				c.apply(v.conclude())
+			}
+		}
+		if steps++; growing > maxGrowing || steps > 100 {
+			t.Fatalf("%d grow at the same time, in step %d", growing, steps)
+		}
+	}
+	image := c.track.Image()
+	leaders := map[model.NodeID]int{}
+	for _, p := range image.Topic(OffsetsTopic).Partitions {
+		if leaders[p.Replicas[0]]++; len(p.Replicas) != 3 || len(p.ISR) != 3 {
+			t.Fatalf("%+v", p)
+		}
+	}
+	if got := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: OffsetsTopic})[minISR]; got != "2" || len(leaders) != 3 {
+		t.Errorf("%s=%q, first replicas %v", minISR, got, leaders)
+	}
+	c.apply(c.rules.PreferLeaders(image))
+	for i, p := range c.track.Image().Topic(OffsetsTopic).Partitions {
+		if p.Leader != p.Replicas[0] {
+			t.Errorf("%d is led by %d of %v", i, p.Leader, p.Replicas)
+		}
+	}
+	if again := c.rules.PreferLeaders(c.track.Image()); len(again) > 0 {
+		t.Error(cmp.Diff(nil, again))
+	}
+}

@@ -1,0 +1,184 @@
+package controller
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// The copies of a broker that does not return are made elsewhere: in other racks,
+// evenly, some at a time. Until they are there, nothing is taken away.
+func TestReplace(t *testing.T) {
+	l := newLives(t)
+	for id, rack := range []string{"a", "b", "c", "c", "c"} {
+		q := broker(byte(id + 1))
+		q.Rack = &rack
+		l.register(q, nobody)
+		l.beat(model.NodeID(id + 1))
+	}
+	var parts []Replicas
+	for i := range 40 {
+		parts = append(parts, Replicas{int32(i), ids(3, 1, 2)})
+	}
+	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: parts})
+	l.fence(3)
+	steps := 0
+	for records := l.cluster.rules.Replace(l.track.Image(), 3, l.now); len(records) > 0; records = l.cluster.rules.Replace(l.track.Image(), 3, l.now) {
+		if steps++; len(records) > maxMoving || steps > 10 {
+			t.Fatalf("%d at once, in step %d", len(records), steps)
+		}
+		l.apply(records)
+		topic := l.track.Image().Topic("t")
+		for i, p := range topic.Partitions {
+			if len(p.Adding) == 0 {
+				continue
+			}
+			if !slices.Contains(p.Replicas, 3) || len(p.ISR) != 2 {
+				t.Fatalf("on the way: %+v", p)
+			}
+			v := revise(l.track.Image(), policy{minISR: 2, elr: true}, topic, int32(i))
+			v.ISR = slices.Concat(v.ISR, v.Adding)
+			l.apply(v.conclude())
+		}
+	}
+	has := map[model.NodeID]int{}
+	for _, p := range l.track.Image().Topic("t").Partitions {
+		has[p.Replicas[0]]++
+		if !slices.Equal(p.Replicas[1:], ids(1, 2)) || len(p.ISR) != 3 {
+			t.Errorf("%+v", p)
+		}
+	}
+	if has[4] != 20 || has[5] != 20 {
+		t.Errorf("new copies: %v", has)
+	}
+	l.fence(4)
+	l.fence(5)
+	if records := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(records) > 0 {
+		t.Errorf("nowhere to go: %v", records)
+	}
+}
+
+// Only one broker that is away for long is replaced; not several, and not who
+// comes back in time.
+func TestMissing(t *testing.T) {
+	const delay = 10 * time.Minute
+	l := newLives(t, 1, 2, 3, 4)
+	l.create(on(1, 2, 3))
+	f := func(what string, after time.Duration, want model.NodeID) {
+		t.Helper()
+		l.now = l.now.Add(after)
+		if got := l.Missing(l.track.Image(), delay, l.now); got != want {
+			t.Errorf("%s: %d", what, got)
+		}
+	}
+	f("all are here", time.Hour, model.NoNode)
+	l.fence(2)
+	f("just gone", 0, model.NoNode)
+	f("not long", delay-1, model.NoNode)
+	l.beat(2)
+	f("back", 1, model.NoNode)
+	l.beat(2, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true })
+	f("gone again", 0, model.NoNode)
+	f("for long", delay, 2)
+	l.fence(4)
+	f("and one without copies", delay, 2)
+	l.fence(3)
+	f("two are gone", delay, model.NoNode)
+	f("for long", delay, model.NoNode)
+}
+
+// Copies that were on their way to a broker that dies go to another, also if they are
+// as many as may move at a time.
+func TestReplaceGoal(t *testing.T) {
+	l := newLives(t, 1, 2, 3, 4, 5)
+	var parts []Replicas
+	var moves []Reassignment
+	for i := range int32(maxMoving) {
+		parts = append(parts, Replicas{i, ids(1, 2, 3)})
+		moves = append(moves, Reassignment{model.Partition{Topic: "t", Index: i}, ids(1, 2, 4)})
+	}
+	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: parts})
+	records, errs := l.cluster.rules.Reassign(l.track.Image(), moves, true)
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+	l.apply(records)
+	l.fence(4)
+	l.apply(l.cluster.rules.Replace(l.track.Image(), l.Missing(l.track.Image(), 0, l.now), l.now))
+	if again := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(again) > 0 {
+		t.Errorf("once more: %v", again)
+	}
+	topic := l.track.Image().Topic("t")
+	for i, p := range topic.Partitions {
+		v := revise(l.track.Image(), policy{minISR: 2, elr: true}, topic, int32(i))
+		v.ISR = slices.Concat(v.ISR, ids(5))
+		if v.conclude(); !slices.Equal(p.Replicas, ids(1, 2, 5, 3)) || !slices.Equal(v.Replicas, ids(1, 2, 5)) {
+			t.Fatalf("on the way %+v, and then %v", p, v.Replicas)
+		}
+	}
+}
+
+// A new copy that is in sync while its move waits for another stays a replica until the move is over.
+func TestReplaceGoalInSync(t *testing.T) {
+	l := newLives(t, 1, 2, 3, 4, 5)
+	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, ids(1, 2)}}})
+	l.state("t", func(m *wire.PartitionChangeRecord) {
+		m.Replicas, m.AddingReplicas, m.Isr, m.Directories = []int32{1, 2, 3, 4}, []int32{3, 4}, []int32{1, 2, 3}, make([]model.UUID, 4)
+	})
+	l.apply(l.cluster.rules.Replace(l.track.Image(), 3, l.now))
+	if p := l.partition(); !slices.Equal(p.Replicas, ids(1, 2, 5, 4, 3)) || !slices.Equal(p.Removing, ids(3)) {
+		t.Errorf("%+v", p)
+	}
+}
+
+// set sets a default of all brokers.
+func (l *lives) set(key, value string) {
+	l.t.Helper()
+	all := metadata.Resource{Type: metadata.ResourceBroker}
+	records, errs, err := l.cluster.rules.AlterConfigs(l.track.Image(), []ConfigChange{{Resource: all, Keys: []KeyChange{{Name: key, Value: value}}}})
+	if err := errors.Join(append(errs, err)...); err != nil {
+		l.t.Fatal(err)
+	}
+	l.apply(records)
+}
+
+// A node that is drained gets neither new partitions nor those of others.
+func TestDrainedSetting(t *testing.T) {
+	l := newLives(t, 1, 2, 3, 4)
+	l.set("cluster.drained", "3")
+	l.create(TopicSpec{Name: "t", Partitions: 20, Replication: 3})
+	for i, p := range l.track.Image().Topic("t").Partitions {
+		if slices.Contains(p.Replicas, 3) {
+			t.Errorf("partition %d: %v", i, p.Replicas)
+		}
+	}
+	l.fence(4)
+	if records := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(records) > 0 {
+		t.Errorf("replaced: %v", records)
+	}
+	l.set("cluster.drained", "")
+	if records := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(records) == 0 {
+		t.Error("nothing is replaced")
+	}
+}
+
+// During its maintenance nobody gets the copies of a node.
+func TestMaintenanceSetting(t *testing.T) {
+	l := newLives(t, 1, 2, 3, 4)
+	l.create(TopicSpec{Name: "t", Partitions: 4, Replication: 3})
+	end := l.now.Add(time.Hour)
+	l.set("cluster.maintenance", fmt.Sprintf("9:1,2:%d", end.UnixMilli()))
+	l.fence(2)
+	if records := l.cluster.rules.Replace(l.track.Image(), 2, end.Add(-time.Millisecond)); len(records) > 0 {
+		t.Errorf("replaced: %v", records)
+	}
+	if records := l.cluster.rules.Replace(l.track.Image(), 2, end); len(records) == 0 {
+		t.Error("nothing is replaced")
+	}
+}

@@ -1,0 +1,238 @@
+package controller
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// revision is a partition on its way to its next state. Who revises it changes
+// the copy that is embedded; conclude adds what follows from that: the end of a
+// reassignment, who else has every committed record (KIP-966), who leads.
+type revision struct {
+	metadata.Partition
+	from  *metadata.Partition
+	topic *metadata.Topic
+	index int32
+	image *metadata.Image
+
+	policy
+	// able reports whether a replica may lead: its broker is live, its directory
+	// online.
+	able func(model.NodeID) bool
+	// lost are brokers that may lack records which they once had.
+	lost []model.NodeID
+	// logs are the replicas' current reports, in the order of Replicas.
+	logs []replicaLog
+	// requested says that an administrator asked for this election, so it waits for no report.
+	requested bool
+	// preferred gives the leadership to the first replica, if it is in sync.
+	preferred bool
+}
+
+// policy is what is set for a topic and decides about its leaders.
+type policy struct {
+	minISR  int
+	unclean bool // Any replica may lead if nobody is left that has all records.
+	elr     bool // The feature of eligible leader replicas is on.
+	nearby  bool // Clients read from followers, too.
+	synced  bool // Records are committed only after they are synced (durability=fsync).
+	reports *LogReports
+}
+
+// policies returns what holds for each topic. To find what holds for all costs
+// more than one topic does, so it is done once for each decision.
+func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) policy {
+	b, elr := r.effective(image), elr(image)
+	base, nearest := b.Topic, b.Cluster.Nearest
+	return func(t *metadata.Topic) policy {
+		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
+		of := policy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, nearby: base.Chain, synced: base.FsyncAcks, reports: r.Logs}
+		if mode, set := own["durability"]; set {
+			of.synced = mode != "os"
+		}
+		if mode, set := own[replicationMode]; set {
+			of.nearby = mode == "chain"
+		}
+		of.nearby = (of.nearby || nearest) && !strings.HasPrefix(t.Name, "__") // Those are read by their leaders.
+		if n, err := strconv.Atoi(strings.TrimSpace(own[minISR])); err == nil {
+			of.minISR = n
+		}
+		if text, set := own["unclean.leader.election.enable"]; set {
+			of.unclean = strings.EqualFold(strings.TrimSpace(text), "true")
+		}
+		return of
+	}
+}
+
+// revise begins to change a partition.
+func revise(image *metadata.Image, of policy, t *metadata.Topic, index int32) *revision {
+	p := t.Partitions[index]
+	v := &revision{Partition: *p, from: p, topic: t, index: index, image: image, policy: of}
+	v.able = func(n model.NodeID) bool { return serves(image.Broker(n), &v.Partition) }
+	return v
+}
+
+// serves reports whether a broker is live and has its replica of a partition
+// online. One whose directory is not known yet counts as online.
+func serves(b *metadata.Broker, p *metadata.Partition) bool {
+	return b != nil && !b.Fenced && !b.Stopping && isOnline(p, b.ID, b.Directories)
+}
+
+// directoryOf is where a broker's new replica goes, as far as the controller
+// knows: brokers with several directories choose, and tell (KIP-858).
+func directoryOf(b *metadata.Broker) (d model.UUID) {
+	if b != nil && len(b.Directories) == 1 {
+		return b.Directories[0]
+	}
+	return d
+}
+
+// conclude adds what follows, and returns the record that makes it so, or nil if
+// nothing changes.
+func (v *revision) conclude() []metadata.Record {
+	v.finishMove()
+	v.house()
+	v.readLogReports()
+	v.keepEligible()
+	v.lead()
+	m, changed := v.record()
+	if !changed {
+		return nil
+	}
+	v.PartitionEpoch++
+	return []metadata.Record{{Message: m, Version: partitionChangeVersion}}
+}
+
+// finishMove ends a reassignment once all that come are in sync; where more go
+// than come, once all that stay are, so that the in-sync set does not shrink more
+// than it must.
+func (v *revision) finishMove() {
+	if len(v.Removing)+len(v.Adding) == 0 {
+		return
+	}
+	isr, stay := without(v.ISR, v.Removing), without(v.Replicas, v.Removing)
+	awaited := v.Adding
+	if len(v.Adding) < len(v.Removing) {
+		awaited = stay
+	}
+	if len(isr) > 0 && len(without(awaited, isr)) == 0 {
+		v.ISR, v.Replicas, v.Removing, v.Adding = isr, stay, nil, nil
+	}
+}
+
+// keepEligible remembers who left the in-sync set when it fell below its
+// minimum: from then on nothing is committed, so that they have all there is.
+func (v *revision) keepEligible() {
+	switch {
+	case !v.elr:
+		v.ELR, v.LastKnownELR = nil, nil
+		if len(v.ISR) == 0 {
+			v.ISR = v.from.ISR // Somebody has to know who had everything.
+		}
+	case len(v.ISR) >= min(v.minISR, v.Copies()):
+		v.ELR = nil
+	default:
+		had := slices.Concat(v.from.ELR, without(v.from.ISR, v.from.ELR))
+		v.ELR = slices.DeleteFunc(had, func(n model.NodeID) bool {
+			return slices.Contains(v.lost, n) || slices.Contains(v.ISR, n) || !slices.Contains(v.Replicas, n)
+		})
+	}
+}
+
+// lead finds the leader.
+func (v *revision) lead() {
+	leader, clean := v.elect()
+	switch {
+	case leader == model.NoNode:
+		if v.elr && v.from.Leader != model.NoNode {
+			v.LastKnownELR = []model.NodeID{v.from.Leader}
+		}
+	case !clean:
+		v.ISR, v.ELR, v.LastKnownELR, v.Recovery = []model.NodeID{leader}, nil, nil, recovering
+	case !slices.Contains(v.ISR, leader):
+		v.ISR, v.ELR, v.LastKnownELR = []model.NodeID{leader}, without(v.ELR, []model.NodeID{leader}), nil
+		if min(v.minISR, v.Copies()) <= 1 {
+			v.ELR = nil // The leader commits alone, so the others fall behind.
+		}
+	default:
+		v.LastKnownELR = nil
+	}
+	// A replica that was taken away may not know: a new epoch fences it. And some clients go on
+	// asking a follower that is gone, until a new epoch sends them to the leader.
+	if v.Leader = leader; leader != v.from.Leader || len(without(v.from.Replicas, v.Replicas)) > 0 || v.nearby && len(without(v.from.ISR, v.ISR)) > 0 {
+		v.LeaderEpoch++
+	}
+}
+
+// elect chooses who leads: the leader that there is, or the first replica that
+// has every committed record; if nobody has, who led last, if he is all that is
+// known (KIP-966); or, if it is allowed, any.
+func (v *revision) elect() (leader model.NodeID, clean bool) {
+	if v.comparesLogs() {
+		return v.electByLogs()
+	}
+	complete := v.ISR
+	if len(complete) == 0 {
+		complete = v.ELR
+	}
+	fit := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.able(n) && !v.reportsLoss(n) }
+	if !(v.preferred && fit(v.Replicas[0])) && fit(v.from.Leader) {
+		return v.from.Leader, true
+	}
+	if i := slices.IndexFunc(v.Replicas, fit); i >= 0 {
+		return v.Replicas[i], true
+	}
+	if last := v.LastKnownELR; len(complete) == 0 && len(last) == 1 && slices.Contains(v.Replicas, last[0]) && v.able(last[0]) {
+		return last[0], false
+	}
+	if i := slices.IndexFunc(v.Replicas, v.able); v.unclean && i >= 0 {
+		return v.Replicas[i], false
+	}
+	return model.NoNode, true
+}
+
+// house keeps the directories beside the replicas.
+func (v *revision) house() {
+	if len(v.from.Directories) == 0 || slices.Equal(v.Replicas, v.from.Replicas) {
+		return
+	}
+	v.Directories = make([]model.UUID, len(v.Replicas))
+	for i, n := range v.Replicas {
+		if was := slices.Index(v.from.Replicas, n); was >= 0 && was < len(v.from.Directories) {
+			v.Directories[i] = v.from.Directories[was]
+		} else {
+			v.Directories[i] = directoryOf(v.image.Broker(n))
+		}
+	}
+}
+
+// record says how the partition differs from what it was.
+func (v *revision) record() (m *wire.PartitionChangeRecord, changed bool) {
+	m = change(v.topic, v.index)
+	differ := func(to *[]int32, now, was []model.NodeID) {
+		if !slices.Equal(now, was) {
+			*to, changed = ints(now), true
+		}
+	}
+	differ(&m.Replicas, v.Replicas, v.from.Replicas)
+	differ(&m.Isr, v.ISR, v.from.ISR)
+	differ(&m.RemovingReplicas, v.Removing, v.from.Removing)
+	differ(&m.AddingReplicas, v.Adding, v.from.Adding)
+	differ(&m.EligibleLeaderReplicas, v.ELR, v.from.ELR)
+	differ(&m.LastKnownElr, v.LastKnownELR, v.from.LastKnownELR)
+	if v.LeaderEpoch != v.from.LeaderEpoch {
+		m.Leader, changed = int32(v.Leader), true
+	}
+	if v.Recovery != v.from.Recovery {
+		m.LeaderRecoveryState, changed = v.Recovery, true
+	}
+	if !slices.Equal(v.Directories, v.from.Directories) {
+		m.Directories, changed = v.Directories, true
+	}
+	return m, changed
+}

@@ -1,0 +1,89 @@
+package controller
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/sha512"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/authn"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Kafka's bounds of how often a password is hashed.
+const (
+	minScramIterations = 4096
+	maxScramIterations = 16384
+)
+
+// ScramResult is what became of a user's credentials; nil is good.
+type ScramResult struct {
+	User string
+	Err  error
+}
+
+// AlterScram decides about passwords of users, one change for each (KIP-554).
+func AlterScram(image *metadata.Image, q *wire.AlterUserScramCredentialsRequest) (records []metadata.Record, results []ScramResult) {
+	decided := map[string]int{} // Index of a user's result.
+	made := map[string]metadata.Record{}
+	decide := func(user string, err error, r wire.MetadataRecord) {
+		err = cmp.Or(requireLevel(image, scramLevel, "The current metadata.version does not support SCRAM"), err)
+		if i, again := decided[user]; again {
+			if results[i].Err == nil {
+				results[i].Err = refuse(wire.DuplicateResource, "A user credential cannot be altered twice in the same request")
+			}
+			return
+		}
+		decided[user] = len(results)
+		results = append(results, ScramResult{user, err})
+		made[user] = metadata.Record{Message: r}
+	}
+	for _, d := range q.Deletions {
+		r := wire.NewRemoveUserScramCredentialRecord()
+		r.Name, r.Mechanism = d.Name, d.Mechanism
+		err := checkScram(d.Name, d.Mechanism)
+		if err == nil && image.ScramKeys(d.Name, d.Mechanism) == nil {
+			err = refuse(wire.ResourceNotFound, "Attempt to delete a user credential that does not exist")
+		}
+		decide(d.Name, err, r)
+	}
+	for _, u := range q.Upsertions {
+		err := checkScram(u.Name, u.Mechanism)
+		switch {
+		case err != nil:
+		case u.Iterations < minScramIterations:
+			err = refuse(wire.UnacceptableCredential, "Too few iterations")
+		case u.Iterations > maxScramIterations:
+			err = refuse(wire.UnacceptableCredential, "Too many iterations")
+		}
+		decide(u.Name, err, scramRecord(&u))
+	}
+	for _, r := range results {
+		if r.Err == nil {
+			records = append(records, made[r.User])
+		}
+	}
+	return records, results
+}
+
+func checkScram(user string, mechanism int8) error {
+	switch {
+	case user == "":
+		return refuse(wire.UnacceptableCredential, "Username must not be empty")
+	case mechanism != metadata.ScramSHA256 && mechanism != metadata.ScramSHA512:
+		return refuse(wire.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+	}
+	return nil
+}
+
+// scramRecord keeps what proves a password, and not what could be used in its place.
+func scramRecord(u *wire.AlterUserScramCredentialsRequestScramCredentialUpsertion) *wire.UserScramCredentialRecord {
+	of := sha256.New
+	if u.Mechanism == metadata.ScramSHA512 {
+		of = sha512.New
+	}
+	r := wire.NewUserScramCredentialRecord()
+	r.Name, r.Mechanism, r.Iterations, r.Salt = u.Name, u.Mechanism, u.Iterations, u.Salt
+	r.StoredKey, r.ServerKey = authn.Proofs(of, u.SaltedPassword)
+	return r
+}

@@ -1,0 +1,120 @@
+package controller
+
+import (
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The topics that coordinators keep their state in.
+const (
+	OffsetsTopic      = "__consumer_offsets"
+	TransactionsTopic = "__transaction_state"
+)
+
+// StateTopic decides about a coordinator's topic, which is made when somebody
+// first needs it. Kafka insists on its configured replication and so leaves a
+// small cluster without coordinators; we take fewer copies.
+func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record, error) {
+	if image.Topic(name) != nil {
+		return nil, nil
+	}
+	records, created, err := r.CreateTopics(image, []TopicSpec{r.StateTopicSpec(image, name)})
+	if err != nil {
+		return nil, err
+	}
+	return records, created[0].Err
+}
+
+// StateTopicSpec describes a coordinator's topic as this node's configuration and the current brokers allow it.
+func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
+	spec := r.stateTopic(name)
+	spec.Replication = r.stateCopies(image, spec.Replication)
+	return spec
+}
+
+func (r Rules) stateTopic(name string) TopicSpec {
+	of, compression := r.Config.Coordinators.Offsets, "producer"
+	if name == TransactionsTopic {
+		of, compression = r.Config.Coordinators.Transactions, "uncompressed"
+	}
+	configs := []config.Override{
+		{Name: "cleanup.policy", Value: new("compact")},
+		{Name: "compression.type", Value: &compression},
+		{Name: "segment.bytes", Value: new(strconv.FormatInt(of.SegmentBytes, 10))},
+	}
+	if name == TransactionsTopic {
+		configs = append(configs,
+			config.Override{Name: "min.insync.replicas", Value: new(strconv.Itoa(of.MinISR))},
+			config.Override{Name: "unclean.leader.election.enable", Value: new("false")})
+	}
+	return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: configs}
+}
+
+// stateCopies is how many copies of what is configured there can be: with too
+// few nodes it is one, which can grow to three; of two copies, the loss of either
+// would stop the groups.
+func (r Rules) stateCopies(image *metadata.Image, configured int16) int16 {
+	have := int16(len(r.open(image)))
+	if r.isMany(image) {
+		have = int16(len(r.usable(image)))
+	}
+	switch {
+	case configured <= have:
+		return configured
+	case have >= manyNodes:
+		return manyNodes
+	}
+	return 1
+}
+
+// maxGrowing is how many partitions of the coordinators' topics get new copies at
+// the same time, so that the groups' clients do not notice.
+const maxGrowing = 8
+
+// GrowStateTopics gives the partitions that were made when there was one node
+// three copies, some at a time. It is asked again until nothing is left to do.
+func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
+	live := r.open(image)
+	if len(live) < manyNodes {
+		return nil
+	}
+	placer := newPlacer(live, 0)
+	var records []metadata.Record
+	for _, name := range []string{OffsetsTopic, TransactionsTopic} {
+		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= manyNodes {
+			records = append(records, r.grow(image, t, placer)...)
+		}
+	}
+	return records
+}
+
+func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *placer) []metadata.Record {
+	var records []metadata.Record
+	of, growing, grown := r.policies(image)(t), 0, 0
+	for _, p := range t.Partitions {
+		if len(p.Adding) > 0 {
+			growing++
+		}
+		if len(p.ISR) >= manyNodes {
+			grown++
+		}
+	}
+	for i, p := range t.Partitions {
+		if len(p.Replicas) == 1 && p.Leader != model.NoNode && growing < maxGrowing {
+			v := revise(image, of, t, int32(i))
+			v.move(placer.next(manyNodes))
+			records = append(records, v.conclude()...)
+			growing++
+		}
+	}
+	topic := metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}
+	own := image.Config(topic)
+	if safe := r.safe(image, own, manyNodes); grown == len(t.Partitions) && len(safe) > len(own) {
+		value := safe[minISR]
+		records = append(records, metadata.Record{Message: metadata.ConfigRecord(topic, minISR, &value)})
+	}
+	return records
+}

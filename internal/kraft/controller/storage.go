@@ -1,0 +1,132 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Storage is what a broker's last heartbeat said about its disks. The zero value is healthy.
+//
+// Kafka's metadata records cannot express a directory that recovers, so this state lives only in
+// the active controller's memory. Its effects are ordinary partition changes.
+type Storage struct {
+	// Full are the log directories that have no space for records.
+	Full []model.UUID
+	// Stalled says that a disk hangs. That impairs the replicas on all of the broker's disks,
+	// because they share its replica fetchers and the goroutine that applies metadata.
+	Stalled bool
+}
+
+// Impaired reports whether any replica of the broker may be unable to append.
+func (s Storage) Impaired() bool { return s.Stalled || len(s.Full) > 0 }
+
+// impairment ranks replicas by what their disks still allow; lower is better.
+type impairment int
+
+const (
+	writable impairment = iota
+	readOnly            // The disk is full.
+	stalled
+)
+
+func (r Rules) storage(id model.NodeID) Storage {
+	if r.Storage == nil {
+		return Storage{}
+	}
+	return r.Storage(id)
+}
+
+// impairmentIn ranks a replica in a directory of a broker. If dir is zero, the broker has yet to
+// choose, and it chooses a directory with free space if it has one.
+func (r Rules) impairmentIn(b *metadata.Broker, dir model.UUID) impairment {
+	if b == nil {
+		return writable
+	}
+	s := r.storage(b.ID)
+	hasSpace := func(d model.UUID) bool { return !slices.Contains(s.Full, d) }
+	switch {
+	case s.Stalled:
+		return stalled
+	case len(s.Full) == 0:
+		return writable
+	case !hasSpace(dir), dir.IsZero() && !slices.ContainsFunc(b.Directories, hasSpace):
+		return readOnly
+	}
+	return writable
+}
+
+// isUnwritable reports whether a broker could not write a new replica.
+func (r Rules) isUnwritable(b *metadata.Broker) bool {
+	return r.impairmentIn(b, model.UUID{}) != writable
+}
+
+// impairmentOf ranks a broker's replica of a partition.
+func (r Rules) impairmentOf(image *metadata.Image, p *metadata.Partition, id model.NodeID) impairment {
+	var dir model.UUID
+	if i := slices.Index(p.Replicas, id); i >= 0 && i < len(p.Directories) {
+		dir = p.Directories[i]
+	}
+	return r.impairmentIn(image.Broker(id), dir)
+}
+
+// outranked reports whether a live ISR member has a healthier disk than the replica on a broker.
+// Only then does the replica stay out of the ISR: if every disk is full, or there is no other
+// replica, the partition keeps its leader and consumers can still read.
+func (r Rules) outranked(image *metadata.Image, p *metadata.Partition, id model.NodeID) bool {
+	own := r.impairmentOf(image, p, id)
+	return own != writable && slices.ContainsFunc(p.ISR, func(other model.NodeID) bool {
+		return serves(image.Broker(other), p) && r.impairmentOf(image, p, other) < own
+	})
+}
+
+// RemoveImpaired takes a broker's outranked replicas out of their ISRs, which also moves their
+// leadership. They rejoin through AlterPartition once the broker reports a healthy disk.
+func (r Rules) RemoveImpaired(image *metadata.Image, id model.NodeID) []metadata.Record {
+	if !r.storage(id).Impaired() {
+		return nil
+	}
+	var records []metadata.Record
+	policies := r.policies(image)
+	image.Topics("", func(t *metadata.Topic) bool {
+		for i, p := range t.Partitions {
+			if len(records) < maxAltered && slices.Contains(p.ISR, id) && r.outranked(image, p, id) {
+				v := revise(image, policies(t), t, int32(i))
+				v.ISR = without(v.ISR, []model.NodeID{id})
+				records = append(records, v.conclude()...)
+			}
+		}
+		return len(records) < maxAltered
+	})
+	return records
+}
+
+// preferWritable narrows the brokers that get new replicas to those that can write. If these are
+// too few for the replication factor, the others are used like fenced brokers: last, and never as
+// leaders. If no live broker can write, there is nothing to prefer.
+func (r Rules) preferWritable(brokers []*metadata.Broker, replicationFactor int) []*metadata.Broker {
+	healthy := slices.DeleteFunc(slices.Clone(brokers), r.isUnwritable)
+	if !slices.ContainsFunc(healthy, func(b *metadata.Broker) bool { return !b.Fenced }) {
+		return brokers
+	}
+	if len(healthy) >= replicationFactor {
+		return healthy
+	}
+	for _, b := range brokers {
+		if !slices.Contains(healthy, b) {
+			fenced := *b
+			fenced.Fenced = true
+			healthy = append(healthy, &fenced)
+		}
+	}
+	return healthy
+}
+
+// initialISR is the ISR of a new partition: the live replicas with the healthiest disks.
+func (r Rules) initialISR(image *metadata.Image, replicas []model.NodeID) []int32 {
+	p := &metadata.Partition{Replicas: replicas, ISR: replicas}
+	return ints(slices.DeleteFunc(slices.Clone(replicas), func(id model.NodeID) bool {
+		return !isLive(image, id) || r.outranked(image, p, id)
+	}))
+}

@@ -1,0 +1,84 @@
+package controller
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// A delegation token is a login that somebody gives away for a while (KIP-48). Principals are written as User:NAME.
+
+// TokenLife is how long tokens live: until they have to be renewed, and at most.
+type TokenLife struct{ Renewal, Most time.Duration }
+
+// CreateToken makes a token. Those that have expired go at the same time: they count for nothing any more.
+func CreateToken(image *metadata.Image, owner, requester string, renewers []string, life time.Duration, l TokenLife, now time.Time, random io.Reader) (records []metadata.Record, t *wire.DelegationTokenRecord, err error) {
+	if err := requireLevel(image, tokenLevel, "Delegation tokens need metadata.version 3.6-IV2 or later."); err != nil {
+		return nil, nil, err
+	}
+	for _, r := range renewers {
+		if !strings.HasPrefix(r, "User:") {
+			return nil, nil, wire.InvalidPrincipalType
+		}
+	}
+	id, err := model.NewUUID(random)
+	if err != nil {
+		return nil, nil, err
+	}
+	if life <= 0 || life > l.Most {
+		life = l.Most
+	}
+	t = wire.NewDelegationTokenRecord()
+	t.TokenID, t.Owner, t.Requester, t.Renewers = id.String(), owner, requester, renewers
+	t.IssueTimestamp, t.MaxTimestamp = now.UnixMilli(), now.Add(life).UnixMilli()
+	t.ExpirationTimestamp = min(t.MaxTimestamp, now.Add(l.Renewal).UnixMilli())
+	return append(ExpiredTokens(image, now), metadata.Record{Message: t}), t, nil
+}
+
+// ExpiredTokens returns the records that remove expired tokens, as many as fit into one batch with another record.
+func ExpiredTokens(image *metadata.Image, now time.Time) (records []metadata.Record) {
+	image.Tokens(func(t *wire.DelegationTokenRecord) bool {
+		if t.ExpirationTimestamp < now.UnixMilli() {
+			records = append(records, removedToken(t.TokenID))
+		}
+		return len(records) < maxRecords-1
+	})
+	return records
+}
+
+func removedToken(id string) metadata.Record {
+	m := wire.NewRemoveDelegationTokenRecord()
+	m.TokenID = id
+	return metadata.Record{Message: m}
+}
+
+// ChangeToken renews a token for some time, or lets it end after some time. Below zero, the first is as long as
+// tokens live, the second is at once. It returns when the token expires now.
+func ChangeToken(image *metadata.Image, id, by string, renew bool, d time.Duration, l TokenLife, now time.Time) ([]metadata.Record, int64, error) {
+	old := image.Token(id)
+	switch {
+	case old == nil:
+		return nil, 0, wire.DelegationTokenNotFound
+	case !OwnsToken(old, by):
+		return nil, 0, wire.DelegationTokenOwnerMismatch
+	case old.MaxTimestamp < now.UnixMilli() || old.ExpirationTimestamp < now.UnixMilli():
+		return nil, 0, wire.DelegationTokenExpired
+	case d < 0 && !renew:
+		return []metadata.Record{removedToken(id)}, now.UnixMilli(), nil
+	case d < 0:
+		d = l.Renewal
+	}
+	t := *old
+	t.ExpirationTimestamp = min(t.MaxTimestamp, now.Add(d).UnixMilli())
+	return []metadata.Record{{Message: &t}}, t.ExpirationTimestamp, nil
+}
+
+// OwnsToken reports whether a principal may see and renew a token: it has it, asked for it, or was named for that.
+func OwnsToken(t *wire.DelegationTokenRecord, principal string) bool {
+	return t.Owner == principal || t.Requester == principal || slices.Contains(t.Renewers, principal)
+}

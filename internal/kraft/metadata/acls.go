@@ -1,0 +1,60 @@
+package metadata
+
+import (
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// ACLs are the rules of access.
+func (i *Image) ACLs() *acl.List { return i.acls }
+
+// ACLRecord adds a rule.
+func ACLRecord(r *acl.Rule) *wire.AccessControlEntryRecord {
+	m := wire.NewAccessControlEntryRecord()
+	m.ID, m.ResourceType, m.ResourceName, m.PatternType = r.ID, int8(r.Type), r.Name, int8(r.Pattern)
+	m.Principal, m.Host, m.Operation, m.PermissionType = r.Principal, r.Host, int8(r.Operation), int8(r.Permission)
+	return m
+}
+
+func rule(m *wire.AccessControlEntryRecord) acl.Rule {
+	return acl.Rule{
+		ID: m.ID, Type: acl.ResourceType(m.ResourceType), Pattern: acl.Pattern(m.PatternType), Name: strings.Clone(m.ResourceName),
+		Principal: strings.Clone(m.Principal), Host: strings.Clone(m.Host), Operation: acl.Operation(m.Operation), Permission: acl.Permission(m.PermissionType),
+	}
+}
+
+// addRule and removeRule note what settleRules does: a list that grew by each of ten thousand rules would be made ten
+// thousand times.
+func (b *builder) addRule(r acl.Rule) {
+	if len(b.gone) > 0 {
+		b.settleRules()
+	}
+	b.rules = append(b.rules, r)
+}
+
+func (b *builder) removeRule(id model.UUID) {
+	if len(b.rules) > 0 {
+		b.settleRules()
+	}
+	if b.gone == nil {
+		b.gone = map[model.UUID]bool{}
+	}
+	b.gone[id] = true
+}
+
+// settleRules is called before the image is shown.
+func (b *builder) settleRules() {
+	if len(b.rules) == 0 && len(b.gone) == 0 {
+		return
+	}
+	if len(b.gone) > 0 {
+		b.acls = b.acls.Without(b.gone)
+	}
+	if len(b.rules) > 0 {
+		b.acls = b.acls.With(b.rules...)
+	}
+	b.rules, b.gone, b.delta.ACLs = nil, nil, true
+}

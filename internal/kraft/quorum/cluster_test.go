@@ -1,0 +1,545 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// cluster is some nodes and the network between them. Node n is at "node-n:9092", unless it moves.
+type cluster struct {
+	t     *testing.T
+	rng   *rand.Rand
+	set   setting
+	nodes []*member
+
+	mu  sync.Mutex // Guards what follows.
+	cut map[model.NodeID]bool
+}
+
+// member is a node of a cluster, and its disk.
+type member struct {
+	c    *cluster
+	id   model.NodeID
+	at   int // The number in its address.
+	disk *vfs.Mem
+	// disks counts those that were lost.
+	disks int
+	fs    vfs.FS // Before disk; nil if there is nothing.
+	*Quorum
+	dir   *datadir.Dir
+	stop  func()
+	ended chan error
+}
+
+var (
+	errCut  = errors.New("no route")
+	errDead = errors.New("the node that asks is no more")
+)
+
+// versions are the newest of what nodes ask each other.
+func version(k wire.Key) int16 {
+	return map[wire.Key]int16{wire.VoteKey: 2, wire.BeginQuorumEpochKey: 1, wire.EndQuorumEpochKey: 1, wire.FetchKey: 18, wire.FetchSnapshotKey: 1, wire.AddRaftVoterKey: 1}[k]
+}
+
+// carry sends a message over the wire.
+func carry(from, to wire.Message, k wire.Key) error {
+	b, err := from.AppendTo(nil, version(k))
+	if err != nil {
+		return err
+	}
+	return wire.ReadExactly(wire.NewReader(b), to, version(k))
+}
+
+// Ask implements Peers for one node.
+func (m *member) Ask(ctx context.Context, address string, r wire.Request) (wire.Response, error) {
+	var at int
+	if _, err := fmt.Sscanf(address, "node-%d:9092", &at); err != nil {
+		return nil, err
+	}
+	reach := func() (*Quorum, error) {
+		m.c.mu.Lock()
+		defer m.c.mu.Unlock()
+		i := slices.IndexFunc(m.c.nodes, func(x *member) bool { return x.at == at })
+		switch {
+		case m.Quorum == nil:
+			return nil, errDead
+		case i < 0 || m.c.cut[m.id] || m.c.cut[m.c.nodes[i].id]:
+			return nil, errCut
+		case m.c.nodes[i].Quorum == nil:
+			return nil, syscall.ECONNREFUSED
+		}
+		return m.c.nodes[i].Quorum, nil
+	}
+	select {
+	case <-time.After(time.Millisecond):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	q, err := reach()
+	if errors.Is(err, errCut) {
+		<-ctx.Done()
+	}
+	if err != nil {
+		return nil, err
+	}
+	there := reflect.New(reflect.TypeOf(r).Elem()).Interface().(wire.Request)
+	there.Reset()
+	if err := carry(r, there, r.Key()); err != nil {
+		return nil, err
+	}
+	answer := q.Serve(ctx, there)
+	if _, err := reach(); err != nil {
+		return nil, err
+	}
+	here := r.NewResponse()
+	return here, carry(answer, here, r.Key())
+}
+
+// newCluster starts nodes: the first founds the cluster, the others join it.
+func newCluster(t *testing.T, n int, set setting) *cluster {
+	c := &cluster{t: t, rng: rand.New(rand.NewPCG(1, 1)), cut: map[model.NodeID]bool{}, set: set}
+	for i := range n {
+		disk := vfs.NewMem()
+		disk.SetCapacity(8 << 20)
+		c.nodes = append(c.nodes, &member{c: c, id: model.NodeID(i + 1), at: i + 1, disk: disk})
+	}
+	for _, m := range c.nodes {
+		m.start()
+	}
+	t.Cleanup(func() {
+		for _, m := range c.nodes {
+			m.halt()
+		}
+	})
+	return c
+}
+
+func (m *member) start() {
+	m.c.t.Helper()
+	if err := m.open(); err != nil {
+		m.c.t.Fatal(err)
+	}
+}
+
+func (m *member) open() error {
+	var disk vfs.FS = m.disk
+	if m.fs != nil {
+		disk = m.fs
+	}
+	dir, err := datadir.Open(disk, "/data", datadir.Identity{Node: m.id, Cluster: "AAAAAAAAAAAAAAAAAAAAAQ"}, rand.NewChaCha8([32]byte{byte(m.id), byte(m.disks)}))
+	if err != nil {
+		return err
+	}
+	log := slog.New(slog.DiscardHandler)
+	if os.Getenv("DEBUG") != "" {
+		log = slog.New(slog.NewTextHandler(os.Stdout, nil)).With("node", m.id)
+	}
+	o := Options{
+		Dir: dir, Self: m.id, Now: time.Now, Log: log, SnapshotBytes: 1 << 20, Publish: func(*metadata.Delta, *metadata.Image) {},
+		Peers: m, Seeds: m.c.seeds, Join: m.id > 1, Random: rand.NewPCG(uint64(m.id), 1),
+		Endpoint: func() (string, string, uint16) { return "PLAINTEXT", fmt.Sprint("node-", m.at), 9092 },
+	}
+	if m.c.set != nil {
+		m.c.set(&o)
+	}
+	q, err := Open(o, format())
+	if err != nil {
+		dir.Close()
+		return err
+	}
+	m.c.mu.Lock()
+	m.Quorum, m.dir = q, dir
+	m.c.mu.Unlock()
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	m.ended = ended
+	go func() { ended <- q.Run(ctx) }()
+	m.stop = func() {
+		cancel()
+		if err := <-ended; err != nil {
+			m.c.t.Errorf("node %d: %v", m.id, err)
+		}
+	}
+	return nil
+}
+
+// seeds are where the first two nodes are, without their names.
+func (c *cluster) seeds() []string {
+	return []string{fmt.Sprintf("node-%d:9092", c.nodes[0].at), fmt.Sprintf("node-%d:9092", c.nodes[1].at)}
+}
+
+// halt stops a node in order.
+func (m *member) halt() {
+	if m.Quorum == nil {
+		return
+	}
+	m.stop()
+	m.leave().Close()
+	m.dir.Close()
+}
+
+// leave takes the node from the network: its port refuses.
+func (m *member) leave() *Quorum {
+	m.c.mu.Lock()
+	defer m.c.mu.Unlock()
+	q := m.Quorum
+	m.Quorum = nil
+	return q
+}
+
+// crash takes the node away, and what it has not synced.
+func (m *member) crash() {
+	if m.Quorum == nil {
+		return
+	}
+	q := m.leave()
+	disk := m.disk.CrashClone(m.c.rng)
+	m.stop()
+	q.Close()
+	m.dir.Close()
+	m.disk = disk
+}
+
+func (c *cluster) isolate(m *member, cut bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cut[m.id] = cut
+}
+
+// await waits until something is so, for a minute of the world's time.
+func (c *cluster) await(what string, so func() bool) {
+	c.t.Helper()
+	for range 600 {
+		if so() {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	for _, m := range c.nodes {
+		if m.Quorum != nil {
+			c.t.Logf("node %d: %+v, image %d", m.id, m.Status(), m.Image().End())
+		}
+	}
+	c.t.Fatalf("%s: not within a minute", what)
+}
+
+// leader is who leads, other than those that are cut off.
+func (c *cluster) leader() (leader *member) {
+	c.t.Helper()
+	c.await("a leader", func() bool {
+		for _, m := range c.nodes {
+			c.mu.Lock()
+			away := m.Quorum == nil || c.cut[m.id]
+			c.mu.Unlock()
+			if away {
+				continue
+			}
+			if _, leads := m.Leads(); leads {
+				leader = m
+			}
+		}
+		return leader != nil
+	})
+	return leader
+}
+
+func (c *cluster) voters(n int) {
+	c.t.Helper()
+	c.await(fmt.Sprint(n, " voters"), func() bool { return len(c.leader().Status().Voters) == n })
+}
+
+func (c *cluster) create(name string) {
+	c.t.Helper()
+	if err := c.leader().Propose(c.t.Context(), creating(name, 2)); err != nil {
+		c.t.Fatalf("%s: %v", name, err)
+	}
+}
+
+// same waits until all nodes have the topics.
+func (c *cluster) same(topics ...string) {
+	c.t.Helper()
+	for i := range topics {
+		topics[i] += "/2"
+	}
+	for _, m := range c.nodes {
+		if m.Quorum == nil {
+			continue
+		}
+		c.await(fmt.Sprint("topics on node ", m.id), func() bool { return slices.Equal(names(m.Image()), topics) })
+		if diff := cmp.Diff(c.leader().Image().Snapshot(), m.Image().Snapshot()); diff != "" {
+			c.t.Errorf("node %d: %s", m.id, diff)
+		}
+	}
+}
+
+// Nodes join, vote when there are three and five, and have one image.
+func TestClusterGrows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, nil)
+		c.create("a")
+		c.same("a")
+		time.Sleep(20 * time.Second)
+		if n := len(c.leader().Status().Voters); n != 1 {
+			t.Errorf("%d voters of two nodes", n)
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5, nil)
+		c.voters(5)
+		c.create("a")
+		c.same("a")
+		c.await("all to be told of", func() bool {
+			s := c.leader().Status()
+			return len(s.Observers) == 0 && !slices.ContainsFunc(s.Voters, func(m Member) bool { return m.End != s.Committed })
+		})
+	})
+}
+
+// A leader that dies is followed by another, and finds its place when it is back.
+func TestLeaderDies(t *testing.T) {
+	f := func(n int, die func(*member), away time.Duration) {
+		t.Helper()
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, n, nil)
+			c.voters(n)
+			c.create("a")
+			old := c.leader()
+			die(old)
+			began := time.Now()
+			c.create("b")
+			if took := time.Since(began); took > away {
+				t.Errorf("no leader for %v", took)
+			}
+			old.start()
+			c.create("c")
+			c.same("a", "b", "c")
+		})
+	}
+	cutOff := func(m *member) {
+		m.c.isolate(m, true)
+		m.c.leader()
+		m.halt()
+		m.c.isolate(m, false)
+	}
+	f(3, cutOff, 8*time.Second)
+	f(3, (*member).crash, time.Second)
+	f(5, (*member).crash, time.Second)
+	f(3, (*member).halt, time.Second)
+}
+
+// A leader that is cut off decides nothing, and says so; what it had begun is gone
+// when it is back.
+func TestLeaderCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.voters(3)
+		old := c.leader()
+		c.isolate(old, true)
+		if err := old.Propose(t.Context(), creating("lost", 1)); !errors.Is(err, ErrLost) {
+			t.Error(err)
+		}
+		if err := old.Propose(t.Context(), creating("lost", 1)); !errors.Is(err, ErrNotLeader) {
+			t.Error(err)
+		}
+		c.create("a")
+		c.isolate(old, false)
+		c.same("a")
+		if id, _ := old.Leader(); id != c.leader().id {
+			t.Errorf("follows %d", id)
+		}
+	})
+}
+
+// Who waits for an answer of a leader that the network has lost is told when there is another.
+func TestAskOfLostLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.voters(3)
+		leader := c.leader()
+		asks := c.nodes[leader.id%3]
+		c.isolate(leader, true)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began := time.Now()
+		_, err := asks.Quorum.Ask(ctx, wire.NewDescribeQuorumRequest())
+		if took := time.Since(began); !errors.Is(err, ErrLost) || took > 10*time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+		c.isolate(leader, false)
+	})
+}
+
+// A majority that loses its power at once has all that was answered.
+func TestPowerCut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(o *Options) { o.SnapshotBytes = 2000 })
+		c.voters(3)
+		var made []string
+		for i := range 40 {
+			made = append(made, fmt.Sprintf("t%02d", i))
+			c.create(made[i])
+			if i%8 == 7 {
+				for _, m := range c.nodes {
+					m.crash()
+				}
+				for _, m := range c.nodes {
+					m.start()
+				}
+			}
+		}
+		c.same(made...)
+	})
+}
+
+// Nodes that all come back with other addresses, even with each other's, find each other where DNS says that nodes are. It does not say
+// which.
+func TestAllMove(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		for name, to := range map[string]func(at int) int{
+			"elsewhere": func(at int) int { return at + n }, "in each other's place": func(at int) int { return at%n + 1 },
+		} {
+			t.Run(fmt.Sprint(n, " ", name), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newCluster(t, n, nil)
+					c.voters(n)
+					var made []string
+					for i := range 4 {
+						made = append(made, fmt.Sprint("t", i))
+						c.create(made[i])
+						for _, m := range c.nodes {
+							m.crash()
+						}
+						for _, m := range c.nodes {
+							m.at = to(m.at)
+						}
+						for _, m := range c.nodes {
+							m.start()
+						}
+					}
+					c.same(made...)
+				})
+			})
+		}
+	}
+}
+
+// Who is behind the start of the leader's log gets its snapshot.
+func TestSnapshotForWhoIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, func(o *Options) { o.SnapshotBytes = 2000 })
+		c.voters(3)
+		c.create("a")
+		c.same("a")
+		i := slices.IndexFunc(c.nodes, func(m *member) bool { return m != c.leader() })
+		late := c.nodes[i]
+		late.halt()
+		made := []string{"a"}
+		for i := range 30 {
+			made = append(made, fmt.Sprintf("t%02d", i))
+			c.create(made[i+1])
+		}
+		late.start()
+		c.same(made...)
+	})
+}
+
+// A follower whose disk fails ends, while others ask it and are asked by it.
+func TestFollowerWithoutDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.voters(3)
+		m := c.nodes[2]
+		if m == c.leader() {
+			m = c.nodes[1]
+		}
+		m.halt()
+		var broken atomic.Bool
+		m.fs = vfs.NewFaulty(m.disk, func(o vfs.Op) error {
+			if broken.Load() && o.Matches(vfs.OpSync, "*.log") {
+				return syscall.EIO
+			}
+			return nil
+		})
+		m.start()
+		c.create("a")
+		c.same("a")
+		broken.Store(true)
+		c.create("b")
+		if err := <-m.ended; !errors.Is(err, syscall.EIO) {
+			t.Error(err)
+		}
+		m.ended <- nil // For halt.
+	})
+}
+
+// Elections begin when a leader has not answered for controller.quorum.fetch.timeout.ms,
+// or when nobody was heard of for controller.quorum.election.timeout.ms.
+func TestTimeouts(t *testing.T) {
+	f := func(election, fetch time.Duration, lose func(*cluster), least, most time.Duration) {
+		t.Helper()
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, func(o *Options) { o.ElectionTimeout, o.FetchTimeout = election, fetch })
+			c.voters(3)
+			lose(c)
+			began := time.Now()
+			if c.leader(); time.Since(began) < least || time.Since(began) > most {
+				t.Errorf("election %v, fetch %v: a leader after %v", election, fetch, time.Since(began))
+			}
+		})
+	}
+	cutOff := func(c *cluster) { c.isolate(c.leader(), true) }
+	f(time.Second, 2*time.Second, cutOff, time.Second, 8*time.Second)
+	f(time.Second, 20*time.Second, cutOff, 15*time.Second, 50*time.Second)
+	restart := func(c *cluster) {
+		for _, m := range c.nodes {
+			m.crash()
+		}
+		for _, m := range c.nodes {
+			m.start()
+		}
+	}
+	f(time.Second, 2*time.Second, restart, time.Second, 4*time.Second)
+	f(10*time.Second, 2*time.Second, restart, 10*time.Second, 40*time.Second)
+}
+
+// A node that lost its disk gets its vote back, for the new one, and the old one has
+// none any more.
+func TestLostDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.voters(3)
+		c.create("a")
+		m := c.nodes[2]
+		m.halt()
+		m.disk = vfs.NewMem()
+		m.disk.SetCapacity(8 << 20)
+		m.disks++
+		m.start()
+		c.await("a vote for the new disk", func() bool {
+			voters := c.leader().Status().Voters
+			return len(voters) == 3 && slices.ContainsFunc(voters, func(v Member) bool { return v.ID == m.id && v.Directory == m.dir.Meta().Directory })
+		})
+		c.create("b")
+		c.same("a", "b")
+	})
+}

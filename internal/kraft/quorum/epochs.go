@@ -1,0 +1,41 @@
+package quorum
+
+import (
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// isExhausted reports whether no election can follow an epoch. A negative epoch has overflowed.
+func isExhausted(epoch model.Epoch) bool { return epoch >= raft.LastEpoch-1 || epoch < model.NoEpoch }
+
+// usableState replaces a stored epoch after which no election is possible. Earlier releases stored any epoch that a
+// Vote request named. If the log has no record of that epoch, nothing depends on it, and the node continues far enough
+// past its last record that it cannot have voted there before.
+func (q *Quorum) usableState(stored raft.Hard, s snapshot) (raft.Hard, error) {
+	if !isExhausted(stored.Epoch) {
+		return stored, nil
+	}
+	last, err := q.log.LastEpoch()
+	if err != nil {
+		return stored, err
+	}
+	if last = max(last, s.Epoch); last >= raft.LastEpoch-2*ahead {
+		return stored, fmt.Errorf("%s: the metadata log has reached epoch %d and no further controller can be elected: %s", q.dir, last, exhaustedAdvice)
+	}
+	q.opts.Log.Warn("discarding the stored metadata quorum epoch, after which no controller could be elected",
+		"stored", stored.Epoch, "epoch", last+ahead)
+	return raft.Hard{Epoch: last + ahead, Leader: model.NoNode, Voted: raft.Nobody()}, nil
+}
+
+const exhaustedAdvice = "stop all nodes, run `barnabas cluster recover --lost` with an unused node id on the last active controller, " +
+	"and `barnabas cluster recover --join` on the others"
+
+// recoveredEpoch is the first epoch of a recovered cluster. It has a new cluster id, so it may start over.
+func recoveredEpoch(last model.Epoch) (epoch model.Epoch, startsOver bool) {
+	if last >= raft.LastEpoch-2*ahead {
+		return ahead, true
+	}
+	return last + ahead, false
+}

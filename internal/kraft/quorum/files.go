@@ -1,0 +1,283 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const (
+	snapshotSuffix = ".checkpoint"
+	// maxSnapshot bounds what is read of one snapshot into memory.
+	maxSnapshot = 4 << 30
+	// snapshotBatch is how many records share a batch of a snapshot.
+	snapshotBatch = 1024
+)
+
+// prepareDir makes the directory of the metadata log.
+func (q *Quorum) prepareDir() error {
+	_, err := q.fs.Stat(q.path(datadir.PartitionMetaFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		if err := q.fs.MkdirAll(q.dir); err != nil {
+			return err
+		}
+		err = vfs.WriteFile(q.fs, q.path(datadir.PartitionMetaFile), datadir.FormatTopicID(metadata.LogTopicID()))
+	}
+	if err != nil {
+		return err
+	}
+	// The log holds credentials, and earlier releases and Kafka create it world-readable.
+	if err := vfs.RestrictDir(q.fs, q.dir); err != nil {
+		q.opts.Log.Warn("cannot remove other users' access to the metadata log, which holds credentials", "dir", q.dir, "err", err)
+	}
+	// An earlier start may have been killed before it synced the name.
+	return q.fs.SyncDir(q.opts.Dir.Path())
+}
+
+// establish makes the log one of a new cluster with several voters. As when Kafka formats a
+// disk for them, a snapshot of nothing names them; and this node knows that it has not
+// voted yet.
+func (q *Quorum) establish() error {
+	_, err := q.fs.Stat(q.path(stateFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = q.writeState(dynamic{int32(model.NoNode), 0, int32(model.NoNode), model.UUID{}.String(), 1})
+	}
+	if err != nil {
+		return err
+	}
+	names, err := q.snapshots()
+	if err != nil || len(names) > 0 {
+		return err
+	}
+	q.acted = step{image: metadata.Empty(), voters: q.opts.Founders}
+	defer q.trimmed.Store(nil)
+	return q.opts.Dir.Spend(q.writeSnapshot)
+}
+
+// snapshotName is Kafka's: end and epoch of what the snapshot contains.
+func snapshotName(end model.Offset, epoch model.Epoch) string {
+	return fmt.Sprintf("%020d-%010d%s", end, epoch, snapshotSuffix)
+}
+
+func parseSnapshotName(name string) (at raft.Position, ok bool) {
+	plain, ok := strings.CutSuffix(name, snapshotSuffix)
+	if !ok || len(plain) != 31 || plain[20] != '-' {
+		return at, false
+	}
+	end, err := strconv.ParseInt(plain[:20], 10, 64)
+	epoch, err2 := strconv.ParseInt(plain[21:], 10, 32)
+	if err != nil || err2 != nil || end < 0 || epoch < 0 {
+		return at, false
+	}
+	return raft.Position{Epoch: model.Epoch(epoch), Offset: model.Offset(end)}, true
+}
+
+// snapshots lists the snapshots, the newest first.
+func (q *Quorum) snapshots() ([]string, error) {
+	infos, err := q.fs.ReadDir(q.dir)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, i := range infos {
+		if _, ok := parseSnapshotName(i.Name); ok {
+			names = append(names, i.Name)
+		}
+	}
+	slices.Sort(names)
+	slices.Reverse(names)
+	return names, nil
+}
+
+// snapshot is what the log said up to a position.
+type snapshot struct {
+	raft.Position
+	image  *metadata.Image
+	voters []raft.Voter // Nil if it does not say.
+}
+
+// loadSnapshot returns the newest snapshot that is whole. One that is not was being
+// written when the node stopped: the log still has what it was made from. One that
+// is whole and not understood is refused: the log behind it is gone, or holds the
+// same.
+func (q *Quorum) loadSnapshot() (snapshot, error) {
+	names, err := q.snapshots()
+	if err != nil {
+		return snapshot{}, err
+	}
+	for _, name := range names {
+		b, err := vfs.ReadFile(q.fs, q.path(name), maxSnapshot)
+		if err != nil {
+			return snapshot{}, err
+		}
+		s, err := parseSnapshot(name, b)
+		if err != nil && !errors.Is(err, errTorn) {
+			return s, fmt.Errorf("%s: %w", q.path(name), err)
+		}
+		if err == nil {
+			return s, nil
+		}
+		q.opts.Log.Warn("metadata snapshot skipped", "file", q.path(name), "err", err)
+	}
+	return snapshot{image: metadata.Empty()}, nil
+}
+
+// errTorn says that a snapshot is not whole.
+var errTorn = errors.New("snapshot not whole")
+
+func parseSnapshot(name string, b []byte) (s snapshot, err error) {
+	s.Position, _ = parseSnapshotName(name)
+	var records []metadata.Record
+	whole := false
+	for len(b) > 0 {
+		batch, rest, err := record.Next(b)
+		if err != nil {
+			return s, fmt.Errorf("%w: %w", errTorn, err)
+		}
+		if batch.CRC() != batch.ComputeCRC() {
+			return s, fmt.Errorf("%w: %w", errTorn, record.ErrCorrupt)
+		}
+		b = rest
+		if batch.IsControl() {
+			c, err := batch.Control()
+			if err != nil {
+				return s, err
+			}
+			whole = c.Type == record.SnapshotFooter
+			voters, err := votersIn(batch)
+			if err != nil {
+				return s, err
+			}
+			if voters != nil {
+				s.voters = voters
+			}
+			continue
+		}
+		some, err := decode(batch)
+		if err != nil {
+			return s, err
+		}
+		records = append(records, some...)
+	}
+	if !whole {
+		return s, fmt.Errorf("%w: no footer", errTorn)
+	}
+	s.image, err = metadata.FromSnapshot(s.Offset, records)
+	return s, err
+}
+
+// maybeSnapshot writes a snapshot when the log has grown enough, and gives up
+// the log and the snapshots before it. What fails is tried again when the log
+// has grown as much once more: the log has everything. Only a log that can no
+// longer be trusted is an error.
+func (q *Quorum) maybeSnapshot() error {
+	now := q.opts.Now()
+	since := q.acted.read - q.readThen
+	old := q.opts.SnapshotInterval > 0 && since > 0 && now.Sub(q.snapshotAt) >= q.opts.SnapshotInterval
+	if since < q.opts.SnapshotBytes && !old || q.opts.AllMade != nil && !q.opts.AllMade() {
+		return nil
+	}
+	q.readThen, q.snapshotAt = q.acted.read, now
+	err := q.opts.Dir.Spend(q.writeSnapshot)
+	if err == nil {
+		q.snapshotted = q.acted.image.End()
+		err = q.opts.Dir.Spend(q.trim)
+	}
+	if err != nil {
+		q.opts.Log.Error("metadata snapshot not written", "dir", q.dir, "err", err)
+	} else {
+		q.opts.Log.Info("metadata snapshot written", "dir", q.dir, "offset", q.snapshotted)
+	}
+	return q.log.Err()
+}
+
+// writeSnapshot writes one of the newest image that the node acts on.
+func (q *Quorum) writeSnapshot() error {
+	image, epoch, now := q.acted.image, q.acted.epoch, q.opts.Now().UnixMilli()
+	head := []record.Record{record.SnapshotHeaderRecord(now, q.acted.time)}
+	if len(q.acted.voters) > 0 {
+		more, err := votersRecords(q.acted.voters, now)
+		if err != nil {
+			return err
+		}
+		head = append(head, more...)
+	}
+	at := model.Offset(0)
+	var out []byte
+	batch := func(control bool, records []record.Record) error {
+		b := record.NewBuilder(record.BuilderOptions{BaseOffset: at, LeaderEpoch: epoch, Control: control})
+		for _, r := range records {
+			if err := b.Add(r); err != nil {
+				return err
+			}
+		}
+		at += model.Offset(len(records))
+		var err error
+		out, _, err = b.Build(out)
+		return err
+	}
+	if err := batch(true, head); err != nil {
+		return err
+	}
+	for some := range slices.Chunk(image.Snapshot(), snapshotBatch) {
+		records := make([]record.Record, 0, len(some))
+		for _, r := range some {
+			value, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)
+			if err != nil {
+				return err
+			}
+			records = append(records, record.Record{Timestamp: now, Value: value})
+		}
+		if err := batch(false, records); err != nil {
+			return err
+		}
+	}
+	if err := batch(true, []record.Record{record.SnapshotFooterRecord(now)}); err != nil {
+		return err
+	}
+	if err := vfs.WriteFile(q.fs, q.path(snapshotName(image.End(), epoch)), out); err != nil {
+		return err
+	}
+	q.trimmed.Store(&raft.Position{Epoch: epoch, Offset: image.End()})
+	return nil
+}
+
+// trim removes the snapshots before the newest, and segments that lie wholly
+// below it.
+func (q *Quorum) trim() error {
+	names, err := q.snapshots()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if at, _ := parseSnapshotName(name); at.Offset < q.snapshotted {
+			if err := q.fs.Remove(q.path(name)); err != nil {
+				return err
+			}
+		}
+	}
+	if err := q.log.Roll(); err != nil {
+		return err
+	}
+	if err := q.log.SetStart(q.snapshotted); err != nil {
+		return err
+	}
+	now := q.opts.Now()
+	if _, err := q.log.Retain(now, commitlog.Retention{Limit: q.snapshotted}); err != nil {
+		return err
+	}
+	_, err = q.log.DeleteExpired(now, 0)
+	return err
+}

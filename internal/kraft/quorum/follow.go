@@ -1,0 +1,325 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const (
+	// retry is the pause before a fetch that failed is tried again
+	// (controller.quorum.retry.backoff.ms is 20).
+	retry = 50 * time.Millisecond
+	// fetchWait is how long a leader may keep a fetch, and fetchBytes how much it
+	// sends at once, as in Kafka.
+	fetchWait  = 500 * time.Millisecond
+	fetchBytes = 1 << 20
+	// tendEvery is how often a node looks whether the voters are the right ones.
+	tendEvery = 3 * time.Second
+)
+
+// send asks another node, on a goroutine of its own: there is one fetch at a time,
+// and a vote or the news of an epoch for each voter, until ElectionTimeout.
+func (q *Quorum) send(ctx context.Context, r raft.Request) {
+	places := slices.DeleteFunc(q.places(r), func(at string) bool { return at == "" })
+	if len(places) == 0 || q.opts.Peers == nil {
+		q.raft.Failed(q.opts.Now(), r)
+		return
+	}
+	patience := q.opts.ElectionTimeout
+	if r.Kind == raft.Fetch {
+		patience = q.opts.FetchTimeout
+	}
+	for _, at := range places {
+		message := q.request(r)
+		q.asking.Go(func() {
+			asking, cancel := context.WithTimeout(ctx, patience)
+			defer cancel()
+			answer, err := q.opts.Peers.Ask(asking, at, message)
+			q.do(ctx, func() error { return q.answered(ctx, r, at, answer, err) })
+		})
+	}
+}
+
+// anybody is the address of a node that may know who leads: a seed, or one that
+// this node has heard of.
+func (q *Quorum) anybody() string {
+	listener := ""
+	if e := q.endpoints(); len(e) > 0 {
+		listener = e[0].Listener
+	}
+	var known []string
+	if q.opts.Seeds != nil {
+		known = slices.Clone(q.opts.Seeds())
+	}
+	for _, b := range q.orHints(q.given).Nodes() {
+		if len(b.Endpoints) == 0 || b.ID == q.opts.Self {
+			continue
+		}
+		e := b.Endpoints[max(0, slices.IndexFunc(b.Endpoints, func(e metadata.Endpoint) bool { return e.Listener == listener }))]
+		known = append(known, address{b.ID, e.Host, e.Port}.String())
+	}
+	if len(known) == 0 {
+		return ""
+	}
+	q.seed++
+	return known[q.seed%len(known)]
+}
+
+// Hinted is the newest image there is, be it of what was in the log at the start and is not
+// known to be committed. It says where nodes may be; nobody acts on it.
+func (q *Quorum) Hinted() *metadata.Image { return q.orHints(q.Image()) }
+
+func (q *Quorum) orHints(image *metadata.Image) *metadata.Image {
+	if q.hints != nil && q.hints.End() > image.End() {
+		return q.hints
+	}
+	return image
+}
+
+// hint reads of a log that this node cannot yet take for committed where other
+// nodes were: without seeds, that is how it finds them.
+func (q *Quorum) hint(s snapshot) error {
+	tracker := metadata.NewTracker(s.image)
+	err := q.log.Scan(s.Offset, func(b record.Batch) error { return remember(tracker, b) })
+	q.hints = tracker.Image()
+	return err
+}
+
+// remember applies a batch, whatever became of it.
+func remember(tracker *metadata.Tracker, b record.Batch) error {
+	if b.IsControl() {
+		tracker.Skip(b.End())
+		return nil
+	}
+	records, err := decode(b)
+	if err == nil {
+		_, err = tracker.Apply(b.BaseOffset(), records)
+	}
+	return err
+}
+
+// resign lets others lead at once when this node stops.
+func (q *Quorum) resign() error {
+	if q.raft.Role() != raft.Leader || q.opts.Peers == nil {
+		return nil
+	}
+	q.raft.Resign(q.opts.Now())
+	if err := q.obey(); err != nil {
+		return err
+	}
+	for _, r := range q.raft.Take() {
+		if at := q.addressOf(r.To).String(); at != "" {
+			q.asking.Go(func() {
+				ctx, cancel := context.WithTimeout(context.Background(), q.opts.ElectionTimeout/2)
+				defer cancel()
+				_, _ = q.opts.Peers.Ask(ctx, at, q.request(r)) // Who does not hear it finds out.
+			})
+		}
+	}
+	return nil
+}
+
+// answered takes the answer to a request, and does to the log what it says.
+func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, response wire.Response, err error) error {
+	now := q.opts.Now()
+	if h := q.raft.Hard(); r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch && isGone(response, err) {
+		q.raft.Gone(now)
+	}
+	if err != nil {
+		q.sought(r, from, answer{}, err)
+		q.raft.Failed(now, r)
+		return nil
+	}
+	a := q.answerIn(response)
+	q.sought(r, from, a, nil)
+	if a.at.host != "" {
+		q.found = a.at
+	}
+	switch do, at := q.raft.Answered(now, r, a.Answer); do {
+	case raft.Append:
+		if err := q.copy(a.records); errors.Is(err, errForeign) || vfs.IsNoSpace(err) {
+			q.opts.Log.Error("metadata log not copied", "node", r.To.ID, "err", err)
+			q.raft.Failed(now, r)
+			return nil
+		} else if err != nil {
+			return err
+		}
+		q.raft.Learn(a.Committed)
+		if q.goal == model.NoOffset {
+			q.goal = a.Committed
+		}
+	case raft.Truncate:
+		q.opts.Log.Info("metadata log cut: its leader has another end", "offset", at.Offset, "epoch", at.Epoch)
+		if err := q.log.Truncate(at.Offset); err != nil {
+			return err
+		}
+		q.raft.Truncated(at.Offset)
+	case raft.Restore:
+		q.asking.Go(func() { q.download(ctx, r, at, from) })
+	}
+	return nil
+}
+
+// isGone reports whether a fetch has met nobody where a node was, or one of another cluster.
+func isGone(response wire.Response, err error) bool {
+	if err != nil {
+		return errors.Is(err, syscall.ECONNREFUSED)
+	}
+	r, ok := response.(*wire.FetchResponse)
+	return ok && r.ErrorCode == int16(wire.InconsistentClusterID)
+}
+
+// errForeign says that another node sent what does not belong into the log.
+var errForeign = errors.New("no batches that follow")
+
+// copy appends batches of the leader's as they are, and syncs them.
+func (q *Quorum) copy(b []byte) error {
+	var batches []record.Batch
+	end, size := q.log.End(), 0
+	for rest := b; len(rest) > 0; {
+		batch, tail, err := record.Next(rest)
+		if err != nil {
+			break // The rest comes with the next fetch.
+		}
+		if batch.CRC() != batch.ComputeCRC() || batch.BaseOffset() != end || batch.LastOffsetDelta() < 0 || batch.LeaderEpoch() > q.stored.Epoch {
+			return fmt.Errorf("%w: a batch at %d of epoch %d, where the log ends at %d", errForeign, batch.BaseOffset(), batch.LeaderEpoch(), end)
+		}
+		if _, err := votersIn(batch); err != nil {
+			return fmt.Errorf("%w: %w", errForeign, err)
+		}
+		batches = append(batches, batch)
+		end, size, rest = batch.End(), size+len(batch), tail
+	}
+	if size == 0 {
+		return nil
+	}
+	err := q.write(func() error {
+		_, err := q.log.AppendAt(b[:size])
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, batch := range batches {
+		if err := q.tell(batch); err != nil {
+			return err
+		}
+	}
+	return q.sync()
+}
+
+// download gets a snapshot from the leader, and puts it in the place of the log.
+func (q *Quorum) download(ctx context.Context, r raft.Request, at raft.Position, from string) {
+	b, err := q.fetchSnapshot(ctx, r, at, from)
+	q.do(ctx, func() error {
+		if err == nil && at.Offset > q.raft.Committed() {
+			if err = q.restore(at, b); err == nil || q.log.Err() != nil {
+				return err
+			}
+		}
+		if err != nil {
+			q.opts.Log.Warn("snapshot of the metadata log not fetched", "offset", at.Offset, "err", err)
+		}
+		q.raft.Failed(q.opts.Now(), r)
+		return nil
+	})
+}
+
+func (q *Quorum) fetchSnapshot(ctx context.Context, r raft.Request, at raft.Position, from string) ([]byte, error) {
+	var b []byte
+	for {
+		asking, cancel := context.WithTimeout(ctx, q.opts.FetchTimeout)
+		answer, err := q.opts.Peers.Ask(asking, from, q.snapshotRequest(r, at, int64(len(b))))
+		cancel()
+		if err != nil {
+			return nil, err
+		}
+		x, err := snapshotIn(answer)
+		if err != nil {
+			return nil, err
+		}
+		if x.Position != int64(len(b)) || x.Size > maxSnapshot || len(x.UnalignedRecords) == 0 {
+			return nil, fmt.Errorf("%w: %d bytes at %d of a snapshot of %d", errForeign, len(x.UnalignedRecords), x.Position, x.Size)
+		}
+		if b = append(b, x.UnalignedRecords...); int64(len(b)) >= x.Size {
+			return b, nil
+		}
+		q.do(ctx, func() error {
+			q.raft.Heard(q.opts.Now())
+			return nil
+		})
+	}
+}
+
+// restore puts a leader's snapshot in the place of the log.
+func (q *Quorum) restore(at raft.Position, b []byte) error {
+	name := snapshotName(at.Offset, at.Epoch)
+	s, err := parseSnapshot(name, b)
+	if err != nil {
+		return err
+	}
+	if err := q.keepCreated(s); err != nil {
+		return err
+	}
+	if err := q.opts.Dir.Spend(func() error { return vfs.WriteFile(q.fs, q.path(name), b) }); err != nil {
+		return err
+	}
+	if err := q.log.TruncateFullyAndStartAt(at.Offset); err != nil {
+		return err
+	}
+	q.opts.Log.Info("metadata log begins anew with a snapshot of its leader", "offset", at.Offset, "epoch", at.Epoch)
+	q.raft.Restored(at, s.voters)
+	q.static = false
+	q.startFrom(s)
+	q.pending = []step{q.step(metadata.Difference(q.given, s.image))} // What was not given yet is in the snapshot.
+	return nil
+}
+
+// tend sees to it that the voters are the right ones: a leader changes them, others
+// ask it to.
+func (q *Quorum) tend(ctx context.Context) error {
+	now := q.opts.Now()
+	if now.Sub(q.tended) < tendEvery {
+		return nil
+	}
+	q.tended = now
+	me := raft.Voter{Replica: q.me, Endpoints: q.endpoints()}
+	if q.leads {
+		if len(q.raft.Voters()) > 1 && q.raft.IsVoter(q.me) {
+			if _, err := q.wants(me); err != nil {
+				return err
+			}
+			return q.steer()
+		}
+		return nil
+	}
+	at := q.addressOf(raft.Replica{ID: q.raft.Hard().Leader}).String()
+	if q.opts.Observer || q.raft.Role() != raft.Follower || at == "" || len(me.Endpoints) == 0 || slices.ContainsFunc(q.raft.Voters(), func(v raft.Voter) bool { return sameVoter(v, me) }) {
+		return nil
+	}
+	var message wire.Request = q.addRequest(me)
+	if q.raft.IsVoter(q.me) {
+		message = q.updateRequest(me)
+	} else if !q.opts.MayVote(q.me.ID) {
+		return nil
+	}
+	q.asking.Go(func() {
+		asking, cancel := context.WithTimeout(ctx, tendEvery)
+		defer cancel()
+		if _, err := q.opts.Peers.Ask(asking, at, message); err != nil {
+			q.opts.Log.Debug("the leader of the metadata log was not asked for a vote", "err", err)
+		}
+	})
+	return nil
+}

@@ -1,0 +1,73 @@
+package quorum
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// directoryOf is the id that the first disk of a member gets.
+func directoryOf(t *testing.T, id model.NodeID) model.UUID {
+	t.Helper()
+	dir, err := datadir.Open(vfs.NewMem(), "/data", datadir.Identity{Node: id, Cluster: "AAAAAAAAAAAAAAAAAAAAAQ"}, rand.NewChaCha8([32]byte{byte(id)}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	return dir.Meta().Directory
+}
+
+// Several nodes that found a cluster vote from the beginning, and one that joins later
+// learns of them. One alone decides nothing.
+func TestFounders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var founders []raft.Voter
+		for id := model.NodeID(1); id <= 3; id++ {
+			founders = append(founders, raft.Voter{
+				Replica:   raft.Replica{ID: id, Directory: directoryOf(t, id)},
+				Endpoints: []raft.Endpoint{{Listener: "PLAINTEXT", Host: fmt.Sprint("node-", id), Port: 9092}},
+			})
+		}
+		c := newCluster(t, 0, func(o *Options) {
+			if o.Join = true; o.Self <= 3 {
+				o.Founders = founders
+			}
+		})
+		for id := model.NodeID(1); id <= 4; id++ {
+			c.nodes = append(c.nodes, &member{c: c, id: id, at: int(id), disk: vfs.NewMem()})
+		}
+		c.nodes[0].start()
+		time.Sleep(time.Minute)
+		if _, leads := c.nodes[0].Leads(); leads {
+			t.Fatal("one of three leads")
+		}
+		c.nodes[0].crash()
+		for _, m := range c.nodes[:3] {
+			m.start()
+		}
+		c.create("a")
+		c.nodes[3].start()
+		c.same("a")
+		for _, m := range c.nodes {
+			if n := len(m.Status().Voters); n != 3 {
+				t.Errorf("node %d knows %d voters", m.id, n)
+			}
+		}
+		c.leader().crash() // Two of three go on.
+		c.create("b")
+		for _, m := range c.nodes {
+			m.crash()
+		}
+		for _, m := range c.nodes {
+			m.start()
+		}
+		c.same("a", "b")
+	})
+}

@@ -1,0 +1,242 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// ErrNotLeader says that this node does not lead the quorum: the leader decides.
+var ErrNotLeader = errors.New("quorum: not the active controller")
+
+// ErrLost says that leadership went while a change was on its way: it may have
+// happened or not.
+var ErrLost = errors.New("quorum: leadership was lost, the outcome is not known")
+
+// ErrNoLeader says that nobody is known to lead the quorum.
+var ErrNoLeader = errors.New("quorum: no leader is known")
+
+// Peers reaches other nodes.
+type Peers interface {
+	// Ask sends a request to an address, HOST:PORT, and returns the answer. An
+	// error says that none came; the request may have been served.
+	Ask(ctx context.Context, address string, q wire.Request) (wire.Response, error)
+}
+
+// address is where a node is.
+type address struct {
+	id   model.NodeID
+	host string
+	port uint16
+}
+
+func (a address) String() string {
+	if a.host == "" {
+		return ""
+	}
+	return net.JoinHostPort(a.host, strconv.Itoa(int(a.port)))
+}
+
+// view is what other goroutines see of the one that decides.
+type view struct {
+	leader    model.NodeID
+	at        address // Of the leader, as far as it is known.
+	epoch     model.Epoch
+	leads     bool // This node decides.
+	committed model.Offset
+	readable  model.Offset // For who fetches from this leader.
+	voters    []raft.Voter
+	goal      model.Offset  // See Current; model.NoOffset while not known.
+	changed   chan struct{} // Closed when there is another view.
+	reign     chan struct{} // Closed when it has another leader.
+}
+
+// sameVoter compares all of two voters.
+func sameVoter(a, b raft.Voter) bool {
+	return a.Replica == b.Replica && slices.Equal(a.Endpoints, b.Endpoints)
+}
+
+// report shows others what has changed.
+func (q *Quorum) report() {
+	h := q.raft.Hard()
+	v := view{leader: h.Leader, epoch: h.Epoch, leads: q.leads, committed: q.raft.Committed(), voters: q.raft.Voters(), goal: q.goal, changed: make(chan struct{})}
+	if v.leader != model.NoNode {
+		v.at = q.addressOf(raft.Replica{ID: v.leader})
+	}
+	if q.raft.Role() == raft.Leader {
+		v.readable = q.raft.Readable()
+		q.reportMembers()
+	}
+	old := q.view.Load()
+	if old != nil && old.leader == v.leader && old.at == v.at && old.epoch == v.epoch && old.leads == v.leads &&
+		old.committed == v.committed && old.readable == v.readable && old.goal == v.goal && slices.EqualFunc(old.voters, v.voters, sameVoter) {
+		return
+	}
+	if old != nil && len(v.voters) > 1 && (old.leader != v.leader || old.epoch != v.epoch) {
+		if v.leader == model.NoNode {
+			q.opts.Log.Info("the metadata log has no leader", "epoch", v.epoch)
+		} else {
+			q.opts.Log.Info("the metadata log has a leader", "leader", v.leader, "epoch", v.epoch)
+		}
+	}
+	if old != nil && old.epoch != v.epoch && q.raft.OutOfEpochs() {
+		q.opts.Log.Error("the metadata quorum has reached its last epoch, and no further controller can be elected", "epoch", v.epoch, "action", exhaustedAdvice)
+	}
+	isNew := old == nil || old.leader != v.leader || old.at != v.at
+	if v.reign = make(chan struct{}); !isNew {
+		v.reign = old.reign
+	}
+	q.view.Store(&v)
+	if old != nil {
+		close(old.changed)
+	}
+	if old != nil && isNew {
+		close(old.reign)
+	}
+}
+
+// addressOf is where a node is, as far as that is known.
+func (q *Quorum) addressOf(r raft.Replica) address {
+	if r.ID == q.opts.Self {
+		if e := q.endpoints(); len(e) > 0 {
+			return address{r.ID, e[0].Host, e[0].Port}
+		}
+		return address{id: r.ID}
+	}
+	if at := q.moved(r.ID); at.host != "" {
+		return at
+	}
+	if s := q.strays[r.ID]; s != nil && s.met.host != "" {
+		return s.met
+	}
+	if r.ID == q.found.id && q.found.host != "" {
+		return q.found
+	}
+	for _, v := range q.raft.Voters() {
+		if v.ID == r.ID && len(v.Endpoints) > 0 {
+			return address{r.ID, v.Endpoints[0].Host, v.Endpoints[0].Port}
+		}
+	}
+	return address{id: r.ID}
+}
+
+// moved is where a node says that it is by now, if that is heard.
+func (q *Quorum) moved(id model.NodeID) address {
+	if q.opts.Moved == nil {
+		return address{}
+	}
+	return placeOf(id, q.opts.Moved(id))
+}
+
+// placeOf is a node at HOST:PORT, nowhere if that is none.
+func placeOf(id model.NodeID, at string) address {
+	host, port, err := net.SplitHostPort(at)
+	n, err2 := strconv.ParseUint(port, 10, 16)
+	if err != nil || err2 != nil {
+		return address{}
+	}
+	return address{id, host, uint16(n)}
+}
+
+// Leader is who leads the quorum, and in which epoch: model.NoNode while nobody
+// is known.
+func (q *Quorum) Leader() (model.NodeID, model.Epoch) {
+	v := q.view.Load()
+	return v.leader, v.epoch
+}
+
+// Leads reports whether this node is the active controller, and in which epoch:
+// it leads, and has applied all that was decided before.
+func (q *Quorum) Leads() (model.Epoch, bool) {
+	v := q.view.Load()
+	return v.epoch, v.leads
+}
+
+// Voters are those that this node knows of. Nobody may change them.
+func (q *Quorum) Voters() []raft.Voter { return q.view.Load().voters }
+
+// IsAlone reports whether no other node has a vote.
+func (q *Quorum) IsAlone() bool { return len(q.view.Load().voters) == 1 }
+
+// Ask asks the leader of the quorum, wherever it is, but not this node itself:
+// callers look at Leads first. ErrNoLeader while there is none, ErrLost if there is
+// another one before it has answered: one that the network has lost never would.
+func (q *Quorum) Ask(ctx context.Context, r wire.Request) (wire.Response, error) {
+	v := q.view.Load()
+	at := v.at.String()
+	if at == "" || v.leader == q.opts.Self || q.opts.Peers == nil {
+		return nil, ErrNoLeader
+	}
+	asking, cancel := context.WithCancelCause(ctx)
+	watched := make(chan struct{})
+	go func() {
+		defer close(watched)
+		select {
+		case <-v.reign:
+			cancel(ErrLost)
+		case <-asking.Done():
+		}
+	}()
+	answer, err := q.opts.Peers.Ask(asking, at, r)
+	if err != nil && context.Cause(asking) == ErrLost {
+		err = ErrLost
+	}
+	cancel(nil)
+	<-watched
+	return answer, err
+}
+
+// Reached waits until Image has everything before end.
+func (q *Quorum) Reached(ctx context.Context, end model.Offset) error {
+	for {
+		changed := *q.changed.Load()
+		if q.Image().End() >= end {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-q.stopped:
+			return ErrStopped
+		}
+	}
+}
+
+// Current waits until Image has what was committed when a leader was first heard
+// of: what a node should know before it acts. A node alone always does.
+func (q *Quorum) Current(ctx context.Context) error {
+	err := q.awaitCurrent(ctx)
+	if err == nil {
+		q.wasCurrent.Store(true)
+	}
+	return err
+}
+
+// HasBeenCurrent reports whether Current has succeeded since Open.
+func (q *Quorum) HasBeenCurrent() bool { return q.wasCurrent.Load() }
+
+func (q *Quorum) awaitCurrent(ctx context.Context) error {
+	for {
+		v := q.view.Load()
+		if v.leads {
+			return q.Reached(ctx, v.committed)
+		}
+		if v.goal != model.NoOffset {
+			return q.Reached(ctx, v.goal)
+		}
+		select {
+		case <-v.changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-q.stopped:
+			return ErrStopped
+		}
+	}
+}

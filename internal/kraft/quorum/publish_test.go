@@ -1,0 +1,168 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// running runs a node until the test ends. It publishes only while open can be
+// received from.
+func running(t *testing.T, open <-chan struct{}) *node {
+	n := mustStart(t, vfs.NewMem(), func(o *Options) {
+		act := o.Publish
+		o.Publish = func(d *metadata.Delta, i *metadata.Image) {
+			<-open
+			act(d, i)
+		}
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- n.Run(ctx) }()
+	t.Cleanup(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+	return n
+}
+
+// Who acts on an image holds nobody up who decides. Answers come when the image
+// can be seen, also to who is refused because of it.
+func TestDecidingGoesOnWhilePublishing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := make(chan struct{})
+		n := running(t, open)
+		first, second, refused := make(chan error, 1), make(chan error, 1), make(chan error, 1)
+		go func() { first <- n.Propose(t.Context(), creating("a", 1)) }()
+		synctest.Wait()
+		decided := false
+		go func() {
+			second <- n.Propose(t.Context(), func(i *metadata.Image) ([]metadata.Record, error) {
+				decided = i.Topic("a") != nil
+				return creating("b", 1)(i)
+			})
+		}()
+		synctest.Wait()
+		go func() { refused <- n.Propose(t.Context(), creating("b", 1)) }()
+		synctest.Wait()
+		if !decided {
+			t.Fatal("not decided on top of a change that is being published")
+		}
+		if len(first)+len(second)+len(refused) > 0 || n.Image().Topic("a") != nil {
+			t.Fatal("answered before it was published")
+		}
+		if err := n.Decide(t.Context(), creating("c", 1)); err != nil { // Who does not look at the image does not wait.
+			t.Error(err)
+		}
+		open <- struct{}{}
+		if err := <-first; err != nil || n.Image().Topic("a") == nil {
+			t.Error(err, names(n.Image()))
+		}
+		synctest.Wait()
+		if len(second)+len(refused) > 0 {
+			t.Error("refused for a topic that nobody sees")
+		}
+		close(open)
+		if err := <-refused; !errors.Is(err, errExists) || n.Image().Topic("b") == nil {
+			t.Error(err, names(n.Image()))
+		}
+		if err := <-second; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// While too many images wait to be acted on nothing more is decided, and all is
+// when they have been.
+func TestImagesThatWaitAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := make(chan struct{})
+		n := running(t, open)
+		const all = 2 * (maxSteps + maxProposals)
+		answers := make(chan error, all)
+		for i := range all {
+			go func() { answers <- n.Propose(t.Context(), creating(fmt.Sprint("t", i), 0)) }()
+		}
+		synctest.Wait()
+		// One more may be with who publishes.
+		if held := len(n.steps); held < maxSteps-1 || held > maxSteps || len(n.queue) != maxProposals {
+			t.Errorf("%d images and %d proposals wait", held, len(n.queue))
+		}
+		close(open)
+		for range all {
+			if err := <-answers; err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestReached(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := make(chan struct{})
+		close(open)
+		n := running(t, open)
+		end := n.Image().End()
+		if err := n.Reached(t.Context(), end); err != nil {
+			t.Error(err)
+		}
+		late, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := n.Reached(late, end+1); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+		reached := make(chan error)
+		go func() { reached <- n.Reached(t.Context(), end+1) }()
+		synctest.Wait()
+		if err := n.Propose(t.Context(), creating("a", 1)); err != nil {
+			t.Error(err)
+		}
+		if err := <-reached; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Nobody talks a node alone out of its leadership.
+func TestVotesOfStrangers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := make(chan struct{})
+		close(open)
+		n := running(t, open)
+		r := n.request(raft.Request{Kind: raft.Vote, From: raft.Replica{ID: 9}, To: n.me, Epoch: 1000, Last: raft.Position{Epoch: 999, Offset: 1 << 40}})
+		if a := n.Serve(t.Context(), r).(*wire.VoteResponse); wire.ErrorCode(a.ErrorCode) != wire.InconsistentVoterSet {
+			t.Errorf("%+v", a)
+		}
+		if epoch, leads := n.Leads(); epoch != 1 || !leads {
+			t.Error(epoch, leads)
+		}
+	})
+}
+
+// A node alone leads itself, and has nobody to ask.
+func TestSoleVoter(t *testing.T) {
+	n := mustStart(t, vfs.NewMem())
+	if leader, epoch := n.Leader(); leader != 1 || epoch != 1 {
+		t.Error(leader, epoch)
+	}
+	if epoch, leads := n.Leads(); epoch != 1 || !leads {
+		t.Error(epoch, leads)
+	}
+	if _, err := n.Ask(t.Context(), nil); !errors.Is(err, ErrNoLeader) {
+		t.Error(err)
+	}
+	s := n.Status()
+	if s.Leader != 1 || s.Epoch != 1 || s.Committed != n.Image().End() || len(s.Voters) != 1 || s.Voters[0].End != s.Committed || len(s.Observers) != 0 {
+		t.Errorf("%+v", s)
+	}
+}

@@ -1,0 +1,170 @@
+package quorum
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// ahead is how far epochs and offsets of a log that begins anew are beyond those that it
+// had. Nodes that are gone, or come later, may have newer ones than this node has seen:
+// what they say must count as old.
+const ahead = 1_000_000
+
+// ErrMajority says that enough voters are left: they go on when they are started.
+var ErrMajority = errors.New("quorum: most voters are left")
+
+// Recover makes the node of a data directory, while it is stopped, the only voter of a
+// cluster without those that are lost for good, who are most voters. What they had decided
+// and this node has not seen is lost. The result is a snapshot behind everything that is
+// there; without it the directory is as it was.
+func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Image, error) {
+	q := &Quorum{
+		opts: Options{Dir: dir, Self: dir.Meta().Node, Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler)},
+		fs:   dir.FS(), dir: dir.LogPath(datadir.MetadataLog), me: raft.Replica{ID: dir.Meta().Node, Directory: dir.Meta().Directory},
+	}
+	image, voters, err := q.remembered()
+	if err != nil {
+		return nil, err
+	}
+	left := slices.DeleteFunc(slices.Clone(voters), func(v raft.Voter) bool { return slices.Contains(lost, v.ID) })
+	epoch, startsOver := recoveredEpoch(q.epoch)
+	if len(left) > len(voters)/2 && !startsOver || len(voters) == 0 {
+		return nil, ErrMajority
+	}
+	me := raft.Voter{Replica: q.me}
+	if b := image.Node(q.me.ID); b != nil {
+		for _, e := range b.Endpoints {
+			me.Endpoints = append(me.Endpoints, raft.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
+		}
+	}
+	image, err = metadata.FromSnapshot(image.End()+ahead, renewed(image.Snapshot(), int32(q.me.ID), lost))
+	if err != nil {
+		return nil, err
+	}
+	q.acted = step{image: image, epoch: epoch, time: now.UnixMilli(), voters: []raft.Voter{me}}
+	nobody := int32(model.NoNode)
+	if err := q.writeState(dynamic{nobody, int32(q.acted.epoch), nobody, model.UUID{}.String(), 1}); err != nil {
+		return nil, err
+	}
+	return image, q.writeSnapshot()
+}
+
+// renewed are the records of a snapshot with epochs and ids that nobody has met. A node
+// leads the partitions of which it has all that is left; the others wait for nodes that
+// have it, and come back.
+func renewed(records []metadata.Record, self int32, lost []model.NodeID) (out []metadata.Record) {
+	isLost := func(id int32) bool { return slices.Contains(lost, model.NodeID(id)) }
+	for _, r := range records {
+		switch m := r.Message.(type) {
+		case *wire.RegisterBrokerRecord:
+			if isLost(m.BrokerID) {
+				continue
+			}
+			m.Fenced = m.BrokerID != self
+		case *wire.RegisterControllerRecord:
+			if isLost(m.ControllerID) {
+				continue
+			}
+		case *wire.PartitionRecord:
+			m.LeaderEpoch += ahead
+			m.UncleanEpoch = m.LeaderEpoch // The ISR may be outdated, and nodes that join later have to follow.
+			m.PartitionEpoch += ahead
+			m.Leader = int32(model.NoNode)
+			giveUp(m, isLost)
+			if slices.Contains(m.Isr, self) || slices.Contains(m.EligibleLeaderReplicas, self) {
+				m.Leader, m.Isr, m.EligibleLeaderReplicas, m.LastKnownElr = self, []int32{self}, nil, nil
+			}
+		case *wire.ProducerIDsRecord:
+			m.NextProducerID += ahead
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
+// giveUp takes the copies of lost nodes out of a partition, unless there are no others:
+// then it stays without a leader, for all to see.
+func giveUp(m *wire.PartitionRecord, isLost func(int32) bool) {
+	if !slices.ContainsFunc(m.Replicas, func(id int32) bool { return !isLost(id) }) {
+		return
+	}
+	var replicas []int32
+	var dirs []model.UUID
+	for i, id := range m.Replicas {
+		if isLost(id) {
+			continue
+		}
+		replicas = append(replicas, id)
+		if i < len(m.Directories) {
+			dirs = append(dirs, m.Directories[i])
+		}
+	}
+	m.Replicas, m.Directories, m.AddingReplicas, m.RemovingReplicas = replicas, dirs, nil, nil
+	for _, set := range []*[]int32{&m.Isr, &m.EligibleLeaderReplicas, &m.LastKnownElr} {
+		*set = slices.DeleteFunc(slices.Clone(*set), isLost)
+	}
+	if len(m.Isr)+len(m.EligibleLeaderReplicas) == 0 { // Who had the newest records is lost.
+		m.Isr = slices.Clone(replicas)
+	}
+}
+
+// remembered is all that the directory knows, committed or not, and who votes by that.
+func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
+	s, err := q.loadSnapshot()
+	if err != nil {
+		return nil, nil, err
+	}
+	segments, err := q.segments()
+	if err != nil {
+		return nil, nil, err
+	}
+	q.startFrom(s)
+	voters := s.voters
+	for _, base := range segments {
+		err := commitlog.EachBatch(q.fs, q.path(commitlog.FileName(base, ".log")), func(_, _ int64, b record.Batch) error {
+			if b.BaseOffset() < q.next {
+				return nil
+			}
+			if b.BaseOffset() > q.next || b.CRC() != b.ComputeCRC() {
+				return errSeen
+			}
+			more, err := votersIn(b)
+			if err != nil {
+				return err
+			}
+			if more != nil {
+				voters = more
+			}
+			q.next, q.epoch = b.End(), b.LeaderEpoch()
+			return remember(q.tracker, b)
+		})
+		var damage *commitlog.Damage
+		if errors.Is(err, errSeen) || errors.As(err, &damage) {
+			break // A crash tore it here.
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	return q.tracker.Image(), voters, nil
+}
+
+// Forget empties the metadata log of a data directory whose node is stopped: it copies the
+// one of the cluster that it joins.
+func Forget(dir *datadir.Dir) error {
+	q := &Quorum{opts: Options{Dir: dir, Log: slog.New(slog.DiscardHandler)}, fs: dir.FS(), dir: dir.LogPath(datadir.MetadataLog)}
+	if err := q.fs.RemoveAll(q.dir); err != nil {
+		return err
+	}
+	return q.prepareDir()
+}

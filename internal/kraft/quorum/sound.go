@@ -1,0 +1,111 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// A log is cut at its first bad byte when it is opened: that is where a crash
+// tore it. Where a disk forgot what it had synced, that would take the topics
+// behind it, and what they hold would be put away. So the log is looked at
+// before anything of it is changed.
+
+// checkSound refuses a log that is damaged below what was synced, as far as that
+// is known. Of a copy it is not: there, whole batches behind a broken one are
+// damage.
+func (q *Quorum) checkSound(snapshot model.Offset) error {
+	if !q.opts.Copied && q.opts.Synced <= snapshot {
+		return nil
+	}
+	s, err := q.look(snapshot)
+	if err != nil || q.opts.Copied && !s.more || !q.opts.Copied && s.end >= q.opts.Synced {
+		return err
+	}
+	what := "damaged"
+	if !q.opts.Copied {
+		what = fmt.Sprintf("damaged: it was synced up to offset %d, and is whole up to %d", q.opts.Synced, max(s.end, snapshot))
+	}
+	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, "+
+		"or delete barnabas-applied to go on without what is lost: topics and settings", q.dir, what, s.at)
+}
+
+// soundness is what a walk over the log has found.
+type soundness struct {
+	end  model.Offset // All batches before are there, whole and in order.
+	at   string       // Where that ends.
+	more bool         // In a copy: whole batches come behind, not all in the snapshot.
+}
+
+// errSeen ends the walk when there is nothing more to find.
+var errSeen = errors.New("seen enough")
+
+func (q *Quorum) look(snapshot model.Offset) (s soundness, err error) {
+	segments, err := q.segments()
+	if err != nil || len(segments) == 0 {
+		return soundness{at: "there is no segment"}, err
+	}
+	s.end = segments[0]
+	broken := false
+	for _, base := range segments {
+		name := commitlog.FileName(base, ".log")
+		err := commitlog.EachBatch(q.fs, q.path(name), func(pos, _ int64, b record.Batch) error {
+			switch whole := b.CRC() == b.ComputeCRC(); {
+			case !whole || !q.opts.Copied && b.BaseOffset() != s.end:
+				broken, s.at = true, fmt.Sprintf("%s, byte %d", name, pos)
+			case !broken:
+				s.end = b.End()
+			case b.BaseOffset() >= snapshot:
+				s.more = true
+			}
+			if s.more || broken && !q.opts.Copied {
+				return errSeen
+			}
+			return nil
+		})
+		var damage *commitlog.Damage
+		switch {
+		case errors.Is(err, errSeen):
+			return s, nil
+		case errors.As(err, &damage):
+			broken, s.at = true, fmt.Sprintf("%s, byte %d", name, damage.Position)
+			if !q.opts.Copied {
+				return s, nil
+			}
+		case err != nil:
+			return s, err
+		}
+		if !broken {
+			s.at = name
+		}
+	}
+	return s, nil
+}
+
+// segments are the bases of the log's segments, in order.
+func (q *Quorum) segments() (bases []model.Offset, err error) {
+	infos, err := q.fs.ReadDir(q.dir)
+	for _, i := range infos {
+		if base, suffix, ok := commitlog.ParseFileName(i.Name); ok && suffix == ".log" {
+			bases = append(bases, base)
+		}
+	}
+	slices.Sort(bases)
+	return bases, err
+}
+
+// restoreWindow is how long a node that was restored from a backup waits for all voters before a majority is enough.
+const restoreWindow = time.Minute
+
+// unanimousUntil returns [raft.Options.UnanimousUntil].
+func (q *Quorum) unanimousUntil(now time.Time) time.Time {
+	if !q.opts.Copied {
+		return time.Time{}
+	}
+	return now.Add(restoreWindow)
+}

@@ -1,0 +1,132 @@
+package quorum
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	stateFile = "quorum-state"
+	// maxState is far above what a quorum-state of many voters takes.
+	maxState = 1 << 20
+)
+
+// static is Kafka's quorum-state, data version 0: of a quorum whose voters do not
+// stand in the log. Ours then has one, itself.
+type static struct {
+	ClusterID     string  `json:"clusterId"`
+	LeaderID      int32   `json:"leaderId"`
+	LeaderEpoch   int32   `json:"leaderEpoch"`
+	VotedID       int32   `json:"votedId"`
+	AppliedOffset int64   `json:"appliedOffset"`
+	CurrentVoters []voter `json:"currentVoters"`
+	DataVersion   int     `json:"data_version"`
+}
+
+type voter struct {
+	VoterID int32 `json:"voterId"`
+}
+
+// dynamic is data version 1 (KIP-853).
+type dynamic struct {
+	LeaderID         int32  `json:"leaderId"`
+	LeaderEpoch      int32  `json:"leaderEpoch"`
+	VotedID          int32  `json:"votedId"`
+	VotedDirectoryID string `json:"votedDirectoryId"`
+	DataVersion      int    `json:"data_version"`
+}
+
+// noState is the state that is not there.
+func noState() raft.Hard {
+	return raft.Hard{Epoch: model.NoEpoch, Leader: model.NoNode, Voted: raft.Nobody()}
+}
+
+// readState returns the state of an earlier life, and whether this node was, or is
+// to be, a quorum of its own.
+func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
+	h = noState()
+	b, err := vfs.ReadFile(q.fs, q.path(stateFile), maxState)
+	if errors.Is(err, fs.ErrNotExist) {
+		return h, !q.opts.Join, nil
+	}
+	if err != nil {
+		return h, false, err
+	}
+	var s struct {
+		static
+		VotedDirectoryID string `json:"votedDirectoryId"`
+	}
+	if err := json.Unmarshal(b, &s); err != nil {
+		return h, false, fmt.Errorf("%s: damaged: delete it, for the log knows its epoch, too: %w", q.path(stateFile), err)
+	}
+	for _, v := range s.CurrentVoters {
+		if v.VoterID != int32(q.opts.Self) {
+			return h, false, foreign(q.path(stateFile), model.NodeID(v.VoterID))
+		}
+	}
+	h.Epoch, h.Leader = model.Epoch(s.LeaderEpoch), model.NodeID(s.LeaderID)
+	if s.VotedID >= 0 {
+		h.Voted.ID = model.NodeID(s.VotedID)
+		if h.Voted.Directory, err = model.ParseUUID(s.VotedDirectoryID); err != nil && s.DataVersion > 0 {
+			return h, false, fmt.Errorf("%s: damaged: %w", q.path(stateFile), err)
+		}
+	} else if h.Leader == q.opts.Self {
+		h.Voted = q.me // For itself, or it would not have led.
+	}
+	return h, s.DataVersion == 0 && !q.opts.Join || len(s.CurrentVoters) > 0, nil
+}
+
+func foreign(what string, id model.NodeID) error {
+	return fmt.Errorf("%s: node %d is a voter too; a directory of a larger quorum cannot be taken over by one node", what, id)
+}
+
+// keepState makes the machine's state durable if it has changed.
+func (q *Quorum) keepState() error {
+	h := q.raft.Hard()
+	if h == q.stored {
+		return nil
+	}
+	if h.Leader == q.opts.Self {
+		h.Voted = raft.Nobody() // As Kafka writes it.
+	}
+	var s any = dynamic{int32(h.Leader), int32(h.Epoch), int32(h.Voted.ID), h.Voted.Directory.String(), 1}
+	if q.static {
+		s = static{LeaderID: int32(h.Leader), LeaderEpoch: int32(h.Epoch), VotedID: int32(h.Voted.ID), CurrentVoters: []voter{{int32(q.opts.Self)}}}
+	}
+	err := q.writeState(s)
+	if err == nil {
+		q.stored = q.raft.Hard()
+	}
+	return err
+}
+
+func (q *Quorum) writeState(s any) error {
+	b, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return q.write(func() error { return vfs.WriteFile(q.fs, q.path(stateFile), b) })
+}
+
+// checkVoters refuses a log whose other voters cannot be reached, or may have got a
+// vote that this one does not remember: it could give another.
+func (q *Quorum) checkVoters(state raft.Hard) error {
+	voters := q.raft.Voters()
+	i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.ID != q.opts.Self })
+	switch {
+	case i < 0:
+		return nil
+	case q.opts.Peers == nil:
+		return foreign(q.dir, voters[i].ID)
+	case state == noState() && q.raft.IsVoter(q.me):
+		return fmt.Errorf("%s: missing, so this node does not know whom it voted for: restore it, or let the node join anew with an empty data directory", q.path(stateFile))
+	}
+	return nil
+}

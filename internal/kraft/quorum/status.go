@@ -1,0 +1,80 @@
+package quorum
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Status is what this node knows of the quorum. Only the leader knows how far
+// the others are: elsewhere their times are zero and their ends model.NoOffset.
+type Status struct {
+	Leader    model.NodeID // model.NoNode while nobody is known.
+	Epoch     model.Epoch
+	Committed model.Offset // Kafka's high watermark.
+	Voters    []Member
+	Observers []Member
+}
+
+// Member is a node that copies the metadata log.
+type Member struct {
+	ID        model.NodeID
+	Directory model.UUID // Of its metadata log.
+	End       model.Offset
+	// LastFetch is when it last asked for more, LastCaughtUp when it last had all
+	// that the leader had.
+	LastFetch, LastCaughtUp time.Time
+	Endpoints               []raft.Endpoint
+}
+
+// Status tells who keeps the metadata log.
+func (q *Quorum) Status() Status {
+	v := q.view.Load()
+	s := Status{Leader: v.leader, Epoch: v.epoch, Committed: v.committed}
+	var known []Member
+	if m := q.members.Load(); v.leader == q.opts.Self && m != nil {
+		known = slices.DeleteFunc(slices.Clone(*m), func(k Member) bool { return q.opts.Now().Sub(k.LastFetch) > raft.ObserverSession })
+	}
+	for _, x := range v.voters {
+		m := Member{ID: x.ID, Directory: x.Directory, End: model.NoOffset, Endpoints: x.Endpoints}
+		if i := slices.IndexFunc(known, func(k Member) bool { return k.ID == x.ID && k.Directory == x.Directory }); i >= 0 {
+			m.End, m.LastFetch, m.LastCaughtUp = known[i].End, known[i].LastFetch, known[i].LastCaughtUp
+			known = slices.Delete(known, i, i+1)
+		}
+		if x.ID == q.opts.Self {
+			m.End = q.log.End()
+			if v.leader == x.ID {
+				m.LastFetch, m.LastCaughtUp = q.opts.Now(), q.opts.Now()
+			}
+			if len(m.Endpoints) == 0 {
+				m.Endpoints = q.endpoints()
+			}
+		}
+		s.Voters = append(s.Voters, m)
+	}
+	s.Observers = known
+	return s
+}
+
+// reportEvery is how old a leader's knowledge of others is in Status, at most.
+const reportEvery = 500 * time.Millisecond
+
+// reportMembers shows how far the others are.
+func (q *Quorum) reportMembers() {
+	now := q.opts.Now()
+	if now.Sub(q.told) < reportEvery {
+		return
+	}
+	q.told = now
+	var list []Member
+	q.raft.Members(func(r raft.Replica, m raft.Member) {
+		list = append(list, Member{ID: r.ID, Directory: r.Directory, End: m.End, LastFetch: m.LastFetch, LastCaughtUp: m.LastCaughtUp})
+	})
+	slices.SortFunc(list, func(a, b Member) int {
+		return cmp.Or(cmp.Compare(a.ID, b.ID), slices.Compare(a.Directory[:], b.Directory[:]))
+	})
+	q.members.Store(&list)
+}

@@ -1,0 +1,224 @@
+package quorum
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// maxControl bounds what is unpacked of a control batch, which nobody packs.
+const maxControl = 1 << 20
+
+// votersIn are the voters that a control batch names, nil if it is not about them.
+func votersIn(b record.Batch) (voters []raft.Voter, err error) {
+	if !b.IsControl() {
+		return nil, nil
+	}
+	for r, err := range b.Records(maxControl) {
+		if err != nil {
+			return nil, err
+		}
+		c, err := record.ParseControl(r)
+		if err != nil {
+			return nil, err
+		}
+		if c.Type != record.KRaftVoters {
+			continue
+		}
+		m := wire.NewVotersRecord()
+		if err := m.ReadFrom(wire.NewReader(c.Value), 0); err != nil {
+			return nil, err
+		}
+		voters = make([]raft.Voter, 0, len(m.Voters))
+		for _, v := range m.Voters {
+			x := raft.Voter{Replica: raft.Replica{ID: model.NodeID(v.VoterID), Directory: v.VoterDirectoryID}}
+			for _, e := range v.Endpoints {
+				x.Endpoints = append(x.Endpoints, raft.Endpoint{Listener: strings.Clone(e.Name), Host: strings.Clone(e.Host), Port: e.Port})
+			}
+			voters = append(voters, x)
+		}
+	}
+	return voters, nil
+}
+
+// votersRecords are what a log or a snapshot says of its voters (KIP-853).
+func votersRecords(voters []raft.Voter, now int64) ([]record.Record, error) {
+	version := wire.NewKRaftVersionRecord()
+	version.KRaftVersion = 1
+	m := wire.NewVotersRecord()
+	for _, v := range voters {
+		x := wire.Extend(&m.Voters)
+		x.VoterID, x.VoterDirectoryID, x.KRaftVersionFeature.MaxSupportedVersion = int32(v.ID), v.Directory, 1
+		for _, e := range v.Endpoints {
+			x.Endpoints = append(x.Endpoints, wire.VotersRecordEndpoint{Name: e.Listener, Host: e.Host, Port: e.Port})
+		}
+	}
+	first, err := version.AppendTo(nil, 0)
+	if err != nil {
+		return nil, err
+	}
+	second, err := m.AppendTo(nil, 0)
+	return []record.Record{record.ControlRecord(record.KRaftVersion, now, first), record.ControlRecord(record.KRaftVoters, now, second)}, err
+}
+
+// changeVoters writes other voters into the log.
+func (q *Quorum) changeVoters(to []raft.Voter) error {
+	records, err := votersRecords(to, q.opts.Now().UnixMilli())
+	if err != nil {
+		return err
+	}
+	b := record.NewBuilder(record.BuilderOptions{Control: true})
+	for _, r := range records {
+		if err := b.Add(r); err != nil {
+			return err
+		}
+	}
+	_, batch, err := b.Build(nil)
+	if err != nil {
+		return err
+	}
+	q.opts.Log.Info("voters of the metadata log change", "voters", len(to))
+	if err := q.append(batch); err != nil {
+		return err
+	}
+	q.skip(batch)
+	return q.sync()
+}
+
+const (
+	// wishFor is how long a replica is a candidate that asked to vote.
+	wishFor = time.Minute
+	// maxWishes is more than there are nodes that a few voters are chosen from.
+	maxWishes = 100
+	// deadAfter is when a voter that does not fetch may be replaced.
+	deadAfter = time.Minute
+)
+
+// wish is a replica that wants to vote.
+type wish struct {
+	voter raft.Voter
+	at    time.Time
+}
+
+// wants notes that a replica wants to vote, or is reached elsewhere than the log
+// says, and reports whether all is as it wants.
+func (q *Quorum) wants(v raft.Voter) (bool, error) {
+	now := q.opts.Now()
+	if len(v.Endpoints) == 0 { // An operator wants it to, who knows its name only.
+		q.preferred = v.Replica
+		return q.raft.IsVoter(v.Replica), q.steer()
+	}
+	if !q.raft.IsVoter(v.Replica) && !q.opts.MayVote(v.ID) {
+		return false, nil
+	}
+	q.wishes = slices.DeleteFunc(q.wishes, func(w wish) bool { return w.voter.ID == v.ID || now.Sub(w.at) > wishFor })
+	if len(q.wishes) < maxWishes || v.Replica == q.preferred {
+		q.wishes = append(q.wishes, wish{v, now})
+	}
+	voters := slices.Clone(q.raft.Voters())
+	if i := slices.IndexFunc(voters, func(x raft.Voter) bool { return x.Replica == v.Replica }); i >= 0 {
+		if slices.Equal(voters[i].Endpoints, v.Endpoints) {
+			return true, nil
+		}
+		voters[i] = v
+		if q.raft.MayChange(voters) != nil {
+			return false, nil
+		}
+		return true, q.changeVoters(voters)
+	}
+	if err := q.steer(); err != nil {
+		return false, err
+	}
+	return q.raft.IsVoter(v.Replica), nil
+}
+
+// steer brings the number of voters to 1, 3 or 5, and lets living ones take the
+// place of dead ones.
+func (q *Quorum) steer() error {
+	now := q.opts.Now()
+	heard, ready := map[raft.Replica]time.Time{q.me: now}, map[raft.Replica]bool{}
+	newest := map[model.NodeID]time.Time{q.me.ID: now}
+	q.raft.Members(func(r raft.Replica, m raft.Member) {
+		heard[r], ready[r] = m.LastFetch, now.Sub(m.LastCaughtUp) < q.opts.FetchTimeout
+		if m.LastFetch.After(newest[r.ID]) {
+			newest[r.ID] = m.LastFetch
+		}
+	})
+	// A node that comes with another disk has lost the one that voted.
+	alive := func(v raft.Voter) bool {
+		at := heard[v.Replica]
+		return now.Sub(at) < deadAfter && !at.Before(newest[v.ID]) && v.Replica != q.dismissed
+	}
+	away := func(r raft.Replica) bool { return now.Sub(heard[r]) > q.opts.FetchTimeout }
+	// Who is preferred takes the place of who is dismissed, even if others have asked before.
+	only := q.dismissed != raft.Nobody() && !q.raft.IsVoter(q.preferred) && !away(q.preferred)
+	var candidates []raft.Voter
+	for _, w := range q.wishes {
+		if ready[w.voter.Replica] && !q.raft.IsVoter(w.voter.Replica) && w.voter.Replica != q.dismissed && (!only || w.voter.Replica == q.preferred) {
+			candidates = append(candidates, w.voter)
+		}
+	}
+	voters := slices.Clone(q.raft.Voters())
+	if i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica == q.me }); i >= 0 {
+		voters[i].Endpoints = q.endpoints()
+	}
+	to := next(voters, candidates, alive)
+	if to == nil && !slices.ContainsFunc(q.wishes, func(w wish) bool { return !q.raft.IsVoter(w.voter.Replica) && !away(w.voter.Replica) }) {
+		to = fewer(voters, func(v raft.Voter) bool { return v.Replica == q.dismissed && away(v.Replica) }, q.me)
+	}
+	if to == nil || q.raft.MayChange(to) != nil {
+		return nil
+	}
+	return q.changeVoters(to)
+}
+
+// maxVoters is as many as make a quorum safer; more make it slower.
+const maxVoters = 5
+
+// next are the voters after the next change, nil if none is due. An even number
+// of voters bears no more deaths than one less, so it lasts for a moment only. Two
+// come to a sole voter at once, for of two none could be spared.
+func next(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.Voter {
+	dead := slices.IndexFunc(voters, func(v raft.Voter) bool { return !alive(v) })
+	odd := len(voters)%2 == 1
+	switch {
+	case len(voters) == 1 && len(candidates) >= 2:
+		return append(voters, candidates[:2]...)
+	case len(voters) == 1:
+		return nil
+	case !odd && dead >= 0 && len(voters) > 2:
+		return slices.Delete(voters, dead, dead+1)
+	case !odd && len(candidates) > 0, odd && dead >= 0 && len(candidates) > 0, odd && len(candidates) >= 2 && len(voters) < maxVoters:
+		return append(voters, candidates[0])
+	}
+	return nil
+}
+
+// fewer are the voters of a cluster that got smaller, nil if it did not: who leaves
+// does so though nobody comes, and then one more, for an even number of voters bears
+// no more deaths than one less.
+func fewer(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica) []raft.Voter {
+	at := slices.IndexFunc(voters, leaves)
+	if at < 0 && len(voters)%2 == 0 {
+		at = slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica != leader })
+	}
+	if at < 0 || len(voters) == 1 {
+		return nil
+	}
+	return slices.Delete(voters, at, at+1)
+}
+
+// endpoints are where others reach this node.
+func (q *Quorum) endpoints() []raft.Endpoint {
+	if q.opts.Endpoint == nil {
+		return nil
+	}
+	var e raft.Endpoint
+	e.Listener, e.Host, e.Port = q.opts.Endpoint()
+	return []raft.Endpoint{e}
+}

@@ -1,0 +1,146 @@
+package quorum
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// One, three or five vote; others do for a moment, on the way.
+func TestNextVoters(t *testing.T) {
+	f := func(voters, candidates, want string) {
+		t.Helper()
+		list := func(s string) (out []raft.Voter) {
+			for _, c := range strings.ToLower(s) {
+				out = append(out, raft.Voter{Replica: raft.Replica{ID: model.NodeID(c - 'a')}})
+			}
+			return out
+		}
+		alive := func(v raft.Voter) bool { return !strings.ContainsRune(voters, rune('A'+v.ID)) } // Capitals are dead.
+		got := ""
+		for _, v := range next(list(voters), list(candidates), alive) {
+			got += fmt.Sprintf("%c", 'a'+v.ID)
+		}
+		if got != want {
+			t.Errorf("%s and %s: %s, want %s", voters, candidates, got, want)
+		}
+	}
+	f("a", "", "")
+	f("a", "b", "")
+	f("a", "bc", "abc")
+	f("a", "bcd", "abc")
+	f("abc", "d", "")
+	f("abc", "de", "abcd")
+	f("abcd", "e", "abcde")
+	f("abcde", "fg", "")
+	f("abC", "", "")
+	f("abC", "d", "abcd")
+	f("abCd", "", "abd")
+	f("aBcde", "f", "abcdef")
+	f("aBcdef", "g", "acdef")
+	f("ab", "", "")
+	f("ab", "c", "abc")
+}
+
+// dismissed asks a leader to take a vote away.
+func dismissed(t *testing.T, leader, m *member) wire.ErrorCode {
+	r := wire.NewRemoveRaftVoterRequest()
+	r.ClusterID, r.VoterID, r.VoterDirectoryID = nil, int32(m.id), m.dir.Meta().Directory
+	return wire.ErrorCode(leader.Serve(t.Context(), r).(*wire.RemoveRaftVoterResponse).ErrorCode)
+}
+
+func votes(leader, m *member) bool {
+	return slices.ContainsFunc(leader.Status().Voters, func(v Member) bool { return v.ID == m.id })
+}
+
+// Who is dismissed goes when another can take his place, or if he is gone.
+func TestDismiss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, nil)
+		c.voters(3)
+		leader := c.leader()
+		ask := func(m *member) wire.ErrorCode { return dismissed(t, leader, m) }
+		votes := func(m *member) bool { return votes(leader, m) }
+		var out, in *member
+		for _, m := range c.nodes {
+			if !votes(m) {
+				in = m
+			} else if m != leader {
+				out = m
+			}
+		}
+		if code := ask(in); code != wire.VoterNotFound {
+			t.Errorf("who does not vote: %v", code)
+		}
+		if code := ask(out); code != wire.None || votes(out) || !votes(in) {
+			t.Errorf("%v; votes: %v, and who comes: %v", code, votes(out), votes(in))
+		}
+		out.halt()
+		time.Sleep(5 * time.Second) // It is missed.
+		if code := ask(in); code != wire.InvalidRequest || !votes(in) {
+			t.Errorf("nobody to take the place: %v", code)
+		}
+		c.voters(3)
+		in.halt()
+		time.Sleep(5 * time.Second)
+		if code := ask(in); code != wire.None {
+			t.Errorf("who is gone for good: %v", code)
+		}
+		c.voters(1)
+		c.create("a")
+		c.same("a")
+	})
+}
+
+// Of those who could vote, the one does that an operator wants.
+func TestPreferredVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 7, nil)
+		c.voters(5)
+		leader := c.leader()
+		var others []*member
+		out := c.nodes[0]
+		for _, m := range c.nodes {
+			if !votes(leader, m) {
+				others = append(others, m)
+			} else if m != leader {
+				out = m
+			}
+		}
+		for _, in := range others {
+			time.Sleep(wishFor / 2) // All have said that they would.
+			r := wire.NewAddRaftVoterRequest()
+			r.ClusterID, r.VoterID, r.VoterDirectoryID = nil, int32(in.id), in.dir.Meta().Directory
+			if code := leader.Serve(t.Context(), r).(*wire.AddRaftVoterResponse).ErrorCode; wire.ErrorCode(code) != wire.RequestTimedOut {
+				t.Errorf("a sixth voter: %v", wire.ErrorCode(code))
+			}
+			time.Sleep(wishFor / 2)
+			if code := dismissed(t, leader, out); code != wire.None || !votes(leader, in) {
+				t.Errorf("%v, and node %d does not vote", code, in.id)
+			}
+			out = in
+		}
+	})
+}
+
+// A snapshot that ends where the voters change names the new ones: who starts from it
+// would else found a cluster of the old ones.
+func TestSnapshotHasVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(o *Options) { o.SnapshotBytes = 1 })
+		c.voters(3)
+		time.Sleep(time.Second)
+		for _, m := range c.nodes {
+			if s, err := m.loadSnapshot(); err != nil || len(s.voters) != 3 {
+				t.Errorf("node %d, snapshot at %d: voters %v, %v", m.id, s.Offset, s.voters, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,601 @@
+package raft
+
+import (
+	"container/heap"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+var worldSeeds = flag.Int("world.seeds", 60, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+
+// entry is one record of the log.
+type entry struct {
+	epoch  model.Epoch
+	value  int
+	voters []Voter
+}
+
+// disk is what survives a crash: of the log at least what is synced.
+type disk struct {
+	directory model.UUID
+	hard      Hard
+	snapshot  Position
+	voters    []Voter // Of the snapshot.
+	log       []entry // Behind the snapshot.
+	synced    model.Offset
+}
+
+func (d *disk) end() model.Offset           { return d.snapshot.Offset + model.Offset(len(d.log)) }
+func (d *disk) from(o model.Offset) []entry { return d.log[o-d.snapshot.Offset:] }
+func (d *disk) epochAt(o model.Offset) Position {
+	if o == d.snapshot.Offset {
+		return d.snapshot
+	}
+	return Position{d.from(o - 1)[0].epoch, o}
+}
+
+// node is the owner of a machine.
+type node struct {
+	w  *world
+	id model.NodeID
+	disk
+	m       *Machine // Nil while it is down.
+	run     int      // Counts its lives.
+	tick    time.Time
+	syncing bool
+	learned model.Offset
+	was     Hard // Before the newest change.
+}
+
+func (n *node) self() Replica { return Replica{n.id, n.directory} }
+
+// world is some nodes, a network that loses, delays and reorders, and what is
+// true whatever happens.
+type world struct {
+	rng    *rand.Rand
+	now    time.Time
+	events events
+	nodes  []*node
+	calm   bool         // Nothing fails any more.
+	cut    model.NodeID // Neither hears nor is heard; model.NoNode if none.
+	// patience is the time of an election: where it is short many begin at once.
+	patience time.Duration
+	piece    model.Offset // Of the log, that is copied at once.
+	loss     int          // One message in so many is lost.
+
+	without rule
+	forget  bool // Votes are not on disk when they are told.
+
+	truth   []entry // What was ever committed anywhere.
+	leaders map[model.Epoch]string
+	values  int
+	wrong   error
+}
+
+type event struct {
+	at    time.Time
+	order int
+	do    func()
+}
+
+type events struct {
+	list  []event
+	count int
+}
+
+func (e *events) Len() int { return len(e.list) }
+func (e *events) Less(i, j int) bool {
+	if c := e.list[i].at.Compare(e.list[j].at); c != 0 {
+		return c < 0
+	}
+	return e.list[i].order < e.list[j].order
+}
+func (e *events) Swap(i, j int) { e.list[i], e.list[j] = e.list[j], e.list[i] }
+func (e *events) Push(x any)    { e.list = append(e.list, x.(event)) }
+func (e *events) Pop() any {
+	x := e.list[len(e.list)-1]
+	e.list = e.list[:len(e.list)-1]
+	return x
+}
+
+func (w *world) after(d time.Duration, do func()) {
+	w.events.count++
+	heap.Push(&w.events, event{w.now.Add(d), w.events.count, do})
+}
+
+// later is up to d from now.
+func (w *world) later(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d))) }
+
+func (w *world) fail(format string, args ...any) {
+	if w.wrong == nil {
+		w.wrong = fmt.Errorf(format, args...)
+	}
+}
+
+// runUntil lets time pass.
+func (w *world) runUntil(end time.Time, done func() bool) bool {
+	for w.wrong == nil && len(w.events.list) > 0 {
+		if done() {
+			return true
+		}
+		e := heap.Pop(&w.events).(event)
+		if e.at.After(end) {
+			heap.Push(&w.events, e)
+			break
+		}
+		w.now = e.at
+		e.do()
+	}
+	w.now = end
+	return done()
+}
+
+// newWorld has nodes of which the first few vote from the beginning.
+func newWorld(seed uint64, nodes, voters int) *world {
+	w := &world{cut: model.NoNode, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_700_000_000, 0), patience: time.Second >> (seed % 4), piece: 1 + model.Offset(seed/4%4), loss: 10, leaders: map[model.Epoch]string{}}
+	for i := range nodes {
+		w.nodes = append(w.nodes, &node{w: w, id: model.NodeID(i + 1), disk: w.newDisk()})
+	}
+	var first []Voter
+	for _, n := range w.nodes[:voters] {
+		first = append(first, Voter{Replica: n.self()})
+	}
+	for _, n := range w.nodes[:voters] {
+		n.voters = first
+	}
+	return w
+}
+
+func (w *world) newDisk() disk {
+	d := disk{hard: Hard{Leader: model.NoNode, Voted: Nobody()}}
+	for i := range d.directory {
+		d.directory[i] = byte(w.rng.IntN(256))
+	}
+	return d
+}
+
+func (n *node) start() {
+	n.run++
+	n.m = New(Options{
+		Self: n.self(), Random: rand.New(rand.NewPCG(n.w.rng.Uint64(), 1)),
+		ElectionTimeout: n.w.patience, FetchTimeout: 2 * n.w.patience, Retry: 50 * time.Millisecond,
+	}, n.hard, n.snapshot, n.voters, n.w.now)
+	n.m.without = n.w.without
+	for i, e := range n.log {
+		n.m.Appended(e.epoch, n.snapshot.Offset+model.Offset(i+1), e.voters)
+	}
+	n.syncing, n.tick, n.learned = false, time.Time{}, 0
+	n.m.Synced(n.w.now, n.end())
+	n.obey()
+}
+
+// crash takes what is not synced, or some of it.
+func (n *node) crash() {
+	keep := n.synced + model.Offset(n.w.rng.Int64N(int64(n.end()-n.synced)+1))
+	n.log = n.log[:keep-n.snapshot.Offset]
+	n.synced = keep
+	if n.w.forget {
+		n.hard = n.was
+	}
+	n.m = nil
+	n.run++
+}
+
+// live does something in the node's present life only.
+func (n *node) live(after time.Duration, do func()) {
+	run := n.run
+	n.w.after(after, func() {
+		if n.m != nil && n.run == run {
+			do()
+			n.obey()
+		}
+	})
+}
+
+func (n *node) append(e entry) {
+	n.log = append(n.log, e)
+	n.m.Appended(e.epoch, n.end(), e.voters)
+}
+
+// obey keeps the law of the package comment.
+func (n *node) obey() {
+	w := n.w
+	if n.m.Hard() != n.hard {
+		n.was, n.hard = n.hard, n.m.Hard()
+	}
+	if _, elected := n.m.Elected(); elected {
+		n.append(entry{epoch: n.hard.Epoch, value: w.value()})
+		if voters := w.voters(n); voters != nil { // Too early.
+			n.append(entry{epoch: n.hard.Epoch, value: w.value(), voters: voters})
+		}
+	}
+	if n.synced < n.end() && !n.syncing {
+		n.syncing = true
+		to := n.end()
+		n.live(w.later(30*time.Millisecond), func() {
+			n.syncing = false
+			n.synced = min(to, n.end())
+			n.m.Synced(w.now, n.synced)
+			n.m.Learn(n.learned)
+		})
+	}
+	for _, r := range n.m.Take() {
+		w.ask(n, r)
+	}
+	w.check(n)
+	if due := n.m.Due(); !due.IsZero() && !due.Equal(n.tick) {
+		n.tick = due
+		n.live(max(due.Sub(w.now), time.Millisecond), func() {
+			if n.tick.Equal(due) {
+				n.tick = time.Time{}
+				n.m.Tick(w.now)
+			}
+		})
+	}
+}
+
+func (w *world) value() int {
+	w.values++
+	return w.values
+}
+
+// ask sends a request, and the answer, unless one of them gets lost.
+func (w *world) ask(n *node, r Request) {
+	to := r.To.ID
+	if r.To == Nobody() {
+		to = w.nodes[w.rng.IntN(len(w.nodes))].id
+	}
+	lost := func() bool { return !w.calm && w.rng.IntN(w.loss) == 0 || w.cut == n.id || w.cut == to }
+	delay := func() time.Duration {
+		if !w.calm && w.rng.IntN(20) == 0 {
+			return w.later(3 * time.Second)
+		}
+		return time.Millisecond + w.later(20*time.Millisecond)
+	}
+	run := n.run
+	back := func(after time.Duration, do func()) {
+		if n.run == run {
+			n.live(after, do)
+		}
+	}
+	failed := func() { n.m.Failed(w.now, r) }
+	if lost() {
+		back(500*time.Millisecond, failed)
+		return
+	}
+	x := w.nodes[to-1]
+	w.after(delay(), func() {
+		if x.m == nil {
+			back(0, func() {
+				if r.Kind == Fetch {
+					n.m.Gone(w.now)
+				}
+				failed()
+			})
+			return
+		}
+		a := x.m.Serve(w.now, r)
+		var records []entry
+		snapshot, voters := x.snapshot, x.voters
+		if r.Kind == Fetch && a.Error == wire.None && a.Diverging == nil && a.Snapshot == nil && r.Last.Offset < x.m.Readable() {
+			records = x.from(r.Last.Offset)[:min(x.m.Readable()-r.Last.Offset, w.piece)]
+			records = slices.Clone(records)
+		}
+		x.obey()
+		if lost() {
+			back(500*time.Millisecond, failed)
+			return
+		}
+		back(delay(), func() { n.answered(r, a, records, snapshot, voters) })
+	})
+}
+
+func (n *node) answered(r Request, a Answer, records []entry, snapshot Position, voters []Voter) {
+	switch do, at := n.m.Answered(n.w.now, r, a); do {
+	case Append:
+		for _, e := range records {
+			n.append(e)
+		}
+		n.learned = a.Committed
+		n.m.Learn(a.Committed)
+	case Truncate:
+		n.log = n.log[:at.Offset-n.snapshot.Offset]
+		n.synced = min(n.synced, n.end())
+		n.m.Truncated(at.Offset)
+	case Restore:
+		if at != snapshot {
+			n.m.Failed(n.w.now, r) // There is a newer one by now.
+			return
+		}
+		n.snapshot, n.voters, n.log, n.synced = at, voters, nil, at.Offset
+		n.m.Restored(at, voters)
+	}
+}
+
+// check holds the world to Raft's promises.
+func (w *world) check(n *node) {
+	who := fmt.Sprint(n.id, "/", n.run)
+	if n.m.Role() == Leader {
+		epoch := n.m.Hard().Epoch
+		if other := w.leaders[epoch]; other != "" && other != who {
+			w.fail("%s and %s lead epoch %d", other, who, epoch)
+		}
+		w.leaders[epoch] = who
+	}
+	if n.m.Committed() > n.synced {
+		w.fail("%s: committed to %d, synced to %d", who, n.m.Committed(), n.synced)
+		return
+	}
+	for o := n.snapshot.Offset; o < n.m.Committed(); o++ {
+		e := n.from(o)[0]
+		if int(o) == len(w.truth) {
+			w.truth = append(w.truth, e)
+		}
+		if w.truth[o].value != e.value {
+			w.fail("%s: value %d of epoch %d committed at %d, but %d was", who, e.value, e.epoch, o, w.truth[o].value)
+			return
+		}
+	}
+	if s := n.snapshot; s.Offset > 0 && w.truth[s.Offset-1].epoch != s.Epoch {
+		w.fail("%s: snapshot %v, but the record there is of epoch %d", who, s, w.truth[s.Offset-1].epoch)
+	}
+}
+
+// sound reports whether most of the voters exist; a wiped disk does not.
+func (w *world) sound(voters []Voter) bool {
+	there := 0
+	for _, n := range w.nodes {
+		if slices.ContainsFunc(voters, func(v Voter) bool { return v.Replica == n.self() }) {
+			there++
+		}
+	}
+	return there > len(voters)/2
+}
+
+// sets are all voters that anybody may believe in.
+func (w *world) sets() (sets [][]Voter) {
+	for _, n := range w.nodes {
+		sets = append(sets, n.voters)
+		for _, e := range n.log {
+			sets = append(sets, e.voters)
+		}
+	}
+	return slices.DeleteFunc(sets, func(s []Voter) bool { return len(s) == 0 })
+}
+
+// mischief does one thing that happens to clusters.
+func (w *world) mischief() {
+	n := w.nodes[w.rng.IntN(len(w.nodes))]
+	if leader := w.leader(); leader != nil && w.rng.IntN(2) == 0 {
+		n = leader
+	}
+	switch k := w.rng.IntN(100); {
+	case n.m == nil:
+		n.start()
+	case k < 12:
+		n.crash()
+	case k < 14:
+		old, sets := n.disk, w.sets()
+		n.disk = w.newDisk()
+		if slices.ContainsFunc(sets, func(s []Voter) bool { return !w.sound(s) }) {
+			n.disk = old
+			return
+		}
+		n.synced = 0
+		n.crash()
+	case k < 20 && n.m.Committed() > n.snapshot.Offset:
+		at := n.epochAt(n.m.Committed())
+		n.log, n.snapshot, n.voters = slices.Clone(n.from(at.Offset)), at, n.m.VotersBefore(at.Offset)
+		n.m.Trimmed(at)
+	case k < 23:
+		n.m.Resign(w.now)
+		n.obey()
+	}
+}
+
+// propose lets whoever leads write something.
+func (w *world) propose(change bool) {
+	for _, n := range w.nodes {
+		if n.m == nil || !n.m.Leads() {
+			continue
+		}
+		for range w.rng.IntN(6) { // More than are copied at once.
+			n.append(entry{epoch: n.hard.Epoch, value: w.value()})
+		}
+		e := entry{epoch: n.hard.Epoch, value: w.value()}
+		if change && w.rng.IntN(3) == 0 {
+			e.voters = w.voters(n)
+		}
+		n.append(e)
+		n.obey()
+	}
+}
+
+// voters are others than now, or nil.
+func (w *world) voters(n *node) []Voter {
+	to := slices.Clone(n.m.Voters())
+	for range 1 + w.rng.IntN(2) {
+		x := w.nodes[w.rng.IntN(len(w.nodes))]
+		i := slices.IndexFunc(to, func(v Voter) bool { return v.ID == x.id })
+		switch {
+		case i < 0:
+			to = append(to, Voter{Replica: x.self()})
+		case len(to) > 1:
+			to = slices.Delete(to, i, i+1)
+		}
+	}
+	if n.m.MayChange(to) != nil || !w.sound(to) {
+		return nil
+	}
+	return to
+}
+
+var errStuck = errors.New("no progress after all faults have stopped")
+
+// live is the life of a world: a stormy minute, and then a calm in which a change
+// must come through.
+func (w *world) live() error {
+	for _, n := range w.nodes {
+		n.start()
+	}
+	pace := 20*time.Millisecond + w.later(200*time.Millisecond)
+	for end := w.now.Add(time.Minute); w.now.Before(end) && w.wrong == nil; {
+		w.runUntil(w.now.Add(w.later(pace)), func() bool { return false })
+		w.mischief()
+		w.propose(true)
+	}
+	w.calm = true
+	for _, n := range w.nodes {
+		if n.m == nil {
+			n.start()
+		}
+	}
+	w.runUntil(w.now.Add(15*time.Second), func() bool { return false })
+	w.propose(false)
+	last := w.values
+	done := w.runUntil(w.now.Add(5*time.Second), func() bool {
+		for _, n := range w.nodes {
+			if n.m.Committed() == n.snapshot.Offset || n.from(n.m.Committed() - 1)[0].value != last {
+				return false
+			}
+		}
+		return true
+	})
+	if w.wrong == nil && !done {
+		return errStuck
+	}
+	return w.wrong
+}
+
+// sizes are the nodes of a world, and how many of them vote at first.
+func sizes(seed uint64) (nodes, voters int) {
+	return [...]int{3, 5, 6}[seed%3], [...]int{1, 3, 5}[seed/3%3]
+}
+
+// Whatever is lost, late, torn or wiped: one leader in an epoch, one history, and
+// it goes on when the faults stop.
+func TestWorlds(t *testing.T) {
+	for seed := range uint64(seeds.Count(*worldSeeds)) {
+		nodes, voters := sizes(seed)
+		if err := newWorld(seed, max(nodes, voters), voters).live(); err != nil {
+			t.Fatalf("-world.seeds=%d, seed %d: %v", seed+1, seed, err)
+		}
+	}
+}
+
+// where is a world that breaks: of a seed, or of a size of its own and with a worse
+// network.
+type where struct {
+	seed          uint64
+	nodes, voters int
+}
+
+func (x where) world(seed uint64) *world {
+	if x.nodes > 0 {
+		w := newWorld(seed, x.nodes, x.voters)
+		w.loss = 3
+		return w
+	}
+	nodes, voters := sizes(seed)
+	return newWorld(seed, max(nodes, voters), voters)
+}
+
+// Each rule is needed: without it a world breaks that is safe with it. If the
+// machine has changed, such a world is sought anew.
+func TestWithoutARule(t *testing.T) {
+	f := func(name string, at where, set func(*world)) {
+		t.Helper()
+		for seed := at.seed; seed < at.seed+1000; seed++ {
+			w := at.world(seed)
+			set(w)
+			if err := w.live(); err != nil && !errors.Is(err, errStuck) {
+				t.Logf("%s: seed %d: %v", name, seed, err)
+				if err := at.world(seed).live(); err != nil {
+					t.Errorf("%s: seed %d, with all rules: %v", name, seed, err)
+				}
+				return
+			}
+		}
+		t.Errorf("%s: all is well without it", name)
+	}
+	broken := [...]where{
+		ruleOneVote: {seed: 135}, ruleUpToDate: {seed: 5}, ruleOwnEpoch: {seed: 267}, ruleSyncedLeader: {seed: 0}, ruleSyncedFollower: {seed: 15},
+		ruleDiverging: {seed: 5}, ruleDirectory: {seed: 18}, ruleOneChange: {seed: 9}, ruleChangeEpoch: {102, 4, 4}, ruleOneVoter: {seed: 31},
+		ruleReadable: {104, 3, 1},
+	}
+	for r := ruleOneVote; r <= ruleReadable; r++ {
+		f(fmt.Sprint("rule ", r), broken[r], func(w *world) { w.without = r })
+	}
+	f("votes on disk", where{seed: 164}, func(w *world) { w.forget = true })
+}
+
+// leader is who leads the newest epoch, nil if nobody does.
+func (w *world) leader() (leader *node) {
+	for _, n := range w.nodes {
+		if n.m != nil && n.m.Role() == Leader && (leader == nil || n.hard.Epoch > leader.hard.Epoch) {
+			leader = n
+		}
+	}
+	return leader
+}
+
+// A leader that dies is followed by another at once.
+func TestLeaderDies(t *testing.T) {
+	var slowest time.Duration
+	for seed := range uint64(300) {
+		voters := 3 + 2*int(seed%2)
+		w := newWorld(seed, voters, voters)
+		w.calm = true
+		for _, n := range w.nodes {
+			n.start()
+		}
+		w.runUntil(w.now.Add(10*time.Second), func() bool { return false })
+		old, died := w.leader(), w.now
+		old.crash()
+		w.runUntil(w.now.Add(10*time.Second), func() bool { l := w.leader(); return l != nil && l.m.Leads() })
+		slowest = max(slowest, w.now.Sub(died))
+	}
+	if slowest > 500*time.Millisecond {
+		t.Errorf("no leader for %v", slowest)
+	}
+}
+
+// A leader that is cut off gives up, and a voter that was cut off disturbs nobody
+// when it comes back.
+func TestCutOff(t *testing.T) {
+	for seed := range uint64(20) {
+		w := newWorld(4*seed, 3, 3)
+		w.calm = true
+		for _, n := range w.nodes {
+			n.start()
+		}
+		wait := func(d time.Duration) { w.runUntil(w.now.Add(d), func() bool { return false }) }
+		wait(10 * time.Second)
+		old := w.leader()
+		w.cut = old.id
+		wait(3*time.Second + 100*time.Millisecond)
+		if old.m.Role() == Leader {
+			t.Errorf("seed %d: still leads", seed)
+		}
+		wait(10 * time.Second)
+		next := w.leader()
+		if next == nil || next == old {
+			t.Fatalf("seed %d: no other leader", seed)
+		}
+		epoch := next.hard.Epoch
+		w.cut = model.NoNode
+		wait(10 * time.Second)
+		if w.leader() != next || next.hard.Epoch != epoch || old.m.Role() != Follower || old.m.Committed() != next.m.Committed() || w.wrong != nil {
+			t.Errorf("seed %d: epoch %d, was %d: %v", seed, next.hard.Epoch, epoch, w.wrong)
+		}
+	}
+}

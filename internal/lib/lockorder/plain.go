@@ -1,0 +1,11 @@
+//go:build !ranked
+
+package lockorder
+
+import "sync"
+
+// Mutex is sync.Mutex: only builds with the tag "ranked" look at the rank.
+type Mutex[Rank any] = sync.Mutex
+
+// RWMutex is sync.RWMutex.
+type RWMutex[Rank any] = sync.RWMutex

@@ -1,0 +1,62 @@
+package bootstrap_test
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// TestWhy: who cannot found a cluster says why, and what to do.
+func TestWhy(t *testing.T) {
+	status := func(n int) bootstrap.Status {
+		return bootstrap.Status{Life: fmt.Sprint(n), Address: fmt.Sprintf("10.0.0.%d:9092", n), Node: model.NoNode, Founders: 3}
+	}
+	f := func(want string, others ...bootstrap.Status) {
+		t.Helper()
+		m := bootstrap.New(status(1))
+		for i, o := range others {
+			m.Heard(m.Ask(), fmt.Sprintf("10.0.0.%d:9092", i+2), o)
+		}
+		m.Failed("10.0.0.9:9092", errLost)
+		out, err := m.Next(rand.Reader)
+		if got := fmt.Sprint(out.Why, out.Join, err); !strings.Contains(got, want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+	as := func(n int, change func(*bootstrap.Status)) bootstrap.Status {
+		s := status(n)
+		change(&s)
+		return s
+	}
+	f("1 of 3 nodes are there: 10.0.0.1:9092; no answer")
+	f("4 nodes want to found a cluster of 3: 10.0.0.1:9092, 10.0.0.2:9092, 10.0.0.3:9092, 10.0.0.4:9092; stop 1 of them", status(2), status(3), status(4))
+	f("wants to found a cluster of 5 nodes, and this one a cluster of 3", as(2, func(s *bootstrap.Status) { s.Founders = 5 }))
+	seven := func(s *bootstrap.Status) { s.Node = 7 }
+	f("10.0.0.2:9092 and 10.0.0.3:9092 both have node.id 7", as(2, seven), as(3, seven))
+	f("the node at 10.0.0.2:9092 says that it is reached at 10.0.0.1:9092, as this one does", as(2, func(s *bootstrap.Status) { s.Address = "10.0.0.1:9092" }))
+	f("has promised to found the cluster x with a:1, b:1, c:1", as(2, func(s *bootstrap.Status) {
+		s.Promise = &bootstrap.Promise{Cluster: "x", Members: []bootstrap.Member{{Address: "a:1"}, {Address: "b:1"}, {Address: "c:1"}}}
+	}))
+	f("10.0.0.2:9092", as(2, func(s *bootstrap.Status) { s.Cluster = "x" }))
+}
+
+// TestQuestion: what nodes ask each other arrives, and what makes no sense is refused.
+func TestQuestion(t *testing.T) {
+	me := bootstrap.Status{Life: "a", Address: "10.0.0.1:9092", Promise: &bootstrap.Promise{Cluster: "x", Me: 2}}
+	q, err := bootstrap.Question(me)
+	if err != nil || !bootstrap.IsQuestion(q) {
+		t.Fatalf("%s: %v", q, err)
+	}
+	if s, err := bootstrap.Asker(q); err != nil || s.Promise.Me != 2 || s.Address != me.Address {
+		t.Errorf("%+v, %v", s, err)
+	}
+	for _, bad := range []string{"", "{}", "founding {}", "founding", `founding {"life":1}`} {
+		if _, err := bootstrap.Asker([]byte(bad)); err == nil {
+			t.Errorf("%q is understood", bad)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package discovery_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// air carries gossip. Node n is at 127.0.0.1:n.
+type air struct {
+	sync.Mutex
+	ears map[string]*ear
+}
+
+// ear is the end of one node. What nobody takes in time is lost, as by UDP.
+type ear struct {
+	air     *air
+	port    int
+	packets chan *memberlist.Packet
+	streams chan net.Conn
+}
+
+func (a *air) newEar() *ear {
+	a.Lock()
+	defer a.Unlock()
+	e := &ear{a, len(a.ears) + 1, make(chan *memberlist.Packet, 100), make(chan net.Conn)}
+	a.ears[fmt.Sprint("127.0.0.1:", e.port)] = e
+	return e
+}
+
+func (a *air) at(address string) *ear {
+	a.Lock()
+	defer a.Unlock()
+	return a.ears[address]
+}
+
+// FinalAdvertiseAddr implements memberlist.Transport.
+func (e *ear) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return net.IPv4(127, 0, 0, 1), e.port, nil
+}
+
+// WriteTo implements memberlist.Transport.
+func (e *ear) WriteTo(b []byte, address string) (time.Time, error) {
+	now := time.Now()
+	if to := e.air.at(address); to != nil {
+		select {
+		case to.packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: e.port}, Timestamp: now}:
+		default:
+		}
+	}
+	return now, nil
+}
+
+// PacketCh implements memberlist.Transport.
+func (e *ear) PacketCh() <-chan *memberlist.Packet { return e.packets }
+
+// DialTimeout implements memberlist.Transport.
+func (e *ear) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
+	to := e.air.at(address)
+	if to == nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	near, far := net.Pipe()
+	select {
+	case to.streams <- far:
+		return near, nil
+	case <-time.After(timeout):
+		return nil, os.ErrDeadlineExceeded
+	}
+}
+
+// StreamCh implements memberlist.Transport.
+func (e *ear) StreamCh() <-chan net.Conn { return e.streams }
+
+// Shutdown implements memberlist.Transport.
+func (e *ear) Shutdown() error {
+	e.air.Lock()
+	defer e.air.Unlock()
+	e.air.ears[fmt.Sprint("127.0.0.1:", e.port)] = nil
+	return nil
+}
+
+// gossips starts a node that knows the address by which the first one gossips.
+func gossips(t *testing.T, a *air, name string, key []byte, tags discovery.Tags) (*discovery.Gossip, func()) {
+	t.Helper()
+	g, err := discovery.NewGossip(discovery.GossipOptions{
+		Listen: "127.0.0.1:1", Key: key, Name: name, Tags: tags, Log: slog.New(slog.DiscardHandler), Transport: a.newEar(),
+		Peers: discovery.New(discovery.Options{Places: []string{"127.0.0.1:1"}}),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { g.Run(ctx) })
+	return g, func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// TestGossip: nodes hear where the others are by now, and nothing from who has another key.
+func TestGossip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, key := &air{ears: map[string]*ear{}}, make([]byte, 32)
+		at := func(address string, id model.NodeID, cluster string) discovery.Tags {
+			return discovery.Tags{Address: address, Node: id, Cluster: cluster}
+		}
+		one, stop1 := gossips(t, network, "a", key, at("10.0.0.1:9092", 1, "x"))
+		two, stop2 := gossips(t, network, "b", key, at("10.0.0.2:9092", 2, "x"))
+		three, stop3 := gossips(t, network, "c", key, at("10.0.0.3:9092", model.NoNode, ""))
+		stranger, stop4 := gossips(t, network, "d", []byte("0123456789abcdef"), at("10.0.0.4:9092", 4, "x"))
+		hears := func(g *discovery.Gossip, cluster string, want ...string) {
+			t.Helper()
+			for range 60 {
+				if slices.Equal(g.Addresses(cluster), want) {
+					return
+				}
+				time.Sleep(time.Second)
+			}
+			t.Errorf("%s: hears of %q, want %q", cluster, g.Addresses(cluster), want)
+		}
+		hears(one, "x", "10.0.0.2:9092")
+		hears(two, "x", "10.0.0.1:9092")
+		hears(three, "", "10.0.0.1:9092", "10.0.0.2:9092")
+		if got := stranger.Addresses("x"); len(got) > 0 {
+			t.Errorf("who has another key hears of %q", got)
+		}
+		if err := three.Tell(at("10.0.0.3:9092", 3, "y")); err != nil {
+			t.Error(err)
+		}
+		stop2()
+		moved, stop5 := gossips(t, network, "e", key, at("10.0.0.9:9092", 2, "x"))
+		hears(moved, "") // Of two clusters.
+		hears(one, "x", "10.0.0.9:9092")
+		if got := one.Address("x", 2) + one.Address("x", 3); got != "10.0.0.9:9092" {
+			t.Errorf("node 2 is at %q", got)
+		}
+		stop1()
+		stop3()
+		stop4()
+		stop5()
+		time.Sleep(time.Minute) // Memberlist's last questions wait for their answers.
+	})
+}
+
+// TestLongTags: what does not fit into a datagram is refused.
+func TestLongTags(t *testing.T) {
+	_, err := discovery.NewGossip(discovery.GossipOptions{Listen: "127.0.0.1:1", Tags: discovery.Tags{Address: fmt.Sprintf("%500d:1", 1)}})
+	if err == nil {
+		t.Error("500 bytes of address are taken")
+	}
+}

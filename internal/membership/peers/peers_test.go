@@ -1,0 +1,313 @@
+package peers_test
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// network is nodes at the other end of pipes, by address.
+type network struct {
+	sync.Mutex
+	state map[string]state
+	dials map[string]int
+	all   sync.WaitGroup
+}
+
+type state int
+
+const (
+	refuses state = iota
+	answers
+	silent // Takes connections and never answers.
+	vanishes
+)
+
+func (n *network) is(address string, s state) {
+	n.Lock()
+	defer n.Unlock()
+	n.state[address] = s
+}
+
+func (n *network) now(address string) state {
+	n.Lock()
+	defer n.Unlock()
+	return n.state[address]
+}
+
+func (n *network) dialled(address string) int {
+	n.Lock()
+	defer n.Unlock()
+	return n.dials[address]
+}
+
+func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
+	n.Lock()
+	n.dials[address]++
+	n.Unlock()
+	switch n.now(address) {
+	case refuses:
+		return nil, errors.New("connection refused")
+	case vanishes:
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	ours, theirs := net.Pipe()
+	n.all.Go(func() {
+		defer theirs.Close()
+		n.serve(address, theirs)
+	})
+	return ours, nil
+}
+
+// serve answers in order; fetches that may wait do it for ever, and so does what comes
+// behind them. Of a node that is silent it reads on.
+func (n *network) serve(address string, nc net.Conn) {
+	for waits := false; ; {
+		var size [4]byte
+		if _, err := io.ReadFull(nc, size[:]); err != nil {
+			return
+		}
+		frame := make([]byte, binary.BigEndian.Uint32(size[:]))
+		if _, err := io.ReadFull(nc, frame); err != nil {
+			return
+		}
+		r := wire.NewReader(frame)
+		h, err := wire.ReadRequestHeader(r)
+		if err != nil {
+			return
+		}
+		q, err := wire.ReadRequest(r, h)
+		if f, ok := q.(*wire.FetchRequest); ok && f.MaxWaitMs > 0 {
+			waits = true
+		}
+		if err != nil || n.now(address) == silent || waits {
+			continue
+		}
+		a := q.NewResponse()
+		if v, ok := a.(*wire.ApiVersionsResponse); ok {
+			for _, k := range []wire.Key{wire.ApiVersionsKey, wire.BrokerHeartbeatKey, wire.FetchKey} {
+				api, _ := wire.LookupAPI(k)
+				v.ApiKeys = append(v.ApiKeys, wire.ApiVersionsResponseApiVersion{ApiKey: int16(k), MinVersion: api.MinVersion, MaxVersion: api.MaxVersion})
+			}
+		}
+		out, err := wire.AppendResponse(nil, h.Version, h.CorrelationID, a)
+		if err != nil {
+			return
+		}
+		if _, err := nc.Write(out); err != nil {
+			return
+		}
+	}
+}
+
+// in runs a test in a bubble, and holds Close to leaving nothing behind.
+func in(t *testing.T, do func(*testing.T, *network, *peers.Peers)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{state: map[string]state{}, dials: map[string]int{}}
+		p := peers.New(peers.Options{Dial: n.dial})
+		do(t, n, p)
+		p.Close()
+		n.all.Wait()
+		if _, err := p.Ask(t.Context(), "a", wire.NewBrokerHeartbeatRequest()); !errors.Is(err, peers.ErrClosed) {
+			t.Errorf("asked after Close: %v", err)
+		}
+	})
+}
+
+func ask(t *testing.T, p *peers.Peers, address string) error {
+	_, err := p.Ask(t.Context(), address, wire.NewBrokerHeartbeatRequest())
+	return err
+}
+
+// Who waits for a node that is elsewhere by now is told, and the address is as good as new.
+func TestForget(t *testing.T) {
+	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+		for _, s := range []state{vanishes, silent} {
+			n.is("a", s)
+			time.AfterFunc(time.Second, func() { p.Forget("a") })
+			began := time.Now()
+			if err := ask(t, p, "a"); !errors.Is(err, peers.ErrElsewhere) || time.Since(began) != time.Second {
+				t.Errorf("%v after %v", err, time.Since(began))
+			}
+			n.is("a", answers)
+			if err := ask(t, p, "a"); err != nil {
+				t.Error(err)
+			}
+			p.Forget("a")
+		}
+	})
+}
+
+// New requests take new connections, and those under way keep theirs until the node is elsewhere.
+func TestRedial(t *testing.T) {
+	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+		n.is("a", silent)
+		old := make(chan error, 1)
+		go func() { old <- ask(t, p, "a") }()
+		synctest.Wait()
+		p.Redial()
+		n.is("a", answers)
+		if err := ask(t, p, "a"); err != nil || n.dialled("a") != 2 {
+			t.Errorf("%v after %d calls", err, n.dialled("a"))
+		}
+		if synctest.Wait(); len(old) > 0 {
+			t.Fatal("a request under way was ended:", <-old)
+		}
+		p.Forget("a")
+		if err := <-old; !errors.Is(err, peers.ErrElsewhere) {
+			t.Error(err)
+		}
+	})
+}
+
+// An address that refused is left alone for a while that doubles, and who asks
+// meanwhile is told at once; when it is back it is as good as any.
+func TestLeftAlone(t *testing.T) {
+	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+		wait := 50 * time.Millisecond
+		for i := range 8 {
+			if err := ask(t, p, "a"); err == nil || errors.Is(err, peers.ErrAway) {
+				t.Fatalf("attempt %d: %v", i, err)
+			}
+			time.Sleep(wait - 1)
+			if err := ask(t, p, "a"); !errors.Is(err, peers.ErrAway) {
+				t.Fatalf("attempt %d, asked too early: %v", i, err)
+			}
+			time.Sleep(time.Nanosecond)
+			wait = min(2*wait, time.Second)
+		}
+		if got := n.dialled("a"); got != 8 {
+			t.Errorf("dialled %d times, want 8", got)
+		}
+		n.is("a", answers)
+		for range 3 {
+			if err := ask(t, p, "a"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := n.dialled("a"); got != 9 {
+			t.Errorf("dialled %d times, want 9: a connection is kept", got)
+		}
+	})
+}
+
+// While one looks whether a node is back that does not even refuse, nobody else
+// waits for it.
+func TestOneLooks(t *testing.T) {
+	for name, s := range map[string]state{"vanished": vanishes, "silent": silent} {
+		t.Run(name, func(t *testing.T) {
+			in(t, func(t *testing.T, n *network, p *peers.Peers) {
+				n.is("a", s)
+				n.is("b", answers)
+				if err := ask(t, p, "a"); err == nil {
+					t.Fatal("answered")
+				}
+				time.Sleep(time.Second)
+				var one sync.WaitGroup
+				one.Go(func() {
+					if err := ask(t, p, "a"); err == nil || errors.Is(err, peers.ErrAway) {
+						t.Errorf("the one who looks: %v", err)
+					}
+				})
+				synctest.Wait()
+				began := time.Now()
+				if err := ask(t, p, "a"); !errors.Is(err, peers.ErrAway) {
+					t.Errorf("another: %v", err)
+				}
+				if err := ask(t, p, "b"); err != nil {
+					t.Error(err)
+				}
+				if took := time.Since(began); took != 0 {
+					t.Errorf("others waited %v", took)
+				}
+				one.Wait()
+			})
+		})
+	}
+}
+
+// Who gives up says nothing about the peer; one who looked whether it is back lets
+// the next one look.
+func TestGivenUp(t *testing.T) {
+	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+		if err := ask(t, p, "a"); err == nil {
+			t.Fatal("answered")
+		}
+		time.Sleep(time.Second)
+		n.is("a", vanishes)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		if _, err := p.Ask(ctx, "a", wire.NewBrokerHeartbeatRequest()); !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+		n.is("a", answers)
+		if err := ask(t, p, "a"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A fetch that waits at the peer delays no heartbeat, and no report of what is here: it
+// is given up at last.
+func TestFetchWaitsAlone(t *testing.T) {
+	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+		n.is("a", answers)
+		var fetch sync.WaitGroup
+		fetch.Go(func() {
+			q := wire.NewFetchRequest()
+			q.MaxWaitMs = 500
+			if _, err := p.Ask(t.Context(), "a", q); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("fetch: %v", err)
+			}
+		})
+		synctest.Wait()
+		began := time.Now()
+		if err := ask(t, p, "a"); err != nil {
+			t.Error(err)
+		}
+		if took := time.Since(began); took != 0 {
+			t.Errorf("a heartbeat waited %v", took)
+		}
+		report := wire.NewFetchRequest()
+		wire.Extend(&report.Topics)
+		if _, err := p.Ask(t.Context(), "a", report); err != nil {
+			t.Error(err)
+		}
+		if took := time.Since(began); took != 0 {
+			t.Errorf("a report waited %v", took)
+		}
+		fetch.Wait()
+		if took := time.Since(began); took != 30*time.Second {
+			t.Errorf("a fetch was given up after %v", took)
+		}
+	})
+}
+
+// Addresses that nobody uses any more are forgotten at last.
+func TestForgotten(t *testing.T) {
+	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+		for i := range 600 {
+			address := "a" + string(rune('a'+i%26)) + string(rune('a'+i/26))
+			n.is(address, answers)
+			if err := ask(t, p, address); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		synctest.Wait()
+		if got := p.Known(); got > 256 {
+			t.Errorf("%d addresses are remembered", got)
+		}
+	})
+}

@@ -1,0 +1,52 @@
+package isr
+
+import (
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Follower 2 hangs while its node sends heartbeats, and node 3 dies and comes back every 25 s:
+// new members and epochs with the same leader do not start the clock of the hung one again.
+func TestHungFollowerLeaves(t *testing.T) {
+	for _, bump := range []bool{false, true} {
+		now := time.Unix(1000, 0)
+		r := New(1, Settings{MinInSync: 1, MaxLag: 30 * time.Second}, 0)
+		a := Assignment{Epoch: 1, PartitionEpoch: 1, Leader: 1, Members: []model.NodeID{1, 2, 3}, Replicas: []model.NodeID{1, 2, 3}}
+		assign := func(members ...model.NodeID) {
+			a.PartitionEpoch++
+			if bump && len(members) < len(a.Members) {
+				a.Epoch++
+			}
+			a.Members = members
+			r.Handle(Assigned{Assignment: a, End: 10, Synced: 10})
+		}
+		r.Handle(Assigned{Assignment: a})
+		r.Handle(Appended{End: 10, Now: now})
+		gone := time.Duration(0)
+		for s := time.Duration(0); s < 10*time.Minute && gone == 0; s += time.Second {
+			r.Handle(Passed{now.Add(s)})
+			second := int(s/time.Second) % 25
+			if second == 10 && len(a.Members) == 3 {
+				assign(1, 2)
+			}
+			if second < 10 || second > 15 {
+				r.Handle(Reported{Follower: Follower{3, 1}, End: 10, Synced: 10, Now: now.Add(s)})
+			}
+			if w, ok := r.Wish(); ok {
+				var members []model.NodeID
+				for _, m := range w.InSync {
+					members = append(members, m.ID)
+				}
+				if len(members) == 1 || members[1] != 2 {
+					gone = s
+				}
+				assign(members...) // Granted.
+			}
+		}
+		if gone == 0 {
+			t.Errorf("an epoch for each death: %v: it stays in sync, and acks=all waits", bump)
+		}
+	}
+}

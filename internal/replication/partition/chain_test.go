@@ -1,0 +1,103 @@
+package partition
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// TestChainRule: a follower gives and takes records only after the leader of its epoch has
+// compared its log: what it has of an older epoch may be nobody's, and the commit point
+// of others says nothing about it.
+func TestChainRule(t *testing.T) {
+	p := newPair(t, "durability", "os")
+	p.of = append(p.of, open(t, vfs.NewMem(), topicConfig(t, "durability", "os"), func(o *Options) { o.Self = 3 }))
+	lead := func(e model.Epoch, leader model.NodeID) {
+		all := []model.NodeID{1, 2, 3}
+		for _, x := range p.of[1:] {
+			x.Assign(isr.Assignment{Epoch: e, PartitionEpoch: int32(e), Leader: leader, Members: all, Replicas: all})
+		}
+	}
+	add := func(leader model.NodeID, values ...string) {
+		t.Helper()
+		if _, err := p.of[leader].Append(batch(t, record.BuilderOptions{}, values...), false, p.now); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// ask has node 3 copy from node 2, and returns how the two refuse.
+	ask := func() (takes, gives error) {
+		at, takes := p.of[3].ChainPosition()
+		if takes != nil {
+			at, _ = p.of[3].Position()
+		}
+		r, gives := p.of[2].Read(Want{
+			From: at.End, MaxBytes: 1 << 20, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
+			Follower: isr.Follower{ID: 3, Epoch: 1}, Synced: model.NoOffset, Now: p.now,
+		})
+		if takes != nil || gives != nil {
+			r.View.Close()
+			return takes, gives
+		}
+		b, err := r.View.Bytes(nil)
+		if r.View.Close(); err == nil {
+			err = p.of[3].Chained(at, b, r.State.Committed, p.now)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return nil, nil
+	}
+	lead(1, 3)
+	add(3, "nobody has this", "nor this", "nor that")
+	lead(2, 1)
+	add(1, "a")
+	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || !errors.Is(gives, ErrNotLeader) {
+		t.Errorf("before the leader compared anything: %v, %v", takes, gives)
+	}
+	p.fetch(2)
+	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || gives != nil {
+		t.Errorf("before the leader compared the log of the last: %v, %v", takes, gives)
+	}
+	p.fetch(3) // It is cut.
+	if takes, _ := ask(); !errors.Is(takes, ErrNotAligned) {
+		t.Errorf("after its log was cut: %v", takes)
+	}
+	p.fetch(3)
+	add(1, "b")
+	p.fetch(2)
+	if takes, gives := ask(); takes != nil || gives != nil {
+		t.Errorf("after all was compared: %v, %v", takes, gives)
+	}
+	if got := p.of[3].Log().End(); got != 2 {
+		t.Errorf("the last one has %d records, want 2", got)
+	}
+	held, err := p.of[3].Held()
+	if err != nil || held.End != 2 || held.Leader != 1 {
+		t.Errorf("it tells its leader %+v, %v", held, err)
+	}
+	lead(3, 1)
+	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || !errors.Is(gives, ErrNotLeader) {
+		t.Errorf("in another epoch: %v, %v", takes, gives)
+	}
+}
+
+// TestLaterEpoch: records of a later epoch than the one in which they were asked for are
+// refused. What comes before them here may not be what came before them there.
+func TestLaterEpoch(t *testing.T) {
+	p := newPair(t, "durability", "os")
+	p.lead(1, 1)
+	at, err := p.of[2].Position()
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := batch(t, record.BuilderOptions{}, "x")
+	b.SetLeaderEpoch(2)
+	b.UpdateCRC()
+	if err := p.of[2].Replicate(at, b, Progress{}, p.now); !errors.Is(err, ErrUnknownEpoch) || p.of[2].Log().End() != 0 {
+		t.Errorf("%v, the log ends at %d", err, p.of[2].Log().End())
+	}
+}

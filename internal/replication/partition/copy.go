@@ -1,0 +1,56 @@
+package partition
+
+import (
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// copyBytes bounds one append of copied batches.
+const copyBytes = 256 << 10
+
+// appendCopied appends batches that have their offsets and epochs to a log, several at
+// a time, and tells the producer state of them.
+func appendCopied(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
+	limit := int(min(copyBytes, cfg.SegmentBytes))
+	for len(b) > 0 {
+		n := 0
+		for rest := b; len(rest) > 0; {
+			batch, tail, err := record.Next(rest)
+			if err != nil {
+				return err
+			}
+			if n > 0 && n+len(batch) > limit {
+				break
+			}
+			n, rest = n+len(batch), tail
+		}
+		if err := appendSome(log, state, cfg, b[:n]); err != nil {
+			return err
+		}
+		b = b[n:]
+	}
+	return nil
+}
+
+func appendSome(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
+	_, err := log.AppendAt(b)
+	if errors.Is(err, commitlog.ErrTooLarge) {
+		// Segments were larger when this batch was written.
+		larger := tuned(commitlog.Options{}, cfg)
+		larger.SegmentBytes = int64(len(b))
+		log.Tune(larger)
+		_, err = log.AppendAt(b)
+		log.Tune(tuned(commitlog.Options{}, cfg))
+	}
+	for err == nil && len(b) > 0 {
+		var batch record.Batch
+		if batch, b, err = record.Next(b); err == nil {
+			err = applyBatch(log, state, batch)
+		}
+	}
+	return err
+}

@@ -1,0 +1,258 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// Future is a copy of a partition's log in another data directory, on its way to
+// take its place (KIP-113). It belongs to one goroutine, the mover's, until it
+// has: then it is the partition's log.
+type Future struct {
+	p         *Partition
+	o         Options // Of where it lies.
+	log       *commitlog.Log
+	producers *producerstate.State // At its end.
+	taken     bool                 // The partition's state is at its end now.
+	buf       []byte
+}
+
+// OpenFuture opens a copy, or begins one in an empty directory. What it holds
+// and the partition does not, because a crash took it there, is cut.
+func OpenFuture(p *Partition, o Options) (*Future, error) {
+	f := &Future{p: p, o: o}
+	if err := f.open(); err != nil {
+		return nil, fmt.Errorf("partition: future of %s: %w", p.ID, err)
+	}
+	return f, nil
+}
+
+func (f *Future) open() (err error) {
+	if f.log, err = f.o.openLog(f.snapshot); err != nil {
+		return err
+	}
+	if _, err = f.cut(); err == nil {
+		f.producers, err = replayProducers(f.log)
+	}
+	if err != nil {
+		f.log.Close()
+	}
+	return err
+}
+
+// snapshot is called when a segment is rolled: by the copying, or under the
+// partition's lock.
+func (f *Future) snapshot() []byte {
+	if f.taken {
+		return f.p.snapshotLocked()
+	}
+	if f.producers == nil || f.producers.Len() == 0 {
+		return nil
+	}
+	return f.producers.Snapshot(nil)
+}
+
+// align makes the copy follow a partition that was truncated, as followers are.
+func (f *Future) align() error {
+	cut, err := f.cut()
+	if err == nil && cut {
+		f.producers, err = replayed(f.log)
+	}
+	return err
+}
+
+// cut cuts the copy back to what the partition has as well, and reports whether
+// anything went.
+func (f *Future) cut() (cut bool, err error) {
+	from := f.p.Log()
+	for {
+		last, err := f.log.LastEpoch()
+		if err != nil || last == model.NoEpoch {
+			return cut, err
+		}
+		epoch, end, err := from.EpochEnd(last)
+		if err != nil {
+			return cut, err
+		}
+		if epoch == model.NoEpoch { // The partition lost the epoch as a whole.
+			epoch, end = last-1, f.log.End()
+		}
+		to, err := sharedEnd(f.log, EpochEnd{epoch, end})
+		if err != nil || to >= f.log.End() {
+			return cut, err
+		}
+		if err := f.log.Truncate(to); err != nil {
+			return cut, err
+		}
+		cut = true
+	}
+}
+
+// End, Size and Lag tell how far the copy is: the bytes of its segments, and how
+// many offsets it lacks.
+func (f *Future) End() model.Offset { return f.log.End() }
+
+// Size is the bytes of the copy's segments.
+func (f *Future) Size() int64 { return f.log.Size() }
+
+// Copy copies the next batches, so many bytes or one batch at least, and returns
+// how many bytes that were; 0 when there is nothing more.
+func (f *Future) Copy(atMost int) (int, error) {
+	n, err := 0, f.align()
+	if err == nil {
+		n, err = f.copy(atMost)
+	}
+	if err != nil {
+		return n, fmt.Errorf("partition: copy %s: %w", f.p.ID, err)
+	}
+	return n, nil
+}
+
+func (f *Future) copy(atMost int) (int, error) {
+	from := f.p.Log()
+	// Retention may have overtaken the copy, or it has not begun.
+	at, end := max(f.log.End(), from.Start()), from.End()
+	v, err := from.ReadChecked(at, end, atMost, true)
+	if errors.Is(err, commitlog.ErrOutOfRange) && at < from.Start() {
+		return f.copy(atMost) // Retention came between.
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer v.Close()
+	if stale, err := f.restartIfStale(from); err != nil {
+		return 0, err
+	} else if stale {
+		return f.copy(atMost)
+	}
+	if v.Size() == 0 && at < end {
+		return f.copyHole(at, end)
+	}
+	if f.buf, err = v.Bytes(f.buf); err != nil {
+		return 0, err
+	}
+	if f.buf, err = record.UpgradeAll(f.buf); err != nil {
+		return 0, err
+	}
+	if at > f.log.End() {
+		if err := f.restart(at); err != nil {
+			return 0, err
+		}
+	}
+	return v.Size(), f.append()
+}
+
+// copyHole makes the copy end where the log ends when nothing is left of what was
+// there, because compaction took it and a power cut all that came behind: with
+// a batch without records, as compaction leaves it, lest an offset be given
+// twice.
+func (f *Future) copyHole(at, end model.Offset) (int, error) {
+	end = min(end, at+math.MaxInt32) // More does not fit into a batch.
+	b := record.NewBuilder(record.BuilderOptions{BaseOffset: at})
+	if err := b.AddAt(record.Record{Offset: end - 1, Timestamp: record.NoTimestamp}); err != nil {
+		return 0, err
+	}
+	_, batch, err := b.Build(nil)
+	if err != nil {
+		return 0, err
+	}
+	f.buf = record.AppendEmptied(f.buf[:0], batch)
+	record.Batch(f.buf).SetLeaderEpoch(model.NoEpoch)
+	if at > f.log.End() {
+		if err := f.restart(at); err != nil {
+			return 0, err
+		}
+	}
+	return len(f.buf), f.append()
+}
+
+// restart begins the copy at the batch in the buffer or, if there is none, where
+// the partition starts.
+func (f *Future) restart(at model.Offset) error {
+	if len(f.buf) > 0 {
+		at = record.Batch(f.buf).BaseOffset()
+	}
+	f.producers = producerstate.New(producerstate.Options{})
+	return f.log.TruncateFullyAndStartAt(at)
+}
+
+func (f *Future) append() error { return appendCopied(f.log, f.producers, f.p.config.Load(), f.buf) }
+
+// tune gives the copy the topic's configuration, which may have changed.
+func (f *Future) tune() {
+	f.log.Tune(tuned(commitlog.Options{}, f.p.config.Load()))
+}
+
+// Sync makes durable what was copied.
+func (f *Future) Sync() error { return f.log.Sync() }
+
+// Checkpoint makes the copy durable and returns the mark that says so.
+func (f *Future) Checkpoint() (commitlog.Mark, error) { return f.log.Checkpoint(f.snapshot()) }
+
+// Rehouse closes the copy, calls rename, and opens it in the directory that has
+// the new name. After an error it is closed.
+func (f *Future) Rehouse(dir string, mark commitlog.Mark, rename func() error) error {
+	if err := f.log.Close(); err != nil {
+		return err
+	}
+	if err := rename(); err != nil {
+		return err
+	}
+	f.o.Dir, f.o.Log.Mark = dir, mark
+	log, err := f.o.openLog(f.snapshot)
+	if err != nil {
+		return err
+	}
+	f.log = log
+	return nil
+}
+
+// Take puts the copy in the place of the partition's log, if no more than so
+// many bytes are missing, which it copies under the partition's lock. It returns
+// the log that was left; the caller syncs the partition before he removes it:
+// till then it may be the only one that has all of it on disk.
+func (f *Future) Take(atMost int) (left *commitlog.Log, err error) {
+	p := f.p
+	var w woken
+	defer w.wake()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.failed != nil || p.mu.closed {
+		return nil, ErrNotLeader
+	}
+	if err := f.align(); err != nil {
+		return nil, err
+	}
+	left = p.Log()
+	for copied := 0; f.log.End() < left.End(); {
+		n, err := f.copy(atMost)
+		if copied += n; err != nil || copied > atMost {
+			return nil, err
+		}
+	}
+	if f.log.End() != left.End() {
+		return nil, fmt.Errorf("partition: copy of %s ends at %d, the log at %d", p.ID, f.log.End(), left.End())
+	}
+	if err := f.log.SetStart(left.Start()); err != nil {
+		return nil, err
+	}
+	f.tune()
+	f.taken = true
+	p.place.Store(newPlace(&f.o, f.log))
+	p.mu.dirty, p.mu.grown = true, true
+	w.then = func() {
+		h := p.Home()
+		h.Grown(p)
+		h.Dirty(p)
+	}
+	return left, nil
+}
+
+// Close closes a copy that has not taken its place.
+func (f *Future) Close() error { return f.log.Close() }

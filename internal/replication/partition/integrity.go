@@ -1,0 +1,139 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Two checks keep a damaged replica from spreading its loss, whatever the controller decides: a replica
+// that knows of a loss does not lead, and a follower does not truncate committed records. A recorded
+// unclean election lifts both.
+
+// ErrLeaderLacksCommitted says that following the leader would truncate committed records.
+var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed records")
+
+// integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
+type integrity struct {
+	lost     bool // See [commitlog.Log.DetectLoss].
+	verified bool // See [Report.Verified].
+	// conflict is the first leader epoch in which this follower refused to truncate, or NoEpoch.
+	conflict model.Epoch
+	// unclean and partitionEpoch are those of the latest assignment.
+	unclean        model.Epoch
+	partitionEpoch int32
+	// troubled is lost || conflict != NoEpoch. It is read without the lock, which a hung disk can block.
+	troubled atomic.Bool
+}
+
+func (i *integrity) set(lost bool, conflict model.Epoch) {
+	i.lost, i.conflict = lost, conflict
+	i.troubled.Store(lost || conflict != model.NoEpoch)
+}
+
+// Troubled reports whether the replica has lost records, or holds committed records that its leader lacks.
+// It does not wait for the partition's lock.
+func (p *Partition) Troubled() bool { return p.mu.integrity.troubled.Load() }
+
+// admitLocked returns the assignment that this replica acts on, and whether it resolves a loss of records.
+func (p *Partition) admitLocked(a isr.Assignment) (_ isr.Assignment, resolved bool) {
+	i := &p.mu.integrity
+	i.unclean, i.partitionEpoch = a.UncleanEpoch, a.PartitionEpoch
+	inSync := a.Leader != model.NoNode && slices.Contains(a.Members, p.self)
+	switch {
+	case !i.lost:
+	case a.Sole, inSync && a.Leader != p.self, a.Leader == p.self && a.UncleanEpoch == a.Epoch && a.Epoch > 0:
+		resolved = true
+	case a.Leader == p.self:
+		a.Leader, inSync = model.NoNode, false
+	}
+	conflict := i.conflict
+	if inSync {
+		i.verified, conflict = true, model.NoEpoch
+	}
+	i.set(i.lost && !resolved, conflict)
+	return a, resolved
+}
+
+// protectedLocked returns the high watermark, or the log start offset if an unclean election may have
+// voided it.
+func (p *Partition) protectedLocked() (model.Offset, error) {
+	log, committed := p.Log(), p.mu.replica.Committed()
+	if committed <= log.Start() {
+		return log.Start(), nil
+	}
+	epoch, err := log.EpochAt(committed - 1)
+	if unclean := p.mu.integrity.unclean; unclean > 0 && epoch < unclean && p.mu.aligned < unclean {
+		return log.Start(), err
+	}
+	return committed, err
+}
+
+// checkTruncationLocked returns ErrLeaderLacksCommitted if the records from an offset on must not be dropped.
+func (p *Partition) checkTruncationLocked(from model.Offset) error {
+	protected, err := p.protectedLocked()
+	if err != nil || max(from, p.Log().Start()) >= protected {
+		return err
+	}
+	if i := &p.mu.integrity; i.conflict == model.NoEpoch {
+		i.set(i.lost, p.mu.replica.Epoch())
+	}
+	return fmt.Errorf("%w: its log differs from offset %d on, and the high watermark here is %d", ErrLeaderLacksCommitted, from, protected)
+}
+
+// HighWatermark returns the offset below which this replica knows its log to be committed.
+func (p *Partition) HighWatermark() model.Offset {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.replica.Committed()
+}
+
+// Report describes a log for the controller's choice of a leader.
+type Report struct {
+	LeaderEpoch    model.Epoch
+	PartitionEpoch int32
+	// End counts only synced records if the topic has durability=fsync.
+	Start, HighWatermark, End model.Offset
+	// Epochs are the last leader epochs that have records.
+	Epochs []commitlog.EpochStart
+	// Lost says that the log lacks records that it once held durably.
+	Lost bool
+	// Verified says that the log cannot have lost its end unnoticed: the broker was shut down cleanly, or the
+	// replica has been in the ISR since the broker started.
+	Verified bool
+	// Conflict is the first leader epoch in which the replica returned ErrLeaderLacksCommitted, or NoEpoch.
+	Conflict model.Epoch
+}
+
+// reportedEpochs bounds a report. Replicas differ only in their last few epochs.
+const reportedEpochs = 32
+
+// Report describes this replica's log.
+func (p *Partition) Report() (Report, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.failed != nil {
+		return Report{}, p.mu.failed
+	}
+	log, i := p.Log(), &p.mu.integrity
+	r := Report{
+		LeaderEpoch: p.mu.replica.Epoch(), PartitionEpoch: i.partitionEpoch, Start: log.Start(), End: log.End(),
+		Lost: i.lost, Verified: i.verified, Conflict: i.conflict,
+	}
+	if p.Config().FsyncAcks {
+		r.End = max(r.Start, log.SyncedEnd())
+	}
+	protected, err := p.protectedLocked()
+	if err != nil {
+		return r, err
+	}
+	r.HighWatermark = min(protected, r.End)
+	epochs, err := log.Epochs()
+	r.Epochs = epochs[max(0, len(epochs)-reportedEpochs):]
+	return r, err
+}

@@ -1,0 +1,83 @@
+package partition
+
+import (
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// logStart tracks the durability of the log start offset, which moves in memory first.
+type logStart struct {
+	durable model.Offset // A restart finds the log starting here or later.
+	wanted  model.Offset // The highest start that this follower has taken from a leader.
+}
+
+// StartKept records that a log start offset has become durable.
+func (p *Partition) StartKept(start model.Offset) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.start.durable = max(p.mu.start.durable, min(start, p.Log().Start()))
+}
+
+// StartReplicated reports whether the followers that could be elected have durably moved their log
+// start offset to start or beyond.
+//
+// ErrNotLeader, ErrOffline.
+func (p *Partition) StartReplicated(start model.Offset) (bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.usableLocked(); err != nil {
+		return false, err
+	}
+	return p.mu.replica.StartReplicated(start), nil
+}
+
+// followStartLocked moves a follower's log start offset up, and has it made durable.
+func (p *Partition) followStartLocked(start model.Offset, w *woken) error {
+	if log := p.Log(); start > log.Start() {
+		if err := log.SetStart(start); err != nil {
+			return p.failLocked(err, w)
+		}
+		p.mu.producers.LogStart(start)
+		p.mu.waiters.noReaders(w) // Readers that wait below the start get an error.
+	}
+	if s := &p.mu.start; start > max(s.wanted, s.durable) {
+		s.wanted = start
+		if w.then == nil { // Otherwise the partition has just failed.
+			w.then = func() { p.Home().StartMoved(p) }
+		}
+	}
+	return nil
+}
+
+// truncatedStartLocked notes a truncation, which may have lowered the log start offset.
+func (p *Partition) truncatedStartLocked() {
+	s := &p.mu.start
+	s.durable = min(s.durable, p.Log().Start())
+	s.wanted = s.durable
+}
+
+// rewindToBatchLocked prepares an empty follower for the first batch of a leader whose log starts
+// inside that batch. Batches are stored whole, so the log restarts at the batch's base offset; the
+// caller restores the start after the append.
+func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error) {
+	log := p.Log()
+	first, _, err := record.Next(batches)
+	if end := log.End(); err != nil || log.Start() != end || first.BaseOffset() >= end || first.End() <= end {
+		return false, nil
+	}
+	if err := log.TruncateFullyAndStartAt(first.BaseOffset()); err != nil {
+		return false, err
+	}
+	return true, p.cutLocked()
+}
+
+// restoreStartLocked hides the deleted records of the batch that rewindToBatchLocked made room for.
+func (p *Partition) restoreStartLocked(start model.Offset, w *woken) error {
+	if p.Log().End() < start { // The append failed; the next fetch starts over.
+		return nil
+	}
+	p.mu.replica.Handle(isr.Learned{Committed: start})
+	p.committedLocked()
+	return p.followStartLocked(start, w)
+}

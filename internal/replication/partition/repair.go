@@ -1,0 +1,31 @@
+package partition
+
+import (
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// ReadForRepair returns verified batches for another replica whose own are damaged, and this
+// log's [commitlog.Log.RemovedEnd]. Leaders and followers serve it, up to the log end offset:
+// the caller compares leader epochs, which identify a record on every replica.
+//
+// It fails with [commitlog.ErrDamaged], ErrOutOfRange, ErrNotLeader or ErrOffline.
+func (p *Partition) ReadForRepair(from model.Offset, maxBytes int) (r commitlog.Replacement, removedEnd model.Offset, err error) {
+	if err := p.Err(); err != nil {
+		return r, 0, err
+	}
+	log := p.Log()
+	r, err = log.ReadReplacement(from, maxBytes)
+	if errors.Is(err, commitlog.ErrOutOfRange) {
+		return r, 0, ErrOutOfRange
+	}
+	if err == nil {
+		removedEnd, err = log.RemovedEnd()
+	}
+	if err != nil {
+		return r, 0, p.readFailed(err)
+	}
+	return r, removedEnd, nil
+}

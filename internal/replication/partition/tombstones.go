@@ -1,0 +1,136 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Compaction removes a tombstone or transaction marker after delete.retention.ms. A replica
+// that has the deleted record and has not fetched the tombstone by then never will, and would
+// serve that record as leader. So each log stores the offset below which it may lack
+// tombstones (commitlog.Log.RemovedEnd) and sends it with every fetch from below. A follower
+// that may have missed one discards its log and replicates from the start. That needs no
+// coordination and no clock, and a replica that is down does not hold up compaction.
+
+// ErrMissedTombstones reports that the source of a fetch has removed tombstones or transaction
+// markers that this replica never received, so that it cannot continue from there.
+var ErrMissedTombstones = errors.New("partition: tombstones were removed before this replica fetched them")
+
+// admitSource decides whether a log can continue with batches from a source that may lack
+// tombstones below sourceEnd, and adjusts the log's own removed end.
+//
+// A log that was filled from such a source has none of the records that those tombstones
+// deleted, so it only becomes stale if the source has removed more since.
+func admitSource(log *commitlog.Log, sourceEnd model.Offset) (ok bool, err error) {
+	own, err := log.RemovedEnd()
+	end := log.End()
+	switch {
+	case err != nil || max(own, sourceEnd) <= end || own == sourceEnd:
+		return err == nil, err
+	case sourceEnd > max(own, end) && log.Size() > 0:
+		return false, nil
+	}
+	return true, log.SetRemovedEnd(max(end, sourceEnd))
+}
+
+// AdmitLeader is called before [Partition.Replicate] with the removed end and the log start
+// offset in the leader's response. If this replica may have missed tombstones, it empties the
+// log and reports true; the caller drops the response and fetches again. A member of the ISR
+// keeps its log and gets ErrMissedTombstones until the leader has removed it from the ISR.
+func (p *Partition) AdmitLeader(at Position, removedEnd, leaderStart model.Offset) (emptied bool, err error) {
+	log := p.Log()
+	if at.End != log.End() {
+		return false, nil // Replicate ignores the batches.
+	}
+	if ok, err := admitSource(log, removedEnd); ok || err != nil {
+		return false, err
+	}
+	if p.IsInSync() {
+		return false, ErrMissedTombstones
+	}
+	return true, p.cut(at, func(log *commitlog.Log) error { return log.TruncateFullyAndStartAt(leaderStart) })
+}
+
+// AdmitPredecessor is AdmitLeader for [Partition.Chained]. Replicas remove tombstones at
+// different times, so the compacted part of a log is fetched from the leader only.
+func (p *Partition) AdmitPredecessor(at Position, removedEnd model.Offset) error {
+	own, err := p.Log().RemovedEnd()
+	if err == nil && max(own, removedEnd) > at.End {
+		err = ErrMissedTombstones
+	}
+	return err
+}
+
+// restartIfStale applies the same rule to a move between data directories, which may have
+// been interrupted for a long time.
+func (f *Future) restartIfStale(from *commitlog.Log) (restarted bool, err error) {
+	removedEnd, err := from.RemovedEnd()
+	if err != nil {
+		return false, err
+	}
+	if ok, err := admitSource(f.log, removedEnd); ok || err != nil {
+		return false, err
+	}
+	f.producers = producerstate.New(producerstate.Options{})
+	return true, f.log.TruncateFullyAndStartAt(from.Start())
+}
+
+// removedEndFor returns the removed end if it concerns a follower at an offset, or 0. While
+// this log is damaged, such a follower gets an error instead: the log that it would discard
+// may hold the last intact copy.
+func (p *Partition) removedEndFor(from model.Offset) (model.Offset, error) {
+	log := p.Log()
+	end, err := log.RemovedEnd()
+	if err != nil || end <= from {
+		return 0, err
+	}
+	if len(log.Damaged()) > 0 {
+		return 0, fmt.Errorf("%w: %s waits for a repair", commitlog.ErrDamaged, p.name)
+	}
+	return end, nil
+}
+
+// catchUp is the progress of a follower that is below the high watermark.
+type catchUp struct {
+	offset model.Offset
+	since  time.Time
+}
+
+// noteCatchUp records the fetch offset of a follower of a compacted partition.
+func (p *Partition) noteCatchUp(w *Want, s State) {
+	if !p.Config().Compact {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch was, known := p.mu.catchUps[w.Follower.ID]; {
+	case w.From >= s.Committed:
+		delete(p.mu.catchUps, w.Follower.ID)
+	case !known || was.offset != w.From:
+		if p.mu.catchUps == nil {
+			p.mu.catchUps = map[model.NodeID]catchUp{}
+		}
+		p.mu.catchUps[w.Follower.ID] = catchUp{w.From, w.Now}
+	}
+}
+
+// removalLimit returns the offset from which the cleaner keeps tombstones for followers that
+// are catching up. Otherwise a follower that needs longer than one compaction pass would start
+// over forever. One that has not advanced for replica.lag.time.max.ms is not waited for.
+func (p *Partition) removalLimit(now time.Time) model.Offset {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	limit := model.Offset(math.MaxInt64)
+	for _, c := range p.mu.catchUps {
+		if now.Sub(c.since) <= p.maxLag {
+			limit = min(limit, c.offset)
+		}
+	}
+	return limit
+}

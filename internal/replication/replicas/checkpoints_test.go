@@ -1,0 +1,57 @@
+package replicas
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The checkpoint of what is committed looks at some partitions only, and says the
+// same as if it had looked at all.
+func TestCheckpointOfSome(t *testing.T) {
+	w := newWorld(t, vfs.NewMem())
+	w.paths = []string{"/a", "/b"}
+	w.start()
+	step := func(name string, do func()) {
+		t.Helper()
+		do()
+		for i, d := range w.disks {
+			want := datadir.Offsets{}
+			d.each(func(x *replica) {
+				s, _ := x.State(model.NoEpoch)
+				want[x.ID] = s.Committed
+			})
+			w.ok(d.checkpoints.writeCommitted())
+			got, err := w.dirs[i].Checkpoint(datadir.HighWatermarkFile)
+			w.ok(err)
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("%s, disk %d: %s", name, i, diff)
+			}
+		}
+	}
+	append := func(times int) func() { return func() { w.mustAppend("x", 0, 10, times) } }
+	step("made", func() { w.create("x", 4) })
+	step("appended", append(2))
+	step("synced", w.flush)
+	step("marked", w.mark)
+	step("appended after a mark", append(1))
+	step("marked before it is committed", w.mark)
+	step("synced after a mark", w.flush)
+	step("another", func() { w.create("y", 2, "durability=os") })
+	step("committed at once", func() { w.mustAppend("y", 1, 10, 3) })
+	step("moved", func() {
+		to := w.dirs[0]
+		if w.part("x", 0).Home() == w.disks[0] {
+			to = w.dirs[1]
+		}
+		w.ok(w.Move(model.Partition{Topic: "x"}, to.Path()))
+		w.carryAll(t.Context())
+	})
+	step("appended where it is", func() { append(1)(); w.flush() })
+	step("deleted", func() { w.remove("x") })
+	step("made again", func() { w.create("x", 1) })
+}

@@ -1,0 +1,654 @@
+package replicas
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// cluster is several nodes with disks in memory, the controller's rules in one place that
+// never fails, and a network that may.
+type cluster struct {
+	t       *testing.T
+	options []string
+	random  *rand.Rand   // The test's.
+	sync    atomic.Int64 // What the disk of node 2 takes; that of 3 takes twice as long.
+	aside   atomic.Int64 // Questions for what is late.
+	late    atomic.Bool  // Now and then a node hears of several changes at once.
+	broken  atomic.Value // Path of a directory on node 1 in which nothing can be written.
+	mu      struct {
+		sync.Mutex
+		nodes   map[model.NodeID]*life
+		tracker *metadata.Tracker
+		live    *controller.Liveness
+		fault   func(from, to model.NodeID) error // Nil is a good network. Called under the lock.
+		fetches int
+		named   int                  // Partitions that fetches named.
+		sent    map[model.NodeID]int // Bytes of records that nodes gave to others.
+	}
+	clock sync.WaitGroup
+}
+
+// life is a node from one start to its end.
+type life struct {
+	*Replicas
+	id     model.NodeID
+	fs     *vfs.Mem
+	dir    *datadir.Dir
+	cfg    *config.Broker
+	epoch  int64
+	runs   atomic.Bool // Else nobody reaches it, and it reaches nobody.
+	images chan published
+	seen   atomic.Int64 // The end of the newest image.
+	served map[int32]*served
+	stop   context.CancelFunc
+	all    sync.WaitGroup
+}
+
+type published struct {
+	delta *metadata.Delta
+	image *metadata.Image
+}
+
+// served is the fetch session of another node, as the leader keeps it.
+type served struct {
+	id, epoch int32
+	want      map[partID]wire.FetchRequestFetchPartition
+	told      map[partID]model.Offset // The commit point.
+}
+
+var errNetwork = errors.New("network")
+
+// theController is where it is in the network.
+const theController = 0
+
+// inCluster runs a test with nodes 1 to n in a bubble.
+func inCluster(t *testing.T, n int, do func(*cluster), options ...string) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{t: t, options: options, random: rand.New(rand.NewPCG(1, 2))}
+		c.mu.sent = map[model.NodeID]int{}
+		c.mu.nodes, c.mu.tracker = map[model.NodeID]*life{}, metadata.NewTracker(metadata.Empty())
+		elr := wire.NewFeatureLevelRecord()
+		elr.Name, elr.FeatureLevel = controller.ELRVersion, 1
+		c.apply(metadata.Record{Message: elr})
+		c.mu.live = controller.NewLiveness(controller.Rules{Config: c.config(1)}, c.mu.tracker.Image(), theController, 9*time.Second, time.Now())
+		ctx, cancel := context.WithCancel(context.Background())
+		c.clock.Go(func() { c.expire(ctx) })
+		defer func() {
+			for id := range model.NodeID(n) {
+				c.kill(id+1, false)
+			}
+			cancel()
+			c.clock.Wait()
+		}()
+		for id := range model.NodeID(n) {
+			c.start(id + 1)
+		}
+		do(c)
+	})
+}
+
+func (c *cluster) config(id model.NodeID) *config.Broker {
+	cfg, _, err := config.Load(config.Sources{
+		Flags: map[string]string{"log.dirs": "/a", "node.id": fmt.Sprint(id)}, Options: c.options, MemoryBytes: 1 << 30,
+	})
+	c.ok(err)
+	return cfg
+}
+
+// expire fences nodes that are silent.
+func (c *cluster) expire(ctx context.Context) {
+	for ctx.Err() == nil {
+		pause(ctx, 500*time.Millisecond)
+		c.mu.Lock()
+		c.applyLocked(c.mu.live.Expire(c.mu.tracker.Image(), time.Now())...)
+		c.mu.Unlock()
+	}
+}
+
+// start starts a node, for the first time or again on its disk.
+func (c *cluster) start(id model.NodeID) {
+	c.t.Helper()
+	disk := vfs.NewMem()
+	if was := c.node(id); was != nil {
+		if was.runs.Load() {
+			return
+		}
+		disk = was.fs
+	}
+	random := rand.NewChaCha8([32]byte{byte(id), byte(time.Now().UnixMilli()), byte(time.Now().UnixMilli() >> 8)})
+	dir, err := datadir.Open(vfs.NewFaulty(disk, func(o vfs.Op) error { return c.slow(id, o) }), "/a", datadir.Identity{Node: id}, random)
+	c.ok(err)
+	x := &life{id: id, fs: disk, dir: dir, cfg: c.config(id), images: make(chan published, 1<<16), served: map[int32]*served{}}
+	image := c.register(x)
+	if image == nil { // Perhaps the next time.
+		c.ok(dir.Close())
+		return
+	}
+	x.Replicas, err = Open(Options{
+		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: random,
+		JournalFrom: int(id) % 3, // Of three nodes one has too few logs for a journal.
+		AskNode: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
+			return c.ask(ctx, x, to, q)
+		},
+		AskAside: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
+			c.aside.Add(1)
+			return c.ask(ctx, x, to, q)
+		},
+		Ask: func(_ context.Context, q wire.Request) (wire.Response, error) {
+			if !x.runs.Load() {
+				return nil, errNetwork
+			}
+			return c.control(x, q)
+		},
+		BrokerEpoch: func() int64 { return x.epoch },
+	}, image)
+	c.ok(err)
+	x.runs.Store(true)
+	ctx, cancel := context.WithCancel(context.Background())
+	x.stop = cancel
+	x.all.Go(func() { x.Run(ctx) })
+	x.all.Go(func() { c.publish(ctx, x) })
+	x.all.Go(func() { c.beat(ctx, x) })
+}
+
+// slow lets the flusher's syncs take some time: what was written meanwhile is not on disk.
+// Others sync under locks, where time would stand still.
+func (c *cluster) slow(id model.NodeID, o vfs.Op) error {
+	if path, ok := c.broken.Load().(string); ok && id == 1 && o.Kind == vfs.OpWrite && strings.HasPrefix(o.Path, path+"/") {
+		return errors.New("a damaged file")
+	}
+	if (o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncFS) && c.sync.Load() > 0 && bytes.Contains(debug.Stack(), []byte("(*flusher).flush")) {
+		time.Sleep(time.Duration(id-1) * time.Duration(c.sync.Load()))
+	}
+	return nil
+}
+
+// register registers a node, and returns the image that has it, nil if nobody answers.
+// What comes after that image is published.
+func (c *cluster) register(x *life) *metadata.Image {
+	c.t.Helper()
+	was, err := x.dir.PeekRecovery()
+	c.ok(err)
+	q := wire.NewBrokerRegistrationRequest()
+	q.BrokerID, q.LogDirs, q.PreviousBrokerEpoch = int32(x.id), []model.UUID{x.dir.Meta().Directory}, was.BrokerEpoch
+	q.IncarnationID[0], q.IncarnationID[1], q.IncarnationID[15] = byte(time.Now().UnixMilli()), byte(time.Now().UnixMilli()>>8), 100
+	for _, f := range controller.Supported(x.cfg) {
+		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
+	}
+	answer, err := peers.As[*wire.BrokerRegistrationResponse](c.control(x, q))
+	if err != nil {
+		return nil
+	}
+	if answer.ErrorCode != 0 {
+		c.t.Fatal(wire.ErrorCode(answer.ErrorCode))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	image := c.mu.tracker.Image()
+	x.epoch, c.mu.nodes[x.id] = answer.BrokerEpoch, x
+	x.seen.Store(int64(image.End()))
+	return image
+}
+
+// publish shows a node the images, one after the other, when it can be reached.
+func (c *cluster) publish(ctx context.Context, x *life) {
+	for n := 1; ; n++ {
+		select {
+		case <-ctx.Done():
+			return
+		case p := <-x.images:
+			for c.reach(theController, x.id) != nil && ctx.Err() == nil {
+				pause(ctx, 100*time.Millisecond)
+			}
+			if ctx.Err() != nil {
+				return
+			}
+			if n%7 == 0 && c.late.Load() {
+				pause(ctx, time.Duration(n%5)*700*time.Millisecond)
+				from := p.delta.From
+				for more := len(x.images); more > 0; more-- {
+					p = <-x.images
+				}
+				p.delta = metadata.Difference(from, p.image)
+			}
+			x.Publish(p.delta, p.image)
+			x.seen.Store(int64(p.image.End()))
+		}
+	}
+}
+
+// beat says that a node lives.
+func (c *cluster) beat(ctx context.Context, x *life) {
+	for ctx.Err() == nil {
+		q := wire.NewBrokerHeartbeatRequest()
+		q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(x.id), x.epoch, x.seen.Load()-1
+		if x.runs.Load() {
+			_, _ = c.control(x, q)
+		}
+		pause(ctx, time.Second)
+	}
+}
+
+// kill ends a node without another word; a power cut takes what was not synced.
+func (c *cluster) kill(id model.NodeID, power bool) {
+	n := c.node(id)
+	if !n.runs.Swap(false) {
+		return
+	}
+	c.mu.Lock()
+	left := n.fs.KillClone()
+	if power {
+		left = n.fs.CrashClone(c.random)
+	}
+	c.mu.Unlock()
+	n.stop()
+	n.all.Wait()
+	n.Abandon()
+	n.dir.Close()
+	n.fs = left
+}
+
+func (c *cluster) node(id model.NodeID) *life {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.nodes[id]
+}
+
+// fault has the network fail; nil mends it.
+func (c *cluster) fault(f func(from, to model.NodeID) error) {
+	c.mu.Lock()
+	c.mu.fault = f
+	c.mu.Unlock()
+}
+
+func (c *cluster) ok(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) apply(records ...metadata.Record) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.applyLocked(records...)
+}
+
+func (c *cluster) applyLocked(records ...metadata.Record) {
+	if len(records) == 0 {
+		return
+	}
+	d, err := c.mu.tracker.Apply(c.mu.tracker.Image().End(), records)
+	if err != nil {
+		c.t.Error(err)
+		return
+	}
+	for _, n := range c.mu.nodes {
+		select {
+		case n.images <- published{d, c.mu.tracker.Image()}:
+		default: // It ended long ago.
+		}
+	}
+}
+
+// control is the active controller.
+func (c *cluster) control(from *life, q wire.Request) (answer wire.Response, err error) {
+	if err := c.reach(from.id, theController); err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	image, rules, now := c.mu.tracker.Image(), controller.Rules{Config: from.cfg}, time.Now()
+	var records []metadata.Record
+	switch q := q.(type) {
+	case *wire.BrokerRegistrationRequest:
+		records, answer = rules.BrokerRegistration(image, "", q, func(id model.NodeID) bool { return c.mu.live.Heard(id, now) })
+	case *wire.BrokerHeartbeatRequest:
+		records, answer = c.mu.live.Heartbeat(image, q, now)
+	case *wire.AlterPartitionRequest:
+		records, answer = rules.AlterPartition(image, q)
+	case *wire.AssignReplicasToDirsRequest:
+		records, answer = rules.AssignReplicasToDirs(image, q)
+	}
+	c.applyLocked(records...)
+	c.mu.Unlock()
+	return answer, c.reach(theController, from.id)
+}
+
+func (c *cluster) reach(from, to model.NodeID) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.fault != nil {
+		return c.mu.fault(from, to)
+	}
+	return nil
+}
+
+// ask carries a request and its answer.
+func (c *cluster) ask(ctx context.Context, from *life, to model.NodeID, q wire.Request) (answer wire.Response, err error) {
+	n := c.node(to)
+	if !from.runs.Load() || !n.runs.Load() || c.reach(from.id, to) != nil {
+		return nil, errNetwork
+	}
+	switch q := q.(type) {
+	case *wire.FetchRequest:
+		answer = c.fetch(ctx, n, q)
+	case *wire.ListOffsetsRequest:
+		answer = c.starts(n, q)
+	}
+	if !n.runs.Load() {
+		return nil, errNetwork
+	}
+	return answer, c.reach(to, from.id)
+}
+
+type bell chan struct{}
+
+func (b bell) Wake() {
+	select {
+	case b <- struct{}{}:
+	default:
+	}
+}
+
+// fetch serves a follower as the API does: in a session, and when there is something.
+func (c *cluster) fetch(ctx context.Context, n *life, q *wire.FetchRequest) *wire.FetchResponse {
+	answer := wire.NewFetchResponse()
+	from := model.NodeID(q.ReplicaState.ReplicaID)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := n.served[q.SessionID]
+	switch {
+	case q.SessionEpoch == -1:
+		s = &served{epoch: -1, want: map[partID]wire.FetchRequestFetchPartition{}, told: map[partID]model.Offset{}}
+	case q.SessionEpoch == 0:
+		s = &served{id: int32(c.mu.fetches) + 1, want: map[partID]wire.FetchRequestFetchPartition{}, told: map[partID]model.Offset{}}
+		delete(n.served, q.SessionID)
+		n.served[s.id] = s
+	case s == nil:
+		answer.ErrorCode = int16(wire.FetchSessionIDNotFound)
+		return answer
+	case s.epoch != q.SessionEpoch:
+		answer.ErrorCode = int16(wire.InvalidFetchSessionEpoch)
+		return answer
+	}
+	s.epoch++
+	c.mu.fetches++
+	for _, t := range q.Topics {
+		for _, p := range t.Partitions {
+			s.want[partID{t.TopicID, p.Partition}] = p
+			c.mu.named++
+		}
+	}
+	for _, t := range q.ForgottenTopicsData {
+		for _, p := range t.Partitions {
+			delete(s.want, partID{t.TopicID, p})
+			delete(s.told, partID{t.TopicID, p})
+		}
+	}
+	answer.SessionID = s.id
+	late := time.Now().Add(time.Duration(q.MaxWaitMs) * time.Millisecond)
+	for {
+		wake := make(bell, 1)
+		waits := partition.NewNeed(wake, 1, partition.Everything)
+		var waiting []*partition.Partition
+		for id, p := range s.want {
+			out, x, state := c.read(n, id, &p, q, from)
+			if out.ErrorCode != 0 || len(out.Records) > 0 || out.DivergingEpoch.EndOffset >= 0 || s.told[id] != model.Offset(out.HighWatermark) {
+				s.told[id] = model.Offset(out.HighWatermark)
+				answer.Responses = append(answer.Responses, wire.FetchResponseFetchableTopicResponse{TopicID: id.topic, Partitions: []wire.FetchResponsePartitionData{out}})
+			} else if x.AwaitData(state, waits) {
+				waiting = append(waiting, x)
+			} else {
+				wake.Wake()
+			}
+		}
+		if len(answer.Responses) == 0 {
+			c.mu.Unlock()
+			select {
+			case <-wake:
+			case <-time.After(time.Until(late)):
+			case <-ctx.Done():
+			}
+			c.mu.Lock()
+		}
+		for _, x := range waiting {
+			x.ForgetData(waits)
+		}
+		if len(answer.Responses) > 0 || !time.Now().Before(late) || ctx.Err() != nil {
+			return answer
+		}
+	}
+}
+
+func (c *cluster) read(
+	n *life, id partID, p *wire.FetchRequestFetchPartition, q *wire.FetchRequest, from model.NodeID,
+) (out wire.FetchResponsePartitionData, x *partition.Partition, s partition.State) {
+	out.Reset()
+	out.PartitionIndex = id.index
+	t := c.mu.tracker.Image().TopicByID(id.topic)
+	if t == nil {
+		out.ErrorCode = int16(wire.UnknownTopicID)
+		return out, nil, s
+	}
+	x, err := n.Partition(model.Partition{Topic: t.Name, Index: id.index})
+	if err != nil {
+		out.ErrorCode = int16(wire.NotLeaderOrFollower)
+		return out, nil, s
+	}
+	r, err := x.Read(partition.Want{
+		From: model.Offset(p.FetchOffset), MaxBytes: int(p.PartitionMaxBytes), AtLeast: p.PartitionMaxBytes > 0, Isolation: partition.Everything,
+		Believes: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Synced: model.NoOffset, Start: model.Offset(p.LogStartOffset), Now: time.Now(),
+		Follower: isr.Follower{ID: from, Epoch: q.ReplicaState.ReplicaEpoch},
+	})
+	defer func() { r.View.Close() }() // Nothing, if there is an error.
+	switch {
+	case errors.Is(err, partition.ErrOutOfRange):
+		out.ErrorCode = int16(wire.OffsetOutOfRange)
+	case err != nil:
+		out.ErrorCode = int16(wire.FencedLeaderEpoch)
+	case r.Diverged != nil:
+		out.DivergingEpoch.Epoch, out.DivergingEpoch.EndOffset = int32(r.Diverged.Epoch), int64(r.Diverged.End)
+	default:
+		out.HighWatermark, out.LogStartOffset = int64(r.State.Committed), int64(r.State.Start)
+		out.Records, err = r.View.Bytes(nil)
+		c.ok(err)
+		c.mu.sent[n.id] += len(out.Records)
+	}
+	return out, x, r.State
+}
+
+func (c *cluster) starts(n *life, q *wire.ListOffsetsRequest) *wire.ListOffsetsResponse {
+	answer := wire.NewListOffsetsResponse()
+	for _, t := range q.Topics {
+		out := wire.ListOffsetsResponseListOffsetsTopicResponse{Name: t.Name}
+		for _, p := range t.Partitions {
+			a := wire.ListOffsetsResponseListOffsetsPartitionResponse{PartitionIndex: p.PartitionIndex, ErrorCode: int16(wire.NotLeaderOrFollower)}
+			if x, err := n.Partition(model.Partition{Topic: t.Name, Index: p.PartitionIndex}); err == nil {
+				a.ErrorCode, a.Offset = 0, int64(x.Log().Start())
+			}
+			out.Partitions = append(out.Partitions, a)
+		}
+		answer.Topics = append(answer.Topics, out)
+	}
+	return answer
+}
+
+// create makes a topic whose partitions all nodes have, led in turn.
+func (c *cluster) create(name string, partitions int, configs map[string]string) {
+	c.t.Helper()
+	topic := wire.NewTopicRecord()
+	topic.Name = name
+	copy(topic.TopicID[:], name)
+	records := []metadata.Record{{Message: topic}}
+	for i := range partitions {
+		p := wire.NewPartitionRecord()
+		p.TopicID, p.PartitionID, p.LeaderEpoch, p.PartitionEpoch = topic.TopicID, int32(i), 0, 0
+		for j := range len(c.mu.nodes) {
+			p.Replicas = append(p.Replicas, int32((i+j)%len(c.mu.nodes))+1)
+		}
+		p.Isr, p.Leader = p.Replicas, p.Replicas[0]
+		records = append(records, metadata.Record{Message: p, Version: metadata.PartitionRecordVersion})
+	}
+	for k, v := range configs {
+		records = append(records, metadata.Record{Message: metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceTopic, Name: name}, k, &v)})
+	}
+	c.apply(records...)
+}
+
+// move reassigns a partition.
+func (c *cluster) move(name string, index int32, to ...model.NodeID) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	records, errs := controller.Rules{Config: c.config(1)}.Reassign(c.mu.tracker.Image(), []controller.Reassignment{
+		{Partition: model.Partition{Topic: name, Index: index}, Replicas: to},
+	}, false)
+	c.applyLocked(records...)
+	return errs[0]
+}
+
+func (c *cluster) decided(name string, index int32) *metadata.Partition {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.tracker.Image().Topic(name).Partitions[index]
+}
+
+// part is a replica, which a node may have to hear of first.
+func (c *cluster) part(id model.NodeID, name string, index int32) *partition.Partition {
+	c.t.Helper()
+	x, err := c.node(id).Partition(model.Partition{Topic: name, Index: index})
+	for range 100 {
+		if err == nil {
+			break
+		}
+		time.Sleep(10 * time.Millisecond)
+		x, err = c.node(id).Partition(model.Partition{Topic: name, Index: index})
+	}
+	c.ok(err)
+	return x
+}
+
+// append appends at the leader, when the cluster has one that knows it.
+func (c *cluster) append(name string, index int32, value string) {
+	c.t.Helper()
+	for range 100 {
+		if leader := c.decided(name, index).Leader; leader != model.NoNode && c.node(leader).runs.Load() && c.appendAt(leader, name, index, value) == nil {
+			return
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+	c.t.Fatalf("%s-%d has no leader", name, index)
+}
+
+func (c *cluster) appendAt(id model.NodeID, name string, index int32, value string) error {
+	c.t.Helper()
+	x, err := c.node(id).Partition(model.Partition{Topic: name, Index: index})
+	if err != nil {
+		return err
+	}
+	b := record.NewBuilder(record.BuilderOptions{})
+	c.ok(b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(value)}))
+	_, batch, err := b.Build(nil)
+	c.ok(err)
+	_, err = x.Append(batch, false, time.Now())
+	return err
+}
+
+func contents(t *testing.T, x *partition.Partition) (all []string) {
+	t.Helper()
+	err := x.Log().Scan(x.Log().Start(), func(b record.Batch) error {
+		all = append(all, fmt.Sprintf("%d@%d %x", b.BaseOffset(), b.LeaderEpoch(), b.CRC()))
+		return nil
+	})
+	if err = notClosed(err); err != nil { // It may have gone meanwhile.
+		t.Error(err)
+	}
+	return all
+}
+
+// same waits until all replicas have what the leader has, all of it committed, and all
+// live ones are in sync.
+func (c *cluster) same(name string, within time.Duration) {
+	c.t.Helper()
+	began := time.Now()
+	for {
+		different := c.difference(name)
+		if different == "" {
+			return
+		}
+		if time.Since(began) > within {
+			c.t.Fatalf("after %v: %s", within, different)
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+func (c *cluster) difference(name string) string {
+	c.mu.Lock()
+	parts := c.mu.tracker.Image().Topic(name).Partitions
+	c.mu.Unlock()
+	for i, p := range parts {
+		if d := c.differs(model.Partition{Topic: name, Index: int32(i)}, p); d != "" {
+			return fmt.Sprintf("%s-%d %+v: %s", name, i, p, d)
+		}
+	}
+	return ""
+}
+
+// differs says what is wrong with one partition.
+func (c *cluster) differs(name model.Partition, p *metadata.Partition) string {
+	if p.Leader == model.NoNode || len(p.Adding)+len(p.Removing) > 0 {
+		return "no leader, or its copies change"
+	}
+	leader, err := c.node(p.Leader).Partition(name)
+	if err != nil {
+		return fmt.Sprintf("the leader: %v", err)
+	}
+	live := 0
+	for i, id := range p.Replicas {
+		if !c.node(id).runs.Load() {
+			continue
+		}
+		live++
+		x, err := c.node(id).Partition(name)
+		if err != nil {
+			return fmt.Sprintf("node %d: %v", id, err)
+		}
+		if got, want := contents(c.t, x), contents(c.t, leader); !slices.Equal(got, want) || x.Log().End() != leader.Log().End() {
+			return fmt.Sprintf("node %d has %v, the leader %v", id, got, want)
+		}
+		if n := x.Numbers(); n.Committed != n.End {
+			return fmt.Sprintf("node %d believes %d of %d to be committed", id, n.Committed, n.End)
+		}
+		if len(p.Directories) <= i || p.Directories[i] != c.node(id).dir.Meta().Directory {
+			return fmt.Sprintf("nobody knows where node %d has it", id)
+		}
+	}
+	if len(p.ISR) != live {
+		return "not all are in sync"
+	}
+	return ""
+}

@@ -1,0 +1,342 @@
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Everything is copied, whoever leads, and whatever the network loses.
+func TestCopied(t *testing.T) {
+	for _, durability := range []string{"os", "fsync"} {
+		t.Run(durability, func(t *testing.T) {
+			inCluster(t, 3, func(c *cluster) {
+				c.create("x", 6, map[string]string{"durability": durability})
+				random := rand.New(rand.NewPCG(3, 4))
+				c.fault(func(model.NodeID, model.NodeID) error {
+					if random.IntN(4) == 0 {
+						return errNetwork
+					}
+					return nil
+				})
+				for i := range 200 {
+					c.append("x", int32(i%6), fmt.Sprint(i))
+					time.Sleep(time.Duration(c.random.IntN(10)) * time.Millisecond)
+				}
+				c.same("x", 10*time.Second)
+			})
+		})
+	}
+}
+
+// Leaders come and go. What only a deposed one has is cut off, and who was away copies
+// what he lacks.
+func TestLeadersChange(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.create("x", 6, nil)
+		for i := range 60 {
+			c.append("x", int32(i%6), fmt.Sprint(i))
+		}
+		c.same("x", 10*time.Second)
+
+		// Node 1 is cut off, and leads on for itself.
+		c.fault(func(from, to model.NodeID) error {
+			if from == 1 || to == 1 {
+				return errNetwork
+			}
+			return nil
+		})
+		c.ok(c.appendAt(1, "x", 0, "lost"))
+		c.ok(c.appendAt(1, "x", 3, "lost"))
+		for c.decided("x", 0).Leader == 1 {
+			time.Sleep(time.Second)
+		}
+		c.ok(c.appendAt(1, "x", 0, "lost, too"))
+		for i := range 60 {
+			c.append("x", int32(i%6), fmt.Sprint("again", i))
+		}
+		c.fault(nil)
+		c.same("x", 20*time.Second)
+
+		for range 3 {
+			for id := range model.NodeID(3) {
+				c.kill(id+1, false)
+				for i := range 12 {
+					c.append("x", int32(i%6), fmt.Sprint("without", id+1, i)) // Waits for leaders.
+				}
+				c.start(id + 1)
+				c.same("x", 10*time.Second)
+			}
+		}
+	})
+}
+
+// Who was away so long that his leaders have deleted what comes next begins anew.
+func TestOvertaken(t *testing.T) {
+	inCluster(t, 2, func(c *cluster) {
+		c.create("x", 2, nil)
+		c.append("x", 0, "a")
+		c.same("x", 10*time.Second)
+		c.kill(2, false)
+		for range 3 {
+			c.append("x", 0, "b")
+		}
+		time.Sleep(20 * time.Second) // Until the leader does not wait for the other any more.
+		x := c.part(1, "x", 0)
+		_, err := x.Trim(partition.ToCommitted)
+		c.ok(err)
+		c.append("x", 0, "c")
+		c.start(2)
+		c.same("x", 10*time.Second)
+		if start := c.part(2, "x", 0).Log().Start(); start != 4 {
+			t.Errorf("it starts at %d", start)
+		}
+	})
+}
+
+// A node with a new disk gets back what it had.
+func TestNewDisk(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.create("x", 3, nil)
+		for i := range 30 {
+			c.append("x", int32(i%3), fmt.Sprint(i))
+		}
+		c.same("x", 10*time.Second)
+		c.kill(2, false)
+		c.node(2).fs = vfs.NewMem()
+		time.Sleep(20 * time.Second) // Until its session is over.
+		c.start(2)
+		c.same("x", 10*time.Second)
+		if got := len(contents(t, c.part(2, "x", 1))); got != 10 {
+			t.Errorf("%d records", got)
+		}
+	})
+}
+
+// A topic that is deleted is not copied any more, nor does anybody remember it; one of
+// the same name is another one.
+func TestDeletedWhileCopied(t *testing.T) {
+	inCluster(t, 2, func(c *cluster) {
+		for range 3 {
+			c.create("x", 4, nil)
+			for i := range 20 {
+				c.append("x", int32(i%4), fmt.Sprint(i))
+			}
+			c.same("x", 10*time.Second)
+			c.append("x", 0, "on its way")
+			m := wire.NewRemoveTopicRecord()
+			copy(m.TopicID[:], "x")
+			c.apply(metadata.Record{Message: m})
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			for id, n := range c.mu.nodes {
+				if len(n.copiers.mu.of)+len(n.copiers.mu.from)+len(n.wishes.mu.leads)+len(n.wishes.mu.told) > 0 {
+					t.Errorf("node %d remembers a topic that is gone", id)
+				}
+			}
+		}
+	})
+}
+
+// Thousands of partitions cost what those cost that have something.
+func TestThousandsCopied(t *testing.T) {
+	inCluster(t, 2, func(c *cluster) {
+		const partitions = 3000
+		c.create("x", partitions, nil)
+		for i := range int32(partitions) {
+			if i%10 == 0 {
+				c.append("x", i, "a")
+			}
+		}
+		c.same("x", 10*time.Second)
+		time.Sleep(5 * time.Second) // Those that were late are named once more when they come back to the others.
+		fetches, named := c.mu.fetches, c.mu.named
+		for i := range int32(20) {
+			c.append("x", i, "b")
+			time.Sleep(time.Second)
+		}
+		c.same("x", 10*time.Second)
+		if more := c.mu.fetches - fetches; more > 200 {
+			t.Errorf("%d fetches in 20 s", more)
+		}
+		if more := c.mu.named - named; more > 40 {
+			t.Errorf("%d partitions were named for 20 records", more)
+		}
+	})
+}
+
+// A partition goes to other nodes with all that it has, and leaves nothing behind.
+func TestReassigned(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.create("x", 1, nil)
+		for i := range 50 {
+			c.append("x", 0, fmt.Sprint(i))
+		}
+		c.same("x", 10*time.Second)
+		for _, to := range [][]model.NodeID{{1}, {2, 3}, {3, 1}, {1, 2, 3}} {
+			c.append("x", 0, "and on")
+			c.same("x", 10*time.Second) // What is not committed may go with its leader.
+			c.ok(c.move("x", 0, to...))
+			c.same("x", 10*time.Second)
+			p := c.decided("x", 0)
+			if !slices.Equal(p.Replicas, to) {
+				t.Errorf("%v, want %v", p.Replicas, to)
+			}
+			time.Sleep(time.Second)
+			for id := range model.NodeID(3) {
+				if _, err := c.node(id + 1).Partition(model.Partition{Topic: "x"}); (err == nil) != slices.Contains(to, id+1) {
+					t.Errorf("on %v, node %d: %v", to, id+1, err)
+				}
+			}
+		}
+		if got := len(contents(t, c.part(1, "x", 0))); got != 54 {
+			t.Errorf("%d records", got)
+		}
+	})
+}
+
+// With durability=fsync nothing is committed before it is on the disk of every replica in
+// sync, however slow that is.
+func TestSlowDisksCount(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.create("x", 1, map[string]string{"durability": "fsync"})
+		c.append("x", 0, "a")
+		c.same("x", 10*time.Second)
+		c.sync.Store(int64(time.Second))
+		c.append("x", 0, "b")
+		began := time.Now()
+		for c.part(1, "x", 0).Numbers().Committed < 2 {
+			time.Sleep(100 * time.Millisecond)
+		}
+		if took := time.Since(began); took < 2*time.Second || took > 4*time.Second {
+			t.Errorf("committed after %v, the slowest disk takes 2 s", took)
+		}
+	})
+}
+
+// An answer of yesterday's epoch is void, with what it said of the commit point. The
+// leader says so again only if he has forgotten the partition in between.
+func TestForgottenFirst(t *testing.T) {
+	w := newWorld(t, vfs.NewMem())
+	w.change = append(w.change, func(o *Options) {
+		o.AskNode = func(context.Context, model.NodeID, wire.Request) (wire.Response, error) { return nil, errNetwork }
+	})
+	w.start()
+	w.createOn("x", 2, 1)
+	w.createOn("y", 2, 1)
+	c := w.copiers.mu.of[source{peer: 2}]
+	ask := func(epoch int32, forgotten int, names ...string) *wire.FetchRequest {
+		t.Helper()
+		c.learn()
+		q := c.request()
+		var got []string
+		for _, x := range q.Topics {
+			got = append(got, x.Topic)
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, names) || len(q.ForgottenTopicsData) != forgotten || q.SessionEpoch != epoch || (q.MaxWaitMs == 0) != (forgotten > 0) {
+			t.Errorf("names %v, forgets %v, in epoch %d, waits %d ms", got, q.ForgottenTopicsData, q.SessionEpoch, q.MaxWaitMs)
+		}
+		return q
+	}
+	answer := func(topics ...string) {
+		a := wire.NewFetchResponse()
+		a.SessionID = 5
+		for _, name := range topics {
+			p := wire.FetchResponsePartitionData{}
+			p.Reset()
+			a.Responses = append(a.Responses, wire.FetchResponseFetchableTopicResponse{TopicID: w.id(name), Partitions: []wire.FetchResponsePartitionData{p}})
+		}
+		c.take(a)
+	}
+	again := func(m *wire.PartitionChangeRecord) { m.Leader = 2 }
+	ask(0, 0, "x", "y")
+	w.alter("x", again)
+	answer("x", "y")
+	ask(1, 1)
+	answer()
+	ask(2, 0, "x")
+	w.alter("x", again)
+	w.alter("y", again)
+	answer("x", "y")
+	ask(0, 0, "x", "y") // Nothing is left of the session.
+}
+
+// Where one log fails on a disk that works, others lead in its place, and it is copied anew
+// when it can be opened. The only one that has the records goes on being the leader.
+func TestLogFails(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.create("x", 3, nil)
+		for i := range int32(3) {
+			c.append("x", i, "a")
+		}
+		c.same("x", 10*time.Second)
+		bad := int32(0)
+		for c.decided("x", bad).Leader != 1 {
+			bad++
+		}
+		c.broken.Store(fmt.Sprintf("/a/x-%d", bad))
+		if c.appendAt(1, "x", bad, "b") == nil {
+			t.Fatal("written to a damaged file")
+		}
+		for i := range int32(3) {
+			c.append("x", i, "c")
+		}
+		if p := c.decided("x", bad); p.Leader == 1 || slices.Contains(p.ISR, 1) || slices.Contains(p.ELR, 1) {
+			t.Errorf("%+v", p)
+		}
+		c.kill(1, false)
+		c.broken.Store("/nowhere")
+		c.start(1)
+		c.same("x", 20*time.Second)
+
+		c.kill(2, false)
+		c.kill(3, false)
+		for len(c.decided("x", bad).ISR) > 1 {
+			time.Sleep(time.Second)
+		}
+		c.broken.Store(fmt.Sprintf("/a/x-%d", bad))
+		_ = c.appendAt(1, "x", bad, "d")
+		time.Sleep(time.Minute)
+		if p := c.decided("x", bad); p.Leader != 1 {
+			t.Errorf("%+v", p)
+		}
+	})
+}
+
+// A partition whose disk has failed is left alone, and others are copied on.
+func TestOfflineWhileCopied(t *testing.T) {
+	inCluster(t, 2, func(c *cluster) {
+		c.create("x", 4, nil)
+		c.append("x", 0, "a")
+		c.same("x", 10*time.Second)
+		c.part(2, "x", 0).Fail(partition.ErrOffline)
+		for i := range int32(4) {
+			c.append("x", i, "b")
+		}
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		led := 0
+		for i := range int32(4) {
+			if c.decided("x", i).Leader == 1 {
+				led++
+			}
+		}
+		if got := c.node(2).copiers.mu.of[source{peer: 1}]; len(got.resting) > 0 || got.named != led-1 {
+			t.Errorf("%d rest, %d of %d are copied", len(got.resting), got.named, led)
+		}
+		if got := len(contents(t, c.part(2, "x", 2))); got != 1 {
+			t.Errorf("%d records", got)
+		}
+	})
+}

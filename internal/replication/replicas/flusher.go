@@ -1,0 +1,141 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+)
+
+// flusher makes the appends of one disk durable. It takes all partitions that
+// are dirty, syncs them, and releases who waited; meanwhile the next group
+// forms. There is no timer: the disk's own latency is the batch window.
+type flusher struct {
+	disk *disk
+	mu   struct {
+		lockorder.Mutex[lockorder.Dirty]
+		dirty   []*partition.Partition
+		awaited chan struct{} // See round; nil if nobody waits.
+	}
+	wake   chan struct{}
+	beat   chan struct{} // See Beat.
+	choice datadir.SyncChoice
+	// Kept for the next group.
+	group []*partition.Partition
+	syncs []syncing
+}
+
+type syncing struct {
+	p *partition.Partition
+	s partition.Syncing
+}
+
+func newFlusher(d *disk) *flusher {
+	return &flusher{disk: d, wake: make(chan struct{}, 1), beat: make(chan struct{})}
+}
+
+// add says that a partition is dirty. A partition says so once per group, so
+// the queue is bounded by the number of partitions.
+func (f *flusher) add(p *partition.Partition) {
+	f.mu.Lock()
+	f.mu.dirty = append(f.mu.dirty, p)
+	f.mu.Unlock()
+	f.poke()
+}
+
+// round returns what is closed when everything is synced, or has failed, that is dirty
+// now.
+func (f *flusher) round() <-chan struct{} {
+	f.mu.Lock()
+	if f.mu.awaited == nil {
+		f.mu.awaited = make(chan struct{})
+	}
+	awaited := f.mu.awaited
+	f.mu.Unlock()
+	f.poke() // It may be under way, and nothing dirty any more.
+	return awaited
+}
+
+func (f *flusher) poke() {
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run flushes until ctx ends, and then once more what is left.
+func (f *flusher) run(ctx context.Context) {
+	for {
+		select {
+		case f.beat <- struct{}{}:
+		case <-f.wake:
+			f.flush()
+		case <-ctx.Done():
+			f.flush()
+			return
+		}
+	}
+}
+
+// flush syncs one group.
+func (f *flusher) flush() {
+	f.mu.Lock()
+	f.group, f.mu.dirty = f.mu.dirty, f.group[:0]
+	awaited := f.mu.awaited
+	f.mu.awaited = nil
+	f.mu.Unlock()
+	if awaited != nil {
+		defer close(awaited)
+	}
+	if len(f.group) == 0 {
+		return
+	}
+	if f.disk.hasFailed() != nil {
+		clear(f.group)
+		return
+	}
+	f.syncs = f.syncs[:0]
+	gained := int64(0)
+	for _, p := range f.group {
+		s, err := p.BeginSyncOf(f.disk)
+		switch {
+		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved):
+			continue // Its topic was deleted, or it lies elsewhere.
+		case err != nil:
+			p.Fail(err)
+			continue
+		}
+		gained += s.Gained
+		f.syncs = append(f.syncs, syncing{p, s})
+	}
+	clear(f.group)
+	began := f.disk.owner.opts.Now()
+	f.syncFiles(f.disk.journal.sync(f.syncs))
+	f.disk.owner.stats.flushed(f.disk.owner.opts.Now().Sub(began), gained, len(f.syncs))
+	clear(f.syncs)
+	f.disk.marks.synced(gained)
+}
+
+// syncFiles syncs the files of some logs: each by itself, or all that the disk has.
+func (f *flusher) syncFiles(some []syncing) {
+	if len(some) == 0 {
+		return
+	}
+	began := f.disk.owner.opts.Now()
+	together := f.disk.dir.SyncsTogether() && f.choice.Together(len(some))
+	var err error
+	if together {
+		err = f.disk.dir.SyncAll()
+	}
+	for i := range some {
+		x := &some[i]
+		if !together {
+			err = x.s.Flush()
+		}
+		x.p.Synced(x.s, err)
+	}
+	f.choice.Took(together, len(some), f.disk.owner.opts.Now().Sub(began))
+}

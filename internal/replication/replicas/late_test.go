@@ -1,0 +1,121 @@
+package replicas
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// killed is a node that was killed: topic a has grown since its marks, topic b has not.
+func killed(t *testing.T) (w *world, b []model.Partition) {
+	mem := vfs.NewMem()
+	w = newWorld(t, mem)
+	w.start()
+	w.create("a", 1)
+	w.create("b", 4)
+	for i := range int32(4) {
+		w.mustAppend("b", i, 100, 3)
+		b = append(b, model.Partition{Topic: "b", Index: i})
+	}
+	w.mustAppend("a", 0, 100, 1)
+	w.flush()
+	w.ok(w.disks[0].marks.renew())
+	w.mustAppend("a", 0, 100, 1)
+	w.fs = mem.KillClone()
+	w.drop()
+	return w, b
+}
+
+// A start opens what has grown since its mark. The rest is opened by the first who asks,
+// by however many at once, and nobody sees it as it was before.
+func TestLate(t *testing.T) {
+	w, b := killed(t)
+	w.start()
+	late := w.rest()
+	slices.SortFunc(late, func(x, y model.Partition) int { return int(x.Index - y.Index) })
+	if !slices.Equal(late, b) {
+		t.Fatalf("left for later: %v, not %v", late, b)
+	}
+	if got := w.committed("a", 0); got != 2 {
+		t.Errorf("a is committed up to %d, not 2", got)
+	}
+	var all sync.WaitGroup
+	for range 8 {
+		all.Go(func() {
+			for _, p := range b[:3] {
+				x, err := w.Partition(p)
+				if err != nil {
+					t.Errorf("%v: %v", p, err)
+					continue
+				}
+				if s, err := x.State(0); err != nil || s.Committed != 3 {
+					t.Errorf("%v is committed up to %d: %v", p, s.Committed, err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	if late := w.rest(); !slices.Equal(late, b[3:]) {
+		t.Errorf("still left for later: %v", late)
+	}
+	// Who wants all gets all.
+	if n := w.Totals(); n.Partitions != 5 || n.Offline != 0 || n.Segments != 5 {
+		t.Errorf("%+v", n)
+	}
+	if n := w.disks[0].placed.Load(); n != 5 {
+		t.Errorf("%d partitions are counted here", n)
+	}
+}
+
+// A topic that is deleted before anybody has opened its logs leaves nothing, and one of its
+// name has nothing of it.
+func TestLateIsDeleted(t *testing.T) {
+	w, _ := killed(t)
+	w.start()
+	w.remove("b")
+	w.create("b", 1)
+	if got := w.committed("b", 0); got != 0 {
+		t.Errorf("a new topic has %d records", got)
+	}
+	left := 0
+	for _, name := range w.files("/a") {
+		if l, ok := datadir.ParseLogDir(name); ok && l.Partition.Topic == "b" && l.Kind == datadir.Live {
+			left++
+		}
+	}
+	if left != 1 {
+		t.Errorf("%d logs of topic b, not 1", left)
+	}
+}
+
+// What cannot be opened is offline by itself, and what lies on a disk that has failed
+// meanwhile is not served.
+func TestLateIsBroken(t *testing.T) {
+	w, b := killed(t)
+	w.ok(vfs.WriteFile(w.fs, "/a/b-0/"+datadir.PartitionMetaFile, datadir.FormatTopicID(w.id("another"))))
+	w.start()
+	if _, err := w.Partition(b[0]); !errors.Is(err, ErrMissing) {
+		t.Errorf("the log of another topic: %v", err)
+	}
+	if !slices.ContainsFunc(w.files("/a"), func(name string) bool { return strings.HasSuffix(name, "-stray") }) {
+		t.Error("the log of another topic was not put away")
+	}
+	if got := w.committed("b", 1); got != 3 {
+		t.Errorf("b-1 is committed up to %d, not 3", got)
+	}
+	w.disks[0].fail(syscall.EIO)
+	if _, err := w.Partition(b[2]); !errors.Is(err, partition.ErrOffline) {
+		t.Errorf("on a disk that has failed: %v", err)
+	}
+	if w.part("b", 1).Err() == nil {
+		t.Error("a partition that was open goes on")
+	}
+}

@@ -1,0 +1,101 @@
+package replicas
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// LogReports describes, for a heartbeat, the logs that the controller needs to know about: those of offline
+// partitions, and those that are [partition.Partition.Troubled].
+func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog) {
+	if !r.hasReports.Swap(false) {
+		return nil
+	}
+	r.image.Load().Topics("", func(t *metadata.Topic) bool {
+		for i, p := range t.Partitions {
+			if len(p.Replicas) < 2 || !slices.Contains(p.Replicas, r.opts.Self) {
+				continue
+			}
+			x := r.opened(model.Partition{Topic: t.Name, Index: int32(i)})
+			if x == nil || x.id != t.ID || p.Leader != model.NoNode && (x.err != nil || !x.Troubled()) {
+				continue
+			}
+			r.hasReports.Store(true)
+			if report, ok := r.reportOf(x, p); ok {
+				report.TopicID, report.PartitionIndex = t.ID, int32(i)
+				reports = append(reports, report)
+			}
+		}
+		return true
+	})
+	return reports
+}
+
+// reportOf describes one log. It reports false if the records may exist but cannot be read now, as on a disk that
+// is not mounted: the controller then keeps waiting for this replica.
+func (r *Replicas) reportOf(x *replica, p *metadata.Partition) (out wire.BrokerHeartbeatRequestReplicaLog, ok bool) {
+	out.Reset()
+	if x.err != nil {
+		d := r.diskByID(r.believed(p))
+		out.LeaderEpoch, out.PartitionEpoch, out.LogEndOffset, out.LostRecords = int32(p.LeaderEpoch), p.PartitionEpoch, -1, true
+		return out, errors.Is(x.err, ErrMissing) && d != nil && d.hasFailed() == nil && len(r.opts.Unusable) == 0
+	}
+	report, err := x.Report()
+	out.LeaderEpoch, out.PartitionEpoch, out.ConflictEpoch = int32(report.LeaderEpoch), report.PartitionEpoch, int32(report.Conflict)
+	out.LogStartOffset, out.HighWatermark, out.LogEndOffset = int64(report.Start), int64(report.HighWatermark), int64(report.End)
+	out.LostRecords, out.Verified = report.Lost, report.Verified
+	for _, e := range report.Epochs {
+		out.Epochs = append(out.Epochs, wire.BrokerHeartbeatRequestEpochStart{Epoch: int32(e.Epoch), StartOffset: int64(e.Start)})
+	}
+	return out, err == nil
+}
+
+// reportLogs asks for a heartbeat with log reports.
+func (r *Replicas) reportLogs() {
+	r.hasReports.Store(true)
+	if r.opts.Heartbeat != nil {
+		r.opts.Heartbeat()
+	}
+}
+
+// isSole reports whether no other broker in the cluster has a replica of a partition.
+func (r *Replicas) isSole(p *metadata.Partition) bool {
+	image := r.image.Load()
+	return !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool { return n != r.opts.Self && image.Broker(n) != nil })
+}
+
+// logLoss explains what follows from a log that was opened without records it once had.
+func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
+	message := "replica lost records at the end of its log, it cannot lead until it has fetched them from another replica"
+	if r.isSole(p) {
+		message = "replica lost records at the end of its log and there is no other replica, continuing without them"
+	}
+	r.opts.Log.Error(message, "topic", x.ID.Topic, "partition", x.ID.Index, "offset", x.End())
+}
+
+// truncate runs a follower's truncation, and logs it if it drops committed records or is refused for that reason.
+func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
+	committed, end, troubled := p.HighWatermark(), p.End(), p.Troubled()
+	err := do()
+	switch d, onDisk := p.Home().(*disk); {
+	case errors.Is(err, partition.ErrLeaderLacksCommitted):
+		if !troubled { // The fetcher retries, and the regular heartbeats repeat the report.
+			r.reportLogs()
+			r.opts.Log.Error("follower refuses to truncate committed records that its leader lacks; if the partition stays under-replicated, "+
+				"stop this broker and move the partition's directory out of the data directory, which keeps the records and rebuilds the replica",
+				"topic", p.ID.Topic, "partition", p.ID.Index, "err", err)
+		}
+	case err == nil && p.End() < committed && onDisk:
+		r.opts.Log.Warn("truncated committed records after an unclean leader election",
+			"topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
+		// The old checkpoint would call the records committed that take their place.
+		d.checkpoints.isUncertain(p.ID)
+		d.failUnlessShort("high watermark checkpoint", d.checkpoints.writeCommitted())
+	}
+	return err
+}

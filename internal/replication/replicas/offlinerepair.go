@@ -1,0 +1,108 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// ErrBadBackup reports that a directory is not a readable copy of the partition to repair.
+var ErrBadBackup = errors.New("unusable backup")
+
+// Repair repairs the damage that a scrub of the log has found, with records from fetch, which
+// may be nil. It returns nil once a full scrub finds nothing.
+func (o *Offline) Repair(ctx context.Context, fetch func(context.Context, model.Offset, model.Offset) (commitlog.Replacement, error)) error {
+	log := o.Log()
+	removedEnd, err := log.RemovedEnd()
+	if err != nil {
+		return err
+	}
+	// A round restores at most one lost segment per gap, so there may be many.
+	for before := ""; len(log.Damaged()) > 0; {
+		state := fmt.Sprint(log.Damaged(), log.Segments())
+		if state == before {
+			return fmt.Errorf("cannot repair %s: %w", log.Damaged()[0].File(), log.Damaged()[0].Err)
+		}
+		before = state
+		mark, err := o.mark()
+		if err != nil {
+			return err
+		}
+		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, Mark: mark, Compacted: removedEnd > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
+		if errors.Is(err, commitlog.ErrNotSealed) {
+			err = o.Roll()
+		}
+		if err = errors.Join(err, log.Scrub(ctx, commitlog.ScrubOptions{})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// cleanedEnd returns the log's entry in the cleaner checkpoint, or 0.
+func (o *Offline) cleanedEnd(p model.Partition) model.Offset {
+	if o.data == nil {
+		return 0
+	}
+	cleaned, _ := o.data.Checkpoint(datadir.CleanerFile) // The cleaner does without a damaged one, too.
+	return cleaned[p]
+}
+
+// RepairFromBackup is Repair with the records of another copy of the partition directory.
+func (o *Offline) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir string) error {
+	if err := sameTopic(fsys, o.Log().Dir(), dir); err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrBadBackup, dir, err)
+	}
+	backup, err := commitlog.OpenReadOnly(fsys, dir)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrBadBackup, err)
+	}
+	defer backup.Close()
+	if err := backup.Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
+		return fmt.Errorf("%w: %w", ErrBadBackup, err)
+	}
+	ownRemoved, err1 := o.Log().RemovedEnd()
+	theirRemoved, err2 := backup.RemovedEnd()
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	own, theirs := compaction{ownRemoved, max(ownRemoved, o.cleanedEnd(o.ID))}, compaction{theirRemoved, theirRemoved}
+	return o.Repair(ctx, func(_ context.Context, from, to model.Offset) (commitlog.Replacement, error) {
+		if lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd) {
+			return commitlog.Replacement{}, fmt.Errorf("offset %d: the backup could bring back keys that have been deleted and compacted away", from)
+		}
+		if from < o.cleanedEnd(o.ID) { // The cleaner has to look at these records again.
+			if err := o.keepCleaned(from); err != nil {
+				return commitlog.Replacement{}, err
+			}
+		}
+		return backup.ReadReplacement(from, repairBytes)
+	})
+}
+
+// sameTopic checks that two directories belong to the same partition, as far as they tell.
+func sameTopic(fsys vfs.FS, dir, backup string) error {
+	ours, _ := datadir.ParseLogDir(filepath.Base(dir))
+	if theirs, named := datadir.ParseLogDir(filepath.Base(backup)); !named || theirs.Partition != ours.Partition {
+		return fmt.Errorf("want a directory named %s", filepath.Base(dir))
+	}
+	var ids []model.TopicID
+	for _, d := range []string{dir, backup} {
+		if b, err := vfs.ReadFile(fsys, filepath.Join(d, datadir.PartitionMetaFile), 1<<10); err == nil {
+			if id, err := datadir.ParseTopicID(b); err == nil {
+				ids = append(ids, id)
+			}
+		}
+	}
+	if len(ids) == 2 && ids[0] != ids[1] {
+		return fmt.Errorf("it belongs to topic ID %s, not %s", ids[1], ids[0])
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	// maxRepairRounds bounds one attempt. A round restores at most one lost segment per gap.
+	maxRepairRounds = 8
+	// reportRepairAfter is after how many failed attempts a repair is logged as stuck. The
+	// first ones are expected to fail while the other nodes start.
+	reportRepairAfter = 5
+)
+
+// verifyAndRepair scrubs the suspect segments of a partition and repairs its damage. It
+// reports false if it has to be called again.
+func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failures int) (done bool) {
+	x := s.owner.entry(p)
+	s.forgetReplaced(p, x)
+	if x == nil || x.err != nil || x.Err() != nil {
+		return true
+	}
+	yield := s.yield()
+	pace := func(ctx context.Context, bytes int) error { return yield(ctx, bytes, nil) }
+	var err error
+	for round := 0; ; round++ {
+		// This also runs after a failed repair, which may have restored some of the ranges.
+		log := x.Log()
+		if serr := log.Scrub(ctx, commitlog.ScrubOptions{SuspectOnly: true, Pace: pace}); serr != nil {
+			err = serr
+			break
+		}
+		damage := log.Damaged()
+		if s.report(x, damage); len(damage) == 0 {
+			return true
+		}
+		if err != nil || round == maxRepairRounds {
+			break
+		}
+		err = s.repair(ctx, x, pace)
+	}
+	if logErr := x.Log().Err(); errors.Is(logErr, commitlog.ErrOffline) {
+		x.Fail(logErr)
+	}
+	if failures == reportRepairAfter && ctx.Err() == nil && !errors.Is(err, commitlog.ErrNoReplica) {
+		s.owner.opts.Log.Error("cannot repair damaged log yet, retrying", "topic", p.Topic, "partition", p.Index, "err", err,
+			"action", "start the other replicas; if none has the records, "+manualRepair(x))
+	}
+	return false
+}
+
+// forgetReplaced drops the damage of replicas that were deleted.
+func (s *scrubber) forgetReplaced(p model.Partition, x *replica) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.mu.damaged, func(old *partition.Partition, _ []commitlog.DamagedRange) bool {
+		return old.ID == p && (x == nil || x.Partition != old)
+	})
+}
+
+// report publishes the current damage of a replica and logs what has changed.
+func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
+	s.mu.Lock()
+	known := s.mu.damaged[x.Partition]
+	if s.mu.damaged[x.Partition] = damage; len(damage) == 0 {
+		delete(s.mu.damaged, x.Partition)
+	}
+	s.mu.Unlock()
+	log := s.owner.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
+	if len(damage) == 0 && len(known) > 0 {
+		s.stats.Repaired.Add(1)
+		s.owner.cleaner.retry(x.Partition)
+		log.Info("damaged log repaired")
+	}
+	for _, d := range damage {
+		if slices.ContainsFunc(known, func(k commitlog.DamagedRange) bool { return k.From <= d.From && k.To == d.To }) {
+			continue
+		}
+		s.stats.Found.Add(1)
+		if d.From == d.To {
+			log.Warn("damaged segment files, rewriting the segment; no record is affected", "dir", x.Log().Dir(), "segment", d.File(), "err", d.Err)
+		} else {
+			action := "none, the records are restored from another replica"
+			if len(s.owner.otherReplicas(x)) == 0 {
+				action = "there is no other replica: " + manualRepair(x)
+			}
+			log.Error("corrupt records in log segment", "firstOffset", d.From, "lastOffset", d.To-1,
+				"dir", x.Log().Dir(), "segment", d.File(), "position", d.Position, "err", d.Err, "action", action)
+		}
+		x.disk.judge(x.disk.dir.Check()) // Files also go missing when a disk is unmounted.
+	}
+}
+
+// manualRepair tells an operator how to get rid of damage that no replica can repair.
+func manualRepair(x *replica) string {
+	return fmt.Sprintf("stop this node and run 'barnabas log repair --from BACKUP %[1]s', or give the records up with 'barnabas log repair --discard %[1]s'", x.Log().Dir())
+}
+
+// repair makes one attempt at all known damage of a replica.
+func (s *scrubber) repair(ctx context.Context, x *replica, pace func(context.Context, int) error) error {
+	r := s.owner
+	ctx, release := r.cleaner.exclude(ctx, x)
+	defer release()
+	defer x.disk.retention.hasDeleted(x.Partition) // The files that a rewrite has replaced.
+	source := newRepairSource(r, x)
+	attempt := func() error {
+		o := commitlog.RepairOptions{Mark: x.disk.marks.written(x.ID), Compacted: source.compacted, Pace: pace, Now: r.opts.Now()}
+		if len(source.replicas) > 0 {
+			o.Fetch = source.fetch
+		}
+		err := x.Log().Repair(ctx, o)
+		if source.diverged != nil && err != nil {
+			err = source.resync(ctx, o)
+		}
+		return err
+	}
+	err := attempt()
+	if errors.Is(err, commitlog.ErrNotSealed) {
+		if err = x.disk.seal(x); err == nil {
+			err = attempt()
+		}
+	}
+	return err
+}
+
+// seal rolls a log and stores its recovery point, after which all its records may be rewritten.
+func (d *disk) seal(x *replica) error {
+	if err := x.Roll(); err != nil {
+		return err
+	}
+	if err := d.marks.take([]*replica{x}, 1); err != nil {
+		return err
+	}
+	return d.marks.write(false)
+}
+
+// exclude ends the compaction pass over a replica, if there is one, and lets none begin until
+// release is called. Whatever would end a pass, such as a move, cancels the returned context.
+func (c *cleaner) exclude(ctx context.Context, x *replica) (_ context.Context, release func()) {
+	ctx, stop := context.WithCancel(ctx)
+	for taken := false; !taken; {
+		c.stop(x.Partition)
+		c.choosing.Lock()
+		c.mu.Lock()
+		if taken = c.mu.busy[x.Partition] == nil; taken {
+			c.mu.busy[x.Partition] = &cleaning{stop, make(chan struct{})}
+		}
+		c.mu.Unlock()
+		c.choosing.Unlock()
+	}
+	return ctx, func() {
+		c.release(dirtyLog{replica: x})
+		stop()
+	}
+}

@@ -1,0 +1,233 @@
+package replicas
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// repairBytes is how much one repair fetch asks for.
+const repairBytes = 1 << 20
+
+// compaction is how far a replica has compacted its log.
+type compaction struct {
+	// removedEnd is [commitlog.Log.RemovedEnd]. Below cleanedEnd, which is never lower, no
+	// record is left that a later record below cleanedEnd has replaced or deleted.
+	removedEnd, cleanedEnd model.Offset
+}
+
+// CleanedEnd returns the offset up to which this node has compacted a partition, or 0.
+func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
+	if x := r.opened(p); x != nil && x.disk != nil {
+		return max(0, x.disk.cleanedTo(p))
+	}
+	return 0
+}
+
+// repairSource fetches the replacement for damaged records from the other replicas.
+//
+// Replicas compact independently, so a range from one log does not always fit another. It
+// must not lack a tombstone for a record that we still have, and it must not bring back a record
+// whose tombstone we have removed. Either takes one cleaner to be delete.retention.ms ahead of the
+// other. If every replica is that far apart, resync replaces a larger part of the log.
+type repairSource struct {
+	owner     *Replicas
+	x         *replica
+	replicas  []model.NodeID
+	compacted bool
+	// diverged is set if a replica has a damaged range but is compacted too differently.
+	diverged *divergence
+}
+
+// divergence is a range that a replica has intact, and how far that replica has compacted.
+type divergence struct {
+	compaction
+	node     model.NodeID
+	from, to model.Offset
+}
+
+func newRepairSource(r *Replicas, x *replica) *repairSource {
+	removedEnd, _ := x.Log().RemovedEnd() // A fetch reports the error.
+	return &repairSource{
+		owner: r, x: x, replicas: r.otherReplicas(x),
+		compacted: x.Config().Compact || removedEnd > 0 || r.CleanedEnd(x.ID) > 0,
+	}
+}
+
+// otherReplicas returns the other replicas of a partition, those in the ISR first.
+func (r *Replicas) otherReplicas(x *replica) []model.NodeID {
+	t := r.image.Load().TopicByID(x.id)
+	if t == nil || r.opts.AskNode == nil || int(x.ID.Index) >= len(t.Partitions) {
+		return nil
+	}
+	p := t.Partitions[x.ID.Index]
+	others := slices.DeleteFunc(slices.Clone(p.Replicas), func(id model.NodeID) bool { return slices.Contains(p.ISR, id) })
+	return slices.DeleteFunc(slices.Concat(p.ISR, others), func(id model.NodeID) bool { return id == r.opts.Self })
+}
+
+func (s *repairSource) own() (compaction, error) {
+	removedEnd, err := s.x.Log().RemovedEnd()
+	return compaction{removedEnd, max(removedEnd, s.owner.CleanedEnd(s.x.ID))}, err
+}
+
+// fetch implements [commitlog.RepairOptions.Fetch] with the first replica that has the records.
+func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commitlog.Replacement, error) {
+	own, err := s.own()
+	if err != nil {
+		return commitlog.Replacement{}, err
+	}
+	var errs []error
+	deletedBelow := to
+	for i, node := range s.replicas {
+		got, theirs, err := s.fetchFrom(ctx, node, from)
+		deleted, _ := errors.AsType[deletedError](err)
+		deletedBelow = min(deletedBelow, deleted.logStart)
+		if err == nil && (lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)) {
+			s.diverged = cmp.Or(s.diverged, &divergence{theirs, node, from, to})
+			err = errors.New("compacted too differently")
+		}
+		if err == nil {
+			s.replicas[0], s.replicas[i] = node, s.replicas[0] // Do not wait for a dead node each time.
+			return got, s.adopt(theirs, from, to)
+		}
+		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
+	}
+	if log := s.x.Log(); deletedBelow > from && from <= log.Start() {
+		// Retention has deleted these records on every other replica, so they go here as well.
+		s.x.disk.marks.grew(s.x.Partition)
+		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
+	}
+	return commitlog.Replacement{}, errors.Join(errs...)
+}
+
+// deletedError reports that a replica's log starts above the requested offset.
+type deletedError struct{ logStart model.Offset }
+
+func (e deletedError) Error() string { return fmt.Sprintf("its log start offset is %d", e.logStart) }
+
+// lacksTombstones reports whether log a may have removed a tombstone in an offset range while
+// log b still has the record that it deleted.
+func lacksTombstones(a, b compaction, from, to model.Offset) bool {
+	return a.removedEnd > from && b.cleanedEnd < min(to, a.removedEnd)
+}
+
+// adopt durably adjusts our compaction state before records of another log enter ours: the
+// cleaner has to look at them again, and they may lack tombstones.
+func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
+	own, err := s.own()
+	if cleaned := max(from, theirs.cleanedEnd); err == nil && cleaned < s.owner.CleanedEnd(s.x.ID) {
+		err = s.x.disk.setCleaned(s.x.Partition, cleaned)
+	}
+	if removed := min(to, theirs.removedEnd); err == nil && removed > max(from, own.removedEnd) {
+		err = s.x.Log().SetRemovedEnd(removed)
+	}
+	return err
+}
+
+// resync replaces the damaged range together with all records that the removed tombstones
+// concern. The order keeps the log correct if it is interrupted: deleted records go before
+// their tombstones do, and tombstones come back before the records that they delete.
+func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) error {
+	d, log := s.diverged, s.x.Log()
+	own, err := s.own()
+	if err != nil {
+		return err
+	}
+	o.Fetch = func(ctx context.Context, from, to model.Offset) (commitlog.Replacement, error) {
+		got, theirs, err := s.fetchFrom(ctx, d.node, from)
+		if err == nil && d.removedEnd < own.removedEnd && theirs.removedEnd != d.removedEnd {
+			err = commitlog.ErrChanged
+		}
+		if err != nil {
+			return got, fmt.Errorf("node %d: offset %d: %w", d.node, from, err)
+		}
+		return got, s.adopt(theirs, from, to)
+	}
+	if d.removedEnd > own.removedEnd {
+		return log.Resync(ctx, 0, d.to, false, o)
+	}
+	if err := log.Resync(ctx, d.from, max(d.to, own.removedEnd), true, o); err != nil {
+		return err
+	}
+	return log.SetRemovedEnd(max(d.from, d.removedEnd))
+}
+
+// fetchFrom fetches from one replica. Kafka and earlier releases treat the request as that of
+// a consumer: they neither verify the batches nor report how far they have compacted.
+func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
+	p, err := s.owner.fetchForRepair(ctx, node, partID{s.x.id, s.x.ID.Index}, from, repairBytes)
+	if err != nil {
+		return got, theirs, err
+	}
+	verified := p.CleanedEndOffset >= 0
+	if !verified && s.compacted {
+		return got, theirs, errors.New("cannot repair a compacted log from this version")
+	}
+	got.Batches, got.End, err = wholeBatches(p.Records, from, !verified)
+	for _, t := range p.AbortedTransactions {
+		got.Aborted = append(got.Aborted, commitlog.AbortedTxn{ProducerID: model.ProducerID(t.ProducerID), First: model.Offset(t.FirstOffset)})
+	}
+	removedEnd := model.Offset(p.RemovedEndOffset)
+	return got, compaction{removedEnd, max(removedEnd, model.Offset(p.CleanedEndOffset))}, err
+}
+
+// fetchForRepair sends a repair fetch for one partition. The other node verifies the batches
+// before it responds, and so finds its own damage there.
+func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, id partID, from model.Offset, maxBytes int32) (*wire.FetchResponsePartitionData, error) {
+	const readCommitted = 1
+	q := wire.NewFetchRequest()
+	q.Repair, q.IsolationLevel, q.SessionEpoch, q.MaxWaitMs, q.MaxBytes = true, readCommitted, -1, 0, maxBytes
+	t := wire.Extend(&q.Topics)
+	t.TopicID = id.topic
+	p := wire.Extend(&t.Partitions)
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = id.index, int64(from), maxBytes
+
+	ctx, cancel := context.WithTimeout(ctx, r.config.Load().Cluster.Fetch.Timeout)
+	defer cancel()
+	ask := r.opts.AskAside
+	if ask == nil {
+		ask = r.opts.AskNode
+	}
+	response, err := peers.As[*wire.FetchResponse](ask(ctx, node, q))
+	switch {
+	case err != nil:
+		return nil, err
+	case response.ErrorCode != 0:
+		return nil, wire.ErrorCode(response.ErrorCode)
+	case len(response.Responses) != 1 || len(response.Responses[0].Partitions) != 1:
+		return nil, errors.New("fetch response without the partition")
+	}
+	data := &response.Responses[0].Partitions[0]
+	if start := model.Offset(data.LogStartOffset); wire.ErrorCode(data.ErrorCode) == wire.OffsetOutOfRange && start > from {
+		return nil, deletedError{start}
+	}
+	if data.ErrorCode != 0 {
+		return nil, wire.ErrorCode(data.ErrorCode)
+	}
+	return data, nil
+}
+
+// wholeBatches returns the leading batches of a fetch response that are complete and have the
+// right checksum, and their end offset. With contiguous it also stops at an offset gap.
+func wholeBatches(b []byte, from model.Offset, contiguous bool) ([]byte, model.Offset, error) {
+	n, end := 0, from
+	for n < len(b) {
+		batch, rest, err := record.Next(b[n:])
+		if err != nil || batch.CRC() != batch.ComputeCRC() || batch.End() <= end || contiguous && batch.BaseOffset() > end {
+			break
+		}
+		n, end = len(b)-len(rest), batch.End()
+	}
+	if n == 0 {
+		return nil, from, errors.New("no intact records there")
+	}
+	return b[:n], end, nil
+}

@@ -1,0 +1,236 @@
+package replicas
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	// trustAppends is how long, at least, appended records are served without verification.
+	// It covers followers and consumers at the end of a log, who read from the page cache.
+	trustAppends = time.Minute
+	// scrubPoll is how often the scrubber looks at its settings between two passes.
+	scrubPoll = 5 * time.Second
+	// scrubLogCost is what opening the files of one log counts for against the rate limit.
+	scrubLogCost = 32 << 10
+	// A failed repair is retried after repairRetry, which doubles up to maxRepairRetry.
+	repairRetry    = 250 * time.Millisecond
+	maxRepairRetry = 8 * time.Second
+)
+
+// scrubber finds damage in the logs of this node and has it repaired. One goroutine reads all
+// logs periodically, at a limited rate. Another one verifies the segments on which a read has
+// failed and runs the repairs; clients wait for it, so it has no rate limit.
+type scrubber struct {
+	owner *Replicas
+	stats ScrubStats
+	pacer pacer
+	wake  chan struct{}
+	mu    struct {
+		lockorder.Mutex[lockorder.Scrubber]
+		// pending are the partitions to verify or repair.
+		pending map[model.Partition]retry
+		// damaged is the damage that has been logged and is not yet repaired.
+		damaged map[*partition.Partition][]commitlog.DamagedRange
+	}
+}
+
+// retry is when a partition is due, and how often its repair has failed.
+type retry struct {
+	at       time.Time
+	failures int
+}
+
+// ScrubStats counts the work of the scrubber.
+type ScrubStats struct {
+	// Bytes were read by periodic passes, of which Passes were completed.
+	Bytes, Passes atomic.Uint64
+	// Found counts damaged ranges, Repaired the partitions that became whole again.
+	Found, Repaired atomic.Uint64
+	// Rebuilt counts the replicas that were discarded because they had missed tombstones.
+	Rebuilt atomic.Uint64
+}
+
+// ScrubStats returns the counters of the scrubber.
+func (r *Replicas) ScrubStats() *ScrubStats { return &r.scrubber.stats }
+
+// Damage is a part of a replica that is damaged and not yet repaired.
+type Damage struct {
+	model.Partition
+	// Dir is the path of the data directory.
+	Dir string
+	commitlog.DamagedRange
+}
+
+// Damage returns the known damage on this node, sorted by partition and offset. It does not
+// wait for a disk.
+func (r *Replicas) Damage() (all []Damage) {
+	s := &r.scrubber
+	s.mu.Lock()
+	damaged := maps.Clone(s.mu.damaged)
+	s.mu.Unlock()
+	for p, ranges := range damaged {
+		if x := r.opened(p.ID); x != nil && x.Partition == p {
+			for _, d := range ranges {
+				all = append(all, Damage{p.ID, x.disk.dir.Path(), d})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b Damage) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index), cmp.Compare(a.From, b.From))
+	})
+	return all
+}
+
+func (s *scrubber) init(r *Replicas) {
+	s.owner, s.wake = r, make(chan struct{}, 1)
+	s.mu.pending, s.mu.damaged = map[model.Partition]retry{}, map[*partition.Partition][]commitlog.DamagedRange{}
+}
+
+// run works until ctx ends.
+func (s *scrubber) run(ctx context.Context) {
+	var all sync.WaitGroup
+	all.Go(func() { s.scrubPeriodically(ctx) })
+	all.Go(func() { s.repairPending(ctx) })
+	for pause(ctx, trustAppends); ctx.Err() == nil; pause(ctx, trustAppends) {
+		s.owner.eachOpened(func(x *replica) { x.Log().AgeAppends() })
+	}
+	all.Wait()
+}
+
+// schedule has a partition verified and repaired. It does not block.
+func (s *scrubber) schedule(p model.Partition) {
+	s.mu.Lock()
+	s.mu.pending[p] = retry{failures: s.mu.pending[p].failures}
+	s.mu.Unlock()
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// scrubPeriodically starts a pass soon after the node, because the disk may have changed
+// while the node was down, and then one every log.scrub.interval.ms.
+func (s *scrubber) scrubPeriodically(ctx context.Context) {
+	var began time.Time
+	for pause(ctx, min(scrubPoll, s.owner.config.Load().FirstTask)); ctx.Err() == nil; {
+		cfg := s.owner.config.Load().Scrub
+		if wait := cfg.Interval - time.Since(began); cfg.BytesPerSecond == 0 {
+			pause(ctx, scrubPoll)
+		} else if wait > 0 {
+			pause(ctx, min(wait, scrubPoll))
+		} else if start := time.Now(); s.scrubAll(ctx) {
+			began = start
+			s.stats.Passes.Add(1)
+		}
+	}
+}
+
+// errScrubOff ends a pass when log.scrub.bytes.per.second is set to 0.
+var errScrubOff = errors.New("replicas: scrubbing is turned off")
+
+// scrubAll reads every log once and reports whether it finished. The order is random, so that
+// a node that restarts more often than a pass takes still covers all logs.
+func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
+	var all []*replica
+	s.owner.each(func(x *replica) { all = append(all, x) })
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	yield := s.yield()
+	throttle := func(ctx context.Context, bytes int) error {
+		rate := s.owner.config.Load().Scrub.BytesPerSecond
+		if rate == 0 {
+			return errScrubOff
+		}
+		s.pacer.setRate(float64(rate))
+		return yield(ctx, bytes, &s.pacer)
+	}
+	for _, x := range all {
+		log := x.Log()
+		if x.Err() != nil || log.Size() == 0 && log.Start() == log.End() {
+			continue
+		}
+		err := log.Scrub(ctx, commitlog.ScrubOptions{
+			Found: func() { s.schedule(x.ID) },
+			Pace: func(ctx context.Context, bytes int) error {
+				s.stats.Bytes.Add(uint64(bytes))
+				return throttle(ctx, bytes)
+			},
+		})
+		if throttle(ctx, scrubLogCost) != nil {
+			return false
+		}
+		if err != nil && !isOver(err) && x.Err() == nil {
+			s.owner.opts.Log.Warn("cannot scrub log", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
+			x.disk.judge(err)
+		}
+	}
+	return true
+}
+
+// yield returns a function to call after each piece of work. It enforces a rate limit, if
+// given one, and while producers are active it rests as the cleaner does.
+func (s *scrubber) yield() func(ctx context.Context, bytes int, limit *pacer) error {
+	m := manners{busy: s.owner.Busy, appended: func() int64 { return 0 }}
+	m.begin()
+	return func(ctx context.Context, bytes int, limit *pacer) error {
+		ended := time.Now()
+		if limit != nil {
+			_ = limit.pace(ctx, bytes) // It only fails with the error of ctx.
+		}
+		m.giveWay(ctx, bytes, ended)
+		return ctx.Err()
+	}
+}
+
+// repairPending handles the scheduled partitions, one at a time.
+func (s *scrubber) repairPending(ctx context.Context) {
+	for ctx.Err() == nil {
+		due, wait := s.takeDue()
+		for p, failures := range due {
+			if !s.verifyAndRepair(ctx, p, failures) {
+				s.mu.Lock()
+				s.mu.pending[p] = retry{time.Now().Add(min(maxRepairRetry, repairRetry<<min(failures, 10))), failures + 1}
+				s.mu.Unlock()
+			}
+		}
+		if len(due) > 0 {
+			continue
+		}
+		timer := time.NewTimer(wait)
+		select {
+		case <-s.wake:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+	}
+}
+
+// takeDue removes the partitions that are due and returns them with their failure counts, and
+// the time until the next one is due.
+func (s *scrubber) takeDue() (due map[model.Partition]int, wait time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	due, wait = map[model.Partition]int{}, maxWait
+	for p, r := range s.mu.pending {
+		if left := time.Until(r.at); left > 0 {
+			wait = min(wait, left)
+		} else {
+			due[p] = r.failures
+			delete(s.mu.pending, p)
+		}
+	}
+	return due, wait
+}

@@ -1,0 +1,144 @@
+package replicas
+
+import (
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// strayWorld has logs on two disks, one with the gaps of compaction, and a metadata
+// log that knows of none.
+func strayWorld(t *testing.T, mem *vfs.Mem) (w *world, check func(*world), right, wrong *metadata.Tracker) {
+	w = newWorld(t, mem)
+	w.paths = []string{"/a", "/b"}
+	w.start()
+	w.create("x", 4)
+	w.create("compacted", 1, compacted...)
+	for i := range int32(4) {
+		w.mustAppend("x", i, 100, int(i)+1)
+	}
+	w.fill("compacted", 100, 5)
+	w.flush()
+	if w.compact() == 0 {
+		t.Fatal("not compacted")
+	}
+	kept := w.keys("compacted")
+	w.drop()
+	return w, func(w *world) {
+		t.Helper()
+		for i := range int32(4) {
+			if got := w.committed("x", i); got != model.Offset(i+1) {
+				t.Errorf("x-%d has %d records", i, got)
+			}
+		}
+		if d := cmp.Diff(kept, w.keys("compacted")); d != "" {
+			t.Errorf("compacted-0: %s", d)
+		}
+	}, w.tracker, metadata.NewTracker(metadata.Empty())
+}
+
+// A metadata log that knows next to none of the logs is the wrong one: a start
+// asks, and has renamed nothing.
+func TestNearlyAllStray(t *testing.T) {
+	w, check, right, wrong := strayWorld(t, vfs.NewMem())
+	logs := func() (names []string) {
+		for _, name := range append(w.files("/a"), w.files("/b")...) {
+			if _, ok := datadir.ParseLogDir(name); ok {
+				names = append(names, name)
+			}
+		}
+		return names
+	}
+	before := logs()
+	w.tracker = wrong
+	if err := w.tryStart(); !errors.Is(err, errStrays) || !strings.Contains(err.Error(), "5 of 5 logs") {
+		t.Fatal(err)
+	}
+	if d := cmp.Diff(before, logs()); d != "" {
+		t.Error(d)
+	}
+	w.tracker = right
+	w.start()
+	check(w)
+}
+
+// Logs that were put away because the metadata log was the wrong one are back with
+// the right one, wherever a power cut ends the start that brings them.
+func TestStraysComeBack(t *testing.T) {
+	mem := vfs.NewMem()
+	w, check, right, wrong := strayWorld(t, mem)
+	w.tracker = wrong
+	w.change = []func(*Options){func(o *Options) { o.PutAwayStrays = true }}
+	w.start()
+	w.ok(w.Close(1))
+	w.Replicas = nil
+	if _, err := mem.Stat("/a/x-0"); err == nil {
+		t.Fatal("not put away")
+	}
+	w.tracker, w.change = right, nil
+	// An earlier release made an empty log in the place of one.
+	w.ok(mem.MkdirAll("/a/x-2"))
+	w.ok(vfs.WriteFile(mem, "/a/x-2/"+datadir.PartitionMetaFile, datadir.FormatTopicID(w.id("x"))))
+
+	r := rand.New(rand.NewPCG(1, 1))
+	var cuts []*vfs.Mem
+	w.fs = vfs.NewFaulty(mem, func(op vfs.Op) error {
+		if op.Kind == vfs.OpRename {
+			cuts = append(cuts, mem.CrashClone(r))
+		}
+		return nil
+	})
+	w.start()
+	check(w)
+	w.drop()
+	for i, cut := range append(cuts, mem.CrashClone(r)) {
+		w.fs = cut
+		w.start()
+		check(w)
+		w.drop()
+		if t.Failed() {
+			t.Fatalf("cut %d of %d", i, len(cuts))
+		}
+	}
+}
+
+// Who finds that others have what he had is told so, once and with what to do, and not that his
+// logs belong to no topic.
+func TestOutdatedLogs(t *testing.T) {
+	var said strings.Builder
+	w := newWorld(t, vfs.NewMem())
+	w.start()
+	w.create("x", 6)
+	w.create("gone", 1)
+	for i := range int32(6) {
+		w.mustAppend("x", i, 100, 1)
+	}
+	w.flush()
+	w.drop()
+	for i := range int32(5) {
+		m := wire.NewPartitionChangeRecord()
+		m.TopicID, m.PartitionID, m.Leader = w.id("x"), i, 2
+		m.Replicas, m.Isr = []int32{2, 3}, []int32{2, 3}
+		w.apply(metadata.Record{Message: m})
+	}
+	w.remove("gone")
+	w.change = []func(*Options){func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&said, nil)) }}
+	w.start()
+	log := said.String()
+	if strings.Count(log, "others have these partitions") != 1 || !strings.Contains(log, "logs=5") || strings.Count(log, "belongs to no topic") != 1 {
+		t.Error(log)
+	}
+	if got := w.committed("x", 5); got != 1 {
+		t.Errorf("of the partition that stays there are %d records", got)
+	}
+}

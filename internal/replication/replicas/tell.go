@@ -1,0 +1,186 @@
+package replicas
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// tellAgain is how long to wait when the cluster did not take note.
+const tellAgain = time.Second
+
+// haveNews wakes who tells the cluster.
+func (r *Replicas) haveNews() {
+	select {
+	case r.news <- struct{}{}:
+	default:
+	}
+}
+
+// tellCluster tells the cluster, until ctx ends, which directories have failed and
+// which partitions lie elsewhere.
+func (r *Replicas) tellCluster(ctx context.Context) {
+	if r.opts.Ask == nil {
+		return
+	}
+	for {
+		r.tellFailures(ctx)
+		var again <-chan time.Time
+		if !r.tellPlaces(ctx) {
+			again = time.After(tellAgain)
+		}
+		select {
+		case <-r.news:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// tellFailures takes the leaders from the partitions of failed disks. It has to
+// be done within log.dir.failure.timeout.ms: till then clients are sent to
+// partitions that nobody serves.
+func (r *Replicas) tellFailures(ctx context.Context) {
+	failed := r.failedDisks()
+	if !slices.ContainsFunc(failed, func(d *disk) bool { return !d.told.Load() }) {
+		return
+	}
+	late, cancel := context.WithTimeoutCause(ctx, r.config.Load().LogDirFailureTimeout, errNotTold)
+	defer cancel()
+	err := r.tellOffline(late, failed)
+	for err != nil && late.Err() == nil { // There may be another controller soon.
+		pause(late, tellAgain)
+		err = r.tellOffline(late, failed)
+	}
+	switch {
+	case err == nil:
+		for _, d := range failed {
+			d.told.Store(true)
+		}
+	case context.Cause(late) == errNotTold:
+		r.fatal(fmt.Errorf("%w: %w", errNotTold, failed[0].hasFailed()))
+	case ctx.Err() == nil:
+		r.opts.Log.Error("failure of a data directory not told", "err", err)
+	}
+}
+
+// errNotTold ends a node that goes on serving what the cluster cannot see.
+var errNotTold = errors.New("the metadata log did not take note within log.dir.failure.timeout.ms")
+
+// tellOffline tells the active controller of failed disks, by a heartbeat.
+func (r *Replicas) tellOffline(ctx context.Context, failed []*disk) error {
+	q := wire.NewBrokerHeartbeatRequest()
+	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(r.opts.Self), r.brokerEpoch(), int64(r.image.Load().End())-1
+	for _, d := range failed {
+		q.OfflineLogDirs = append(q.OfflineLogDirs, d.id())
+	}
+	answer, err := peers.As[*wire.BrokerHeartbeatResponse](r.opts.Ask(ctx, q))
+	if err == nil && answer.ErrorCode != 0 {
+		err = wire.ErrorCode(answer.ErrorCode)
+	}
+	return err
+}
+
+// placedTogether bounds the partitions of which one request tells where they lie.
+const placedTogether = 2000
+
+// tellPlaces tells the cluster where partitions lie. It returns false if it has to be
+// told again.
+func (r *Replicas) tellPlaces(ctx context.Context) bool {
+	places := r.misplaced()
+	if len(places) == 0 {
+		return true
+	}
+	var err error
+	for some := range slices.Chunk(places, placedTogether) {
+		if err = r.assignPlaces(ctx, some); err != nil {
+			break
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		r.opts.Log.Error("places of partitions not told", "err", err)
+	}
+	return err == nil
+}
+
+// assignPlaces asks the active controller to note places (KIP-858). What is gone by then
+// is left out.
+func (r *Replicas) assignPlaces(ctx context.Context, places []controller.Placement) error {
+	q := wire.NewAssignReplicasToDirsRequest()
+	q.BrokerID, q.BrokerEpoch = int32(r.opts.Self), r.brokerEpoch()
+	slices.SortFunc(places, func(a, b controller.Placement) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
+	byDir := map[model.UUID]int{}
+	for _, p := range places {
+		n, ok := byDir[p.Directory]
+		if !ok {
+			n = len(q.Directories)
+			byDir[p.Directory] = n
+			q.Directories = append(q.Directories, wire.AssignReplicasToDirsRequestDirectoryData{ID: p.Directory})
+		}
+		d := &q.Directories[n]
+		if last := len(d.Topics) - 1; last < 0 || d.Topics[last].TopicID != p.Topic {
+			d.Topics = append(d.Topics, wire.AssignReplicasToDirsRequestTopicData{TopicID: p.Topic})
+		}
+		t := &d.Topics[len(d.Topics)-1]
+		t.Partitions = append(t.Partitions, wire.AssignReplicasToDirsRequestPartitionData{PartitionIndex: p.Partition})
+	}
+	answer, err := peers.As[*wire.AssignReplicasToDirsResponse](r.opts.Ask(ctx, q))
+	if err == nil && answer.ErrorCode != 0 {
+		err = wire.ErrorCode(answer.ErrorCode)
+	}
+	return err
+}
+
+// misplaced are the partitions that lie elsewhere than the cluster believes.
+func (r *Replicas) misplaced() (moved []controller.Placement) {
+	image := r.image.Load()
+	r.mu.RLock()
+	parts := maps.Clone(r.mu.parts) // Each is asked how it is, which a disk that hangs may hold up.
+	r.mu.RUnlock()
+	for p, x := range parts {
+		t := image.Topic(p.Topic)
+		if x.disk == nil || t == nil || t.ID != x.id {
+			continue
+		}
+		if at := r.place(x, t.Partitions[p.Index]); r.believed(t.Partitions[p.Index]) != at {
+			moved = append(moved, controller.Placement{Topic: t.ID, Partition: p.Index, Directory: at})
+		}
+	}
+	return moved
+}
+
+// place is the directory in which the cluster should believe our replica to be. One whose
+// log has failed, on a disk that works, is lost, if others have what it had.
+func (r *Replicas) place(x *replica, p *metadata.Partition) model.UUID {
+	works := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // Else it was deleted just now.
+	isOther := func(n model.NodeID) bool { return n != r.opts.Self }
+	switch {
+	case works:
+		return x.disk.id()
+	case x.disk.hasFailed() == nil && slices.ContainsFunc(p.ISR, isOther):
+		return controller.LostDirectory
+	}
+	return r.believed(p)
+}
+
+// believed is the directory in which the cluster believes our replica to be.
+func (r *Replicas) believed(p *metadata.Partition) (id model.UUID) {
+	for i, n := range p.Replicas {
+		if n == r.opts.Self && i < len(p.Directories) {
+			id = p.Directories[i]
+		}
+	}
+	return id
+}

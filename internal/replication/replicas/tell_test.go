@@ -1,0 +1,96 @@
+package replicas
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// A partition whose epoch file is damaged goes offline, and that is logged once
+// and with the reason.
+func TestTellOffline(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newWorld(t, mem)
+	w.start()
+	w.create("x", 2)
+	w.mustAppend("x", 0, 10, 1)
+	w.ok(w.Close(1)) // After a clean stop the file is read when it is needed.
+	w.drop()
+	w.ok(vfs.WriteFile(mem, "/a/x-0/"+commitlog.EpochFile, []byte("garbage")))
+	w.start()
+	var logged bytes.Buffer
+	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
+	if err := w.append("x", 0, 10); err == nil {
+		t.Fatal("appended without its epochs")
+	}
+	w.mustAppend("x", 1, 10, 1)
+	for range 2 {
+		w.ok(w.disks[0].tellOffline())
+	}
+	if got := logged.String(); strings.Count(got, "partition offline") != 1 || !strings.Contains(got, "epoch file") {
+		t.Errorf("logged %q", got)
+	}
+}
+
+// Events without an error say nothing of one.
+func TestTellEvents(t *testing.T) {
+	w := newWorld(t, vfs.NewMem())
+	w.start()
+	var logged bytes.Buffer
+	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
+	w.disks[0].tell(model.Partition{Topic: "x"})(commitlog.Event{Kind: commitlog.EventMarkLost, Bytes: 5})
+	if got := logged.String(); !strings.Contains(got, "bytes=5") || strings.Contains(got, "nil") {
+		t.Errorf("logged %q", got)
+	}
+}
+
+// A failed directory, and where partitions lie, is told to the controller, another one if
+// the first does not answer.
+func TestTellController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, vfs.NewMem())
+		w.paths = []string{"/a", "/b"}
+		var asked []wire.Request
+		w.change = append(w.change, func(o *Options) {
+			o.BrokerEpoch = func() int64 { return 7 }
+			o.Ask = func(_ context.Context, q wire.Request) (wire.Response, error) {
+				if asked = append(asked, q); len(asked)%2 == 1 {
+					return nil, errNetwork
+				}
+				return q.NewResponse(), nil
+			}
+		})
+		w.start()
+		w.createOn("x", 1, 2)
+		if w.tellPlaces(t.Context()) || !w.tellPlaces(t.Context()) {
+			t.Error("no answer is an answer")
+		}
+		w.disks[1].fail(syscall.EIO)
+		w.tellFailures(t.Context())
+		if len(asked) != 4 {
+			t.Fatalf("asked %d times", len(asked))
+		}
+		places, _ := asked[1].(*wire.AssignReplicasToDirsRequest)
+		if places == nil || places.BrokerEpoch != 7 || places.Directories[0].Topics[0].TopicID != w.id("x") {
+			t.Errorf("%+v", asked[1])
+		}
+		beat, _ := asked[3].(*wire.BrokerHeartbeatRequest)
+		if beat == nil || beat.BrokerEpoch != 7 || !slices.Equal(beat.OfflineLogDirs, []model.UUID{w.disks[1].id()}) {
+			t.Errorf("%+v", asked[3])
+		}
+		w.tellFailures(t.Context())
+		if len(asked) != 4 {
+			t.Error("told again")
+		}
+	})
+}

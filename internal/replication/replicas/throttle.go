@@ -1,0 +1,45 @@
+package replicas
+
+import (
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/server/quota"
+)
+
+// throttle holds what this node copies to catch up to follower.replication.throttled.rate,
+// all copiers together (KIP-73). Who is in sync is never held up.
+type throttle struct {
+	owner *Replicas
+	mu    struct {
+		lockorder.Mutex[lockorder.Pacer]
+		pace quota.Pace
+	}
+}
+
+func (t *throttle) holds(x *copied) (rate int64, held bool) {
+	rate = t.owner.config.Load().Cluster.Throttle.Follower
+	return rate, rate != config.Unlimited && config.IsThrottled(x.Config().ThrottledFollowers, x.ID.Index, int32(t.owner.opts.Self))
+}
+
+// wait is how long a partition is not copied.
+func (t *throttle) wait(x *copied, now time.Time) time.Duration {
+	rate, held := t.holds(x)
+	if !held || x.caughtUp || x.IsInSync() {
+		return 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.pace.Wait(rate, now)
+}
+
+// spend counts what was copied.
+func (t *throttle) spend(x *copied, bytes int, now time.Time) {
+	if _, held := t.holds(x); !held || bytes == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.pace.Spend(bytes, now)
+}

@@ -1,0 +1,139 @@
+package replicas
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// inTwo is a world in which a kill has left a partition in two directories: the one it has
+// moved to has all records, the last of them in the page cache only.
+func inTwo(t *testing.T, seed uint64) (m *diskModel, p model.Partition, to string) {
+	m = newDiskModel(t, seed)
+	m.cluster()
+	m.boot()
+	m.create("x", modelParts)
+	m.create("y", modelParts)
+	p = model.Partition{Topic: "y"}
+	m.appendOne(p, m.now, 100)
+	to = m.paths[0]
+	if strings.HasPrefix(m.where(p)[0], to) {
+		to = m.paths[1]
+	}
+	m.ok(m.Move(p, to))
+	m.crash.next = []bool{true, false}
+	renamed := false
+	m.before = func(o vfs.Op) error {
+		switch {
+		case !strings.HasPrefix(o.Path, to):
+		case !renamed && o.Kind == vfs.OpRename && filepath.Base(o.Path) == p.String():
+			renamed = true // The copy is durable. What comes now it does not have yet.
+			m.appendOne(p, m.now, 100)
+			m.flush()
+			m.noteSafe()
+		case renamed && o.Kind == vfs.OpSync && filepath.Ext(o.Path) == ".log":
+			m.before = nil
+			m.appendOne(p, m.now, 100) // Now it has more than what was left.
+			m.crashAfter(1)
+		}
+		return nil
+	}
+	m.carryAll(t.Context())
+	if !m.crashed() || m.safe[p] != 2 {
+		t.Fatalf("crashed: %v, committed: %d", m.crashed(), m.safe[p])
+	}
+	return m, p, to
+}
+
+// TestPowerCutWhileChoosing: the power fails while the start decides for the directory that
+// has all. What was committed is in one of the two.
+func TestPowerCutWhileChoosing(t *testing.T) {
+	for cut := 1; ; cut++ {
+		m, _, _ := inTwo(t, uint64(cut))
+		m.early = cut
+		m.restart()
+		m.drop()
+		if t.Failed() {
+			t.Fatalf("power cut at operation %d of the start", cut)
+		}
+		if len(m.crash.next) > 0 {
+			return // The start was over before.
+		}
+	}
+}
+
+// TestNewerUnreadable: when the directory that a partition has moved to cannot be read, the
+// one that it left does not take its place. It lacks records.
+func TestNewerUnreadable(t *testing.T) {
+	m, p, to := inTwo(t, 1)
+	m.drop()
+	m.mems = m.crash.clones
+	m.before = func(o vfs.Op) error {
+		if o.Kind == vfs.OpReadDir && o.Path == filepath.Join(to, p.String()) {
+			return syscall.EIO
+		}
+		return nil
+	}
+	m.boot()
+	if _, err := m.Partition(p); err == nil {
+		t.Error("the partition is served from the directory that it left")
+	}
+	if got := m.where(p); len(got) != 2 {
+		t.Errorf("directories: %v", got)
+	}
+	m.before = nil
+	m.drop()
+	m.boot()
+	if end := m.part(p.Topic, p.Index).Log().End(); end != 3 {
+		t.Errorf("it can be read again, and ends at %d", end)
+	}
+	m.drop()
+}
+
+// The process is killed when a move has renamed what it left, and the power fails in the next start. What
+// comes back under the old name is still known for what it is, and removed.
+func TestLeftComesBack(t *testing.T) {
+	for seed := range uint64(6) {
+		m := newDiskModel(t, seed)
+		m.cluster()
+		m.boot()
+		m.create("x", modelParts)
+		m.create("y", modelParts)
+		p := model.Partition{Topic: "x"}
+		from := m.where(p)[0]
+		to := m.paths[1-slices.Index(m.paths, from)]
+		m.crash.next = []bool{true, false}
+		m.before = func(o vfs.Op) error {
+			if o.Kind == vfs.OpSyncDir && o.Path == from {
+				m.crashAfter(1)
+			}
+			return nil
+		}
+		m.ok(m.Move(p, to))
+		m.carryAll(t.Context())
+		if m.before = nil; !m.crashed() {
+			t.Fatal("no kill")
+		}
+		m.before = func(o vfs.Op) error {
+			if o.Kind == vfs.OpRemove && filepath.Base(o.Path) == datadir.MovedFile {
+				m.before = nil
+				m.crashAfter(2) // This one is done.
+			}
+			return nil
+		}
+		m.restart()
+		if len(m.crash.next) > 0 {
+			t.Fatal("no power cut")
+		}
+		if got := m.where(p); !slices.Equal(got, []string{to}) {
+			t.Errorf("seed %d: directories in %v", seed, got)
+		}
+		m.drop()
+	}
+}

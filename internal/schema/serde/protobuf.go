@@ -1,0 +1,157 @@
+package serde
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/bufbuild/protocompile"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/dynamicpb"
+)
+
+// protobuf writes the first message of a file; a value says by numbers which one it is.
+type protobuf struct {
+	file  protoreflect.FileDescriptor
+	types *dynamicpb.Types // Of the file and all that it imports, for extensions and google.protobuf.Any.
+}
+
+func newProtobuf(ctx context.Context, text string, others map[string]string) (codec, error) {
+	const name = "schema of the registry"
+	files := map[string]string{name: text}
+	for ref, other := range others {
+		files[ref] = other
+	}
+	c := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
+		source, ok := files[path]
+		if !ok {
+			if source, ok = knownFile(path); !ok {
+				return protocompile.SearchResult{}, errors.New("the schema has no reference to it")
+			}
+		}
+		// Python's serializer registers a descriptor instead of a text.
+		if raw, err := base64.StdEncoding.DecodeString(source); err == nil {
+			file := new(descriptorpb.FileDescriptorProto)
+			if err := proto.Unmarshal(raw, file); err != nil {
+				return protocompile.SearchResult{}, err
+			}
+			file.Name = &path
+			nameInJSON(file.MessageType)
+			return protocompile.SearchResult{Proto: file}, nil
+		}
+		return protocompile.SearchResult{Source: bytes.NewReader([]byte(source))}, nil
+	}))}
+	compiled, err := c.Compile(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if compiled[0].Messages().Len() == 0 {
+		return nil, errors.New("it has no message")
+	}
+	all := new(protoregistry.Files)
+	register(all, compiled[0])
+	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
+		register(all, f)
+		return true
+	})
+	return protobuf{compiled[0], dynamicpb.NewTypes(all)}, nil
+}
+
+// register adds a file and those that it imports. One whose names are taken is left out.
+func register(all *protoregistry.Files, f protoreflect.FileDescriptor) {
+	if _, err := all.FindFileByPath(f.Path()); err == nil {
+		return
+	}
+	_ = all.RegisterFile(f)
+	for i := range f.Imports().Len() {
+		register(all, f.Imports().Get(i).FileDescriptor)
+	}
+}
+
+// nameInJSON gives fields the names that protoc adds, and Python leaves out.
+func nameInJSON(messages []*descriptorpb.DescriptorProto) {
+	for _, m := range messages {
+		for _, f := range m.Field {
+			if f.JsonName != nil {
+				continue
+			}
+			first, others, _ := strings.Cut(f.GetName(), "_")
+			for word := range strings.SplitSeq(others, "_") {
+				if word != "" {
+					first += strings.ToUpper(word[:1]) + word[1:]
+				}
+			}
+			f.JsonName = &first
+		}
+		nameInJSON(m.NestedType)
+	}
+}
+
+func (p protobuf) toJSON(data []byte) (_ []byte, err error) {
+	defer func() { // proto panics if the key of a map is of another type.
+		if why := recover(); why != nil {
+			err = fmt.Errorf("it is damaged: %v", why)
+		}
+	}()
+	kind, data, err := p.message(data)
+	if err != nil {
+		return nil, err
+	}
+	m := dynamicpb.NewMessage(kind)
+	if err := (proto.UnmarshalOptions{Resolver: p.types}).Unmarshal(data, m); err != nil {
+		return nil, err
+	}
+	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: p.types}.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	var line bytes.Buffer // protojson puts spaces in by chance.
+	err = json.Compact(&line, text)
+	return line.Bytes(), err
+}
+
+func (p protobuf) fromJSON(text []byte) ([]byte, error) {
+	m := dynamicpb.NewMessage(p.file.Messages().Get(0))
+	if err := (protojson.UnmarshalOptions{Resolver: p.types}).Unmarshal(text, m); err != nil {
+		return nil, err
+	}
+	return proto.MarshalOptions{}.MarshalAppend([]byte{0}, m)
+}
+
+// message reads which message it is: how many numbers follow, then one in the file, one among
+// the messages in that, and so on. No number stands for the first.
+func (p protobuf) message(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
+	errIndex := errors.New("it names a message that is not there")
+	depth, n := protowire.ConsumeVarint(data)
+	if n < 0 {
+		return nil, nil, errIndex
+	}
+	data = data[n:]
+	among := p.file.Messages()
+	if depth == 0 {
+		return among.Get(0), data, nil
+	}
+	var found protoreflect.MessageDescriptor
+	for range protowire.DecodeZigZag(depth) {
+		index, n := protowire.ConsumeVarint(data)
+		i := protowire.DecodeZigZag(index)
+		if n < 0 || i < 0 || i >= int64(among.Len()) {
+			return nil, nil, errIndex
+		}
+		found = among.Get(int(i))
+		among, data = found.Messages(), data[n:]
+	}
+	if found == nil {
+		return nil, nil, errIndex
+	}
+	return found, data, nil
+}

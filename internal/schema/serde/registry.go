@@ -1,0 +1,228 @@
+// Package serde reads and writes values whose schema is in a schema registry: Avro, Protobuf
+// and JSON Schema, framed as Confluent's serializers do. For people they are JSON.
+package serde
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// frame is the length of what stands before the data: a zero and the schema's number.
+	frame = 5
+	// maxAnswer bounds a schema, in bytes.
+	maxAnswer = 16 << 20
+	// maxReferences bounds how many schemas one may need.
+	maxReferences = 1000
+	// codeNoSchema is what a registry says of a number that no schema has.
+	codeNoSchema = 40403
+)
+
+// Registry is a schema registry that speaks Confluent's REST interface.
+type Registry struct {
+	base *url.URL
+	http *http.Client
+
+	mu   sync.Mutex
+	byID map[uint32]codec // Schemas never change. One that the registry does not have is nil.
+}
+
+// codec turns what is behind the frame into JSON, and back.
+type codec interface {
+	toJSON(data []byte) ([]byte, error)
+	fromJSON(text []byte) ([]byte, error)
+}
+
+// New takes the registry's address, with user and password in it if it wants them, and how long one
+// answer may take.
+func New(address string, patience time.Duration) (*Registry, error) {
+	base, err := url.Parse(strings.TrimRight(address, "/"))
+	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
+		return nil, errors.New("want http://HOST:PORT or https://HOST, and %23, %25 and %2F for #, % and / in a password") // The error of url.Parse shows the password.
+	}
+	return &Registry{base: base, http: &http.Client{Timeout: patience}, byID: map[uint32]codec{}}, nil
+}
+
+// Framed reports whether a value begins as those do whose schema is in a registry.
+func Framed(value []byte) bool { return len(value) >= frame && value[0] == 0 }
+
+// SchemaError says that a value could not be read because its schema is missing, not because of the value.
+type SchemaError struct {
+	ID  uint32
+	Err error
+}
+
+func (e *SchemaError) Error() string { return fmt.Sprintf("schema %d: %v", e.ID, e.Err) }
+
+func (e *SchemaError) Unwrap() error { return e.Err }
+
+// ErrUnknown is in the errors of [Registry.Decode] if the registry has no schema of that number.
+// Then the value may be something else that begins with a zero, such as a number.
+var ErrUnknown = errors.New("it has no such schema")
+
+// Decode returns a framed value as JSON.
+func (r *Registry) Decode(ctx context.Context, value []byte) ([]byte, error) {
+	if !Framed(value) {
+		return nil, errors.New("it names no schema")
+	}
+	id := binary.BigEndian.Uint32(value[1:])
+	c, err := r.codec(ctx, id)
+	if err != nil {
+		return nil, &SchemaError{id, err}
+	}
+	text, err := c.toJSON(value[frame:])
+	if err != nil {
+		err = fmt.Errorf("it does not fit schema %d: %w", id, err)
+	}
+	return text, err
+}
+
+// Encoder returns what makes framed values of JSON, by the newest schema of a subject.
+func (r *Registry) Encoder(ctx context.Context, subject string) (func(text []byte) ([]byte, error), error) {
+	var s schema
+	if err := r.get(ctx, &s, "subjects", subject, "versions", "latest"); err != nil {
+		return nil, fmt.Errorf("subject %s: %w", subject, err)
+	}
+	c, err := r.compile(ctx, &s)
+	if err != nil {
+		return nil, fmt.Errorf("subject %s: %w", subject, err)
+	}
+	begin := binary.BigEndian.AppendUint32([]byte{0}, s.ID)
+	return func(text []byte) ([]byte, error) {
+		data, err := c.fromJSON(text)
+		if err != nil {
+			return nil, fmt.Errorf("it does not fit schema %d: %w", s.ID, err)
+		}
+		return append(begin[:frame:frame], data...), nil
+	}, nil
+}
+
+func (r *Registry) codec(ctx context.Context, id uint32) (codec, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if c, ok := r.byID[id]; ok {
+		if c == nil {
+			return nil, ErrUnknown
+		}
+		return c, nil
+	}
+	var s schema
+	if err := r.get(ctx, &s, "schemas", "ids", fmt.Sprint(id)); err != nil {
+		if errors.Is(err, ErrUnknown) {
+			r.byID[id] = nil
+		}
+		return nil, err
+	}
+	if s.Type == "JSON" { // To read it, no schema is needed, and many are in drafts that we cannot check.
+		r.byID[id] = jsonSchema{}
+		return jsonSchema{}, nil
+	}
+	c, err := r.compile(ctx, &s)
+	if err == nil {
+		r.byID[id] = c
+	}
+	return c, err
+}
+
+// schema is one as the registry shows it.
+type schema struct {
+	ID         uint32 `json:"id"`
+	Text       string `json:"schema"`
+	Type       string `json:"schemaType"` // None is Avro.
+	References []struct {
+		Name    string `json:"name"`
+		Subject string `json:"subject"`
+		Version int    `json:"version"`
+	} `json:"references"`
+}
+
+func (r *Registry) compile(ctx context.Context, s *schema) (codec, error) {
+	others := map[string]string{}
+	order, err := r.collect(ctx, s, others)
+	if err != nil {
+		return nil, err
+	}
+	switch s.Type {
+	case "", "AVRO":
+		texts := make([]string, len(order))
+		for i, name := range order {
+			texts[i] = others[name]
+		}
+		return newAvro(s.Text, texts)
+	case "PROTOBUF":
+		return newProtobuf(ctx, s.Text, others)
+	case "JSON":
+		return newJSONSchema(s.Text, others)
+	}
+	return nil, fmt.Errorf("a schema of the kind %s is not known", s.Type)
+}
+
+// collect finds the schemas that one refers to, by the names it has for them. In the order that it
+// returns, each comes after those that it needs itself.
+func (r *Registry) collect(ctx context.Context, s *schema, found map[string]string) (order []string, err error) {
+	for _, ref := range s.References {
+		if _, ok := found[ref.Name]; ok {
+			continue
+		}
+		if len(found) == maxReferences {
+			return nil, fmt.Errorf("it needs more than %d others", maxReferences)
+		}
+		var other schema
+		if err := r.get(ctx, &other, "subjects", ref.Subject, "versions", fmt.Sprint(ref.Version)); err != nil {
+			return nil, fmt.Errorf("%s, to which it refers: %w", ref.Name, err)
+		}
+		found[ref.Name] = other.Text
+		needed, err := r.collect(ctx, &other, found)
+		if err != nil {
+			return nil, err
+		}
+		order = append(append(order, needed...), ref.Name)
+	}
+	return order, nil
+}
+
+func (r *Registry) get(ctx context.Context, into any, path ...string) error {
+	for i := range path {
+		path[i] = url.PathEscape(path[i])
+	}
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, r.base.JoinPath(path...).String(), http.NoBody)
+	if err != nil {
+		return err
+	}
+	q.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
+	a, err := r.http.Do(q)
+	if err != nil {
+		return err
+	}
+	defer a.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(a.Body, maxAnswer+1))
+	switch {
+	case err != nil:
+		return err
+	case len(body) > maxAnswer:
+		return fmt.Errorf("the registry's answer has more than %d bytes", maxAnswer)
+	case a.StatusCode != http.StatusOK:
+		var why struct {
+			Code    int `json:"error_code"`
+			Message string
+		}
+		_ = json.Unmarshal(body, &why) // What stands before a registry may answer in another form.
+		if why.Code == codeNoSchema {
+			return fmt.Errorf("the registry answers %s: %w", a.Status, ErrUnknown)
+		}
+		return errors.New(strings.TrimSuffix(fmt.Sprintf("the registry answers %s: %s", a.Status, why.Message), ": "))
+	}
+	if err := json.Unmarshal(body, into); err != nil {
+		return fmt.Errorf("%s is no schema registry: %w", r.base.Redacted(), err)
+	}
+	return nil
+}

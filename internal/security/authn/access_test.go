@@ -1,0 +1,203 @@
+package authn
+
+import (
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/base64"
+	"hash"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/sasl"
+)
+
+func users(t *testing.T) *Users {
+	t.Helper()
+	passwords := map[string]string{"olga": "castle", "K., =surveyor": "víllage"}
+	return &Users{Plain: passwords, Secret: []byte("secret"), Scram: func(mechanism, user string) (Keys, bool) {
+		password, ok := passwords[user]
+		if !ok {
+			return Keys{}, false
+		}
+		of, size := sha256.New, sha256.Size
+		if mechanism == ScramSHA512 {
+			of, size = sha512.New, sha512.Size
+		}
+		salted, err := pbkdf2.Key(of, password, []byte("salt"), 4096, size)
+		if err != nil {
+			t.Fatal(err)
+		}
+		client := mac(of, salted, "Client Key")
+		h := of()
+		h.Write(client)
+		return Keys{[]byte("salt"), h.Sum(nil), mac(of, salted, "Server Key"), 4096}, true
+	}}
+}
+
+func mac(of func() hash.Hash, key []byte, text string) []byte {
+	m := hmac.New(of, key)
+	m.Write([]byte(text))
+	return m.Sum(nil)
+}
+
+// talk has our client, which checks what the server proves, log in, and change its words.
+func talk(t *testing.T, u *Users, m sasl.Mechanism, change func([]byte) []byte) (string, error) {
+	t.Helper()
+	d, err := u.Begin(m.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := m.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for answer := []byte(nil); ; {
+		words, done, err := c.Next(answer)
+		if err != nil {
+			return "", err
+		}
+		if done && len(words) == 0 {
+			return d.User(), nil
+		}
+		if answer, _, err = d.Next(change(words)); err != nil {
+			if d.User() != "" {
+				t.Error("a refused client has a name")
+			}
+			return "", err
+		}
+		if done && len(answer) == 0 {
+			return d.User(), nil
+		}
+	}
+}
+
+func same(b []byte) []byte { return b }
+
+func TestMechanisms(t *testing.T) {
+	u := users(t)
+	for _, m := range []func(user, password string) sasl.Mechanism{sasl.Plain, sasl.ScramSHA256, sasl.ScramSHA512} {
+		f := func(user, password, want string) {
+			t.Helper()
+			got, err := talk(t, u, m(user, password), same)
+			if got != want || (err == nil) != (want != "") {
+				t.Errorf("%s, %s: %q, %v", m("", "").Name(), user, got, err)
+			}
+		}
+		f("olga", "castle", "olga")
+		f("K., =surveyor", "víllage", "K., =surveyor")
+		f("olga", "Castle", "")
+		f("klamm", "castle", "")
+	}
+	if _, err := u.Begin("GSSAPI"); err == nil {
+		t.Error("an unknown mechanism")
+	}
+}
+
+// Whatever is changed in a client's words, nobody gets in by that.
+func TestChangedWords(t *testing.T) {
+	u := users(t)
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		n := r.IntN(2)
+		m := []sasl.Mechanism{sasl.Plain("olga", "castl"), sasl.ScramSHA256("klamm", "castle"), sasl.ScramSHA512("olga", "x")}[seed%3]
+		who, err := talk(t, u, m, func(b []byte) []byte {
+			if n--; n >= 0 || len(b) == 0 {
+				return b
+			}
+			b = append([]byte{}, b...)
+			b[r.IntN(len(b))] = byte(r.Uint32())
+			return b[:r.IntN(len(b)+1)]
+		})
+		if err == nil {
+			t.Fatalf("seed %d: %s is in", seed, who)
+		}
+	}
+}
+
+// Who asks for a user that is not there learns nothing: the same salt each time, as long as those of others.
+func TestNobody(t *testing.T) {
+	ask := func(u *Users, user string) string {
+		d, err := u.Begin(ScramSHA256)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, done, err := d.Next([]byte("n,,n=" + user + ",r=abc"))
+		if err != nil || done {
+			t.Fatal(done, err)
+		}
+		_, after, _ := strings.Cut(string(answer), ",s=")
+		return after
+	}
+	u := users(t)
+	first, again, other := ask(u, "klamm"), ask(u, "klamm"), ask(u, "frieda")
+	if first != again || first == other || !strings.HasSuffix(first, ",i=8192") {
+		t.Error(first, again, other)
+	}
+	u.Cluster = "another"
+	if ask(u, "klamm") == first {
+		t.Error("the salt of nobody can be computed")
+	}
+
+	// Nor by asking another node, or by the work that an answer takes.
+	walks := 0
+	u.Others = func(mechanism string, each func(string, Keys)) {
+		walks++
+		for name := range u.Plain {
+			k, _ := u.Scram(mechanism, name)
+			each(name, k)
+		}
+	}
+	here := ask(u, "klamm")
+	u.Secret = []byte("of another node")
+	if there := ask(u, "klamm"); here != there || !strings.HasSuffix(here, ",i=4096") {
+		t.Error(here, there)
+	}
+	if ask(u, "olga"); walks != 3 {
+		t.Errorf("%d walks through all users for three answers", walks)
+	}
+}
+
+// What a stranger says first is kept, so it has to be short.
+func TestLongNonce(t *testing.T) {
+	d, err := users(t).Begin(ScramSHA256)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := d.Next([]byte("n,,n=olga,r=" + strings.Repeat("x", maxScram))); err == nil {
+		t.Error("it is answered")
+	}
+}
+
+// librdkafka 2.0 says its own nonce twice.
+func TestRepeatedNonce(t *testing.T) {
+	u := users(t)
+	for _, password := range []string{"castle", "village"} {
+		d, err := u.Begin(ScramSHA256)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, _, err := d.Next([]byte("n,,n=olga,r=abc"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		nonce, _, _ := strings.Cut(strings.TrimPrefix(string(answer), "r="), ",")
+		salted, err := pbkdf2.Key(sha256.New, password, []byte("salt"), 4096, sha256.Size)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key := mac(sha256.New, salted, "Client Key")
+		stored := sha256.Sum256(key)
+		last := "c=biws,r=abc" + nonce
+		proof := mac(sha256.New, stored[:], "n=olga,r=abc,"+string(answer)+","+last)
+		for i := range proof {
+			proof[i] ^= key[i]
+		}
+		_, done, err := d.Next([]byte(last + ",p=" + base64.StdEncoding.EncodeToString(proof)))
+		if in := done && err == nil; in != (password == "castle") {
+			t.Errorf("%s: %v, %v", password, done, err)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package authn
+
+import (
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/base64"
+	"hash"
+)
+
+// tokenRounds is how often the secret of a token is hashed: it is no word that could be guessed.
+const tokenRounds = 4096
+
+// tokenKeys are those of a delegation token. They are not kept, but made of its secret.
+func (d *Dialogue) tokenKeys(id string) Keys {
+	k := d.users.nobody(d.mechanism, id)
+	k.Iterations = tokenRounds
+	if d.users.Delegated == nil {
+		return k
+	}
+	secret, owner, until := d.users.Delegated(id)
+	if secret == nil {
+		return k
+	}
+	of := sha256.New
+	if d.mechanism == ScramSHA512 {
+		of = sha512.New
+	}
+	salted, err := pbkdf2.Key(of, base64.StdEncoding.EncodeToString(secret), k.Salt, k.Iterations, of().Size())
+	if err != nil {
+		return k
+	}
+	d.owner, d.bearer.until = owner, until
+	k.StoredKey, k.ServerKey = Proofs(of, salted)
+	return k
+}
+
+// Proofs are what a server keeps of a salted password: they prove it, and cannot be used in its place.
+func Proofs(of func() hash.Hash, salted []byte) (stored, server []byte) {
+	mac := func(text string) []byte {
+		m := hmac.New(of, salted)
+		m.Write([]byte(text))
+		return m.Sum(nil)
+	}
+	h := of()
+	h.Write(mac("Client Key"))
+	return h.Sum(nil), mac("Server Key")
+}

@@ -1,0 +1,36 @@
+package authn
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// FuzzDialogue: whatever a stranger says, he is nobody.
+func FuzzDialogue(f *testing.F) {
+	for _, said := range []string{"", "\x00olga\x00castle", "\x00\x00\x00", "n,,n=olga,r=abc", "n,a=x,n==2C,r=", "c=biws,r=abc,p=AAAA", "n,,\x01auth=Bearer x\x01\x01", "n,,\x01\x01", "\x01", "n,a=olga,\x01auth=bearer \x01\x01"} {
+		f.Add([]byte(said), []byte("c=biws,r=abc,p=AAAA"))
+	}
+	u := &Users{
+		Plain: map[string]string{"olga": "a long password that nobody guesses"}, Secret: []byte("secret"),
+		Scram: func(string, string) (Keys, bool) { return Keys{}, false },
+		Token: func(string) (string, time.Time, error) { return "", time.Time{}, errors.New("no") },
+	}
+	f.Fuzz(func(t *testing.T, first, second []byte) {
+		for _, m := range Mechanisms() {
+			d, err := u.Begin(m)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, words := range [][]byte{first, second, first} {
+				_, done, err := d.Next(words)
+				if done || d.User() != "" {
+					t.Fatalf("%s lets in who says %q, %q", m, first, second)
+				}
+				if err != nil {
+					break
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,110 @@
+package clustertls
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// nodeName is in every certificate, in the place of addresses, which change. What it proves is
+	// that a node belongs to the cluster.
+	nodeName = "node.barnabas.invalid"
+	// renewal is how long a node uses a certificate.
+	renewal = 24 * time.Hour
+	// validity is how long before and after it was made a certificate counts: a clock that is some
+	// days off must not split the cluster.
+	validity = 30 * 24 * time.Hour
+)
+
+// authority signs this node's certificates, and judges those of others.
+type authority struct {
+	key   ed25519.PrivateKey
+	root  *x509.Certificate
+	roots *x509.CertPool
+	now   func() time.Time
+	own   atomic.Pointer[tls.Certificate]
+}
+
+// newAuthority makes the same one of a key on every node.
+func newAuthority(key []byte, now func() time.Time) (*authority, error) {
+	if len(key) != KeyBytes {
+		return nil, fmt.Errorf("a key of %d bytes, not %d", len(key), KeyBytes)
+	}
+	a := &authority{key: ed25519.NewKeyFromSeed(key), roots: x509.NewCertPool(), now: now}
+	a.root = &x509.Certificate{
+		Subject: pkix.Name{CommonName: "Barnabas cluster"}, NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
+		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
+	}
+	var err error
+	if a.root, err = a.sign(a.root, a.key); err != nil {
+		return nil, err
+	}
+	a.roots.AddCert(a.root)
+	return a, nil
+}
+
+func (a *authority) sign(c *x509.Certificate, of ed25519.PrivateKey) (*x509.Certificate, error) {
+	der, err := x509.CreateCertificate(rand.Reader, c, a.root, of.Public(), a.key)
+	if err != nil {
+		return nil, err
+	}
+	return x509.ParseCertificate(der)
+}
+
+// certificate is the one to show now. Its key never leaves the process.
+func (a *authority) certificate() (*tls.Certificate, error) {
+	now := a.now()
+	if c := a.own.Load(); c != nil && now.Sub(c.Leaf.NotBefore.Add(validity)).Abs() < renewal {
+		return c, nil
+	}
+	_, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	leaf, err := a.sign(&x509.Certificate{
+		Subject: pkix.Name{CommonName: "Barnabas node"}, DNSNames: []string{nodeName}, NotBefore: now.Add(-validity), NotAfter: now.Add(validity),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}, key)
+	if err != nil {
+		return nil, err
+	}
+	c := &tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
+	a.own.Store(c)
+	return c, nil
+}
+
+// config is for both ends of a connection.
+func (a *authority) config() *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, Time: a.now, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
+		ServerName: nodeName, RootCAs: a.roots, ClientCAs: a.roots, ClientAuth: tls.RequireAndVerifyClientCert,
+		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return a.certificate() },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return a.certificate() },
+	}
+}
+
+// call encrypts a connection to another node, or closes it.
+func (a *authority) call(ctx context.Context, c net.Conn) (net.Conn, error) {
+	secret := tls.Client(c, a.config())
+	err := secret.HandshakeContext(ctx)
+	if err == nil {
+		return secret, nil
+	}
+	c.Close()
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return nil, errors.New("trust: the node there has another cluster.key than this one")
+	case errors.As(err, new(x509.CertificateInvalidError)):
+		return nil, fmt.Errorf("trust: the clock of the node there, or of this one, is weeks off: %w", err)
+	}
+	return nil, fmt.Errorf("trust: no TLS with the node there, which lacks the cluster.key, or has another listener for nodes: %w", err)
+}

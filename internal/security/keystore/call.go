@@ -1,0 +1,78 @@
+package keystore
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"reflect"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+)
+
+// OpenToCall is Open for the listener of nodes: by its settings they call each other, too.
+func OpenToCall(s *config.TLS, renewed func(error)) (*Keeper, error) {
+	k := &Keeper{renewed: renewed, calls: true}
+	return k, k.Set(s)
+}
+
+// OwnUser returns the principal that a listener with these settings assigns to its own certificate.
+func OwnUser(s *config.TLS) (string, error) {
+	k, err := OpenToCall(s, func(error) {})
+	if err != nil {
+		return "", err
+	}
+	names, err := ParseNames(s.Names)
+	if err != nil {
+		return "", err
+	}
+	leaf, err := x509.ParseCertificate(k.now().Certificates[0].Certificate[0])
+	if err != nil {
+		return "", err
+	}
+	return names.User(leaf)
+}
+
+// Follow is Set, for settings that seldom are other ones.
+func (k *Keeper) Follow(s *config.TLS) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if reflect.DeepEqual(s, k.settings) {
+		return nil
+	}
+	return k.loadLocked(s)
+}
+
+// Call encrypts a connection to an address. Who is there has to prove that it is that host, or at least
+// that its certificate is one to trust (ssl.endpoint.identification.algorithm).
+func (k *Keeper) Call(ctx context.Context, c net.Conn, address string) (net.Conn, error) {
+	own := k.now()
+	k.mu.Lock()
+	roots, anyHost := k.roots, k.settings.AnyHost
+	k.mu.Unlock()
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	secret := tls.Client(c, &tls.Config{
+		MinVersion: own.MinVersion, MaxVersion: own.MaxVersion, CipherSuites: own.CipherSuites, DynamicRecordSizingDisabled: true,
+		ServerName: host, RootCAs: roots, InsecureSkipVerify: anyHost,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own.Certificates[0], nil },
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if !anyHost {
+				return nil // It was looked at.
+			}
+			o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+			for _, x := range s.PeerCertificates[1:] {
+				o.Intermediates.AddCert(x)
+			}
+			_, err := s.PeerCertificates[0].Verify(o)
+			return err
+		},
+	})
+	if err := secret.HandshakeContext(ctx); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return secret, nil
+}

@@ -1,0 +1,218 @@
+// Package keystore gives listeners their TLS settings, from the files that people have for
+// Kafka: PEM, PKCS12 and JKS. It takes renewed files by itself.
+package keystore
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+)
+
+// lookEvery is how often files are looked at, when somebody connects.
+const lookEvery = 5 * time.Second
+
+// Keeper keeps a listener's settings up to date.
+type Keeper struct {
+	// renewed is told when files have changed: nil, or why they cannot be taken.
+	renewed func(error)
+
+	mu       sync.Mutex
+	settings *config.TLS
+	current  *tls.Config
+	looked   time.Time
+	files    [2]state // Of keystore and truststore, when they were read last.
+	failed   bool     // They could not be taken then.
+	// calls says that the node calls others, who have to be signed by roots; nil is whom the system trusts.
+	calls bool
+	roots *x509.CertPool
+}
+
+// state tells whether a file is another one than before.
+type state struct {
+	size     int64
+	modified time.Time
+}
+
+// Open reads the files.
+func Open(s *config.TLS, renewed func(error)) (*Keeper, error) {
+	k := &Keeper{renewed: renewed}
+	return k, k.Set(s)
+}
+
+// Set takes other settings. After an error the old ones hold.
+func (k *Keeper) Set(s *config.TLS) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.loadLocked(s)
+}
+
+func (k *Keeper) loadLocked(s *config.TLS) error {
+	files := [2]state{stateOf(s.Keystore), stateOf(s.Truststore)} // Before they are read: who writes meanwhile is noticed.
+	c, err := load(s)
+	if err != nil {
+		return err
+	}
+	if k.calls {
+		if k.roots, err = Roots(s); err != nil {
+			return err
+		}
+	}
+	k.settings, k.current, k.files, k.failed, k.looked = s, c, files, false, time.Now()
+	return nil
+}
+
+// Config is for connections: each gets the settings of its time.
+func (k *Keeper) Config() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return k.now(), nil }}
+}
+
+func (k *Keeper) now() *tls.Config {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if time.Since(k.looked) < lookEvery {
+		return k.current
+	}
+	k.looked = time.Now()
+	files := [2]state{stateOf(k.settings.Keystore), stateOf(k.settings.Truststore)}
+	changed := files != k.files
+	if !changed && !k.failed { // A file whose owner or rights were mended looks as before.
+		return k.current
+	}
+	err := k.loadLocked(k.settings)
+	if err != nil {
+		k.files, k.failed = files, true
+	}
+	if err == nil || changed { // What stays wrong is said once.
+		k.renewed(err)
+	}
+	return k.current
+}
+
+func stateOf(file string) state {
+	if file == "" {
+		return state{}
+	}
+	i, err := os.Stat(file)
+	if err != nil {
+		return state{}
+	}
+	return state{i.Size(), i.ModTime()}
+}
+
+func load(s *config.TLS) (*tls.Config, error) {
+	c := &tls.Config{DynamicRecordSizingDisabled: true} // Answers are long, and nobody looks at their first bytes alone.
+	var err error
+	if c.MinVersion, c.MaxVersion, err = versions(s.Protocols); err != nil {
+		return nil, err
+	}
+	if c.CipherSuites, err = ciphers(s.Ciphers); err != nil {
+		return nil, err
+	}
+	text, key, err := read("ssl.keystore.location", s.Keystore, "ssl.keystore.key", s.Key+"\n"+s.Chain)
+	if err != nil {
+		return nil, err
+	}
+	if c.Certificates, err = keys(text, s.KeystorePassword, cmp.Or(s.KeyPassword, s.KeystorePassword)); err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	for i := range c.Certificates {
+		if err := fits(&c.Certificates[i]); err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+	}
+	switch strings.ToLower(s.ClientAuth) {
+	case "required":
+		c.ClientAuth = tls.RequireAndVerifyClientCert
+	case "requested":
+		c.ClientAuth = tls.VerifyClientCertIfGiven
+	default:
+		return c, nil
+	}
+	c.ClientCAs, err = Roots(s)
+	return c, err
+}
+
+// Roots are those who may have signed a certificate. Nil is whom the system trusts, as in Java.
+func Roots(s *config.TLS) (*x509.CertPool, error) {
+	if s.Truststore == "" && s.Trusted == "" {
+		return nil, nil
+	}
+	text, key, err := read("ssl.truststore.location", s.Truststore, "ssl.truststore.certificates", s.Trusted)
+	if err != nil {
+		return nil, err
+	}
+	all, err := trusted(text, s.TruststorePassword)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	roots := x509.NewCertPool()
+	for _, x := range all {
+		roots.AddCert(x)
+	}
+	return roots, nil
+}
+
+// read returns what a file has, or a key in its place, and the name of that for errors.
+func read(fileKey, file, textKey, text string) (_ []byte, from string, err error) {
+	if file == "" {
+		if strings.TrimSpace(text) == "" {
+			return nil, "", fmt.Errorf("%s is not set", fileKey)
+		}
+		return []byte(text), textKey, nil
+	}
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return nil, "", fmt.Errorf("%s: %w", fileKey, err)
+	}
+	return b, fileKey + " " + file, nil
+}
+
+// versions leaves out old ones if there is a good one: Java does not speak them either, and they are
+// still in many files.
+func versions(names []string) (least, most uint16, err error) {
+	known := map[string]uint16{"TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13}
+	var all []uint16
+	good := slices.ContainsFunc(names, func(n string) bool { return known[n] != 0 })
+	for _, n := range names {
+		if good && (n == "TLSv1" || n == "TLSv1.1") {
+			continue
+		}
+		v, ok := known[n]
+		if !ok {
+			return 0, 0, fmt.Errorf("ssl.enabled.protocols: %s: want TLSv1.2, TLSv1.3 or both", n)
+		}
+		all = append(all, v)
+	}
+	if len(all) == 0 {
+		return tls.VersionTLS12, tls.VersionTLS13, nil
+	}
+	return slices.Min(all), slices.Max(all), nil
+}
+
+// ciphers finds suites by their names. Those of TLS 1.3 are all good, and always there. Java has more of TLS 1.2 than
+// Go has or calls safe: they are left out if a good one stays.
+func ciphers(names []string) (ids []uint16, err error) {
+	known := tls.CipherSuites()
+	good := slices.ContainsFunc(known, func(c *tls.CipherSuite) bool {
+		return slices.Contains(names, c.Name) && slices.Contains(c.SupportedVersions, tls.VersionTLS12)
+	})
+	for _, n := range names {
+		i := slices.IndexFunc(known, func(c *tls.CipherSuite) bool { return c.Name == n })
+		switch {
+		case i >= 0:
+			ids = append(ids, known[i].ID)
+		case !good || !strings.Contains(n, "_WITH_") && n != "TLS_EMPTY_RENEGOTIATION_INFO_SCSV":
+			return nil, errors.New("ssl.cipher.suites: " + n + " is not known, or not safe")
+		}
+	}
+	return ids, nil
+}

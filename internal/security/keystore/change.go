@@ -1,0 +1,56 @@
+package keystore
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+)
+
+// CheckChange refuses new settings of a listener that cannot be read, or by which it is somebody else to those
+// who know it by the old ones (KIP-226, KIP-978). Old ones that are nil, or cannot be read any more, bind nobody.
+func CheckChange(was, will *config.TLS) error {
+	next, err := load(will)
+	if err == nil {
+		_, err = Roots(will)
+	}
+	if err == nil {
+		_, err = ParseNames(will.Names)
+	}
+	if err != nil || was == nil {
+		return err
+	}
+	last, err := load(was)
+	if err != nil {
+		return nil
+	}
+	subjects, hosts := namesIn(last)
+	newSubjects, newHosts := namesIn(next)
+	if !will.AnySubject && !slices.Equal(subjects, newSubjects) {
+		return fmt.Errorf("the keystore is of %q, not of %q: see ssl.allow.dn.changes", newSubjects, subjects)
+	}
+	for _, h := range hosts {
+		if !will.FewerHosts && !slices.Contains(newHosts, h) {
+			return fmt.Errorf("the keystore does not name %s any more: see ssl.allow.san.changes", h)
+		}
+	}
+	return nil
+}
+
+// namesIn are the subjects of a listener's certificates, sorted, and the hosts that they name.
+func namesIn(c *tls.Config) (subjects, hosts []string) {
+	for _, own := range c.Certificates {
+		leaf, err := x509.ParseCertificate(own.Certificate[0])
+		if err != nil {
+			continue // It would not have been loaded.
+		}
+		subjects, hosts = append(subjects, leaf.Subject.String()), append(hosts, leaf.DNSNames...)
+		for _, ip := range leaf.IPAddresses {
+			hosts = append(hosts, ip.String())
+		}
+	}
+	slices.Sort(subjects)
+	return subjects, hosts
+}

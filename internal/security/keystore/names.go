@@ -1,0 +1,172 @@
+package keystore
+
+import (
+	"crypto/x509"
+	"encoding/asn1"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// Names say which user a certificate is: the rules of ssl.principal.mapping.rules, of which the first
+// that fits counts.
+type Names []rule
+
+// rule replaces a name that it fits as a whole. Without a pattern it is DEFAULT: the name as it is.
+type rule struct {
+	pattern *regexp.Regexp
+	by      string
+	spell   func(string) string
+}
+
+// ParseNames reads Kafka's rules: RULE:^CN=(.*?),OU=Castle.*$/$1/L,DEFAULT.
+func ParseNames(text string) (names Names, err error) {
+	rest := strings.TrimSpace(text)
+	if rest == "" {
+		return Names{{}}, nil
+	}
+	for rest != "" {
+		var r rule
+		if after, ok := strings.CutPrefix(rest, "DEFAULT"); ok {
+			rest = after
+		} else if r, rest, err = parseRule(rest); err != nil {
+			return nil, fmt.Errorf("ssl.principal.mapping.rules: %w", err)
+		}
+		names = append(names, r)
+		if rest = strings.TrimLeft(rest, " \t"); rest == "" {
+			break
+		}
+		if rest[0] != ',' && rest[0] != '\n' {
+			return nil, fmt.Errorf("ssl.principal.mapping.rules: %q is behind a rule: want a comma", rest)
+		}
+		rest = strings.TrimSpace(rest[1:])
+	}
+	return names, nil
+}
+
+// parseRule reads RULE:PATTERN/REPLACEMENT/, with L or U behind it for small or capital letters.
+func parseRule(text string) (r rule, rest string, err error) {
+	rest, ok := strings.CutPrefix(text, "RULE:")
+	if !ok {
+		return r, "", fmt.Errorf("%q: want DEFAULT or RULE:PATTERN/REPLACEMENT/", text)
+	}
+	pattern, rest, ok1 := cutSlash(rest)
+	by, rest, ok2 := cutSlash(rest)
+	if !ok1 || !ok2 {
+		return r, "", fmt.Errorf("%q: want RULE:PATTERN/REPLACEMENT/", text)
+	}
+	if r.pattern, err = regexp.Compile("^(?:" + pattern + ")$"); err != nil {
+		return r, "", err
+	}
+	r.by = replacement(by, r.pattern.NumSubexp())
+	switch {
+	case strings.HasPrefix(rest, "L"):
+		r.spell, rest = strings.ToLower, rest[1:]
+	case strings.HasPrefix(rest, "U"):
+		r.spell, rest = strings.ToUpper, rest[1:]
+	}
+	return r, rest, nil
+}
+
+// replacement says in Go's way what Kafka reads in Java's: a backslash takes the meaning from what follows, a number is
+// as long as there is such a group, and that of no group stays as it is written.
+func replacement(java string, groups int) string {
+	return regexp.MustCompile(`\\(?s:.)|\$\d+`).ReplaceAllStringFunc(java, func(s string) string {
+		if s[0] == '\\' {
+			return strings.ReplaceAll(s[1:], "$", "$$")
+		}
+		group, end := 0, 1
+		for ; end < len(s) && group*10+int(s[end]-'0') <= groups; end++ {
+			group = group*10 + int(s[end]-'0')
+		}
+		if end == 1 {
+			return "$" + s
+		}
+		return fmt.Sprintf("${%d}%s", group, s[end:])
+	})
+}
+
+// cutSlash cuts a text at the first slash that has no backslash before it.
+func cutSlash(text string) (before, after string, found bool) {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '/':
+			return text[:i], text[i+1:], true
+		}
+	}
+	return "", "", false
+}
+
+var errNoName = errors.New("certificates: no rule of ssl.principal.mapping.rules fits")
+
+// User is who has a certificate.
+func (n Names) User(c *x509.Certificate) (string, error) {
+	name := subject(c)
+	for _, r := range n {
+		if r.pattern == nil {
+			return name, nil
+		}
+		if !r.pattern.MatchString(name) {
+			continue
+		}
+		if name = r.pattern.ReplaceAllString(name, r.by); r.spell != nil {
+			name = r.spell(name)
+		}
+		return name, nil
+	}
+	return "", fmt.Errorf("%w %q", errNoName, name)
+}
+
+// attributeSET is a part of a name, as it is encoded. Package asn1 knows a set by the end of its type's name.
+type attributeSET []struct {
+	Type  asn1.ObjectIdentifier
+	Value asn1.RawValue
+}
+
+// words are the attributes that Java writes by name; others are numbers.
+func words() map[string]string {
+	return map[string]string{
+		"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
+		"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
+	}
+}
+
+// subject is whose a certificate is, as Java writes it and so Kafka's rules know it: the last part first.
+func subject(c *x509.Certificate) string {
+	var parts []attributeSET
+	if _, err := asn1.Unmarshal(c.RawSubject, &parts); err != nil {
+		return c.Subject.String()
+	}
+	known := words()
+	var out []string
+	for i := len(parts) - 1; i >= 0; i-- {
+		var one []string
+		for _, a := range parts[i] {
+			var text string
+			word := known[a.Type.String()]
+			if _, err := asn1.Unmarshal(a.Value.FullBytes, &text); word == "" || err != nil {
+				one = append(one, a.Type.String()+"=#"+hex.EncodeToString(a.Value.FullBytes))
+				continue
+			}
+			one = append(one, word+"="+escaped(text))
+		}
+		out = append(out, strings.Join(one, "+"))
+	}
+	return strings.Join(out, ",")
+}
+
+// escaped writes a value as Java does.
+func escaped(text string) string {
+	var b strings.Builder
+	for i, r := range text {
+		if strings.ContainsRune(`,+"\<>;=#`, r) || i == 0 && r == ' ' || r == ' ' && i == len(text)-1 {
+			b.WriteByte('\\')
+		}
+		b.WriteRune(r)
+	}
+	return b.String()
+}

@@ -1,0 +1,159 @@
+package oauth
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+)
+
+const (
+	// leastRest spares an issuer that gives the same token until it ends.
+	leastRest = time.Second
+	// readAgain is how long a new token may lie in a file unseen.
+	readAgain = 10 * time.Second
+)
+
+// Holder has the token that this node shows to others. It gets the next one ahead of time: a heartbeat that needs a new
+// connection must not wait for an issuer.
+type Holder struct {
+	settings *config.Grant
+	now      func() time.Time
+	tried    chan struct{} // Closed after the first attempt.
+	held     atomic.Pointer[held]
+}
+
+// held is the last token that came, and why none came after it.
+type held struct {
+	text, user string
+	until      time.Time
+	failed     error
+}
+
+// NewHolder returns a Holder that has nothing until it runs.
+func NewHolder(s *config.Grant, now func() time.Time) *Holder {
+	h := &Holder{settings: s, now: now, tried: make(chan struct{})}
+	h.held.Store(new(held))
+	return h
+}
+
+// Token returns one that has not ended, or why there is none. It waits for the first attempt only.
+func (h *Holder) Token(ctx context.Context) (string, error) {
+	select {
+	case <-h.tried:
+	case <-ctx.Done():
+		return "", fmt.Errorf("tokens: the issuer has not answered: %w", ctx.Err())
+	}
+	t := h.held.Load()
+	if !h.now().Before(t.until) {
+		return "", fmt.Errorf("tokens: %w", cmp.Or(t.failed, errEnded))
+	}
+	return t.text, nil
+}
+
+var errEnded = errors.New("the token has ended")
+
+// User is whose the last token was; "" before the first.
+func (h *Holder) User() string { return h.held.Load().user }
+
+// Run gets tokens until ctx ends, and tells of each attempt that fails.
+func (h *Holder) Run(ctx context.Context, failed func(error)) {
+	s, tried := h.settings, sync.OnceFunc(func() { close(h.tried) })
+	var backoff time.Duration
+	for {
+		rest, err := h.renew(ctx)
+		if tried(); err != nil && ctx.Err() == nil {
+			failed(err)
+			backoff = max(min(max(2*backoff, s.Backoff), s.MaxBackoff), time.Millisecond)
+			rest = backoff
+		} else {
+			backoff = 0
+		}
+		select {
+		case <-time.After(rest):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// renew gets a token, and says when the next one is due.
+func (h *Holder) renew(ctx context.Context) (time.Duration, error) {
+	next, err := h.next(ctx)
+	if err != nil {
+		old := *h.held.Load()
+		old.failed = err
+		h.held.Store(&old)
+		return 0, err
+	}
+	h.held.Store(next)
+	rest := max(time.Duration(float64(next.until.Sub(h.now()))*h.settings.Share), leastRest)
+	if _, ok := fileOf(h.settings.URL); ok {
+		rest = min(rest, readAgain)
+	}
+	return rest, nil
+}
+
+// next reads a new token. Whether it is good is for those to judge who are shown it.
+func (h *Holder) next(ctx context.Context) (*held, error) {
+	text, err := obtain(ctx, h.settings)
+	if err != nil {
+		return nil, err
+	}
+	var common jwt.Claims
+	var all map[string]any
+	token, err := jwt.ParseSigned(text, algorithms())
+	if err != nil || token.UnsafeClaimsWithoutVerification(&common, &all) != nil {
+		return nil, errors.New("the token is no JWT that public keys could prove") // The parser's words may quote it.
+	}
+	user, _ := all[h.settings.UserClaim].(string)
+	switch {
+	case user == "" || common.Expiry == nil:
+		return nil, fmt.Errorf("the token has no exp or no %s", h.settings.UserClaim)
+	case !h.now().Before(common.Expiry.Time()):
+		return nil, errEnded
+	}
+	return &held{text: text, user: user, until: common.Expiry.Time()}, nil
+}
+
+// obtain takes a token from a file, or asks for one by client credentials (RFC 6749, 4.4).
+func obtain(ctx context.Context, s *config.Grant) (string, error) {
+	if file, ok := fileOf(s.URL); ok {
+		text, err := os.ReadFile(file)
+		return strings.TrimSpace(string(text)), err
+	}
+	form := url.Values{"grant_type": {"client_credentials"}}
+	if s.Scope != "" {
+		form.Set("scope", s.Scope)
+	}
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, s.URL, strings.NewReader(form.Encode()))
+	if err != nil {
+		return "", err
+	}
+	q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	q.Header.Set("Accept", "application/json")
+	q.SetBasicAuth(s.Client, s.Secret) // Not escaped as the RFC wants: Kafka's brokers send them as they are.
+	text, err := ask(q, &s.Trust)
+	if err != nil {
+		return "", err
+	}
+	var answer struct {
+		Token string `json:"access_token"`
+	}
+	if json.Unmarshal(text, &answer) != nil || answer.Token == "" {
+		return "", fmt.Errorf("%s: the answer has no access_token", q.URL.Redacted())
+	}
+	return answer.Token, nil
+}

@@ -1,0 +1,143 @@
+package kafkaapi
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Without an authorizer everybody may do everything, and rules would mislead. Tools ask all the
+// same, and take SECURITY_DISABLED for the answer that it is.
+const noAuthorizer = "No Authorizer is configured."
+
+// describeACLs lists the rules of access that a filter selects.
+func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Response {
+	r := wire.NewDescribeAclsResponse()
+	if s.judge() == nil {
+		r.ErrorCode, r.ErrorMessage = int16(wire.SecurityDisabled), new("No Authorizer is configured on the broker") // In Kafka's other words.
+		return r
+	}
+	f := acl.Filter{
+		Type: acl.ResourceType(q.ResourceTypeFilter), Pattern: acl.Pattern(q.PatternTypeFilter), Name: q.ResourceNameFilter,
+		Principal: q.PrincipalFilter, Host: q.HostFilter, Operation: acl.Operation(q.Operation), Permission: acl.Permission(q.PermissionType),
+	}
+	var last *acl.Rule
+	for rule := range s.opts.Metadata.Image().ACLs().All() {
+		if !f.Matches(rule) {
+			continue
+		}
+		if last == nil || last.Type != rule.Type || last.Pattern != rule.Pattern || last.Name != rule.Name {
+			x := wire.Extend(&r.Resources)
+			x.ResourceType, x.PatternType, x.ResourceName = int8(rule.Type), int8(rule.Pattern), rule.Name
+		}
+		last = rule
+		y := wire.Extend(&r.Resources[len(r.Resources)-1].Acls)
+		y.Principal, y.Host, y.Operation, y.PermissionType = rule.Principal, rule.Host, int8(rule.Operation), int8(rule.Permission)
+	}
+	return r
+}
+
+// createACLs adds rules, each or none of them good.
+func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
+	r, errs := wire.NewCreateAclsResponse(), make([]error, len(q.Creations))
+	rules := make([]acl.Rule, len(q.Creations))
+	for i := range q.Creations {
+		x := &q.Creations[i]
+		rules[i] = acl.Rule{
+			Type: acl.ResourceType(x.ResourceType), Pattern: acl.Pattern(x.ResourcePatternType), Name: strings.Clone(x.ResourceName),
+			Principal: strings.Clone(x.Principal), Host: strings.Clone(x.Host), Operation: acl.Operation(x.Operation), Permission: acl.Permission(x.PermissionType),
+		}
+	}
+	decided, err := s.changeACLs(func(image *metadata.Image) (records []metadata.Record, err error) {
+		var each []error
+		records, each, err = controller.CreateACLs(image, rules, s.opts.Rules.Random)
+		copy(errs, each)
+		return records, err
+	})
+	for i := range rules {
+		if decided && errs[i] == nil {
+			s.auditRule(c, "rule added", &rules[i])
+		}
+		if err != nil {
+			errs[i] = err
+		}
+		x := wire.Extend(&r.Results)
+		if errs[i] != nil {
+			x.ErrorCode, x.ErrorMessage = s.codeOf(errs[i], c), message(errs[i])
+		}
+	}
+	return r
+}
+
+// changeACLs has the metadata log changed, where there is an authorizer, and returns when no node decides by the
+// old rules any more: who took a right away wants to know that.
+func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
+	if s.judge() == nil {
+		return false, &controller.Refusal{Why: wire.SecurityDisabled, Message: noAuthorizer}
+	}
+	if err := s.propose(configMillis, decide); err != nil || s.opts.Cluster == nil {
+		return err == nil, err
+	}
+	began := s.opts.Now()
+	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
+	ctx, cancel := context.WithTimeout(s.ctx, configMillis*time.Millisecond)
+	defer cancel()
+	if s.opts.Cluster.Everywhere(ctx) != nil {
+		return true, wire.RequestTimedOut // Some node may not know yet.
+	}
+	return true, nil
+}
+
+// deleteACLs takes away the rules that filters select, and tells which they were.
+func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
+	r := wire.NewDeleteAclsResponse()
+	filters := make([]acl.Filter, len(q.Filters))
+	for i := range q.Filters {
+		x := &q.Filters[i]
+		filters[i] = acl.Filter{
+			Type: acl.ResourceType(x.ResourceTypeFilter), Pattern: acl.Pattern(x.PatternTypeFilter), Name: cloned(x.ResourceNameFilter),
+			Principal: cloned(x.PrincipalFilter), Host: cloned(x.HostFilter), Operation: acl.Operation(x.Operation), Permission: acl.Permission(x.PermissionType),
+		}
+	}
+	gone, errs := make([][]*acl.Rule, len(filters)), make([]error, len(filters))
+	decided, err := s.changeACLs(func(image *metadata.Image) ([]metadata.Record, error) {
+		records, each, refused := controller.DeleteACLs(image, filters)
+		copy(gone, each)
+		copy(errs, refused)
+		return records, nil
+	})
+	for i := range filters {
+		if decided {
+			for _, rule := range gone[i] {
+				s.auditRule(c, "rule removed", rule)
+			}
+		}
+		if err != nil {
+			errs[i] = err
+		}
+		x := wire.Extend(&r.FilterResults)
+		if x.ErrorMessage = nil; errs[i] != nil {
+			x.ErrorCode, x.ErrorMessage = s.codeOf(errs[i], c), message(errs[i])
+			continue
+		}
+		for _, rule := range gone[i] {
+			y := wire.Extend(&x.MatchingAcls)
+			y.ErrorMessage = nil
+			y.ResourceType, y.PatternType, y.ResourceName = int8(rule.Type), int8(rule.Pattern), rule.Name
+			y.Principal, y.Host, y.Operation, y.PermissionType = rule.Principal, rule.Host, int8(rule.Operation), int8(rule.Permission)
+		}
+	}
+	return r
+}
+
+func cloned(text *string) *string {
+	if text == nil {
+		return nil
+	}
+	return new(strings.Clone(*text))
+}

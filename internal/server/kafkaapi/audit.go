@@ -1,0 +1,67 @@
+package kafkaapi
+
+import (
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+)
+
+const (
+	// maxAudited is how much of a name is noted down: all of a topic's.
+	maxAudited = 256
+	// maxRefused is how many users' refusals are told in a logWindow: a hundred lines a second at most.
+	maxRefused = 100
+)
+
+// audit tells of what was refused, and of who was let change something.
+func (s *session) audit(c *call, o acl.Operation, t acl.ResourceType, name string, v acl.Verdict) {
+	line := func() []any {
+		return []any{"user", c.user, "host", c.host, "operation", o, "type", t, "name", name[:min(len(name), maxAudited)], "api", c.Key}
+	}
+	if v.Allowed {
+		if o == acl.Create || o == acl.Delete || o == acl.Alter || o == acl.AlterConfigs {
+			s.opts.Log.Info("access allowed", line()...)
+		}
+		return
+	}
+	switch tell, omitted := s.refusals.note(c.user, s.opts.Now()); {
+	case omitted > 0:
+		s.opts.Log.Warn("access denied", append(line(), "omitted", omitted)...)
+	case tell:
+		s.opts.Log.Warn("access denied", line()...)
+	}
+}
+
+// auditChange tells that somebody has changed who gets in, or may what.
+func (s *session) auditChange(c *call, what string, attributes ...any) {
+	s.opts.Log.Info(what, append([]any{"user", c.user, "host", c.host}, attributes...)...)
+}
+
+func (s *session) auditRule(c *call, what string, r *acl.Rule) {
+	s.auditChange(c, what, "permission", r.Permission, "principal", r.Principal, "from", r.Host, "operation", r.Operation, "type", r.Type, "pattern", r.Pattern, "name", r.Name)
+}
+
+// refusals is a logLimit for each user: one that tries all the time must not hide the others.
+type refusals struct {
+	mu      sync.Mutex
+	until   time.Time
+	told    map[string]int // By user, until then.
+	omitted int            // Since the last that was told.
+}
+
+// note reports whether a refusal is told, and if so how many before it were not.
+func (r *refusals) note(user string, now time.Time) (tell bool, omitted int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.told == nil || now.After(r.until) {
+		r.until, r.told = now.Add(logWindow), map[string]int{}
+	}
+	if n := r.told[user]; n >= logInWindow || n == 0 && len(r.told) >= maxRefused {
+		r.omitted++
+		return false, 0
+	}
+	r.told[user]++
+	omitted, r.omitted = r.omitted, 0
+	return true, omitted
+}

@@ -1,0 +1,160 @@
+package kafkaapi
+
+import (
+	"net"
+	"net/netip"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// judge decides by the rules as they are now. It is nil without an authorizer.
+func (a *API) judge() *acl.Judge {
+	x := a.opts.Config.Authorizer
+	if x == nil {
+		return nil
+	}
+	if a.awaitsACLs() {
+		return &acl.Judge{Super: x.Super}
+	}
+	rules := a.opts.Metadata.Image().ACLs()
+	j := a.judged.Load()
+	if j == nil || j.Rules != rules {
+		j = &acl.Judge{Rules: rules, Super: x.Super, Open: x.Open}
+		a.judged.Store(j)
+	}
+	return j
+}
+
+// awaitsACLs reports whether there is an authorizer whose ACLs are not loaded yet. As in Kafka, only super users are
+// authorized until then.
+func (a *API) awaitsACLs() bool {
+	return a.opts.Config.Authorizer != nil && a.opts.Cluster != nil && !a.opts.Cluster.MetadataLoaded()
+}
+
+// Whoever gives something of a resource away, or changes it, asks one of these first.
+
+// may reports whether who makes a call may do something to a resource, and notes it down.
+func (s *session) may(c *call, o acl.Operation, t acl.ResourceType, name string) bool {
+	if s.judge() == nil {
+		return true
+	}
+	v := s.decide(c, o, t, name)
+	if o == acl.ClusterAction {
+		v.Allowed = s.actsForCluster(c)
+	}
+	s.audit(c, o, t, name, v)
+	return v.Allowed
+}
+
+func (s *session) mayTopic(c *call, o acl.Operation, name string) bool {
+	return s.may(c, o, acl.Topic, name)
+}
+
+func (s *session) mayCluster(c *call, o acl.Operation) bool {
+	return s.may(c, o, acl.Cluster, acl.ClusterName)
+}
+
+// sees reports whether a resource is shown in lists: nobody asked for it by name, so there is
+// nothing to note down.
+func (s *session) sees(c *call, t acl.ResourceType, name string) bool {
+	return s.decide(c, acl.Describe, t, name).Allowed
+}
+
+// looker is sees of topics for whoever outlives the call, and follows the rules as they change. It
+// is nil where everybody sees all.
+func (s *session) looker(c *call) func(topic string) bool {
+	if s.judge() == nil {
+		return nil
+	}
+	a, who := s.API, c.who()
+	return func(topic string) bool { return a.judge().Decide(who, acl.Describe, acl.Topic, topic).Allowed }
+}
+
+// mayCreate reports whether who makes a call may make a topic: that one, or any.
+func (s *session) mayCreate(c *call, topic string) bool {
+	return s.mayAny(c, acl.Create, topic) || s.mayTopic(c, acl.Create, topic)
+}
+
+// mayAny reports whether a right on the cluster covers a topic, and notes it down if so.
+func (s *session) mayAny(c *call, o acl.Operation, topic string) bool {
+	j := s.judge()
+	if j == nil {
+		return true
+	}
+	v := j.DecideAllTopics(c.who(), o)
+	if v.Allowed {
+		s.audit(c, o, acl.Topic, topic, v)
+	}
+	return v.Allowed
+}
+
+// mayWriteSomewhere reports whether who makes a call may write to any topic, and so wants a producer id.
+func (s *session) mayWriteSomewhere(c *call) bool {
+	j := s.judge()
+	return j == nil || j.DecideAny(c.who(), acl.Write, acl.Topic) || s.mayCluster(c, acl.IdempotentWrite)
+}
+
+// actsForCluster reports whether a node asks, or somebody who may act as one.
+func (s *session) actsForCluster(c *call) bool {
+	j := s.judge()
+	if j == nil || c.envelope == nil && s.isPeer() {
+		return true
+	}
+	granted := acl.Judge{Rules: j.Rules, Super: j.Super} // allow.everyone.if.no.acl.found makes no client a node.
+	return granted.Decide(c.who(), acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+}
+
+// rights are the operations that who makes a call may do, a bit for each.
+func (s *session) rights(c *call, t acl.ResourceType, name string) (bits int32) {
+	for _, o := range acl.Operations(t) {
+		if s.decide(c, o, t, name).Allowed {
+			bits |= 1 << o
+		}
+	}
+	return bits
+}
+
+// clusterRights are shown to who may look at the cluster.
+func (s *session) clusterRights(c *call) int32 {
+	if !s.sees(c, acl.Cluster, acl.ClusterName) {
+		return 0
+	}
+	return s.rights(c, acl.Cluster, acl.ClusterName)
+}
+
+// decide is what all of them come to. Without an authorizer everything is allowed, and so it is for a node with the
+// cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
+func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Verdict {
+	j := s.judge()
+	if j == nil || c.envelope == nil && (s.opts.Trust.Vouches(s.member) || isSentByNodes(c.Key, name) && s.isNode()) {
+		return acl.Verdict{Allowed: true}
+	}
+	return j.Decide(c.who(), o, t, name)
+}
+
+func (c *call) who() acl.Client { return acl.Client{User: c.user, Host: c.host} }
+
+// addressOf is the address of a client, or none if there is no network. With the zone of a local link it would be in no
+// network that a rule names.
+func addressOf(a net.Addr) netip.Addr {
+	if tcp, ok := a.(*net.TCPAddr); ok {
+		return tcp.AddrPort().Addr().Unmap().WithZone("")
+	}
+	return netip.Addr{}
+}
+
+// run carries out what was asked, if who asks may do that to the cluster.
+func (s *session) run(op *operation, c *call) {
+	if op.needs == 0 || s.mayCluster(c, op.needs) {
+		op.serve(s, c)
+		return
+	}
+	api, _ := wire.LookupAPI(c.Key)
+	q := api.NewRequest()
+	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
+		s.malformed(c.a, c.RequestHeader, err)
+		return
+	}
+	s.reply(c, denied(c, q, "Request "+c.Key.String()+" needs "+op.needs.String()+" permission."))
+}

@@ -1,0 +1,102 @@
+package kafkaapi
+
+import (
+	"net"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// TestDenied: there is an answer for who may not, in every version of each API that is about the cluster.
+func TestDenied(t *testing.T) {
+	t.Parallel()
+	for _, op := range operations() {
+		if op.needs == 0 {
+			continue
+		}
+		api, _ := wire.LookupAPI(op.key)
+		for v := op.min; v <= op.max; v++ {
+			r := denied(&call{RequestHeader: wire.RequestHeader{Key: op.key, Version: v}}, api.NewRequest(), "No.")
+			if _, err := r.AppendTo(nil, v); err != nil {
+				t.Errorf("%s, version %d: %v", op.key, v, err)
+			}
+		}
+	}
+}
+
+// TestEachRightIsAsked holds every API to what Kafka answers users who have one right each: one that is not in
+// that script of tests/differential might forget to ask, or ask for another.
+func TestEachRightIsAsked(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../../../tests/differential/testdata/scripts/access-each.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	asked := map[string]bool{}
+	for _, m := range regexp.MustCompile(`(?m)^call (\w+) \S+ by=\* `).FindAllSubmatch(text, -1) {
+		asked[string(m[1])] = true
+	}
+	// A login needs the first three, the next two are about what the client itself has measured, and delegation tokens are one's
+	// own: tokens.txt asks for those of others.
+	open := []wire.Key{
+		wire.ApiVersionsKey, wire.SaslHandshakeKey, wire.SaslAuthenticateKey, wire.GetTelemetrySubscriptionsKey, wire.PushTelemetryKey,
+		wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey, wire.DescribeDelegationTokenKey,
+	}
+	for _, op := range operations() {
+		if !op.nodes && !slices.Contains(open, op.key) && !asked[op.key.String()] {
+			t.Errorf("%s is not asked by each user", op.key)
+		}
+	}
+}
+
+// TestSessionOfLaterTopic: a fetch session may name a topic before this node knows it. Rules are about its name all the same.
+func TestSessionOfLaterTopic(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, "durability=os", "authorizer.class.name="+config.StandardAuthorizer)
+	rule := func(p acl.Permission, name string) metadata.Record {
+		r := acl.Rule{ID: model.UUID{byte(p)}, Type: acl.Topic, Pattern: acl.Literal, Name: name, Principal: acl.Principal(anonymous), Host: acl.Wildcard, Operation: acl.Read, Permission: p}
+		return metadata.Record{Message: metadata.ACLRecord(&r)}
+	}
+	n.change(func(*metadata.Image) ([]metadata.Record, error) {
+		return []metadata.Record{rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "secret")}, nil
+	})
+	c, id := n.dial(), model.TopicID{1: 7}
+	q := fetch("", 0)
+	q.Topics[0].TopicID, q.SessionEpoch = id, 0
+	first := ask[*wire.FetchResponse](c, q, 13)
+	if first.SessionID == 0 || wire.ErrorCode(first.Responses[0].Partitions[0].ErrorCode) != wire.UnknownTopicID {
+		t.Fatalf("%+v", first)
+	}
+	n.change(func(*metadata.Image) ([]metadata.Record, error) {
+		topic, part := wire.NewTopicRecord(), wire.NewPartitionRecord()
+		topic.Name, topic.TopicID = "secret", id
+		part.TopicID, part.PartitionID, part.Replicas, part.Isr, part.Leader, part.Directories = id, 0, []int32{1}, []int32{1}, 1, []model.UUID{{1}}
+		return []metadata.Record{{Message: topic}, {Message: part, Version: metadata.PartitionRecordVersion}}, nil
+	})
+	next := wire.NewFetchRequest()
+	next.MaxBytes, next.MinBytes, next.SessionID, next.SessionEpoch = 1<<20, 0, first.SessionID, 1
+	r := ask[*wire.FetchResponse](c, next, 13)
+	if len(r.Responses) != 1 || wire.ErrorCode(r.Responses[0].Partitions[0].ErrorCode) != wire.TopicAuthorizationFailed {
+		t.Errorf("%+v", r)
+	}
+}
+
+// TestDeniedOnTheLink: an address of the local link comes with the name of an interface, which no rule has.
+func TestDeniedOnTheLink(t *testing.T) {
+	t.Parallel()
+	rule := func(p acl.Permission, host string) acl.Rule {
+		return acl.Rule{Type: acl.Topic, Pattern: acl.Literal, Name: "letters", Principal: acl.Principal("olga"), Host: host, Operation: acl.Read, Permission: p}
+	}
+	j := acl.Judge{Rules: new(acl.List).With(rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "fe80::/10"))}
+	who := acl.Client{User: "olga", Host: addressOf(&net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0"})}
+	if j.Decide(who, acl.Read, acl.Topic, "letters").Allowed {
+		t.Errorf("%v is let in", who.Host)
+	}
+}

@@ -1,0 +1,89 @@
+package kafkaapi
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Endpoint types of DescribeCluster (KIP-919).
+const (
+	brokerEndpoints     = 1
+	controllerEndpoints = 2
+)
+
+// describeCluster tells which brokers there are.
+func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.Response {
+	r := wire.NewDescribeClusterResponse()
+	switch q.EndpointType {
+	case brokerEndpoints:
+	case controllerEndpoints:
+		if slices.Contains(s.opts.Config.Cluster.Controllers, s.listener) && s.opts.Cluster != nil {
+			return s.describeControllers(c, q)
+		}
+		r.ErrorCode = int16(wire.MismatchedEndpointType)
+		r.ErrorMessage = new("The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER")
+		return r
+	default:
+		r.ErrorCode = int16(wire.UnsupportedEndpointType)
+		r.ErrorMessage = new(fmt.Sprintf("Unsupported endpoint type %d", q.EndpointType))
+		return r
+	}
+	r.ClusterID, r.ControllerID = s.opts.ClusterID, s.forwarder(s.opts.Metadata.Image())
+	if q.IncludeClusterAuthorizedOperations {
+		r.ClusterAuthorizedOperations = s.clusterRights(c)
+	}
+	for _, b := range s.opts.Metadata.Image().Brokers() {
+		if at, ok := s.address(b); ok && (!b.Fenced || q.IncludeFencedBrokers) {
+			x := wire.Extend(&r.Brokers)
+			x.BrokerID, x.Host, x.Port, x.Rack, x.IsFenced = int32(b.ID), at.Host, at.Port, b.Rack, b.Fenced
+		}
+	}
+	return r
+}
+
+// forwarder is whom clients are told to be the controller. Any live broker will do, for each forwards;
+// a node that only keeps the metadata is none.
+func (s *session) forwarder(image *metadata.Image) int32 {
+	if !s.opts.Config.Cluster.ControllerOnly {
+		return int32(s.opts.Self)
+	}
+	if live := image.Live(); len(live) > 0 {
+		return int32(live[0].ID)
+	}
+	return int32(model.NoNode)
+}
+
+// describeControllers tells who keeps the metadata, to who has come by their listener (KIP-919).
+func (s *session) describeControllers(c *call, q *wire.DescribeClusterRequest) wire.Response {
+	r, status := wire.NewDescribeClusterResponse(), s.opts.Cluster.Status()
+	r.EndpointType, r.ClusterID, r.ControllerID = controllerEndpoints, s.opts.ClusterID, int32(status.Leader)
+	if q.IncludeClusterAuthorizedOperations {
+		r.ClusterAuthorizedOperations = s.clusterRights(c)
+	}
+	for _, k := range s.keepers(status) {
+		if at, ok := s.controllerAddress(k); ok {
+			x := wire.Extend(&r.Brokers)
+			x.BrokerID, x.Host, x.Port = int32(k.ID), at.Host, at.Port
+		}
+	}
+	return r
+}
+
+// controllerAddress is where a controller has the listener that this client uses. The quorum knows only the
+// listener that nodes use; the others are in the controller's registration.
+func (s *session) controllerAddress(m quorum.Member) (Address, bool) {
+	if n := s.opts.Metadata.Image().Node(m.ID); n != nil {
+		if i := slices.IndexFunc(n.Endpoints, func(e metadata.Endpoint) bool { return e.Listener == s.listener }); i >= 0 {
+			return Address{n.Endpoints[i].Host, int32(n.Endpoints[i].Port)}, true
+		}
+	}
+	if len(m.Endpoints) == 0 {
+		return Address{}, false
+	}
+	return Address{m.Endpoints[0].Host, int32(m.Endpoints[0].Port)}, true
+}

@@ -1,0 +1,71 @@
+package kafkaapi
+
+import (
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// copyThrottle holds what followers get that catch up to leader.replication.throttled.rate,
+// all together (KIP-73). Who is in sync is never held up.
+type copyThrottle struct {
+	mu struct {
+		sync.Mutex
+		pace quota.Pace
+	}
+}
+
+// rateOf is the rate that holds for who fetches.
+func (f *fetchAnswer) rateOf(image *metadata.Image) int64 {
+	if f.follower.ID == model.NoNode {
+		return config.Unlimited
+	}
+	return f.session.configs.In(image).Cluster.Throttle.Leader
+}
+
+// wait is how long a partition gives nothing to who fetches.
+func (c *copyThrottle) wait(f *fetchAnswer, p *fetchPart) time.Duration {
+	p.throttled = false
+	if f.copyRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.session.opts.Self)) ||
+		p.inSync {
+		return 0
+	}
+	p.throttled = true
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.pace.Wait(f.copyRate, f.session.opts.Now())
+}
+
+// givesWay is for how much longer this node gives way to producers, if who catches up gets
+// records here. He is told, and rests between his questions.
+func (f *fetchAnswer) givesWay() time.Duration {
+	if f.isolation != partition.Everything || f.session.opts.Busy == nil {
+		return 0
+	}
+	for i := range f.parts {
+		if p := &f.parts[i]; !p.inSync && p.read.View.Size() > 0 {
+			return f.session.opts.Busy()
+		}
+	}
+	return 0
+}
+
+// spend counts what an answer takes.
+func (c *copyThrottle) spend(f *fetchAnswer, now time.Time) {
+	bytes := 0
+	for i := range f.parts {
+		if f.parts[i].throttled {
+			bytes += f.parts[i].read.View.Size()
+		}
+	}
+	if bytes > 0 {
+		c.mu.Lock()
+		c.mu.pace.Spend(bytes, now)
+		c.mu.Unlock()
+	}
+}

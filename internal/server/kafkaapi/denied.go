@@ -1,0 +1,156 @@
+package kafkaapi
+
+import "github.com/barnabas-log/barnabas/wire"
+
+// denied answers a request that is about the whole cluster. Where Kafka says no more than its
+// code does, neither do we.
+func denied(c *call, q wire.Request, why string) wire.Response {
+	code, plain := int16(wire.ClusterAuthorizationFailed), new(wire.ClusterAuthorizationFailed.Message())
+	switch q := q.(type) {
+	case *wire.CreateAclsRequest:
+		r := wire.NewCreateAclsResponse()
+		for range q.Creations {
+			x := wire.Extend(&r.Results)
+			x.ErrorCode, x.ErrorMessage = code, &why
+		}
+		return r
+	case *wire.DeleteAclsRequest:
+		r := wire.NewDeleteAclsResponse()
+		for range q.Filters {
+			x := wire.Extend(&r.FilterResults)
+			x.ErrorCode, x.ErrorMessage = code, &why
+		}
+		return r
+	case *wire.DescribeAclsRequest:
+		r := wire.NewDescribeAclsResponse()
+		r.ErrorCode, r.ErrorMessage = code, &why
+		return r
+	case *wire.AlterReplicaLogDirsRequest:
+		return movedNothing(q, code)
+	case *wire.DescribeLogDirsRequest:
+		r := wire.NewDescribeLogDirsResponse()
+		if c.Version >= 3 { // Before, there is no place for it.
+			r.ErrorCode = code
+		}
+		return r
+	case *wire.DescribeClientQuotasRequest:
+		r := wire.NewDescribeClientQuotasResponse()
+		r.ErrorCode, r.ErrorMessage, r.Entries = code, nil, nil
+		return r
+	case *wire.AlterClientQuotasRequest:
+		r := wire.NewAlterClientQuotasResponse()
+		for i := range q.Entries {
+			x := wire.Extend(&r.Entries)
+			x.ErrorCode, x.ErrorMessage = code, plain
+			for _, e := range q.Entries[i].Entity {
+				y := wire.Extend(&x.Entity)
+				y.EntityType, y.EntityName = e.EntityType, e.EntityName
+			}
+		}
+		return r
+	case *wire.DescribeUserScramCredentialsRequest:
+		r := wire.NewDescribeUserScramCredentialsResponse()
+		r.ErrorCode, r.ErrorMessage = code, nil
+		for range q.Users {
+			x := wire.Extend(&r.Results)
+			x.ErrorCode, x.ErrorMessage = code, nil
+		}
+		return r
+	case *wire.AlterUserScramCredentialsRequest:
+		r := wire.NewAlterUserScramCredentialsResponse()
+		for _, user := range scramUsers(q) {
+			x := wire.Extend(&r.Results)
+			x.User, x.ErrorCode, x.ErrorMessage = user, code, &why
+		}
+		return r
+	case *wire.ListConfigResourcesRequest:
+		r := wire.NewListConfigResourcesResponse()
+		r.ErrorCode = code
+		return r
+	}
+	return deniedByController(c, q, code, plain, &why)
+}
+
+// deniedByController is denied for what only the active controller answers.
+func deniedByController(c *call, q wire.Request, code int16, plain, why *string) wire.Response {
+	switch q := q.(type) {
+	case *wire.ElectLeadersRequest:
+		r := electedNone(c, q, code).(*wire.ElectLeadersResponse)
+		for i := range r.ReplicaElectionResults {
+			for j := range r.ReplicaElectionResults[i].PartitionResult {
+				r.ReplicaElectionResults[i].PartitionResult[j].ErrorMessage = why
+			}
+		}
+		return r
+	case *wire.AlterPartitionReassignmentsRequest:
+		r := wire.NewAlterPartitionReassignmentsResponse()
+		r.ErrorCode, r.ErrorMessage = code, why
+		for i := range q.Topics {
+			x := wire.Extend(&r.Responses)
+			x.Name = q.Topics[i].Name
+			for _, p := range q.Topics[i].Partitions {
+				y := wire.Extend(&x.Partitions)
+				y.PartitionIndex, y.ErrorCode, y.ErrorMessage = p.PartitionIndex, code, why
+			}
+		}
+		return r
+	case *wire.ListPartitionReassignmentsRequest:
+		r := wire.NewListPartitionReassignmentsResponse()
+		r.ErrorCode, r.ErrorMessage = code, why
+		return r
+	case *wire.DescribeQuorumRequest:
+		r := wire.NewDescribeQuorumResponse()
+		if r.ErrorCode = code; c.Version >= quorumDirectories {
+			r.ErrorMessage = plain
+		}
+		return r
+	case *wire.UpdateFeaturesRequest:
+		r := wire.NewUpdateFeaturesResponse()
+		r.ErrorCode, r.ErrorMessage = code, why
+		return r
+	case *wire.UnregisterBrokerRequest:
+		r := wire.NewUnregisterBrokerResponse()
+		r.ErrorCode, r.ErrorMessage = code, why
+		return r
+	case *wire.UnregisterControllerRequest:
+		r := wire.NewUnregisterControllerResponse()
+		r.ErrorCode, r.ErrorMessage = code, why
+		return r
+	case *wire.AddRaftVoterRequest:
+		r := wire.NewAddRaftVoterResponse()
+		r.ErrorCode, r.ErrorMessage = code, plain
+		return r
+	case *wire.RemoveRaftVoterRequest:
+		r := wire.NewRemoveRaftVoterResponse()
+		r.ErrorCode, r.ErrorMessage = code, plain
+		return r
+	}
+	panic("api: " + q.Key().String() + " has no answer for who may not")
+}
+
+// movedNothing answers for each partition that was to move.
+func movedNothing(q *wire.AlterReplicaLogDirsRequest, code int16) wire.Response {
+	r := wire.NewAlterReplicaLogDirsResponse()
+	for i := range q.Dirs {
+		for j := range q.Dirs[i].Topics {
+			x := wire.Extend(&r.Results)
+			x.TopicName = q.Dirs[i].Topics[j].Name
+			for _, p := range q.Dirs[i].Topics[j].Partitions {
+				y := wire.Extend(&x.Partitions)
+				y.PartitionIndex, y.ErrorCode = p, code
+			}
+		}
+	}
+	return r
+}
+
+// scramUsers are those whose passwords somebody wants to change.
+func scramUsers(q *wire.AlterUserScramCredentialsRequest) (users []string) {
+	for i := range q.Upsertions {
+		users = append(users, q.Upsertions[i].Name)
+	}
+	for i := range q.Deletions {
+		users = append(users, q.Deletions[i].Name)
+	}
+	return unique(users)
+}

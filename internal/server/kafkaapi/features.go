@@ -1,0 +1,87 @@
+package kafkaapi
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// featuresMillis is how long a change of features waits for the metadata log, at
+// least: Kafka does not look at the time of the request.
+const featuresMillis = 30_000
+
+// updateFeatures switches features of the cluster on and off (KIP-584), all
+// that are named or none.
+func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
+	updates := make([]controller.FeatureUpdate, len(q.FeatureUpdates))
+	for i, u := range q.FeatureUpdates {
+		updates[i] = controller.FeatureUpdate{Name: strings.Clone(u.Feature), Level: u.MaxVersionLevel, Type: controller.UpgradeType(u.UpgradeType)}
+	}
+	err := s.changeFeatures(q, updates)
+	r := wire.NewUpdateFeaturesResponse()
+	if err != nil {
+		r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+		if errors.Is(err, wire.InvalidUpdateVersion) {
+			r.ErrorMessage = fitting("The update failed for all features since the following feature had an error: " + err.Error())
+		}
+		return r
+	}
+	if r.ErrorMessage = nil; c.Version > 1 {
+		return r
+	}
+	var seen places[string]
+	for i := range q.FeatureUpdates {
+		if _, isNew := seen.at(q.FeatureUpdates[i].Feature); isNew {
+			x := wire.Extend(&r.Results)
+			x.Feature, x.ErrorMessage = q.FeatureUpdates[i].Feature, new("NONE") // As Kafka says it.
+		}
+	}
+	return r
+}
+
+func (s *session) changeFeatures(q *wire.UpdateFeaturesRequest, updates []controller.FeatureUpdate) error {
+	if len(updates) == 1 && updates[0].Name == clustertls.Feature && s.opts.Cluster != nil {
+		return s.secure(updates[0], q.ValidateOnly)
+	}
+	return s.propose(max(q.TimeoutMs, featuresMillis), func(image *metadata.Image) ([]metadata.Record, error) {
+		records, err := s.opts.Rules.UpdateFeatures(image, updates)
+		if q.ValidateOnly {
+			records = nil
+		}
+		return records, err
+	})
+}
+
+// secure changes the one feature that takes more than a record: all nodes confirm each level on the way.
+func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
+	image, err := s.decidedImage(featuresMillis)
+	if err != nil {
+		return err
+	}
+	to, at := clustertls.Step(u.Level), image.Feature(u.Name)
+	switch {
+	case to < clustertls.Plain || to > clustertls.RefusePlain:
+		return invalidRequest("Feature %s has the levels %d to %d.", u.Name, clustertls.Plain, clustertls.RefusePlain)
+	case u.Level < at && u.Type != controller.SafeDowngrade && u.Type != controller.UnsafeDowngrade:
+		return invalidRequest("Feature %s is at level %d: a lower one is a downgrade.", u.Name, at)
+	}
+	began := s.opts.Now()
+	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
+	return s.opts.Cluster.Secure(s.ctx, to, dry)
+}
+
+// shutsOutAsker refuses to secure a cluster by the listener that would serve nodes alone: clients use it, as one sees.
+func (s *session) shutsOutAsker(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
+	secures := len(q.FeatureUpdates) == 1 && q.FeatureUpdates[0].Feature == clustertls.Feature && q.FeatureUpdates[0].MaxVersionLevel == int16(clustertls.RefusePlain)
+	if !secures || c.envelope != nil || s.listener != s.nodeDoor.Name || !s.claimsNode() {
+		return nil
+	}
+	r := wire.NewUpdateFeaturesResponse()
+	r.ErrorCode = int16(wire.InvalidRequest)
+	r.ErrorMessage = fitting("Listener " + s.listener + " would serve nodes alone: move its clients to another one, and ask there.")
+	return r
+}

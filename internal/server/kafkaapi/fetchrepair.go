@@ -1,0 +1,45 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// serveRepairFetch returns verified batches of one partition to a node that repairs its own
+// replica. Unlike a follower's fetch, any replica serves it and it does not affect the ISR.
+func (s *session) serveRepairFetch(c *call, q *wire.FetchRequest) {
+	c.free = true
+	r := wire.NewFetchResponse()
+	if len(q.Topics) != 1 || len(q.Topics[0].Partitions) != 1 {
+		r.ErrorCode = int16(wire.InvalidRequest)
+		s.reply(c, r)
+		return
+	}
+	in, t := &q.Topics[0].Partitions[0], wire.Extend(&r.Responses)
+	t.TopicID = q.Topics[0].TopicID
+	out := wire.Extend(&t.Partitions)
+	out.PartitionIndex = in.Partition
+	out.ErrorCode = s.codeOf(s.readForRepair(t.TopicID, in, out), c)
+	s.reply(c, r)
+}
+
+func (s *session) readForRepair(topic model.TopicID, in *wire.FetchRequestFetchPartition, out *wire.FetchResponsePartitionData) error {
+	replica, err := s.replicaOf(s.opts.Metadata.Image().TopicByID(topic), in.Partition)
+	if err != nil {
+		return err
+	}
+	out.LogStartOffset = int64(replica.Start())
+	// The cleaned end is read before the batches and the removed end after them, so that
+	// both hold for the batches even if the cleaner runs meanwhile.
+	cleanedEnd := s.opts.Replicas.CleanedEnd(replica.ID)
+	got, removedEnd, err := replica.ReadForRepair(model.Offset(in.FetchOffset), int(min(in.PartitionMaxBytes, int32(s.opts.Config.FetchMaxBytes))))
+	if err != nil {
+		return err
+	}
+	out.Records, out.RemovedEndOffset, out.CleanedEndOffset = got.Batches, int64(removedEnd), int64(cleanedEnd)
+	for _, t := range got.Aborted {
+		aborted := wire.Extend(&out.AbortedTransactions)
+		aborted.ProducerID, aborted.FirstOffset = int64(t.ProducerID), int64(t.First)
+	}
+	return nil
+}

@@ -1,0 +1,323 @@
+package kafkaapi
+
+import (
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// A follower's session names what has changed only, and is woken by whatever happens at
+// any of its partitions, whenever that is: nothing waits for the end of a long poll.
+func TestFollowerIsWoken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "durability=os")
+		n.api.opts.Cluster = struct{ Cluster }{}
+		const parts = 20
+		n.topic("t", parts)
+		id := n.Image().Topic("t").ID
+		for _, x := range n.parts {
+			x.Assign(isr.Assignment{Epoch: 1, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1, 2}})
+		}
+		c := n.dial()
+		var copied atomic.Int64
+		var all sync.WaitGroup
+		q := wire.NewFetchRequest()
+		q.MinBytes, q.MaxBytes, q.MaxWaitMs, q.ReplicaState.ReplicaID, q.SessionEpoch = 1, 1000, 10_000, 2, initialEpoch
+		topic := wire.FetchRequestFetchTopic{TopicID: id}
+		for i := range int32(parts) {
+			p := wire.FetchRequestFetchPartition{}
+			p.Reset()
+			p.Partition, p.CurrentLeaderEpoch, p.PartitionMaxBytes = i, 1, 1000
+			topic.Partitions = append(topic.Partitions, p)
+		}
+		q.Topics = []wire.FetchRequestFetchTopic{topic}
+		ends := map[int32]int64{}
+		var stop atomic.Bool
+		all.Go(func() {
+			for !stop.Load() {
+				r := ask[*wire.FetchResponse](c, q, 17)
+				if r.ErrorCode != 0 || r.SessionID == 0 {
+					t.Errorf("error %d, session %d", r.ErrorCode, r.SessionID)
+					return
+				}
+				q.SessionID, q.SessionEpoch, q.Topics = r.SessionID, q.SessionEpoch+1, nil
+				for _, x := range r.Responses {
+					next := wire.FetchRequestFetchTopic{TopicID: id}
+					for _, p := range x.Partitions {
+						if len(p.Records) == 0 {
+							continue
+						}
+						for rest := p.Records; len(rest) > 0; {
+							b, tail, err := record.Next(rest)
+							if err != nil {
+								break // Cut.
+							}
+							if b.BaseOffset() != model.Offset(ends[p.PartitionIndex]) {
+								t.Errorf("t-%d: offset %d, want %d", p.PartitionIndex, b.BaseOffset(), ends[p.PartitionIndex])
+							}
+							ends[p.PartitionIndex]++
+							copied.Add(1)
+							rest = tail
+						}
+						want := wire.FetchRequestFetchPartition{}
+						want.Reset()
+						want.Partition, want.CurrentLeaderEpoch, want.PartitionMaxBytes, want.FetchOffset = p.PartitionIndex, 1, 1000, ends[p.PartitionIndex]
+						next.Partitions = append(next.Partitions, want)
+					}
+					q.Topics = append(q.Topics, next)
+				}
+			}
+		})
+		random := rand.New(rand.NewPCG(1, 2))
+		sent := int64(0)
+		for range 300 {
+			var some sync.WaitGroup
+			for range random.IntN(8) + 1 {
+				x := n.parts[model.Partition{Topic: "t", Index: random.Int32N(parts)}]
+				sent++
+				some.Go(func() {
+					if _, err := x.Append(batch(t, record.BuilderOptions{}, "some value"), false, time.Now()); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			some.Wait()
+			synctest.Wait()
+			if got := copied.Load(); got != sent {
+				t.Fatalf("%d records of %d have come without waiting", got, sent)
+			}
+		}
+		stop.Store(true)
+		time.Sleep(time.Minute) // The long poll ends.
+		all.Wait()
+	})
+}
+
+// A follower that has not heard that a topic is deleted is told so once. Its next fetch
+// waits: it would else ask without a pause.
+func TestFollowerOfNothingWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "durability=os")
+		n.api.opts.Cluster = struct{ Cluster }{}
+		c := n.dial()
+		q := wire.NewFetchRequest()
+		q.MinBytes, q.MaxBytes, q.MaxWaitMs, q.ReplicaState.ReplicaID, q.SessionEpoch = 1, 1000, 500, 2, initialEpoch
+		p := wire.FetchRequestFetchPartition{}
+		p.Reset()
+		q.Topics = []wire.FetchRequestFetchTopic{{TopicID: model.TopicID{1}, Partitions: []wire.FetchRequestFetchPartition{p}}}
+		r := ask[*wire.FetchResponse](c, q, 17)
+		if len(r.Responses) != 1 || r.Responses[0].Partitions[0].ErrorCode != int16(wire.UnknownTopicID) {
+			t.Fatalf("told %+v", r)
+		}
+		q.SessionID, q.Topics = r.SessionID, nil
+		began := time.Now()
+		for range 10 {
+			q.SessionEpoch++
+			ask[*wire.FetchResponse](c, q, 17)
+		}
+		if took := time.Since(began); took < 4*time.Second {
+			t.Errorf("ten fetches took %v", took)
+		}
+	})
+}
+
+// followed is a node of which another one copies a topic, in a fetch session.
+type followed struct {
+	*node
+	client *client
+	topic  *metadata.Topic
+	fetch  *wire.FetchRequest
+	// committed and start are how far the leader said that the first partition is.
+	committed, start int64
+}
+
+func newFollowed(t testing.TB, parts int32) *followed {
+	n := newNode(t, "durability=os")
+	n.api.opts.Cluster = struct{ Cluster }{}
+	n.maxPartitions = 1 << 20
+	f := &followed{node: n, client: n.dial(), topic: n.topic("t", parts), fetch: wire.NewFetchRequest()}
+	f.inSync([]model.NodeID{1, 2, 3}, func() {})
+	f.fetch.MinBytes, f.fetch.MaxBytes, f.fetch.MaxWaitMs, f.fetch.ReplicaState.ReplicaID, f.fetch.SessionEpoch = 1, 1<<20, 500, 2, initialEpoch
+	for i := range parts {
+		f.want(i, 0)
+	}
+	return f
+}
+
+// inSync says who is, of three replicas: the partitions hear it before all others do.
+func (f *followed) inSync(nodes []model.NodeID, meanwhile func()) {
+	var records []metadata.Record
+	for i := range f.topic.Partitions {
+		r := wire.NewPartitionChangeRecord()
+		r.TopicID, r.PartitionID, r.Replicas = f.topic.ID, int32(i), []int32{1, 2, 3}
+		for _, n := range nodes {
+			r.Isr = append(r.Isr, int32(n))
+		}
+		records = append(records, metadata.Record{Message: r})
+		x, err := f.Partition(model.Partition{Topic: "t", Index: int32(i)})
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		x.Assign(isr.Assignment{Epoch: 1, PartitionEpoch: int32(len(nodes)), Leader: 1, Members: nodes, Replicas: []model.NodeID{1, 2, 3}})
+	}
+	meanwhile()
+	f.change(func(*metadata.Image) ([]metadata.Record, error) { return records, nil })
+}
+
+// want names a partition in the next fetch.
+func (f *followed) want(index int32, from int64) {
+	if len(f.fetch.Topics) == 0 {
+		f.fetch.Topics = []wire.FetchRequestFetchTopic{{TopicID: f.topic.ID}}
+	}
+	p := wire.Extend(&f.fetch.Topics[0].Partitions)
+	p.Partition, p.CurrentLeaderEpoch, p.PartitionMaxBytes, p.FetchOffset = index, 1, 1<<20, from
+}
+
+// poll asks once, and names in the next fetch what has brought records.
+func (f *followed) poll() {
+	r := ask[*wire.FetchResponse](f.client, f.fetch, 17)
+	if r.ErrorCode != 0 || r.SessionID == 0 {
+		f.t.Fatalf("error %d, session %d", r.ErrorCode, r.SessionID)
+	}
+	f.fetch.SessionID, f.fetch.SessionEpoch, f.fetch.Topics = r.SessionID, f.fetch.SessionEpoch+1, nil
+	for _, t := range r.Responses {
+		for _, p := range t.Partitions {
+			if p.PartitionIndex == 0 {
+				f.committed, f.start = p.HighWatermark, p.LogStartOffset
+			}
+			if b, _, err := record.Next(p.Records); err == nil {
+				f.want(p.PartitionIndex, int64(b.BaseOffset())+int64(b.Count()))
+			}
+		}
+	}
+}
+
+// What a follower's fetch looks at is what has changed, and hardly anything when nothing
+// has. What hurries nobody is told soon all the same.
+func TestFollowerAtRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const parts = 1000
+		f := newFollowed(t, parts)
+		poll := func(times int) (looks int64) {
+			before := f.found.Load()
+			for range times {
+				f.poll()
+			}
+			return f.found.Load() - before
+		}
+		poll(5)
+		if looks := poll(10); looks > parts/2 {
+			t.Errorf("ten fetches looked at partitions %d times, though nothing has changed", looks)
+		}
+		x := f.parts[model.Partition{Topic: "t", Index: 0}]
+		for range 3 {
+			if _, err := x.Append(batch(t, record.BuilderOptions{}, "v"), false, time.Now()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		poll(10)
+		third := partition.Want{From: 3, Isolation: partition.Everything, Believes: 1, LastEpoch: 1, Follower: isr.Follower{ID: 3}, Synced: 3, Now: time.Now()}
+		if _, err := x.Read(third); err != nil {
+			t.Fatal(err)
+		}
+		poll(5)
+		if f.committed != 3 {
+			t.Errorf("the follower knows that %d records are committed, not 3", f.committed)
+		}
+		if looks := poll(10); looks > parts/2 {
+			t.Errorf("ten fetches looked at partitions %d times, after an append to one", looks)
+		}
+		if err := x.Log().SetStart(2); err != nil {
+			t.Fatal(err)
+		}
+		poll(int(lookAtAll / lookAgain))
+		if f.start != 2 {
+			t.Errorf("the follower knows that the log starts at %d, not at 2", f.start)
+		}
+		f.inSync([]model.NodeID{1, 3}, func() {
+			f.fetch.MaxWaitMs = 0
+			poll(1)
+			f.fetch.MaxWaitMs = 500
+		})
+		poll(10)
+		if _, ok := x.Wish(time.Now()); !ok {
+			t.Error("a follower that has everything is not let in: the leader does not hear it")
+		}
+	})
+}
+
+// A follower hears soon where the leader's log starts, whoever has deleted what was before.
+func TestFollowerHearsOfStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollowed(t, 100)
+		x := f.parts[model.Partition{Topic: "t", Index: 0}]
+		for range 5 {
+			if _, err := x.Append(batch(t, record.BuilderOptions{}, "v"), false, time.Now()); err != nil {
+				t.Fatal(err)
+			}
+			if err := x.Roll(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		third := partition.Want{From: 5, Isolation: partition.Everything, Believes: 1, LastEpoch: 1, Follower: isr.Follower{ID: 3}, Synced: 5, Now: time.Now()}
+		if _, err := x.Read(third); err != nil {
+			t.Fatal(err)
+		}
+		soon := func(what string, start int64) {
+			t.Helper()
+			for range 3 {
+				f.poll()
+			}
+			if f.start != start {
+				t.Errorf("%s: the follower knows that the log starts at %d, not at %d", what, f.start, start)
+			}
+		}
+		for range 10 {
+			f.poll()
+		}
+		soon("before", 0)
+		if ok, err := x.DropOldest(time.Now()); !ok || err != nil {
+			t.Fatal(ok, err)
+		}
+		soon("deleted by retention", 1)
+		for range 5 {
+			f.poll()
+		}
+		if _, err := x.Trim(3); err != nil {
+			t.Fatal(err)
+		}
+		soon("deleted by request", 3)
+	})
+}
+
+// BenchmarkFollowerAtRest is what a second of fetches costs that copy partitions of one
+// node, of which nothing changes.
+func BenchmarkFollowerAtRest(b *testing.B) {
+	f := newFollowed(b, 3333)
+	f.fetch.MaxWaitMs = 0
+	now := time.Now()
+	f.api.opts.Now = func() time.Time { return now }
+	second := func() {
+		for range 2 {
+			now = now.Add(lookAgain)
+			f.poll()
+		}
+	}
+	for range 3 {
+		second()
+	}
+	b.ReportAllocs()
+	for b.Loop() {
+		second()
+	}
+}

@@ -1,0 +1,68 @@
+package kafkaapi
+
+import (
+	"cmp"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// forwardConfigs has the active controller change configurations, all of which come from one
+// request and are named once, and returns what it says to each. It reports false if there
+// is no controller.
+func (s *session) forwardConfigs(c *call, changes []controller.ConfigChange, validateOnly bool) ([]error, bool) {
+	answer, ok := s.forwardOwn(c.RequestHeader, configsRequest(changes, validateOnly), forwardPatience)
+	if !ok {
+		return nil, false
+	}
+	errs := make([]error, 0, len(changes))
+	switch a := answer.(type) {
+	case *wire.AlterConfigsResponse:
+		for _, x := range a.Responses {
+			errs = append(errs, refusedThere(x.ErrorCode, x.ErrorMessage))
+		}
+	case *wire.IncrementalAlterConfigsResponse:
+		for _, x := range a.Responses {
+			errs = append(errs, refusedThere(x.ErrorCode, x.ErrorMessage))
+		}
+	}
+	return errs, len(errs) == len(changes)
+}
+
+// configsRequest asks for changes.
+func configsRequest(changes []controller.ConfigChange, validateOnly bool) wire.Request {
+	if changes[0].Replace {
+		q := wire.NewAlterConfigsRequest()
+		q.ValidateOnly = validateOnly
+		for i := range changes {
+			x := wire.Extend(&q.Resources)
+			x.ResourceType, x.ResourceName = int8(changes[i].Resource.Type), changes[i].Resource.Name
+			for j := range changes[i].Keys {
+				k := &changes[i].Keys[j]
+				y := wire.Extend(&x.Configs)
+				y.Name, y.Value = k.Name, &k.Value
+			}
+		}
+		return q
+	}
+	q := wire.NewIncrementalAlterConfigsRequest()
+	q.ValidateOnly = validateOnly
+	for i := range changes {
+		x := wire.Extend(&q.Resources)
+		x.ResourceType, x.ResourceName = int8(changes[i].Resource.Type), changes[i].Resource.Name
+		for j := range changes[i].Keys {
+			k := &changes[i].Keys[j]
+			y := wire.Extend(&x.Configs)
+			y.Name, y.ConfigOperation, y.Value = k.Name, int8(k.Op), &k.Value
+		}
+	}
+	return q
+}
+
+// refusedThere is an error as another node has answered it.
+func refusedThere(code int16, message *string) error {
+	if code == 0 {
+		return nil
+	}
+	return &controller.Refusal{Why: wire.ErrorCode(code), Message: *cmp.Or(message, new(string))}
+}

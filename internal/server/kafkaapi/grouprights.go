@@ -1,0 +1,150 @@
+package kafkaapi
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// What follows is asked after the call is over: coordinators answer from other goroutines.
+
+// groupRights returns rights for groups.
+func (s *session) groupRights(c *call) func(group string) int32 {
+	of := *c
+	return func(group string) int32 { return s.rights(&of, acl.Group, group) }
+}
+
+// groupLooker tells which groups are shown in lists: all to who may look at the cluster.
+func (s *session) groupLooker(c *call) func(group string) bool {
+	if s.sees(c, acl.Cluster, acl.ClusterName) {
+		return func(string) bool { return true }
+	}
+	of := *c
+	return func(group string) bool { return s.sees(&of, acl.Group, group) }
+}
+
+// divide tells apart the topics of a request to which one may do something, and others. A topic has
+// a name or an id; what there is not by its id is for others to refuse.
+func divide[T any](s *session, c *call, o acl.Operation, topics []T, named func(*T) (string, model.TopicID)) (allowed, denied []T) {
+	if s.judge() == nil {
+		return topics, nil
+	}
+	image := s.opts.Metadata.Image()
+	for i := range topics {
+		name, id := named(&topics[i])
+		known := id.IsZero()
+		if !known {
+			if t := image.TopicByID(id); t != nil {
+				name, known = t.Name, true
+			}
+		}
+		if known && !s.mayTopic(c, o, name) {
+			denied = append(denied, topics[i])
+		} else {
+			allowed = append(allowed, topics[i])
+		}
+	}
+	return allowed, denied
+}
+
+// hideOffsets has a request of offsets answered without those of topics that one may not see. Of
+// topics that are named, it is told.
+func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
+	if s.judge() == nil {
+		return
+	}
+	sees := s.looker(c)
+	if q.Topics == nil {
+		c.amend = func(r wire.Response) {
+			of := r.(*wire.OffsetFetchResponse)
+			of.Topics = slices.DeleteFunc(of.Topics, func(t wire.OffsetFetchResponseTopic) bool { return !sees(t.Name) })
+		}
+		return
+	}
+	allowed, denied := divide(s, c, acl.Describe, q.Topics, func(t *wire.OffsetFetchRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
+	if len(denied) == 0 {
+		return
+	}
+	q.Topics = append([]wire.OffsetFetchRequestTopic{}, allowed...) // Nil would be all.
+	c.amend = func(r wire.Response) {
+		of := r.(*wire.OffsetFetchResponse)
+		if of.ErrorCode != 0 {
+			return
+		}
+		for i := range denied {
+			x := wire.Extend(&of.Topics)
+			x.Name = denied[i].Name
+			for _, p := range denied[i].PartitionIndexes {
+				y := wire.Extend(&x.Partitions)
+				y.PartitionIndex, y.CommittedOffset, y.Metadata, y.ErrorCode = p, -1, new(""), int16(wire.TopicAuthorizationFailed)
+			}
+		}
+	}
+}
+
+// hideGroupOffsets is hideOffsets for a request of several groups.
+func (s *session) hideGroupOffsets(c *call, groups []wire.OffsetFetchRequestGroup) {
+	if s.judge() == nil {
+		return
+	}
+	sees, denied := s.looker(c), map[string][]wire.OffsetFetchRequestTopics{}
+	all := map[string]bool{}
+	for i := range groups {
+		g := &groups[i]
+		if all[g.GroupID] = g.Topics == nil; g.Topics == nil {
+			continue
+		}
+		allowed, not := divide(s, c, acl.Describe, g.Topics, func(t *wire.OffsetFetchRequestTopics) (string, model.TopicID) { return t.Name, t.TopicID })
+		g.Topics, denied[g.GroupID] = append([]wire.OffsetFetchRequestTopics{}, allowed...), not
+	}
+	c.amend = func(r wire.Response) {
+		of, image := r.(*wire.OffsetFetchResponse), s.opts.Metadata.Image()
+		for i := range of.Groups {
+			g := &of.Groups[i]
+			if g.ErrorCode != 0 {
+				continue
+			}
+			if all[g.GroupID] {
+				g.Topics = slices.DeleteFunc(g.Topics, func(t wire.OffsetFetchResponseTopics) bool {
+					name := t.Name
+					if x := image.TopicByID(t.TopicID); x != nil {
+						name = x.Name
+					}
+					return name == "" || !sees(name)
+				})
+			}
+			for _, t := range denied[g.GroupID] {
+				x := wire.Extend(&g.Topics)
+				x.Name, x.TopicID = t.Name, t.TopicID
+				for _, p := range t.PartitionIndexes {
+					y := wire.Extend(&x.Partitions)
+					y.PartitionIndex, y.CommittedOffset, y.Metadata, y.ErrorCode = p, -1, new(""), int16(wire.TopicAuthorizationFailed)
+				}
+			}
+		}
+	}
+}
+
+// seesAll reports whether one may see all topics that members of a group have.
+func seesAll(g *wire.ConsumerGroupDescribeResponseDescribedGroup, sees func(topic string) bool) bool {
+	for i := range g.Members {
+		m := &g.Members[i]
+		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
+			if !sees(t.TopicName) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// hiddenGroup is what is told of a group with topics that one may not see.
+func hiddenGroup(id string) wire.ConsumerGroupDescribeResponseDescribedGroup {
+	var g wire.ConsumerGroupDescribeResponseDescribedGroup
+	g.Reset()
+	g.GroupID, g.ErrorCode = id, int16(wire.TopicAuthorizationFailed)
+	g.ErrorMessage = new("The group has described topic(s) that the client is not authorized to describe.")
+	return g
+}

@@ -1,0 +1,36 @@
+package kafkaapi
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+)
+
+// checkKeystores refuses a change of this node's configuration that a listener could not encrypt by. It reads
+// files, which the controller neither has nor may wait for.
+func (s *session) checkKeystores(c *controller.ConfigChange) error {
+	image := s.opts.Metadata.Image()
+	will := s.opts.Rules.After(image, c)
+	if will == nil {
+		return nil
+	}
+	was, open := s.configs.In(image), map[string]*config.TLS{}
+	for _, l := range was.Doors() {
+		open[l.Name] = was.TLS(l.Name)
+	}
+	for _, l := range will.Doors() {
+		next := will.TLS(l.Name)
+		if !l.Encrypted() || reflect.DeepEqual(open[l.Name], next) {
+			continue
+		}
+		started := s.opts.Config.TLS(l.Name) // No change allows itself.
+		next.AnySubject, next.FewerHosts = started.AnySubject, started.FewerHosts
+		if err := keystore.CheckChange(open[l.Name], next); err != nil {
+			return config.NotDynamic(fmt.Errorf("listener %s: %w", l.Name, err))
+		}
+	}
+	return nil
+}

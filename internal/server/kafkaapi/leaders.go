@@ -1,0 +1,96 @@
+package kafkaapi
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Who asks a node that does not lead is told who does, and where that is: it goes there at
+// once, instead of asking for metadata first (KIP-951).
+const (
+	produceNamesLeaders = 10
+	fetchNamesLeaders   = 16
+)
+
+// leaderOf is who leads a partition as this node knows it; both are -1 where it does not exist.
+func leaderOf(image *metadata.Image, topic string, index int32) (model.NodeID, model.Epoch) {
+	t := image.Topic(topic)
+	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
+		return model.NoNode, model.NoEpoch
+	}
+	return t.Partitions[index].Leader, t.Partitions[index].LeaderEpoch
+}
+
+// nameLeaders puts the leaders of partitions that are led elsewhere into an answer.
+func (p *produceAnswer) nameLeaders() {
+	if !p.failed || p.call.Version < produceNamesLeaders {
+		return
+	}
+	image := p.session.opts.Metadata.Image()
+	var named []int32
+	for i := range p.response.Responses {
+		t := &p.response.Responses[i]
+		for j := range t.PartitionResponses {
+			out := &t.PartitionResponses[j]
+			if wire.ErrorCode(out.ErrorCode) != wire.NotLeaderOrFollower {
+				continue
+			}
+			id, epoch := leaderOf(image, t.Name, out.Index)
+			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = int32(id), int32(epoch)
+			named = append(named, int32(id))
+		}
+	}
+	for _, e := range p.session.endpointsOf(image, named) {
+		p.response.NodeEndpoints = append(p.response.NodeEndpoints, wire.ProduceResponseNodeEndpoint(e))
+	}
+}
+
+// nameLeaders is that of produceAnswer. A reader who believes in an older epoch is told of
+// this one, too.
+func (f *fetchAnswer) nameLeaders() {
+	f.endpoints = nil
+	if f.call.Version < fetchNamesLeaders {
+		return
+	}
+	var (
+		image *metadata.Image
+		named []int32
+	)
+	for i := range f.parts {
+		p := &f.parts[i]
+		p.leader = wire.FetchResponseLeaderIDAndEpoch{LeaderID: -1, LeaderEpoch: -1}
+		if p.err == nil {
+			continue
+		}
+		if e := code(p.err); e != wire.NotLeaderOrFollower && e != wire.FencedLeaderEpoch {
+			continue
+		}
+		if image == nil {
+			image = f.session.opts.Metadata.Image()
+		}
+		id, epoch := leaderOf(image, p.topic, p.index)
+		p.leader.LeaderID, p.leader.LeaderEpoch = int32(id), int32(epoch)
+		named = append(named, int32(id))
+	}
+	if named != nil {
+		f.endpoints = f.session.endpointsOf(image, named)
+	}
+}
+
+// endpointsOf tells where nodes are reached that are alive, each once.
+func (s *session) endpointsOf(image *metadata.Image, nodes []int32) (out []wire.FetchResponseNodeEndpoint) {
+	slices.Sort(nodes)
+	for _, id := range slices.Compact(nodes) {
+		b := image.Broker(model.NodeID(id))
+		if b == nil || b.Fenced {
+			continue
+		}
+		if at, ok := s.address(b); ok {
+			out = append(out, wire.FetchResponseNodeEndpoint{NodeID: id, Host: at.Host, Port: at.Port, Rack: b.Rack})
+		}
+	}
+	return out
+}

@@ -1,0 +1,228 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Special timestamps of ListOffsets.
+const (
+	latestOffset          = -1
+	earliestOffset        = -2
+	maxTimestampOffset    = -3 // KIP-734.
+	earliestLocalOffset   = -4 // KIP-405.
+	latestTieredOffset    = -5 // KIP-1005.
+	earliestPendingOffset = -6 // KIP-1023: the first not yet in remote storage.
+)
+
+// Replica ids of ListOffsets. Any other is that of a follower.
+const (
+	consumerReplica  = -1
+	debuggingReplica = -2 // May ask any replica, not only the leader.
+)
+
+// replicaOf finds this node's replica of a partition of a topic, which is nil
+// if there is none.
+func (s *session) replicaOf(t *metadata.Topic, index int32) (*partition.Partition, error) {
+	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
+		return nil, wire.UnknownTopicOrPartition
+	}
+	return s.opts.Replicas.Partition(model.Partition{Topic: t.Name, Index: index})
+}
+
+// listOffsets finds offsets by time, once what was written before the request
+// is committed. A partition that is asked for twice is refused, once.
+func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response {
+	r := wire.NewListOffsetsResponse()
+	image := s.opts.Metadata.Image()
+	late := s.awaitCommitted(s.endsAsked(c, image, q), leastCommitWait)
+	var topics places[string]
+	mentions := mentionsOf(&topics, q)
+	answers := make([]int, topics.n) // By topic: 1 more than where in the answer.
+	for i := range q.Topics {
+		t := &q.Topics[i]
+		at, _ := topics.at(t.Name)
+		topic := image.Topic(t.Name)
+		denied := !s.mayTopic(c, acl.Describe, t.Name)
+		for j := range t.Partitions {
+			in := &t.Partitions[j]
+			n := mentions[mention{int32(at), in.PartitionIndex}]
+			if n == answered {
+				continue
+			}
+			mentions[mention{int32(at), in.PartitionIndex}] = answered
+			if answers[at] == 0 {
+				wire.Extend(&r.Topics).Name = t.Name
+				answers[at] = len(r.Topics)
+			}
+			y := wire.Extend(&r.Topics[answers[at]-1].Partitions)
+			y.PartitionIndex = in.PartitionIndex
+			var err error = wire.InvalidRequest
+			switch {
+			case denied:
+				err = wire.TopicAuthorizationFailed
+			case n == 1:
+				err = s.listOffset(c, topic, q, in, y, late)
+			}
+			y.ErrorCode = s.codeOf(err, c)
+		}
+	}
+	return r
+}
+
+// endsAsked lists the partitions of which the request asks for what depends on
+// their ends.
+func (s *session) endsAsked(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
+	if q.ReplicaID != consumerReplica {
+		return nil
+	}
+	for i := range q.Topics {
+		topic := image.Topic(q.Topics[i].Name)
+		if !s.sees(c, acl.Topic, q.Topics[i].Name) {
+			continue
+		}
+		for _, p := range q.Topics[i].Partitions {
+			if !dependsOnEnd(p.Timestamp) {
+				continue
+			}
+			if replica, err := s.replicaOf(topic, p.PartitionIndex); err == nil {
+				all = addUncommitted(all, replica, everything)
+			}
+		}
+	}
+	return all
+}
+
+func dependsOnEnd(timestamp int64) bool {
+	return timestamp >= 0 || timestamp == latestOffset || timestamp == maxTimestampOffset
+}
+
+// mention is a partition of a request: the place of its topic, and its number.
+type mention struct{ topic, index int32 }
+
+// answered is the count of a partition that is in the answer.
+const answered = -1
+
+// mentionsOf counts how often each partition is asked for. A request may name
+// 100,000 of them, so a key is eight bytes.
+func mentionsOf(topics *places[string], q *wire.ListOffsetsRequest) map[mention]int32 {
+	total := 0
+	for i := range q.Topics {
+		total += len(q.Topics[i].Partitions)
+	}
+	counts := make(map[mention]int32, total)
+	for i := range q.Topics {
+		at, _ := topics.at(q.Topics[i].Name)
+		for j := range q.Topics[i].Partitions {
+			counts[mention{int32(at), q.Topics[i].Partitions[j].PartitionIndex}]++
+		}
+	}
+	return counts
+}
+
+func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsetsRequest, in *wire.ListOffsetsRequestListOffsetsPartition, out *wire.ListOffsetsResponseListOffsetsPartitionResponse, late map[*partition.Partition]bool) error {
+	if !timestampAllowed(in.Timestamp, c.Version) {
+		return wire.UnsupportedVersion
+	}
+	isolation, ok := isolationOf(q.IsolationLevel)
+	if !ok {
+		return wire.UnknownServerError
+	}
+	replica, err := s.replicaOf(topic, in.PartitionIndex)
+	if err != nil {
+		return err
+	}
+	stateOf := replica.State
+	if q.ReplicaID == debuggingReplica {
+		stateOf = replica.LocalState
+	}
+	state, err := stateOf(model.Epoch(in.CurrentLeaderEpoch))
+	if err != nil {
+		return err
+	}
+	if late[replica] && dependsOnEnd(in.Timestamp) {
+		return endUnknown(c.Version)
+	}
+	if q.ReplicaID != consumerReplica {
+		isolation = partition.Everything
+	}
+	at, err := findOffset(replica, state, in.Timestamp, state.Readable(isolation))
+	if err != nil {
+		return err
+	}
+	// A new leader must not return less than its predecessor may have (KIP-207).
+	if state.NewLeader && q.ReplicaID == consumerReplica && dependsOnEnd(in.Timestamp) && (in.Timestamp == latestOffset || at.offset == model.NoOffset) {
+		return endUnknown(c.Version)
+	}
+	out.Timestamp, out.Offset = at.timestamp, int64(at.offset)
+	if c.Version >= 4 {
+		out.LeaderEpoch = int32(at.epoch)
+	}
+	return nil
+}
+
+// endUnknown says that the end cannot be told yet, in a way that makes clients
+// of all ages try again.
+func endUnknown(version int16) error {
+	if version < 5 {
+		return wire.LeaderNotAvailable
+	}
+	return wire.OffsetNotAvailable
+}
+
+// isolationOf reads an isolation level. Kafka fails on one that it does not
+// know.
+func isolationOf(level int8) (i partition.Isolation, ok bool) {
+	i = partition.Isolation(level)
+	return i, i == partition.Uncommitted || i == partition.Committed
+}
+
+// timestampAllowed tells whether a version has a special timestamp.
+func timestampAllowed(t int64, version int16) bool {
+	switch t {
+	case maxTimestampOffset:
+		return version >= 7
+	case earliestLocalOffset:
+		return version >= 8
+	case latestTieredOffset:
+		return version >= 9
+	case earliestPendingOffset:
+		return version >= 11
+	}
+	return t >= earliestPendingOffset
+}
+
+// found is an offset with what ListOffsets tells of it.
+type found struct {
+	offset    model.Offset
+	timestamp int64
+	epoch     model.Epoch
+}
+
+// findOffset looks for an offset below what the reader may see.
+func findOffset(p *partition.Partition, s partition.State, timestamp int64, readable model.Offset) (found, error) {
+	nothing := found{model.NoOffset, -1, model.NoEpoch}
+	switch timestamp {
+	case latestOffset:
+		return found{readable, -1, s.Epoch}, nil
+	case earliestOffset, earliestLocalOffset:
+		epoch, err := p.EpochAt(s.Start)
+		return found{s.Start, -1, epoch}, err
+	case latestTieredOffset, earliestPendingOffset: // There is no remote storage.
+		return nothing, nil
+	}
+	at, err := func() (commitlog.TimePoint, error) {
+		if timestamp == maxTimestampOffset {
+			return p.MaxTimestamp()
+		}
+		return p.OffsetForTime(timestamp)
+	}()
+	if err != nil || at.Offset == model.NoOffset || at.Offset >= readable {
+		return nothing, err
+	}
+	return found{at.Offset, at.Timestamp, at.Epoch}, nil
+}

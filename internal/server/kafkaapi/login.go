@@ -1,0 +1,303 @@
+package kafkaapi
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/authn"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/security/oauth"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// loginPatience is how long a client may take to say who it is.
+const loginPatience = 30 * time.Second
+
+var errUnknownClient = errors.New("api: the client has not logged in")
+
+// login is how far a client has come that has to say who it is. It is used by Handle only.
+type login struct {
+	settings  *config.Logins
+	users     authn.Users
+	began     time.Time
+	mechanism string          // Of the last handshake.
+	dialogue  *authn.Dialogue // Nil unless the client is about to prove something.
+	known     bool
+	until     time.Time // When it has to prove it again; zero is never.
+	refused   bool      // The next request ends the connection.
+	bare      bool      // What comes next is no request, but words of the dialogue.
+	// toldVersions says that an ApiVersions request has succeeded.
+	toldVersions bool
+}
+
+// newLogin makes a connection one that is good for nothing but to log in.
+func (a *API) newLogin(c *listener.Conn, name string) *login {
+	image := a.opts.Metadata.Image()
+	l := &login{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
+	l.users = authn.Users{
+		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID,
+		Scram: a.scramKeysOf, Delegated: a.delegated, Others: a.eachScramUser,
+	}
+	c.Bound(l.settings.MaxBytes, loginPatience)
+	return l
+}
+
+// eachScramUser calls each for every user of a mechanism.
+func (a *API) eachScramUser(mechanism string, each func(user string, k authn.Keys)) {
+	a.opts.Metadata.Image().ScramCredentials(scramNumber(mechanism), func(k *wire.UserScramCredentialRecord) {
+		each(k.Name, authn.Keys{Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int(k.Iterations)})
+	})
+}
+
+// scramKeysOf looks at all users, also after it has found one: the time must not tell that it has.
+func (a *API) scramKeysOf(mechanism, user string) (keys authn.Keys, found bool) {
+	a.eachScramUser(mechanism, func(name string, k authn.Keys) {
+		if name == user {
+			keys, found = k, true
+		}
+	})
+	return keys, found
+}
+
+// delegated finds a delegation token that counts, whose it is and until when.
+func (a *API) delegated(id string) (secret []byte, owner string, until time.Time) {
+	t := a.opts.Metadata.Image().Token(id)
+	if t == nil || a.opts.Config.TokenKey == "" || t.ExpirationTimestamp <= a.opts.Now().UnixMilli() {
+		return nil, "", until
+	}
+	return a.tokenSecret(id), strings.TrimPrefix(t.Owner, "User:"), time.UnixMilli(t.ExpirationTimestamp)
+}
+
+// scramNumber is a mechanism as the metadata know it.
+func scramNumber(mechanism string) int8 {
+	if mechanism == authn.ScramSHA512 {
+		return metadata.ScramSHA512
+	}
+	return metadata.ScramSHA256
+}
+
+// tokensOf tells whose a token is at a listener, by the keys that are known there. Nil is that it takes none.
+func (a *API) tokensOf(ctx context.Context, listener string, s *config.Tokens) func(string) (string, time.Time, error) {
+	if s == nil {
+		return nil
+	}
+	fresh := &issuer{s, oauth.New(s, a.opts.Now)}
+	known, _ := a.tokens.LoadOrStore(listener, fresh)
+	if !reflect.DeepEqual(known.(*issuer).settings, s) { // They were changed: the keys of the last issuer count no more.
+		a.tokens.CompareAndSwap(listener, known, fresh)
+		known = fresh
+	}
+	return func(text string) (string, time.Time, error) { return known.(*issuer).judge.User(ctx, text) }
+}
+
+// issuer is who judges the tokens of a listener, and by which settings.
+type issuer struct {
+	settings *config.Tokens
+	judge    *oauth.Judge
+}
+
+func newSecret() []byte { return []byte(rand.Text()) }
+
+// admits reports whether a request may be answered.
+func (l *login) admits(k wire.Key, now time.Time) bool {
+	switch {
+	case l.refused || !l.known && now.Sub(l.began) > loginPatience:
+		return false
+	case k == wire.ApiVersionsKey, k == wire.SaslHandshakeKey, k == wire.SaslAuthenticateKey:
+		return true
+	}
+	return l.known && (l.until.IsZero() || now.Before(l.until))
+}
+
+// saslHandshake begins a login. Who is known may begin another one where logins end (KIP-368).
+func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Response {
+	r, l := wire.NewSaslHandshakeResponse(), s.login
+	if l == nil || l.known && l.until.IsZero() {
+		r.ErrorCode = int16(wire.IllegalSaslState)
+		return r
+	}
+	if l.dialogue != nil { // Who could begin anew would try token after token without the pause.
+		l.refused, r.ErrorCode = true, int16(wire.IllegalSaslState)
+		return r
+	}
+	l.settings = s.configs.In(s.opts.Metadata.Image()).Logins(s.listener) // A password may have changed since the last login.
+	l.users.Plain, l.users.Token = l.settings.Plain, s.tokensOf(s.ctx, s.listener, l.settings.Tokens)
+	r.Mechanisms = l.settings.Mechanisms
+	if !slices.Contains(l.settings.Mechanisms, q.Mechanism) {
+		l.refused, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
+		return r
+	}
+	if l.known && q.Mechanism != l.mechanism { // Kafka, too, names no error, and hangs up.
+		l.refused = true
+		return r
+	}
+	var err error
+	l.mechanism = strings.Clone(q.Mechanism)
+	if l.dialogue, err = l.users.Begin(l.mechanism); err != nil {
+		l.refused, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
+	}
+	l.bare = err == nil && c.Version == 0
+	return r
+}
+
+// bareWords is saslAuthenticate for clients of old, which had no request for it (KIP-43).
+func (s *session) bareWords(words []byte, a *listener.Answer) {
+	q := wire.NewSaslAuthenticateRequest()
+	q.AuthBytes = words
+	r := s.saslAuthenticate(new(call), q).(*wire.SaslAuthenticateResponse)
+	if r.ErrorCode != 0 { // There are no words for it.
+		a.Hangup()
+		return
+	}
+	s.login.bare = s.login.dialogue != nil
+	out, start := wire.BeginFrame(a.Buffer())
+	a.Send(wire.EndFrame(append(out, r.AuthBytes...), start))
+}
+
+func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wire.Response {
+	r, l := wire.NewSaslAuthenticateResponse(), s.login
+	r.AuthBytes = []byte{}
+	if l == nil || l.known && l.dialogue == nil {
+		r.ErrorCode, r.ErrorMessage = int16(wire.IllegalSaslState), new("SaslAuthenticate request received after successful authentication")
+		return r
+	}
+	if l.dialogue == nil {
+		l.refused, r.ErrorCode, r.ErrorMessage = true, int16(wire.IllegalSaslState), new("SaslAuthenticate request received before a handshake")
+		return r
+	}
+	answer, done, err := l.dialogue.Next(q.AuthBytes)
+	if done && checkUser(l.dialogue.User()) != nil {
+		err = &authn.Refusal{Message: "Authentication failed: nobody can have that name"}
+	}
+	if done && l.known && l.dialogue.User() != s.user {
+		err = &authn.Refusal{Message: "Authentication failed: another user than before"}
+	}
+	if err != nil {
+		s.refuseLogin(err, r)
+		return r
+	}
+	r.AuthBytes = append(r.AuthBytes, answer...)
+	if why := l.dialogue.Why(); why != nil && s.limit.allow() { // The client is told less, and may not answer any more.
+		s.opts.Log.Warn("token refused", "peer", s.conn.RemoteAddr(), "err", why)
+	}
+	if !done {
+		return r
+	}
+	ends := l.dialogue.Until()
+	if !l.known {
+		l.known, s.user = true, strings.Clone(l.dialogue.User())
+		s.conn.Bound(0, 0)
+	}
+	s.byToken, l.dialogue = l.dialogue.ByToken(), nil // Who goes on by a token must not make the next one.
+	l.until = time.Time{}
+	life := l.settings.Life[l.mechanism]
+	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (life <= 0 || left < life) {
+		life = max(left, time.Millisecond)
+	}
+	if life > 0 {
+		l.until = s.opts.Now().Add(life)
+		if c.Version >= 1 { // Older clients are not told, and come again.
+			r.SessionLifetimeMs = life.Milliseconds()
+		}
+	}
+	return r
+}
+
+// namesAt returns who tells the rules by which certificates are users at a listener, as they are set at that time. They
+// are nil where certificates are no users.
+func (a *API) namesAt(by config.Listener) func() keystore.Names {
+	if !by.Encrypted() || by.Authenticated() {
+		return func() keystore.Names { return nil }
+	}
+	type parsed struct {
+		of    *config.Broker
+		names keystore.Names
+	}
+	var last atomic.Pointer[parsed]
+	return func() keystore.Names {
+		now := a.configs.In(a.opts.Metadata.Image())
+		if p := last.Load(); p != nil && p.of == now {
+			return p.names
+		}
+		names, err := keystore.ParseNames(now.TLS(by.Name).Names)
+		if err != nil { // Then the listener was opened by what the node was started with.
+			names, _ = keystore.ParseNames(a.opts.Config.TLS(by.Name).Names)
+		}
+		last.Store(&parsed{now, names})
+		return names
+	}
+}
+
+// identify finds out who a client is by its certificate, if it has shown one. That is known once it has said
+// something.
+func (s *session) identify() bool {
+	names := s.names
+	s.names = nil
+	shown := s.conn.Certificate()
+	if shown == nil {
+		return true
+	}
+	user, err := names.User(shown)
+	if err == nil {
+		err = checkUser(user)
+	}
+	if err != nil {
+		if s.limit.allow() {
+			s.opts.Log.Warn("connection closed: nobody knows who that is", "peer", s.conn.RemoteAddr(), "err", err)
+		}
+		return false
+	}
+	s.user = user
+	return true
+}
+
+// refuseLogin lets who guesses passwords wait for each answer.
+func (s *session) refuseLogin(err error, r *wire.SaslAuthenticateResponse) {
+	s.login.refused, s.login.dialogue = true, nil
+	select {
+	case <-time.After(s.login.settings.Pause):
+	case <-s.ctx.Done():
+	}
+	if s.limit.allow() {
+		s.opts.Log.Warn("login refused", "peer", s.conn.RemoteAddr(), "err", err)
+	}
+	r.ErrorCode, r.ErrorMessage = int16(wire.SaslAuthenticationFailed), fitting(err.Error())
+}
+
+// maxUser is how long a name may be, in bytes.
+const maxUser = 4096
+
+// checkUser refuses names that nodes could not tell each other.
+func checkUser(name string) error {
+	if name == "" || len(name) > maxUser {
+		return fmt.Errorf("api: a name of %d bytes", len(name))
+	}
+	return nil
+}
+
+// principal is a user as nodes tell each other: version 0 of Kafka's DefaultPrincipalData.
+func principal(user string, byToken bool) []byte {
+	p := wire.NewDefaultPrincipalData()
+	p.Type, p.Name, p.TokenAuthenticated = "User", user, byToken
+	b, _ := p.AppendTo(wire.AppendInt16(nil, 0), 0) // See checkUser.
+	return b
+}
+
+// userOf reads what principal wrote, or another node of Kafka's. It reports false for what is no user.
+func userOf(b []byte) (user string, byToken, ok bool) {
+	r, p := wire.NewReader(b), wire.NewDefaultPrincipalData()
+	if version := r.Int16(); version != 0 || p.ReadFrom(r, 0) != nil || p.Type != "User" || p.Name == "" {
+		return "", false, false
+	}
+	return strings.Clone(p.Name), p.TokenAuthenticated, true
+}

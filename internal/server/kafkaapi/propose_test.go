@@ -1,0 +1,59 @@
+package kafkaapi
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Of two who delete a topic at once, only one is told that he did.
+func TestDeletedOnce(t *testing.T) {
+	for _, second := range []struct {
+		byName bool
+		want   wire.ErrorCode
+	}{{true, wire.UnknownTopicOrPartition}, {false, wire.UnknownTopicID}} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, "durability=os")
+			n.topic("t", 1)
+			q := deleteTopic("t")
+			if !second.byName {
+				q.Topics[0].Name, q.Topics[0].TopicID = nil, n.Image().Topic("t").ID
+			}
+			a, b := n.dial(), n.dial()
+			n.slowLog.Store(int64(time.Second))
+			a.write(deleteTopic("t"), 6)
+			time.Sleep(time.Millisecond)
+			late := ask[*wire.DeleteTopicsResponse](b, q, 6).Responses[0]
+			early := decode[*wire.DeleteTopicsResponse](t, a.frame(), 6).Responses[0]
+			if early.ErrorCode != 0 || late.ErrorCode != int16(second.want) {
+				t.Errorf("%+v, then %+v, want %v", early, late, second.want)
+			}
+		})
+	}
+}
+
+// A controller that has just taken over knows what was decided, though it does not act on it yet.
+func TestDecidedBeforeActedOn(t *testing.T) {
+	n := newNode(t, "durability=os")
+	before := n.Image()
+	n.topic("t", 1)
+	n.behind.Store(before)
+	c := n.dial()
+	elect := wire.NewElectLeadersRequest()
+	elect.TopicPartitions, elect.TimeoutMs = nil, 5000
+	if r := ask[*wire.ElectLeadersResponse](c, elect, 2); len(r.ReplicaElectionResults) != 1 {
+		t.Errorf("an election of all: %+v", r)
+	}
+	if r := ask[*wire.DeleteTopicsResponse](c, deleteTopic("t"), 6).Responses[0]; r.ErrorCode != 0 {
+		t.Errorf("a deletion: %+v", r)
+	}
+}
+
+func deleteTopic(name string) *wire.DeleteTopicsRequest {
+	q := wire.NewDeleteTopicsRequest()
+	q.TimeoutMs = 5000
+	wire.Extend(&q.Topics).Name = &name
+	return q
+}

@@ -1,0 +1,123 @@
+package kafkaapi
+
+import (
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// describeQuorum tells who keeps the metadata log (KIP-595).
+func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Response {
+	r := wire.NewDescribeQuorumResponse()
+	only := len(q.Topics) == 1 && q.Topics[0].TopicName == metadata.LogTopic &&
+		len(q.Topics[0].Partitions) == 1 && q.Topics[0].Partitions[0].PartitionIndex == 0
+	for i := range q.Topics {
+		x := wire.Extend(&r.Topics)
+		x.TopicName = q.Topics[i].TopicName
+		for _, p := range q.Topics[i].Partitions {
+			y := wire.Extend(&x.Partitions)
+			if y.PartitionIndex = p.PartitionIndex; only {
+				s.describeVoters(c, y)
+				continue
+			}
+			y.ErrorCode = int16(wire.UnknownTopicOrPartition)
+			if c.Version >= quorumDirectories {
+				y.ErrorMessage = new(wire.UnknownTopicOrPartition.Message())
+			}
+		}
+	}
+	if only && c.Version >= quorumDirectories {
+		s.describeNodes(r)
+	}
+	if q.IncludeLogDirReports && s.opts.LogDirReport != nil {
+		for _, b := range s.opts.Metadata.Image().Brokers() {
+			if report := s.opts.LogDirReport(b.ID); report != nil {
+				r.LogDirReports = append(r.LogDirReports, wire.DescribeQuorumResponseLogDirReport{NodeID: int32(b.ID), Report: report})
+			}
+		}
+	}
+	return r
+}
+
+// describeNodes tells where the voters are reached. A node alone has nobody to tell.
+func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
+	if s.opts.Cluster == nil {
+		wire.Extend(&r.Nodes).NodeID = int32(s.opts.Self)
+		return
+	}
+	status := s.opts.Cluster.Status()
+	for _, v := range s.keepers(status) {
+		x := wire.Extend(&r.Nodes)
+		x.NodeID = int32(v.ID)
+		if isAlone(status) && !s.opts.Config.Cluster.ControllerOnly {
+			continue
+		}
+		for _, e := range v.Endpoints {
+			y := wire.Extend(&x.Listeners)
+			y.Name, y.Host, y.Port = e.Listener, e.Host, e.Port
+		}
+	}
+}
+
+// keepers are the voters, and the nodes that are there for nothing else and have no vote at present.
+func (s *session) keepers(status quorum.Status) []quorum.Member {
+	all, image := status.Voters, s.opts.Metadata.Image()
+	for _, n := range image.Nodes() {
+		if image.Controller(n.ID) == nil || slices.ContainsFunc(all, func(m quorum.Member) bool { return m.ID == n.ID }) {
+			continue
+		}
+		m := quorum.Member{ID: n.ID}
+		for _, e := range n.Endpoints {
+			m.Endpoints = append(m.Endpoints, raft.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+// quorumDirectories is the first DescribeQuorum that tells of directories, and of nodes (KIP-853).
+const quorumDirectories = 2
+
+func (s *session) describeVoters(c *call, out *wire.DescribeQuorumResponsePartitionData) {
+	if s.opts.Cluster != nil {
+		status := s.opts.Cluster.Status()
+		named := c.Version >= quorumDirectories
+		// A change may be answered a moment before the status has it, and the node that forwarded it asks how far to catch up.
+		committed := max(status.Committed, s.opts.Metadata.Image().End())
+		out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(status.Leader), int32(status.Epoch), int64(committed)
+		out.CurrentVoters, out.Observers = replicaStates(status.Voters, named && !isAlone(status)), replicaStates(status.Observers, named)
+		return
+	}
+	end, now := int64(s.opts.Metadata.Image().End()), s.opts.Now().UnixMilli()
+	out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(s.opts.Self), int32(s.opts.Metadata.Epoch()), end
+	v := wire.Extend(&out.CurrentVoters)
+	v.ReplicaID, v.LogEndOffset, v.LastFetchTimestamp, v.LastCaughtUpTimestamp = int32(s.opts.Self), end, now, now
+}
+
+// isAlone reports whether a node keeps the metadata log for itself: in Kafka, too, it
+// then has neither listeners nor a directory to tell of.
+func isAlone(s quorum.Status) bool { return len(s.Voters)+len(s.Observers) == 1 }
+
+func replicaStates(members []quorum.Member, named bool) (out []wire.DescribeQuorumResponseReplicaState) {
+	for _, m := range members {
+		x := wire.Extend(&out)
+		x.ReplicaID, x.LogEndOffset = int32(m.ID), int64(m.End)
+		if named {
+			x.ReplicaDirectoryID = m.Directory
+		}
+		x.LastFetchTimestamp, x.LastCaughtUpTimestamp = millisOf(m.LastFetch), millisOf(m.LastCaughtUp)
+	}
+	return out
+}
+
+// millisOf is a time as Kafka writes it: -1 is none.
+func millisOf(t time.Time) int64 {
+	if t.IsZero() {
+		return -1
+	}
+	return t.UnixMilli()
+}

@@ -1,0 +1,95 @@
+package kafkaapi
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// controllerListener is the listener of controllers by its usual name. We have
+// none of our own.
+const controllerListener = "CONTROLLER"
+
+// addRaftVoter and removeRaftVoter change who keeps the metadata log (KIP-853),
+// in clusters whose kraft.version is 1. That of a node alone is 0. What is wrong
+// with the request itself is said first, as Kafka does. Nodes with all of the log
+// ask for a vote by themselves: who is added here goes before others.
+func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Response {
+	r := wire.NewAddRaftVoterResponse()
+	code, text := s.checkVoter("Add", q.ClusterID, q.VoterID, q.VoterDirectoryID)
+	if code == wire.None {
+		code, text = checkVoterListeners(q.Listeners)
+	}
+	if code == wire.None && s.hasVoters() {
+		q.ClusterID, q.Listeners = nil, nil // Where it is, it says itself.
+		return s.askQuorum(c, q)
+	}
+	if code == wire.None {
+		code, text = wire.UnsupportedVersion, "Cluster doesn't support adding voter because the kraft.version feature is 0"
+	}
+	r.ErrorCode, r.ErrorMessage = int16(code), &text
+	return r
+}
+
+func (s *session) removeRaftVoter(c *call, q *wire.RemoveRaftVoterRequest) wire.Response {
+	r := wire.NewRemoveRaftVoterResponse()
+	code, text := s.checkVoter("Remove", q.ClusterID, q.VoterID, q.VoterDirectoryID)
+	if code == wire.None && s.hasVoters() {
+		q.ClusterID = nil
+		return s.askQuorum(c, q)
+	}
+	if code == wire.None {
+		code, text = wire.UnsupportedVersion, "Cluster doesn't support removing voter because the kraft.version feature is 0"
+	}
+	r.ErrorCode, r.ErrorMessage = int16(code), &text
+	return r
+}
+
+func (s *session) hasVoters() bool { return s.opts.Cluster != nil && !isAlone(s.opts.Cluster.Status()) }
+
+// askQuorum has the quorum answer, which may take some elections, and holds up no
+// other request.
+func (s *session) askQuorum(c *call, q wire.Request) wire.Response {
+	p := s.coordinated(c)
+	s.serving.Go(func() { p.give(s.opts.Cluster.Serve(s.ctx, q)) })
+	p.park()
+	return nil
+}
+
+// checkVoter looks whether a request is for this cluster, and names a voter.
+func (s *session) checkVoter(what string, cluster *string, id int32, directory model.UUID) (wire.ErrorCode, string) {
+	switch {
+	case cluster != nil && *cluster != s.opts.ClusterID:
+		return wire.InconsistentClusterID, `The given id "` + *cluster + `" doesn't match the cluster id "` + s.opts.ClusterID + `"`
+	case id < 0 || directory.IsZero():
+		return wire.InvalidRequest, what + " voter request didn't include a valid voter"
+	}
+	return wire.None, ""
+}
+
+// checkVoterListeners looks whether controllers could reach a voter.
+func checkVoterListeners(list []wire.AddRaftVoterRequestListener) (wire.ErrorCode, string) {
+	var endpoints []string
+	for _, l := range list {
+		name := strings.ToUpper(l.Name)
+		if name == controllerListener {
+			return wire.None, ""
+		}
+		endpoints = append(endpoints, fmt.Sprintf("ListenerName(%s)=%s/<unresolved>:%d", name, l.Host, l.Port))
+	}
+	return wire.InvalidRequest, fmt.Sprintf("Add voter request didn't include the endpoint (Endpoints(endpoints={%s})) for the default listener ListenerName(%s)",
+		strings.Join(endpoints, ", "), controllerListener)
+}
+
+// unregisterController forgets a node that only kept the metadata, and will not come back.
+func (s *session) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
+	r := wire.NewUnregisterControllerResponse()
+	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		return s.opts.Rules.UnregisterController(image, model.NodeID(q.ControllerID))
+	})
+	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+	return r
+}

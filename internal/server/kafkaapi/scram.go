@@ -1,0 +1,78 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// describeScram tells whose SCRAM credentials there are (KIP-554), without the
+// credentials. Tools that show a user's quotas ask for these, too.
+func (s *session) describeScram(_ *call, q *wire.DescribeUserScramCredentialsRequest) wire.Response {
+	r := wire.NewDescribeUserScramCredentialsResponse()
+	users, all := s.opts.Metadata.Image().ScramUsers()
+	asked := make(map[string]int, len(q.Users))
+	names := all
+	if len(q.Users) > 0 {
+		names = nil
+	}
+	for _, u := range q.Users {
+		if asked[u.Name]++; asked[u.Name] == 1 {
+			names = append(names, u.Name)
+		}
+	}
+	for _, name := range names {
+		x := wire.Extend(&r.Results)
+		x.User = name
+		switch credentials := users[name]; {
+		case asked[name] > 1:
+			x.ErrorCode = int16(wire.DuplicateResource)
+			x.ErrorMessage = fitting("Cannot describe SCRAM credentials for the same user twice in a single request: " + name)
+		case len(credentials) == 0:
+			x.ErrorCode = int16(wire.ResourceNotFound)
+			x.ErrorMessage = fitting("Attempt to describe a user credential that does not exist: " + name)
+		default:
+			for _, c := range credentials {
+				x.CredentialInfos = append(x.CredentialInfos, wire.DescribeUserScramCredentialsResponseCredentialInfo{Mechanism: c.Mechanism, Iterations: c.Iterations})
+			}
+		}
+	}
+	return r
+}
+
+// alterScram gives users passwords, or takes them away.
+func (s *session) alterScram(c *call, q *wire.AlterUserScramCredentialsRequest) wire.Response {
+	r := wire.NewAlterUserScramCredentialsResponse()
+	var results []controller.ScramResult
+	err := s.propose(alterQuotasMillis, func(image *metadata.Image) (records []metadata.Record, _ error) {
+		records, results = controller.AlterScram(image, q)
+		return records, nil
+	})
+	if err != nil && len(results) == 0 { // There was nobody to decide.
+		for _, u := range q.Upsertions {
+			results = append(results, controller.ScramResult{User: u.Name})
+		}
+		for _, d := range q.Deletions {
+			results = append(results, controller.ScramResult{User: d.Name})
+		}
+	}
+	set := make(map[string]bool, len(q.Upsertions))
+	for _, u := range q.Upsertions {
+		set[u.Name] = true
+	}
+	for _, x := range results {
+		of := wire.Extend(&r.Results)
+		if x.Err == nil {
+			x.Err = err
+		}
+		of.User, of.ErrorCode, of.ErrorMessage = x.User, s.codeOf(x.Err, c), message(x.Err)
+		switch {
+		case x.Err != nil:
+		case set[x.User]:
+			s.auditChange(c, "password set", "of", x.User)
+		default:
+			s.auditChange(c, "password removed", "of", x.User)
+		}
+	}
+	return r
+}

@@ -1,0 +1,122 @@
+package kafkaapi
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// endOf asks for an offset of partition 0 of a topic.
+func endOf(topic string, timestamp int64) *wire.ListOffsetsRequest {
+	q := wire.NewListOffsetsRequest()
+	q.ReplicaID = -1
+	t := wire.Extend(&q.Topics)
+	t.Name = topic
+	p := wire.Extend(&t.Partitions)
+	p.Timestamp, p.CurrentLeaderEpoch = timestamp, int32(model.NoEpoch)
+	return q
+}
+
+// A producer with acks=1 is answered before the disk has its records. Who asks
+// for the end after that, or deletes up to it, waits for the disk.
+func TestAcknowledgedIsThere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.topic("t", 1)
+		at := model.Partition{Topic: "t"}
+		producer, c := n.dial(), n.dial()
+		put := func() {
+			t.Helper()
+			if r := ask[*wire.ProduceResponse](producer, produce("t", 0, 1, batch(t, record.BuilderOptions{}, "v")), 9); r.Responses[0].PartitionResponses[0].ErrorCode != 0 {
+				t.Fatalf("%+v", r)
+			}
+		}
+		// waits sends a request, lets the disk take its time, and returns when the
+		// answer came.
+		waits := func(q wire.Request, version int16) (frame []byte, after time.Duration) {
+			began := time.Now()
+			c.write(q, version)
+			go func() {
+				time.Sleep(time.Second)
+				n.sync(at)
+			}()
+			frame = c.frame()
+			after = time.Since(began)
+			time.Sleep(2 * time.Second)
+			return frame, after
+		}
+		offset := func(what string, timestamp, want int64, wantAfter time.Duration) {
+			t.Helper()
+			frame, after := waits(endOf("t", timestamp), 7)
+			p := decode[*wire.ListOffsetsResponse](t, frame, 7).Topics[0].Partitions[0]
+			if p.ErrorCode != 0 || p.Offset != want || after != wantAfter {
+				t.Errorf("%s: %+v after %v, want %d after %v", what, p, after, want, wantAfter)
+			}
+		}
+		deletes := func(what string, to, want int64, wantAfter time.Duration) {
+			t.Helper()
+			frame, after := waits(deleteRecords(to, "t"), 2)
+			p := decode[*wire.DeleteRecordsResponse](t, frame, 2).Topics[0].Partitions[0]
+			if p.ErrorCode != 0 || p.LowWatermark != want || after != wantAfter {
+				t.Errorf("%s: %+v after %v, want %d after %v", what, p, after, want, wantAfter)
+			}
+		}
+		put()
+		offset("the end", latestOffset, 1, time.Second)
+		offset("the end, which the disk has", latestOffset, 1, 0)
+		put()
+		offset("the start", earliestOffset, 0, 0)
+		put()
+		offset("the greatest time", maxTimestampOffset, 0, time.Second)
+		put()
+		offset("a time", longAgo, 0, time.Second)
+		put()
+		deletes("what the disk has", 2, 2, 0)
+		put()
+		deletes("up to the end", 6, 6, time.Second)
+		put()
+		deletes("everything", -1, 7, time.Second)
+	})
+}
+
+// A disk that does not come to it is no reason to tell of an end that is too low.
+func TestDiskDoesNotCome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.topic("t", 1)
+		c := n.dial()
+		ask[*wire.ProduceResponse](c, produce("t", 0, 1, batch(t, record.BuilderOptions{}, "v")), 9)
+		for version, want := range map[int16]wire.ErrorCode{4: wire.LeaderNotAvailable, 5: wire.OffsetNotAvailable} {
+			if p := ask[*wire.ListOffsetsResponse](c, endOf("t", latestOffset), version).Topics[0].Partitions[0]; p.ErrorCode != int16(want) {
+				t.Errorf("version %d: %+v, want %v", version, p, want)
+			}
+		}
+		if p := ask[*wire.DeleteRecordsResponse](c, deleteRecords(-1, "t"), 2).Topics[0].Partitions[0]; p.ErrorCode != int16(wire.RequestTimedOut) {
+			t.Errorf("%+v", p)
+		}
+	})
+}
+
+// A request is not answered from before an answer that was still to come: the
+// end is not below the high watermark that the fetch before has told.
+func TestNothingOlder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "durability=os")
+		n.topic("t", 1)
+		reader, writer := n.dial(), n.dial()
+		q := fetch("t", 0)
+		q.MaxWaitMs = 1000
+		reader.write(q, 12)
+		reader.write(endOf("t", latestOffset), 7)
+		synctest.Wait()
+		ask[*wire.ProduceResponse](writer, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
+		told := decode[*wire.FetchResponse](t, reader.frame(), 12).Responses[0].Partitions[0].HighWatermark
+		if end := decode[*wire.ListOffsetsResponse](t, reader.frame(), 7).Topics[0].Partitions[0].Offset; told != 1 || end != 1 {
+			t.Errorf("the end is %d after a high watermark of %d, want 1", end, told)
+		}
+	})
+}

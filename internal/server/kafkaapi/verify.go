@@ -1,0 +1,233 @@
+package kafkaapi
+
+import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// support is what a client knows of KIP-890.
+type support uint8
+
+const (
+	oldErrors     support = iota
+	knowsAbort            // It takes TRANSACTION_ABORTABLE.
+	addsByWriting         // It leaves it to its writes to add partitions.
+)
+
+func supportOf(version, abort, adds int16) support {
+	switch {
+	case version >= adds:
+		return addsByWriting
+	case version >= abort:
+		return knowsAbort
+	}
+	return oldErrors
+}
+
+// brokersAdd is the version of AddPartitionsToTxn by which brokers ask.
+const brokersAdd = 5
+
+// addQuestion asks a transaction's coordinator whether partitions are part of
+// it, or makes them so.
+func addQuestion(id string, producer int64, epoch int16, by support, partitions []model.Partition) txn.Request {
+	q := wire.NewAddPartitionsToTxnRequest()
+	t := wire.Extend(&q.Transactions)
+	t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = id, producer, epoch, by != addsByWriting
+	for _, p := range partitions {
+		if n := len(t.Topics); n == 0 || t.Topics[n-1].Name != p.Topic {
+			wire.Extend(&t.Topics).Name = p.Topic
+		}
+		last := &t.Topics[len(t.Topics)-1]
+		last.Partitions = append(last.Partitions, p.Index)
+	}
+	return txn.Request{Body: q, Version: brokersAdd}
+}
+
+// submitAdded gives an addQuestion to the shard of a transaction, on whichever node that
+// is.
+func (s *session) submitAdded(shard int32, question txn.Request, done coordinator.Done) error {
+	leader := s.opts.Self
+	if t := s.opts.Metadata.Image().Topic(controller.TransactionsTopic); t != nil {
+		leader = t.Partitions[shard].Leader
+	}
+	if leader == s.opts.Self || s.opts.Cluster == nil {
+		return s.opts.Transactions.Submit(shard, question, done)
+	}
+	if leader == model.NoNode {
+		return coordinator.ErrUnavailable
+	}
+	s.serving.Go(func() {
+		ctx, cancel := context.WithTimeout(s.ctx, verifyPatience)
+		defer cancel()
+		answer, err := s.opts.Cluster.AskNode(ctx, leader, question.Body)
+		if err != nil {
+			err = wire.NetworkException
+		}
+		done(answer, err)
+	})
+	return nil
+}
+
+// addedCode is what became of the only partition of an addQuestion.
+func addedCode(answer any, err error, by support) wire.ErrorCode {
+	codes := addedCodes(answer, err, by)
+	if len(codes) != 1 {
+		return wire.UnknownServerError
+	}
+	return codes[0]
+}
+
+// addedCodes is what became of the partitions of an addQuestion, in its order,
+// as the client may be told. An error of the shard is one code for all.
+func addedCodes(answer any, err error, by support) (codes []wire.ErrorCode) {
+	if err != nil {
+		return []wire.ErrorCode{code(err)}
+	}
+	for _, t := range answer.(*wire.AddPartitionsToTxnResponse).ResultsByTransaction {
+		for i := range t.TopicResults {
+			for j := range t.TopicResults[i].ResultsByPartition {
+				codes = append(codes, clientCode(wire.ErrorCode(t.TopicResults[i].ResultsByPartition[j].PartitionErrorCode), by))
+			}
+		}
+	}
+	return codes
+}
+
+// clientCode is a coordinator's code for a producer, which knows other ones.
+func clientCode(e wire.ErrorCode, by support) wire.ErrorCode {
+	switch {
+	case e == wire.ProducerFenced:
+		return wire.InvalidProducerEpoch
+	case e == wire.TransactionAbortable && by == oldErrors:
+		return wire.InvalidTxnState
+	}
+	return e
+}
+
+// Versions of TxnOffsetCommit (KIP-890): from the first on clients know
+// TRANSACTION_ABORTABLE, from the second on a commit adds its group to the
+// transaction; before, AddOffsetsToTxn has.
+const (
+	firstAbortableOffsets = 4
+	firstImplicitOffsets  = 5
+)
+
+// txnOffsetCommit commits offsets in a transaction. The transaction's
+// coordinator is asked first whether it is open here, or to make it so: offsets
+// that come late must not begin a transaction that nobody ends.
+func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
+	switch {
+	case !s.may(c, acl.Write, acl.TransactionalID, q.TransactionalID):
+		s.reply(c, txnOffsetsRefused(q.Topics, wire.TransactionalIDAuthorizationFailed))
+		return
+	case !s.may(c, acl.Read, acl.Group, q.GroupID):
+		s.reply(c, txnOffsetsRefused(q.Topics, wire.GroupAuthorizationFailed))
+		return
+	}
+	allowed, denied := divide(s, c, acl.Read, q.Topics, func(t *wire.TxnOffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
+	if len(denied) > 0 {
+		none := txnOffsetsRefused(denied, wire.TopicAuthorizationFailed)
+		if len(allowed) == 0 {
+			s.reply(c, none)
+			return
+		}
+		c.amend = func(r wire.Response) {
+			of := r.(*wire.TxnOffsetCommitResponse)
+			of.Topics = append(of.Topics, none.Topics...)
+		}
+	}
+	q.Topics = allowed
+	refused := func(e wire.ErrorCode) wire.Response { return txnOffsetsRefused(q.Topics, e) }
+	shard, of := s.groupShard(q.GroupID), s.txnShard(q.TransactionalID)
+	switch {
+	case shard < 0:
+		s.reply(c, refused(wire.NotCoordinator))
+		return
+	case of < 0:
+		s.reply(c, refused(wire.CoordinatorNotAvailable))
+		return
+	}
+	by := supportOf(c.Version, firstAbortableOffsets, firstImplicitOffsets)
+	at := model.Partition{Topic: controller.OffsetsTopic, Index: shard}
+	v := s.verification(at, record.Producer{ID: model.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch, Sequence: record.NoSequence}, by)
+	if v.err != nil {
+		s.reply(c, refused(offsetsCode(code(v.err))))
+		return
+	}
+	if v.guard == producerstate.NoGuard {
+		s.ask(c, s.opts.Groups, shard, s.groupQuestion(c, q), refused)
+		return
+	}
+	in, p := s.groupQuestion(c, q), s.coordinated(c)
+	give := func(answer any, err error) {
+		if err != nil {
+			p.give(refused(code(err)))
+			return
+		}
+		p.give(answer.(wire.Response))
+	}
+	verified := func(answer any, err error) {
+		e := addedCode(answer, err, by)
+		if e == wire.None {
+			e = s.confirm(at, q, v.guard)
+		}
+		if e != wire.None {
+			p.give(refused(offsetsCode(e)))
+			return
+		}
+		if err := s.opts.Groups.Submit(shard, in, give); err != nil {
+			p.give(refused(code(err)))
+		}
+	}
+	question := addQuestion(q.TransactionalID, q.ProducerID, q.ProducerEpoch, by, []model.Partition{at})
+	if err := s.submitAdded(of, question, verified); err != nil {
+		verified(nil, err)
+	}
+	p.park()
+}
+
+// confirm tells the partition of a group's offsets that the transaction may
+// write there.
+func (s *session) confirm(at model.Partition, q *wire.TxnOffsetCommitRequest, g producerstate.Guard) wire.ErrorCode {
+	replica, err := s.opts.Replicas.Partition(at)
+	if err != nil {
+		return code(err)
+	}
+	replica.ConfirmTransaction(model.ProducerID(q.ProducerID), q.ProducerEpoch, g)
+	return wire.None
+}
+
+// offsetsCode is a partition's code in a coordinator's words, as Kafka
+// translates.
+func offsetsCode(e wire.ErrorCode) wire.ErrorCode {
+	switch e {
+	case wire.NetworkException:
+		return wire.CoordinatorLoadInProgress
+	case wire.UnknownTopicOrPartition, wire.NotEnoughReplicas, wire.RequestTimedOut:
+		return wire.CoordinatorNotAvailable
+	case wire.NotLeaderOrFollower, wire.KafkaStorageError:
+		return wire.NotCoordinator
+	}
+	return e
+}
+
+func txnOffsetsRefused(topics []wire.TxnOffsetCommitRequestTopic, e wire.ErrorCode) *wire.TxnOffsetCommitResponse {
+	r := wire.NewTxnOffsetCommitResponse()
+	for i := range topics {
+		x := wire.Extend(&r.Topics)
+		x.Name, x.TopicID = topics[i].Name, topics[i].TopicID
+		for j := range topics[i].Partitions {
+			y := wire.Extend(&x.Partitions)
+			y.PartitionIndex, y.ErrorCode = topics[i].Partitions[j].PartitionIndex, int16(e)
+		}
+	}
+	return r
+}

@@ -1,0 +1,161 @@
+package listener
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func encryptedOptions(t *testing.T) Options {
+	t.Helper()
+	const file = "../../security/keystore/testdata/server.pem"
+	own, err := tls.LoadX509KeyPair(file, file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Options{TLS: &tls.Config{Certificates: []tls.Certificate{own}}}
+}
+
+// TLS changes nothing of what sessions and clients see.
+func TestEncrypted(t *testing.T) {
+	for seed := range uint64(30) {
+		testOrder(t, encryptedOptions(t), seed, false)
+		testOrder(t, encryptedOptions(t), seed, true)
+	}
+}
+
+// Who begins no handshake, or speaks something else, is let go soon, and others do not wait for it.
+func TestNoHandshake(t *testing.T) {
+	inWorld(t, encryptedOptions(t), func(t *testing.T, w *world) {
+		for range 1000 {
+			if _, err := w.l.dial("10.0.0.2"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c := w.dial()
+		c.send(request(opEcho, 1))
+		if got := c.got(); len(got) != 1 {
+			t.Errorf("answers %v", got)
+		}
+		time.Sleep(handshakePatience + time.Second)
+		synctest.Wait()
+		if n := w.server.Stats().Open.Load(); n != 1 {
+			t.Errorf("%d connections are open", n)
+		}
+		plain, err := w.l.dial("10.0.0.3")
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _, _ = plain.Write(request(opEcho, 2)) }()
+		synctest.Wait()
+		d := w.dropped()
+		if last := d[len(d)-1]; !strings.Contains(last.Error(), "does not speak TLS") {
+			t.Error(last)
+		}
+		if _, err := w.l.dial("10.0.0.4"); err != nil { // Is there when the server stops.
+			t.Fatal(err)
+		}
+	})
+}
+
+// A client that speaks TLS where nobody does finds the reason in the broker's log.
+func TestTLSUnwanted(t *testing.T) {
+	inWorld(t, Options{}, func(t *testing.T, w *world) {
+		nc, err := w.l.dial("10.0.0.1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := tls.Client(nc, &tls.Config{ServerName: "castle"}).Handshake(); err == nil {
+			t.Error("a handshake with nobody")
+		}
+		synctest.Wait()
+		if d := w.dropped(); len(d) != 1 || !errors.Is(d[0], errFrameSize) || !strings.Contains(d[0].Error(), "speaks TLS") {
+			t.Errorf("%v", d)
+		}
+	})
+}
+
+// One port serves clients with and without TLS, from when it has a certificate.
+func TestOptionalTLS(t *testing.T) {
+	var config atomic.Pointer[tls.Config]
+	inWorld(t, Options{OptionalTLS: config.Load}, func(t *testing.T, w *world) {
+		echo := func(encrypted bool) error {
+			nc, err := w.l.dial("10.0.0.1")
+			if err != nil {
+				return err
+			}
+			defer nc.Close()
+			if encrypted {
+				nc = tls.Client(nc, &tls.Config{InsecureSkipVerify: true})
+			}
+			q := request(opEcho, 1, 'K')
+			if _, err := nc.Write(q); err != nil {
+				return err
+			}
+			want := answer(q[4:])
+			got := make([]byte, len(want))
+			if _, err = io.ReadFull(nc, got); err == nil && !bytes.Equal(got, want) {
+				t.Errorf("answer %x, want %x", got, want)
+			}
+			return err
+		}
+		if echo(true) == nil {
+			t.Error("TLS without a certificate")
+		}
+		config.Store(encryptedOptions(t).TLS)
+		if err := errors.Join(echo(true), echo(false)); err != nil {
+			t.Error(err)
+		}
+		if _, err := w.l.dial("10.0.0.2"); err != nil { // Has not chosen when the server stops.
+			t.Fatal(err)
+		}
+	})
+}
+
+// A client that does not take its answer is let go when the idle time is over, as without TLS.
+func TestDeafEncrypted(t *testing.T) {
+	o := encryptedOptions(t)
+	o.Idle, o.TLS.SessionTicketsDisabled = time.Minute, true // Tickets would wait for the client, too.
+	for _, op := range []byte{opEcho, opViews, opLarge} {
+		inWorld(t, o, func(t *testing.T, w *world) {
+			c := w.deaf("10.0.0.1")
+			if _, err := c.Write(request(op, 1)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(o.Idle + handshakePatience)
+			synctest.Wait()
+			if n := w.server.Stats().Open.Load(); n != 0 {
+				t.Errorf("%c: %d connections are open", op, n)
+			}
+		})
+	}
+}
+
+// A client that does not take its answer does not keep the server from stopping.
+func TestStopDeafEncrypted(t *testing.T) {
+	o := encryptedOptions(t)
+	o.Idle, o.TLS.SessionTicketsDisabled = time.Hour, true
+	for _, op := range []byte{opEcho, opViews, opLarge} {
+		inWorld(t, o, func(t *testing.T, w *world) {
+			c := w.deaf("10.0.0.1")
+			if _, err := c.Write(request(op, 1)); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			w.server.Stop(ctx)
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("%c: stopping took %v", op, took)
+			}
+		})
+	}
+}

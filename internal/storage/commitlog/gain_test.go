@@ -1,0 +1,317 @@
+package commitlog
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// gainWorld is a log whose gains somebody keeps. A batch is known by its timestamp.
+type gainWorld struct {
+	t     *testing.T
+	rng   *rand.Rand
+	mem   *vfs.Mem
+	log   *Log
+	gains []Gain
+	epoch model.Epoch
+	// at is the batch that each offset is of, and after the one that each was appended behind.
+	at     []int64
+	after  map[int64]int64
+	during func() // Is called once, before the next rename.
+}
+
+// Whatever is appended, synced, cut and deleted: after a power cut a log and its gains have all that was said to be
+// durable, and no batch stands behind another than the one it was appended to.
+func TestGainWorlds(t *testing.T) {
+	for seed := range uint64(seeds.Count(300)) {
+		w := &gainWorld{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), after: map[int64]int64{}}
+		if err := w.mem.MkdirAll("/d"); err != nil || w.mem.SyncDir("/") != nil {
+			t.Fatal(err)
+		}
+		fs := vfs.NewFaulty(w.mem, func(o vfs.Op) error {
+			if f := w.during; f != nil && o.Matches(vfs.OpRename, "*.log.deleted") {
+				w.during = nil
+				var other sync.WaitGroup // It holds none of our locks.
+				other.Go(f)
+				other.Wait()
+			}
+			return nil
+		})
+		w.log = mustOpen(t, fs, Options{SegmentBytes: 1000})
+		for range 60 {
+			if w.step(); t.Failed() {
+				t.Fatalf("seed %d", seed)
+			}
+		}
+		w.log.Close()
+	}
+}
+
+func (w *gainWorld) ok(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *gainWorld) step() {
+	l := w.log
+	switch w.rng.IntN(16) {
+	default:
+		w.append()
+	case 0, 1, 2, 3:
+		w.sync(nil)
+	case 4:
+		w.ok(l.Sync())
+	case 5:
+		w.cut()
+	case 6:
+		w.sync(w.cut)
+	case 7:
+		w.during = func() {
+			w.append()
+			w.ok(l.Sync())
+			w.crash()
+		}
+		_, err := l.Retain(testNow, Retention{All: true, Limit: l.SyncedEnd()})
+		w.during = nil
+		w.ok(err)
+	case 8:
+		if l.Holds(l.SyncedEnd()) {
+			w.gains = nil
+		}
+	case 9, 10:
+		w.crash()
+	}
+}
+
+func (w *gainWorld) append() {
+	id, n := int64(len(w.after)+1), 1+w.rng.IntN(2)
+	if w.after[id] = 0; len(w.at) > 0 {
+		w.after[id] = w.at[len(w.at)-1]
+	}
+	mustAppend(w.t, w.log, makeBatch(n, w.rng.IntN(200), id, 1), w.epoch)
+	w.at = append(w.at, slices.Repeat([]int64{id}, n)...)
+}
+
+// cut truncates, for a leader who has other records there.
+func (w *gainWorld) cut() {
+	w.ok(w.log.Truncate(max(w.log.Start(), w.log.End()-model.Offset(w.rng.IntN(6)))))
+	w.at = w.at[:w.log.End()]
+	w.epoch++
+}
+
+// sync keeps a gain where there is one; between comes when it has been taken.
+func (w *gainWorld) sync(between func()) {
+	s, err := w.log.BeginSync()
+	w.ok(err)
+	gain, ok := s.Gain(nil, 700)
+	if between != nil {
+		between()
+	}
+	if ok {
+		w.gains = append(w.gains, gain)
+		s.Journaled()
+	} else {
+		err = s.Flush()
+	}
+	w.ok(w.log.FinishSync(s, err))
+}
+
+// crash looks at what a power cut would leave now.
+func (w *gainWorld) crash() {
+	l, err := Open(w.mem.CrashClone(w.rng), "/d", Options{})
+	w.ok(err)
+	defer l.Close()
+	_, err = l.Restore(w.gains)
+	w.ok(err)
+	durable := w.log.SyncedEnd()
+	if l.End() < durable || l.Start() > w.log.Start() {
+		w.t.Errorf("[%d, %d) is there, [%d, %d) was durable", l.Start(), l.End(), w.log.Start(), durable)
+	}
+	last := int64(-1)
+	w.ok(l.Scan(l.Start(), func(b record.Batch) error {
+		id := b.MaxTimestamp()
+		if b.BaseOffset() < durable && w.at[b.BaseOffset()] != id || last >= 0 && w.after[id] != last {
+			w.t.Errorf("batch %d stands at %d, behind %d", id, b.BaseOffset(), last)
+		}
+		last = id
+		return nil
+	}))
+}
+
+// keepGain syncs a log as the flusher does, and adds the gain if there was one.
+func keepGain(t *testing.T, l *Log, gains []Gain) []Gain {
+	t.Helper()
+	w := &gainWorld{t: t, log: l, gains: gains}
+	w.sync(nil)
+	return w.gains
+}
+
+// afterCuts opens what several power cuts may leave, and looks whether the log has so many records once it has its gains.
+func afterCuts(t *testing.T, mem *vfs.Mem, o Options, gains []Gain, from, to model.Offset) {
+	t.Helper()
+	for seed := range uint64(100) {
+		l := mustOpen(t, mem.CrashClone(rand.New(rand.NewPCG(seed, 2))), o)
+		if _, err := l.Restore(gains); err != nil {
+			t.Fatal(err)
+		}
+		next := from
+		err := l.Scan(max(l.Start(), min(from, l.End())), func(b record.Batch) error {
+			if b.BaseOffset() == next {
+				next = b.End()
+			}
+			return nil
+		})
+		if err != nil || next < to {
+			t.Fatalf("seed %d: offset %d is lost (%v)", seed, next, err)
+		}
+	}
+}
+
+func durableDir(t *testing.T) *vfs.Mem {
+	mem := vfs.NewMem()
+	if err := errors.Join(mem.MkdirAll("/d"), mem.SyncDir("/")); err != nil {
+		t.Fatal(err)
+	}
+	return mem
+}
+
+// The first sync after a roll is one of the files. Else a recovery that takes a gap between segments for the work of
+// compaction, as it does without marks, would go on behind the gap, and no gain could fill it.
+func TestGainAfterRoll(t *testing.T) {
+	mem := durableDir(t)
+	l := mustOpen(t, mem, Options{})
+	mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+	gains := keepGain(t, l, nil)
+	if err := l.Roll(); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, makeBatch(1, 100, 2, 1), 0)
+	afterCuts(t, mem, Options{Foreign: true}, keepGain(t, l, gains), 0, 2)
+}
+
+// A copy's next batch may lie so far ahead that its segment does not begin where the log ended.
+func TestGainFarAhead(t *testing.T) {
+	mem := durableDir(t)
+	l := mustOpen(t, mem, Options{})
+	mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+	far := makeBatch(1, 100, 2, 1)
+	far.SetBaseOffset(1 << 32)
+	if _, err := l.AppendAt(far); err != nil {
+		t.Fatal(err)
+	}
+	afterCuts(t, mem, Options{}, keepGain(t, l, nil), 1<<32, 1<<32+1)
+}
+
+// Retention leaves a segment that relies on a gain, also one that was sealed after its first look.
+func TestRetainMeetsRoll(t *testing.T) {
+	var (
+		mem   = durableDir(t)
+		l     *Log
+		gains []Gain
+		next  func(vfs.Op) bool // Is asked at each operation until it has done its part.
+	)
+	l = mustOpen(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+		if f := next; f != nil {
+			next = nil
+			var other sync.WaitGroup // It holds none of our locks.
+			other.Go(func() {
+				if !f(o) {
+					next = f
+				}
+			})
+			other.Wait()
+		}
+		return nil
+	}), Options{})
+	seal := func() {
+		mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+		gains = append(gains, Gain{From: l.End() - 1, Batches: readAll(t, l, l.End()-1, l.End(), 1000)})
+		s, err := l.BeginSync()
+		s.Journaled()
+		if err := errors.Join(l.FinishSync(s, err), l.Roll()); err != nil {
+			t.Error(err)
+		}
+	}
+	seal()
+	var left *vfs.Mem
+	next = func(vfs.Op) bool { // Retain syncs the first segment.
+		seal()
+		next = func(o vfs.Op) bool {
+			if !o.Matches(vfs.OpRename, "*.log.deleted") {
+				return false
+			}
+			mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+			if err := l.Sync(); err != nil {
+				t.Error(err)
+			}
+			left = mem.CrashClone(rand.New(worst{}))
+			return true
+		}
+		return true
+	}
+	if _, err := l.Retain(testNow, Retention{All: true, Limit: 2}); err != nil || left == nil {
+		t.Fatalf("nothing was deleted (%v)", err)
+	}
+	afterCuts(t, left, Options{}, gains, 2, 3)
+}
+
+// worst is a power cut that keeps nothing but what was synced.
+type worst struct{}
+
+func (worst) Uint64() uint64 { return 1<<53 - 1 }
+
+// cleanPages is a disk after a sync of its only segment has failed: readers get the bytes, which are called clean, and
+// are on the disk only if somebody writes them again.
+type cleanPages struct {
+	vfs.FS
+	cache []byte
+}
+
+type cleanFile struct {
+	vfs.File
+	cache []byte
+}
+
+func (c cleanPages) OpenWrite(name string) (vfs.File, error) {
+	f, err := c.FS.OpenWrite(name)
+	if err != nil || filepath.Ext(name) != logSuffix {
+		return f, err
+	}
+	return cleanFile{f, c.cache}, nil
+}
+
+func (f cleanFile) ReadAt(b []byte, at int64) (int, error) {
+	return bytes.NewReader(f.cache).ReadAt(b, at)
+}
+
+// A sync has failed, and the process starts anew on the same page cache: the log seems to have what the gains have.
+func TestRestoreAfterFailedSync(t *testing.T) {
+	mem := durableDir(t)
+	l := mustOpen(t, mem, Options{})
+	var gains []Gain
+	for range 3 {
+		mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+		gains = keepGain(t, l, gains)
+	}
+	cache := readAll(t, l, 0, 3, 1000)
+	if err := errors.Join(l.Close(), vfs.WriteFile(mem, l.path(0, logSuffix), make([]byte, len(cache)))); err != nil {
+		t.Fatal(err)
+	}
+	l = mustOpen(t, cleanPages{mem, cache}, Options{})
+	n, err := l.Restore(gains)
+	if err := errors.Join(err, l.Sync()); err != nil || n > 0 {
+		t.Fatalf("%d bytes were missing (%v)", n, err)
+	}
+	afterCuts(t, mem, Options{}, nil, 0, 3)
+}

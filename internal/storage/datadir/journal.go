@@ -1,0 +1,215 @@
+package datadir
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The journal holds the gains of many logs for a while, so that one sync makes all of them
+// durable: see docs/formats/data-directory.md. It has two files, of which one is written while the
+// logs that the other is about are synced.
+
+const (
+	journalFile    = "barnabas-journal-"
+	journalVersion = 1
+	// frameHead is a frame's length and checksum, and frameBody where its gains begin: behind version and number.
+	frameHead, frameBody = 8, 17
+	// gainHead is what stands before a gain's topic and batches.
+	gainHead = 16 + 4 + 8 + 4 + 2 + 4
+	// MaxJournalBytes bounds each of the two files, and so what a start reads into memory.
+	MaxJournalBytes = 64 << 20
+)
+
+// Frame is gains that are written together.
+type Frame struct{ b []byte }
+
+// Reset empties the frame. It comes before the first Add.
+func (f *Frame) Reset() { f.b = append(f.b[:0], make([]byte, frameBody)...) }
+
+// Size is in bytes.
+func (f *Frame) Size() int { return len(f.b) }
+
+// Add takes the gain of a sync, if it has one of at most so many bytes.
+func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.Syncing, maxBytes int) bool {
+	at := len(f.b)
+	b := append(append(f.b, make([]byte, gainHead)...), p.Topic...)
+	t, ok := s.Gain(b, maxBytes)
+	if !ok {
+		return false
+	}
+	f.b = t.Batches
+	head := f.b[at:]
+	copy(head, topic[:])
+	binary.BigEndian.PutUint32(head[16:], uint32(p.Index))
+	binary.BigEndian.PutUint64(head[20:], uint64(t.From))
+	binary.BigEndian.PutUint32(head[28:], uint32(t.Epoch))
+	binary.BigEndian.PutUint16(head[32:], uint16(len(p.Topic)))
+	binary.BigEndian.PutUint32(head[34:], uint32(len(f.b)-len(b)))
+	return true
+}
+
+// JournalFile is one of the journal's two. It is made when it is first written. One goroutine at a time may use it.
+type JournalFile struct {
+	dir  *Dir
+	path string
+	file vfs.File
+	size int64
+}
+
+// JournalFiles are those of a directory that has none, or whose journal was removed.
+func (d *Dir) JournalFiles() [2]JournalFile {
+	return [2]JournalFile{{dir: d, path: d.journalPath(0)}, {dir: d, path: d.journalPath(1)}}
+}
+
+func (d *Dir) journalPath(i int) string { return filepath.Join(d.path, fmt.Sprint(journalFile, i)) }
+
+// Size is in bytes.
+func (j *JournalFile) Size() int64 { return j.size }
+
+// Write makes a frame durable. Its number is higher than that of each frame before it, in both files.
+func (j *JournalFile) Write(f *Frame, number uint64) error {
+	if err := j.create(); err != nil {
+		return fmt.Errorf("datadir: %w", err)
+	}
+	f.b[frameHead] = journalVersion
+	binary.BigEndian.PutUint64(f.b[frameHead+1:], number)
+	binary.BigEndian.PutUint32(f.b, uint32(len(f.b)-frameHead))
+	binary.BigEndian.PutUint32(f.b[4:], crc32.Checksum(f.b[frameHead:], castagnoli))
+	_, err := j.file.WriteAt(f.b, j.size)
+	if err == nil {
+		err = j.file.Sync()
+	}
+	if err != nil {
+		_ = j.file.Truncate(j.size) // For the space only: the next frame takes its place.
+		return fmt.Errorf("datadir: %w", err)
+	}
+	j.size += int64(len(f.b))
+	return nil
+}
+
+func (j *JournalFile) create() error {
+	if j.file != nil {
+		return nil
+	}
+	f, err := j.dir.fs.Create(j.path)
+	if err != nil {
+		return err
+	}
+	if err := j.dir.fs.SyncDir(j.dir.path); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	j.file = f
+	return nil
+}
+
+// Empty forgets all frames. The file stays: one that vanished would disturb who copies the directory.
+func (j *JournalFile) Empty() error {
+	if j.file == nil {
+		return nil
+	}
+	if err := j.file.Truncate(0); err != nil {
+		return fmt.Errorf("datadir: %w", err)
+	}
+	j.size = 0
+	return errors.Join(j.file.Sync(), j.Close())
+}
+
+// Close gives the descriptor back. Only a file that is empty may be written again.
+func (j *JournalFile) Close() error {
+	f := j.file
+	if j.file = nil; f == nil {
+		return nil
+	}
+	return f.Close()
+}
+
+// RemoveJournal removes both files, durably.
+func (d *Dir) RemoveJournal() error {
+	removed := false
+	for i := range 2 {
+		err := d.fs.Remove(d.journalPath(i))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("datadir: %w", err)
+		}
+		removed = removed || err == nil
+	}
+	if !removed {
+		return nil
+	}
+	return d.SyncNames()
+}
+
+// Journaled is the log of a partition of one topic, whatever has had its name before or since.
+type Journaled struct {
+	model.Partition
+	TopicID model.TopicID
+}
+
+// ReadJournal returns the gains of each log, the oldest first.
+func (d *Dir) ReadJournal() (map[Journaled][]commitlog.Gain, error) {
+	var files [2][]byte
+	for i := range files {
+		var err error
+		if files[i], err = vfs.ReadFile(d.fs, d.journalPath(i), 2*MaxJournalBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("datadir: %w", err)
+		}
+	}
+	gains, err := parseJournal(files[:]...)
+	if err != nil {
+		return nil, fmt.Errorf("datadir: %s: %w", filepath.Join(d.path, journalFile+"*"), err)
+	}
+	return gains, nil
+}
+
+func parseJournal(files ...[]byte) (map[Journaled][]commitlog.Gain, error) {
+	var frames [][]byte
+	for _, b := range files {
+		for len(b) >= frameBody {
+			n := frameHead + int64(binary.BigEndian.Uint32(b))
+			if n < frameBody || n > int64(len(b)) || crc32.Checksum(b[frameHead:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
+				break // A crash has torn it, so nobody was told of it.
+			}
+			if b[frameHead] != journalVersion {
+				return nil, fmt.Errorf("version %d is not known: start the release that has written it", b[frameHead])
+			}
+			frames, b = append(frames, b[:n]), b[n:]
+		}
+	}
+	number := func(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHead+1:]) }
+	slices.SortFunc(frames, func(a, b []byte) int { return cmp.Compare(number(a), number(b)) })
+	all := map[Journaled][]commitlog.Gain{}
+	for _, frame := range frames {
+		for b := frame[frameBody:]; len(b) > 0; {
+			of, t, rest, ok := cutGain(b)
+			if !ok {
+				return nil, ErrDamaged
+			}
+			all[of], b = append(all[of], t), rest
+		}
+	}
+	return all, nil
+}
+
+func cutGain(b []byte) (of Journaled, t commitlog.Gain, rest []byte, ok bool) {
+	if len(b) < gainHead {
+		return of, t, nil, false
+	}
+	batches := gainHead + int64(binary.BigEndian.Uint16(b[32:]))
+	end := batches + int64(binary.BigEndian.Uint32(b[34:]))
+	if end > int64(len(b)) {
+		return of, t, nil, false
+	}
+	of = Journaled{model.Partition{Topic: string(b[gainHead:batches]), Index: int32(binary.BigEndian.Uint32(b[16:]))}, model.TopicID(b[:16])}
+	t = commitlog.Gain{From: model.Offset(binary.BigEndian.Uint64(b[20:])), Epoch: model.Epoch(binary.BigEndian.Uint32(b[28:])), Batches: b[batches:end]}
+	return of, t, b[end:], true
+}

@@ -1,0 +1,71 @@
+package datadir
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"hash/crc32"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// framed puts length and checksum before a body.
+func framed(body []byte) []byte {
+	b := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
+	return append(binary.BigEndian.AppendUint32(b, crc32.Checksum(body, castagnoli)), body...)
+}
+
+// frameOf is a frame as docs/formats says it: a version, a number, and for x-3 a gain of one byte, which is that number.
+func frameOf(version, number string) []byte {
+	body, _ := hex.DecodeString(version + "00000000000000" + number +
+		"070000000000000000000000000000ff" + "00000003" + "0000000000000009" + "ffffffff" + "0001" + "00000001" + "78" + number)
+	return framed(body)
+}
+
+func TestParseJournal(t *testing.T) {
+	f := func(want []byte, wantErr string, files ...[]byte) {
+		t.Helper()
+		got, err := parseJournal(files...)
+		if err != nil && (wantErr == "" || !strings.Contains(err.Error(), wantErr)) || err == nil && wantErr != "" {
+			t.Fatalf("%v, want %q", err, wantErr)
+		}
+		var gains []commitlog.Gain
+		for _, n := range want {
+			gains = append(gains, commitlog.Gain{From: 9, Epoch: model.NoEpoch, Batches: []byte{n}})
+		}
+		if diff := cmp.Diff(gains, got[Journaled{model.Partition{Topic: "x", Index: 3}, model.TopicID{0: 7, 15: 0xff}}]); diff != "" {
+			t.Error(diff)
+		}
+	}
+	one, two, three := frameOf("01", "01"), frameOf("01", "02"), frameOf("01", "03")
+	f([]byte{1, 2, 3}, "", three, slices.Concat(one, two))
+	for n := range two {
+		f([]byte{1}, "", slices.Concat(one, two[:n]))
+		f([]byte{1}, "", slices.Concat(one, two[:n], make([]byte, 100)))
+	}
+	f(nil, "version 2 is not known", frameOf("02", "01"))
+	f(nil, ErrDamaged.Error(), framed(one[frameHead:len(one)-1]))
+}
+
+// No journal, with checksums that are right or not, gives more than it has.
+func FuzzJournal(f *testing.F) {
+	f.Add(frameOf("01", "01")[frameHead:])
+	f.Add(frameOf("01", "01"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		all, _ := parseJournal(framed(b), b)
+		n := 0
+		for of, gains := range all {
+			for _, gain := range gains {
+				n += gainHead + len(of.Topic) + len(gain.Batches)
+			}
+		}
+		if n > 2*len(b) {
+			t.Errorf("%d bytes of %d", n, len(b))
+		}
+	})
+}

@@ -1,0 +1,61 @@
+package lint
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestLinks: what a page links to is there, and README.md names every page of docs.
+func TestLinks(t *testing.T) {
+	const top = "../../../"
+	pages := []string{top + "README.md", top + "CONTRIBUTING.md"}
+	err := filepath.WalkDir(top+"docs", func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			pages = append(pages, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	linked := map[string]bool{}
+	for _, page := range pages {
+		for _, m := range regexp.MustCompile(`\]\(([^)\s#]*)#?([^)\s]*)\)`).FindAllStringSubmatch(read(t, page), -1) {
+			if strings.Contains(m[1], "://") {
+				continue
+			}
+			target := page
+			if m[1] != "" {
+				target = filepath.Join(filepath.Dir(page), m[1])
+			}
+			if page == top+"README.md" {
+				linked[target] = true
+			}
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: %v", page, err)
+			} else if m[2] != "" && !hasHeading(read(t, target), m[2]) {
+				t.Errorf("%s: %s has no heading %s", page, target, m[2])
+			}
+		}
+	}
+	for _, page := range pages {
+		if filepath.Dir(page) == top+"docs" && !linked[page] {
+			t.Errorf("README.md does not name %s", page)
+		}
+	}
+}
+
+// hasHeading knows headings by what GitHub makes of them in links.
+func hasHeading(page, link string) bool {
+	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(page, -1) {
+		name := regexp.MustCompile(`[^\p{L}\p{N}_ -]`).ReplaceAllString(strings.ToLower(m[1]), "")
+		if strings.ReplaceAll(name, " ", "-") == link {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,35 @@
+package lint
+
+import (
+	"go/ast"
+	"slices"
+)
+
+const ranked = Module + "/internal/lib/lockorder"
+
+// checkLocks asks packages whose locks have ranks for the rank of each: a lock without one
+// could be taken in any order, and no test would see it.
+func checkLocks(t *Tree) (found []Finding) {
+	for _, p := range t.Packages {
+		var files []*File
+		for _, f := range p.Files {
+			if !f.Test {
+				files = append(files, f)
+			}
+		}
+		if !slices.ContainsFunc(files, func(f *File) bool { return slices.Contains(f.imports(), ranked) }) {
+			continue
+		}
+		for _, f := range files {
+			ast.Inspect(f.AST, func(n ast.Node) bool {
+				if s, ok := n.(*ast.SelectorExpr); ok && (s.Sel.Name == "Mutex" || s.Sel.Name == "RWMutex") {
+					if of, ok := s.X.(*ast.Ident); ok && of.Name == "sync" {
+						found = append(found, Finding{"lock", f.Path, f.line(n), "has a lock without a rank: see internal/lib/lockorder"})
+					}
+				}
+				return true
+			})
+		}
+	}
+	return found
+}

@@ -1,0 +1,104 @@
+package simulation
+
+import (
+	"context"
+	"crypto/ed25519"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/sasl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// issuer has its public key and the token of nodes in files. Tokens live for half a minute.
+type issuer struct {
+	t   *testing.T
+	dir string
+	key ed25519.PrivateKey
+}
+
+func newIssuer(t *testing.T) *issuer {
+	public, key, err := ed25519.GenerateKey(nil)
+	i := &issuer{t, t.TempDir(), key}
+	must(t, err, os.WriteFile(filepath.Join(i.dir, "keys"), fmt.Appendf(nil, `{"keys":[{"kty":"OKP","crv":"Ed25519","x":%q}]}`, base64.RawURLEncoding.EncodeToString(public)), 0o600))
+	i.renew()
+	return i
+}
+
+func (i *issuer) token(user string) string {
+	encode, now := base64.RawURLEncoding.EncodeToString, time.Now().Unix()
+	text := encode([]byte(`{"alg":"EdDSA"}`)) + "." + encode(fmt.Appendf(nil, `{"sub":%q,"iss":"castle","aud":"letters","iat":%d,"exp":%d}`, user, now, now+30))
+	return text + "." + encode(ed25519.Sign(i.key, []byte(text)))
+}
+
+func (i *issuer) renew() {
+	must(i.t, os.WriteFile(filepath.Join(i.dir, "token"), []byte(i.token("node")), 0o600))
+}
+
+func (i *issuer) login(user string) sasl.Mechanism {
+	return sasl.OAuthBearer(func(context.Context) (string, error) { return i.token(user), nil }, nil)
+}
+
+func (i *issuer) options() []string {
+	return []string{
+		"sasl.enabled.mechanisms=OAUTHBEARER", "sasl.mechanism.inter.broker.protocol=OAUTHBEARER", "sasl.oauthbearer.expected.issuer=castle", "sasl.oauthbearer.expected.audience=letters",
+		"sasl.oauthbearer.jwks.endpoint.url=file:" + filepath.Join(i.dir, "keys"), "sasl.oauthbearer.token.endpoint.url=file:" + filepath.Join(i.dir, "token"),
+	}
+}
+
+// Nodes found a cluster by tokens, go from one to the next without an election, and find together again after a time without any.
+func TestNodesShowTokens(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		i := newIssuer(t)
+		for range 3 {
+			c.prepare(t, slices.Concat(threeFounders(), i.options(), c.ownListener("SASL_PLAINTEXT", "inter.broker.listener.name=NODES")))
+		}
+		must(t, c.together(), c.AddWriter(3), c.Settle())
+		w := c.writers[0]
+		leaders := func() string {
+			m, err := w.describe(c.seeds[0])
+			must(t, err)
+			return fmt.Sprint(m.Topics[0].Partitions)
+		}
+		before := leaders()
+		for range 7 {
+			i.renew()
+			time.Sleep(10 * time.Second)
+			must(t, w.produce(0))
+		}
+		if after := leaders(); after != before {
+			t.Errorf("partitions were %s, and are %s", before, after)
+		}
+		time.Sleep(25 * time.Second)
+		if w.produce(0) == nil {
+			t.Error("nodes copy with tokens that have ended")
+		}
+		for range 2 {
+			i.renew()
+			time.Sleep(10 * time.Second)
+		}
+		i.renew()
+		must(t, c.Settle(), w.produce(0), w.readAll(0))
+	})
+}
+
+// Where nodes and clients show tokens at one listener, a node is who has one for the same user, of the same issuer.
+func TestTokensAmongUsers(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		const shared = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"
+		i := newIssuer(t)
+		must(t, c.add(t, "", append(i.options(), shared)), c.add(t, "10.0.0.1:9092", append(i.options(), shared)))
+		_, err := peers.As[*wire.MetadataResponse](c.once(c.seeds[1], conn.Options{SASL: i.login("olga")}, wire.NewMetadataRequest()))
+		if must(t, err); c.passes(c.seeds[0], i.login("olga")) || !c.passes(c.seeds[0], i.login("node")) {
+			t.Error("the user does not decide who is a node")
+		}
+		c.staysOut(t, c.seeds[0], append(newIssuer(t).options(), shared)...)
+	})
+}

@@ -1,0 +1,194 @@
+package simulation
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// commit has the writer's group keep how far it is with a partition.
+func (w *writer) commit(index int) error {
+	offset := w.parts[index].owed
+	err := w.askCoordinator(ofGroup, func(at string) error {
+		q := wire.NewOffsetCommitRequest()
+		q.GroupID = w.topic
+		t := wire.Extend(&q.Topics)
+		t.Name, t.TopicID = w.topic, w.id
+		p := wire.Extend(&t.Partitions)
+		p.PartitionIndex, p.CommittedOffset, p.CommittedMetadata = int32(index), int64(offset), new("")
+		answer, err := w.ask(at, q)
+		if err != nil {
+			return err
+		}
+		return errorOf(answer.(*wire.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+	})
+	if err != nil {
+		return fmt.Errorf("commit of %s-%d: %w", w.topic, index, err)
+	}
+	w.parts[index].committed = offset
+	return nil
+}
+
+// checkCommitted looks whether the group knows the newest offset that was acknowledged.
+func (w *writer) checkCommitted(index int) error {
+	if err := w.askCoordinator(ofGroup, func(at string) error { return w.checkCommittedAt(at, index) }); err != nil {
+		return fmt.Errorf("offset of %s-%d: %w", w.topic, index, err)
+	}
+	return nil
+}
+
+// checkCommittedAt asks one node for that, once.
+func (w *writer) checkCommittedAt(at string, index int) error {
+	want := w.parts[index].committed
+	q := wire.NewOffsetFetchRequest()
+	g := wire.Extend(&q.Groups)
+	g.GroupID = w.topic
+	t := wire.Extend(&g.Topics)
+	t.Name, t.TopicID, t.PartitionIndexes = w.topic, w.id, []int32{int32(index)}
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return err
+	}
+	r := answer.(*wire.OffsetFetchResponse).Groups[0]
+	if r.ErrorCode != 0 {
+		return errorOf(r.ErrorCode)
+	}
+	p := r.Topics[0].Partitions[0]
+	if p.ErrorCode == 0 && max(0, p.CommittedOffset) != int64(want) {
+		return wrong{fmt.Errorf("committed %d, and the group knows %d", want, p.CommittedOffset)}
+	}
+	return errorOf(p.ErrorCode)
+}
+
+// Kinds of coordinators.
+const (
+	ofGroup int8 = iota
+	ofTransactions
+)
+
+// askCoordinator asks who coordinates the writer's group, or its transactions, wherever that is.
+func (w *writer) askCoordinator(kind int8, ask func(at string) error) error {
+	return w.retry(func() error {
+		q := wire.NewFindCoordinatorRequest()
+		q.KeyType, q.CoordinatorKeys = kind, []string{w.topic}
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return err
+		}
+		c := answer.(*wire.FindCoordinatorResponse).Coordinators[0]
+		if c.ErrorCode != 0 {
+			return errorOf(c.ErrorCode)
+		}
+		return ask(net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))))
+	})
+}
+
+// change makes another topic, or deletes one of those.
+func (w *writer) change() error {
+	if w.rng.IntN(4) == 0 {
+		return w.copyBy([]string{"isr", "chain"}[w.rng.IntN(2)])
+	}
+	if len(w.removable) > 0 && w.rng.IntN(2) == 0 {
+		name := w.removable[0]
+		w.removable = w.removable[1:]
+		w.others[name] = false
+		return w.remove(name)
+	}
+	name := fmt.Sprintf("%s-other-%d", w.topic, len(w.others))
+	w.others[name] = true
+	tries, began := 0, time.Now()
+	err := w.retry(func() error {
+		tries++
+		q := wire.NewCreateTopicsRequest()
+		q.TimeoutMs = 3000
+		t := wire.Extend(&q.Topics)
+		t.Name, t.NumPartitions, t.ReplicationFactor = name, int32(1+w.rng.IntN(3)), 3
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return err
+		}
+		if e := wire.ErrorCode(answer.(*wire.CreateTopicsResponse).Topics[0].ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
+			return e
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("create %s: %w", name, err)
+	}
+	if tries == 1 && time.Since(began) < time.Second { // Else a request that came late might make it once more: the writer's, or that of a node which sent it on.
+		w.removable = append(w.removable, name)
+	}
+	return nil
+}
+
+// copyBy has the copies of the topic get their records in another way.
+func (w *writer) copyBy(mode string) error {
+	err := w.retry(func() error {
+		q := wire.NewIncrementalAlterConfigsRequest()
+		r := wire.Extend(&q.Resources)
+		r.ResourceType, r.ResourceName = int8(metadata.ResourceTopic), w.topic
+		c := wire.Extend(&r.Configs)
+		c.Name, c.Value = "replication.mode", &mode
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return err
+		}
+		if e := wire.ErrorCode(answer.(*wire.IncrementalAlterConfigsResponse).Responses[0].ErrorCode); e != wire.None {
+			return e
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("replication.mode of %s: %w", w.topic, err)
+	}
+	return nil
+}
+
+func (w *writer) remove(name string) error {
+	err := w.retry(func() error {
+		q := wire.NewDeleteTopicsRequest()
+		q.TimeoutMs = 3000
+		wire.Extend(&q.Topics).Name = &name
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return err
+		}
+		if e := wire.ErrorCode(answer.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode); e != wire.None && e != wire.UnknownTopicOrPartition {
+			return e
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("delete %s: %w", name, err)
+	}
+	return nil
+}
+
+// checkOthers looks whether a node has those topics that are there, and no other.
+func (w *writer) checkOthers(at string) error {
+	q := wire.NewMetadataRequest()
+	q.Topics, q.AllowAutoTopicCreation = nil, false
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return err
+	}
+	names := map[string]bool{}
+	for _, t := range answer.(*wire.MetadataResponse).Topics {
+		names[*t.Name] = true
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 || len(p.IsrNodes) != 3 {
+				return fmt.Errorf("%s-%d: leader %d, in sync %v of %v, %s", *t.Name, p.PartitionIndex, p.LeaderID, p.IsrNodes, p.ReplicaNodes, wire.ErrorCode(p.ErrorCode))
+			}
+		}
+	}
+	for name, there := range w.others {
+		if names[name] != there {
+			return fmt.Errorf("%s is there: %v, and should be: %v", name, names[name], there)
+		}
+	}
+	return nil
+}

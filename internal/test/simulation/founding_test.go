@@ -1,0 +1,193 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+)
+
+// names is a DNS that can change its answers.
+type names struct {
+	sync.Mutex
+	hosts map[string][]string
+	srv   map[string][]*net.SRV
+}
+
+// LookupNetIP implements discovery.Resolver.
+func (n *names) LookupNetIP(_ context.Context, _, host string) (all []netip.Addr, err error) {
+	n.Lock()
+	defer n.Unlock()
+	for _, a := range n.hosts[host] {
+		all = append(all, netip.MustParseAddr(a))
+	}
+	if all == nil {
+		err = &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	}
+	return all, err
+}
+
+// LookupSRV implements discovery.Resolver.
+func (n *names) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
+	n.Lock()
+	defer n.Unlock()
+	if n.srv[name] == nil {
+		return "", nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
+	}
+	return name, n.srv[name], nil
+}
+
+// A node waits for names that DNS does not know yet: of one record for all nodes
+// (cluster.discover), or of a host with several addresses.
+func TestNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		defer func() {
+			if err := c.Stop(); err != nil {
+				t.Error(err)
+			}
+		}()
+		if err := c.add(t, "", nil); err != nil {
+			t.Fatal(err)
+		}
+		dns := &names{hosts: map[string][]string{}, srv: map[string][]*net.SRV{}}
+		second, third := c.prepare(t, []string{"cluster.discover=srv:_barnabas._tcp.example.com"}), c.prepare(t, []string{"cluster.join=kafka-headless:9092"})
+		for _, n := range []*node{second, third} {
+			n.names = dns
+			n.start(c.rng.Uint64())
+		}
+		time.Sleep(time.Minute)
+		select {
+		case <-second.life.started:
+			t.Fatal("started without its cluster: ", second.life.err)
+		case <-third.life.started:
+			t.Fatal("started without its cluster: ", third.life.err)
+		default:
+		}
+		dns.Lock()
+		dns.srv["_barnabas._tcp.example.com"] = []*net.SRV{{Target: "one.example.com.", Port: 9092}}
+		dns.hosts["one.example.com"] = []string{"10.0.0.1"}
+		dns.hosts["kafka-headless"] = []string{"10.0.0.3", "10.0.0.2", "10.0.0.1"}
+		dns.Unlock()
+		if err := errors.Join(second.await(), third.await(), c.AddWriter(1), c.Settle()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Nodes with new disks that know each other found one cluster (cluster.bootstrap.expect),
+// and all vote, wherever their first starts are cut short. One that comes later joins.
+func TestFounders(t *testing.T) {
+	for seed := range uint64(seeds.Count(5)) {
+		synctest.Test(t, func(t *testing.T) {
+			c := &Cluster{rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}
+			defer func() {
+				if err := c.Stop(); err != nil {
+					t.Error(err)
+				}
+			}()
+			for range 3 {
+				c.prepare(t, []string{"cluster.bootstrap.expect=3", "cluster.join=10.0.0.2:9092,10.0.0.3:9092"})
+			}
+			var starting sync.WaitGroup
+			for _, n := range c.nodes {
+				rng := rand.New(rand.NewPCG(c.rng.Uint64(), 13))
+				starting.Go(func() {
+					for range rng.IntN(3) {
+						time.Sleep(time.Duration(rng.IntN(5000)) * time.Millisecond)
+						n.start(rng.Uint64())
+						n.crash([]ending{kill, powerCut}[rng.IntN(2)], 1+rng.IntN(12))
+					}
+					n.start(rng.Uint64())
+				})
+			}
+			starting.Wait()
+			for _, n := range c.nodes {
+				if err := n.await(); err != nil {
+					t.Fatal(seed, err)
+				}
+			}
+			if err := errors.Join(c.AddWriter(1), c.Settle(), c.writers[0].produce(0)); err != nil {
+				t.Error(seed, err)
+			}
+			if err := c.add(t, c.seeds[2], []string{"cluster.bootstrap.expect=3"}); err != nil {
+				t.Error(seed, err)
+			}
+		})
+	}
+}
+
+// heard closes a channel when something is logged that begins with a text.
+type heard struct {
+	slog.Handler
+	text string
+	once *sync.Once
+	done chan struct{}
+}
+
+// Enabled implements slog.Handler.
+func (heard) Enabled(context.Context, slog.Level) bool { return true }
+
+// Handle implements slog.Handler.
+func (h heard) Handle(ctx context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, h.text) {
+		h.once.Do(func() { close(h.done) })
+	}
+	if !h.Handler.Enabled(ctx, r.Level) {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+// WithAttrs implements slog.Handler.
+func (h heard) WithAttrs(a []slog.Attr) slog.Handler {
+	h.Handler = h.Handler.WithAttrs(a)
+	return h
+}
+
+// A node that has a cluster of its own is refused when it is told to join another. Where that one
+// comes up later, the node goes on and says so.
+func TestOtherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		defer func() {
+			if err := c.Stop(); err != nil {
+				t.Error(err)
+			}
+		}()
+		if err := errors.Join(c.add(t, "", nil), c.add(t, "", nil)); err != nil {
+			t.Fatal(err)
+		}
+		other, n := c.nodes[0], c.nodes[1]
+		if err := n.stop(); err != nil {
+			t.Fatal(err)
+		}
+		n.join = other.address()
+		refused(t, n, "and the node at "+other.address()+" to cluster")
+
+		if err := other.stop(); err != nil {
+			t.Fatal(err)
+		}
+		h := heard{clusterLog(t), "this node does not join the cluster", new(sync.Once), make(chan struct{})}
+		n.log = slog.New(h)
+		n.start(1)
+		if err := n.await(); err != nil {
+			t.Fatal(err)
+		}
+		other.start(1)
+		select {
+		case <-h.done:
+		case <-time.After(time.Minute):
+			t.Error("nothing is said")
+		}
+	})
+}

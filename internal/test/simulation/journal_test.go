@@ -1,0 +1,189 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+var blackouts = flag.Int("blackouts", 2, "how many clusters lose all power again and again, times $BARNABAS_WORLDS")
+
+// wide is enough partitions for the journal to take what one request brings them.
+const wide = 30
+
+// The power of all nodes fails at once, while what was acknowledged last is in their journals only, and of one again while
+// it starts. No record is lost, one that is sent again is not stored twice, and transactions, open ones too, end as they were told.
+func TestJournalsInBlackouts(t *testing.T) {
+	// Syncs take no time here: with a core of its own the flusher might never find many logs dirty.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	restored := &restores{}
+	for i := range uint64(seeds.Count(*blackouts)) {
+		seed := *first + i
+		synctest.Test(t, func(t *testing.T) {
+			restored.Handler = clusterLog(t)
+			c, err := NewCluster(seed, 3, restored)
+			if err == nil {
+				err = writeInBlackouts(c)
+			}
+			if err == nil {
+				err = c.Finish()
+			}
+			if err := errors.Join(err, c.Stop()); err != nil {
+				t.Errorf("seed %d: %v", seed, err)
+			}
+		})
+	}
+	if restored.n.Load() == 0 {
+		t.Error("no start needed a journal, so this test shows nothing")
+	}
+}
+
+// restores counts the starts that found records in a journal only.
+type restores struct {
+	slog.Handler
+	n atomic.Int64
+}
+
+func (r *restores) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
+
+func (r *restores) WithAttrs([]slog.Attr) slog.Handler { return r }
+
+func (r *restores) Handle(ctx context.Context, x slog.Record) error {
+	if x.Message == "records restored from the journal" {
+		r.n.Add(1)
+	}
+	return r.Handler.Handle(ctx, x)
+}
+
+func writeInBlackouts(c *Cluster) error {
+	if err := cmp.Or(c.AddWriter(wide), c.AddWriter(wide), c.Settle()); err != nil {
+		return err
+	}
+	w, x := c.writers[0], &transactor{writer: c.writers[1]}
+	defer x.close()
+	c.writers = c.writers[:1] // Finish has no work for it.
+	if err := x.begin(); err != nil {
+		return err
+	}
+	for round := range 4 {
+		for i := range w.parts {
+			w.parts[i].sent = append(w.parts[i].sent, fmt.Sprint("round ", round))
+		}
+		// One transaction ends before the blackout, the next is open in it.
+		if err := cmp.Or(w.produceToAll(round), x.writeToAll(), x.finish(round%2 == 0), x.writeToAll()); err != nil {
+			return fmt.Errorf("round %d: %w", round, err)
+		}
+		if err := cmp.Or(c.cutAllPower(), c.Settle()); err != nil {
+			return fmt.Errorf("round %d: %w", round, err)
+		}
+		var err error
+		for i := range w.parts {
+			w.parts[i].owed = round + 1
+			err = cmp.Or(err, w.readAll(i))
+		}
+		err = cmp.Or(err, w.produceToAll(round), x.finish(round < 2))
+		for i := range x.parts {
+			err = cmp.Or(err, x.check(i, len(x.committed)))
+		}
+		if err != nil {
+			return fmt.Errorf("after blackout %d: %w", round, err)
+		}
+	}
+	return nil
+}
+
+// cutAllPower is a blackout after which one node ends once more, while it starts.
+func (c *Cluster) cutAllPower() error {
+	for _, n := range c.nodes {
+		n.crash(powerCut, 0)
+	}
+	again := c.nodes[c.rng.IntN(len(c.nodes))]
+	for _, n := range c.nodes {
+		n.start(c.rng.Uint64())
+	}
+	again.crash(ending(c.rng.IntN(int(stop))), 1+c.rng.IntN(100))
+	again.start(c.rng.Uint64())
+	var err error
+	for _, n := range c.nodes {
+		err = cmp.Or(err, n.await())
+	}
+	return err
+}
+
+// produceToAll sends each partition the value that it is to have at an offset, which it may have already.
+func (w *writer) produceToAll(offset int) error {
+	o := record.BuilderOptions{Producer: &record.Producer{ID: model.ProducerID(w.pid), Sequence: int32(offset)}}
+	return w.sendToAll(o, w.parts[0].sent[offset], nil, func(r wire.ProduceResponsePartitionProduceResponse) error {
+		if r.ErrorCode == 0 && r.BaseOffset != int64(offset) {
+			return wrong{fmt.Errorf("partition %d: acknowledged at offset %d, not %d", r.Index, r.BaseOffset, offset)}
+		}
+		return errorOf(r.ErrorCode)
+	})
+}
+
+func (x *transactor) value() string { return fmt.Sprint("epoch ", x.epoch) }
+
+func (x *transactor) writeToAll() error {
+	o := record.BuilderOptions{Producer: &record.Producer{ID: model.ProducerID(x.pid), Epoch: x.epoch}, Transactional: true}
+	return x.sendToAll(o, x.value(), &x.topic, func(r wire.ProduceResponsePartitionProduceResponse) error { return transactionErr(r.ErrorCode) })
+}
+
+func (x *transactor) finish(commit bool) error {
+	if commit {
+		x.committed = append(x.committed, x.value())
+	}
+	return x.end(commit)
+}
+
+// sendToAll sends one record to all partitions, with one request for each leader, until all have acknowledged it.
+func (w *writer) sendToAll(o record.BuilderOptions, value string, transaction *string, judge func(wire.ProduceResponsePartitionProduceResponse) error) error {
+	b := record.NewBuilder(o)
+	if err := b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(value)}); err != nil {
+		return err
+	}
+	_, batch, err := b.Build(nil)
+	if err != nil {
+		return err
+	}
+	return w.retry(func() error {
+		led := map[string][]wire.ProduceRequestPartitionProduceData{}
+		for i := range w.parts {
+			at, err := w.leader(i)
+			if err != nil {
+				return err
+			}
+			led[at] = append(led[at], wire.ProduceRequestPartitionProduceData{Index: int32(i), Records: slices.Clone(batch)})
+		}
+		for at, parts := range led {
+			q := wire.NewProduceRequest()
+			q.Acks, q.TimeoutMs, q.TransactionalID = -1, 3000, transaction
+			t := wire.Extend(&q.TopicData)
+			t.TopicID, t.PartitionData = w.id, parts
+			answer, err := w.ask(at, q)
+			if err != nil {
+				return err
+			}
+			for _, r := range answer.(*wire.ProduceResponse).Responses[0].PartitionResponses {
+				err = cmp.Or(err, judge(r))
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

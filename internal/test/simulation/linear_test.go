@@ -1,0 +1,221 @@
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// command makes a topic, or deletes it.
+type command struct {
+	topic  string
+	create bool
+}
+
+// outcome is what a client heard of a command.
+type outcome int
+
+const (
+	unheard outcome = iota // It may have happened, and may still happen.
+	done
+	needless
+)
+
+func (o outcome) String() string { return [...]string{"unheard", "done", "needless"}[o] }
+
+// topics says what may follow from a command where a topic is there, or is not.
+func topics() porcupine.Model {
+	m := porcupine.NondeterministicModel{
+		Partition: func(history []porcupine.Operation) (byTopic [][]porcupine.Operation) {
+			at := map[string]int{}
+			for _, o := range history {
+				topic := o.Input.(command).topic
+				if _, ok := at[topic]; !ok {
+					at[topic], byTopic = len(byTopic), append(byTopic, nil)
+				}
+				byTopic[at[topic]] = append(byTopic[at[topic]], o)
+			}
+			return byTopic
+		},
+		Init: func() []any { return []any{false} },
+		Step: func(state, input, output any) []any {
+			there, wanted := state.(bool), input.(command).create
+			switch {
+			case output.(outcome) == unheard:
+				return []any{there, wanted}
+			case output.(outcome) == done && there == wanted:
+				return nil // Somebody else was told so, and nobody took it back.
+			case output.(outcome) == needless && there != wanted:
+				return nil
+			}
+			return []any{wanted}
+		},
+		Equal: func(a, b any) bool { return a == b },
+	}
+	return m.ToModel()
+}
+
+// order sends a command to some node.
+func (w *writer) order(c command) outcome {
+	var code int16
+	if c.create {
+		q := wire.NewCreateTopicsRequest()
+		q.TimeoutMs = 3000
+		t := wire.Extend(&q.Topics)
+		t.Name, t.NumPartitions, t.ReplicationFactor = c.topic, 1, 3
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return unheard
+		}
+		code = answer.(*wire.CreateTopicsResponse).Topics[0].ErrorCode
+	} else {
+		q := wire.NewDeleteTopicsRequest()
+		q.TimeoutMs = 3000
+		wire.Extend(&q.Topics).Name = &c.topic
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return unheard
+		}
+		code = answer.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode
+	}
+	switch wire.ErrorCode(code) {
+	case wire.None:
+		return done
+	case wire.TopicAlreadyExists, wire.UnknownTopicOrPartition:
+		return needless
+	}
+	return unheard
+}
+
+// newest is how far a node's metadata is, -1 before it has any.
+func (w *writer) newest(at string) (epoch int64, answered bool) {
+	q := wire.NewApiVersionsRequest()
+	q.ClientSoftwareName, q.ClientSoftwareVersion = "test", "1"
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return 0, false
+	}
+	return answer.(*wire.ApiVersionsResponse).FinalizedFeaturesEpoch, true
+}
+
+// Commands to a cluster, by whichever node, take effect one after the other, each between
+// its request and its answer; twice only if it is under way when a controller dies. What a
+// node knows never gets older while it lives.
+func TestCommandsHaveAnOrder(t *testing.T) {
+	for seed := range uint64(seeds.Count(2)) {
+		synctest.Test(t, func(t *testing.T) {
+			c, err := NewCluster(seed, 3, clusterLog(t))
+			must(t, err)
+			commandInOrder(t, c)
+		})
+	}
+	withApart(t, 3, 3, commandInOrder)
+}
+
+func commandInOrder(t *testing.T, c *Cluster) {
+	must(t, c.AddWriter(1), c.Settle())
+	const beat = 400 * time.Millisecond
+	began := time.Now()
+	var deaths atomic.Int32
+	var mu sync.Mutex // Guards history.
+	var history []porcupine.Operation
+	var working sync.WaitGroup
+	for id := range 6 {
+		working.Go(func() {
+			w := newWriter(c.net, 10+id, rand.New(rand.NewPCG(uint64(id), c.seed)), c.seeds)
+			defer w.close()
+			for range 40 {
+				in := command{fmt.Sprint("topic-", w.rng.IntN(3)), w.rng.IntN(2) == 0}
+				call, died := time.Since(began), deaths.Load()
+				out := w.order(in)
+				back := time.Since(began)
+				if out == unheard {
+					back = 24 * time.Hour
+				}
+				mu.Lock()
+				history = append(history, porcupine.Operation{ClientId: id, Input: in, Call: int64(call), Output: out, Return: int64(back)})
+				if deaths.Load() != died { // A node that heard nothing of the controller asks the next one, as Kafka's do.
+					history = append(history, porcupine.Operation{ClientId: id + 50, Input: in, Call: int64(call), Output: unheard, Return: int64(back)})
+				}
+				mu.Unlock()
+				if out == unheard { // A client has one command at a time.
+					id += 100
+				}
+				// All come at about the same moments, or their commands would seldom meet.
+				time.Sleep(beat - time.Since(began)%beat + time.Duration(w.rng.IntN(4000))*time.Microsecond)
+			}
+		})
+	}
+	working.Go(func() {
+		w := newWriter(c.net, 20, rand.New(rand.NewPCG(1, 14)), c.seeds)
+		defer w.close()
+		known := map[string]int64{}
+		for time.Since(began) < 20*time.Second {
+			at := w.anybody()
+			switch now, answered := w.newest(at); {
+			case !answered:
+				known[at] = -1 // It may be another life.
+			case now < known[at]:
+				t.Errorf("%s knew of %d, and now of %d", at, known[at], now)
+			default:
+				known[at] = now
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+	})
+	for range 2 {
+		time.Sleep(4 * time.Second)
+		n, err := c.controller(c.writers[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(beat - time.Since(began)%beat + time.Duration(c.rng.IntN(6000))*time.Microsecond)
+		deaths.Add(1)
+		n.crash(kill, 1)
+		time.Sleep(3 * time.Second)
+		n.start(1)
+		if err := n.await(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	working.Wait()
+	heard := 0
+	for _, o := range history {
+		if o.Output != unheard {
+			heard++
+		}
+	}
+	if heard < len(history)/2 {
+		t.Errorf("%d of %d commands were answered", heard, len(history))
+	}
+	for _, ofTopic := range topics().Partition(history) {
+		if !porcupine.CheckOperations(topics(), ofTopic) {
+			t.Errorf("seed %d: no order explains these answers:\n%s", c.seed, told(ofTopic))
+		}
+	}
+	if err := c.Stop(); err != nil {
+		t.Error(err)
+	}
+}
+
+// told is a history for people to read, in the order of the requests.
+func told(history []porcupine.Operation) string {
+	slices.SortFunc(history, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
+	var b strings.Builder
+	for _, o := range history {
+		fmt.Fprintf(&b, "%12v to %12v  client %d %+v: %s\n", time.Duration(o.Call), time.Duration(o.Return), o.ClientId, o.Input, o.Output)
+	}
+	return b.String()
+}

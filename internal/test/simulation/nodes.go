@@ -1,0 +1,210 @@
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/broker"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// node is a machine with a disk. It lives again and again, on what its last life left.
+type node struct {
+	name string
+	join string // Whom it joins; "" for the first, which founds the cluster.
+	net  *network
+	log  *slog.Logger
+	disk *vfs.Mem
+	life *life // Nil while it is down.
+	// options are further settings, key=value.
+	options []string
+	names   discovery.Resolver // Nil is the system's.
+	ahead   time.Duration      // What its clock is ahead by, from the next start on.
+	// fault, if set, sees each disk operation first, and may delay or fail it.
+	fault atomic.Pointer[func(vfs.Op) error]
+	// ghosts are lives that ended by force, and go on into nowhere for a while.
+	ghosts sync.WaitGroup
+}
+
+// life is a broker from its start to its end.
+type life struct {
+	host    *host
+	giveUp  chan struct{}
+	started chan struct{} // Closed when there is a broker, or err.
+	broker  *broker.Broker
+	err     error
+
+	mu struct {
+		sync.Mutex
+		rng   *rand.Rand
+		left  int // Durable operations until the end; 0 is none.
+		how   ending
+		ended chan struct{} // Closed when next is there.
+		next  *vfs.Mem
+	}
+}
+
+func (n *node) address() string { return n.name + ":9092" }
+
+// start begins a life, and does not wait until it serves.
+func (n *node) start(seed uint64) {
+	l := &life{host: n.net.host(n.name), giveUp: make(chan struct{}), started: make(chan struct{})}
+	l.mu.rng, l.mu.ended = rand.New(rand.NewPCG(seed, 10)), make(chan struct{})
+	n.life = l
+	l.host.mend()
+	disk := n.disk
+	go func() {
+		defer close(l.started)
+		l.broker, l.err = n.boot(l, vfs.NewFaulty(disk, func(op vfs.Op) error {
+			if op.Durable() {
+				l.count(disk)
+			}
+			if fault := n.fault.Load(); fault != nil {
+				return (*fault)(op)
+			}
+			return nil
+		}))
+	}()
+}
+
+func (n *node) boot(l *life, fs vfs.FS) (*broker.Broker, error) {
+	flags := map[string]string{"http.listen": ""}
+	options := []string{
+		"log.dirs=/data", "listeners=PLAINTEXT://" + n.address(), "advertised.listeners=PLAINTEXT://" + n.address(),
+		"log.segment.bytes=1048576", "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
+	}
+	if n.join != "" {
+		options = append(options, "cluster.join="+n.join)
+	}
+	options = append(options, n.options...)
+	cfg, _, err := config.Load(config.Sources{Flags: flags, Options: options, MemoryBytes: 1 << 30})
+	if err != nil {
+		return nil, err
+	}
+	ahead := n.ahead
+	now := func() time.Time { return time.Now().Add(ahead) }
+	return broker.Start(broker.Options{
+		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.names, GiveUp: l.giveUp,
+	})
+}
+
+// await returns when the node serves.
+func (n *node) await() error {
+	<-n.life.started
+	if n.life.err != nil {
+		return fmt.Errorf("%s: start: %w", n.name, n.life.err)
+	}
+	return nil
+}
+
+// count ends the life at the chosen operation.
+func (l *life) count(disk *vfs.Mem) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.left > 0 {
+		if l.mu.left--; l.mu.left == 0 {
+			l.endLocked(disk)
+		}
+	}
+}
+
+// endLocked takes the node off the network, and then keeps what is on its disk: all
+// that others were told is there.
+func (l *life) endLocked(disk *vfs.Mem) {
+	if l.mu.next != nil {
+		return
+	}
+	l.host.end(l.mu.how == powerCut)
+	if l.mu.how == kill {
+		l.mu.next = disk.KillClone()
+	} else {
+		l.mu.next = disk.CrashClone(l.mu.rng)
+	}
+	close(l.mu.ended)
+}
+
+// crash ends the life by force at one of its next durable operations, or after a while;
+// at once for 0.
+func (n *node) crash(how ending, operations int) {
+	l := n.life
+	l.mu.Lock()
+	l.mu.how, l.mu.left = how, operations
+	l.mu.Unlock()
+	if operations > 0 {
+		select {
+		case <-l.mu.ended:
+		case <-time.After(5 * time.Second):
+		}
+	}
+	l.mu.Lock()
+	l.endLocked(n.disk)
+	l.mu.Unlock()
+	n.disk, n.life = l.mu.next, nil
+	close(l.giveUp)
+	n.ghosts.Go(func() {
+		if <-l.started; l.err == nil {
+			_ = l.broker.Stop() // Nobody hears it, and its disk is not looked at again.
+		}
+	})
+}
+
+// stop ends the life as an administrator does.
+func (n *node) stop() error {
+	l := n.life
+	if l == nil {
+		return nil
+	}
+	n.life = nil
+	close(l.giveUp)
+	<-l.started
+	err := l.err
+	switch {
+	case err == nil:
+		err = l.broker.Stop()
+	case errors.Is(err, broker.ErrGivenUp):
+		err = nil
+	}
+	l.host.end(false)
+	if err != nil {
+		return fmt.Errorf("%s: %w", n.name, err)
+	}
+	return nil
+}
+
+// logs are the bytes of all logs of a node, by directory.
+func (n *node) logs() (map[string]string, error) {
+	all := map[string]string{}
+	dirs, err := n.disk.ReadDir("/data")
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range dirs {
+		if !d.Dir || strings.HasPrefix(d.Name, "__cluster_metadata") {
+			continue
+		}
+		files, err := n.disk.ReadDir("/data/" + d.Name)
+		if err != nil {
+			return nil, err
+		}
+		var whole strings.Builder
+		for _, f := range files {
+			if strings.HasSuffix(f.Name, ".log") {
+				b, err := vfs.ReadFile(n.disk, "/data/"+d.Name+"/"+f.Name, 1<<30)
+				if err != nil {
+					return nil, err
+				}
+				whole.Write(b)
+			}
+		}
+		all[d.Name] = whole.String()
+	}
+	return all, nil
+}

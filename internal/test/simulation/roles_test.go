@@ -1,0 +1,367 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// asController are the lines of Kafka's controller.properties for a node.
+func asController(n *node, id int) []string {
+	at := "CONTROLLER://" + n.name + ":9093"
+	return []string{"process.roles=controller", fmt.Sprint("node.id=", id), "listeners=" + at, "advertised.listeners=" + at, "controller.listener.names=CONTROLLER"}
+}
+
+// prepareController makes a node that is no broker, and has not started.
+func (c *Cluster) prepareController(t *testing.T, id int, more ...string) *node {
+	n := c.prepare(t, nil)
+	c.seeds = c.seeds[:len(c.seeds)-1]
+	n.options = append(asController(n, id), more...)
+	return n
+}
+
+// apart starts brokers and controllers at the same time, as Kafka lays them out. The controllers are the
+// nodes 1 and up; the cluster gives the brokers their ids.
+func apart(t *testing.T, seed uint64, brokers, controllers int, more ...string) *Cluster {
+	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed), voters: controllers}
+	c.net.delay(time.Millisecond)
+	var voters, servers []string
+	for i := range controllers {
+		at := fmt.Sprintf("10.0.0.%d:9093", brokers+i+1)
+		voters, servers = append(voters, fmt.Sprintf("%d@%s", i+1, at)), append(servers, at)
+	}
+	found := "controller.quorum.bootstrap.servers=" + strings.Join(servers, ",")
+	more = append(more, fmt.Sprint("metadata.log.max.record.bytes.between.snapshots=", [...]int{1, 2000, 20 << 20}[c.rng.IntN(3)]))
+	for range brokers {
+		c.prepare(t, append([]string{"process.roles=broker", "controller.listener.names=CONTROLLER", found}, more...))
+	}
+	if seed%2 == 1 {
+		found = "controller.quorum.voters=" + strings.Join(voters, ",")
+	}
+	for i := range controllers {
+		c.prepareController(t, i+1, append([]string{found}, more...)...)
+	}
+	for _, n := range c.nodes {
+		n.start(c.rng.Uint64())
+	}
+	for _, n := range c.nodes {
+		if err := n.await(); err != nil {
+			t.Fatal(err, c.Stop())
+		}
+	}
+	return c
+}
+
+// withApart runs f beside such a cluster.
+func withApart(t *testing.T, brokers, controllers int, f func(t *testing.T, c *Cluster), more ...string) {
+	synctest.Test(t, func(t *testing.T) {
+		c := apart(t, 1, brokers, controllers, more...)
+		defer time.Sleep(time.Second) // For what is on its way in the network.
+		defer func() { must(t, c.Stop()) }()
+		f(t, c)
+	})
+}
+
+// examine does what cluster status does.
+func (c *Cluster) examine(t *testing.T, address string) *health.Cluster {
+	t.Helper()
+	x := conn.New(address, conn.Options{Dial: c.net.host("visitor").dial})
+	defer x.Close()
+	h, err := health.Examine(context.Background(), x, time.Now())
+	must(t, err)
+	return h
+}
+
+// shows waits until cluster status says so: controllers, brokers, and what is amiss. A star is a vote.
+func (c *Cluster) shows(t *testing.T, want string) {
+	t.Helper()
+	names := func(nodes []*health.Node) (out []string) {
+		for _, n := range nodes {
+			out = append(out, fmt.Sprint(n.ID)+map[bool]string{true: "*"}[n.Votes])
+		}
+		return out
+	}
+	got := ""
+	for began := time.Now(); time.Since(began) < healing; time.Sleep(time.Second) {
+		h := c.examine(t, c.seeds[0])
+		if got = fmt.Sprint(names(h.Controllers), names(h.Nodes), h.Problems); got == want {
+			return
+		}
+	}
+	t.Fatalf("the cluster is %s, want %s", got, want)
+}
+
+// isRefused starts a node that must not, and holds it to its reason.
+func isRefused(t *testing.T, n *node, why string) {
+	t.Helper()
+	n.start(1)
+	if err := n.await(); err == nil || !strings.Contains(err.Error(), why) {
+		t.Fatalf("%v, want %q", err, why)
+	}
+	_ = n.stop() // The same error.
+}
+
+// Controllers (process.roles=controller) vote and get no copies, and no client is sent to one, whomever it asks.
+func TestControllersApart(t *testing.T) {
+	f := func(brokers, controllers, copies int, want string) {
+		withApart(t, brokers, controllers, func(t *testing.T, c *Cluster) {
+			c.shows(t, want)
+			create := wire.NewCreateTopicsRequest()
+			x := wire.Extend(&create.Topics)
+			x.Name, x.NumPartitions, x.ReplicationFactor = "letters", 6, -1
+			made, err := peers.As[*wire.CreateTopicsResponse](c.once(c.seeds[0], conn.Options{}, create))
+			if must(t, err); made.Topics[0].ErrorCode != 0 || int(made.Topics[0].ReplicationFactor) != copies {
+				t.Fatalf("%+v, want %d copies", made.Topics[0], copies)
+			}
+			isBroker := func(id int32) bool { return int(id) > controllers }
+			for _, at := range []string{c.seeds[0], c.nodes[brokers].name + ":9093"} {
+				find := wire.NewFindCoordinatorRequest()
+				find.CoordinatorKeys = []string{"readers"}
+				found, err := peers.As[*wire.FindCoordinatorResponse](c.once(at, conn.Options{}, find))
+				if must(t, err); !isBroker(found.Coordinators[0].NodeID) {
+					t.Errorf("%s names the coordinator %+v", at, found.Coordinators[0])
+				}
+				all := wire.NewMetadataRequest()
+				all.Topics = nil
+				m, err := peers.As[*wire.MetadataResponse](c.once(at, conn.Options{}, all))
+				must(t, err)
+				named := []int32{m.ControllerID}
+				for _, b := range m.Brokers {
+					named = append(named, b.NodeID)
+				}
+				for _, topic := range m.Topics {
+					for _, p := range topic.Partitions {
+						named = append(append(named, p.LeaderID), p.ReplicaNodes...)
+					}
+				}
+				if len(m.Brokers) != brokers || len(m.Topics) != 2 || !isBroker(slices.Min(named)) {
+					t.Errorf("%s tells of %d brokers and %d topics, on the nodes %v", at, len(m.Brokers), len(m.Topics), named)
+				}
+			}
+			// Kafka's tools with --bootstrap-controller ask so.
+			q := wire.NewDescribeClusterRequest()
+			q.EndpointType = 2
+			r, err := peers.As[*wire.DescribeClusterResponse](c.once(c.nodes[brokers].name+":9093", conn.Options{}, q))
+			if must(t, err); len(r.Brokers) != controllers || model.NodeID(r.ControllerID) != c.examine(t, c.seeds[0]).Controller {
+				t.Errorf("the controllers are %+v", r)
+			}
+		})
+	}
+	f(1, 1, 1, "[1*] [2] []")
+	f(3, 1, 3, "[1*] [2 3 4] []")
+	f(2, 3, 1, "[1* 2* 3*] [4 5] []")
+}
+
+// The only broker of a cluster is seen to die, and leads again when it is back.
+func TestOnlyBrokerOfControllers(t *testing.T) {
+	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+		at := c.nodes[1].name + ":9093"
+		c.nodes[0].crash(powerCut, 0)
+		time.Sleep(time.Minute)
+		if h := c.examine(t, at); !h.Nodes[0].Fenced {
+			t.Errorf("%+v", h.Nodes[0])
+		}
+		c.nodes[0].start(1)
+		must(t, c.nodes[0].await())
+		c.shows(t, "[1*] [2] []")
+	})
+}
+
+// A broker whose only controller has lost its disk waits for it, and is not told to empty its own.
+func TestOnlyControllerIsWiped(t *testing.T) {
+	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+		broker, controller := c.nodes[0], c.nodes[1]
+		must(t, broker.stop(), controller.stop())
+		kept := controller.disk
+		controller.disk = vfs.NewMem()
+		controller.start(1)
+		must(t, controller.await())
+		broker.start(1)
+		time.Sleep(time.Minute)
+		must(t, controller.stop())
+		controller.disk = kept
+		controller.start(1)
+		must(t, controller.await(), broker.await())
+		c.shows(t, "[1*] [2] []")
+	})
+}
+
+// Crashes are noticed long before a session ends: that of the active controller, and that of a broker, at which
+// it has to look by a listener that it has not. No broker gets the vote of a dead controller.
+func TestControllerDies(t *testing.T) {
+	withApart(t, 3, 3, func(t *testing.T, c *Cluster) {
+		must(t, c.AddWriter(3), c.Settle())
+		w := c.writers[0]
+		n, err := c.controller(w)
+		must(t, err)
+		dead, id := n.life.broker.NodeID(), int32(c.nodes[2].life.broker.NodeID())
+		began := time.Now() // Virtual.
+		n.crash(kill, 0)
+		c.nodes[2].crash(kill, 0)
+		for err := w.ledWithout(c.nodes[0], id); err != nil; err = w.ledWithout(c.nodes[0], id) {
+			if time.Sleep(10 * time.Millisecond); time.Since(began) > 5*time.Second {
+				t.Fatal(err)
+			}
+		}
+		t.Logf("others lead after %v", time.Since(began))
+		c.nodes[2].start(1)
+		time.Sleep(2 * time.Minute) // After one it could be replaced.
+		c.shows(t, fmt.Sprintf("[1* 2* 3*] [4 5 6] [node %d does not answer]", dead))
+
+		n.disk = vfs.NewMem() // With its id it is that node again.
+		n.start(1)
+		must(t, n.await())
+		c.shows(t, "[1* 2* 3*] [4 5 6] []")
+		time.Sleep(10 * time.Second)
+		other := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
+		must(t, other.stop(), w.retry(func() error { _, err := w.quorum(); return err })) // So the new disk votes.
+		other.start(1)
+		must(t, other.await(), c.Finish())
+	})
+}
+
+// Controllers join nodes that have both roles, and a node changes its roles where no copy is lost by that.
+func TestRolesChange(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		both := func(n *node, more ...string) []string {
+			return append(more, fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s:9093", n.address(), n.name), "controller.listener.names=CONTROLLER")
+		}
+		const join = "cluster.join=10.0.0.1:9093"
+		first, second := c.prepare(t, nil), c.prepare(t, nil)
+		first.options, second.options = both(first), both(second, join)
+		third := c.prepareController(t, 3, join)
+		for _, n := range c.nodes {
+			n.start(1)
+			must(t, n.await())
+		}
+		c.shows(t, "[3*] [1* 2*] []")
+
+		stranger := c.prepareController(t, 3, join)
+		isRefused(t, stranger, "another node with node.id 3 runs at 10.0.0.3:9093")
+		stranger.disk, stranger.options = vfs.NewMem(), append(asController(stranger, 2), join)
+		isRefused(t, stranger, "node.id 2 is that of a broker")
+		stranger.disk, stranger.options = vfs.NewMem(), both(stranger, join, "node.id=3")
+		isRefused(t, stranger, "another node with node.id 3")
+
+		create := wire.NewCreateTopicsRequest()
+		x := wire.Extend(&create.Topics)
+		x.Name, x.NumPartitions, x.ReplicationFactor = "letters", -1, -1
+		wire.Extend(&x.Assignments).BrokerIDs = []int32{1}
+		_, err := c.once(c.seeds[0], conn.Options{}, create)
+		must(t, err, first.stop())
+		first.options = asController(first, 1)
+		isRefused(t, first, "barnabas cluster drain 1")
+		first.options = both(first)
+		first.start(1)
+		must(t, first.await(), second.stop())
+		second.options = append(asController(second, 2), join)
+		second.start(1)
+		must(t, second.await())
+		c.shows(t, "[2* 3*] [1*] []")
+
+		must(t, third.stop())
+		third.options = both(third, join)
+		third.start(1)
+		must(t, third.await())
+		c.shows(t, "[2*] [1* 3*] []")
+	})
+}
+
+// A controller without a vote is shown, comes back if it is forgotten while it runs, and not if it is gone.
+func TestControllerIsForgotten(t *testing.T) {
+	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+		n := c.prepareController(t, 7, "cluster.join=10.0.0.2:9093")
+		n.start(1)
+		must(t, n.await())
+		forget := func() {
+			q := wire.NewUnregisterControllerRequest()
+			q.ControllerID = 7
+			r, err := peers.As[*wire.UnregisterControllerResponse](c.once(c.seeds[0], conn.Options{}, q))
+			must(t, err, errorOf(r.ErrorCode))
+		}
+		c.shows(t, "[1* 7] [2] []")
+		forget()
+		c.shows(t, "[1* 7] [2] []")
+		must(t, n.stop())
+		c.shows(t, "[1* 7] [2] [node 7 does not answer]")
+		forget()
+		c.shows(t, "[1*] [2] []")
+	})
+}
+
+// Controllers get the cluster's key with the brokers, and it is not made while one is away.
+func TestSecuresControllers(t *testing.T) {
+	withApart(t, 3, 3, func(t *testing.T, c *Cluster) {
+		must(t, c.AddWriter(1), c.Settle())
+		n, err := c.controller(c.writers[0])
+		must(t, err)
+		away := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
+		id := away.life.broker.NodeID()
+		must(t, away.stop())
+		if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), fmt.Sprint("because of node ", id)) {
+			t.Fatal("while a controller is away: ", err)
+		}
+		away.start(1)
+		must(t, away.await(), c.secure(c.seeds[0], clustertls.RefusePlain))
+		for _, n := range c.nodes[3:] {
+			if c.passes(n.name+":9093", nil) {
+				t.Errorf("%s takes a node without the key", n.name)
+			}
+		}
+		must(t, c.blackout(), c.Settle(), c.secure(c.seeds[0], clustertls.Plain), c.Finish())
+	})
+}
+
+// Rules of access are kept by controllers, and they judge what brokers pass on by them.
+func TestControllersJudge(t *testing.T) {
+	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+		deny := wire.NewCreateAclsRequest()
+		x := wire.Extend(&deny.Creations)
+		x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 2, "secret", 3, "User:ANONYMOUS", "*", 2, 2
+		ruled, err := peers.As[*wire.CreateAclsResponse](c.once(c.seeds[0], conn.Options{}, deny))
+		must(t, err)
+		must(t, errorOf(ruled.Results[0].ErrorCode))
+		q := wire.NewDeleteTopicsRequest()
+		q.TimeoutMs, wire.Extend(&q.Topics).Name = 10_000, new("secret")
+		r, err := peers.As[*wire.DeleteTopicsResponse](c.once(c.seeds[0], conn.Options{}, q))
+		if must(t, err); wire.ErrorCode(r.Responses[0].ErrorCode) != wire.TopicAuthorizationFailed {
+			t.Errorf("%+v", r.Responses[0])
+		}
+	}, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
+}
+
+// What TestClusterWeathersStorms holds, holds with controllers apart. They have no log but that of the metadata.
+func TestControllersWeatherStorms(t *testing.T) {
+	for i := range uint64(seeds.Count(2)) {
+		seed := *first + i
+		synctest.Test(t, func(t *testing.T) {
+			c := apart(t, seed, 3, [...]int{3, 1, 3}[seed%3])
+			defer time.Sleep(time.Second)
+			err := cmp.Or(c.AddWriter(2), c.Storm(8), c.Settle(), c.Finish())
+			for _, n := range c.nodes[3:] {
+				if logs, _ := n.logs(); len(logs) > 0 {
+					err = errors.Join(err, fmt.Errorf("%s has %d logs", n.name, len(logs)))
+				}
+			}
+			if err := errors.Join(err, c.Stop()); err != nil {
+				t.Errorf("seed %d: %v", seed, err)
+			}
+		})
+	}
+}

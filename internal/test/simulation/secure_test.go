@@ -1,0 +1,366 @@
+package simulation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/sasl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// withNetwork runs f beside a cluster that has no nodes yet.
+func withNetwork(t *testing.T, f func(t *testing.T, c *Cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		defer func() { must(t, c.Stop()) }()
+		f(t, c)
+	})
+}
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// once asks over a connection of its own.
+func (c *Cluster) once(address string, o conn.Options, q wire.Request) (wire.Response, error) {
+	o.Dial = c.net.host("visitor").dial
+	x := conn.New(address, o)
+	defer x.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	return x.Do(ctx, q)
+}
+
+// secure does what the command does.
+func (c *Cluster) secure(address string, to clustertls.Step) error {
+	q := wire.NewUpdateFeaturesRequest()
+	u := wire.Extend(&q.FeatureUpdates)
+	u.Feature, u.MaxVersionLevel = clustertls.Feature, int16(to)
+	if to == clustertls.Plain {
+		u.UpgradeType = int8(controller.SafeDowngrade)
+	}
+	r, err := peers.As[*wire.UpdateFeaturesResponse](c.once(address, conn.Options{}, q))
+	if err == nil && r.ErrorCode != 0 {
+		err = fmt.Errorf("%w: %s", wire.ErrorCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new("")))
+	}
+	return err
+}
+
+// passes reports whether a client is served what only nodes may ask.
+func (c *Cluster) passes(address string, login sasl.Mechanism) bool {
+	_, err := c.once(address, conn.Options{SoftwareName: peers.SoftwareName, SASL: login}, wire.NewBrokerHeartbeatRequest())
+	return err == nil
+}
+
+// staysOut holds that a further node does not get in.
+func (c *Cluster) staysOut(t *testing.T, join string, options ...string) {
+	t.Helper()
+	n := c.prepare(t, options)
+	c.nodes, c.seeds = c.nodes[:len(c.nodes)-1], c.seeds[:len(c.seeds)-1]
+	n.join = join
+	n.start(1)
+	select {
+	case <-n.life.started:
+		t.Errorf("a node with %q has started: %v", options, n.life.err)
+	case <-time.After(5 * time.Second):
+	}
+	must(t, n.stop())
+}
+
+// together starts all nodes at the same time.
+func (c *Cluster) together() (err error) {
+	for _, n := range c.nodes {
+		n.start(c.rng.Uint64())
+	}
+	for _, n := range c.nodes {
+		err = errors.Join(err, n.await())
+	}
+	return err
+}
+
+// eavesdrop returns a function that tells what nodes have sent each other since it was last called.
+func (c *Cluster) eavesdrop() func() []byte {
+	var mu sync.Mutex
+	var heard []byte
+	c.net.tap = func(w way, b []byte) {
+		mu.Lock()
+		defer mu.Unlock()
+		if strings.HasPrefix(w.from, "10.") && strings.HasPrefix(w.to, "10.") {
+			heard = append(heard, b...)
+		}
+	}
+	return func() (all []byte) {
+		mu.Lock()
+		defer mu.Unlock()
+		all, heard = heard, nil
+		return all
+	}
+}
+
+func (n *node) key(t *testing.T) []byte {
+	s, err := clustertls.Read(n.disk, "/data")
+	must(t, err)
+	return s.Key
+}
+
+func keyOption(key []byte) string { return "cluster.key=" + base64.StdEncoding.EncodeToString(key) }
+
+// Who listens between the nodes reads records until the cluster is secured, and never the key; a node
+// needs that from then on. The way back forgets it.
+func TestSecure(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		heard := c.eavesdrop()
+		must(t, c.add(t, "", nil), c.add(t, "10.0.0.1:9092", nil), c.add(t, "10.0.0.1:9092", nil), c.AddWriter(1), c.Settle())
+		isOpen := func(want bool) {
+			t.Helper()
+			w := c.writers[0]
+			time.Sleep(time.Second) // Fetches that waited are answered where they were asked.
+			heard()
+			must(t, w.produce(0))
+			time.Sleep(3 * time.Second)
+			all, sent := heard(), w.parts[0].sent
+			if record, name := bytes.Contains(all, []byte(sent[len(sent)-1])), bytes.Contains(all, []byte("node-")); record != want || name != want {
+				t.Errorf("a record is overheard: %t, a request: %t", record, name)
+			}
+			for _, at := range c.seeds {
+				if c.passes(at, nil) != want {
+					t.Errorf("%s takes anybody for a node: %t", at, !want)
+				}
+			}
+		}
+		isOpen(true)
+		must(t, c.secure(c.seeds[1], clustertls.RefusePlain))
+		key := c.nodes[2].key(t)
+		if all := heard(); bytes.Contains(all, key) || bytes.Contains(all, base64.StdEncoding.AppendEncode(nil, key)) {
+			t.Error("the key is overheard")
+		}
+		isOpen(false)
+		must(t, c.secure(c.seeds[0], clustertls.RefusePlain), c.blackout(), c.Settle())
+		isOpen(false)
+
+		c.staysOut(t, c.seeds[0])
+		c.staysOut(t, c.seeds[0], keyOption(make([]byte, clustertls.KeyBytes)))
+		must(t, c.add(t, c.seeds[0], []string{keyOption(key)}))
+		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it has cluster.key") {
+			t.Errorf("back without a node that cannot: %v", err)
+		}
+		last := c.nodes[3]
+		must(t, last.stop())
+		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it is away") {
+			t.Errorf("back without a node that is away: %v", err)
+		}
+		last.options = nil
+		last.start(1)
+		must(t, last.await())
+		isOpen(false)
+
+		must(t, c.secure(c.seeds[2], clustertls.Plain))
+		isOpen(true)
+		must(t, c.secure(c.seeds[2], clustertls.AcceptBoth), c.add(t, c.seeds[0], nil), c.secure(c.seeds[4], clustertls.RefusePlain), c.Settle())
+		isOpen(false)
+		c.staysOut(t, c.seeds[0], keyOption(key))
+	})
+}
+
+// A node that reaches nobody stops without waiting until each of its connections has said farewell.
+func TestSecuredNodeStops(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		err := errors.Join(c.secure(c.seeds[0], clustertls.RefusePlain), w.produce(0), w.commit(0))
+		c.net.cut(way{c.nodes[1].name, ""})
+		time.Sleep(time.Second)
+		began := time.Now()
+		if err := errors.Join(err, c.nodes[1].stop()); err != nil || time.Since(began) > 10*time.Second {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
+}
+
+// A cluster goes there and back all the time while nodes crash and ways are cut: none is ever left
+// outside, and nothing is lost.
+func TestSecureInStorms(t *testing.T) {
+	for i := range uint64(seeds.Count(2)) {
+		seed := *first + i
+		synctest.Test(t, func(t *testing.T) {
+			c, err := NewCluster(seed, 3, clusterLog(t))
+			if err = cmp.Or(err, c.AddWriter(2)); err == nil {
+				err = c.secureInStorm(rand.New(rand.NewPCG(seed, 14)))
+			}
+			if err != nil {
+				t.Errorf("seed %d: %v", seed, errors.Join(err, c.Stop()))
+			}
+		})
+	}
+}
+
+func (c *Cluster) secureInStorm(rng *rand.Rand) error {
+	over := make(chan error, 1)
+	go func() { over <- c.Storm(5) }()
+	for len(over) == 0 {
+		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RefusePlain) // It may be cut short anywhere.
+		time.Sleep(draw(rng, 4*time.Second))
+	}
+	if err := cmp.Or(<-over, c.Settle(), c.secure(c.seeds[0], clustertls.RefusePlain)); err != nil {
+		return err
+	}
+	return c.Finish()
+}
+
+// ownListener gives the next node a listener of a protocol, on port 9093, beside that of clients.
+func (c *Cluster) ownListener(protocol string, more ...string) []string {
+	both := fmt.Sprintf("CLIENTS://10.0.0.%d:9092,NODES://10.0.0.%[1]d:9093", len(c.nodes)+1)
+	return append([]string{"listeners=" + both, "advertised.listeners=" + both, "listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:" + protocol}, more...)
+}
+
+func threeFounders() []string {
+	return []string{"cluster.bootstrap.expect=3", "cluster.join=10.0.0.1:9093,10.0.0.2:9093,10.0.0.3:9093"}
+}
+
+// With cluster.key nodes found a cluster without a plain word, need no rule of access, and have their
+// listener to themselves.
+func TestKeySettings(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		heard := c.eavesdrop()
+		for range 3 {
+			c.prepare(t, append(threeFounders(), c.ownListener("PLAINTEXT", "inter.broker.listener.name=NODES", keyOption(bytes.Repeat([]byte("K"), clustertls.KeyBytes)),
+				"authorizer.class.name="+config.StandardAuthorizer)...))
+		}
+		must(t, c.together())
+		if all := heard(); len(all) == 0 || bytes.Contains(all, []byte(peers.SoftwareName)) {
+			t.Error("nodes are overheard")
+		}
+		if m, err := peers.As[*wire.MetadataResponse](c.once(c.seeds[0], conn.Options{}, wire.NewMetadataRequest())); err != nil || len(m.Brokers) == 0 {
+			t.Errorf("a client: %v, %v", m, err)
+		}
+		if _, err := c.once("10.0.0.1:9093", conn.Options{}, wire.NewMetadataRequest()); err == nil {
+			t.Error("a client is served where nodes meet")
+		}
+		if err := c.secure(c.seeds[0], clustertls.Plain); !errors.Is(err, wire.ClusterAuthorizationFailed) {
+			t.Errorf("back for who may nothing: %v", err)
+		}
+		time.Sleep(5 * time.Second)
+		for _, n := range c.nodes {
+			n.options = slices.DeleteFunc(n.options, func(o string) bool { return strings.HasPrefix(o, "cluster.key=") })
+		}
+		must(t, c.blackout())
+		if bytes.Contains(heard(), []byte(peers.SoftwareName)) {
+			t.Error("nodes are overheard once the setting is gone")
+		}
+	})
+}
+
+// No command leaves its giver outside, or nodes that only the key makes nodes. One that has lost it says so.
+func TestSecureLocksNobodyOut(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		for range 3 {
+			c.prepare(t, append(threeFounders(), c.ownListener("PLAINTEXT", "inter.broker.listener.name=NODES",
+				"authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true")...))
+		}
+		must(t, c.together(), c.AddWriter(1), c.Settle())
+		if err := c.secure("10.0.0.2:9093", clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "NODES would serve nodes alone") {
+			t.Errorf("secured by the listener that it closes: %v", err)
+		}
+		must(t, c.secure(c.seeds[0], clustertls.RefusePlain))
+		q := wire.NewCreateAclsRequest() // To alter the cluster, and so no longer to act for it.
+		x := wire.Extend(&q.Creations)
+		x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 4, "kafka-cluster", 3, "User:ANONYMOUS", "*", 7, 3
+		_, err := c.once(c.seeds[0], conn.Options{}, q)
+		must(t, err)
+		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), `stays at "refuse plain"`) {
+			t.Errorf("back to where nobody is a node: %v", err)
+		}
+		must(t, c.blackout(), c.Settle(), c.writers[0].produce(0))
+
+		n := c.nodes[2]
+		must(t, n.stop(), n.disk.Remove("/data/barnabas-cluster.key"))
+		var said bytes.Buffer
+		n.log = slog.New(slog.NewTextHandler(&said, nil))
+		n.start(1)
+		time.Sleep(15 * time.Second)
+		if must(t, n.stop()); !strings.Contains(said.String(), "wants its cluster.key") {
+			t.Errorf("it says: %s", &said)
+		}
+	})
+}
+
+// Where nodes have to log in, nobody on their machine is one by a listener that asks nothing.
+func TestNoSideDoor(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		must(t, c.add(t, "", c.ownListener("SASL_PLAINTEXT", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256")))
+		if c.passes(c.seeds[0], nil) {
+			t.Error("a client passes for a node")
+		}
+	})
+}
+
+// Nodes log in at each other when they found a cluster, join it, and come back all at once, and again
+// when their logins end.
+func TestNodeLoginSettings(t *testing.T) {
+	f := func(mechanism string, as func(user, password string) sasl.Mechanism, way ...string) {
+		withNetwork(t, func(t *testing.T, c *Cluster) {
+			options := func(password string) []string {
+				return slices.Concat(way, c.ownListener("SASL_PLAINTEXT", "sasl.enabled.mechanisms="+mechanism, "connections.max.reauth.ms=20000",
+					fmt.Sprintf(`listener.name.nodes.%s.sasl.jaas.config=x required username="node" password=%q user_node=%[2]q;`, strings.ToLower(mechanism), password)))
+			}
+			for range 3 {
+				c.prepare(t, append(threeFounders(), options("castle")...))
+			}
+			must(t, c.together())
+			q := wire.NewAlterUserScramCredentialsRequest() // Another password for their user keeps none of them out.
+			u := wire.Extend(&q.Upsertions)
+			u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "node", 1, 4096, []byte("salt"), make([]byte, 32)
+			r, err := peers.As[*wire.AlterUserScramCredentialsResponse](c.once(c.seeds[0], conn.Options{}, q))
+			must(t, err)
+			must(t, errorOf(r.Results[0].ErrorCode), c.AddWriter(1), c.Settle(), c.writers[0].produce(0), c.blackout())
+			time.Sleep(30 * time.Second)
+			must(t, c.Settle(), c.writers[0].produce(0), c.writers[0].readAll(0))
+			const at = "10.0.0.1:9093"
+			if !c.passes(at, as("node", "castle")) || c.passes(at, as("node", "inn")) || c.passes(at, nil) {
+				t.Errorf("%s: the password does not decide who is a node", mechanism)
+			}
+			c.staysOut(t, at, options("inn")...)
+			must(t, c.add(t, at, options("castle")))
+			if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "not PLAINTEXT") {
+				t.Errorf("a key besides logins: %v", err)
+			}
+		})
+	}
+	f("PLAIN", sasl.Plain, "inter.broker.listener.name=NODES", "sasl.mechanism.inter.broker.protocol=PLAIN")
+	f("SCRAM-SHA-256", sasl.ScramSHA256, "controller.listener.names=NODES", "sasl.mechanism.controller.protocol=SCRAM-SHA-256")
+}
+
+// Where nodes log in by the listener of clients, other users are no nodes.
+func TestNodesAmongUsers(t *testing.T) {
+	for _, rules := range [][]string{nil, {"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:node"}} {
+		withNetwork(t, func(t *testing.T, c *Cluster) {
+			options := append(rules, "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+				`listener.name.plaintext.plain.sasl.jaas.config=x required username=node password=castle user_node=castle user_olga=inn;`)
+			must(t, c.add(t, "", options), c.add(t, "10.0.0.1:9092", options))
+			olga := sasl.Plain("olga", "inn")
+			_, err := c.once(c.seeds[1], conn.Options{SASL: olga}, wire.NewMetadataRequest())
+			if must(t, err); c.passes(c.seeds[0], olga) {
+				t.Errorf("%q: a user passes for a node", rules)
+			}
+		})
+	}
+}

@@ -1,0 +1,330 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// writer is an idempotent producer of one topic in a cluster, which also reads it.
+type writer struct {
+	host  *host
+	rng   *rand.Rand
+	seeds []string
+	conns map[string]*conn.Conn
+	topic string
+	id    model.TopicID
+	pid   int64
+	parts []stream
+	trims bool // Whether its work includes DeleteRecords.
+	// others are further topics, and whether they are there.
+	others    map[string]bool
+	removable []string // Those of them that nobody else may make again.
+}
+
+// stream is what a writer has sent to one partition, one batch after the other: an
+// unanswered one is sent again until it is answered. So the log holds just that.
+type stream struct {
+	sent []string
+	owed int // So many of them are acknowledged, or were read.
+	// start is the highest offset before which the writer has asked to delete records, and deleted
+	// the highest before which they must never be served again.
+	start, deleted int
+	// committed is the offset that the writer's group was told last.
+	committed int
+	epoch     int32 // Of the newest leader that was heard of.
+}
+
+// patience is how long a client waits for one answer.
+const patience = 4 * time.Second
+
+func newWriter(n *network, number int, rng *rand.Rand, seeds []string) *writer {
+	name := fmt.Sprintf("client-%d", number)
+	return &writer{host: n.host(name), rng: rng, seeds: seeds, conns: map[string]*conn.Conn{}, others: map[string]bool{}, topic: fmt.Sprintf("t-%d", number)}
+}
+
+func (w *writer) close() {
+	for _, c := range w.conns {
+		c.Close()
+	}
+	w.host.end(false)
+}
+
+// ask asks one node.
+func (w *writer) ask(address string, q wire.Request) (wire.Response, error) {
+	c := w.conns[address]
+	if c == nil {
+		c = conn.New(address, conn.Options{Dial: w.host.dial})
+		w.conns[address] = c
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	return c.Do(ctx, q)
+}
+
+// anybody is the address of some node.
+func (w *writer) anybody() string { return w.seeds[w.rng.IntN(len(w.seeds))] }
+
+// create makes the topic, and gets a producer id.
+func (w *writer) create(partitions int, configs map[string]string) error {
+	q := wire.NewCreateTopicsRequest()
+	q.TimeoutMs = 3000
+	t := wire.Extend(&q.Topics)
+	t.Name, t.NumPartitions, t.ReplicationFactor = w.topic, int32(partitions), 3
+	for k, v := range configs {
+		c := wire.Extend(&t.Configs)
+		c.Name, c.Value = k, &v
+	}
+	err := w.retry(func() error {
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return err
+		}
+		if e := wire.ErrorCode(answer.(*wire.CreateTopicsResponse).Topics[0].ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
+			return e
+		}
+		m, err := w.describe(w.anybody())
+		if err == nil {
+			w.id = m.Topics[0].TopicID
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("create %s: %w", w.topic, err)
+	}
+	w.parts = make([]stream, partitions)
+	return w.retry(func() error {
+		q := wire.NewInitProducerIDRequest()
+		q.TransactionalID = nil
+		answer, err := w.ask(w.anybody(), q)
+		if err != nil {
+			return err
+		}
+		r := answer.(*wire.InitProducerIDResponse)
+		w.pid = r.ProducerID
+		return errorOf(r.ErrorCode)
+	})
+}
+
+func errorOf(code int16) error {
+	if code != 0 {
+		return wire.ErrorCode(code)
+	}
+	return nil
+}
+
+// wrong is an answer that no client should get.
+type wrong struct{ error }
+
+// mayPass reports answers after which a client tries again.
+func mayPass(err error) bool {
+	e, ok := errors.AsType[wire.ErrorCode](err)
+	if !ok {
+		return !errors.As(err, new(wrong)) // The connection broke.
+	}
+	return slices.Contains([]wire.ErrorCode{
+		wire.NotLeaderOrFollower, wire.LeaderNotAvailable, wire.NotEnoughReplicas, wire.NotEnoughReplicasAfterAppend, wire.RequestTimedOut,
+		wire.UnknownTopicOrPartition, wire.UnknownTopicID, wire.NotController, wire.CoordinatorNotAvailable, wire.CoordinatorLoadInProgress,
+		wire.FencedLeaderEpoch, wire.UnknownLeaderEpoch, wire.InvalidReplicationFactor, wire.BrokerNotAvailable, wire.OffsetNotAvailable, wire.OffsetOutOfRange, wire.NotCoordinator,
+		wire.KafkaStorageError,
+	}, e)
+}
+
+// retries is how often a client tries before it has waited too long: no fault lasts so long.
+const retries = 600
+
+func (w *writer) retry(try func() error) error {
+	for i := 0; ; i++ {
+		err := try()
+		if err == nil || !mayPass(err) {
+			return err
+		}
+		if i == retries {
+			return fmt.Errorf("in vain since %d tries: %w", retries, err)
+		}
+		time.Sleep(time.Duration(50+w.rng.IntN(200)) * time.Millisecond)
+	}
+}
+
+// describe asks a node for the topic.
+func (w *writer) describe(address string) (*wire.MetadataResponse, error) {
+	q := wire.NewMetadataRequest()
+	q.AllowAutoTopicCreation = false
+	wire.Extend(&q.Topics).Name = &w.topic
+	answer, err := w.ask(address, q)
+	if err != nil {
+		return nil, err
+	}
+	m := answer.(*wire.MetadataResponse)
+	return m, errorOf(m.Topics[0].ErrorCode)
+}
+
+// quorum asks who keeps the metadata log.
+func (w *writer) quorum() (*wire.DescribeQuorumResponsePartitionData, error) {
+	q := wire.NewDescribeQuorumRequest()
+	t := wire.Extend(&q.Topics)
+	t.TopicName = metadata.LogTopic
+	wire.Extend(&t.Partitions).PartitionIndex = 0
+	answer, err := w.ask(w.anybody(), q)
+	if err != nil {
+		return nil, err
+	}
+	r := answer.(*wire.DescribeQuorumResponse)
+	if r.ErrorCode != 0 {
+		return nil, errorOf(r.ErrorCode)
+	}
+	p := &r.Topics[0].Partitions[0]
+	return p, errorOf(p.ErrorCode)
+}
+
+// leader is where a partition is led, as some node has heard. Who has not heard of a
+// newer leader that this client knows is not believed, as Kafka's clients do it.
+func (w *writer) leader(index int) (string, error) {
+	m, err := w.describe(w.anybody())
+	if err != nil {
+		return "", err
+	}
+	for _, p := range m.Topics[0].Partitions {
+		if p.PartitionIndex != int32(index) || p.LeaderEpoch < w.parts[index].epoch {
+			continue
+		}
+		w.parts[index].epoch = p.LeaderEpoch
+		for _, b := range m.Brokers {
+			if b.NodeID == p.LeaderID {
+				return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), nil
+			}
+		}
+	}
+	return "", wire.LeaderNotAvailable
+}
+
+// produce sends a few records, and returns when they are acknowledged.
+func (w *writer) produce(index int) error {
+	s := &w.parts[index]
+	first := len(s.sent)
+	b := record.NewBuilder(record.BuilderOptions{Producer: &record.Producer{ID: model.ProducerID(w.pid), Sequence: int32(first)}})
+	for range 1 + w.rng.IntN(4) {
+		v := fmt.Sprintf("%s-%d/%d/%0*d", w.topic, index, len(s.sent), w.rng.IntN(2000), 0)
+		if err := b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(v)}); err != nil {
+			return err
+		}
+		s.sent = append(s.sent, v)
+	}
+	_, batch, err := b.Build(nil)
+	if err != nil {
+		return err
+	}
+	err = w.retry(func() error {
+		r, err := w.send(index, batch, nil)
+		if err != nil {
+			return err
+		}
+		if r.ErrorCode == 0 && r.BaseOffset != int64(first) {
+			return wrong{fmt.Errorf("acknowledged at offset %d, not %d", r.BaseOffset, first)}
+		}
+		return errorOf(r.ErrorCode)
+	})
+	if err != nil {
+		return fmt.Errorf("produce to %s-%d at %d: %w", w.topic, index, first, err)
+	}
+	s.owed = len(s.sent)
+	return nil
+}
+
+// send asks the leader of a partition once to take a batch.
+func (w *writer) send(index int, batch []byte, transaction *string) (r wire.ProduceResponsePartitionProduceResponse, err error) {
+	at, err := w.leader(index)
+	if err != nil {
+		return r, err
+	}
+	q := wire.NewProduceRequest()
+	q.Acks, q.TimeoutMs, q.TransactionalID = -1, 3000, transaction
+	t := wire.Extend(&q.TopicData)
+	t.TopicID = w.id
+	p := wire.Extend(&t.PartitionData)
+	p.Index, p.Records = int32(index), slices.Clone(batch)
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return r, err
+	}
+	return answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0], nil
+}
+
+// read reads a partition from some offset on. What was read once must stay.
+func (w *writer) read(index, from int) error {
+	s := &w.parts[index]
+	err := w.retry(func() error {
+		r, err := w.poll(index, from, readUncommitted)
+		if err == nil {
+			err = s.checkStart(r.LogStartOffset)
+		}
+		if err != nil {
+			return err
+		}
+		return s.compare(r.Records, from)
+	})
+	if err != nil {
+		return fmt.Errorf("read %s-%d from %d: %w", w.topic, index, from, err)
+	}
+	return nil
+}
+
+// Levels of isolation.
+const (
+	readUncommitted int8 = iota
+	readCommitted
+)
+
+// poll asks the leader of a partition once for records.
+func (w *writer) poll(index, from int, isolation int8) (r wire.FetchResponsePartitionData, err error) {
+	at, err := w.leader(index)
+	if err != nil {
+		return r, err
+	}
+	q := wire.NewFetchRequest()
+	q.MaxWaitMs, q.MinBytes, q.SessionEpoch, q.IsolationLevel = 0, 0, -1, isolation
+	t := wire.Extend(&q.Topics)
+	t.TopicID = w.id
+	p := wire.Extend(&t.Partitions)
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(index), int64(from), 1<<20
+	answer, err := w.ask(at, q)
+	if err != nil {
+		return r, err
+	}
+	r = answer.(*wire.FetchResponse).Responses[0].Partitions[0]
+	return r, errorOf(r.ErrorCode)
+}
+
+// compare holds records that were read from an offset on against what was sent.
+func (s *stream) compare(records []byte, from int) error {
+	for len(records) > 0 {
+		b, rest, err := record.Next(records)
+		if err != nil {
+			return wrong{err}
+		}
+		for r, err := range b.Records(0) {
+			switch at := int(r.Offset); {
+			case err != nil:
+				return wrong{err}
+			case at < from: // The batch began earlier.
+			case at >= len(s.sent) || string(r.Value) != s.sent[at]:
+				return wrong{fmt.Errorf("offset %d holds %.20q, which was not sent there", at, r.Value)}
+			default:
+				s.owed = max(s.owed, at+1)
+			}
+		}
+		records = rest
+	}
+	return nil
+}

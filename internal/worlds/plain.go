@@ -1,5 +1,0 @@
-//go:build !race
-
-package worlds
-
-const share = 1
