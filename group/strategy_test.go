@@ -51,8 +51,8 @@ func TestDivide(t *testing.T) {
 // Whatever members claim to have, sticky strategies deal everything out, evenly if all want the
 // same, move no more than that takes, and give nothing to a cooperative member that another has.
 func TestStickyWorlds(t *testing.T) {
-	for seed := range seeds.Count(2000) {
-		r := rand.New(rand.NewPCG(uint64(seed), 11))
+	for seed := range seeds.Each(t, 2000) {
+		r := rand.New(rand.NewPCG(seed, 11))
 		var topics []Topic
 		for i := range 1 + r.IntN(4) {
 			topics = append(topics, Topic{Name: fmt.Sprint("t", i), Partitions: int32(1 + r.IntN(8))})

@@ -277,9 +277,9 @@ type outcome struct {
 // to be, and behind those that were sent before it to its partition.
 func TestWorlds(t *testing.T) {
 	stored, failed := 0, 0
-	for seed := range seeds.Count(*usual) {
+	for seed := range seeds.Each(t, *usual) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(uint64(seed))
+			w := newWorld(seed)
 			defer w.end()
 			s, f := w.play(t)
 			stored, failed = stored+s, failed+f

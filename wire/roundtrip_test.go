@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/wire"
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
@@ -16,8 +17,7 @@ import (
 // also when it is read into a struct that holds another one.
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := seeds.One(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	names := wire.MessageNames()
 	if len(names) < 270 {

@@ -23,7 +23,7 @@ var usual = flag.Int("coordinator.worlds", 1000, "worlds of TestWorlds, times $B
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(*usual)
 	seen := map[string]int{}
-	for seed := range uint64(n) {
+	for seed := range seeds.Each(t, *usual) {
 		play(t, true, func(s *stage) {
 			w := &world{stage: s, t: t, Rand: rand.New(rand.NewPCG(seed, 5)), seed: seed, seen: seen}
 			for range 20 + w.IntN(60) {

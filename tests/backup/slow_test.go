@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
 // copySlowly does what cp does, directory by directory and file by file, in an
@@ -15,8 +17,7 @@ import (
 // is at one file, the next ones go on.
 func copySlowly(t *testing.T, from, to string) {
 	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	again(t, to, func() error { return copyDir(from, to, r) })
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/ledger"
 	"github.com/barnabas-log/barnabas/tests/node"
@@ -42,9 +43,8 @@ func weather(t *testing.T, nodes int, often func(fault) int) {
 	c := start(t, nodes, "cluster.discover=srv:"+strings.TrimSuffix(service, "."), fmt.Sprintf("cluster.bootstrap.expect=%d", nodes))
 	defer c.end()
 	c.ledger.Chain(nodes / 2 % 2) // The other half than with the other number of nodes.
-	seed := uint64(time.Now().UnixNano())
+	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
-	t.Logf("seed %d", seed)
 	together := nodes / 2
 	if s := os.Getenv("BARNABAS_SOAK"); s != "" {
 		long, err := time.ParseDuration(s)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
@@ -47,8 +48,7 @@ func rounds(t *testing.T) int {
 // writes numbers. Small segments make it roll, too.
 func TestKill(t *testing.T) {
 	n := node.Start(t, "log.segment.bytes=1048576", "log.index.interval.bytes=512")
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	create(t, n)
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
@@ -34,8 +35,7 @@ func TestPowerCut(t *testing.T) {
 	if !node.OwnMounts(t) {
 		return
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	const loads = 20 // Cuts of one load.
 	for left := cuts(t); left > 0 && !t.Failed(); left -= loads {

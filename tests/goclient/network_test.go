@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
@@ -82,8 +83,7 @@ func TestBadNetwork(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := node.Start(t, "auto.create.topics.enable=true", "num.partitions=4", "advertised.listeners=PLAINTEXT://"+l.Addr().String())
-	network, seed := &rough{to: n.Addr}, rand.Uint64()
-	t.Logf("seed %d", seed)
+	network, seed := &rough{to: n.Addr}, seeds.One(t)
 	var running sync.WaitGroup
 	running.Go(func() { network.serve(l, seed) })
 	t.Cleanup(func() {

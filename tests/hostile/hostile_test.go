@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
@@ -46,7 +45,7 @@ func TestStorm(t *testing.T) {
 	if node.Peer() {
 		t.Skip("measures Barnabas")
 	}
-	seed := seed(t)
+	seed := seeds.One(t)
 	metrics := freeAddr(t)
 	t.Setenv("GOGC", "50") // What counts is what the broker holds, not what it has not collected yet.
 	n := node.Start(t, "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "http.listen="+metrics)
@@ -128,19 +127,6 @@ func await(t *testing.T, what string, most int, now func() int) {
 	if n := now(); n > most {
 		t.Errorf("%d %s are left, at most %d should be", n, what, most)
 	}
-}
-
-func seed(t *testing.T) uint64 {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if s := os.Getenv("BARNABAS_SEED"); s != "" {
-		var err error
-		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("BARNABAS_SEED=%d", seed)
-	return seed
 }
 
 func freeAddr(t *testing.T) string {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
@@ -92,11 +93,10 @@ func (u *use) waits() string {
 
 // Kafka's Rate and TokenBucket make clients wait as long as ours do, to the millisecond, whatever they do.
 func TestWaitsAsKafka(t *testing.T) {
-	seed := rand.Uint64()
+	seed := seeds.One(t)
 	if *recordAnew {
 		seed = 1
 	}
-	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var uses []*use
 	var in bytes.Buffer

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
@@ -112,7 +113,7 @@ func TestExactlyOnceInCluster(t *testing.T) {
 }
 
 func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
-	w := &world{t: t, factor: copies, version: 2, seed: uint64(time.Now().UnixNano()), status: map[txnID]status{}, sizes: map[string]int{}}
+	w := &world{t: t, factor: copies, version: 2, seed: seeds.One(t), status: map[txnID]status{}, sizes: map[string]int{}}
 	for _, n := range nodes {
 		w.addr = append(w.addr, n.Addr)
 	}

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/wire"
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
@@ -32,8 +33,7 @@ type sample struct {
 // samples fills every message in every version n times.
 func samples(t *testing.T, n int) []sample {
 	t.Helper()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := seeds.One(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var all []sample
 	for _, name := range wire.MessageNames() {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/wire"
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
@@ -14,8 +15,7 @@ import (
 // coordinators, frames and version prefixes included, and write the same.
 func TestKafkaRecordSerdes(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := seeds.One(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var in bytes.Buffer
 	var want []string

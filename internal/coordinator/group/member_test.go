@@ -18,20 +18,14 @@ import (
 // of the group reads nobody else of the group reads; when all is quiet, everything is read.
 func TestMemberWorlds(t *testing.T) {
 	t.Parallel()
-	if *worldSeed >= 0 {
-		if err := playMembers(*worldSeed); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	for seed := range seeds.Count(*worldSeeds / 4) {
+	for seed := range seeds.Each(t, *worldSeeds/4) {
 		if err := playMembers(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-func playMembers(seed int) error {
+func playMembers(seed uint64) error {
 	defer func() {
 		if p := recover(); p != nil {
 			panic(fmt.Sprintf("seed %d: %v", seed, p))

@@ -22,7 +22,6 @@ import (
 
 var (
 	worldSeeds = flag.Int("world.seeds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-	worldSeed  = flag.Int("world.seed", -1, "the one world to play")
 	worldTalk  = flag.Bool("world.talk", false, "say what happens")
 )
 
@@ -32,13 +31,7 @@ var (
 // peace, every partition has an owner and nobody waits.
 func TestWorlds(t *testing.T) {
 	t.Parallel()
-	if *worldSeed >= 0 {
-		if err := playWorld(*worldSeed); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	for seed := range seeds.Count(*worldSeeds) {
+	for seed := range seeds.Each(t, *worldSeeds) {
 		if err := playWorld(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -86,7 +79,7 @@ type actor interface {
 	check(w *world) error
 }
 
-func playWorld(seed int) error {
+func playWorld(seed uint64) error {
 	defer func() {
 		if p := recover(); p != nil {
 			panic(fmt.Sprintf("seed %d: %v", seed, p))
@@ -101,8 +94,8 @@ func playWorld(seed int) error {
 	return w.quiet()
 }
 
-func newWorld(seed int) *world {
-	w := &world{Rand: rand.New(rand.NewPCG(uint64(seed), 3)), owed: map[coordinator.Token]*call{}, trouble: true}
+func newWorld(seed uint64) *world {
+	w := &world{Rand: rand.New(rand.NewPCG(seed, 3)), owed: map[coordinator.Token]*call{}, trouble: true}
 	s := quick()
 	s.InitialDelay = time.Duration(w.IntN(3)) * time.Second
 	s.AssignmentInterval = time.Duration(w.IntN(2)) * time.Second

@@ -19,8 +19,7 @@ import (
 )
 
 var (
-	usual   = flag.Int("txn.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-	oneSeed = flag.Int64("txn.seed", -1, "the only world of TestWorlds, if it is not negative")
+	usual = flag.Int("txn.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 )
 
 // Clients with transactions over some partitions, their zombies, a shard that
@@ -28,14 +27,8 @@ var (
 // of an aborted one is visible, none of a committed one is lost.
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(*usual)
-	if testing.Short() {
-		n = min(n, 50)
-	}
 	total := tally{}
-	for seed := range uint64(n) {
-		if *oneSeed >= 0 {
-			seed, n = uint64(*oneSeed), 1
-		}
+	for seed := range seeds.Each(t, *usual) {
 		w := newWorld(t, seed)
 		for range 1500 {
 			w.step()
@@ -45,9 +38,6 @@ func TestWorlds(t *testing.T) {
 		total.add(&w.tally)
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
-		}
-		if *oneSeed >= 0 {
-			break
 		}
 	}
 	t.Logf("%+v", total)

@@ -12,9 +12,8 @@ import (
 )
 
 var (
-	usual   = flag.Int("fabric.worlds", 100, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-	oneSeed = flag.Int64("fabric.seed", -1, "the only world of TestWorlds, if it is not negative")
-	trace   = flag.Bool("fabric.trace", false, "log all messages of TestWorlds")
+	usual = flag.Int("fabric.worlds", 100, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+	trace = flag.Bool("fabric.trace", false, "log all messages of TestWorlds")
 )
 
 // Producers, consumers, stores and a tower that crash, stall and lose what they
@@ -23,16 +22,10 @@ var (
 // disasters end, everything arrives, and nobody asks any more.
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(*usual)
-	if testing.Short() {
-		n = min(n, 30)
-	}
 	var total tally
-	for seed := range uint64(n) {
-		if *oneSeed >= 0 {
-			seed = uint64(*oneSeed)
-		}
+	for seed := range seeds.Each(t, *usual) {
 		total.add(playWorld(t, seed))
-		if *oneSeed >= 0 {
+		if seeds.Single() {
 			return
 		}
 	}

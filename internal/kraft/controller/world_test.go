@@ -18,8 +18,7 @@ import (
 )
 
 var (
-	usual   = flag.Int("controller.worlds", 1500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-	oneSeed = flag.Int64("controller.seed", -1, "the only world of TestWorlds, if it is not negative")
+	usual = flag.Int("controller.worlds", 1500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 )
 
 // Brokers that die, return, lose what they had not synced or all they had, that
@@ -28,21 +27,15 @@ var (
 // rules, and once all are back, everything heals.
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(*usual)
-	if testing.Short() {
-		n = min(n, 50)
-	}
 	c := newCluster(t)
 	total := tally{}
-	for seed := range uint64(n) {
-		if *oneSeed >= 0 {
-			seed = uint64(*oneSeed)
-		}
+	for seed := range seeds.Each(t, *usual) {
 		w := newWorld(c.rules.Config, seed, none)
 		w.run()
 		if total.add(w.tally); w.wrong != nil {
 			t.Fatalf("seed %d: %v", seed, w.wrong)
 		}
-		if *oneSeed >= 0 {
+		if seeds.Single() {
 			return
 		}
 	}

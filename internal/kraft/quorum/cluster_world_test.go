@@ -22,12 +22,8 @@ var clusterSeeds = flag.Int("cluster.seeds", 15, "worlds of TestClusterWorlds, t
 // Nodes crash, stop, are cut off and come back: what was answered is there on all,
 // whole, and what was refused is not.
 func TestClusterWorlds(t *testing.T) {
-	for seed := range uint64(seeds.Count(*clusterSeeds)) {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { storm(t, seed) })
-		}) {
-			t.Fatalf("-cluster.seeds=%d", seed+1)
-		}
+	for seed := range seeds.Each(t, *clusterSeeds) {
+		synctest.Test(t, func(t *testing.T) { storm(t, seed) })
 	}
 }
 

@@ -580,9 +580,9 @@ func TestForeignVoters(t *testing.T) {
 // starting: what Propose answered survives, and topics are there whole or not
 // at all.
 func TestCrash(t *testing.T) {
-	for seed := range uint64(seeds.Count(*crashSeeds)) {
+	for seed := range seeds.Each(t, *crashSeeds) {
 		if err := crash(seed); err != nil {
-			t.Fatalf("-crash.seeds=%d, seed %d: %v", seed+1, seed, err)
+			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }

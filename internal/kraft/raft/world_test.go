@@ -484,10 +484,10 @@ func sizes(seed uint64) (nodes, voters int) {
 // Whatever is lost, late, torn or wiped: one leader in an epoch, one history, and
 // it goes on when the faults stop.
 func TestWorlds(t *testing.T) {
-	for seed := range uint64(seeds.Count(*worldSeeds)) {
+	for seed := range seeds.Each(t, *worldSeeds) {
 		nodes, voters := sizes(seed)
 		if err := newWorld(seed, max(nodes, voters), voters).live(); err != nil {
-			t.Fatalf("-world.seeds=%d, seed %d: %v", seed+1, seed, err)
+			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }

@@ -267,7 +267,7 @@ func (w *world) lost() bool {
 func TestWorlds(t *testing.T) {
 	t.Parallel()
 	abandoned := 0
-	for seed := range uint64(seeds.Count(*worldSeeds)) {
+	for seed := range seeds.Each(t, *worldSeeds) {
 		founders := []int{3, 3, 5}[seed%3]
 		size := founders + []int{0, 0, 0, 1, 2}[seed%5]
 		w := newWorld(seed, founders, size, seed%2 == 0 && size == founders)

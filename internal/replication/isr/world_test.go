@@ -13,8 +13,7 @@ import (
 )
 
 var (
-	usual   = flag.Int("replication.worlds", 8500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-	oneSeed = flag.Int64("replication.seed", -1, "the only world of TestWorlds, if it is not negative")
+	usual = flag.Int("replication.worlds", 8500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 )
 
 // rule is one that safety depends on, and that a world can be without.
@@ -39,16 +38,10 @@ const (
 // when the faults end, all are in sync.
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(*usual)
-	if testing.Short() {
-		n = min(n, 1000)
-	}
 	committed, leaders := 0, 0
-	for seed := range uint64(n) {
-		if *oneSeed >= 0 {
-			seed = uint64(*oneSeed)
-		}
+	for seed := range seeds.Each(t, *usual) {
 		w := newWorld(seed, none)
-		if *oneSeed >= 0 {
+		if seeds.Single() {
 			w.log = t.Logf
 		}
 		if w.run(); w.wrong == nil {
@@ -58,7 +51,7 @@ func TestWorlds(t *testing.T) {
 		if w.wrong != nil {
 			t.Fatalf("seed %d: %v", seed, w.wrong)
 		}
-		if *oneSeed >= 0 {
+		if seeds.Single() {
 			return
 		}
 	}

@@ -25,7 +25,7 @@ import (
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(150)
 	acknowledged := 0
-	for seed := range uint64(n) {
+	for seed := range seeds.Each(t, 150) {
 		w := newWorld(t, seed)
 		for range 1000 {
 			w.move()

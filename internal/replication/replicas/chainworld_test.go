@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -37,7 +38,7 @@ func TestChainWorlds(t *testing.T) {
 			acked += len(w.acked)
 		})
 	})
-	if (acked == 0 || changes == 0) && *diskSeed == 0 {
+	if (acked == 0 || changes == 0) && !seeds.Single() {
 		t.Errorf("%d records were acknowledged, chains changed %d times", acked, changes)
 	}
 }

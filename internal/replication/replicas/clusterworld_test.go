@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -24,7 +25,7 @@ func TestClusterWorlds(t *testing.T) {
 			acked += len(w.acked)
 		})
 	})
-	if acked == 0 && *diskSeed == 0 {
+	if acked == 0 && !seeds.Single() {
 		t.Error("nothing was acknowledged")
 	}
 }

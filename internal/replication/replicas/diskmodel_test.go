@@ -20,21 +20,13 @@ import (
 
 var (
 	diskSeeds = flag.Int("disk.seeds", 40, "worlds of the tests of disks, times $BARNABAS_WORLDS")
-	diskSeed  = flag.Uint64("disk.seed", 0, "run only this world")
 )
 
 // eachSeed runs a world for every seed.
 func eachSeed(t *testing.T, run func(t *testing.T, seed uint64)) {
-	if *diskSeed > 0 {
-		run(t, *diskSeed)
-		return
-	}
-	for seed := uint64(1); seed <= uint64(seeds.Count(*diskSeeds)) && !t.Failed(); seed++ {
+	for seed := range seeds.Each(t, *diskSeeds) {
 		// A test of its own: it gives its disks back.
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { run(t, seed) })
-	}
-	if t.Failed() {
-		t.Log("run one of them with -disk.seed=N")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -41,7 +42,7 @@ var togetherTopics = map[string][]string{
 // there, and nothing stands still.
 func TestTogetherWorlds(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		if *diskSeed == 0 && seed%4 != 1 {
+		if !seeds.Single() && seed%4 != 1 {
 			return // They take long.
 		}
 		m := &togetherModel{

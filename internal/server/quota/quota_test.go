@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
 var usual = Window{11, time.Second}
@@ -64,8 +66,7 @@ func TestNameless(t *testing.T) {
 // of one request. (Kafka's formula forgets a sample that is still being paid
 // for, so that a few percent more pass.)
 func TestObedientClientGetsItsShare(t *testing.T) {
-	for range 50 {
-		seed := rand.Uint64()
+	for seed := range seeds.Each(t, 50) {
 		obey(t, rand.New(rand.NewPCG(seed, 0)), seed)
 	}
 }

@@ -18,7 +18,6 @@ import (
 
 var (
 	cleanSeeds = flag.Int("clean.seeds", 700, "worlds of TestCleanWorlds, times $BARNABAS_WORLDS")
-	cleanSeed  = flag.Uint64("clean.seed", 0, "run only this world, with a trace")
 )
 
 // cleanRecord is a record as it was appended.
@@ -691,22 +690,8 @@ func runCleanWorld(t *testing.T, seed uint64, trace bool) {
 // tombstones, retention and all codecs, on a disk that loses power at a sync, a
 // rename or a removal, and compares what a reader finds with a model.
 func TestCleanWorlds(t *testing.T) {
-	if *cleanSeed > 0 {
-		runCleanWorld(t, *cleanSeed, true)
-		return
-	}
-	for seed := uint64(1); seed <= uint64(seeds.Count(*cleanSeeds)); seed++ {
-		ok := t.Run("", func(t *testing.T) {
-			defer func() {
-				if t.Failed() {
-					t.Logf("repeat with -run TestCleanWorlds -clean.seed=%d", seed)
-				}
-			}()
-			runCleanWorld(t, seed, false)
-		})
-		if !ok {
-			return
-		}
+	for seed := range seeds.Each(t, *cleanSeeds) {
+		t.Run("", func(t *testing.T) { runCleanWorld(t, seed, seeds.Single()) })
 	}
 }
 

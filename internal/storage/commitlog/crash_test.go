@@ -21,7 +21,6 @@ import (
 
 var (
 	crashSeeds = flag.Int("crash.seeds", 3000, "worlds of TestCrash, times $BARNABAS_WORLDS")
-	crashSeed  = flag.Uint64("crash.seed", 0, "run only this world, with a trace")
 )
 
 var errCrash = errors.New("crashed")
@@ -677,21 +676,7 @@ func runWorld(t *testing.T, seed uint64, trace bool) {
 // log is what was appended up to some batch, indexes, epochs, snapshots and
 // aborted transactions agree with it.
 func TestCrash(t *testing.T) {
-	if *crashSeed > 0 {
-		runWorld(t, *crashSeed, true)
-		return
-	}
-	for seed := uint64(1); seed <= uint64(seeds.Count(*crashSeeds)); seed++ {
-		ok := t.Run("", func(t *testing.T) {
-			defer func() {
-				if t.Failed() {
-					t.Logf("repeat with -run TestCrash -crash.seed=%d", seed)
-				}
-			}()
-			runWorld(t, seed, false)
-		})
-		if !ok {
-			return
-		}
+	for seed := range seeds.Each(t, *crashSeeds) {
+		t.Run("", func(t *testing.T) { runWorld(t, seed, seeds.Single()) })
 	}
 }

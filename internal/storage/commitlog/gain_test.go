@@ -32,7 +32,7 @@ type gainWorld struct {
 // Whatever is appended, synced, cut and deleted: after a power cut a log and its gains have all that was said to be
 // durable, and no batch stands behind another than the one it was appended to.
 func TestGainWorlds(t *testing.T) {
-	for seed := range uint64(seeds.Count(300)) {
+	for seed := range seeds.Each(t, 300) {
 		w := &gainWorld{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), after: map[int64]int64{}}
 		if err := w.mem.MkdirAll("/d"); err != nil || w.mem.SyncDir("/") != nil {
 			t.Fatal(err)

@@ -235,11 +235,7 @@ func (w *world) reload() {
 var usual = flag.Int("producers.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 
 func TestWorlds(t *testing.T) {
-	n := seeds.Count(*usual)
-	if testing.Short() {
-		n = 20
-	}
-	for seed := range uint64(n) {
+	for seed := range seeds.Each(t, *usual) {
 		playWorld(t, seed)
 	}
 }

@@ -130,8 +130,7 @@ var stormy = flag.Int("clusters", 10, "how many clusters to put through a storm,
 // other, and the network is cut one way or both: what a client was told is kept, once and
 // in order. When it is over all copies are in sync, and the same.
 func TestClusterWeathersStorms(t *testing.T) {
-	for i := range uint64(seeds.Count(*stormy)) {
-		seed := *first + i
+	for seed := range seeds.Each(t, *stormy) {
 		synctest.Test(t, func(t *testing.T) {
 			if err := storm(seed, clusterLog(t)); err != nil {
 				t.Errorf("seed %d: %v", seed, err)

@@ -198,8 +198,7 @@ func TestClusterRestoredFromBackups(t *testing.T) {
 
 // One node after the other loses synced data under load, alone or while the whole cluster is down.
 func TestClusterRepairsDataLoss(t *testing.T) {
-	for i := range uint64(seeds.Count(6)) {
-		seed := *first + i
+	for seed := range seeds.Each(t, 6) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3+2*int(seed%2), clusterLog(t))
 			if err = cmp.Or(err, c.AddWriter(2), c.AddWriter(2), c.Settle()); err == nil {

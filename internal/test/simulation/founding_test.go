@@ -87,7 +87,7 @@ func TestNames(t *testing.T) {
 // Nodes with new disks that know each other found one cluster (cluster.bootstrap.expect),
 // and all vote, wherever their first starts are cut short. One that comes later joins.
 func TestFounders(t *testing.T) {
-	for seed := range uint64(seeds.Count(5)) {
+	for seed := range seeds.Each(t, 5) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &Cluster{rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}
 			defer func() {

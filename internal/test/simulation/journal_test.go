@@ -31,8 +31,7 @@ func TestJournalsInBlackouts(t *testing.T) {
 	// Syncs take no time here: with a core of its own the flusher might never find many logs dirty.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	restored := &restores{}
-	for i := range uint64(seeds.Count(*blackouts)) {
-		seed := *first + i
+	for seed := range seeds.Each(t, *blackouts) {
 		synctest.Test(t, func(t *testing.T) {
 			restored.Handler = clusterLog(t)
 			c, err := NewCluster(seed, 3, restored)

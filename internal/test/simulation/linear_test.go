@@ -114,7 +114,7 @@ func (w *writer) newest(at string) (epoch int64, answered bool) {
 // its request and its answer; twice only if it is under way when a controller dies. What a
 // node knows never gets older while it lives.
 func TestCommandsHaveAnOrder(t *testing.T) {
-	for seed := range uint64(seeds.Count(2)) {
+	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))
 			must(t, err)

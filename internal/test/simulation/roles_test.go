@@ -348,8 +348,7 @@ func TestControllersJudge(t *testing.T) {
 
 // What TestClusterWeathersStorms holds, holds with controllers apart. They have no log but that of the metadata.
 func TestControllersWeatherStorms(t *testing.T) {
-	for i := range uint64(seeds.Count(2)) {
-		seed := *first + i
+	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c := apart(t, seed, 3, [...]int{3, 1, 3}[seed%3])
 			defer time.Sleep(time.Second)

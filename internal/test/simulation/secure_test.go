@@ -199,8 +199,7 @@ func TestSecuredNodeStops(t *testing.T) {
 // A cluster goes there and back all the time while nodes crash and ways are cut: none is ever left
 // outside, and nothing is lost.
 func TestSecureInStorms(t *testing.T) {
-	for i := range uint64(seeds.Count(2)) {
-		seed := *first + i
+	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))
 			if err = cmp.Or(err, c.AddWriter(2)); err == nil {

@@ -21,8 +21,7 @@ var transacting = flag.Int("transactions", 2, "how many storms to write transact
 // In a storm, a transaction that was committed is in all of its partitions, once and in order, and of one
 // that is open or was aborted nothing is ever read. A producer that asks again gets on.
 func TestTransactionsAreWhole(t *testing.T) {
-	for i := range uint64(seeds.Count(*transacting)) {
-		seed := *first + i
+	for seed := range seeds.Each(t, *transacting) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3+2*int(seed%2), clusterLog(t))
 			if err == nil {

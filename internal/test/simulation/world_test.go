@@ -11,7 +11,6 @@ import (
 
 var (
 	usual = flag.Int("worlds", 40, "how many worlds to run, times $BARNABAS_WORLDS")
-	first = flag.Uint64("seed", 1, "seed of the first world")
 	logs  = flag.Bool("logs", false, "show what the broker logs after the crash")
 )
 
@@ -20,8 +19,7 @@ var (
 // producer is idempotent, and topics are whole or not there at all. With
 // durability=os a power cut, and nothing else, may take acknowledged records.
 func TestPromisesSurvive(t *testing.T) {
-	for i := range uint64(seeds.Count(*usual)) {
-		seed := *first + i
+	for seed := range seeds.Each(t, *usual) {
 		synctest.Test(t, func(t *testing.T) {
 			w := NewWorld(seed)
 			if *logs {

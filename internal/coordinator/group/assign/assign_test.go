@@ -99,8 +99,8 @@ func kept(before, after Assignment) (n int) {
 // partition has one owner, and those who may be even are.
 func TestWorlds(t *testing.T) {
 	t.Parallel()
-	for seed := range seeds.Count(1000) {
-		r := rand.New(rand.NewPCG(uint64(seed), 1))
+	for seed := range seeds.Each(t, 1000) {
+		r := rand.New(rand.NewPCG(seed, 1))
 		if err := play(r); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

@@ -216,7 +216,7 @@ func rules(t *testing.T) controller.Rules {
 // lives is taken for dead. Who crashes is, at once.
 func TestOnlyTheDeadAreFenced(t *testing.T) {
 	rules := rules(t)
-	for seed := range uint64(seeds.Count(60)) {
+	for seed := range seeds.Each(t, 60) {
 		play(t, rules, func(t *testing.T, c *cluster) {
 			rng := mathrand.New(mathrand.NewPCG(seed, 0))
 			some := func() model.NodeID { return model.NodeID(2 + rng.IntN(nodes-1)) }
