@@ -13,15 +13,17 @@ PKG       ?= ./...
 REPORT     = bin/testreport
 # Tests hold locks to their order: see internal/lib/lockorder.
 TEST       = $(GO) test -json -tags ranked -timeout 20m
+# The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
+ALL_TAGS   = -tags ranked,integration
 # Tests that start brokers and foreign clients: one package after the other.
-BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) -count 1 -p 1
+BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1
 SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
 # Each has its own dependencies, so that nobody links what they do not use.
 OBSERVERS  = observe/metrics observe/traces
 MODULES    = . tools tests $(OBSERVERS)
 
-.PHONY: help run build static release test test-unit test-clients check vet cross staticcheck fmt lint race bench bench-go bench-kafka fuzz \
+.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race bench bench-go bench-kafka fuzz \
 	test-worlds test-slow test-later test-cluster cluster soak record-kafka generate clean barnabas
 
 help:
@@ -29,7 +31,9 @@ help:
 	@echo 'make cluster       build ./barnabas and start three nodes on this machine'
 	@echo 'make static        build ./barnabas without a C library, for any Linux'
 	@echo 'make release       build what people install into $(DIST): archives, packages, images, checksums'
-	@echo 'make test          run every test this machine can run'
+	@echo 'make test          the quick tests; they need only Go'
+	@echo 'make test-all      every test, with all seeds; needs root and the packages that .ci/run installs'
+	@echo 'make golden        regenerate golden files and generated pages'
 	@echo 'make check         what a commit has to pass: vet (here and for other systems), staticcheck, gofumpt, lint, tests, race detector'
 	@echo 'make bench         what a broker costs, beside what this machine can do at best'
 	@echo 'make bench-go      benchmarks of the hot paths (PKG=./record COUNT=10)'
@@ -78,13 +82,17 @@ bin/staticcheck bin/gofumpt: tools/go.mod
 test: $(REPORT)
 	@{ $(TEST) ./... $(FAILED); \
 	for m in tools $(OBSERVERS); do (cd $$m && $(TEST) ./...) $(FAILED); done; \
-	($(BLACK_BOX) ./...) $(FAILED); } 2>&1 | $(REPORT)
+	($(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
+
+test-all:
+	@BARNABAS_WORLDS=1 $(MAKE) test
+	@$(MAKE) test-clients
 
 test-unit: $(REPORT)
 	@{ $(TEST) $(PKG) $(FAILED); } 2>&1 | $(REPORT)
 
 test-clients: $(REPORT)
-	@{ ($(BLACK_BOX) ./...) $(FAILED); } 2>&1 | $(REPORT)
+	@{ ($(BLACK_BOX) $$($(GO) list $(ALL_TAGS) ./... | grep -v /smoke$$)) $(FAILED); } 2>&1 | $(REPORT)
 
 test-worlds: $(REPORT)
 	@{ BARNABAS_WORLDS=100 $(TEST) -timeout 60m -count 1 $(PKG) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=100
@@ -96,14 +104,14 @@ test-cluster: $(REPORT)
 	@{ ($(BLACK_BOX) ./cluster) $(FAILED); } 2>&1 | $(REPORT)
 
 soak:
-	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test -tags ranked -count 1 -timeout 0 -v ./cluster
+	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test $(ALL_TAGS) -count 1 -timeout 0 -v ./cluster
 
 # No test may depend on the day on which it runs.
 test-later: $(REPORT)
-	@tools/later $(DAYS) $(MAKE) test
+	@tools/later $(DAYS) $(MAKE) test-all
 
 # Tests of settings start whole brokers by the hundred, one after the other: no
-# race is in them that other tests do not have. Of worlds it plays a tenth. Each test
+# race is in them that other tests do not have. Each test
 # program has one processor: with more, timers in virtual time can crash the detector
 # itself (golang/go#78156). It finds races by order, not by chance. Nor does it need the second
 # that it waits at each exit, of which tests of commands have hundreds. Package raft has no
@@ -114,10 +122,10 @@ race: $(REPORT)
 
 # Rules
 
-check: vet cross staticcheck fmt lint test race
+check: vet cross staticcheck fmt tidy test race
 
 vet:
-	@for m in $(MODULES); do (cd $$m && $(GO) vet ./...) || exit 1; done
+	@for m in $(MODULES); do (cd $$m && $(GO) vet -tags integration ./...) || exit 1; done
 
 # What other systems build differently.
 cross:
@@ -125,7 +133,7 @@ cross:
 	@GOOS=windows CGO_ENABLED=0 $(GO) vet ./cmd/barnabas
 
 staticcheck: bin/staticcheck
-	@for m in $(MODULES); do (cd $$m && $(CURDIR)/bin/staticcheck ./...) || exit 1; done
+	@for m in $(MODULES); do (cd $$m && $(CURDIR)/bin/staticcheck -tags integration ./...) || exit 1; done
 
 # Tables of settings have two lines a row; gofumpt would make four.
 fmt: bin/gofumpt
@@ -135,11 +143,21 @@ fmt: bin/gofumpt
 lint:
 	@$(GO) test ./internal/test/lint
 
+tidy:
+	@for m in $(MODULES) tools/release; do (cd $$m && $(GO) mod tidy -diff) || exit 1; done
+
+actionlint:
+	@$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+
+# The packages whose tests have the flag -rewrite.
+golden:
+	@$(GO) test $$(git grep -l 'flag.Bool("rewrite"' -- '*_test.go' ':!tests' ':!tools' | xargs -n 1 dirname | sort -u | sed 's|^|./|') -rewrite
+
 # Long runs
 
 bench: barnabas
 	@cd tests && $(GO) run ./bench
-	@cd tests && BARNABAS_TEST_BINARY=$(CURDIR)/barnabas $(GO) test ./growth -count 1 -timeout 2h -measure
+	@cd tests && BARNABAS_TEST_BINARY=$(CURDIR)/barnabas $(GO) test -tags integration ./growth -count 1 -timeout 2h -measure
 
 bench-kafka: barnabas
 	@cd tests && $(GO) run ./bench -kafka
@@ -157,7 +175,7 @@ fuzz:
 # Made from Apache Kafka
 
 record-kafka:
-	@cd tests && $(GO) test ./differential -record -count 1 -timeout 30m
+	@cd tests && $(GO) test -tags integration ./differential -record -count 1 -timeout 30m
 
 generate:
 	@$(GO) generate ./...

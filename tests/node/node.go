@@ -313,16 +313,13 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// Missing skips a test for want of a tool. In CI every tool has to be there.
+// Missing fails a test for want of a tool. Build tags select the tests, so none is skipped because of the machine.
 func Missing(t *testing.T, what string) {
 	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf("%s is missing, and CI runs every test", what)
-	}
-	t.Skipf("%s is missing", what)
+	t.Fatalf("%s is missing; .ci/run installs what the integration tests need", what)
 }
 
-// Tool returns the path of a program, or skips the test.
+// Tool returns the path of a program, or fails the test.
 func Tool(t *testing.T, name string) string {
 	t.Helper()
 	file, err := exec.LookPath(name)

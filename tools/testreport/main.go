@@ -171,7 +171,7 @@ func (r *report) alone(at [2]string) string {
 	}
 	for _, m := range []string{"tests", "tools"} { // Modules of their own.
 		if rest, ok := strings.CutPrefix(pkg, "./"+m); ok {
-			pkg, command[0] = "."+rest, "cd "+m+" && "+command[0]
+			pkg, command[0] = "."+rest, "cd "+m+" && "+strings.Replace(command[0], "ranked", "ranked,integration", 1)
 		}
 	}
 	command = append(command, pkg)

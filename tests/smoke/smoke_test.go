@@ -1,0 +1,34 @@
+// Package smoke is the part of the black-box tests that "make test" runs. It needs only Go.
+package smoke
+
+import (
+	"testing"
+
+	"github.com/barnabas-log/barnabas/tests/ledger"
+	"github.com/barnabas-log/barnabas/tests/node"
+)
+
+func TestMain(m *testing.M) { node.Main(m) }
+
+// TestFailover kills a partition leader of a three-node cluster while franz-go produces and consumes. Every
+// acknowledged record has to arrive once and in order.
+func TestFailover(t *testing.T) {
+	nodes := []*node.Node{node.Start(t, "min.insync.replicas=2")}
+	for range 2 {
+		nodes = append(nodes, node.Start(t, "min.insync.replicas=2", "cluster.join="+nodes[0].Addr))
+	}
+	l := ledger.Open(t, 3, nodes[0].Addr, nodes[1].Addr, nodes[2].Addr)
+	l.AwaitVoters(3)
+	l.AwaitInSync("at first")
+	l.GoesOn("at first")
+
+	leader := nodes[l.Leader(0)-1]
+	leader.Kill()
+	l.GoesOn("after the leader was killed")
+	leader.Again()
+	l.AwaitInSync("after the restart")
+	l.Close()
+	for _, n := range nodes {
+		n.Kill() // A controlled shutdown of the last node would wait for the others.
+	}
+}
