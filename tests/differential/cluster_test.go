@@ -7,8 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/barnabas-log/barnabas/tests/kafka"
 )
 
 // servers are the nodes of a cluster, by their ids, which begin with 1.
@@ -54,9 +52,7 @@ func (c *servers) begin() {
 			}
 		}
 	})
-	if err := errors.Join(errs...); errors.Is(err, kafka.ErrMissing) {
-		c.t.Skip("NOT RUN: ", err)
-	} else if err != nil {
+	if err := errors.Join(errs...); err != nil {
 		c.t.Fatal(err)
 	}
 }

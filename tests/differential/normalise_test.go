@@ -73,7 +73,7 @@ func TestScriptsAreRecorded(t *testing.T) {
 	scripts, _ := filepath.Glob("testdata/scripts/*.txt")
 	answers, _ := filepath.Glob("testdata/answers/*.json")
 	if len(scripts) != len(answers) {
-		t.Errorf("%d scripts and %d answers: go test ./differential -record", len(scripts), len(answers))
+		t.Errorf("%d scripts and %d answers: go test -tags integration ./differential -record", len(scripts), len(answers))
 	}
 	for _, file := range scripts {
 		s, err := parseScript(file, filepath.Base(file))

@@ -75,9 +75,7 @@ func deafPort(t *testing.T) int {
 // begin starts the broker for the first time, and stops it at the end of the test.
 func (b *server) begin() {
 	b.t.Helper()
-	if err := b.start(); errors.Is(err, kafka.ErrMissing) {
-		b.t.Skip("NOT RUN: ", err)
-	} else if err != nil {
+	if err := b.start(); err != nil {
 		b.t.Fatal(err)
 	}
 	b.t.Cleanup(func() {

@@ -4,8 +4,8 @@
 // testdata has a directory for each commit, and in it an archive for each kind of
 // directory, made by that commit's binary, with what is in it as text:
 //
-//	BARNABAS_TEST_BINARY=./barnabas go test ./released -write COMMIT
-//	BARNABAS_TEST_BINARY=./barnabas go test ./released -describe
+//	BARNABAS_TEST_BINARY=./barnabas go test -tags integration ./released -write COMMIT
+//	BARNABAS_TEST_BINARY=./barnabas go test -tags integration ./released -describe
 //
 // A format that changes gets an archive of its last commit here before it does.
 package released

@@ -287,11 +287,7 @@ func kafkaJars(t *testing.T) string {
 		_, err = exec.LookPath("javac")
 	}
 	if err != nil {
-		message := fmt.Sprintf("NOT RUN: no Kafka classes to compare with: %v\n%s", err, &stderr)
-		if os.Getenv("CI") == "true" {
-			t.Fatal(message)
-		}
-		t.Skip(message)
+		t.Fatalf("no Kafka classes to compare with: %v\n%s", err, &stderr)
 	}
 	return strings.TrimSpace(string(out))
 }
