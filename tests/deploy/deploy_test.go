@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package deploy holds unit, image and compose file of docs/operating to what they
 // promise: the static binary runs where there is nothing else, and the flags that
 // they give are flags of serve. It cannot build the image: that takes a

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package formats holds our files against a real Apache Kafka: its tools read
 // them, its broker serves them, and we take over what it wrote.
 //

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package growth holds a broker to sizes that are ten times the usual: all is there
 // after a kill, and ten times as much costs about ten times as much.
 package growth

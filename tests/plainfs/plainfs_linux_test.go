@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package plainfs runs a broker on a file system as networks and containers have
 // them: space cannot be set aside, and a sync of all files together answers that
 // all is well and does nothing. What is acknowledged has been synced all the same.

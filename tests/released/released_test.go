@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package released holds the product to what users stored with it: directories
 // that released binaries wrote open whole.
 //
