@@ -238,5 +238,5 @@ func TestPagesListen(t *testing.T) {
 	f("127.0.0.1:0", true)
 	f("", false)
 	f("127.0.0.1:0", true, "http.login=olga:castle")
-	f("127.0.0.1:0", true, "http.tls=true", "listener.name.http.ssl.keystore.location=../certificates/testdata/server.pem")
+	f("127.0.0.1:0", true, "http.tls=true", "listener.name.http.ssl.keystore.location="+certificatesOfTests+"server.pem")
 }

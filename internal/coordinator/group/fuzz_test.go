@@ -16,7 +16,7 @@ import (
 
 // worldLogs are the logs of worlds in which something happened.
 func worldLogs(n int) (logs [][]logged) {
-	for seed := 0; len(logs) < n; seed++ {
+	for seed := uint64(0); len(logs) < n; seed++ {
 		w := newWorld(seed)
 		for range 150 {
 			if err := w.step(); err != nil {
@@ -193,7 +193,7 @@ var groupAPIs = []wire.Key{
 }
 
 // recording is a world whose requests go to a tape.
-func recording(seed int) (t []byte) {
+func recording(seed uint64) (t []byte) {
 	w := newWorld(seed)
 	w.spy = func(in any) {
 		switch in := in.(type) {
@@ -225,7 +225,7 @@ func recording(seed int) (t []byte) {
 // once, with what can be written; batches are small enough, and the log says all
 // that is known.
 func FuzzRequests(f *testing.F) {
-	for seed := range 12 {
+	for seed := range uint64(12) {
 		f.Add(recording(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -301,7 +301,7 @@ func TestTapes(t *testing.T) {
 		t.Fatalf("(-want +got)\n%s", diff)
 	}
 	batches := 0
-	for seed := range 12 {
+	for seed := range uint64(12) {
 		s := newStage(Options{Settings: quick()})
 		s.cluster.grow("t", 5)
 		s.news(nil)
