@@ -21,13 +21,48 @@ func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 	had := max(l.mark.Offset, committed)
 	if end := l.End(); end < had {
 		text := fmt.Appendf(nil, "The log ended at offset %d, and recovery found it to end at %d.\n", had, end)
-		return true, l.wrap("record loss", vfs.WriteFile(l.fs, file, text))
+		err := vfs.WriteFile(l.fs, file, text)
+		if err == nil && end < l.mark.Offset {
+			err = l.outdateLostMark()
+		}
+		return true, l.wrap("record loss", err)
 	}
 	_, err := l.fs.Stat(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return true, l.wrap("detect loss", err)
+}
+
+// outdateLostMark records the loss as a truncation. Otherwise a crash before the next mark would
+// leave the old one to vouch for whatever the log has fetched since.
+func (l *Log) outdateLostMark() error {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.outdateMarks(truncation{offset: l.End(), segment: l.active().base}); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.generation++
+	return nil
+}
+
+// hasMarkedIndexes reports whether the indexes of the mark's segment have the entries that it counts.
+func (l *Log) hasMarkedIndexes() bool {
+	for suffix, size := range map[string]int64{
+		indexSuffix: int64(l.mark.IndexEntries) * offsetWidth, timeSuffix: int64(l.mark.TimeEntries) * timeWidth,
+	} {
+		if size == 0 {
+			continue
+		}
+		if info, err := l.fs.Stat(l.path(l.mark.Segment, suffix)); err == nil && info.Size < size {
+			return false
+		}
+	}
+	return true
 }
 
 // ForgetLoss removes [LostFile].

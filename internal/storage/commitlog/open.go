@@ -264,6 +264,8 @@ func (l *Log) trusted(i int, ls listing) int64 {
 			return 0
 		case !ls.indexed(s):
 			return 0 // Retention was about to take it.
+		case s.size >= l.mark.Position && !l.hasMarkedIndexes():
+			return 0
 		case s.size == l.mark.Position:
 			return -1
 		case s.size < l.mark.Position:

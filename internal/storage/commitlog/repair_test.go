@@ -479,3 +479,32 @@ func TestRemovedEnd(t *testing.T) {
 		t.Errorf("removed end %d, %v", end, err)
 	}
 }
+
+// A mark must not vouch for a segment that lost its end and grew again, nor for a shortened index.
+func TestOutdatedMarkIsNotTrusted(t *testing.T) {
+	for name, damage := range map[string]func(storedLog){
+		"regrown segment": func(s storedLog) {
+			s.edit(t, FileName(24, logSuffix), func(b []byte) []byte { return b[:batchBytes] })
+			l := s.open(t)
+			if lost, err := l.DetectLoss(0); !lost || err != nil {
+				t.Fatal(lost, err)
+			}
+			for i := range 5 {
+				mustAppend(t, l, keyed(t, record.BuilderOptions{}, int64(2000+i), "a=1", "b=2"), 4)
+			}
+			if err := errors.Join(l.Sync(), l.Close()); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"shortened index": func(s storedLog) { s.edit(t, FileName(24, timeSuffix), func([]byte) []byte { return nil }) },
+	} {
+		s := plainLog(t)
+		damage(s)
+		l := s.open(t)
+		mustAppend(t, l, keyed(t, record.BuilderOptions{}, 3000, "c=1"), 4)
+		mustBeUndamaged(t, l, true)
+		if want := map[string]model.Offset{"regrown segment": 37, "shortened index": 33}[name]; l.End() != want {
+			t.Errorf("%s: the log ends at %d, want %d", name, l.End(), want)
+		}
+	}
+}
