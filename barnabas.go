@@ -4,9 +4,9 @@
 //	err = cl.Produce(ctx, barnabas.Record{Topic: "letters", Value: []byte("Dear K.")})
 //	for rec, err := range cl.Consume(ctx, "letters", barnabas.Group("castle")) { … }
 //
-// It ties smaller packages together, each of which is useful alone: conn is one connection,
-// cluster finds the broker for a request, produce, consume and admin do what their names say,
-// group is how members of a group agree, record and wire are the bytes.
+// It combines smaller packages that are also usable alone: conn is one broker connection, cluster caches metadata
+// and routes requests, produce, consume and admin are the three clients, group implements the consumer group
+// protocols, and record and wire encode batches and messages.
 package barnabas
 
 import (
@@ -33,31 +33,31 @@ import (
 )
 
 type (
-	// Record is a record and its place.
+	// Record is a record with its topic, partition and offset.
 	Record = cluster.Record
 	// Header is one of a record's headers.
 	Header = record.Header
 )
 
-// Client talks to one cluster. Its methods may be called by many goroutines at once.
+// Client is a client of one cluster. It is safe for concurrent use.
 type Client struct {
 	cluster   *cluster.Map
 	observers []conn.Observer
 	mu        struct {
 		sync.Mutex
 		closed   bool
-		producer *produce.Producer // of Produce, nil before the first record
+		producer *produce.Producer // Used by Produce; nil before the first record.
 		// producers are flushed by Close. A producer with buffered records is kept alive by its goroutines or its linger timer,
 		// so weak pointers lose nothing, and producers that the program has dropped do not pile up.
 		producers []weak.Pointer[produce.Producer]
 	}
 }
 
-// closePatience is how long Close waits for buffered records.
+// closePatience is how long Close waits for buffered records, and how long Consume waits for its last commit.
 const closePatience = 10 * time.Second
 
-// Dial connects to a cluster by the address of one of its brokers, host:port, or of several,
-// separated by commas. It returns when one of them has said which brokers there are.
+// Dial connects to a cluster. address is a comma-separated list of bootstrap servers, each host:port. Dial returns
+// when one of them has responded with the cluster's metadata.
 func Dial(ctx context.Context, address string, options ...DialOption) (*Client, error) {
 	var seeds []string
 	for a := range strings.SplitSeq(address, ",") {
@@ -84,32 +84,32 @@ func Dial(ctx context.Context, address string, options ...DialOption) (*Client, 
 // DialOption changes how [Dial] connects.
 type DialOption func(*conn.Options)
 
-// ClientID is the name by which brokers know the program in logs and quotas.
+// ClientID sets the client.id, which brokers use in logs and quotas.
 func ClientID(id string) DialOption { return func(o *conn.Options) { o.ClientID = id } }
 
-// TLS encrypts connections. An empty configuration trusts the authorities that the system knows.
+// TLS encrypts connections. An empty configuration trusts the system's root certificates.
 func TLS(config *tls.Config) DialOption { return func(o *conn.Options) { o.TLS = config } }
 
-// SASL proves who the program is: sasl.ScramSHA512(user, password), for one.
+// SASL authenticates with a mechanism such as sasl.ScramSHA512(user, password).
 func SASL(m sasl.Mechanism) DialOption { return func(o *conn.Options) { o.SASL = m } }
 
-// Observe tells a function of each exchange with a broker, for logs, metrics and traces.
+// Observe calls f after each request to a broker, for logs, metrics and traces.
 func Observe(f func(conn.Exchange)) DialOption { return func(o *conn.Options) { o.Observe = f } }
 
-// Observer is told what the client does, for logs, metrics and traces: of connections and exchanges,
-// and, where it is a [produce.Observer] or a [consume.Observer] as well, of the records of all
-// producers and consumers that the client makes. It may be given several times.
+// Observer adds an observer of connections and requests, for logs, metrics and traces. If it also implements
+// [produce.Observer] or [consume.Observer], it observes the records of all producers and consumers that the client
+// creates. The option may be repeated.
 func Observer(o conn.Observer) DialOption {
 	return func(c *conn.Options) { c.Observers = append(c.Observers, o) }
 }
 
-// Dialer opens connections instead of TCP, through a proxy for one.
+// Dialer replaces the TCP dialer, for example to connect through a proxy.
 func Dialer(dial func(ctx context.Context, address string) (net.Conn, error)) DialOption {
 	return func(o *conn.Options) { o.Dial = dial }
 }
 
-// naming says more about an address that cannot be reached if a broker gave it: programs look for
-// the mistake in the address that they know.
+// naming adds a hint to the error for an unreachable advertised address. Without it, users look for the mistake in
+// the bootstrap address.
 func naming(dial func(context.Context, string) (net.Conn, error), seeds []string) func(context.Context, string) (net.Conn, error) {
 	if dial == nil {
 		dial = func(ctx context.Context, address string) (net.Conn, error) {
@@ -125,9 +125,8 @@ func naming(dial func(context.Context, string) (net.Conn, error), seeds []string
 	}
 }
 
-// Produce writes records, and returns when all are stored. An error that is a *produce.Failed
-// says which are not. The topics may have to be made first, which brokers do if their
-// auto.create.topics.enable is set.
+// Produce writes records and waits until all are acknowledged. If some fail, the error is a *produce.Failed that
+// identifies them. Brokers create missing topics if auto.create.topics.enable is set.
 func (c *Client) Produce(ctx context.Context, records ...Record) error {
 	c.mu.Lock()
 	if c.mu.closed {
@@ -142,8 +141,8 @@ func (c *Client) Produce(ctx context.Context, records ...Record) error {
 	return p.Produce(ctx, records...)
 }
 
-// Producer is for programs that do not wait for each record, compress, or write transactions.
-// Close it to choose how long to wait for buffered records; otherwise [Client.Close] does.
+// Producer returns a producer for asynchronous sends, compression or transactions. Close it to choose how long to
+// wait for buffered records; otherwise [Client.Close] does.
 func (c *Client) Producer(o produce.Options) *produce.Producer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,14 +157,14 @@ func (c *Client) newProducerLocked(o produce.Options) *produce.Producer {
 	return p
 }
 
-// Consumer is for programs that commit by themselves, seek, or read many topics. It is the
-// caller's to close, before the client.
+// Consumer returns a consumer for manual commits, seeking or several topics. The caller must close it before the
+// client.
 func (c *Client) Consumer(o consume.Options) *consume.Consumer {
 	o.Observers = observing(c, o.Observers)
 	return consume.New(c.cluster, o)
 }
 
-// observing adds those of the client's observers that are also told of records.
+// observing appends the client's observers that implement O.
 func observing[O any](c *Client, list []O) []O {
 	list = slices.Clip(list)
 	for _, x := range c.observers {
@@ -176,27 +175,26 @@ func observing[O any](c *Client, list []O) []O {
 	return list
 }
 
-// ConsumeOption changes how [Client.Consume] reads. Any field can be set by a function.
+// ConsumeOption configures [Client.Consume]. A custom function may set any field.
 type ConsumeOption func(*consume.Options)
 
-// Group shares the topic with all others who read it as that group, and goes on where the group
-// has come.
+// Group consumes as a member of a consumer group, starting at the group's committed offsets.
 func Group(name string) ConsumeOption { return func(o *consume.Options) { o.Group = name } }
 
-// From says where to begin what the group, if there is one, has not read yet: consume.Earliest,
-// which is the default, consume.Latest or consume.Since(time).
+// From sets where to start in a partition without a committed offset: consume.Earliest (the default),
+// consume.Latest or consume.Since(time).
 func From(start consume.Start) ConsumeOption { return func(o *consume.Options) { o.Start = start } }
 
-// Committed leaves out records of transactions that are open or were aborted.
+// Committed selects read_committed, which omits records of open and aborted transactions.
 func Committed() ConsumeOption {
 	return func(o *consume.Options) { o.Isolation = consume.ReadCommitted }
 }
 
-// Consume goes over the records of a topic as they come, until ctx ends or the loop is left.
-// Errors that pass are given, too, and it goes on after them.
+// Consume yields the records of a topic until ctx ends or the loop exits. It also yields transient errors, and
+// continues after them.
 //
-// A record is done when the loop asks for the next one, and then its group will not get it again.
-// That at which the loop is left, by a return for an error or a break, is not done.
+// A record is marked for commit when the next iteration starts. If you break or return, the current record is
+// redelivered to the group.
 func (c *Client) Consume(ctx context.Context, topic string, options ...ConsumeOption) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		o := consume.Options{Topics: []string{topic}}
@@ -207,24 +205,24 @@ func (c *Client) Consume(ctx context.Context, topic string, options ...ConsumeOp
 		defer func() {
 			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closePatience)
 			defer cancel()
-			_ = reader.Close(end) // What could not be committed is given again.
+			_ = reader.Close(end) // Uncommitted records are redelivered.
 		}()
 		for r, err := range reader.Records(ctx) {
 			if yield(r, err) {
 				continue
 			}
 			if err == nil {
-				_ = reader.Seek(model.Partition{Topic: r.Topic, Index: r.Partition}, r.Offset) // Unless it went to another member.
+				_ = reader.Seek(model.Partition{Topic: r.Topic, Index: r.Partition}, r.Offset) // This fails if the partition was reassigned.
 			}
 			return
 		}
 	}
 }
 
-// Admin changes and describes the cluster.
+// Admin returns an admin client for the cluster.
 func (c *Client) Admin() *admin.Client { return admin.New(c.cluster) }
 
-// Cluster is for requests that none of the packages makes.
+// Cluster returns the metadata cache, through which any other request can be sent.
 func (c *Client) Cluster() *cluster.Map { return c.cluster }
 
 // Close closes the producers that are still open, and then all connections. It waits up to ten seconds for buffered records,

@@ -13,12 +13,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ACL is a rule: who may, or may not, do what with which resources. Numbers are Kafka's.
+// ACL allows or denies a principal an operation on resources. The numeric values are Kafka's.
 type ACL struct {
 	// Resource is 2 for topics, 3 groups, 4 the cluster, 5 transactional ids, 6 delegation
 	// tokens, 7 users.
 	Resource int8
-	// Name is the resource's, or how the names begin if Prefixed.
+	// Name is the resource name, or a name prefix if Prefixed is set.
 	Name     string
 	Prefixed bool
 	// Principal is "User:name", or "User:*" for all.
@@ -29,7 +29,7 @@ type ACL struct {
 	Deny      bool
 }
 
-// AnyOf matches every value of a number in a filter of ACLs.
+// AnyOf is the wildcard for a numeric field in an ACL filter.
 const AnyOf int8 = 1
 
 const (
@@ -60,7 +60,7 @@ func (a *ACL) host() string {
 	return a.Host
 }
 
-// ACLs lists all rules.
+// ACLs lists all ACLs.
 func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -82,7 +82,7 @@ func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
 	return out, failed.orNil()
 }
 
-// AddACLs adds rules. Those that are there stay as they are.
+// AddACLs creates ACLs. Creating an existing one has no effect.
 func (c *Client) AddACLs(ctx context.Context, rules ...ACL) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -103,7 +103,7 @@ func (c *Client) AddACLs(ctx context.Context, rules ...ACL) error {
 	return failed.orNil()
 }
 
-// DeleteACLs removes exactly these rules.
+// DeleteACLs deletes exactly the given ACLs.
 func (c *Client) DeleteACLs(ctx context.Context, rules ...ACL) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -128,19 +128,19 @@ func (c *Client) DeleteACLs(ctx context.Context, rules ...ACL) error {
 	return failed.orNil()
 }
 
-// Scram is a mechanism by which a user proves a password, as Kafka numbers it.
+// Scram is a SCRAM mechanism, with Kafka's numbering.
 type Scram int8
 
-// The mechanisms of SCRAM.
+// The SCRAM mechanisms.
 const (
 	ScramSHA256 Scram = 1
 	ScramSHA512 Scram = 2
 )
 
-// scramRounds is how often a password is hashed: Kafka's least for new credentials.
+// scramRounds is the iteration count of new credentials.
 const scramRounds = 8192
 
-// ScramUsers lists the users who have a password, and for which mechanisms.
+// ScramUsers lists the users that have SCRAM credentials, with their mechanisms.
 func (c *Client) ScramUsers(ctx context.Context) (map[string][]Scram, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()

@@ -11,46 +11,46 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// identity is by what a broker knows the batches of one producer, and their order (KIP-98).
+// identity is the producer id and epoch, by which a broker deduplicates and orders batches (KIP-98).
 type identity struct {
 	id    model.ProducerID // or NoProducer
 	epoch int16
 }
 
-// noIdentity is that of a producer whose records the broker does not know again.
+// noIdentity is the identity of a producer that is not idempotent.
 var noIdentity = identity{id: model.NoProducer, epoch: -1}
 
-// batch is records that go to a partition together, and have one outcome.
+// batch holds records for one partition that succeed or fail together.
 type batch struct {
 	lane *lane
-	// place is among the batches of the lane; what is made of this one has the places up to span.
+	// place orders the batch within its lane. If it is split, the parts get places within span.
 	place, span int
 	builder     *record.Builder
-	told        []func(Result) // who wants to hear of each record
+	told        []func(Result) // The callback of each record.
 	bounds      []bound
 	bytes       int // as counted by sizeOf
 	born        time.Time
-	// numbered says that the batch has its identity and sequence, from when it is first sent.
+	// numbered is set when the batch is first sent and gets its identity and sequence number.
 	numbered bool
 	id       identity
 	sequence int32
-	// doubtful says that a broker may have stored the batch, though none said so.
+	// doubtful is set if a broker may have stored the batch without acknowledging it.
 	doubtful bool
-	// topicID and at are where the batch is in its request.
+	// topicID and at locate the batch in its request.
 	topicID model.TopicID
 	at      struct{ topic, partition int }
 	result  Result // of the first record
 }
 
-// bound is the context of records from one on.
+// bound is the context of the records from an index on.
 type bound struct {
 	from int
 	ctx  context.Context
 }
 
 const (
-	// mostSpare and largestSpare bound the memory of batches that is kept for others: their
-	// first touch costs more than all that is done with them.
+	// mostSpare and largestSpare limit the batch buffers kept for reuse. Faulting in new memory costs more than
+	// filling it.
 	mostSpare    = 16
 	largestSpare = 2 << 20
 )
@@ -66,7 +66,7 @@ func newBatch(l *lane, now time.Time) *batch {
 	return b
 }
 
-// build returns the records as they are sent, whose memory is the batch's or the buffer's.
+// build returns the encoded batch. The result aliases the batch or the buffer.
 func (b *batch) build(o *Options, buffer *[]byte) ([]byte, error) {
 	header := record.BuilderOptions{LeaderEpoch: model.NoEpoch, Codec: o.Codec, Level: o.Level, Transactional: o.TransactionalID != ""}
 	if b.id != noIdentity {
@@ -91,7 +91,7 @@ func (b *batch) add(ctx context.Context, r *cluster.Record, size int, done func(
 		return err
 	}
 	if ctx.Done() != nil || len(b.bounds) > 0 {
-		// Contexts of strangers may not be comparable; their channels are.
+		// A caller's context may not be comparable, but its channel is.
 		if n := len(b.bounds); n == 0 || b.bounds[n-1].ctx.Done() != ctx.Done() {
 			b.bounds = append(b.bounds, bound{len(b.told), ctx})
 		}
@@ -101,7 +101,7 @@ func (b *batch) add(ctx context.Context, r *cluster.Record, size int, done func(
 	return nil
 }
 
-// deal gives each record to another batch, with its context and who wants to hear of it.
+// deal copies each record, with its context and callback, to the batch that the function chooses.
 func (b *batch) deal(to func(i int, ctx context.Context) *batch) error {
 	_, all, err := b.builder.Build(nil)
 	if err != nil {
@@ -124,8 +124,8 @@ func (b *batch) deal(to func(i int, ctx context.Context) *batch) error {
 	return nil
 }
 
-// withdrawLocked takes records out whose contexts have ended, and reports whether there were any.
-// It must not be called for a batch that was sent.
+// withdrawLocked removes the records whose contexts have ended, and reports whether there were any. The batch must
+// not have been sent.
 func (b *batch) withdrawLocked() bool {
 	if !slices.ContainsFunc(b.bounds, func(x bound) bool { return x.ctx.Err() != nil }) {
 		return false
@@ -145,7 +145,7 @@ func (b *batch) withdrawLocked() bool {
 		return gone
 	})
 	if err != nil {
-		return false // It is too large, which is told when it is sent.
+		return false // The batch is too large; sending it reports that.
 	}
 	b.builder, b.told, b.bounds, b.bytes = kept.builder, kept.told, kept.bounds, kept.bytes
 	for gone, cause := range causes {
@@ -154,8 +154,7 @@ func (b *batch) withdrawLocked() bool {
 	return len(causes) > 0
 }
 
-// halves splits a batch that was too large for its topic. The second has the sequence after
-// the first.
+// halves splits a batch that exceeded the topic's size limit. The halves keep consecutive sequence numbers.
 func (b *batch) halves() ([]*batch, error) {
 	first, second := newBatch(b.lane, b.born), newBatch(b.lane, b.born)
 	err := b.deal(func(i int, _ context.Context) *batch {
@@ -174,14 +173,13 @@ func (b *batch) halves() ([]*batch, error) {
 	return []*batch{first, second}, nil
 }
 
-// unnumbered says that the batch is not stored, whatever happened to it, and will get numbers
-// when it is sent.
+// unnumbered marks the batch as definitely not stored, so that it gets new sequence numbers when it is sent.
 func (b *batch) unnumbered() *batch {
 	b.numbered, b.doubtful = false, false
 	return b
 }
 
-// finishLocked gives a batch its outcome. Whoever gives the lock back calls tell.
+// finishLocked sets the batch's result. The caller must call tell after unlocking.
 func (b *batch) finishLocked(err error) {
 	b.result.Err = err
 	p := b.lane.t.p
@@ -189,9 +187,8 @@ func (b *batch) finishLocked(err error) {
 	p.mu.finished++
 }
 
-// tell calls those who want to know, one after the other, and without the lock. If another
-// goroutine is at it, that one does. Room is given back after that: who hears slowly slows the
-// producer down, and does not fill the memory.
+// tell runs the pending callbacks one at a time, without the lock, unless another goroutine is already doing so.
+// Buffer space is released afterwards, so slow callbacks slow the producer down instead of using up memory.
 func (p *Producer) tell() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,7 +208,7 @@ func (p *Producer) tell() {
 		p.mu.held -= freed
 		p.mu.told += len(batches)
 		for _, b := range batches {
-			// After Close a connection may still read the memory of what was given up.
+			// After Close, a connection may still be reading an abandoned batch.
 			if p.ctx.Err() == nil && len(p.mu.spare) < mostSpare && b.builder.Size() <= largestSpare {
 				b.builder.Reset(record.BuilderOptions{})
 				p.mu.spare = append(p.mu.spare, b.builder)
@@ -225,7 +222,7 @@ func (p *Producer) tell() {
 	p.mu.telling = false
 }
 
-// call tells each record's outcome, and returns how many bytes are free.
+// call runs each record's callback and returns the number of buffer bytes freed.
 func call(batches []*batch) (freed int) {
 	for _, b := range batches {
 		r := b.result

@@ -10,15 +10,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// finder makes lanes ready to send: they need a producer id, a leader and, in a transaction, a
-// word to its coordinator. It has a goroutine while there are such lanes.
+// finder prepares lanes for sending: it gets the producer id, finds the leader and adds the partition to the
+// transaction. Its goroutine runs only while lanes are waiting.
 type finder struct {
 	lanes   []*lane
-	grown   []*topic // that may have more partitions than we know
+	grown   []*topic // Topics whose metadata needs a refresh.
 	working bool
 }
 
-// loseLocked has a leader looked for.
+// loseLocked queues a lane for a leader lookup.
 func (p *Producer) loseLocked(l *lane) {
 	if !l.waiting {
 		l.waiting = true
@@ -34,7 +34,7 @@ func (p *Producer) findLocked() {
 	}
 }
 
-// find works until all lanes have a leader, or nothing to send.
+// find runs until every lane has a leader or nothing to send.
 func (p *Producer) find() {
 	for {
 		p.mu.Lock()
@@ -79,12 +79,12 @@ func (p *Producer) find() {
 	}
 }
 
-// look learns of new partitions and, for acks=0, of new leaders.
+// look refreshes a topic's metadata, to find new partitions and, for acks=0, new leaders.
 func (p *Producer) look(t *topic) {
 	ctx, cancel := context.WithTimeout(p.ctx, answerPatience)
 	defer cancel()
 	p.cluster.Forget(t.name)
-	if found, err := p.cluster.Topic(ctx, t.name); err == nil { // Else there is another time.
+	if found, err := p.cluster.Topic(ctx, t.name); err == nil { // After an error, the next periodic check retries.
 		p.mu.Lock()
 		t.grow(found)
 		for _, l := range t.lanes {
@@ -94,7 +94,7 @@ func (p *Producer) look(t *topic) {
 	}
 }
 
-// prepare gives lanes to their leaders. What fails for now is tried again after a pause.
+// prepare assigns lanes to their leaders. Retriable failures are retried after a backoff.
 func (p *Producer) prepare(lanes []*lane) {
 	ctx, cancel := context.WithTimeout(p.ctx, min(answerPatience, p.opts.Timeout))
 	defer cancel()
@@ -126,8 +126,8 @@ func (p *Producer) prepare(lanes []*lane) {
 	}
 }
 
-// route gives the lanes of one topic to their leaders. The topic comes first: where it is not to be had,
-// each of thousands of partitions would ask for it again.
+// route assigns the lanes of one topic to their leaders. It looks the topic up first, because otherwise each of
+// thousands of partitions would repeat a failing lookup.
 func (p *Producer) route(ctx context.Context, name string, lanes []*lane) {
 	t, err := p.cluster.Topic(ctx, name)
 	if err != nil {
@@ -146,7 +146,7 @@ func (p *Producer) route(ctx context.Context, name string, lanes []*lane) {
 	}
 }
 
-// joinLocked gives a lane to its leader.
+// joinLocked assigns a lane to its leader.
 func (p *Producer) joinLocked(l *lane, b cluster.Broker, id model.TopicID) {
 	if p.opts.TransactionalID != "" && !l.enlisted { // The transaction ended meanwhile.
 		l.waiting = false
@@ -155,10 +155,10 @@ func (p *Producer) joinLocked(l *lane, b cluster.Broker, id model.TopicID) {
 		}
 		return
 	}
-	if id == (model.TopicID{}) { // Brokers before Kafka 2.8 do not tell it.
+	if id == (model.TopicID{}) { // Brokers before Kafka 2.8 return no topic id.
 		id = l.topicID
 	}
-	if l.topicID != id && l.topicID != (model.TopicID{}) && p.opts.TransactionalID == "" { // Made anew: it does not know us.
+	if l.topicID != id && l.topicID != (model.TopicID{}) && p.opts.TransactionalID == "" { // The topic was re-created and has no state for this producer.
 		l.gap = l.id != noIdentity
 		for _, b := range l.queue {
 			b.unnumbered()
@@ -181,7 +181,7 @@ func (p *Producer) joinLocked(l *lane, b cluster.Broker, id model.TopicID) {
 	}
 }
 
-// putOff has lanes wait, or fails their records if no other attempt is worth it.
+// putOff makes lanes back off, or fails their records if the error is not retriable.
 func (p *Producer) putOff(lanes []*lane, err error) {
 	p.mu.Lock()
 	for _, l := range lanes {
@@ -208,7 +208,7 @@ func (p *Producer) identify(ctx context.Context) error {
 	if has || !p.opts.idempotent() || p.opts.TransactionalID != "" {
 		return nil
 	}
-	b, ok := p.cluster.(cluster.Broker) // That asks one after the other until one answers.
+	b, ok := p.cluster.(cluster.Broker) // A cluster.Map tries its brokers in turn.
 	if !ok {
 		var err error
 		if b, err = p.cluster.Any(ctx); err != nil {
@@ -229,7 +229,7 @@ func (p *Producer) identify(ctx context.Context) error {
 
 func initProducer(ctx context.Context, b cluster.Broker, req *wire.InitProducerIDRequest) (identity, error) {
 	resp, err := cluster.Ask[*wire.InitProducerIDResponse](ctx, b, req)
-	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 2.5 nobody asks for the next epoch: there is one each time.
+	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 2.5 the request cannot name the last epoch, and always gets a new one.
 		first := *req
 		first.ProducerID, first.ProducerEpoch = int64(noIdentity.id), noIdentity.epoch
 		resp, err = cluster.Ask[*wire.InitProducerIDResponse](ctx, b, &first)

@@ -16,48 +16,46 @@ import (
 )
 
 const (
-	// mostInFlight is how many batches of one partition may be on their way: as many as a
-	// broker remembers of a producer, so that it knows each that comes again.
+	// mostInFlight limits the unacknowledged batches of one partition. A broker remembers five batches per
+	// producer, so it can deduplicate all of them.
 	mostInFlight = 5
-	// maxSpan is into how many batches one can be split that is too large for its topic.
+	// maxSpan is the most parts that an oversized batch can be split into.
 	maxSpan = 1 << 24
-	// forgotten is after which rest a broker may have forgotten a producer. It would take any
-	// sequence for the first, so one batch goes ahead alone.
+	// forgotten is the idle time after which a broker may have expired the producer. It would then accept any
+	// sequence number as the first, so one batch is sent alone.
 	forgotten = 10 * time.Minute
 )
 
-// lane is the way to one partition. Its batches are, from the oldest to the newest, in back,
-// inFlight, queue and open.
+// lane queues the batches of one partition. From oldest to newest they are in back, inFlight, queue and open.
 //
-// When one of those on their way comes back, nothing more is sent until all have their
-// outcomes. Then they are sent again in their order, with the numbers that they had.
+// If a batch in flight has to be retried, nothing more is sent until all in-flight batches have a response. They
+// are then resent in order, with the same sequence numbers.
 type lane struct {
 	t     *topic
 	index int32
-	// node is the leader's, nil while it is looked for.
+	// node is the partition's leader, or nil during a lookup.
 	node     *node
-	waiting  bool     // stands in the list of its node, or of the finder
-	back     []*batch // that were in flight and are to be sent again
+	waiting  bool     // The lane is in its node's list or the finder's.
+	back     []*batch // Batches that were sent and have to be retried.
 	inFlight []*batch
 	queue    []*batch
-	open     *batch // that gets records, nil if there is none
+	open     *batch // The batch being filled, or nil.
 	// id and sequence are for the next batch that is sent for the first time.
 	id       identity
 	sequence int32
-	stored   time.Time // when a batch was stored last; zero with a new identity
-	progress time.Time // the same, under whatever identity
-	// gap says that a batch failed whose sequence is missing now, missing which one that was, or
-	// the first of them. Those before it keep their numbers until they are stored; those behind
-	// it get new ones, under a new identity.
+	stored   time.Time // The last acknowledgement; zero after a new identity.
+	progress time.Time // The last acknowledgement under any identity.
+	// gap is set if a failed batch has left a gap in the sequence numbers, and missing is the place of the first
+	// such batch. Earlier batches keep their numbers. Later ones get new numbers under a new identity.
 	gap     bool
 	missing int
 	next    int // place of the next batch
-	// topicID is that of the topic by which the lane was last given to a leader.
+	// topicID is the topic's id when the lane was last assigned to a leader.
 	topicID model.TopicID
-	// trouble is why the last attempt failed, moved that another leader is to be looked for.
+	// trouble is the error of the last attempt. moved requests a leader lookup.
 	trouble error
 	moved   bool
-	pause   time.Time // no attempt before
+	pause   time.Time // The end of the backoff.
 	// failures counts the attempts that have failed since a batch was last stored.
 	failures int
 	// With acks=0, disconnects is the leader's count when the lane was routed, and refreshed says that newer metadata has arrived.
@@ -67,10 +65,10 @@ type lane struct {
 	enlisted bool
 }
 
-// stuck reports that records of the lane have to wait.
+// stuck reports whether the lane is waiting for a retry.
 func (l *lane) stuck() bool { return l.trouble != nil || len(l.back) > 0 }
 
-// all are the batches without an outcome.
+// all returns the batches that have no result yet.
 func (l *lane) all() []*batch {
 	all := slices.Concat(l.back, l.inFlight, l.queue)
 	if l.open != nil {
@@ -79,7 +77,7 @@ func (l *lane) all() []*batch {
 	return all
 }
 
-// add puts a record into the open batch, and sees to it that somebody sends it.
+// add appends a record to the open batch and schedules it for sending.
 func (l *lane) add(ctx context.Context, r *cluster.Record, size int, done func(Result), now time.Time) error {
 	limit := l.t.p.opts.BatchBytes
 	if l.open != nil && l.open.builder.Size()+size > limit {
@@ -100,7 +98,7 @@ func (l *lane) add(ctx context.Context, r *cluster.Record, size int, done func(R
 	return nil
 }
 
-// shut ends the open batch. Records that may go anywhere go elsewhere now.
+// shut closes the open batch. The sticky partitioner then picks another partition.
 func (l *lane) shut() {
 	l.queue = append(l.queue, l.open)
 	l.open = nil
@@ -112,7 +110,7 @@ func (l *lane) shut() {
 	}
 }
 
-// stir has somebody look at the lane: its leader's goroutine, or who looks for the leader.
+// stir wakes the goroutine of the lane's leader, or the finder if there is no leader.
 func (l *lane) stir() {
 	if l.node == nil {
 		l.t.p.loseLocked(l)
@@ -123,13 +121,12 @@ func (l *lane) stir() {
 
 func (l *lane) empty() bool { return l.open == nil && len(l.queue) == 0 && len(l.back) == 0 }
 
-// take returns the next batch to send, nil if none may go now. With all set a batch need not
-// be full.
+// take returns the next batch to send, or nil if none may be sent now. If all is set, the batch need not be full.
 func (l *lane) take(now time.Time, all bool) *batch {
 	if len(l.back) > 0 {
 		return nil
 	}
-	most := 1 // Without sequences a second one could overtake the first.
+	most := 1 // Without sequence numbers, a retry could reorder batches.
 	if l.t.p.opts.idempotent() && now.Sub(l.stored) < forgotten {
 		most = mostInFlight
 	}
@@ -168,8 +165,7 @@ func (l *lane) take(now time.Time, all bool) *batch {
 	return b
 }
 
-// miss notes that the broker will not get the sequence of a batch. What is behind it cannot be
-// stored, whatever was heard of it.
+// miss records that the broker will never get a batch's sequence number, so no later batch can have been stored.
 func (l *lane) miss(b *batch) {
 	if !l.t.p.opts.idempotent() {
 		return
@@ -184,25 +180,24 @@ func (l *lane) miss(b *batch) {
 	}
 }
 
-// follows reports that a batch was sent behind another that is not stored yet, which is why its
-// sequence was refused.
+// follows reports whether an earlier batch is still unacknowledged, which explains an out-of-order error for b.
 func (l *lane) follows(b *batch) bool {
 	return slices.ContainsFunc(slices.Concat(l.back, l.inFlight), func(other *batch) bool { return other.place < b.place })
 }
 
-// outcome is what a broker said of a batch, or why it said nothing.
+// outcome is a broker's response for a batch, or the reason why there is none.
 type outcome struct {
 	err    error
 	offset model.Offset
-	// unsent says that the request never left.
+	// unsent is set if the request was never written.
 	unsent bool
 }
 
-// settleLocked takes the outcome of a batch in flight.
+// settleLocked handles the outcome of an in-flight batch.
 func (l *lane) settleLocked(b *batch, o outcome) {
 	i := slices.Index(l.inFlight, b)
 	if i < 0 {
-		return // Given up before.
+		return // It was already abandoned.
 	}
 	if o.err != nil && l.t.p.ctx.Err() != nil {
 		o.err = ErrClosed
@@ -221,7 +216,7 @@ func (l *lane) settleLocked(b *batch, o outcome) {
 		l.miss(b)
 	}
 	switch {
-	case o.err == nil, code == wire.DuplicateSequenceNumber: // Stored before, further back than the broker remembers.
+	case o.err == nil, code == wire.DuplicateSequenceNumber: // A duplicate that is older than the broker's five cached batches.
 		b.result.Offset = o.offset
 		l.stored, l.trouble, l.failures = time.Now(), nil, 0
 		l.progress = l.stored
@@ -242,7 +237,7 @@ func (l *lane) settleLocked(b *batch, o outcome) {
 		case l.follows(b):
 			l.back = append(l.back, b)
 		case b.doubtful || p.opts.TransactionalID != "":
-			// The broker has lost what it knew. Whether the batch was in it, nobody can say.
+			// The broker has lost the producer's state, so it is unknown whether the batch was stored.
 			fail(o.err)
 		default:
 			l.miss(b)
@@ -260,7 +255,7 @@ func (l *lane) settleLocked(b *batch, o outcome) {
 	}
 }
 
-// wait has the lane look for its leader after a pause.
+// wait makes the lane back off and then look up its leader.
 func (l *lane) wait(why error) {
 	l.trouble, l.moved, l.pause = why, true, l.t.retries.Next(time.Now(), l.failures)
 	l.failures++
@@ -269,32 +264,30 @@ func (l *lane) wait(why error) {
 	}
 }
 
-// restart puts batches that came back in front of the queue, when none is in flight, and looks
-// for the leader anew.
+// restart requeues the batches to retry and looks up the leader again. No batch may be in flight.
 func (l *lane) restart() {
 	l.leave()
-	// Those that could not be sent are back before others have their answers.
+	// Unsent batches return before earlier ones have their responses.
 	slices.SortStableFunc(l.back, func(a, b *batch) int { return cmp.Compare(a.place, b.place) })
 	l.queue = append(l.back, l.queue...)
 	l.back = nil
 	l.t.p.loseLocked(l)
 }
 
-// begin has sequences begin with 0, under an identity that the partition has not seen.
+// begin restarts the sequence numbers at 0, under an identity that is new to the partition.
 func (l *lane) begin(id identity) {
 	l.id, l.gap, l.sequence, l.stored = id, false, 0, time.Time{}
 }
 
-// newIdentity goes on in the next epoch. Other partitions keep theirs: a broker looks at each
-// alone.
+// newIdentity bumps the producer epoch for this partition only. Brokers track each partition separately.
 func (l *lane) newIdentity() { l.begin(identity{l.id.id, l.id.epoch + 1}) }
 
-// usedUp reports that the lane needs another producer id, as it has no more epochs.
+// usedUp reports whether the epochs are exhausted, so that the lane needs a new producer id.
 func (l *lane) usedUp() bool {
 	return l.gap && l.id.epoch == math.MaxInt16 && len(l.inFlight) == 0 && len(l.queue) > 0 && !l.queue[0].numbered
 }
 
-// leave takes the lane from its leader.
+// leave detaches the lane from its leader.
 func (l *lane) leave() {
 	if l.node != nil {
 		l.node.dropLocked(l)
@@ -311,8 +304,7 @@ func (l *lane) expireLocked(now time.Time) {
 		l.shut()
 	}
 	for len(l.queue) > 0 && late(l.queue[0]) {
-		// Those behind it that a broker may have, too, cannot follow under new numbers: they
-		// would be stored twice.
+		// Later batches that may have been stored fail too. Under new sequence numbers they could be duplicated.
 		n := 1
 		for l.queue[0].doubtful && n < len(l.queue) && l.queue[n].doubtful {
 			n++
@@ -342,7 +334,7 @@ func (l *lane) expireLocked(now time.Time) {
 	}
 }
 
-// withdrawn notes that records were taken out: a transaction without them is not whole.
+// withdrawn makes the transaction abort-only, because it would be incomplete without the removed records.
 func (l *lane) withdrawn() {
 	if p := l.t.p; p.opts.TransactionalID != "" && p.mu.txn.spoiled == nil {
 		p.mu.txn.spoiled = errors.New("the context of a record has ended")
@@ -356,14 +348,14 @@ func (l *lane) why() error {
 	return context.DeadlineExceeded
 }
 
-// giveUpLocked ends all batches with an error.
+// giveUpLocked fails all batches.
 func (l *lane) giveUpLocked(err error) {
 	l.back = append(l.back, l.inFlight...)
 	l.inFlight = nil
 	l.giveUpQueuedLocked(err)
 }
 
-// giveUpQueuedLocked ends all batches that are not on their way.
+// giveUpQueuedLocked fails all batches that are not in flight.
 func (l *lane) giveUpQueuedLocked(err error) {
 	l.leave()
 	if l.open != nil {

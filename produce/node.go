@@ -14,13 +14,12 @@ import (
 )
 
 const (
-	// requestsInFlight is how many requests a broker may have to answer: as many as it
-	// remembers batches of a partition.
+	// requestsInFlight limits the unanswered requests per broker to the number of batches that it can deduplicate.
 	requestsInFlight = 5
 	// requestBytes bounds the batches of one request, before compression. One always fits.
 	requestBytes = 1 << 20
-	// answerPatience is how long a broker may take for an answer until its connection is
-	// given up; the time that it has for the copies is a little shorter.
+	// answerPatience is the request timeout, after which the connection is closed. The broker's timeout for
+	// replication is slightly shorter.
 	answerPatience = 30 * time.Second
 )
 
@@ -28,16 +27,15 @@ const (
 type node struct {
 	p      *Producer
 	broker cluster.Broker
-	// lanes are those with something to send, the next first; full is how many full batches
-	// they have.
+	// lanes have something to send, in sending order. full counts their full batches.
 	lanes    []*lane
 	full     int
 	inFlight int // requests
 	working  bool
-	alarm    *time.Timer // for batches that linger
+	alarm    *time.Timer // Fires when the linger time ends.
 }
 
-// wantLocked has the node look at a lane that has something to send.
+// wantLocked queues a lane that has something to send.
 func (n *node) wantLocked(l *lane) {
 	if !l.waiting {
 		l.waiting = true
@@ -85,8 +83,8 @@ func (n *node) work() {
 	}
 }
 
-// collectLocked takes the batches of the next request, one for each partition. While answers
-// are awaited only full ones go out: the others grow meanwhile.
+// collectLocked takes the batches of the next request, one per partition. While requests are in flight it takes
+// only full batches, so that the others can grow.
 func (n *node) collectLocked(now time.Time) []*batch {
 	if n.inFlight >= requestsInFlight || n.p.ctx.Err() != nil {
 		return nil
@@ -157,8 +155,7 @@ func (n *node) wakeInLocked(d time.Duration) {
 // buffers are for compressed batches.
 var buffers sync.Pool
 
-// send makes a request of batches and hands it to the broker. Who hands it over does not wait
-// for the answer, if the broker can do without.
+// send builds a Produce request and sends it, asynchronously if the broker implements cluster.Sender.
 func (n *node) send(batches []*batch) {
 	buffer, _ := buffers.Get().(*[]byte)
 	if buffer == nil {
@@ -196,7 +193,7 @@ type unfit struct {
 	err   error
 }
 
-// request makes one of the batches. The buffer is for those that are compressed.
+// request builds a Produce request. Compressed batches are written to buffer.
 func (n *node) request(batches []*batch, buffer *[]byte) (wire.Request, []unfit) {
 	o := &n.p.opts
 	req := wire.NewProduceRequest()
@@ -234,7 +231,7 @@ func (n *node) request(batches []*batch, buffer *[]byte) (wire.Request, []unfit)
 	return n.p.mu.txnVersion.of(req), bad
 }
 
-// answersOf returns what one answer says of a batch.
+// answersOf returns a function that extracts a batch's outcome from a response.
 func answersOf(resp wire.Response, err error, unsent bool) func(*batch) outcome {
 	if err != nil {
 		return func(*batch) outcome { return outcome{err: err, unsent: unsent} }
@@ -255,7 +252,7 @@ func answersOf(resp wire.Response, err error, unsent bool) func(*batch) outcome 
 	}
 }
 
-// answerFor finds what is said of a batch: where it stood in the request, or elsewhere.
+// answerFor finds a batch's entry in a response. It tries the batch's position in the request first.
 func answerFor(b *batch, r *wire.ProduceResponse) *wire.ProduceResponsePartitionProduceResponse {
 	ours := func(t *wire.ProduceResponseTopicProduceResponse) bool {
 		return t.Name == b.lane.t.name || t.Name == "" && t.TopicID == wire.UUID(b.topicID)
@@ -279,7 +276,7 @@ func answerFor(b *batch, r *wire.ProduceResponse) *wire.ProduceResponsePartition
 	return nil
 }
 
-// refusal is what a partition's answer says, with what it says of single records.
+// refusal returns a partition's error, including the first record error.
 func refusal(q *wire.ProduceResponsePartitionProduceResponse) error {
 	err := cluster.Refusal(q.ErrorCode, q.ErrorMessage)
 	if err != nil && len(q.RecordErrors) > 0 && q.RecordErrors[0].BatchIndexErrorMessage != nil {
@@ -288,7 +285,7 @@ func refusal(q *wire.ProduceResponsePartitionProduceResponse) error {
 	return err
 }
 
-// answered takes the outcome of a request.
+// answered handles the outcome of a request.
 func (n *node) answered(batches []*batch, of func(*batch) outcome) {
 	n.p.mu.Lock()
 	n.inFlight--

@@ -9,25 +9,25 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// GroupOffsets are how far a member of a consumer group has come.
+// GroupOffsets are the offsets that a consumer group member wants to commit.
 type GroupOffsets struct {
 	Group string
-	// Member, Instance and Generation are those of the member, so that one which has lost its
-	// partitions cannot commit (KIP-447). Without a Member all are left out.
+	// Member, Instance and Generation identify the member, so that it is fenced if it has lost its partitions
+	// (KIP-447). If Member is empty, none of them is sent.
 	Member     string
 	Instance   string // "" if it has none
 	Generation int32
-	// Next is the offset that is to be read next, by partition.
+	// Next is the next offset to consume for each partition.
 	Next map[model.Partition]model.Offset
 }
 
-// SendOffsets makes the offsets of a consumer part of the transaction: they are committed with
-// its records, or not at all. So records are read, worked on and written exactly once.
+// SendOffsets adds a consumer's offsets to the transaction, so that they are committed atomically with its records.
+// This is the basis of exactly-once processing.
 func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 	p.mu.Lock()
 	err := p.usableLocked()
 	id, version, number := p.mu.id, p.mu.txnVersion, p.mu.begun
-	some := err == nil && len(o.Next) > 0 // Without offsets Kafka would not begin a transaction, and then not commit it.
+	some := err == nil && len(o.Next) > 0 // Without offsets Kafka would not start the transaction, and the commit would fail.
 	p.mu.txn.told = p.mu.txn.told || some
 	p.mu.Unlock()
 	if !some {
@@ -39,7 +39,7 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 			p.mu.Lock()
 			over := overLocked()
 			p.mu.Unlock()
-			if over { // Another goroutine has ended it. The offsets must not become the next one's.
+			if over { // Another goroutine ended the transaction. The offsets must not join the next one.
 				return wire.InvalidTxnState
 			}
 			return once(b)
@@ -54,7 +54,7 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 	if err == nil {
 		return nil
 	}
-	// Whether we are fenced, Abort finds out: the epoch may be one that we ourselves have left.
+	// Abort determines whether the producer is fenced. The rejected epoch may be one that it has bumped itself.
 	err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, err)
 	p.mu.Lock()
 	if !overLocked() {
@@ -65,7 +65,7 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 	return err
 }
 
-// addOffsets tells the coordinator that the transaction has offsets of a group.
+// addOffsets adds a group to the transaction.
 func (p *Producer) addOffsets(ctx context.Context, b cluster.Broker, id identity, group string) error {
 	req := wire.NewAddOffsetsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.GroupID = p.opts.TransactionalID, int64(id.id), id.epoch, group

@@ -8,15 +8,13 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 )
 
-// AnyPartition leaves the choice to the producer: it fills a batch of one partition, and then
-// goes to another.
+// AnyPartition selects sticky partitioning: the producer fills a batch for one partition and then picks another.
 const AnyPartition = -1
 
-// Partitioner chooses one of a topic's partitions for a record, from 0, or AnyPartition. It is
-// called for one record at a time.
+// Partitioner returns a record's partition, counted from 0, or AnyPartition. It is never called concurrently.
 type Partitioner func(r *cluster.Record, partitions int) int
 
-// JavaPartitioner puts records with the same key where Kafka's Java client does.
+// JavaPartitioner hashes keys as Kafka's Java client does (murmur2).
 func JavaPartitioner(r *cluster.Record, partitions int) int {
 	if r.Key == nil {
 		return AnyPartition
@@ -24,8 +22,7 @@ func JavaPartitioner(r *cluster.Record, partitions int) int {
 	return int(murmur2(r.Key)&0x7fffffff) % partitions
 }
 
-// LibrdkafkaPartitioner puts records with the same key where librdkafka does, and with it the
-// clients for C, C++, Python, .NET and others that stand on it.
+// LibrdkafkaPartitioner hashes keys as librdkafka and the clients built on it do (CRC-32).
 func LibrdkafkaPartitioner(r *cluster.Record, partitions int) int {
 	if len(r.Key) == 0 {
 		return AnyPartition
@@ -33,17 +30,16 @@ func LibrdkafkaPartitioner(r *cluster.Record, partitions int) int {
 	return int(crc32.ChecksumIEEE(r.Key) % uint32(partitions))
 }
 
-// ByHand sends a record to its own Partition.
+// ByHand uses the record's Partition field.
 func ByHand(r *cluster.Record, _ int) int { return int(r.Partition) }
 
-// RoundRobin returns a partitioner that gives each partition a record in turn, whatever the
-// keys are.
+// RoundRobin returns a partitioner that cycles through the partitions and ignores keys.
 func RoundRobin() Partitioner {
 	var next atomic.Uint64
 	return func(_ *cluster.Record, partitions int) int { return int((next.Add(1) - 1) % uint64(partitions)) }
 }
 
-// murmur2 is the hash by which Kafka's Java client spreads keys.
+// murmur2 is the key hash of Kafka's Java client.
 func murmur2(b []byte) uint32 {
 	const m, seed = 0x5bd1e995, 0x9747b28c
 	h := uint32(seed) ^ uint32(len(b))

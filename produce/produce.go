@@ -1,6 +1,5 @@
-// Package produce gets records to the leaders of their partitions: in batches, in order, each
-// stored once, with word of what became of each. It never knows how brokers are dialled, nor
-// who reads the records.
+// Package produce is a Kafka producer. It batches records, keeps their order per partition, is idempotent by
+// default, supports transactions, and reports the result of each record. It does not know how brokers are dialled.
 package produce
 
 import (
@@ -16,62 +15,60 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrClosed says that Close was called.
+// ErrClosed is returned after Close.
 var ErrClosed = errors.New("produce: closed")
 
-// Acks says who has stored a record when it counts as written.
+// Acks is Kafka's acks setting: which replicas must have a record before it is acknowledged.
 type Acks int8
 
 const (
-	// AllAcks waits for all copies that are in sync. Only then is nothing stored twice.
+	// AllAcks (acks=all) waits for all in-sync replicas. Only this mode is idempotent.
 	AllAcks Acks = iota
-	// LeaderAck waits for the leader.
+	// LeaderAck (acks=1) waits for the leader.
 	LeaderAck
-	// NoAck waits for nobody: a record counts as written when it is sent.
+	// NoAck (acks=0) treats a record as written once it is sent.
 	NoAck
 )
 
-// Options of a Producer. The zero value is usable.
+// Options configure a Producer. The zero value is usable.
 type Options struct {
 	Acks Acks
-	// Codec compresses batches, at Level; 0 is the codec's own default.
+	// Codec and Level select the compression. Level 0 is the codec's default.
 	Codec record.Codec
 	Level int
-	// Linger is how long a record may wait for others to share its batch. With 0 it goes out
-	// at once if the broker has answered all before it, and else with what comes meanwhile.
+	// Linger is how long a record may wait for its batch to fill (linger.ms). With 0, it is sent at once if no
+	// request to its broker is in flight, and otherwise batched with the records that arrive meanwhile.
 	Linger time.Duration
-	// BatchBytes bounds a batch before compression; 0 means 512 KiB. A larger record has a batch
-	// of its own.
+	// BatchBytes limits a batch before compression (default 512 KiB). A larger record gets a batch of its own.
 	BatchBytes int
-	// BufferBytes bounds the records that have no outcome yet; 0 means 64 MiB. Send waits
-	// where there is no room.
+	// BufferBytes limits the records that have no result yet (default 64 MiB). Send blocks while the buffer is
+	// full.
 	BufferBytes int
-	// Timeout is how long a record is tried before it fails; 0 means two minutes. While others of
-	// its partition are stored it waits for as long as that takes.
+	// Timeout is how long a record is retried before it fails (default two minutes). A record does not time out
+	// while earlier records of its partition are being acknowledged.
 	Timeout time.Duration
 	// Partitioner chooses partitions; nil means [JavaPartitioner].
 	Partitioner Partitioner
-	// MustExist keeps the broker from making topics that are missing, which it does if its
-	// auto.create.topics.enable is set.
+	// MustExist disables the automatic creation of missing topics (auto.create.topics.enable).
 	MustExist bool
-	// TransactionalID makes a producer of transactions: see [Producer.Begin]. Of several with
-	// one id the latest counts, and the others are fenced.
+	// TransactionalID makes the producer transactional; see [Producer.Begin]. The newest producer with an id fences
+	// the older ones.
 	TransactionalID string
-	// TransactionTimeout is when the broker aborts a transaction that was not ended; 0 means a
-	// minute.
+	// TransactionTimeout is how long a transaction may stay open before the coordinator aborts it (default one
+	// minute).
 	TransactionTimeout time.Duration
-	// OnTrouble is told why records of a partition have to wait, each time that an attempt has
-	// failed. Like the outcomes it comes one at a time, and others wait for it.
+	// OnTrouble is called with the error of each failed attempt that will be retried. It is serialized with the
+	// result callbacks, so it must return quickly.
 	OnTrouble func(model.Partition, error)
-	// Observers are told of each record.
+	// Observers see every record.
 	Observers []Observer
 }
 
-// Observer is told of records, for metrics and traces.
+// Observer observes records, for metrics and traces.
 type Observer interface {
-	// Sending comes with each record that is given to Send, before its partition is chosen, and may
-	// change it: a trace goes along in a header. What it returns, if it is not nil, is told what
-	// became of the record, before the program is, also where Send fails.
+	// Sending is called for each record passed to Send, before partitioning. It may modify the record, for example
+	// to add a trace header. If it returns a function, that gets the record's result before the caller's callback
+	// does, even if Send fails.
 	Sending(ctx context.Context, r *cluster.Record) func(Result)
 }
 
@@ -94,66 +91,64 @@ func (o Options) filled() Options {
 	return o
 }
 
-// idempotent reports that the broker is to know records that it has stored before.
+// idempotent reports whether brokers deduplicate this producer's batches.
 func (o *Options) idempotent() bool { return o.Acks == AllAcks }
 
-// trouble is why a partition's records have to wait.
+// trouble is a pending call of OnTrouble.
 type trouble struct {
 	of  model.Partition
 	err error
 }
 
-// Result is what became of a record.
+// Result is the result of sending a record.
 type Result struct {
 	Topic     string
 	Partition int32
-	// Offset is the record's, or model.NoOffset where the broker does not tell.
+	// Offset is the record's offset, or model.NoOffset if the broker returned none.
 	Offset model.Offset
 	// Err is nil if the record is stored.
 	Err error
 }
 
-// Producer sends records. Its methods may be called by many goroutines at once.
+// Producer sends records. It is safe for concurrent use.
 //
-// Records of a partition are stored in the order of Send. There is one goroutine for each
-// broker that has something to get, and one while leaders are looked for.
+// Records of one partition are stored in the order of the Send calls. The producer runs one goroutine per broker
+// with pending records, and one during leader lookups.
 type Producer struct {
 	cluster cluster.Cluster
 	opts    Options
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 	run     sync.WaitGroup
-	// enlisting is held by whoever tells a coordinator what is part of a transaction, or that
-	// it is over.
+	// enlisting is a semaphore that serializes adding partitions to a transaction and ending it.
 	enlisting chan struct{}
 	mu        struct {
 		sync.Mutex
 		closing bool
 		topics  map[string]*topic
 		nodes   map[cluster.Broker]*node
-		record  cluster.Record // that is being sent
-		held    int            // bytes of records whose outcomes are not told
-		hurried int            // calls of Flush, for which no batch lingers
+		record  cluster.Record // The record in the current Send call.
+		held    int            // Bytes of records whose callbacks have not run.
+		hurried int            // Flush calls in progress, which disable lingering.
 		finder  finder
-		// outcomes are batches whose outcomes are to be told; telling says that somebody does.
-		// Finished and told count them.
+		// outcomes are the batches whose callbacks have yet to run, and telling is set while a goroutine runs them.
+		// finished and told count the batches that were queued and completed.
 		outcomes       []*batch
 		troubles       []trouble
 		telling        bool
 		finished, told int
 		spare          []*record.Builder
-		news           chan struct{} // closed when outcomes were told; nil if nobody waits
+		news           chan struct{} // Closed after callbacks have run; nil if there is no waiter.
 		id             identity
 		txn            transaction
 		begun          int        // counts transactions
 		txnVersion     txnVersion // changes only with the epoch
-		// broken is why nothing can be sent any more, such as another producer with the same
-		// transactional id.
+		// broken is a fatal error, such as being fenced by another producer.
 		broken error
 	}
 }
 
-// New returns a producer. It asks nothing before the first record. The brokers of c have to be
+// New returns a producer. It sends no request before the first record. The brokers that c returns must be
 // comparable, as pointers are.
 func New(c cluster.Cluster, o Options) *Producer {
 	p := &Producer{cluster: c, opts: o.filled(), enlisting: make(chan struct{}, 1)}
@@ -163,12 +158,12 @@ func New(c cluster.Cluster, o Options) *Producer {
 	return p
 }
 
-// Send hands a record over, which is copied. It waits for room, and for the topic if it is new
-// to the producer. After an error the record was not taken. Else done, if it is not nil, is
-// called once with what became of it, in the order of the partition's records and never two at
-// a time. Others wait for it, so it must return soon and must not wait for the producer.
+// Send copies a record into the buffer. It blocks while the buffer is full, and while it fetches the metadata of a
+// new topic. If it returns an error, the record was not accepted. Otherwise done, if not nil, is called once with
+// the result. Callbacks run one at a time and in partition order, so done must return quickly and must not wait for
+// the producer.
 //
-// If ctx ends before the record is on its way to a broker, it is not sent.
+// If ctx ends before the record is sent, the record is dropped and fails.
 func (p *Producer) Send(ctx context.Context, r cluster.Record, done func(Result)) error {
 	if len(p.opts.Observers) > 0 {
 		return p.sendObserved(ctx, r, done)
@@ -177,7 +172,7 @@ func (p *Producer) Send(ctx context.Context, r cluster.Record, done func(Result)
 }
 
 func (p *Producer) sendObserved(ctx context.Context, r cluster.Record, done func(Result)) error {
-	r.Headers = slices.Clone(r.Headers) // The program may use its own for other records.
+	r.Headers = slices.Clone(r.Headers) // The caller may share the slice between records.
 	var told []func(Result)
 	for _, o := range p.opts.Observers {
 		if f := o.Sending(ctx, &r); f != nil {
@@ -216,7 +211,7 @@ func (p *Producer) send(ctx context.Context, r cluster.Record, done func(Result)
 	if err := p.waitForRoomLocked(ctx, size); err != nil {
 		return err
 	}
-	p.mu.record = r // Here nothing is allocated for those who get its address.
+	p.mu.record = r // Taking the address of this copy does not allocate.
 	l, err := t.choose(&p.mu.record)
 	if err != nil {
 		return err
@@ -228,7 +223,7 @@ func (p *Producer) send(ctx context.Context, r cluster.Record, done func(Result)
 	return nil
 }
 
-// recordOverhead is what a record costs beside its bytes, roughly.
+// recordOverhead is the approximate size of a record without its key, value and headers.
 const recordOverhead = 32
 
 func sizeOf(r *cluster.Record) int {
@@ -239,7 +234,7 @@ func sizeOf(r *cluster.Record) int {
 	return n
 }
 
-// usableLocked is why a record cannot be taken, nil if it can.
+// usableLocked returns the reason why no record can be accepted, or nil.
 func (p *Producer) usableLocked() error {
 	switch {
 	case p.mu.closing:
@@ -256,7 +251,8 @@ func (p *Producer) usableLocked() error {
 	return nil
 }
 
-// waitForRoomLocked returns with the lock held, as it was called. One record always has room.
+// waitForRoomLocked waits for buffer space, releasing the lock meanwhile. An empty buffer accepts a record of any
+// size.
 func (p *Producer) waitForRoomLocked(ctx context.Context, size int) error {
 	for {
 		if err := p.usableLocked(); err != nil {

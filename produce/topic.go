@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// unknownPatience is how long a topic may be unknown: a broker that makes it says so once
-	// or twice before it is there, and one that does not would say so for ever.
+	// unknownPatience is how long UNKNOWN_TOPIC_OR_PARTITION is retried. A broker returns it briefly while it
+	// creates a topic, and forever if it does not.
 	unknownPatience = 5 * time.Second
-	// growthCheck is how often a topic that is written to is looked at for new partitions.
+	// growthCheck is how often an active topic is checked for new partitions.
 	growthCheck = time.Minute
 )
 
-// topic is one that records went to.
+// topic is a topic that the producer has written to.
 type topic struct {
 	p    *Producer
 	name string
@@ -29,18 +29,18 @@ type topic struct {
 	// lanes are the partitions, by their index.
 	lanes   []*lane
 	checked time.Time
-	// sticky is where records go that may go anywhere, nil if that is to be chosen.
+	// sticky is the current partition for AnyPartition, or nil if one has to be picked.
 	sticky *lane
 	// retries schedules the lanes that have failed.
 	retries backoff.Schedule
 }
 
-// creator is a cluster that can have a missing topic made, as a cluster.Map can.
+// creator is a cluster that can request automatic topic creation, as cluster.Map can.
 type creator interface {
 	CreateTopic(ctx context.Context, name string) (cluster.Topic, error)
 }
 
-// topicLocked returns the topic, with the lock held as it was called, though not all the time.
+// topicLocked returns a topic's state. It releases the lock while it fetches metadata.
 func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) (*topic, error) {
 	if err := p.usableLocked(); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) 
 	if err != nil {
 		return nil, fmt.Errorf("produce: %w", err)
 	}
-	if p.mu.topics[name] == nil { // Nobody else looked it up meanwhile.
+	if p.mu.topics[name] == nil { // Another goroutine may have added it meanwhile.
 		t := &topic{p: p, name: name, id: found.ID}
 		t.grow(found)
 		p.mu.topics[name] = t
@@ -67,7 +67,7 @@ func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) 
 	return p.mu.topics[name], nil
 }
 
-// lookUp asks for a topic until it is there, or ctx or patience ends.
+// lookUp fetches a topic's metadata, retrying until the topic exists or the time is up.
 func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, error) {
 	ask := p.cluster.Topic
 	if c, ok := p.cluster.(creator); ok && !p.opts.MustExist {
@@ -92,7 +92,7 @@ func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, erro
 	}
 }
 
-// grow makes lanes for partitions that are new.
+// grow adds lanes for new partitions.
 func (t *topic) grow(found cluster.Topic) {
 	t.checked = time.Now()
 	for i := len(t.lanes); i < len(found.Partitions); i++ {
@@ -115,7 +115,7 @@ func (t *topic) choose(r *cluster.Record) (*lane, error) {
 	return t.lanes[i], nil
 }
 
-// pick chooses one partition at random, rather one that can take records now.
+// pick chooses a random partition, preferring one that is not backing off.
 func (t *topic) pick() *lane {
 	l := t.lanes[rand.IntN(len(t.lanes))]
 	for range 3 {

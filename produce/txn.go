@@ -13,34 +13,34 @@ import (
 )
 
 var (
-	// ErrNoTransaction says that a producer of transactions has none open.
+	// ErrNoTransaction is returned if a transactional producer has no open transaction.
 	ErrNoTransaction = errors.New("produce: no transaction is open: call Begin")
-	// ErrSpoiled says that something of the transaction failed, so that it can only be aborted.
+	// ErrSpoiled is returned if part of the transaction failed, so that it can only be aborted.
 	ErrSpoiled = errors.New("produce: the transaction can only be aborted")
-	// ErrCommitted says that a Commit without an answer has worked, and there is nothing to abort.
+	// ErrCommitted is returned by Abort if an earlier Commit, whose response was lost, succeeded.
 	ErrCommitted = errors.New("produce: the transaction was committed")
 )
 
 // abortTimeout bounds an abort during shutdown. It covers a few round trips and retries, but not a coordinator that is down.
 const abortTimeout = 5 * time.Second
 
-// transaction is the one that is open, if one is.
+// transaction is the state of the current transaction.
 type transaction struct {
 	open bool
-	// ending says that Commit was called, so that no more records are taken.
+	// ending is set by Commit, after which no records are accepted.
 	ending bool
-	// told says that the coordinator may know of it, spoiled why it cannot be committed.
+	// told is set if the coordinator may know of the transaction. spoiled is the reason why it cannot be committed.
 	told    bool
 	spoiled error
-	// asked says that the coordinator was told to commit it.
+	// asked is set once a commit request has been sent.
 	asked bool
-	// bump says that a new epoch is needed: a sequence is missing, or a request may still arrive.
+	// bump is set if the epoch must be bumped, because of a sequence gap or a request that may still arrive.
 	bump bool
 }
 
-// Begin opens a transaction: the records sent until [Producer.Commit] are read all or not at
-// all by those who read committed records only. The first call fences older producers with the
-// same transactional id, and ends what they left open.
+// Begin starts a transaction. read_committed consumers see either all or none of the records sent before
+// [Producer.Commit]. The first call fences older producers with the same transactional id and ends their open
+// transaction.
 func (p *Producer) Begin(ctx context.Context) error {
 	if p.opts.TransactionalID == "" {
 		return errors.New("produce: a transaction needs Options.TransactionalID")
@@ -68,9 +68,9 @@ func (p *Producer) Begin(ctx context.Context) error {
 	return nil
 }
 
-// Commit waits for all records of the transaction and commits them. If one of them has failed
-// it returns an error that is ErrSpoiled, and the transaction is still to be aborted. After
-// any other error the outcome is not known: call Commit again, or Abort, which says it.
+// Commit flushes the transaction's records and commits them. If one has failed, the error wraps ErrSpoiled and the
+// caller must call Abort. After any other error the outcome is unknown: call Commit again, or call Abort, which
+// reports it.
 func (p *Producer) Commit(ctx context.Context) error {
 	p.mu.Lock()
 	p.mu.txn.ending = p.mu.txn.open
@@ -81,12 +81,11 @@ func (p *Producer) Commit(ctx context.Context) error {
 	return p.end(ctx, true)
 }
 
-// Abort gives the transaction up: records that are not sent yet fail, and nobody who reads
-// committed records only sees the others. If a Commit before has worked after all, the error is
-// ErrCommitted.
+// Abort aborts the transaction. Unsent records fail, and read_committed consumers never see the others. If an
+// earlier Commit succeeded after all, Abort returns ErrCommitted.
 //
-// If ctx has already ended, as in a program that was interrupted, Abort still takes up to five seconds: an open transaction
-// blocks read_committed consumers until it times out.
+// If ctx has already ended, as in a program that was interrupted, Abort still takes up to five seconds: an open
+// transaction blocks read_committed consumers until it times out.
 func (p *Producer) Abort(ctx context.Context) error {
 	if ctx.Err() != nil {
 		var cancel context.CancelFunc
@@ -101,7 +100,7 @@ func (p *Producer) Abort(ctx context.Context) error {
 	p.spoilLocked(errors.New("the transaction was aborted"))
 	p.mu.Unlock()
 	p.tell()
-	if err := p.Flush(ctx); err != nil { // What is on its way.
+	if err := p.Flush(ctx); err != nil { // Wait for the batches in flight.
 		return err
 	}
 	return p.end(ctx, false)
@@ -119,7 +118,7 @@ func (p *Producer) abortOnClose(ctx context.Context) {
 	}
 }
 
-// spoilLocked fails all that is not on its way, and what comes.
+// spoilLocked makes the transaction abort-only and fails all batches that are not in flight.
 func (p *Producer) spoilLocked(err error) {
 	if p.mu.txn.spoiled == nil {
 		p.mu.txn.spoiled = err
@@ -132,7 +131,7 @@ func (p *Producer) spoilLocked(err error) {
 }
 
 func (p *Producer) end(ctx context.Context, commit bool) error {
-	// No partition must become part of a transaction that is over.
+	// No partition may be added once the transaction has ended.
 	select {
 	case p.enlisting <- struct{}{}:
 		defer func() { <-p.enlisting }()
@@ -163,7 +162,7 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 			if err = nil; txn.asked {
 				late = ErrCommitted
 			}
-			if txn.asked && version == txnV2 { // The next epoch was in the answer that is lost.
+			if txn.asked && version == txnV2 { // The lost response carried the next epoch.
 				err = p.endTxn(ctx, true)
 			}
 		}
@@ -175,14 +174,14 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 	bump := p.mu.txn.bump
 	p.mu.Unlock()
 	if bump {
-		_ = p.renew(ctx) // The transaction is over all the same. Begin tries again, and says what is in the way.
+		_ = p.renew(ctx) // The transaction has ended regardless. Begin retries and reports any error.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.txn = transaction{bump: p.mu.txn.bump}
 	for _, t := range p.mu.topics {
 		for _, l := range t.lanes {
-			l.enlisted = false // The next transaction has to name it again.
+			l.enlisted = false // The next transaction must add the partition again.
 			l.leave()
 		}
 	}
@@ -236,7 +235,7 @@ func (p *Producer) renew(ctx context.Context) error {
 	return nil
 }
 
-// becomeLocked goes on with a new epoch, between two transactions.
+// becomeLocked switches to a new epoch between two transactions.
 func (p *Producer) becomeLocked(id identity) {
 	p.mu.id, p.mu.txn.bump = id, false
 	for _, t := range p.mu.topics {
@@ -246,7 +245,7 @@ func (p *Producer) becomeLocked(id identity) {
 	}
 }
 
-// coordinated asks the coordinator of a group or transactional id until it answers.
+// coordinated sends a request to the coordinator of a group or transactional id, with retries.
 func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind, key string, ask func(cluster.Broker) error) error {
 	c, ok := p.cluster.(cluster.Coordinators)
 	if !ok {
@@ -258,7 +257,8 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 			return err
 		}
 		err = ask(b)
-		// The transaction before is still being ended. That takes a write or two, not an election.
+		// The previous transaction is still completing. That takes only a write or two, so the backoff starts
+		// short.
 		for wait := time.Millisecond; wait < cluster.RetryPause && errors.Is(err, wire.ConcurrentTransactions); wait *= 2 {
 			select {
 			case <-ctx.Done():
@@ -270,7 +270,7 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 		if err != nil && !errors.Is(err, wire.ConcurrentTransactions) {
 			c.ForgetCoordinator(kind, key)
 		}
-		if err != nil && !errors.As(err, new(wire.ErrorCode)) { // Should the request arrive yet, it must not count for the next transaction.
+		if err != nil && !errors.As(err, new(wire.ErrorCode)) { // The request may still arrive, and must not affect the next transaction.
 			p.mu.Lock()
 			p.mu.txn.bump = p.mu.txn.bump || p.mu.txnVersion == txnV1
 			p.mu.Unlock()
@@ -279,7 +279,7 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 	})
 }
 
-// fenced remembers an error that ends the producer: another one with its id has come.
+// fenced stores the error as fatal if another producer has taken over the transactional id.
 func (p *Producer) fenced(err error) error {
 	if errors.Is(err, wire.ProducerFenced) || errors.Is(err, wire.InvalidProducerEpoch) {
 		p.mu.Lock()
@@ -290,7 +290,7 @@ func (p *Producer) fenced(err error) error {
 	return err
 }
 
-// enlist makes partitions part of the transaction. Before txnV2 the coordinator has to hear of them first.
+// enlist adds partitions to the transaction. Before txnV2 that takes an AddPartitionsToTxn request.
 func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
 	select {
 	case p.enlisting <- struct{}{}:

@@ -7,32 +7,31 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// txnVersion is how a producer and its coordinator keep transactions. Brokers tell by the
-// versions of the requests.
+// txnVersion is the version of the transaction protocol. Brokers infer it from the request versions.
 type txnVersion int8
 
 const (
-	// In txnOldest the producer names the partitions of a transaction, and keeps its epoch from one to
-	// the next: what comes late for one of them counts for the next. A new epoch is given to whoever
-	// asks, also to a producer that was replaced, so it is asked for only where nothing else helps.
+	// In txnOldest the producer adds partitions itself and keeps its epoch across transactions, so a late request
+	// can affect the next one. Even a fenced producer gets a new epoch on request, so one is requested only as a
+	// last resort.
 	txnOldest txnVersion = iota
-	// txnV1 is the same, but only who has the last epoch gets the next (KIP-360).
+	// txnV1 is the same, but only the holder of the current epoch can bump it (KIP-360).
 	txnV1
-	// In txnV2 brokers name the partitions, and each transaction has an epoch of its own (KIP-890).
+	// In txnV2 brokers add the partitions, and each transaction has its own epoch (KIP-890).
 	txnV2
 )
 
-// sinceV2 are the versions from which on requests mean txnV2.
+// sinceV2 are the first request versions that imply txnV2.
 var sinceV2 = map[wire.Key]int16{wire.ProduceKey: 12, wire.TxnOffsetCommitKey: 5, wire.EndTxnKey: 5}
 
 const (
-	// initSinceV1 is the version from which on InitProducerID names the last epoch.
+	// initSinceV1 is the first version of InitProducerID that carries the current epoch.
 	initSinceV1 = 3
 	// newestAddPartitions is the newest version that producers send; later ones are between brokers.
 	newestAddPartitions = 3
 )
 
-// of is a request in a version that means this one.
+// of limits a request to the versions that imply this transaction version.
 func (v txnVersion) of(req wire.Request) wire.Request {
 	if v == txnV2 {
 		return req
@@ -40,17 +39,17 @@ func (v txnVersion) of(req wire.Request) wire.Request {
 	return wire.UpTo{Request: req, Version: sinceV2[req.Key()] - 1}
 }
 
-// negotiated is a broker that knows what it agreed on; a conn.Conn is one.
+// negotiated is a broker that exposes its API versions and features, as conn.Conn does.
 type negotiated interface {
 	Version(ctx context.Context, key wire.Key) (int16, error)
 	Feature(ctx context.Context, name string) (int16, error)
 }
 
-// txnVersionOf is the best one that a coordinator has. The feature alone does not say it: the
-// program, or a proxy, may hold requests to older versions.
+// txnVersionOf returns the highest version that a coordinator supports. The feature level is not enough, because
+// the program or a proxy may cap request versions.
 func txnVersionOf(ctx context.Context, coordinator cluster.Broker) (txnVersion, error) {
 	b, ok := coordinator.(negotiated)
-	if !ok { // To fence a successor at an old broker is less bad than to let something late count at any.
+	if !ok { // Fencing a successor on an old broker is the smaller risk, compared with late requests on any broker.
 		return txnV1, nil
 	}
 	if version, err := b.Version(ctx, wire.InitProducerIDKey); err != nil || version < initSinceV1 {
@@ -64,7 +63,7 @@ func txnVersionOf(ctx context.Context, coordinator cluster.Broker) (txnVersion, 
 		if cluster.Retriable(err) {
 			return txnV1, err
 		}
-		if version < since { // Also where it is not spoken at all: who needs it will hear of that.
+		if version < since { // This includes an unsupported API; its first use reports that.
 			return txnV1, nil
 		}
 	}

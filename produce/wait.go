@@ -11,13 +11,13 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 )
 
-// Failed is the error of [Producer.Produce] where not all records were stored.
+// Failed is the error that [Producer.Produce] returns if some records were not stored.
 type Failed struct {
 	// Errs has an error for each record, nil for those that are stored.
 	Errs []error
 }
 
-// Error names the first failure, and how many there are.
+// Error describes the first failure and the number of failures.
 func (f *Failed) Error() string {
 	failures := f.Unwrap()
 	if len(f.Errs) == 1 {
@@ -26,12 +26,12 @@ func (f *Failed) Error() string {
 	return fmt.Sprintf("%d of %d records were not stored, the first: %v", len(failures), len(f.Errs), failures[0])
 }
 
-// Unwrap are the errors of the records that were not stored.
+// Unwrap returns the errors of the records that were not stored.
 func (f *Failed) Unwrap() []error {
 	return slices.DeleteFunc(slices.Clone(f.Errs), func(err error) bool { return err == nil })
 }
 
-// outcomes collects what became of the records of one call.
+// outcomes collects the results of one Produce call.
 type outcomes struct {
 	sync.Mutex
 	errs []error
@@ -51,8 +51,8 @@ func (o *outcomes) note(i int, err error) {
 	}
 }
 
-// Produce sends records and waits until each is stored or has failed; the error is a *Failed.
-// If ctx ends before, some may be stored later.
+// Produce sends records and waits for all results. If some fail, the error is a *Failed. If ctx ends first, some
+// records may still be stored later.
 func (p *Producer) Produce(ctx context.Context, records ...cluster.Record) error {
 	if len(records) == 0 {
 		return nil
@@ -76,8 +76,7 @@ func (p *Producer) Produce(ctx context.Context, records ...cluster.Record) error
 	return nil
 }
 
-// Flush waits until the outcomes of all records that were given before are told. None lingers
-// meanwhile.
+// Flush waits until the callbacks of all previously sent records have run. It disables lingering meanwhile.
 func (p *Producer) Flush(ctx context.Context) error {
 	began := time.Now()
 	p.mu.Lock()
@@ -100,8 +99,8 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return nil
 }
 
-// pendingLocked reports that a batch begun by then has no outcome. They need not get them in
-// their order.
+// pendingLocked reports whether a batch that was started by the given time has no result yet. Batches can finish
+// out of order.
 func (p *Producer) pendingLocked(begun time.Time) bool {
 	for _, t := range p.mu.topics {
 		for _, l := range t.lanes {
@@ -113,7 +112,7 @@ func (p *Producer) pendingLocked(begun time.Time) bool {
 	return false
 }
 
-// waitLocked waits for the next outcomes to be told, without the lock.
+// waitLocked releases the lock until more callbacks have run.
 func (p *Producer) waitLocked(ctx context.Context) error {
 	if p.mu.news == nil {
 		p.mu.news = make(chan struct{})
@@ -131,7 +130,7 @@ func (p *Producer) waitLocked(ctx context.Context) error {
 	return p.whyLocked(ctx)
 }
 
-// whyLocked is why ctx ended, and what was in the way until then, if something was.
+// whyLocked returns the cause of ctx, together with a pending retriable error if there is one.
 func (p *Producer) whyLocked(ctx context.Context) error {
 	for _, t := range p.mu.topics {
 		for _, l := range t.lanes {
@@ -143,9 +142,9 @@ func (p *Producer) whyLocked(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// Close sends what is left and waits for the outcomes as long as ctx allows; what has none
-// then fails with [ErrClosed], though it may be stored. An open transaction is aborted, which may
-// take up to five seconds even if ctx has ended. After Close no goroutine of the producer is left, and no buffer.
+// Close flushes the producer until ctx ends. Records without a result then fail with [ErrClosed], although they may
+// have been stored. An open transaction is aborted, which may take up to five seconds even if ctx has ended. Close
+// releases all goroutines and buffers.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	first := !p.mu.closing
@@ -157,7 +156,7 @@ func (p *Producer) Close(ctx context.Context) error {
 	err := p.Flush(ctx)
 	p.abortOnClose(ctx)
 	p.mu.Lock()
-	p.cancel() // With the lock nobody starts a goroutine after that.
+	p.cancel() // Under the lock, so that no goroutine starts afterwards.
 	p.mu.Unlock()
 	p.run.Wait()
 	p.mu.Lock()
@@ -169,5 +168,5 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.mu.spare, p.mu.record = nil, cluster.Record{}
 	p.mu.Unlock()
 	p.tell()
-	return errors.Join(err, p.Flush(context.WithoutCancel(ctx))) // Until somebody else has told the last outcome.
+	return errors.Join(err, p.Flush(context.WithoutCancel(ctx))) // Another goroutine may still be running callbacks.
 }
