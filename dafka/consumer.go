@@ -404,7 +404,7 @@ func (c *Consumer) turnLocked() (records []Record, skips []rfc46.Skip) {
 // tell tells of gaps, without the lock: who hears of them may ask the consumer.
 func (c *Consumer) tell(skips []rfc46.Skip) {
 	for _, s := range skips {
-		c.log.Warn("records are gone", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
+		c.log.Warn("skipping records that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 		if c.o.Skipped != nil {
 			c.o.Skipped(Skipped{Partition{s.Subject, s.Address}, s.From, s.To})
 		}

@@ -177,7 +177,7 @@ func (o *outbox) forget(first uint64, log *slog.Logger) {
 		_, err = o.log.DeleteExpired(time.Now(), 0)
 	}
 	if err != nil {
-		log.Warn("acknowledged records are not removed", "err", err)
+		log.Warn("cannot delete acknowledged records from the producer's log", "err", err)
 	}
 }
 

@@ -75,7 +75,7 @@ func (c *Consumer) keep() {
 			return
 		case <-tick.C:
 			if err := c.savePositions(c.closing); err != nil && c.closing.Err() == nil {
-				c.log.Error("position not kept", "err", err)
+				c.log.Error("cannot save the consumer position", "err", err)
 			}
 		}
 	}

@@ -535,7 +535,7 @@ func (p *Producer) keepLocked(sends []rfc46.Send) bool {
 	p.kept = uint64(p.outbox.log.End())
 	if err != nil {
 		p.failed = fmt.Errorf("%w: %w", ErrDir, err)
-		p.log.Error("records cannot be kept, and are not published", "err", err)
+		p.log.Error("cannot persist records, not publishing them", "err", err)
 	}
 	p.tellAllLocked()
 	return err == nil

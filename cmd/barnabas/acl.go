@@ -23,10 +23,11 @@ func newACLCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "acl",
-		Short: "Say who may do what",
-		Long: `Say who may do what, by the rules of Kafka's authorizer. Brokers heed them when they are started with authorizer.class.name.
+		Short: "Manage ACLs",
+		Long: `Manage ACLs, which work as in Kafka's authorizer. Brokers enforce them only if they are started with authorizer.class.name.
 
-A rule is about the topic, group or transactional id of a name, about all whose names begin with it ('letters*'), or about the cluster. One that denies counts more than any that allow, and what no rule allows is denied.`,
+An ACL applies to a named topic, group or transactional id, to all names with a prefix ('letters*'), or to the cluster. A deny ACL
+takes precedence over any allow ACL, and whatever no ACL allows is denied.`,
 		Example: `  barnabas acl allow olga read topic 'letters*' --group 'castle*'
   barnabas acl test olga write topic letters
   barnabas acl list`,
@@ -42,8 +43,8 @@ func newACLAddCmd(f *clientFlags, verb string) *cobra.Command {
 	var group, from string
 	cmd := &cobra.Command{
 		Use:   verb + " USER OPERATION TYPE [NAME]",
-		Short: "Let a user do something",
-		Long: `Let a user do something; '*' is every user, also one who has not logged in.
+		Short: "Add ACLs that allow an operation",
+		Long: `Add ACLs that allow an operation. The user '*' matches every user, including unauthenticated clients.
 
 ` + operationsHelp(),
 		Example: `  barnabas acl allow olga read topic 'letters*' --group 'castle*'
@@ -71,11 +72,11 @@ func newACLAddCmd(f *clientFlags, verb string) *cobra.Command {
 		},
 	}
 	if verb == "deny" {
-		cmd.Short, cmd.Long = "Forbid a user something, whatever else is allowed", "Forbid a user something, whatever else is allowed; '*' is every user.\n\n"+operationsHelp()
+		cmd.Short, cmd.Long = "Add ACLs that deny an operation", "Add ACLs that deny an operation. They take precedence over ACLs that allow it. The user '*' matches every user.\n\n"+operationsHelp()
 		cmd.Example = `  barnabas acl deny olga read topic letters-secret`
 	}
-	cmd.Flags().StringVar(&group, "group", "", "the same for reading as a member of this `group`")
-	cmd.Flags().StringVar(&from, "from", "", "only from this `address` or network")
+	cmd.Flags().StringVar(&group, "group", "", "also apply to reading as a member of this consumer `group`")
+	cmd.Flags().StringVar(&from, "from", "", "apply only to clients from this `address` or network")
 	return cmd
 }
 
@@ -240,7 +241,7 @@ func sentence(r *acl.Rule) string {
 func newACLListCmd(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list [USER]",
-		Short: "List the rules, all or those of a user",
+		Short: "List all ACLs, or those of one user",
 		Example: `  barnabas acl list
   barnabas acl list olga --json`,
 		Args: args(cobra.MaximumNArgs(1)),
@@ -291,8 +292,8 @@ func newACLRemoveCmd(f *clientFlags) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "remove USER [OPERATION TYPE NAME]",
-		Short: "Take a user's rules away",
-		Long:  "Take a user's rules away: those that allow and those that deny what is named, with exactly these words, or all.",
+		Short: "Remove a user's ACLs",
+		Long:  "Remove the allow and deny ACLs of a user that match the arguments exactly, or all of them with --all.",
 		Example: `  barnabas acl remove olga read topic 'letters*'
   barnabas acl remove olga --all`,
 		Args:              args(cobra.RangeArgs(1, 4)),
@@ -328,7 +329,7 @@ func newACLRemoveCmd(f *clientFlags) *cobra.Command {
 			return f.changeRules(cmd, rules, (*admin.Client).DeleteACLs, "no more: ")
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "all rules of the user")
+	cmd.Flags().BoolVar(&all, "all", false, "remove all ACLs of the user")
 	return cmd
 }
 
@@ -336,7 +337,7 @@ func newACLTestCmd(f *clientFlags) *cobra.Command {
 	from := "127.0.0.1"
 	cmd := &cobra.Command{
 		Use:   "test USER OPERATION TYPE [NAME]",
-		Short: "Tell whether a user may do something, and why",
+		Short: "Check whether ACLs allow an operation, and show why",
 		Example: `  barnabas acl test olga read topic letters
   barnabas acl test olga create cluster`,
 		Args:              args(cobra.RangeArgs(3, 4)),
@@ -374,7 +375,7 @@ func newACLTestCmd(f *clientFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", from, "as if the user came from this `address`")
+	cmd.Flags().StringVar(&from, "from", from, "check for a client from this `address`")
 	return cmd
 }
 

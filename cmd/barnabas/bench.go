@@ -30,10 +30,11 @@ type benchFlags struct {
 func newBenchCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure this machine, or a broker on it",
-		Long: `Measure what this machine can do at best (raw), and what a broker makes of it (produce, consume, latency).
+		Short: "Benchmark this machine or a broker",
+		Long: `Measure the hardware limits of this machine (raw), and the performance of a broker (produce, consume, latency).
 
-Figures of different machines, or of different minutes on a shared one, say little. Compare ratios that were measured in one sitting; the unit that travels best is the broker's CPU-seconds per GB (--pid).`,
+Results from different machines, or from different times on a shared machine, are hard to compare. Compare ratios measured in one
+session. The most portable figure is the broker's CPU-seconds per GB (--pid).`,
 		Example: `  barnabas bench raw
   barnabas bench produce --pid $(pidof barnabas)`,
 		Args: args(cobra.NoArgs),
@@ -47,7 +48,7 @@ func newBenchRawCmd() *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use:   "raw",
-		Short: "Measure the floors: receive, checksum, write, sync, send",
+		Short: "Measure hardware baselines: receive, checksum, write, sync, send",
 		Example: `  barnabas bench raw --dir /var/lib/barnabas
   barnabas bench raw --batch 262144 --partitions 64
   barnabas bench raw --fsync --batch 16384 --partitions 16
@@ -56,12 +57,12 @@ func newBenchRawCmd() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return benchRaw(cmd.OutOrStdout(), &f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.dir, "dir", ".", "where to write the files that are measured; on the disk in question")
-	sizeVar(flags, &f.batch, "batch", 256<<10, "bytes written at once")
-	flags.IntVar(&f.partitions, "partitions", 1, "files written in turn")
-	sizeVar(flags, &f.bytes, "bytes", 1e9, "bytes to move in each step")
+	flags.StringVar(&f.dir, "dir", ".", "directory for the test files, on the disk to be measured")
+	sizeVar(flags, &f.batch, "batch", 256<<10, "bytes per write")
+	flags.IntVar(&f.partitions, "partitions", 1, "number of files, written in turn")
+	sizeVar(flags, &f.bytes, "bytes", 1e9, "bytes to transfer in each step")
 	flags.BoolVar(&f.fsync, "fsync", false, "measure durable writes instead: one batch to each file, then a sync of all")
-	flags.Float64Var(&f.rate, "rate", 0, "measure latency instead: batches a second through a bare relay, written, and synced with --fsync")
+	flags.Float64Var(&f.rate, "rate", 0, "measure latency instead, at this many batches per second through a bare relay that writes them (and syncs, with --fsync)")
 	flags.Float64Var(&f.seconds, "seconds", 5, "how long to measure latency")
 	flags.BoolVar(&f.json, "json", false, "print JSON")
 	return cmd
@@ -71,24 +72,24 @@ func newBenchRawCmd() *cobra.Command {
 func (f *benchFlags) addLoad(cmd *cobra.Command) {
 	f.clientFlags.add(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.topic, "topic", "", "topic to use; one is made, and deleted at the end, if none is given")
-	sizeVar(flags, &f.size, "size", 1024, "bytes of a record's value")
-	sizeVar(flags, &f.batch, "batch", 256<<10, "bytes of values in a batch")
-	flags.IntVar(&f.partitions, "partitions", 1, "partitions of a topic that is made")
+	flags.StringVar(&f.topic, "topic", "", "topic to use; by default a temporary topic is created and then deleted")
+	sizeVar(flags, &f.size, "size", 1024, "size of each record value in bytes")
+	sizeVar(flags, &f.batch, "batch", 256<<10, "bytes of record values per batch")
+	flags.IntVar(&f.partitions, "partitions", 1, "partitions of the temporary topic")
 	flags.IntVar(&f.conns, "connections", 1, "connections")
-	flags.IntVar(&f.depth, "depth", 4, "requests in flight on a connection")
+	flags.IntVar(&f.depth, "depth", 4, "in-flight requests per connection")
 	flags.StringVar(&f.acks, "acks", "all", "0, 1 or all")
-	sizeVar(flags, &f.bytes, "bytes", 1e9, "bytes of values to move")
-	flags.StringArrayVarP(&f.config, "config", "c", nil, "config of a topic that is made, key=value")
+	sizeVar(flags, &f.bytes, "bytes", 1e9, "total bytes of record values to transfer")
+	flags.StringArrayVarP(&f.config, "config", "c", nil, "setting of the temporary topic, key=value")
 	flags.IntVar(&f.pid, "pid", 0, "process id of a broker on this machine, to measure its CPU and memory")
-	flags.BoolVar(&f.keep, "keep", false, "do not delete the topic that is made")
+	flags.BoolVar(&f.keep, "keep", false, "keep the temporary topic")
 }
 
 func newBenchProduceCmd() *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use:   "produce",
-		Short: "Send ready-made batches as fast as the broker takes them",
+		Short: "Measure produce throughput with prebuilt batches",
 		Example: `  barnabas bench produce --pid $(pidof barnabas)
   barnabas bench produce --size 100 --partitions 64 -c durability=os`,
 		Args: args(cobra.NoArgs),
@@ -102,8 +103,8 @@ func newBenchConsumeCmd() *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use:     "consume",
-		Short:   "Fetch a topic as fast as the broker gives it",
-		Long:    "Fetch a topic as fast as the broker gives it, and throw away what comes. Without --topic one is filled first.",
+		Short:   "Measure fetch throughput",
+		Long:    "Fetch a topic as fast as possible and discard the records. Without --topic, a temporary topic is filled first.",
 		Example: `  barnabas bench consume --partitions 64 --pid $(pidof barnabas)`,
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd, "consume", (*load).consume) },
@@ -116,10 +117,10 @@ func newBenchLatencyCmd() *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use:   "latency",
-		Short: "Measure the time from when a record is due to when a reader has it",
-		Long: `Measure the time from when a record is due to when a reader has it, at a steady rate.
+		Short: "Measure end-to-end latency from producer to consumer",
+		Long: `Measure end-to-end latency from producer to consumer at a fixed rate.
 
-A record that could not be sent in time counts from when it should have been: pauses are not left out.`,
+Latency is measured from the time at which a record was scheduled to be sent, so stalls are included (no coordinated omission).`,
 		Example: `  barnabas bench latency --rate 10000 --seconds 10`,
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd, "latency", (*load).latency) },

@@ -21,10 +21,10 @@ func newChainCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "chain",
-		Short: "Give ranges of topics to rows of nodes",
-		Long: `Give ranges of topics to rows of nodes. A chain has all topics whose names are in its range. Its first node, the head, leads them all; each other
-node copies the one before it, so that the head sends each record once, however long the chain is. Topics in no range, and internal ones, are
-spread over all nodes as ever.`,
+		Short: "Manage replication chains",
+		Long: `Manage replication chains. A chain is an ordered list of nodes that hosts all topics whose names are in its range. The first node,
+the head, leads all their partitions. Every other node replicates from its predecessor, so the head sends each record once,
+however long the chain is. Internal topics and topics outside all ranges are spread over all nodes as usual.`,
 		Example: "  barnabas chain create letters --nodes 1,2,3 --from a --to n\n  barnabas chain list",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -114,17 +114,17 @@ func newChainCreateCmd(f *clientFlags) *cobra.Command {
 	}
 	cmd := e.command(&cobra.Command{
 		Use:   "create NAME",
-		Short: "Make a chain, and move the topics of its range to it",
-		Long: `Make a chain, and move the topics of its range to it, while they are used. Its range begins with the name --from, and ends before the name --to:
-so chains meet at a border without having a topic in common.
+		Short: "Create a chain and move the topics in its range to it",
+		Long: `Create a chain and move the topics in its range to it while they stay online. The range includes --from and excludes --to, so
+adjacent chains can share a boundary without overlapping.
 
 Every topic in the range gets one replica per node of the chain. If that lowers a replication factor, the command prints a warning
 and asks first on a terminal.`,
 		Example: "  barnabas chain create letters --nodes 1,2,3 --from a --to n",
 	})
-	e.addNodes(cmd, "`ids` of its nodes: the head first, the tail last")
-	cmd.Flags().StringVar(&from, "from", "", "first name of the range; all names begin behind none")
-	cmd.Flags().StringVar(&to, "to", "", "first name behind the range; without it the range has no end")
+	e.addNodes(cmd, "node `ids` in order, from head to tail")
+	cmd.Flags().StringVar(&from, "from", "", "start of the topic name range (inclusive); unbounded by default")
+	cmd.Flags().StringVar(&to, "to", "", "end of the topic name range (exclusive); unbounded by default")
 	return cmd
 }
 
@@ -138,7 +138,7 @@ func newChainExtendCmd(f *clientFlags) *cobra.Command {
 		return next, err
 	}
 	cmd := e.command(&cobra.Command{
-		Use: "extend NAME", Short: "Add nodes to a chain, behind its tail", Example: "  barnabas chain extend letters --nodes 4",
+		Use: "extend NAME", Short: "Append nodes to the tail of a chain", Example: "  barnabas chain extend letters --nodes 4",
 	})
 	e.addNodes(cmd, "`ids` of nodes to add")
 	return cmd
@@ -164,9 +164,9 @@ func newChainShrinkCmd(f *clientFlags) *cobra.Command {
 		return next, nil
 	}
 	cmd := e.command(&cobra.Command{
-		Use: "shrink NAME", Short: "Take nodes out of a chain", Example: "  barnabas chain shrink letters --nodes 2",
+		Use: "shrink NAME", Short: "Remove nodes from a chain", Example: "  barnabas chain shrink letters --nodes 2",
 	})
-	e.addNodes(cmd, "`ids` of nodes to take out")
+	e.addNodes(cmd, "`ids` of nodes to remove")
 	return cmd
 }
 
@@ -189,13 +189,14 @@ func newChainMoveCmd(f *clientFlags) *cobra.Command {
 	}
 	cmd = e.command(&cobra.Command{
 		Use:   "move NAME",
-		Short: "Give a chain another range, and move topics that change their place",
-		Long: `Give a chain another range, and move topics that change their place, while they are used. Topics that no chain has any more stay where they are.
-Without a new border it brings home what went elsewhere, as after the death of a node.`,
+		Short: "Change the range of a chain and move the affected topics",
+		Long: `Change the range of a chain and move the affected topics while they stay online. Topics that are no longer in any chain stay where
+they are. Without --from or --to, the command moves misplaced replicas back to the chain's nodes, for example after a node
+failure.`,
 		Example: "  barnabas chain move letters --to q\n  barnabas chain move letters",
 	})
-	cmd.Flags().StringVar(&from, "from", "", "first name of the range")
-	cmd.Flags().StringVar(&to, "to", "", "first name behind the range")
+	cmd.Flags().StringVar(&from, "from", "", "start of the topic name range (inclusive)")
+	cmd.Flags().StringVar(&to, "to", "", "end of the topic name range (exclusive)")
 	return cmd
 }
 
@@ -206,7 +207,7 @@ func newChainDeleteCmd(f *clientFlags) *cobra.Command {
 		return nil, err
 	}
 	return e.command(&cobra.Command{
-		Use: "delete NAME", Short: "End a chain; its topics stay where they are", Example: "  barnabas chain delete letters",
+		Use: "delete NAME", Short: "Delete a chain; its topics stay where they are", Example: "  barnabas chain delete letters",
 	})
 }
 
@@ -267,7 +268,7 @@ func (r *chainReport) show(out io.Writer) error {
 
 func newChainDescribeCmd(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "describe NAME", Short: "Show the nodes of a chain, and what it has", Example: "  barnabas chain describe letters",
+		Use: "describe NAME", Short: "Show the nodes and topics of a chain", Example: "  barnabas chain describe letters",
 		Args: args(cobra.ExactArgs(1)), ValidArgsFunction: f.completeChains,
 		RunE: func(cmd *cobra.Command, a []string) error {
 			all, err := f.chainReports(cmd.Context())

@@ -20,7 +20,7 @@ func newClusterCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:     "cluster",
-		Short:   "Look at a cluster as a whole",
+		Short:   "Inspect and manage the cluster",
 		Example: `  barnabas cluster status`,
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -35,20 +35,23 @@ func newClusterStatusCmd(f *clientFlags) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the nodes, who keeps the metadata, and what is not as it should be",
-		Long: `Show the nodes, who keeps the metadata, and which partitions lack a leader or copies.
+		Short: "Show the nodes, the metadata quorum and any problems",
+		Long: `Show the nodes, the metadata quorum, and offline or under-replicated partitions.
 
-VOTE is "leads" for the active controller, "yes" for the others of whom most must live, "-" for those who only copy the metadata.
-LAG is how many records of the metadata a node has yet to copy. BEHIND are partitions whose copy on the node is not in sync.
-Where topics are copied in chains, SOLO, HEAD, MIDDLE and TAIL are how many of these partitions have the node in that place. One is solo while no other copy is in sync.
-Where some nodes only keep the metadata, ROLE says which.
+VOTE is "leads" for the active controller, "yes" for the other voters, and "-" for observers. A majority of voters must be up. LAG
+is the number of metadata records that the node has not replicated yet. BEHIND is the number of the node's replicas that are not
+in the ISR.
 
-With --wait it comes back when all is well, or fails after that time: the pause between two nodes of a rolling restart.`,
+With chain replication, SOLO, HEAD, MIDDLE and TAIL count the partitions in which the node has that role. A replica is solo while
+no other replica is in sync. ROLE appears if the cluster has controller-only nodes.
+
+With --wait, the command returns as soon as the cluster is healthy, or fails after that time. Use it between the nodes of a
+rolling restart.`,
 		Example: "  barnabas cluster status\n  barnabas cluster status --wait 2m",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.healthOf(cmd, wait) },
 	}
-	ageVar(cmd.Flags(), &wait, "wait", 0, "how long to wait until all is well")
+	ageVar(cmd.Flags(), &wait, "wait", 0, "how long to wait for the cluster to become healthy")
 	return cmd
 }
 

@@ -42,12 +42,13 @@ func newClusterDrainCmd(f *clientFlags) *cobra.Command {
 	var end bool
 	cmd := f.ofNode(&cobra.Command{
 		Use:   "drain NODE",
-		Short: "Move all copies and leaders off a node",
-		Long: `Move all copies and leaders off a node, to those that have least, rather in racks without a copy. From then on it gets no new ones,
-until --end. It goes on serving until the new copies are in sync.
+		Short: "Move all replicas and leadership off a node",
+		Long: `Move all replicas and leadership off a node, for example to decommission it. Replicas go to the least loaded nodes, preferably in
+racks that have no replica of the partition. The node keeps serving until the new replicas are in sync, and gets no new replicas
+until --end.
 
-Where each other node has a copy already there is nowhere to go: with three nodes and three copies, for example. Such copies stay; with
---fewer-copies they are given up. Interrupted, it goes on where it was when you run it again.`,
+A replica cannot move if every other node already has one, as with three nodes and replication factor 3. Such replicas stay,
+unless --fewer-copies removes them. If the command is interrupted, run it again to resume.`,
 		Example: "  barnabas cluster drain 3\n  barnabas cluster drain 3 --end",
 	}, func(cmd *cobra.Command, id model.NodeID) error {
 		d.Node = id
@@ -56,10 +57,10 @@ Where each other node has a copy already there is nowhere to go: with three node
 		}
 		return f.drain(cmd, &d)
 	})
-	cmd.Flags().BoolVar(&d.fewer, "fewer-copies", false, "where there is nowhere to go, go on with a copy less")
+	cmd.Flags().BoolVar(&d.fewer, "fewer-copies", false, "lower the replication factor where no other node can take a replica")
 	d.rate.add(cmd)
 	addYesFlag(cmd, &d.yes)
-	cmd.Flags().BoolVar(&end, "end", false, "let the node have copies again")
+	cmd.Flags().BoolVar(&end, "end", false, "allow replicas on the node again")
 	return cmd
 }
 

@@ -20,9 +20,9 @@ func newClusterMaintenanceCmd(f *clientFlags) *cobra.Command {
 	var end bool
 	cmd := f.ofNode(&cobra.Command{
 		Use:   "maintenance NODE",
-		Short: "Say that a node will be away for a while, and come back",
-		Long: `Say that a node will be away for a while, and come back: its copies are not made anew on others, however long it is away in that time.
-Without that it happens after replica.replacement.delay.ms. cluster status shows it.`,
+		Short: "Put a node in maintenance mode for planned downtime",
+		Long: `Put a node in maintenance mode for planned downtime. During that time its replicas are not rebuilt on other nodes, which otherwise
+happens after replica.replacement.delay.ms. cluster status shows nodes in maintenance.`,
 		Example: "  barnabas cluster maintenance 3 --for 2h\n  barnabas cluster maintenance 3 --end",
 	}, func(cmd *cobra.Command, id model.NodeID) error {
 		if end == (last != 0) || last < 0 {
@@ -30,8 +30,8 @@ Without that it happens after replica.replacement.delay.ms. cluster status shows
 		}
 		return f.maintain(cmd, id, last)
 	})
-	ageVar(cmd.Flags(), &last, "for", 0, "how long it may take")
-	cmd.Flags().BoolVar(&end, "end", false, "end it before its time")
+	ageVar(cmd.Flags(), &last, "for", 0, "duration of the maintenance")
+	cmd.Flags().BoolVar(&end, "end", false, "end the maintenance early")
 	return cmd
 }
 

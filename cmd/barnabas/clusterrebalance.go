@@ -31,15 +31,15 @@ func newClusterRebalanceCmd(f *clientFlags) *cobra.Command {
 	r := &rebalanceFlags{clientFlags: f}
 	cmd := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Share copies, bytes, leaders and traffic out evenly",
-		Long: `Share copies, bytes, leaders and traffic out evenly among the nodes that are up, with as few new copies as can be. It shows what would change, and
-on a terminal asks before it begins. Copies never come closer together: a partition is in as many racks as before, or in more.
+		Short: "Balance replicas, disk usage, leaders and traffic",
+		Long: `Balance replicas, disk usage, leaders and traffic across the nodes that are up, moving as few replicas as possible. The command
+shows its plan, and asks first on a terminal. It never reduces the number of racks that a partition spans.
 
-Traffic is what was written lately and is still there, by the timestamps of the records. Nodes exchange busy partitions for quiet ones
-where their disks stay as even as they are.
+Traffic is estimated from the timestamps of recently written records that are still retained. Nodes swap busy partitions for quiet
+ones if that keeps disk usage as balanced as before.
 
-It waits until all is done. Interrupted, it goes on when you run it again; --cancel takes back what is under way, whoever began it, and
-ends its throttle.`,
+The command waits until all reassignments are complete. If it is interrupted, run it again to resume. --cancel cancels all
+reassignments in progress, including those started by other tools, and removes their throttle.`,
 		Example: "  barnabas cluster rebalance --dry-run\n  barnabas cluster rebalance --yes",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -51,10 +51,10 @@ ends its throttle.`,
 	}
 	r.rate.add(cmd)
 	flags := cmd.Flags()
-	ageVar(flags, &r.traffic, "traffic", 15*time.Minute, "how far back traffic counts; 0 leaves it out")
-	flags.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
+	ageVar(flags, &r.traffic, "traffic", 15*time.Minute, "time window for measuring traffic; 0 ignores traffic")
+	flags.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "only show what would be done")
-	flags.BoolVar(&r.cancel, "cancel", false, "take back what is under way")
+	flags.BoolVar(&r.cancel, "cancel", false, "cancel the reassignments in progress")
 	return cmd
 }
 

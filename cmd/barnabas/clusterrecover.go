@@ -36,24 +36,25 @@ func newClusterRecoverCmd(f *clientFlags) *cobra.Command {
 	r := new(recovery)
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Go on when most nodes that vote are lost for good",
-		Long: `Go on when most nodes that vote are lost for good, on a node that is left and stopped: a new cluster begins with it, with the topics,
-groups and records that it has, and without those that are lost. Choose the one that ran last. What the others had decided or acknowledged,
-and it has not seen, is lost; so bring them back instead if that is possible at all, and keep a copy of the data directory.
+		Short: "Recover from permanent loss of the controller quorum",
+		Long: `Recover from the permanent loss of a majority of voters. Run this on a stopped surviving node, preferably the one that ran last.
+It bootstraps a new cluster from that node's topics, groups and records, without the lost nodes. Metadata changes and acknowledged
+records that the node had not replicated are lost, so restore the lost nodes instead if you can, and back up the data directory
+first.
 
-Then start it, and have each further node that is left join it, with --join and the address of the first in -b, before it is started with
-"serve --join". It keeps its copies, and votes again. New nodes join as always.
+Then start the node. On every other surviving node, run this command with --join and the first node's address in -b, and start it
+with "serve --join". It keeps its replicas and becomes a voter again. New nodes join as usual.
 
-A lost node that comes back after all belongs to the old cluster, and must not be started before its directory is emptied.`,
+A lost node that returns still belongs to the old cluster. Empty its data directory before you start it.`,
 		Example: `  barnabas cluster recover --data-dir /var/lib/barnabas --lost 1,2
   barnabas cluster recover --data-dir /var/lib/barnabas --join -b 10.0.0.1:9092`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.recover(cmd, r) },
 	}
-	cmd.Flags().StringVar(&r.dirs, "data-dir", config.DefaultDataDir, "the node's data directory, or several with commas, that of the metadata first")
-	cmd.Flags().Int32SliceVar(&r.lost, "lost", nil, "the `numbers` of the nodes that are lost for good, with commas")
-	cmd.Flags().BoolVar(&r.join, "join", false, "join the cluster that began anew on another node")
-	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask")
+	cmd.Flags().StringVar(&r.dirs, "data-dir", config.DefaultDataDir, "the node's data directories, comma-separated, the one with the metadata log first")
+	cmd.Flags().Int32SliceVar(&r.lost, "lost", nil, "comma-separated `numbers` of the permanently lost nodes")
+	cmd.Flags().BoolVar(&r.join, "join", false, "join the cluster that was recovered on another node")
+	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 

@@ -20,18 +20,18 @@ func newClusterRemoveCmd(f *clientFlags) *cobra.Command {
 	var force, yes bool
 	cmd := f.ofNode(&cobra.Command{
 		Use:   "remove NODE",
-		Short: "Forget a node that will not come back",
-		Long: `Forget a node that will not come back: the copies that it still has are made anew on others, its vote goes to another node, and the
-cluster waits for it no longer. Stop it first, and drain it before that if you can.
+		Short: "Remove a node from the cluster permanently",
+		Long: `Remove a node from the cluster permanently. Its remaining replicas are rebuilt on other nodes, another node replaces it as a
+voter, and the cluster no longer waits for it. Drain the node if you can, and stop it before you remove it.
 
-It is refused where copies have nowhere to go. With --force such partitions go on with a copy less, and those of which the node has the
-only copy are lost. A removed node that starts again on its old directory is a member again, with none of its copies,
-unless a new node has its id by then.`,
+The command fails if no other node can take a replica. With --force, such partitions continue with one replica fewer, and
+partitions whose only replica is on the node are lost. A removed node that restarts with its old data directory rejoins without
+its replicas, unless a new node has taken its id.`,
 		Example: "  barnabas cluster drain 3\n  barnabas cluster remove 3",
 	}, func(cmd *cobra.Command, id model.NodeID) error {
 		return f.removeNode(cmd, &drain{Node: id, fewer: force, yes: yes})
 	})
-	cmd.Flags().BoolVar(&force, "force", false, "also if partitions have fewer copies then, or none")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if partitions lose a replica, or their only one")
 	addYesFlag(cmd, &yes)
 	return cmd
 }

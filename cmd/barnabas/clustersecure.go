@@ -22,18 +22,21 @@ func newClusterSecureCmd(f *clientFlags) *cobra.Command {
 	var off bool
 	cmd := &cobra.Command{
 		Use:   "secure",
-		Short: "Have nodes meet by mutual TLS, while they run",
-		Long: `Have nodes meet by mutual TLS, while they run and without a setting. The cluster makes a certificate authority, and each node has a certificate that renews itself.
+		Short: "Enable mutual TLS (mTLS) between nodes, without a restart",
+		Long: `Enable mutual TLS (mTLS) between nodes, without a restart or a configuration change. The cluster creates a certificate authority,
+and each node gets a certificate that is renewed automatically.
 
-All nodes have to be up: each confirms that it accepts both, then that it dials TLS, then that it refuses plain nodes. If that is cut short the cluster works on; run it again.
-If nodes meet by a listener of their own, that one serves nobody else from then on. All others stay as they are.
+All nodes must be up. Each confirms that it accepts both plaintext and TLS, then that it connects with TLS, then that it rejects
+plaintext from nodes. If the command is interrupted, the cluster stays available; run it again. A dedicated inter-broker listener
+accepts only nodes afterwards. Other listeners do not change.
 
-A new node needs the setting cluster.key: see "barnabas cluster key". For another key, go back with --off and secure the cluster again.`,
+A new node needs the setting cluster.key: see "barnabas cluster key". To rotate the key, run with --off and then secure the
+cluster again.`,
 		Example: "  barnabas cluster secure\n  barnabas cluster secure --off",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.secure(cmd, !off) },
 	}
-	cmd.Flags().BoolVar(&off, "off", false, "go back to plain connections, and forget the key")
+	cmd.Flags().BoolVar(&off, "off", false, "return to plaintext connections and delete the key")
 	return cmd
 }
 
@@ -67,10 +70,11 @@ func newClusterKeyCmd(f *clientFlags) *cobra.Command {
 	var dirs string
 	cmd := &cobra.Command{
 		Use:   "key",
-		Short: "Print the key with which a node joins a secured cluster",
-		Long: `Print the key with which a node joins a secured cluster. It is read from the data directory of a node, which may run: no request gives it away.
+		Short: "Print the key that a node needs to join a secured cluster",
+		Long: `Print the key that a node needs to join a secured cluster. The key is read from the data directory of a node, which may be
+running; it cannot be requested over the network.
 
-The new node wants it as cluster.key, or in BARNABAS_CLUSTER_KEY, for its first start. Whoever has it can read and change everything.`,
+Pass it to the new node's first start as cluster.key or BARNABAS_CLUSTER_KEY. Keep it secret: it grants full access to the cluster.`,
 		Example: "  barnabas cluster key --data-dir /var/lib/barnabas",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -89,6 +93,6 @@ The new node wants it as cluster.key, or in BARNABAS_CLUSTER_KEY, for its first 
 			})
 		},
 	}
-	cmd.Flags().StringVar(&dirs, "data-dir", config.DefaultDataDir, "the node's data directory, or several with commas, that of the metadata first")
+	cmd.Flags().StringVar(&dirs, "data-dir", config.DefaultDataDir, "the node's data directories, comma-separated, the one with the metadata log first")
 	return cmd
 }

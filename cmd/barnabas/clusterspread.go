@@ -25,12 +25,13 @@ func newClusterSpreadCmd(f *clientFlags) *cobra.Command {
 	var copies int
 	cmd := &cobra.Command{
 		Use:   "spread [TOPIC…]",
-		Short: "Give topics more copies, on the nodes that have least",
-		Long: `Give topics, or all but the internal ones, as many copies as --copies says: those that were made when there was one node have one.
-New copies go to other racks first, then to the nodes that have least. Leaders stay.
+		Short: "Increase the replication factor of topics",
+		Long: `Increase the replication factor of the named topics, or of all non-internal topics, to --copies. Topics created while the cluster
+had one node have one replica. New replicas go to other racks first, then to the least loaded nodes. Leaders do not change.
 
-It waits until the copies are in sync. Then a topic without a min.insync.replicas of its own gets 2, if it has three copies or more:
-one dead node loses nothing, and stops nobody. An interrupted run goes on by itself, but for that setting: run it again.
+The command waits until the replicas are in sync. It then sets min.insync.replicas=2 on topics that have three or more replicas
+and do not override it, so that one node can fail without data loss or downtime. If the command is interrupted, the reassignments
+continue, but you must run it again to apply that setting.
 
 A partition without a leader cannot get new replicas. The command names it, and fails if it still has no leader after --timeout.`,
 		Example: "  barnabas cluster spread\n  barnabas cluster spread letters audit --copies 3",
@@ -48,7 +49,7 @@ A partition without a leader cannot get new replicas. The command names it, and 
 			return f.spread(cmd, topics, copies)
 		},
 	}
-	cmd.Flags().IntVar(&copies, "copies", 3, "how many copies each partition shall have")
+	cmd.Flags().IntVar(&copies, "copies", 3, "target replication factor")
 	return cmd
 }
 

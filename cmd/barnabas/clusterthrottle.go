@@ -18,7 +18,7 @@ import (
 type rate int64
 
 func (r *rate) add(cmd *cobra.Command) {
-	cmd.Flags().Var(r, "throttle", "most bytes per second that each node copies, and sends, for this: 50MB")
+	cmd.Flags().Var(r, "throttle", "limit in bytes per second on the reassignment traffic that each node sends and receives, such as 50MB")
 }
 
 // String implements pflag.Value.

@@ -20,25 +20,25 @@ import (
 func newClusterVotersCmd(f *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "voters",
-		Short: "Show and change which nodes keep the metadata",
-		Long: `Show which nodes vote about the metadata, and which only copy it. Most of those who vote must live.
+		Short: "Show and change the voters of the metadata quorum",
+		Long: `Show the voters and observers of the metadata quorum. A majority of voters must be up.
 
-1, 3 or 5 nodes vote, and choose themselves: the place of one that is gone is taken by another. Only where more nodes could vote than do,
-there is something to change by hand.`,
+The quorum has 1, 3 or 5 voters, which are chosen automatically: another node replaces a voter that is gone. Manual changes are
+possible only if more nodes are eligible than the quorum has voters.`,
 		Example: "  barnabas cluster voters\n  barnabas cluster voters add 6",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.showVoters(cmd) },
 	}
 	add := f.ofNode(&cobra.Command{
 		Use:     "add NODE",
-		Short:   "Let a node vote in the place of another",
-		Long:    "Let a node vote in the place of another: of one whose rack has several votes, if there is one, and never of the controller.",
+		Short:   "Make a node a voter, replacing another voter",
+		Long:    "Make a node a voter. It replaces a voter from a rack with several voters, if there is one, and never the active controller.",
 		Example: "  barnabas cluster voters add 6",
 	}, func(cmd *cobra.Command, id model.NodeID) error { return f.changeVoter(cmd, id, true) })
 	var yes bool
 	remove := f.ofNode(&cobra.Command{
 		Use:     "remove NODE",
-		Short:   "Let another node vote in the place of one",
+		Short:   "Replace a voter with another node",
 		Example: "  barnabas cluster voters remove 2",
 	}, func(cmd *cobra.Command, id model.NodeID) error {
 		if err := f.confirmVoterRemoval(cmd, id, yes); err != nil {

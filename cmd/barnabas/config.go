@@ -19,10 +19,13 @@ func newConfigCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Show and change settings of topics, brokers, loggers, clients and groups",
-		Long: `Show and change settings while the brokers run.
+		Long: `Show and change settings at runtime.
 
-TYPE is topic, broker, broker-logger, client-metrics or group. A broker's NAME is its number; --default, in place of it, means the defaults of all brokers.
-TYPE client, user and ip have quotas: a NAME is a client.id, a user or an address, and --default all that have none of their own. See also 'quota'.`,
+TYPE is topic, broker, broker-logger, client-metrics or group. A broker's NAME is its node id; --default instead of a NAME selects
+the cluster-wide broker defaults.
+
+The types client, user and ip have quotas: NAME is a client.id, a user or an address, and --default selects the default quota. See
+also 'quota'.`,
 		Example: `  barnabas config describe topic letters
   barnabas config set broker --default log.retention.ms=7d
   barnabas config unset client loader --all`,
@@ -41,7 +44,7 @@ type configFlags struct {
 }
 
 func (f *configFlags) addDefault(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.defaults, "default", false, "in place of a NAME: the defaults of all brokers; the quotas of each client, user or ip that has none of its own")
+	cmd.Flags().BoolVar(&f.defaults, "default", false, "instead of a NAME: the cluster-wide broker defaults, or the default quotas for clients, users or IP addresses")
 }
 
 // target reads TYPE and NAME, and returns what comes behind them. The name is
@@ -76,10 +79,11 @@ func newConfigDescribeCmd(client *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe TYPE [NAME [KEY…]]",
 		Short: "Show settings and where they come from",
-		Long: `Show settings and where they come from: those that differ from the defaults, those of the named keys, or --all. Without a NAME, of everything of that TYPE.
+		Long: `Show settings and their sources: by default those that differ from the defaults, otherwise the named keys or --all. Without a
+NAME, show every resource of that TYPE.
 
-The source is topic, broker, broker-logger, client-metrics or group where it was set for that; broker-default where it was set for all brokers;
-static where it is from the broker's file or command line; else default.`,
+The source is topic, broker, broker-logger, client-metrics or group for an override on that resource; broker-default for a
+cluster-wide default; static for the broker's configuration file or command line; and default otherwise.`,
 		Example: `  barnabas config describe topic letters
   barnabas config describe topic letters retention.ms --synonyms --docs
   barnabas config describe broker 1 --all
@@ -93,8 +97,8 @@ static where it is from the broker's file or command line; else default.`,
 	f.addDefault(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.all, "all", false, "defaults, too")
-	flags.BoolVar(&f.synonyms, "synonyms", false, "all places that give a setting its value; the first counts")
-	flags.BoolVar(&f.docs, "docs", false, "what each setting does")
+	flags.BoolVar(&f.synonyms, "synonyms", false, "show every source of each value, highest precedence first")
+	flags.BoolVar(&f.docs, "docs", false, "show the description of each setting")
 	cmd.ValidArgsFunction = f.completeKeys
 	return cmd
 }
@@ -229,10 +233,10 @@ func newConfigSetCmd(client *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set TYPE NAME KEY=VALUE…",
 		Short: "Change settings",
-		Long: `Change settings, all of them or, if one is refused, none. A change that deletes records or weakens durability, such as a shorter
-retention, prints a warning and asks first on a terminal.
+		Long: `Change settings atomically: if one is rejected, none is changed. A change that deletes records or weakens durability, such as a
+shorter retention, prints a warning and asks first on a terminal.
 
-Times and sizes may have units: 90s, 12h, 7d; 500kB, 64MiB. What is kept is Kafka's number, in the unit that the key names.`,
+Durations and sizes accept units: 90s, 12h, 7d; 500kB, 64MiB. They are stored as plain numbers in the setting's own unit, as in Kafka.`,
 		Example: `  barnabas config set topic letters retention.ms=7d segment.bytes=64MiB cleanup.policy=delete
   barnabas config set topic letters --append cleanup.policy=compact
   barnabas config set broker 1 log.cleaner.threads=2
@@ -246,7 +250,7 @@ Times and sizes may have units: 90s, 12h, 7d; 500kB, 64MiB. What is kept is Kafk
 	f.addDefault(cmd)
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.appended, "append", nil, "add to a list, `key=value`; may be repeated")
-	flags.StringArrayVar(&f.subtracted, "subtract", nil, "take out of a list, `key=value`; may be repeated")
+	flags.StringArrayVar(&f.subtracted, "subtract", nil, "remove from a list, `key=value`; may be repeated")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "check only")
 	addYesFlag(cmd, &f.yes)
 	cmd.ValidArgsFunction = f.completePairs
@@ -357,7 +361,7 @@ func newConfigUnsetCmd(client *clientFlags) *cobra.Command {
 	f := &changeFlags{configFlags: configFlags{clientFlags: client}}
 	cmd := &cobra.Command{
 		Use:   "unset TYPE NAME KEY…",
-		Short: "Go back from settings to the defaults",
+		Short: "Reset settings to their defaults",
 		Example: `  barnabas config unset topic letters retention.ms
   barnabas config unset broker --default log.retention.ms
   barnabas config unset client-metrics slow-ones --all`,
@@ -366,7 +370,7 @@ func newConfigUnsetCmd(client *clientFlags) *cobra.Command {
 	}
 	f.addDefault(cmd)
 	flags := cmd.Flags()
-	flags.BoolVar(&f.all, "all", false, "all that was set for it")
+	flags.BoolVar(&f.all, "all", false, "reset all overrides of the resource")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "check only")
 	addYesFlag(cmd, &f.yes)
 	cmd.ValidArgsFunction = f.completeKeys

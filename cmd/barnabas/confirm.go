@@ -15,7 +15,7 @@ var errNotConfirmed = errors.New("not done: it was not confirmed")
 
 // addYesFlag adds --yes to a command that calls confirm or confirmDestructive.
 func addYesFlag(cmd *cobra.Command, yes *bool) {
-	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask for confirmation")
 }
 
 // confirmDestructive must be called before a command deletes data or lowers redundancy. It always prints the effects on

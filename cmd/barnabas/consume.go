@@ -29,21 +29,29 @@ func newConsumeCmd() *cobra.Command {
 	f := new(consumeFlags)
 	cmd := f.ofTopics(&cobra.Command{
 		Use:   "consume TOPIC...",
-		Short: "Print records of topics",
-		Long: `Print records of topics, in the order of each partition. A pattern, such as 'letters-*', stands for the topics that are there when it begins.
+		Short: "Print records from topics",
+		Long: `Print records from topics, in order within each partition. A pattern such as 'letters-*' matches the topics that exist when the
+command starts.
 
-With a place to start (--from-beginning, --offset, --from-time) it prints what is there and ends at the present end, unless --follow is given.
-Without one it prints new records as they come, and waits for a topic that does not exist yet. -n ends it earlier. With --group it shares the partitions with the group's other members, goes on
-where the group was, and commits how far it came; while other members have all partitions it waits; the place to start is for partitions of which the group has no offset. With --isolation read_committed, records of transactions that were aborted are not
-printed, and reading waits, or ends, before the oldest transaction that is open.
+With a start position (--from-beginning, --offset, --from-time), the command stops at the current end of the log, unless --follow
+is given. Without one, it prints new records as they arrive, and waits for a topic that does not exist yet. -n stops it earlier.
 
-With --time-field it prints records by a time that is in their values, from the beginning unless a place to start is given; --count prints only how many.
+With --group, it joins the consumer group, resumes from the committed offsets, and commits its progress. The start position
+applies only to partitions without a committed offset. It waits while all partitions are assigned to other members.
 
-With --encoding, values in MessagePack or of web forms are printed as JSON, others in hexadecimal numbers. With --registry, those that name their schema there (Avro, Protobuf, JSON Schema)
-are printed as JSON, too. Without --encoding, a terminal gets text as it is and other values as with --encoding auto; a pipe or a file gets the bytes as they are stored, so ask for
---encoding auto there. --time-field finds out what each value is written in, wherever the output goes.
+With --isolation read_committed, it skips records of aborted transactions, and waits or stops at the oldest open transaction.
 
-With --json, a key or value that is not UTF-8 is null and stands in keyBase64 or valueBase64. With --encoding, too, values in JSON are a part of it.`,
+With --time-field, it selects records by a timestamp inside their values, from the beginning unless a start position is given.
+--count prints only the number of matches. The encoding of each value is detected automatically for this, wherever the output
+goes.
+
+With --encoding, MessagePack and URL-encoded values are printed as JSON, and other binary values in hexadecimal. With --registry,
+values that refer to a schema in the registry (Avro, Protobuf, JSON Schema) are also printed as JSON. Without --encoding, a
+terminal gets text unchanged and other values as with --encoding auto; a pipe or file gets the stored bytes, so pass --encoding
+auto to decode them.
+
+With --json, a key or value that is not UTF-8 is null, and its bytes are in keyBase64 or valueBase64. If --encoding is also given,
+JSON values are embedded as JSON.`,
 		Example: `  barnabas consume letters --from-beginning
   barnabas consume letters --from-beginning -n 1
   barnabas consume letters 'parcels-*' --format '{{.Topic}} {{.Value}}'
@@ -56,12 +64,12 @@ With --json, a key or value that is not UTF-8 is null and stands in keyBase64 or
   barnabas consume letters --from-beginning --json --encoding auto | jq .value.created_at
   barnabas consume letters --time-field created_at --start 2026-11-21 --end 2026-11-22 --count`,
 	}, f.run)
-	f.add(cmd, 0, "end after that many records, 0 for no limit")
+	f.add(cmd, 0, "stop after this many records, 0 for no limit")
 	flags := cmd.Flags()
 	flags.BoolVar(&f.fromBeginning, "from-beginning", false, "start with the oldest record")
 	flags.StringVar(&f.offset, "offset", "", "start at this offset; -N for N before the end")
-	flags.StringVar(&f.from, "from-time", "", "start with the first record of that time: 2006-01-02T15:04:05Z, seconds or milliseconds since 1970, or -90m or -7d for that long ago")
-	flags.StringVar(&f.to, "to-time", "", "end before the first record of that time")
+	flags.StringVar(&f.from, "from-time", "", "start at the first record at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
+	flags.StringVar(&f.to, "to-time", "", "stop before the first record at or after this time")
 	flags.StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group")
 	complete(cmd, "group", f.completeGroups)
 	flags.BoolVarP(&f.follow, "follow", "f", false, "wait for new records at the end")
@@ -73,12 +81,12 @@ With --json, a key or value that is not UTF-8 is null and stands in keyBase64 or
 func (f *consumeFlags) add(cmd *cobra.Command, number int, numberHelp string) {
 	f.clientFlags.add(cmd)
 	flags := cmd.Flags()
-	flags.Int32SliceVar(&f.partitions, "partition", nil, "read the partition of this `number` only; may be repeated")
+	flags.Int32SliceVar(&f.partitions, "partition", nil, "read only the partition with this `number`; may be repeated")
 	flags.IntVarP(&f.number, "number", "n", number, numberHelp)
 	flags.StringVar(&f.format, "format", "", "Go template for one record: .Topic .Partition .Offset .Timestamp .Time .Key .Value .Headers")
 	complete(cmd, "partition", f.completePartitions)
 	f.level.add(cmd)
-	f.encoding.add(cmd, "what values are written in, to print them as text: json, url, msgpack, string, hex, schema (of --registry), or auto to look at each", string(autoText))
+	f.encoding.add(cmd, "decode values for printing: json, url, msgpack, string, hex, schema (with --registry), or auto to detect each value's encoding", string(autoText))
 	f.addRegistry(cmd)
 }
 

@@ -28,7 +28,7 @@ func newDafkaCmd() *cobra.Command {
 		Use:   "dafka",
 		Short: "Publish and consume without brokers",
 		Long: `Publish and consume without brokers: producers, consumers and stores find each other through towers, and records flow directly
-between them (Dafka, ZeroMQ's RFC 46). Nodes of the C implementation take part unchanged.`,
+between them (Dafka, ZeroMQ's RFC 46). It interoperates with unmodified nodes of the C implementation.`,
 		Example: `  barnabas dafka tower
   barnabas dafka store --data-dir ./store
   echo "hello" | barnabas dafka produce letters
@@ -43,17 +43,17 @@ between them (Dafka, ZeroMQ's RFC 46). Nodes of the C implementation take part u
 // add adds the flags. what is whom --pub and --sub are about.
 func (f *dafkaFlags) add(cmd *cobra.Command, pub, sub string) {
 	flags := cmd.Flags()
-	flags.StringVarP(&f.configFile, "config", "c", "", "file with settings, in ZPL as C's nodes have it")
+	flags.StringVarP(&f.configFile, "config", "c", "", "configuration file in ZPL, as in the C implementation")
 	flags.StringVar(&f.pub, "pub", "", pub)
 	flags.StringVar(&f.sub, "sub", "", sub)
-	flags.BoolVarP(&f.verbose, "verbose", "v", false, "say what happens, on standard error")
-	flags.StringArrayVarP(&f.options, "option", "o", nil, "a setting, key=value as producer/min_acks=2; may be repeated")
+	flags.BoolVarP(&f.verbose, "verbose", "v", false, "log progress to standard error")
+	flags.StringArrayVarP(&f.options, "option", "o", nil, "a setting as key=value, such as producer/min_acks=2; may be repeated")
 }
 
 // addNode adds the flags of a node that is no tower.
 func (f *dafkaFlags) addNode(cmd *cobra.Command) {
-	f.add(cmd, "where towers speak: their --pub, several with commas (default tcp://127.0.0.1:5557)",
-		"where towers hear: their --sub, several with commas (default tcp://127.0.0.1:5556)")
+	f.add(cmd, "publish endpoints of the towers (their --pub), comma-separated (default tcp://127.0.0.1:5557)",
+		"subscribe endpoints of the towers (their --sub), comma-separated (default tcp://127.0.0.1:5556)")
 }
 
 // load reads the file and the flags, which win.
@@ -108,9 +108,9 @@ func newDafkaKeysCmd() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "keys",
-		Short: "Make the keys of a mesh in which everything is encrypted",
-		Long: `Make the keys of a mesh in which everything is encrypted (CURVE). Put what it prints into the file of every node and every tower of the mesh:
-who has no such file can neither read nor write there. C's nodes know no encryption.`,
+		Short: "Generate the keys for an encrypted mesh",
+		Long: `Generate the keys for an encrypted mesh (CURVE). Add the output to the configuration file of every node and tower. Nodes without
+the keys can neither read nor write. The C implementation does not support encryption.`,
 		Example: `  barnabas dafka keys > mesh.conf
   barnabas dafka tower -c mesh.conf`,
 		Args: args(cobra.NoArgs),

@@ -27,15 +27,15 @@ func newDafkaBenchCmd() *cobra.Command {
 	f := new(dafkaBenchFlags)
 	cmd := &cobra.Command{
 		Use:       "bench store|catch-up|live",
-		Short:     "Measure a mesh",
+		Short:     "Benchmark a mesh",
 		ValidArgs: []string{"store", "catch-up", "live"},
-		Long: `Measure a mesh, or, with --alone, a tower and a store in this process.
+		Long: `Benchmark a mesh, or, with --alone, a tower and a store in this process.
 
 store      from the first record published until the last is acknowledged
-catch-up   a consumer reads from a store what a producer that is gone has published
-live       a consumer gets what a producer publishes meanwhile
+catch-up   a consumer reads from a store the records of a producer that has exited
+live       a consumer receives records while a producer publishes them
 
-Processor time is this process's: with --alone, of all nodes together.`,
+CPU time is that of this process, which with --alone includes all nodes.`,
 		Example: `  barnabas dafka bench store --alone --count 1000000 --size 100
   barnabas dafka bench catch-up --pub tcp://10.0.0.1:5557 --sub tcp://10.0.0.1:5556`,
 		Args: args(cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs)),
@@ -44,9 +44,9 @@ Processor time is this process's: with --alone, of all nodes together.`,
 	f.addNode(cmd)
 	flags := cmd.Flags()
 	flags.IntVar(&f.count, "count", 1_000_000, "records")
-	sizeVar(flags, &f.size, "size", 100, "bytes of each")
-	flags.BoolVar(&f.alone, "alone", false, "with a tower and a store of its own, which are gone afterwards")
-	flags.StringVar(&f.dir, "dir", "", "with --alone: where the store is; a temporary directory if empty. Use the disk in question")
+	sizeVar(flags, &f.size, "size", 100, "size of each record in bytes")
+	flags.BoolVar(&f.alone, "alone", false, "run a temporary tower and store in this process")
+	flags.StringVar(&f.dir, "dir", "", "with --alone: the store's directory, on the disk to be measured (default: a temporary directory)")
 	flags.BoolVar(&f.json, "json", false, "print JSON")
 	return cmd
 }

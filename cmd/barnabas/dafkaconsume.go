@@ -28,11 +28,12 @@ func newDafkaConsumeCmd() *cobra.Command {
 	f := new(dafkaConsumeFlags)
 	cmd := &cobra.Command{
 		Use:   "consume TOPIC...",
-		Short: "Print the records of topics as they come",
-		Long: `Print the records of topics as they come: topic, partition, which is the producer's address, and content. The topic "" stands for all topics.
-It begins with what is published from now on, and with the last record before, as C's consumers do; or with the first record.`,
+		Short: "Print records from topics as they arrive",
+		Long: `Print records from topics as they arrive: the topic, the partition (the producer's address) and the content. The topic "" matches
+all topics. By default the command starts at the latest existing record, as the C implementation does; --from-beginning starts at
+the first.`,
 		Example: `  barnabas dafka consume letters --from-beginning
-  barnabas dafka consume letters --positions letters.pos   # goes on where it stopped
+  barnabas dafka consume letters --positions letters.pos   # resumes where it stopped
   barnabas dafka consume "" --json -n 10`,
 		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, a []string) error { return f.run(cmd, a) },
@@ -40,11 +41,11 @@ It begins with what is published from now on, and with the last record before, a
 	f.addNode(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.fromBeginning, "from-beginning", false, "begin with the first record (consumer/offset/reset = earliest)")
-	flags.IntVarP(&f.number, "number", "n", 0, "stop after so many records; 0 is never")
-	flags.StringVar(&f.positions, "positions", "", "file in which the position is kept (consumer/positions)")
-	flags.StringVar(&f.group, "group", "", "Kafka group that keeps the position, at a broker that runs with --dafka (consumer/group)")
-	flags.StringSliceVarP(&f.brokers, "brokers", "b", nil, "where that broker is, host:port (consumer/brokers; default 127.0.0.1:9092)")
-	flags.BoolVar(&f.siblings, "prefix", false, "topics that begin with TOPIC, too (consumer/siblings), as C's consumers do")
+	flags.IntVarP(&f.number, "number", "n", 0, "stop after this many records, 0 for no limit")
+	flags.StringVar(&f.positions, "positions", "", "file that stores the consumer position (consumer/positions)")
+	flags.StringVar(&f.group, "group", "", "Kafka consumer group that stores the position, on a broker that runs with --dafka (consumer/group)")
+	flags.StringSliceVarP(&f.brokers, "brokers", "b", nil, "address of that broker, host:port (consumer/brokers; default 127.0.0.1:9092)")
+	flags.BoolVar(&f.siblings, "prefix", false, "also match topics with the prefix TOPIC, as the C implementation does (consumer/siblings)")
 	flags.BoolVar(&f.json, "json", false, "print a JSON object for each record")
 	return cmd
 }

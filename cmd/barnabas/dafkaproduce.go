@@ -30,19 +30,19 @@ func newDafkaProduceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "produce TOPIC",
 		Short: "Publish a record for each line of input",
-		Long: `Publish a record for each line of standard input, or of a file, and wait until a store has them all. Without a store it waits for ever: interrupt it, or
-give it a --timeout, or -o producer/min_acks=-1 if nothing needs to be kept.`,
+		Long: `Publish a record for each line of standard input or of a file, and wait until a store has acknowledged them all. Without a store
+the command waits indefinitely: interrupt it, set --timeout, or pass -o producer/min_acks=-1 if the records need not be stored.`,
 		Example: `  echo "hello" | barnabas dafka produce letters
   barnabas dafka produce letters --file access.log --min-acks 2
-  barnabas dafka produce letters -o producer/min_acks=-1   # whoever listens now gets it`,
+  barnabas dafka produce letters -o producer/min_acks=-1   # only live consumers receive it`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, a []string) error { return f.run(cmd, a[0]) },
 	}
 	f.addNode(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.file, "file", "", "read this file instead of standard input")
-	flags.IntVar(&f.minAcks, "min-acks", 1, "how many stores must have a record (producer/min_acks)")
-	ageVar(flags, &f.timeout, "timeout", 0, "how long to wait for stores after the last line (default: for ever)")
+	flags.IntVar(&f.minAcks, "min-acks", 1, "number of stores that must acknowledge a record (producer/min_acks)")
+	ageVar(flags, &f.timeout, "timeout", 0, "how long to wait for stores after the last line (default: no limit)")
 	flags.BoolVar(&f.json, "json", false, "print JSON")
 	return cmd
 }

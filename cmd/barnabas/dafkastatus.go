@@ -26,9 +26,9 @@ func newDafkaStatusCmd() *cobra.Command {
 	f := new(dafkaStatusFlags)
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show who is in the mesh, and what stores have",
-		Long: `Show who is in the mesh, what each does there, and for each partition how many records were published and how far behind each store is. It joins
-the mesh, and listens for a moment. Roles are told from what nodes subscribe to.`,
+		Short: "Show the nodes of the mesh and the lag of its stores",
+		Long: `Show the nodes of the mesh and their roles, and for each partition the number of published records and the lag of each store. The
+command joins the mesh and listens briefly. Roles are inferred from the nodes' subscriptions.`,
 		Example: `  barnabas dafka status
   barnabas dafka status --wait 5s --json | jq .partitions`,
 		Args: args(cobra.NoArgs),

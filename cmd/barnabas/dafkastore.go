@@ -17,11 +17,11 @@ func newDafkaStoreCmd() *cobra.Command {
 	f := new(dafkaStoreFlags)
 	cmd := &cobra.Command{
 		Use:   "store",
-		Short: "Run a store, which keeps what producers publish",
-		Long: `Run a store, which keeps what producers publish, acknowledges it when it is on disk, and gives it to consumers that come late, and to other stores. Each
-partition is a log in Kafka's file format: see "barnabas log dump".
+		Short: "Run a store, which persists published records",
+		Long: `Run a store. It persists published records, acknowledges them once they are on disk, and serves them to late consumers and other
+stores. Each partition is a log in Kafka's file format: see "barnabas log dump".
 
-As C's, it listens on all interfaces unless beacon/bind names one.`,
+Like the C implementation, it listens on all interfaces unless beacon/bind names one.`,
 		Example: `  barnabas dafka store --data-dir ./store
   barnabas dafka store -o 'beacon/bind=tcp://127.0.0.1:*'   # for this machine only
   barnabas dafka store -c store.conf --http 127.0.0.1:9646

@@ -12,18 +12,18 @@ func newDafkaTowerCmd() *cobra.Command {
 	f := new(dafkaFlags)
 	cmd := &cobra.Command{
 		Use:   "tower",
-		Short: "Run a tower, where the nodes of a mesh meet",
-		Long: `Run a tower, where the nodes of a mesh meet. Nodes tell it where they are, and it tells everybody; records do not pass through it. Nodes take
-several towers (--pub and --sub with commas): they meet while one of them runs.
+		Short: "Run a tower, through which nodes discover each other",
+		Long: `Run a tower, through which the nodes of a mesh discover each other. It relays their addresses; records do not pass through it.
+Nodes can use several towers (comma-separated --pub and --sub), and discovery works while at least one is up.
 
-As C's, it listens on all interfaces unless --pub and --sub name one.`,
+Like the C implementation, it listens on all interfaces unless --pub and --sub name one.`,
 		Example: `  barnabas dafka tower
   barnabas dafka tower --pub tcp://127.0.0.1:5557 --sub tcp://127.0.0.1:5556   # for this machine only
   barnabas dafka tower --pub 'tcp://*:5557' --sub 'tcp://*:5556' --http 127.0.0.1:9645`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.tower(cmd) },
 	}
-	f.add(cmd, "where to speak (default tcp://*:5557)", "where to hear (default tcp://*:5556)")
+	f.add(cmd, "endpoint on which to publish beacons (default tcp://*:5557)", "endpoint on which to receive beacons (default tcp://*:5556)")
 	f.addHTTP(cmd)
 	return cmd
 }

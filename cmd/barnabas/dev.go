@@ -26,7 +26,7 @@ import (
 func newDevCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "dev",
-		Short:   "Things for trying and for tests",
+		Short:   "Tools for development and testing",
 		Example: `  barnabas dev cluster`,
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -46,17 +46,17 @@ func newDevClusterCmd() *cobra.Command {
 	var f devFlags
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Run a cluster on this machine, each node a process of its own",
-		Long: `Run a cluster on this machine. Each node is a process of its own, on the next port, with a directory of its own; kill one, and see what
-happens. The cluster ends with this command, and goes on with its data at the next.`,
+		Short: "Run a local cluster, with one process per node",
+		Long: `Run a cluster on this machine. Each node has its own process, port and data directory, so you can kill one to watch a failover.
+The cluster stops with this command, and keeps its data for the next run.`,
 		Example: "  barnabas dev cluster\n  barnabas dev cluster -n 5 --data-dir /tmp/five -o num.partitions=3",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	cmd.Flags().IntVarP(&f.nodes, "nodes", "n", 3, "how many nodes")
-	cmd.Flags().StringVar(&f.dataDir, "data-dir", config.DefaultDataDir+"-cluster", "directory for the data of all")
-	cmd.Flags().StringVar(&f.listen, "listen", config.DefaultListen, "HOST:PORT of the first node; the others take the next ports")
-	cmd.Flags().StringArrayVarP(&f.options, "option", "o", nil, "a setting of all nodes, `key=value`; may be repeated")
+	cmd.Flags().IntVarP(&f.nodes, "nodes", "n", 3, "number of nodes")
+	cmd.Flags().StringVar(&f.dataDir, "data-dir", config.DefaultDataDir+"-cluster", "parent directory of the nodes' data directories")
+	cmd.Flags().StringVar(&f.listen, "listen", config.DefaultListen, "HOST:PORT of the first node; the others use the following ports")
+	cmd.Flags().StringArrayVarP(&f.options, "option", "o", nil, "a setting for all nodes, `key=value`; may be repeated")
 	complete(cmd, "option", completeOption)
 	return cmd
 }

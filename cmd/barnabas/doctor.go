@@ -60,14 +60,14 @@ func newDoctorCmd() *cobra.Command {
 	f := new(doctorFlags)
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check a machine and a broker, and say what to change",
-		Long: `Check the machine this runs on, and the broker that --brokers names: limits of open files, memory, clock, speed and honesty of the
-disks, how full they are, whether clients can reach every address that the brokers tell them, and which ports are open to everybody.
+		Short: "Check a machine and a broker, and recommend fixes",
+		Long: `Check this machine and the broker named by --brokers: open file limits, memory, the clock, disk speed and usage, whether syncs
+reach the disk, whether clients can reach every advertised address, and which ports are open without authentication.
 
-Directories are those of --data-dir, else those of the broker if it runs on this machine. Disks are measured with small writes and
-up to 64 MiB in a file that has no name. Without a broker it looks at the machine alone.
+The command checks the directories in --data-dir, or else those of the broker if it runs on this machine. It measures disks with
+small writes and up to 64 MiB in an unnamed temporary file. Without a broker it checks only the machine.
 
-Exit code 1 if something has to be changed.`,
+Exit code 1 if something must be fixed.`,
 		Example: `  barnabas doctor
   barnabas doctor --data-dir /var/lib/barnabas
   barnabas doctor -b broker.example.com:9092 --json`,
@@ -75,7 +75,7 @@ Exit code 1 if something has to be changed.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.add(cmd)
-	cmd.Flags().StringSliceVar(&f.dataDirs, "data-dir", nil, "directory for data, or several with commas; one that is not there yet is looked at where it would be")
+	cmd.Flags().StringSliceVar(&f.dataDirs, "data-dir", nil, "data directories, comma-separated; for one that does not exist yet, its future location is checked")
 	if err := cmd.MarkFlagDirname("data-dir"); err != nil {
 		panic(err) // There is no such flag.
 	}

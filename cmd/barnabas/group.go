@@ -21,7 +21,7 @@ func newGroupCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "group",
-		Short: "Look at consumer groups, move their offsets, delete them",
+		Short: "Inspect consumer groups, reset their offsets, delete them",
 		Example: `  barnabas group list
   barnabas group describe payments`,
 		Args: args(cobra.NoArgs),
@@ -274,7 +274,7 @@ func showOffsets(out io.Writer, offsets []offsetView) error {
 }
 
 func newGroupMembersCmd(f *clientFlags) *cobra.Command {
-	cmd := &cobra.Command{Use: "members GROUP", Short: "Show who is in a group, and what each reads", Example: "  barnabas group members payments"}
+	cmd := &cobra.Command{Use: "members GROUP", Short: "Show the members of a group and their assignments", Example: "  barnabas group members payments"}
 	return f.ofGroup(cmd, func(cmd *cobra.Command, group string) error {
 		return f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 			v, err := describeGroup(ctx, m, group)
@@ -289,9 +289,9 @@ func newGroupMembersCmd(f *clientFlags) *cobra.Command {
 func newGroupDeleteCmd(f *clientFlags) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete GROUP", Short: "Delete a group that has no members, and its offsets", Example: "  barnabas group delete old --yes",
+		Use: "delete GROUP", Short: "Delete an empty group and its committed offsets", Example: "  barnabas group delete old --yes",
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return f.ofGroup(cmd, func(cmd *cobra.Command, group string) error {
 		if err := confirmDestructive(cmd, yes, fmt.Sprintf("this deletes group %s and its committed offsets", shown(group))); err != nil {
 			return err

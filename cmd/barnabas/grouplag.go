@@ -17,9 +17,9 @@ func newGroupLagCmd(f *clientFlags) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "lag {GROUP | --all}",
-		Short: "Show how far a group is behind, or all of them",
-		Long: `Show how far a group is behind in each partition, or, with --all, all groups in each topic, the furthest behind first.
-The broker's /metrics have the same, and the time that it stands for.`,
+		Short: "Show the consumer lag of one group or all groups",
+		Long: `Show the consumer lag of a group per partition or, with --all, of all groups per topic, largest first. The broker's /metrics also
+report the lag, in records and in seconds.`,
 		Example: "  barnabas group lag payments --json\n  barnabas group lag --all",
 		Args: func(cmd *cobra.Command, a []string) error {
 			if all {

@@ -37,25 +37,26 @@ func newGroupResetCmd(client *clientFlags) *cobra.Command {
 	f := &resetFlags{clientFlags: client}
 	cmd := &cobra.Command{
 		Use:   "reset-offsets GROUP",
-		Short: "Let a group go on somewhere else",
-		Long: `Let a group go on somewhere else. The group must have no members: stop its consumers first.
+		Short: "Reset the committed offsets of a group",
+		Long: `Reset the committed offsets of a group. The group must be empty: stop its consumers first.
 
-Without --topic, all topics of which the group has offsets are meant. An offset outside of a partition becomes its beginning or end.`,
+Without --topic, this applies to all topics for which the group has offsets. An out-of-range offset is clamped to the start or end
+of the partition.`,
 		Example: `  barnabas group reset-offsets payments --to-earliest --dry-run
   barnabas group reset-offsets payments --topic orders --to-time 2026-11-20T08:00:00Z
   barnabas group reset-offsets payments --shift-by -100
   barnabas group reset-offsets payments --from-file offsets.csv    # topic,partition,offset`,
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.topics, "topic", nil, "only this topic; may be repeated, and name a group's first offsets")
-	flags.BoolVar(&f.earliest, "to-earliest", false, "to the beginning")
-	flags.BoolVar(&f.latest, "to-latest", false, "to the end")
-	flags.Int64Var(&f.offset, "to-offset", 0, "to this offset")
-	flags.StringVar(&f.time, "to-time", "", "to the first record of this time or later: 2006-01-02T15:04:05Z, seconds or milliseconds since 1970, or -90m or -7d for that long ago")
-	flags.Int64Var(&f.shift, "shift-by", 0, "this many offsets on, or back if negative")
-	flags.StringVar(&f.file, "from-file", "", "to what a file of lines topic,partition,offset says; - is the standard input")
+	flags.StringArrayVar(&f.topics, "topic", nil, "reset only this topic, even if the group has no offsets for it yet; may be repeated")
+	flags.BoolVar(&f.earliest, "to-earliest", false, "reset to the earliest offset")
+	flags.BoolVar(&f.latest, "to-latest", false, "reset to the latest offset")
+	flags.Int64Var(&f.offset, "to-offset", 0, "reset to this offset")
+	flags.StringVar(&f.time, "to-time", "", "reset to the first record at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
+	flags.Int64Var(&f.shift, "shift-by", 0, "shift by this many offsets, backward if negative")
+	flags.StringVar(&f.file, "from-file", "", "read the offsets from a file with lines topic,partition,offset; - is standard input")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
-	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	complete(cmd, "topic", f.completeTopics)
 	return f.ofGroup(cmd, func(cmd *cobra.Command, group string) error {
 		f.offsetSet, f.shifted = cmd.Flags().Changed("to-offset"), cmd.Flags().Changed("shift-by")
@@ -299,17 +300,17 @@ func newRollbackCmd() *cobra.Command {
 	var group string
 	cmd := &cobra.Command{
 		Use:   "rollback TOPIC",
-		Short: "Let a group read a topic again from a time on",
-		Long:  "Let a group read a topic again from a time on. The group must have no members: stop its consumers first.",
+		Short: "Rewind a group's offsets for a topic to a point in time",
+		Long:  "Rewind a group's offsets for a topic to a point in time. The group must be empty: stop its consumers first.",
 		Example: `  barnabas rollback orders --group payments --to-time 2026-11-20T08:00:00Z
   barnabas rollback orders --group payments --to-time -90m`,
 	}
 	f.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&group, "group", "", "the group")
-	flags.StringVar(&f.time, "to-time", "", "2006-01-02T15:04:05Z, seconds or milliseconds since 1970, or -90m or -7d for that long ago")
+	flags.StringVar(&f.time, "to-time", "", "2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
-	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	complete(cmd, "group", f.completeGroups)
 	return f.ofTopic(cmd, func(cmd *cobra.Command, topic string) error {
 		if group == "" || f.time == "" {

@@ -38,7 +38,7 @@ func (l *isolation) Set(s string) error {
 // consumer has for it.
 func (l *isolation) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.Var(l, "isolation", "read_committed: no records of transactions that were aborted, or are open; read_uncommitted: all")
+	flags.Var(l, "isolation", "read_committed hides records of aborted and open transactions; read_uncommitted shows all")
 	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		if name == "isolation-level" {
 			name = "isolation"

@@ -23,8 +23,8 @@ func newOffsetCmd() *cobra.Command {
 	var earliest, latest bool
 	cmd := f.ofTopic(&cobra.Command{
 		Use:   "offset TOPIC",
-		Short: "Print an offset of each partition of a topic",
-		Long:  "Print an offset of each partition of a topic, as partition:offset: the first one, that behind the last, or what a group reads next.",
+		Short: "Print an offset for each partition of a topic",
+		Long:  "Print an offset for each partition of a topic, as partition:offset: the earliest, the latest, or a group's committed offset.",
 		Example: `  barnabas offset letters --latest
   barnabas offset letters --group readers`,
 	}, func(cmd *cobra.Command, topic string) error {
@@ -73,9 +73,9 @@ func newOffsetCmd() *cobra.Command {
 		})
 	})
 	f.add(cmd)
-	cmd.Flags().BoolVar(&earliest, "earliest", false, "the first offset")
-	cmd.Flags().BoolVar(&latest, "latest", false, "the offset behind the last record")
-	cmd.Flags().StringVarP(&group, "group", "g", "", "what this group reads next")
+	cmd.Flags().BoolVar(&earliest, "earliest", false, "print the earliest offset")
+	cmd.Flags().BoolVar(&latest, "latest", false, "print the latest offset, which follows the last record")
+	cmd.Flags().StringVarP(&group, "group", "g", "", "print the committed offset of this group")
 	complete(cmd, "group", f.completeGroups)
 	return cmd
 }
@@ -84,8 +84,8 @@ func newMetaCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "meta [TOPIC...]",
-		Short: "Print what brokers tell clients of a cluster and its topics",
-		Long:  "Print what brokers tell clients of a cluster and its topics, as JSON with Kafka's names: of all topics, or of those named.",
+		Short: "Print cluster and topic metadata",
+		Long:  "Print the metadata that brokers return to clients, as JSON with Kafka's field names, for the named topics or for all.",
 		Example: `  barnabas meta letters
   barnabas meta | jq .Brokers`,
 		RunE: func(cmd *cobra.Command, topics []string) error {

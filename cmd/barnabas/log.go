@@ -22,12 +22,11 @@ import (
 func newLogCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log",
-		Short: "Look into log directories, ours and Apache Kafka's, and mend them",
-		Long: `Look into log directories, ours and Apache Kafka's, and mend them.
+		Short: "Inspect and repair Barnabas and Apache Kafka log directories",
+		Long: `Inspect and repair Barnabas and Apache Kafka log directories.
 
-dump and verify change nothing, and no broker needs to run; one that does may be
-writing the last segment meanwhile. compact, reindex and repair refuse directories that
-a broker has.`,
+dump and verify are read-only and need no broker; a running broker may be writing to the last segment at the same time. compact,
+reindex and repair reject directories that a broker is using.`,
 		Example: `  barnabas log dump --records barnabas-data/letters-0
   barnabas log verify barnabas-data`,
 		Args: args(cobra.NoArgs),

@@ -40,17 +40,17 @@ func newLogCompactCmd() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "compact DIR…",
-		Short: "Compact the logs of a broker that is stopped",
-		Long: `Compact log directories while no broker, ours or Apache Kafka's, has them: of each key the last record stays, by the
-rules by which a running broker compacts topics whose cleanup.policy has compact. What it does:
+		Short: "Compact the logs of a stopped broker",
+		Long: `Compact log directories that no Barnabas or Apache Kafka broker is using. The latest record of each key is kept, by the same rules
+that a running broker applies to topics with cleanup.policy=compact.
 
-- The last segment is closed, so that all that is committed is compacted, however little of it is dirty.
-- Tombstones stay for --delete-retention after compaction has met them for the first time; later runs remove them.
-- Offsets stay as they are. A log with an open transaction is compacted up to the segment in which that begins.
-- A log with records that have no key is refused: its topic is not a compacted one, and it would lose them.
+- The active segment is rolled, so all committed records are compacted, whatever the dirty ratio.
+- Tombstones are kept for --delete-retention after their first compaction; later runs remove them.
+- Offsets do not change. A log with an open transaction is compacted up to the segment in which that transaction starts.
+- A log with keyless records is rejected, because its topic is not compacted and those records would be lost.
 
-It needs as much space as one segment, and no more memory than --memory, whatever the number of keys; with little
-memory it takes more passes. When it is stopped the log is sound, and the next run goes on.`,
+Compaction needs free space for one segment and at most --memory of memory, for any number of keys; less memory means more passes.
+If it is interrupted, the log stays consistent and the next run resumes.`,
 		Example: `  barnabas log compact barnabas-data/letters-0
   barnabas log compact --delete-retention 0s --json /var/lib/kafka/__consumer_offsets-7`,
 		Args: args(cobra.MinimumNArgs(1)),
@@ -69,10 +69,10 @@ memory it takes more passes. When it is stopped the log is sound, and the next r
 	}
 	addYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&m.asJSON, "json", false, "print a JSON object per log")
-	ageVar(cmd.Flags(), &m.retention, "delete-retention", 24*time.Hour, "how long tombstones stay (the topic's delete.retention.ms)")
-	cmd.Flags().StringVar(&m.segment, "segment-size", "1GiB", "up to which size segments are merged (the topic's segment.bytes)")
+	ageVar(cmd.Flags(), &m.retention, "delete-retention", 24*time.Hour, "how long tombstones are kept (the topic's delete.retention.ms)")
+	cmd.Flags().StringVar(&m.segment, "segment-size", "1GiB", "maximum size of merged segments (the topic's segment.bytes)")
 	cmd.Flags().StringVar(&m.memory, "memory", "128MiB", "memory for keys: 24 bytes each")
-	cmd.Flags().BoolVar(&m.dropNoKey, "drop-keyless", false, "remove records without keys instead of refusing the log")
+	cmd.Flags().BoolVar(&m.dropNoKey, "drop-keyless", false, "remove keyless records instead of rejecting the log")
 	return cmd
 }
 
@@ -80,11 +80,11 @@ func newLogReindexCmd() *cobra.Command {
 	m := &mender{segment: "1GiB"}
 	cmd := &cobra.Command{
 		Use:   "reindex DIR…",
-		Short: "Make the indexes of the logs of a broker that is stopped anew",
-		Long: `Make all indexes of log directories anew from their batches, while no broker, ours or Apache Kafka's, has them: by
-offset, by time, and of aborted transactions. Batches are read and their checksums looked at, not changed.
+		Short: "Rebuild the log indexes of a stopped broker",
+		Long: `Rebuild the offset, time and transaction indexes of log directories that no Barnabas or Apache Kafka broker is using. Batches are
+read and their checksums verified, but they are not changed.
 
-A missing index needs no such thing: a broker makes it when it starts.`,
+You do not need this for a missing index, which a broker rebuilds at startup.`,
 		Example: `  barnabas log reindex barnabas-data/letters-0
   barnabas log reindex --json /var/lib/kafka/letters-*`,
 		Args: args(cobra.MinimumNArgs(1)),

@@ -57,10 +57,10 @@ func shownError(err error) string {
 func newRootCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "barnabas",
-		Short: "A streaming log that Kafka clients cannot tell from Kafka",
+		Short: "A Kafka-compatible streaming log",
 		Long: `Barnabas is a streaming log in one binary that speaks Kafka's protocol.
 
-Exit codes: 0 done; 1 failed (unreachable, refused, not found); 2 wrong usage;
+Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage error;
 130 interrupted.`,
 		Example: `  barnabas serve
   echo "hello, K." | barnabas produce letters

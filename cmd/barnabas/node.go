@@ -23,7 +23,7 @@ func newNodeCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:     "node",
-		Short:   "Look at the brokers of a cluster",
+		Short:   "Inspect the brokers of a cluster",
 		Example: `  barnabas node status`,
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -37,11 +37,11 @@ func newNodeStatusCmd(f *clientFlags) *cobra.Command {
 	var top int
 	cmd := &cobra.Command{
 		Use:   "status [ID]",
-		Short: "Show what each broker has: partitions, disks, connections, the largest topics",
-		Long: `Show what each broker has, or the one with that number: partitions, data directories with their disks, and the largest topics.
-It asks through Kafka's protocol; connections are known if the broker's /metrics can be reached from here.
+		Short: "Show each broker's partitions, disks, connections and largest topics",
+		Long: `Show the partitions, data directories, disks and largest topics of each broker, or of the broker with the given id. The command
+uses the Kafka protocol, and shows connections only if it can reach the broker's /metrics.
 
-RETENTION is log.retention.disk.percent: above it, the oldest segments go.`,
+RETENTION is log.retention.disk.percent: above this disk usage, the oldest segments are deleted.`,
 		Example: "  barnabas node status\n  barnabas node status 1 --top 3 --json",
 		Args:    args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -63,7 +63,7 @@ RETENTION is log.retention.disk.percent: above it, the oldest segments go.`,
 			return f.asking(brokerNames)
 		},
 	}
-	cmd.Flags().IntVar(&top, "top", 10, "how many of the largest topics")
+	cmd.Flags().IntVar(&top, "top", 10, "number of largest topics to show")
 	return cmd
 }
 

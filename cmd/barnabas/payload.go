@@ -26,10 +26,10 @@ type payloadTimes struct {
 }
 
 func (p *payloadTimes) add(flags *pflag.FlagSet) {
-	flags.StringVar(&p.field, "time-field", "", "choose records by the time in this `field` of their values, whatever their --encoding; a.b is b in a")
+	flags.StringVar(&p.field, "time-field", "", "select records by the timestamp in this `field` of their values, in any --encoding; a.b is a nested field")
 	flags.StringVar(&p.start, "start", "", "the first `time` of --time-field")
-	flags.StringVar(&p.end, "end", "", "the `time` before which --time-field is")
-	flags.BoolVar(&p.count, "count", false, "print only how many records --time-field chooses")
+	flags.StringVar(&p.end, "end", "", "select records whose --time-field is before this `time`")
+	flags.BoolVar(&p.count, "count", false, "print only the number of records that --time-field selects")
 }
 
 // check reads the flags.

@@ -44,16 +44,19 @@ func newProduceCmd() *cobra.Command {
 	cmd := f.ofTopic(&cobra.Command{
 		Use:   "produce TOPIC",
 		Short: "Write a record for each line of input",
-		Long: `Write a record for each line of standard input, or of a file.
+		Long: `Write a record for each line of standard input or of a file.
 
-A line is a value; or key and value with --key-separator; or what --format says, in kcat's letters: %k is the key, %v or %s the value, %h headers as
-key=value,key=value, %T the time in milliseconds since 1970, %% a percent sign. A field ends where the text behind it begins. In both, \t, \n, \r, \0, \\ and
-\xNN are what they are in most languages. An empty value is a tombstone with --tombstone: it deletes its key from a compacted topic.
+Each line is a value, a key and a value with --key-separator, or the fields of --format in kcat's notation: %k is the key, %v or
+%s the value, %h headers as key=value,key=value, %T the timestamp in Unix milliseconds, %% a percent sign. A field ends at the
+literal text that follows it. Both flags accept the escapes \t, \n, \r, \0, \\ and \xNN. With --tombstone, an empty value is
+written as a tombstone, which deletes its key from a compacted topic.
 
-Values may be written in another form than that of the line: --encoding. With --registry they are written by the newest schema of TOPIC-value there.
+--encoding converts each value before it is written. With --registry, values are serialized with the latest schema of the subject
+TOPIC-value.
 
-Records with a key go to the partition that Kafka's Java client would choose; those without fill one partition's batch and then go to another.
-Unless --acks says less, the producer is idempotent: a request that is sent again after a broken connection is stored once.`,
+Records with a key go to the partition that Kafka's Java client would choose. Records without a key fill one partition's batch and
+then move to another. With --acks all, the default, the producer is idempotent: a request that is retried after a broken
+connection is stored once.`,
 		Example: `  echo "hello, K." | barnabas produce letters
   barnabas produce letters --key-separator : <<< 'Olga:where is the castle?'
   barnabas produce letters --format '%k %h %v' <<< 'Olga from=village where is the castle?'
@@ -63,14 +66,14 @@ Unless --acks says less, the producer is idempotent: a request that is sent agai
 	}, f.run)
 	f.add(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.separator, "key-separator", "", "what stands between key and value in a line; without it records have no key")
-	flags.StringVarP(&f.format, "format", "f", "", "what a line holds, such as '%k %v %h'")
+	flags.StringVar(&f.separator, "key-separator", "", "separator between key and value in a line; without it records have no key")
+	flags.StringVarP(&f.format, "format", "f", "", "layout of an input line, such as '%k %v %h'")
 	flags.BoolVarP(&f.tombstone, "tombstone", "Z", false, "write null for each empty value")
 	flags.StringArrayVar(&f.headers, "header", nil, "header of every record, key=value; may be repeated")
 	flags.Int32Var(&f.partition, "partition", -1, "write to this partition only")
 	flags.StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
-	flags.StringVar(&f.acks, "acks", "all", "0, 1 or all: who has stored a record when it counts as written")
-	f.encoding.add(cmd, "what to write values in: msgpack, url or schema (of --registry) of a line in JSON, bytes of one in hex; json and string only check it")
+	flags.StringVar(&f.acks, "acks", "all", "acknowledgments required for a write: 0, 1 or all")
+	f.encoding.add(cmd, "encode values: msgpack, url or schema (with --registry) from a JSON line, bytes from a hex line; json and string only validate")
 	f.addRegistry(cmd)
 	flags.StringVar(&f.file, "file", "", "read this file instead of standard input")
 	complete(cmd, "partition", f.completePartitions)

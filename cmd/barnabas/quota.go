@@ -49,12 +49,12 @@ func newQuotaCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "quota",
-		Short: "Show and set limits for users, clients and addresses",
-		Long: `Show and set limits for users, clients and addresses. A client that is over its limit is made to wait; refused are changes of topics
-above controller_mutation_rate, and connections above connection_creation_rate.
+		Short: "Show and set quotas for users, clients and IP addresses",
+		Long: `Show and set quotas for users, clients and IP addresses. A client that exceeds its quota is throttled. Topic changes above
+controller_mutation_rate and connections above connection_creation_rate are rejected.
 
---user and --client together mean that client of that user. --default client is for clients that have no limit of their own, so
---user alice --default client is for each client of alice.`,
+--user and --client together select one client id of one user. --default client selects clients without their own quota, so --user
+alice --default client applies to each client of alice.`,
 		Example: `  barnabas quota set --client loader producer_byte_rate=10MiB
   barnabas quota list`,
 		Args: args(cobra.NoArgs),
@@ -71,7 +71,7 @@ func (f *quotaFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.user, "user", "", "this user")
 	flags.StringVar(&f.client, "client", "", "clients with this client.id")
 	flags.StringVar(&f.ip, "ip", "", "connections from this address")
-	flags.StringArrayVar(&f.defaults, "default", nil, "a `kind`, user, client or ip: all that have no limit of their own; may be repeated")
+	flags.StringArrayVar(&f.defaults, "default", nil, "select the default quota of this `kind`: user, client or ip; may be repeated")
 	complete(cmd, "default", words("user", "client", "ip"))
 }
 
@@ -129,8 +129,9 @@ func newQuotaSetCmd(client *clientFlags) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "set QUOTA=VALUE…",
-		Short: "Set limits",
-		Long:  "Set limits. Rates of bytes take units: 1MiB, 500kB. The quotas are producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate and, of --ip, connection_creation_rate.",
+		Short: "Set quotas",
+		Long: "Set quotas. Byte rates accept units: 1MiB, 500kB. The quotas are producer_byte_rate, consumer_byte_rate, request_percentage, " +
+			"controller_mutation_rate and, with --ip, connection_creation_rate.",
 		Example: `  barnabas quota set --client loader producer_byte_rate=10MiB
   barnabas quota set --user alice --default client consumer_byte_rate=1MiB request_percentage=50%
   barnabas quota set --default ip connection_creation_rate=100`,
@@ -204,7 +205,7 @@ func newQuotaUnsetCmd(client *clientFlags) *cobra.Command {
 	var all, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "unset QUOTA…",
-		Short: "Take limits away",
+		Short: "Remove quotas",
 		Example: `  barnabas quota unset --client loader producer_byte_rate
   barnabas quota unset --user alice --default client --all`,
 		RunE: func(cmd *cobra.Command, keys []string) error {
@@ -220,7 +221,7 @@ func newQuotaUnsetCmd(client *clientFlags) *cobra.Command {
 		ValidArgsFunction: words(quotaKeys()...),
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "all limits of it")
+	cmd.Flags().BoolVar(&all, "all", false, "remove all quotas of the entity")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
 	return cmd
 }
@@ -341,7 +342,7 @@ func newQuotaListCmd(client *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "List limits: all, or those that mention a user, client or address",
+		Short:   "List all quotas, or those of a user, client or IP address",
 		Example: "  barnabas quota list\n  barnabas quota list --user alice --json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

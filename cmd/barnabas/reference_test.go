@@ -17,9 +17,9 @@ var rewrite = flag.Bool("rewrite", false, "write docs/commands.md anew")
 func TestReference(t *testing.T) {
 	const file = "../../docs/commands.md"
 	var want strings.Builder
-	want.WriteString("# Commands\n\n*Made from `--help` by a test (`go test ./cmd/barnabas -run TestReference -rewrite`): change the commands, not this page.*\n\n" +
-		"Exit codes: 0 done; 1 failed (unreachable, refused, not found); 2 wrong usage; 130 interrupted.\n\n" +
-		"All that talk to a cluster have these flags, too:\n\n```\n" + shared().FlagUsages() + "```\n")
+	want.WriteString("# Commands\n\n*Generated from `--help` by a test (`go test ./cmd/barnabas -run TestReference -rewrite`): change the commands, not this page.*\n\n" +
+		"Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage error; 130 interrupted.\n\n" +
+		"All commands that connect to a cluster also accept these flags:\n\n```\n" + shared().FlagUsages() + "```\n")
 	describe(&want, newRootCmd())
 	if *rewrite {
 		if err := os.WriteFile(file, []byte(want.String()), 0o644); err != nil {

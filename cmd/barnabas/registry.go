@@ -19,7 +19,7 @@ var errNoRegistry = usage("--encoding schema wants --registry URL, or a registry
 type valueReader func(cluster.Record) (text []byte, isJSON bool, err error)
 
 func (f *clientFlags) addRegistry(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.login.Registry, "registry", "", "`URL` of the schema registry (Confluent's interface)")
+	cmd.Flags().StringVar(&f.login.Registry, "registry", "", "`URL` of a Confluent-compatible schema registry")
 }
 
 // schemas returns the registry that the flags or the file of clusters name.

@@ -34,9 +34,10 @@ func newServeCmd() *cobra.Command {
 		Use:        "serve",
 		Short:      "Run a broker",
 		SuggestFor: []string{"start", "run", "broker", "server"},
-		Long: `Run a broker that speaks Kafka. Without flags it listens on 127.0.0.1:9092 and keeps its data in ./barnabas-data.
+		Long: `Run a Kafka-compatible broker. Without flags it listens on 127.0.0.1:9092 and keeps its data in ./barnabas-data.
 
-Settings have Kafka's names. They come from flags, -o, the environment (BARNABAS_LOG_DIRS for log.dirs), a file, and defaults, in that order.`,
+Settings have Kafka's names. They come from flags, -o, the environment (BARNABAS_LOG_DIRS for log.dirs), a file, and defaults, in
+that order of precedence.`,
 		Example: `  barnabas serve
   barnabas serve --data-dir /var/lib/barnabas --listen 0.0.0.0:9092 --advertise broker.example.com:9092
   barnabas serve --config /etc/kafka/server.properties
@@ -54,23 +55,23 @@ Settings have Kafka's names. They come from flags, -o, the environment (BARNABAS
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.dataDir, "data-dir", "", "directory for the data, or several with commas (log.dirs; default "+config.DefaultDataDir+")")
-	flags.StringVar(&f.listen, "listen", "", "HOST:PORT to listen on (default "+config.DefaultListen+"); listeners, wherever it is set, wins over it")
-	flags.StringVar(&f.advertise, "advertise", "", "HOST:PORT that clients are told; default is the address they came in by; advertised.listeners wins over it")
-	flags.StringVar(&f.nodeID, "node-id", "", "number of this node (node.id; default 1)")
-	flags.StringVar(&f.join, "join", "", "HOST:PORT of a node, or of several with commas, whose cluster this one joins (cluster.join)")
-	flags.StringVar(&f.discover, "discover", "", "srv:NAME, a record of DNS that lists nodes whose cluster this one joins, as srv:_barnabas._tcp.example.com (cluster.discover)")
-	flags.StringVar(&f.gossip, "gossip", "", "HOST:PORT by which nodes gossip about where they are (cluster.gossip.listen); beyond this machine it needs cluster.gossip.key")
-	flags.StringVar(&f.gossipJoin, "gossip-join", "", "HOST:PORT by which another node gossips, or of several with commas (cluster.gossip.join)")
-	flags.StringVar(&f.expect, "bootstrap-expect", "", "how many nodes found a cluster together, which know each other by --join, --discover or --gossip: 3 or 5 (cluster.bootstrap.expect)")
-	flags.StringVar(&f.file, "config", "", "file with settings: Kafka's server.properties, or YAML")
+	flags.StringVar(&f.dataDir, "data-dir", "", "data directories, comma-separated (log.dirs; default "+config.DefaultDataDir+")")
+	flags.StringVar(&f.listen, "listen", "", "HOST:PORT to listen on (default "+config.DefaultListen+"); the listeners setting takes precedence")
+	flags.StringVar(&f.advertise, "advertise", "", "HOST:PORT advertised to clients (default: the address they connected to); advertised.listeners takes precedence")
+	flags.StringVar(&f.nodeID, "node-id", "", "id of this node (node.id; default 1)")
+	flags.StringVar(&f.join, "join", "", "join the cluster of these nodes, HOST:PORT, comma-separated (cluster.join)")
+	flags.StringVar(&f.discover, "discover", "", "join the cluster of the nodes in this DNS SRV record, such as srv:_barnabas._tcp.example.com (cluster.discover)")
+	flags.StringVar(&f.gossip, "gossip", "", "HOST:PORT for gossip-based discovery (cluster.gossip.listen); a non-loopback address requires cluster.gossip.key")
+	flags.StringVar(&f.gossipJoin, "gossip-join", "", "gossip addresses of other nodes, HOST:PORT, comma-separated (cluster.gossip.join)")
+	flags.StringVar(&f.expect, "bootstrap-expect", "", "number of nodes that bootstrap a new cluster, 3 or 5; they find each other by --join, --discover or --gossip (cluster.bootstrap.expect)")
+	flags.StringVar(&f.file, "config", "", "configuration file: Kafka's server.properties, or YAML")
 	flags.StringVar(&f.http, "http", "", "HOST:PORT for /metrics, /live and /ready, or 'off' (http.listen; default 127.0.0.1:9644)")
-	flags.BoolVar(&f.dev, "dev", false, "settings that make tests quick: groups do not wait for more members, coordinators have one partition")
+	flags.BoolVar(&f.dev, "dev", false, "use settings for fast tests: no initial rebalance delay, one partition per coordinator topic")
 	flags.StringArrayVarP(&f.options, "option", "o", nil, "a setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
-	flags.BoolVar(&f.pprof, "pprof", false, "serve Go's profiles at /debug/pprof/ beside the metrics (http.pprof)")
-	flags.BoolVar(&f.dafka, "dafka", false, "be a store of a Dafka mesh, too (dafka.enable); -o dafka.config=FILE says where it is")
-	flags.BoolVar(&f.putAwayStrays, "put-away-strays", false, "start although the metadata log knows next to none of the logs: they are renamed to *-stray")
-	flags.StringVar(&f.logLevel, "log-level", "", "debug, info, warn or error, and after commas room=level (log.level; default info)")
+	flags.BoolVar(&f.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the metrics address (http.pprof)")
+	flags.BoolVar(&f.dafka, "dafka", false, "also act as a store in a Dafka mesh (dafka.enable); configure the mesh with -o dafka.config=FILE")
+	flags.BoolVar(&f.putAwayStrays, "put-away-strays", false, "start even if most logs on disk are missing from the metadata log; they are renamed to *-stray")
+	flags.StringVar(&f.logLevel, "log-level", "", "debug, info, warn or error, optionally followed by ,logger=level (log.level; default info)")
 	flags.StringVar(&f.logFormat, "log-format", "", "text or json (log.format; default text)")
 	complete(cmd, "option", completeOption)
 	complete(cmd, "log-format", words("text", "json"))

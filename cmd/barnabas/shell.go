@@ -29,11 +29,12 @@ func newShellCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "shell",
-		Short: "Try a cluster by hand: send, join a group, poll, watch the lag",
-		Long: `Try a cluster by hand, line by line: choose a topic, send records, subscribe, join a group, poll and watch the lag. "help" lists the words; all other
-commands of barnabas work there, too, without its name. Tab completes, the arrows bring back older lines, Ctrl-C ends what waits, and Ctrl-D the shell.
+		Short: "Explore a cluster interactively: send, join a group, poll, watch lag",
+		Long: `Explore a cluster interactively: choose a topic, send records, subscribe, join a group, poll and watch the lag. "help" lists the
+shell's commands; all other barnabas commands also work, without the "barnabas" prefix. Tab completes, the arrow keys recall
+history, Ctrl-C interrupts a command, and Ctrl-D exits.
 
-Lines can also come from a file or another program. Then the first that fails ends it.`,
+Commands can also come from a file or a pipe. In that case the shell exits at the first failure.`,
 		Example: `  barnabas shell
   printf 'use letters\nsend Dear K.\n' | barnabas shell --cluster prod`,
 		Args: args(cobra.NoArgs),

@@ -15,13 +15,13 @@ func newTailCmd() *cobra.Command {
 	cmd := f.ofTopic(&cobra.Command{
 		Use:   "tail TOPIC",
 		Short: "Print the newest records of a topic",
-		Long:  "Print the newest records of a topic, over all partitions, by time.",
+		Long:  "Print the newest records of a topic across all partitions, ordered by timestamp.",
 		Example: `  barnabas tail letters -n 10
   barnabas tail letters -n 1 --json
   barnabas tail letters --follow`,
 	}, f.tail)
 	f.add(cmd, 10, "how many records")
-	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "go on with new records")
+	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "keep printing new records")
 	return cmd
 }
 

@@ -38,10 +38,11 @@ func newTopCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "top [topics|groups|nodes]",
 		Short: "Watch topics, groups and nodes",
-		Long: `Watch topics, groups and nodes: what is written and read now, how much there is, and who is behind.
+		Long: `Watch topics, groups and nodes: current write and read rates, sizes, and lag.
 
-Keys: t, g and n show topics, groups and nodes; s sorts by the next column, r the other way round; q ends. With --once, or where nobody looks, the table is
-printed once, with the rates of one interval. So is what --json prints: the time, and the rows under the name of the view.`,
+Keys: t, g and n show topics, groups and nodes; s sorts by the next column; r reverses the order; q quits. With --once, or if the
+output is not a terminal, the table is printed once with the rates of one interval. --json also prints once: the time, and the
+rows under the name of the view.`,
 		Example: `  barnabas top
   barnabas top groups --every 10s
   barnabas top topics --once
@@ -65,7 +66,7 @@ printed once, with the rates of one interval. So is what --json prints: the time
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "how long from one look to the next")
+	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "refresh interval")
 	cmd.Flags().BoolVar(&once, "once", false, "print the table once")
 	return cmd
 }

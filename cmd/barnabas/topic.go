@@ -65,7 +65,7 @@ func newTopicListCmd(f *clientFlags) *cobra.Command {
 			return f.listTopics(cmd.Context(), cmd.OutOrStdout(), internal)
 		},
 	}
-	cmd.Flags().BoolVar(&internal, "internal", false, "also those that the brokers keep for themselves")
+	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
 	return cmd
 }
 
@@ -123,7 +123,7 @@ func (f *clientFlags) listTopics(ctx context.Context, out io.Writer, internal bo
 func newTopicDescribeCmd(f *clientFlags) *cobra.Command {
 	return f.ofTopic(&cobra.Command{
 		Use:     "describe NAME",
-		Short:   "Show a topic's partitions and the settings made for it",
+		Short:   "Show a topic's partitions and configuration overrides",
 		Example: "  barnabas topic describe letters\n  barnabas topic describe letters --json",
 	}, func(cmd *cobra.Command, name string) error {
 		return f.describeTopic(cmd.Context(), cmd.OutOrStdout(), name)

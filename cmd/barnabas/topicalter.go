@@ -23,7 +23,7 @@ func newTopicAlterCmd(f *clientFlags) *cobra.Command {
 	cmd := f.ofTopic(&cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change a topic's settings",
-		Long:  "Change a topic's settings, all of them or, if one is refused, none. See also 'config set topic', which can change lists.",
+		Long:  "Change a topic's settings atomically: if one is rejected, none is changed. See also 'config set topic', which can edit lists.",
 		Example: `  barnabas topic alter letters -c retention.ms=7d -c cleanup.policy=compact
   barnabas topic alter letters --unset retention.ms`,
 	}, func(cmd *cobra.Command, name string) error {
@@ -38,7 +38,7 @@ func newTopicAlterCmd(f *clientFlags) *cobra.Command {
 		return f.alter(cmd, resource{kindTopic, name}, a, yes)
 	})
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
-	cmd.Flags().StringArrayVar(&unset, "unset", nil, "`key` of a setting to go back to the default; may be repeated")
+	cmd.Flags().StringArrayVar(&unset, "unset", nil, "`key` of a setting to reset to its default; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
 	addYesFlag(cmd, &yes)
 	complete(cmd, "config", f.completeTopicConfig)
@@ -53,17 +53,17 @@ func newTopicAddPartitionsCmd(f *clientFlags) *cobra.Command {
 	var dryRun bool
 	cmd := f.ofTopic(&cobra.Command{
 		Use:   "add-partitions NAME",
-		Short: "Give a topic more partitions",
-		Long: `Give a topic more partitions. Records stay where they are, so a key may go to another partition from then on: consumers that
-count on the order of a key have to be ready for that. Partitions cannot be taken away.`,
-		Example: "  barnabas topic add-partitions letters -p 12    # 12 altogether",
+		Short: "Increase the partition count of a topic",
+		Long: `Increase the partition count of a topic. Existing records do not move, so new records with the same key may go to a different
+partition, which affects consumers that rely on per-key ordering. The partition count cannot be reduced.`,
+		Example: "  barnabas topic add-partitions letters -p 12    # 12 in total",
 	}, func(cmd *cobra.Command, name string) error {
 		if total < 1 {
 			return usage("-p %d: want how many partitions there are to be altogether", total)
 		}
 		return f.addPartitions(cmd, name, total, dryRun)
 	})
-	cmd.Flags().Int32VarP(&total, "partitions", "p", 0, "how many there are to be altogether")
+	cmd.Flags().Int32VarP(&total, "partitions", "p", 0, "new total number of partitions")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
 	return cmd
 }
@@ -102,18 +102,18 @@ func newTopicTrimCmd(client *clientFlags) *cobra.Command {
 	cmd := f.ofTopic(&cobra.Command{
 		Use:   "trim NAME",
 		Short: "Delete a topic's oldest records",
-		Long: `Delete records from the beginning of a topic: those before an offset, those before a time, or all that there are. Readers no longer
-see them at once; the disk has its space back when whole segments are gone. On a terminal it asks first.`,
+		Long: `Delete records from the start of a topic: those before an offset, those before a time, or all. Consumers stop seeing them
+immediately; disk space is freed when whole segments are deleted. On a terminal the command asks first.`,
 		Example: `  barnabas topic trim letters --before-time -720h
   barnabas topic trim letters --partition 0 --before-offset 1200
   barnabas topic trim letters --all --yes`,
 	}, func(cmd *cobra.Command, name string) error { return f.run(cmd, name) })
 	flags := cmd.Flags()
-	flags.Int32SliceVar(&f.partitions, "partition", nil, "trim the partition of this `number` only; may be repeated")
+	flags.Int32SliceVar(&f.partitions, "partition", nil, "trim only the partition with this `number`; may be repeated")
 	flags.Int64Var(&f.offset, "before-offset", -1, "delete the records before this offset")
-	flags.StringVar(&f.time, "before-time", "", "delete the records before the first of that time: 2006-01-02T15:04:05Z, seconds or milliseconds since 1970, or -90m for 90 minutes ago")
-	flags.BoolVar(&f.all, "all", false, "delete all records that are there now")
-	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	flags.StringVar(&f.time, "before-time", "", "delete the records before the first one at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m")
+	flags.BoolVar(&f.all, "all", false, "delete all current records")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	complete(cmd, "partition", f.completePartitions)
 	return cmd
 }

@@ -46,9 +46,9 @@ func newTopicCreateCmd(f *clientFlags) *cobra.Command {
 		},
 	}
 	cmd.Flags().Int32VarP(&partitions, "partitions", "p", -1, "number of partitions, -1 for the broker's num.partitions")
-	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1, "replicas of each partition, -1 for the broker's default.replication.factor")
+	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1, "replication factor, -1 for the broker's default.replication.factor")
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
-	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "leave a topic that exists as it is, and do not call it an error")
+	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "succeed without changes if the topic already exists")
 	complete(cmd, "config", f.completeTopicConfig)
 	return cmd
 }

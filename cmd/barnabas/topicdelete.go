@@ -19,10 +19,10 @@ func newTopicDeleteCmd(f *clientFlags) *cobra.Command {
 	cmd := f.ofTopics(&cobra.Command{
 		Use:   "delete {NAME | PATTERN}…",
 		Short: "Delete topics and all their records",
-		Long: `Delete topics and all their records. On a terminal it asks first, and names them.
+		Long: `Delete topics and all their records. On a terminal the command lists them and asks first.
 
-In a pattern * stands for any letters, ? for one, and [a-z] for one of those. Quote it, or the shell takes it for files. Topics
-that the brokers keep for themselves are like no pattern.`,
+In a pattern, * matches any characters, ? one character, and [a-z] one from a range. Quote patterns so that the shell does not
+expand them. Patterns never match internal topics.`,
 		Example: "  barnabas topic delete letters\n  barnabas topic delete letters parcels --yes\n  barnabas topic delete 'test-*'",
 	}, func(cmd *cobra.Command, words []string) error {
 		names, err := f.topicsLike(cmd.Context(), words)
@@ -38,7 +38,7 @@ that the brokers keep for themselves are like no pattern.`,
 		}
 		return f.deleteTopics(cmd, names)
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 

@@ -20,7 +20,7 @@ func newTxnCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "txn",
-		Short: "Look at transactions, find and end those that hang",
+		Short: "Inspect transactions, find and abort hanging ones",
 		Example: `  barnabas txn list
   barnabas txn describe payments-1`,
 		Args: args(cobra.NoArgs),
@@ -70,7 +70,7 @@ func newTxnListCmd(f *clientFlags) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&states, "state", nil, "only those in these states")
-	ageVar(cmd.Flags(), &longer, "longer-than", 0, "only transactions that are open for longer")
+	ageVar(cmd.Flags(), &longer, "longer-than", 0, "only transactions that have been open for longer than this")
 	complete(cmd, "state", words("Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead"))
 	return cmd
 }
@@ -140,12 +140,12 @@ func newTxnFindHangingCmd(f *clientFlags) *cobra.Command {
 	var longer time.Duration
 	cmd := &cobra.Command{
 		Use:   "find-hanging TOPIC",
-		Short: "Find transactions that are open in a topic and that no coordinator will end",
-		Long: `Find transactions that are open in a topic and that no coordinator will end. Readers of committed records wait for them for ever;
-end them with txn abort.`,
+		Short: "Find hanging transactions in a topic",
+		Long: `Find hanging transactions: those that are open in a topic and that no coordinator will complete. They block read_committed
+consumers indefinitely. Abort them with txn abort.`,
 		Example: "  barnabas txn find-hanging orders --longer-than 20m",
 	}
-	ageVar(cmd.Flags(), &longer, "longer-than", 15*time.Minute, "silent for longer: the most that a transaction may take, unless the broker says otherwise")
+	ageVar(cmd.Flags(), &longer, "longer-than", 15*time.Minute, "minimum idle time of a transaction; the default is that of transaction.max.timeout.ms")
 	return f.ofTopic(cmd, func(cmd *cobra.Command, topic string) error {
 		return f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 			t, err := m.Topic(ctx, topic)
@@ -183,14 +183,14 @@ func newTxnAbortCmd(f *clientFlags) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "abort TOPIC",
-		Short: "End a transaction that hangs in a partition",
-		Long: `End a transaction that hangs in a partition: its records there are as if never written. Use it only for what txn find-hanging finds;
-a transaction that its producer still writes would be torn.`,
+		Short: "Abort a hanging transaction in a partition",
+		Long: `Abort a hanging transaction in a partition. Use this only for transactions that txn find-hanging reports: aborting one that its
+producer is still writing breaks its atomicity.`,
 		Example: "  barnabas txn abort orders --partition 3 --start-offset 4711",
 	}
 	cmd.Flags().Int32Var(&partition, "partition", -1, "the partition")
-	cmd.Flags().Int64Var(&start, "start-offset", -1, "where the transaction begins, as find-hanging shows")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().Int64Var(&start, "start-offset", -1, "first offset of the transaction, as shown by find-hanging")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return f.ofTopic(cmd, func(cmd *cobra.Command, topic string) error {
 		if partition < 0 || start < 0 {
 			return usage("want --partition and --start-offset")

@@ -21,10 +21,10 @@ func newUserCmd() *cobra.Command {
 	f := new(clientFlags)
 	cmd := &cobra.Command{
 		Use:   "user",
-		Short: "Show, add and remove users and their passwords",
-		Long: `Show, add and remove users and their passwords, for listeners at which clients log in with SCRAM. The brokers have what proves a password, not the password.
+		Short: "Manage SCRAM users and their passwords",
+		Long: `Manage users and passwords for listeners with SASL/SCRAM authentication. Brokers store salted credentials, not the passwords.
 
-Users of PLAIN are in the configuration of the brokers.`,
+SASL/PLAIN users are defined in the broker configuration.`,
 		Example: `  barnabas user add olga
   barnabas user list`,
 		Args: args(cobra.NoArgs),
@@ -39,7 +39,7 @@ func newUserAddCmd(f *clientFlags) *cobra.Command {
 	var stdin bool
 	cmd := &cobra.Command{
 		Use:   "add NAME",
-		Short: "Give a user a password, or another one",
+		Short: "Create a user, or change a user's password",
 		Example: `  barnabas user add olga
   echo "$PASSWORD" | barnabas user add olga --password-stdin`,
 		Args: args(cobra.ExactArgs(1)),
@@ -66,7 +66,7 @@ func newUserAddCmd(f *clientFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from standard input, up to the end of its line")
+	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from the first line of standard input")
 	return cmd
 }
 
@@ -102,7 +102,7 @@ func newPassword(cmd *cobra.Command, user string, stdin bool) (string, error) {
 func newUserListCmd(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List the users who have a password",
+		Short: "List the users that have SCRAM credentials",
 		Example: `  barnabas user list
   barnabas user list --json`,
 		Args: args(cobra.NoArgs),
@@ -141,8 +141,8 @@ func newUserListCmd(f *clientFlags) *cobra.Command {
 func newUserRemoveCmd(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove NAME",
-		Short:   "Take a user's password away",
-		Long:    "Take a user's password away. Connections that are open stay.",
+		Short:   "Delete a user's SCRAM credentials",
+		Long:    "Delete a user's SCRAM credentials. Existing connections stay open.",
 		Example: `  barnabas user remove olga`,
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {

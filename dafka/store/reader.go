@@ -131,7 +131,7 @@ func (r *reader) complain(read *rfc46.Read, err error) {
 		return
 	}
 	r.complained = time.Now()
-	r.log.Error("records cannot be read", "topic", read.Subject, "producer", read.Address, "partition", read.Number, "err", err)
+	r.log.Error("cannot read records", "topic", read.Subject, "producer", read.Address, "partition", read.Number, "err", err)
 }
 
 // read returns batches from the one that has an offset on.

@@ -92,7 +92,7 @@ func TestTooManyProducers(t *testing.T) {
 	w.machine = rfc46.NewWriter(now, rfc46.WriterOptions{Address: "WRITER", MaxPartitions: 1}, nil, nil)
 	told := func() int {
 		w.take()
-		return strings.Count(said.String(), "too many partitions")
+		return strings.Count(said.String(), "partition limit reached")
 	}
 	publish := func(producer string, sequence uint64) {
 		w.machine.Handle(now, &rfc46.Message{Kind: rfc46.Record, Subject: []byte("t"), Address: []byte(producer), Sequence: sequence}, []byte("x"), producer)

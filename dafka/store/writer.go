@@ -161,7 +161,7 @@ func (w *writer) take() {
 	e := w.machine.Drain()
 	w.work.Take(e)
 	for _, s := range e.Skips {
-		w.log.Warn("records are gone", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
+		w.log.Warn("skipping records that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 	w.storing = w.backlog.Take(w.storing)
 	w.complainLocked(now)
@@ -174,7 +174,7 @@ func (w *writer) complainLocked(now time.Time) {
 		return
 	}
 	w.turnedAway, w.turnedAwayAt = n, now
-	w.log.Error("records of new producers are not stored: there are too many partitions, one for each producer and topic that ever was; begin a new directory (store/db)",
+	w.log.Error("partition limit reached, not storing records of new producers: every producer and topic ever seen takes one partition; use a new store directory (store/db)",
 		"partitions", w.machine.Partitions(), "messages", n)
 }
 

@@ -295,7 +295,7 @@ func (b *Broker) publish(d *metadata.Delta, i *metadata.Image) {
 	b.newest = i
 	b.cluster.active.Publish(i)
 	if err := b.followTrust(i); err != nil {
-		b.log("broker").Error("a step of cluster secure is not taken", "err", err)
+		b.log("broker").Error("cannot apply a step of barnabas cluster secure", "err", err)
 	}
 	if d.Brokers {
 		b.cluster.forget(d.From, i)
@@ -343,7 +343,7 @@ func (b *Broker) restrict(d *metadata.Delta, i *metadata.Image) {
 
 // fail reports what ends the process: a metadata log that cannot be trusted.
 func (b *Broker) fail(err error) {
-	b.log("broker").Error("broker cannot go on", "err", err)
+	b.log("broker").Error("fatal error, stopping the broker", "err", err)
 	select {
 	case b.fatal <- err:
 	default:

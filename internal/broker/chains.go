@@ -22,12 +22,12 @@ func (b *Broker) sayRoles(image *metadata.Image) {
 	}
 	for name, role := range roles {
 		if b.roles[name] != role {
-			b.log("broker").Info("role in a chain", "chain", name, "role", role)
+			b.log("broker").Info("chain role changed", "chain", name, "role", role)
 		}
 	}
 	for name := range b.roles {
 		if roles[name] == "" {
-			b.log("broker").Info("role in a chain", "chain", name, "role", "none")
+			b.log("broker").Info("chain role changed", "chain", name, "role", "none")
 		}
 	}
 	b.roles = roles

@@ -104,7 +104,7 @@ func (b *Broker) stayRegistered(ctx context.Context) {
 		if b.quorum.Image().Controller(b.self()) != nil {
 			continue
 		}
-		b.log("broker").Warn("the cluster does not know this node any more: it registers anew")
+		b.log("broker").Warn("controller registration is no longer valid, registering again")
 		if err := b.registerController(ctx); err != nil && ctx.Err() == nil {
 			b.fail(err)
 			return

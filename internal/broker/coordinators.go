@@ -150,7 +150,7 @@ func (c *coordinators) follow(r *coordinator.Runtime, name string, i *metadata.I
 		}
 		replica, err := c.b.replicas.Load().Partition(model.Partition{Topic: name, Index: int32(p)})
 		if err != nil {
-			c.b.log("coordinator").Error("coordinator has no replica", "topic", name, "partition", p, "err", err)
+			c.b.log("coordinator").Error("coordinator cannot open its local replica, resigning", "topic", name, "partition", p, "err", err)
 			r.Resign(int32(p))
 			continue
 		}
@@ -179,7 +179,7 @@ func (c *coordinators) sendOfGroups(_ int32, _ model.Epoch, what any) {
 	if !ok || !c.maySay() {
 		return
 	}
-	c.b.log("coordinator").Warn("a record of a group is too large to be written, and its member refused; subscribe to fewer topics, or let several groups share them",
+	c.b.log("coordinator").Warn("group metadata record is too large, rejecting the member; subscribe to fewer topics, or split them across several groups",
 		"group", large.Group, "bytes", large.Bytes, "limit", large.Limit)
 }
 
@@ -212,7 +212,7 @@ func (c *coordinators) run(ctx context.Context) {
 		select {
 		case <-look.C:
 			if n := c.memory.Refused(); n > refused {
-				c.b.log("coordinator").Warn("memory of coordinators is full: new groups, members, offsets and transactional ids are refused; raise coordinator.memory.max.bytes, or delete what nobody needs",
+				c.b.log("coordinator").Warn("coordinator memory limit reached, rejecting new groups, members, offsets and transactional ids; raise coordinator.memory.max.bytes, or delete unused ones",
 					"held", c.memory.Held(), "limit", c.memory.Limit(), "refused", n-refused)
 				refused = n
 			}

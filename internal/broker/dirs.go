@@ -132,7 +132,7 @@ func (b *Broker) openLogDir(path string, want datadir.Identity) error {
 	case errors.Is(err, vfs.ErrLocked) || errors.Is(err, datadir.ErrIdentity):
 		return err
 	default:
-		b.log("broker").Error("data directory not usable, its partitions are offline", "dir", abs, "err", err)
+		b.log("broker").Error("cannot use log directory, its partitions are offline", "dir", abs, "err", err)
 		b.unusable = append(b.unusable, replicas.Unusable{Path: abs, Err: err})
 	}
 	return nil

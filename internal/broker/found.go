@@ -98,7 +98,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *bootstrap.Promi
 		return want, cluster, err
 	}
 	p := c.machine.Status().Promise
-	b.log("broker").Info("founding a cluster", "cluster", p.Cluster, "nodes", len(p.Members))
+	b.log("broker").Info("bootstrapping a new cluster", "cluster", p.Cluster, "nodes", len(p.Members))
 	want.Cluster, want.Node = p.Cluster, p.Members[p.Me].Node
 	want.Directory, err = model.ParseUUID(p.Members[p.Me].Directory)
 	return want, "", err

@@ -122,7 +122,7 @@ func (s *candidateSession) logIn(q wire.Request) wire.Response {
 		r := wire.NewSaslAuthenticateResponse()
 		words, _, err := s.dialogue.Next(q.AuthBytes)
 		if why := s.dialogue.Why(); why != nil {
-			s.told.Do(func() { s.b.log("broker").Warn("token refused", "peer", s.conn.RemoteAddr(), "err", why) })
+			s.told.Do(func() { s.b.log("broker").Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why) })
 		}
 		if r.AuthBytes = append([]byte{}, words...); err != nil {
 			time.Sleep(s.b.config.Logins(s.way).Pause)

@@ -35,7 +35,7 @@ func (b *Broker) serveHTTP() error {
 		if b.config.HTTPListenGiven {
 			return fmt.Errorf("http: %w", explainListen(err, "http.listen"))
 		}
-		b.log("broker").Warn("metrics not served: the port is taken", "err", err)
+		b.log("broker").Warn("cannot serve metrics: the port is in use", "err", err)
 		return nil
 	}
 	if b.config.HTTPTLS {
@@ -50,7 +50,7 @@ func (b *Broker) serveHTTP() error {
 	b.httpAddr = l.Addr()
 	b.running.Go(func() {
 		if err := b.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			b.log("broker").Error("http ended", "err", err)
+			b.log("broker").Error("HTTP server stopped", "err", err)
 		}
 	})
 	return nil
@@ -84,7 +84,7 @@ func (p pageLog) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("TLS handshake error")) { // Whoever reaches the port can have that said, as often as he likes.
 		level = slog.LevelDebug
 	}
-	p.to.Log(context.Background(), level, "page not served", "err", string(bytes.TrimSpace(line)))
+	p.to.Log(context.Background(), level, "HTTP request failed", "err", string(bytes.TrimSpace(line)))
 	return len(line), nil
 }
 
@@ -101,7 +101,7 @@ func askLogin(want string, pages http.Handler) http.Handler {
 		name, password, _ := r.BasicAuth()
 		if known := subtle.ConstantTimeCompare(digest(name+":"+password), digest(want)) == 1; !known && r.URL.Path != "/live" && r.URL.Path != "/ready" {
 			w.Header().Set("WWW-Authenticate", `Basic realm="barnabas"`)
-			http.Error(w, "log in", http.StatusUnauthorized)
+			http.Error(w, "authentication required", http.StatusUnauthorized)
 			return
 		}
 		pages.ServeHTTP(w, r)

@@ -131,7 +131,7 @@ func (b *Broker) compare(ctx context.Context) {
 				continue
 			}
 			if cluster != b.ClusterID() {
-				b.log("broker").Warn("this node does not join the cluster that its configuration names, for its data directory belongs to another; to join, start it with an empty one",
+				b.log("broker").Warn("not joining the configured cluster: the data directory belongs to another cluster; to join, start with an empty data directory",
 					"address", at, "cluster", cluster, "own", b.ClusterID())
 			}
 			return

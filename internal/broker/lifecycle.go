@@ -133,7 +133,7 @@ func (b *Broker) awaitEntry(ctx context.Context) {
 			_ = b.cluster.CatchUp(soon) // It is in, whether it hears of that in time or not.
 		}
 	case <-time.After(entryPatience):
-		b.log("broker").Warn("the controller has not let this node in yet")
+		b.log("broker").Warn("the controller has not unfenced this broker yet")
 	case <-b.opts.GiveUp: // It can be stopped from now on.
 	case <-ctx.Done():
 	}
@@ -344,7 +344,7 @@ func (b *Broker) beat(ctx context.Context, in func()) time.Duration {
 		}
 		return 0
 	case err != nil:
-		b.log("broker").Warn("heartbeat not answered", "err", err)
+		b.log("broker").Warn("heartbeat to the controller failed", "err", err)
 	case answer.IsFenced:
 		return min(askAgain, b.config.Cluster.HeartbeatInterval)
 	default:
@@ -365,7 +365,7 @@ func (b *Broker) registerAnew(ctx context.Context) error {
 	if err := b.checkTwin(ctx, b.quorum.Image()); err != nil {
 		return err
 	}
-	b.log("broker").Warn("the cluster does not know this life of the node any more: it registers anew")
+	b.log("broker").Warn("stale broker epoch, registering again")
 	return b.register(ctx)
 }
 
@@ -428,7 +428,7 @@ func (b *Broker) handOver() {
 			heard = b.opts.Now()
 		}
 	}
-	b.log("broker").Warn("stopping, though no other node leads in this one's place yet")
+	b.log("broker").Warn("controlled shutdown did not complete, stopping before leadership has moved")
 }
 
 // host is where a listener without an advertised address is reached: where it listens

@@ -152,7 +152,7 @@ func (l *limits) lookUp(names map[string]bool) {
 	for name := range names {
 		found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		if err != nil {
-			l.broker.log("broker").Warn("host not found: it has no limit of its own", "host", name, "err", err)
+			l.broker.log("broker").Warn("cannot resolve host, ignoring its connection limit override", "host", name, "err", err)
 		}
 		for i := range found {
 			found[i] = found[i].Unmap().WithZone("")

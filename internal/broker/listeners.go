@@ -75,13 +75,13 @@ func (l *listeners) openAll(wanted *config.Broker) error {
 		own := slices.IndexFunc(l.b.config.Doors(), func(s config.Listener) bool { return s.Name == w.Name })
 		d, err := l.bind(wanted, w)
 		if err != nil && slices.Contains(l.b.config.NodeDoors, w) && !l.b.config.Cluster.NeedsNodeDoors() {
-			l.b.log("broker").Warn("no node can join by this listener", "listener", w.String(), "err", err)
+			l.b.log("broker").Warn("cannot open listener, other nodes cannot join through it", "listener", w.String(), "err", err)
 			continue
 		}
 		secrets := wanted.TLS(w.Name)
 		changed := !reflect.DeepEqual(secrets, l.b.config.TLS(w.Name))
 		if err != nil && (own < 0 || l.b.config.Doors()[own] != w || changed) {
-			l.b.log("broker").Error("listener not opened", "listener", w.String(), "err", err)
+			l.b.log("broker").Error("cannot open listener", "listener", w.String(), "err", err)
 			if own < 0 || w.Encrypted() && changed && secrets.ClientAuth == "required" || weaker(l.b.config.Doors()[own], w) {
 				continue
 			}
@@ -120,7 +120,7 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*door, error) {
 		return nil, fmt.Errorf("listener %s: %w", w.Name, explainListen(err, "listeners"))
 	}
 	if err := listener.SetBacklog(n, l.b.config.ListenBacklog); err != nil {
-		l.b.log("broker").Warn("socket.listen.backlog.size not applied", "listener", w.Name, "err", err)
+		l.b.log("broker").Warn("cannot apply socket.listen.backlog.size", "listener", w.Name, "err", err)
 	}
 	d.net = n
 	return d, nil
@@ -139,7 +139,7 @@ func (l *listeners) secrets(name string) *config.TLS {
 // renewed says what became of changed certificates.
 func (l *listeners) renewed(name string, err error) {
 	if err != nil {
-		l.b.log("broker").Error("changed certificates not taken: the old ones hold", "listener", name, "err", err)
+		l.b.log("broker").Error("cannot load changed certificates, keeping the old ones", "listener", name, "err", err)
 		return
 	}
 	l.b.log("broker").Info("certificates renewed", "listener", name)
@@ -297,7 +297,7 @@ func missingFrom(wanted []config.Listener, open []*door) (missing []config.Liste
 func (l *listeners) add(ctx context.Context, c *config.Broker, w config.Listener, limits *limits) {
 	d, err := l.bind(c, w)
 	if err != nil {
-		l.b.log("broker").Error("listener not opened", "listener", w.Name, "err", err)
+		l.b.log("broker").Error("cannot open listener", "listener", w.Name, "err", err)
 		return
 	}
 	l.mu.Lock()

@@ -42,7 +42,7 @@ func (b *Broker) startLogin(ctx context.Context, listener string, l *config.Node
 		h := oauth.NewHolder(l.Grant, b.opts.Now)
 		b.running.Go(func() {
 			h.Run(ctx, func(err error) {
-				b.log("broker").Warn("no new token to log in at other nodes", "listener", listener, "err", err)
+				b.log("broker").Warn("cannot refresh the OAUTHBEARER token for inter-broker authentication", "listener", listener, "err", err)
 			})
 		})
 		return authn.OwnOfTokens(h.User), sasl.OAuthBearer(h.Token, l.Grant.Extensions)

@@ -109,7 +109,7 @@ func (m *markers) took(j *markerJob, p model.Partition, err error) {
 	case overtaken(err):
 		// A later coordinator, or a later incarnation of the producer, was here:
 		// the transaction is theirs.
-		m.log.Warn("marker refused: somebody else has ended the transaction", "topic", p.Topic, "partition", p.Index, "txn", j.send.TransactionalID, "err", err)
+		m.log.Warn("transaction marker rejected: a newer coordinator or producer epoch has ended the transaction", "topic", p.Topic, "partition", p.Index, "txn", j.send.TransactionalID, "err", err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -27,7 +27,7 @@ func (b *Broker) openTrust(dir string) (err error) {
 }
 
 func (b *Broker) stepped(from, to clustertls.Step) {
-	b.log("broker").Info("nodes meet in another way", "step", to.String())
+	b.log("broker").Info("inter-broker TLS mode changed", "step", to.String())
 	if from >= clustertls.DialTLS != (to >= clustertls.DialTLS) {
 		b.cluster.redial()
 	}
@@ -50,7 +50,7 @@ func (b *Broker) staySecured(ctx context.Context) {
 			continue
 		}
 		if err := b.cluster.Secure(ctx, clustertls.RefusePlain, false); err != nil {
-			b.log("broker").Debug("the key is not stored by all nodes yet", "err", err)
+			b.log("broker").Debug("not all nodes have stored the cluster key yet", "err", err)
 		}
 	}
 }

@@ -111,7 +111,7 @@ const maxStacks = 1 << 20
 func (w *watch) say(what string) {
 	stacks := make([]byte, maxStacks)
 	stacks = stacks[:runtime.Stack(stacks, true)]
-	w.log.Error("broker stands still: restart it, and report this", "at", what, "goroutines", string(stacks))
+	w.log.Error("broker is stalled: restart it, and report this as a bug", "at", what, "goroutines", string(stacks))
 }
 
 // standsStill names what nobody gets through, "" if all is well.

@@ -49,7 +49,7 @@ func TestWatch(t *testing.T) {
 		after(5*time.Second, "")
 		time.Sleep(10 * time.Second)
 		after(time.Minute, "a lock")
-		if n := strings.Count(said.String(), "stands still"); n != 1 || !strings.Contains(said.String(), "goroutine ") {
+		if n := strings.Count(said.String(), "broker is stalled"); n != 1 || !strings.Contains(said.String(), "goroutine ") {
 			t.Errorf("said %d times: %s", n, said.String())
 		}
 		<-lock

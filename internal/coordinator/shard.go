@@ -144,7 +144,7 @@ func (s *shard) run() {
 		if s.ctx.Err() != nil || errors.Is(err, ErrNotCoordinator) {
 			return
 		}
-		s.runtime.opts.Log.Warn("coordinator starts anew from its log", "coordinator", s.runtime.opts.Name, "partition", s.partition, "err", err)
+		s.runtime.opts.Log.Warn("reloading coordinator state from its log", "coordinator", s.runtime.opts.Name, "partition", s.partition, "err", err)
 		select {
 		case <-time.After(reloadPause):
 		case <-s.ctx.Done():

@@ -120,7 +120,7 @@ func (a *admits) propose(ctx context.Context, topics []controller.DafkaTopic) (e
 	})
 	if err != nil {
 		if ctx.Err() == nil {
-			a.b.o.Log.Error("dafka producers get no partitions", "err", err)
+			a.b.o.Log.Error("cannot assign partitions to dafka producers", "err", err)
 		}
 		return nil
 	}
@@ -145,6 +145,6 @@ func (a *admits) refuse(p rfc46.Partition, err error) {
 	a.mu.Unlock()
 	if now.Sub(a.told) >= toldEvery {
 		a.told = now
-		a.b.o.Log.Warn("dafka producer is refused: its records are not stored and not acknowledged", "topic", p.Subject, "producer", p.Address, "err", err)
+		a.b.o.Log.Warn("dafka producer rejected: its records are not stored or acknowledged", "topic", p.Subject, "producer", p.Address, "err", err)
 	}
 }

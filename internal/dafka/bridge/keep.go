@@ -170,7 +170,7 @@ func (k *keeper) refused(o *outcome, r *rfc46.Run) {
 	k.b.refused.Add(uint64(len(r.Contents)))
 	if now := time.Now(); now.Sub(k.told) >= toldEvery {
 		k.told = now
-		k.b.o.Log.Error("records of dafka producers cannot be stored, and are not acknowledged",
+		k.b.o.Log.Error("cannot store records of a dafka producer, not acknowledging them",
 			"topic", r.Subject, "partition", o.part.index, "producer", r.Address, "err", o.err)
 	}
 }

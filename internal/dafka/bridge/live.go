@@ -188,7 +188,7 @@ func (l *live) records(f *feed, end uint64) {
 		f.next = end // It cannot be read, or is deleted by now: who wants it asks.
 	}
 	if err != nil && !errors.Is(err, partition.ErrOutOfRange) {
-		l.b.o.Log.Error("partition is not published", "topic", p.Subject, "partition", p.index, "err", err)
+		l.b.o.Log.Error("cannot publish partition to dafka consumers", "topic", p.Subject, "partition", p.index, "err", err)
 	}
 }
 

@@ -239,7 +239,7 @@ func (w *writer) take() {
 	e := w.machine.Drain()
 	w.work.Take(e)
 	for _, s := range e.Skips {
-		w.b.o.Log.Warn("records of a dafka producer are gone", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
+		w.b.o.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 	w.storing = w.backlog.Take(w.storing)
 	w.from, w.fromAge = w.table, w.age

@@ -132,7 +132,7 @@ func (n *Node) turn(change func()) {
 		for _, s := range n.inlets {
 			_ = s.Disconnect(p.Endpoint) // It was connected, or is no endpoint.
 		}
-		n.o.Log.Info("peer is gone", "address", p.Address, "endpoint", p.Endpoint)
+		n.o.Log.Info("peer left the mesh", "address", p.Address, "endpoint", p.Endpoint)
 	}
 	for _, p := range e.Connect {
 		n.o.Log.Info("peer", "address", p.Address, "endpoint", p.Endpoint)
@@ -153,7 +153,7 @@ func (n *Node) turn(change func()) {
 func (n *Node) connectTo(p rfc46.Peer) {
 	for _, s := range n.inlets {
 		if err := s.Connect(p.Endpoint); err != nil {
-			n.o.Log.Debug("peer cannot be reached", "address", p.Address, "err", err)
+			n.o.Log.Debug("cannot connect to peer", "address", p.Address, "err", err)
 		}
 	}
 }

@@ -337,13 +337,13 @@ func (l *Logs) judge() {
 	switch now := l.o.Now(); {
 	case r.err != nil && !r.told:
 		r.told = true
-		l.o.Log.Error("records refused: they cannot be stored, and are not acknowledged", "dir", l.dir.Path(), "err", r.err)
+		l.o.Log.Error("cannot store records, not acknowledging them", "dir", l.dir.Path(), "err", r.err)
 		fallthrough
 	case r.err != nil:
 		r.since = now
 	case r.told && now.Sub(r.since) > quietAfter:
 		r.told = false
-		l.o.Log.Info("records are stored again", "dir", l.dir.Path())
+		l.o.Log.Info("storing records again", "dir", l.dir.Path())
 	}
 	r.err = nil
 }

@@ -94,7 +94,7 @@ func (l *Logs) Tick() {
 	l.sweep()
 	if err := l.mark(); err != nil && now.Sub(l.keep.complained) >= complainInterval {
 		l.keep.complained = now
-		l.o.Log.Error("marks not taken: the next start may have to read more", "dir", l.dir.Path(), "err", err)
+		l.o.Log.Error("cannot checkpoint recovery points, the next start may take longer", "dir", l.dir.Path(), "err", err)
 	}
 }
 

@@ -238,7 +238,7 @@ func TestFullDisk(t *testing.T) {
 			h.append(run(a, 100, 10), run(b, 0, 10))
 			h.now = h.now.Add(time.Hour)
 			h.append(run(b, 10, 1))
-			for _, line := range []string{"records refused", "records are stored again"} {
+			for _, line := range []string{"cannot store records", "storing records again"} {
 				if n := strings.Count(said.String(), line); n != 1 {
 					t.Errorf("%q is said %d times:\n%s", line, n, &said)
 				}

@@ -74,7 +74,7 @@ func (l *Logs) failed(err error) {
 	}
 	now := l.o.Now().UnixNano()
 	if last := l.brim.complained.Load(); now-last >= int64(complainInterval) && l.brim.complained.CompareAndSwap(last, now) {
-		l.o.Log.Error("records not deleted", "dir", l.dir.Path(), "err", err)
+		l.o.Log.Error("retention cannot delete records", "dir", l.dir.Path(), "err", err)
 	}
 }
 
@@ -138,7 +138,7 @@ func (l *Logs) relieveLocked() {
 	}
 	if over > 0 && now.Sub(b.said) >= brimSays {
 		b.said = now
-		l.o.Log.Warn("file system fuller than store/retention_disk_percent, the oldest segments go", "dir", l.dir.Path(), "percent", l.o.DiskPercent)
+		l.o.Log.Warn("disk usage exceeds store/retention_disk_percent, deleting the oldest segments", "dir", l.dir.Path(), "percent", l.o.DiskPercent)
 	}
 	if over > 0 {
 		over -= l.dropOldest(now, over)
@@ -150,7 +150,7 @@ func (l *Logs) relieveLocked() {
 	b.left = brimStuck
 	if !b.stuck {
 		b.stuck = true
-		l.o.Log.Error("file system fuller than store/retention_disk_percent, and no segment is left that may go", "dir", l.dir.Path(), "percent", l.o.DiskPercent, "bytes", over)
+		l.o.Log.Error("disk usage exceeds store/retention_disk_percent, but no segment can be deleted", "dir", l.dir.Path(), "percent", l.o.DiskPercent, "bytes", over)
 	}
 }
 

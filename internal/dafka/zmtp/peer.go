@@ -77,7 +77,7 @@ func (s *Socket) serve(conn net.Conn, endpoint string) bool {
 	p.queue.abort()
 	<-written
 	ready := s.leave(p)
-	s.log.Debug("connection ended", "peer", p.String(), "err", err)
+	s.log.Debug("connection closed", "peer", p.String(), "err", err)
 	if errors.Is(err, ErrMalformed) || errors.Is(err, errNotAllowed) {
 		s.counts.malformed.Add(1)
 	}

@@ -60,7 +60,7 @@ func (s *Socket) requestLocked(prefix string, on bool) {
 			continue // Will hear everything when it is.
 		}
 		if err := p.request(prefix, on); err != nil {
-			s.log.Debug("publisher does not read", "peer", p.String(), "err", err)
+			s.log.Debug("cannot send subscription to publisher, closing the connection", "peer", p.String(), "err", err)
 			_ = p.conn.Close()
 		}
 	}

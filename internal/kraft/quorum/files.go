@@ -129,7 +129,7 @@ func (q *Quorum) loadSnapshot() (snapshot, error) {
 		if err == nil {
 			return s, nil
 		}
-		q.opts.Log.Warn("metadata snapshot skipped", "file", q.path(name), "err", err)
+		q.opts.Log.Warn("skipping unreadable metadata snapshot", "file", q.path(name), "err", err)
 	}
 	return snapshot{image: metadata.Empty()}, nil
 }
@@ -196,7 +196,7 @@ func (q *Quorum) maybeSnapshot() error {
 		err = q.opts.Dir.Spend(q.trim)
 	}
 	if err != nil {
-		q.opts.Log.Error("metadata snapshot not written", "dir", q.dir, "err", err)
+		q.opts.Log.Error("cannot write metadata snapshot", "dir", q.dir, "err", err)
 	} else {
 		q.opts.Log.Info("metadata snapshot written", "dir", q.dir, "offset", q.snapshotted)
 	}

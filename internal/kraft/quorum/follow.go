@@ -149,7 +149,7 @@ func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, resp
 	switch do, at := q.raft.Answered(now, r, a.Answer); do {
 	case raft.Append:
 		if err := q.copy(a.records); errors.Is(err, errForeign) || vfs.IsNoSpace(err) {
-			q.opts.Log.Error("metadata log not copied", "node", r.To.ID, "err", err)
+			q.opts.Log.Error("cannot replicate the metadata log", "node", r.To.ID, "err", err)
 			q.raft.Failed(now, r)
 			return nil
 		} else if err != nil {
@@ -160,7 +160,7 @@ func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, resp
 			q.goal = a.Committed
 		}
 	case raft.Truncate:
-		q.opts.Log.Info("metadata log cut: its leader has another end", "offset", at.Offset, "epoch", at.Epoch)
+		q.opts.Log.Info("truncating the metadata log, which diverges from the leader's", "offset", at.Offset, "epoch", at.Epoch)
 		if err := q.log.Truncate(at.Offset); err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ func (q *Quorum) download(ctx context.Context, r raft.Request, at raft.Position,
 			}
 		}
 		if err != nil {
-			q.opts.Log.Warn("snapshot of the metadata log not fetched", "offset", at.Offset, "err", err)
+			q.opts.Log.Warn("cannot fetch metadata snapshot", "offset", at.Offset, "err", err)
 		}
 		q.raft.Failed(q.opts.Now(), r)
 		return nil
@@ -278,7 +278,7 @@ func (q *Quorum) restore(at raft.Position, b []byte) error {
 	if err := q.log.TruncateFullyAndStartAt(at.Offset); err != nil {
 		return err
 	}
-	q.opts.Log.Info("metadata log begins anew with a snapshot of its leader", "offset", at.Offset, "epoch", at.Epoch)
+	q.opts.Log.Info("replacing the metadata log with a snapshot from the leader", "offset", at.Offset, "epoch", at.Epoch)
 	q.raft.Restored(at, s.voters)
 	q.static = false
 	q.startFrom(s)
@@ -318,7 +318,7 @@ func (q *Quorum) tend(ctx context.Context) error {
 		asking, cancel := context.WithTimeout(ctx, tendEvery)
 		defer cancel()
 		if _, err := q.opts.Peers.Ask(asking, at, message); err != nil {
-			q.opts.Log.Debug("the leader of the metadata log was not asked for a vote", "err", err)
+			q.opts.Log.Debug("cannot send AddRaftVoter or UpdateRaftVoter to the quorum leader", "err", err)
 		}
 	})
 	return nil

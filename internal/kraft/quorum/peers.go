@@ -80,9 +80,9 @@ func (q *Quorum) report() {
 	}
 	if old != nil && len(v.voters) > 1 && (old.leader != v.leader || old.epoch != v.epoch) {
 		if v.leader == model.NoNode {
-			q.opts.Log.Info("the metadata log has no leader", "epoch", v.epoch)
+			q.opts.Log.Info("the metadata quorum has no leader", "epoch", v.epoch)
 		} else {
-			q.opts.Log.Info("the metadata log has a leader", "leader", v.leader, "epoch", v.epoch)
+			q.opts.Log.Info("the metadata quorum has a leader", "leader", v.leader, "epoch", v.epoch)
 		}
 	}
 	if old != nil && old.epoch != v.epoch && q.raft.OutOfEpochs() {

@@ -82,7 +82,7 @@ func (q *Quorum) changeVoters(to []raft.Voter) error {
 	if err != nil {
 		return err
 	}
-	q.opts.Log.Info("voters of the metadata log change", "voters", len(to))
+	q.opts.Log.Info("changing the voters of the metadata quorum", "voters", len(to))
 	if err := q.append(batch); err != nil {
 		return err
 	}

@@ -147,7 +147,7 @@ func (g *Gossip) join(ctx context.Context) {
 		why = errors.Join(why, err)
 	}
 	if why != nil {
-		g.opts.Log.Debug("not all peers gossip", "err", why)
+		g.opts.Log.Debug("cannot reach all gossip peers", "err", why)
 	}
 }
 
@@ -168,7 +168,7 @@ func (g *Gossip) Addresses(cluster string) (all []string) {
 	}
 	if cluster == "" && len(clusters) > 1 {
 		if !g.unclear.Swap(true) {
-			g.opts.Log.Warn("nodes of several clusters gossip with each other: give each cluster a key of its own (cluster.gossip.key)", "clusters", clusters)
+			g.opts.Log.Warn("nodes of different clusters are gossiping with each other: give each cluster its own cluster.gossip.key", "clusters", clusters)
 		}
 		return nil
 	}

@@ -26,7 +26,7 @@ func (d *disk) loadCleaned() {
 	d.cleaned.stale = map[model.Partition]struct{}{}
 	var err error
 	if d.cleaned.offsets, err = d.dir.Checkpoint(datadir.CleanerFile); err != nil {
-		d.owner.opts.Log.Warn("checkpoint of compaction unreadable, logs are compacted from their beginning", "err", err)
+		d.owner.opts.Log.Warn("cannot read the cleaner checkpoint, compacting logs from their start", "err", err)
 		d.cleaned.offsets = datadir.Offsets{}
 	}
 	d.cleaned.atStart = maps.Clone(d.cleaned.offsets)

@@ -120,7 +120,7 @@ func (c *cleaner) stop(p *partition.Partition) {
 func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 	m, err := commitlog.NewOffsetMap(cfg.MapBytes/int64(cfg.Threads), cfg.MapLoad)
 	if err != nil {
-		c.owner.opts.Log.Error("nothing is compacted", "err", err)
+		c.owner.opts.Log.Error("cannot start the log cleaner thread", "err", err)
 		return
 	}
 	manners := manners{busy: c.owner.Busy, appended: c.owner.toCompact}
@@ -286,7 +286,7 @@ func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.
 		c.rest(x, nil) // Something else changed the log, or took it offline.
 	case isShortage(err):
 		if c.rest(x, err) {
-			log.Warn("log not compacted for now", "err", err)
+			log.Warn("log compaction postponed", "err", err)
 		}
 	default:
 		c.mu.Lock()
@@ -297,7 +297,7 @@ func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.
 			log.Error("log cannot be compacted until it is repaired", "err", err)
 			return
 		}
-		log.Error("log cannot be compacted, and is left as it is until its configuration changes or the node starts anew", "err", err)
+		log.Error("log compaction failed, skipping this log until its configuration changes or the broker restarts", "err", err)
 		x.disk.judge(err)
 	}
 }

@@ -222,7 +222,7 @@ func (c *copier) rest(x *copied, err error) {
 	c.resting = append(c.resting, x)
 	if x.failures >= copyPatience && !x.chained && now.Sub(c.said) >= copySays {
 		c.said = now
-		c.owner.opts.Log.Warn("partitions not copied, and tried again and again, such as this one", "topic", x.ID.Topic, "partition", x.ID.Index,
+		c.owner.opts.Log.Warn("replica fetcher cannot replicate some partitions, retrying; showing one of them", "topic", x.ID.Topic, "partition", x.ID.Index,
 			"peer", c.peer, "partitions", len(c.resting), "err", err)
 	}
 }
@@ -238,7 +238,7 @@ func (c *copier) failed(ctx context.Context, err error) {
 		return
 	}
 	if c.failures++; c.failures == copyPatience {
-		c.owner.opts.Log.Warn("nothing is copied from a node, it is tried again and again", "peer", c.peer, "err", err)
+		c.owner.opts.Log.Warn("replica fetcher cannot fetch from broker, retrying", "peer", c.peer, "err", err)
 	}
 	pause(ctx, c.backoff(c.failures))
 }

@@ -68,7 +68,7 @@ func (r *Replicas) follow(x *replica, p *metadata.Partition) {
 	}
 	if x.Config().Chain {
 		if role := metadata.RoleIn(p.Chain(), r.opts.Self); role != "" {
-			r.opts.Log.Debug("partition in a chain", "topic", x.ID.Topic, "partition", x.ID.Index, "epoch", p.LeaderEpoch, "role", role)
+			r.opts.Log.Debug("chain role of partition", "topic", x.ID.Topic, "partition", x.ID.Index, "epoch", p.LeaderEpoch, "role", role)
 		}
 	}
 	r.copy(change)

@@ -67,7 +67,7 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 		return nil, err
 	}
 	for _, err := range k.recovery.Damaged {
-		r.opts.Log.Warn("checkpoint not used, and made anew", "err", err)
+		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
 	}
 	k.marks.load(k, k.recovery.Marks)
 	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
@@ -77,7 +77,7 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	case err == nil:
 		k.made = offsets[appliedKey()]
 	case errors.Is(err, datadir.ErrDamaged): // What is missing was made, as far as anybody knows, and is no new partition.
-		r.opts.Log.Warn("checkpoint not used, and made anew", "err", err)
+		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
 		k.made = math.MaxInt64
 	default:
 		return nil, err
@@ -178,7 +178,7 @@ func (d *disk) failUnlessShort(what string, err error) {
 	case vfs.IsNoSpace(err):
 		d.owner.opts.Log.Error("disk full", "dir", d.dir.Path(), "doing", what, "err", err)
 	case isShortage(err):
-		d.owner.opts.Log.Error("out of descriptors or memory", "dir", d.dir.Path(), "doing", what, "err", err)
+		d.owner.opts.Log.Error("out of file descriptors or memory", "dir", d.dir.Path(), "doing", what, "err", err)
 	default:
 		d.fail(err)
 	}
@@ -190,7 +190,7 @@ func (d *disk) retire(x *replica) error {
 	d.placed.Add(-1)
 	if err := x.Close(); err != nil {
 		// A full disk has no space for its indexes: no matter.
-		d.owner.opts.Log.Debug("deleted log not closed", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
+		d.owner.opts.Log.Debug("cannot close deleted log", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 	}
 	d.marks.forgetGrown(x.Partition)
 	d.retention.forget(x.Partition)

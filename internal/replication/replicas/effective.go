@@ -79,7 +79,7 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 	}
 	cfg, err := r.topicConfig(image, topic)
 	if err != nil {
-		r.opts.Log.Error("topic config not applied", "topic", topic, "err", err)
+		r.opts.Log.Error("cannot apply topic configuration", "topic", topic, "err", err)
 		return
 	}
 	for i := range t.Partitions {

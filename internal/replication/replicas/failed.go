@@ -29,7 +29,7 @@ func (d *disk) fail(err error) {
 	if !d.failed.CompareAndSwap(nil, &why) {
 		return
 	}
-	d.owner.opts.Log.Error("data directory failed, its partitions are offline", "dir", d.dir.Path(), "err", err)
+	d.owner.opts.Log.Error("log directory failed, its partitions are offline", "dir", d.dir.Path(), "err", err)
 	for _, x := range d.all() {
 		x.Fail(err)
 	}

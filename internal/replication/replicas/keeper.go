@@ -101,7 +101,7 @@ func (d *disk) runDue(jobs []*job) {
 		}
 		j.due = now.Add(j.every)
 		if err := j.do(); err != nil && d.hasFailed() == nil {
-			d.owner.opts.Log.Error("periodic work failed", "dir", d.dir.Path(), "err", err)
+			d.owner.opts.Log.Error("periodic log maintenance failed", "dir", d.dir.Path(), "err", err)
 			d.judge(err)
 		}
 	}

@@ -100,7 +100,7 @@ func (r *Replicas) openRest() {
 		n += len(rest)
 	}
 	if n > 0 {
-		r.opts.Log.Debug("logs opened that a start had left for later", "logs", n, "took", r.opts.Now().Sub(began))
+		r.opts.Log.Debug("opened the logs that were deferred at startup", "logs", n, "took", r.opts.Now().Sub(began))
 	}
 }
 

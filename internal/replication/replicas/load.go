@@ -19,8 +19,8 @@ func (d *disk) load(image *metadata.Image, ours map[model.Partition]*metadata.To
 	})
 	d.forgetStrangers(ours)
 	if n := d.outdated.Load(); n > 0 {
-		d.owner.opts.Log.Warn("others have these partitions by now, because this node was removed, or away for long: its old logs are kept as *-stray, and can be deleted; "+
-			"'barnabas cluster rebalance' gives it new copies", "dir", d.dir.Path(), "logs", n)
+		d.owner.opts.Log.Warn("partitions were reassigned while this broker was removed or down: their old logs are kept as *-stray and can be deleted; run "+
+			"'barnabas cluster rebalance' to give it new replicas", "dir", d.dir.Path(), "logs", n)
 	}
 	// Before appliedFile says that everything was made: a kill may have come
 	// between making and syncing.
@@ -69,12 +69,12 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	switch {
 	case err != nil && t != nil && !d.wasMade(t.Partitions[l.Partition.Index].Created):
 		// The power failed while it was being made: it never held a record.
-		log.Warn("directory half made, made anew", "dir", d.dir.LogPath(l.Name), "err", err)
+		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if name, err := d.dir.RetireLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
 			d.retention.removeLater(name)
 		}
 	case err != nil:
-		log.Error("directory unreadable", "dir", d.dir.LogPath(l.Name), "err", err)
+		log.Error("cannot read partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if t != nil {
 			d.owner.failed(d, l.Partition, t.ID, err)
 		}
@@ -83,14 +83,14 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	case t == nil || known && id != t.ID:
 		d.stray(l, id, known)
 	case d.owner.opened(l.Partition) != nil:
-		log.Error("partition in two data directories, the second is ignored", "dir", d.dir.LogPath(l.Name))
+		log.Error("partition found in two log directories, ignoring the second", "dir", d.dir.LogPath(l.Name))
 	default:
 		if !d.wasMade(t.Partitions[l.Partition.Index].Created) {
 			d.unsure.Store(true) // It is there, but perhaps in the page cache only.
 		}
 		if !known { // Lost in a power cut, or of a Kafka before topic ids.
 			if err := d.dir.CreateLog(l.Partition, t.ID, true); err != nil {
-				log.Error("topic id not written", "dir", d.dir.LogPath(l.Name), "err", err)
+				log.Error("cannot write the topic id of a partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 			}
 		}
 		d.owner.open(image, d, l.Partition, t.ID, true)
@@ -108,19 +108,19 @@ func (d *disk) stray(l datadir.LogDir, id model.TopicID, known bool) {
 	name, err := d.dir.RetireLog(l.Partition, kind, d.owner.opts.Random)
 	switch {
 	case err != nil:
-		log.Error("directory not put away", "dir", d.dir.LogPath(l.Name), "err", err)
+		log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 	case kind == datadir.Deleted:
-		log.Info("directory of a deleted topic put away", "dir", d.dir.LogPath(name))
+		log.Info("directory of a deleted topic renamed for deletion", "dir", d.dir.LogPath(name))
 		d.retention.removeLater(name)
 	default:
-		log.Warn("directory belongs to no topic, put away", "dir", d.dir.LogPath(name))
+		log.Warn("directory belongs to no topic, renamed to *-stray", "dir", d.dir.LogPath(name))
 	}
 }
 
 // outdate puts away a directory of a partition that has its replicas on other nodes.
 func (d *disk) outdate(l datadir.LogDir) {
 	if _, err := d.dir.RetireLog(l.Partition, datadir.Stray, d.owner.opts.Random); err != nil {
-		d.owner.opts.Log.Error("directory not put away", "dir", d.dir.LogPath(l.Name), "err", err)
+		d.owner.opts.Log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		return
 	}
 	d.outdated.Add(1)

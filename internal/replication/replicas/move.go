@@ -160,7 +160,7 @@ func (r *Replicas) beginMove(p model.Partition, x *replica, to *disk) error {
 		}
 		return fmt.Errorf("%w: %w", partition.ErrOffline, err)
 	}
-	r.opts.Log.Info("partition moves", "topic", p.Topic, "partition", p.Index, "from", x.disk.dir.Path(), "to", to.dir.Path())
+	r.opts.Log.Info("moving partition to another log directory", "topic", p.Topic, "partition", p.Index, "from", x.disk.dir.Path(), "to", to.dir.Path())
 	r.enqueueMove(&move{p: x.ID, to: to, name: name})
 	return nil
 }
@@ -280,17 +280,17 @@ func (r *Replicas) carryOut(ctx context.Context, m *move) {
 	log := r.opts.Log.With("topic", m.p.Topic, "partition", m.p.Index, "to", m.to.dir.Path())
 	switch {
 	case err == nil:
-		log.Info("partition has moved")
+		log.Info("partition moved to another log directory")
 	case ctx.Err() != nil:
 		return
 	case m.cancelled.Load():
 		r.dropCopy(m)
-		log.Info("move ended, its topic is deleted or it is to go elsewhere")
+		log.Info("log directory move canceled: the topic was deleted or the destination changed")
 	case m.from != nil:
-		log.Error("partition has moved, and what it left is still there", "err", err)
+		log.Error("partition moved, but its old directory cannot be removed", "err", err)
 		m.to.judge(err)
 	default:
-		log.Error("partition not moved", "err", err)
+		log.Error("cannot move partition to another log directory", "err", err)
 		m.to.judge(err)
 		r.forgetMove(m)
 		// If the log itself is broken, the copy may be all that there is.
@@ -304,7 +304,7 @@ func (r *Replicas) carryOut(ctx context.Context, m *move) {
 func (r *Replicas) dropCopy(m *move) {
 	m.to.placed.Add(-1)
 	if err := m.to.dir.RemoveLog(m.name); err != nil {
-		r.opts.Log.Error("directory of a copy not removed", "dir", m.to.dir.LogPath(m.name), "err", err)
+		r.opts.Log.Error("cannot remove the directory of a future replica", "dir", m.to.dir.LogPath(m.name), "err", err)
 	}
 }
 
@@ -358,7 +358,7 @@ func (r *Replicas) copyAll(ctx context.Context, m *move, x *replica, f *partitio
 		if piece == 0 || m.to.dir.Full() || m.to.dir.Low() {
 			if piece > 0 && !said {
 				said = true
-				r.opts.Log.Warn("move waits for space", "topic", m.p.Topic, "partition", m.p.Index, "dir", m.to.dir.Path())
+				r.opts.Log.Warn("log directory move is waiting for disk space", "topic", m.p.Topic, "partition", m.p.Index, "dir", m.to.dir.Path())
 			}
 			pause(ctx, moveRetry)
 			continue
@@ -527,7 +527,7 @@ func (r *Replicas) putAwayLeft(m *move) {
 		return
 	}
 	if err := errors.Join(m.left.Close(), m.from.putAway(m.p)); err != nil {
-		r.opts.Log.Error("directory that a partition has left not put away", "topic", m.p.Topic, "partition", m.p.Index, "err", err)
+		r.opts.Log.Error("cannot rename the old directory of a moved partition for deletion", "topic", m.p.Topic, "partition", m.p.Index, "err", err)
 		m.from.judge(err)
 	}
 	m.left = nil

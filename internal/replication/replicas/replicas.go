@@ -576,7 +576,7 @@ func (r *Replicas) leave(p model.Partition, topic model.TopicID) {
 		err = x.disk.putAway(p) // Offline; its directory may be there.
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.opts.Log.Error("directory of a partition that is gone not put away", "topic", p.Topic, "partition", p.Index, "err", err)
+		r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)
 	}
 }
 

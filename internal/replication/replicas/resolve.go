@@ -96,7 +96,7 @@ func (r *Replicas) choose(p model.Partition, t *metadata.Topic, fs []found) []fo
 func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f found) bool {
 	from, moved, err := f.disk.dir.MovedFrom(p)
 	if err != nil {
-		r.opts.Log.Error("directory unreadable", "dir", f.path(), "err", err)
+		r.opts.Log.Error("cannot read partition directory", "dir", f.path(), "err", err)
 	}
 	believed := r.believed(t.Partitions[p.Index])
 	if d := r.diskByID(from); moved && d != nil && d.unread == nil {
@@ -111,7 +111,7 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f found) bool 
 	if d := r.diskByID(believed); believed.IsZero() || d != nil && d.unread == nil || d == nil && len(r.opts.Unusable) == 0 {
 		return true
 	}
-	r.opts.Log.Error("partition offline: it lies in a data directory that cannot be used, and what is here may be older; to use that, remove the other directory from log.dirs",
+	r.opts.Log.Error("partition offline: it is assigned to an offline log directory, and the replica found here may be stale; to use this replica, remove the offline directory from log.dirs",
 		"topic", p.Topic, "partition", p.Index, "dir", f.path())
 	return false
 }
@@ -134,10 +134,10 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 	for _, f := range fs {
 		begin, end, err := f.disk.extent(f)
 		if err != nil {
-			r.opts.Log.Error("one of several directories of a partition is unreadable", "dir", f.path(), "err", err)
+			r.opts.Log.Error("cannot read one of the duplicate directories of a partition", "dir", f.path(), "err", err)
 			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journal.owes(p, t.ID) {
 				// It took the place of another one, which lacks what has come since; or it was written up to the crash.
-				r.opts.Log.Error("partition offline, until that directory can be read", "topic", p.Topic, "partition", p.Index)
+				r.opts.Log.Error("partition offline until its unreadable directory can be read", "topic", p.Topic, "partition", p.Index)
 				return nil
 			}
 			ends[f] = model.NoOffset
@@ -233,10 +233,10 @@ func (r *Replicas) putAwayOther(p model.Partition, best, f found) {
 	f.disk.marks.forget(p)
 	name, err := f.disk.dir.RetireLog(p, kind, r.opts.Random)
 	if err != nil {
-		r.opts.Log.Error("one of several directories of a partition not put away", "dir", f.path(), "err", err)
+		r.opts.Log.Error("cannot rename duplicate partition directory", "dir", f.path(), "err", err)
 		return
 	}
-	r.opts.Log.Warn("one of several directories of a partition put away", "dir", f.disk.dir.LogPath(name), "instead", best.path())
+	r.opts.Log.Warn("renamed duplicate partition directory, using the other one", "dir", f.disk.dir.LogPath(name), "instead", best.path())
 	if kind == datadir.Deleted {
 		f.disk.retention.removeLater(name)
 	}
@@ -250,7 +250,7 @@ func (r *Replicas) resume(p model.Partition, t *metadata.Topic, fs []found, home
 		id, known, err := f.disk.dir.TopicID(f.Name)
 		switch {
 		case err == nil && known && t != nil && id == t.ID && home == nil:
-			r.opts.Log.Warn("copy of a partition that is offline is left alone", "dir", f.path())
+			r.opts.Log.Warn("keeping a directory of an offline partition unchanged", "dir", f.path())
 		case err == nil && known && t != nil && id == t.ID && home != f.disk && f.disk.recovery.Known && !taken:
 			taken = true
 			r.enqueueMove(&move{p: p, to: f.disk, name: f.Name})

@@ -44,7 +44,7 @@ func (r *Replicas) reclaim(image *metadata.Image, ours map[model.Partition]*meta
 	for _, c := range claims {
 		switch b := best[c.p]; {
 		case c.err != nil:
-			r.opts.Log.Error("log that was put away is unreadable", "dir", c.path(), "err", c.err)
+			r.opts.Log.Error("cannot read stray log", "dir", c.path(), "err", c.err)
 		case b == nil || b.mark.Offset < c.mark.Offset:
 			best[c.p] = c
 		}
@@ -195,10 +195,10 @@ func (d *disk) takeBack(claims map[model.Partition]*claim) {
 	}
 	for _, c := range mine {
 		if err := d.dir.TakeBack(c.Name, c.p, d.owner.opts.Random); err != nil {
-			log.Error("log that was put away not taken back", "dir", c.path(), "err", err)
+			log.Error("cannot restore stray log", "dir", c.path(), "err", err)
 			continue
 		}
-		log.Warn("log that was put away belongs to a topic again", "topic", c.p.Topic, "partition", c.p.Index, "dir", c.path())
+		log.Warn("restored stray log, which belongs to a topic again", "topic", c.p.Topic, "partition", c.p.Index, "dir", c.path())
 	}
 	d.failUnlessShort("take back", d.dir.SyncNames())
 }

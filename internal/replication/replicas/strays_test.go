@@ -135,7 +135,7 @@ func TestOutdatedLogs(t *testing.T) {
 	w.change = []func(*Options){func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&said, nil)) }}
 	w.start()
 	log := said.String()
-	if strings.Count(log, "others have these partitions") != 1 || !strings.Contains(log, "logs=5") || strings.Count(log, "belongs to no topic") != 1 {
+	if strings.Count(log, "partitions were reassigned") != 1 || !strings.Contains(log, "logs=5") || strings.Count(log, "belongs to no topic") != 1 {
 		t.Error(log)
 	}
 	if got := w.committed("x", 5); got != 1 {

@@ -72,7 +72,7 @@ func (r *Replicas) tellFailures(ctx context.Context) {
 	case context.Cause(late) == errNotTold:
 		r.fatal(fmt.Errorf("%w: %w", errNotTold, failed[0].hasFailed()))
 	case ctx.Err() == nil:
-		r.opts.Log.Error("failure of a data directory not told", "err", err)
+		r.opts.Log.Error("cannot report offline log directory to the controller", "err", err)
 	}
 }
 
@@ -110,7 +110,7 @@ func (r *Replicas) tellPlaces(ctx context.Context) bool {
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		r.opts.Log.Error("places of partitions not told", "err", err)
+		r.opts.Log.Error("cannot report log directory assignments to the controller", "err", err)
 	}
 	return err == nil
 }

@@ -240,7 +240,7 @@ func (t *trimmer) relieve(ctx context.Context) {
 		done := t.done.Load()
 		over, err := t.over()
 		if err != nil {
-			t.disk.owner.opts.Log.Error("file system does not tell how full it is", "dir", t.disk.dir.Path(), "err", err)
+			t.disk.owner.opts.Log.Error("cannot read disk usage", "dir", t.disk.dir.Path(), "err", err)
 			t.off()
 			t.disk.judge(err)
 			return
@@ -349,7 +349,7 @@ func (t *trimmer) removeWaiting() bool {
 
 func (t *trimmer) tellIf(err error) {
 	if err != nil {
-		t.disk.owner.opts.Log.Error("space not freed", "dir", t.disk.dir.Path(), "err", err)
+		t.disk.owner.opts.Log.Error("cannot free disk space", "dir", t.disk.dir.Path(), "err", err)
 		t.disk.judge(err)
 	}
 }
@@ -480,7 +480,7 @@ func (t *trimmer) sayFull() {
 		return
 	}
 	segments, bytes := t.dropped.segments.Load(), t.dropped.bytes.Load()
-	t.disk.owner.opts.Log.Warn("file system fuller than log.retention.disk.percent, the oldest segments go", "dir", t.disk.dir.Path(),
+	t.disk.owner.opts.Log.Warn("disk usage exceeds log.retention.disk.percent, deleting the oldest segments", "dir", t.disk.dir.Path(),
 		"percent", t.percent.Load(), "segments", segments-t.said.segments, "bytes", bytes-t.said.bytes)
 	t.said.at, t.said.segments, t.said.bytes = now, segments, bytes
 }
@@ -489,7 +489,7 @@ func (t *trimmer) sayFull() {
 func (t *trimmer) cannotRelieve(over int64) {
 	t.limit.Store(t.begun.Load() + trimStuck)
 	if !t.stuck.Swap(true) {
-		t.disk.owner.opts.Log.Error("file system fuller than log.retention.disk.percent, and no segment is left that may go",
+		t.disk.owner.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but no segment can be deleted",
 			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "bytes", over)
 	}
 	t.nextRound()

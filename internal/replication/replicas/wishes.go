@@ -145,7 +145,7 @@ func (w *wishes) gather(of map[*partition.Partition]model.TopicID) (all []wish) 
 func (w *wishes) ask(ctx context.Context, some []wish) (left []wish) {
 	codes, err := w.decided(ctx, some)
 	if err != nil {
-		w.owner.opts.Log.Debug("no answer about in-sync sets", "partitions", len(some), "err", err)
+		w.owner.opts.Log.Debug("AlterPartition request for ISR changes failed", "partitions", len(some), "err", err)
 	}
 	for _, x := range some {
 		code, ok := codes[partID{x.topic, x.ID.Index}]

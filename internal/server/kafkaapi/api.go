@@ -487,7 +487,7 @@ func (s *session) malformed(a *listener.Answer, h wire.RequestHeader, err error)
 	s.stats.Malformed.Add(1)
 	s.stats.unanswered(h.Key)
 	if s.limit.allow() {
-		s.opts.Log.Warn("request refused, connection closed", "peer", s.conn.RemoteAddr(), "api", h.Key, "version", h.Version, "err", err)
+		s.opts.Log.Warn("invalid request, closing the connection", "peer", s.conn.RemoteAddr(), "api", h.Key, "version", h.Version, "err", err)
 	}
 	a.Hangup()
 }
@@ -529,7 +529,7 @@ func (s *session) replyIn(c *call, version int16, r wire.Response) {
 		out, err = wire.AppendResponse(c.a.Buffer(), version, correlation, r)
 	}
 	if err != nil { // A bug of ours: an answer that its version cannot say.
-		s.opts.Log.Error("answer cannot be encoded", "api", c.Key, "version", version, "err", err)
+		s.opts.Log.Error("cannot encode response", "api", c.Key, "version", version, "err", err)
 		s.stats.unanswered(c.Key)
 		c.a.Hangup()
 		return

@@ -173,7 +173,7 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 	}
 	err := s.makeStateTopic(name)
 	if err != nil {
-		s.opts.Log.Warn("topic of a coordinator not created", "topic", name, "err", err)
+		s.opts.Log.Warn("cannot create internal coordinator topic", "topic", name, "err", err)
 		return nil, errNoCoordinator
 	}
 	if t := s.opts.Metadata.Image().Topic(name); t != nil {

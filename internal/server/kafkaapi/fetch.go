@@ -557,7 +557,7 @@ func (f *fetchAnswer) sendNothing(now time.Time) {
 	f.call.tell(r)
 	out, err := wire.AppendResponse(f.call.a.Buffer(), f.call.Version, f.call.CorrelationID, r)
 	if err != nil {
-		f.session.opts.Log.Error("answer cannot be encoded", "api", f.call.Key, "version", f.call.Version, "err", err)
+		f.session.opts.Log.Error("cannot encode response", "api", f.call.Key, "version", f.call.Version, "err", err)
 	}
 	f.leave()
 	f.session.stats.answered(&f.call, now, len(out))

@@ -188,7 +188,7 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 	}
 	r.AuthBytes = append(r.AuthBytes, answer...)
 	if why := l.dialogue.Why(); why != nil && s.limit.allow() { // The client is told less, and may not answer any more.
-		s.opts.Log.Warn("token refused", "peer", s.conn.RemoteAddr(), "err", why)
+		s.opts.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why)
 	}
 	if !done {
 		return r
@@ -253,7 +253,7 @@ func (s *session) identify() bool {
 	}
 	if err != nil {
 		if s.limit.allow() {
-			s.opts.Log.Warn("connection closed: nobody knows who that is", "peer", s.conn.RemoteAddr(), "err", err)
+			s.opts.Log.Warn("cannot determine the client's principal, closing the connection", "peer", s.conn.RemoteAddr(), "err", err)
 		}
 		return false
 	}
@@ -269,7 +269,7 @@ func (s *session) refuseLogin(err error, r *wire.SaslAuthenticateResponse) {
 	case <-s.ctx.Done():
 	}
 	if s.limit.allow() {
-		s.opts.Log.Warn("login refused", "peer", s.conn.RemoteAddr(), "err", err)
+		s.opts.Log.Warn("SASL authentication failed", "peer", s.conn.RemoteAddr(), "err", err)
 	}
 	r.ErrorCode, r.ErrorMessage = int16(wire.SaslAuthenticationFailed), fitting(err.Error())
 }

@@ -225,7 +225,7 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 		create = s.autoCreateElsewhere
 	}
 	if err := create(c, specs); err != nil && s.limit.allow() { // The client is told of an unknown topic only.
-		s.opts.Log.Warn("topics not created automatically", "peer", s.conn.RemoteAddr(), "err", err)
+		s.opts.Log.Warn("cannot auto-create topics", "peer", s.conn.RemoteAddr(), "err", err)
 	}
 }
 

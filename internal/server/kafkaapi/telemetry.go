@@ -58,7 +58,7 @@ func (a *API) subscribe(image *metadata.Image) {
 	image.Configs(metadata.ResourceClientMetrics, func(name string, values map[string]string) bool {
 		s, err := clientmetrics.ParseSubscription(name, values)
 		if err != nil {
-			a.opts.Log.Warn("subscription to client metrics not in force", "err", err)
+			a.opts.Log.Warn("ignoring invalid client metrics subscription", "err", err)
 			return true
 		}
 		all = append(all, s)

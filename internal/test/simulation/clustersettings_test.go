@@ -215,7 +215,7 @@ func TestControlledShutdownSetting(t *testing.T) {
 			c.net.cut(way{n.name, ""})
 			defer c.net.mend(way{n.name, ""})
 			time.Sleep(5 * time.Second)
-			if must(t, n.stop()); (logs.count("stopping, though no other node leads") > 0) != enabled {
+			if must(t, n.stop()); (logs.count("controlled shutdown did not complete") > 0) != enabled {
 				t.Errorf("controlled.shutdown.enable=%t has no effect", enabled)
 			}
 		})

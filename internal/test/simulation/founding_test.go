@@ -177,7 +177,7 @@ func TestOtherCluster(t *testing.T) {
 		if err := other.stop(); err != nil {
 			t.Fatal(err)
 		}
-		h := heard{clusterLog(t), "this node does not join the cluster", new(sync.Once), make(chan struct{})}
+		h := heard{clusterLog(t), "not joining the configured cluster", new(sync.Once), make(chan struct{})}
 		n.log = slog.New(h)
 		n.start(1)
 		if err := n.await(); err != nil {

@@ -274,7 +274,7 @@ func (c *Controller) expire(image *metadata.Image, now time.Time) []metadata.Rec
 	records := c.liveness.Expire(image, now)
 	for _, r := range records {
 		if b, ok := r.Message.(*wire.BrokerRegistrationChangeRecord); ok {
-			c.opts.Log.Warn("a node is away: others lead in its place", "node", b.BrokerID)
+			c.opts.Log.Warn("broker fenced: moving leadership to other replicas", "node", b.BrokerID)
 		}
 	}
 	return records
@@ -288,7 +288,7 @@ func (c *Controller) replace(image *metadata.Image, now time.Time) []metadata.Re
 	}
 	records := c.opts.Rules.Replace(image, gone, now)
 	if len(records) > 0 {
-		c.opts.Log.Info("a node does not come back: others get its copies", "node", gone, "changes", len(records))
+		c.opts.Log.Info("broker has been down too long, rebuilding its replicas on other brokers", "node", gone, "changes", len(records))
 	}
 	return records
 }
@@ -305,6 +305,6 @@ func (c *Controller) pause() time.Duration {
 // tend does what nobody asked for. What is not done now is looked at again.
 func (c *Controller) tend(ctx context.Context, follow func(*metadata.Image) []metadata.Record) {
 	if err := c.decide(ctx, follow); err != nil && ctx.Err() == nil {
-		c.opts.Log.Debug("the cluster could not be looked after", "err", err)
+		c.opts.Log.Debug("periodic controller task failed, retrying later", "err", err)
 	}
 }
