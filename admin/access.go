@@ -162,7 +162,7 @@ func (c *Client) ScramUsers(ctx context.Context) (map[string][]Scram, error) {
 	return out, failed.orNil()
 }
 
-// SetPassword gives a user a password. The cluster gets a hash of it, not the password.
+// SetPassword creates or replaces a user's SCRAM credential. Only the salted hash is sent.
 func (c *Client) SetPassword(ctx context.Context, user, password string, how Scram) error {
 	salt := []byte(rand.Text())
 	var salted []byte
@@ -184,7 +184,7 @@ func (c *Client) SetPassword(ctx context.Context, user, password string, how Scr
 	return c.alterScram(ctx, req)
 }
 
-// RemovePassword takes a user's password for a mechanism away.
+// RemovePassword deletes a user's SCRAM credential for one mechanism.
 func (c *Client) RemovePassword(ctx context.Context, user string, how Scram) error {
 	req := wire.NewAlterUserScramCredentialsRequest()
 	d := wire.Extend(&req.Deletions)

@@ -1,11 +1,9 @@
-// Package admin changes and describes a Kafka cluster: topics, settings, groups, quotas,
-// transactions, nodes. It knows whom to ask for what, and says of each error what it is about and
-// who answered so. It never knows how brokers are dialled.
+// Package admin is a Kafka admin client for topics, configuration, groups, quotas, transactions and brokers. It
+// routes each request to the right broker, and each error names the resource and the broker that returned it.
 //
-// A function that is about several things does what it can: the error is then [Errors], with one
-// for each that failed, and the rest is done or found. Answers that may change soon, such as one
-// from a broker that leads no more, are asked for again while the context allows, at most a
-// minute where it has no deadline.
+// A call for several resources can succeed in part. It then returns the successful results and an [Errors] with one
+// entry per failure. Retriable errors, such as NOT_LEADER_OR_FOLLOWER, are retried until the context ends, or for
+// one minute if it has no deadline.
 package admin
 
 import (
@@ -22,10 +20,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Cluster is what administration needs of one. A *cluster.Map has it.
+// Cluster is what the client needs to reach a cluster. *cluster.Map implements it.
 type Cluster interface {
 	cluster.Cluster
-	cluster.Broker // Any that answers.
+	cluster.Broker // Sends to any reachable broker.
 	cluster.Coordinators
 	cluster.Nodes
 }
@@ -36,15 +34,14 @@ type Client struct {
 	once bool
 }
 
-// New returns a client. It holds nothing that would have to be closed.
+// New returns a client. It does not need to be closed.
 func New(c Cluster) *Client { return &Client{c: c} }
 
-// Once returns a client that asks nobody twice: what may pass, such as a broker that does not answer,
-// or a partition without a leader, is an error at once. It is for people who look, and for
-// programs that will look again anyway.
+// Once returns a client that does not retry: an unreachable broker or an offline partition is an error immediately.
+// Use it in interactive tools and in programs that poll.
 func (c *Client) Once() *Client { return &Client{c.c, true} }
 
-// retry calls f again while what it returns may pass.
+// retry calls f until it returns an error that is not retriable.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	if c.once {
 		return f()
@@ -52,17 +49,17 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 	return cluster.Retry(ctx, f)
 }
 
-// Error is why something could not be done or told.
+// Error is a failure for one resource.
 type Error struct {
-	// Node answered, or did not; model.NoNode where any could have.
+	// Node is the broker that was asked, or model.NoNode if any broker could have been.
 	Node model.NodeID
-	// Of is what it is about: "letters-3", "topic letters", "group castle".
+	// Of names the resource: "letters-3", "topic letters", "group castle".
 	Of string
-	// Err wraps a wire.ErrorCode if a broker has refused.
+	// Err wraps a wire.ErrorCode if a broker rejected the request.
 	Err error
 }
 
-// Error names what failed, who said so, and why.
+// Error returns the resource, the broker and the cause.
 func (e *Error) Error() string {
 	if e.Node == model.NoNode {
 		return fmt.Sprintf("admin: %s: %v", e.Of, e.Err)
@@ -73,10 +70,10 @@ func (e *Error) Error() string {
 // Unwrap returns Err.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Errors are those of one call, in the order of what it was asked.
+// Errors are the failures of one call, in request order.
 type Errors []*Error
 
-// Error has the first ones.
+// Error lists the first five failures.
 func (e Errors) Error() string {
 	const most = 5
 	var lines []string
@@ -90,7 +87,7 @@ func (e Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Unwrap has errors.Is and errors.As look at each.
+// Unwrap returns all failures, for errors.Is and errors.As.
 func (e Errors) Unwrap() []error {
 	all := make([]error, len(e))
 	for i := range e {
@@ -99,14 +96,14 @@ func (e Errors) Unwrap() []error {
 	return all
 }
 
-// add notes a refusal, if the code is one.
+// add appends an error unless the code is NONE.
 func (e *Errors) add(node model.NodeID, of string, code int16, message *string) {
 	if err := cluster.Refusal(code, message); err != nil {
 		*e = append(*e, &Error{node, of, err})
 	}
 }
 
-// orNil is e as an error.
+// orNil returns nil if there are no failures.
 func (e Errors) orNil() error {
 	if len(e) == 0 {
 		return nil
@@ -114,7 +111,7 @@ func (e Errors) orNil() error {
 	return e
 }
 
-// patience is how long a call may take if nobody says.
+// patience is the timeout of a call whose context has no deadline.
 const patience = time.Minute
 
 func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -124,7 +121,7 @@ func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, patience)
 }
 
-// left is the time that a broker has for a request, in milliseconds.
+// left returns the timeout to put into a request, in milliseconds.
 func left(ctx context.Context) int32 {
 	end, ok := ctx.Deadline()
 	if !ok {
@@ -133,15 +130,15 @@ func left(ctx context.Context) int32 {
 	return int32(max(1, min(time.Until(end)*9/10, 10*time.Minute).Milliseconds()))
 }
 
-// ask sends a request to whom find names, until there is an answer in which nothing is to be
-// asked again, or time is up. The last answer counts. Where another broker may be the right one, it calls forget.
+// ask sends a request to the broker that find returns, and retries until the response has no retriable routing
+// error or the time is up. It returns the last response. It calls forget when the cached broker may be wrong.
 func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(context.Context) (cluster.Broker, error), forget func(), req wire.Request) (R, error) {
 	var resp R
 	var answered bool
 	err := c.retry(ctx, func() error {
 		r, err := send[R](ctx, c, find, req)
 		if err != nil {
-			if cluster.Retriable(err) { // One that is gone cannot say so.
+			if cluster.Retriable(err) { // A broker that is down cannot redirect the request.
 				forget()
 			}
 			return err
@@ -161,7 +158,7 @@ func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(c
 	return resp, nil
 }
 
-// moved reports that another broker, or the same a little later, is to be asked.
+// moved reports whether the request should be retried, possibly on another broker.
 func moved(code wire.ErrorCode) bool {
 	return code == wire.NotController || code == wire.NotCoordinator || code == wire.CoordinatorNotAvailable || code == wire.CoordinatorLoadInProgress ||
 		code == wire.UnstableOffsetCommit
@@ -173,24 +170,24 @@ func codeOf(err error) wire.ErrorCode {
 	return code
 }
 
-// controlled asks the controller. Since KRaft any broker passes such requests on.
+// controlled sends a request to the controller. With KRaft, any broker forwards it.
 func controlled[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
-	stale := func() { _, _ = c.c.Nodes(ctx) } // So the next answer names another one.
+	stale := func() { _, _ = c.c.Nodes(ctx) } // Refreshes the cached controller.
 	return ask[R](ctx, c, of, c.c.Controller, stale, req)
 }
 
-// anyOne asks any broker.
+// anyOne sends a request to any broker.
 func anyOne[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
 	return ask[R](ctx, c, of, func(context.Context) (cluster.Broker, error) { return c.c, nil }, func() {}, req)
 }
 
-// coordinated asks the coordinator of a group or a transactional id.
+// coordinated sends a request to the coordinator of a group or transactional id.
 func coordinated[R wire.Response](ctx context.Context, c *Client, kind cluster.CoordinatorKind, key, of string, req wire.Request) (R, error) {
 	find := func(ctx context.Context) (cluster.Broker, error) { return c.c.Coordinator(ctx, kind, key) }
 	return ask[R](ctx, c, of, find, func() { c.c.ForgetCoordinator(kind, key) }, req)
 }
 
-// hasLeft reports that a node could not be asked because it is no part of the cluster any more.
+// hasLeft reports whether a request failed because the broker has left the cluster.
 func (c *Client) hasLeft(ctx context.Context, id model.NodeID, err error) bool {
 	if c.once || !errors.Is(err, cluster.ErrNoBroker) {
 		return false
@@ -199,8 +196,8 @@ func (c *Client) hasLeft(ctx context.Context, id model.NodeID, err error) bool {
 	return err == nil && !slices.ContainsFunc(nodes, func(n cluster.Node) bool { return n.ID == id })
 }
 
-// everyNode asks all live brokers, and calls each with their answers in the order of their ids. If one
-// dies meanwhile all are asked again: they have taken over what it had.
+// everyNode sends a request to all live brokers and calls each with the responses, ordered by broker id. If a
+// broker fails meanwhile, it starts over, because the others have taken over its state.
 func everyNode[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request, each func(model.NodeID, R)) error {
 	nodes, err := c.liveNodes(ctx)
 	if err != nil {
@@ -208,7 +205,7 @@ func everyNode[R wire.Response](ctx context.Context, c *Client, of string, req w
 	}
 	stale := func() {
 		if !c.once {
-			_, _ = c.c.Nodes(ctx) // So one that is dead is not waited for.
+			_, _ = c.c.Nodes(ctx) // Refreshes the broker list, so that a dead broker is not retried.
 		}
 	}
 	var failed Errors

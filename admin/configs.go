@@ -12,10 +12,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ResourceKind is what has settings, as Kafka numbers it.
+// ResourceKind is the type of a configuration resource, with Kafka's numbering.
 type ResourceKind int8
 
-// The kinds of resources. A broker's logger has log levels.
+// The resource types. A LoggerResource holds a broker's log levels.
 const (
 	TopicResource         ResourceKind = 2
 	BrokerResource        ResourceKind = 4
@@ -24,7 +24,7 @@ const (
 	GroupResource         ResourceKind = 32
 )
 
-// String is Kafka's name.
+// String returns Kafka's name for the type.
 func (k ResourceKind) String() string {
 	switch k {
 	case TopicResource:
@@ -41,13 +41,13 @@ func (k ResourceKind) String() string {
 	return "resource " + strconv.Itoa(int(k))
 }
 
-// Resource is one that has settings. A broker's name is its id, and "" stands for all brokers.
+// Resource is a configuration resource. A broker's name is its id; "" means the default for all brokers.
 type Resource struct {
 	Kind ResourceKind
 	Name string
 }
 
-// String is the kind and the name.
+// String returns the type and the name.
 func (r Resource) String() string {
 	if r.Name == "" {
 		return "every " + r.Kind.String()
@@ -55,20 +55,20 @@ func (r Resource) String() string {
 	return r.Kind.String() + " " + r.Name
 }
 
-// Setting is one of a resource.
+// Setting is one configuration entry of a resource.
 type Setting struct {
 	Name string
-	// Value is nil where a broker keeps it for itself, as it does with secrets.
+	// Value is nil if the broker withholds it, as it does for secrets.
 	Value *string
 	// Source says where the value is from.
 	Source    Source
 	ReadOnly  bool
 	Sensitive bool
-	// Documentation is Kafka's sentence, if the broker has one.
+	// Documentation is the broker's description of the setting, if it has one.
 	Documentation string
 }
 
-// Source is where a setting's value is from, as Kafka numbers it.
+// Source is where a setting's value comes from, with Kafka's numbering.
 type Source int8
 
 // The sources of settings.
@@ -83,7 +83,7 @@ const (
 	OfGroup         Source = 8
 )
 
-// Settings describes resources, with all their settings or those that are named.
+// Settings describes the configuration of resources: the named settings, or all if none is named.
 func (c *Client) Settings(ctx context.Context, resources []Resource, names ...string) (map[Resource][]Setting, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -127,19 +127,18 @@ func (c *Client) Settings(ctx context.Context, resources []Resource, names ...st
 	return found, err
 }
 
-// Change is one of a resource's settings. List settings, such as cleanup.policy, can be added to
-// and taken from.
+// Change is an incremental change of one setting. Add and Take apply to list settings such as cleanup.policy.
 type Change struct {
 	Name string
 	Op   ChangeOp
-	// Value is not looked at by Unset.
+	// Value is ignored by Unset.
 	Value string
 }
 
-// ChangeOp says what to do, as Kafka numbers it.
+// ChangeOp is the operation of a Change, with Kafka's numbering.
 type ChangeOp int8
 
-// What can be done with a setting.
+// The operations; Kafka calls them SET, DELETE, APPEND and SUBTRACT.
 const (
 	Set ChangeOp = iota
 	Unset
@@ -147,12 +146,12 @@ const (
 	Take
 )
 
-// ChangeSettings changes settings of resources, and leaves all others as they are.
+// ChangeSettings applies incremental configuration changes. Other settings stay as they are.
 func (c *Client) ChangeSettings(ctx context.Context, changes map[Resource][]Change) error {
 	return c.changeSettings(ctx, changes, false)
 }
 
-// CheckSettings says whether settings could be changed so, and changes none.
+// CheckSettings validates configuration changes without applying them.
 func (c *Client) CheckSettings(ctx context.Context, changes map[Resource][]Change) error {
 	return c.changeSettings(ctx, changes, true)
 }
@@ -189,7 +188,7 @@ func (c *Client) changeSettings(ctx context.Context, changes map[Resource][]Chan
 	})
 }
 
-// Resources lists what has settings of its own, of some kinds or of all.
+// Resources lists the configuration resources of the given types, or of all types.
 func (c *Client) Resources(ctx context.Context, kinds ...ResourceKind) ([]Resource, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -210,7 +209,7 @@ func (c *Client) Resources(ctx context.Context, kinds ...ResourceKind) ([]Resour
 	return out, failed.orNil()
 }
 
-// perNode asks a broker about itself, and any about the rest. Errors are put together.
+// perNode sends a broker's resources to that broker and the rest to any broker, and merges the errors.
 func (c *Client) perNode(resources []Resource, ask func(model.NodeID, []Resource) error) error {
 	byNode := map[model.NodeID][]Resource{}
 	var failed Errors
@@ -245,7 +244,7 @@ func (e *Errors) join(id model.NodeID, err error) {
 	}
 }
 
-// atNode asks that broker, or any where it is model.NoNode.
+// atNode sends a request to one broker, or to any if id is model.NoNode.
 func atNode[R wire.Response](ctx context.Context, c *Client, id model.NodeID, of string, req wire.Request, read func(R)) error {
 	if id != model.NoNode {
 		return theseNodes(ctx, c, []model.NodeID{id}, of, req, func(_ model.NodeID, resp R) { read(resp) })

@@ -20,14 +20,14 @@ type ListedGroup struct {
 	Group string
 	// Type is "Classic", "Consumer", "Share" or "Streams"; "" from brokers before Kafka 4.
 	Type string
-	// Protocol is "consumer" for those who read topics, and other words for others.
+	// Protocol is the protocol type, such as "consumer" or "connect".
 	Protocol string
-	// State is Kafka's word, such as "Stable" or "Empty"; "" from brokers before Kafka 2.6.
+	// State is the group's state, such as "Stable" or "Empty"; "" from brokers before Kafka 2.6.
 	State       string
 	Coordinator model.NodeID
 }
 
-// Groups lists the groups of all coordinators, by their names.
+// Groups lists the groups of all coordinators, sorted by name.
 func (c *Client) Groups(ctx context.Context) ([]ListedGroup, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -44,19 +44,19 @@ func (c *Client) Groups(ctx context.Context) ([]ListedGroup, error) {
 	return groups, failed.orNil()
 }
 
-// Group is what a coordinator knows of a group and its members.
+// Group describes a group and its members.
 type Group struct {
 	Group string
 	// Type is "Classic" or "Consumer".
 	Type  string
 	State string
-	// Epoch is that of the group, and Strategy how its partitions are dealt out.
+	// Epoch is the group epoch, and Strategy the name of the assignor.
 	Epoch    int32
 	Strategy string
 	Members  []Member
 }
 
-// Member is one of a group.
+// Member is a member of a group.
 type Member struct {
 	ID         string
 	Instance   string // of a static member, else ""
@@ -66,7 +66,7 @@ type Member struct {
 	Assigned   []model.Partition
 }
 
-// Group describes a group of consumers, of either protocol.
+// Group describes a consumer group of either protocol.
 func (c *Client) Group(ctx context.Context, group string) (Group, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -83,7 +83,7 @@ func (c *Client) Group(ctx context.Context, group string) (Group, error) {
 			return Group{}, &Error{model.NoNode, "group " + group, cluster.Refusal(g.ErrorCode, g.ErrorMessage)}
 		}
 	}
-	return c.classicGroup(ctx, group) // It is one, or the broker knows no others.
+	return c.classicGroup(ctx, group) // It is a classic group, or the broker supports no others.
 }
 
 func consumerGroup(g *wire.ConsumerGroupDescribeResponseDescribedGroup) Group {
@@ -119,7 +119,7 @@ func (c *Client) classicGroup(ctx context.Context, group string) (Group, error) 
 	}
 	g := &resp.Groups[0]
 	err = cluster.Refusal(g.ErrorCode, g.ErrorMessage)
-	if err == nil && g.GroupState == "Dead" { // How brokers before Kafka 4 say it.
+	if err == nil && g.GroupState == "Dead" { // Brokers before Kafka 4 report an unknown group this way.
 		err = wire.GroupIDNotFound
 	}
 	if err != nil {
@@ -140,11 +140,12 @@ func (c *Client) classicGroup(ctx context.Context, group string) (Group, error) 
 	return out, nil
 }
 
-// subscribed reads what a classic member says of itself. What is no Kafka client's has none.
+// subscribed decodes a classic member's subscription. It returns nil if the metadata is not in the consumer
+// protocol's format.
 func subscribed(b []byte) []string {
 	s := wire.NewConsumerProtocolSubscription()
 	r := wire.NewReader(b)
-	r.Int16() // The version: each begins with what the first has.
+	r.Int16() // Skip the version: all versions start with the fields of version 0.
 	if len(b) == 0 || s.ReadFrom(r, 0) != nil {
 		return nil
 	}
@@ -166,7 +167,7 @@ func assigned(b []byte) (out []model.Partition) {
 	return out
 }
 
-// DeleteGroups removes groups that have no members, with their offsets.
+// DeleteGroups deletes empty groups and their offsets.
 func (c *Client) DeleteGroups(ctx context.Context, groups ...string) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -185,8 +186,8 @@ func (c *Client) DeleteGroups(ctx context.Context, groups ...string) error {
 	return failed.orNil()
 }
 
-// Committed are the offsets that a group has committed: what it reads next. With stable set the
-// answer waits for transactions that commit offsets, too.
+// Committed returns a group's committed offsets, which are the next offsets to consume. If stable is set, it waits
+// for pending transactional offset commits.
 func (c *Client) Committed(ctx context.Context, group string, stable bool) (map[model.Partition]model.Offset, error) {
 	all, err := c.Commits(ctx, group, stable)
 	if all == nil {
@@ -199,16 +200,15 @@ func (c *Client) Committed(ctx context.Context, group string, stable bool) (map[
 	return offsets, err
 }
 
-// GroupOffset is what a group has committed of a partition.
+// GroupOffset is a group's committed offset for one partition.
 type GroupOffset struct {
-	// Next is the offset of the next record, Epoch that of the leader which took the one before it, or
-	// model.NoEpoch.
+	// Next is the next offset to consume. Epoch is the leader epoch of the preceding record, or model.NoEpoch.
 	Next     model.Offset
 	Epoch    model.Epoch
-	Metadata string // What the member said beside it.
+	Metadata string // The metadata string of the commit.
 }
 
-// Commits are [Client.Committed] with all that was committed.
+// Commits is like [Client.Committed], but also returns the leader epoch and metadata.
 func (c *Client) Commits(ctx context.Context, group string, stable bool) (map[model.Partition]GroupOffset, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -227,7 +227,7 @@ func (c *Client) Commits(ctx context.Context, group string, stable bool) (map[mo
 	g := wire.Extend(&req.Groups)
 	g.GroupID, g.Topics = group, nil
 	resp, err := coordinated[*wire.OffsetFetchResponse](ctx, c, cluster.OfGroup, group, of, wire.UpTo{Request: req, Version: newestByName})
-	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 3.0 a request is about one group.
+	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 3.0 a request names a single group.
 		req.GroupID, req.Groups, req.Topics = group, nil, nil
 		resp, err = coordinated[*wire.OffsetFetchResponse](ctx, c, cluster.OfGroup, group, of, req)
 	}
@@ -251,8 +251,8 @@ func (c *Client) Commits(ctx context.Context, group string, stable bool) (map[mo
 	return found, failed.orNil()
 }
 
-// CommitsOf are the [Client.Commits] of groups that [Client.Groups] has listed, by their names. Each
-// coordinator is asked once for all its groups; before Kafka 3.0 each group takes a request.
+// CommitsOf returns the [Client.Commits] of groups that [Client.Groups] has listed, keyed by group name. It sends
+// one request per coordinator, or one per group before Kafka 3.0.
 func (c *Client) CommitsOf(ctx context.Context, groups []ListedGroup) (map[string]map[model.Partition]GroupOffset, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -276,7 +276,7 @@ func (c *Client) CommitsOf(ctx context.Context, groups []ListedGroup) (map[strin
 			}
 		}
 	}
-	// What is missing is asked for by itself, which follows a group that has moved and says what is wrong.
+	// Missing groups are fetched one by one, which follows a moved coordinator and reports the error.
 	var failed Errors
 	for _, g := range groups {
 		if found[g.Group] == nil {
@@ -290,7 +290,7 @@ func (c *Client) CommitsOf(ctx context.Context, groups []ListedGroup) (map[strin
 	return found, failed.orNil()
 }
 
-// commitsIn reads one group's part of an answer. It is whole if nothing was refused.
+// commitsIn reads one group's part of a response. whole is false if it contains an error.
 func commitsIn(g *wire.OffsetFetchResponseGroup) (commits map[model.Partition]GroupOffset, whole bool) {
 	commits = map[model.Partition]GroupOffset{}
 	for _, t := range g.Topics {
@@ -307,7 +307,7 @@ func commitsIn(g *wire.OffsetFetchResponseGroup) (commits map[model.Partition]Gr
 	return commits, g.ErrorCode == int16(wire.None)
 }
 
-// text is a string that may be missing.
+// text returns "" for a null string.
 func text(s *string) string {
 	if s == nil {
 		return ""
@@ -318,7 +318,7 @@ func text(s *string) string {
 // newestByName is the newest version of OffsetFetch and OffsetCommit that names topics.
 const newestByName = 9
 
-// Commit sets what a group without members reads next.
+// Commit sets the committed offsets of a group that has no members.
 func (c *Client) Commit(ctx context.Context, group string, next map[model.Partition]model.Offset) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -346,7 +346,7 @@ func (c *Client) Commit(ctx context.Context, group string, next map[model.Partit
 	return failed.orNil()
 }
 
-// DeleteOffsets forgets what a group has committed of partitions that it does not read.
+// DeleteOffsets deletes a group's committed offsets for partitions that it is not subscribed to.
 func (c *Client) DeleteOffsets(ctx context.Context, group string, partitions ...model.Partition) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -377,7 +377,7 @@ func (c *Client) DeleteOffsets(ctx context.Context, group string, partitions ...
 	return failed.orNil()
 }
 
-// RemoveMembers puts members out of a classic group; with none named, all of them.
+// RemoveMembers removes the given members from a classic group, or all members if none is given.
 func (c *Client) RemoveMembers(ctx context.Context, group string, members ...Member) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -393,7 +393,7 @@ func (c *Client) RemoveMembers(ctx context.Context, group string, members ...Mem
 	for _, m := range members {
 		x := wire.Extend(&req.Members)
 		x.MemberID = m.ID
-		if m.Instance != "" { // The id of a static member may be another one already.
+		if m.Instance != "" { // A static member's id may have changed since.
 			x.MemberID, x.GroupInstanceID = "", &m.Instance
 		}
 	}
@@ -413,7 +413,7 @@ func (c *Client) RemoveMembers(ctx context.Context, group string, members ...Mem
 	return failed.orNil()
 }
 
-// Lag is how many records a group has still to read, by partition.
+// Lag returns a group's consumer lag per partition, in records.
 func (c *Client) Lag(ctx context.Context, group string) (map[model.Partition]int64, error) {
 	next, err := c.Committed(ctx, group, false)
 	if err != nil {
@@ -433,7 +433,7 @@ func (c *Client) Lag(ctx context.Context, group string) (map[model.Partition]int
 	return lag, err
 }
 
-// sorted are the partitions of a map, by topic and index.
+// sorted returns the keys of a map, sorted by topic and partition.
 func sorted[V any](of map[model.Partition]V) []model.Partition { return inOrder(maps.Keys(of)) }
 
 // inOrder sorts partitions by topic and index.

@@ -14,9 +14,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// led asks the leaders of partitions, each once for all that it leads. The request is made for
-// a list of partitions, sorted; read looks at the answer and calls refuse for each that was
-// refused. Those whose leader has moved are asked for again while there is time.
+// led sends one request to each leader of the given partitions. request builds it from a sorted list of partitions;
+// read handles the response and calls refuse with each partition's error code. Partitions whose leader has moved
+// are retried while there is time.
 func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partition, request func([]model.Partition) wire.Request,
 	read func(resp R, refuse func(p model.Partition, code int16, message *string)),
 ) error {
@@ -56,7 +56,7 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 			if e == nil {
 				continue
 			}
-			c.c.Forget(p.Topic) // Also for the next call.
+			c.c.Forget(p.Topic) // The next call must not use the stale leader either.
 			if !late && (cluster.Retriable(e.Err) || gone[e.Node]) {
 				again = append(again, p)
 			} else {
@@ -68,7 +68,7 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 		}
 		wanted = again
 		select {
-		case <-ctx.Done(): // Another round would say only that.
+		case <-ctx.Done(): // Another attempt would only hide the real error.
 			for _, p := range again {
 				e := refused[p]
 				failed = append(failed, &Error{e.Node, e.Of, fmt.Errorf("%w: %w", context.Cause(ctx), e.Err)})
@@ -83,12 +83,12 @@ func askNode[R wire.Response](ctx context.Context, c *Client, id model.NodeID, r
 	return send[R](ctx, c, func(ctx context.Context) (cluster.Broker, error) { return c.c.Node(ctx, id) }, req)
 }
 
-// leaders deals partitions out to their leaders, and notes those that have none.
+// leaders groups partitions by leader, and records an error for those without one.
 func (c *Client) leaders(ctx context.Context, wanted []model.Partition, refused map[model.Partition]*Error) map[model.NodeID][]model.Partition {
 	byNode := map[model.NodeID][]model.Partition{}
 	for _, p := range wanted {
 		t, err := c.c.Topic(ctx, p.Topic)
-		if err == nil && int(p.Index) >= len(t.Partitions) { // It may have grown.
+		if err == nil && int(p.Index) >= len(t.Partitions) { // Partitions may have been added.
 			c.c.Forget(p.Topic)
 			t, err = c.c.Topic(ctx, p.Topic)
 		}
@@ -127,22 +127,22 @@ func byTopic(parts []model.Partition, each func(topic string, indexes []int32)) 
 	}
 }
 
-// learner is a cluster that finds out about many topics with one request, as a *cluster.Map does.
+// learner is a cluster that can fetch metadata for many topics in one request, as *cluster.Map does.
 type learner interface {
 	Metadata(ctx context.Context, names []string, create bool) (*wire.MetadataResponse, error)
 }
 
-// refresh has topics looked at anew: no error would show that one has grown.
+// refresh drops the cached metadata of topics, because no error would reveal added partitions.
 func (c *Client) refresh(ctx context.Context, topics []string) {
 	for _, name := range topics {
 		c.c.Forget(name)
 	}
 	if l, ok := c.c.(learner); ok && len(topics) > 1 {
-		_, _ = l.Metadata(ctx, topics, false) // Else each is asked for by itself.
+		_, _ = l.Metadata(ctx, topics, false) // After an error, each topic is fetched on its own.
 	}
 }
 
-// partitionsOf are all partitions of topics.
+// partitionsOf returns all partitions of the topics.
 func (c *Client) partitionsOf(ctx context.Context, topics []string) ([]model.Partition, error) {
 	c.refresh(ctx, topics)
 	var parts []model.Partition
@@ -158,11 +158,11 @@ func (c *Client) partitionsOf(ctx context.Context, topics []string) ([]model.Par
 	return parts, nil
 }
 
-// Eligible are copies of a partition that are not in sync and may lead it, because they have all that
-// was acknowledged (KIP-966), and those of which that was known last.
+// Eligible holds a partition's eligible leader replicas, which are outside the ISR but have all committed records
+// (KIP-966), and its last known ELR.
 type Eligible struct{ Leaders, LastKnown []model.NodeID }
 
-// EligibleLeaders finds out who may lead when nobody is in sync, for all topics if none is named.
+// EligibleLeaders returns the ELR of each partition of the named topics, or of all topics.
 func (c *Client) EligibleLeaders(ctx context.Context, topics ...string) (map[model.Partition]Eligible, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()

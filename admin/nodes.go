@@ -18,7 +18,7 @@ type Overview struct {
 	ClusterID  string
 	Controller model.NodeID
 	Nodes      []cluster.Node
-	// Fenced are those that are registered and not alive; only Kafka 4 and later tell.
+	// Fenced are the registered brokers that are fenced. Only Kafka 4 and later report them.
 	Fenced []cluster.Node
 }
 
@@ -55,18 +55,18 @@ func (c *Client) Overview(ctx context.Context) (Overview, error) {
 
 func address(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
-// LogDir is a directory in which a node has records.
+// LogDir is a log directory of a broker.
 type LogDir struct {
 	Path string
 	// Total and Free are of its file system, in bytes; -1 from brokers before Kafka 3.3.
 	Total, Free int64
-	// Bytes are those of each partition's copy.
+	// Bytes is the size of each replica in the directory.
 	Bytes map[model.Partition]int64
 	// Err is why the directory cannot be used, nil if it can.
 	Err error
 }
 
-// LogDirs describes the directories of nodes, of all of them if none is named.
+// LogDirs describes the log directories of the given brokers, or of all brokers.
 func (c *Client) LogDirs(ctx context.Context, ids ...model.NodeID) (map[model.NodeID][]LogDir, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -91,7 +91,7 @@ func (c *Client) LogDirs(ctx context.Context, ids ...model.NodeID) (map[model.No
 	return dirs, theseNodes(ctx, c, ids, "log directories", req, read)
 }
 
-// MoveToDir moves copies of partitions on one node to another of its directories.
+// MoveToDir moves replicas to another log directory of the same broker.
 func (c *Client) MoveToDir(ctx context.Context, id model.NodeID, path string, partitions ...model.Partition) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -113,8 +113,8 @@ func (c *Client) MoveToDir(ctx context.Context, id model.NodeID, path string, pa
 	return failed.orNil()
 }
 
-// Reassign has partitions copied to other nodes, the preferred leader first. A partition with
-// none stays where it is: a move under way is cancelled.
+// Reassign starts partition reassignments. Each list of replicas begins with the preferred leader. An empty list
+// cancels the partition's reassignment.
 func (c *Client) Reassign(ctx context.Context, to map[model.Partition][]model.NodeID) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -145,12 +145,12 @@ func (c *Client) Reassign(ctx context.Context, to map[model.Partition][]model.No
 	return failed.orNil()
 }
 
-// Reassignment is a partition that moves.
+// Reassignment is a partition reassignment in progress.
 type Reassignment struct {
 	Replicas, Adding, Removing []model.NodeID
 }
 
-// Reassignments are the partitions that move now.
+// Reassignments lists the reassignments in progress.
 func (c *Client) Reassignments(ctx context.Context) (map[model.Partition]Reassignment, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -171,13 +171,13 @@ func (c *Client) Reassignments(ctx context.Context) (map[model.Partition]Reassig
 	return moving, failed.orNil()
 }
 
-// ElectLeaders gives partitions back to their preferred leaders, all of them if none is named.
+// ElectLeaders runs a preferred leader election for the given partitions, or for all.
 func (c *Client) ElectLeaders(ctx context.Context, partitions ...model.Partition) error {
 	return c.elect(ctx, 0, partitions)
 }
 
-// ElectUnclean gives partitions that have no leader to any copy that is alive. Records that only
-// others have are lost.
+// ElectUnclean runs an unclean leader election for offline partitions. Records that only unavailable replicas have
+// are lost.
 func (c *Client) ElectUnclean(ctx context.Context, partitions ...model.Partition) error {
 	return c.elect(ctx, 1, partitions)
 }
@@ -207,7 +207,7 @@ func (c *Client) elect(ctx context.Context, kind int8, partitions []model.Partit
 	return failed.orNil()
 }
 
-// Unregister forgets a node that will not come back.
+// Unregister removes the registration of a broker that will not return.
 func (c *Client) Unregister(ctx context.Context, id model.NodeID) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -222,7 +222,7 @@ func (c *Client) Unregister(ctx context.Context, id model.NodeID) error {
 	return failed.orNil()
 }
 
-// UnregisterController forgets a node of the quorum that will not come back.
+// UnregisterController removes the registration of a controller that will not return.
 func (c *Client) UnregisterController(ctx context.Context, id model.NodeID) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -238,7 +238,7 @@ func (c *Client) UnregisterController(ctx context.Context, id model.NodeID) erro
 	return failed.orNil()
 }
 
-// Quorum is the Raft quorum that keeps the metadata.
+// Quorum describes the KRaft metadata quorum.
 type Quorum struct {
 	Leader        model.NodeID
 	Epoch         model.Epoch
@@ -247,12 +247,12 @@ type Quorum struct {
 	Observers     []QuorumNode
 }
 
-// QuorumNode is one that has the metadata.
+// QuorumNode is a voter or observer of the metadata quorum.
 type QuorumNode struct {
 	ID        model.NodeID
 	Directory model.UUID
 	End       model.Offset
-	// Fetched and CaughtUp are when it asked last, and when it had all; zero if never.
+	// Fetched is the time of its last fetch and CaughtUp when it was last caught up; zero if never.
 	Fetched, CaughtUp time.Time
 }
 
@@ -289,7 +289,7 @@ func quorumNodes(states []wire.DescribeQuorumResponseReplicaState) []QuorumNode 
 	return out
 }
 
-// moment is a time in milliseconds, zero where there is none.
+// moment converts Unix milliseconds to a time, or to the zero time if there are none.
 func moment(millis int64) time.Time {
 	if millis <= 0 {
 		return time.Time{}
@@ -297,7 +297,7 @@ func moment(millis int64) time.Time {
 	return time.UnixMilli(millis)
 }
 
-// AddVoter has a node vote in the quorum. Listeners are its controller listeners, by name.
+// AddVoter adds a voter to the quorum. listeners maps its controller listener names to host:port.
 func (c *Client) AddVoter(ctx context.Context, id model.NodeID, directory model.UUID, listeners map[string]string) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -326,7 +326,7 @@ func (c *Client) AddVoter(ctx context.Context, id model.NodeID, directory model.
 	return failed.orNil()
 }
 
-// RemoveVoter has a node vote no more.
+// RemoveVoter removes a voter from the quorum.
 func (c *Client) RemoveVoter(ctx context.Context, id model.NodeID, directory model.UUID) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -342,9 +342,9 @@ func (c *Client) RemoveVoter(ctx context.Context, id model.NodeID, directory mod
 	return failed.orNil()
 }
 
-// Feature is a capability of the cluster that has versions.
+// Feature is a versioned cluster feature (KIP-584).
 type Feature struct {
-	// Min and Max are what the asked broker supports; Level is what the cluster uses, 0 if the
+	// Min and Max are the levels that the responding broker supports. Level is the finalized level, 0 if the
 	// feature is off.
 	Min, Max, Level int16
 }
@@ -371,13 +371,13 @@ func (c *Client) Features(ctx context.Context) (map[string]Feature, error) {
 	return out, nil
 }
 
-// Upgrade sets the levels of features. Lower levels than now are refused.
+// Upgrade raises feature levels. A lower level is rejected.
 func (c *Client) Upgrade(ctx context.Context, levels map[string]int16) error {
 	const upgrade = 1
 	return c.updateFeatures(ctx, levels, upgrade)
 }
 
-// Downgrade sets the levels of features to lower ones, if nothing is lost by that.
+// Downgrade lowers feature levels if no metadata is lost by that.
 func (c *Client) Downgrade(ctx context.Context, levels map[string]int16) error {
 	const safeDowngrade = 2
 	return c.updateFeatures(ctx, levels, safeDowngrade)

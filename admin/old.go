@@ -13,14 +13,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What older brokers are asked in other words.
+// This file has the fallbacks for older brokers.
 
-// tooOld reports that a broker lacks a request, or a field of it.
+// tooOld reports whether a broker does not support a request or one of its fields.
 func tooOld(err error) bool {
 	return errors.Is(err, conn.ErrUnsupported) || errors.As(err, new(*wire.EncodeError))
 }
 
-// oldOverview is for brokers before Kafka 4, which tell no more than metadata does.
+// oldOverview builds the overview from a Metadata response, for brokers before Kafka 4.
 func (c *Client) oldOverview(ctx context.Context) (Overview, error) {
 	req := wire.NewMetadataRequest()
 	req.Topics = []wire.MetadataRequestTopic{}
@@ -35,8 +35,8 @@ func (c *Client) oldOverview(ctx context.Context) (Overview, error) {
 	return o, nil
 }
 
-// choose fills in the numbers that are left to a broker before Kafka 2.4, which would refuse that (KIP-464): they
-// are in its settings.
+// choose fills in default partition counts and replication factors from the controller's configuration. Brokers
+// before Kafka 2.4 reject -1 (KIP-464).
 func (c *Client) choose(ctx context.Context, topics []wire.CreateTopicsRequestCreatableTopic) error {
 	open := func(t wire.CreateTopicsRequestCreatableTopic) bool {
 		return len(t.Assignments) == 0 && (t.NumPartitions == -1 || t.ReplicationFactor == -1)
@@ -61,7 +61,7 @@ func (c *Client) choose(ctx context.Context, topics []wire.CreateTopicsRequestCr
 
 // wantsNumbers reports that the controller is known to be older than Kafka 2.4.
 func (c *Client) wantsNumbers(ctx context.Context) bool {
-	const chooses = 4 // The first version of CreateTopics that does.
+	const chooses = 4 // The first version of CreateTopics that accepts -1.
 	resp, err := send[*wire.ApiVersionsResponse](ctx, c, c.c.Controller, wire.UpTo{Request: wire.NewApiVersionsRequest()})
 	if err != nil {
 		return false
@@ -74,7 +74,7 @@ func (c *Client) wantsNumbers(ctx context.Context) bool {
 	return false
 }
 
-// usualNumbers are those that the controller has for new topics.
+// usualNumbers returns the controller's num.partitions and default.replication.factor.
 func (c *Client) usualNumbers(ctx context.Context) (partitions int32, replicas int16, err error) {
 	o, err := c.oldOverview(ctx)
 	if err != nil {
@@ -84,12 +84,12 @@ func (c *Client) usualNumbers(ctx context.Context) (partitions int32, replicas i
 	found, err := c.Settings(ctx, []Resource{of}, "num.partitions", "default.replication.factor")
 	numbers := map[string]int{}
 	for _, s := range found[of] {
-		numbers[s.Name], _ = strconv.Atoi(text(s.Value)) // 0 is refused.
+		numbers[s.Name], _ = strconv.Atoi(text(s.Value)) // An unreadable value becomes 0, which the broker rejects.
 	}
 	return int32(numbers["num.partitions"]), int16(numbers["default.replication.factor"]), err
 }
 
-// asAsked gives a topic that was made the numbers that were asked for, where the answer has none.
+// asAsked fills in the requested partition count and replication factor if the response lacks them.
 func asAsked(t *wire.CreateTopicsResponseCreatableTopicResult, req *wire.CreateTopicsRequest) {
 	if t.NumPartitions >= 0 {
 		return

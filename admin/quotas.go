@@ -10,11 +10,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Entity is whom a quota is about: names by kind, which is "user", "client-id" or "ip". A name of
-// nil is the default of that kind.
+// Entity is a quota entity. It maps an entity type ("user", "client-id" or "ip") to a name; nil is the default for
+// that type.
 type Entity map[string]*string
 
-// String is the entity in the order of its kinds.
+// String lists the entity's parts, sorted by type.
 func (e Entity) String() string {
 	var words []string
 	for _, kind := range slices.Sorted(maps.Keys(e)) {
@@ -27,7 +27,7 @@ func (e Entity) String() string {
 	return strings.Join(words, ", ")
 }
 
-// Quotas are the limits of one entity, by Kafka's names, such as producer_byte_rate.
+// Quotas are the quotas of one entity, keyed by Kafka's names such as producer_byte_rate.
 type Quotas struct {
 	Entity Entity
 	Limits map[string]float64
@@ -38,13 +38,13 @@ func (c *Client) Quotas(ctx context.Context) ([]Quotas, error) {
 	return c.describeQuotas(ctx, nil, false)
 }
 
-// QuotasWith lists the quotas of all entities that have these parts: with a user, those of the user
-// and of each client of the user.
+// QuotasWith lists the quotas of all entities that include the given parts. For a user, that is the user and each
+// of its client ids.
 func (c *Client) QuotasWith(ctx context.Context, parts Entity) ([]Quotas, error) {
 	return c.describeQuotas(ctx, parts, false)
 }
 
-// QuotasOf are the limits that are set for an entity itself.
+// QuotasOf returns the quotas that are set for exactly this entity.
 func (c *Client) QuotasOf(ctx context.Context, e Entity) (map[string]float64, error) {
 	list, err := c.describeQuotas(ctx, e, true)
 	if len(list) != 1 {
@@ -86,17 +86,17 @@ func (c *Client) describeQuotas(ctx context.Context, parts Entity, alone bool) (
 	return out, failed.orNil()
 }
 
-// SetQuotas sets limits of an entity; those that are not named stay.
+// SetQuotas sets quotas of an entity. Other quotas stay as they are.
 func (c *Client) SetQuotas(ctx context.Context, e Entity, limits map[string]float64) error {
 	return c.alterQuotas(ctx, e, limits, nil, false)
 }
 
-// UnsetQuotas takes limits from an entity.
+// UnsetQuotas removes quotas from an entity.
 func (c *Client) UnsetQuotas(ctx context.Context, e Entity, keys ...string) error {
 	return c.alterQuotas(ctx, e, nil, keys, false)
 }
 
-// CheckQuotas says whether limits could be set, and others taken away, and changes none.
+// CheckQuotas validates quota changes without applying them.
 func (c *Client) CheckQuotas(ctx context.Context, e Entity, limits map[string]float64, unset ...string) error {
 	return c.alterQuotas(ctx, e, limits, unset, true)
 }

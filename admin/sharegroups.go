@@ -42,15 +42,15 @@ func (c *Client) ShareGroup(ctx context.Context, group string) (Group, error) {
 	return out, nil
 }
 
-// ShareOffset is how far a share group is in a partition.
+// ShareOffset is a share group's position in a partition.
 type ShareOffset struct {
-	// Start is the first record that is not done.
+	// Start is the share-partition start offset: the first record that is not yet acknowledged or archived.
 	Start model.Offset
 	Epoch model.Epoch
 	Lag   int64 // -1 where it is not known.
 }
 
-// ShareOffsets are where a share group is in all partitions that it has begun to read.
+// ShareOffsets returns a share group's positions in the partitions that it has consumed.
 func (c *Client) ShareOffsets(ctx context.Context, group string) (map[model.Partition]ShareOffset, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -79,7 +79,7 @@ func (c *Client) ShareOffsets(ctx context.Context, group string) (map[model.Part
 	return found, failed.orNil()
 }
 
-// SetShareOffsets has a share group without members go on elsewhere.
+// SetShareOffsets sets the start offsets of a share group that has no members.
 func (c *Client) SetShareOffsets(ctx context.Context, group string, start map[model.Partition]model.Offset) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -108,7 +108,7 @@ func (c *Client) SetShareOffsets(ctx context.Context, group string, start map[mo
 	return failed.orNil()
 }
 
-// DeleteShareOffsets has a share group without members forget where it was in topics.
+// DeleteShareOffsets deletes the offsets of a share group that has no members, for the given topics.
 func (c *Client) DeleteShareOffsets(ctx context.Context, group string, topics ...string) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()

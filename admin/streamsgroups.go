@@ -15,7 +15,7 @@ type StreamsGroup struct {
 	Group, State string
 	Epoch        int32
 	Strategy     string // "" from brokers before Kafka 4.4.
-	// TopologyEpoch counts the versions of the topology, which has Subtopologies.
+	// TopologyEpoch is the version of the topology that Subtopologies describes.
 	TopologyEpoch int32
 	Subtopologies []Subtopology
 	Members       []StreamsMember
@@ -24,13 +24,13 @@ type StreamsGroup struct {
 // Subtopology is a part of a program's topology, with a task for each partition of its sources.
 type Subtopology struct {
 	ID string
-	// Sources are the topics that it reads, and Sinks those for repartitioning that it writes.
+	// Sources are the topics that it reads, and Sinks the repartition topics that it writes.
 	Sources, Sinks []string
-	// Repartitions are topics that Streams makes for it to read, Changelogs those of its state.
+	// Repartitions are its repartition source topics, and Changelogs the changelog topics of its state stores.
 	Repartitions, Changelogs []NewTopic
 }
 
-// StreamsMember is one of a streams group.
+// StreamsMember is a member of a streams group.
 type StreamsMember struct {
 	ID            string
 	Instance      string // of a static member, else ""
@@ -39,13 +39,13 @@ type StreamsMember struct {
 	Epoch         int32
 	TopologyEpoch int32
 	Tags          map[string]string
-	// Endpoint is where it answers questions about its state, host:port, "" if it does not.
+	// Endpoint is the host:port for interactive queries, or "".
 	Endpoint string
-	// Now are its tasks, and Target what they are to be.
+	// Now is the current assignment and Target the target assignment.
 	Now, Target Tasks
 }
 
-// Tasks are a member's: Active ones work, Standby have a copy of the state, Warmup are getting one.
+// Tasks are a member's active, standby and warm-up tasks.
 type Tasks struct{ Active, Standby, Warmup []Task }
 
 // Task works on one partition of each source of a subtopology.

@@ -8,18 +8,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Telemetry is what brokers want to know of a client like this one (KIP-714). Who is asked for what is
-// set as settings of a [ClientMetricsResource].
+// Telemetry is this client's metrics subscription (KIP-714). Subscriptions are configured as a
+// [ClientMetricsResource].
 type Telemetry struct {
-	// Client is the id that the broker gave to the client.
+	// Client is the client instance id that the broker assigned.
 	Client model.UUID
-	// Every is how often they want to hear.
+	// Every is the push interval.
 	Every time.Duration
-	// Metrics are how their names begin; "" stands for all, and none for nothing.
+	// Metrics are the requested name prefixes. "" matches all metrics, and an empty list none.
 	Metrics []string
 }
 
-// Telemetry asks a broker.
+// Telemetry fetches the subscription from a broker.
 func (c *Client) Telemetry(ctx context.Context) (Telemetry, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()

@@ -9,30 +9,29 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Token is a delegation token (KIP-48): who has it is taken for its owner. Programs log in with
-// sasl.TokenSHA512(ID, Secret), Kafka's own by SCRAM with ID as the name, the secret in base64 as the
-// password, and tokenauth=true. Only who has proved who they are, and not by a token, gets one.
+// Token is a delegation token (KIP-48), whose holder authenticates as its owner. Use it with sasl.TokenSHA512(ID,
+// Secret). Kafka's clients use SCRAM with ID as the user name, the secret in base64 as the password, and
+// tokenauth=true. Only an authenticated client can create a token, and not one that used a token itself.
 type Token struct {
 	ID     string
 	Secret []byte
-	// Owner is "User:name", Requester who asked for the token, and Renewers may renew it beside the
-	// owner.
+	// Owner is a principal such as "User:name". Requester created the token. Renewers and the owner may renew it.
 	Owner, Requester string
 	Renewers         []string
 	Issued           time.Time
-	// Expires is when it ends unless it is renewed, and Latest when it ends for good.
+	// Expires is the expiry time unless the token is renewed, and Latest the end of its maximum lifetime.
 	Expires, Latest time.Time
 }
 
-// NewToken is a token to be made. The zero value is one for who asks.
+// NewToken describes a token to create. The zero value makes the caller its owner.
 type NewToken struct {
 	Owner    string // "User:name"
 	Renewers []string
-	// Lifetime bounds Latest; 0 is the broker's longest.
+	// Lifetime is the maximum lifetime; 0 uses the broker's limit.
 	Lifetime time.Duration
 }
 
-// CreateToken makes a token.
+// CreateToken creates a delegation token.
 func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -59,8 +58,8 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
 	}, failed.orNil()
 }
 
-// RenewToken has a token live for that much longer, or for as long as the broker likes where by is 0,
-// and returns until when.
+// RenewToken renews a token for the given period, or the broker's default if that is 0, and returns the new expiry
+// time.
 func (c *Client) RenewToken(ctx context.Context, secret []byte, by time.Duration) (time.Time, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -75,7 +74,8 @@ func (c *Client) RenewToken(ctx context.Context, secret []byte, by time.Duration
 	return moment(resp.ExpiryTimestampMs), failed.orNil()
 }
 
-// ExpireToken has a token end after that time, or now where it is 0, and returns when.
+// ExpireToken makes a token expire after the given period, or immediately if that is 0, and returns the expiry
+// time.
 func (c *Client) ExpireToken(ctx context.Context, secret []byte, after time.Duration) (time.Time, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -90,7 +90,8 @@ func (c *Client) ExpireToken(ctx context.Context, secret []byte, after time.Dura
 	return moment(resp.ExpiryTimestampMs), failed.orNil()
 }
 
-// Tokens lists the tokens that the client may see, with their secrets; with owners those of theirs.
+// Tokens lists the tokens that the client may describe, including their secrets, optionally only for the given
+// owners.
 func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -121,7 +122,7 @@ func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) 
 	return out, failed.orNil()
 }
 
-// principal parts "User:name".
+// principal splits "User:name".
 func principal(who string) (kind, name string) {
 	if kind, name, ok := strings.Cut(who, ":"); ok {
 		return kind, name
@@ -129,7 +130,7 @@ func principal(who string) (kind, name string) {
 	return "User", who
 }
 
-// orBrokers is a time in milliseconds, -1 where the broker decides.
+// orBrokers converts a duration to milliseconds, with -1 for the broker's default.
 func orBrokers(d time.Duration) int64 {
 	if d <= 0 {
 		return -1

@@ -13,40 +13,40 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// NewTopic is a topic to be made.
+// NewTopic describes a topic to create.
 type NewTopic struct {
 	Name string
-	// Partitions and Replicas are the broker's choice where they are 0.
+	// Partitions and Replicas (the replication factor) use the broker's defaults if they are 0.
 	Partitions int32
 	Replicas   int16
-	// Placed has the nodes of each partition instead, the preferred leader first.
+	// Placed assigns each partition's replicas by hand instead, with the preferred leader first.
 	Placed [][]model.NodeID
-	// Config has settings that differ from the broker's.
+	// Config holds the topic's configuration overrides.
 	Config map[string]string
 }
 
-// CreateTopics makes topics.
+// CreateTopics creates topics.
 func (c *Client) CreateTopics(ctx context.Context, topics ...NewTopic) error {
 	_, err := c.createTopics(ctx, topics, false)
 	return err
 }
 
-// CheckTopics says whether topics could be made, and makes none.
+// CheckTopics validates topics without creating them.
 func (c *Client) CheckTopics(ctx context.Context, topics ...NewTopic) error {
 	_, err := c.createTopics(ctx, topics, true)
 	return err
 }
 
-// Created is a topic that was made, with what was the broker's choice.
+// Created describes a created topic, including the defaults that the broker applied.
 type Created struct {
 	Name string
 	ID   model.TopicID
-	// Partitions and Replicas are -1 where the broker does not say, and was not told.
+	// Partitions and Replicas are -1 if they were defaulted and the broker does not report them.
 	Partitions int32
 	Replicas   int16
 }
 
-// Create is [Client.CreateTopics] for who wants to know what was made.
+// Create is like [Client.CreateTopics], but also describes the created topics.
 func (c *Client) Create(ctx context.Context, topics ...NewTopic) ([]Created, error) {
 	return c.createTopics(ctx, topics, false)
 }
@@ -117,7 +117,7 @@ func (c *Client) DeleteTopics(ctx context.Context, names ...string) error {
 	return failed.orNil()
 }
 
-// Topics describes topics, all of them if none is named, by their names.
+// Topics describes the named topics, or all topics, sorted by name.
 func (c *Client) Topics(ctx context.Context, names ...string) ([]cluster.Topic, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -147,13 +147,12 @@ func (c *Client) Topics(ctx context.Context, names ...string) ([]cluster.Topic, 
 	return topics, failed.orNil()
 }
 
-// AddPartitions makes a topic have that many partitions, which must be more than it has. Keys
-// may go to other partitions from then on.
+// AddPartitions increases a topic's partition count to total. Keys may map to other partitions afterwards.
 func (c *Client) AddPartitions(ctx context.Context, topic string, total int32) error {
 	return c.addPartitions(ctx, topic, total, false)
 }
 
-// CheckPartitions says whether a topic could have that many partitions, and adds none.
+// CheckPartitions validates a new partition count without applying it.
 func (c *Client) CheckPartitions(ctx context.Context, topic string, total int32) error {
 	return c.addPartitions(ctx, topic, total, true)
 }
@@ -177,8 +176,8 @@ func (c *Client) addPartitions(ctx context.Context, topic string, total int32, c
 	return failed.orNil()
 }
 
-// DeleteRecords removes what is before an offset of each partition; -1 stands for all that is
-// committed. It returns where the partitions begin now.
+// DeleteRecords deletes each partition's records before the given offset; -1 means the high watermark. It returns
+// the new log start offsets.
 func (c *Client) DeleteRecords(ctx context.Context, before map[model.Partition]model.Offset) (map[model.Partition]model.Offset, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -209,44 +208,44 @@ func (c *Client) DeleteRecords(ctx context.Context, before map[model.Partition]m
 	return starts, err
 }
 
-// Starts are the offsets of the oldest records of topics, by partition.
+// Starts returns the log start offset of each partition of the topics.
 func (c *Client) Starts(ctx context.Context, topics ...string) (map[model.Partition]model.Offset, error) {
 	return c.offsets(ctx, -2, topics)
 }
 
-// Ends are the offsets behind the newest records that consumers may see.
+// Ends returns the high watermark of each partition of the topics.
 func (c *Client) Ends(ctx context.Context, topics ...string) (map[model.Partition]model.Offset, error) {
 	return c.offsets(ctx, -1, topics)
 }
 
-// OffsetsSince are the offsets of the first records at or after a time. A partition that has none
-// so late has model.NoOffset.
+// OffsetsSince returns each partition's first offset with a timestamp at or after a time, or model.NoOffset if
+// there is none.
 func (c *Client) OffsetsSince(ctx context.Context, at time.Time, topics ...string) (map[model.Partition]model.Offset, error) {
 	return c.offsets(ctx, max(0, at.UnixMilli()), topics)
 }
 
-// Place is one in a partition that brokers know by itself, as Kafka numbers it.
+// Place is one of the special timestamps of ListOffsets, with Kafka's numbering.
 type Place int64
 
-// The places beside [Client.Starts] and [Client.Ends].
+// The special timestamps other than those of [Client.Starts] and [Client.Ends].
 const (
 	// Youngest is the record with the highest timestamp.
 	Youngest Place = -3
-	// LocalStart is where the log on the leader's own disk begins, TieredEnd what was last copied to
-	// the remote storage, and PendingUpload what will be copied next (KIP-405).
+	// LocalStart is the local log start offset, TieredEnd the last offset in remote storage, and PendingUpload the
+	// next offset to upload (KIP-405).
 	LocalStart    Place = -4
 	TieredEnd     Place = -5
 	PendingUpload Place = -6
 )
 
-// knownSince is the version of ListOffsets that has the place first: older ones take it for a time.
+// knownSince returns the first ListOffsets version that supports the value. Older versions treat it as a time.
 func (p Place) knownSince() int16 {
 	return map[Place]int16{Youngest: 7, LocalStart: 8, TieredEnd: 9, PendingUpload: 11}[p]
 }
 
-// OffsetsAt are the offsets of a place. A partition that has none there has model.NoOffset.
+// OffsetsAt returns each partition's offset for a special timestamp, or model.NoOffset if there is none.
 func (c *Client) OffsetsAt(ctx context.Context, at Place, topics ...string) (map[model.Partition]model.Offset, error) {
-	oldest := wire.UpTo{Request: wire.NewApiVersionsRequest()} // Newer ones are refused without the software's name.
+	oldest := wire.UpTo{Request: wire.NewApiVersionsRequest()} // Newer versions require the client software name.
 	spoken, err := anyOne[*wire.ApiVersionsResponse](ctx, c, "offsets", oldest)
 	if err != nil {
 		return nil, err
@@ -259,7 +258,7 @@ func (c *Client) OffsetsAt(ctx context.Context, at Place, topics ...string) (map
 	return c.offsets(ctx, int64(at), topics)
 }
 
-// offsets asks for a time in milliseconds, or one of the numbers that stand for a place.
+// offsets lists offsets for a time in milliseconds or a special timestamp.
 func (c *Client) offsets(ctx context.Context, at int64, topics []string) (map[model.Partition]model.Offset, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()

@@ -12,34 +12,33 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Transaction is what a coordinator knows of a transactional id.
+// Transaction describes a transactional id.
 type Transaction struct {
 	ID       string
-	State    string // Kafka's word, such as "Ongoing"
+	State    string // Such as "Ongoing".
 	Producer model.ProducerID
-	// The rest is told by [Client.Transaction] only.
+	// Only [Client.Transaction] sets the remaining fields.
 	Epoch      int16
 	Began      time.Time // zero if none is open
 	Timeout    time.Duration
 	Partitions []model.Partition
 }
 
-// TransactionFilter says which transactional ids are wanted; none of it means all.
+// TransactionFilter selects transactional ids. The zero value selects all.
 type TransactionFilter struct {
 	States    []string
 	Producers []model.ProducerID
-	// OpenFor leaves out those whose transaction is not open for longer.
+	// OpenFor selects only transactions that have been open for longer than this.
 	OpenFor time.Duration
 }
 
-// UnknownState is the error about a state of transactions that a broker has no word for.
+// UnknownState is the error for a state filter that a broker does not recognize.
 type UnknownState string
 
-// Error names it.
+// Error names the state.
 func (s UnknownState) Error() string { return "there is no state " + string(s) }
 
-// Transactions lists the transactional ids of all coordinators; with states those only that are
-// in one of them.
+// Transactions lists the transactional ids of all coordinators, optionally only those in the given states.
 func (c *Client) Transactions(ctx context.Context, states ...string) ([]Transaction, error) {
 	return c.FindTransactions(ctx, TransactionFilter{States: states})
 }
@@ -67,7 +66,7 @@ func (c *Client) FindTransactions(ctx context.Context, which TransactionFilter) 
 		}
 	}))
 	slices.SortStableFunc(out, func(a, b Transaction) int { return strings.Compare(a.ID, b.ID) })
-	out = slices.CompactFunc(out, func(a, b Transaction) bool { return a.ID == b.ID }) // Two coordinators have one that moves.
+	out = slices.CompactFunc(out, func(a, b Transaction) bool { return a.ID == b.ID }) // While its coordinator moves, two brokers may list an id.
 	return out, failed.orNil()
 }
 
@@ -97,7 +96,7 @@ func (c *Client) Transaction(ctx context.Context, id string) (Transaction, error
 	return t, failed.orNil()
 }
 
-// ActiveProducer is one that a partition remembers.
+// ActiveProducer is a producer for which a partition has state.
 type ActiveProducer struct {
 	ID               model.ProducerID
 	Epoch            int16
@@ -108,7 +107,7 @@ type ActiveProducer struct {
 	Open model.Offset
 }
 
-// Producers are those that the leaders of partitions remember.
+// Producers describes the active producers of partitions.
 func (c *Client) Producers(ctx context.Context, partitions ...model.Partition) (map[model.Partition][]ActiveProducer, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -134,9 +133,9 @@ func (c *Client) Producers(ctx context.Context, partitions ...model.Partition) (
 	return out, err
 }
 
-// Hanging are the producers with a transaction that is open in a partition and of which no
-// coordinator knows: nobody will end it, and readers of committed records wait for ever. Producers
-// that wrote less than a time ago are left out, which should be the most that a transaction may take.
+// Hanging finds hanging transactions (KIP-664): open in a partition but unknown to any coordinator, so that they
+// block read_committed consumers forever. It ignores producers that wrote within silent, which should be the
+// maximum transaction timeout.
 func (c *Client) Hanging(ctx context.Context, silent time.Duration, partitions ...model.Partition) (map[model.Partition][]ActiveProducer, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -162,7 +161,7 @@ func (c *Client) Hanging(ctx context.Context, silent time.Duration, partitions .
 	return out, nil
 }
 
-// owned reports that a coordinator knows of a producer's transaction in a partition.
+// owned reports whether a coordinator has a producer's transaction with this partition.
 func (c *Client) owned(ctx context.Context, p model.Partition, producer model.ProducerID) (bool, error) {
 	owners, err := c.FindTransactions(ctx, TransactionFilter{Producers: []model.ProducerID{producer}})
 	for _, o := range owners {
@@ -174,8 +173,8 @@ func (c *Client) owned(ctx context.Context, p model.Partition, producer model.Pr
 	return false, err
 }
 
-// AbortHanging ends a transaction of which its coordinator knows nothing any more, and which
-// keeps readers of committed records waiting. One that a producer still writes would be torn.
+// AbortHanging aborts a hanging transaction in one partition. Using it on a live transaction breaks that
+// transaction's atomicity.
 func (c *Client) AbortHanging(ctx context.Context, p model.Partition, producer ActiveProducer) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -191,8 +190,7 @@ func (c *Client) AbortHanging(ctx context.Context, p model.Partition, producer A
 	})
 }
 
-// Fence ends producers by their transactional ids: what they left open is aborted, and they can
-// write no more.
+// Fence fences the producers with the given transactional ids and aborts their open transactions.
 func (c *Client) Fence(ctx context.Context, ids ...string) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -204,7 +202,7 @@ func (c *Client) Fence(ctx context.Context, ids ...string) error {
 		var resp *wire.InitProducerIDResponse
 		err := c.retry(ctx, func() (err error) {
 			if resp, err = coordinated[*wire.InitProducerIDResponse](ctx, c, cluster.OfTransaction, id, of, req); err == nil && wire.ErrorCode(resp.ErrorCode) == wire.ConcurrentTransactions {
-				err = wire.ConcurrentTransactions // It is being aborted.
+				err = wire.ConcurrentTransactions // The open transaction is being aborted.
 			}
 			return err
 		})
