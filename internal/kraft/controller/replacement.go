@@ -77,7 +77,8 @@ func (r Rules) Replace(image *metadata.Image, gone model.NodeID, now time.Time) 
 		return true
 	})
 	var records []metadata.Record
-	policies, live := r.policies(image), slices.DeleteFunc(r.open(image), r.isUnwritable)
+	policies := r.policies(image)
+	live := slices.DeleteFunc(r.open(image), func(b *metadata.Broker) bool { return r.isUnwritable(b) || r.isCordoned(image, b) })
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
 			if !stays(p, gone) || p.Leader == model.NoNode || moving >= maxMoving {
