@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -21,7 +22,7 @@ func (s *session) authorizesAsNode(a *config.Authorizer) bool {
 		j := acl.Judge{Rules: image.ACLs(), Super: a.Super, Open: open}
 		return j.Decide(acl.Client{User: user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 	}
-	dedicated := s.opts.Config.Cluster.IsForNodes(s.listener)
+	dedicated := s.isOnDedicatedListener()
 	switch {
 	case allows(s.user, false):
 		return true
@@ -40,13 +41,52 @@ func (s *session) authorizesAsNode(a *config.Authorizer) bool {
 func (s *session) isNodeByAddress(isWay bool) bool {
 	c := &s.opts.Config.Cluster
 	switch {
-	case c.IsForNodes(s.listener):
+	case s.isOnDedicatedListener():
 		return true
-	case !s.configs.In(s.opts.Metadata.Image()).RestrictsAccess():
+	case !s.restrictsAccess():
 		return (isWay || s.nodeDoor.Plain()) && IsNode(c, s.conn, s.listener)
 	}
 	return isWay && (s.hasOwnPrincipal() ||
 		IsNode(c, s.conn, s.listener) && SharesListenerWithNodes(s.opts.Config, s.opts.Cluster.LocalImage(), s.opts.Self))
+}
+
+// isOnDedicatedListener reports whether the connection arrived on a listener that only nodes are expected to use.
+//
+// Clients often use the inter-broker listener too. If every node has a controller listener, all node traffic goes
+// there, so on a node that restricts access the inter-broker listener is a client listener like any other.
+func (s *session) isOnDedicatedListener() bool {
+	c := s.opts.Config
+	if !c.Cluster.IsForNodes(s.listener) {
+		return false
+	}
+	return len(c.NodeDoors) == 0 || slices.Contains(c.Cluster.Controllers, s.listener) || !s.restrictsAccess() ||
+		needsInterBrokerListener(c, s.opts.Cluster.LocalImage(), s.opts.Self)
+}
+
+func (s *session) restrictsAccess() bool {
+	return s.configs.In(s.opts.Metadata.Image()).RestrictsAccess()
+}
+
+var errForControllersOnly = errors.New("api: without node credentials, quorum requests and registrations must be sent to a controller listener")
+
+// isForControllersOnly reports whether this node rejects a node request that the peer should send to a controller.
+//
+// A broker with separate controllers may have to replicate with peers that have no credentials. Those peers reach the
+// controllers directly, so it need not accept their quorum requests, or forward their registrations in its own name.
+func (s *session) isForControllersOnly(k wire.Key) bool {
+	c := s.opts.Config
+	switch {
+	case !c.Cluster.Observer || c.Cluster.Remote == nil:
+		return false
+	case k == wire.EnvelopeKey, k == wire.BrokerHeartbeatKey: // Brokers also query each other with these.
+		return false
+	case !s.restrictsAccess() || s.opts.Trust.Vouches(s.member) || s.hasOwnPrincipal():
+		return false
+	case c.Authorizer == nil:
+		return true
+	}
+	granted := acl.Judge{Rules: s.opts.Cluster.LocalImage().ACLs(), Super: c.Authorizer.Super}
+	return !granted.Decide(acl.Client{User: s.user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 }
 
 // hasOwnPrincipal reports whether the client has authenticated as the principal that this node uses on this listener.
@@ -61,13 +101,16 @@ func (s *session) hasOwnPrincipal() bool {
 // too. Unless nodes have credentials there, such a cluster has to treat clients as nodes or fall apart. It stays
 // available, and the broker logs an error. A node that is alone never starts such a cluster.
 func SharesListenerWithNodes(c *config.Broker, image *metadata.Image, self model.NodeID) bool {
-	if c.Cluster.IsForNodes(c.Cluster.Listener) {
-		return false
-	}
+	return !c.Cluster.IsForNodes(c.Cluster.Listener) && needsInterBrokerListener(c, image, self)
+}
+
+// needsInterBrokerListener reports whether another registered node has none of this node's controller listeners. A
+// combined Kafka node registers twice, and its broker replicates over the inter-broker listener.
+func needsInterBrokerListener(c *config.Broker, image *metadata.Image, self model.NodeID) bool {
 	dedicated := func(e metadata.Endpoint) bool {
 		return slices.ContainsFunc(c.NodeDoors, func(l config.Listener) bool { return l.Name == e.Listener })
 	}
-	return slices.ContainsFunc(image.Nodes(), func(n *metadata.Broker) bool {
+	return slices.ContainsFunc(slices.Concat(image.Brokers(), image.Nodes()), func(n *metadata.Broker) bool {
 		return n.ID != self && !slices.ContainsFunc(n.Endpoints, dedicated)
 	})
 }

@@ -40,7 +40,7 @@ func (s *session) isPeer() bool {
 		return isWay && s.authorizesAsNode(a)
 	}
 	if s.login != nil {
-		return c.IsForNodes(s.listener) || s.own.Is(s.user)
+		return s.isOnDedicatedListener() || s.own.Is(s.user)
 	}
 	return s.isNodeByAddress(isWay)
 }
@@ -75,7 +75,7 @@ func (s *session) isAdvertised(op *operation) bool {
 	if s.isShutOut() {
 		return op.key == wire.ApiVersionsKey
 	}
-	return !op.nodes || s.claimsNode() && (s.own != nil || s.isPeer())
+	return !op.nodes || s.claimsNode() && (s.own != nil || s.isPeer() && !s.isForControllersOnly(op.key))
 }
 
 // isNode reports whether a node of ours is connected.
@@ -98,6 +98,10 @@ func (s *session) serveNodes(c *call) { s.serveNode(c, s.reader.Offset()) }
 // serveNode answers the request whose body begins somewhere in the frame. That may
 // take long, so it does not hold up the reader.
 func (s *session) serveNode(c *call, at int) {
+	if s.isForControllersOnly(c.Key) {
+		s.malformed(c.a, c.RequestHeader, errForControllersOnly)
+		return
+	}
 	api, _ := wire.LookupAPI(c.Key)
 	q := api.NewRequest()
 	var r wire.Reader
