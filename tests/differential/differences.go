@@ -14,36 +14,36 @@ type difference struct {
 	api   string   // whose answers it touches
 	steps []string // and of which steps, if not of all
 	what  string
-	helps string // the user who is better off
+	helps string // how users benefit
 	edit  func(answer map[string]any)
 }
 
 func differences() []difference {
 	return []difference{
 		{
-			api: "DescribeConfigs", what: "keys of ours are shown", helps: "the administrator who looks up durability",
+			api: "DescribeConfigs", what: "Barnabas's own settings are listed too", helps: "administrators can look up durability",
 			edit: func(a map[string]any) { eachConfig(a, isKafkas) },
 		},
 		{
-			api: "CreateTopics", what: "keys of ours are shown", helps: "the administrator who sees the durability of a new topic",
+			api: "CreateTopics", what: "Barnabas's own settings are listed too", helps: "administrators see the durability of a new topic",
 			edit: func(a map[string]any) { eachConfig(a, isKafkas) },
 		},
 		{
-			api: "CreateTopics", what: "a topic with three copies gets min.insync.replicas=2 as a setting of its own",
+			api: "CreateTopics", what: "a topic with replication factor 3 gets min.insync.replicas=2 as a topic setting",
 			steps: []string{"as many copies as nodes, one is away"},
-			helps: "the producer whose records outlive a node",
+			helps: "acknowledged records survive the loss of a node",
 			edit: func(a map[string]any) {
 				eachConfig(a, func(c map[string]any) bool { return c["Name"] != "min.insync.replicas" })
 			},
 		},
 		{
-			api: "ApiVersions", what: "APIs that are not built are not advertised",
-			helps: "the client that asks first, and else would find its connection closed",
+			api: "ApiVersions", what: "unimplemented APIs are not advertised",
+			helps: "clients fall back instead of being disconnected",
 			edit:  func(a map[string]any) { keep(a, "ApiKeys", foundation) },
 		},
 		{
-			api: "ApiVersions", what: "client metrics are taken always, where Kafka needs a plugin that receives them",
-			helps: "the administrator who finds what clients push on /metrics, and has nothing to install",
+			api: "ApiVersions", what: "client metrics are always accepted; Kafka needs a plugin",
+			helps: "client metrics appear on /metrics with nothing to install",
 			edit: func(a map[string]any) {
 				keep(a, "ApiKeys", func(k map[string]any) bool {
 					n, _ := k["ApiKey"].(float64)
@@ -52,8 +52,8 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "ApiVersions", what: "features of share and streams groups, which are not built, are neither supported nor final",
-			helps: "the client that else would choose a group protocol that nobody serves",
+			api: "ApiVersions", what: "the features of share and streams groups are neither supported nor finalized",
+			helps: "clients do not choose an unimplemented group protocol",
 			edit: func(a map[string]any) {
 				isOurs := func(f map[string]any) bool {
 					return f["Name"] != "share.version" && f["Name"] != "streams.version"
@@ -64,35 +64,35 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "Metadata", what: "a topic that is created because somebody asks for it is shown at once",
+			api: "Metadata", what: "an automatically created topic is returned in the first response",
 			steps: []string{"create in version 0", "create in version 4", "create in version 13", "names that collide when created"},
-			helps: "the producer that would have to ask again, and log a warning",
+			helps: "producers need no retry and log no warning",
 			edit:  func(a map[string]any) { each(a, "Topics", forgetMade) },
 		},
 		{
-			api: "FindCoordinator", what: "a coordinator whose topic does not exist yet is named at once",
+			api: "FindCoordinator", what: "the coordinator is returned even if its topic had to be created first",
 			steps: []string{"first", "an empty key", "an empty key, old"},
-			helps: "the first consumer of a cluster, which would have to ask again",
+			helps: "the first consumer of a cluster needs no retry",
 			edit:  func(a map[string]any) { clear(a) },
 		},
 		{
-			api: "Produce", what: "five batches of a producer are known after a restart, where Kafka knows the last",
+			api: "Produce", what: "a producer's last five batches are recognized after a restart; Kafka recognizes the last one",
 			steps: []string{"the last but one again, after a restart"},
-			helps: "the producer whose retries meet a restart: it is answered where Kafka refuses the sequence",
+			helps: "retries across a restart get no sequence error",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) { each(t, "PartitionResponses", forgetRefusedRetry) })
 			},
 		},
 		{
-			api: "DescribeQuorum", what: "no listener of controllers is named: the brokers' listeners serve what controllers are asked",
+			api: "DescribeQuorum", what: "no controller listener is listed, because broker listeners serve controller requests",
 			steps: []string{"the metadata log", "the quorum", "the quorum, from the second", "the quorum, from the third"},
-			helps: "the administrator who has one address to know",
+			helps: "administrators need only one address",
 			edit:  func(a map[string]any) { each(a, "Nodes", func(n map[string]any) { delete(n, "Listeners") }) },
 		},
 		{
-			api: "DescribeQuorum", what: "voters are told with their directories, where Kafka does so only if it was formatted for it",
+			api: "DescribeQuorum", what: "voters always have directory ids; in Kafka only with a dynamic quorum",
 			steps: []string{"the quorum", "the quorum, from the second", "the quorum, from the third"},
-			helps: "the administrator who looks which disk votes",
+			helps: "administrators see which disk votes",
 			edit: func(a map[string]any) {
 				each(a, "Topics", func(t map[string]any) {
 					each(t, "Partitions", func(p map[string]any) {
@@ -102,26 +102,26 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "IncrementalAlterConfigs", what: "values that cannot be read are refused with what they must be",
+			api: "IncrementalAlterConfigs", what: "the error for an unparsable value says what is expected",
 			steps: []string{
 				"listener.security.protocol.map, bad", "max.connections.per.ip.overrides, bad",
 				"listeners of a protocol nobody knows", "listeners that cannot be read",
 			},
-			helps: "the administrator, to whom Kafka tells where its parser stumbled",
+			helps: "administrators get guidance instead of a parser error",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(r map[string]any) { delete(r, "ErrorMessage") })
 			},
 		},
 		{
-			api: "IncrementalAlterConfigs", what: "a load factor of the cleaner's buffer at which nothing would be compacted is refused",
+			api: "IncrementalAlterConfigs", what: "a cleaner buffer load factor that would stop compaction is rejected",
 			steps: []string{"log.cleaner.io.buffer.load.factor, bad"},
-			helps: "the administrator, who is told at once, and not by logs that grow",
+			helps: "administrators find out before logs grow",
 			edit:  func(a map[string]any) { clear(a) },
 		},
 		{
-			api: "DeleteRecords", what: "what is deleted while the partition moves between data directories is deleted at once; Kafka waits for the copy, and gives up",
+			api: "DeleteRecords", what: "it completes at once while the partition moves between log directories; Kafka waits for the move and times out",
 			steps: []string{"records go on the way"},
-			helps: "the administrator who has a disk to empty",
+			helps: "administrators can free a disk during a move",
 			edit: func(a map[string]any) {
 				each(a, "Topics", func(t map[string]any) {
 					each(t, "Partitions", func(p map[string]any) { clear(p) })
@@ -129,9 +129,9 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "ListOffsets", what: "no offset before the start of the log is named: neither the last stable one nor that of the largest timestamp",
+			api: "ListOffsets", what: "neither the last stable offset nor the offset of the largest timestamp is below the log start offset",
 			steps: []string{"the end, committed, after half of it is gone", "the largest time after all is gone"},
-			helps: "the reader who goes there, and would be told that it is out of range",
+			helps: "consumers that seek there get no OFFSET_OUT_OF_RANGE",
 			edit: func(a map[string]any) {
 				each(a, "Topics", func(t map[string]any) {
 					each(t, "Partitions", func(p map[string]any) { clear(p) })
@@ -139,9 +139,9 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "Fetch", what: "the last stable offset is not before the start of the log",
+			api: "Fetch", what: "the last stable offset is never below the log start offset",
 			steps: []string{"committed, from the first that is left"},
-			helps: "the reader whose lag it is counted from",
+			helps: "consumer lag is computed correctly",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) {
 					each(t, "Partitions", func(p map[string]any) { delete(p, "LastStableOffset") })
@@ -149,16 +149,16 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "Fetch", what: "aborted transactions behind the last record sent are not listed",
-			helps: "the reader, who has less to keep in mind; Kafka lists them up to the next index entry",
+			api: "Fetch", what: "aborted transactions after the last returned record are not listed; Kafka lists them up to the next index entry",
+			helps: "consumers track less state",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) { each(t, "Partitions", forgetLaterAborts) })
 			},
 		},
 		{
-			api: "Fetch", what: "batches are whole, where Kafka cuts the last one at the limit; what it would have taken is left to the next partition",
+			api: "Fetch", what: "only whole batches are returned, and the remaining bytes go to the next partition; Kafka truncates the last batch",
 			steps: []string{"1500 bytes in all"},
-			helps: "the reader, who would throw the part away and have it sent again",
+			helps: "consumers do not fetch partial batches twice",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) {
 					each(t, "Partitions", func(p map[string]any) {
