@@ -22,6 +22,14 @@ func (b *Broker) SetsAny(prefix string) bool {
 // ControlledShutdown is controlled.shutdown.enable.
 func (b *Broker) ControlledShutdown() bool { return b.bool("controlled.shutdown.enable") }
 
+// RequestTimeout is request.timeout.ms, or its default if the value is not positive.
+func (b *Broker) RequestTimeout() time.Duration {
+	if d := b.millis("request.timeout.ms"); d > 0 {
+		return d
+	}
+	return 30 * time.Second
+}
+
 // TokenExpiryCheck is delegation.token.expiry.check.interval.ms.
 func (b *Broker) TokenExpiryCheck() time.Duration {
 	return b.millis("delegation.token.expiry.check.interval.ms")

@@ -10,7 +10,7 @@ func TestListenerKeys(t *testing.T) {
 	b, warnings, err := Load(Sources{
 		Options:  []string{"listener.name.inside.max.connections=7"},
 		File:     "server.properties",
-		FileData: []byte("listeners=INSIDE://:9092,OUTSIDE://:9093\nlistener.security.protocol.map=INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT\n" + "listener.name.outside.max.connection.creation.rate=5\nlistener.name.outside.ssl.protocol=x\n"),
+		FileData: []byte("listeners=INSIDE://:9092,OUTSIDE://:9093\nlistener.security.protocol.map=INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT\n" + "listener.name.outside.max.connection.creation.rate=5\nlistener.name.outside.ssl.provider=x\n"),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -21,7 +21,7 @@ func TestListenerKeys(t *testing.T) {
 	if got := b.ListenerLimits["OUTSIDE"]; got != (ListenerLimits{unlimited, 5}) {
 		t.Errorf("%+v", got)
 	}
-	if len(warnings) != 2 || !strings.Contains(warnings[0], "listener.name.outside.ssl.protocol") || strings.Contains(warnings[0], "rate") {
+	if len(warnings) != 2 || !strings.Contains(warnings[0], "listener.name.outside.ssl.provider") || strings.Contains(warnings[0], "rate") {
 		t.Errorf("%q", warnings)
 	}
 	if b, err = b.WithDynamic(map[string]string{"listener.name.inside.max.connections": "8"}, nil); err != nil || b.ListenerLimits["INSIDE"].MaxConnections != 8 {

@@ -75,6 +75,8 @@ func proofs() map[string]string {
 		"kraft/controller.TestChainsSetting":      "cluster.chains",
 		"replication/replicas.TestLagSetting":     "replica.lag.time.max.ms",
 
+		"security/keystore.TestProtocolSetting":         "ssl.protocol",
+		"test/simulation.TestRequestTimeoutSetting":     "request.timeout.ms",
 		"test/simulation.TestControlledShutdownSetting": "controlled.shutdown.enable",
 		"test/simulation.TestExpiredTokensAreRemoved":   "delegation.token.expiry.check.interval.ms",
 		"test/simulation.TestMinISRFromConfiguration":   "min.insync.replicas",

@@ -24,6 +24,8 @@ type TLS struct {
 	Ciphers             []string // all good ones if there is none
 	// AnySubject and FewerHosts say what another keystore may have (ssl.allow.dn.changes, ssl.allow.san.changes).
 	AnySubject, FewerHosts bool
+	// ClientTLS12 limits connections to other nodes to TLS 1.2 (ssl.protocol).
+	ClientTLS12 bool
 }
 
 func tlsKeys() []string {
@@ -31,7 +33,7 @@ func tlsKeys() []string {
 		"ssl.keystore.location", "ssl.keystore.type", "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.keystore.password", "ssl.key.password",
 		"ssl.truststore.location", "ssl.truststore.type", "ssl.truststore.certificates", "ssl.truststore.password",
 		"ssl.client.auth", "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.principal.mapping.rules", "ssl.endpoint.identification.algorithm",
-		"ssl.allow.dn.changes", "ssl.allow.san.changes",
+		"ssl.allow.dn.changes", "ssl.allow.san.changes", "ssl.protocol",
 	}
 }
 
@@ -50,6 +52,7 @@ func (b *Broker) TLS(listener string) *TLS {
 		ClientAuth: clientAuth, Names: text("ssl.principal.mapping.rules"), AnyHost: text("ssl.endpoint.identification.algorithm") == "",
 		Protocols: b.listenerValue(listener, "ssl.enabled.protocols").list, Ciphers: b.listenerValue(listener, "ssl.cipher.suites").list,
 		AnySubject: b.listenerValue(listener, "ssl.allow.dn.changes").bool, FewerHosts: b.listenerValue(listener, "ssl.allow.san.changes").bool,
+		ClientTLS12: strings.EqualFold(text("ssl.protocol"), "TLSv1.2"),
 	}
 }
 

@@ -49,13 +49,17 @@ func (k *Keeper) Call(ctx context.Context, c net.Conn, address string) (net.Conn
 	own := k.now()
 	k.mu.Lock()
 	roots, anyHost := k.roots, k.settings.AnyHost
+	maxVersion := own.MaxVersion
+	if k.settings.ClientTLS12 {
+		maxVersion = max(own.MinVersion, tls.VersionTLS12)
+	}
 	k.mu.Unlock()
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
 	secret := tls.Client(c, &tls.Config{
-		MinVersion: own.MinVersion, MaxVersion: own.MaxVersion, CipherSuites: own.CipherSuites, DynamicRecordSizingDisabled: true,
+		MinVersion: own.MinVersion, MaxVersion: maxVersion, CipherSuites: own.CipherSuites, DynamicRecordSizingDisabled: true,
 		ServerName: host, RootCAs: roots, InsecureSkipVerify: anyHost,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own.Certificates[0], nil },
 		VerifyConnection: func(s tls.ConnectionState) error {

@@ -65,7 +65,7 @@ func (s *session) submitAdded(shard int32, question txn.Request, done coordinato
 		return coordinator.ErrUnavailable
 	}
 	s.serving.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, verifyPatience)
+		ctx, cancel := context.WithTimeout(s.ctx, s.opts.Config.RequestTimeout())
 		defer cancel()
 		answer, err := s.opts.Cluster.AskNode(ctx, leader, question.Body)
 		if err != nil {
