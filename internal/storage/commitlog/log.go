@@ -73,6 +73,8 @@ type Log struct {
 	kept    model.Offset // Log start, as the caller kept it.
 	vouched model.Offset
 	found   []EpochStart
+	// previous is the epoch and base offset of the batch that recovery read last.
+	previous EpochStart
 	// marked is where the newest mark, if it has producers, has its snapshot. Guarded
 	// by append.
 	marked model.Offset

@@ -74,6 +74,8 @@ type Options struct {
 	// Replicated says that other replicas exist. Missing segments at the start of the log then
 	// count as damage to repair, and not as deleted.
 	Replicated bool
+	// NextEpoch, if not zero, is the first leader epoch that the controller has not assigned yet.
+	NextEpoch model.Epoch
 
 	// Snapshot returns the encoded producer state at the end of the log, nil if
 	// it is empty. Called when a segment is rolled, within an append, before

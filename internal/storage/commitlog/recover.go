@@ -201,7 +201,18 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 }
 
 // foundEpoch collects the epochs of recovered batches until the end is known.
+//
+// The checksum does not cover the leader epoch. One that was never assigned is corrupt, and is left for the scrubber to
+// repair, unless a second batch confirms it or the log is a copy: then it is the metadata that is outdated.
 func (l *Log) foundEpoch(e model.Epoch, start model.Offset) {
+	previous := l.previous
+	l.previous = EpochStart{e, start}
+	if next := l.opts.NextEpoch; next > 0 && e >= next && !l.opts.Foreign {
+		if previous.Epoch != e {
+			return
+		}
+		start = previous.Start
+	}
 	if n := len(l.found); e >= 0 && (n == 0 || e > l.found[n-1].Epoch) {
 		l.found = append(l.found, EpochStart{e, start})
 	}
