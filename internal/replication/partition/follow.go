@@ -199,7 +199,13 @@ func (p *Partition) Diverged(at Position, leader EpochEnd) error {
 		if err != nil || to >= log.End() {
 			return err
 		}
-		if err := p.checkTruncationLocked(to); err != nil {
+		// A leader that replicated a compacted log knows no epoch whose records were all removed. It lacks
+		// nothing as long as its next epoch begins above the committed records.
+		differs := to
+		if p.Config().Compact {
+			differs = max(to, leader.End)
+		}
+		if err := p.checkTruncationLocked(differs); err != nil {
 			return err
 		}
 		return log.Truncate(to)

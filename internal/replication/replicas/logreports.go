@@ -91,11 +91,19 @@ func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
 				"topic", p.ID.Topic, "partition", p.ID.Index, "err", err)
 		}
 	case err == nil && p.End() < committed && onDisk:
-		r.opts.Log.Warn("truncated committed records after an unclean leader election",
-			"topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
+		message := "truncated committed records after an unclean leader election"
+		if p.Config().Compact && !r.hadUncleanElection(p.ID) {
+			message = "truncated committed records that the leader has compacted"
+		}
+		r.opts.Log.Warn(message, "topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
 		// The old checkpoint would call the records committed that take their place.
 		d.checkpoints.isUncertain(p.ID)
 		d.failUnlessShort("high watermark checkpoint", d.checkpoints.writeCommitted())
 	}
 	return err
+}
+
+func (r *Replicas) hadUncleanElection(p model.Partition) bool {
+	t := r.image.Load().Topic(p.Topic)
+	return t != nil && int(p.Index) < len(t.Partitions) && t.Partitions[p.Index].UncleanEpoch > 0
 }
