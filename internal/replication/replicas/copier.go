@@ -407,6 +407,8 @@ func (c *copier) takeOne(x *copied, p *wire.FetchResponsePartitionData) {
 	case p.DivergingEpoch.EndOffset >= 0:
 		end := partition.EpochEnd{Epoch: model.Epoch(p.DivergingEpoch.Epoch), End: model.Offset(p.DivergingEpoch.EndOffset)}
 		err = c.owner.truncate(x.Partition, func() error { return x.Diverged(x.at, end) })
+		// The session takes this response's log start offset as known, and the follower needs it to join the ISR.
+		c.forget(x)
 	default:
 		leader := partition.Progress{Committed: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
 		var admitted bool
