@@ -122,8 +122,10 @@ func (v *revision) bestLog(test func(replicaLog) bool) (replicaLog, bool) {
 // Such a replica has every committed record, even if it is not in the ELR.
 func (v *revision) longestExtension(base replicaLog, eligible []model.NodeID) model.NodeID {
 	best, ok := v.bestLog(func(l replicaLog) bool {
-		// An equal log outside the ELR is no better, unless the eligible replica cannot lead.
-		gains := slices.Contains(eligible, l.broker) || l.LogEndOffset > base.LogEndOffset || !v.able(base.broker)
+		// An equal log outside the ELR is no better, unless the eligible replica cannot lead. One that starts
+		// earlier may have missed a DeleteRecords request.
+		gains := slices.Contains(eligible, l.broker) ||
+			l.LogStartOffset >= base.LogStartOffset && (l.LogEndOffset > base.LogEndOffset || !v.able(base.broker))
 		return gains && v.able(l.broker) && !l.LostRecords && l.holds(&base, base.LogEndOffset)
 	})
 	if !ok {
