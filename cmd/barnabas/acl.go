@@ -83,7 +83,7 @@ func newACLAddCmd(f *clientFlags, verb string) *cobra.Command {
 // operationsHelp lists what can be done to what.
 func operationsHelp() string {
 	var b strings.Builder
-	b.WriteString("TYPE is one of these, with its operations, or all:\n")
+	b.WriteString("TYPE is one of the following. OPERATION is one of its operations, or all:\n")
 	for _, t := range aclTypes() {
 		var words []string
 		for _, o := range acl.Operations(t) {
@@ -124,13 +124,13 @@ func rulesOf(words []string, from string) (rules []acl.Rule, err error) {
 	t, ok := acl.ParseResourceType(strings.TrimSuffix(words[2], "s"))
 	switch {
 	case !ok || !slices.Contains(append(aclTypes(), acl.User, acl.DelegationToken), t):
-		return nil, usage("no such type: %q; want topic, group, transactional-id or cluster", words[2])
+		return nil, usage("unknown resource type %q; want topic, group, transactional-id or cluster", words[2])
 	case t == acl.Cluster && len(words) == 3:
 		r.Name = acl.ClusterName
 	case t == acl.Cluster && words[3] != acl.ClusterName:
-		return nil, usage("there is one cluster: leave %q out", words[3])
+		return nil, usage("the cluster resource has no name: omit %q", words[3])
 	case len(words) == 3 || words[3] == "":
-		return nil, usage("which %s? want a name, 'letters*' for all that begin so, or '*' for all", typed(t))
+		return nil, usage("missing %s name: want a name, a prefix such as 'letters*', or '*' for all", typed(t))
 	default:
 		r.Name = words[3]
 	}
@@ -139,14 +139,14 @@ func rulesOf(words []string, from string) (rules []acl.Rule, err error) {
 	}
 	if r.Type = t; from != "" {
 		if _, err := acl.ParseHost(from); err != nil {
-			return nil, usage("--from %s: want an address, as 10.1.2.3, or a network, as 10.0.0.0/8", from)
+			return nil, usage("--from %s: want an address such as 10.1.2.3, or a network such as 10.0.0.0/8", from)
 		}
 		r.Host = from
 	}
 	for _, name := range strings.Split(words[1], ",") {
 		o, ok := acl.ParseOperation(name)
 		if !ok || o != acl.All && !slices.Contains(acl.Operations(t), o) {
-			return nil, usage("no such operation: %q\n%s", name, operationsHelp())
+			return nil, usage("unknown operation %q\n%s", name, operationsHelp())
 		}
 		r.Operation = o
 		rules = append(rules, r)
@@ -179,7 +179,7 @@ func withoutAuthorizer(err error) error {
 	if !errors.Is(err, wire.SecurityDisabled) {
 		return err
 	}
-	return fmt.Errorf("the brokers heed no rules, everybody may do everything: start them with authorizer.class.name=%s, and super.users=User:NAME for who makes the rules", config.StandardAuthorizer)
+	return fmt.Errorf("the brokers do not enforce ACLs, so all operations are allowed: start them with authorizer.class.name=%s, and with super.users=User:NAME for the administrator", config.StandardAuthorizer)
 }
 
 func (f *clientFlags) showRules(out io.Writer, rules []acl.Rule, how string) error {
@@ -303,9 +303,9 @@ func newACLRemoveCmd(f *clientFlags) *cobra.Command {
 			var err error
 			switch {
 			case all && len(words) > 1:
-				return usage("--all is for all rules of %s: leave the rest out", words[0])
+				return usage("--all removes all ACLs of %s: omit the other arguments", words[0])
 			case !all && len(words) < 3:
-				return usage("which rules? want OPERATION TYPE NAME, or --all")
+				return usage("name the ACLs to remove: want OPERATION TYPE NAME, or --all")
 			case !all:
 				if wanted, err = rulesOf(words, ""); err != nil {
 					return err
@@ -324,7 +324,7 @@ func newACLRemoveCmd(f *clientFlags) *cobra.Command {
 				})
 			})
 			if len(rules) == 0 {
-				return errors.New("there is no such rule")
+				return errors.New("no matching ACL")
 			}
 			return f.changeRules(cmd, rules, (*admin.Client).DeleteACLs, "no more: ")
 		},
@@ -413,7 +413,7 @@ func reason(j *acl.Judge, user string, v *acl.Verdict) string {
 	case slices.Contains(j.Super, acl.Principal(user)):
 		return shown(user) + " is one of super.users"
 	case v.Allowed:
-		return "no rule is about it, and allow.everyone.if.no.acl.found is set"
+		return "no ACL applies to the resource, and allow.everyone.if.no.acl.found is set"
 	}
-	return "no rule allows it"
+	return "no ACL allows it"
 }

@@ -45,7 +45,7 @@ func newLoad(ctx context.Context, f *benchFlags, what string) (*load, error) {
 		return nil, usage("--size takes at least 8, --batch, --connections, --depth and --partitions at least 1")
 	}
 	if f.conn.SASL != nil {
-		return nil, usage("bench does not log in: take a listener that asks for no user")
+		return nil, usage("bench does not support SASL: use a listener without authentication")
 	}
 	switch f.acks {
 	case "0", "1":
@@ -240,7 +240,7 @@ func (c *link) receive(key wire.Key, version int16) (*wire.Reader, error) {
 	}
 	n := int(binary.BigEndian.Uint32(size[:]))
 	if n > 1<<30 {
-		return nil, fmt.Errorf("an answer of %d bytes", n)
+		return nil, fmt.Errorf("invalid response of %d bytes", n)
 	}
 	c.in = slices.Grow(c.in[:0], n)[:n]
 	if _, err := io.ReadFull(c, c.in); err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 func benchRaw(io.Writer, *benchFlags) error {
-	return errors.New("bench raw measures with calls that only Linux has")
+	return errors.New("bench raw is supported only on Linux")
 }
 
 func sleepPrecisely(d time.Duration) { time.Sleep(d) }

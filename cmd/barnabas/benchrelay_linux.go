@@ -17,7 +17,7 @@ import (
 func (r *raw) relay() error {
 	total := int(r.rate * r.seconds)
 	if total < 10 || r.batch < 8 {
-		return usage("--rate and --seconds give %d records of %d bytes: it takes 10 records of 8", total, r.batch)
+		return usage("--rate and --seconds give %d records of %d bytes: want at least 10 records of 8 bytes", total, r.batch)
 	}
 	in, out, err := r.lines()
 	if err != nil {

@@ -108,7 +108,7 @@ func newChainCreateCmd(f *clientFlags) *cobra.Command {
 	var from, to string
 	e.change = func(was *config.Chain) (*config.Chain, error) {
 		if was != nil {
-			return nil, fmt.Errorf("there is a chain %s already", e.name)
+			return nil, fmt.Errorf("chain %s already exists", e.name)
 		}
 		return &config.Chain{Name: e.name, Nodes: e.nodes, From: from, To: to}, nil
 	}
@@ -256,7 +256,7 @@ func reportChain(c *config.Chain, l *layout) *chainReport {
 func (r *chainReport) show(out io.Writer) error {
 	fmt.Fprintf(out, "chain  %s: %s\nhas    %s, %s\n", r.Name, r.about, count(r.Topics, "topic"), count(r.Partitions, "partition"))
 	if r.Elsewhere > 0 {
-		fmt.Fprintf(out, "       %s not on its nodes: barnabas chain move %s brings them home\n", count(r.Elsewhere, "partition"), r.Name)
+		fmt.Fprintf(out, "       %s not on its nodes: barnabas chain move %s moves them back\n", count(r.Elsewhere, "partition"), r.Name)
 	}
 	w := newColumns(out)
 	fmt.Fprint(w, "\nNODE\tROLE\tSTATE\n")

@@ -126,7 +126,7 @@ func TestConfiguredChains(t *testing.T) {
 	f("late has", "chain", "create", "late", "--nodes", "1", "--from", "n")
 	f("early  1      -     n", "chain", "list")
 	f("late   1      n     -", "chain", "list")
-	f("no more", "chain", "delete", "early")
-	f("no more", "chain", "delete", "late")
+	f("deleted; its topics stay", "chain", "delete", "early")
+	f("deleted; its topics stay", "chain", "delete", "late")
 	f("CHAIN  NODES  FROM  BEFORE  TOPICS  PARTITIONS  ELSEWHERE\n", "chain", "list")
 }

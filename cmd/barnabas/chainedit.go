@@ -112,7 +112,7 @@ func (e *chainEdit) report(cmd *cobra.Command, c *chainChange) error {
 	}{e.name, len(c.plan), len(shrinkingMoves(c.plan))}
 	return e.print(cmd.OutOrStdout(), report, func(out io.Writer) error {
 		if c.next == nil {
-			_, err := fmt.Fprintf(out, "chain %s is no more, and its topics are where they were\n", e.name)
+			_, err := fmt.Fprintf(out, "chain %s deleted; its topics stay where they are\n", e.name)
 			return err
 		}
 		_, err := fmt.Fprintf(out, "chain %s has %s on %s; %s moved%s\n", e.name, rangeText(c.next), count(len(c.next.Nodes), "node"),

@@ -172,7 +172,7 @@ func softwareVersion() string {
 
 // bounded returns f's context for one request.
 func (f *clientFlags) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, f.timeout, fmt.Errorf("no success within %s: %w", f.timeout, context.DeadlineExceeded))
+	return context.WithTimeoutCause(ctx, f.timeout, fmt.Errorf("timed out after %s: %w", f.timeout, context.DeadlineExceeded))
 }
 
 // refusal is an error code with the broker's own words, if it has any.

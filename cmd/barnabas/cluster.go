@@ -75,7 +75,7 @@ func (f *clientFlags) healthOf(cmd *cobra.Command, wait time.Duration) error {
 			if err := f.print(cmd.OutOrStdout(), h, func(out io.Writer) error { return showHealth(h, out) }); err != nil || well || wait == 0 {
 				return err
 			}
-			return fmt.Errorf("not all is well after %v", wait)
+			return fmt.Errorf("cluster is not healthy after %v", wait)
 		}
 		select {
 		case <-time.After(lookAgain):

@@ -30,7 +30,7 @@ func (f *clientFlags) ofNode(cmd *cobra.Command, run func(cmd *cobra.Command, id
 	cmd.RunE = func(cmd *cobra.Command, a []string) error {
 		n, err := strconv.ParseInt(a[0], 10, 32)
 		if err != nil || n < 0 {
-			return usage("node %q: want its number, as cluster status shows it", a[0])
+			return usage("node %q: want a node id, as shown by cluster status", a[0])
 		}
 		return run(cmd, model.NodeID(n))
 	}
@@ -77,7 +77,7 @@ type drain struct {
 
 func (d *drain) show(out io.Writer) error {
 	if d.Partitions == 0 {
-		_, err := fmt.Fprintf(out, "node %d has no copies\n", d.Node)
+		_, err := fmt.Fprintf(out, "node %d has no replicas\n", d.Node)
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%d of %s moved off node %d\n", d.Moved, count(d.Partitions, "partition"), d.Node)
@@ -89,12 +89,12 @@ func (d *drain) show(out io.Writer) error {
 func (d *drain) left(anyway string) error {
 	switch {
 	case d.Leaderless > 0:
-		return fmt.Errorf("node %d has copies of %s without a leader, which cannot be copied: bring back the nodes that had them last",
+		return fmt.Errorf("node %d has replicas of %s without a leader, which cannot be moved: start the nodes that were last in the ISR",
 			d.Node, count(d.Leaderless, "partition"))
 	case d.Stay > 0 && d.fewer:
-		return fmt.Errorf("node %d has the only copy of %s, and there is nowhere to go: no other node is up", d.Node, count(d.Stay, "partition"))
+		return fmt.Errorf("node %d has the only replica of %s, and no other node is up to take it", d.Node, count(d.Stay, "partition"))
 	case d.Stay > 0:
-		return fmt.Errorf("nowhere to go for %s of node %d: each other node that is up has a copy. Add a node, or take %s",
+		return fmt.Errorf("cannot move %s off node %d: every other node that is up already has a replica. Add a node, or use %s",
 			count(d.Stay, "partition"), d.Node, anyway)
 	}
 	return nil
@@ -226,7 +226,7 @@ func (f *clientFlags) endDrain(cmd *cobra.Command, id model.NodeID) error {
 		Drained bool         `json:"drained"`
 	}{id, false}
 	return f.print(cmd.OutOrStdout(), report, func(out io.Writer) error {
-		_, err := fmt.Fprintf(out, "node %d may have copies again; barnabas cluster rebalance gives it some\n", id)
+		_, err := fmt.Fprintf(out, "node %d accepts replicas again; run barnabas cluster rebalance to move some to it\n", id)
 		return err
 	})
 }

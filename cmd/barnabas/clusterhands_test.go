@@ -58,7 +58,7 @@ func TestClusterHands(t *testing.T) {
 	if do(&d, "cluster", "drain", "2"); d.Partitions != 0 {
 		t.Errorf("drained again: %+v", d)
 	}
-	if out, err := run("cluster", "drain", "3"); err == nil || !strings.Contains(out, "nowhere to go") {
+	if out, err := run("cluster", "drain", "3"); err == nil || !strings.Contains(out, "already has a replica") {
 		t.Errorf("nowhere to go: %v, %s", err, out)
 	}
 	if out, err := run("cluster", "drain", "7"); err == nil || !strings.Contains(out, "no node 7: it has 1, 2, 3, 4") {
@@ -163,7 +163,7 @@ func TestClusterRemove(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	stop()
-	if out, err := run("cluster", "remove", "3"); err == nil || !strings.Contains(out, "nowhere to go") {
+	if out, err := run("cluster", "remove", "3"); err == nil || !strings.Contains(out, "already has a replica") {
 		t.Errorf("%v: %s", err, out)
 	}
 	if out, err := run("cluster", "remove", "3", "--force"); err != nil {

@@ -75,9 +75,9 @@ func (f *clientFlags) maintain(cmd *cobra.Command, id model.NodeID, last time.Du
 		return err
 	}
 	return f.print(cmd.OutOrStdout(), report, func(out io.Writer) error {
-		text := "the maintenance of node %d is over\n"
+		text := "node %d is no longer in maintenance\n"
 		if last > 0 {
-			text = "node %d may be away for " + span(last) + "\n"
+			text = "node %d is in maintenance for " + span(last) + "\n"
 		}
 		_, err := fmt.Fprintf(out, text, id)
 		return err

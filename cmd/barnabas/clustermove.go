@@ -232,7 +232,7 @@ func (f *clientFlags) moveAll(cmd *cobra.Command, plan []balance.Move, begun []m
 		left := len(r.begun) + len(r.plan)
 		switch {
 		case cmd.Context().Err() != nil:
-			fmt.Fprintf(cmd.ErrOrStderr(), "interrupted: %d of %s done, and %d go on by themselves; the same command does the rest\n",
+			fmt.Fprintf(cmd.ErrOrStderr(), "interrupted: %d of %s done, and %d continue in the background; run the same command again for the rest\n",
 				total-left, count(total, "partition"), len(r.begun))
 			return cmd.Context().Err()
 		case err != nil:

@@ -147,7 +147,7 @@ func (r *rebalancing) isEven() bool { return len(r.plan)+r.Leaders+r.Moving == 0
 
 func (r *rebalancing) show(out io.Writer) error {
 	if r.isEven() {
-		_, err := fmt.Fprintln(out, "all is even")
+		_, err := fmt.Fprintln(out, "the cluster is balanced")
 		return err
 	}
 	w := newColumns(out)
@@ -166,8 +166,8 @@ func (r *rebalancing) show(out io.Writer) error {
 	if err := r.showTraffic(out); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\n%s to make, %s; %s with another leader; %d moving already\n",
-		plural(int64(r.Copies), "copy", "copies"), units.Format(float64(r.Bytes)), count(r.Leaders, "partition"), r.Moving)
+	_, err := fmt.Fprintf(out, "\n%s to create, %s; %s to change leader; %d already moving\n",
+		plural(int64(r.Copies), "replica", "replicas"), units.Format(float64(r.Bytes)), count(r.Leaders, "partition"), r.Moving)
 	return err
 }
 
@@ -194,7 +194,7 @@ func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 			return err
 		}
 		if err := l.weigh(ctx, admin.New(m).Once(), f.traffic); err != nil {
-			fmt.Fprintln(cmd.ErrOrStderr(), "the traffic of some partitions is not known: they count as quiet")
+			fmt.Fprintln(cmd.ErrOrStderr(), "the traffic of some partitions is unknown: they are treated as idle")
 		}
 		r = planOf(l)
 		return cmd.Context().Err()
@@ -222,8 +222,8 @@ func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 }
 
 func (f *rebalanceFlags) carryOut(cmd *cobra.Command, r *rebalancing) error {
-	question := fmt.Sprintf("Make %s, %s, and let others lead %s?",
-		plural(int64(r.Copies), "copy", "copies"), units.Format(float64(r.Bytes)), count(r.Leaders, "partition"))
+	question := fmt.Sprintf("Create %s, %s, and change the leader of %s?",
+		plural(int64(r.Copies), "replica", "replicas"), units.Format(float64(r.Bytes)), count(r.Leaders, "partition"))
 	if err := confirm(cmd, f.yes, question); err != nil {
 		return err
 	}

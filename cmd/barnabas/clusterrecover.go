@@ -60,7 +60,7 @@ A lost node that returns still belongs to the old cluster. Empty its data direct
 
 func (f *clientFlags) recover(cmd *cobra.Command, r *recovery) (err error) {
 	if r.join == (len(r.lost) > 0) {
-		return usage("name the nodes that are lost, as in --lost 1,2; or take --join on a further node that is left")
+		return usage("name the lost nodes, as in --lost 1,2, or use --join on another surviving node")
 	}
 	dirs, err := openStopped(strings.Split(r.dirs, ","))
 	defer func() {
@@ -88,7 +88,7 @@ func openStopped(paths []string) (dirs []*datadir.Dir, err error) {
 	for _, path := range paths {
 		d, err := datadir.OpenAsIs(vfs.OS{}, path)
 		if errors.Is(err, vfs.ErrLocked) {
-			return dirs, fmt.Errorf("a broker has %s: stop it first", path)
+			return dirs, fmt.Errorf("%s is in use by a broker: stop it first", path)
 		}
 		if err != nil {
 			return dirs, err
@@ -114,7 +114,7 @@ func (r *recovery) beginAnew(cmd *cobra.Command, dirs []*datadir.Dir) error {
 	}
 	image, err := quorum.Recover(dirs[0], lost, time.Now())
 	if errors.Is(err, quorum.ErrMajority) {
-		return errors.New("most of the nodes that vote are left: start them, there is nothing to recover")
+		return errors.New("a majority of voters has survived: start them, there is nothing to recover")
 	}
 	if err != nil {
 		return err
@@ -174,6 +174,6 @@ func (r *recovery) show(out io.Writer) error {
 		_, err := fmt.Fprintf(out, "node %d belongs to cluster %s: start it with --join\n", r.Node, r.Cluster)
 		return err
 	}
-	_, err := fmt.Fprintf(out, "cluster %s begins with node %d and %s: start it\n", r.Cluster, r.Node, count(r.Topics, "topic"))
+	_, err := fmt.Fprintf(out, "cluster %s bootstrapped with node %d and %s: start the node\n", r.Cluster, r.Node, count(r.Topics, "topic"))
 	return err
 }

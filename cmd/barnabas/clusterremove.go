@@ -51,7 +51,7 @@ func (f *clientFlags) removeNode(cmd *cobra.Command, d *drain) error {
 		effects = quorumEffects(members, id)
 		if n := h.Node(int32(id)); slices.Contains(h.Controllers, n) {
 			if isBroker = false; !n.Fenced {
-				return fmt.Errorf("node %d is up, or was a few seconds ago: stop it, and remove it then", id)
+				return fmt.Errorf("node %d is up, or was a few seconds ago: stop it before you remove it", id)
 			}
 			return nil
 		}
@@ -63,7 +63,7 @@ func (f *clientFlags) removeNode(cmd *cobra.Command, d *drain) error {
 			return err
 		}
 		if !l.fenced[id] {
-			return fmt.Errorf("node %d is up, or was a few seconds ago: drain it, stop it, and remove it then", id)
+			return fmt.Errorf("node %d is up, or was a few seconds ago: drain it and stop it before you remove it", id)
 		}
 		effects = append(removalEffects(l, d), effects...)
 		if !force && d.left("--force") != nil {

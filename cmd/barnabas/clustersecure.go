@@ -41,15 +41,15 @@ cluster again.`,
 }
 
 func (f *clientFlags) secure(cmd *cobra.Command, on bool) error {
-	change, to, text := (*admin.Client).Downgrade, clustertls.Plain, "all nodes meet without TLS, and have forgotten the key\n"
+	change, to, text := (*admin.Client).Downgrade, clustertls.Plain, "all nodes now connect without TLS, and have deleted the key\n"
 	if on {
-		change, to, text = (*admin.Client).Upgrade, clustertls.RefusePlain, "all nodes meet by mutual TLS, and refuse others\nnew nodes need the key: barnabas cluster key\n"
+		change, to, text = (*admin.Client).Upgrade, clustertls.RefusePlain, "all nodes now connect with mutual TLS, and reject plaintext from nodes\nnew nodes need the key: barnabas cluster key\n"
 	}
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 		return change(admin.New(m), ctx, map[string]int16{clustertls.Feature: int16(to)})
 	})
 	if errors.Is(err, wire.InvalidUpdateVersion) {
-		return errors.New("the controller does not know how to secure a cluster: it is of an older release, or Kafka")
+		return errors.New("the controller does not support cluster secure: it runs an older release, or Kafka")
 	}
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ Pass it to the new node's first start as cluster.key or BARNABAS_CLUSTER_KEY. Ke
 				return err
 			}
 			if s.Step < clustertls.DialTLS { // Until then it may become another one.
-				return fmt.Errorf("%s has no key: name the directory with a node's metadata, after barnabas cluster secure", dir)
+				return fmt.Errorf("%s has no cluster key: run barnabas cluster secure first, and name the directory that holds a node's metadata log", dir)
 			}
 			key := base64.StdEncoding.EncodeToString(s.Key)
 			return f.print(cmd.OutOrStdout(), map[string]string{"key": key}, func(out io.Writer) error {

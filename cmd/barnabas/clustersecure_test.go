@@ -22,7 +22,7 @@ func TestClusterSecure(t *testing.T) {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	f(false, "has no key", "key", "--data-dir", dir)
+	f(false, "has no cluster key", "key", "--data-dir", dir)
 	f(true, "mutual TLS", "secure")
 	old := f(true, "=", "key", "--data-dir", dir)
 	f(true, `{"secure":"plain"}`, "secure", "--off", "--json")

@@ -61,7 +61,7 @@ type spreadReport struct {
 }
 
 func (s *spreadReport) show(out io.Writer) error {
-	_, err := fmt.Fprintf(out, "%s of %s got more copies\n", count(s.Partitions, "partition"), count(len(s.Topics), "topic"))
+	_, err := fmt.Fprintf(out, "added replicas to %s of %s\n", count(s.Partitions, "partition"), count(len(s.Topics), "topic"))
 	return err
 }
 
@@ -207,7 +207,7 @@ func (r *spreadRun) addReplicas(ctx context.Context, m *cluster.Map, meta *wire.
 		return slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.ID == model.NodeID(b.NodeID) && (n.Drained || unwritable[n.ID]) })
 	})
 	if len(brokers) < r.copies {
-		return fmt.Errorf("%d copies need as many nodes, and there are %d", r.copies, len(brokers))
+		return fmt.Errorf("replication factor %d needs as many nodes, but there are %d", r.copies, len(brokers))
 	}
 	q := newSpreader(brokers).plan(meta, r.copies, r.canExtend)
 	if len(q.Topics) == 0 {

@@ -153,11 +153,11 @@ func (f *clientFlags) changeVoter(cmd *cobra.Command, id model.NodeID, add bool)
 		at := slices.IndexFunc(list, func(v voter) bool { return v.Node == id })
 		switch {
 		case at < 0:
-			return fmt.Errorf("node %d does not copy the metadata: cluster voters shows who does", id)
+			return fmt.Errorf("node %d does not replicate the metadata log: cluster voters lists the nodes that do", id)
 		case add == list[at].Votes:
 			return nil // As it shall be.
 		case len(slices.DeleteFunc(slices.Clone(list), func(v voter) bool { return !v.Votes })) == 1:
-			return errors.New("one node votes alone: others do by themselves as soon as there are three")
+			return errors.New("the quorum has a single voter: more are added automatically once the cluster has three nodes")
 		case !add:
 			return removeVoter(ctx, m, list[at])
 		}
@@ -211,7 +211,7 @@ func removeVoter(ctx context.Context, m *cluster.Map, v voter) error {
 		return refusal(r.ErrorCode, r.ErrorMessage)
 	})
 	if err != nil {
-		return fmt.Errorf("the vote of node %d: %w", v.Node, err)
+		return fmt.Errorf("change voter %d: %w", v.Node, err)
 	}
 	return nil
 }

@@ -410,7 +410,7 @@ func withoutMinISR(r resource, keys []string, notes io.Writer) []string {
 	if r != (resource{kindBroker, ""}) || !slices.Contains(keys, key) {
 		return keys
 	}
-	fmt.Fprintf(notes, "note: %s stays, for a cluster always has one; set it to 1 to go back to the default\n", key)
+	fmt.Fprintf(notes, "note: %s cannot be removed, because a cluster always has a value; set it to 1 to return to the default\n", key)
 	return slices.DeleteFunc(keys, func(k string) bool { return k == key })
 }
 

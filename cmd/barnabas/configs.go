@@ -69,7 +69,7 @@ func (r resource) broker(ctx context.Context, m *cluster.Map) (cluster.Broker, e
 	}
 	id, err := strconv.ParseInt(r.name, 10, 32)
 	if err != nil {
-		return nil, usage("broker %q: want its number", r.name)
+		return nil, usage("broker %q: want a node id", r.name)
 	}
 	return m.Node(ctx, model.NodeID(id))
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // errNotConfirmed is returned when the user declines a confirmation prompt.
-var errNotConfirmed = errors.New("not done: it was not confirmed")
+var errNotConfirmed = errors.New("canceled: not confirmed")
 
 // addYesFlag adds --yes to a command that calls confirm or confirmDestructive.
 func addYesFlag(cmd *cobra.Command, yes *bool) {

@@ -101,7 +101,7 @@ func (f *consumeFlags) run(cmd *cobra.Command, topics []string) error {
 		return usage("--from-beginning, --offset and --from-time exclude each other")
 	}
 	if f.group != "" && (f.to != "" || len(f.partitions) > 0) {
-		return usage("--group excludes --to-time and --partition: the group says who reads what, and how far")
+		return usage("--group excludes --to-time and --partition: the group assigns the partitions and tracks the offsets")
 	}
 	if err := f.payload.check(time.Now()); err != nil {
 		return err

@@ -84,7 +84,7 @@ func TestGroupWaits(t *testing.T) {
 		t.Fatalf("%q, %q", a, b)
 	}
 	second := start(t, address, "consume", "letters", "--group", "readers", "--from-beginning")
-	if said := firstLine(t, second.errs); !strings.Contains(said, "other members of group readers have all partitions") {
+	if said := firstLine(t, second.errs); !strings.Contains(said, "all partitions are assigned to other members of group readers") {
 		t.Errorf("said %q", said)
 	}
 	if err := first.closeOut(); err != nil {

@@ -77,7 +77,7 @@ func (g *member) read() error {
 		case len(records) > 0 || !belongs: // Something may come at once.
 		case len(mine) == 0:
 			if !waiting {
-				g.note("other members of group %s have all partitions: waiting for one", shown(g.group))
+				g.note("all partitions are assigned to other members of group %s: waiting for one", shown(g.group))
 			}
 			waiting = true
 		case !g.flags.follow && g.atEnd(mine):

@@ -65,7 +65,7 @@ func (f *dafkaFlags) load(cmd *cobra.Command, pub, sub string) (*dafka.Config, e
 			return nil, &usageError{err}
 		}
 		for _, key := range c.Unknown() {
-			fmt.Fprintf(cmd.ErrOrStderr(), "barnabas: %s: %s means nothing here and is ignored\n", f.configFile, key)
+			fmt.Fprintf(cmd.ErrOrStderr(), "barnabas: %s: %s is not supported and is ignored\n", f.configFile, key)
 		}
 	}
 	for _, x := range [][2]string{{pub, f.pub}, {sub, f.sub}} {

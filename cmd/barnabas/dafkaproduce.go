@@ -59,7 +59,7 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 		}
 	}
 	if f.timeout < 0 {
-		return usage("--timeout %s: want 0, for ever, or more", f.timeout)
+		return usage("--timeout %s: want a positive duration, or 0 for no limit", f.timeout)
 	}
 	in, err := openInput(cmd, f.file)
 	if err != nil {
@@ -107,9 +107,9 @@ func awaited(p *dafka.Producer, c *dafka.Config) string {
 	case c.Producer.MinAcks <= 0 || s.Peers > 0:
 		return ""
 	case s.Towers == 0:
-		return fmt.Sprintf("no tower is heard by %s: waiting for one (barnabas dafka tower)", strings.Join(c.Beacon.Pub, ", "))
+		return fmt.Sprintf("no tower found at %s: waiting for one (barnabas dafka tower)", strings.Join(c.Beacon.Pub, ", "))
 	}
-	return "a tower is there, and nobody else: waiting for a store (barnabas dafka store)"
+	return "found a tower but no other node: waiting for a store (barnabas dafka store)"
 }
 
 // pause waits, but not beyond the end of ctx.

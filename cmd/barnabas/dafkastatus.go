@@ -55,13 +55,13 @@ func (f *dafkaStatusFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	if len(nodes) == 0 && towers == 0 {
-		return fmt.Errorf("nobody is heard of by %s: does a tower run there?", strings.Join(c.Beacon.Pub, ", "))
+		return fmt.Errorf("no nodes found through %s: is a tower running there?", strings.Join(c.Beacon.Pub, ", "))
 	}
 	if f.json {
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"nodes": orNone(nodes), "partitions": orNone(partitions)})
 	}
 	if len(nodes) == 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), "a tower is there, and nobody else")
+		fmt.Fprintln(cmd.ErrOrStderr(), "found a tower but no other node")
 		return nil
 	}
 	return showMesh(cmd.OutOrStdout(), nodes, partitions)

@@ -55,8 +55,8 @@ func (f *dafkaStoreFlags) run(cmd *cobra.Command) error {
 	defer h.close()
 	fmt.Fprintf(cmd.OutOrStdout(), "store is ready: %s in %s\n", count(len(s.Partitions()), "partition"), c.Store.DB)
 	if isOpen(c.Beacon.Bind) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "barnabas: other machines reach it, too, and whoever does may read all that it has. For this machine only: "+
-			"-o 'beacon/bind=tcp://127.0.0.1:*'; for those with a key: barnabas dafka keys --help")
+		fmt.Fprintln(cmd.ErrOrStderr(), "barnabas: other machines can reach this store and read all its records. To allow only this machine: -o "+
+			"'beacon/bind=tcp://127.0.0.1:*'; to require a key: barnabas dafka keys --help")
 	}
 	return untilStopped(cmd, s.Close)
 }
@@ -67,7 +67,7 @@ func storeLacks(s store.Stats) string {
 	case s.Full:
 		return "the disk is full"
 	case s.Writer.Towers == 0:
-		return "no tower is heard"
+		return "no tower is reachable"
 	}
 	return ""
 }
@@ -78,18 +78,18 @@ func storeFigures(s store.Stats, partitions int) []figure {
 		full = 1
 	}
 	return []figure{
-		{"peers", "gauge", "Nodes of the mesh that the store is connected to. None: it reaches no tower.", float64(s.Writer.Peers)},
-		{"towers", "gauge", "Towers that speak to the store. Fewer than configured: those are away.", float64(s.Writer.Towers)},
-		{"partitions", "gauge", "Producers' partitions that the store has.", float64(partitions)},
+		{"peers", "gauge", "Mesh nodes that the store is connected to. If 0, it cannot reach a tower.", float64(s.Writer.Peers)},
+		{"towers", "gauge", "Towers that the store receives beacons from. If fewer than configured, some are down.", float64(s.Writer.Towers)},
+		{"partitions", "gauge", "Producer partitions in the store.", float64(partitions)},
 		{"stored_records_total", "counter", "Records stored.", float64(s.Records)},
 		{"stored_bytes_total", "counter", "Bytes of their contents.", float64(s.Bytes)},
-		{"syncs_total", "counter", "Groups of records that were put on disk together.", float64(s.Syncs)},
-		{"refused_records_total", "counter", "Records that could not be stored. Grows: the disk is full or fails; see the log.", float64(s.Refused)},
-		{"served_records_total", "counter", "Records sent to who asked for them.", float64(s.Served)},
+		{"syncs_total", "counter", "Groups of records written to disk together.", float64(s.Syncs)},
+		{"refused_records_total", "counter", "Records that could not be stored. If it rises, the disk is full or failing; see the log.", float64(s.Refused)},
+		{"served_records_total", "counter", "Records sent in response to fetch requests.", float64(s.Served)},
 		{"deleted_segments_total", "counter", "Segments that retention deleted.", float64(s.Deleted)},
-		{"strangers_total", "counter", "Messages of partitions that there was no space for. Grows: more than 262,144 producers and topics came in the life of store/db; begin a new directory.", float64(s.Strangers)},
-		{"dropped_messages_total", "counter", "Messages dropped because a peer did not read. It asks again.", float64(s.Writer.Dropped + s.Reader.Dropped)},
-		{"malformed_total", "counter", "Messages that were not understood.", float64(s.Writer.Malformed + s.Reader.Malformed)},
+		{"strangers_total", "counter", "Messages dropped because of the partition limit. If it rises, store/db has seen more than 262,144 combinations of producer and topic; use a new directory.", float64(s.Strangers)},
+		{"dropped_messages_total", "counter", "Messages dropped because a peer was too slow. The peer requests them again.", float64(s.Writer.Dropped + s.Reader.Dropped)},
+		{"malformed_total", "counter", "Malformed messages.", float64(s.Writer.Malformed + s.Reader.Malformed)},
 		{"disk_full", "gauge", "1 while the disk is full: nothing is stored or acknowledged until there is space.", full},
 	}
 }

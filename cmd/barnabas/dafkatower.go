@@ -41,9 +41,9 @@ func (f *dafkaFlags) tower(cmd *cobra.Command) error {
 	h, err := f.serveHTTP(func() string { return "" }, func() []figure {
 		s := t.Stats()
 		return []figure{
-			{"nodes", "gauge", "Nodes that listen to this tower. Fewer than there should be: they cannot reach it.", float64(s.Nodes)},
-			{"beacons_total", "counter", "Beacons passed on. Stands still: no node reaches tower/sub_address.", float64(s.Beacons)},
-			{"malformed_total", "counter", "Beacons and frames that were not understood. Grows: something else speaks here.", float64(s.Malformed)},
+			{"nodes", "gauge", "Nodes subscribed to this tower. If fewer than expected, some cannot reach it.", float64(s.Nodes)},
+			{"beacons_total", "counter", "Beacons relayed. If it does not rise, no node reaches tower/sub_address.", float64(s.Beacons)},
+			{"malformed_total", "counter", "Malformed beacons and frames. If it rises, another protocol is being sent to this port.", float64(s.Malformed)},
 		}
 	})
 	if err != nil {
@@ -52,8 +52,8 @@ func (f *dafkaFlags) tower(cmd *cobra.Command) error {
 	defer h.close()
 	fmt.Fprintf(cmd.OutOrStdout(), "tower is ready: nodes need --pub %s --sub %s\n", reachable(t.Pub()), reachable(t.Sub()))
 	if isOpen(t.Pub()) || isOpen(t.Sub()) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "barnabas: other machines reach it, too, and whoever does may join the mesh. For this machine only: "+
-			"--pub tcp://127.0.0.1:5557 --sub tcp://127.0.0.1:5556; for those with a key: barnabas dafka keys --help\n")
+		fmt.Fprintf(cmd.ErrOrStderr(), "barnabas: other machines can reach this tower and join the mesh. To allow only this machine: --pub tcp://127.0.0.1:5557 "+
+			"--sub tcp://127.0.0.1:5556; to require a key: barnabas dafka keys --help\n")
 	}
 	return untilStopped(cmd, t.Close)
 }

@@ -162,7 +162,7 @@ func (d *devCluster) await(ctx context.Context, nodes int, first string) error {
 			return nil
 		}
 	}
-	return errors.New("all nodes have ended")
+	return errors.New("all nodes have exited")
 }
 
 // quorumTimeout bounds the wait for the metadata quorum, which normally forms within a second.

@@ -63,10 +63,10 @@ func (d *dialler) tell(address string) {
 	}
 	d.mu.told[address] = true
 	if slices.Contains(d.named, address) {
-		fmt.Fprintf(d.notes, "barnabas: no broker answers at %s: start one with \"barnabas serve\", or say with -b where one is\n", address)
+		fmt.Fprintf(d.notes, "barnabas: no broker answers at %s: start one with \"barnabas serve\", or give its address with -b\n", address)
 		return
 	}
-	fmt.Fprintf(d.notes, "barnabas: %s does not answer; a broker gave this address, its advertised.listeners: see \"barnabas doctor -b %s\"\n", address, d.named[0])
+	fmt.Fprintf(d.notes, "barnabas: %s does not answer; a broker advertises this address (advertised.listeners): see \"barnabas doctor -b %s\"\n", address, d.named[0])
 }
 
 // unreachable is a failure to connect. Advise tells the user what to do about it.
@@ -84,6 +84,6 @@ func advise(err error) {
 		u.advise()
 	}
 	if errors.Is(err, wire.UnknownTopicOrPartition) {
-		fmt.Fprintln(os.Stderr, `barnabas: there is no such topic: "barnabas topic list" shows those that there are`)
+		fmt.Fprintln(os.Stderr, `barnabas: there is no such topic: "barnabas topic list" lists the topics`)
 	}
 }

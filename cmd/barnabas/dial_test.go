@@ -45,7 +45,7 @@ func TestNoBroker(t *testing.T) {
 		}
 	}
 	nobody := refusing(t)
-	advice := "no broker answers at " + nobody + `: start one with "barnabas serve", or say with -b where one is`
+	advice := "no broker answers at " + nobody + `: start one with "barnabas serve", or give its address with -b`
 	f(advice, "topic", "list", "-b", nobody)
 	f(advice, "consume", "letters", "-b", nobody, "--timeout", "2s")
 
@@ -55,6 +55,6 @@ func TestNoBroker(t *testing.T) {
 	if err := os.WriteFile(file, []byte("one\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	f(nobody+" does not answer; a broker gave this address", "produce", "letters", "-b", address, "--file", file, "--timeout", "2s")
-	f(nobody+" does not answer; a broker gave this address", "topic", "create", "letters", "-b", address, "--timeout", "2s")
+	f(nobody+" does not answer; a broker advertises this address", "produce", "letters", "-b", address, "--file", file, "--timeout", "2s")
+	f(nobody+" does not answer; a broker advertises this address", "topic", "create", "letters", "-b", address, "--timeout", "2s")
 }

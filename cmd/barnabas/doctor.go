@@ -186,17 +186,17 @@ func (d *doctor) checkClock(began clockStart) {
 	now := time.Now()
 	// The year in which this is written, and one in which nobody runs it.
 	if now.Year() < 2026 || now.Year() > 2100 {
-		d.change(check, "set the clock: records without a time of their own get this one, and retention counts from it", "it is %s", now.UTC().Format(time.RFC3339))
+		d.change(check, "set the clock: it supplies the timestamp of records that have none, and retention depends on it", "it is %s", now.UTC().Format(time.RFC3339))
 		return
 	}
 	if j := began.jump(now); j.Abs() > maxJump {
-		d.change(check, "let NTP slew the clock instead of setting it, and see that nothing else sets it", "it jumped by %v while this ran", j.Round(time.Millisecond))
+		d.change(check, "let NTP slew the clock instead of stepping it, and make sure that nothing else sets it", "it jumped by %v while this ran", j.Round(time.Millisecond))
 		return
 	}
 	synchronised, known := clockSynchronised()
 	switch {
 	case !known:
-		d.ok(check, "%s; whether it is synchronised is not known here", now.UTC().Format(time.RFC3339))
+		d.ok(check, "%s; synchronization status unknown", now.UTC().Format(time.RFC3339))
 	case !synchronised:
 		d.note(check, "run chrony or systemd-timesyncd (a container has the clock of its host)", "%s, not synchronised", now.UTC().Format(time.RFC3339))
 	default:
@@ -223,7 +223,7 @@ func (d *doctor) checkFiles(here []*seenNode) {
 		advice := fmt.Sprintf("raise the hard limit to %d or more: LimitNOFILE in the systemd unit, or ulimit -Hn", max(need, 100_000))
 		switch {
 		case limit < fewFiles || limit < need:
-			d.change(check, advice, "at most %d here, and %d may be wanted", limit, need)
+			d.change(check, advice, "the limit is %d, and up to %d may be needed", limit, need)
 		default:
 			d.ok(check, "at most %d here", limit)
 		}
@@ -258,7 +258,7 @@ func (d *doctor) checkMemory() {
 	case total < leastMemory:
 		d.change(check, "give it at least 512 MiB", "%s", units.Format(float64(total)))
 	case total < smallMemory:
-		d.note(check, "the page cache is what makes reading fast: more is better", "%s", units.Format(float64(total)))
+		d.note(check, "more memory means more page cache and faster reads", "%s", units.Format(float64(total)))
 	default:
 		d.ok(check, "%s", units.Format(float64(total)))
 	}

@@ -46,10 +46,10 @@ func TestHonesty(t *testing.T) {
 	ssd := diskInfo{fileSystem: "ext4", device: "nvme0n1", cache: "write back"}
 	f(ssd, 500*time.Microsecond, levelOK, "ext4 on nvme0n1, cache write back")
 	f(ssd, 20*time.Microsecond, levelOK, "nvme0n1") // With capacitors it may.
-	f(ssd, 5*time.Microsecond, levelNote, "reaches no disk")
+	f(ssd, 5*time.Microsecond, levelNote, "too fast to have reached a disk")
 	hdd := diskInfo{fileSystem: "xfs", device: "sda", rotating: true}
 	f(hdd, 8*time.Millisecond, levelOK, "sda")
-	f(hdd, 300*time.Microsecond, levelNote, "no rotating disk")
+	f(hdd, 300*time.Microsecond, levelNote, "too fast for a rotating disk")
 	f(diskInfo{fileSystem: "ext4", device: "vda", rotating: true, virtual: true}, 300*time.Microsecond, levelNote, "virtual disk")
 	f(diskInfo{fileSystem: "ext4", device: "sda", mountPoint: "/d", noBarriers: true}, 8*time.Millisecond, levelChange, "/d is mounted without barriers")
 	f(diskInfo{fileSystem: "tmpfs"}, time.Microsecond, levelChange, "memory")
@@ -122,7 +122,7 @@ func TestAddresses(t *testing.T) {
 	f("k:9092", "localhost:9092", levelChange, "their own machine")
 	f("k:9092", "127.0.0.1:9092", levelChange, "their own machine")
 	f("k:9092", "name.invalid:9092", levelChange, "name.invalid")
-	f("127.0.0.1:9092", "127.0.0.1:1", levelChange, "nobody of this cluster answers")
+	f("127.0.0.1:9092", "127.0.0.1:1", levelChange, "no broker of this cluster answers")
 	f("k:9092", "no port", levelChange, "no port")
 }
 

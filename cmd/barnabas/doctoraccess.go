@@ -31,7 +31,7 @@ func settingsAndSecrets(ctx context.Context, m *cluster.Map, id model.NodeID) ma
 // listeners by which the doctor did not come.
 func (d *doctor) checkAccess(check string, settings map[string]string, secured bool) {
 	if settings["listeners"] == "" {
-		d.note(check, "ask as a user who may describe-configs of the cluster", "it does not tell its settings: what is open is not known")
+		d.note(check, "run doctor as a user with describe-configs permission on the cluster", "cannot read the broker's settings, so its security was not checked")
 		return
 	}
 	for _, plugin := range config.AccessPlugins(settings) {
@@ -44,16 +44,16 @@ func (d *doctor) checkAccess(check string, settings map[string]string, secured b
 		case name != ownOfNodes(settings):
 			d.checkListener(check, listener, name, settings)
 		case secured:
-			d.ok(check, "%s is for nodes that have the cluster's key", listener)
+			d.ok(check, "%s accepts only nodes that have the cluster key", listener)
 		case protocolOf(name, settings["listener.security.protocol.map"]) == "PLAINTEXT":
-			d.note(check, "barnabas cluster secure", "nodes meet by %s, without TLS", listener)
+			d.note(check, "barnabas cluster secure", "inter-broker connections use %s, without TLS", listener)
 			fallthrough
 		default:
 			d.checkListener(check, listener, name, settings)
 		}
 	}
 	if _, asks := settings["http.login"]; !asks && isBeyond(settings["http.listen"]) {
-		d.note(check, "set http.login and http.tls, or keep http.listen from strangers", "whoever reaches %s sees metrics, and names of topics and groups", settings["http.listen"])
+		d.note(check, "set http.login and http.tls, or restrict network access to http.listen", "any client that reaches %s can see metrics, and topic and group names", settings["http.listen"])
 	}
 }
 
@@ -82,26 +82,26 @@ func (d *doctor) checkListener(check, listener, name string, settings map[string
 	}
 	l := config.Listener{Protocol: protocolOf(name, settings["listener.security.protocol.map"])}
 	asks := l.Authenticated() || l.Encrypted() && strings.EqualFold(setting("ssl.client.auth"), "required")
-	const advice = "have clients log in, or say who may do what: docs/operating/tls.md and access.md"
+	const advice = "enable authentication or ACLs: docs/operating/tls.md and access.md"
 	rules := settings["authorizer.class.name"] != ""
 	switch {
 	case !asks && (!rules || slices.Contains(config.SuperUsers(settings["super.users"]), "User:ANONYMOUS")):
-		d.note(check, advice, "whoever reaches %s may read and change everything", listener)
+		d.note(check, advice, "any client that reaches %s may read and change everything", listener)
 	case !asks && settings["allow.everyone.if.no.acl.found"] == "true":
-		d.note(check, "have clients log in, or set allow.everyone.if.no.acl.found=false", "whoever reaches %s may do all that no rule is about", listener)
+		d.note(check, "enable authentication, or set allow.everyone.if.no.acl.found=false", "any client that reaches %s may use all resources that have no ACL", listener)
 	case !asks:
-		d.note(check, "see what that is: barnabas acl list", "whoever reaches %s may do what rules allow ANONYMOUS or everybody", listener)
+		d.note(check, "review the ACLs: barnabas acl list", "any client that reaches %s may do what ACLs allow for ANONYMOUS or all users", listener)
 	case !rules:
-		d.note(check, "say who may do what: docs/operating/access.md", "every user of %s may read and change everything", listener)
+		d.note(check, "enable ACLs: docs/operating/access.md", "every user of %s may read and change everything", listener)
 	case l.Encrypted():
-		d.ok(check, "%s encrypts, asks who comes, and heeds rules", listener)
+		d.ok(check, "%s encrypts traffic, authenticates clients and enforces ACLs", listener)
 	}
 	if !l.Encrypted() {
 		what, mechanisms := "records", commaParts(setting("sasl.enabled.mechanisms"))
 		if asks && (slices.Contains(mechanisms, "PLAIN") || slices.Contains(mechanisms, "OAUTHBEARER")) {
 			what = "records, and passwords or tokens,"
 		}
-		d.note(check, "take SSL or SASL_SSL: docs/operating/tls.md", "%s does not encrypt: %s can be read on the way", listener, what)
+		d.note(check, "use SSL or SASL_SSL: docs/operating/tls.md", "%s does not encrypt: %s can be read in transit", listener, what)
 	}
 }
 

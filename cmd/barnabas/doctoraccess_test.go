@@ -37,18 +37,18 @@ func TestWhatIsOpen(t *testing.T) {
 	const rules, keys = "authorizer.class.name=" + config.StandardAuthorizer, "ssl.keystore.location=broker.pem"
 	f("")
 	f("principal.builder.class=com.example.Builder is not enforced.*", "principal.builder.class=com.example.Builder")
-	f("whoever reaches PLAINTEXT://:9092 may read and change everything\n.* records can be read on the way", "listeners=SSL://127.0.0.1:9093,PLAINTEXT://:9092", keys)
+	f("any client that reaches PLAINTEXT://:9092 may read and change everything\n.* records can be read in transit", "listeners=SSL://127.0.0.1:9093,PLAINTEXT://:9092", keys)
 	f("whoever .* everything", "listeners=SSL://:9093", keys, "ssl.client.auth=requested")
 	f("whoever .* everything", "listeners=SSL://:9093", keys, rules, "super.users=User:admin;User:ANONYMOUS")
-	f("whoever .* no rule is about", "listeners=SSL://:9093", keys, rules, "allow.everyone.if.no.acl.found=true")
-	f("whoever .* ANONYMOUS or everybody", "listeners=SSL://:9093", keys, rules)
+	f("any client .* that have no ACL", "listeners=SSL://:9093", keys, rules, "allow.everyone.if.no.acl.found=true")
+	f("any client .* ANONYMOUS or all users", "listeners=SSL://:9093", keys, rules)
 	f("every user of OUT://:9093 .*", "listeners=OUT://:9093", "listener.security.protocol.map=OUT:SSL", keys, "listener.name.out.ssl.client.auth=required")
-	f(".* heeds rules", "listeners=SASL_SSL://:9093", keys, rules, "sasl.enabled.mechanisms=SCRAM-SHA-512")
+	f(".* enforces ACLs", "listeners=SASL_SSL://:9093", keys, rules, "sasl.enabled.mechanisms=SCRAM-SHA-512")
 	f(".* passwords or tokens.*", "listeners=SASL_PLAINTEXT://:9093", rules, "sasl.enabled.mechanisms=PLAIN", `listener.name.sasl_plaintext.plain.sasl.jaas.config=M required user_a="b";`)
 	own := []string{"listeners=PLAINTEXT://127.0.0.1:9092,NODES://:9093", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,NODES:PLAINTEXT"}
-	f("nodes meet by NODES://:9093, without TLS\nwhoever .* everything\n.*", append(own, "inter.broker.listener.name=NODES")...)
-	f("NODES://:9093 is for nodes that have the cluster's key", append(own, "controller.listener.names=NODES", "cluster.key="+strings.Repeat("A", 43)+"=")...)
-	f("whoever reaches 0.0.0.0:9644 sees metrics.*", "http.listen=0.0.0.0:9644")
+	f("inter-broker connections use NODES://:9093, without TLS\nwhoever .* everything\n.*", append(own, "inter.broker.listener.name=NODES")...)
+	f("NODES://:9093 accepts only nodes that have the cluster key", append(own, "controller.listener.names=NODES", "cluster.key="+strings.Repeat("A", 43)+"=")...)
+	f("any client that reaches 0.0.0.0:9644 can see metrics.*", "http.listen=0.0.0.0:9644")
 	f("", "http.listen=0.0.0.0:9644", "http.login=olga:castle")
 }
 

@@ -40,10 +40,10 @@ func (d *doctor) checkBroker(ctx context.Context, given bool) []*seenNode {
 	brokers := strings.Join(d.flags.brokers, ", ")
 	switch {
 	case err != nil && !given:
-		d.ok(check, "none at %s: only the machine is looked at", brokers)
+		d.ok(check, "none at %s: checking only the machine", brokers)
 		return nil
 	case err != nil:
-		d.change(check, "start the broker, or look at its listeners and at firewalls in between", "%s: %v", brokers, err)
+		d.change(check, "start the broker, or check its listeners and any firewalls", "%s: %v", brokers, err)
 		return nil
 	}
 	d.ok(check, "%s: cluster %s, %s", brokers, status.Cluster, count(len(status.Nodes), "node"))
@@ -59,7 +59,7 @@ func (d *doctor) checkBroker(ctx context.Context, given bool) []*seenNode {
 // within bounds one question by --timeout, but by no more than ten seconds: a
 // doctor who waits for long has seen enough.
 func (d *doctor) within(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, min(d.flags.timeout, 10*time.Second), errors.New("no answer in time"))
+	ctx, cancel := context.WithTimeoutCause(ctx, min(d.flags.timeout, 10*time.Second), errors.New("request timed out"))
 	defer cancel()
 	return do(ctx)
 }
@@ -71,9 +71,9 @@ func (d *doctor) checkNode(ctx context.Context, s *statusRun, n *seenNode) {
 	}
 	switch {
 	case n.Offline > 0:
-		d.change(check, "look in its log for the disk that failed or the directory that is missing", "%d of %s offline", n.Offline, count(n.Partitions, "partition"))
+		d.change(check, "check its log for a failed disk or a missing directory", "%d of %s offline", n.Offline, count(n.Partitions, "partition"))
 	case n.UnderReplicated > 0:
-		d.note(check, "see that the other brokers run and keep up", "%d partitions lack replicas", n.UnderReplicated)
+		d.note(check, "check that the other brokers are up and keeping up", "%d partitions are under-replicated", n.UnderReplicated)
 	}
 	for _, x := range n.Directories {
 		d.checkNodeDir(check, x)
@@ -92,13 +92,13 @@ func (d *doctor) checkNode(ctx context.Context, s *statusRun, n *seenNode) {
 
 func (d *doctor) checkNodeDir(check string, x dirStatus) {
 	if x.Err != "" {
-		d.change(check, "replace the disk, or take the directory out of log.dirs", "directory %s: %s", x.Path, x.Err)
+		d.change(check, "replace the disk, or remove the directory from log.dirs", "directory %s: %s", x.Path, x.Err)
 	}
 	const advice = "delete topics or records, add space, or set log.retention.disk.percent"
 	used, known := x.used()
 	switch {
 	case x.Full: // It keeps a reserve, so there is less than nothing left.
-		d.change(check, advice, "directory %s: the disk is full, and records are refused", x.Path)
+		d.change(check, advice, "directory %s: the disk is full, and records are rejected", x.Path)
 	case known && used >= fullChange:
 		d.change(check, advice, "directory %s: the disk is %.0f%% full", x.Path, used)
 	}
@@ -115,11 +115,11 @@ func (d *doctor) checkAddress(ctx context.Context, n *seenNode) bool {
 	}
 	const advice = "set advertised.listeners (--advertise) to a name that all clients can resolve and reach"
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		d.change(check, advice, "clients are told %s, which is nowhere", n.Address)
+		d.change(check, advice, "the advertised address %s is not routable", n.Address)
 		return false
 	}
 	if isLoopback(host) && !d.seedsLocal() {
-		d.change(check, advice, "clients are told %s, which is their own machine", n.Address)
+		d.change(check, advice, "the advertised address %s points clients to their own machine", n.Address)
 		return false
 	}
 	var addresses []string
@@ -128,7 +128,7 @@ func (d *doctor) checkAddress(ctx context.Context, n *seenNode) bool {
 		return err
 	})
 	if err != nil {
-		d.change(check, advice, "clients are told %s: %v", n.Address, err)
+		d.change(check, advice, "advertised address %s: %v", n.Address, err)
 		return false
 	}
 	return d.tryAddresses(ctx, n, check, addresses)
@@ -148,18 +148,18 @@ func (d *doctor) tryAddresses(ctx context.Context, n *seenNode, check string, ad
 		err := d.within(ctx, func(ctx context.Context) error { return whoIsAt(ctx, o, at, n) })
 		switch {
 		case errors.Is(err, errAnother):
-			d.change(check, "give each broker an address of its own", "%s: %v", at, err)
+			d.change(check, "give each broker its own address", "%s: %v", at, err)
 		case err != nil:
-			d.note(check, "clients that try this address first wait until it fails: take it out of the name, or listen there", "%s: %v", at, err)
+			d.note(check, "clients that try this address first wait until it fails: remove it from the DNS name, or listen on it", "%s: %v", at, err)
 		default:
 			reached++
 		}
 	}
 	if reached == 0 {
-		d.change(check, "look at listeners, advertised.listeners and firewalls", "clients are told %s, and nobody of this cluster answers there", n.Address)
+		d.change(check, "check listeners, advertised.listeners and firewalls", "no broker of this cluster answers at the advertised address %s", n.Address)
 		return false
 	}
-	d.ok(check, "clients are told %s and reach it", n.Address)
+	d.ok(check, "the advertised address %s is reachable", n.Address)
 	return true
 }
 
@@ -240,7 +240,7 @@ func (d *doctor) checkAPIs(ctx context.Context, m *cluster.Map, id model.NodeID)
 		}
 	}
 	if len(missing) > 0 {
-		d.note(check, "take a newer broker, or do without the commands that need them", "%d APIs; this client misses %s", len(resp.ApiKeys), strings.Join(missing, ", "))
+		d.note(check, "upgrade the broker, or avoid the commands that need them", "%d APIs; missing for this client: %s", len(resp.ApiKeys), strings.Join(missing, ", "))
 		return
 	}
 	d.ok(check, "%d APIs, metadata.version %s", len(resp.ApiKeys), metadataVersion(resp))

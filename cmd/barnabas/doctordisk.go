@@ -45,7 +45,7 @@ func countLogs(dir string) (n int) {
 func (d *doctor) checkDir(dir string) {
 	at, err := existing(dir)
 	if err != nil {
-		d.change("directory "+dir, "name a directory that the user whom the broker runs as may use", "%v", err)
+		d.change("directory "+dir, "name a directory that the broker's user can access", "%v", err)
 		return
 	}
 	d.checkIdentity(dir)
@@ -53,7 +53,7 @@ func (d *doctor) checkDir(dir string) {
 	disk := diskOf(at)
 	measured, err := measureDisk(at)
 	if err != nil {
-		d.change("directory "+dir, "give it to the user that the broker runs as; look for a read-only mount or a full disk", "not written: %v", err)
+		d.change("directory "+dir, "make the broker's user its owner, and check for a read-only mount or a full disk", "not written: %v", err)
 		return
 	}
 	if measured.noReserve {
@@ -88,7 +88,7 @@ func existing(dir string) (string, error) {
 func (d *doctor) checkIdentity(dir string) {
 	check := "directory " + dir
 	b, err := vfs.ReadFile(vfs.OS{}, filepath.Join(dir, datadir.MetaFile), 1<<20)
-	const advice = "restore " + datadir.MetaFile + " from a backup; without it the directory is nobody's"
+	const advice = "restore " + datadir.MetaFile + " from a backup; it records which node and cluster the directory belongs to"
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, lost := os.Stat(filepath.Join(dir, datadir.MetadataLog)); lost == nil {
 			d.change(check, advice, "a metadata log, and no %s", datadir.MetaFile)
@@ -121,7 +121,7 @@ func (d *doctor) checkFull(dir, at string) {
 		d.note(check, "", "not known: %v", err)
 		return
 	}
-	const advice = "delete topics or records, add space, or set log.retention.disk.percent; a full disk refuses writes"
+	const advice = "delete topics or records, add space, or set log.retention.disk.percent; a full disk rejects writes"
 	found := fmt.Sprintf("%.0f%% used, %s free of %s", u.Percent(), units.Format(float64(u.Free)), units.Format(float64(u.Total)))
 	switch p := u.Percent(); {
 	case p >= fullChange:
@@ -132,7 +132,7 @@ func (d *doctor) checkFull(dir, at string) {
 		d.ok(check, "%s", found)
 	}
 	if used, ok := inodesUsed(at); ok && used >= fullChange {
-		d.change(check, "make a file system with more inodes: each segment needs three files", "%.0f%% of the inodes are used", used)
+		d.change(check, "create a file system with more inodes: each segment needs three files", "%.0f%% of the inodes are used", used)
 	}
 }
 
@@ -240,7 +240,7 @@ func (d *doctor) checkSpeed(dir string, m measurement) {
 	if m.bytesPerSecond > 0 {
 		found += fmt.Sprintf(", %.0f MB/s written", m.bytesPerSecond/1e6)
 	}
-	const advice = "acks=all waits for a sync: take a faster disk, or durability=os where a power cut may cost the newest records"
+	const advice = "acks=all waits for a sync: use a faster disk, or durability=os if losing the newest records in a power failure is acceptable"
 	switch {
 	case m.median >= verySlowSync:
 		d.change(check, advice, "%s", found)
@@ -279,21 +279,21 @@ func (d *doctor) checkHonesty(dir string, disk diskInfo, m measurement) {
 	on := fmt.Sprintf("%s on %s", orUnknown(disk.fileSystem), orUnknown(disk.device))
 	switch {
 	case disk.fileSystem == "tmpfs" || disk.fileSystem == "ramfs":
-		d.change(check, "take a directory on a disk", "%s is memory: nothing survives a restart of the machine", disk.fileSystem)
+		d.change(check, "use a directory on a disk", "%s is in memory: nothing survives a restart of the machine", disk.fileSystem)
 	case disk.noBarriers:
 		d.change(check, "mount "+disk.mountPoint+" without nobarrier and barrier=0", "%s is mounted without barriers: a sync does not reach the disk", disk.mountPoint)
 	case disk.fileSystem == "overlay":
-		d.note(check, "mount a volume there", "a container's own layer, gone with the container")
+		d.note(check, "mount a volume there", "the container's writable layer, which is deleted with the container")
 	case disk.network():
-		d.note(check, "take a disk of the machine's own; else see that the server syncs what it is told to sync, and that locks work", "%s is a network file system", disk.fileSystem)
+		d.note(check, "use a local disk, or make sure that the server honors syncs and that file locks work", "%s is a network file system", disk.fileSystem)
 	case m.median < anySync:
-		d.note(check, "ask whoever runs the machine what becomes of flushes; test it by pulling the plug", "%s: a sync of %v reaches no disk", on, m.median)
+		d.note(check, "ask the machine's operator whether flushes are honored, and test it by cutting the power", "%s: a sync of %v is too fast to have reached a disk", on, m.median)
 	case disk.rotating && m.median < rotatingSync && disk.virtual:
-		d.note(check, "see that the host's cache mode is none, writethrough or directsync, not unsafe", "%s: a virtual disk that calls itself rotating and syncs in %v", on, m.median.Round(time.Microsecond))
+		d.note(check, "check that the host's cache mode is none, writethrough or directsync, not unsafe", "%s: a virtual disk that reports itself as rotating syncs in %v", on, m.median.Round(time.Microsecond))
 	case disk.rotating && m.median < rotatingSync:
-		d.note(check, "a controller with a battery may; else switch its cache off (hdparm -W0)", "%s: no rotating disk syncs in %v", on, m.median.Round(time.Microsecond))
+		d.note(check, "this is safe with a battery-backed controller; otherwise turn off the write cache (hdparm -W0)", "%s: a sync of %v is too fast for a rotating disk", on, m.median.Round(time.Microsecond))
 	default:
-		d.ok(check, "%s, cache %s: nothing speaks against it", on, orUnknown(disk.cache))
+		d.ok(check, "%s, cache %s: no sign that syncs are ignored", on, orUnknown(disk.cache))
 	}
 }
 

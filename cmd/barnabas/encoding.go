@@ -207,7 +207,7 @@ func queryFromJSON(text []byte) ([]byte, error) {
 				}
 			}
 			if v[0] == '{' || v[0] == '[' {
-				return nil, fmt.Errorf("%s has an object or a list in it, for which url has no form", shown(name))
+				return nil, fmt.Errorf("%s contains an object or a list, which the url encoding cannot represent", shown(name))
 			}
 			query.Add(name, word)
 		}

@@ -41,7 +41,7 @@ func TestGossip(t *testing.T) {
 	}
 	waits := false
 	for s := bufio.NewScanner(log); !waits && s.Scan(); {
-		waits = strings.Contains(s.Text(), "no gossip of a node is heard")
+		waits = strings.Contains(s.Text(), "no node found by gossip")
 	}
 	if !waits {
 		t.Error("a node with another key does not wait")

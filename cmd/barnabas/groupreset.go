@@ -76,7 +76,7 @@ func (f *resetFlags) check() error {
 		}
 	}
 	if n != 1 {
-		return usage("where to? want one of --to-earliest, --to-latest, --to-offset, --to-time, --shift-by, --from-file")
+		return usage("missing target: want one of --to-earliest, --to-latest, --to-offset, --to-time, --shift-by, --from-file")
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func (f *resetFlags) reset(cmd *cobra.Command, group string) error {
 		}
 		err = commitOffsets(ctx, m, group, to)
 		if errors.Is(err, wire.UnknownMemberID) || errors.Is(err, wire.IllegalGeneration) {
-			return fmt.Errorf("group %s has members, which say themselves where they are: stop its consumers first: %w", group, err)
+			return fmt.Errorf("group %s has active members: stop its consumers first: %w", group, err)
 		}
 		if err != nil {
 			return fmt.Errorf("group %s: %w", group, err)
@@ -230,7 +230,7 @@ func (f *resetFlags) fromFile(ctx context.Context, m *cluster.Map, group string,
 		out = append(out, o)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("%s says nothing of group %s", f.file, group)
+		return nil, fmt.Errorf("%s has no offsets for group %s", f.file, group)
 	}
 	return out, withinPartitions(ctx, m, out)
 }

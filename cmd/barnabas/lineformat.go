@@ -41,15 +41,15 @@ func parseLineFormat(s string) (lineFormat, error) {
 			*text = append(*text, '%')
 			continue
 		case letter == 0 || !strings.ContainsRune("ksvhT", rune(letter)):
-			return f, fmt.Errorf("%q is no field: want %%k for the key, %%v or %%s for the value, %%h for headers, %%T for the time, %%%% for a percent sign", s[i-2:min(i, len(s))])
+			return f, fmt.Errorf("%q is not a field: want %%k for the key, %%v or %%s for the value, %%h for headers, %%T for the time, %%%% for a percent sign", s[i-2:min(i, len(s))])
 		case len(f.fields) > 0 && len(*text) == 0:
-			return f, fmt.Errorf("nothing stands between %%%c and %%%c", f.fields[len(f.fields)-1].letter, letter)
+			return f, fmt.Errorf("no separator between %%%c and %%%c", f.fields[len(f.fields)-1].letter, letter)
 		}
 		f.fields = append(f.fields, lineField{letter: letter})
 		text = &f.fields[len(f.fields)-1].until
 	}
 	if len(f.fields) == 0 {
-		return f, fmt.Errorf("no field is named: want %%v, for one")
+		return f, fmt.Errorf("the format has no field: want at least one, such as %%v")
 	}
 	return f, nil
 }

@@ -119,7 +119,7 @@ func (m *mender) topic(dir string) (*config.Topic, error) {
 		return nil, usage("--delete-retention %v: want 0 or more", m.retention)
 	}
 	if filepath.Base(filepath.Clean(dir)) == datadir.MetadataLog {
-		return nil, fmt.Errorf("%s: the metadata log is the broker's alone, which makes snapshots of it and mends it when it starts", dir)
+		return nil, fmt.Errorf("%s: this command does not handle the metadata log, which the broker snapshots and repairs itself", dir)
 	}
 	b, _, err := config.Load(config.Sources{Flags: map[string]string{"log.dirs": filepath.Dir(dir)}})
 	if err != nil {
@@ -147,9 +147,9 @@ func (m *mender) one(ctx context.Context, dir string, c *config.Topic, do func(c
 	o, err := open(vfs.OS{}, dir, c)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
-		return fmt.Errorf("a broker has %s: stop it first", filepath.Dir(dir))
+		return fmt.Errorf("%s is in use by a broker: stop it first", filepath.Dir(dir))
 	case errors.Is(err, replicas.ErrNoLog):
-		return errors.New("not the log of a partition: those are named TOPIC-NUMBER")
+		return errors.New("not a partition directory: want a name of the form TOPIC-NUMBER")
 	case err != nil:
 		return err
 	}
@@ -166,7 +166,7 @@ func hasLog(dir string) error {
 	}
 	infos, err := vfs.OS{}.ReadDir(dir)
 	if err == nil && !slices.ContainsFunc(infos, ofLog) {
-		err = errors.New("there is no log in it")
+		err = errors.New("the directory contains no log")
 	}
 	return err
 }
@@ -176,7 +176,7 @@ func explain(err error) error {
 	var damage *commitlog.Damage
 	switch {
 	case errors.As(err, &damage) && errors.Is(err, commitlog.ErrNoKey):
-		return fmt.Errorf("%s: byte %d: a record without a key: is its topic a compacted one? --drop-keyless removes such records",
+		return fmt.Errorf("%s: byte %d: a record without a key: is the topic compacted? --drop-keyless removes such records",
 			damage.File, damage.Position)
 	case damage != nil:
 		return fmt.Errorf("%w; barnabas log verify lists all damage", damage)

@@ -87,7 +87,7 @@ func TestLogMendRefuses(t *testing.T) {
 	dir := logOf(t, "codec-none-0")
 	for _, what := range []string{"compact", "reindex"} {
 		f("no such file", what, dir+"0")
-		f("not the log of a partition", what, filepath.Dir(dir))
+		f("not a partition directory", what, filepath.Dir(dir))
 		f("at least 1 arg", what)
 	}
 	empty := filepath.Join(filepath.Dir(dir), "ImageMagick-6")
@@ -95,8 +95,8 @@ func TestLogMendRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, what := range []string{"compact", "reindex"} {
-		f("there is no log in it", what, empty)
-		f("the metadata log is the broker's alone", what, filepath.Join(filepath.Dir(dir), "__cluster_metadata-0")+"/")
+		f("the directory contains no log", what, empty)
+		f("does not handle the metadata log", what, filepath.Join(filepath.Dir(dir), "__cluster_metadata-0")+"/")
 	}
 	if made, err := os.ReadDir(empty); err != nil || len(made) > 0 {
 		t.Errorf("%v was made, %v", made, err)
@@ -120,7 +120,7 @@ func TestLogMendRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, what := range []string{"compact", "reindex"} {
-		f("a broker has "+filepath.Dir(dir)+": stop it first", what, dir)
+		f(filepath.Dir(dir)+" is in use by a broker: stop it first", what, dir)
 	}
 	lock.Close()
 	whole, err := os.ReadFile(filepath.Join(dir, "00000000000000000000.log"))

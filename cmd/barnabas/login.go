@@ -48,7 +48,7 @@ type login struct {
 }
 
 // errPassword says that a password is wanted and nobody gave one.
-var errPassword = errors.New("no password: set BARNABAS_PASSWORD, or write it into the file of clusters")
+var errPassword = errors.New("no password: set BARNABAS_PASSWORD, or add it to the clusters file")
 
 // options has connections use the login. Ask is how to ask a person for the password, nil if
 // there is none.
@@ -67,7 +67,7 @@ func (l *login) options(o *conn.Options, ask func(user string) (string, error)) 
 		mechanism = "OAUTHBEARER"
 	}
 	if mechanism == "GSSAPI" { // Before a password is asked for, which it has not.
-		return usage("Kerberos (GSSAPI, Kafka's default) does not work yet: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
+		return usage("Kerberos (GSSAPI, Kafka's default) is not supported yet: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
 	}
 	password := l.Password
 	if password == "" {
@@ -105,7 +105,7 @@ func (l *login) options(o *conn.Options, ask func(user string) (string, error)) 
 	case "OAUTHBEARER":
 		token := cmp.Or(l.Token, os.Getenv("BARNABAS_TOKEN"))
 		if token == "" {
-			return usage("OAUTHBEARER wants a token: set BARNABAS_TOKEN")
+			return usage("OAUTHBEARER requires a token: set BARNABAS_TOKEN")
 		}
 		o.SASL = sasl.OAuthBearer(func(context.Context) (string, error) { return token, nil }, nil)
 	default:
@@ -131,7 +131,7 @@ func (l *login) tls() (*tls.Config, error) {
 		}
 	}
 	if (l.Cert == "") != (l.Key == "") {
-		return nil, usage("a client's certificate and its key belong together: want --cert and --key")
+		return nil, usage("a client certificate needs its private key: want both --cert and --key")
 	}
 	if l.Cert != "" {
 		var err error

@@ -34,14 +34,14 @@ func isMsgPack(value []byte) bool {
 func msgPackToJSON(value []byte) ([]byte, error) {
 	out, rest, err := appendMsgPack(nil, value, 0)
 	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%s after its end", count(len(rest), "byte"))
+		err = fmt.Errorf("%s of trailing data", count(len(rest), "byte"))
 	}
 	return out, err
 }
 
 func appendMsgPack(out, in []byte, depth int) (_, rest []byte, err error) {
 	if depth > maxNesting {
-		return nil, nil, errors.New("it is nested too deep")
+		return nil, nil, errors.New("nested too deeply")
 	}
 	var size uint32
 	t := msgp.NextType(in)

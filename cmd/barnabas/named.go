@@ -78,10 +78,10 @@ func (n *namedClusters) named(name, file string) (*login, error) {
 	l := n.Clusters[name]
 	if l == nil {
 		if len(n.Clusters) == 0 {
-			return nil, usage("%s names no cluster %q, nor any other", file, name)
+			return nil, usage("%s has no cluster %q, and defines no clusters", file, name)
 		}
 		known := strings.Join(slices.Sorted(maps.Keys(n.Clusters)), ", ")
-		return nil, usage("%s names no cluster %q, but %s", file, name, known)
+		return nil, usage("%s has no cluster %q, only %s", file, name, known)
 	}
 	return l, nil
 }

@@ -49,7 +49,7 @@ RETENTION is log.retention.disk.percent: above this disk usage, the oldest segme
 			if len(a) == 1 {
 				n, err := strconv.ParseInt(a[0], 10, 32)
 				if err != nil {
-					return usage("broker %q: want its number", a[0])
+					return usage("broker %q: want a node id", a[0])
 				}
 				id := model.NodeID(n)
 				only = &id
@@ -321,7 +321,7 @@ func nodeMetrics(ctx context.Context, n *nodeStatus, settings map[string]string)
 			return m, nil
 		}
 	}
-	return nil, fmt.Errorf("%s is of another broker", url)
+	return nil, fmt.Errorf("%s belongs to another broker", url)
 }
 
 // largest are the topics with most bytes.
@@ -384,7 +384,7 @@ func (d *dirStatus) shownDisk() string {
 		retention += ", cordoned"
 	}
 	if d.Full {
-		retention += "\tfull: it refuses records"
+		retention += "\tfull: rejecting writes"
 	}
 	if d.Err != "" {
 		retention += "\t" + d.Err

@@ -72,12 +72,12 @@ func TestFullDirectory(t *testing.T) {
 	}
 	n := &nodeStatus{Directories: []dirStatus{{Path: "/a", DiskBytes: 100, DiskFreeBytes: 13}, {Path: "/b"}}}
 	n.measured(m)
-	if a, b := n.Directories[0], n.Directories[1]; !a.Full || b.Full || !strings.HasSuffix(a.shownDisk(), "\tfull: it refuses records") {
+	if a, b := n.Directories[0], n.Directories[1]; !a.Full || b.Full || !strings.HasSuffix(a.shownDisk(), "\tfull: rejecting writes") {
 		t.Errorf("%+v, %+v", a, b)
 	}
 	d := newTestDoctor()
 	d.checkNodeDir("node 1", n.Directories[0])
-	if got := d.only(t); got.Level != levelChange || !strings.Contains(got.Found, "records are refused") {
+	if got := d.only(t); got.Level != levelChange || !strings.Contains(got.Found, "records are rejected") {
 		t.Errorf("%+v", got)
 	}
 }

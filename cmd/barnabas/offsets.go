@@ -161,7 +161,7 @@ func askOffsets(ctx context.Context, b cluster.Broker, req *wire.ListOffsetsRequ
 	}
 	resp, err := ask[*wire.ListOffsetsResponse](ctx, b, req)
 	if err == nil {
-		err = errors.New("the answer is about something else")
+		err = errors.New("the response does not match the request")
 	}
 	for _, t := range req.Topics {
 		for _, q := range t.Partitions {

@@ -36,7 +36,7 @@ func (p *payloadTimes) add(flags *pflag.FlagSet) {
 func (p *payloadTimes) check(now time.Time) error {
 	if p.field == "" {
 		if p.start != "" || p.end != "" || p.count {
-			return usage("--start, --end and --count belong to --time-field")
+			return usage("--start, --end and --count require --time-field")
 		}
 		return nil
 	}

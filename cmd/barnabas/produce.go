@@ -78,7 +78,7 @@ connection is stored once.`,
 	flags.StringVar(&f.file, "file", "", "read this file instead of standard input")
 	complete(cmd, "partition", f.completePartitions)
 	complete(cmd, "compression", words("none", "gzip", "snappy", "lz4", "zstd"))
-	complete(cmd, "acks", words("all\tafter the data is durable", "1\tafter the leader took it", "0\twithout an answer"))
+	complete(cmd, "acks", words("all\tafter the data is durable", "1\tafter the leader has appended it", "0\twithout a response"))
 	return cmd
 }
 

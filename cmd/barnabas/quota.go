@@ -79,7 +79,7 @@ func (f *quotaFlags) add(cmd *cobra.Command) {
 func (f *quotaFlags) entity() (admin.Entity, error) {
 	for _, flag := range quotaWords() { // A variable of a script that is not set must not make the limit one of more clients.
 		if f.given.Changed(flag) && f.given.Lookup(flag).Value.String() == "" {
-			return nil, usage("--%s is empty; --default %s means all that have no limit of their own", flag, flag)
+			return nil, usage("--%s is empty; --default %s selects the default quota", flag, flag)
 		}
 	}
 	e := admin.Entity{}
@@ -105,7 +105,7 @@ func (f *quotaFlags) entity() (admin.Entity, error) {
 func (f *quotaFlags) oneEntity() (admin.Entity, error) {
 	e, err := f.entity()
 	if err == nil && len(e) == 0 {
-		err = usage("whose quota? want --user, --client, --ip or --default")
+		err = usage("missing quota entity: want --user, --client, --ip or --default")
 	}
 	return e, err
 }

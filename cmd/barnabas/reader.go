@@ -85,9 +85,9 @@ func (r *reader) next(ctx context.Context) ([]cluster.Record, error) {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, consume.ErrRecreated):
-		return nil, fmt.Errorf("%w, and another was made under its name: %w", errGone, err)
+		return nil, fmt.Errorf("%w, and recreated with the same name: %w", errGone, err)
 	case errors.As(err, &out) && out.Offset != model.NoOffset:
-		return nil, fmt.Errorf("fetch %s at %d: %w: no such record any more: retention took it, or the topic was trimmed", out.Partition, out.Offset, wire.OffsetOutOfRange)
+		return nil, fmt.Errorf("fetch %s at %d: %w: the record was deleted by retention, or the topic was trimmed", out.Partition, out.Offset, wire.OffsetOutOfRange)
 	case unknown && r.unknown.IsZero():
 		r.unknown = time.Now()
 	case unknown && time.Since(r.unknown) > gonePatience:

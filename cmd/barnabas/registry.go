@@ -13,7 +13,7 @@ import (
 )
 
 // errNoRegistry says that a schema is wanted and nobody said where it is.
-var errNoRegistry = usage("--encoding schema wants --registry URL, or a registry in the file of clusters")
+var errNoRegistry = usage("--encoding schema requires --registry URL, or a registry in the clusters file")
 
 // valueReader returns the value of a record as people read it, and whether that is JSON.
 type valueReader func(cluster.Record) (text []byte, isJSON bool, err error)
@@ -79,7 +79,7 @@ func (f *clientFlags) valueWriter(ctx context.Context, topic string, e encoding)
 	return func(text []byte) ([]byte, error) {
 		value, err := e.encode(text)
 		if err != nil {
-			err = fmt.Errorf("the value is not what --encoding %s takes: %w", e, err)
+			err = fmt.Errorf("the value is not valid for --encoding %s: %w", e, err)
 		}
 		return value, err
 	}, nil

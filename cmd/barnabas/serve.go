@@ -258,7 +258,7 @@ func limitMemory(log *slog.Logger, cfg *config.Broker) {
 func warnUnreachable(log *slog.Logger, cfg *config.Broker) {
 	for _, l := range cfg.Listeners {
 		if (l.Host == "" || l.Host == "0.0.0.0" || l.Host == "::") && len(cfg.Advertised) == 0 {
-			log.Warn("clients are told the address they came in by; behind NAT or a container's port mapping, use --advertise", "listener", l.Name)
+			log.Warn("advertising the address that each client connected to; behind NAT or a container's port mapping, use --advertise", "listener", l.Name)
 			return
 		}
 	}

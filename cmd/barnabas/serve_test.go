@@ -115,6 +115,6 @@ func TestServeRefuses(t *testing.T) {
 	}
 	address := runBroker(t, t.Cleanup, dir)
 	f(1, "in use by another broker: stop that one", "--data-dir", filepath.Join(dir, "data"))
-	f(1, "stop who has it, or take another port (listeners)", "--data-dir", filepath.Join(dir, "new"), "--listen", address)
-	f(1, "stop who has it, or take another port (http.listen)", "--data-dir", filepath.Join(dir, "new"), "--http", address)
+	f(1, "stop the process that uses the port, or choose another port (listeners)", "--data-dir", filepath.Join(dir, "new"), "--listen", address)
+	f(1, "stop the process that uses the port, or choose another port (http.listen)", "--data-dir", filepath.Join(dir, "new"), "--http", address)
 }

@@ -79,14 +79,14 @@ func shellWords() []word {
 		{"use", "TOPIC", "write to this topic", (*shell).use, (*shell).topicNames},
 		{"send", "TEXT", "write a record", func(s *shell, ctx context.Context, rest string) error { return s.send(ctx, nil, rest) }, nil},
 		{"put", "KEY TEXT", "write a record with a key", (*shell).put, nil},
-		{"subscribe", "TOPIC…", "read these topics, too", (*shell).subscribe, (*shell).topicNames},
-		{"unsubscribe", "TOPIC…", "read them no more", (*shell).unsubscribe, (*shell).topicNames},
-		{"join", "GROUP", "share the topics with the members of a group", (*shell).join, (*shell).groupNames},
+		{"subscribe", "TOPIC…", "subscribe to these topics", (*shell).subscribe, (*shell).topicNames},
+		{"unsubscribe", "TOPIC…", "unsubscribe from these topics", (*shell).unsubscribe, (*shell).topicNames},
+		{"join", "GROUP", "join a consumer group", (*shell).join, (*shell).groupNames},
 		{"leave", "", "leave the group", (*shell).leave, nil},
 		{"poll", "[N]", "print the next records, 10 at most", (*shell).poll, nil},
-		{"lag", "[GROUP]", "how many records a group has still to read", (*shell).lag, (*shell).groupNames},
-		{"help", "", "list these words", func(s *shell, _ context.Context, _ string) error { return s.help() }, nil},
-		{"exit", "", "end the shell", func(*shell, context.Context, string) error { return errExit }, nil},
+		{"lag", "[GROUP]", "show the lag of a group", (*shell).lag, (*shell).groupNames},
+		{"help", "", "list these commands", func(s *shell, _ context.Context, _ string) error { return s.help() }, nil},
+		{"exit", "", "exit the shell", func(*shell, context.Context, string) error { return errExit }, nil},
 	}
 }
 
@@ -111,7 +111,7 @@ func (s *shell) script(ctx context.Context, in io.Reader) error {
 func (s *shell) talk(cmd *cobra.Command) error {
 	lines := newEditor(s)
 	s.talks = true
-	fmt.Fprintln(s.out, `"help" lists what you can say, Ctrl-D ends.`)
+	fmt.Fprintln(s.out, `"help" lists the commands, Ctrl-D exits.`)
 	for {
 		text, err := lines.read(s.prompt())
 		if errors.Is(err, io.EOF) {
@@ -173,9 +173,9 @@ func (s *shell) command(ctx context.Context, words []string) error {
 	cmd, rest, err := newRootCmd().Find(words)
 	switch {
 	case err != nil:
-		return usage("%w: \"help\" lists what there is", err)
+		return usage("%w: \"help\" lists the commands", err)
 	case cmd.Name() == "shell":
-		return usage("this is one already")
+		return usage("already in a shell")
 	}
 	args := slices.Clone(words[:len(words)-len(rest)])
 	s.flags.flags.VisitAll(func(f *pflag.Flag) {

@@ -31,7 +31,7 @@ func parseTime(s string, now time.Time) (int64, error) {
 		case n >= leastSeconds && n < leastMillis:
 			return n * 1000, nil
 		}
-		return 0, errors.New("a number is seconds (10 digits) or milliseconds (13 digits) since 1970; 90 minutes ago is -90m")
+		return 0, errors.New("a number is seconds (10 digits) or milliseconds (13 digits) since 1970; for 90 minutes ago, use -90m")
 	}
 	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02 15:04:05", time.DateOnly} {
 		if t, err := time.ParseInLocation(layout, s, time.Local); err == nil {

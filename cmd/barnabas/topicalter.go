@@ -59,7 +59,7 @@ partition, which affects consumers that rely on per-key ordering. The partition 
 		Example: "  barnabas topic add-partitions letters -p 12    # 12 in total",
 	}, func(cmd *cobra.Command, name string) error {
 		if total < 1 {
-			return usage("-p %d: want how many partitions there are to be altogether", total)
+			return usage("-p %d: want the new total number of partitions", total)
 		}
 		return f.addPartitions(cmd, name, total, dryRun)
 	})

@@ -75,7 +75,7 @@ func (f *clientFlags) topicsLike(ctx context.Context, words []string) (names []s
 			}
 		}
 		if len(names) == before {
-			return nil, fmt.Errorf("no topic is like %s", w)
+			return nil, fmt.Errorf("no topic matches %s", w)
 		}
 	}
 	slices.Sort(names)

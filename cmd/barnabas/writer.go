@@ -113,7 +113,7 @@ func (w *writer) tell(at model.Partition, err error) {
 	w.told = true
 	hint := ""
 	if errors.Is(err, wire.KafkaStorageError) {
-		hint = " (is the broker's disk full? \"barnabas node status\" tells)"
+		hint = " (is the broker's disk full? \"barnabas node status\" shows it)"
 	}
 	fmt.Fprintf(w.opts.notes, "barnabas: %s: %v%s: trying again for %v\n", at, err, hint, w.opts.timeout)
 }

@@ -159,22 +159,22 @@ func TestDirectoryRefused(t *testing.T) {
 				return nil
 			})
 		}
-		f(fails(syscall.EROFS), "mounted read-only: mount it for writing")
-		f(fails(syscall.EACCES), "may not write there: change its owner")
+		f(fails(syscall.EROFS), "read-only file system: mount it read-write")
+		f(fails(syscall.EACCES), "not writable by the user of this process: change its owner")
 		mem := vfs.NewMem()
 		b := mustStart(t, mem, "node.id=7")
 		f(mem, "stop that one, or give this one its own directory")
 		if err := b.Stop(); err != nil {
 			t.Error(err)
 		}
-		f(mem, "/a/meta.properties has node.id 7, the configuration 8: set node.id to 7", "node.id=8")
+		f(mem, "/a/meta.properties has node.id 7, but the configuration has 8: set node.id to 7", "node.id=8")
 		other := mustStart(t, mem, "node.id=7", "log.dirs=/b")
 		if err := other.Stop(); err != nil {
 			t.Error(err)
 		}
-		f(mem, "take it out of log.dirs", "node.id=7", "log.dirs=/a,/b")
-		f(mem, "named twice in log.dirs: take one out", "log.dirs=/a,/b/../a")
-		f(vfs.NewMem(), "named twice in log.dirs: take one out", "log.dirs=/a,/b,/b/")
+		f(mem, "remove it from log.dirs", "node.id=7", "log.dirs=/a,/b")
+		f(mem, "listed twice in log.dirs: remove one entry", "log.dirs=/a,/b/../a")
+		f(vfs.NewMem(), "listed twice in log.dirs: remove one entry", "log.dirs=/a,/b,/b/")
 		copyMeta(t, mem, "/a", "/c")
 		f(mem, "data directories /a and /c have the same directory.id, so one is a copy of the other", "log.dirs=/a,/c")
 		if err := mem.Remove("/a/meta.properties"); err != nil {
@@ -222,7 +222,7 @@ func TestDirectoryOrder(t *testing.T) {
 		ok("/b,/a", "metadata.log.dir=/a")
 		ok("/a,/new,/b")
 		ok("/c")
-		f("/a,/c", "take it out of log.dirs") // Of another cluster.
+		f("/a,/c", "remove it from log.dirs") // Of another cluster.
 		if err := mem.MkdirAll("/b/__cluster_metadata-0"); err != nil {
 			t.Fatal(err)
 		}

@@ -234,7 +234,7 @@ func (c *cluster) CatchUp(ctx context.Context) error {
 	}
 	r, ok := answer.(*wire.DescribeQuorumResponse)
 	if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return errors.New("broker: the controller does not describe the quorum")
+		return errors.New("broker: the controller did not describe the quorum")
 	}
 	return c.b.quorum.Reached(ctx, model.Offset(r.Topics[0].Partitions[0].HighWatermark))
 }

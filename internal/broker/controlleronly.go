@@ -64,7 +64,7 @@ func (b *Broker) checkController(ctx context.Context, image *metadata.Image) err
 	}
 	switch was := image.Broker(b.self()); {
 	case was != nil && !slices.ContainsFunc(was.Directories, isMine):
-		return fmt.Errorf("%w: node.id %d is that of a broker: start with another id and an empty data directory, or remove that broker first (barnabas cluster remove %[2]d)",
+		return fmt.Errorf("%w: node.id %d belongs to a broker: start with another id and an empty data directory, or remove that broker first (barnabas cluster remove %[2]d)",
 			errRefused, b.self())
 	case was != nil && controller.Copies(image, b.self()) > 0:
 		return hasCopies(b.self())
@@ -86,15 +86,15 @@ func (b *Broker) checkController(ctx context.Context, image *metadata.Image) err
 	}
 	for _, id := range voters {
 		if id != b.self() && controller.CountsBrokersOnly(image.Broker(id)) {
-			return fmt.Errorf("%w: node %d votes, and its release does not know process.roles=controller: upgrade it first", errRefused, id)
+			return fmt.Errorf("%w: voter %d runs a release that does not support process.roles=controller: upgrade it first", errRefused, id)
 		}
 	}
 	return nil
 }
 
 func hasCopies(self model.NodeID) error {
-	return fmt.Errorf("%w: node %d has copies of partitions, and with process.roles=controller it would keep none: "+
-		"start it with its former roles, move them away (barnabas cluster drain %[2]d), and change them then", errRefused, self)
+	return fmt.Errorf("%w: node %d has partition replicas, which process.roles=controller does not allow: start it with its former roles, drain it "+
+		"(barnabas cluster drain %[2]d), and then change its roles", errRefused, self)
 }
 
 // stayRegistered registers anew when somebody has had the cluster forget this node while it runs: it may

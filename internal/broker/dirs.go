@@ -57,7 +57,7 @@ func (b *Broker) openDirs(ctx context.Context) error {
 		}
 	}
 	if len(b.dirs) == 0 {
-		return fmt.Errorf("no data directory can be used, the last one: %w", b.unusable[len(b.unusable)-1].Err)
+		return fmt.Errorf("no usable data directory; last error: %w", b.unusable[len(b.unusable)-1].Err)
 	}
 	b.config, err = b.config.WithNodeID(int32(want.Node))
 	return err
@@ -99,15 +99,15 @@ func (b *Broker) checkMetadata(at string) error {
 			return fmt.Errorf("the metadata log is in %s, and is looked for in %s: start with log.dirs=%s, or set metadata.log.dir=%s",
 				path, at, strings.Join(dirs, ","), path)
 		case c.HasMetadata && c.Meta.Cluster == here.Meta.Cluster:
-			return fmt.Errorf("%s and %s both have a metadata log, and a node has one: move that which does not know your topics out of its data directory (%s)",
+			return fmt.Errorf("%s and %s both have a metadata log, but a node can have only one: move the one that lacks your topics out of its data directory (%s)",
 				at, path, datadir.MetadataLog)
 		case c.Used && used == "":
 			used = path
 		}
 	}
 	if !here.HasMetadata && used != "" {
-		return fmt.Errorf("%s has been in use, and the metadata log (%s) is in none of the data directories: "+
-			"name the one that has it first in log.dirs, or restore it from a backup", used, datadir.MetadataLog)
+		return fmt.Errorf("%s has been in use, and the metadata log (%s) is in none of the data directories: list the directory that has it first in "+
+			"log.dirs, or restore it from a backup", used, datadir.MetadataLog)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (b *Broker) openLogDir(path string, want datadir.Identity) error {
 		return err
 	}
 	if slices.ContainsFunc(b.dirs, func(d *datadir.Dir) bool { return d.Path() == abs }) {
-		return fmt.Errorf("data directory %s is named twice in log.dirs: take one out", abs)
+		return fmt.Errorf("data directory %s is listed twice in log.dirs: remove one entry", abs)
 	}
 	if abs == b.metadata.Path() {
 		b.dirs = append(b.dirs, b.metadata)
@@ -142,7 +142,7 @@ func (b *Broker) openLogDir(path string, want datadir.Identity) error {
 func (b *Broker) checkCopy(d *datadir.Dir) error {
 	for _, o := range append([]*datadir.Dir{b.metadata}, b.dirs...) {
 		if o != d && o.Meta().Directory == d.Meta().Directory {
-			return fmt.Errorf("data directories %s and %s have the same directory.id, so one is a copy of the other: take the copy out of log.dirs",
+			return fmt.Errorf("data directories %s and %s have the same directory.id, so one is a copy of the other: remove the copy from log.dirs",
 				o.Path(), d.Path())
 		}
 	}
@@ -165,9 +165,9 @@ func explain(path string, err error) error {
 	case errors.Is(err, vfs.ErrLocked):
 		err = fmt.Errorf("data directory %s is in use by another broker: stop that one, or give this one its own directory (--data-dir): %w", path, err)
 	case errors.Is(err, syscall.EROFS):
-		err = fmt.Errorf("data directory %s is on a file system that is mounted read-only: mount it for writing, or take another directory: %w", path, err)
+		err = fmt.Errorf("data directory %s is on a read-only file system: mount it read-write, or use another directory: %w", path, err)
 	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("data directory %s: the user of this process may not write there: change its owner, or take another directory: %w", path, err)
+		err = fmt.Errorf("data directory %s is not writable by the user of this process: change its owner, or use another directory: %w", path, err)
 	}
 	return err
 }

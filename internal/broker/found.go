@@ -55,10 +55,10 @@ func readPromise(fsys vfs.FS, dir string) (*bootstrap.Promise, error) {
 		err = json.Unmarshal(b, p)
 	}
 	if err == nil && (p.Me < 0 || p.Me >= len(p.Members)) {
-		err = errors.New("it does not say who promised")
+		err = errors.New("it does not identify this node among the members")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: damaged, so this node does not know which cluster it agreed to found: empty the data directories of all who did: %w", path, err)
+		return nil, fmt.Errorf("%s: damaged, so this node cannot tell which cluster it agreed to bootstrap: empty the data directories of all bootstrapping nodes: %w", path, err)
 	}
 	return p, nil
 }
@@ -71,7 +71,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *bootstrap.Promi
 		founders = len(promise.Members)
 	}
 	if founders%2 == 0 {
-		return want, "", fmt.Errorf("%d nodes are to found a cluster: an even number bears no more deaths than one less, so take 1, 3 or 5, and let the others join", founders)
+		return want, "", fmt.Errorf("cannot bootstrap a cluster with %d nodes: an even number tolerates no more failures than one node fewer, so use 1, 3 or 5, and let the others join", founders)
 	}
 	lock, err := b.lockNew(dir)
 	if err != nil {
@@ -86,7 +86,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *bootstrap.Promi
 	ctx, cancel := b.untilGivenUp(ctx)
 	defer cancel()
 	var failed error
-	err = b.patiently(ctx, "the other nodes that found the cluster", func(ctx context.Context) (why error) {
+	err = b.patiently(ctx, "the other nodes that bootstrap the cluster", func(ctx context.Context) (why error) {
 		unknown := c.askAll(ctx)
 		cluster, why, failed = c.next()
 		if why != nil && unknown != nil {
@@ -108,7 +108,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *bootstrap.Promi
 func (b *Broker) stand(dir string, me bootstrap.Status) (c *candidate, stop func(), err error) {
 	door := b.config.NodeDoor()
 	if door.Port == 0 {
-		return nil, nil, fmt.Errorf("listener %s has no port by which the other nodes that found the cluster could know it: give it one", door)
+		return nil, nil, fmt.Errorf("listener %s needs a fixed port so that the other bootstrapping nodes can identify this node", door)
 	}
 	life, err := model.NewUUID(rand.Reader)
 	if err != nil {
@@ -216,7 +216,7 @@ func (c *candidate) next() (cluster string, why, failed error) {
 			err = vfs.WriteFile(c.b.opts.FS, filepath.Join(c.dir, promiseFile), b)
 		}
 		if err != nil {
-			return "", nil, fmt.Errorf("promise to found a cluster not written: %w", explain(c.dir, err))
+			return "", nil, fmt.Errorf("cannot persist the agreement to bootstrap a cluster: %w", explain(c.dir, err))
 		}
 		c.machine.Promised(out.Promise)
 	}

@@ -142,13 +142,15 @@ func (b *Broker) compare(ctx context.Context) {
 // explainStranger says what to do where another node serves this one as it does clients.
 func explainStranger(err error, address string) error {
 	if errors.Is(err, conn.ErrUnsupported) {
-		return fmt.Errorf("%s does not take this node for one: a secured cluster wants its cluster.key, and with authentication or an authorizer nodes need that key, a principal that may act as a node, or a listener that only nodes use; in any case nodes on several machines need a listener of their own (inter.broker.listener.name), and have to join by that", address)
+		return fmt.Errorf("%s did not accept this node as a cluster member: a secured cluster requires its cluster.key; with authentication or an "+
+			"authorizer, nodes need that key, a principal that may act as a node, or a listener that only nodes use; nodes on different "+
+			"machines always need a dedicated listener (inter.broker.listener.name), and must join through it", address)
 	}
 	return err
 }
 
 // errSilence says that gossip has brought no address.
-var errSilence = errors.New("no gossip of a node is heard")
+var errSilence = errors.New("no node found by gossip")
 
 // lookAround asks a node for its cluster, and for the highest id that a node of it has.
 func lookAround(ctx context.Context, p *peers.Peers, seed string) (cluster string, highest model.NodeID, err error) {

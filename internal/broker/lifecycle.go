@@ -44,7 +44,7 @@ func (b *Broker) enter(ctx context.Context) error {
 	b.openDoors(ctx)
 	ctx, cancel := b.untilGivenUp(ctx)
 	defer cancel()
-	if err := b.patiently(ctx, "the other nodes that keep the metadata log", b.awaitQuorum); err != nil {
+	if err := b.patiently(ctx, "the other voters of the metadata quorum", b.awaitQuorum); err != nil {
 		return err
 	}
 	if err := b.checkClock(ctx); err != nil {
@@ -83,7 +83,7 @@ func (b *Broker) whatKeeps(ctx context.Context, voter model.NodeID, at string) e
 		return explainStranger(err, at)
 	}
 	if s, err := b.inquire(ctx, at); err == nil && s.Cluster != "" && s.Cluster != b.ClusterID() {
-		return fmt.Errorf("node %d was at %s, where one of another cluster is now: bring back its data directory, or see barnabas cluster recover", voter, at)
+		return fmt.Errorf("node %d was at %s, where a node of another cluster now runs: restore its data directory, or see barnabas cluster recover", voter, at)
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func (b *Broker) register(ctx context.Context) error {
 }
 
 // errRefused is a registration that will not be granted however often it is tried.
-var errRefused = errors.New("the cluster does not take this node")
+var errRefused = errors.New("the cluster rejected this node")
 
 // errTaken says that another node has the id. It may be this one's last life, on a disk
 // that was replaced: then its session ends.
@@ -228,19 +228,19 @@ func refusedBroker(e wire.ErrorCode, self model.NodeID) error {
 	case wire.None:
 		return nil
 	case wire.InconsistentClusterID: // Who registers has just heard from its own cluster, so this passes.
-		return errors.New("a node of another cluster is where the controller was")
+		return errors.New("a node of another cluster runs at the controller's address")
 	case wire.DuplicateBrokerRegistration:
-		return fmt.Errorf("%w: another node with node.id %d is alive: give this one another, or stop that one", errTaken, self)
+		return fmt.Errorf("%w: another node with node.id %d is alive: give this node another id, or stop the other node", errTaken, self)
 	case wire.InvalidRegistration:
-		return fmt.Errorf("%w: a data directory of it is known as that of another node: it is a copy; start with an empty one", errRefused)
+		return fmt.Errorf("%w: one of its data directories is a copy of another node's: start with an empty one", errRefused)
 	case wire.UnsupportedVersion:
-		return fmt.Errorf("%w: the cluster uses features that this release does not have: install a newer one", errRefused)
+		return fmt.Errorf("%w: the cluster uses features that this release does not support: install a newer release", errRefused)
 	}
 	return e
 }
 
 // ErrGivenUp says that [Options.GiveUp] ended a start.
-var ErrGivenUp = errors.New("told to stop while it waited for other nodes")
+var ErrGivenUp = errors.New("stopped while waiting for other nodes")
 
 // untilGivenUp is a context for what waits for other nodes while the node starts.
 func (b *Broker) untilGivenUp(ctx context.Context) (context.Context, context.CancelFunc) {

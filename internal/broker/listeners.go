@@ -149,11 +149,11 @@ func (l *listeners) renewed(name string, err error) {
 func explainListen(err error, key string) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("%w: stop who has it, or take another port (%s)", err, key)
+		return fmt.Errorf("%w: stop the process that uses the port, or choose another port (%s)", err, key)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("%w: it is no address of this machine; take one, or 0.0.0.0 (%s)", err, key)
+		return fmt.Errorf("%w: not an address of this machine; use a local address, or 0.0.0.0 (%s)", err, key)
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("%w: ports below 1024 are for the superuser; take another (%s)", err, key)
+		return fmt.Errorf("%w: ports below 1024 require root privileges; choose another port (%s)", err, key)
 	}
 	return err
 }

@@ -126,7 +126,7 @@ func (l *logging) Levels() map[string]string {
 func (l *logging) Set(name, level string) error {
 	wanted, ok := parseLevel(level)
 	if !ok && level != "" {
-		return fmt.Errorf("%q is no level", level)
+		return fmt.Errorf("%q is not a log level", level)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

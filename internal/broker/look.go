@@ -38,7 +38,7 @@ func (c *cluster) askLook(ctx context.Context, by, at model.NodeID) error {
 	answer, err := peers.As[*wire.BrokerHeartbeatResponse](c.AskNode(ctx, by, q))
 	switch {
 	case err != nil: // That it is refused itself says nothing about the other one.
-		return fmt.Errorf("broker: node %d could not be asked: %v", by, err)
+		return fmt.Errorf("broker: request to node %d failed: %v", by, err)
 	case answer.ErrorCode == int16(refusedThere):
 		return syscall.ECONNREFUSED
 	case answer.ErrorCode != 0:

@@ -21,7 +21,7 @@ import (
 func (b *Broker) openTrust(dir string) (err error) {
 	b.trust, err = clustertls.Open(clustertls.Options{FS: b.opts.FS, Dir: dir, Key: b.config.Cluster.Key, Now: b.opts.Now, Stepped: b.stepped})
 	if door := b.config.NodeDoor(); err == nil && b.trust.Step() > clustertls.Plain && !door.Plain() {
-		err = fmt.Errorf("the cluster is secured by its own key, and listener %s, by which nodes meet, wants %s: make it PLAINTEXT again, until after barnabas cluster secure --off", door.Name, door.Protocol)
+		err = fmt.Errorf("the cluster is secured with its own key, but the inter-broker listener %s uses %s: set it back to PLAINTEXT, and run barnabas cluster secure --off before you change it", door.Name, door.Protocol)
 	}
 	return err
 }

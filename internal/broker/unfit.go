@@ -87,8 +87,8 @@ func (b *Broker) checkTwin(ctx context.Context, image *metadata.Image) error {
 	if s, err := b.inquire(ctx, at); err != nil || s.Cluster != me.Cluster || s.Life != me.Life || s.Address == me.Address {
 		return nil
 	}
-	return fmt.Errorf("%w: node %d runs at %s, and one of the two data directories is a copy of the other: "+
-		"for a further node, start with an empty one and --join; to move the node, stop it there first", errRefused, b.self(), at)
+	return fmt.Errorf("%w: node %d runs at %s, and one of the two data directories is a copy of the other: to add a node, start with an empty "+
+		"directory and --join; to move the node, stop it there first", errRefused, b.self(), at)
 }
 
 // checkCluster returns an error if the addresses that this node is told to join lead to another cluster than that
@@ -112,8 +112,9 @@ func (b *Broker) checkCluster(ctx context.Context, image *metadata.Image) error 
 	if s == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: its data directory belongs to cluster %s, and the node at %s to cluster %s: to join that one, start with an empty directory; "+
-		"to stay, take its addresses out of cluster.join (--join), cluster.discover and controller.quorum.*", errRefused, b.ClusterID(), s.Address, s.Cluster)
+	return fmt.Errorf("%w: its data directory belongs to cluster %s, and the node at %s to cluster %s: to join that one, start with an empty "+
+		"directory; to stay in this one, remove the other's addresses from cluster.join (--join), cluster.discover and "+
+		"controller.quorum.*", errRefused, b.ClusterID(), s.Address, s.Cluster)
 }
 
 // checkClock returns an error if this node's clock is far ahead of those of most others, and
@@ -132,7 +133,7 @@ func (b *Broker) checkClock(ctx context.Context) error {
 	if s == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: its clock says %s, and those of the other nodes %s, so it would delete records before their time: set the clock that is wrong, and start again",
+	return fmt.Errorf("%w: its clock reads %s, but the other nodes' clocks read %s, so it would delete records too early: correct the wrong clock, and start again",
 		errRefused, asked.UTC().Format(time.RFC3339), time.UnixMilli(s.NowMillis).UTC().Format(time.RFC3339))
 }
 

@@ -29,7 +29,7 @@ const (
 )
 
 // errStuck says that the broker waits for itself.
-var errStuck = errors.New("broker stands still")
+var errStuck = errors.New("broker is stalled")
 
 // watch knows whether the broker gets on.
 type watch struct {

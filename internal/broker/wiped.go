@@ -33,7 +33,7 @@ func (b *Broker) noticeWiped(q wire.Request) {
 	if cluster == nil || *cluster == b.ClusterID() || b.config.NodeDoor().Port == 0 || !b.isAlone() || !b.founded.Swap(false) {
 		return
 	}
-	b.endForGood(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, and so began a cluster of its own", *cluster))
+	b.endForGood(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, so it bootstrapped a separate cluster", *cluster))
 }
 
 // noticeRestored ends a node that knows of no time when others voted, if one of its own cluster calls
@@ -52,7 +52,7 @@ func (b *Broker) noticeRestored(q wire.Request, answer wire.Response) {
 		}
 	}
 	if !called.IsZero() && called == b.metadata.Meta().Directory && !b.restored.Swap(true) {
-		b.endForGood("this node's data directory is from before other nodes voted in its cluster, so it would decide without them")
+		b.endForGood("this node's data directory is from before other nodes voted in its cluster, so it would act as the controller without a majority")
 	}
 }
 
@@ -76,5 +76,5 @@ func (b *Broker) checkWiped(dir string) error {
 }
 
 func wiped(why, file string) error {
-	return fmt.Errorf("%s: mount the old directory; or empty this one, and start with the old node.id and --join ANOTHER-NODE:PORT; to go on alone, delete %s", why, file)
+	return fmt.Errorf("%s: mount the old directory; or empty this one, and start with the old node.id and --join ANOTHER-NODE:PORT; to continue as a separate cluster, delete %s", why, file)
 }

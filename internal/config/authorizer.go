@@ -48,9 +48,9 @@ func (b *Broker) openToAll(secured bool) string {
 	case len(open) == 0 || ruled && !b.Authorizer.Open:
 		return ""
 	case ruled:
-		return "whoever reaches " + strings.Join(open, ", ") + " may do all that no rule is about: have clients log in, or set allow.everyone.if.no.acl.found=false"
+		return "any client that reaches " + strings.Join(open, ", ") + " may use all resources that have no ACL: enable authentication, or set allow.everyone.if.no.acl.found=false"
 	}
-	return "whoever reaches " + strings.Join(open, ", ") + " may read and change everything: have clients log in (sasl.enabled.mechanisms, ssl.client.auth), or say who may do what (authorizer.class.name)"
+	return "any client that reaches " + strings.Join(open, ", ") + " may read and change everything: enable authentication (sasl.enabled.mechanisms, ssl.client.auth) or ACLs (authorizer.class.name)"
 }
 
 // authorizers refuses those that we are not: others would decide otherwise.

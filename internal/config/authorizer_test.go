@@ -13,7 +13,7 @@ func TestOpenToAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := slices.ContainsFunc(warnings, func(w string) bool { return strings.HasPrefix(w, "whoever reaches ") }); got != open {
+		if got := slices.ContainsFunc(warnings, func(w string) bool { return strings.HasPrefix(w, "any client that reaches ") }); got != open {
 			t.Errorf("%q: %q", options, warnings)
 		}
 	}

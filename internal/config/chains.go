@@ -37,7 +37,7 @@ func ParseChain(text string) (Chain, error) {
 	for _, n := range strings.Split(f[1], "-") {
 		id, err := strconv.ParseUint(n, 10, 31)
 		if err != nil {
-			return c, fmt.Errorf("chain %s: node %q: want its number", c.Name, n)
+			return c, fmt.Errorf("chain %s: node %q: want a node id", c.Name, n)
 		}
 		if slices.Contains(c.Nodes, int32(id)) {
 			return c, fmt.Errorf("chain %s: node %d comes twice", c.Name, id)
@@ -75,7 +75,7 @@ func ParseChains(list []string) ([]Chain, error) {
 		for i := range all {
 			switch o := &all[i]; {
 			case o.Name == c.Name:
-				return nil, fmt.Errorf("there are two chains %s", c.Name)
+				return nil, fmt.Errorf("chain %s is defined twice", c.Name)
 			case o.overlaps(&c):
 				return nil, fmt.Errorf("the ranges of the chains %s and %s overlap", o.Name, c.Name)
 			}

@@ -135,7 +135,7 @@ func (b *Broker) fillNodeListener() error {
 		return err
 	}
 	if b.Dafka.Enable && b.Cluster.Joins() {
-		return invalid("dafka.enable", "true", "a node of a cluster is no store of a Dafka mesh yet")
+		return invalid("dafka.enable", "true", "a node of a multi-node cluster cannot be a Dafka store yet")
 	}
 	if b.Dafka.Enable && b.Cluster.ControllerOnly {
 		return invalid("dafka.enable", "true", "a node with process.roles=controller stores no records")
@@ -149,7 +149,7 @@ func (b *Broker) fillNodeListener() error {
 	case given && known:
 		b.Cluster.Listener, b.Cluster.OwnListener = name.text, len(b.Listeners) > 1
 	case given && b.Cluster.Joins():
-		return invalid("inter.broker.listener.name", name.text, "listeners has none of that name")
+		return invalid("inter.broker.listener.name", name.text, "listeners has no listener with that name")
 	case len(b.Listeners) > 0:
 		b.Cluster.Listener = b.nodeListener()
 	}

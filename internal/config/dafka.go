@@ -38,11 +38,11 @@ func (v values) checkDafka(was, will map[string]string) error {
 	producers := will[DafkaProducers]
 	switch {
 	case was[DafkaProducers] != producers:
-		return &InvalidError{DafkaProducers + " is kept by the broker and cannot be set; name it unchanged where all configs of a topic are replaced"}
+		return &InvalidError{DafkaProducers + " is managed by the broker and cannot be set; pass it unchanged when you replace all settings of a topic"}
 	case producers == "":
 		return nil
 	case v.bool(dafkaPublish):
-		return &InvalidError{"dafka.publish is for topics that Kafka producers write to; what Dafka producers write, Dafka consumers see anyway"}
+		return &InvalidError{"dafka.publish applies only to topics of Kafka producers; Dafka consumers already see the records of Dafka producers"}
 	case will["cleanup.policy"] != "" && slices.Contains(v.list("cleanup.policy"), "compact"):
 		return &InvalidError{"records of Dafka producers have no keys and cannot be compacted"}
 	}

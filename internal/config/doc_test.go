@@ -40,7 +40,7 @@ func common() []string {
 
 const pageHead = `# Configuration
 
-*Made from the tables of internal/config by its test (` + "`go test ./internal/config -rewrite`" + `): change them, not this page.*
+*Generated from the tables of internal/config by its test (` + "`go test ./internal/config -rewrite`" + `): change them, not this page.*
 
 Barnabas takes Kafka's keys under Kafka's names, with the defaults of Apache Kafka 4.4.0. These are the ones that people change:
 
@@ -48,13 +48,13 @@ Barnabas takes Kafka's keys under Kafka's names, with the defaults of Apache Kaf
 
 const sources = `
     barnabas serve -o num.partitions=3                            # a broker's key, when it starts
-    barnabas config set broker --default log.retention.hours=24   # while it runs, where that is possible
+    barnabas config set broker --default log.retention.ms=24h     # while it runs, where that is possible
     barnabas topic create audit -c retention.ms=86400000          # a topic's key
     barnabas config describe broker                               # what is in force, and where it comes from
 
 ## Where a value comes from
 
-What is set while the broker runs counts before all else. Then the first of:
+Dynamic settings, changed at runtime, take precedence. Otherwise the first of these sources applies:
 
 1. a flag of ` + "`barnabas serve`" + ` (` + "`--data-dir`" + ` is log.dirs, ` + "`--node-id`" + ` is node.id, ` + "`--http`" + ` is http.listen);
 2. ` + "`-o key=value`" + `;
@@ -67,14 +67,14 @@ What is set while the broker runs counts before all else. Then the first of:
 
 Unknown keys are errors in YAML, in flags and in ` + "`-o`" + `. In a server.properties file, unknown keys and those that do not apply to
 Barnabas are named in one warning, so that a file made for Kafka starts. ` + "`--listen`" + ` and ` + "`--advertise`" + ` make PLAINTEXT
-listeners; listeners and advertised.listeners, wherever they are set, win over them. Where Kafka has several keys for one meaning (log.dirs
-and log.dir, the units of log.retention and log.roll), the strongest place that sets one of them hides all of them in the weaker places.
+listeners; listeners and advertised.listeners, wherever they are set, take precedence. Where Kafka has several keys for one value (log.dirs
+and log.dir, the units of log.retention and log.roll), the highest-precedence source that sets one of them overrides all of them in lower sources.
 
 Times and sizes may have units, as in 7d and 64MiB, everywhere but in a server.properties file, which Kafka could not read then.
 
 Values may come from files, directories and the environment, as ` + "`${file:/run/secrets/broker:key}`" + `, by Kafka's config.providers.
 
-In the tables below, keys marked † are ours and unknown to Kafka, and those marked * work in part: some values or effects are missing.
+In the tables below, keys marked † are specific to Barnabas, and those marked * are partly supported: some values or effects are missing.
 Keys of Kafka that have no effect here, and the test behind each that has one, are on [a page of their own](configuration-rest.md).
 `
 
@@ -137,8 +137,9 @@ const restHead = `# The rest of the configuration
 
 ## Kafka's keys without effect so far
 
-They are taken and shown. They wait for what they are about: Kerberos, and assertions and finer timing of OAUTHBEARER (sasl keys), tiered storage (remote keys), share groups and
-streams groups.
+Barnabas accepts and reports these settings, but they have no effect. Most belong to features that are not implemented: Kerberos,
+OAUTHBEARER client assertions, tiered storage, share groups, streams groups and two-phase commit. The rest tune features that are
+implemented but do not read these settings, such as replica fetchers, replication quotas, connection timeouts, TLS and token refresh.
 
 `
 
@@ -162,9 +163,9 @@ func restPage() string {
 	}
 	doc := func(k Key) string { return k.Doc }
 	table("| Key | Of | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == Later }, doc)
-	table("\n## Kafka's keys that do not apply\n\nThey belong to the JVM, or to a part of Kafka that is solved otherwise here.\n\n"+
+	table("\n## Kafka's keys that do not apply\n\nThey configure the JVM, Java plugins, or Kafka internals that Barnabas implements differently.\n\n"+
 		"| Key | Of | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == NotApplicable }, doc)
-	table("\n## Tests\n\nWhich test fails when a setting is ignored, below internal or the root of the repository.\n\n"+
+	table("\n## Tests\n\nThe test that fails if a setting is ignored. Paths are relative to internal/ or to the repository root.\n\n"+
 		"| Key | Of | Test |\n|---|---|---|\n", hasEffect, func(k Key) string { return testOf()[k.Name] })
 	return b.String()
 }

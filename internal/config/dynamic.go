@@ -86,7 +86,7 @@ func (b *Broker) CheckDynamic(configs map[string]string, named bool) error {
 		}
 	}
 	if n.closed() && !b.closed() {
-		return &RequestError{"max.connections=0 would let nobody in, not even who wants to change it back"}
+		return &RequestError{"max.connections=0 would block all connections, including the one needed to undo it"}
 	}
 	if err := b.checkChange(n); err != nil {
 		return NotDynamic(err)

@@ -67,7 +67,7 @@ func TestBoundsOfGroups(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range want {
-			want[i] += ": Kafka does not start with these"
+			want[i] += ": Kafka would not start with these settings"
 		}
 		if !slices.Equal(warnings, want) {
 			t.Errorf("%s: %q, want %q", option, warnings, want)

@@ -189,7 +189,7 @@ func yamlValue(n *yaml.Node) (string, error) {
 	case n.Kind == yaml.SequenceNode:
 		return yamlList(n)
 	}
-	return "", errors.New("nested values are not read: keys are written out, as in log.dirs: /data")
+	return "", errors.New("nested values are not supported: write keys in full, as in log.dirs: /data")
 }
 
 func yamlList(n *yaml.Node) (string, error) {
@@ -226,9 +226,9 @@ func didYouMean(name string) string {
 func topicHint(name string) string {
 	key, _ := LookupTopicKey(name)
 	if len(key.Synonyms) == 0 {
-		return " (it is a config of topics)"
+		return " (it is a topic setting)"
 	}
-	return fmt.Sprintf(" (it is a config of topics; for all topics of the broker it is %s)", key.Synonyms[0].Name)
+	return fmt.Sprintf(" (it is a topic setting; the broker-wide default is %s)", key.Synonyms[0].Name)
 }
 
 // distance is Levenshtein's, given up when it cannot be under the limit.

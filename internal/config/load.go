@@ -106,18 +106,18 @@ func Load(s Sources) (*Broker, []string, error) {
 		return nil, nil, err
 	}
 	if b.Cluster.ControllerOnly && !nodeIDGiven {
-		return nil, nil, invalid("process.roles", "controller", "such a node is given no id by its cluster: set node.id, to one that no other node has")
+		return nil, nil, invalid("process.roles", "controller", "a controller-only node is not assigned an id automatically: set a unique node.id")
 	}
 	b.NodeIDGiven = nodeIDGiven
 	if b.ReplicationFactor > 1 && !b.Cluster.NeedsNodeDoors() {
-		warnings = append(warnings, fmt.Sprintf("default.replication.factor=%d: while there are fewer nodes, topics are refused unless they are made with fewer replicas; leave it out, and topics get as many as the nodes allow",
+		warnings = append(warnings, fmt.Sprintf("default.replication.factor=%d: while the cluster has fewer nodes, creating a topic fails unless it asks for fewer replicas; omit the setting to get as many replicas as the nodes allow",
 			b.ReplicationFactor))
 	}
 	if _, plugins := b.consumerAssignors(); len(plugins) > 0 {
-		warnings = append(warnings, fmt.Sprintf("group.consumer.assignors: there are uniform and range, and no %s", strings.Join(plugins, ", ")))
+		warnings = append(warnings, fmt.Sprintf("group.consumer.assignors: only uniform and range are supported, not %s", strings.Join(plugins, ", ")))
 	}
 	for _, c := range b.contradictions() {
-		warnings = append(warnings, c+": Kafka does not start with these")
+		warnings = append(warnings, c+": Kafka would not start with these settings")
 	}
 	secured := b.Cluster.Key != nil || s.Secured != nil && s.Secured(b.Disks.Metadata)
 	for _, w := range []string{b.hardToReach(secured), b.openToAll(secured), b.cannotCall()} {
@@ -159,7 +159,7 @@ func merge(strongFirst []layer) map[string]string {
 func idleFlags(static map[string]string, s Sources) (warnings []string) {
 	idle := func(flag, text, key string) {
 		if _, set := static[key]; set && text != "" {
-			warnings = append(warnings, fmt.Sprintf("%s %s has no effect, for %s=%s wins over it", flag, text, key, static[key]))
+			warnings = append(warnings, fmt.Sprintf("%s %s has no effect, because %s=%s takes precedence", flag, text, key, static[key]))
 		}
 	}
 	idle("--listen", s.Listen, "listeners")
@@ -266,7 +266,7 @@ func UnknownKey(name string) string {
 	if known(name) {
 		return ""
 	}
-	return fmt.Sprintf("no broker of ours knows %s%s, and it has no effect", name, didYouMean(name))
+	return fmt.Sprintf("Barnabas does not know the setting %s%s, so it has no effect", name, didYouMean(name))
 }
 
 // EnvironName is the variable that sets a key: BARNABAS_LOG_DIRS for log.dirs.
@@ -297,7 +297,7 @@ func parseEnviron(environ []string, s *Sources, warnings *[]string) layer {
 			s.Advertise = orElse(s.Advertise, value)
 		case name == "BARNABAS_BROKERS" || name == "BARNABAS_CONFIG": // of the command line
 		default:
-			*warnings = append(*warnings, fmt.Sprintf("environment variable %s stands for no key and is ignored", name))
+			*warnings = append(*warnings, fmt.Sprintf("environment variable %s matches no setting and is ignored", name))
 		}
 	}
 	return l

@@ -133,7 +133,7 @@ func TestEnvironment(t *testing.T) {
 		b.HTTPListen != "127.0.0.1:1" || !b.HTTPListenGiven || b.Topic.Retention >= 0 || b.NodeIDGiven {
 		t.Errorf("got %+v", b)
 	}
-	if len(warnings) != 2 || !strings.Contains(warnings[0], "BARNABAS_NUM_PARTITION ") || !strings.Contains(warnings[1], "whoever reaches PLAINTEXT://:9999 may read and change everything") {
+	if len(warnings) != 2 || !strings.Contains(warnings[0], "BARNABAS_NUM_PARTITION ") || !strings.Contains(warnings[1], "any client that reaches PLAINTEXT://:9999 may read and change everything") {
 		t.Errorf("warnings %q", warnings)
 	}
 }
@@ -146,8 +146,8 @@ func TestListenersWin(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	want := []string{
-		"--listen 0.0.0.0:1 has no effect, for listeners=plaintext://[::1]:19092 wins over it",
-		"--advertise a:1 has no effect, for advertised.listeners=PLAINTEXT://b:2 wins over it",
+		"--listen 0.0.0.0:1 has no effect, because listeners=plaintext://[::1]:19092 takes precedence",
+		"--advertise a:1 has no effect, because advertised.listeners=PLAINTEXT://b:2 takes precedence",
 	}
 	if d := cmp.Diff(want, warnings); d != "" {
 		t.Error(d)
@@ -198,7 +198,7 @@ func TestStockProperties(t *testing.T) {
 func TestTyposInProperties(t *testing.T) {
 	_, warnings := load(t, Sources{File: "k.properties", FileData: []byte("num.partition=3\nzookeeper.connect=x\nretention.ms=5\n")})
 	want := "k.properties: unknown keys are ignored: num.partition (did you mean num.partitions?), " +
-		"retention.ms (it is a config of topics; for all topics of the broker it is log.retention.ms), zookeeper.connect"
+		"retention.ms (it is a topic setting; the broker-wide default is log.retention.ms), zookeeper.connect"
 	if len(warnings) != 1 || warnings[0] != want {
 		t.Errorf("%q", warnings)
 	}
@@ -280,8 +280,8 @@ func TestRefused(t *testing.T) {
 		}
 	}
 	f(yaml("num.partition: 3"), true, `config: x.yaml: unknown key "num.partition" (did you mean num.partitions?)`)
-	f(yaml("retention.ms: 3"), true, "for all topics of the broker it is log.retention.ms")
-	f(yaml("log:\n  dirs: /a"), true, "nested values are not read")
+	f(yaml("retention.ms: 3"), true, "the broker-wide default is log.retention.ms")
+	f(yaml("log:\n  dirs: /a"), true, "nested values are not supported")
 	f(yaml("log.dirs: [[a]]"), true, "plain value")
 	f(yaml("log.dirs:"), true, "no value")
 	f(yaml("node.id: 1\nnode.id: 2"), true, "line 2: node.id is set twice")

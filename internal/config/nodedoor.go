@@ -45,7 +45,7 @@ func (b *Broker) nodeLogin(l Listener) (*NodeLogin, error) {
 	missing := ""
 	switch {
 	case !slices.Contains(saslMechanisms(), mechanism.text):
-		missing = "set " + key + " to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER; " + mechanism.text + " does not work so far"
+		missing = "set " + key + " to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER; " + mechanism.text + " is not supported yet"
 	case mechanism.text == bearerMechanism:
 		grant, keys := b.grant(l.Name)
 		if grant != nil {
@@ -76,7 +76,7 @@ func (b *Broker) checkCall(l Listener) error {
 	s := b.TLS(l.Name)
 	switch {
 	case !slices.Contains([]string{plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, l.Protocol):
-		return &InvalidError{fmt.Sprintf("listener %s wants %q: give it a protocol in listener.security.protocol.map", l, l.Protocol)}
+		return &InvalidError{fmt.Sprintf("listener %s has the unknown security protocol %q: set its protocol in listener.security.protocol.map", l, l.Protocol)}
 	case l.Encrypted() && s.Keystore == "" && s.Key == "":
 		return &InvalidError{fmt.Sprintf("listener %s wants %s: set ssl.keystore.location", l.Name, l.Protocol)}
 	case !l.Authenticated():
@@ -100,7 +100,7 @@ func (b *Broker) fillClusterKey() error {
 		return nil
 	}
 	if door := b.NodeDoor(); !door.Plain() {
-		return invalid("cluster.key", "[hidden]", "nodes meet by listener "+door.Name+", which wants "+door.Protocol+": the key is for one of PLAINTEXT")
+		return invalid("cluster.key", "[hidden]", "the inter-broker listener is "+door.Name+", which uses "+door.Protocol+": the key requires a PLAINTEXT listener")
 	}
 	b.Cluster.Key, _ = base64.StdEncoding.DecodeString(key.text) // See clusterKey.
 	return nil

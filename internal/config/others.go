@@ -29,16 +29,16 @@ func (b *Broker) fillOthers() error {
 	case err != nil:
 		return err
 	case !controls && members > 0:
-		return invalid("process.roles", roles.String(), "the controllers' addresses name this node: take broker,controller, or take it out of them")
+		return invalid("process.roles", roles.String(), "the controller addresses include this node: use broker,controller, or remove it from them")
 	case !controls && len(b.Cluster.Join) == 0 && b.Cluster.Gossip.Listen == "":
-		return invalid("process.roles", roles.String(), "a broker needs controllers: name them in controller.quorum.bootstrap.servers, or take broker,controller")
+		return invalid("process.roles", roles.String(), "a broker needs controllers: list them in controller.quorum.bootstrap.servers, or use broker,controller")
 	}
 	expect, given := b.value("cluster.bootstrap.expect")
 	switch {
 	case given && !controls:
-		return invalid("cluster.bootstrap.expect", expect.String(), "who founds a cluster votes: take process.roles=broker,controller")
+		return invalid("cluster.bootstrap.expect", expect.String(), "a node that bootstraps a cluster must be a voter: use process.roles=broker,controller")
 	case given && expect.int == 1 && len(b.Cluster.Join) > 0:
-		return invalid("cluster.bootstrap.expect", "1", "a node that founds a cluster alone joins none: leave this out, or the addresses of other nodes")
+		return invalid("cluster.bootstrap.expect", "1", "a node that bootstraps a cluster alone cannot also join one: remove this setting, or the addresses of other nodes")
 	case given:
 		b.Cluster.Founders = int(expect.int)
 	case members > 1 && len(ours) == 0:
@@ -58,9 +58,9 @@ func (b *Broker) fillGossip() error {
 	host, _, _ := net.SplitHostPort(listen.text)
 	switch {
 	case listen.text == "" && len(join.list) > 0:
-		return invalid("cluster.gossip.join", join.String(), "set cluster.gossip.listen, too: who gossips has to be heard")
+		return invalid("cluster.gossip.join", join.String(), "also set cluster.gossip.listen, so that other nodes can gossip with this one")
 	case listen.text != "" && key.text == "" && !isLoopback(host):
-		return invalid("cluster.gossip.listen", listen.text, "beyond this machine gossip needs a key: set cluster.gossip.key, the same for all nodes, to what openssl rand -base64 32 prints")
+		return invalid("cluster.gossip.listen", listen.text, "gossip on a non-loopback address requires a key: set cluster.gossip.key on all nodes to the same output of openssl rand -base64 32")
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func gossipKey(name string, v value) (value, error) {
 // founders takes as many nodes as a cluster may begin with.
 func founders(name string, v value) (value, error) {
 	if v.int != 1 && v.int != 3 && v.int != 5 {
-		return v, invalid(name, v.String(), "it must be 1, 3 or 5: an even number bears no more deaths than one less, and more than five are slow to agree. Further nodes join")
+		return v, invalid(name, v.String(), "it must be 1, 3 or 5: an even number tolerates no more failures than one node fewer, and more than five voters are slow to agree. Additional nodes can join later")
 	}
 	return v, nil
 }
@@ -117,7 +117,7 @@ func (b *Broker) controllers() (others []string, founders int, err error) {
 		founders = 1 + len(others)
 	}
 	if founders > maxFounders {
-		return nil, 0, invalid("controller.quorum.bootstrap.servers", servers.String(), fmt.Sprintf("%d nodes vote at most: name fewer, and the others join them", maxFounders))
+		return nil, 0, invalid("controller.quorum.bootstrap.servers", servers.String(), fmt.Sprintf("the quorum has at most %d voters: list fewer, and let the other nodes join", maxFounders))
 	}
 	return others, founders, nil
 }
@@ -183,7 +183,7 @@ func (b *Broker) remote() *Listener {
 // cannotCall warns of a listener of controllers for which something is missing: their addresses may be of another one.
 func (b *Broker) cannotCall() string {
 	if l := b.remote(); l != nil && b.Cluster.Remote == nil {
-		return fmt.Sprintf("controllers are called as listener %s wants it: %v", b.NodeDoor().Name, b.checkCall(*l))
+		return fmt.Sprintf("connections to controllers use the security settings of listener %s: %v", b.NodeDoor().Name, b.checkCall(*l))
 	}
 	return ""
 }
@@ -198,7 +198,7 @@ func (b *Broker) hardToReach(secured bool) string {
 	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || secured || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
 		return ""
 	}
-	return fmt.Sprintf("clients use the listener %s, too, so only nodes on this machine may use it as nodes: give nodes one of their own (inter.broker.listener.name or controller.listener.names)", l.Name)
+	return fmt.Sprintf("clients also use the listener %s, so only nodes on this machine can use it for inter-broker requests: configure a dedicated listener (inter.broker.listener.name or controller.listener.names)", l.Name)
 }
 
 func isLoopback(host string) bool {

@@ -44,18 +44,18 @@ func TestOthers(t *testing.T) {
 	key := "cluster.gossip.key=" + strings.Repeat("A", 43) + "="
 	f(" 3 false", "cluster.gossip.listen=:7946", key, "cluster.bootstrap.expect=3")
 	f(" 0 false", "cluster.gossip.listen=127.0.0.1:7946")
-	f("gossip needs a key", "cluster.gossip.listen=:7946")
-	f("gossip needs a key", "cluster.gossip.listen=10.0.0.1:7946")
+	f("non-loopback address requires a key", "cluster.gossip.listen=:7946")
+	f("non-loopback address requires a key", "cluster.gossip.listen=10.0.0.1:7946")
 	f("must be HOST:PORT", "cluster.gossip.listen=127.0.0.1:0")
 	f("16, 24 or 32 bytes", "cluster.gossip.listen=:7946", "cluster.gossip.key=secret")
-	f("set cluster.gossip.listen, too", "cluster.gossip.join=a:1")
+	f("also set cluster.gossip.listen", "cluster.gossip.join=a:1")
 	f("must be 1, 3 or 5", "cluster.join=a:1", "cluster.bootstrap.expect=2")
-	f("joins none", "cluster.join=a:1", "cluster.bootstrap.expect=1")
-	f("who founds a cluster votes", "process.roles=broker", "cluster.join=a:1", "cluster.bootstrap.expect=3")
+	f("cannot also join one", "cluster.join=a:1", "cluster.bootstrap.expect=1")
+	f("bootstraps a cluster must be a voter", "process.roles=broker", "cluster.join=a:1", "cluster.bootstrap.expect=3")
 
 	f("k1:9093 0 true", "process.roles=broker", "controller.quorum.bootstrap.servers=k1:9093")
 	f("a broker needs controllers", "process.roles=broker")
-	f("name this node", "process.roles=broker", "node.id=2", "controller.quorum.voters=2@k1:9093")
+	f("include this node", "process.roles=broker", "node.id=2", "controller.quorum.voters=2@k1:9093")
 }
 
 // TestControllerOnly: Kafka's controller.properties is taken, and says by which listeners brokers are called.
@@ -79,10 +79,10 @@ func TestControllerOnly(t *testing.T) {
 	f("[CONTROLLER NODES]", kafka("inter.broker.listener.name=NODES", "listener.security.protocol.map=CONTROLLER:PLAINTEXT,NODES:PLAINTEXT")...)
 	f("[CONTROLLER CONTROLLER]", kafka("inter.broker.listener.name=NODES", "listener.security.protocol.map=CONTROLLER:PLAINTEXT,NODES:SSL")...)
 	f("true PLAINTEXT [PLAINTEXT] 0", "node.id=2", "cluster.join=a:1")
-	f("take out PLAINTEXT", kafka("listeners=PLAINTEXT://:9092,CONTROLLER://:9093")...)
+	f("remove PLAINTEXT", kafka("listeners=PLAINTEXT://:9092,CONTROLLER://:9093")...)
 	f("set ssl.keystore.location", kafka("listener.security.protocol.map=CONTROLLER:SSL")...)
 	f("stores no records", kafka("dafka.enable=true")...)
-	f("set node.id")
+	f("set a unique node.id")
 }
 
 // TestHardToReach: who has a listener for nodes only is warned of nothing.

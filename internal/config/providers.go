@@ -85,7 +85,7 @@ func newProvider(values map[string]string, name string, environ []string) (provi
 	case "":
 		return nil, fmt.Errorf("%w: %s: %s.%s.class is missing", ErrSource, providersKey, providersKey, name)
 	}
-	return nil, fmt.Errorf("%w: %s: %s: there are FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider", ErrSource, providersKey, class)
+	return nil, fmt.Errorf("%w: %s: %s: the supported providers are FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider", ErrSource, providersKey, class)
 }
 
 // within keeps a provider to some paths, if any are named.
@@ -128,7 +128,7 @@ func fromFile(path, key string) (string, error) {
 // fromDirectory finds the file that has the key's name, as secrets are mounted.
 func fromDirectory(path, key string) (string, error) {
 	if !fs.ValidPath(key) || strings.Contains(key, "/") {
-		return "", fmt.Errorf("%q is no file's name", key)
+		return "", fmt.Errorf("%q is not a file name", key)
 	}
 	text, err := os.ReadFile(filepath.Join(path, key))
 	return string(text), err

@@ -47,7 +47,7 @@ func TestProviders(t *testing.T) {
 	refused("log.dirs=${file:DIR/secrets.properties:dat}", "log.dirs: ${file:"+dir+"/secrets.properties:dat}: "+dir+"/secrets.properties has no dat")
 	refused("log.dirs=${file:/etc/hostname:x}", "/etc/hostname is not below allowed.paths")
 	refused("log.dirs=${file:DIR/utf16:d}", "save it as UTF-8")
-	refused("log.dirs=${dir:DIR:../x}", "no file's name")
+	refused("log.dirs=${dir:DIR:../x}", "not a file name")
 	refused("log.dirs=${env:HOME}", "there is no variable HOME")
 	refused("log.dirs=${vault:DIR:x}", "config.providers does not name a provider vault")
 	refused("sasl.mechanism.controller.protocol=OAUTHBEARER\nsasl.oauthbearer.client.credentials.client.secret=${vault:x:y}", "a provider vault")

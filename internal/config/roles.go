@@ -10,7 +10,7 @@ import (
 func (b *Broker) fillControllerListener() error {
 	if len(b.Listeners) > 0 {
 		listeners, _ := b.value("listeners")
-		return invalid("listeners", listeners.String(), "with process.roles=controller it must only contain those of controller.listener.names: take out "+b.Listeners[0].Name)
+		return invalid("listeners", listeners.String(), "with process.roles=controller it must only contain the listeners in controller.listener.names: remove "+b.Listeners[0].Name)
 	}
 	name, _ := b.value("inter.broker.listener.name")
 	protocol, _ := b.value("security.inter.broker.protocol")

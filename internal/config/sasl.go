@@ -150,7 +150,7 @@ func (b *Broker) checkLogins(l Listener) error {
 	case len(s.Mechanisms) == 0:
 		return &InvalidError{fmt.Sprintf("listener %s: sasl.enabled.mechanisms is empty", l)}
 	case slices.Contains(s.Mechanisms, plainMechanism) && len(s.Plain) == 0:
-		return &InvalidError{fmt.Sprintf(`listener %s takes PLAIN, and knows no user: set %s%s.plain.sasl.jaas.config=… required user_NAME="PASSWORD";`, l, listenerPrefix, strings.ToLower(l.Name))}
+		return &InvalidError{fmt.Sprintf(`listener %s enables PLAIN but has no users: set %s%s.plain.sasl.jaas.config=… required user_NAME="PASSWORD";`, l, listenerPrefix, strings.ToLower(l.Name))}
 	}
 	return nil
 }
@@ -173,5 +173,5 @@ func (b *Broker) checkTokens(l Listener, t *Tokens) error {
 	if missing == "" {
 		return nil
 	}
-	return &InvalidError{fmt.Sprintf("listener %s takes OAUTHBEARER: set sasl.oauthbearer.%s", l, missing)}
+	return &InvalidError{fmt.Sprintf("listener %s enables OAUTHBEARER: set sasl.oauthbearer.%s", l, missing)}
 }

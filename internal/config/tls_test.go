@@ -18,7 +18,7 @@ func TestListenerRefusals(t *testing.T) {
 	f("wants SSL: set ssl.keystore.location", "listeners=SSL://:9093", "cluster.join=a:9092")
 	f("sasl.enabled.mechanisms has GSSAPI: only PLAIN", "listeners=SASL_SSL://:9093")
 	f("sasl.enabled.mechanisms is empty", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=")
-	f("knows no user: set listener.name.sasl_ssl.plain.sasl.jaas.config", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=PLAIN")
+	f("has no users: set listener.name.sasl_ssl.plain.sasl.jaas.config", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=PLAIN")
 	f("set sasl.mechanism.inter.broker.protocol to", "listeners=SASL_PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.join=a:9092")
 	f("lacks PLAIN", "listeners=SASL_PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.join=a:9092", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		"sasl.jaas.config=x required username=node password=castle;")
@@ -31,7 +31,7 @@ func TestListenerRefusals(t *testing.T) {
 	f("set sasl.oauthbearer.token.endpoint.url", bearer...)
 	f("set sasl.oauthbearer.client.credentials.client.id", append(bearer, "sasl.oauthbearer.token.endpoint.url=https://127.0.0.1/token")...)
 	f("32 bytes in base64", "cluster.key=castle")
-	f("the key is for one of PLAINTEXT", "listeners=SSL://:9093", "ssl.keystore.location=x", "cluster.key="+strings.Repeat("A", 43)+"=")
+	f("the key requires a PLAINTEXT listener", "listeners=SSL://:9093", "ssl.keystore.location=x", "cluster.key="+strings.Repeat("A", 43)+"=")
 }
 
 // Options of a login module are written as Java's tokenizer reads them.

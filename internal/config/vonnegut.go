@@ -42,7 +42,7 @@ func vonnegut(static map[string]string, environ []string) (warnings []string, er
 	chain := Chain{Name: name, Nodes: []int32{int32(id)}}
 	switch {
 	case count == "1" && domain != "":
-		return []string{"DISCOVERY_DOMAIN has no effect, for with REPLICAS=1 a node is alone"}, nil
+		return []string{"DISCOVERY_DOMAIN has no effect, because REPLICAS=1 means a single node"}, nil
 	case count == "1":
 		return nil, nil
 	case domain == "" && !slices.ContainsFunc([]string{"cluster.discover", "cluster.join", "cluster.gossip.listen"}, has):

@@ -50,7 +50,7 @@ func TestAccess(t *testing.T) {
 	if got := admin("acl", "list", "pepi"); got != "pepi may describe topic let*\npepi may write topic let*\n" {
 		t.Errorf("acl list: %q", got)
 	}
-	if got := admin("acl", "test", "olga", "write", "topic", "letters"); got != "denied: no rule allows it\n" {
+	if got := admin("acl", "test", "olga", "write", "topic", "letters"); got != "denied: no ACL allows it\n" {
 		t.Errorf("acl test: %q", got)
 	}
 

@@ -175,7 +175,7 @@ func (c *cluster) fillDisk(id int) {
 	}
 	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		out, err := exec.Command(node.Binary(c.t), "node", "status", "--brokers", fmt.Sprintf("%v:%d", c.net.address(id), clientsPort)).CombinedOutput()
-		if strings.Contains(string(out), "full: it refuses records") {
+		if strings.Contains(string(out), "full: rejecting writes") {
 			return
 		}
 		if time.Now().After(end) {

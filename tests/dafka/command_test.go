@@ -199,7 +199,7 @@ func TestUsage(t *testing.T) {
 		t.Errorf("without a store: exit code %d, %q", code, errs)
 	}
 	_, errs, code = barnabas(t, "", "status", "--sub", "tcp://127.0.0.1:1", "--pub", "tcp://127.0.0.1:1", "--wait", "100ms")
-	if code != 1 || !strings.Contains(errs, "does a tower run there") {
+	if code != 1 || !strings.Contains(errs, "is a tower running there") {
 		t.Errorf("without a tower: exit code %d, %q", code, errs)
 	}
 }

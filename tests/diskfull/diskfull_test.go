@@ -178,7 +178,7 @@ func (w *writer) status(full bool) {
 		return
 	}
 	out, err := exec.Command(node.Binary(w.t), "node", "status", "--brokers", w.n.Addr).CombinedOutput()
-	if said := strings.Contains(string(out), "full: it refuses records"); err != nil || said != full {
+	if said := strings.Contains(string(out), "full: rejecting writes"); err != nil || said != full {
 		w.t.Errorf("full %v: %v\n%s", full, err, out)
 	}
 }

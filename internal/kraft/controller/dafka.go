@@ -60,9 +60,9 @@ func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, space int) (reco
 	value := strings.Join(all, ",")
 	switch more = len(all) - len(has); {
 	case more > space:
-		return nil, 0, refuse(ErrPolicy, "Dafka producers have all partitions that dafka.max.partitions allows.")
+		return nil, 0, refuse(ErrPolicy, "Dafka producers have reached the limit of dafka.max.partitions.")
 	case len(value) > maxValueLength:
-		return nil, 0, refuse(ErrPolicy, "The topic '%s' has as many Dafka producers as a topic can have.", d.Name)
+		return nil, 0, refuse(ErrPolicy, "The topic '%s' has reached the maximum number of Dafka producers.", d.Name)
 	}
 	if records, err = r.dafkaPartitionsUpTo(image, t, d.Name, len(all)); err == nil && more > 0 {
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(resource, config.DafkaProducers, &value)})
@@ -86,9 +86,9 @@ func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, nam
 func checkDafkaTopic(name string, t *metadata.Topic, producers []string) error {
 	switch {
 	case strings.HasPrefix(name, "__"):
-		return refuse(ErrInvalidName, "Topic '%s' may be internal, and Dafka producers do not get it.", name)
+		return refuse(ErrInvalidName, "Topic '%s' may be internal, so Dafka producers cannot write to it.", name)
 	case t != nil && len(producers) == 0:
-		return refuse(ErrTopicExists, "Topic '%s' belongs to Kafka producers; if one of their consumers has made it, delete it.", name)
+		return refuse(ErrTopicExists, "Topic '%s' belongs to Kafka producers; if a consumer auto-created it, delete it.", name)
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func checkDafkaTopic(name string, t *metadata.Topic, producers []string) error {
 func checkProducer(address string) error {
 	odd := func(c rune) bool { return c <= ' ' || c > '~' || c == ',' || c == '"' || c == '\\' }
 	if address == "" || strings.ContainsFunc(address, odd) {
-		return refuse(ErrInvalidName, "The address %q of a Dafka producer cannot be kept.", address)
+		return refuse(ErrInvalidName, "The address %q of a Dafka producer cannot be stored.", address)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ var (
 	ErrInvalidRequest     = errors.New("controller: invalid request")
 	ErrUnknownTopic       = errors.New("controller: unknown topic")
 	ErrUnknownTopicID     = errors.New("controller: unknown topic id")
-	ErrPolicy             = errors.New("controller: against a policy")
+	ErrPolicy             = errors.New("controller: policy violation")
 	ErrUnsupported        = errors.New("controller: not supported")
 )
 

@@ -91,7 +91,7 @@ func Bootstrap(minInSync int) []metadata.Record {
 // misread.
 func CheckLevel(image *metadata.Image) error {
 	if level := image.Feature(metadata.MetadataVersion); level > Level {
-		return fmt.Errorf("controller: metadata.version is %d, newer than %d, the newest that this version reads", level, Level)
+		return fmt.Errorf("controller: metadata.version is %d, but this release supports at most %d", level, Level)
 	}
 	return nil
 }

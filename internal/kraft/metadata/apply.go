@@ -20,7 +20,7 @@ type Record struct {
 
 // ErrRecord says that a record does not fit the image: the log is damaged or
 // was written by a newer Kafka.
-var ErrRecord = errors.New("metadata: record does not fit")
+var ErrRecord = errors.New("metadata: record is inconsistent with the current state")
 
 // builder is an image in the making. It owns its trees, and those maps and
 // topics that it has already copied.

@@ -45,12 +45,12 @@ func (t *Tracker) Apply(base model.Offset, records []Record) (*Delta, error) {
 			t.open = b
 		case *wire.EndTransactionRecord:
 			if t.open == nil {
-				return nil, fmt.Errorf("%w: end of no transaction at offset %d", ErrRecord, offset)
+				return nil, fmt.Errorf("%w: end marker without an open transaction at offset %d", ErrRecord, offset)
 			}
 			t.open = nil
 		case *wire.AbortTransactionRecord:
 			if t.open == nil {
-				return nil, fmt.Errorf("%w: abort of no transaction at offset %d", ErrRecord, offset)
+				return nil, fmt.Errorf("%w: abort marker without an open transaction at offset %d", ErrRecord, offset)
 			}
 			t.open, b = nil, build(t.image)
 		default:

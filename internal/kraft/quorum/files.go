@@ -135,7 +135,7 @@ func (q *Quorum) loadSnapshot() (snapshot, error) {
 }
 
 // errTorn says that a snapshot is not whole.
-var errTorn = errors.New("snapshot not whole")
+var errTorn = errors.New("incomplete snapshot")
 
 func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 	s.Position, _ = parseSnapshotName(name)

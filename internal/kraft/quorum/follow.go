@@ -181,7 +181,7 @@ func isGone(response wire.Response, err error) bool {
 }
 
 // errForeign says that another node sent what does not belong into the log.
-var errForeign = errors.New("no batches that follow")
+var errForeign = errors.New("batches do not continue the log")
 
 // copy appends batches of the leader's as they are, and syncs them.
 func (q *Quorum) copy(b []byte) error {

@@ -21,7 +21,7 @@ import (
 const ahead = 1_000_000
 
 // ErrMajority says that enough voters are left: they go on when they are started.
-var ErrMajority = errors.New("quorum: most voters are left")
+var ErrMajority = errors.New("quorum: a majority of voters has survived")
 
 // Recover makes the node of a data directory, while it is stopped, the only voter of a
 // cluster without those that are lost for good, who are most voters. What they had decided

@@ -33,7 +33,7 @@ func (q *Quorum) Serve(ctx context.Context, r wire.Request) wire.Response {
 		answer := wire.NewAddRaftVoterResponse()
 		answer.ErrorCode = int16(code)
 		if code == wire.RequestTimedOut {
-			answer.ErrorMessage = new("not yet: 1, 3 or 5 nodes vote, and only who has the whole metadata log")
+			answer.ErrorMessage = new("cannot add the voter yet: the quorum has 1, 3 or 5 voters, and a new voter must have caught up with the metadata log")
 		}
 		return answer
 	case *wire.RemoveRaftVoterRequest:
@@ -288,7 +288,7 @@ func (q *Quorum) dismiss(ctx context.Context, r raft.Replica) (wire.ErrorCode, s
 				q.dismissed = raft.Nobody()
 				return nil
 			})
-			return wire.InvalidRequest, "no other node can take its place: 1, 3 or 5 nodes vote"
+			return wire.InvalidRequest, "no other node can replace it: the quorum must have 1, 3 or 5 voters"
 		}
 	}
 }

@@ -31,8 +31,7 @@ func (q *Quorum) checkSound(snapshot model.Offset) error {
 	if !q.opts.Copied {
 		what = fmt.Sprintf("damaged: it was synced up to offset %d, and is whole up to %d", q.opts.Synced, max(s.end, snapshot))
 	}
-	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, "+
-		"or delete barnabas-applied to go on without what is lost: topics and settings", q.dir, what, s.at)
+	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.at)
 }
 
 // soundness is what a walk over the log has found.

@@ -64,7 +64,7 @@ func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
 		VotedDirectoryID string `json:"votedDirectoryId"`
 	}
 	if err := json.Unmarshal(b, &s); err != nil {
-		return h, false, fmt.Errorf("%s: damaged: delete it, for the log knows its epoch, too: %w", q.path(stateFile), err)
+		return h, false, fmt.Errorf("%s: damaged: delete it; the epoch is recovered from the log: %w", q.path(stateFile), err)
 	}
 	for _, v := range s.CurrentVoters {
 		if v.VoterID != int32(q.opts.Self) {
@@ -126,7 +126,7 @@ func (q *Quorum) checkVoters(state raft.Hard) error {
 	case q.opts.Peers == nil:
 		return foreign(q.dir, voters[i].ID)
 	case state == noState() && q.raft.IsVoter(q.me):
-		return fmt.Errorf("%s: missing, so this node does not know whom it voted for: restore it, or let the node join anew with an empty data directory", q.path(stateFile))
+		return fmt.Errorf("%s: missing, so this node does not know whom it voted for: restore it, or rejoin the cluster with an empty data directory", q.path(stateFile))
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func (m *Machine) commit(at model.Offset) {
 var ErrBusy = errors.New("raft: the voters cannot change now")
 
 // ErrTooMany says that more than one voter would change.
-var ErrTooMany = errors.New("raft: voters change one by one")
+var ErrTooMany = errors.New("raft: voters must change one at a time")
 
 // MayChange says whether the leader may write other voters into the log. They
 // count as soon as they are there. Any majority of the old and any of the new have

@@ -302,7 +302,7 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 		err = refusal("describe quorum", r.ErrorCode)
 	}
 	if err == nil && (len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1) {
-		err = errors.New("describe quorum: no answer about the metadata log")
+		err = errors.New("describe quorum: the response omits the metadata log")
 	}
 	if err != nil {
 		return nil, err
@@ -412,20 +412,20 @@ func (h *Cluster) judge() {
 			h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
 		}
 	}
-	say(h.Controller < 0, "no controller answers: nothing is decided until most of the nodes that vote are up")
+	say(h.Controller < 0, "no active controller: metadata cannot change until a majority of voters is up")
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
 		say(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
-		say(n.Fenced && n.Maintenance != nil, "node %d is away for maintenance", n.ID)
+		say(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
 		h.Problems = append(h.Problems, n.logDirProblems()...)
 	}
 	able := len(h.Controllers) // To vote. Brokers beside controllers do not, as a rule.
 	if able == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
 		able += len(h.Nodes)
 	}
-	say(h.Controller >= 0 && able >= 3 && h.voters < 3, "the metadata depends on %s; others take part within seconds", plural(h.voters, "node"))
-	say(h.Secure != "" && !h.IsSecured(), "cluster secure has come as far as %q: run it again", h.Secure)
+	say(h.Controller >= 0 && able >= 3 && h.voters < 3, "the metadata quorum has only %s; more voters are added within seconds", plural(h.voters, "node"))
+	say(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
 	say(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", plural(h.Leaderless, "partition"))
-	say(h.Behind > 0, "%s with fewer copies in sync than it has", plural(h.Behind, "partition"))
+	say(h.Behind > 0, "%s under-replicated", plural(h.Behind, "partition"))
 }
 
 func plural(n int, what string) string {

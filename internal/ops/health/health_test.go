@@ -50,7 +50,7 @@ func TestWithoutController(t *testing.T) {
 		if h.Controller >= 0 || len(h.Nodes) != 3 || !h.Nodes[0].Fenced || h.Nodes[2].Leads != 1 || h.Behind != 1 {
 			t.Errorf("%+v", h)
 		}
-		if !slices.ContainsFunc(h.Problems, func(p string) bool { return strings.Contains(p, "no controller") }) {
+		if !slices.ContainsFunc(h.Problems, func(p string) bool { return strings.Contains(p, "no active controller") }) {
 			t.Errorf("it says %q", h.Problems)
 		}
 		// Who cannot wait so long has no answer, and not a wrong one.

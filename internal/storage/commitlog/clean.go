@@ -88,7 +88,7 @@ type Cleaned struct {
 // *Damage.
 var (
 	// ErrNoSpace says that the disk has no space for a cleaned segment.
-	ErrNoSpace = errors.New("commitlog: no space to clean")
+	ErrNoSpace = errors.New("commitlog: not enough disk space for compaction")
 	// ErrNoKey says that a record without a key was found, and CleanOptions said to
 	// refuse.
 	ErrNoKey = errors.New("commitlog: record without a key")
@@ -114,7 +114,7 @@ func (c *cleaning) begin(ctx context.Context) (context.Context, func(), error) {
 	case c.mu.closed:
 		return nil, nil, ErrClosed
 	case c.mu.cancel != nil:
-		return nil, nil, errors.New("commitlog: a cleaning is under way")
+		return nil, nil, errors.New("commitlog: compaction is already in progress")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})

@@ -20,7 +20,7 @@ const cleanAhead = 1 << 20
 // errGrown says that a cleaned segment would not fit the positions of its
 // index, which have 32 bits. Only another compression can make one grow that was
 // nearly full.
-var errGrown = errors.New("commitlog: segment grows too large when it is cleaned")
+var errGrown = errors.New("commitlog: compacted segment would be too large")
 
 // cleanWriter writes the segment that replaces others, under names that end
 // with .cleaned. As long as a lone segment stays as it is nothing is written.

@@ -95,7 +95,7 @@ func (l *Log) loadEpochsLocked() error {
 	}
 	list, err := ParseEpochs(b)
 	if err != nil {
-		return fmt.Errorf("%s: damaged: restore it, or delete it: the log goes on without what it says of old leaders: %w", EpochFile, err)
+		return fmt.Errorf("%s: damaged: restore it, or delete it: the log then continues without its earlier leader epochs: %w", EpochFile, err)
 	}
 	l.epochs.mu.list = nil
 	for _, e := range list {

@@ -19,7 +19,7 @@ var (
 	// ErrOutOfRange says that an offset lies before the start or after the end.
 	ErrOutOfRange = errors.New("commitlog: offset out of range")
 	// ErrNotNext says that AppendAt was given offsets below the end.
-	ErrNotNext = errors.New("commitlog: offsets do not follow the end")
+	ErrNotNext = errors.New("commitlog: offsets do not continue from the log end offset")
 	// ErrChanged says that a cleaning did not reach its end, because what it
 	// read was deleted or truncated meanwhile.
 	ErrChanged = errors.New("commitlog: log changed during cleaning")

@@ -317,4 +317,4 @@ func firstTime(h *handle) (int64, error) {
 }
 
 // errShape says that a batch's header cannot be where it is.
-var errShape = errors.New("commitlog: batch header does not fit its place")
+var errShape = errors.New("commitlog: batch header is inconsistent with its position")

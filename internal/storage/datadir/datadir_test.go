@@ -63,7 +63,7 @@ func TestMeta(t *testing.T) {
 		}
 	}
 	f("", "damaged, it has no version: restore it")
-	f("version=0\nbroker.id=1", "let Kafka migrate it")
+	f("version=0\nbroker.id=1", "migrate it to KRaft")
 	f("version=2\nnode.id=1\ncluster.id=x", `version "2", want 1`)
 	f("version=1\nnode.id=-1\ncluster.id=x", "node.id")
 	f("version=1\nnode.id=1", "no cluster.id: restore it")

@@ -165,7 +165,7 @@ func (d *Dir) Check() error {
 	}
 	m, err := ParseMeta(b)
 	if err == nil && m.Directory != d.meta.Directory {
-		err = fmt.Errorf("%w: %s is another directory now", ErrIdentity, d.path)
+		err = fmt.Errorf("%w: the directory.id of %s has changed", ErrIdentity, d.path)
 	}
 	return err
 }

@@ -180,7 +180,7 @@ func parseJournal(files ...[]byte) (map[Journaled][]commitlog.Gain, error) {
 				break // A crash has torn it, so nobody was told of it.
 			}
 			if b[frameHead] != journalVersion {
-				return nil, fmt.Errorf("version %d is not known: start the release that has written it", b[frameHead])
+				return nil, fmt.Errorf("unknown version %d: start the release that wrote it", b[frameHead])
 			}
 			frames, b = append(frames, b[:n]), b[n:]
 		}

@@ -48,7 +48,7 @@ func TestParseJournal(t *testing.T) {
 		f([]byte{1}, "", slices.Concat(one, two[:n]))
 		f([]byte{1}, "", slices.Concat(one, two[:n], make([]byte, 100)))
 	}
-	f(nil, "version 2 is not known", frameOf("02", "01"))
+	f(nil, "unknown version 2", frameOf("02", "01"))
 	f(nil, ErrDamaged.Error(), framed(one[frameHead:len(one)-1]))
 }
 

@@ -55,9 +55,9 @@ func ParseMeta(b []byte) (Meta, error) {
 	case "":
 		return m, fmt.Errorf("datadir: %s: damaged, it has no version: restore it from a backup", MetaFile)
 	case "0":
-		return m, fmt.Errorf("datadir: %s: of a Kafka with ZooKeeper: let Kafka migrate it to KRaft first", MetaFile)
+		return m, fmt.Errorf("datadir: %s: written by Kafka in ZooKeeper mode: migrate it to KRaft with Kafka first", MetaFile)
 	default:
-		return m, fmt.Errorf("datadir: %s: version %q, want 1: it is of a newer release, or damaged", MetaFile, v)
+		return m, fmt.Errorf("datadir: %s: version %q, want 1: it was written by a newer release, or is damaged", MetaFile, v)
 	}
 	n, err := strconv.ParseInt(props["node.id"], 10, 32)
 	if err != nil || n < 0 {
@@ -164,11 +164,11 @@ func (d *Dir) Adopt(cluster string) error {
 
 func (m Meta) agree(want Identity, path string) error {
 	if want.Node != model.NoNode && want.Node != m.Node {
-		return fmt.Errorf("%w node: %s has node.id %d, the configuration %d: set node.id to %d, or take another directory",
+		return fmt.Errorf("%w node: %s has node.id %d, but the configuration has %d: set node.id to %d, or use another directory",
 			ErrIdentity, path, m.Node, want.Node, m.Node)
 	}
 	if want.Cluster != "" && want.Cluster != m.Cluster {
-		return fmt.Errorf("%w cluster: %s has cluster.id %s, the directory of the metadata log has %s: take it out of log.dirs",
+		return fmt.Errorf("%w cluster: %s has cluster.id %s, but the metadata log directory has %s: remove it from log.dirs",
 			ErrIdentity, path, m.Cluster, want.Cluster)
 	}
 	return nil

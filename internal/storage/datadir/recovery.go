@@ -32,7 +32,7 @@ type Recovery struct {
 func (d *Dir) TakeRecovery() (Recovery, error) {
 	r, err := d.readRecovery(func(r *Recovery, file string) bool { return r.Known || file != LogStartFile })
 	if errors.Is(err, ErrDamaged) {
-		err = fmt.Errorf("%w: restore it, or delete it: then what DeleteRecords took may be there again", err)
+		err = fmt.Errorf("%w: restore it, or delete it, in which case records removed by DeleteRecords may reappear", err)
 	}
 	if err == nil {
 		r.BrokerEpoch, r.Clean, err = d.TakeClean()

@@ -37,7 +37,7 @@ func (d *Dir) makeReserve() error {
 }
 
 // NoReserve is what to tell the administrator where HasReserve is false.
-const NoReserve = "this file system cannot set space aside: when it is full, deletions and checkpoints may fail, too"
+const NoReserve = "this file system cannot reserve space: when it is full, deletions and checkpoints may also fail"
 
 // HasReserve is false where the file system cannot set space aside, as NFS below
 // 4.2.

@@ -255,7 +255,7 @@ func TestRolesChange(t *testing.T) {
 		stranger := c.prepareController(t, 3, join)
 		isRefused(t, stranger, "another node with node.id 3 runs at 10.0.0.3:9093")
 		stranger.disk, stranger.options = vfs.NewMem(), append(asController(stranger, 2), join)
-		isRefused(t, stranger, "node.id 2 is that of a broker")
+		isRefused(t, stranger, "node.id 2 belongs to a broker")
 		stranger.disk, stranger.options = vfs.NewMem(), both(stranger, join, "node.id=3")
 		isRefused(t, stranger, "another node with node.id 3")
 

@@ -167,7 +167,7 @@ func TestSecure(t *testing.T) {
 		}
 		last := c.nodes[3]
 		must(t, last.stop())
-		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it is away") {
+		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it is down") {
 			t.Errorf("back without a node that is away: %v", err)
 		}
 		last.options = nil
@@ -296,7 +296,7 @@ func TestSecureLocksNobodyOut(t *testing.T) {
 		n.log = slog.New(slog.NewTextHandler(&said, nil))
 		n.start(1)
 		time.Sleep(15 * time.Second)
-		if must(t, n.stop()); !strings.Contains(said.String(), "wants its cluster.key") {
+		if must(t, n.stop()); !strings.Contains(said.String(), "requires its cluster.key") {
 			t.Errorf("it says: %s", &said)
 		}
 	})

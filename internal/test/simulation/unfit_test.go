@@ -151,7 +151,7 @@ func TestClockAhead(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.ahead = years
-		refused(t, n, "its clock says")
+		refused(t, n, "its clock reads")
 		restart(n, 14*time.Hour)
 		goesOn(t, c, w)
 

@@ -73,9 +73,9 @@ func (w *walk) confirm(ctx context.Context, image *metadata.Image) error {
 	return w.each(ctx, image, func(b *metadata.Broker, l clustertls.Line) error {
 		switch {
 		case !b.Supports(clustertls.Feature):
-			return hopeless{errors.New("it is of an older release, or Kafka, or its listener for nodes is not PLAINTEXT")}
+			return hopeless{errors.New("it runs an older release or Kafka, or its inter-broker listener is not PLAINTEXT")}
 		case b.Fenced:
-			return hopeless{errors.New("it is away, and would not get in again: start it, or remove it")}
+			return hopeless{errors.New("it is down, and could not rejoin afterwards: start it, or remove it")}
 		}
 		s, err := l.Status(w.epoch)
 		switch {
@@ -97,7 +97,7 @@ func (w *walk) tryPlain(ctx context.Context, image *metadata.Image) error {
 		takes, err := w.opts.TakesPlain(ctx, b.ID)
 		if err == nil && !takes {
 			w.to, w.turned = clustertls.RefusePlain, refusal(clustertls.RefusePlain, b.ID,
-				errors.New("without the key it would take no other for a node: they need a listener of their own, and with rules of access have to be super users"))
+				errors.New("without the key it could not recognize the other nodes: they need a dedicated listener and, if ACLs are enforced, must be in super.users"))
 		}
 		return err
 	})
