@@ -19,9 +19,12 @@ const maxLags = 1000
 func groupMetrics() []metric {
 	of := []string{"group", "topic"}
 	return []metric{
-		{"group_lag_records", gauge, "Consumer lag: records of a topic between the offsets that a group committed and the high watermarks, over all partitions whose leader responds. The group's coordinator reports it. Growing: add consumers, or find out why they are slow. A group that nobody needs: delete it (barnabas group delete).", of},
-		{"group_lag_seconds", gauge, "Age of the oldest record of a topic that a consumer group has not read, by the record's timestamp; 0 if it has read all. Growing by 1 a second: the group stands still, so look whether its consumers run.", of},
-		{"group_lags_hidden", gauge, "Groups, each with each of its topics, whose lag is not shown: only the 1000 that are furthest behind are. Not 0: delete groups that nobody needs; barnabas group lag --all has them all.", nil},
+		{"group_lag_records", gauge, "Consumer lag: records of a topic between the offsets that a group committed and the high watermarks, over all partitions " +
+			"whose leader responds. The group's coordinator reports it. If it grows: add consumers, or find out why they are slow. A " +
+			"group that nobody needs: delete it (barnabas group delete).", of},
+		{"group_lag_seconds", gauge, "Age of the oldest record of a topic that a consumer group has not read, by the record's timestamp; 0 if it has read all. " +
+			"Growing by 1 a second: the group is stalled, so look whether its consumers run.", of},
+		{"group_lags_hidden", gauge, "Groups, each with each of its topics, whose lag is not shown: only the 1000 that are furthest behind are. If not 0: delete groups that nobody needs; barnabas group lag --all has them all.", nil},
 	}
 }
 

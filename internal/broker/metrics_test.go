@@ -316,9 +316,9 @@ func TestMetricsPage(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(`# Metrics
 
-*Made from the tables of internal/broker by its test (` + "`go test ./internal/broker -rewrite`" + `): change them, not this page.*
+*Generated from the tables of internal/broker by its test (` + "`go test ./internal/broker -rewrite`" + `): change them, not this page.*
 
-` + "`http.listen`" + ` (127.0.0.1:9644) serves them at ` + "`/metrics`" + ` in Prometheus' text format, beside ` + "`/live`" + ` (the broker gets on with its own work) and ` + "`/ready`" + ` (it
+` + "`http.listen`" + ` (127.0.0.1:9644) serves them at ` + "`/metrics`" + ` in Prometheus' text format, beside ` + "`/live`" + ` (the broker is not stalled) and ` + "`/ready`" + ` (it
 serves, and no partition is offline). ` + "`/cluster`" + ` is what ` + "`barnabas cluster status --json`" + ` says. Besides those below there are Go's own (` + "`go_*`" + `) and those of the process (` + "`process_*`" + `). No
 client id, user or address is in a label, and groups are only with their lag, the 1000 that are furthest behind. Series of single partitions are there with
 ` + "`metrics.partitions=true`" + `. [dashboard.json](dashboard.json) is a Grafana dashboard, [alerts.yml](alerts.yml) has rules for Prometheus.

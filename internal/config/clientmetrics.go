@@ -13,11 +13,11 @@ func clientMetricsRows() []row {
 	return []row{
 		{
 			"metrics", List, "", distinct(), 0, works,
-			"Beginnings of the names of the metrics that clients push; * is all, and nothing none.",
+			"Prefixes of the names of the metrics that clients push; * is all, and nothing none.",
 		},
 		{
 			"interval.ms", Int, "300000", nil, 0, works,
-			"Time between two pushes of a client.",
+			"Interval between pushes of a client.",
 		},
 		{
 			"match", List, "", distinct(), 0, works,

@@ -13,23 +13,23 @@ func groupRows() []row {
 	return []row{
 		{
 			"consumer.session.timeout.ms", Int, "45000", atLeast(1), 0, works,
-			"Silence after which a member of a consumer group is dropped.",
+			"Session timeout for members of a consumer group.",
 		},
 		{
 			"consumer.heartbeat.interval.ms", Int, "5000", atLeast(1), 0, works,
-			"Time between heartbeats told to members of a consumer group.",
+			"Heartbeat interval for members of a consumer group.",
 		},
 		{
 			"consumer.assignment.interval.ms", Int, "1000", atLeast(0), 0, works,
-			"Shortest time between two assignments of a consumer group.",
+			"Minimum time between two assignments of a consumer group.",
 		},
 		{
 			"share.session.timeout.ms", Int, "45000", atLeast(1), 0, later,
-			"Silence after which a member of a share group is dropped.",
+			"Session timeout for members of a share group.",
 		},
 		{
 			"share.heartbeat.interval.ms", Int, "5000", atLeast(1), 0, later,
-			"Time between heartbeats told to members of a share group.",
+			"Heartbeat interval for members of a share group.",
 		},
 		{
 			"share.record.lock.duration.ms", Int, "30000", atLeast(1000), 0, later,
@@ -41,7 +41,7 @@ func groupRows() []row {
 		},
 		{
 			"share.partition.max.record.locks", Int, "2000", atLeast(100), 0, later,
-			"Most records of a share partition that are locked at a time.",
+			"Maximum records of a share partition that are locked at a time.",
 		},
 		{
 			"share.auto.offset.reset", String, "latest", offsetReset, 0, later,
@@ -57,19 +57,19 @@ func groupRows() []row {
 		},
 		{
 			"share.assignment.interval.ms", Int, "1000", atLeast(0), 0, later,
-			"Shortest time between two assignments of a share group.",
+			"Minimum time between two assignments of a share group.",
 		},
 		{
 			"streams.session.timeout.ms", Int, "45000", atLeast(1), 0, later,
-			"Silence after which a member of a streams group is dropped.",
+			"Session timeout for members of a streams group.",
 		},
 		{
 			"streams.heartbeat.interval.ms", Int, "5000", atLeast(1), 0, later,
-			"Time between heartbeats told to members of a streams group.",
+			"Heartbeat interval for members of a streams group.",
 		},
 		{
 			"streams.num.standby.replicas", Int, "0", atLeast(0), 0, later,
-			"Standby copies of each task of a streams group.",
+			"Standby replicas of each task of a streams group.",
 		},
 		{
 			"streams.initial.rebalance.delay.ms", Int, "3000", atLeast(0), 0, later,
@@ -77,7 +77,7 @@ func groupRows() []row {
 		},
 		{
 			"streams.assignment.interval.ms", Int, "1000", atLeast(0), 0, later,
-			"Shortest time between two assignments of a streams group.",
+			"Minimum time between two assignments of a streams group.",
 		},
 		{
 			"streams.rack.aware.assignment.tags", List, "", distinct(), 0, later,
@@ -109,7 +109,7 @@ func groupRows() []row {
 		},
 		{
 			"streams.task.offset.interval.ms", Int, "60000", atLeast(1), internal, later,
-			"Time between two reports of task offsets.",
+			"Interval between reports of task offsets.",
 		},
 		{
 			"streams.num.warmup.replicas", Int, "2", atLeast(0), internal, later,
