@@ -117,8 +117,8 @@ func TestAddresses(t *testing.T) {
 			t.Errorf("%s: %+v, want %s, %q", address, d.findings, want, says)
 		}
 	}
-	f("k:9092", "0.0.0.0:9092", levelChange, "nowhere")
-	f("k:9092", "[::]:9092", levelChange, "nowhere")
+	f("k:9092", "0.0.0.0:9092", levelChange, "not routable")
+	f("k:9092", "[::]:9092", levelChange, "not routable")
 	f("k:9092", "localhost:9092", levelChange, "their own machine")
 	f("k:9092", "127.0.0.1:9092", levelChange, "their own machine")
 	f("k:9092", "name.invalid:9092", levelChange, "name.invalid")
