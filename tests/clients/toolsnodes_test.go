@@ -142,9 +142,10 @@ func TestAdminToolsAtThreeNodes(t *testing.T) {
 	s.await(`Feature: group.version\s.*FinalizedVersionLevel: 0\s`, "FeatureCommand describe")
 	s.do(0, `group.version was upgraded to 1`, "FeatureCommand upgrade --feature group.version=1")
 
-	// Node 3 is back without having been in sync last: it leads only if somebody says so.
+	// Node 3 returns without a committed record, so only an unclean election makes it the leader.
 	third.Stop()
 	s.await(`Isr: 2\s`, describe)
+	produceAll(t, oracle(t, first), []*kgo.Record{{Topic: "moving"}})
 	second.Stop()
 	third.Again()
 	s.await(`Leader: none\s`, describe)
