@@ -18,9 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var (
-	usual = flag.Int("txn.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-)
+var usual = flag.Int("txn.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 
 // Clients with transactions over some partitions, their zombies, a shard that
 // fails over, markers on the way: no transaction is torn, none hangs, no record

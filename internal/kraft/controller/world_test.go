@@ -17,9 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var (
-	usual = flag.Int("controller.worlds", 1500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-)
+var usual = flag.Int("controller.worlds", 1500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 
 // Brokers that die, return, lose what they had not synced or all they had, that
 // are cut off and lead on, whose requests come late; min.insync.replicas changes,

@@ -12,9 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-var (
-	usual = flag.Int("replication.worlds", 8500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-)
+var usual = flag.Int("replication.worlds", 8500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 
 // rule is one that safety depends on, and that a world can be without.
 type rule int

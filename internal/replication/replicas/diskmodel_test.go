@@ -18,9 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var (
-	diskSeeds = flag.Int("disk.seeds", 40, "worlds of the tests of disks, times $BARNABAS_WORLDS")
-)
+var diskSeeds = flag.Int("disk.seeds", 40, "worlds of the tests of disks, times $BARNABAS_WORLDS")
 
 // eachSeed runs a world for every seed.
 func eachSeed(t *testing.T, run func(t *testing.T, seed uint64)) {

@@ -16,9 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var (
-	cleanSeeds = flag.Int("clean.seeds", 700, "worlds of TestCleanWorlds, times $BARNABAS_WORLDS")
-)
+var cleanSeeds = flag.Int("clean.seeds", 700, "worlds of TestCleanWorlds, times $BARNABAS_WORLDS")
 
 // cleanRecord is a record as it was appended.
 type cleanRecord struct {

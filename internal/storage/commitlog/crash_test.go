@@ -19,9 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var (
-	crashSeeds = flag.Int("crash.seeds", 3000, "worlds of TestCrash, times $BARNABAS_WORLDS")
-)
+var crashSeeds = flag.Int("crash.seeds", 3000, "worlds of TestCrash, times $BARNABAS_WORLDS")
 
 var errCrash = errors.New("crashed")
 
