@@ -3,6 +3,7 @@ package barnabas_test
 import (
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -165,6 +166,34 @@ func TestCallsSurviveDeadConnections(t *testing.T) {
 			}
 		})
 	}
+}
+
+// slowRequests delays the requests of one API.
+type slowRequests struct {
+	net.Conn
+	key   wire.Key
+	delay time.Duration
+}
+
+func (c slowRequests) Write(frame []byte) (int, error) {
+	if len(frame) >= 6 && wire.Key(binary.BigEndian.Uint16(frame[4:])) == c.key {
+		time.Sleep(c.delay)
+	}
+	return c.Conn.Write(frame)
+}
+
+func TestAdminWaitsForSlowResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := privateBroker(t)
+		cl := dial(t, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
+			c, err := b.Dial(ctx, address)
+			return slowRequests{c, wire.ListGroupsKey, 20 * time.Second}, err
+		}))
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		_, err := cl.Admin().Groups(ctx)
+		must(t, err)
+	})
 }
 
 func TestAdminRetriesWhileBrokerIsUnreachable(t *testing.T) {

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -55,8 +54,8 @@ func (c *Client) lookUpTopic(ctx context.Context, name string) (topic cluster.To
 	return topic, verdict
 }
 
-// send makes one attempt at a request. A request that changes something may take all of the remaining time, because
-// repeating it could report its own effect as an error, such as TOPIC_ALREADY_EXISTS. A probe finds a dead connection first.
+// send makes one attempt at a request. The request may take all of the remaining time, because a broker can be slow,
+// and a repeated change could report its own effect as an error, such as TOPIC_ALREADY_EXISTS. A probe finds a dead connection first.
 func send[R wire.Response](ctx context.Context, c *Client, find func(context.Context) (cluster.Broker, error), req wire.Request) (none R, _ error) {
 	attempt, cancel := c.attempt(ctx)
 	defer cancel()
@@ -64,18 +63,11 @@ func send[R wire.Response](ctx context.Context, c *Client, find func(context.Con
 	switch {
 	case err != nil:
 		return none, err
-	case c.once || isReadOnly(req.Key()):
+	case c.once:
 		return cluster.Ask[R](attempt, b, req)
 	}
 	if _, err := b.Do(attempt, wire.UpTo{Request: wire.NewApiVersionsRequest()}); cluster.Retriable(err) {
 		return none, err
 	}
 	return cluster.Ask[R](ctx, b, req)
-}
-
-// isReadOnly reports whether requests of an API change nothing.
-func isReadOnly(key wire.Key) bool {
-	name := key.String()
-	return key == wire.MetadataKey || key == wire.OffsetFetchKey || key == wire.ApiVersionsKey ||
-		strings.HasPrefix(name, "List") || strings.Contains(name, "Describe")
 }
