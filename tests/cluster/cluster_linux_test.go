@@ -111,6 +111,7 @@ func (c *cluster) suffer(all ...fault) {
 		began = time.Now()
 	}
 	c.ledger.AwaitInSync("before the next fault")
+	c.ledger.AwaitVoters(len(c.nodes))
 	step("in sync")
 	for _, f := range all {
 		id := f.whom(c)

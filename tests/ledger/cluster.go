@@ -115,12 +115,15 @@ func (l *Ledger) Quorum() kmsg.DescribeQuorumResponseTopicPartition {
 	return r.Topics[0].Partitions[0]
 }
 
-// AwaitVoters waits until as many nodes keep the metadata log: then one of them can be missed.
+// AwaitVoters waits until the metadata quorum has that many voters and all have caught up, so that it can
+// lose one. A wiped node counts only after its new directory has replaced the old one as a voter.
 func (l *Ledger) AwaitVoters(want int) {
 	l.t.Helper()
+	committed := l.Quorum().HighWatermark
+	lags := func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return v.LogEndOffset < committed }
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
 		q := l.Quorum()
-		if len(q.CurrentVoters) == want {
+		if len(q.CurrentVoters) == want && !slices.ContainsFunc(q.CurrentVoters, lags) {
 			return
 		}
 		if time.Now().After(end) {
