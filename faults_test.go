@@ -223,6 +223,14 @@ func TestAcksZeroFollowsLeader(t *testing.T) {
 	defer cancel()
 	cl, observer := dial(t, nodes[0].Address()), dial(t, nodes[1].Address())
 	must(t, cl.Admin().CreateTopics(ctx, admin.NewTopic{Name: "letters", Partitions: 1, Replicas: 1}))
+	// The observer may ask a broker that learns of the topic a moment later.
+	for _, node := range nodes {
+		direct := dial(t, node.Address())
+		for _, err := direct.Cluster().Topic(ctx, "letters"); err != nil; _, err = direct.Cluster().Topic(ctx, "letters") {
+			must(t, ctx.Err())
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
 	p := cl.Producer(produce.Options{Acks: produce.NoAck})
 	sendUntil := func(want int) {
 		t.Helper()
