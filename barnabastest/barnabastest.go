@@ -1,10 +1,9 @@
-// Package barnabastest gives a test a broker of its own, for any Kafka client, in
-// milliseconds:
+// Package barnabastest starts a broker for a test in milliseconds. It works with any Kafka client:
 //
 //	b := barnabastest.Start(t)
 //	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
 //
-// It ends with the test. Its warnings are in the test's output.
+// The broker stops with the test, and its warnings go to the test's output.
 package barnabastest
 
 import (
@@ -25,8 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// quick are settings with which nothing waits for more members, and little is made that
-// a test does not use.
+// quick removes the initial rebalance delay and keeps the internal topics small.
 var quick = map[string]string{
 	"group.initial.rebalance.delay.ms":      "0",
 	"group.consumer.assignment.interval.ms": "0",
@@ -36,17 +34,16 @@ var quick = map[string]string{
 	"log.level":                             "warn",
 }
 
-// Start runs a broker on a free port until the test ends. Settings are key=value, by the
-// names of docs/configuration.md; "log.dirs=DIR" keeps the data there instead of in
-// memory.
+// Start runs a broker on a free port until the test ends. Settings are key=value pairs from docs/configuration.md.
+// "log.dirs=DIR" stores the data on disk instead of in memory.
 func Start(t testing.TB, settings ...string) *broker.Broker {
 	t.Helper()
 	return start(t, nil, settings)
 }
 
-// Cluster runs several brokers that are one cluster, each of which knows all others. With
-// "log.dirs=DIR" several have DIR/1, DIR/2 and so on. It returns once the metadata quorum is
-// complete, so a test may stop any one node of three or more right away.
+// Cluster runs a cluster of several brokers. With "log.dirs=DIR", they use DIR/1, DIR/2 and so on. It returns once
+// all brokers know each other and the metadata quorum is complete, so a test may stop any one node of three or more
+// right away.
 func Cluster(t testing.TB, nodes int, settings ...string) []*broker.Broker {
 	t.Helper()
 	var all []*broker.Broker
@@ -87,7 +84,7 @@ func awaitVoters(t testing.TB, b *broker.Broker, nodes int) {
 	}
 }
 
-// knows is how many nodes a broker knows to be alive.
+// knows returns the number of live brokers in a broker's metadata.
 func knows(t testing.TB, b *broker.Broker) int {
 	t.Helper()
 	c := conn.New(b.Address(), conn.Options{})

@@ -12,12 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Script says what a broker answers. Without an answer and an error the broker answers by itself; an
-// error cuts the connection. Each connection calls it for one request at a time.
+// Script overrides a broker's responses. If it returns neither a response nor an error, the broker handles the
+// request. An error closes the connection. Each connection calls it for one request at a time.
 type Script func(req wire.Request) (wire.Response, error)
 
-// Scripted is [Start] for the answers that brokers give seldom: one leads no more, one is too busy, a
-// connection breaks. It returns the address for clients.
+// Scripted is like [Start], but lets a script inject rare events such as leader changes, overload and broken
+// connections. It returns the address for clients.
 func Scripted(t testing.TB, script Script, settings ...string) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -39,13 +39,13 @@ func Scripted(t testing.TB, script Script, settings ...string) (address string) 
 	})
 	t.Cleanup(func() {
 		cancel()
-		_ = l.Close() // Nothing is left to be lost.
+		_ = l.Close() // The test has ended, so an error does not matter.
 		all.Wait()
 	})
 	return address
 }
 
-// play stands between a client and a broker until one of them, or ctx, ends.
+// play proxies one connection until either side closes it or ctx ends.
 func (s Script) play(ctx context.Context, client net.Conn, address string) {
 	defer client.Close()
 	broker, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -72,7 +72,7 @@ func (s Script) play(ctx context.Context, client net.Conn, address string) {
 	}
 }
 
-// answer is the script's, or the broker's; a produce request that wants none gets none.
+// answer returns the script's response, or else the broker's. A Produce request with acks=0 gets none.
 func (s Script) answer(frame []byte, broker net.Conn) ([]byte, error) {
 	r := wire.NewReader(frame[wire.FrameSizeBytes:])
 	h, err := wire.ReadRequestHeader(r)
@@ -80,7 +80,7 @@ func (s Script) answer(frame []byte, broker net.Conn) ([]byte, error) {
 		return nil, err
 	}
 	req, err := wire.ReadRequest(r, h)
-	if err == nil { // Else it is newer than we are, and the broker says so.
+	if err == nil { // A request that cannot be decoded goes to the broker, which rejects it.
 		resp, err := s(req)
 		if err != nil {
 			return nil, err

@@ -1,11 +1,11 @@
-// Package broker runs a broker inside a program: the one that `barnabas serve` runs,
-// for any Kafka client, with the program's logger and metrics.
+// Package broker embeds a broker in a Go program. It is the broker of `barnabas serve`, serves any Kafka client,
+// and uses the program's logger and metrics registry.
 //
 //	b, err := broker.Start(ctx, broker.Options{Dir: "/var/lib/letters", Listen: "127.0.0.1:9092"})
 //	…
 //	err = b.Close()
 //
-// Tests find the shorter way in package barnabastest.
+// For tests, package barnabastest is more convenient.
 package broker
 
 import (
@@ -25,39 +25,33 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// Options say how a broker runs. The zero value is a broker on a free port of this
-// machine that keeps its data in memory.
+// Options configure a broker. The zero value listens on a free local port and keeps its data in memory.
 type Options struct {
-	// Dir is the data directory. If it is empty, all is in memory, and gone with Close:
-	// that is for tests.
+	// Dir is the data directory. If it is empty, data is kept in memory and lost on Close, which suits tests.
 	Dir string
-	// Listen is the address for clients, HOST:PORT; empty is a free port of 127.0.0.1.
+	// Listen is the HOST:PORT for clients. The default is a free port on 127.0.0.1.
 	Listen string
-	// Listener takes the place of Listen. The broker closes it.
+	// Listener replaces Listen. The broker closes it.
 	Listener net.Listener
-	// Private opens no port: the program alone reaches the broker, by Dial or DialContext,
-	// over pipes in memory.
+	// Private opens no port. The program connects with Dial or DialContext, over in-memory pipes.
 	Private bool
-	// Join names nodes, HOST:PORT, whose cluster the broker joins; without it, it is a
-	// cluster of its own.
+	// Join lists HOST:PORT addresses of a cluster to join. Without it, the broker forms its own cluster.
 	Join []string
-	// Settings are further settings, by the names of docs/configuration.md, such as
-	// "num.partitions". Times and sizes may have units: 7d, 64MiB.
+	// Settings are broker settings from docs/configuration.md, such as "num.partitions". Durations and sizes may
+	// have units: 7d, 64MiB.
 	Settings map[string]string
-	// Log is told what the broker has to say; nil is nobody. The setting log.level says
-	// how much it hears.
+	// Log receives the broker's log; nil discards it. The setting log.level sets the level.
 	Log *slog.Logger
 }
 
-// Broker is a broker that runs.
+// Broker is a running broker.
 type Broker struct {
 	node  *node.Broker
-	pipes *pipes // Nil if it has a port.
+	pipes *pipes // Nil unless the broker is private.
 	stop  func() error
 }
 
-// Start starts a broker, and returns when it answers clients. When ctx ends before
-// that, the start is given up; later it means nothing.
+// Start starts a broker and returns when it serves clients. ctx cancels only the start.
 func Start(ctx context.Context, o Options) (_ *Broker, err error) {
 	defer func() {
 		if err != nil && o.Listener != nil {
@@ -90,7 +84,7 @@ func Start(ctx context.Context, o Options) (_ *Broker, err error) {
 	return b, nil
 }
 
-// load makes the configuration; what is given twice is a mistake.
+// load builds the configuration, and rejects a setting that is given twice.
 func (o *Options) load() (*config.Broker, error) {
 	flags := map[string]string{"http.listen": ""}
 	for name, value := range o.Settings {
@@ -128,11 +122,11 @@ func (o *Options) load() (*config.Broker, error) {
 	return cfg, nil
 }
 
-// Address is where clients reach the broker, HOST:PORT.
+// Address returns the HOST:PORT for clients.
 func (b *Broker) Address() string { return b.node.Bound()[0].Addr.String() }
 
-// DialContext opens a connection to the broker, whatever the address: clients that know
-// only it take this in place of a [net.Dialer]'s.
+// DialContext connects to the broker and ignores its address arguments. It replaces the method of a [net.Dialer] in
+// clients that use only this broker.
 func (b *Broker) DialContext(ctx context.Context, _, _ string) (net.Conn, error) {
 	if b.pipes != nil {
 		return b.pipes.dial(ctx)
@@ -140,21 +134,18 @@ func (b *Broker) DialContext(ctx context.Context, _, _ string) (net.Conn, error)
 	return new(net.Dialer).DialContext(ctx, "tcp", b.Address())
 }
 
-// Dial is DialContext as this module's client takes it:
+// Dial is DialContext in the form that this module's client expects:
 //
 //	cl, err := barnabas.Dial(ctx, b.Address(), barnabas.Dialer(b.Dial))
 func (b *Broker) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return b.DialContext(ctx, "tcp", address)
 }
 
-// Metrics are the broker's metrics, for a registry: docs/operating/metrics.md says what
-// they mean.
+// Metrics returns a collector for the metrics in docs/operating/metrics.md.
 func (b *Broker) Metrics() prometheus.Collector { return b.node.Collector() }
 
-// Failed receives an error when the broker cannot go on, because of its disk: all that
-// is left then is to end the program, or to Close it.
+// Failed receives an error when a disk failure stops the broker. The program should then exit or call Close.
 func (b *Broker) Failed() <-chan error { return b.node.Fatal() }
 
-// Close ends the broker: clients get the answers that they are owed, and all is on disk.
-// It leaves no goroutine behind.
+// Close completes pending requests, syncs all data and stops the broker. It leaves no goroutine behind.
 func (b *Broker) Close() error { return b.stop() }

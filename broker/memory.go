@@ -2,8 +2,8 @@ package broker
 
 import "github.com/barnabas-log/barnabas/internal/vfs"
 
-// memory is a disk that is never full: what a broker sets aside for that case costs nothing. A
-// hundred brokers of tests would else fill 1.6 GB with zeros, which is most of their time.
+// memory is an in-memory file system that ignores preallocation. It cannot fill up, and a hundred test brokers
+// would otherwise spend most of their time zeroing 1.6 GB of reserve files.
 type memory struct{ vfs.FS }
 
 // Create implements [vfs.FS].

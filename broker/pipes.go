@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// pipes is a listener without a port.
+// pipes is an in-memory listener.
 type pipes struct {
 	waiting chan net.Conn
 	closed  chan struct{}
@@ -29,14 +29,13 @@ func (p *pipes) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends the listener.
+// Close closes the listener.
 func (p *pipes) Close() error {
 	p.close()
 	return nil
 }
 
-// Addr is an address of this machine that nobody listens on: clients are told it, and
-// dial it by way of the program.
+// Addr returns a placeholder loopback address. Clients get it in metadata and dial it through the program.
 func (p *pipes) Addr() net.Addr { return inside }
 
 var inside = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}
@@ -53,11 +52,11 @@ func (p *pipes) dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// pipe is a connection whose ends are on this machine.
+// pipe is an in-memory connection that reports loopback addresses.
 type pipe struct{ net.Conn }
 
-// LocalAddr is that of the listener.
+// LocalAddr returns the listener's address.
 func (pipe) LocalAddr() net.Addr { return inside }
 
-// RemoteAddr is that of the listener, too.
+// RemoteAddr also returns the listener's address.
 func (pipe) RemoteAddr() net.Addr { return inside }

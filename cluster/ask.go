@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Ask is Do for those who know the answer's type.
+// Ask is Do with a typed response.
 func Ask[R wire.Response](ctx context.Context, b Broker, req wire.Request) (R, error) {
 	var none R
 	resp, err := b.Do(ctx, req)
@@ -27,8 +27,8 @@ func Ask[R wire.Response](ctx context.Context, b Broker, req wire.Request) (R, e
 	return r, nil
 }
 
-// Refusal is the error that an answer's code and message stand for, nil for [wire.None]. It
-// wraps the code, as a [wire.ErrorCode].
+// Refusal converts a response's error code and message to an error that wraps a [wire.ErrorCode]. It returns nil
+// for [wire.None].
 func Refusal(code int16, message *string) error {
 	c := wire.ErrorCode(code)
 	switch {
@@ -42,8 +42,8 @@ func Refusal(code int16, message *string) error {
 	return c
 }
 
-// Retriable reports an error that may pass: Kafka says so of its code, or the connection
-// could not be made, broke, or reached the wrong broker.
+// Retriable reports whether an error is transient: Kafka marks its code as retriable, or the connection failed or
+// reached the wrong broker.
 func Retriable(err error) bool {
 	var code wire.ErrorCode
 	if errors.As(err, &code) {
@@ -57,8 +57,8 @@ func Retriable(err error) bool {
 // second, and varies at random by 20% (KIP-580).
 const RetryPause = 100 * time.Millisecond
 
-// Retry calls f until it succeeds, fails for good or ctx ends. It returns the last failure,
-// not only that time is up: [errors.Is] finds both in it.
+// Retry calls f until it succeeds, fails permanently or ctx ends. After a timeout, [errors.Is] finds both the last
+// failure and the context's error.
 func Retry(ctx context.Context, f func() error) error {
 	for failures := 0; ; failures++ {
 		err := f()
@@ -73,8 +73,8 @@ func Retry(ctx context.Context, f func() error) error {
 	}
 }
 
-// givenUp is the last failure before a context ended. It reads as that failure, which is what
-// people can do something about.
+// givenUp is the last failure before a context ended. Its message is that failure's, which is more useful than the
+// timeout.
 type givenUp struct{ last, cause error }
 
 func (e *givenUp) Error() string        { return e.last.Error() }

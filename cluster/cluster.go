@@ -1,8 +1,5 @@
-// Package cluster knows which brokers there are and who leads which partition,
-// as far as metadata told it: the interfaces Broker and Cluster, and the routing
-// map that implements Cluster given a way to reach an address; and what all who ask a
-// cluster do: ask, look at the code, try again. It never knows how a broker is dialled,
-// nor how records are written.
+// Package cluster routes requests to brokers. It defines the interfaces [Broker] and [Cluster], implements Cluster
+// from Metadata responses in [Map], and has helpers for error codes and retries. Dialing is left to the caller.
 package cluster
 
 import (
@@ -13,95 +10,88 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ErrNoBroker says that no broker could be asked.
+// ErrNoBroker means that no broker was reachable.
 var ErrNoBroker = errors.New("cluster: no broker reachable")
 
-// Broker answers requests.
+// Broker handles requests.
 type Broker interface {
-	// Do returns the broker's answer. An error means that there is none, and
-	// says nothing about whether the broker acted; error codes in the answer
-	// are the caller's to look at.
+	// Do returns the broker's response. After an error, it is unknown whether the broker processed the request. The
+	// caller checks the error codes in the response.
 	Do(ctx context.Context, req wire.Request) (wire.Response, error)
 }
 
-// Sender is a Broker that takes the next request before it has answered the last one, and
-// answers in their order: conn.Conn is one. Producers that find none have one request in
-// flight.
+// Sender is a Broker that pipelines requests and responds in order, such as conn.Conn. Without one, a producer has
+// one request in flight.
 type Sender interface {
 	Broker
-	// Send returns when the request stands in the order; done is called once, with what
-	// Do would return, and must return soon. After an error it is not called. Once Send has
-	// returned, the request may be used again, but for the records that it produces: they must
-	// stay until done is called.
+	// Send returns when the request is queued. Unless Send fails, done is called once with the result, and must not
+	// block. The request may be reused when Send returns, but the records of a Produce request must stay unchanged
+	// until done is called.
 	Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error
 }
 
 // Cluster finds the broker for a request.
 type Cluster interface {
-	// Any is some broker, which may turn out to be unreachable.
+	// Any returns some broker, which may be unreachable.
 	Any(ctx context.Context) (Broker, error)
-	// Controller is the broker that metadata names for changes to the cluster.
+	// Controller returns the broker that metadata names as the controller.
 	Controller(ctx context.Context) (Broker, error)
-	// Leader is the broker that leads the partition. Errors are
-	// wire.ErrorCodes where metadata has one, such as
-	// wire.UnknownTopicOrPartition and wire.LeaderNotAvailable.
+	// Leader returns the partition's leader. An error from metadata is a wire.ErrorCode, such as
+	// wire.UnknownTopicOrPartition or wire.LeaderNotAvailable.
 	Leader(ctx context.Context, topic string, partition int32) (Broker, error)
-	// Topic is what metadata says of a topic.
+	// Topic returns a topic's metadata.
 	Topic(ctx context.Context, name string) (Topic, error)
-	// Forget has the next question about the topic answered by fresh metadata,
-	// for use after answers like NOT_LEADER_OR_FOLLOWER.
+	// Forget invalidates a topic's cached metadata, for example after NOT_LEADER_OR_FOLLOWER.
 	Forget(topic string)
 }
 
-// Coordinators finds the brokers that look after groups and transactions. A [Map] does.
+// Coordinators finds group and transaction coordinators. [Map] implements it.
 type Coordinators interface {
-	// Coordinator is the broker that coordinates the group or transactional id. A cluster
-	// that has just begun, or has just lost it, answers with retriable codes.
+	// Coordinator returns the coordinator of a group or transactional id. Errors are retriable while a cluster
+	// starts or a coordinator fails over.
 	Coordinator(ctx context.Context, kind CoordinatorKind, key string) (Broker, error)
-	// ForgetCoordinator has the next question answered afresh, for use after answers like
-	// NOT_COORDINATOR.
+	// ForgetCoordinator invalidates a cached coordinator, for example after NOT_COORDINATOR.
 	ForgetCoordinator(kind CoordinatorKind, key string)
 }
 
-// CoordinatorKind is what a coordinator looks after, as FindCoordinator numbers it.
+// CoordinatorKind is the key type of a FindCoordinator request.
 type CoordinatorKind int8
 
 const (
-	// OfGroup coordinators have the members and offsets of a group.
+	// OfGroup is the coordinator of a group's members and offsets.
 	OfGroup CoordinatorKind = iota
-	// OfTransaction coordinators have the transactions of a transactional id.
+	// OfTransaction is the coordinator of a transactional id.
 	OfTransaction
 )
 
-// Nodes finds brokers that are asked for what only they know. A [Map] does.
+// Nodes finds brokers by id, for requests that must go to a specific one. [Map] implements it.
 type Nodes interface {
-	// Nodes are the brokers that are alive, by their ids.
+	// Nodes returns the live brokers, sorted by id.
 	Nodes(ctx context.Context) ([]Node, error)
-	// Node is the broker with that id.
+	// Node returns the broker with that id.
 	Node(ctx context.Context, id model.NodeID) (Broker, error)
 }
 
-// Opener opens connections of the caller's own. A broker answers the requests of a connection
-// one after the other: who asks for what takes long, such as records that are not there yet, or
-// a place in a group, would have all others wait. A [Map] is an Opener.
+// Opener opens dedicated connections. A broker handles the requests of a connection in order, so a long Fetch or
+// JoinGroup would block a shared one. [Map] implements it.
 type Opener interface {
-	// Open returns a broker of this cluster over a new connection, which the caller closes.
+	// Open returns a new connection to a broker of this cluster. The caller closes it.
 	Open(b Broker) (Conn, error)
 }
 
-// Node is a broker as metadata names it.
+// Node is a broker's metadata.
 type Node struct {
 	ID      model.NodeID
 	Address string // host:port
-	Rack    string // "" if it has none
+	Rack    string // Empty if the broker has no rack.
 }
 
-// Topic is what metadata says of one.
+// Topic is a topic's metadata.
 type Topic struct {
 	Name     string
 	ID       model.TopicID
 	Internal bool
-	// Partitions are in the order of their index.
+	// Partitions are sorted by index.
 	Partitions []Partition
 }
 
@@ -113,6 +103,6 @@ type Partition struct {
 	Replicas []model.NodeID
 	InSync   []model.NodeID
 	Offline  []model.NodeID
-	// Err is wire.None, or why there is no leader.
+	// Err is wire.None, or the reason why there is no leader.
 	Err wire.ErrorCode
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxCoordinators bounds what is kept. Beyond, all is asked for again.
+// maxCoordinators limits the cache, which is cleared when it is full.
 const maxCoordinators = 10_000
 
 type coordinated struct {
@@ -19,8 +19,7 @@ type coordinated struct {
 	key  string
 }
 
-// Coordinator is the broker that coordinates the group or transactional id, from memory if
-// it is there.
+// Coordinator returns the coordinator of a group or transactional id, from the cache if possible.
 func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string) (Broker, error) {
 	m.mu.Lock()
 	id, ok := m.mu.coordinators[coordinated{kind, key}]
@@ -38,21 +37,21 @@ func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string)
 		m.mu.Unlock()
 	}
 	b, err := m.Node(ctx, id)
-	if err != nil { // It has gone, and another took its place or will.
+	if err != nil { // The broker has left, so the coordinator has moved or will move.
 		m.ForgetCoordinator(kind, key)
 		return nil, fmt.Errorf("cluster: coordinator of %s: %w: %w", key, wire.CoordinatorNotAvailable, err)
 	}
 	return b, nil
 }
 
-// patient gives each broker its turn.
+// patient tries each broker with a time limit.
 type patient struct{ m *Map }
 
 func (p patient) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 	return p.m.ask(ctx, req, turnPatience)
 }
 
-// ForgetCoordinator drops a coordinator from memory.
+// ForgetCoordinator removes a coordinator from the cache.
 func (m *Map) ForgetCoordinator(kind CoordinatorKind, key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -81,7 +80,7 @@ func (m *Map) findCoordinator(ctx context.Context, kind CoordinatorKind, key str
 	return model.NodeID(c.NodeID), Refusal(c.ErrorCode, c.ErrorMessage)
 }
 
-// Nodes are the brokers that are alive, by their ids.
+// Nodes returns the live brokers, sorted by id.
 func (m *Map) Nodes(ctx context.Context) ([]Node, error) {
 	if _, err := m.Metadata(ctx, []string{}, false); err != nil {
 		return nil, err

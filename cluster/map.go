@@ -17,17 +17,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Conn is a Broker that holds something to be closed.
+// Conn is a Broker that must be closed.
 type Conn interface {
 	Broker
 	Close() error
 }
 
-// Map is a Cluster that learns its way from metadata answers. It keeps one Conn
-// for each address. Its methods may be called by many goroutines at once.
+// Map is a Cluster that routes by Metadata responses. It keeps one Conn for each address, and is safe for
+// concurrent use.
 //
-// A Map stays with the first cluster id that it sees. A broker of another cluster counts as
-// unreachable, with an error that wraps [wire.RebootstrapRequired].
+// A Map stays with the first cluster id that it sees. A broker of another cluster counts as unreachable, with an
+// error that wraps [wire.RebootstrapRequired].
 type Map struct {
 	seeds []string
 	dial  func(address string) Conn
@@ -46,12 +46,11 @@ type Map struct {
 	}
 }
 
-// maxTopics bounds the topics remembered: a program that walks a cluster of a
-// million topics asks again instead of keeping all.
+// maxTopics limits the topic cache, so that listing a million topics does not keep them all in memory.
 const maxTopics = 10_000
 
-// New returns a map that begins to ask at the seeds, which are host:port. Dial
-// should return at once and connect when it is first used.
+// New returns a map that bootstraps from seeds, which are host:port. dial should return at once and connect on
+// first use.
 func New(seeds []string, dial func(address string) Conn) *Map {
 	m := &Map{seeds: seeds, dial: dial}
 	m.mu.conns = make(map[string]Conn)
@@ -89,7 +88,7 @@ func (m *Map) conn(address string) (Broker, error) {
 	return c, nil
 }
 
-// Open returns a broker that the map has named, over a new connection. The caller closes it.
+// Open returns a new connection to a broker that the map has returned. The caller closes it.
 func (m *Map) Open(b Broker) (Conn, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -101,7 +100,7 @@ func (m *Map) Open(b Broker) (Conn, error) {
 	return nil, fmt.Errorf("%w: a broker of another cluster, or of one that is closed", ErrNoBroker)
 }
 
-// addresses are those to ask: the one that answered last, known brokers, seeds.
+// addresses returns the addresses to try: the last one that responded, the known brokers, and the seeds.
 func (m *Map) addresses() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -120,13 +119,13 @@ func (m *Map) addresses() []string {
 	return out
 }
 
-// Do asks one broker after the other until one answers, first the one that answered last.
+// Do tries one broker after another until one responds, starting with the last one that did.
 func (m *Map) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 	return m.ask(ctx, req, 0)
 }
 
-// turnPatience is how long a broker may take for what all of them know, if there are others: one
-// whose machine is gone does not say so.
+// turnPatience limits a lookup at one broker while there are others to try, because a host that is down gives no
+// error.
 const turnPatience = 3 * time.Second
 
 // lastTurnTimeout bounds a lookup at the last broker, so that a connection that died silently is replaced. It is the default of
@@ -177,7 +176,7 @@ func (m *Map) askEach(ctx context.Context, req wire.Request, limit time.Duration
 	return nil, err
 }
 
-// Any is a broker of the cluster, or the first seed.
+// Any returns a known broker, or the first seed.
 func (m *Map) Any(context.Context) (Broker, error) {
 	addresses := m.addresses()
 	if len(addresses) == 0 {
@@ -186,7 +185,7 @@ func (m *Map) Any(context.Context) (Broker, error) {
 	return m.conn(addresses[0])
 }
 
-// Controller is the broker that metadata names as such.
+// Controller returns the broker that metadata names as the controller.
 func (m *Map) Controller(ctx context.Context) (Broker, error) {
 	m.mu.Lock()
 	id := m.mu.controller
@@ -202,7 +201,7 @@ func (m *Map) Controller(ctx context.Context) (Broker, error) {
 	return m.broker(id)
 }
 
-// Node is the broker with that id, for what is asked of one broker and no other.
+// Node returns the broker with that id.
 func (m *Map) Node(ctx context.Context, id model.NodeID) (Broker, error) {
 	if b, err := m.broker(id); err == nil {
 		return b, nil
@@ -223,13 +222,13 @@ func (m *Map) broker(id model.NodeID) (Broker, error) {
 	return m.conn(n.Address)
 }
 
-// unknownNode is an ErrNoBroker of a cluster that could be asked.
+// unknownNode is an ErrNoBroker for an id that a reachable cluster does not list.
 type unknownNode struct{ id model.NodeID }
 
 func (e *unknownNode) Error() string        { return fmt.Sprintf("the cluster has no broker %d", e.id) }
 func (e *unknownNode) Is(target error) bool { return target == ErrNoBroker }
 
-// Leader is the broker that leads the partition, from memory if it is there.
+// Leader returns the partition's leader, from the cache if possible.
 func (m *Map) Leader(ctx context.Context, topic string, partition int32) (Broker, error) {
 	t, err := m.Topic(ctx, topic)
 	if err != nil {
@@ -243,14 +242,14 @@ func (m *Map) Leader(ctx context.Context, topic string, partition int32) (Broker
 		return nil, fmt.Errorf("cluster: %s-%d: %w", topic, partition, cmp.Or(p.Err, wire.LeaderNotAvailable))
 	}
 	b, err := m.broker(t.Partitions[i].Leader)
-	if errors.As(err, new(*unknownNode)) { // It has gone since the topic was asked for.
+	if errors.As(err, new(*unknownNode)) { // The broker has left since the topic was cached.
 		m.Forget(topic)
 		err = fmt.Errorf("cluster: %s-%d: %w: %w", topic, partition, wire.LeaderNotAvailable, err)
 	}
 	return b, err
 }
 
-// Topic is what metadata says of a topic, from memory if it is there.
+// Topic returns a topic's metadata, from the cache if possible.
 func (m *Map) Topic(ctx context.Context, name string) (Topic, error) {
 	m.mu.Lock()
 	t, ok := m.mu.topics[name]
@@ -261,9 +260,8 @@ func (m *Map) Topic(ctx context.Context, name string) (Topic, error) {
 	return m.fresh(ctx, name, false)
 }
 
-// CreateTopic is Topic for a name that the broker may create if it is missing
-// and auto.create.topics.enable is set. The first answers for a new topic are
-// errors that are wire.ErrorCodes and Retriable.
+// CreateTopic is like Topic, but lets the broker create a missing topic if auto.create.topics.enable is set. The
+// first calls for a new topic return retriable wire.ErrorCodes.
 func (m *Map) CreateTopic(ctx context.Context, name string) (Topic, error) {
 	return m.fresh(ctx, name, true)
 }
@@ -286,15 +284,14 @@ func (m *Map) fresh(ctx context.Context, name string, create bool) (Topic, error
 	return Topic{}, fmt.Errorf("cluster: topic %s: %w", name, wire.UnknownTopicOrPartition)
 }
 
-// Forget drops a topic from memory.
+// Forget removes a topic from the cache.
 func (m *Map) Forget(topic string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.mu.topics, topic)
 }
 
-// Metadata asks for topics, all of them if names is nil, and remembers what the
-// answer says.
+// Metadata fetches the named topics, or all if names is nil, and caches the result.
 func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.MetadataResponse, error) {
 	req := wire.NewMetadataRequest()
 	req.AllowAutoTopicCreation = create
@@ -351,7 +348,7 @@ func (m *Map) learn(resp *wire.MetadataResponse) {
 	}
 }
 
-// TopicOf is a topic as an answer with metadata has it. It holds nothing of the answer's frame.
+// TopicOf converts a topic of a Metadata response. The result shares no memory with the response.
 func TopicOf(t *wire.MetadataResponseTopic) Topic {
 	out := Topic{Name: strings.Clone(*t.Name), ID: model.TopicID(t.TopicID), Internal: t.IsInternal}
 	for _, p := range t.Partitions {

@@ -7,18 +7,17 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Record is a record and its place: what producers take and consumers give.
+// Record is a record with its topic, partition and offset, as producers send and consumers return it.
 type Record struct {
 	Topic     string
 	Partition int32
 	Offset    model.Offset
-	// Epoch is that of the leader which took the record, of one that was read.
+	// Epoch is the leader epoch of a consumed record.
 	Epoch model.Epoch
-	// Timestamp has milliseconds. It is zero where a record has none; a producer then
-	// fills in the time at which it gets the record.
+	// Timestamp has millisecond precision, and is zero if the record has none. A producer replaces zero with the
+	// current time.
 	Timestamp time.Time
-	// Key and Value are nil where they are null: a null value deletes its key from a
-	// compacted topic.
+	// Key and Value are nil if they are null. A null value is a tombstone in a compacted topic.
 	Key, Value []byte
 	Headers    []record.Header
 }

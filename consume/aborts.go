@@ -9,11 +9,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// aborts tells which batches of one answer to a fetch of committed records are of aborted
-// transactions (KIP-98). The answer lists their producers, and where each transaction begins;
-// its marker ends it.
+// aborts identifies the batches of aborted transactions in one read_committed fetch response (KIP-98). The response
+// lists the producer and first offset of each transaction, and its marker ends it.
 type aborts struct {
-	ahead []wire.FetchResponseAbortedTransaction // By offset, those that begin behind what was seen.
+	ahead []wire.FetchResponseAbortedTransaction // Transactions that start after the last batch seen, sorted by offset.
 	open  map[model.ProducerID]bool
 }
 
@@ -25,8 +24,8 @@ func newAborts(list []wire.FetchResponseAbortedTransaction) aborts {
 	return aborts{list, map[model.ProducerID]bool{}}
 }
 
-// hides reports whether a batch is of an aborted transaction. It is to be asked for every
-// batch of the answer, in order.
+// hides reports whether a batch belongs to an aborted transaction. Call it for every batch of the response, in
+// order.
 func (a *aborts) hides(b record.Batch) (bool, error) {
 	for len(a.ahead) > 0 && a.ahead[0].FirstOffset <= int64(b.LastOffset()) {
 		a.open[model.ProducerID(a.ahead[0].ProducerID)] = true
@@ -37,7 +36,7 @@ func (a *aborts) hides(b record.Batch) (bool, error) {
 		return false, nil
 	case !b.IsControl():
 		return true, nil
-	case b.Count() == 0: // A marker that compaction took, after all records of its transaction.
+	case b.Count() == 0: // Compaction removed this marker after all records of its transaction.
 		return false, nil
 	default:
 		c, err := b.Control()

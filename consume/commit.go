@@ -16,18 +16,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Committed is a place up to which a group has come.
+// Committed is a group's committed position in a partition.
 type Committed struct {
-	// Offset is that of the next record, Epoch that of the leader which took the one before it,
-	// or model.NoEpoch.
+	// Offset is the next record to consume. Epoch is the leader epoch of the record before it, or model.NoEpoch.
 	Offset model.Offset
 	Epoch  model.Epoch
 }
 
-// commitsByItself reports that the program does not have to.
+// commitsByItself reports whether auto-commit is enabled.
 func (c *Consumer) commitsByItself() bool { return c.opts.Group != "" && c.opts.CommitEvery > 0 }
 
-// commits says why nothing can be committed, if that is so.
+// commits returns an error if this consumer cannot commit offsets.
 func (c *Consumer) commits() error {
 	if _, ok := c.cluster.(cluster.Coordinators); !ok && c.opts.Group != "" {
 		return errors.New("consume: a group needs a cluster that finds coordinators")
@@ -38,15 +37,14 @@ func (c *Consumer) commits() error {
 	return nil
 }
 
-// Commit commits all that Poll gave, and returns when the group's coordinator has it. Of
-// partitions that went to another member meanwhile it says ErrNotAssigned.
+// Commit commits everything that Poll has returned, and waits for the group coordinator. It returns ErrNotAssigned
+// for partitions that have moved to another member.
 func (c *Consumer) Commit(ctx context.Context) error {
 	return c.commit(ctx, func(p *partition) Committed { return Committed{p.position, p.epoch} }, c.held(nil))
 }
 
-// CommitRecords commits these records, and with them all before them in their partitions. Of
-// records that this consumer got before it lost, or sought in, their partition it says
-// ErrNotAssigned.
+// CommitRecords commits these records and all earlier ones in their partitions. It returns ErrNotAssigned for
+// records that were consumed before a seek, or before the consumer lost their partition.
 func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record) error {
 	to := map[*partition]Committed{}
 	var strange error
@@ -66,20 +64,20 @@ func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record)
 	}
 	held := slices.SortedFunc(maps.Keys(to), func(a, b *partition) int { return compare(a.Partition, b.Partition) })
 	return errors.Join(strange, c.commit(ctx, func(p *partition) Committed {
-		if to[p].Offset < p.kept { // What is committed further on stays so, also if that came while we waited.
+		if to[p].Offset < p.kept { // Never move a committed offset back, even one that was committed while this call waited.
 			return Committed{model.NoOffset, model.NoEpoch}
 		}
 		return to[p]
 	}, held))
 }
 
-// commitDone commits what was finished of some partitions, of all if there is no list.
+// commitDone commits the processed records of some partitions, or of all if list is nil.
 func (c *Consumer) commitDone(ctx context.Context, list []model.Partition) error {
 	return c.commit(ctx, func(p *partition) Committed { return Committed{p.done, p.doneAt} }, c.held(list))
 }
 
-// held are these partitions, or all, in their order. A commit is about them as they are when it is asked for: one
-// that is lost and comes back meanwhile is another one, in which others may have come further.
+// held returns the current state of these partitions, or of all, in order. A commit applies to that state only,
+// because other members may have advanced a partition that was lost and reassigned in the meantime.
 func (c *Consumer) held(list []model.Partition) []*partition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,14 +85,14 @@ func (c *Consumer) held(list []model.Partition) []*partition {
 	return slices.DeleteFunc(slices.Clone(c.sorted()), func(p *partition) bool { return list != nil && !wanted[p.Partition] })
 }
 
-// commitOften commits what was finished, as long as ctx lasts.
+// commitOften is the auto-commit loop.
 func (c *Consumer) commitOften(ctx context.Context) {
 	for {
 		pause(ctx, c.opts.CommitEvery, nil)
 		if ctx.Err() != nil {
 			return
 		}
-		short, cancel := context.WithTimeout(ctx, questionPatience) // The program may want to commit, too.
+		short, cancel := context.WithTimeout(ctx, questionPatience) // A stuck auto-commit must not block the application's own commits.
 		err := c.commitDone(short, nil)
 		cancel()
 		if err != nil && !errors.Is(err, ErrNotAssigned) && !passes(err) && ctx.Err() == nil {
@@ -105,7 +103,7 @@ func (c *Consumer) commitOften(ctx context.Context) {
 	}
 }
 
-// commitAtEnd is for who is no member: those commit when they let go.
+// commitAtEnd commits for a consumer that is not a group member. Members commit when their partitions are revoked.
 func (c *Consumer) commitAtEnd(ctx context.Context) error {
 	if c.isMember() || !c.commitsByItself() {
 		return nil
@@ -113,8 +111,8 @@ func (c *Consumer) commitAtEnd(ctx context.Context) error {
 	return c.commitDone(ctx, nil)
 }
 
-// commit tells the coordinator where partitions are, until it has it. Those that are there
-// already are left out. One goroutine at a time commits: offsets must not go back.
+// commit sends the offsets that have changed to the coordinator, with retries. Only one goroutine commits at a
+// time, so that offsets never move back.
 func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, list []*partition) error {
 	if err := c.commits(); err != nil {
 		return err
@@ -140,8 +138,8 @@ func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, li
 	}
 }
 
-// offsets is the request for what is not committed yet, nil if there is nothing. The error is about what is
-// left out because it is somebody else's.
+// offsets builds the request for the uncommitted offsets, or returns nil if there are none. The error names
+// partitions that were left out because another member owns them.
 func (c *Consumer) offsets(to func(*partition) Committed, list []*partition) (_ *wire.OffsetCommitRequest, left error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -169,7 +167,7 @@ func (c *Consumer) offsets(to func(*partition) Committed, list []*partition) (_ 
 		return nil, left
 	}
 	if m := c.mu.member; m != nil {
-		if change := m.Change(); len(change.Lost) > 0 { // Others may have read further by now.
+		if change := m.Change(); len(change.Lost) > 0 { // Other members may have consumed further by now.
 			return nil, fmt.Errorf("%w: the group went on without this member", ErrNotAssigned)
 		}
 		var ok bool
@@ -183,7 +181,7 @@ func (c *Consumer) offsets(to func(*partition) Committed, list []*partition) (_ 
 	return q, left
 }
 
-// commitOnce reports whether to try again.
+// commitOnce sends one OffsetCommit request and reports whether to retry.
 func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) (again bool, err error) {
 	b, err := c.coordinator(ctx)
 	var resp *wire.OffsetCommitResponse
@@ -229,10 +227,10 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 				}
 				err = fmt.Errorf("%w: commit of %s: %w", ErrNotAssigned, at, code)
 				continue
-			case wire.UnknownTopicOrPartition, wire.UnknownTopicID: // It was deleted: trying again would hold up the others.
+			case wire.UnknownTopicOrPartition, wire.UnknownTopicID: // The topic was deleted, and retrying would delay the other partitions.
 				err = fmt.Errorf("consume: commit of %s: %w", at, code)
 				continue
-			case wire.RebalanceInProgress, wire.StaleMemberEpoch: // It will be right with what we are then.
+			case wire.RebalanceInProgress, wire.StaleMemberEpoch: // The retry uses the member's new epoch.
 				again = true
 				wake(c.belongs)
 			case wire.NotCoordinator, wire.CoordinatorNotAvailable:
@@ -244,8 +242,7 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 	return again, err
 }
 
-// becomes reports that the group may know the member by another epoch than that of the request,
-// which is on its way to us, or came meanwhile.
+// becomes reports whether the member's epoch has changed since the request was built, or is about to change.
 func (c *Consumer) becomes(q *wire.OffsetCommitRequest) bool {
 	if c.mu.member == nil {
 		return false
@@ -254,7 +251,7 @@ func (c *Consumer) becomes(q *wire.OffsetCommitRequest) bool {
 	return c.mu.member.Joining() || epoch != q.GenerationIDOrMemberEpoch
 }
 
-// Committed asks how far the group has come. Partitions without an offset are not in the answer.
+// Committed fetches the group's committed offsets. Partitions without one are absent from the result.
 func (c *Consumer) Committed(ctx context.Context, partitions ...model.Partition) (map[model.Partition]Committed, error) {
 	if err := c.commits(); err != nil {
 		return nil, err
@@ -267,8 +264,8 @@ func (c *Consumer) Committed(ctx context.Context, partitions ...model.Partition)
 	return out, err
 }
 
-// committed asks once. Offsets that a transaction may still change are refused by the broker
-// (KIP-447), with a code that passes.
+// committed makes one attempt. The broker returns a retriable error for offsets that an open transaction may still
+// change (KIP-447).
 func (c *Consumer) committed(ctx context.Context, list []model.Partition) (map[model.Partition]Committed, error) {
 	b, err := c.coordinator(ctx)
 	if err != nil {
@@ -315,8 +312,8 @@ func (c *Consumer) committed(ctx context.Context, list []model.Partition) (map[m
 	return out, err
 }
 
-// committedRequests are the ways to ask, that of the newest brokers first: groups came with
-// Kafka 3.0, RequireStable with 2.5.
+// committedRequests returns the forms of the request, newest first. Kafka 3.0 added Groups, and 2.5 added
+// RequireStable.
 func (c *Consumer) committedRequests(list []model.Partition) []*wire.OffsetFetchRequest {
 	list = slices.SortedFunc(slices.Values(list), compare)
 	newest, older, oldest := wire.NewOffsetFetchRequest(), wire.NewOffsetFetchRequest(), wire.NewOffsetFetchRequest()

@@ -19,20 +19,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Consumer reads records. Its methods may be called by many goroutines at once; one Poll runs at
-// a time, and the others wait.
+// Consumer reads records. It is safe for concurrent use; concurrent calls of Poll run one at a time.
 type Consumer struct {
 	cluster cluster.Cluster
 	opts    Options
 	pattern *regexp.Regexp
 
-	turn       chan struct{} // Is held by Poll and Close.
-	closing    chan struct{} // Closed when Close is called: no Poll waits any longer.
+	turn       chan struct{} // Held by Poll and Close.
+	closing    chan struct{} // Closed by Close, to end a waiting Poll.
 	close      func()
-	committing chan struct{} // Is held by who commits: offsets must not go back.
-	// What wakes others: Poll; the scout, who finds places; the one who speaks with the group.
+	committing chan struct{} // Held during a commit, so that offsets never move back.
+	// These wake Poll, the scout goroutine and the membership goroutine, respectively.
 	more, look, belongs chan struct{}
-	ctx                 context.Context // Ends with Close, and with it all that works in the background.
+	ctx                 context.Context // Canceled by Close, which stops all background goroutines.
 	stop                context.CancelFunc
 	running             sync.WaitGroup
 	spares              spares
@@ -41,33 +40,33 @@ type Consumer struct {
 		sync.Mutex
 		started, closed bool
 		partitions      map[model.Partition]*partition
-		order           []*partition // The same, sorted; nil after a change.
+		order           []*partition // The partitions in sorted order; nil after a change.
 		ids             map[model.TopicID]string
 		sources         map[cluster.Broker]*source
 		queue           []*chunk
-		given           []*partition                     // Their positions moved since the last Poll.
-		spent           []*buffer                        // Of the chunks that were used up since then.
-		list            []cluster.Record                 // What it returned, with Options.Reuse.
-		ends            map[model.Partition]model.Offset // Of StopAt, or nil.
-		reports         []error                          // For Poll; at most maxReports.
+		given           []*partition                     // Partitions whose position moved since the last Poll.
+		spent           []*buffer                        // Buffers of the chunks that were consumed since the last Poll.
+		list            []cluster.Record                 // The slice that Poll returned, with Options.Reuse.
+		ends            map[model.Partition]model.Offset // Set by StopAt, or nil.
+		reports         []error                          // Errors for Poll to return; at most maxReports.
 		member          *group.Member
-		subscribed      bool               // The topics were looked for once.
-		retries         backoff.Schedule   // Of the partitions that have failed.
+		subscribed      bool               // The subscribed topics have been looked up at least once.
+		retries         backoff.Schedule   // The retry times of failed partitions.
 		lookupFailures  int                // Consecutive failures to look up the subscribed topics.
-		obstacle        error              // Why nothing could be found out, last time.
-		interrupt       context.CancelFunc // Ends what is asked of the group's coordinator.
-		stirred         bool               // The group may want something of the program.
-		first           map[string]int32   // Partitions of the topics that were there when it began; nil before.
-		wrong           map[string]string  // What the program was told of topics that cannot be read.
-		identity        identity           // By which the group knew the member last.
+		obstacle        error              // The error of the last metadata lookup.
+		interrupt       context.CancelFunc // Cancels the current request to the group coordinator.
+		stirred         bool               // The assignment may have changed.
+		first           map[string]int32   // Partition counts at the first lookup; nil before it.
+		wrong           map[string]string  // The error last reported for each unreadable topic.
+		identity        identity           // The last member id and epoch.
 		leaving         bool
 	}
 }
 
-// maxReports bounds the errors that wait for a Poll: who does not poll learns the first ones.
+// maxReports limits the errors that are queued for Poll. The earliest are kept.
 const maxReports = 100
 
-// New returns a consumer. Nobody is asked for anything before the first Poll.
+// New returns a consumer. It sends no request before the first Poll.
 func New(c cluster.Cluster, o Options) *Consumer {
 	k := &Consumer{
 		cluster: c, opts: o.filled(), turn: make(chan struct{}, 1), committing: make(chan struct{}, 1),
@@ -82,10 +81,10 @@ func New(c cluster.Cluster, o Options) *Consumer {
 	return k
 }
 
-// isMember reports that a group says what is read.
+// isMember reports whether a consumer group assigns the partitions.
 func (c *Consumer) isMember() bool { return c.opts.Group != "" && c.subscribes() }
 
-// subscribes reports that topics say what is read, not the program.
+// subscribes reports whether the partitions come from a subscription rather than from Assign.
 func (c *Consumer) subscribes() bool { return len(c.opts.Topics) > 0 || c.opts.Pattern != "" }
 
 func wake(c chan struct{}) {
@@ -97,7 +96,7 @@ func wake(c chan struct{}) {
 
 func acquire(ctx context.Context, c chan struct{}) error {
 	select {
-	case c <- struct{}{}: // Also where ctx has ended: who asks may not have to wait.
+	case c <- struct{}{}: // A free lock is taken even if ctx has ended.
 		return nil
 	default:
 	}
@@ -109,7 +108,7 @@ func acquire(ctx context.Context, c chan struct{}) error {
 	}
 }
 
-// begin starts what works for the program in the background.
+// begin starts the background goroutines.
 func (c *Consumer) begin() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,18 +136,17 @@ func (c *Consumer) begin() error {
 	return nil
 }
 
-// Poll returns the next records, in the order of each partition, and waits for them as long as
-// ctx allows. By asking for more the program says that it has finished those before. The
-// records are the program's: their keys and values stay valid for as long as they are held, and
-// hold the answer that they came in; but see [Options.Reuse].
+// Poll returns the next records, in order within each partition, and waits for them until ctx ends. Calling Poll
+// again marks the previous records as processed. The caller owns the records: keys and values stay valid, and keep
+// their fetch response in memory, unless [Options.Reuse] is set.
 //
-// Without an error there is at least one record. When ctx ends, the error wraps its cause and
-// says what is in the way, if something is.
+// Poll returns at least one record or an error. When ctx ends, the error wraps its cause and any failure that
+// prevented fetching.
 func (c *Consumer) Poll(ctx context.Context) ([]cluster.Record, error) {
 	return c.poll(ctx, c.opts.MaxRecords, nil)
 }
 
-// poll appends to room, if there is any.
+// poll appends to room if it is not nil.
 func (c *Consumer) poll(ctx context.Context, most int, room []cluster.Record) ([]cluster.Record, error) {
 	if err := acquire(ctx, c.turn); err != nil {
 		return nil, err
@@ -185,13 +183,13 @@ func (c *Consumer) poll(ctx context.Context, most int, room []cluster.Record) ([
 	}
 }
 
-// Records goes over all records as they come, until ctx ends: each is a Poll of its own, so a record
-// is finished when the loop asks for the next one. After an error that passes it goes on; leave
-// the loop if that is not wanted. The loop ends where [Consumer.StopAt] says.
+// Records iterates over records until ctx ends or the offsets of [Consumer.StopAt] are reached. A record counts as
+// processed when the loop requests the next one. The iteration continues after a transient error unless the caller
+// breaks.
 func (c *Consumer) Records(ctx context.Context) iter.Seq2[cluster.Record, error] {
 	return func(yield func(cluster.Record, error) bool) {
 		var room []cluster.Record
-		if len(c.opts.Observers) == 0 { // They may keep the list that they are shown.
+		if len(c.opts.Observers) == 0 { // Observers may keep the slice, so it cannot be reused.
 			room = make([]cluster.Record, 0, 1)
 		}
 		for {
@@ -210,15 +208,14 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[cluster.Record, error]
 	}
 }
 
-// ended reports that no Poll will return records any more.
+// ended reports whether Poll will never return records again.
 func (c *Consumer) ended() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.closed || !c.mu.started || c.mu.member != nil && c.mu.member.Err() != nil
 }
 
-// Again has the next Poll give the records of the last one once more, because what the program did
-// with them came to nothing.
+// Again makes the next Poll return the records of the last one again, for example after an aborted transaction.
 func (c *Consumer) Again() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -230,7 +227,7 @@ func (c *Consumer) Again() {
 	c.fetch()
 }
 
-// finish notes that the program is done with what it got.
+// finish marks the records that Poll returned as processed.
 func (c *Consumer) finish() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -248,7 +245,7 @@ func (c *Consumer) finishLocked() {
 	c.mu.spent = nil
 }
 
-// take appends what waits for the program.
+// take appends buffered records to out.
 func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -261,7 +258,7 @@ func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error
 		return nil, c.mu.member.Err()
 	}
 	if out == nil && c.opts.Reuse {
-		clear(c.mu.list) // Else it would hold their buffers while nothing comes.
+		clear(c.mu.list) // The old records would otherwise keep their buffers alive on an idle topic.
 		out = c.mu.list[:0]
 		defer func() { c.mu.list = out }()
 	}
@@ -293,14 +290,14 @@ func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error
 	if len(out) > 0 {
 		return out, nil
 	}
-	c.finishLocked() // Markers and aborted records leave nothing to do, and the next Poll may be far off.
+	c.finishLocked() // Markers and aborted records need no processing, and the next Poll may be much later.
 	if c.finished() {
 		return nil, io.EOF
 	}
 	return nil, nil
 }
 
-// waiting is how many records the next Poll can give at most.
+// waiting returns an upper bound on the records that the next Poll can return.
 func (c *Consumer) waiting(most int) (n int) {
 	for _, k := range c.mu.queue {
 		if n += k.count; n >= most {
@@ -310,7 +307,7 @@ func (c *Consumer) waiting(most int) (n int) {
 	return n
 }
 
-// moved notes that a partition's position is another one since the last Poll.
+// moved notes that a partition's position has changed since the last Poll.
 func (c *Consumer) moved(p *partition) {
 	if !p.given {
 		p.given = true
@@ -318,22 +315,21 @@ func (c *Consumer) moved(p *partition) {
 	}
 }
 
-// patience is how long what may pass is not spoken of.
+// patience is how long a transient error is retried before Poll reports it.
 const patience = 30 * time.Second
 
 // maxElectionBackoffSteps stops the backoff at 400 ms while brokers respond with an error, as during a leader election. They are
 // reachable, and a longer delay would only add to the consumer's failover time.
 const maxElectionBackoffSteps = 2
 
-// trouble has a partition look for its leader anew, after a rest.
+// trouble makes a partition look up its leader again after a backoff.
 func (c *Consumer) trouble(p *partition, err error) {
 	c.leaveSource(p)
 	c.cluster.Forget(p.Topic)
 	c.rest(p, err)
 }
 
-// rest leaves a partition alone for a moment. Poll is told of what does not pass by itself, and
-// of the rest when it takes too long.
+// rest backs off from a partition. Poll reports permanent errors at once, and transient ones if they persist.
 func (c *Consumer) rest(p *partition, err error) {
 	now := time.Now()
 	if p.since.IsZero() {
@@ -355,10 +351,10 @@ func (c *Consumer) rest(p *partition, err error) {
 	wake(c.look)
 }
 
-// passes reports that an error may be over soon.
+// passes reports whether an error is transient.
 func passes(err error) bool { return cluster.Retriable(err) || errors.Is(err, cluster.ErrNoBroker) }
 
-// report has the next Poll return the error.
+// report makes the next Poll return the error.
 func (c *Consumer) report(err error) {
 	if len(c.mu.reports) < maxReports && !slices.ContainsFunc(c.mu.reports, func(e error) bool { return e.Error() == err.Error() }) {
 		c.mu.reports = append(c.mu.reports, err)
@@ -366,13 +362,13 @@ func (c *Consumer) report(err error) {
 	wake(c.more)
 }
 
-// hand is report for what a partition waits for: each of them has one at most.
+// hand is report without the limit, for errors that block a partition. Each partition has at most one.
 func (c *Consumer) hand(err error) {
 	c.mu.reports = append(c.mu.reports, err)
 	wake(c.more)
 }
 
-// whyNothing adds to the end of a context what was in the way.
+// whyNothing adds the failure that prevented fetching to a context's error.
 func (c *Consumer) whyNothing(cause error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -391,8 +387,8 @@ func (c *Consumer) whyNothing(cause error) error {
 	return cause
 }
 
-// sorted are all partitions in their order. The list is shared, and never changed: sorting thousands for
-// each commit and each look of the scout would cost more than reading them.
+// sorted returns all partitions in order. The slice is cached and must not be modified, because sorting thousands
+// of partitions for every commit would cost more than consuming them.
 func (c *Consumer) sorted() []*partition {
 	if c.mu.order != nil {
 		return c.mu.order
@@ -406,7 +402,7 @@ func (c *Consumer) sorted() []*partition {
 	return list
 }
 
-// setOf is for lists that each of thousands of partitions is looked up in.
+// setOf turns a list into a set, to avoid quadratic lookups with thousands of partitions.
 func setOf(list []model.Partition) map[model.Partition]bool {
 	set := make(map[model.Partition]bool, len(list))
 	for _, p := range list {
@@ -419,7 +415,7 @@ func compare(a, b model.Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
-// add begins to read a partition, and drop ends it.
+// add starts consuming a partition.
 func (c *Consumer) add(p *partition) {
 	p.stop = c.endOf(p.Partition)
 	c.mu.partitions[p.Partition], c.mu.order = p, nil
@@ -434,10 +430,10 @@ func (c *Consumer) drop(p *partition) {
 	c.mu.order = nil
 }
 
-// Close commits what was finished, unless only Commit does, leaves the group, and ends all that the
-// consumer has begun. What the last Poll gave may not be finished: call Commit before if it is. A
-// Poll that waits returns ErrClosed. If ctx ends before that, the group is left to find out. Where it has
-// ended already, as that of a program which is interrupted, all this is still given a second.
+// Close commits the processed records if auto-commit is enabled, leaves the group and stops the consumer. The
+// records of the last Poll do not count as processed, so call Commit first if they are. A waiting Poll returns
+// ErrClosed. If ctx ends first, the group removes the member after its session timeout. If ctx has already ended,
+// as after an interrupt, Close still takes up to a second.
 func (c *Consumer) Close(ctx context.Context) error {
 	c.close()
 	if ctx.Err() != nil {
@@ -445,7 +441,7 @@ func (c *Consumer) Close(ctx context.Context) error {
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), farewell)
 		defer cancel()
 	}
-	if err := acquire(ctx, c.turn); err != nil { // The program is busy in one of its own functions.
+	if err := acquire(ctx, c.turn); err != nil { // The application is still inside a callback.
 		c.end()
 		return err
 	}
@@ -463,7 +459,7 @@ func (c *Consumer) Close(ctx context.Context) error {
 	return err
 }
 
-// end stops what works in the background.
+// end stops the background goroutines.
 func (c *Consumer) end() {
 	c.mu.Lock()
 	c.mu.closed, c.mu.queue, c.mu.spent, c.mu.list = true, nil, nil, nil

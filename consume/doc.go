@@ -1,19 +1,16 @@
-// Package consume reads records of a cluster, each partition in its order: as a member of a
-// consumer group that shares partitions with others, all partitions of some topics, or those
-// that the program names.
+// Package consume reads records, in order within each partition. A consumer can join a consumer group, read all
+// partitions of some topics, or read manually assigned partitions.
 //
 //	c := consume.New(brokers, consume.Options{Group: "castle", Topics: []string{"letters"}})
 //	defer c.Close(ctx)
 //	for record, err := range c.Records(ctx) { … }
 //
-// It knows positions: which record comes next, which were finished and committed, and what
-// becomes of them when leaders move, logs are cut, and members come and go. It never knows how
-// brokers are reached (package cluster), nor how a group agrees (package group).
+// The package tracks positions and committed offsets across leader changes, truncations and rebalances. Package
+// cluster finds the brokers, and package group implements the group protocols.
 //
-// # What is promised
+// # Guarantees
 //
-// A record that was committed is not given again, and none is left out. A record is finished
-// when the program asks for the next one, or commits it; what was not finished, or not committed
-// yet, when the program ends is given again: at least once. Offsets of partitions that went to another
-// member are never committed.
+// Delivery is at least once. No record is skipped, and a committed record is not delivered again. A record counts
+// as processed when the application requests the next one or commits it. Records that are not committed when the
+// application ends are delivered again. Offsets of partitions that moved to another member are never committed.
 package consume

@@ -7,24 +7,24 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Errors of a [Consumer]. Unless it is ErrClosed, or the group's refusal, the next Poll goes on.
+// Errors of a [Consumer]. Poll can be called again after any error except ErrClosed and a fatal group error.
 var (
-	// ErrClosed says that Close was called.
+	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("consume: closed")
-	// ErrNotAssigned says that a partition is not this consumer's, or no longer.
+	// ErrNotAssigned means that a partition is not assigned to this consumer.
 	ErrNotAssigned = errors.New("consume: partition not assigned")
-	// ErrNoGroup says that offsets cannot be committed without a group.
+	// ErrNoGroup is returned by a commit without [Options.Group].
 	ErrNoGroup = errors.New("consume: no group to commit to")
-	// ErrRecreated says that a topic was deleted, and another one made under its name. Reading
-	// goes on with the first record of the new one. Brokers whose topics have no ids (before Kafka 2.8)
-	// cannot tell: there it is the old log, perhaps a shorter one.
+	// ErrRecreated means that a topic was deleted and created again. Consumption continues at the first record of
+	// the new topic. Brokers before Kafka 2.8 have no topic ids, so there the new topic looks like the old log,
+	// possibly truncated.
 	ErrRecreated = errors.New("consume: the topic was made anew")
 )
 
-// OffsetError says that there is no record to go on with, and that [Options.Start] is [Fail].
+// OffsetError means that a partition has no valid position and [Options.Start] is [Fail].
 type OffsetError struct {
 	Partition model.Partition
-	// Offset would be next; it is model.NoOffset where none was ever committed.
+	// Offset is the position that is out of range, or model.NoOffset if the group has no committed offset.
 	Offset model.Offset
 }
 
@@ -35,12 +35,11 @@ func (e *OffsetError) Error() string {
 	return fmt.Sprintf("consume: %s: offset %d is out of range", e.Partition, e.Offset)
 }
 
-// TruncatedError says that records were given which are no longer in the log: a leader that did
-// not have them took over (KIP-320). Reading goes on at End, or, with [Fail], after
-// [Consumer.Seek].
+// TruncatedError means that consumed records are no longer in the log, because a replica without them became the
+// leader (KIP-320). Consumption continues at End, or with [Fail] after [Consumer.Seek].
 type TruncatedError struct {
 	Partition model.Partition
-	// Offset would have been next, End is where the log of then and that of now part.
+	// Offset is the consumer's position. End is where the old and the new log diverge.
 	Offset, End model.Offset
 }
 

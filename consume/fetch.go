@@ -15,26 +15,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// source is a broker that partitions are fetched from, one request after the other. Requests
-// belong to a fetch session (KIP-227): each says only what is new.
+// source is a broker from which partitions are fetched, one request at a time, in an incremental fetch session
+// (KIP-227).
 type source struct {
-	broker cluster.Broker // As the cluster names it.
-	own    cluster.Conn   // The same over a connection of ours, or nil.
+	broker cluster.Broker // The cluster's shared connection.
+	own    cluster.Conn   // A dedicated connection to the same broker, or nil.
 
 	partitions []*partition
-	forgotten  []*partition // They left, and the session has them.
-	waiting    int          // Bytes that the program has not got yet.
-	busy       bool         // A request is on its way.
+	forgotten  []*partition // Partitions to remove from the session.
+	waiting    int          // Fetched bytes that Poll has not returned yet.
+	busy       bool         // A request is in flight.
 	session    int32
-	epoch      int32 // Of the next request; 0 begins a session.
-	plain      bool  // It does not take the epoch of the last record (before Kafka 2.7).
-	turn       int   // Which partition comes first in a session's first request.
+	epoch      int32 // The epoch of the next request; 0 starts a session.
+	plain      bool  // The broker predates Kafka 2.7 and does not accept LastFetchedEpoch.
+	turn       int   // Rotates which partition comes first in a full fetch.
 }
 
-// answerPatience is how long a broker may take beyond MaxWait.
+// answerPatience is how long a fetch may take beyond MaxWait.
 const answerPatience = 30 * time.Second
 
-// fetch asks all brokers that have nothing to do, for what there is space for. It never waits.
+// fetch sends a request to every idle broker for which there is buffer space. It never blocks.
 func (c *Consumer) fetch() {
 	if c.mu.closed || !c.mu.started {
 		return
@@ -49,7 +49,7 @@ func (c *Consumer) fetch() {
 func (c *Consumer) fetchFrom(s *source) {
 	share := c.opts.BufferBytes / len(c.mu.sources)
 	space := share - s.waiting
-	if s.waiting > 0 && space < share/2 { // Rather one large answer later than many small ones.
+	if s.waiting > 0 && space < share/2 { // One large response later is cheaper than many small ones.
 		return
 	}
 	q := c.request(s)
@@ -61,7 +61,7 @@ func (c *Consumer) fetchFrom(s *source) {
 	c.running.Go(func() { c.send(s, q) })
 }
 
-// request says what is new since the last one, nil if there is nothing to fetch.
+// request builds the next incremental fetch, or returns nil if there is nothing to fetch.
 func (c *Consumer) request(s *source) *wire.FetchRequest {
 	q := wire.NewFetchRequest()
 	q.MaxWaitMs, q.MinBytes, q.IsolationLevel = int32(c.opts.MaxWait.Milliseconds()), int32(c.opts.MinBytes), int8(c.opts.Isolation)
@@ -98,10 +98,10 @@ func (c *Consumer) request(s *source) *wire.FetchRequest {
 		x.CurrentLeaderEpoch, x.LastFetchedEpoch = int32(now.leaderEpoch), int32(now.nextEpoch)
 	}
 	if !something {
-		return nil // The session's forgotten ones wait for the next request.
+		return nil // Forgotten partitions are sent with the next request.
 	}
 	for _, p := range s.forgotten {
-		if now := c.mu.partitions[p.Partition]; now != nil && now.told.in == s && now.id == p.id { // It came back.
+		if now := c.mu.partitions[p.Partition]; now != nil && now.told.in == s && now.id == p.id { // The partition was added again.
 			continue
 		}
 		q.ForgottenTopicsData = append(q.ForgottenTopicsData, wire.FetchRequestForgottenTopic{Topic: p.Topic, TopicID: wire.UUID(p.id), Partitions: []int32{p.Index}})
@@ -110,7 +110,7 @@ func (c *Consumer) request(s *source) *wire.FetchRequest {
 	return q
 }
 
-// send hands a request over; what comes of it goes to answered.
+// send sends a request and passes the result to answered or unanswered.
 func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 	var in *buffer
 	done := func(resp wire.Response, err error) {
@@ -131,14 +131,14 @@ func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 	defer cancel()
 	if c.opts.Reuse {
 		ctx = conn.WithMemory(ctx, func(size int) []byte {
-			if size > int(q.MaxBytes)+1<<20 { // A batch beyond the bounds, or a size that is not to be believed.
+			if size > int(q.MaxBytes)+1<<20 { // The response has an oversized batch or an implausible size.
 				return nil
 			}
 			in = c.spares.get(size)
 			return in.bytes
 		})
 	}
-	if sender, ok := b.(cluster.Sender); ok { // No goroutine waits for the answer.
+	if sender, ok := b.(cluster.Sender); ok { // This needs no goroutine to wait for the response.
 		if err := sender.Send(ctx, q, done); err != nil {
 			done(nil, err)
 		}
@@ -147,7 +147,7 @@ func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 	done(b.Do(ctx, q))
 }
 
-// unanswered has the source's partitions look for their leaders anew.
+// unanswered makes the source's partitions look up their leaders again.
 func (c *Consumer) unanswered(s *source, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -160,10 +160,10 @@ func (c *Consumer) unanswered(s *source, err error) {
 	c.lose(s, err)
 }
 
-// restart begins a new session; the broker ends the old one with it.
+// restart starts a new fetch session, which also closes the old one on the broker.
 func (s *source) restart() { s.epoch = 0 }
 
-// lose ends the connection to a broker that did not answer.
+// lose closes the connection to a broker that did not respond.
 func (c *Consumer) lose(s *source, err error) {
 	if c.mu.closed { // All connections are being closed.
 		return
@@ -172,11 +172,11 @@ func (c *Consumer) lose(s *source, err error) {
 		p.near = model.NoNode
 		c.trouble(p, fmt.Errorf("consume: %s: %w", p, err))
 	}
-	s.session = 0 // Nobody is there to be told.
+	s.session = 0 // The broker is unreachable, so its session cannot be closed.
 	c.abandon(s)
 }
 
-// abandon ends the connection to a broker that nothing is fetched from.
+// abandon closes the connection to a broker that has no partitions left.
 func (c *Consumer) abandon(s *source) {
 	if c.mu.sources[s.broker] == s {
 		delete(c.mu.sources, s.broker)
@@ -185,17 +185,16 @@ func (c *Consumer) abandon(s *source) {
 	c.running.Go(func() {
 		endSession(c.ctx, s.broker, session)
 		if s.own != nil {
-			_ = s.own.Close() // It waits for who may have called us.
+			_ = s.own.Close() // Close waits for the callback that may have called this function.
 		}
 	})
 }
 
-// farewell is how long brokers may take for what is said in parting.
+// farewell is the timeout of the requests that are sent while closing.
 const farewell = time.Second
 
-// endSession has a broker forget a fetch session; 0 is none. It has place for a thousand of all its
-// readers, and keeps one for two minutes. It is asked over the connection that all share: on our own a
-// fetch may be waiting for records.
+// endSession closes a fetch session; 0 means none. A broker caches only a thousand sessions and keeps an idle one
+// for two minutes. The request uses the shared connection, because a fetch may be waiting on the dedicated one.
 func endSession(ctx context.Context, b cluster.Broker, session int32) {
 	if session == 0 {
 		return
@@ -204,10 +203,10 @@ func endSession(ctx context.Context, b cluster.Broker, session int32) {
 	defer cancel()
 	q := wire.NewFetchRequest()
 	q.SessionID, q.SessionEpoch = session, -1
-	_, _ = b.Do(ctx, q) // It would have done so by itself.
+	_, _ = b.Do(ctx, q) // After an error, the session expires on its own.
 }
 
-// endSessions is for Close. No fetch is sent any more.
+// endSessions stops fetching and closes all fetch sessions.
 func (c *Consumer) endSessions(ctx context.Context) {
 	c.mu.Lock()
 	c.mu.closed = true
@@ -220,14 +219,14 @@ func (c *Consumer) endSessions(ctx context.Context) {
 	all.Wait()
 }
 
-// leaveSource is for a partition that is no longer fetched from where it was.
+// leaveSource detaches a partition from the broker it was fetched from.
 func (c *Consumer) leaveSource(p *partition) {
 	s := p.source
 	if s == nil {
 		return
 	}
 	p.source = nil
-	last := s.partitions[len(s.partitions)-1] // Thousands leave at once when a broker dies: none is looked for.
+	last := s.partitions[len(s.partitions)-1] // Removal takes constant time, because thousands of partitions leave when a broker fails.
 	s.partitions[p.slot], last.slot = last, p.slot
 	s.partitions = slices.Delete(s.partitions, len(s.partitions)-1, len(s.partitions))
 	if p.told.in == s {
@@ -236,12 +235,12 @@ func (c *Consumer) leaveSource(p *partition) {
 	p.told = told{}
 }
 
-// answered takes an answer, which lies in a buffer if that is not nil.
+// answered handles a fetch response. If in is not nil, it holds the response's memory.
 func (c *Consumer) answered(s *source, r *wire.FetchResponse, in *buffer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.spares.drop(in)
-	if s.busy = false; c.ctx.Err() != nil { // Nobody would take the records.
+	if s.busy = false; c.ctx.Err() != nil { // The consumer is closed.
 		return
 	}
 	switch code := wire.ErrorCode(r.ErrorCode); code {
@@ -257,7 +256,7 @@ func (c *Consumer) answered(s *source, r *wire.FetchResponse, in *buffer) {
 		return
 	}
 	if s.session = r.SessionID; r.SessionID == 0 {
-		s.epoch = 0 // The broker keeps none.
+		s.epoch = 0 // The broker created no session.
 	} else if s.epoch++; s.epoch <= 0 {
 		s.epoch = 1
 	}
@@ -270,7 +269,7 @@ func (c *Consumer) answered(s *source, r *wire.FetchResponse, in *buffer) {
 		for j := range t.Partitions {
 			a := &t.Partitions[j]
 			p := c.mu.partitions[model.Partition{Topic: name, Index: a.PartitionIndex}]
-			if p != nil && p.told.in == s && p.told.next == p.next && p.fetchable() { // Else it was moved meanwhile.
+			if p != nil && p.told.in == s && p.told.next == p.next && p.fetchable() { // Otherwise the position has changed since the request.
 				c.receive(p, a, in)
 			}
 		}
@@ -278,7 +277,7 @@ func (c *Consumer) answered(s *source, r *wire.FetchResponse, in *buffer) {
 	c.fetch()
 }
 
-// receive takes one partition's part of an answer.
+// receive handles one partition of a fetch response.
 func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData, in *buffer) {
 	switch code := wire.ErrorCode(a.ErrorCode); code {
 	case wire.None:
@@ -293,7 +292,7 @@ func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData, in 
 	s := p.source
 	p.since, p.last, p.overtaken, p.failures = time.Time{}, nil, false, 0
 	p.high, p.stable = model.Offset(a.HighWatermark), model.Offset(a.LastStableOffset)
-	if a.DivergingEpoch.EndOffset >= 0 { // The log is another one than that which we read.
+	if a.DivergingEpoch.EndOffset >= 0 { // The leader's log has diverged from what was consumed.
 		c.verify(p)
 		return
 	}
@@ -305,7 +304,7 @@ func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData, in 
 	k := &chunk{partition: p, life: p.life, source: s, in: in, rest: a.Records, aborts: newAborts(a.AbortedTransactions)}
 	for rest := a.Records; ; {
 		b, after, err := record.Next(rest)
-		if errors.Is(err, record.ErrShort) { // The broker may cut the last batch.
+		if errors.Is(err, record.ErrShort) { // The broker may truncate the last batch.
 			break
 		}
 		if err != nil {
@@ -327,14 +326,14 @@ func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData, in 
 	}
 }
 
-// outOfRange is told that there is nothing to fetch where the partition stands.
+// outOfRange handles OFFSET_OUT_OF_RANGE.
 func (c *Consumer) outOfRange(p *partition) {
 	switch {
-	case p.near != model.NoNode: // A copy may be behind: its leader knows.
+	case p.near != model.NoNode: // A follower may be lagging, so ask the leader.
 		p.near = model.NoNode
 		c.leaveSource(p)
 		wake(c.look)
-	case p.next != p.position: // What was fetched before is read first.
+	case p.next != p.position: // The buffered records are consumed first.
 		p.overtaken = true
 	default:
 		p.beyond = true
@@ -342,14 +341,14 @@ func (c *Consumer) outOfRange(p *partition) {
 	}
 }
 
-// verify has the scout see whether the log still has what was read.
+// verify makes the scout check whether the log was truncated.
 func (c *Consumer) verify(p *partition) {
 	p.check = true
 	p.rewind()
 	wake(c.look)
 }
 
-// closeSources ends all connections, and what is on its way with them.
+// closeSources closes all dedicated connections, which cancels their requests.
 func (c *Consumer) closeSources() {
 	c.mu.Lock()
 	sources := c.mu.sources
@@ -357,7 +356,7 @@ func (c *Consumer) closeSources() {
 	c.mu.Unlock()
 	for _, s := range sources {
 		if s.own != nil {
-			_ = s.own.Close() // Nothing is left to be lost.
+			_ = s.own.Close() // No request on it matters any more.
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// join begins a membership.
+// join starts the group membership.
 func (c *Consumer) join() {
 	o := &c.opts
 	c.mu.member = group.New(group.Options{
@@ -24,11 +24,11 @@ func (c *Consumer) join() {
 	c.running.Go(func() { c.belong(c.ctx) })
 }
 
-// belong does what the member has to do, whatever the program is busy with.
+// belong sends the member's requests, independently of the application's calls.
 func (c *Consumer) belong(ctx context.Context) {
 	var line line
 	defer line.close()
-	var news time.Time // When to look for topics.
+	var news time.Time // When to refresh the topic metadata.
 	for ctx.Err() == nil {
 		if now := time.Now(); !now.Before(news) {
 			news = now.Add(c.learn(ctx))
@@ -37,7 +37,7 @@ func (c *Consumer) belong(ctx context.Context) {
 		switch {
 		case gone:
 			return
-		case step.Know: // It waits for that.
+		case step.Know: // The member cannot proceed without metadata.
 			again, failed := c.know(ctx)
 			if news = time.Now().Add(again); failed || again <= cluster.RetryPause {
 				pause(ctx, again, c.belongs)
@@ -57,7 +57,7 @@ func (c *Consumer) belong(ctx context.Context) {
 	}
 }
 
-// next asks the member what to do, and has Poll know what the group wants of the program.
+// next returns the member's next step, and tells Poll about changes of the assignment.
 func (c *Consumer) next() (step group.Step, gone bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,18 +73,18 @@ func (c *Consumer) next() (step group.Step, gone bool) {
 	}
 	change := m.Change()
 	going := setOf(placesOf(slices.Concat(change.Revoked, change.Lost)))
-	for _, p := range c.mu.partitions { // The group may also have changed its mind.
+	for _, p := range c.mu.partitions { // A revocation may also have been withdrawn.
 		if frozen := p.revoked || going[p.Partition]; frozen != p.frozen {
 			p.frozen = frozen
 			p.rewind()
 			wake(c.look)
 		}
 	}
-	wake(c.more) // There may be something to take, or to let go of.
+	wake(c.more) // Partitions may have been assigned or revoked.
 	return step, false
 }
 
-// learn finds the topics to subscribe to, and returns when to look again.
+// learn resolves the subscription to topic names, and returns when to do so again.
 func (c *Consumer) learn(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, c.knowPatience())
 	defer cancel()
@@ -100,12 +100,12 @@ func (c *Consumer) learn(ctx context.Context) time.Duration {
 	return again
 }
 
-// knowPatience lets the group hear of the member in time, whatever other brokers do.
+// knowPatience keeps a slow metadata lookup from delaying heartbeats past the session timeout.
 func (c *Consumer) knowPatience() time.Duration {
 	return min(questionPatience, c.opts.SessionTimeout/4)
 }
 
-// know tells the member what there is of the topics that it wants, and returns when to look again.
+// know gives the member the metadata of its topics, and returns when to refresh it.
 func (c *Consumer) know(ctx context.Context) (again time.Duration, failed bool) {
 	ctx, cancel := context.WithTimeout(ctx, c.knowPatience())
 	defer cancel()
@@ -136,14 +136,14 @@ func (c *Consumer) know(ctx context.Context) (again time.Duration, failed bool) 
 	return c.opts.Refresh, false
 }
 
-// identity is by what a group knows a member.
+// identity is a member's id and epoch.
 type identity struct {
 	id    string
 	epoch int32
 }
 
-// line is a connection to the group's coordinator that nobody else uses: all others would wait
-// while the group waits for its members.
+// line is a dedicated connection to the group coordinator. JoinGroup waits for the other members, and would block a
+// shared connection.
 type line struct {
 	broker cluster.Broker
 	own    cluster.Conn
@@ -151,12 +151,12 @@ type line struct {
 
 func (l *line) close() {
 	if l.own != nil {
-		_ = l.own.Close() // Nothing is left to be lost.
+		_ = l.own.Close() // No request on it matters any more.
 	}
 	*l = line{}
 }
 
-// coordinate asks the group's coordinator.
+// coordinate sends a request to the group coordinator.
 func (c *Consumer) coordinate(ctx context.Context, l *line, step group.Step) (wire.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, step.Patience)
 	defer cancel()
@@ -188,7 +188,7 @@ func (c *Consumer) coordinate(ctx context.Context, l *line, step group.Step) (wi
 	case errors.Is(err, conn.ErrUnsupported):
 		return nil, wire.UnsupportedVersion
 	case err != nil:
-		l.close() // What is on its way must not hold up what comes next.
+		l.close() // A request in flight must not block the next one.
 		c.forgetCoordinator()
 	default:
 		resp.EachError(func(code wire.ErrorCode) {
@@ -200,7 +200,8 @@ func (c *Consumer) coordinate(ctx context.Context, l *line, step group.Step) (wi
 	return resp, err
 }
 
-// coordinator is the one of the group. That the cluster can find it was seen to before.
+// coordinator returns the group coordinator. The caller has checked that the cluster implements
+// [cluster.Coordinators].
 func (c *Consumer) coordinator(ctx context.Context) (cluster.Broker, error) {
 	return c.cluster.(cluster.Coordinators).Coordinator(ctx, cluster.OfGroup, c.opts.Group)
 }
@@ -209,7 +210,7 @@ func (c *Consumer) forgetCoordinator() {
 	c.cluster.(cluster.Coordinators).ForgetCoordinator(cluster.OfGroup, c.opts.Group)
 }
 
-// attend tells the member whether the program asks for records.
+// attend tells the member whether the application is in Poll.
 func (c *Consumer) attend(polling bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -222,7 +223,7 @@ func (c *Consumer) attend(polling bool) {
 	}
 }
 
-// rebalance carries out what the group wants. After an error it goes on where it was.
+// rebalance applies changes of the assignment. After an error, the next call resumes where it stopped.
 func (c *Consumer) rebalance(ctx context.Context) error {
 	for {
 		c.mu.Lock()
@@ -255,7 +256,7 @@ func (c *Consumer) rebalance(ctx context.Context) error {
 	}
 }
 
-// letGo ends what the program has to do with some partitions.
+// letGo runs the callbacks and the final commit for revoked and lost partitions.
 func (c *Consumer) letGo(ctx context.Context, change group.Change) error {
 	revoked, lost := placesOf(change.Revoked), placesOf(change.Lost)
 	call(ctx, c.opts.OnRevoked, c.untold(revoked))
@@ -263,9 +264,9 @@ func (c *Consumer) letGo(ctx context.Context, change group.Change) error {
 		err := c.commitDone(ctx, revoked)
 		switch {
 		case err == nil, errors.Is(err, ErrNotAssigned):
-		case ctx.Err() != nil: // The next Poll tries again.
+		case ctx.Err() != nil: // The next Poll retries.
 			return err
-		default: // They are given again to whoever gets them.
+		default: // The next owner consumes the records again.
 			c.mu.Lock()
 			c.report(err)
 			c.mu.Unlock()
@@ -283,8 +284,8 @@ func (c *Consumer) letGo(ctx context.Context, change group.Change) error {
 	return nil
 }
 
-// untold are those of which OnRevoked has not heard: a Poll may have ended between that and the
-// commit.
+// untold returns the partitions for which OnRevoked has not been called. A Poll may have ended between the callback
+// and the commit.
 func (c *Consumer) untold(revoked []model.Partition) (list []model.Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -297,7 +298,7 @@ func (c *Consumer) untold(revoked []model.Partition) (list []model.Partition) {
 	return list
 }
 
-// returned are those that the program was told to let go of, and may keep now.
+// returned returns the partitions whose revocation was withdrawn after OnRevoked.
 func (c *Consumer) returned(change group.Change) (list []model.Partition) {
 	going := setOf(placesOf(change.Revoked))
 	for _, p := range c.sorted() {
@@ -309,11 +310,11 @@ func (c *Consumer) returned(change group.Change) (list []model.Partition) {
 	return list
 }
 
-// takeOver begins with the partitions that the group gives.
+// takeOver starts consuming newly assigned partitions.
 func (c *Consumer) takeOver(assigned []group.Partition) []model.Partition {
 	for _, a := range assigned {
 		goal := c.opts.Start
-		if a.Index >= c.mu.first[a.Topic] { // It is new: all its records are.
+		if a.Index >= c.mu.first[a.Topic] { // The partition was created after the consumer started, so none of its records may be skipped.
 			goal = Earliest
 		}
 		p := newPartition(model.Partition{Topic: a.Topic, Index: a.Index}, a.ID, goal)
@@ -323,7 +324,7 @@ func (c *Consumer) takeOver(assigned []group.Partition) []model.Partition {
 	return placesOf(assigned)
 }
 
-// begun tells the program of new partitions, before they are fetched: it may say where to begin.
+// begun calls OnAssigned before the partitions are fetched, so that the callback can seek.
 func (c *Consumer) begun(ctx context.Context, assigned []model.Partition) {
 	if c.opts.OnAssigned == nil {
 		return
@@ -353,7 +354,7 @@ func placesOf(list []group.Partition) []model.Partition {
 	return out
 }
 
-// leave lets go of all partitions, and says goodbye to the group.
+// leave revokes all partitions and leaves the group.
 func (c *Consumer) leave(ctx context.Context) error {
 	c.mu.Lock()
 	m := c.mu.member

@@ -15,96 +15,91 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Options of a [Consumer]. The zero value reads what [Consumer.Assign] names.
+// Options configure a [Consumer]. The zero value reads the partitions passed to [Consumer.Assign].
 type Options struct {
-	// Group is the consumer group whose offsets are used. With Topics or Pattern the consumer
-	// is a member, and shares the partitions with the others.
+	// Group is the consumer group whose offsets are used. With Topics or Pattern, the consumer joins the group and
+	// shares the partitions with the other members.
 	Group string
-	// Topics to read. Those that do not exist yet are read as soon as they do.
+	// Topics are the topics to subscribe to. A topic that does not exist yet is consumed once it is created.
 	Topics []string
-	// Pattern is a regular expression (RE2) for the whole names of further topics.
+	// Pattern subscribes to every topic whose whole name matches this regular expression (RE2).
 	Pattern string
 
-	// InstanceID makes a static member (KIP-345): its partitions wait for it while it is away
-	// for less than the session's time.
+	// InstanceID makes the consumer a static member (KIP-345), which keeps its partitions across a restart within
+	// the session timeout.
 	InstanceID string
-	// Protocol is how the members of the group agree; by itself the consumer finds out.
+	// Protocol selects the group protocol. By default the consumer detects what the broker supports.
 	Protocol group.Protocol
-	// Strategies of the classic protocol, the best first; nil are those of Kafka's Java client.
-	// [group.CooperativeSticky] alone lets a member go on while the group changes.
+	// Strategies are the assignors of the classic protocol, in order of preference. Nil means the Java client's
+	// defaults. Only [group.CooperativeSticky] keeps consuming during a rebalance.
 	Strategies []group.Strategy
-	// SessionTimeout is how long a member may be silent before others get its partitions; 0
-	// means 45 s. With the consumer protocol the broker says.
+	// SessionTimeout is session.timeout.ms; 0 means 45 s. With the consumer protocol, the broker sets it.
 	SessionTimeout time.Duration
-	// Heartbeat is how often a member of the classic protocol learns that others came or went; 0
-	// means 3 s. With the consumer protocol the broker says.
+	// Heartbeat is heartbeat.interval.ms; 0 means 3 s. With the consumer protocol, the broker sets it.
 	Heartbeat time.Duration
-	// RebalanceTimeout is how long the program may take from one Poll to the next; 0 means 5
-	// min. After that the member leaves, and joins again with the next Poll.
+	// RebalanceTimeout is the maximum time between calls of Poll (max.poll.interval.ms); 0 means 5 min. After it
+	// the member leaves the group, and the next Poll rejoins.
 	RebalanceTimeout time.Duration
 
-	// Start is where partitions begin of which no offset is committed, and where they go on
-	// when retention took what would come next.
+	// Start is where to start if there is no committed offset, or if the position is out of range
+	// (auto.offset.reset).
 	Start Start
-	// Isolation says whether records of transactions that are open, or were aborted, are seen.
+	// Isolation controls whether records of open and aborted transactions are returned (isolation.level).
 	Isolation Isolation
-	// Rack is where the program runs. Brokers that know racks have it read from the closest
-	// copy (KIP-392).
+	// Rack is the client's rack. Rack-aware brokers direct it to the closest replica (KIP-392).
 	Rack string
 
-	// CommitEvery is how often finished records are committed to the Group; 0 means 5 s, and
-	// less that only Commit does.
+	// CommitEvery is the auto-commit interval; 0 means 5 s, and a negative value disables auto-commit.
 	CommitEvery time.Duration
 
-	// MaxRecords is the most that one Poll returns; 0 means 500.
+	// MaxRecords limits the records that one Poll returns; 0 means 500.
 	MaxRecords int
-	// MinBytes is how much a broker waits for, for at most MaxWait; 0 means 1, and 500 ms.
+	// MinBytes is how much data a broker waits for, for at most MaxWait. The defaults are 1 byte and 500 ms.
 	MinBytes int
 	MaxWait  time.Duration
-	// MaxBytes and PartitionBytes bound one answer, and one partition in it; 0 means 50 MiB and
-	// 1 MiB, or 8 MiB shared out where a broker has fewer than eight. A larger batch comes nevertheless.
+	// MaxBytes and PartitionBytes limit a fetch response and each partition in it. The defaults are 50 MiB and 1
+	// MiB; fewer than eight partitions on a broker share 8 MiB. A larger batch is still returned.
 	MaxBytes, PartitionBytes int
-	// BufferBytes bounds what was fetched and not given yet; 0 means 64 MiB.
+	// BufferBytes limits the data that is fetched ahead of Poll; 0 means 64 MiB.
 	BufferBytes int
-	// Reuse says that what a Poll returns, with all keys, values and headers, counts only until the next
-	// Poll is called, so not in OnRevoked: its memory is used again. The program and its Observers have
-	// to copy what they keep. That saves the collector most of its work; buffers may take four times BufferBytes.
+	// Reuse recycles the memory of records, which avoids most garbage collection. Records, including their keys,
+	// values and headers, are then valid only until the next Poll is called, and so not in OnRevoked. The
+	// application and its Observers must copy what they keep. Buffers may use four times BufferBytes.
 	Reuse bool
-	// Refresh is how often new partitions, and new topics of the Pattern, are looked for; 0
-	// means 5 min.
+	// Refresh is how often the consumer looks for new partitions and for new topics that match Pattern; 0 means 5
+	// min.
 	Refresh time.Duration
 
-	// OnAssigned, OnRevoked and OnLost are told which partitions come and go in a group. They
-	// are called from within Poll and Close. OnRevoked comes before others get the partitions:
-	// what was read of them can still be finished and committed. Of lost ones it cannot.
+	// OnAssigned, OnRevoked and OnLost are the rebalance callbacks. They run inside Poll and Close. OnRevoked runs
+	// before another member gets the partitions, so it can still commit. OnLost cannot.
 	OnAssigned, OnRevoked, OnLost func(ctx context.Context, partitions []model.Partition)
 
-	// Observers are told of records.
+	// Observers are notified of consumed records.
 	Observers []Observer
 }
 
-// Observer is told of records, for metrics and traces.
+// Observer is notified of consumed records, for metrics and traces.
 type Observer interface {
-	// Given comes with the records of each Poll before it returns them.
+	// Given is called with the records of each Poll before it returns.
 	Given(records []cluster.Record)
 }
 
-// Start says where to begin: [Earliest], [Latest], [Fail], or what [Since] returns.
+// Start is a starting position: [Earliest], [Latest], [Fail], or the result of [Since].
 type Start int64
 
 const (
-	// Earliest is the oldest record that is kept.
+	// Earliest starts at the log start offset.
 	Earliest Start = 0
-	// Latest leaves out all that is there already.
+	// Latest starts at the end of the log.
 	Latest Start = -1
-	// Fail has Poll return an [OffsetError], until [Consumer.Seek] says where to go on.
+	// Fail makes Poll return an [OffsetError] until [Consumer.Seek] sets a position.
 	Fail Start = -2
 )
 
-// Since is the first record of that time or later.
+// Since starts at the first record with that timestamp or a later one.
 func Since(t time.Time) Start { return Start(max(1, t.UnixMilli())) }
 
-// timestamp is how ListOffsets calls the place.
+// timestamp returns the position in the encoding of ListOffsets.
 func (s Start) timestamp() int64 {
 	if s == Earliest {
 		return -2
@@ -112,13 +107,13 @@ func (s Start) timestamp() int64 {
 	return int64(s)
 }
 
-// Isolation says which records of transactions are read.
+// Isolation controls which transactional records are returned.
 type Isolation int8
 
 const (
-	// ReadUncommitted gives all there are.
+	// ReadUncommitted returns all records.
 	ReadUncommitted Isolation = iota
-	// ReadCommitted gives none of aborted transactions, and waits for those that are open.
+	// ReadCommitted skips aborted transactions and waits for open ones.
 	ReadCommitted
 )
 
@@ -136,13 +131,13 @@ func (o Options) filled() Options {
 	return o
 }
 
-// partitionBytes bounds one of so many partitions in an answer. With 1 MiB for each of a few, a reader that
-// is behind would spend more on round trips and collections than on its records.
+// partitionBytes returns the fetch limit for each of that many partitions. With 1 MiB for each of a few, a lagging
+// consumer would spend more time on round trips and garbage collection than on records.
 func (o *Options) partitionBytes(of int) int32 {
 	return int32(cmp.Or(o.PartitionBytes, max(1<<20, 8<<20/of)))
 }
 
-// check says what makes no sense, before anybody is asked.
+// check validates the options.
 func (o *Options) check() (pattern *regexp.Regexp, err error) {
 	if o.Pattern != "" {
 		if pattern, err = regexp.Compile("^(?:" + o.Pattern + ")$"); err != nil {

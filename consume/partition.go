@@ -10,59 +10,59 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// partition is one that the consumer reads. Places are offsets of records that come next.
+// partition is the state of one consumed partition. Each offset is that of the next record.
 type partition struct {
 	model.Partition
-	id model.TopicID // Zero with brokers that give none.
+	id model.TopicID // Zero if the broker has no topic ids.
 
-	// What the program has.
-	position model.Offset // NoOffset while it is looked for.
-	epoch    model.Epoch  // Of the record before it, or NoEpoch.
-	done     model.Offset // What comes before it was finished.
+	// The application's progress.
+	position model.Offset // NoOffset until it is looked up.
+	epoch    model.Epoch  // The leader epoch of the record before position, or NoEpoch.
+	done     model.Offset // Records before this offset are processed.
 	doneAt   model.Epoch
-	kept     model.Offset // Is committed, as far as we know.
-	given    bool         // Its position moved since the last Poll.
-	floor    model.Offset // Where it began: what comes before was not given by this consumer.
+	kept     model.Offset // The last known committed offset.
+	given    bool         // The position has moved since the last Poll.
+	floor    model.Offset // The starting offset. This consumer returned no record before it.
 
-	// How the position is looked for.
+	// The state of the position lookup.
 	goal   Start
-	asked  bool         // No offset was committed.
-	end0   model.Offset // Where the log ended before a time was asked for, or NoOffset.
-	missed model.Offset // What was out of range, or NoOffset.
-	check  bool         // Whether the log still has what was read is to be seen.
+	asked  bool         // The group has no committed offset.
+	end0   model.Offset // The log end offset before a lookup by timestamp, or NoOffset.
+	missed model.Offset // The offset that was out of range, or NoOffset.
+	check  bool         // The log must be checked for truncation.
 	beyond bool         // The offset is out of range.
-	held   bool         // Only Seek helps.
+	held   bool         // The partition waits for Seek.
 
-	// What is fetched.
-	next      model.Offset // Where to fetch: position, and what waits for the program.
+	// The state of fetching.
+	next      model.Offset // The fetch offset, which is ahead of position by the buffered records.
 	nextEpoch model.Epoch
-	life      int          // Counts what makes waiting records useless.
-	stop      model.Offset // Records from there on are not wanted; NoOffset if all are.
-	overtaken bool         // The log does not have next: it is asked for again when the program is there.
+	life      int          // Incremented when the buffered records become invalid.
+	stop      model.Offset // The offset set by StopAt, or NoOffset.
+	overtaken bool         // The fetch offset is out of range. It is retried when the buffer is consumed.
 	paused    bool
 	unknown   bool // OnAssigned has not returned.
-	frozen    bool // The group takes it away.
-	revoked   bool // The program has heard that it goes.
+	frozen    bool // The partition is being revoked.
+	revoked   bool // OnRevoked has been called.
 
-	// Where it is.
+	// Routing.
 	source      *source
-	slot        int // In the source's list.
+	slot        int // The index in source.partitions.
 	leaderEpoch model.Epoch
-	near        model.NodeID // The copy that its leader recommends, or NoNode.
+	near        model.NodeID // The preferred read replica, or NoNode.
 	nearUntil   time.Time
-	told        told // What the source knows.
+	told        told // What the fetch session has recorded.
 
-	// What its leader said.
+	// The offsets in the last fetch response.
 	high, stable model.Offset
 
-	// Trouble.
+	// The current failure.
 	last     error
-	failures int       // Consecutive ones, for the backoff.
-	since    time.Time // None of it was there before.
+	failures int       // Consecutive failures, for the backoff.
+	since    time.Time // When the failures began.
 	retryAt  time.Time
 }
 
-// told is what a fetch says of a partition.
+// told is the state of a partition in a fetch session.
 type told struct {
 	in          *source
 	next        model.Offset
@@ -77,7 +77,7 @@ func newPartition(p model.Partition, id model.TopicID, goal Start) *partition {
 	}
 }
 
-// seek has the next record be that one. The epoch is that of the record before it.
+// seek sets the position. The epoch is that of the record before it.
 func (p *partition) seek(to model.Offset, epoch model.Epoch) {
 	p.position, p.epoch = to, epoch
 	p.done, p.doneAt, p.floor = to, epoch, to
@@ -85,18 +85,18 @@ func (p *partition) seek(to model.Offset, epoch model.Epoch) {
 	p.rewind()
 }
 
-// aim has the position be looked for.
+// aim discards the position so that it is looked up.
 func (p *partition) aim(goal Start) {
 	p.seek(model.NoOffset, model.NoEpoch)
 	p.goal, p.asked, p.end0 = goal, true, model.NoOffset
 }
 
-// seeksEnd reports that the end is to be known first: nothing may be as late as the time that is
-// looked for, and what comes meanwhile is.
+// seeksEnd reports whether the log end offset must be fetched before a lookup by timestamp. If no record is that
+// recent, the consumer must not skip records that arrive during the lookup.
 func (p *partition) seeksEnd() bool { return p.goal > 0 && p.end0 == model.NoOffset }
 
-// commit is told how far the group knows to be. What is committed is finished, unless the program
-// went back meanwhile.
+// commit records a committed offset. Committed records count as processed, unless the application has since moved
+// back.
 func (p *partition) commit(to Committed) {
 	p.kept = to.Offset
 	if to.Offset > p.done && to.Offset <= p.position {
@@ -104,13 +104,13 @@ func (p *partition) commit(to Committed) {
 	}
 }
 
-// rewind forgets what was fetched and not given.
+// rewind discards the buffered records.
 func (p *partition) rewind() {
 	p.next, p.nextEpoch, p.overtaken = p.position, p.epoch, false
 	p.life++
 }
 
-// ended reports that the program has all that it wants.
+// ended reports whether the offset set by StopAt is reached.
 func (p *partition) ended() bool { return p.stop != model.NoOffset && p.position >= p.stop }
 
 func (p *partition) fetchable() bool {
@@ -118,7 +118,7 @@ func (p *partition) fetchable() bool {
 		(!p.overtaken || p.next == p.position)
 }
 
-// end is where there is nothing more to read, now.
+// end returns the end of the readable records at an isolation level.
 func (p *partition) end(i Isolation) model.Offset {
 	if i == ReadCommitted && p.stable != model.NoOffset {
 		return p.stable
@@ -126,23 +126,23 @@ func (p *partition) end(i Isolation) model.Offset {
 	return p.high
 }
 
-// chunk is what one answer has of a partition, from where the program is on.
+// chunk is the unread part of one partition in a fetch response.
 type chunk struct {
 	*partition
 	life   int
 	source *source
-	in     *buffer // Nil if its memory is the program's.
+	in     *buffer // Nil if the application owns the memory.
 	size   int
-	count  int    // Records at most.
-	rest   []byte // Batches that were not begun.
+	count  int    // An upper bound on the number of records.
+	rest   []byte // The unopened batches.
 	aborts aborts
 	epoch  model.Epoch
 	reader record.Reader
-	end    model.Offset // Of the batch that is read, 0 if there is none.
+	end    model.Offset // The end offset of the open batch, or 0.
 }
 
-// read appends records until there are enough, and reports whether there is nothing left. The
-// partition's position moves along, also over what is not shown.
+// read appends records until out has most, and reports whether the chunk is empty. The position also advances over
+// skipped records.
 func (k *chunk) read(out []cluster.Record, most int) (_ []cluster.Record, empty bool, err error) {
 	p := k.partition
 	for {
@@ -178,12 +178,11 @@ func (k *chunk) read(out []cluster.Record, most int) (_ []cluster.Record, empty 
 	}
 }
 
-// begin opens the next batch that has something to show. Control records and those of aborted
-// transactions are stepped over.
+// begin opens the next visible batch. It skips control batches and aborted transactions.
 func (k *chunk) begin() (empty bool, err error) {
 	for {
 		b, rest, err := record.Next(k.rest)
-		if err != nil { // They were whole when they came, but for the last.
+		if err != nil { // Only the last batch can be incomplete, because receive checked the others.
 			return true, nil
 		}
 		k.rest = rest

@@ -8,12 +8,12 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// errSubscribed says that Assign makes no sense.
+// errSubscribed is returned by Assign if the consumer has a subscription.
 var errSubscribed = errors.New("consume: topics are subscribed to: what is read is not for Assign to say")
 
-// Assign reads these partitions from now on, and no others. It is for consumers whose Options
-// name neither Topics nor a Pattern. Those that are read already go on where they are; others
-// begin where the Group has come, if there is one, else at [Options.Start].
+// Assign replaces the set of consumed partitions. It is for consumers without Topics or Pattern. Partitions that
+// were already assigned keep their position. Others start at the Group's committed offset, or else at
+// [Options.Start].
 func (c *Consumer) Assign(partitions ...model.Partition) error {
 	if c.subscribes() {
 		return errSubscribed
@@ -34,7 +34,7 @@ func (c *Consumer) Assign(partitions ...model.Partition) error {
 	return nil
 }
 
-// Assignment are the partitions that are read, in their order.
+// Assignment returns the assigned partitions in order.
 func (c *Consumer) Assignment() []model.Partition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,8 +45,8 @@ func (c *Consumer) Assignment() []model.Partition {
 	return out
 }
 
-// with calls f for each of these partitions, all if there are none. The first that is not read is
-// an ErrNotAssigned, and then f is not called.
+// with calls f for each of these partitions, or for all if none are given. If one is not assigned, it returns
+// ErrNotAssigned without calling f.
 func (c *Consumer) with(partitions []model.Partition, f func(*partition)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,29 +69,29 @@ func (c *Consumer) with(partitions []model.Partition, f func(*partition)) error 
 	return nil
 }
 
-// Seek has the next record of a partition be the one at that offset.
+// Seek sets the offset of the next record of a partition.
 func (c *Consumer) Seek(at model.Partition, offset model.Offset) error {
 	if offset < 0 {
 		return fmt.Errorf("consume: there is no offset %d; SeekTo knows the first and the last", offset)
 	}
 	return c.with([]model.Partition{at}, func(p *partition) {
 		p.seek(offset, model.NoEpoch)
-		p.kept = model.NoOffset // What is committed next may be less.
+		p.kept = model.NoOffset // The next commit may move the offset back.
 	})
 }
 
-// SeekTo goes on at [Earliest], [Latest] or [Since], in these partitions, or all.
+// SeekTo moves these partitions, or all, to [Earliest], [Latest] or [Since].
 func (c *Consumer) SeekTo(start Start, partitions ...model.Partition) error {
 	if start < Latest {
 		return fmt.Errorf("consume: there is no place %d", start)
 	}
 	return c.with(partitions, func(p *partition) {
 		p.aim(start)
-		p.kept = model.NoOffset // What is committed next may be less.
+		p.kept = model.NoOffset // The next commit may move the offset back.
 	})
 }
 
-// Pause has Poll give no records of these partitions, or of all, until Resume.
+// Pause stops Poll from returning records of these partitions, or of all, until Resume.
 func (c *Consumer) Pause(partitions ...model.Partition) error {
 	return c.with(partitions, func(p *partition) {
 		p.paused = true
@@ -99,14 +99,13 @@ func (c *Consumer) Pause(partitions ...model.Partition) error {
 	})
 }
 
-// Resume ends Pause.
+// Resume undoes Pause.
 func (c *Consumer) Resume(partitions ...model.Partition) error {
 	return c.with(partitions, func(p *partition) { p.paused = false })
 }
 
-// StopAt has the consumer read up to these offsets, which come from admin.Client, and nothing
-// behind them, nor of other partitions. When all are reached, Poll returns io.EOF; to a member of a
-// group when those are that it has. It is to be called before the first Poll.
+// StopAt limits the consumer to these partitions and end offsets, as admin.Client returns them. Poll returns io.EOF
+// when all are reached; a group member needs to reach only those assigned to it. Call it before the first Poll.
 func (c *Consumer) StopAt(ends map[model.Partition]model.Offset) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,7 +116,7 @@ func (c *Consumer) StopAt(ends map[model.Partition]model.Offset) {
 	c.fetch()
 }
 
-// endOf is where a partition is not read any further, NoOffset if there is no such place.
+// endOf returns the offset at which a partition stops, or NoOffset.
 func (c *Consumer) endOf(at model.Partition) model.Offset {
 	if c.mu.ends == nil {
 		return model.NoOffset
@@ -125,7 +124,7 @@ func (c *Consumer) endOf(at model.Partition) model.Offset {
 	return c.mu.ends[at]
 }
 
-// finished reports that all ends are reached.
+// finished reports whether all offsets of StopAt are reached.
 func (c *Consumer) finished() bool {
 	if c.isMember() {
 		for _, p := range c.mu.partitions {
@@ -143,8 +142,8 @@ func (c *Consumer) finished() bool {
 	return c.mu.ends != nil
 }
 
-// Position is the offset behind the last record that Poll gave of the partition. It is not ok
-// while it is still looked for, or the partition is not read.
+// Position returns the offset after the last record that Poll returned. ok is false if the partition is not
+// assigned or its position is not known yet.
 func (c *Consumer) Position(partition model.Partition) (at model.Offset, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -154,8 +153,8 @@ func (c *Consumer) Position(partition model.Partition) (at model.Offset, ok bool
 	return model.NoOffset, false
 }
 
-// Lag is how many offsets there are behind the position, as the last answer had it. It is not ok
-// before the first one.
+// Lag returns the number of offsets after the position, as of the last fetch response. ok is false before the first
+// response.
 func (c *Consumer) Lag(partition model.Partition) (n int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,8 +165,8 @@ func (c *Consumer) Lag(partition model.Partition) (n int64, ok bool) {
 	return int64(max(0, p.end(c.opts.Isolation)-p.position)), true
 }
 
-// Positions are the offsets behind the last records that Poll gave, by partition: what a producer
-// commits in a transaction together with what came of those records.
+// Positions returns the position of every partition. A transactional producer commits them together with its
+// output.
 func (c *Consumer) Positions() map[model.Partition]model.Offset {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -180,9 +179,9 @@ func (c *Consumer) Positions() map[model.Partition]model.Offset {
 	return out
 }
 
-// Membership is how the group knows this member, so that a transaction of one that has lost its
-// partitions is refused (KIP-447). It is not ok while the group does not know it, and then by what
-// it knew it last: the group refuses that.
+// Membership returns the member id and epoch, with which the broker fences a transaction of a member that lost its
+// partitions (KIP-447). If the consumer is not currently a member, ok is false and the values are the last known
+// ones, which the broker rejects.
 func (c *Consumer) Membership() (id string, epoch int32, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,15 +5,13 @@ import (
 	"sync"
 )
 
-// buffer is the memory of an answer, with Options.Reuse. It is spare again when the program has
-// finished all chunks in it.
+// buffer holds one fetch response with Options.Reuse. It is recycled when all its chunks are processed.
 type buffer struct {
 	bytes []byte
-	users int // The chunks, and who takes the answer apart.
+	users int // A reference count of the chunks and the response handler.
 }
 
-// spares are buffers that nothing points into, by the power of two that their size is. The collector
-// takes those that are not needed any more.
+// spares holds unused buffers in power-of-two size classes. The garbage collector frees idle ones.
 type spares [bits.UintSize]sync.Pool
 
 func class(size int) int { return bits.Len(uint(size - 1)) }
@@ -27,7 +25,7 @@ func (s *spares) get(size int) *buffer {
 	return b
 }
 
-// drop notes that a user is done with a buffer. Nil is none.
+// drop releases one reference to a buffer, which may be nil.
 func (s *spares) drop(b *buffer) {
 	if b == nil {
 		return

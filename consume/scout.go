@@ -16,10 +16,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// scout finds out what partitions lack before they can be fetched: who leads them, where to
-// begin, whether their log is still the one that was read.
+// scout prepares partitions for fetching: it finds their leaders and starting offsets, and checks for truncation.
 func (c *Consumer) scout(ctx context.Context) {
-	var news time.Time // When topics are to be looked for.
+	var news time.Time // When to refresh the subscription.
 	for ctx.Err() == nil {
 		if c.subscribes() && !c.isMember() && !time.Now().Before(news) {
 			news = time.Now().Add(c.subscribe(ctx))
@@ -35,7 +34,7 @@ func (c *Consumer) scout(ctx context.Context) {
 	}
 }
 
-// pause waits for a while, less if it is woken.
+// pause sleeps for d or until it is woken.
 func pause(ctx context.Context, d time.Duration, woken chan struct{}) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -46,7 +45,7 @@ func pause(ctx context.Context, d time.Duration, woken chan struct{}) {
 	}
 }
 
-// tidy ends what is not needed any more, and returns when to look again.
+// tidy releases unused sources and expired read replicas, and returns when to run again.
 func (c *Consumer) tidy() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,7 +63,7 @@ func (c *Consumer) tidy() time.Duration {
 	for _, p := range c.mu.partitions {
 		c.mu.ids[p.id] = p.Topic
 		switch {
-		case p.near != model.NoNode && p.source != nil && now.After(p.nearUntil): // Its leader may know a better one.
+		case p.near != model.NoNode && p.source != nil && now.After(p.nearUntil): // The leader may now prefer another replica.
 			p.near = model.NoNode
 			c.leaveSource(p)
 			again = time.Millisecond
@@ -73,13 +72,13 @@ func (c *Consumer) tidy() time.Duration {
 		}
 	}
 	c.fetch()
-	if c.mu.ends != nil { // There may be nothing to read before them.
+	if c.mu.ends != nil { // There may be no record before the end offsets.
 		wake(c.more)
 	}
 	return again
 }
 
-// those are the partitions that lack something and may be looked at now.
+// those returns the partitions that match lack and are not backing off.
 func (c *Consumer) those(lack func(*partition) bool) (list []*partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,10 +91,10 @@ func (c *Consumer) those(lack func(*partition) bool) (list []*partition) {
 	return list
 }
 
-// has reports that a partition is still read.
+// has reports whether a partition is still assigned.
 func (c *Consumer) has(p *partition) bool { return c.mu.partitions[p.Partition] == p && !p.frozen }
 
-// place of a partition in the cluster, or why there is none.
+// place is a partition's broker and metadata, or the error of the lookup.
 type place struct {
 	topic  cluster.Topic
 	broker cluster.Broker
@@ -106,7 +105,7 @@ type place struct {
 func (c *Consumer) route(ctx context.Context) {
 	lost := c.those(func(p *partition) bool { return p.source == nil })
 	places := make([]place, len(lost))
-	unknown := map[string]error{} // One question for each topic is enough.
+	unknown := map[string]error{} // A failed lookup is not repeated for the other partitions of the topic.
 	for i, p := range lost {
 		at := &places[i]
 		if at.err = unknown[p.Topic]; at.err != nil {
@@ -136,7 +135,7 @@ func (c *Consumer) route(ctx context.Context) {
 	}
 }
 
-// brokerOf is the copy that the leader recommended, or the leader.
+// brokerOf returns the preferred read replica, or else the leader.
 func (c *Consumer) brokerOf(ctx context.Context, p *partition) (cluster.Broker, error) {
 	c.mu.Lock()
 	near := p.near
@@ -149,7 +148,7 @@ func (c *Consumer) brokerOf(ctx context.Context, p *partition) (cluster.Broker, 
 	return c.cluster.Leader(ctx, p.Topic, p.Index)
 }
 
-// settle has a partition be fetched from a broker, after a look at what changed.
+// settle attaches a partition to a broker, after checking for a changed topic id or leader epoch.
 func (c *Consumer) settle(p *partition, at *place) error {
 	i, ok := slices.BinarySearchFunc(at.topic.Partitions, p.Index, func(q cluster.Partition, i int32) int { return cmp.Compare(q.Index, i) })
 	if !ok {
@@ -162,7 +161,8 @@ func (c *Consumer) settle(p *partition, at *place) error {
 		p.id, c.mu.ids[id] = id, p.Topic
 	}
 	epoch := at.topic.Partitions[i].Epoch
-	// A broker that is behind. Without ids it may as well be a new topic, which would be waited for in vain.
+	// The metadata is stale. Without topic ids a lower epoch may also mean a recreated topic, so waiting could be
+	// endless.
 	if epoch < p.leaderEpoch && !p.id.IsZero() {
 		return wire.LeaderNotAvailable
 	}
@@ -191,7 +191,7 @@ func (c *Consumer) settle(p *partition, at *place) error {
 	return nil
 }
 
-// recreated is told that another topic has the name. All its records are new.
+// recreated restarts a partition at the beginning of a recreated topic.
 func (c *Consumer) recreated(p *partition) {
 	delete(c.mu.ids, p.id)
 	p.aim(Earliest)
@@ -199,7 +199,7 @@ func (c *Consumer) recreated(p *partition) {
 	c.report(fmt.Errorf("%w: %s", ErrRecreated, p.Topic))
 }
 
-// place finds where to begin.
+// place looks up starting offsets.
 func (c *Consumer) place(ctx context.Context) {
 	if c.opts.Group != "" {
 		if unasked := c.those(func(p *partition) bool { return p.position == model.NoOffset && !p.asked }); len(unasked) > 0 {
@@ -214,7 +214,7 @@ func (c *Consumer) place(ctx context.Context) {
 	}
 }
 
-// hold leaves those alone of which only the program can say where to begin.
+// hold suspends the partitions that need a Seek, and returns the others.
 func (c *Consumer) hold(lost []*partition) (others []*partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -229,7 +229,7 @@ func (c *Consumer) hold(lost []*partition) (others []*partition) {
 	return others
 }
 
-// placeCommitted begins where the group has come.
+// placeCommitted starts partitions at the group's committed offsets.
 func (c *Consumer) placeCommitted(ctx context.Context, list []*partition) {
 	names := make([]model.Partition, len(list))
 	for i, p := range list {
@@ -240,7 +240,7 @@ func (c *Consumer) placeCommitted(ctx context.Context, list []*partition) {
 	defer c.mu.Unlock()
 	for _, p := range list {
 		switch at, known := committed[p.Partition]; {
-		case ctx.Err() != nil, !c.has(p), p.position != model.NoOffset, p.asked: // The program may have said where, meanwhile.
+		case ctx.Err() != nil, !c.has(p), p.position != model.NoOffset, p.asked: // The application may have called Seek in the meantime.
 		case err != nil:
 			c.rest(p, fmt.Errorf("consume: %s: committed offset: %w", p, err))
 		case known:
@@ -252,7 +252,7 @@ func (c *Consumer) placeCommitted(ctx context.Context, list []*partition) {
 	}
 }
 
-// bySource asks all brokers at once, each for its partitions.
+// bySource calls ask concurrently for each broker, with its partitions.
 func (c *Consumer) bySource(list []*partition, ask func(*source, []*partition)) {
 	parts := map[*source][]*partition{}
 	c.mu.Lock()
@@ -269,7 +269,7 @@ func (c *Consumer) bySource(list []*partition, ask func(*source, []*partition)) 
 	all.Wait()
 }
 
-// listOffsets finds the places that have no number yet.
+// listOffsets resolves starting positions to offsets.
 func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition) {
 	q := wire.NewListOffsetsRequest()
 	q.ReplicaID, q.IsolationLevel = -1, int8(c.opts.Isolation)
@@ -314,7 +314,7 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 		case p.seeksEnd():
 			p.end0 = model.Offset(a.Offset)
 			wake(c.look)
-		case a.Offset < 0: // There was nothing since that time. What came since then is.
+		case a.Offset < 0: // No record is that recent, so start with the records written since the lookup began.
 			p.seek(p.end0, model.NoEpoch)
 		default:
 			p.seek(model.Offset(a.Offset), model.Epoch(a.LeaderEpoch))
@@ -322,8 +322,8 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 	}
 }
 
-// livesOf is noted with a question. The program may seek before the answer comes, which then is about another
-// place: the question is asked again.
+// livesOf captures the partitions' state before a request. If the application seeks before the response arrives,
+// the response is stale and the request is repeated.
 func livesOf(list []*partition) []int {
 	lives := make([]int, len(list))
 	for i, p := range list {
@@ -332,10 +332,10 @@ func livesOf(list []*partition) []int {
 	return lives
 }
 
-// errNotThis says that an answer lacks what was asked for.
+// errNotThis means that a response lacks a requested partition.
 var errNotThis = errors.New("the answer is about something else")
 
-// questionPatience is how long an answer may take that nothing holds up.
+// questionPatience is the timeout of requests that a broker responds to immediately.
 const questionPatience = 10 * time.Second
 
 func ask[R wire.Response](ctx context.Context, b cluster.Broker, q wire.Request) (R, error) {
@@ -344,7 +344,7 @@ func ask[R wire.Response](ctx context.Context, b cluster.Broker, q wire.Request)
 	return cluster.Ask[R](ctx, b, q)
 }
 
-// examine sees whether the logs still have what was read (KIP-320).
+// examine checks logs for truncation (KIP-320).
 func (c *Consumer) examine(ctx context.Context) {
 	doubted := c.those(func(p *partition) bool { return p.check && p.source != nil && p.position != model.NoOffset })
 	if len(doubted) > 0 {
@@ -367,7 +367,7 @@ func (c *Consumer) askEpochs(ctx context.Context, s *source, list []*partition) 
 	c.mu.Unlock()
 	answers := map[model.Partition]*wire.OffsetForLeaderEpochResponseEpochEndOffset{}
 	resp, err := ask[*wire.OffsetForLeaderEpochResponse](ctx, s.broker, q)
-	silent := errors.Is(err, conn.ErrUnsupported) // Then nobody can tell.
+	silent := errors.Is(err, conn.ErrUnsupported) // Such a broker cannot detect truncation.
 	if err == nil {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
@@ -399,7 +399,7 @@ func (c *Consumer) askEpochs(ctx context.Context, s *source, list []*partition) 
 	}
 }
 
-// compare is told where the last epoch ends, in the leader's log, that both logs have.
+// compare handles the end offset, in the leader's log, of the last epoch that it shares with the consumed records.
 func (c *Consumer) compare(p *partition, epoch model.Epoch, end model.Offset) {
 	p.check = false
 	switch known := p.epoch != model.NoEpoch && end >= 0; {
@@ -417,13 +417,13 @@ func (c *Consumer) compare(p *partition, epoch model.Epoch, end model.Offset) {
 	}
 }
 
-// catalog is a cluster that can be asked for many topics at once; a cluster.Map is one.
+// catalog is a cluster that can look up many topics at once, such as a cluster.Map.
 type catalog interface {
-	// Metadata asks for topics, all of them if names is nil.
+	// Metadata fetches the named topics, or all if names is nil.
 	Metadata(ctx context.Context, names []string, create bool) (*wire.MetadataResponse, error)
 }
 
-// names are the topics that Options ask for.
+// names returns the topics that Topics and Pattern select.
 func (c *Consumer) names(ctx context.Context) ([]string, error) {
 	names := slices.Clone(c.opts.Topics)
 	if c.pattern == nil {
@@ -445,7 +445,7 @@ func (c *Consumer) names(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// topics finds out what there is of some topics, now.
+// topics fetches the current metadata of those topics that exist.
 func (c *Consumer) topics(ctx context.Context, names []string) (found []cluster.Topic, err error) {
 	if all, ok := c.cluster.(catalog); ok && len(names) > 0 {
 		if _, err := all.Metadata(ctx, names, false); err != nil {
@@ -456,7 +456,7 @@ func (c *Consumer) topics(ctx context.Context, names []string) (found []cluster.
 		t, err := c.cluster.Topic(ctx, name)
 		switch {
 		case errors.Is(err, wire.UnknownTopicOrPartition):
-		case err != nil && !passes(err): // The others are read all the same.
+		case err != nil && !passes(err): // The other topics are still consumed.
 			c.complain(name, err)
 		case err != nil:
 			return nil, err
@@ -467,7 +467,7 @@ func (c *Consumer) topics(ctx context.Context, names []string) (found []cluster.
 	return found, nil
 }
 
-// complain tells the program once what is wrong with a topic.
+// complain reports a topic's error once.
 func (c *Consumer) complain(topic string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -481,11 +481,11 @@ func (c *Consumer) complain(topic string, err error) {
 	c.report(err)
 }
 
-// missingPause is how often topics are looked for that do not exist yet.
+// missingPause is the interval between lookups of topics that do not exist yet.
 const missingPause = time.Second
 
-// subscribe reads all partitions of all topics that are asked for, and returns when to look for
-// more. What was not there the first time is read from its first record.
+// subscribe assigns all partitions of the subscribed topics, and returns when to refresh them. Partitions that
+// appear after the first lookup start at their first record.
 func (c *Consumer) subscribe(ctx context.Context) time.Duration {
 	names, err := c.names(ctx)
 	var found []cluster.Topic
@@ -523,7 +523,7 @@ func (c *Consumer) lookupBackoffLocked() time.Duration {
 	return backoff.Delay(c.mu.lookupFailures - 1)
 }
 
-// hinder notes why nothing can be found out, for those who wait, and reports whether that is so.
+// hinder records a lookup error for Poll to report, and reports whether there was one.
 func (c *Consumer) hinder(err error) bool {
 	if c.ctx.Err() != nil {
 		return true

@@ -1,4 +1,3 @@
-// Package model holds the nouns of a log that speaks Kafka: offsets, epochs,
-// nodes, topics and partitions. Every other package may use these words; this
-// one knows no I/O, no protocol and no other package.
+// Package model defines the basic types that all other packages share: offsets, epochs, node ids, topic ids and
+// partitions.
 package model

@@ -9,19 +9,19 @@ type Offset int64
 // NoOffset is Kafka's "unknown offset".
 const NoOffset Offset = -1
 
-// Epoch counts leaderships of one partition (KIP-101). It only grows.
+// Epoch is a partition's leader epoch (KIP-101). It never decreases.
 type Epoch int32
 
 // NoEpoch is Kafka's "unknown epoch"; requests that carry it skip the check.
 const NoEpoch Epoch = -1
 
-// NodeID names a broker within its cluster.
+// NodeID identifies a node within its cluster.
 type NodeID int32
 
 // NoNode is Kafka's "no node", for example a partition without a leader.
 const NoNode NodeID = -1
 
-// ProducerID names an idempotent producer (KIP-98).
+// ProducerID identifies an idempotent producer (KIP-98).
 type ProducerID int64
 
 // NoProducer marks a batch that was written without idempotence.

@@ -10,8 +10,7 @@ import (
 // text form is 22 characters of unpadded base64url.
 type UUID [16]byte
 
-// TopicID identifies a topic for ever: a topic deleted and made again under
-// the same name has another one (KIP-516).
+// TopicID identifies a topic. A recreated topic gets a new one (KIP-516).
 type TopicID = UUID
 
 // String returns the 22 characters that Kafka writes.

@@ -1,5 +1,5 @@
-// Package sasl knows what a client says to prove who it is: PLAIN, SCRAM and OAUTHBEARER. It never
-// knows connections, nor how its words are framed.
+// Package sasl implements the client side of the PLAIN, SCRAM and OAUTHBEARER mechanisms. Package conn sends its
+// messages.
 package sasl
 
 import (
@@ -11,18 +11,19 @@ import (
 	"strings"
 )
 
-// Mechanism is a way to prove who one is. What it knows is not in its text.
+// Mechanism is a SASL mechanism with its credentials. Printing it reveals no secret.
 type Mechanism interface {
-	// Name is the broker's word for it, such as "SCRAM-SHA-512".
+	// Name returns the mechanism's name, such as "SCRAM-SHA-512".
 	Name() string
-	// Begin starts a proof. Each connection needs its own.
+	// Begin starts an exchange. Each connection needs its own.
 	Begin(ctx context.Context) (Exchange, error)
 }
 
-// Exchange is one proof.
+// Exchange is one authentication.
 type Exchange interface {
-	// Next answers what the broker has said, which is nil at first. With done set the broker's
-	// consent is all that is missing; an error says that it is not the right broker, or refuses.
+	// Next returns the response to the broker's last message, which is nil on the first call. If done is set, only
+	// the broker's acceptance is outstanding. An error means that the broker rejected the client or failed to prove
+	// its own identity.
 	Next(said []byte) (answer []byte, done bool, err error)
 }
 
@@ -34,23 +35,23 @@ type mechanism struct {
 func (m *mechanism) Name() string                                { return m.name }
 func (m *mechanism) Begin(ctx context.Context) (Exchange, error) { return m.begin(ctx) }
 
-// String is the name: secrets stay out of logs.
+// String returns only the name, to keep secrets out of logs.
 func (m *mechanism) String() string { return m.name }
 
-// next is an Exchange of one function.
+// next adapts a function to Exchange.
 type next func(said []byte) ([]byte, bool, error)
 
 func (f next) Next(said []byte) ([]byte, bool, error) { return f(said) }
 
-// Plain sends name and password as they are. Use it with TLS only.
+// Plain sends the user name and password in clear text. Use it only with TLS.
 func Plain(user, password string) Mechanism {
 	return &mechanism{"PLAIN", func(context.Context) (Exchange, error) {
 		return next(func([]byte) ([]byte, bool, error) { return []byte("\x00" + user + "\x00" + password), true, nil }), nil
 	}}
 }
 
-// OAuthBearer shows a token that somebody else has given (RFC 7628). The function is asked for
-// each connection, so that it can renew the token. Extensions are further words for the broker.
+// OAuthBearer authenticates with an OAuth token (RFC 7628) and optional SASL extensions. token is called for each
+// connection, so it can renew the token.
 func OAuthBearer(token func(ctx context.Context) (string, error), extensions map[string]string) Mechanism {
 	return &mechanism{"OAUTHBEARER", func(ctx context.Context) (Exchange, error) {
 		t, err := token(ctx)
@@ -64,7 +65,7 @@ func OAuthBearer(token func(ctx context.Context) (string, error), extensions map
 		}
 		words.WriteString("\x01")
 		return next(func(said []byte) ([]byte, bool, error) {
-			if len(said) > 0 { // Only a refusal has words.
+			if len(said) > 0 { // The broker sends a message only on failure.
 				return nil, false, errors.New("sasl: the broker refuses the token: " + string(said))
 			}
 			return []byte(words.String()), true, nil

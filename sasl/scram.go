@@ -16,23 +16,22 @@ import (
 	"strings"
 )
 
-// ScramSHA256 proves that it knows the password, and has the broker prove the same (RFC 7677).
+// ScramSHA256 authenticates client and broker to each other with SCRAM-SHA-256 (RFC 7677).
 func ScramSHA256(user, password string) Mechanism {
 	return scrammed("SCRAM-SHA-256", sha256.New, user, password, "")
 }
 
-// ScramSHA512 is ScramSHA256 with the longer hash.
+// ScramSHA512 is like ScramSHA256, with SHA-512.
 func ScramSHA512(user, password string) Mechanism {
 	return scrammed("SCRAM-SHA-512", sha512.New, user, password, "")
 }
 
-// TokenSHA256 logs in with a delegation token (KIP-48), as the user who owns it. Package admin
-// makes tokens.
+// TokenSHA256 authenticates as the owner of a delegation token (KIP-48). Package admin creates tokens.
 func TokenSHA256(id string, secret []byte) Mechanism {
 	return scrammed("SCRAM-SHA-256", sha256.New, id, base64.StdEncoding.EncodeToString(secret), ",tokenauth=true")
 }
 
-// TokenSHA512 is TokenSHA256 with the longer hash.
+// TokenSHA512 is like TokenSHA256, with SHA-512.
 func TokenSHA512(id string, secret []byte) Mechanism {
 	return scrammed("SCRAM-SHA-512", sha512.New, id, base64.StdEncoding.EncodeToString(secret), ",tokenauth=true")
 }
@@ -51,14 +50,14 @@ func scrammed(name string, h func() hash.Hash, user, password, extension string)
 	}}
 }
 
-// scram is the client's side of RFC 5802, without channel binding. Libraries do not know Kafka's
-// extension for tokens, and prepare passwords, which Kafka takes as they are.
+// scram is the client side of RFC 5802, without channel binding. Existing libraries lack Kafka's token extension
+// and apply SASLprep to passwords, which Kafka does not.
 type scram struct {
 	hash     func() hash.Hash
 	password string
 	nonce    string
-	first    string // the first message, without its header
-	expected []byte // what the broker has to say to be the right one
+	first    string // The client's first message, without its header.
+	expected []byte // The expected server signature.
 	said     int
 }
 
@@ -75,14 +74,14 @@ func (s *scram) next(words string) (answer string, done bool, err error) {
 	}
 }
 
-// Rounds that a broker may ask for. Fewer would tell the password to who pretends to be one, and
-// more would keep the client busy for minutes. Kafka has 4,096 to 16,384.
+// The accepted iteration counts. Fewer would help a fake broker crack the password, and more would occupy the
+// client for minutes. Kafka allows 4,096 to 16,384.
 const (
 	fewestRounds = 4096
 	mostRounds   = 10_000_000
 )
 
-// prove answers "r=NONCES,s=SALT,i=ROUNDS".
+// prove responds to "r=NONCES,s=SALT,i=ROUNDS".
 func (s *scram) prove(words string) (string, error) {
 	fields := strings.Split(words, ",")
 	if len(fields) < 3 {
@@ -121,7 +120,7 @@ func (s *scram) prove(words string) (string, error) {
 	return last + ",p=" + base64.StdEncoding.EncodeToString(proof), nil
 }
 
-// judge reads "v=SIGNATURE", or "e=REASON".
+// judge checks "v=SIGNATURE" or "e=REASON".
 func (s *scram) judge(words string) error {
 	if reason, refused := strings.CutPrefix(words, "e="); refused {
 		return errors.New("the broker refuses: " + reason)

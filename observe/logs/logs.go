@@ -1,5 +1,4 @@
-// Package logs writes what a client does to a log of log/slog. It never knows where the log goes,
-// nor what is in a record.
+// Package logs logs a client's connections and requests with log/slog. It never logs the contents of records.
 package logs
 
 import (
@@ -11,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/conn"
 )
 
-// Observer writes a line for each connection and each request: what went well at debug level, what
-// failed as a warning. It is for [barnabas.Observer] or the options of a connection.
+// Observer logs each connection and request: successes at debug level and failures as warnings. Pass it to
+// [barnabas.Observer] or to the options of a connection.
 type Observer struct{ log *slog.Logger }
 
 // New returns an observer that writes to the log.
@@ -44,7 +43,7 @@ func (o *Observer) Exchanged(ctx context.Context, e conn.Exchange) {
 	o.log.LogAttrs(ctx, level, "request", what...)
 }
 
-// failed warns, unless the program has ended what failed.
+// failed logs a warning, unless the application canceled the operation.
 func (o *Observer) failed(ctx context.Context, what string, err error, attrs ...slog.Attr) {
 	level := slog.LevelWarn
 	if errors.Is(err, conn.ErrClosed) || errors.Is(err, context.Canceled) {

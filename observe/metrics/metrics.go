@@ -1,4 +1,4 @@
-// Package metrics counts what a client does, for Prometheus. It never knows who scrapes.
+// Package metrics exports a client's metrics to Prometheus.
 package metrics
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/produce"
 )
 
-// Observer counts connections, requests and records. It is for barnabas.Observer, and to be
-// registered with a [prometheus.Registerer].
+// Observer counts connections, requests and records. Pass it to barnabas.Observer and register it with a
+// [prometheus.Registerer].
 type Observer struct {
 	connects, connectFailures, failures, sent, received *prometheus.CounterVec
 	took                                                *prometheus.HistogramVec
@@ -24,7 +24,7 @@ type Observer struct {
 	lost, given, givenBytes                             *prometheus.CounterVec
 }
 
-// New returns an observer that has seen nothing.
+// New returns an observer.
 func New() *Observer {
 	counter := func(name, help string, label string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "barnabas_" + name, Help: help}, []string{label})
@@ -98,7 +98,7 @@ func (o *Observer) Sending(context.Context, *cluster.Record) func(produce.Result
 
 // Given implements [consume.Observer].
 func (o *Observer) Given(records []cluster.Record) {
-	for len(records) > 0 { // They come in runs of one topic.
+	for len(records) > 0 { // Records of one topic are adjacent.
 		topic, n, bytes := records[0].Topic, 0, 0
 		for n < len(records) && records[n].Topic == topic {
 			bytes += len(records[n].Key) + len(records[n].Value)
@@ -110,15 +110,14 @@ func (o *Observer) Given(records []cluster.Record) {
 	}
 }
 
-// lag is a collector that asks a consumer.
+// lag collects a consumer's lag.
 type lag struct {
 	of   *consume.Consumer
 	desc *prometheus.Desc
 }
 
-// Lag has, at each scrape, how many records a consumer has still to read of each of its
-// partitions. Of several consumers in one program each needs labels of its own: see
-// [prometheus.WrapRegistererWith].
+// Lag returns a collector for the lag of each of a consumer's partitions. Several consumers in one program need
+// distinct labels; see [prometheus.WrapRegistererWith].
 func Lag(of *consume.Consumer) prometheus.Collector {
 	const help = "Records that are there and were not given to the program yet. It grows: start more members, or look at what takes them so long."
 	return &lag{of, prometheus.NewDesc("barnabas_consume_lag_records", help, []string{"topic", "partition"}, nil)}

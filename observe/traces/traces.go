@@ -1,5 +1,4 @@
-// Package traces follows records with OpenTelemetry: from the program that sends one to those that
-// read it. It never knows where spans go.
+// Package traces traces records from producer to consumer with OpenTelemetry.
 package traces
 
 import (
@@ -20,18 +19,18 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Observer makes a span of each record that is sent, which goes along in the record's headers, and
-// of each request that a span of the program waits for. It is for barnabas.Observer.
+// Observer creates a span for each produced record and propagates it in the record's headers. It also creates one
+// for each request that is made inside a span of the application. Pass it to barnabas.Observer.
 type Observer struct {
 	tracer    trace.Tracer
 	carriedBy propagation.TextMapPropagator
 }
 
-// Options of an Observer. The zero value is usable.
+// Options configure an Observer. The zero value is usable.
 type Options struct {
-	// Provider makes spans; nil means the program's, which otel.SetTracerProvider sets.
+	// Provider creates spans; nil means the global one of otel.SetTracerProvider.
 	Provider trace.TracerProvider
-	// Propagator writes spans into headers and reads them; nil means W3C's traceparent and baggage.
+	// Propagator injects and extracts headers; nil means W3C traceparent and baggage.
 	Propagator propagation.TextMapPropagator
 }
 
@@ -46,7 +45,7 @@ func New(o Options) *Observer {
 	return &Observer{o.Provider.Tracer("github.com/barnabas-log/barnabas/observe/traces"), o.Propagator}
 }
 
-// headers are a record's, as propagators see them.
+// headers adapts a record's headers to a propagator.
 type headers struct{ of *cluster.Record }
 
 func (h headers) Get(key string) string {
@@ -76,7 +75,7 @@ func (h headers) Keys() []string {
 	return keys
 }
 
-// Sending implements [produce.Observer]: the span ends when the record is stored, or is not.
+// Sending implements [produce.Observer]. The span ends when the record is acknowledged or fails.
 func (o *Observer) Sending(ctx context.Context, r *cluster.Record) func(produce.Result) {
 	ctx, span := o.tracer.Start(ctx, "send "+r.Topic, trace.WithSpanKind(trace.SpanKindProducer), trace.WithAttributes(
 		semconv.MessagingSystemKafka, semconv.MessagingOperationTypeSend, semconv.MessagingOperationName("send"), semconv.MessagingDestinationName(r.Topic),
@@ -93,8 +92,7 @@ func (o *Observer) Sending(ctx context.Context, r *cluster.Record) func(produce.
 	}
 }
 
-// Process begins a span for the work on a record that was read, as a child of the span in which it
-// was sent. The caller ends it.
+// Process starts a span for processing a consumed record, as a child of the producer's span. The caller ends it.
 func (o *Observer) Process(ctx context.Context, r cluster.Record) (context.Context, trace.Span) {
 	return o.tracer.Start(o.carriedBy.Extract(ctx, headers{&r}), "process "+r.Topic, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
 		semconv.MessagingSystemKafka, semconv.MessagingOperationTypeProcess, semconv.MessagingOperationName("process"), semconv.MessagingDestinationName(r.Topic),
@@ -102,11 +100,11 @@ func (o *Observer) Process(ctx context.Context, r cluster.Record) (context.Conte
 	))
 }
 
-// Connected implements [conn.Observer]. Connections are no part of a trace.
+// Connected implements [conn.Observer]. Connections are not traced.
 func (o *Observer) Connected(string, time.Duration, error) {}
 
-// Exchanged implements [conn.Observer]. Requests that the client makes by itself, such as fetches,
-// belong to no span, and get none.
+// Exchanged implements [conn.Observer]. Background requests, such as fetches, have no parent span and are not
+// traced.
 func (o *Observer) Exchanged(ctx context.Context, e conn.Exchange) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		return
