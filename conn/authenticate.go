@@ -12,14 +12,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ErrAuthentication says that the broker did not believe who we are.
+// ErrAuthentication means that the broker rejected the credentials.
 var ErrAuthentication = errors.New("conn: authentication failed")
 
-// errRetired ends a session whose authentication runs out. Its requests are answered; others
-// take the next one.
+// errRetired ends a session whose authentication is about to expire. Requests in flight complete, and new ones use
+// the next session.
 var errRetired = errors.New("conn: the session has ended")
 
-// dial opens a connection, with TLS if that is wanted.
+// dial opens a connection, with TLS if it is configured.
 func (c *Conn) dial(ctx context.Context) (net.Conn, error) {
 	nc, err := c.opts.Dial(ctx, c.address)
 	if err != nil || c.opts.TLS == nil {
@@ -44,8 +44,8 @@ func (c *Conn) dial(ctx context.Context) (net.Conn, error) {
 	return secure, nil
 }
 
-// hangUp closes a connection of which nothing is left to be lost. TLS would say farewell, and wait five seconds
-// for a broker that takes nothing any more; requests have sizes, and need none.
+// hangUp closes a connection without TLS's close_notify, which would wait five seconds for a broker that has
+// stopped reading. Requests are length-prefixed, so truncation is detected without it.
 func hangUp(nc net.Conn) {
 	if secure, ok := nc.(*tls.Conn); ok {
 		nc = secure.NetConn()
@@ -53,7 +53,7 @@ func hangUp(nc net.Conn) {
 	_ = nc.Close()
 }
 
-// authenticate proves who we are, if the program says how (KIP-43, KIP-152).
+// authenticate runs the SASL exchange, if a mechanism is configured (KIP-43, KIP-152).
 func (s *session) authenticate(ctx context.Context) error {
 	m := s.opts.SASL
 	if m == nil {
@@ -82,7 +82,7 @@ func (s *session) authenticate(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrAuthentication, err)
 		}
-		if done && len(words) == 0 { // The broker has proved itself with its last words.
+		if done && len(words) == 0 { // The broker's last message proved its identity.
 			return nil
 		}
 		req, resp := wire.NewSaslAuthenticateRequest(), wire.NewSaslAuthenticateResponse()
@@ -96,7 +96,7 @@ func (s *session) authenticate(ctx context.Context) error {
 		if resp.SessionLifetimeMs > 0 {
 			s.expires = began.Add(time.Duration(resp.SessionLifetimeMs) * time.Millisecond * 9 / 10)
 		}
-		if said = resp.AuthBytes; done && len(said) == 0 { // With words it refuses a token, or proves itself.
+		if said = resp.AuthBytes; done && len(said) == 0 { // A further message rejects a token or proves the broker's identity.
 			return nil
 		}
 	}
@@ -109,14 +109,14 @@ func refusal(code wire.ErrorCode, message *string) error {
 	return code
 }
 
-// expired reports that the broker is about to ask again who we are (KIP-368).
+// expired reports whether the SASL session is about to expire (KIP-368).
 func (s *session) expired() bool { return !s.expires.IsZero() && time.Now().After(s.expires) }
 
-// retirePatience is how long the last answers of a session may take.
+// retirePatience limits the wait for the last responses of an expiring session.
 const retirePatience = time.Minute
 
-// retireLocked ends a session when all that was sent is answered. Until then nothing more is
-// sent, so that the order stays.
+// retireLocked closes a session after its last response. No new request is sent until then, which preserves the
+// order.
 func (c *Conn) retireLocked() {
 	old, making := c.mu.session, make(chan struct{})
 	c.mu.session, c.mu.old, c.mu.making = nil, old, making

@@ -1,7 +1,5 @@
-// Package conn knows one connection to one broker: dialling when it is first
-// needed and again after it broke, which versions both sides speak, and many
-// requests in flight answered in order. It never knows clusters, leaders or
-// what a request means.
+// Package conn implements a connection to one broker. It dials on first use and after a failure, negotiates API
+// versions, authenticates, and pipelines requests in order. Package cluster decides which broker a request goes to.
 package conn
 
 import (
@@ -19,47 +17,41 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Sentinels of [Conn.Do].
+// Errors of [Conn.Do].
 var (
-	// ErrClosed says that Close was called.
+	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("conn: closed")
-	// ErrUnsupported says that the broker does not speak this request in any
-	// version that we speak.
+	// ErrUnsupported means that the broker and the client have no version of the request in common.
 	ErrUnsupported = errors.New("conn: request not supported by the broker")
-	// ErrProtocol says that the broker's bytes made no sense.
+	// ErrProtocol means that the broker sent a malformed response.
 	ErrProtocol = errors.New("conn: protocol violated by the broker")
 )
 
-// Options of a Conn. The zero value is usable.
+// Options configure a Conn. The zero value is usable.
 type Options struct {
-	// ClientID is what the broker sees in its logs and quotas.
+	// ClientID is client.id, which brokers use in logs and quotas.
 	ClientID string
-	// SoftwareName and SoftwareVersion are told to the broker (KIP-511); the name
-	// is "barnabas" unless it is set.
+	// SoftwareName and SoftwareVersion are reported to the broker (KIP-511). The default name is "barnabas".
 	SoftwareName, SoftwareVersion string
-	// TLS encrypts the connection; nil means none. Without a ServerName the certificate has to be
-	// for the address that is dialled.
+	// TLS enables TLS if it is not nil. Without a ServerName, the certificate must match the dialed address.
 	TLS *tls.Config
-	// SASL proves who the program is; nil for brokers that do not ask.
+	// SASL enables authentication if it is not nil.
 	SASL sasl.Mechanism
 	// Dial opens the connection; nil means TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// ConnectTimeout bounds dialling and the first exchange; 0 means 10 s.
+	// ConnectTimeout limits dialing and the handshake; 0 means 10 s.
 	ConnectTimeout time.Duration
-	// MaxResponse bounds an answer in bytes; 0 means 256 MiB, more than any
-	// fetch.max.bytes in use.
+	// MaxResponse limits the size of a response; 0 means 256 MiB, which exceeds common values of fetch.max.bytes.
 	MaxResponse int
-	// Observe is told of each exchange when it has its outcome, for logs, metrics and traces; nil
-	// for nobody. The next one waits for it, and it must not use the connection.
+	// Observe, if set, is called after each exchange, for logs, metrics and traces. It blocks the next response and
+	// must not use the connection.
 	Observe func(Exchange)
-	// Observers are told of connections, too.
+	// Observers are like Observe, but are also notified of connections.
 	Observers []Observer
-	// Versions are for programs that want to know what is sent: requests of these keys go
-	// out in this version and no other, and fail where it has no place for what was filled in.
+	// Versions pins the version of some APIs. Such a request fails if it sets a field that the version lacks.
 	Versions map[wire.Key]int16
-	// Reuse says that a large answer, with its strings and records, counts only until the
-	// next one is asked for: its memory is used again. So one goroutine at a time may ask
-	// for what has a large answer.
+	// Reuse recycles the memory of large responses. A large response, including its strings and records, is then
+	// valid only until the next is requested, so only one goroutine at a time may send such requests.
 	Reuse bool
 }
 
@@ -86,30 +78,28 @@ func (o Options) filled() Options {
 	return o
 }
 
-// Observer is told what a connection does, for logs, metrics and traces. Whatever comes next waits
-// for it, and it must not use the connection.
+// Observer is notified of a connection's activity, for logs, metrics and traces. Its methods block the connection
+// and must not use it.
 type Observer interface {
-	// Connected comes when a broker took a connection, which has agreed on versions and proved who
-	// we are, or with the reason why there is none.
+	// Connected is called after version negotiation and authentication, or with the error of a failed attempt.
 	Connected(address string, took time.Duration, err error)
-	// Exchanged comes with each exchange when it has its outcome. The context is that of who asked.
+	// Exchanged is called after each exchange, with the context of the request.
 	Exchanged(ctx context.Context, e Exchange)
 }
 
-// Exchange is a request and what became of it.
+// Exchange describes a request and its outcome.
 type Exchange struct {
 	Address string
 	Key     wire.Key
 	Version int16
-	// Sent and Received are frames in bytes; Received is 0 without an answer.
+	// Sent and Received are frame sizes in bytes. Received is 0 if there was no response.
 	Sent, Received int
-	// Took is the time from when the request was handed over.
+	// Took is the time since the request was queued.
 	Took time.Duration
 	Err  error
 }
 
-// Conn is a connection to one broker. Its methods may be called by many
-// goroutines at once.
+// Conn is a connection to one broker. It is safe for concurrent use.
 type Conn struct {
 	address     string
 	opts        Options
@@ -119,9 +109,9 @@ type Conn struct {
 	mu          struct {
 		sync.Mutex
 		closed  bool
-		session *session      // nil when there is none, or it is being made
-		old     *session      // whose last answers are awaited, nil if there is none
-		making  chan struct{} // closed when the session being made is there or failed
+		session *session      // Nil while disconnected or connecting.
+		old     *session      // An expiring session that awaits its last responses, or nil.
+		making  chan struct{} // Closed when the current connection attempt ends.
 	}
 }
 
@@ -130,25 +120,22 @@ func New(address string, o Options) *Conn {
 	return &Conn{address: address, opts: o.filled()}
 }
 
-// Address is what New was given.
+// Address returns the address that was passed to New.
 func (c *Conn) Address() string { return c.address }
 
 // Disconnects counts the connections that have ended so far. A broker reports an error in a produce request with acks=0 only
 // by closing the connection.
 func (c *Conn) Disconnects() uint64 { return c.disconnects.Load() }
 
-// Do sends a request and returns the answer, whose memory is the caller's. Requests are
-// sent in the order of the calls. A produce request with acks=0 has no answer: an empty one
-// is returned once the request is handed to the connection.
+// Do sends a request and returns the response, which the caller owns. Requests are sent in the order of the calls.
+// A Produce request with acks=0 returns an empty response once it is written.
 //
-// The version is the newest that both sides speak and that has a place for all that was
-// filled in: a topic given by its name goes out in a version that knows names. See
-// [Options.Versions] for programs that want a certain one.
+// Do uses the newest version that both sides support and that can encode every field that is set. For example, a
+// topic given by name is sent in a version that has topic names. [Options.Versions] pins a version.
 //
-// When ctx ends, Do returns its cause. If that is a deadline the connection is
-// given up, since a broker that let one pass would make the next request wait
-// too. An error says nothing about whether the broker acted, but nothing is sent for a ctx
-// that has ended before.
+// When ctx ends, Do returns its cause. After a missed deadline it closes the connection, because the next request
+// would wait behind the unanswered one. After an error it is unknown whether the broker processed the request, but
+// nothing is sent if ctx had already ended.
 //
 // After a response with a throttle time, Do waits that long before it sends (KIP-219).
 func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
@@ -169,18 +156,16 @@ func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) 
 	return call.resp, nil
 }
 
-// Send is Do for those who do not wait: it returns when the request stands in the order, and
-// done is called once with what Do would return. Answers come in the order of the requests,
-// done is called in the order of the answers, and the next answer waits for it: it must
-// return soon, and must not call Close. After an error from Send the request was not sent,
-// and done is not called.
+// Send is the asynchronous form of Do. It returns when the request is queued, and calls done once with the result.
+// Callbacks run in request order and block the next response, so done must return quickly and must not call Close.
+// If Send returns an error, the request was not sent and done is not called.
 //
-// Send waits, as long as ctx allows, for the connection if there is none, and while too
-// many requests are without an answer. Later only its deadline counts: the connection is
-// given up if the answer is not there by then. The request may be used again once Send has
-// returned, but for the records of a produce request: they must stay until done is called.
+// Until ctx ends, Send waits for the connection and for room among the requests in flight. After that only the
+// deadline of ctx matters: the connection is closed if the response misses it. The request may be reused when Send
+// returns, but the records of a Produce request must stay unchanged until done is called.
 //
-// Send also waits while the broker throttles the connection, and that time does not count against the deadline of the response.
+// Send also waits while the broker throttles the connection, and that time does not count against the deadline of
+// the response.
 func (c *Conn) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
 	var timeout time.Duration
 	until, limited := ctx.Deadline()
@@ -218,8 +203,7 @@ func (c *Conn) about(key wire.Key, err error) error {
 	return fmt.Errorf("conn: %s: %s: %w", c.address, key, err)
 }
 
-// Version is the newest that both sides speak for requests of that key, or the one that
-// [Options.Versions] asks for.
+// Version returns the newest version of an API that both sides support, or the one in [Options.Versions].
 func (c *Conn) Version(ctx context.Context, key wire.Key) (int16, error) {
 	s, err := c.session(ctx)
 	if err != nil {
@@ -229,8 +213,8 @@ func (c *Conn) Version(ctx context.Context, key wire.Key) (int16, error) {
 	return most, err
 }
 
-// Feature is the level that the cluster had finalised for a feature, such as transaction.version,
-// when the connection was made; 0 if the broker told of none (KIP-584).
+// Feature returns the finalized level of a feature, such as transaction.version, at the time of connecting. It is 0
+// if the broker reported none (KIP-584).
 func (c *Conn) Feature(ctx context.Context, name string) (int16, error) {
 	s, err := c.session(ctx)
 	if err != nil {
@@ -244,8 +228,7 @@ func (c *Conn) Feature(ctx context.Context, name string) (int16, error) {
 	return 0, nil
 }
 
-// session returns the live session, or makes one; of several callers one dials
-// and the others wait for it.
+// session returns the live session or connects. One caller dials while the others wait.
 func (c *Conn) session(ctx context.Context) (*session, error) {
 	for {
 		c.mu.Lock()
@@ -264,7 +247,7 @@ func (c *Conn) session(ctx context.Context) (*session, error) {
 			c.mu.session, c.mu.making = nil, making
 			c.mu.Unlock()
 			if dead != nil {
-				dead.wait() // Its outcomes come before those of the next.
+				dead.wait() // Its callbacks must run before those of the next session.
 			}
 			return c.make(ctx, making)
 		}
@@ -303,10 +286,10 @@ func (c *Conn) make(ctx context.Context, making chan struct{}) (*session, error)
 	return s, nil
 }
 
-// withCause adds why ctx has ended, if it has: dialers tell of that in words of their own.
+// withCause adds the cause of an ended ctx, because dialers report it with their own errors.
 func withCause(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
-	if end, ok := ctx.Deadline(); cause == nil && ok && !time.Now().Before(end) { // The socket's timer was first.
+	if end, ok := ctx.Deadline(); cause == nil && ok && !time.Now().Before(end) { // The socket's deadline fired first.
 		cause = context.DeadlineExceeded
 	}
 	if cause == nil || errors.Is(err, cause) {
@@ -315,8 +298,7 @@ func withCause(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: %w", err, cause)
 }
 
-// Close ends the connection; requests in flight fail with ErrClosed. It returns
-// when the connection's goroutines are gone.
+// Close closes the connection and waits for its goroutines. Requests in flight fail with ErrClosed.
 func (c *Conn) Close() error {
 	c.mu.Lock()
 	sessions := []*session{c.mu.session, c.mu.old}

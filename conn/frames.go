@@ -10,17 +10,18 @@ import (
 )
 
 const (
-	// firstRead is what a frame gets before its bytes have come, unless the broker has sent larger ones.
+	// firstRead limits the allocation for a frame before its bytes arrive, unless the broker has sent larger
+	// frames.
 	firstRead = 1 << 20
-	// large is from which size on answers use memory again: see Options.Reuse.
+	// large is the smallest response whose memory is recycled with Options.Reuse.
 	large = 4 << 10
-	// wasteful is how many times larger than a frame the memory of an older one may be.
+	// wasteful is the largest ratio of a recycled buffer's size to the frame's.
 	wasteful = 1000
 )
 
-// WithMemory has [Conn.Send] read the answer into memory of the caller's. When the size is known, f is
-// asked for so many bytes, and must return soon; the answer's strings and records point into them. If
-// it returns fewer, the connection finds memory as it does for others.
+// WithMemory makes [Conn.Send] read the response into the caller's memory. f is called with the size of the
+// response and must return quickly. The response's strings and records point into the returned slice. If the slice
+// is too short, the connection allocates as usual.
 func WithMemory(ctx context.Context, f func(size int) []byte) context.Context {
 	return context.WithValue(ctx, memoryKey{}, memory(f))
 }
@@ -30,16 +31,16 @@ type (
 	memoryKey struct{}
 )
 
-// frames reads what a broker sends, and finds memory for it.
+// frames reads length-prefixed responses and manages their buffers.
 type frames struct {
 	r       io.Reader
-	most    int // bytes of a frame
-	trusted int // what a size alone may cost
+	most    int // The maximum frame size.
+	trusted int // How much is allocated on the strength of the length prefix alone.
 	reuse   bool
 	last    []byte // The memory of the last large frame, with reuse.
 }
 
-// next reads a frame, into what is lent if that is large enough.
+// next reads a frame, into the caller's memory if that is large enough.
 func (f *frames) next(lend memory) ([]byte, error) {
 	size, err := f.size()
 	if err != nil {
@@ -57,7 +58,7 @@ func (f *frames) next(lend memory) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Full answers differ a little in size, and one that is a byte too large would be copied whole.
+	// Full responses vary a little in size, and one that exceeds the buffer by a byte would be copied whole.
 	f.trusted = max(f.trusted, 2*size)
 	return frame[:size], nil
 }
@@ -68,7 +69,7 @@ func (f *frames) size() (int, error) {
 		return 0, err
 	}
 	size := int(int32(binary.BigEndian.Uint32(head[:])))
-	if size>>16 == 0x1503 && size > f.most { // How TLS refuses what is none.
+	if size>>16 == 0x1503 && size > f.most { // This is the header of a TLS alert.
 		return 0, fmt.Errorf("%w: the broker speaks TLS", ErrProtocol)
 	}
 	if size < 4 || size > f.most {
@@ -77,7 +78,7 @@ func (f *frames) size() (int, error) {
 	return size, nil
 }
 
-// fresh reads into new memory, which grows as the bytes come.
+// fresh reads into a new buffer that grows as the bytes arrive.
 func (f *frames) fresh(size int) ([]byte, error) {
 	frame := make([]byte, min(size, f.trusted))
 	for n := 0; ; {

@@ -8,10 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// completed returns the request with Kafka's defaults where it was written as a literal: its
-// fields are zero then where "none" is another number, and a consumer would claim to be
-// replica 0, or to know the leader of epoch 0. Zeros stay where they have a meaning that
-// somebody may want. The caller's request is not changed.
+// completed fills in Kafka's defaults for a request that was written as a struct literal. Its zero fields would
+// otherwise make a consumer claim to be replica 0, or to know leader epoch 0. Zeros that may be intended are kept.
+// The caller's request is not modified.
 func completed(req wire.Request) wire.Request {
 	switch r := req.(type) {
 	case *wire.FetchRequest:
@@ -19,7 +18,7 @@ func completed(req wire.Request) wire.Request {
 	case *wire.ListOffsetsRequest:
 		return completedListOffsets(r)
 	case *wire.OffsetCommitRequest:
-		if r.MemberID == "" && r.GenerationIDOrMemberEpoch == 0 { // Of no group's member.
+		if r.MemberID == "" && r.GenerationIDOrMemberEpoch == 0 { // The commit is not from a group member.
 			c := *r
 			c.GenerationIDOrMemberEpoch, c.RetentionTimeMs = -1, cmp.Or(r.RetentionTimeMs, -1)
 			return &c
@@ -30,7 +29,7 @@ func completed(req wire.Request) wire.Request {
 
 func completedFetch(r *wire.FetchRequest) *wire.FetchRequest {
 	c := r
-	if r.ReplicaID == 0 && r.ReplicaState == (wire.FetchRequestReplicaState{}) { // A replica says in one of them which it is.
+	if r.ReplicaID == 0 && r.ReplicaState == (wire.FetchRequestReplicaState{}) { // A follower sets one of them.
 		c = new(*r)
 		c.ReplicaID, c.SessionEpoch, c.MaxBytes = -1, -1, cmp.Or(c.MaxBytes, math.MaxInt32)
 		c.ReplicaState.Reset()
@@ -38,7 +37,7 @@ func completedFetch(r *wire.FetchRequest) *wire.FetchRequest {
 	literal := func(p wire.FetchRequestFetchPartition) bool {
 		return p.CurrentLeaderEpoch == 0 && p.LastFetchedEpoch == 0 && p.LogStartOffset == 0
 	}
-	if c.ReplicaID != -1 || c.ReplicaState.ReplicaID != -1 || // A replica begins with zeros.
+	if c.ReplicaID != -1 || c.ReplicaState.ReplicaID != -1 || // A new follower legitimately sends zeros.
 		!slices.ContainsFunc(c.Topics, func(t wire.FetchRequestFetchTopic) bool { return slices.ContainsFunc(t.Partitions, literal) }) {
 		return c
 	}
@@ -56,8 +55,8 @@ func completedFetch(r *wire.FetchRequest) *wire.FetchRequest {
 	return c
 }
 
-// completedListOffsets has no epoch where there is 0: the only thing it would be good for is
-// to be refused by later leaders.
+// completedListOffsets replaces leader epoch 0 with none, because its only effect would be that later leaders
+// reject the request.
 func completedListOffsets(r *wire.ListOffsetsRequest) *wire.ListOffsetsRequest {
 	zero := func(p wire.ListOffsetsRequestListOffsetsPartition) bool { return p.CurrentLeaderEpoch == 0 }
 	if !slices.ContainsFunc(r.Topics, func(t wire.ListOffsetsRequestListOffsetsTopic) bool { return slices.ContainsFunc(t.Partitions, zero) }) {

@@ -8,8 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// spoken are the versions of a request that both sides speak, or the one that the program
-// wants.
+// spoken returns the versions of an API that both sides support, or the pinned one.
 func (s *session) spoken(key wire.Key) (least, most int16, err error) {
 	theirs, ok := s.versions[key]
 	ours, known := wire.LookupAPI(key)
@@ -30,9 +29,8 @@ func (s *session) spoken(key wire.Key) (least, most int16, err error) {
 	return least, most, nil
 }
 
-// encode chooses the version of a request and makes its frame. Where no version has a place
-// for everything, the newest that takes the request is left to drop what Kafka calls
-// ignorable. With inPlace set large records are not copied.
+// encode chooses a version and encodes the request. If no version has every field that is set, it uses the newest
+// one that drops only ignorable fields. With inPlace, large records are not copied.
 func (s *session) encode(req wire.Request, inPlace bool) (*call, error) {
 	least, most, err := s.spoken(req.Key())
 	if err != nil {
@@ -64,10 +62,10 @@ func (s *session) encode(req wire.Request, inPlace bool) (*call, error) {
 	return nil, first
 }
 
-// frame writes the request into the call, or its records beside it.
+// frame encodes the request into the call. Large records may be kept by reference.
 func (s *session) frame(c *call, req wire.Request, inPlace bool) (err error) {
 	p, ok := req.(*wire.ProduceRequest)
-	if !ok { // All others are small.
+	if !ok { // Other requests are small.
 		c.frame, err = wire.AppendRequest(nil, s.header(c.version), req)
 		return err
 	}
@@ -78,8 +76,8 @@ func (s *session) frame(c *call, req wire.Request, inPlace bool) (err error) {
 			size += len(p.TopicData[i].PartitionData[j].Records)
 		}
 	}
-	// Where lengths are compact the frame has an end behind the last records, so that they are
-	// written before the broker can answer.
+	// In flexible versions the frame continues after the last records, so they are written before the broker can
+	// respond.
 	if !inPlace || size < worthwhile || c.version < 9 {
 		c.frame, err = wire.AppendRequest(make([]byte, 0, size+1<<10), s.header(c.version), req)
 		return err
@@ -95,14 +93,14 @@ func (s *session) frame(c *call, req wire.Request, inPlace bool) (err error) {
 	return nil
 }
 
-// worthwhile is from how many bytes of records on it pays not to copy them.
+// worthwhile is the size of records above which avoiding the copy pays off.
 const worthwhile = 16 << 10
 
-// write writes the frame, with its records where they belong.
+// write writes the frame and inserts the records at its cuts.
 func (c *call) write(w *bufio.Writer) error {
 	from := 0
 	for i, to := range c.cuts {
-		_, _ = w.Write(c.frame[from:to]) // The last one tells of all errors.
+		_, _ = w.Write(c.frame[from:to]) // The last Write returns any earlier error.
 		_, _ = w.Write(c.records[i])
 		from = to
 	}
@@ -111,7 +109,7 @@ func (c *call) write(w *bufio.Writer) error {
 	return err
 }
 
-// header never has a null client id: Kafka 2.8 cannot store a group that has such a member.
+// header never has a null client id, because Kafka 2.8 cannot store a group with such a member.
 func (s *session) header(version int16) wire.RequestHeader {
 	return wire.RequestHeader{Version: version, ClientID: &s.opts.ClientID}
 }

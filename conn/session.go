@@ -17,51 +17,49 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxInFlight bounds requests sent and not answered: enough to fill a long line,
-// and a broker works on them one by one anyway.
+// maxInFlight limits the requests that await a response. It is enough to fill a high-latency link, and a broker
+// handles them one at a time anyway.
 const maxInFlight = 256
 
-// session is one life of a connection. A goroutine reads answers as long as it lasts;
-// another writes while there is something to write. Requests stand in two lists in the
-// order of their calls: those to be written, and those to be answered.
+// session is one socket of a Conn. One goroutine reads responses, and another runs while there is something to
+// write. Requests are kept in call order in two lists: those to write, and those that await a response.
 type session struct {
 	address  string
 	opts     Options
 	conn     net.Conn
 	versions map[wire.Key]wire.ApiVersionsResponseApiVersion
 	features []wire.ApiVersionsResponseFinalizedFeatureKey
-	places   chan struct{}  // one for each request on its way
-	out      *bufio.Writer  // of whoever writes
-	dead     chan struct{}  // closed by fail
-	expires  time.Time      // when we have to prove anew who we are, zero for never
-	ended    *atomic.Uint64 // incremented by fail
+	places   chan struct{}  // A semaphore for the requests in flight.
+	out      *bufio.Writer  // Owned by the writing goroutine.
+	dead     chan struct{}  // Closed by fail.
+	expires  time.Time      // When to authenticate again; zero means never.
+	ended    *atomic.Uint64 // Incremented by fail.
 	reader   sync.WaitGroup
 	writer   sync.WaitGroup
 	mu       struct {
 		sync.Mutex
-		next     int32 // correlation id
+		next     int32 // The next correlation id.
 		queue    []*call
 		inFlight []*call
 		writing  bool
-		// until is when an answer has to be there, zero if nobody says.
+		// until is the read deadline, or zero.
 		until time.Time
-		cause error // why the session ended
+		cause error // Why the session ended.
 		// throttledUntil is when the broker reads from the connection again. writeTimeout is that of the write in progress.
 		throttledUntil time.Time
 		writeTimeout   time.Duration
 	}
 }
 
-// call is one request. Done is told its only outcome.
+// call is one request. done is called exactly once.
 type call struct {
 	frame []byte
-	// records belong where the frame has cuts, if it has any. They are somebody else's, and
-	// not looked at any more when done is called.
+	// records are inserted at the frame's cuts. They belong to the caller and are not accessed after done is
+	// called.
 	records [][]byte
 	cuts    []int
 	written atomic.Bool
-	// asked, began, sent and received are for those who observe. It is told of the exchange under
-	// the context in which it was asked for, as a trace needs it.
+	// asked, began, sent and received are for observers. Tracing needs the context of the request.
 	asked          context.Context
 	began          time.Time
 	sent, received int
@@ -69,20 +67,19 @@ type call struct {
 	key            wire.Key
 	version        int16
 	resp           wire.Response
-	silent         bool // there will be no answer
-	// until is when the session is given up if the answer is not there, zero for never.
+	silent         bool // The broker sends no response (acks=0).
+	// until is the deadline of the response, after which the session is closed; zero means none.
 	until   time.Time
-	timeout time.Duration // from the call of Send to until
-	memory  memory        // Nil if the caller has none.
+	timeout time.Duration // The time from the call of Send to until.
+	memory  memory        // Nil unless the caller used WithMemory.
 	done    func(error)
 }
 
-// attempts are the versions of ApiVersions to try. A broker that does not know
-// the newest says so and names its own; some proxies cut the connection instead
-// and are asked again, more modestly.
+// attempts returns the versions of ApiVersions to try. A broker that does not support the newest responds with its
+// own range, but some proxies close the connection instead.
 func attempts() []int16 { return []int16{5, 3, 0} }
 
-// connect dials and agrees on versions.
+// connect dials, negotiates versions and authenticates.
 func (c *Conn) connect(ctx context.Context) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.ConnectTimeout)
 	defer cancel()
@@ -159,7 +156,7 @@ func (s *session) negotiate(ctx context.Context, version int16, expected identit
 	return false, fmt.Errorf("%w: no agreement on ApiVersions", ErrProtocol)
 }
 
-// exchange sends the request in one version and waits for the answer.
+// exchange sends the request in a given version and waits for the response.
 func (s *session) exchange(ctx context.Context, req wire.Request, version int16, resp wire.Response) error {
 	frame, err := wire.AppendRequest(nil, s.header(version), req)
 	if err != nil {
@@ -168,7 +165,7 @@ func (s *session) exchange(ctx context.Context, req wire.Request, version int16,
 	return s.await(ctx, &call{frame: frame, key: req.Key(), version: version, resp: resp})
 }
 
-// await sends c and waits for its outcome, or the end of ctx.
+// await sends c and waits for its result or for the end of ctx.
 func (s *session) await(ctx context.Context, c *call) error {
 	outcome := make(chan error, 1)
 	c.done = func(err error) { outcome <- err }
@@ -186,10 +183,9 @@ func (s *session) await(ctx context.Context, c *call) error {
 	}
 }
 
-// send puts c behind those that were sent before. An error means that it is not sent, and
-// that done will not be called.
+// send queues c. After an error, c is not sent and done is not called.
 func (s *session) send(ctx context.Context, c *call) error {
-	if ctx.Err() != nil { // The broker would act on it, and a deadline that has passed would end the session.
+	if ctx.Err() != nil { // The broker would process the request, and an expired deadline would close the session.
 		return context.Cause(ctx)
 	}
 	select {
@@ -229,8 +225,8 @@ func (s *session) send(ctx context.Context, c *call) error {
 	return nil
 }
 
-// write sends what is queued, several requests in one system call if they are there, and
-// ends when there is no more. Silent calls have their outcome here.
+// write sends the queued requests, batched into one system call where possible, and returns when the queue is
+// empty. It completes the calls that expect no response.
 func (s *session) write() {
 	var silent []*call
 	for {
@@ -274,8 +270,7 @@ func (s *session) write() {
 	}
 }
 
-// read hands answers to the calls they are for. When the session ends, it tells those that
-// got none.
+// read passes each response to its call. When the session ends, it fails the remaining calls.
 func (s *session) read() {
 	in := frames{r: bufio.NewReaderSize(s.conn, 16<<10), most: s.opts.MaxResponse, reuse: s.opts.Reuse, trusted: firstRead}
 	for {
@@ -306,13 +301,13 @@ func (s *session) read() {
 			break
 		}
 	}
-	s.writer.Wait() // It may be looking at records.
+	s.writer.Wait() // The writer may still be reading the caller's records.
 	for c := s.oldest(); c != nil; c = s.oldest() {
 		s.finish(c, s.cause())
 	}
 }
 
-// finish gives a call its outcome.
+// finish completes a call.
 func (s *session) finish(c *call, err error) {
 	<-s.places
 	if s.opts.observed() {
@@ -327,7 +322,7 @@ func (s *session) finish(c *call, err error) {
 	c.done(err)
 }
 
-// memory is what the call that the next answer is for has to read it into, nil if it has none.
+// memory returns the caller's buffer for the next response, or nil.
 func (s *session) memory(size int) []byte {
 	var lend memory
 	s.mu.Lock()
@@ -341,7 +336,7 @@ func (s *session) memory(size int) []byte {
 	return lend(size)
 }
 
-// oldest takes the call that the next answer is for, nil if there is none.
+// oldest removes and returns the call that the next response belongs to, or nil.
 func (s *session) oldest() *call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -355,7 +350,7 @@ func (s *session) oldest() *call {
 	return c
 }
 
-// watchLocked bounds the wait for the next answer by the first call that says until when.
+// watchLocked sets the read deadline to that of the first call that has one.
 func (s *session) watchLocked() {
 	var until time.Time
 	for _, c := range s.mu.inFlight {
@@ -366,12 +361,11 @@ func (s *session) watchLocked() {
 	}
 	if !until.Equal(s.mu.until) {
 		s.mu.until = until
-		_ = s.conn.SetReadDeadline(until) // Of a connection that is closed.
+		_ = s.conn.SetReadDeadline(until) // Fails only on a closed connection.
 	}
 }
 
-// take decodes an answer. ApiVersions in a version unknown to the broker is
-// answered in version 0.
+// take decodes a response. A broker responds to an unsupported version of ApiVersions in version 0.
 func (c *call) take(frame []byte) error {
 	r := wire.NewReader(frame)
 	id, err := wire.ReadResponseHeader(r, c.key, c.version)
@@ -394,7 +388,7 @@ func (c *call) take(frame []byte) error {
 	return nil
 }
 
-// fail ends the session; the first cause counts. Read tells the calls in flight.
+// fail ends the session and keeps the first cause. The reader then fails the calls in flight.
 func (s *session) fail(cause error) {
 	if errors.Is(cause, os.ErrDeadlineExceeded) {
 		cause = fmt.Errorf("the broker did not answer in time: %w", context.DeadlineExceeded)

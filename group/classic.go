@@ -9,21 +9,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// protocolType is what groups of consumers have in common.
+// protocolType is the protocol type of all consumer groups.
 const protocolType = "consumer"
 
-// classicMember is what a member of the classic protocol knows besides.
+// classicMember is the state that only the classic protocol needs.
 type classicMember struct {
-	rejoin   bool // Others came or went, or it wants something else.
+	rejoin   bool // The membership or the subscription has changed.
 	strategy Strategy
-	roll     []subscriber // All members, if this one leads.
-	skip     bool         // The leader has nothing to deal out, as it seems.
-	fenced   bool         // While joining, once.
-	// withheld says that the leader waits for others to let go of something, and to join again.
-	// At dueAt it no longer believes that they will: they may have died, and come back.
+	roll     []subscriber // All members, if this one is the group leader.
+	skip     bool         // The coordinator told the leader to skip the assignment.
+	fenced   bool         // JoinGroup has returned FENCED_INSTANCE_ID once.
+	// withheld means that the leader waits for other members to revoke partitions and rejoin. At dueAt it rejoins
+	// itself, because they may have restarted instead.
 	withheld bool
 	dueAt    time.Time
-	// previous is what the member had after which generation, for strategies that keep it.
+	// previous is the last assignment and its generation, for the sticky assignor.
 	previous           []Partition
 	previousGeneration int32
 }
@@ -46,7 +46,7 @@ func (m *Member) nextClassic(now time.Time) Step {
 
 func (m *Member) leads() bool { return !m.consumer && m.roll != nil }
 
-// groupTopics are those that any member wants.
+// groupTopics returns the union of all members' subscriptions.
 func (m *Member) groupTopics() []string {
 	var all []string
 	for i := range m.roll {
@@ -67,8 +67,7 @@ func (m *Member) join() wire.Request {
 	return q
 }
 
-// subscription is what the member tells the leader, in Kafka's newest form: each begins with
-// what the one before had.
+// subscription encodes the member's subscription in the newest version. Each version only appends fields.
 func (m *Member) subscription(s Strategy) []byte {
 	const version = 3
 	c := wire.NewConsumerProtocolSubscription()
@@ -93,7 +92,7 @@ func (m *Member) subscription(s Strategy) []byte {
 		c.UserData = appendPrevious(nil, m.previous, m.previousGeneration)
 	}
 	data, err := c.AppendTo(wire.AppendInt16(nil, version), version)
-	if err != nil { // A name of more than 32 KiB, which no topic has.
+	if err != nil { // Only a topic name longer than 32 KiB fails, and none exists.
 		return nil
 	}
 	return data
@@ -103,7 +102,7 @@ func (m *Member) joined(now time.Time, r *wire.JoinGroupResponse) {
 	m.state = out
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
-	case wire.MemberIDRequired: // It knows us by this name from now on.
+	case wire.MemberIDRequired: // The next JoinGroup uses this id.
 		m.id = strings.Clone(r.MemberID)
 		return
 	case wire.RebalanceInProgress:
@@ -113,7 +112,7 @@ func (m *Member) joined(now time.Time, r *wire.JoinGroupResponse) {
 		m.unjoined(now, code)
 		return
 	}
-	// The group had a generation without us: a leader may have dealt out what we have.
+	// After a missed generation, the partitions may have been assigned to others.
 	m.lost = m.lost || m.epoch >= 0 && r.GenerationID != m.epoch+1
 	m.failures, m.state = 0, syncing
 	m.id, m.epoch, m.skip = strings.Clone(r.MemberID), r.GenerationID, r.SkipAssignment
@@ -131,7 +130,7 @@ func (m *Member) joined(now time.Time, r *wire.JoinGroupResponse) {
 	m.state, m.roll = dividing, roll
 }
 
-// sync asks for what is ours; the leader says what is everybody's.
+// sync builds the SyncGroup request. The leader's contains every member's assignment.
 func (m *Member) sync() wire.Request {
 	q := wire.NewSyncGroupRequest()
 	name, kind := string(m.strategy), protocolType
@@ -144,8 +143,8 @@ func (m *Member) sync() wire.Request {
 	return q
 }
 
-// audit asks what all members have. A static leader that comes back is not told, and must not
-// deal out anew; but there may be more partitions than when it left.
+// audit requests every member's assignment. A returning static leader does not receive them and must not reassign,
+// but partitions may have been added while it was down.
 func (m *Member) audit() wire.Request {
 	q := wire.NewDescribeGroupsRequest()
 	q.Groups = []string{m.o.Group}
@@ -157,7 +156,7 @@ func (m *Member) audited(r *wire.DescribeGroupsResponse) {
 	dealt := map[string]int32{}
 	for _, g := range r.Groups {
 		for _, member := range g.Members {
-			share, _ := readShare(member.MemberAssignment) // Who cannot say what it has is to be given something.
+			share, _ := readShare(member.MemberAssignment) // An unreadable assignment counts as empty, which causes a rebalance.
 			for _, p := range share {
 				dealt[p.Topic]++
 			}
@@ -171,7 +170,7 @@ func (m *Member) audited(r *wire.DescribeGroupsResponse) {
 func (m *Member) synced(now time.Time, r *wire.SyncGroupResponse) {
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
-	case wire.RebalanceInProgress: // Others came meanwhile.
+	case wire.RebalanceInProgress: // Another rebalance has started.
 		m.state = out
 		return
 	default:
@@ -189,8 +188,8 @@ func (m *Member) synced(now time.Time, r *wire.SyncGroupResponse) {
 	m.previous, m.previousGeneration = target, m.epoch
 }
 
-// unjoined is refuse for who is joining. A coordinator that has just failed over may know a
-// static member by the name that it had before: that is not another one, unless it says so again.
+// unjoined handles an error during a join. After a failover the coordinator may know a static member by its
+// previous member id, so FENCED_INSTANCE_ID is fatal only the second time.
 func (m *Member) unjoined(now time.Time, code wire.ErrorCode) {
 	if code == wire.FencedInstanceID && !m.fenced {
 		m.drop()
@@ -212,7 +211,7 @@ func (m *Member) beaten(now time.Time, r *wire.HeartbeatResponse) {
 	}
 }
 
-// leaveClassic is nil for static members: their partitions wait for them.
+// leaveClassic returns nil for a static member, which keeps its partitions.
 func (m *Member) leaveClassic() wire.Request {
 	if m.o.InstanceID != "" {
 		return nil

@@ -9,37 +9,37 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// consumerMember is what a member of the consumer protocol knows besides.
+// consumerMember is the state that only the consumer protocol needs.
 type consumerMember struct {
-	// given is what the broker said last, by ids of topics; nil before.
+	// given is the last assignment, by topic id; nil before the first.
 	given []wire.ConsumerGroupHeartbeatResponseTopicPartitions
-	// said and subscribed tell that the broker knows what the member has, and wants.
+	// said and subscribed mean that the coordinator knows the owned partitions and the subscription, respectively.
 	said, subscribed bool
-	// claiming is true from when the broker is told what the member has, until it answers:
-	// what was not told may be given to others.
+	// claiming is true while a heartbeat with the owned partitions is in flight. Partitions that it omits may be
+	// assigned to others.
 	claiming bool
-	// knocked says that a heartbeat with which it joins had no answer: the group may count it in.
+	// knocked means that a joining heartbeat got no response, so the member may be in the group.
 	knocked bool
-	// knowAt is when to look again for topics of which only the id is known.
+	// knowAt is when to retry resolving unknown topic ids.
 	knowAt time.Time
-	// unreleased is since when another member is thought to have the instance id.
+	// unreleased is when UNRELEASED_INSTANCE_ID was first returned.
 	unreleased time.Time
 }
 
-// Epochs with a meaning of their own.
+// Member epochs with a special meaning.
 const (
 	epochJoin   = 0
 	epochLeave  = -1
-	epochAbsent = -2 // A static member leaves and may come back.
+	epochAbsent = -2 // A static member leaves temporarily.
 )
 
-// unknownPause is how long a topic without a name is left alone: it was deleted, or is too
-// new for the broker that was asked.
+// unknownPause is the delay before an unknown topic id is looked up again. The topic was deleted, or the broker's
+// metadata lags.
 const unknownPause = time.Second
 
 func (m *Member) nextConsumer(now time.Time) Step {
 	switch {
-	case m.state == out && m.changing(): // It must have nothing when it joins.
+	case m.state == out && m.changing(): // A member must own no partitions when it joins.
 		return Step{}
 	case m.state == out, !m.said, !m.subscribed, !now.Before(m.beatAt):
 		return m.ask(m.beat())
@@ -51,7 +51,7 @@ func (m *Member) nextConsumer(now time.Time) Step {
 	return Step{At: m.beatAt}
 }
 
-// beat is the heartbeat of either protocol.
+// beat builds the heartbeat of either protocol.
 func (m *Member) beat() wire.Request {
 	if !m.consumer {
 		q := wire.NewHeartbeatRequest()
@@ -70,7 +70,7 @@ func (m *Member) beat() wire.Request {
 	if m.epoch == epochJoin || !m.subscribed || !m.said {
 		q.TopicPartitions, m.claiming = m.ownedByID(), true
 	}
-	m.said, m.subscribed = true, true // Until it turns out that nobody heard.
+	m.said, m.subscribed = true, true // Reset if the request fails.
 	return q
 }
 
@@ -87,7 +87,7 @@ func (m *Member) ownedByID() []wire.ConsumerGroupHeartbeatRequestTopicPartitions
 	return list
 }
 
-// leave is how a member says goodbye in its protocol, nil if nobody has to know.
+// leave builds the request that leaves the group, or returns nil if none is needed.
 func (m *Member) leave() wire.Request {
 	if m.state == out && m.epoch <= 0 && (m.id == "" || m.consumer && !m.knocked) {
 		return nil
@@ -103,14 +103,14 @@ func (m *Member) leave() wire.Request {
 	return q
 }
 
-// heard takes the answer to a heartbeat of the consumer protocol.
+// heard handles a ConsumerGroupHeartbeat response.
 func (m *Member) heard(now time.Time, r *wire.ConsumerGroupHeartbeatResponse) {
 	m.knocked = m.knocked && wire.ErrorCode(r.ErrorCode) != wire.None
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 	case wire.UnsupportedVersion, wire.GroupIDNotFound, wire.InconsistentGroupProtocol:
 		switch {
-		case m.epoch != epochJoin: // It was a group of this protocol, and is no more.
+		case m.epoch != epochJoin: // The group no longer uses this protocol.
 			m.drop()
 		case m.o.Protocol == Automatic:
 			m.becomeClassic()
@@ -118,7 +118,7 @@ func (m *Member) heard(now time.Time, r *wire.ConsumerGroupHeartbeatResponse) {
 			m.refuse(now, code, r.ErrorMessage)
 		}
 		return
-	case wire.UnreleasedInstanceID: // By a life of ours that ended without a word, or by somebody else.
+	case wire.UnreleasedInstanceID: // The id is held by a crashed incarnation of this member, or by another member.
 		if m.unreleased.IsZero() {
 			m.unreleased = now
 		}
@@ -143,14 +143,13 @@ func (m *Member) heard(now time.Time, r *wire.ConsumerGroupHeartbeatResponse) {
 		before := m.target
 		m.given = append([]wire.ConsumerGroupHeartbeatResponseTopicPartitions{}, r.Assignment.TopicPartitions...)
 		m.resolve(now)
-		if len(without(before, m.target)) > 0 { // What is taken back may never have been the owner's: nobody else would say so.
+		if len(without(before, m.target)) > 0 { // A revoked partition may never have been taken, so nothing else would acknowledge the revocation.
 			m.said = false
 		}
 	}
 }
 
-// resolve gives names to the topics that the broker spoke of. Those without one are looked for at
-// that time.
+// resolve maps the assigned topic ids to names. Unknown ids are looked up again at the given time.
 func (m *Member) resolve(again time.Time) {
 	if m.given == nil {
 		return
@@ -170,9 +169,9 @@ func (m *Member) resolve(again time.Time) {
 	slices.SortFunc(m.target, comparePartitions)
 }
 
-// nameOf is a topic's name. Of those that the member had before it is known although they are deleted: a
-// coordinator that has not heard of that would wait for ever to be told that the member let go of them, if
-// it had told so already.
+// nameOf returns a topic's name, also for a deleted topic that the member was assigned before. Otherwise the member
+// could release such a topic early, and a coordinator that has not seen the deletion would wait forever for the
+// acknowledgement.
 func (m *Member) nameOf(id model.TopicID, before []Partition) (name string, known bool) {
 	if i := slices.IndexFunc(m.known, func(k Topic) bool { return k.ID == id }); i >= 0 {
 		return m.known[i].Name, true
@@ -183,7 +182,7 @@ func (m *Member) nameOf(id model.TopicID, before []Partition) (name string, know
 	return "", false
 }
 
-// mayChoose reports that the member has not joined yet, and may speak the other protocol.
+// mayChoose reports whether the member has not joined yet and may fall back to the classic protocol.
 func (m *Member) mayChoose() bool {
 	return m.consumer && m.o.Protocol == Automatic && m.epoch == epochJoin
 }
@@ -193,7 +192,7 @@ func (m *Member) becomeClassic() {
 	m.state, m.interval = out, min(m.o.Heartbeat, m.o.SessionTimeout/3)
 }
 
-// String says how far the member has come, for logs and tests.
+// String describes the member's state, for logs and tests.
 func (m *Member) String() string {
 	return fmt.Sprintf("member %q of %q, epoch %d, state %d, with %v of %v", m.id, m.o.Group, m.epoch, m.state, m.owned, m.target)
 }

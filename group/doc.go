@@ -1,16 +1,14 @@
-// Package group knows how to be a member of a consumer group, in both of Kafka's protocols:
-// the one in which members deal partitions out among themselves (classic), and the one in
-// which the broker does (KIP-848). It says what to ask the group's coordinator, what an
-// answer means, and which partitions are to be read. It never knows sockets, clocks or
-// records: [Member] is a machine that is told what happened and when, and whoever drives it
-// does what it says. Package consume does; use this one to write another kind of consumer.
+// Package group implements a consumer group member for the classic protocol, in which a member computes the
+// assignment, and for the consumer protocol, in which the broker does (KIP-848). [Member] is a state machine
+// without I/O or clocks: its driver sends the requests that it returns and passes in the responses and the time.
+// Package consume is such a driver; use this package to write another kind of consumer.
 //
-// The life of a member:
+// The states of a classic member:
 //
-//	     join ┌──────────── rejoin: others came or went ───────────┐
+//	     join ┌─────────────────── rebalance ──────────────────────┐
 //	out ──────┴─► joining ──► (dividing) ──► syncing ──► member ───┤
-//	 ▲            classic     the leader's               beats     │
-//	 └───────────────────── dropped, or does not poll ─────────────┘
+//	 ▲                        leader only              heartbeats  │
+//	 └───────────────────── fenced, or does not poll ──────────────┘
 //
 // A member of the consumer protocol goes from out to member with its first heartbeat.
 package group

@@ -11,46 +11,43 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Protocol is how the members of a group agree.
+// Protocol is a group protocol (group.protocol).
 type Protocol int8
 
 const (
-	// Automatic is Consumer where the cluster and the group allow it, else Classic.
+	// Automatic uses Consumer if the cluster and the group support it, and otherwise Classic.
 	Automatic Protocol = iota
-	// Consumer has the broker deal partitions out (KIP-848, since Kafka 4.0).
+	// Consumer lets the broker assign partitions (KIP-848, since Kafka 4.0).
 	Consumer
-	// Classic has one of the members do it.
+	// Classic lets the group leader assign partitions.
 	Classic
 )
 
-// Options of a [Member].
+// Options configure a [Member].
 type Options struct {
-	// Group is the group's name.
+	// Group is the group id.
 	Group string
-	// ID is the member's own name in the consumer protocol: random text that no other
-	// member has.
+	// ID is the member id in the consumer protocol. It must be random and unique.
 	ID string
-	// InstanceID makes it a static member (KIP-345), whose partitions wait for it while it
-	// is away for less than the session's time.
+	// InstanceID makes the member static (KIP-345), so that it keeps its partitions across a restart within the
+	// session timeout.
 	InstanceID string
-	// Rack is where the member runs; strategies of others may look at it.
+	// Rack is the member's rack, which other clients' assignors may use.
 	Rack     string
 	Protocol Protocol
-	// Strategies of the classic protocol, the best first; nil means [DefaultStrategies].
+	// Strategies are the assignors of the classic protocol, in order of preference; nil means [DefaultStrategies].
 	Strategies []Strategy
-	// SessionTimeout is how long a classic member may be silent; 0 means 45 s. In the
-	// consumer protocol the broker says.
+	// SessionTimeout is the session timeout of a classic member; 0 means 45 s. In the consumer protocol, the broker
+	// sets it.
 	SessionTimeout time.Duration
-	// Heartbeat is how often a classic member shows that it is alive, and learns that others came
-	// or went; 0 means 3 s.
+	// Heartbeat is the heartbeat interval of a classic member; 0 means 3 s.
 	Heartbeat time.Duration
-	// RebalanceTimeout is how long the member's owner may take between two polls, and so to
-	// let go of a partition; 0 means 5 min.
+	// RebalanceTimeout is the maximum time between polls, and so the time to give up a partition; 0 means 5 min.
 	RebalanceTimeout time.Duration
 }
 
-// Partition is a partition of a group. ID is its topic's where the protocol has it, so that
-// a topic that was made anew under its name is another one.
+// Partition is an assigned partition. ID is the topic id if the protocol has one, which distinguishes a recreated
+// topic.
 type Partition struct {
 	Topic string
 	ID    model.TopicID
@@ -61,97 +58,95 @@ func comparePartitions(a, b Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index), slices.Compare(a.ID[:], b.ID[:]))
 }
 
-// Topic is what a member has to know about one.
+// Topic is the metadata that a member needs.
 type Topic struct {
 	Name       string
 	ID         model.TopicID
 	Partitions int32
 }
 
-// Step is what a member's driver does next.
+// Step is the next action of a member's driver.
 type Step struct {
-	// Request is to be asked of the group's coordinator, and its outcome given to
-	// [Member.Answer]. The answer may take as long as Patience, and all others on that
-	// connection wait for it.
+	// Request must be sent to the group coordinator, and its result passed to [Member.Answer]. The response may
+	// take as long as Patience, and blocks the connection until then.
 	Request  wire.Request
 	Patience time.Duration
-	// Know says that [Member.Know] is to be called with what there is of [Member.Wants].
+	// Know means that [Member.Know] must be called with the metadata of [Member.Wants].
 	Know bool
-	// At is when to ask for the next step if nothing happens before; zero is never.
+	// At is when to call Next again if nothing else happens; zero means never.
 	At time.Time
 }
 
-// Change is what a member's owner has to let go of: Revoked ones can still be finished and
-// committed, Lost ones are somebody else's already.
+// Change lists the partitions that the application must give up. Revoked partitions can still be committed. Lost
+// ones already belong to another member.
 type Change struct {
 	Revoked, Lost []Partition
 }
 
-// Empty reports that there is nothing.
+// Empty reports whether there is nothing to give up.
 func (c *Change) Empty() bool { return len(c.Revoked)+len(c.Lost) == 0 }
 
 // Errors of [Member.Err].
 var (
-	// ErrFenced says that another member took this one's instance id.
+	// ErrFenced means that another member has the same instance id.
 	ErrFenced = errors.New("group: another member has the same instance id")
-	// ErrStrategy says that the members of the group have no strategy in common.
+	// ErrStrategy means that the members have no assignor in common.
 	ErrStrategy = errors.New("group: the other members know none of this member's strategies")
 )
 
-// state is how far a member has come.
+// state is a member's position in the protocol.
 type state int8
 
 const (
-	out      state = iota // Joins when it may.
-	joining               // JoinGroup is on its way.
-	dividing              // It leads, and has to know the topics.
-	syncing               // What it has divided, or waits for, is asked for next.
+	out      state = iota // Not in the group.
+	joining               // JoinGroup is in flight.
+	dividing              // The leader needs topic metadata for the assignment.
+	syncing               // SyncGroup is next.
 	in
 	gone
 )
 
-// Member decides for one member of a group. Its methods must not be called by several
-// goroutines at once.
+// Member is the state machine of one group member. It is not safe for concurrent use.
 type Member struct {
 	o           Options
-	consumer    bool // It speaks the consumer protocol.
-	cooperative bool // It keeps its partitions while it joins anew.
+	consumer    bool // The member uses the consumer protocol.
+	cooperative bool // The member keeps its partitions during a rebalance.
 
 	state  state
 	id     string
-	epoch  int32 // Or generation.
+	epoch  int32 // The member epoch, or the generation.
 	topics []string
 	known  []Topic
 	err    error
 
 	// Partitions.
 	owned   []Partition
-	target  []Partition // What the group says, once settled is true.
+	target  []Partition // The assignment, once settled is true.
 	settled bool
-	lost    bool // All that is owned is somebody else's by now.
+	lost    bool // The owned partitions may already belong to others.
 
-	// Requests: one at a time.
+	// Requests, of which one at a time is in flight.
 	busy     bool
 	retryAt  time.Time
 	failures int
-	trouble  error // Of the last one.
+	trouble  error // The error of the last request.
 	beatAt   time.Time
 	interval time.Duration
 
-	// The owner.
+	// The application.
 	polling  bool
 	polledAt time.Time
-	away     bool   // It has not polled for too long.
-	leaving  bool   // For good.
-	parting  bool   // The coordinator is being told.
-	old      bool   // In the words of Kafka before 2.4.
-	tiredAs  string // The id that it gave up by tire, until the coordinator is told.
+	away     bool   // The poll interval was exceeded.
+	leaving  bool   // Leave was called.
+	parting  bool   // The leave request is in flight.
+	old      bool   // LeaveGroup uses the format before Kafka 2.4.
+	tiredAs  string // The member id that tire gave up, until the coordinator is told.
 
 	classicMember
 	consumerMember
 }
 
-// New returns a member that has not joined. Topics are told by [Member.Subscribe].
+// New returns a member that has not joined. [Member.Subscribe] sets its topics.
 func New(o Options, now time.Time) *Member {
 	if o.SessionTimeout <= 0 {
 		o.SessionTimeout = 45 * time.Second
@@ -174,26 +169,25 @@ func New(o Options, now time.Time) *Member {
 	return m
 }
 
-// Identity is what commits are made with: the member's id, and its epoch or generation. It
-// is not ok while the group does not know the member.
+// Identity returns the member id and the epoch or generation, for commits. ok is false while the member is not in
+// the group.
 func (m *Member) Identity() (id string, epoch int32, ok bool) {
 	return m.id, m.epoch, m.state != gone && m.epoch >= 0 && !(m.consumer && m.epoch == 0)
 }
 
-// Joining reports that the group may have a new epoch for the member that it has not heard of.
+// Joining reports whether the coordinator may have a newer epoch than the member knows.
 func (m *Member) Joining() bool { return m.state == joining }
 
-// Err is why the member cannot belong to the group, nil if it can.
+// Err returns the fatal error that ended the membership, or nil.
 func (m *Member) Err() error { return m.err }
 
-// Trouble is why the last request was refused or not answered, and is tried again; nil if it was
-// not.
+// Trouble returns the retriable error of the last request, or nil.
 func (m *Member) Trouble() error { return m.trouble }
 
-// Gone reports that the member has left.
+// Gone reports whether the member has left.
 func (m *Member) Gone() bool { return m.state == gone }
 
-// Subscribe says which topics the member wants, from now on.
+// Subscribe replaces the subscription.
 func (m *Member) Subscribe(topics []string) {
 	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
 	if slices.Equal(topics, m.topics) && m.topics != nil {
@@ -202,7 +196,7 @@ func (m *Member) Subscribe(topics []string) {
 	m.topics, m.rejoin, m.subscribed = topics, true, false
 }
 
-// Wants are the topics that the member has to know about.
+// Wants returns the topics whose metadata the member needs.
 func (m *Member) Wants() []string {
 	if m.leads() {
 		return m.groupTopics()
@@ -210,8 +204,7 @@ func (m *Member) Wants() []string {
 	return m.topics
 }
 
-// Know says what there is of the topics that the member [Member.Wants]; those that are
-// missing do not exist.
+// Know provides the metadata of the topics in [Member.Wants]. Omitted topics do not exist.
 func (m *Member) Know(now time.Time, topics []Topic) {
 	topics = slices.SortedFunc(slices.Values(topics), func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
 	changed := !slices.Equal(topics, m.known)
@@ -221,12 +214,12 @@ func (m *Member) Know(now time.Time, topics []Topic) {
 		m.resolve(now.Add(unknownPause))
 	case m.state == dividing:
 		m.state = syncing
-	case changed && m.leads(): // There is something else to deal out.
+	case changed && m.leads(): // The assignment must be computed again.
 		m.rejoin = true
 	}
 }
 
-// Poll says that the member's owner asks for records, or, with false, works on what it got.
+// Poll records that the application has started to poll or, with false, to process records.
 func (m *Member) Poll(now time.Time, polling bool) {
 	m.polling, m.polledAt = polling, now
 	if polling {
@@ -234,7 +227,7 @@ func (m *Member) Poll(now time.Time, polling bool) {
 	}
 }
 
-// Change is what the owner has to let go of now.
+// Change returns the partitions that the application must give up now.
 func (m *Member) Change() Change {
 	c := m.change()
 	if c.Empty() {
@@ -255,18 +248,18 @@ func (m *Member) change() Change {
 	return Change{}
 }
 
-// Changed says that the owner has let go of what a Change had.
+// Changed records that the application has given up the partitions of a Change.
 func (m *Member) Changed(c Change) {
 	if m.owned = without(without(m.owned, c.Lost), c.Revoked); len(m.owned) == 0 {
 		m.lost = false
 	}
 	m.said = false
 	if !m.consumer && m.cooperative && len(c.Revoked) > 0 {
-		m.rejoin = true // Others wait for these.
+		m.rejoin = true // Other members wait for these partitions.
 	}
 }
 
-// Take returns the partitions that are new. They are the owner's from now on.
+// Take returns the newly assigned partitions, which the application owns from now on.
 func (m *Member) Take() []Partition {
 	if !m.settled || m.claiming || m.leaving || m.changing() {
 		return nil
@@ -279,18 +272,18 @@ func (m *Member) Take() []Partition {
 	return assigned
 }
 
-// Leave has the member leave the group once it has let go of its partitions.
+// Leave makes the member leave the group after it has given up its partitions.
 func (m *Member) Leave() { m.leaving = true }
 
-// Next says what to do now.
+// Next returns the next action.
 func (m *Member) Next(now time.Time) Step {
 	switch idle := m.polledAt.Add(m.o.RebalanceTimeout); {
 	case m.busy, m.state == gone, m.err != nil && !m.leaving:
 		return Step{}
-	case m.tiredAs != "": // Once more, in the old words.
+	case m.tiredAs != "": // Repeat the request in the old format.
 		m.parting = true
 		return m.ask(&wire.LeaveGroupRequest{GroupID: m.o.Group, MemberID: m.tiredAs})
-	case m.leaving && m.changing(): // It commits what it has.
+	case m.leaving && m.changing(): // The application commits first.
 		return m.wait(now)
 	case m.leaving:
 		return m.part()
@@ -302,7 +295,7 @@ func (m *Member) Next(now time.Time) Step {
 		return Step{At: m.retryAt}
 	default:
 		s := m.next(now)
-		if m.polling { // It may stop right now.
+		if m.polling { // The poll may return at any moment.
 			idle = now.Add(m.o.RebalanceTimeout)
 		}
 		if s.At.IsZero() || idle.Before(s.At) {
@@ -319,13 +312,13 @@ func (m *Member) next(now time.Time) Step {
 	return m.nextClassic(now)
 }
 
-// changing reports that the owner has something to do before the member may join.
+// changing reports whether partitions must be given up before the member may join.
 func (m *Member) changing() bool {
 	c := m.change()
 	return !c.Empty()
 }
 
-// wait has the group know that the member is alive.
+// wait keeps sending heartbeats.
 func (m *Member) wait(now time.Time) Step {
 	switch {
 	case m.state != in:
@@ -338,7 +331,7 @@ func (m *Member) wait(now time.Time) Step {
 	return m.ask(m.beat())
 }
 
-// part says goodbye, if there is somebody who wants to hear it.
+// part sends the leave request, if one is needed.
 func (m *Member) part() Step {
 	request := m.leave()
 	if request == nil {
@@ -349,14 +342,14 @@ func (m *Member) part() Step {
 	return m.ask(request)
 }
 
-// parted is told that the group knows, or will notice.
+// parted is called when the coordinator knows that the member left, or will time it out.
 func (m *Member) parted() {
-	if m.leaving && !m.changing() { // Else it left because its owner was busy, and is to let go first.
+	if m.leaving && !m.changing() { // Otherwise it left for exceeding the poll interval, and must still give up its partitions.
 		m.state = gone
 	}
 }
 
-// tire has a member leave whose owner does not poll: others shall have its partitions.
+// tire leaves the group after the poll interval is exceeded, so that other members get the partitions.
 func (m *Member) tire() Step {
 	s := m.part()
 	m.drop()
@@ -370,7 +363,7 @@ func (m *Member) tire() Step {
 	return s
 }
 
-// drop is what follows when the group goes on without the member.
+// drop resets a member that is no longer in the group.
 func (m *Member) drop() {
 	m.state, m.settled, m.target, m.lost = out, false, nil, true
 	m.epoch, m.rejoin, m.said, m.subscribed = -1, true, false, false
@@ -380,20 +373,20 @@ func (m *Member) drop() {
 	}
 }
 
-// answerPatience is how long an answer may take that nothing holds up.
+// answerPatience is the timeout of requests that the coordinator responds to immediately.
 const answerPatience = 10 * time.Second
 
 func (m *Member) ask(request wire.Request) Step {
 	m.busy = true
 	patience := answerPatience
 	switch request.(type) {
-	case *wire.JoinGroupRequest, *wire.SyncGroupRequest: // They wait for all members.
+	case *wire.JoinGroupRequest, *wire.SyncGroupRequest: // These wait for all members.
 		patience += m.o.RebalanceTimeout
 	}
 	return Step{Request: request, Patience: patience}
 }
 
-// Answer says what came of the last request: an answer, or why there is none.
+// Answer provides the response to the last request, or its error.
 func (m *Member) Answer(now time.Time, resp wire.Response, err error) {
 	m.busy, m.trouble = false, nil
 	if m.parting {
@@ -425,7 +418,7 @@ func (m *Member) Answer(now time.Time, resp wire.Response, err error) {
 	}
 }
 
-// unanswered is told that the coordinator may or may not have acted.
+// unanswered handles a request that the coordinator may or may not have processed.
 func (m *Member) unanswered(now time.Time, err error) {
 	m.said, m.subscribed = false, false
 	if m.state == joining || m.state == syncing {
@@ -444,14 +437,14 @@ func (m *Member) unanswered(now time.Time, err error) {
 	}
 }
 
-// pause has the next request wait, longer after each failure.
+// pause delays the next request with exponential backoff.
 func (m *Member) pause(now time.Time, why error) {
 	m.trouble = why
 	m.retryAt = now.Add(100 * time.Millisecond << min(m.failures, 4))
 	m.failures++
 }
 
-// refuse acts on an error code that both protocols have.
+// refuse handles the error codes that both protocols share.
 func (m *Member) refuse(now time.Time, code wire.ErrorCode, message *string) {
 	switch code {
 	case wire.UnknownMemberID, wire.IllegalGeneration, wire.FencedMemberEpoch, wire.StaleMemberEpoch:
@@ -476,22 +469,21 @@ func (m *Member) refuse(now time.Time, code wire.ErrorCode, message *string) {
 	}
 }
 
-// Refused says that the group's coordinator refused a commit which was made with the member's
-// [Member.Identity]. Where that means that the group goes on without the member, it lets go of its partitions
-// as lost, and joins again, before a heartbeat tells it so.
+// Refused reports that the coordinator rejected a commit made with [Member.Identity]. If the code means that the
+// member was fenced, its partitions are lost and it rejoins without waiting for the next heartbeat.
 func (m *Member) Refused(now time.Time, code wire.ErrorCode) {
-	if m.state == in { // Else it is about to hear what it is.
+	if m.state == in { // Otherwise the pending join will tell.
 		m.refuse(now, code, nil)
 	}
 }
 
-// fail ends the membership for good.
+// fail ends the membership permanently.
 func (m *Member) fail(err error) {
 	m.drop()
 	m.err = err
 }
 
-// without returns what a has and b has not. Both are in order.
+// without returns the elements of a that are not in b. Both are sorted.
 func without(a, b []Partition) []Partition {
 	var out []Partition
 	for _, p := range a {
@@ -509,5 +501,5 @@ func (m *Member) instance() *string {
 	return &m.o.InstanceID
 }
 
-// Away reports that the member left, or is silent, because its owner did not poll.
+// Away reports whether the member stopped participating because the poll interval was exceeded.
 func (m *Member) Away() bool { return m.away }

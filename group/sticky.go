@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// deal is how the sticky strategies find the shares: who has something keeps it, what is
-// free goes to those who have least, and then some are moved until it is even.
+// deal computes a sticky assignment. Members keep their partitions, unassigned partitions go to the least loaded
+// members, and then partitions move until the load is even.
 type deal struct {
 	members []subscriber
 	order   []int
 	topics  []Topic
-	takers  [][]int // By topic: who wants it, in order.
-	owner   [][]int // By topic and partition, or nobody.
-	claimed [][]int // Who has it now, besides others.
-	size    []int   // By member.
+	takers  [][]int // The subscribers of each topic, in order.
+	owner   [][]int // The new owner, by topic and partition, or nobody.
+	claimed [][]int // The member that claims to own it now, nobody or several.
+	size    []int   // The number of partitions of each member.
 }
 
 const (
@@ -38,8 +38,8 @@ func newDeal(members []subscriber, order []int, topics []Topic) *deal {
 	return d
 }
 
-// keep leaves partitions with whom they are. Of several that claim one the latest generation
-// is right; two of the same were told so by a leader that was wrong, and neither keeps it.
+// keep leaves partitions with their owners. Among conflicting claims the latest generation wins. If two have the
+// same generation, neither keeps the partition.
 func (d *deal) keep() {
 	since := make([][]int32, len(d.topics))
 	for i, t := range d.topics {
@@ -81,13 +81,12 @@ func (d *deal) give(topic int, partition int32, to int) {
 	}
 }
 
-// least is who has least of those who want the topic.
+// least returns the topic's subscriber with the fewest partitions.
 func (d *deal) least(topic int) int {
 	return slices.MinFunc(d.takers[topic], func(a, b int) int { return cmp.Compare(d.size[a], d.size[b]) })
 }
 
-// fill deals out what nobody has. Topics that few want come first: others can still be given
-// something else.
+// fill assigns the unowned partitions. Topics with few subscribers come first, because they leave the least choice.
 func (d *deal) fill() {
 	order := make([]int, len(d.topics))
 	for t := range order {
@@ -106,8 +105,8 @@ func (d *deal) fill() {
 	}
 }
 
-// level moves partitions from who has more to who has less, by two at least: each move makes
-// the sum of the squares smaller, so it ends.
+// level moves partitions to members that have at least two fewer. Each move lowers the sum of the squared sizes, so
+// the loop ends.
 func (d *deal) level() {
 	for moved := true; moved; {
 		moved = false
@@ -126,8 +125,8 @@ func (d *deal) level() {
 	}
 }
 
-// shares are what each member gets. With cooperative members, what another still has goes to
-// nobody yet: it lets go of it, and all join again.
+// shares returns each member's assignment. In a cooperative rebalance, a partition that another member still owns
+// is withheld until that member revokes it and rejoins.
 func (d *deal) shares(cooperative bool) (shares [][]place, withheld bool) {
 	shares = make([][]place, len(d.members))
 	for t := range d.topics {

@@ -10,43 +10,41 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Strategy is how the leader of a classic group deals partitions out. Its text is Kafka's
-// name of it, by which members of all languages understand each other.
+// Strategy is a partition assignor of the classic protocol. Its value is the name that all Kafka clients use.
 type Strategy string
 
-// The strategies of Kafka's own clients.
+// The assignors of Kafka's Java client.
 const (
-	// Range gives each member neighbouring partitions of each topic, so that the same
-	// numbers of several topics come to one member.
+	// Range assigns each member a contiguous range of each topic, so that equal partition numbers of several topics
+	// go to one member.
 	Range Strategy = "range"
-	// RoundRobin deals the partitions of all topics out in turn.
+	// RoundRobin assigns the partitions of all topics in turn.
 	RoundRobin Strategy = "roundrobin"
-	// Sticky gives all the same number, and moves as few as it can.
+	// Sticky balances the partitions and moves as few as possible.
 	Sticky Strategy = "sticky"
-	// CooperativeSticky is Sticky for members that go on with what they keep while the
-	// group changes (KIP-429). A member does if it offers this strategy alone.
+	// CooperativeSticky is Sticky with incremental rebalancing (KIP-429), which a member uses if it offers only
+	// this strategy.
 	CooperativeSticky Strategy = "cooperative-sticky"
 )
 
-// DefaultStrategies are those of Kafka's Java client, with which every consumer that is left
-// as it came finds one in common.
+// DefaultStrategies returns the Java client's defaults, which share an assignor with the defaults of other clients.
 func DefaultStrategies() []Strategy { return []Strategy{Range, CooperativeSticky} }
 
-// Known reports whether there is such a strategy.
+// Known reports whether this package implements the strategy.
 func (s Strategy) Known() bool {
 	return slices.Contains([]Strategy{Range, RoundRobin, Sticky, CooperativeSticky}, s)
 }
 
-// subscriber is a member as its leader sees it.
+// subscriber is a member as the group leader sees it.
 type subscriber struct {
 	id, instance string
-	topics       []string // In order.
-	// What it has, or had, and since which generation.
+	topics       []string // Sorted.
+	// The member's current or previous partitions, and their generation.
 	owned      []place
 	generation int32
 }
 
-// place is a partition of the classic protocol, which knows no ids of topics.
+// place is a partition in the classic protocol, which has no topic ids.
 type place struct {
 	topic string
 	index int32
@@ -56,7 +54,7 @@ func comparePlaces(a, b place) int {
 	return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.index, b.index))
 }
 
-// compare is Java's order of members: static ones first, by what stays of them.
+// compare orders members as the Java client does: static members first, by instance id.
 func (s *subscriber) compare(other *subscriber) int {
 	switch {
 	case s.instance != "" && other.instance != "":
@@ -69,8 +67,7 @@ func (s *subscriber) compare(other *subscriber) int {
 	return cmp.Compare(s.id, other.id)
 }
 
-// divide returns the share of each member, and whether something is withheld until another
-// member lets go of it.
+// divide returns each member's assignment, and whether a partition is withheld until its owner revokes it.
 func divide(s Strategy, members []subscriber, topics []Topic) (shares [][]place, withheld bool) {
 	order := make([]int, len(members))
 	for i := range order {
@@ -90,7 +87,7 @@ func divide(s Strategy, members []subscriber, topics []Topic) (shares [][]place,
 	return divideRanges(members, order, topics), false
 }
 
-// divideRanges gives the first members one more where it does not come out even.
+// divideRanges gives the remainder of each topic to the first members.
 func divideRanges(members []subscriber, order []int, topics []Topic) [][]place {
 	shares := make([][]place, len(members))
 	for _, t := range topics {
@@ -134,7 +131,7 @@ func divideInTurn(members []subscriber, order []int, topics []Topic) [][]place {
 	return shares
 }
 
-// What members tell each other.
+// The encoding of subscriptions and assignments.
 
 func readRoll(members []wire.JoinGroupResponseMember) ([]subscriber, error) {
 	roll := make([]subscriber, len(members))
@@ -168,12 +165,12 @@ func readRoll(members []wire.JoinGroupResponseMember) ([]subscriber, error) {
 	return roll, nil
 }
 
-// remember reads what older versions, and the sticky strategy, say in a place of their own.
+// remember reads the generation and partitions that older versions and the sticky assignor put in the user data.
 func (s *subscriber) remember(userData []byte) {
 	if s.generation >= 0 || len(userData) < 4 {
 		return
 	}
-	if len(userData) == 4 { // That of the cooperative one.
+	if len(userData) == 4 { // The cooperative assignor sends only the generation.
 		s.generation = wire.NewReader(userData).Int32()
 		return
 	}
@@ -182,8 +179,7 @@ func (s *subscriber) remember(userData []byte) {
 	}
 }
 
-// appendPrevious writes what Java's sticky strategy has members remember: topics with their
-// partitions, and the generation.
+// appendPrevious encodes the user data of Java's sticky assignor: the partitions by topic, and the generation.
 func appendPrevious(dst []byte, previous []Partition, generation int32) []byte {
 	if previous == nil {
 		return nil
@@ -216,7 +212,7 @@ func readPrevious(b []byte) (previous []place, generation int32, err error) {
 			previous = append(previous, place{topic, r.Int32()})
 		}
 	}
-	if generation = -1; r.Remaining() >= 4 { // Its first version had none.
+	if generation = -1; r.Remaining() >= 4 { // Its first version had no generation.
 		generation = r.Int32()
 	}
 	if r.Err() != nil {
@@ -225,7 +221,7 @@ func readPrevious(b []byte) (previous []place, generation int32, err error) {
 	return previous, generation, nil
 }
 
-// shareVersion is the form of what the leader says: later ones have nothing more.
+// shareVersion is the version of ConsumerProtocolAssignment. Later versions add no fields.
 const shareVersion = 0
 
 func appendShares(dst []wire.SyncGroupRequestAssignment, members []subscriber, shares [][]place) []wire.SyncGroupRequestAssignment {
@@ -240,7 +236,7 @@ func appendShares(dst []wire.SyncGroupRequestAssignment, members []subscriber, s
 			t.Partitions = append(t.Partitions, p.index)
 		}
 		data, err := a.AppendTo(wire.AppendInt16(nil, shareVersion), shareVersion)
-		if err != nil { // A name of more than 32 KiB, which no topic has.
+		if err != nil { // Only a topic name longer than 32 KiB fails, and none exists.
 			continue
 		}
 		dst = append(dst, wire.SyncGroupRequestAssignment{MemberID: members[i].id, Assignment: data})
@@ -248,7 +244,7 @@ func appendShares(dst []wire.SyncGroupRequestAssignment, members []subscriber, s
 	return dst
 }
 
-// readShare reads what the leader gave us. Nothing at all is how some leaders say "none".
+// readShare decodes an assignment. Some leaders send no bytes for an empty one.
 func readShare(b []byte) ([]Partition, error) {
 	if len(b) < 2 {
 		return nil, nil
