@@ -18,76 +18,76 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
-// ErrConfig is the answer to a configuration that is wrong.
+// ErrConfig is wrapped by errors about an invalid configuration.
 var ErrConfig = errors.New("dafka: bad configuration")
 
-// Reset says where a consumer begins in a partition that it has no position in.
+// Reset is where a consumer starts in a partition for which it has no position.
 type Reset string
 
-// The values of consumer/offset/reset. C takes anything but latest for earliest.
+// The values of consumer/offset/reset. The C implementation treats any value but latest as earliest.
 const (
-	// Latest begins with what comes next, and with the record that was published
-	// last before, if that is what is heard of first: as in C.
+	// Latest starts with new records. As in C, it includes the last published record if the consumer hears of that
+	// first.
 	Latest Reset = "latest"
-	// AfterLatest begins with what comes next.
+	// AfterLatest starts with new records only.
 	AfterLatest Reset = "after-latest"
-	// Earliest begins with the first record.
+	// Earliest starts with the first record.
 	Earliest Reset = "earliest"
 )
 
-// Config is what all roles read from a file. Keys that only we have are marked;
-// C's nodes ignore them.
+// Config is the configuration file of all roles. Keys marked "Extension" exist only in Barnabas, and C nodes ignore
+// them.
 type Config struct {
 	Tower struct {
-		Sub, Pub string // tower/sub_address, pub_address: where towers hear and speak.
+		Sub, Pub string // tower/sub_address and pub_address, where a tower receives and publishes beacons.
 		Verbose  bool
 	}
 	Beacon struct {
-		Sub, Pub          []string // beacon/sub_address, pub_address: of the towers, commas between.
-		Address           string   // The own host; empty: towers know it.
-		Bind              string   // Ours: tcp://HOST:PORT to listen on, * is any.
+		Sub, Pub          []string // beacon/sub_address and pub_address, the towers' comma-separated addresses.
+		Address           string   // This node's host; if empty, the tower fills it in.
+		Bind              string   // Extension: tcp://HOST:PORT to listen on, where * means any.
 		Interval, Timeout time.Duration
 		Verbose           bool
 	}
 	Producer struct {
 		HeadInterval     time.Duration
-		HighWatermark    int  // Messages that wait for one peer.
-		TerminateUnacked bool // Close waits for nobody.
+		HighWatermark    int  // The queue limit for each peer, in messages.
+		TerminateUnacked bool // Close does not wait for acknowledgements.
 		Verbose          bool
-		MinAcks          int    // Ours: how many stores must have a record; -1 is none.
-		MaxRecords       int    // Ours: unacknowledged ones; then Publish waits.
-		MaxBytes         int    // Ours: of them.
-		BackPressure     bool   // Ours: Publish waits for slow peers, too.
-		Dir              string // Ours: makes it durable.
-		Sync             bool   // Ours, producer/fsync: of a durable one, records survive a power failure.
+		MinAcks          int    // Extension: how many stores must acknowledge a record; -1 means none.
+		MaxRecords       int    // Extension: the unacknowledged records at which Publish blocks.
+		MaxBytes         int    // Extension: the same limit in bytes.
+		BackPressure     bool   // Extension: Publish also waits for slow peers.
+		Dir              string // Extension: the directory of a durable producer.
+		Sync             bool   // Extension (producer/fsync): a durable producer's records survive a power failure.
 	}
 	Consumer struct {
 		Reset         Reset
 		HighWatermark int
-		Siblings      bool // Ours: topics that start with a subscribed one come, too, as in C.
+		Siblings      bool // Extension: as in C, a subscription matches every topic with that prefix.
 		Verbose       bool
-		Positions     string   // Ours: a file in which the position is kept.
-		Group         string   // Ours: a Kafka group that keeps it instead, at a broker with --dafka,
-		Brokers       []string // and where that is.
+		Positions     string   // Extension: a file that stores the positions.
+		Group         string   // Extension: a Kafka group that stores them instead, on a broker with --dafka.
+		Brokers       []string // Extension: that broker's addresses.
 	}
 	Store struct {
 		DB            string
 		HighWatermark int
 		Verbose       bool
-		Sync          bool          // Ours, store/fsync: acknowledge what survives a power failure.
-		RetentionTime time.Duration // Ours, store/retention_ms: 0 is for ever.
-		RetentionSize int64         // Ours, store/retention_bytes: of a partition; 0 is all.
-		DiskPercent   int           // Ours, store/retention_disk_percent: 0 is off.
-		SegmentBytes  int64         // Ours.
+		Sync          bool          // Extension (store/fsync): sync records before acknowledging them.
+		RetentionTime time.Duration // Extension (store/retention_ms): 0 means forever.
+		RetentionSize int64         // Extension (store/retention_bytes): for each partition; 0 means no limit.
+		DiskPercent   int           // Extension (store/retention_disk_percent): 0 disables it.
+		SegmentBytes  int64         // Extension.
 	}
-	// Public and Secret are the mesh's keys (ours, curve/public_key and secret_key,
-	// 40 characters of Z85). Without them nothing is encrypted, as in C.
+	// Public and Secret are the mesh's keys, in 40 characters of Z85 (extension: curve/public_key and secret_key).
+	// Without them nothing is encrypted, as in C.
 	Public, Secret string
 
 	unknown []string
 }
 
-// DefaultConfig is what C's nodes do, and what is safe where they have no choice.
+// DefaultConfig returns the defaults of the C implementation, and safe values for the extensions.
 func DefaultConfig() *Config {
 	c := &Config{}
 	c.Tower.Sub, c.Tower.Pub = "tcp://*:5556", "tcp://*:5557"
@@ -114,7 +114,7 @@ func LoadConfig(name string) (*Config, error) {
 	return c, nil
 }
 
-// ParseConfig reads ZPL. What it does not say has its default.
+// ParseConfig parses ZPL. Missing keys have their defaults.
 func ParseConfig(text []byte) (*Config, error) {
 	text, err := bom.Text(text)
 	if err != nil {
@@ -138,8 +138,7 @@ func ParseConfig(text []byte) (*Config, error) {
 	return c, c.Check()
 }
 
-// Unknown are the keys of the file that mean nothing here. C ignores them, too;
-// a program says so.
+// Unknown returns the file's unrecognized keys, so that a program can warn about them. C ignores them too.
 func (c *Config) Unknown() []string { return c.unknown }
 
 func unknownKeys(s *zpl.Section, above string, known map[string]bool) (unknown []string) {
@@ -153,8 +152,7 @@ func unknownKeys(s *zpl.Section, above string, known map[string]bool) (unknown [
 	return unknown
 }
 
-// Set sets one key, as a line of the file would. What keys are together, Check
-// looks at.
+// Set sets one key, as a line of the file would. Check validates combinations of keys.
 func (c *Config) Set(path, value string) error {
 	for _, k := range c.keys() {
 		if k.path != path {
@@ -212,7 +210,7 @@ func (c *Config) keys() []key {
 		{"store/segment_bytes", size(&c.Store.SegmentBytes)},
 		{"curve/public_key", text(&c.Public)},
 		{"curve/secret_key", text(&c.Secret)},
-		{"test/verbose", flag(new(bool))}, // Of C's own tests.
+		{"test/verbose", flag(new(bool))}, // Used by the C implementation's tests.
 	}
 }
 
@@ -242,7 +240,7 @@ func list(to *[]string) func(string) error {
 	}
 }
 
-// flag is true for any number but 0, as in C, and for the words.
+// flag accepts a boolean word or, as in C, any number, where only 0 is false.
 func flag(to *bool) func(string) error {
 	return func(v string) error {
 		if n, err := strconv.Atoi(v); err == nil {
@@ -294,7 +292,7 @@ func millis(to *time.Duration) func(string) error {
 	}
 }
 
-// Check says what cannot work. Nodes do not start with it.
+// Check validates the configuration. Nodes do not start with an invalid one.
 func (c *Config) Check() error {
 	_, err := mesh.ParseSecurity(c.Public, c.Secret)
 	for _, endpoint := range slices.Concat([]string{c.Tower.Sub, c.Tower.Pub, c.Beacon.Bind}, c.Beacon.Sub, c.Beacon.Pub) {
@@ -324,13 +322,13 @@ func (c *Config) Check() error {
 	return err
 }
 
-// GenerateKeys makes the two keys of a mesh.
+// GenerateKeys generates a key pair for a mesh.
 func GenerateKeys() (public, secret string) {
 	p, s := zmtp.GenerateKey()
 	return p.String(), s.String()
 }
 
-// node is what all roles tell their node.
+// node returns the mesh options that all roles share.
 func (c *Config) node(log *slog.Logger) (mesh.Options, error) {
 	if err := c.Check(); err != nil {
 		return mesh.Options{}, err
@@ -342,5 +340,5 @@ func (c *Config) node(log *slog.Logger) (mesh.Options, error) {
 	}, err
 }
 
-// linger is how long the last messages may take when a node leaves.
+// linger is how long a closing node may take to send its last messages.
 const linger = 2 * time.Second

@@ -15,11 +15,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// Record is what a producer published.
+// Record is a published record.
 type Record struct {
 	Topic    string
-	Producer string // Its address: topic and producer make a partition.
-	Sequence uint64 // In the partition, from 0.
+	Producer string // The producer's address. Topic and producer identify a partition.
+	Sequence uint64 // The position in the partition, starting at 0.
 	Content  []byte
 }
 
@@ -29,30 +29,28 @@ type Partition struct {
 	Producer string `json:"producer"`
 }
 
-// Skipped tells that the records of a partition from From on and before To are
-// gone: retention has deleted them at all stores.
+// Skipped reports that retention has deleted a partition's records from From up to, but not including, To on all
+// stores.
 type Skipped struct {
 	Partition
 	From, To uint64
 }
 
-// ConsumerOptions say how a consumer behaves.
+// ConsumerOptions configure a consumer.
 type ConsumerOptions struct {
-	Config *Config // Nil: DefaultConfig.
-	// Sink, if not nil, is given the records, a few at a time and one call after
-	// the other, instead of Next and Receive. The consumer reads on when it
-	// returns. It must not wait for Close, which waits for it.
+	Config *Config // Nil means DefaultConfig.
+	// Sink, if set, receives the records in batches instead of Next and Receive. Calls are sequential, and the
+	// consumer waits for each. Sink must not wait for Close, which waits for it.
 	Sink func([]Record)
-	// Skipped, if not nil, is told of gaps, and must not wait for Close either.
+	// Skipped, if set, is notified of gaps. It must not wait for Close either.
 	Skipped func(Skipped)
-	// Positions are the sequences wanted next, where an earlier consumer has
-	// stopped. Those that are kept (consumer/positions, consumer/group) come before
-	// them.
+	// Positions are the next sequences to consume, such as those of an earlier consumer. Stored positions
+	// (consumer/positions, consumer/group) take precedence.
 	Positions map[Partition]uint64
-	Log       *slog.Logger // Nil: nothing is logged.
+	Log       *slog.Logger // Nil disables logging.
 }
 
-// Consumer consumes topics. Its methods may be called by several goroutines.
+// Consumer consumes topics. It is safe for concurrent use.
 type Consumer struct {
 	config *Config
 	o      ConsumerOptions
@@ -61,14 +59,14 @@ type Consumer struct {
 
 	mu      sync.Mutex
 	machine *rfc46.Consumer
-	done    map[rfc46.Partition]uint64 // Positions of what Next and Receive returned, and Sink took.
-	held    map[rfc46.Partition]uint64 // Where what the last Next or Receive returned begins.
-	saved   bool                       // They are kept.
-	ended   bool                       // By Close: nothing is returned any more.
-	keeper  keeper                     // Nil if they are not to be.
+	done    map[rfc46.Partition]uint64 // The positions after the records that Next, Receive and Sink delivered.
+	held    map[rfc46.Partition]uint64 // The start of the records that the last Next or Receive returned.
+	saved   bool                       // The stored positions are up to date.
+	ended   bool                       // Set by Close, after which no record is returned.
+	keeper  keeper                     // Nil if positions are not stored.
 
 	records chan []Record
-	pending struct { // What Next has not returned yet.
+	pending struct { // Records that Next has not returned yet.
 		sync.Mutex
 		records []Record
 	}
@@ -76,13 +74,13 @@ type Consumer struct {
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
-	closed  func(context.Context) error // Once.
+	closed  func(context.Context) error // Runs end once.
 }
 
-// inletOfRecords is a consumer's only one.
+// inletOfRecords is the index of a consumer's only inlet.
 const inletOfRecords = 0
 
-// NewConsumer joins a mesh, of which nobody need be there yet.
+// NewConsumer joins a mesh. No other node has to be running yet.
 func NewConsumer(o ConsumerOptions) (*Consumer, error) {
 	c := &Consumer{
 		config: orDefault(o.Config), o: o, log: orSilent(o.Log),
@@ -124,19 +122,19 @@ func (c *Consumer) join() error {
 	mo.Address, mo.Publisher, mo.HighWater = address, zmtp.XPub, x.HighWatermark
 	mo.Inlets = []mesh.Inlet{{Prefixes: rfc46.ConsumerPrefixes(address), HighWater: x.HighWatermark, Receive: c.receive}}
 	mo.Subscribed = c.subscribed
-	c.mu.Lock() // What is received first waits for node.
+	c.mu.Lock() // The first message must wait until node is set.
 	defer c.mu.Unlock()
 	c.node, err = mesh.Join(mo)
 	return err
 }
 
-// Address is who the consumer is.
+// Address returns the consumer's mesh address.
 func (c *Consumer) Address() string { return c.node.Address() }
 
-// Stats are those of its node.
+// Stats returns the counters of the consumer's node.
 func (c *Consumer) Stats() Stats { return Stats(c.node.Stats()) }
 
-// Subscribe begins to consume a topic; the empty one stands for all.
+// Subscribe starts consuming a topic. The empty topic matches all.
 func (c *Consumer) Subscribe(topic string) error {
 	if rfc46.CheckName(topic) != nil {
 		return fmt.Errorf("%w: %q", ErrTopic, topic)
@@ -156,7 +154,7 @@ func (c *Consumer) Subscribe(topic string) error {
 	return nil
 }
 
-// Unsubscribe ends that. Records that have come already are still returned.
+// Unsubscribe stops consuming a topic. Records that have already arrived are still returned.
 func (c *Consumer) Unsubscribe(topic string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -171,23 +169,22 @@ func (c *Consumer) Unsubscribe(topic string) error {
 	return err
 }
 
-// Subscription is the topics, sorted.
+// Subscription returns the subscribed topics, sorted.
 func (c *Consumer) Subscription() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.machine.Subscription()
 }
 
-// Lag is how many records are known to exist and have not come yet, by
-// partition, where there are any.
+// Lag returns, for each lagging partition, the number of known records that have not arrived yet.
 func (c *Consumer) Lag() map[Partition]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return exported(c.machine.Lag())
 }
 
-// Positions are the sequences wanted next, after what Next and Receive have
-// returned and Sink has taken.
+// Positions returns the next sequence of each partition, after the records that Next, Receive and Sink have
+// delivered.
 func (c *Consumer) Positions() map[Partition]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -202,8 +199,8 @@ func exported(m map[rfc46.Partition]uint64) map[Partition]uint64 {
 	return out
 }
 
-// Next returns the next record. The position is kept behind it as soon as another
-// is wanted, or the consumer is closed: whoever crashes before gets it again.
+// Next returns the next record. The stored position moves past it on the next call or on Close, so it is delivered
+// again after a crash before then.
 func (c *Consumer) Next(ctx context.Context) (Record, error) {
 	records, err := c.ReceiveMost(ctx, 1)
 	if err != nil {
@@ -215,7 +212,7 @@ func (c *Consumer) Next(ctx context.Context) (Record, error) {
 // Receive returns the next records, at least one.
 func (c *Consumer) Receive(ctx context.Context) ([]Record, error) { return c.ReceiveMost(ctx, 0) }
 
-// ReceiveMost returns at least one record and at most that many; 0 is no limit.
+// ReceiveMost returns at least one record and at most that many; 0 means no limit.
 func (c *Consumer) ReceiveMost(ctx context.Context, most int) ([]Record, error) {
 	c.pending.Lock()
 	defer c.pending.Unlock()
@@ -254,9 +251,8 @@ func (c *Consumer) take(ctx context.Context) ([]Record, error) {
 	}
 }
 
-// passed moves positions behind records that the user has. Those that are not
-// done with are held: what is kept stays before them. It reports false if the
-// consumer was closed before.
+// passed advances the positions past delivered records. If they are held, the stored positions stay before them
+// until release. It returns false if the consumer is closed.
 func (c *Consumer) passed(records []Record, held bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -286,7 +282,7 @@ func (c *Consumer) passLocked(last *Record) {
 	c.saved = false
 }
 
-// release notes that the user is done with what was returned last.
+// release marks the last returned records as processed.
 func (c *Consumer) release() {
 	if c.keeper == nil {
 		return
@@ -299,9 +295,8 @@ func (c *Consumer) release() {
 	}
 }
 
-// Close leaves the mesh, and keeps the position, if it is to be kept, behind what
-// was returned. What was not is for the next consumer. Further calls wait for the
-// first, and return the same.
+// Close leaves the mesh and, if configured, stores the positions after the returned records. The next consumer gets
+// the rest. Further calls wait for the first and return its result.
 func (c *Consumer) Close(ctx context.Context) error { return c.closed(ctx) }
 
 func (c *Consumer) end(ctx context.Context) error {
@@ -315,7 +310,7 @@ func (c *Consumer) end(ctx context.Context) error {
 	return errors.Join(c.savePositions(context.WithoutCancel(ctx)), c.closeKeeper(), err)
 }
 
-// receive is told of records, heads and stores.
+// receive handles records, heads and messages from stores.
 func (c *Consumer) receive(b *zmtp.Batch, from string) {
 	c.mu.Lock()
 	now := time.Now()
@@ -330,15 +325,15 @@ func (c *Consumer) receive(b *zmtp.Batch, from string) {
 	}
 	records, _ := c.turnLocked()
 	c.mu.Unlock()
-	c.wake.Ring() // There may be a deadline.
+	c.wake.Ring() // The deadline may have changed.
 	if len(records) == 0 {
 		b.Release()
 		return
 	}
-	c.deliver(records) // They are parts of the batch, which is theirs now.
+	c.deliver(records) // The records alias the batch, so it is not released.
 }
 
-// deliver hands records over, and waits for the user.
+// deliver passes records to the application and blocks until it accepts them.
 func (c *Consumer) deliver(records []Record) {
 	if c.o.Sink != nil {
 		c.o.Sink(records)
@@ -356,10 +351,10 @@ func (c *Consumer) subscribed(prefix []byte) {
 	c.machine.Subscribed(prefix)
 	c.turnLocked()
 	c.mu.Unlock()
-	c.wake.Ring() // There may be a deadline.
+	c.wake.Ring() // The deadline may have changed.
 }
 
-// run looks after deadlines.
+// run handles the state machine's deadlines.
 func (c *Consumer) run() {
 	alarm := time.NewTimer(time.Hour)
 	defer alarm.Stop()
@@ -385,8 +380,7 @@ func (c *Consumer) run() {
 	}
 }
 
-// turnLocked does what the machine wants done, and returns what is to be
-// delivered, and, of a tick, what is skipped.
+// turnLocked performs the state machine's effects, and returns the records to deliver and the skipped ranges.
 func (c *Consumer) turnLocked() (records []Record, skips []rfc46.Skip) {
 	e := c.machine.Drain()
 	c.node.Publish(e.Sends)
@@ -397,11 +391,11 @@ func (c *Consumer) turnLocked() (records []Record, skips []rfc46.Skip) {
 		d := &e.Deliveries[i]
 		records[i] = Record{d.Subject, d.Address, d.Sequence, d.Content}
 	}
-	clear(e.Deliveries) // The machine need not keep what the user lets go.
+	clear(e.Deliveries) // The state machine must not keep the records alive.
 	return records, slices.Clone(e.Skips)
 }
 
-// tell tells of gaps, without the lock: who hears of them may ask the consumer.
+// tell reports gaps. It runs without the lock, because the callback may call the consumer.
 func (c *Consumer) tell(skips []rfc46.Skip) {
 	for _, s := range skips {
 		c.log.Warn("skipping records that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)

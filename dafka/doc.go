@@ -1,6 +1,5 @@
-// Package dafka publishes and consumes records without brokers: producers,
-// consumers and stores find each other through towers, and records flow directly
-// between them (RFC 46, byte-compatible with the C implementation).
+// Package dafka publishes and consumes records without brokers. Producers, consumers and stores find each other
+// through towers, and records flow directly between them (RFC 46, wire-compatible with the C implementation).
 //
 //	producer, err := dafka.NewProducer("letters", dafka.ProducerOptions{})
 //	…
@@ -14,13 +13,11 @@
 //		…
 //	}
 //
-// What one producer publishes on a topic is a partition. Its records come in
-// order and each once, whatever is lost on the way: who misses one asks for it
-// again, at the producer, which keeps records until a store has them, and at
-// stores. Between partitions there is no order.
+// The records of one producer on one topic form a partition. They are delivered once and in order, even if messages
+// are lost: a node that misses a record fetches it from the producer, which keeps it until a store acknowledges it,
+// or from a store. There is no order between partitions.
 //
-// A [Config] is what C's nodes read from their ZPL files, with the same keys and
-// defaults, and more keys of ours.
+// A [Config] has the keys and defaults of the C implementation's ZPL files, and some extensions.
 //
-// Packages dafka/store and dafka/tower have the other two roles.
+// Packages dafka/store and dafka/tower implement the other two roles.
 package dafka

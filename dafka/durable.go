@@ -19,14 +19,13 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrDir says that the directory of a durable producer cannot be used.
+// ErrDir means that the directory of a durable producer cannot be used.
 var ErrDir = errors.New("dafka: bad producer directory")
 
-// outbox is what a durable producer finds again: who it is, and a log of what is
-// not acknowledged. A record is in the log before anybody hears of it, lest
-// another one gets its number in the next life.
+// outbox is a durable producer's persistent state: its identity and a log of unacknowledged records. A record is
+// logged before it is published, so that its sequence is not reused after a restart.
 type outbox struct {
-	name   string // Of the identity's file.
+	name   string // The path of the identity file.
 	id     identity
 	lock   io.Closer
 	log    *commitlog.Log
@@ -35,12 +34,12 @@ type outbox struct {
 	buffer []byte
 }
 
-// identity is in a file of its own.
+// identity is the content of the identity file.
 type identity struct {
 	Topic   string `json:"topic"`
 	Address string `json:"address"`
-	// First is the first record that was not acknowledged when the producer was
-	// closed. The log, of which whole segments go, may begin before.
+	// First is the first record that was unacknowledged at Close. The log may start earlier, because it deletes
+	// whole segments.
 	First model.Offset `json:"first"`
 }
 
@@ -48,10 +47,10 @@ const (
 	identityFile  = "producer.json"
 	outboxLog     = "records"
 	outboxSegment = 16 << 20
-	outboxBatch   = 1 << 20 // Bytes of contents, unless one record has more.
+	outboxBatch   = 1 << 20 // Bytes of content in a batch, unless one record is larger.
 )
 
-// openOutbox opens or makes a directory, and reads what is in it.
+// openOutbox opens or creates a directory and loads its state.
 func openOutbox(dir, topic string, sync bool) (*outbox, string, *rfc46.ProducerState, error) {
 	if err := os.MkdirAll(filepath.Join(dir, outboxLog), 0o755); err != nil {
 		return nil, "", nil, fmt.Errorf("%w: %w", ErrDir, err)
@@ -96,8 +95,7 @@ func (o *outbox) open(dir, topic string) (string, *rfc46.ProducerState, error) {
 	return o.id.Address, state, err
 }
 
-// readIdentity finds out who the producer is, and makes somebody new in a new
-// directory.
+// readIdentity reads the producer's identity, or creates one in a new directory.
 func readIdentity(name, topic string) (id identity, err error) {
 	text, err := os.ReadFile(name)
 	switch {
@@ -127,7 +125,7 @@ func (id identity) write(name string) error {
 	return vfs.WriteFile(vfs.OS{}, name, append(text, '\n'))
 }
 
-// keep writes the new records among sends. It returns when they survive a crash.
+// keep writes the new records among sends, and returns when they would survive a crash.
 func (o *outbox) keep(sends []rfc46.Send) error {
 	end := o.log.End()
 	for i := range sends {
@@ -163,8 +161,8 @@ func (o *outbox) write() (err error) {
 	return err
 }
 
-// forget lets go of what is acknowledged. Files go by segments: what is
-// published again after a crash because of that, stores drop.
+// forget deletes acknowledged records. Only whole segments are deleted, so some are published again after a crash,
+// and stores drop the duplicates.
 func (o *outbox) forget(first uint64, log *slog.Logger) {
 	if model.Offset(first) < o.log.Start()+1 || model.Offset(first) > o.log.End() {
 		return

@@ -17,9 +17,8 @@ import (
 // Role is what a node does in a mesh.
 type Role string
 
-// The roles. Nodes do not tell theirs: it shows in what they subscribe to. A
-// store is two nodes: one gathers records, the other gives them out. A consumer
-// that has no topic cannot be told from a store's first half.
+// The roles. Nodes do not announce theirs, so it is inferred from their subscriptions. A store is two nodes, a
+// writer and a reader. A consumer without topics looks like a store's writer.
 const (
 	RoleProducer    Role = "producer"
 	RoleConsumer    Role = "consumer"
@@ -33,54 +32,51 @@ type NodeInfo struct {
 	Address  string   `json:"address"`
 	Endpoint string   `json:"endpoint"`
 	Role     Role     `json:"role"`
-	Topics   []string `json:"topics,omitempty"` // Of a consumer.
+	Topics   []string `json:"topics,omitempty"` // A consumer's subscription.
 }
 
-// PartitionInfo is what is known of a partition.
+// PartitionInfo is a partition as an observer sees it.
 type PartitionInfo struct {
 	Partition
-	// Published is one past the last record, as far as it is known; Live, whether
-	// its producer is there.
+	// Published is one past the last known record. Live reports whether the producer is running.
 	Published uint64 `json:"published"`
 	Live      bool   `json:"live"`
-	// Stored is one past the last record that a store has, by the address of its
-	// reader.
+	// Stored is one past the last record of each store, by the address of its reader.
 	Stored map[string]uint64 `json:"stored"`
 }
 
-// Lag is how many records are published that a store does not have.
+// Lag returns the number of published records that a store lacks.
 func (p *PartitionInfo) Lag(store string) uint64 {
 	return p.Published - min(p.Published, p.Stored[store])
 }
 
-// Observer is a node that only looks around.
+// Observer is a node that only inspects the mesh.
 type Observer struct {
 	node *mesh.Node
 
 	mu         sync.Mutex
 	heard      map[*zmtp.Peer]*subscriber
-	topics     int // Of all of them.
-	prune      int // How many heard there may be before those that are gone are forgotten.
+	topics     int // The total over all subscribers.
+	prune      int // The size of heard at which closed connections are removed.
 	partitions map[Partition]*PartitionInfo
 }
 
-// subscriber is one connection of a peer: what it subscribed to.
+// subscriber holds the subscriptions of one connection.
 type subscriber struct {
-	producer, direct, reader string // Addresses in its prefixes.
+	producer, direct, reader string // The addresses in its subscription prefixes.
 	topics                   []string
 	records                  bool
 }
 
-// Bounds of what strangers can make an observer remember.
+// Limits on the memory that untrusted peers can make an observer use.
 const (
 	maxObserved       = 100_000
-	maxObservedTopics = 1000    // Of a connection.
-	maxAllTopics      = 100_000 // Of all connections.
-	maxObservedStores = 256     // Of a partition.
+	maxObservedTopics = 1000    // For each connection.
+	maxAllTopics      = 100_000 // For all connections.
+	maxObservedStores = 256     // For each partition.
 )
 
-// Observe joins a mesh to look around. What it knows is complete after a beacon
-// interval or two.
+// Observe joins a mesh to inspect it. Its view is complete after one or two beacon intervals.
 func Observe(c *Config, log *slog.Logger) (*Observer, error) {
 	o := &Observer{heard: map[*zmtp.Peer]*subscriber{}, partitions: map[Partition]*PartitionInfo{}}
 	mo, err := orDefault(c).node(orSilent(log))
@@ -91,21 +87,20 @@ func Observe(c *Config, log *slog.Logger) (*Observer, error) {
 	prefixes := [][]byte{rfc46.Head.Prefix(""), rfc46.DirectHead.Prefix(mo.Address), rfc46.StoreHello.Prefix(mo.Address)}
 	mo.Inlets = []mesh.Inlet{{Prefixes: prefixes, HighWater: 1 << 16, Receive: o.receive}}
 	mo.SubscribedBy = o.subscribed
-	o.mu.Lock() // What is received first waits for node.
+	o.mu.Lock() // The first message must wait until node is set.
 	defer o.mu.Unlock()
 	o.node, err = mesh.Join(mo)
 	return o, err
 }
 
-// Stats are those of its node.
+// Stats returns the counters of the observer's node.
 func (o *Observer) Stats() Stats { return Stats(o.node.Stats()) }
 
 // Close leaves the mesh.
 func (o *Observer) Close(ctx context.Context) error { return o.node.Close(ctx) }
 
-// subscribed remembers what a connection is interested in. Who wants GET-HEADS is
-// a store, and is asked. It may not hear yet where to answer: when it does, it
-// says hello, and is asked again.
+// subscribed records a connection's subscription. A subscriber of GET-HEADS is a store, and is queried. If the
+// store cannot reach the observer yet, it sends STORE-HELLO once it can, and is queried again.
 func (o *Observer) subscribed(prefix []byte, by *zmtp.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -139,7 +134,7 @@ func (o *Observer) subscribed(prefix []byte, by *zmtp.Peer) {
 	}
 }
 
-// pruneLocked forgets connections that have ended, now and then.
+// pruneLocked occasionally removes closed connections.
 func (o *Observer) pruneLocked() {
 	if len(o.heard) < o.prune {
 		return
@@ -197,7 +192,7 @@ func (o *Observer) headLocked(m *rfc46.Message, from string) {
 	}
 }
 
-// Nodes are the others in the mesh, by role and address.
+// Nodes returns the other nodes, sorted by role and address.
 func (o *Observer) Nodes() []NodeInfo {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -233,7 +228,7 @@ func (o *Observer) rolesLocked() map[string]NodeInfo {
 	return roles
 }
 
-// Partitions are those that producers, or stores, told of, by topic and producer.
+// Partitions returns the partitions that producers and stores have announced, sorted by topic and producer.
 func (o *Observer) Partitions() []PartitionInfo {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -17,10 +17,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// positions are the sequences wanted next.
+// positions holds the next sequence of each partition.
 type positions map[rfc46.Partition]uint64
 
-// keeper keeps them over the lives of a consumer.
+// keeper stores positions across restarts of a consumer.
 type keeper interface {
 	load(context.Context) (positions, error)
 	save(context.Context, positions) error
@@ -28,13 +28,13 @@ type keeper interface {
 }
 
 const (
-	// keepInterval is how often the position is kept.
+	// keepInterval is how often the positions are stored.
 	keepInterval = time.Second
-	// keepPatience is how long that may take.
+	// keepPatience is the timeout for loading and storing them.
 	keepPatience = 10 * time.Second
 )
 
-// keeperOf is nil if nothing is to be kept.
+// keeperOf returns nil if positions are not stored.
 func keeperOf(c *Config) keeper {
 	x := &c.Consumer
 	switch {
@@ -46,8 +46,7 @@ func keeperOf(c *Config) keeper {
 	return nil
 }
 
-// loadPositions fills c.done: those that are kept come before those of the
-// options.
+// loadPositions fills c.done. Stored positions take precedence over the options.
 func (c *Consumer) loadPositions() error {
 	for p, next := range c.o.Positions {
 		c.done[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = next
@@ -65,7 +64,7 @@ func (c *Consumer) loadPositions() error {
 	return nil
 }
 
-// keep keeps the position until the consumer is closed.
+// keep stores the positions periodically until the consumer is closed.
 func (c *Consumer) keep() {
 	tick := time.NewTicker(keepInterval)
 	defer tick.Stop()
@@ -81,7 +80,7 @@ func (c *Consumer) keep() {
 	}
 }
 
-// savePositions keeps the position if it has changed.
+// savePositions stores the positions if they have changed.
 func (c *Consumer) savePositions(ctx context.Context) error {
 	c.mu.Lock()
 	if c.keeper == nil || c.saved {
@@ -106,7 +105,7 @@ func (c *Consumer) savePositions(ctx context.Context) error {
 // positionsFile is a file with a JSON list.
 type positionsFile string
 
-// position is an element of it.
+// position is one element of a positionsFile.
 type position struct {
 	Partition
 	Next uint64 `json:"next"`

@@ -15,15 +15,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// positionsGroup keeps positions as offsets of a Kafka group, at a broker that is
-// a store of the mesh: it says which partition of a topic is which producer's.
-// What the broker does not have yet is kept later.
+// positionsGroup stores positions as the offsets of a Kafka group, on a broker that is a store of the mesh. The
+// broker maps producers to partitions. Positions of producers that it does not know yet are stored later.
 type positionsGroup struct {
 	group   string
 	cluster *cluster.Map
 	admin   *admin.Client
 	saved   positions
-	// producers are those of each topic of the broker's: the number of a partition is the place.
+	// producers lists each topic's producers, indexed by partition.
 	producers map[string][]string
 }
 
@@ -38,7 +37,7 @@ func newPositionsGroup(group string, brokers []string) *positionsGroup {
 
 func (g *positionsGroup) close() error { return g.cluster.Close() }
 
-// learn asks which topics there are, and whose their partitions are.
+// learn fetches the topics and their producers.
 func (g *positionsGroup) learn(ctx context.Context) error {
 	topics, err := g.admin.Topics(ctx)
 	if err != nil {
@@ -55,7 +54,7 @@ func (g *positionsGroup) learn(ctx context.Context) error {
 		return nil
 	}
 	found, err := g.admin.Settings(ctx, resources, producersKey)
-	if err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) { // One may have gone meanwhile.
+	if err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) { // A topic may have been deleted in the meantime.
 		return err
 	}
 	for r, settings := range found {
@@ -83,7 +82,7 @@ func (g *positionsGroup) load(ctx context.Context) (positions, error) {
 	return maps.Clone(g.saved), nil
 }
 
-// partition is a producer's on its topic, if the broker has it.
+// partition returns the Kafka partition of a producer, if the broker has one.
 func (g *positionsGroup) partition(of rfc46.Partition) (p model.Partition, ok bool) {
 	i := slices.Index(g.producers[of.Subject], of.Address)
 	return model.Partition{Topic: of.Subject, Index: int32(i)}, i >= 0

@@ -17,59 +17,53 @@ import (
 
 // Errors of producers and consumers.
 var (
-	// ErrClosed is the answer of what was closed.
+	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("dafka: closed")
-	// ErrTooLarge says that a record is larger than all that may be
-	// unacknowledged.
+	// ErrTooLarge means that a record exceeds the limit on unacknowledged bytes.
 	ErrTooLarge = errors.New("dafka: record is too large")
-	// ErrUnacked says that a producer was closed with records that too few stores
-	// have.
+	// ErrUnacked means that a producer was closed before enough stores acknowledged its records.
 	ErrUnacked = errors.New("dafka: records are not acknowledged")
-	// ErrTopic says that a topic has more than 255 bytes, or a zero byte, or, for
-	// a producer, none.
+	// ErrTopic means that a topic is longer than 255 bytes, contains a zero byte or, for a producer, is empty.
 	ErrTopic = errors.New("dafka: illegal topic")
 )
 
-// ProducerOptions say how a producer behaves.
+// ProducerOptions configure a producer.
 type ProducerOptions struct {
-	Config *Config      // Nil: DefaultConfig.
-	Log    *slog.Logger // Nil: nothing is logged.
+	Config *Config      // Nil means DefaultConfig.
+	Log    *slog.Logger // Nil disables logging.
 }
 
-// Producer publishes on one topic. Its methods may be called by several
-// goroutines.
+// Producer publishes on one topic. It is safe for concurrent use.
 type Producer struct {
 	config *Config
 	topic  string
 	node   *mesh.Node
 	log    *slog.Logger
 
-	outbox *outbox // Nil unless it is durable; the running goroutine's.
+	outbox *outbox // Nil unless the producer is durable. Owned by run.
 
 	mu      sync.Mutex
 	machine *rfc46.Producer
-	moved   chan struct{}   // Closed, and made anew, when something was acknowledged or kept.
-	kept    uint64          // One past the last record that the outbox has.
-	failed  error           // Of the outbox: nothing is published any more.
-	met     map[string]bool // Peers that listen.
+	moved   chan struct{}   // Closed and replaced when records are acknowledged or persisted.
+	kept    uint64          // One past the last record in the outbox.
+	failed  error           // An outbox error, after which nothing is published.
+	met     map[string]bool // The peers that have subscribed.
 	joined  time.Time
-	// gathered is how many records were published while what was there before is
-	// kept or sent; 0 also if nothing is.
+	// gathered counts the records published since the current write or send began.
 	gathered int
 	sending  bool
-	leaving  []rfc46.Send // What is being kept or sent; memory that run uses again.
+	leaving  []rfc46.Send // The messages being written or sent. run reuses the slice.
 
 	wake    mesh.Bell
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
-	closed  func(context.Context) error // Once.
+	closed  func(context.Context) error // Runs end once.
 }
 
-// NewProducer joins a mesh, of which nobody need be there yet. Its address is a
-// new one, and so is the partition that it publishes: its records are numbered
-// from 0. With a directory (producer/dir) it is durable: it goes on as who it was
-// there, and publishes again what is not acknowledged.
+// NewProducer joins a mesh. No other node has to be running yet. The producer gets a new address, and therefore a
+// new partition whose records start at 0. With producer/dir it is durable: it resumes its previous identity and
+// publishes unacknowledged records again.
 func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if topic == "" || rfc46.CheckName(topic) != nil {
 		return nil, fmt.Errorf("%w: %q", ErrTopic, topic)
@@ -106,22 +100,21 @@ func (p *Producer) join() error {
 	if err != nil {
 		return err
 	}
-	mo.Address, mo.Publisher, mo.HighWater = address, zmtp.XPub, x.HighWatermark // To peers an XPUB is a PUB.
+	mo.Address, mo.Publisher, mo.HighWater = address, zmtp.XPub, x.HighWatermark // To its peers, an XPUB socket is a PUB socket.
 	mo.HighWaterBytes = queueSpace(x.MaxBytes, x.MaxRecords, p.topic)
 	mo.Inlets = []mesh.Inlet{{Prefixes: rfc46.ProducerPrefixes(address), HighWater: x.HighWatermark, Receive: p.receive}}
 	mo.Subscribed, mo.Left = p.subscribed, p.left
-	p.mu.Lock() // What is received first waits for node.
+	p.mu.Lock() // The first message must wait until node is set.
 	defer p.mu.Unlock()
 	p.node, err = mesh.Join(mo)
 	return err
 }
 
-// minQueue is how many bytes may wait for a peer at least.
+// minQueue is the smallest queue limit for a peer, in bytes.
 const minQueue = 64 << 20
 
-// queueSpace is how many bytes may wait for a peer: all that may be
-// unacknowledged, with what is sent before each record. With less a producer
-// that is faster than a store would drop what it then has to send again.
+// queueSpace returns the queue limit for a peer: all unacknowledged records and their headers. With less, a
+// producer that outpaces a store would drop messages and have to resend them.
 func queueSpace(bytes, records int, topic string) int {
 	head := 96 + 2*len(topic)
 	if records > (math.MaxInt-bytes)/head {
@@ -144,22 +137,21 @@ func orSilent(l *slog.Logger) *slog.Logger {
 	return l
 }
 
-// Address is who the producer is, which is the name of its partition.
+// Address returns the producer's mesh address, which also names its partition.
 func (p *Producer) Address() string { return p.node.Address() }
 
-// Topic is what it publishes on.
+// Topic returns the producer's topic.
 func (p *Producer) Topic() string { return p.topic }
 
-// Stats are those of its node.
+// Stats returns the counters of the producer's node.
 func (p *Producer) Stats() Stats { return Stats(p.node.Stats()) }
 
-// Stats are what a node of a mesh has counted.
+// Stats holds the counters of a mesh node.
 type Stats mesh.Stats
 
-// Publish publishes a record, which the caller must not change afterwards, and
-// returns its sequence. It waits while as much as is allowed is unacknowledged:
-// if stores are slow, or there is none; and while as much as is allowed waits to be
-// sent. It does not wait for an acknowledgement; see Flush.
+// Publish publishes a record and returns its sequence. The caller must not modify the record afterwards. Publish
+// blocks while the limit on unacknowledged or unsent records is reached, for example if stores are slow or absent.
+// It does not wait for an acknowledgement; see Flush.
 func (p *Producer) Publish(ctx context.Context, record []byte) (sequence uint64, err error) {
 	for {
 		p.mu.Lock()
@@ -187,8 +179,8 @@ func (p *Producer) Publish(ctx context.Context, record []byte) (sequence uint64,
 	}
 }
 
-// maxGathered is how many records may be published while others are being kept,
-// or wait for slow peers.
+// maxGathered limits the records that may be published while earlier ones are being persisted or wait for slow
+// peers.
 const maxGathered = 1 << 14
 
 func (p *Producer) publishOneLocked(record []byte) (uint64, error) {
@@ -209,7 +201,7 @@ func (p *Producer) usableLocked() error {
 	return p.failed
 }
 
-// await waits until something was acknowledged.
+// await waits until records are acknowledged or persisted.
 func (p *Producer) await(ctx context.Context, moved <-chan struct{}) error {
 	select {
 	case <-moved:
@@ -221,8 +213,8 @@ func (p *Producer) await(ctx context.Context, moved <-chan struct{}) error {
 	}
 }
 
-// Flush waits until enough stores have everything that was published before. If
-// none is needed it has nothing to wait for.
+// Flush waits until enough stores have acknowledged all earlier records. It returns at once if no acknowledgement
+// is required.
 func (p *Producer) Flush(ctx context.Context) error {
 	if p.config.Producer.MinAcks < 0 {
 		return nil
@@ -243,9 +235,8 @@ func (p *Producer) Flush(ctx context.Context) error {
 	}
 }
 
-// Persist waits until what was published before survives a crash of this
-// process, and with producer/fsync of the machine. A producer that is not durable
-// has nothing to wait for.
+// Persist waits until all earlier records would survive a crash of the process or, with producer/fsync, of the
+// machine. It returns at once if the producer is not durable.
 func (p *Producer) Persist(ctx context.Context) error {
 	p.mu.Lock()
 	end := p.machine.Next()
@@ -264,26 +255,23 @@ func (p *Producer) Persist(ctx context.Context) error {
 	return nil
 }
 
-// Unacked is how many records are kept because too few stores have them, and
-// their bytes.
+// Unacked returns the number and size of the records that too few stores have acknowledged.
 func (p *Producer) Unacked() (records, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.machine.Unacked()
 }
 
-// Close waits until enough stores have everything, as C does, and its peers have
-// heard of it, which takes at most a HEAD interval, and leaves the mesh. When ctx
-// ends first, or with producer/terminate_unacked, what is not acknowledged is
-// lost, unless the producer is durable, and the error is ErrUnacked. Nothing can
-// be published from its call on. Further calls wait for the first, and return the
-// same.
+// Close rejects further records and waits, as in C, until enough stores have acknowledged all records. It then
+// waits for up to one HEAD interval so that peers learn of them, and leaves the mesh. If ctx ends first, or with
+// producer/terminate_unacked, the error is ErrUnacked, and unacknowledged records are lost unless the producer is
+// durable. Further calls wait for the first and return its result.
 func (p *Producer) Close(ctx context.Context) error { return p.closed(ctx) }
 
 func (p *Producer) end(ctx context.Context) error {
 	p.mu.Lock()
 	p.machine.Terminate()
-	p.tellAllLocked() // Publish need not wait any more.
+	p.tellAllLocked() // This wakes blocked calls of Publish.
 	p.mu.Unlock()
 	p.wake.Ring()
 	for {
@@ -300,7 +288,7 @@ func (p *Producer) end(ctx context.Context) error {
 	unacked, _ := p.Unacked()
 	left := p.node.Close(ctx)
 	if unacked == 0 && p.config.Producer.MinAcks > 0 && errors.Is(left, zmtp.ErrUnsent) {
-		left = nil // Who was too slow gets it from a store.
+		left = nil // Slow peers get the records from a store.
 	}
 	err := errors.Join(p.failed, left)
 	if p.outbox != nil {
@@ -313,7 +301,7 @@ func (p *Producer) end(ctx context.Context) error {
 	return err
 }
 
-// once lets the first call do it, and the others wait for its result.
+// once returns a function that runs do on the first call. Other calls wait for its result.
 func once(do func(context.Context) error) func(context.Context) error {
 	var first sync.Once
 	var err error
@@ -324,16 +312,14 @@ func once(do func(context.Context) error) func(context.Context) error {
 }
 
 const (
-	// acquaintance is how long after it joined a producer stays at least: until
-	// then peers may not know of it.
+	// acquaintance is a producer's minimum lifetime, because peers may not have discovered it before then.
 	acquaintance = 250 * time.Millisecond
-	// maxMet bounds how many peers are told apart.
+	// maxMet limits the number of tracked peers.
 	maxMet = 1 << 14
 )
 
-// part lets peers hear of the producer before it goes. A store may have
-// everything before a consumer is connected, and C's consumers ask stores for
-// nothing that they have not heard of.
+// part gives peers time to learn of the producer before it leaves. A store may have acknowledged everything before
+// a consumer connects, and C consumers fetch only partitions that they have heard of.
 func (p *Producer) part(ctx context.Context) {
 	x := &p.config.Producer
 	p.mu.Lock()
@@ -350,8 +336,7 @@ func (p *Producer) part(ctx context.Context) {
 	}
 }
 
-// unknown reports whether there is a peer that does not listen yet, or has not
-// been told what there is.
+// unknown reports whether a peer has not subscribed yet or has not been sent the head.
 func (p *Producer) unknown() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -365,7 +350,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// receive is told of acknowledgements and fetches.
+// receive handles acknowledgements and fetches.
 func (p *Producer) receive(b *zmtp.Batch, from string) {
 	p.mu.Lock()
 	first := p.machine.First()
@@ -383,7 +368,7 @@ func (p *Producer) receive(b *zmtp.Batch, from string) {
 	p.wake.Ring()
 }
 
-// tellLocked wakes those who wait if the first record that is kept is another.
+// tellLocked wakes waiters if the first unacknowledged record has changed.
 func (p *Producer) tellLocked(first uint64) {
 	if p.machine.First() != first || p.machine.Done() {
 		p.tellAllLocked()
@@ -399,7 +384,7 @@ func (p *Producer) subscribed(prefix []byte) {
 	p.mu.Lock()
 	p.machine.Subscribed(time.Now(), prefix)
 	if len(prefix) > 1 && len(p.met) < maxMet {
-		p.met[string(prefix[1:])] = true // Every node wants what is for itself.
+		p.met[string(prefix[1:])] = true // Every node subscribes to its own address.
 	}
 	p.mu.Unlock()
 	p.wake.Ring()
@@ -413,15 +398,14 @@ func (p *Producer) left(peer rfc46.Peer) {
 }
 
 const (
-	// served is how many records of answers are published in one go.
+	// served is the number of fetched records that are sent in one turn.
 	served = 256
-	// breath is how long answers wait for somebody whose queue is full, and pause
-	// then.
+	// breath is how long responses wait for a peer's full queue, and the pause afterwards.
 	breath = 5 * time.Millisecond
 )
 
-// run publishes what the machine wants published. Publishing callers only put
-// records into the machine, so that many leave together.
+// run sends the state machine's messages. Publish only adds records to the state machine, so that many are sent
+// together.
 func (p *Producer) run() {
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
@@ -438,7 +422,7 @@ func (p *Producer) run() {
 	}
 }
 
-// turn does what is to be done, and returns after what time there is more.
+// turn does the pending work and returns the time until there is more.
 func (p *Producer) turn() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -460,14 +444,12 @@ func (p *Producer) turn() time.Duration {
 	return time.Hour
 }
 
-// publishLocked lets out what the machine has gathered, without the lock while
-// that takes its time: meanwhile somebody publishes on, acknowledgements come, and
-// whoever waits can give up. Only run calls it, so that everything leaves in order.
-// It reports whether somebody who asked reads slowly: who does not get everything
-// would ask again only after a second.
+// publishLocked sends the state machine's messages. It releases the lock while it blocks, so that Publish,
+// acknowledgements and cancellation proceed. Only run calls it, which preserves the order. It reports whether a
+// fetching peer reads slowly, because a peer that gets an incomplete response retries only after a second.
 func (p *Producer) publishLocked() (slow bool) {
 	sends := p.machine.Drain()
-	answers := len(sends) // They are the last.
+	answers := len(sends) // Responses come last.
 	for answers > 0 && isAnswer(&sends[answers-1]) {
 		answers--
 	}
@@ -508,8 +490,7 @@ func (p *Producer) publish(sends []rfc46.Send) {
 	}
 }
 
-// answer waits a little for who asked and reads slowly, and returns what could not
-// be sent.
+// answer sends responses, waits briefly for a slow peer, and returns the unsent ones.
 func (p *Producer) answer(sends []rfc46.Send) (unsent []rfc46.Send) {
 	if len(sends) == 0 {
 		return nil
@@ -520,9 +501,8 @@ func (p *Producer) answer(sends []rfc46.Send) (unsent []rfc46.Send) {
 	return sends[done:]
 }
 
-// keepLocked writes new records to the outbox, without the lock: what is
-// published meanwhile is written together then. It reports whether they may be
-// published.
+// keepLocked writes new records to the outbox and reports whether they may be published. It releases the lock, so
+// records published in the meantime form the next batch.
 func (p *Producer) keepLocked(sends []rfc46.Send) bool {
 	if p.failed != nil {
 		return false

@@ -2,8 +2,7 @@ package wire
 
 import "fmt"
 
-// ErrorCode is what an answer says went wrong. As an error its text is Kafka's
-// name of it.
+// ErrorCode is an error code in a response. Its Error method returns Kafka's name for it.
 type ErrorCode int16
 
 // Error returns Kafka's name, such as "UNKNOWN_TOPIC_OR_PARTITION".
@@ -14,15 +13,13 @@ func (e ErrorCode) Error() string {
 	return fmt.Sprintf("ERROR_CODE_%d", int16(e))
 }
 
-// Message returns the sentence that Kafka gives with the code, "" if it has
-// none.
+// Message returns Kafka's default message for the code, or "".
 func (e ErrorCode) Message() string {
 	_, message, _ := e.describe()
 	return message
 }
 
-// Retriable reports whether the same request may succeed later, as Kafka's
-// client classes have it.
+// Retriable reports whether Kafka's Java client classifies the error as retriable.
 func (e ErrorCode) Retriable() bool {
 	_, _, retriable := e.describe()
 	return retriable

@@ -9,23 +9,20 @@ import (
 type RequestHeader struct {
 	Key           Key
 	Version       int16
-	CorrelationID int32 // the answer repeats it
+	CorrelationID int32 // The response repeats it.
 	ClientID      *string
 }
 
-// flexibleHeader reports whether a request of that key and version has a header
-// with tagged fields (request header v2, else v1). It holds above the highest
-// version too: a client that is newer asks for its ApiVersions that way.
+// flexibleHeader reports whether a request has header v2, with tagged fields, rather than v1. The result also holds
+// above the highest known version, because a newer client sends such an ApiVersions request.
 func flexibleHeader(key Key, version int16) (flexible, known bool) {
 	api, ok := LookupAPI(key)
 	return ok && api.Flexible(version), ok
 }
 
-// ReadRequestHeader reads a request header, version 1 or 2 as the key and
-// version at its start demand. The client id has a classic length in both. A
-// version out of range is not an error here, because ApiVersions must answer
-// one; a key that Kafka does not have, or a negative version, wraps ErrVersion,
-// and the header holds what was read until then.
+// ReadRequestHeader reads a request header of version 1 or 2, depending on its API key and version. The client id
+// has an int16 length in both. A version out of range is not an error here, because ApiVersions must respond to
+// one. An unknown key or a negative version wraps ErrVersion, and the header holds what was read until then.
 func ReadRequestHeader(r *Reader) (RequestHeader, error) {
 	h := RequestHeader{Key: Key(r.Int16()), Version: r.Int16(), CorrelationID: r.Int32()}
 	if r.failed() {
@@ -55,16 +52,14 @@ func AppendRequestHeader(dst []byte, h RequestHeader) []byte {
 	return dst
 }
 
-// responseTags reports whether the answer's header has tagged fields (response
-// header v1, else v0). ApiVersions never has: its reader does not know yet what
-// the sender speaks (KIP-511).
+// responseTags reports whether a response has header v1, with tagged fields, rather than v0. ApiVersions always
+// uses v0, because the client does not know the broker's versions yet (KIP-511).
 func responseTags(key Key, version int16) bool {
 	flexible, _ := flexibleHeader(key, version)
 	return flexible && key != ApiVersionsKey
 }
 
-// AppendResponseHeader appends the header of an answer to a request of that key
-// and version.
+// AppendResponseHeader appends the response header for an API key and version.
 func AppendResponseHeader(dst []byte, key Key, version int16, correlationID int32) []byte {
 	dst = AppendInt32(dst, correlationID)
 	if responseTags(key, version) {
@@ -73,8 +68,7 @@ func AppendResponseHeader(dst []byte, key Key, version int16, correlationID int3
 	return dst
 }
 
-// ReadResponseHeader reads the header of an answer to a request of that key and
-// version, and returns its correlation id.
+// ReadResponseHeader reads the response header for an API key and version, and returns its correlation id.
 func ReadResponseHeader(r *Reader, key Key, version int16) (correlationID int32, err error) {
 	correlationID = r.Int32()
 	if responseTags(key, version) {
@@ -116,8 +110,7 @@ func AppendRequest(dst []byte, h RequestHeader, req Request) ([]byte, error) {
 	return EndFrame(dst, start), nil
 }
 
-// AppendResponse appends a whole frame: size, header and answer, in the version
-// of the request.
+// AppendResponse appends a whole frame: size, header and response, in the version of the request.
 func AppendResponse(dst []byte, version int16, correlationID int32, resp Response) ([]byte, error) {
 	dst, start := BeginFrame(dst)
 	dst, err := resp.AppendTo(AppendResponseHeader(dst, resp.Key(), version, correlationID), version)

@@ -2,7 +2,7 @@ package wire
 
 import "fmt"
 
-// Message is what every generated struct can do.
+// Message is implemented by every generated struct.
 type Message interface {
 	// AppendTo appends the message in the given version. It returns an
 	// *EncodeError for a field that the version lacks and that is neither
@@ -23,35 +23,33 @@ type Message interface {
 type Request interface {
 	Message
 	Key() Key
-	// NewResponse returns the answer to it, with defaults.
+	// NewResponse returns the matching response, with default values.
 	NewResponse() Response
 }
 
-// Omits reports whether the version has no place for something that was filled in, and
-// AppendTo would leave it out without an error: a topic's name, for one, where a version
-// names topics by their ids only. A zero counts as not filled in.
+// Omits reports whether AppendTo would silently drop a non-zero field in this version, such as a topic name in a
+// version that has only topic ids.
 func Omits(req Request, version int16) bool {
 	m, ok := req.(interface{ omits(version int16) bool })
 	return ok && m.omits(version)
 }
 
-// UpTo is a request that is sent in no newer version than that: newer ones may mean more
-// than the program knows.
+// UpTo caps the version of a request, because newer versions may have semantics that the caller does not handle.
 type UpTo struct {
 	Request
 	Version int16
 }
 
-// Response is the answer to the request with the same key.
+// Response is the response to the request with the same API key.
 type Response interface {
 	Message
 	Key() Key
-	// EachError calls each for every error code in the answer that is not
-	// [None]: of the whole, and of topics, partitions and what else it has.
+	// EachError calls each for every error code in the response that is not [None], including those of topics and
+	// partitions.
 	EachError(each func(ErrorCode))
 }
 
-// Key numbers a kind of request ("API key").
+// Key is an API key.
 type Key int16
 
 // String returns Kafka's name, such as "Produce", or "Key(n)".
@@ -62,7 +60,7 @@ func (k Key) String() string {
 	return fmt.Sprintf("Key(%d)", int16(k))
 }
 
-// Listeners says on which listeners Kafka offers a request.
+// Listeners is the set of listener types on which Kafka serves an API.
 type Listeners uint8
 
 const (

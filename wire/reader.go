@@ -30,9 +30,8 @@ const (
 	budgetBase   = 64 << 10
 )
 
-// ErrMalformed is wrapped by every error about bytes that are not the message
-// they should be: too short, too long, a count or length beyond Kafka's limits,
-// null where null is not allowed.
+// ErrMalformed is wrapped by every decoding error: a message that is too short or too long, a count or length
+// beyond Kafka's limits, or a null where none is allowed.
 var ErrMalformed = errors.New("wire: malformed")
 
 // ErrVersion is wrapped by errors about a version that a message does not have.
@@ -50,20 +49,17 @@ func (e *MalformedError) Error() string {
 
 func (e *MalformedError) Unwrap() error { return ErrMalformed }
 
-// Reader takes primitives from the front of one frame. The first error sticks:
-// later reads return zero values, so code may look at Err once at the end, but
-// must look in every loop whose length came from the frame.
+// Reader decodes primitives from one frame. After the first error all reads return zero values, so callers may
+// check Err once at the end, but must check it in every loop whose length came from the frame.
 //
-// The bytes and strings it returns alias the frame. Memory it allocates is
-// charged to a budget proportional to the frame's length. The zero Reader is a
-// reader of an empty frame.
+// The bytes and strings it returns alias the frame. Memory it allocates is charged to a budget proportional to the
+// frame's length. The zero Reader reads an empty frame.
 type Reader struct {
 	buf    []byte
 	pos    int
 	budget int
-	// problem is what is wrong with the frame at pos, "" as long as nothing is.
-	// It becomes an error when somebody asks, so that the code that every read
-	// inlines stays small.
+	// problem describes the error at pos, or is "". Err builds the error value later, which keeps the inlined reads
+	// small.
 	problem string
 	// texts is the unused rest of a block of textBlock string headers that
 	// nullable strings point into: one allocation for many.
@@ -254,9 +250,8 @@ func (r *Reader) textLen(compact bool) int {
 	return max(n, -1)
 }
 
-// Text reads a string: compact with an unsigned varint length + 1, else with an
-// int16 length. It aliases the frame. Bytes that are not UTF-8 are kept as they
-// are, where Kafka would put U+FFFD: two names stay two.
+// Text reads a string, with an unsigned varint length + 1 if compact and an int16 length otherwise. It aliases the
+// frame. Invalid UTF-8 is preserved, where Kafka substitutes U+FFFD, so distinct names stay distinct.
 func (r *Reader) Text(compact bool) string {
 	n := r.textLen(compact)
 	if n < 0 {

@@ -2,14 +2,13 @@ package wire
 
 import "encoding/binary"
 
-// AppendProduce is AppendRequest for those who write the records themselves: the frame lacks
-// them, and cuts says at which length of it each partition's belong, in their order. So the
-// bytes of a producer go from where they are to the socket. Versions are those that name all
-// that is in the request: see [Omits].
+// AppendProduce is AppendRequest without copying the records. cuts holds the position in the frame of each
+// partition's records, in order, so that the caller can write them straight to the socket. The version must have
+// every field that is set; see [Omits].
 func AppendProduce(dst []byte, h RequestHeader, req *ProduceRequest) (frame []byte, cuts []int, err error) {
 	h.Key = ProduceKey
 	start := len(dst)
-	// Without topics the request is checked, and written up to their number.
+	// Encoding the request without topics validates it and writes the fields before the topic count.
 	head := *req
 	head.TopicData = nil
 	if dst, err = AppendRequest(dst, h, &head); err != nil {
@@ -17,7 +16,7 @@ func AppendProduce(dst []byte, h RequestHeader, req *ProduceRequest) (frame []by
 	}
 	flexible := h.Version >= 9
 	if flexible {
-		dst = dst[:len(dst)-2] // The number, and no tags.
+		dst = dst[:len(dst)-2] // Remove the topic count and the empty tag section.
 	} else {
 		dst = dst[:len(dst)-4]
 	}

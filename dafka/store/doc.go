@@ -1,17 +1,14 @@
-// Package store is a Dafka store: it keeps what producers publish and gives it to
-// who missed it, as C's dafka_store does. It knows the two nodes that a store is,
-// and hands records over between them and the logs; what is asked for and
-// answered is decided by package fabric, how records lie on disk is known to
-// package storelog. It must never know Kafka's requests.
+// Package store implements a Dafka store, like the C implementation's dafka_store. A store persists what producers
+// publish and serves it to nodes that missed it. This package connects a store's two nodes to its logs; package
+// rfc46 has the protocol, and package storelog the disk format.
 //
-//	producers, stores ─RECORD, HEAD─▶ ┌ writer ┐ ──runs──▶ storelog ──sections──▶ ┌ reader ┐ ─▶ who asks
+//	producers, stores ─RECORD, HEAD─▶ ┌ writer ┐ ──runs──▶ storelog ──sections──▶ ┌ reader ┐ ─▶ peers
 //	                  ◀────FETCH, ACK─└────────┘                                  └────────┘ ◀─ FETCH, GET-HEADS
 //
-// A record is acknowledged when it is stored: on disk with store/fsync, else with
-// the operating system. While one group of records is stored the next gathers,
-// in bounded memory; then sockets are not read, and TCP holds producers back.
+// A record is acknowledged when it is stored: synced with store/fsync, and otherwise in the page cache. The next
+// group of records accumulates while one is written. When that buffer is full, the store stops reading, and TCP
+// slows the producers down.
 //
-// A store that comes back has the writer's address that it had before, so that
-// producers which want several acknowledgements do not count it twice. The
-// address is the directory's, so a copied directory is the same store.
+// The writer keeps its address across restarts, so that a producer that needs several acknowledgements does not
+// count it twice. The address is derived from the directory, so a copy of the directory is the same store.
 package store

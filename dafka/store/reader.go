@@ -17,19 +17,18 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// readBytes is how much of a log is read for one answer, before it is another's
-// turn.
+// readBytes limits one read of a log, so that requests take turns.
 const readBytes = 512 << 10
 
-// reader is the node that answers: see [mesh.Desk].
+// reader is the node that serves fetches; see [mesh.Desk].
 type reader struct {
 	*mesh.Desk
 	logs *storelog.Logs
 	log  *slog.Logger
 
-	// Those of run.
+	// Owned by run.
 	buf        []byte
-	complained time.Time // When it was last said that records cannot be read.
+	complained time.Time // When a read error was last logged.
 }
 
 func newReader(logs *storelog.Logs, address, writer string, log *slog.Logger) *reader {
@@ -42,8 +41,8 @@ func newReader(logs *storelog.Logs, address, writer string, log *slog.Logger) *r
 	return r
 }
 
-// holds is told what a log has. What does not begin at 0 has lost its beginning,
-// here or at all other stores: who asks for it is told so.
+// holds records a log's range. If a log does not start at 0, its earlier records are gone, and a peer that fetches
+// them is told so.
 func (r *reader) holds(p *storelog.Partition) {
 	r.Lock()
 	defer r.Unlock()
@@ -52,7 +51,7 @@ func (r *reader) holds(p *storelog.Partition) {
 	}
 }
 
-// run answers until ctx ends.
+// run serves requests until ctx ends.
 func (r *reader) run(ctx context.Context) {
 	for {
 		select {
@@ -65,9 +64,9 @@ func (r *reader) run(ctx context.Context) {
 	}
 }
 
-// source is the log of a partition.
+// source returns the function that reads a partition's log.
 func (r *reader) source(number int) func(*mesh.Answer) {
-	return func(a *mesh.Answer) { // Without the lock, which those who change logs want.
+	return func(a *mesh.Answer) { // This runs without the lock, which the writers of logs need.
 		if log := r.logs.Log(r.logs.Partition(number)); log != nil {
 			r.answer(log, a)
 		}
@@ -85,7 +84,7 @@ func (r *reader) answer(log *commitlog.Log, a *mesh.Answer) {
 			if next == a.Read.First {
 				a.Gap = at
 			}
-			break // Who wants what is behind the gap asks again, and is told.
+			break // The peer fetches again, and that response reports the gap.
 		}
 		large = large || len(x.Value) > zmtp.MaxCopied
 		if !a.Add(x.Value) {
@@ -95,12 +94,11 @@ func (r *reader) answer(log *commitlog.Log, a *mesh.Answer) {
 	a.Flush()
 	r.complain(&a.Read, err)
 	if large {
-		r.buf = nil // The socket has it: frames that long are not copied.
+		r.buf = nil // The socket now owns the buffer, because it does not copy large frames.
 	}
 }
 
-// records are those of batches from an offset on and before end, up to the first
-// that is damaged, which sets err.
+// records iterates over the records from offset from up to end. It stops at a corrupt batch and sets err.
 func records(batches []byte, from, end model.Offset, err *error) iter.Seq[record.Record] {
 	return func(yield func(record.Record) bool) {
 		for len(batches) > 0 && *err == nil {
@@ -120,12 +118,11 @@ func records(batches []byte, from, end model.Offset, err *error) iter.Seq[record
 	}
 }
 
-// complainInterval is how often it is said that records cannot be read: who needs
-// them asks again and again.
+// complainInterval limits how often read errors are logged, because peers keep retrying.
 const complainInterval = time.Minute
 
-// complain says that records cannot be read. Other stores may have them. That
-// retention was faster than the asker is no reason.
+// complain logs a read error. Other stores may still have the records. Losing a race with retention is not an
+// error.
 func (r *reader) complain(read *rfc46.Read, err error) {
 	if err == nil || errors.Is(err, commitlog.ErrOutOfRange) || time.Since(r.complained) < complainInterval {
 		return
@@ -134,7 +131,7 @@ func (r *reader) complain(read *rfc46.Read, err error) {
 	r.log.Error("cannot read records", "topic", read.Subject, "producer", read.Address, "partition", read.Number, "err", err)
 }
 
-// read returns batches from the one that has an offset on.
+// read returns the batches starting with the one that contains an offset.
 func (r *reader) read(log *commitlog.Log, from model.Offset) ([]byte, error) {
 	v, err := log.Read(from, log.End(), readBytes, true)
 	if err != nil {

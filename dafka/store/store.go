@@ -16,14 +16,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// Options say what is not in the configuration.
+// Options holds the settings that are not in the configuration file.
 type Options struct {
-	FS  vfs.FS           // Nil: the operating system's. For tests.
-	Now func() time.Time // Nil: time.Now. For tests: it dates records.
-	Log *slog.Logger     // Nil: nothing is logged.
+	FS  vfs.FS           // For tests; nil means the operating system's.
+	Now func() time.Time // For tests, to timestamp records; nil means time.Now.
+	Log *slog.Logger     // Nil disables logging.
 }
 
-// Store is a store that runs. Its methods may be called by several goroutines.
+// Store is a running store. It is safe for concurrent use.
 type Store struct {
 	logs   *storelog.Logs
 	writer *writer
@@ -35,9 +35,8 @@ type Store struct {
 	closed  error
 }
 
-// New opens the directory of a store (store/db), making it if need be, and joins
-// the mesh, of which nobody need be there yet. It fails if another process has
-// the directory, or if it cannot be read.
+// New opens or creates a store's directory (store/db) and joins the mesh. No other node has to be running yet. It
+// fails if the directory is locked by another process or unreadable.
 func New(c *dafka.Config, o Options) (*Store, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -57,7 +56,7 @@ func New(c *dafka.Config, o Options) (*Store, error) {
 	return s, nil
 }
 
-// join makes the two nodes and lets everything run.
+// join creates the two nodes and starts the goroutines.
 func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 	security, err := mesh.ParseSecurity(c.Public, c.Secret)
 	if err != nil {
@@ -88,15 +87,15 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 }
 
 const (
-	// linger is how long the last messages may take when the store leaves.
+	// linger is how long a closing store may take to send its last messages.
 	linger = 2 * time.Second
-	// queued is how many bytes may wait for one peer, besides the messages of
-	// store/high_watermark: there may be many who read slowly.
+	// queued limits the bytes queued for one peer, in addition to store/high_watermark, because many peers may read
+	// slowly.
 	queued = 8 << 20
 )
 
-// Close leaves the mesh and closes the logs. What is not stored by then was not
-// acknowledged. ctx bounds how long the last messages may take.
+// Close leaves the mesh and closes the logs. Records that are not stored by then were not acknowledged. ctx limits
+// the time for sending the last messages.
 func (s *Store) Close(ctx context.Context) error {
 	s.closing.Do(func() {
 		s.writer.close()
@@ -108,7 +107,7 @@ func (s *Store) Close(ctx context.Context) error {
 	return s.closed
 }
 
-// left is what went wrong in leaving; who did not want to wait is not told.
+// left drops the error of leaving the mesh if the caller stopped waiting.
 func left(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -116,15 +115,15 @@ func left(ctx context.Context, err error) error {
 	return err
 }
 
-// Partition is what the store has of a producer's partition.
+// Partition describes the stored part of a producer's partition.
 type Partition struct {
 	dafka.Partition
-	Number     int    // Its own for ever in this store.
-	Start, End uint64 // Of its records; Start is above 0 where earlier ones are gone.
+	Number     int    // The partition's permanent number in this store.
+	Start, End uint64 // The range of stored records. Start is above 0 if earlier ones are gone.
 	Bytes      int64
 }
 
-// Partitions are all that the store has, by number.
+// Partitions returns all stored partitions, sorted by number.
 func (s *Store) Partitions() []Partition {
 	all := s.logs.Partitions()
 	out := make([]Partition, len(all))
@@ -134,22 +133,22 @@ func (s *Store) Partitions() []Partition {
 	return out
 }
 
-// Address is that of the writer, which acknowledges. It stays over restarts.
+// Address returns the address of the writer, which sends the acknowledgements. It is stable across restarts.
 func (s *Store) Address() string { return s.writer.node.Address() }
 
-// Stats are what a store has counted since it began.
+// Stats holds a store's counters since its start.
 type Stats struct {
 	Writer, Reader dafka.Stats
-	Records, Bytes uint64 // Stored; bytes of their contents.
-	Syncs          uint64 // Groups of records that were stored, with store/fsync.
+	Records, Bytes uint64 // The stored records and the size of their contents.
+	Syncs          uint64 // Groups of records that were synced, with store/fsync.
 	Refused        uint64 // Records that could not be stored.
-	Served         uint64 // Records that were sent to who asked.
+	Served         uint64 // Records that were sent in response to fetches.
 	Deleted        uint64 // Segments that retention deleted.
-	Strangers      uint64 // Messages of partitions beyond what a store can have.
+	Strangers      uint64 // Messages of partitions beyond the store's limit.
 	Full           bool   // The disk is full: nothing is stored until there is space.
 }
 
-// Stats returns what was counted.
+// Stats returns the counters.
 func (s *Store) Stats() Stats {
 	l := s.logs.Stats()
 	return Stats{

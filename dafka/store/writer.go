@@ -12,12 +12,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// maxHeld bounds the messages whose records wait to be stored, in bytes. As much
-// again is being stored meanwhile.
+// maxHeld limits the bytes of messages that wait to be stored. The same amount may be being written.
 const maxHeld = 32 << 20
 
-// writer is the node that gathers records. Its inlets put them into the machine,
-// run stores them and sends what the machine has to say.
+// writer is the node that receives records. Its inlets pass them to the state machine, and run stores them and
+// sends the resulting messages.
 type writer struct {
 	logs *storelog.Logs
 	log  *slog.Logger
@@ -30,12 +29,11 @@ type writer struct {
 
 	wake mesh.Bell
 
-	// Those of run.
+	// Owned by run.
 	work     rfc46.Work
 	storing  []*zmtp.Batch
 	outcomes []storelog.Outcome
-	// turnedAway is how many messages there was no space for when that was said
-	// last, at turnedAwayAt.
+	// turnedAway is the number of rejected messages when that was last logged, at turnedAwayAt.
 	turnedAway   uint64
 	turnedAwayAt time.Time
 }
@@ -58,14 +56,13 @@ func (w *writer) join(o mesh.Options) (err error) {
 		{Prefixes: rfc46.WriterPrefixes(o.Address), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, true) }},
 		{Prefixes: rfc46.PublishedPrefixes(), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, false) }},
 	}
-	w.mu.Lock() // What is received first waits for node.
+	w.mu.Lock() // The first message must wait until node is set.
 	defer w.mu.Unlock()
 	w.node, err = mesh.Join(o)
 	return err
 }
 
-// receive is told of records, of heads, and of other stores. It waits while too
-// much is held.
+// receive handles records, heads and messages from other stores. It blocks while the backlog is full.
 func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -98,7 +95,7 @@ func (w *writer) subscribed(prefix []byte) {
 	w.wake.Ring()
 }
 
-// close lets those go who wait.
+// close unblocks receive.
 func (w *writer) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -111,7 +108,7 @@ func (w *writer) strangers() uint64 {
 	return w.machine.Strangers()
 }
 
-// run stores what comes until ctx ends, and then what has come.
+// run stores records until ctx ends, and then stores the backlog.
 func (w *writer) run(ctx context.Context) {
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
@@ -133,9 +130,8 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// turn tells the machine what was stored, sends what it has to say, and stores
-// what it has gathered. It reports whether there was any: then there is more to
-// tell.
+// turn reports the last write to the state machine, sends its messages and stores the new records. It returns true
+// if it stored any, because their outcome needs another turn.
 func (w *writer) turn() bool {
 	w.take()
 	w.node.Publish(w.work.Sends)
@@ -148,8 +144,8 @@ func (w *writer) turn() bool {
 	return len(w.outcomes) > 0
 }
 
-// take is the part of a turn that has the machine. What the machine wants done is
-// copied, for it goes on while that is done.
+// take is the part of a turn that holds the lock. It copies the effects, because the state machine keeps running
+// while they are performed.
 func (w *writer) take() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -167,7 +163,7 @@ func (w *writer) take() {
 	w.complainLocked(now)
 }
 
-// complainLocked says that there are more producers than a store can have.
+// complainLocked logs that the partition limit is reached.
 func (w *writer) complainLocked(now time.Time) {
 	n := w.machine.Strangers()
 	if n == w.turnedAway || now.Sub(w.turnedAwayAt) < complainInterval {

@@ -1,6 +1,5 @@
-// Package tower is where the nodes of a Dafka mesh meet: nodes tell a tower where
-// they are, and it tells everybody. Records do not pass through it, and it
-// remembers nothing. There may be several.
+// Package tower implements discovery in a Dafka mesh. Nodes send their addresses to a tower, which broadcasts them.
+// A tower is stateless and carries no records, and a mesh may have several.
 package tower
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// Tower is a meeting point.
+// Tower is a running tower.
 type Tower struct {
 	hears, speaks *zmtp.Socket
 	sub, pub      string
@@ -29,16 +28,15 @@ type Tower struct {
 	running       sync.WaitGroup
 }
 
-// Stats are what a tower has counted.
+// Stats holds a tower's counters.
 type Stats struct {
-	Nodes     int    // Connections that listen to it.
-	Beacons   uint64 // That were passed on.
-	Malformed uint64 // That were not.
+	Nodes     int    // Connected subscribers.
+	Beacons   uint64 // Forwarded beacons.
+	Malformed uint64 // Dropped messages.
 }
 
-// New makes a tower, which runs until Close. Its addresses are the
-// configuration's tower/sub_address, where nodes send beacons, and
-// tower/pub_address. A nil log logs nothing.
+// New starts a tower, which runs until Close. It receives beacons on tower/sub_address and publishes them on
+// tower/pub_address. A nil log disables logging.
 func New(c *dafka.Config, log *slog.Logger) (*Tower, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -63,8 +61,7 @@ func New(c *dafka.Config, log *slog.Logger) (*Tower, error) {
 	return t, nil
 }
 
-// bind listens. Every publisher is asked for beacons, whether somebody listens
-// to us yet or not.
+// bind opens the sockets. The tower subscribes to beacons even before it has subscribers itself.
 func (t *Tower) bind(sub, pub string) (err error) {
 	for _, prefix := range rfc46.BeaconPrefixes() {
 		err = errors.Join(err, t.hears.Subscribe(prefix))
@@ -79,13 +76,13 @@ func (t *Tower) bind(sub, pub string) (err error) {
 	return err
 }
 
-// Sub and Pub are where the tower listens, with the ports in use.
+// Sub returns the address on which the tower receives beacons, with the actual port.
 func (t *Tower) Sub() string { return t.sub }
 
-// Pub is where the tower speaks.
+// Pub returns the address on which the tower publishes beacons, with the actual port.
 func (t *Tower) Pub() string { return t.pub }
 
-// run passes beacons on.
+// run forwards beacons.
 func (t *Tower) run(ctx context.Context) {
 	for {
 		b, err := t.hears.Receive(ctx)
@@ -108,7 +105,7 @@ func (t *Tower) run(ctx context.Context) {
 	}
 }
 
-// drain takes what subscribers ask for, which a tower need not know.
+// drain discards subscription messages, which a tower does not need.
 func (t *Tower) drain(ctx context.Context) {
 	for {
 		b, err := t.speaks.Receive(ctx)
@@ -126,8 +123,8 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// ownAddress is the first IPv4 address of an interface that is up and can
-// broadcast, as C's towers want it, or invalid if there is none.
+// ownAddress returns the first IPv4 address of an interface that is up and can broadcast, as a C tower does. The
+// result is invalid if there is none.
 func ownAddress() netip.Addr {
 	interfaces, err := net.Interfaces()
 	if err != nil {
@@ -150,7 +147,7 @@ func ownAddress() netip.Addr {
 	return netip.Addr{}
 }
 
-// Stats returns what the tower has counted.
+// Stats returns the tower's counters.
 func (t *Tower) Stats() Stats {
 	return Stats{
 		Nodes: len(t.speaks.Peers()), Beacons: t.told.Load(),
@@ -158,8 +155,7 @@ func (t *Tower) Stats() Stats {
 	}
 }
 
-// Close ends the tower. Nodes that are connected to each other stay so for some
-// seconds: beacon/timeout.
+// Close stops the tower. Nodes stay connected to each other until beacon/timeout expires.
 func (t *Tower) Close(ctx context.Context) error {
 	err := t.closeSockets(ctx)
 	t.cancel()
