@@ -33,21 +33,58 @@ func numbers(args []string) {
 	var written atomic.Int64
 	written.Store(-1)
 	var reading sync.WaitGroup
-	reading.Go(func() { readNumbers(common, topic, partitions, &written) })
+	next := make([]atomic.Int64, partitions)
 	reading.Go(func() {
-		for {
-			err := copyNumbers(common, topic, partitions, &written)
-			if err == nil {
-				return
-			}
-			log.Printf("the copier begins anew: %v", err)
-			time.Sleep(50 * time.Millisecond)
-		}
+		supervise("reader", func(a *attempt) error { return readNumbers(a, common, topic, next, &written) })
+	})
+	reading.Go(func() {
+		supervise("copier", func(a *attempt) error { return copyNumbers(a, common, topic, partitions, &written) })
 	})
 	n := writeNumbers(common, topic, partitions)
 	say("written", n)
 	written.Store(n)
 	reading.Wait()
+}
+
+// attempt is one life of a supervised consumer.
+type attempt struct {
+	records   atomic.Int64
+	abandoned atomic.Bool
+}
+
+// stallTimeout is how long a consumer may go without a record before it is replaced. Its max.poll.interval.ms
+// removes a hung one from the group.
+const stallTimeout = 20 * time.Second
+
+// supervise repeats run until it succeeds. After broker failures, a librdkafka consumer occasionally hangs in
+// Commit despite socket.timeout.ms, or never fetches its partitions, so a stalled one is replaced. A cluster that
+// serves no new consumer either still fails the test, and the other clients are never replaced for stalling.
+func supervise(name string, run func(*attempt) error) {
+	for {
+		a, done := new(attempt), make(chan error, 1)
+		go func() { done <- run(a) }()
+		err := a.wait(done)
+		if err == nil {
+			return
+		}
+		log.Printf("restarting the %s: %v", name, err)
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+func (a *attempt) wait(done <-chan error) error {
+	for {
+		before := a.records.Load()
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(stallTimeout):
+		}
+		if a.records.Load() == before {
+			a.abandoned.Store(true)
+			return fmt.Errorf("no record for %v", stallTimeout)
+		}
+	}
 }
 
 func must(err error) {
@@ -117,29 +154,29 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 	return n
 }
 
-// readNumbers reads until it has as many of each partition as were written.
-func readNumbers(common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) {
+// readNumbers reads until next, the position in each partition, has reached what was written.
+func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic.Int64, written *atomic.Int64) error {
 	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
 		"group.id": topic, "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
-		"client.rack": "reader", // Who names one may be sent to the tail of a chain.
+		"max.poll.interval.ms": 45_000, "client.rack": "reader", // Who names one may be sent to the tail of a chain.
 	}))
 	must(err)
 	must(in.Subscribe(topic, nil))
-	next := make([]int64, partitions)
 	hasAll := func() bool {
 		end := written.Load()
-		for _, n := range next {
-			if end < 0 || n < end {
+		for p := range next {
+			if end < 0 || next[p].Load() < end {
 				return false
 			}
 		}
 		return true
 	}
-	for committed := time.Now(); !hasAll(); {
-		if m, ok := in.Poll(100).(*kafka.Message); ok && m.TopicPartition.Error == nil {
+	for committed := time.Now(); !hasAll() && !a.abandoned.Load(); {
+		if m, ok := in.Poll(100).(*kafka.Message); ok && m.TopicPartition.Error == nil && !a.abandoned.Load() {
+			a.records.Add(1)
 			at := m.TopicPartition
 			say("read", at.Partition, int64(at.Offset), string(m.Value))
-			next[at.Partition] = int64(at.Offset) + 1
+			next[at.Partition].Store(int64(at.Offset) + 1)
 		}
 		if time.Since(committed) < 100*time.Millisecond {
 			continue
@@ -147,20 +184,20 @@ func readNumbers(common kafka.ConfigMap, topic string, partitions int, written *
 		committed = time.Now()
 		all, err := in.Commit()
 		for _, at := range all {
-			if err == nil && at.Error == nil && at.Offset >= 0 {
+			if err == nil && at.Error == nil && at.Offset >= 0 && !a.abandoned.Load() {
 				say("committed", at.Partition, int64(at.Offset))
 			}
 		}
 	}
-	must(in.Close())
+	return in.Close()
 }
 
 // copyNumbers copies until its group has committed as much as was written, or a transaction is refused: then whoever comes next begins
 // where the last one ended that was committed.
-func copyNumbers(common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) (failed error) {
+func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) (failed error) {
 	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
 		"group.id": topic + "-copiers", "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
-		"statistics.interval.ms": 30_000,
+		"max.poll.interval.ms": 45_000, "statistics.interval.ms": 10_000,
 	}))
 	must(err)
 	defer in.Close()
@@ -182,7 +219,7 @@ func copyNumbers(common kafka.ConfigMap, topic string, partitions int, written *
 		return err
 	}
 	to := topic + "-copy"
-	for {
+	for !a.abandoned.Load() {
 		event := in.Poll(100)
 		if stats, ok := event.(*kafka.Stats); ok && written.Load() >= 0 {
 			sayWhere(stats)
@@ -194,6 +231,7 @@ func copyNumbers(common kafka.ConfigMap, topic string, partitions int, written *
 			}
 			continue
 		}
+		a.records.Add(1)
 		if err := out.BeginTransaction(); err != nil {
 			return err
 		}
@@ -224,6 +262,7 @@ func copyNumbers(common kafka.ConfigMap, topic string, partitions int, written *
 		}
 		time.Sleep(200 * time.Millisecond) // There are many all the same.
 	}
+	return nil
 }
 
 // sayWhere tells where a copier stands that should have ended: whether it has partitions, fetches them, and has read more than is committed.
