@@ -10,10 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Truncate cuts the log back: no batch that reaches to or beyond the offset
-// stays. It is durable when it returns, and so is all that it left. An offset
-// at or above the end changes nothing; one below the start restarts the log
-// there.
+// Truncate removes every batch that reaches to or past the given offset. When it returns, both the truncation and
+// the remaining data are durable. An offset at or above the log end offset changes nothing. An offset at or below
+// the base of the first segment empties the log and restarts it there.
 func (l *Log) Truncate(to model.Offset) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -45,7 +44,7 @@ func (l *Log) truncate(to model.Offset) error {
 		return err
 	}
 	if err := l.cutSegments(keep+1, s, pos, end); err != nil {
-		return l.fail(err) // Half done: only opening anew tells what is there.
+		return l.fail(err) // The truncation is half done. Only reopening the log recovers its state.
 	}
 	l.event(Event{Kind: EventTruncated, Segment: s.base, Offset: end})
 	return nil
@@ -57,8 +56,8 @@ func (l *Log) segmentIndexOf(o model.Offset) int {
 	return l.segmentIndexLocked(o)
 }
 
-// cutPoint is the position in a segment at which the batches below an offset
-// end, and the end of the last of them.
+// cutPoint returns the file position at which the batches below an offset end, and the end offset of the last of
+// them.
 func (l *Log) cutPoint(s *segment, to model.Offset) (pos int64, end model.Offset, err error) {
 	h, err := l.openFile(s)
 	if err != nil {
@@ -119,7 +118,7 @@ func (l *Log) cutSegments(gone int, s *segment, pos int64, end model.Offset) err
 	return l.fs.SyncDir(l.dir)
 }
 
-// shorten cuts the file of a segment and its indexes.
+// shorten truncates a segment file and its indexes.
 func (l *Log) shorten(s *segment, pos int64, end model.Offset) error {
 	h, err := l.openFile(s)
 	if err != nil {
@@ -162,8 +161,8 @@ func (l *Log) shorten(s *segment, pos int64, end model.Offset) error {
 	return l.flushIndexes(s)
 }
 
-// syncWhatIsLeft makes everything below the cut durable: what is appended there
-// next must not be followed by what was cut.
+// syncWhatIsLeft makes everything below the truncation point durable, so that truncated data cannot reappear after
+// later appends.
 func (l *Log) syncWhatIsLeft() error {
 	sync, err := l.BeginSync()
 	if err != nil {
@@ -178,8 +177,8 @@ func (l *Log) syncWhatIsLeft() error {
 	return nil
 }
 
-// TruncateFullyAndStartAt removes everything; the log is empty and goes on at
-// an offset. Durable when it returns.
+// TruncateFullyAndStartAt removes all records and restarts the empty log at an offset. The change is durable when
+// it returns.
 func (l *Log) TruncateFullyAndStartAt(o model.Offset) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -242,9 +241,9 @@ func (l *Log) restartAt(o model.Offset) error {
 	return l.restartDone()
 }
 
-// SetStart moves the start of the log up, for DeleteRecords or because the
-// leader's did. It changes memory only; the next mark that the caller keeps
-// makes it durable. Segments that lie wholly below go with the next Retain.
+// SetStart advances the log start offset, for DeleteRecords or to follow the leader. It changes only memory; the
+// next recovery point that the caller stores makes it durable. The next Retain deletes the segments that lie
+// entirely below it.
 func (l *Log) SetStart(o model.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -258,7 +257,7 @@ func (l *Log) SetStart(o model.Offset) error {
 	return nil
 }
 
-// Retention says how much a log keeps. Zero values keep everything.
+// Retention is the retention policy of a log. Zero values keep everything.
 type Retention struct {
 	// Age deletes segments whose greatest timestamp is older (retention.ms);
 	// ignored if not positive.
@@ -266,18 +265,17 @@ type Retention struct {
 	// Bytes deletes the oldest segments while the others hold at least as many
 	// (retention.bytes); ignored if not positive.
 	Bytes int64
-	// All deletes every segment, whatever the rest says.
+	// All deletes every segment, regardless of Age and Bytes.
 	All bool
-	// Oldest deletes so many of the oldest segments, whatever the rest says.
+	// Oldest deletes this many of the oldest segments, regardless of Age and Bytes.
 	Oldest int
-	// Limit keeps the segments that reach beyond it: the commit point.
+	// Limit is the high watermark. Segments that reach past it are kept.
 	Limit model.Offset
 }
 
-// RollExpired rolls an active segment that is to go with all others, by r.Age or
-// r.All, so that Retain can delete it. Rolling asks for a snapshot of the end of the
-// log: whoever keeps the producer state calls it as he calls Append. Nothing is
-// synced.
+// RollExpired rolls the active segment if r.Age or r.All expires it, so that Retain can delete it. A roll takes a
+// producer snapshot at the log end offset, so the caller must synchronize with the producer state as it does for
+// Append. Nothing is synced.
 func (l *Log) RollExpired(now time.Time, r Retention) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -299,11 +297,12 @@ func (l *Log) RollExpired(now time.Time, r Retention) error {
 	return l.wrap("roll", err)
 }
 
-// Retain deletes the segments that retention, or the log start, gives up, oldest
-// first, and moves the start. The active segment stays: see RollExpired.
-// Deletion is a rename to .deleted, durable when Retain returns; DeleteExpired
-// frees the space. It returns how many segments were deleted. Appends go on
-// while it waits for the disk.
+// Retain deletes the segments that exceed retention or lie below the log start offset, oldest first, and advances
+// the log start offset. It returns the number of deleted segments. It never deletes the active segment; see
+// RollExpired.
+//
+// Deletion is a rename to .deleted, which is durable when Retain returns. DeleteExpired frees the space. Appends
+// continue while Retain waits for the disk.
 func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -322,7 +321,7 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	return len(gone), l.wrap("retain", l.forgetEpochs())
 }
 
-// takeOut takes the segments that may go out of memory.
+// takeOut removes the deletable segments from the in-memory list and returns them.
 func (l *Log) takeOut(now time.Time, r Retention) ([]*segment, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -347,13 +346,13 @@ func (l *Log) takeOut(now time.Time, r Retention) ([]*segment, error) {
 	return gone, nil
 }
 
-// retainable counts the segments at the front that may go.
+// retainable returns how many of the oldest segments may be deleted.
 func (l *Log) retainable(now time.Time, r Retention) (int, error) {
 	surplus := l.Size() - r.Bytes
 	sealed := len(l.mu.segments) - 1
 	for i, s := range l.mu.segments[:sealed] {
 		end := l.mu.segments[i+1].base
-		if end > r.Limit || l.relies(end) { // It may have been sealed since Retain looked.
+		if end > r.Limit || l.relies(end) { // The segment may have been sealed since Retain checked.
 			return i, nil
 		}
 		gone := r.All || end <= l.Start() || i < r.Oldest || r.Bytes > 0 && surplus >= s.size
@@ -372,16 +371,16 @@ func (l *Log) retainable(now time.Time, r Retention) (int, error) {
 	return sealed, nil
 }
 
-// olderThan asks the records of a segment or, if none has a timestamp, its file.
+// olderThan compares t with the segment's largest timestamp or, if no record has one, with the file's modification
+// time.
 func (l *Log) olderThan(s *segment, t time.Time) (bool, error) {
 	ts, err := l.timeOf(s)
 	return ts < t.UnixMilli(), err
 }
 
-// retire renames the files of segments, oldest first. Renaming the
-// log is what deletes a segment; it is durable before the indexes follow, which
-// without it are nothing, and before the next segment: a crash leaves no hole,
-// and no segment without its aborted transactions.
+// retire renames segment files to .deleted, oldest first. Renaming the .log file is what deletes a segment. That
+// rename is made durable before the indexes and the next segment follow, so a crash leaves neither a gap nor a
+// segment without its transaction index.
 func (l *Log) retire(gone []*segment) error {
 	if err := l.syncNames(); err != nil {
 		return err
@@ -403,9 +402,9 @@ func (l *Log) retire(gone []*segment) error {
 	return nil
 }
 
-// syncNames makes the names of all segments durable. It comes before any of them
-// is taken away: a power cut that keeps the removal and loses the name of what
-// follows would leave a log that ends earlier, and gives offsets twice.
+// syncNames makes the directory entries of all segments durable. It must precede any segment deletion. Otherwise a
+// power failure could keep the deletion and lose the following segment, and the shortened log would assign offsets
+// twice.
 func (l *Log) syncNames() error {
 	l.mu.Lock()
 	changes, synced := l.mu.dirChanges, l.mu.dirSynced
@@ -430,13 +429,13 @@ func (l *Log) retireFile(s *segment, suffix string) error {
 	return nil
 }
 
-// DeleteExpired removes the files of segments that were deleted at least delay
-// ago (file.delete.delay.ms). It returns how many segments still wait.
+// DeleteExpired removes the files of segments that were deleted at least delay ago (file.delete.delay.ms). It
+// returns the number of segments still pending removal.
 func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, err error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	if err := l.Err(); errors.Is(err, ErrClosed) {
-		return 0, err // The directory may belong to somebody else.
+		return 0, err // The directory may have a new owner.
 	}
 	l.mu.Lock()
 	due := 0

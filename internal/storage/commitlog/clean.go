@@ -13,96 +13,91 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// CleanScope says how much of a log may be cleaned.
+// CleanScope bounds the part of a log that may be compacted.
 type CleanScope struct {
-	// From is where the dirty part begins: the End of the last pass, or
-	// model.NoOffset if that is not known. What lies below the log start counts as
-	// long as it is there: a crash may lower the start, and a value must not
-	// come back whose tombstone is gone.
+	// From is the first dirty offset: the End of the last pass, or model.NoOffset if unknown. Records below the log
+	// start offset are included while they are on disk, because a crash may lower the log start offset, and a value
+	// must not reappear after its tombstone is gone.
 	From model.Offset
-	// Limit is the last stable offset: the segment that holds it and all behind it
-	// stay as they are, and so does the active one.
+	// Limit is the last stable offset. The segment that holds it, all later segments and the active segment are
+	// left unchanged.
 	Limit model.Offset
-	// Mark is the last mark that the caller kept. Its segment, and all behind it,
-	// stay as they are: what it vouches for must not move. One that a
-	// truncation has outdated allows nothing.
+	// Mark is the last recovery point that the caller stored. It refers to file positions, so its segment and all
+	// later ones are left unchanged. If a truncation has invalidated it, nothing may be compacted.
 	Mark Mark
 }
 
-// CleanOptions say how one pass of compaction goes.
+// CleanOptions configure one compaction pass.
 type CleanOptions struct {
 	CleanScope
-	// Committed is the commit point: a batch that ends there is kept, if empty.
+	// Committed is the high watermark. A batch that ends there is kept even if it is empty.
 	Committed model.Offset
-	// Now is the clock, DeleteRetention how long tombstones and markers stay
-	// once they were found to be of no more use (delete.retention.ms).
+	// Now is the current time. DeleteRetention is how long tombstones and transaction markers stay after they
+	// become obsolete (delete.retention.ms).
 	Now             time.Time
 	DeleteRetention time.Duration
-	// Producers are those that are remembered, with their last batches, which
-	// are kept for their sequences, if empty. Asked once for each new segment.
+	// Producers returns the last batch of each active producer. These batches are kept even if empty, to preserve
+	// their sequence numbers. It is called once for each new segment.
 	Producers func() map[model.ProducerID]LastBatch
 	// RemovalLimit, if not nil, returns the offset from which tombstones and markers stay
 	// even after their delete horizon. It is called once for each new segment.
 	RemovalLimit func() model.Offset
-	// Map is emptied and filled. What does not fit is left for another pass.
+	// Map is reset and filled by the pass. Keys that do not fit are left for a later pass.
 	Map *OffsetMap
-	// BufferBytes is how much is read at once, and how much written; 0 means 256
-	// KiB. A batch that is larger gets memory for itself.
+	// BufferBytes is the size of the read buffer and of the write buffer (default 256 KiB). A larger batch gets its
+	// own allocation.
 	BufferBytes int
-	// Pace, if not nil, is told of bytes that were read or written, and waits.
+	// Pace, if not nil, is called with the number of bytes read or written and may wait.
 	Pace func(ctx context.Context, bytes int) error
-	// Space, if not nil, says whether the disk has space for so many bytes more, and
-	// may wait for it.
+	// Space, if not nil, reports whether the disk has space for this many more bytes. It may wait for space.
 	Space func(bytes int64) bool
-	// KeysRequired refuses, with ErrNoKey, a log with records that have none;
-	// else they are removed, as Kafka does.
+	// KeysRequired makes the pass fail with ErrNoKey on a record without a key. Otherwise such records are removed,
+	// as in Kafka.
 	KeysRequired bool
 }
 
-// LastBatch is the last batch of a producer: the offset of its last record, or
-// model.NoOffset if only a marker with its epoch is known.
+// LastBatch identifies the last batch of a producer. Offset is that of its last record, or model.NoOffset if only a
+// marker with its epoch is known.
 type LastBatch struct {
 	Offset model.Offset
 	Epoch  int16
 }
 
-// Cleaned is what a pass did.
+// Cleaned is the result of a compaction pass.
 type Cleaned struct {
-	// End is where the dirty part begins now: From, if the pass was cut short.
+	// End is the new first dirty offset, or From if the pass was interrupted.
 	End model.Offset
-	// BytesIndexed were read to fill the map, BytesRead and BytesWritten to
-	// clean; of what did not change nothing was written.
+	// BytesIndexed were read to fill the offset map. BytesRead and BytesWritten count the rewrite; unchanged
+	// segments are not written.
 	BytesIndexed, BytesRead, BytesWritten int64
-	// RecordsRead and RecordsKept do not count what was aborted. Keyless ones
-	// were removed because they had no key.
+	// RecordsRead and RecordsKept exclude aborted records. Keyless counts the records that were removed for lack of
+	// a key.
 	RecordsRead, RecordsKept, Keyless int64
-	// Segments were looked at, Replaced of them replaced by others.
+	// Segments counts the segments examined, and Replaced those that were rewritten.
 	Segments, Replaced int
-	// Freed is how many bytes the log is smaller.
+	// Freed is the number of bytes by which the log shrank.
 	Freed int64
-	// MapUse is how full the map was: 0 to 1.
+	// MapUse is the utilization of the offset map, from 0 to 1.
 	MapUse float64
 }
 
-// Errors of a pass that callers tell apart, beside ErrChanged, ErrOffline and
-// *Damage.
+// Errors that a compaction pass may return, in addition to ErrChanged, ErrOffline and *Damage.
 var (
-	// ErrNoSpace says that the disk has no space for a cleaned segment.
+	// ErrNoSpace reports that the disk has no space for a compacted segment.
 	ErrNoSpace = errors.New("commitlog: not enough disk space for compaction")
-	// ErrNoKey says that a record without a key was found, and CleanOptions said to
-	// refuse.
+	// ErrNoKey reports a record without a key when CleanOptions.KeysRequired is set.
 	ErrNoKey = errors.New("commitlog: record without a key")
 )
 
 // defaultCleanBuffer is half of Kafka's log.cleaner.io.buffer.size.
 const defaultCleanBuffer = 256 << 10
 
-// cleaning guards that there is one pass at a time, and none after Close.
+// cleaning ensures that one pass runs at a time, and none after Close.
 type cleaning struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Cleaning]
 		closed bool
-		cancel context.CancelFunc // Of the pass under way.
+		cancel context.CancelFunc // Cancels the running pass.
 		done   chan struct{}
 	}
 }
@@ -128,7 +123,7 @@ func (c *cleaning) begin(ctx context.Context) (context.Context, func(), error) {
 	}, nil
 }
 
-// close ends the pass under way, waits for it, and lets none begin.
+// close cancels the running pass, waits for it, and prevents new ones.
 func (c *cleaning) close() {
 	c.mu.Lock()
 	c.mu.closed = true
@@ -140,15 +135,13 @@ func (c *cleaning) close() {
 	}
 }
 
-// Clean removes the records that compaction gives up: those with a later
-// record of their key, tombstones and markers whose time has come, and what was
-// aborted. Offsets never change. It does so for as much of the log as the
-// map holds the keys of, and says how far that is.
+// Clean runs one compaction pass. It removes records superseded by a later record with the same key, expired
+// tombstones and transaction markers, and aborted records. Offsets never change. The pass covers as much of the log
+// as the offset map has room for, and reports how far it got.
 //
-// Appends, reads and retention go on meanwhile, and what retention deletes is
-// left out; Truncate makes it end with ErrChanged, Close with ErrClosed. Whatever
-// ends it, the segments that were replaced stay so, and another pass does the
-// rest.
+// Appends, reads and retention continue meanwhile, and segments that retention deletes are skipped. Truncate ends
+// the pass with ErrChanged, and Close with ErrClosed. If a pass ends early, replaced segments stay replaced and a
+// later pass does the rest.
 func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
 	ctx, end, err := l.cleaning.begin(ctx)
 	if err != nil {
@@ -165,8 +158,8 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
 	return p.done, l.wrap("clean", err)
 }
 
-// why finds out whether an error is only what a change of the log, or its end,
-// did to the reading of it.
+// why translates an error that was only caused by a concurrent change to the log, or by the log closing or going
+// offline.
 func (p *pass) why(err error) error {
 	l := p.l
 	l.mu.Lock()
@@ -188,7 +181,7 @@ func (c *cleaning) isClosed() bool {
 	return c.mu.closed
 }
 
-// pass is one pass over a log.
+// pass is the state of one compaction pass.
 type pass struct {
 	l    *Log
 	o    CleanOptions
@@ -197,17 +190,17 @@ type pass struct {
 	generation int64
 	// segments are those of the log when the pass began.
 	segments []*segment
-	// latest is the last offset that the map knows about.
+	// latest is the highest offset that the offset map covers.
 	latest model.Offset
 
 	segmentBytes            int64
 	maxIndex, indexInterval int
-	// most is how many bytes a segment may have, for the positions of its index.
+	// most is the largest segment size that index positions can address.
 	most int64
 
 	reader cleanReader
 	sieve  record.Sieve
-	// out is the memory of what is written, sifted that of one batch.
+	// out is the write buffer, and sifted is the buffer for one filtered batch.
 	out, sifted []byte
 	txns        *cleanTxns
 	producers   map[model.ProducerID]LastBatch
@@ -246,7 +239,7 @@ func (l *Log) newPass(o CleanOptions) (*pass, error) {
 	return p, nil
 }
 
-// cleanableLocked is the index of the first segment that may not be cleaned.
+// cleanableLocked returns the index of the first segment that may not be compacted.
 func (l *Log) cleanableLocked(s CleanScope) int {
 	if s.Mark.Generation != l.mu.generation {
 		return 0
@@ -278,7 +271,7 @@ func (p *pass) run(ctx context.Context) error {
 	return nil
 }
 
-// pause waits as Pace says, and ends when the pass is to end.
+// pause throttles the pass through Pace, and returns an error if the pass was canceled.
 func (p *pass) pause(ctx context.Context, bytes int) error {
 	if p.o.Pace != nil && bytes > 0 {
 		if err := p.o.Pace(ctx, bytes); err != nil {
@@ -288,7 +281,7 @@ func (p *pass) pause(ctx context.Context, bytes int) error {
 	return ctx.Err()
 }
 
-// between are the segments that hold offsets of a range.
+// between returns the segments that hold offsets in [from, to).
 func (p *pass) between(from, to model.Offset) []*segment {
 	var list []*segment
 	for i, s := range p.segments {
@@ -299,7 +292,7 @@ func (p *pass) between(from, to model.Offset) []*segment {
 	return list
 }
 
-// endOf is where the segment ends, which is not the last one.
+// endOf returns the end offset of a segment, which must not be the last one.
 func (p *pass) endOf(s *segment) model.Offset {
 	i, found := slices.BinarySearchFunc(p.segments, s.base, func(s *segment, o model.Offset) int { return cmp.Compare(s.base, o) })
 	if !found {
@@ -308,8 +301,7 @@ func (p *pass) endOf(s *segment) model.Offset {
 	return p.segments[i+1].base
 }
 
-// fillMap notes the last record of every key in the dirty part, up to where the
-// map is full.
+// fillMap records the latest offset of every key in the dirty section, until the map is full.
 func (p *pass) fillMap(ctx context.Context) error {
 	// No log has more keys than offsets.
 	p.o.Map.Reset(int64(p.o.Limit - p.o.From))
@@ -323,7 +315,7 @@ func (p *pass) fillMap(ctx context.Context) error {
 	for _, s := range p.between(p.o.From, p.o.Limit) {
 		full, err := p.fillFrom(ctx, s, txns)
 		if errors.Is(err, errGone) && len(p.kept([]*segment{s})) == 0 {
-			err = nil // With what lies before it: it gives no value up.
+			err = nil // All earlier segments are gone too, so its keys supersede nothing.
 		}
 		if full || err != nil {
 			return err
@@ -333,15 +325,14 @@ func (p *pass) fillMap(ctx context.Context) error {
 	return nil
 }
 
-// kept are those of the segments that retention has not deleted meanwhile. It
-// deletes the oldest first.
+// kept returns the segments that retention has not deleted meanwhile. Retention deletes the oldest first.
 func (p *pass) kept(segments []*segment) []*segment {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(segments), func(s *segment) bool { return s.gone && !s.replaced })
 }
 
-// each reads the batches of a segment from a position on, until do says stop.
+// each calls do with the batches of a segment, starting at or before an offset, until do returns stop.
 func (p *pass) each(ctx context.Context, s *segment, from model.Offset, do func(b record.Batch, pos int64) (stop bool, err error)) error {
 	h, err := p.l.openFile(s)
 	if err != nil {
@@ -381,7 +372,7 @@ func (p *pass) each(ctx context.Context, s *segment, from model.Offset, do func(
 	return nil
 }
 
-// fillFrom notes the keys of one segment; full says that not all of them fit.
+// fillFrom adds the keys of one segment to the map. full reports that not all of them fit.
 func (p *pass) fillFrom(ctx context.Context, s *segment, txns *cleanTxns) (full bool, err error) {
 	err = p.each(ctx, s, p.o.From, func(b record.Batch, pos int64) (bool, error) {
 		p.done.BytesIndexed += p.reader.pos - pos
@@ -423,8 +414,8 @@ func (p *pass) fillBatch(b record.Batch, txns *cleanTxns) (full bool, err error)
 	return false, nil
 }
 
-// groups are the segments to be cleaned, in runs that one segment can hold, so
-// that segments do not become ever smaller.
+// groups divides the segments to compact into runs that fit in one segment, so that segments do not keep getting
+// smaller.
 func (p *pass) groups() [][]*segment {
 	var groups [][]*segment
 	var size int64
@@ -444,23 +435,22 @@ func (p *pass) groups() [][]*segment {
 	return groups
 }
 
-// indexSizes are those of the two indexes, as far as they are known: the
-// limit is of use to Kafka only.
+// indexSizes returns the sizes of both indexes, as far as they are known. The index size limit matters only to
+// Kafka.
 func (p *pass) indexSizes(s *segment) (offsets, times int) {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	return s.offsets.bytes(), s.times.bytes()
 }
 
-// clean puts one segment in the place of a group. When retention deletes a part
-// of the group, and so all that lies before it, it begins again with the rest:
-// a log from which something is deleted more often than a pass takes would
-// never be compacted.
+// clean replaces a group with one segment. If retention deletes part of the group, and hence everything before it,
+// clean starts over with the rest. Otherwise a log that deletes segments more often than a pass takes would never
+// be compacted.
 func (p *pass) clean(ctx context.Context, group []*segment) error {
 	for {
 		left := p.kept(group)
 		if len(left) < len(group) {
-			p.txns = newCleanTxns() // Nothing is left of what it has followed.
+			p.txns = newCleanTxns() // The transactions tracked so far were in deleted segments.
 		}
 		if group = left; len(group) == 0 {
 			return nil
@@ -472,7 +462,7 @@ func (p *pass) clean(ctx context.Context, group []*segment) error {
 	}
 }
 
-// isAbsence reports what a pass meets when a segment is deleted under its hands.
+// isAbsence reports whether an error can result from a concurrent segment deletion.
 func isAbsence(err error) bool {
 	return errors.Is(err, errGone) || errors.Is(err, ErrChanged) || errors.Is(err, fs.ErrNotExist)
 }
@@ -499,7 +489,7 @@ func (p *pass) cleanGroup(ctx context.Context, group []*segment) error {
 	return nil
 }
 
-// cleanInto writes what is left of a group.
+// cleanInto writes the retained batches of a group.
 func (p *pass) cleanInto(ctx context.Context, w *cleanWriter, group []*segment) (changed bool, err error) {
 	p.producers, p.keepFrom = nil, p.removalLimit()
 	if p.o.Producers != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// batch returns what is left of a batch: none, itself (same), or another, of atMost
-// bytes if it can. The rules are those of Kafka's Cleaner.
+// batch filters a batch by the rules of Kafka's Cleaner. It returns nothing, the unchanged batch (same), or a new
+// batch, of at most atMost bytes if possible.
 func (p *pass) batch(b record.Batch, atMost int64) (out record.Batch, same bool, err error) {
 	spent, err := p.spent(b)
 	if err != nil {
@@ -16,8 +16,7 @@ func (p *pass) batch(b record.Batch, atMost int64) (out record.Batch, same bool,
 	}
 	horizon, set := b.DeleteHorizon()
 	due := set && horizon <= p.o.Now.UnixMilli()
-	// A marker stays for readers that may still be at its transaction's records,
-	// although those are gone.
+	// A marker outlives its transaction's records, because consumers may still be reading them.
 	discard := spent && (!b.IsControl() || due && (b.Count() == 0 || p.mayRemove(b.LastOffset())))
 	keepEmpty := p.mustKeep(b)
 	if discard {
@@ -33,8 +32,8 @@ func (p *pass) batch(b record.Batch, atMost int64) (out record.Batch, same bool,
 	o := record.SiftOptions{Horizon: p.horizon(), Marker: spent && b.IsControl()}
 	sifted, r, err := p.sieve.Sift(p.sifted[:0], b, o, keep)
 	if err == nil && int64(len(sifted)) > atMost {
-		// A segment that is as large as can be has no space for horizons, which make
-		// batches larger: another pass sets them.
+		// Delete horizons make batches larger, and a segment of maximum size has no space for that. A later pass
+		// sets them.
 		o.Horizon = record.NoTimestamp
 		sifted, r, err = p.sieve.Sift(sifted[:0], b, o, keep)
 	}
@@ -53,8 +52,8 @@ func (p *pass) batch(b record.Batch, atMost int64) (out record.Batch, same bool,
 	return sifted, false, nil
 }
 
-// spent follows the transactions: it says whether a batch was aborted, or a
-// marker has nothing left that it ends.
+// spent tracks transactions. It reports whether a batch was aborted, or is a marker whose transaction has no
+// batches left.
 func (p *pass) spent(b record.Batch) (bool, error) {
 	if b.IsControl() {
 		return p.txns.control(b)
@@ -62,9 +61,8 @@ func (p *pass) spent(b record.Batch) (bool, error) {
 	return p.txns.data(b), nil
 }
 
-// mustKeep says whether a batch stays even when nothing is left in it: the last
-// of a producer has its sequence, or a marker its epoch, and the one at the
-// commit point says how far the log goes.
+// mustKeep reports whether a batch is retained even when empty. A producer's last batch holds its sequence number,
+// or as a marker its epoch. The batch at the high watermark shows how far the log extends.
 func (p *pass) mustKeep(b record.Batch) bool {
 	if last, ok := p.producers[b.ProducerID()]; ok {
 		if last.Offset >= 0 && b.LastOffset() == last.Offset || last.Offset < 0 && b.IsControl() && b.ProducerEpoch() == last.Epoch {
@@ -74,8 +72,8 @@ func (p *pass) mustKeep(b record.Batch) bool {
 	return b.End() == p.o.Committed
 }
 
-// keepItem says whether a record of a batch whose delete horizon is set, and
-// due, stays.
+// keepItem reports whether a record is retained. set and due tell whether its batch has a delete horizon and
+// whether that has passed.
 func (p *pass) keepItem(i record.Item, set, due bool) bool {
 	if i.Offset > p.latest {
 		return true
@@ -90,8 +88,7 @@ func (p *pass) keepItem(i record.Item, set, due bool) bool {
 	return !(i.Tombstone && set && due && p.mayRemove(i.Offset))
 }
 
-// horizon is the delete horizon that is set in this pass; one that no clock
-// reaches is none.
+// horizon returns the delete horizon that this pass sets, or record.NoTimestamp if it would overflow.
 func (p *pass) horizon() int64 {
 	now, after := p.o.Now.UnixMilli(), p.o.DeleteRetention.Milliseconds()
 	if p.o.DeleteRetention == math.MaxInt64 || after > math.MaxInt64-now {

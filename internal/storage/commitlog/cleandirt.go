@@ -7,17 +7,15 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Dirt is how much of a log waits to be cleaned.
+// Dirt describes how much of a log awaits compaction.
 type Dirt struct {
-	// From is where the dirty part begins, Limit where what may be cleaned of
-	// it ends, which is the base of a segment.
+	// From is the first dirty offset. Limit is the first uncleanable offset, which is a segment's base offset.
 	From, Limit model.Offset
-	// Clean is the bytes of the segments that begin before From, Dirty of those
-	// that hold offsets from From to Limit. A segment may count for both.
+	// Clean is the size of the segments that begin before From. Dirty is the size of those that hold offsets from
+	// From to Limit. A segment may count toward both.
 	Clean, Dirty int64
-	// Oldest is the least timestamp with which a segment of the dirty part
-	// begins, whether it may be cleaned or not; record.NoTimestamp if it was not
-	// asked for or there is none.
+	// Oldest is the earliest first timestamp among the dirty segments, cleanable or not. It is record.NoTimestamp
+	// if there is none or it was not requested.
 	Oldest int64
 }
 
@@ -29,16 +27,16 @@ func (d Dirt) Ratio() float64 {
 	return float64(d.Dirty) / float64(d.Clean+d.Dirty)
 }
 
-// ActiveBase is the base of the active segment: what lies below is sealed.
+// ActiveBase returns the base offset of the active segment. Everything below it is sealed.
 func (l *Log) ActiveBase() model.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.active().base
 }
 
-// Dirt looks how much of the log may be cleaned. Segments with a record younger
-// than minLag (min.compaction.lag.ms) and all behind them may not. oldest says
-// whether Oldest is wanted, which may take a read of each segment.
+// Dirt measures how much of the log may be compacted. It excludes the first segment with a record younger than
+// minLag (min.compaction.lag.ms) and all later ones. oldest requests Dirt.Oldest, which may cost one read per
+// segment.
 func (l *Log) Dirt(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (Dirt, error) {
 	d, err := again(l, func() (Dirt, error) { return l.dirt(scope, now, minLag, oldest) })
 	return d, l.wrap("dirt", err)
@@ -84,8 +82,7 @@ func (l *Log) sizesOf(segments []*segment) (n int64) {
 	return sizeOf(segments)
 }
 
-// firstTimes is the least timestamp above zero with which one of the segments
-// begins.
+// firstTimes returns the earliest positive first-batch timestamp among the segments.
 func (l *Log) firstTimes(segments []*segment) (int64, error) {
 	least := record.NoTimestamp
 	for _, s := range segments {

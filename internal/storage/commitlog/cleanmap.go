@@ -9,38 +9,34 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// slotBytes is what one key costs in an OffsetMap: as much as in Kafka, so that
-// log.cleaner.dedupe.buffer.size means the same number of keys.
+// slotBytes is the memory per key in an OffsetMap. It matches Kafka, so that log.cleaner.dedupe.buffer.size holds
+// the same number of keys.
 const slotBytes = 24
 
-// slot has 128 bits of a key's hash and one more than the offset of its last
-// record; 0 is no key.
+// slot holds 128 bits of a key's hash and the key's latest offset plus one. A next of 0 marks an empty slot.
 type slot struct {
 	high, low uint64
 	next      model.Offset
 }
 
-// OffsetMap says where the last record of each key is, in memory that does not
-// depend on how many keys there are or how long. It knows keys by their SHA-256, cut to 128
-// bits: no two different keys are taken for one. (A faster hash of 64
-// bits would mix up a pair in every hundred thousand logs of 50 million keys,
-// and lose a record each time.)
+// OffsetMap maps each key to its latest offset, in memory that is bounded regardless of the number and length of
+// the keys. It identifies keys by their SHA-256, truncated to 128 bits, which rules out collisions in practice. (A
+// faster 64-bit hash would collide in one of every hundred thousand logs of 50 million keys, and lose a record each
+// time.)
 //
-// Collisions are resolved by looking on, and keys that are further from their place
-// push those away that are nearer (Robin Hood hashing), because at nine tenths
-// full the search for a key that is not there would else look at fifty slots.
+// It uses linear probing with Robin Hood hashing. With plain linear probing, a lookup of an absent key would
+// examine fifty slots at a load factor of 0.9.
 type OffsetMap struct {
 	maxSlots int
 	load     float64
 	slots    []slot
 	used     int
-	// limit is how many keys there may be.
+	// limit is the maximum number of keys.
 	limit int
 }
 
-// NewOffsetMap returns a map that takes no more than so many bytes and fills
-// no more than a share of them (log.cleaner.io.buffer.load.factor). It takes
-// nothing before Reset.
+// NewOffsetMap returns a map with a memory limit and a load factor (log.cleaner.io.buffer.load.factor). It
+// allocates no slots until Reset.
 func NewOffsetMap(bytes int64, load float64) (*OffsetMap, error) {
 	m := &OffsetMap{maxSlots: int(bytes / slotBytes), load: load}
 	if float64(m.maxSlots)*load <= 1 || m.maxSlots < 2 {
@@ -49,8 +45,7 @@ func NewOffsetMap(bytes int64, load float64) (*OffsetMap, error) {
 	return m, nil
 }
 
-// Reset empties the map and makes space for so many keys, or as many as its
-// memory allows.
+// Reset empties the map and sizes it for the given number of keys, up to its memory limit.
 func (m *OffsetMap) Reset(keys int64) {
 	want := float64(max(keys, 1))/m.load + 1
 	n := m.maxSlots
@@ -66,10 +61,10 @@ func (m *OffsetMap) Reset(keys int64) {
 	m.used, m.limit = 0, max(1, min(int(float64(n)*m.load), n-1))
 }
 
-// Release gives the memory back.
+// Release frees the map's memory.
 func (m *OffsetMap) Release() { m.slots, m.used, m.limit = nil, 0, 0 }
 
-// Use is how full the map is, of what it may take: 0 to 1.
+// Use returns the map's utilization relative to its maximum capacity, from 0 to 1.
 func (m *OffsetMap) Use() float64 {
 	return float64(m.used) / (float64(m.maxSlots) * m.load)
 }
@@ -79,13 +74,13 @@ func (m *OffsetMap) slot(key []byte, o model.Offset) slot {
 	return slot{binary.LittleEndian.Uint64(sum[:]), binary.LittleEndian.Uint64(sum[8:]), o + 1}
 }
 
-// placeOf is where a key belongs.
+// placeOf returns the home slot of a key.
 func (m *OffsetMap) placeOf(s *slot) int {
 	at, _ := bits.Mul64(s.high, uint64(len(m.slots)))
 	return int(at)
 }
 
-// distance is how far from its place the key in slot i is.
+// distance returns how far the key in slot i is from its home slot.
 func (m *OffsetMap) distance(i int) int {
 	d := i - m.placeOf(&m.slots[i])
 	if d < 0 {
@@ -94,8 +89,7 @@ func (m *OffsetMap) distance(i int) int {
 	return d
 }
 
-// find returns the slot of a key, or where it is to be put, and how far that is
-// from its place.
+// find returns the slot that holds a key or where it would be inserted, and the distance from its home slot.
 func (m *OffsetMap) find(s *slot) (i, distance int, found bool) {
 	for i = m.placeOf(s); ; distance++ {
 		at := &m.slots[i]
@@ -111,8 +105,7 @@ func (m *OffsetMap) find(s *slot) (i, distance int, found bool) {
 	}
 }
 
-// Put notes a record of a key. It reports false, and notes nothing, if the key
-// is new and the map full.
+// Put records the offset of a key. If the key is new and the map is full, it changes nothing and reports false.
 func (m *OffsetMap) Put(key []byte, o model.Offset) bool {
 	s := m.slot(key, o)
 	i, distance, found := m.find(&s)
@@ -136,7 +129,7 @@ func (m *OffsetMap) Put(key []byte, o model.Offset) bool {
 	return true
 }
 
-// Get is the offset of the last record noted of a key, or model.NoOffset.
+// Get returns the latest recorded offset of a key, or model.NoOffset.
 func (m *OffsetMap) Get(key []byte) model.Offset {
 	if m.used == 0 {
 		return model.NoOffset

@@ -7,46 +7,43 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// maxUnchecked is the largest batch whose length field is believed before its
-// checksum was seen.
+// maxUnchecked is the largest batch length that is trusted before the checksum is verified.
 const maxUnchecked = 8 << 20
 
-// cleanPiece is how many bytes are read at once, unless a batch is larger:
-// somebody may wait until a piece is done.
+// cleanPiece is the read size, unless a batch is larger. It is small because other work may have to wait for a read
+// to finish.
 const cleanPiece = 64 << 10
 
-// cleanReader reads the batches of a segment one after the other, whole and
-// checked: what a cleaning writes anew gets a new checksum, which must not
-// cover up that the old one was wrong.
+// cleanReader reads and verifies the batches of a segment in order. Compaction gives rewritten batches a new
+// checksum, which must not hide existing corruption.
 type cleanReader struct {
-	buf []byte // A batch that is larger gets memory of its own.
+	buf []byte // A larger batch is read into big.
 	big []byte
 
 	file       *handle
 	name       string
-	base, next model.Offset // Of the segment; no batch may begin below next.
-	pos, end   int64        // Of the next batch; of the segment.
-	at         int64        // Where in the file buf begins.
+	base, next model.Offset // The segment's base offset; the lowest offset allowed for the next batch.
+	pos, end   int64        // The position of the next batch; the end of the segment.
+	at         int64        // The file position of buf.
 	filled     int
 	// took is how many bytes were read from the file since the last pause.
 	took int
-	// old says that the last batch is not as it stands in the file, which has it in an
-	// old format.
+	// old is set if the last batch was converted from a legacy message format.
 	old bool
 }
 
-// open goes to a position of a segment; size is the end of what is read.
+// open positions the reader in a segment. Reading stops at position size.
 func (r *cleanReader) open(h *handle, base model.Offset, pos, size int64) {
 	r.file, r.name = h, FileName(base, logSuffix)
 	r.base, r.next, r.pos, r.end = base, base, pos, size
 	r.at, r.filled, r.big = pos, 0, nil
 }
 
-// more says whether there is another batch.
+// more reports whether there is another batch.
 func (r *cleanReader) more() bool { return r.pos < r.end }
 
-// read returns the next batch, valid until the next call. What is not a batch
-// is a *Damage; other errors are of the disk.
+// read returns the next batch, which is valid until the next call. Malformed data yields a *Damage; other errors
+// are I/O errors.
 func (r *cleanReader) read() (record.Batch, error) {
 	size, err := r.size()
 	if err != nil {
@@ -75,7 +72,7 @@ func (r *cleanReader) read() (record.Batch, error) {
 
 func (r *cleanReader) damage(err error) error { return &Damage{r.name, r.pos, err} }
 
-// size is that of the batch at pos.
+// size returns the size of the batch at pos.
 func (r *cleanReader) size() (int, error) {
 	head, err := r.bytes(int(min(record.HeaderSize, r.end-r.pos)))
 	if err != nil {
@@ -99,7 +96,7 @@ func (r *cleanReader) size() (int, error) {
 	return n, nil
 }
 
-// bytes returns what stands at pos, no more than buf holds.
+// bytes returns n bytes at pos. n must not exceed the buffer size.
 func (r *cleanReader) bytes(n int) ([]byte, error) {
 	if r.pos+int64(n) > r.at+int64(r.filled) {
 		r.filled = copy(r.buf, r.rest())
@@ -113,7 +110,7 @@ func (r *cleanReader) bytes(n int) ([]byte, error) {
 	return r.rest()[:n:n], nil
 }
 
-// rest is what buf holds from pos on.
+// rest returns the buffered bytes from pos on.
 func (r *cleanReader) rest() []byte {
 	return r.buf[min(r.pos-r.at, int64(r.filled)):r.filled]
 }
@@ -126,7 +123,7 @@ func (r *cleanReader) readAt(b []byte, off int64) (int, error) {
 
 func (r *cleanReader) readBig(size int) ([]byte, error) {
 	if size > maxUnchecked {
-		// Before a damaged length costs as much memory as it says.
+		// Verify the checksum first, so that a corrupt length cannot cause a huge allocation.
 		c := checker{f: r.file, pos: r.pos, end: r.end, base: r.base, next: r.next, buf: make([]byte, checkBlock)}
 		if _, bad, err := c.step(); bad != nil || err != nil {
 			if err != nil {
@@ -146,7 +143,7 @@ func (r *cleanReader) readBig(size int) ([]byte, error) {
 	return r.big[:size:size], nil
 }
 
-// check is what recovery checks.
+// check verifies the offsets and checksum of a batch, as recovery does.
 func (r *cleanReader) check(b record.Batch) error {
 	if b.BaseOffset() < r.next || b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset() || b.LastOffset()-r.base > maxRelative {
 		return fmt.Errorf("%w: offsets %d+%d after %d", errShape, b.BaseOffset(), b.LastOffsetDelta(), r.next)

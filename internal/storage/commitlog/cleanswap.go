@@ -10,21 +10,20 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A cleaned segment takes the place of its originals in steps, each durable
-// before the next, so that a crash leaves the old ones or the new one. The
-// names and what they mean at the next start are Kafka's:
+// A compacted segment replaces its originals in steps. Each step is durable before the next, so a crash leaves
+// either the old segments or the new one. The file names and their meaning at startup are Kafka's:
 //
-//	.cleaned            written and synced; a start removes it
-//	.cleaned → .swap    the log first; from here on it counts: a start that
-//	                    finds a .swap, and no .cleaned before it, completes what follows
+//	.cleaned            written and synced; startup removes it
+//	.cleaned → .swap    .log first; this commits the swap: if startup finds a .swap
+//	                    and no .cleaned before it, it completes the remaining steps
 //	originals → .deleted
 //	.swap → plain names
 
-// errGone says that a reader holds a segment that was deleted or replaced
-// meanwhile: what it reads by name is not of that segment. It looks again.
+// errGone reports that a reader's segment was deleted or replaced, so files opened by name may belong to another
+// segment. The reader retries.
 var errGone = errors.New("commitlog: segment is gone")
 
-// again reads until no segment went away meanwhile.
+// again retries read as long as it fails with errGone.
 func again[T any](l *Log, read func() (T, error)) (T, error) {
 	for {
 		v, err := read()
@@ -37,7 +36,7 @@ func again[T any](l *Log, read func() (T, error)) (T, error) {
 	}
 }
 
-// isReplaced reports whether readers of a segment have to look again.
+// isReplaced reports whether a segment was replaced, in which case its readers must retry.
 func (l *Log) isReplaced(s *segment) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -50,8 +49,8 @@ func (l *Log) isGone(s *segment) bool {
 	return s.gone
 }
 
-// swap puts a cleaned segment in the place of old ones that follow one another.
-// ErrChanged if they are not what was read any more; then nothing was done.
+// swap replaces consecutive segments with a compacted one. If they have changed since they were read, it does
+// nothing and returns ErrChanged.
 func (l *Log) swap(old []*segment, w *cleanWriter, generation int64, now time.Time) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -68,7 +67,7 @@ func (l *Log) swap(old []*segment, w *cleanWriter, generation int64, now time.Ti
 	s := w.sealed()
 	l.replace(old, s, now)
 	if err := l.completeSwap(old, s, suffixes); err != nil {
-		return l.fail(err) // Only opening anew tells what is there.
+		return l.fail(err) // Only reopening the log recovers its state.
 	}
 	l.event(Event{Kind: EventCleaned, Segment: s.base, Offset: s.base, Bytes: sizeOf(old) - s.size})
 	return nil
@@ -81,7 +80,7 @@ func sizeOf(segments []*segment) (n int64) {
 	return n
 }
 
-// suffixes are those of the files that there are.
+// suffixes returns the suffixes of the files that the writer created.
 func (w *cleanWriter) suffixes() []string {
 	if len(w.aborted) == 0 {
 		return []string{logSuffix, indexSuffix, timeSuffix}
@@ -89,7 +88,7 @@ func (w *cleanWriter) suffixes() []string {
 	return segmentSuffixes[:]
 }
 
-// mayReplace looks whether the old segments are still there, and sealed.
+// mayReplace checks that the old segments are still in the log and sealed.
 func (l *Log) mayReplace(old []*segment, generation int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -114,8 +113,7 @@ func (l *Log) renameAll(base model.Offset, suffixes []string, from, to string) e
 	return l.fs.SyncDir(l.dir)
 }
 
-// unswap takes back a swap that has not begun to count, or takes the log
-// offline.
+// unswap rolls back a swap that is not yet committed. If that fails, it takes the log offline.
 func (l *Log) unswap(w *cleanWriter, err error) error {
 	for _, suffix := range segmentSuffixes {
 		rerr := l.fs.Remove(l.path(w.base, suffix) + swapSuffix)
@@ -163,15 +161,14 @@ func (l *Log) completeSwap(old []*segment, s *segment, suffixes []string) error 
 	defer l.mu.Unlock()
 	s.named()
 	if s.file != nil {
-		l.files.keep(s.file) // It can be opened anew.
+		l.files.keep(s.file) // The file has its final name, so it can be closed and reopened.
 	}
 	return nil
 }
 
-// finishSwaps does at a start what LogLoader of Kafka does. A .cleaned file is
-// not complete, and neither is a .swap at or behind it; both go. The other
-// swaps are complete: what lies in the range of their offsets is replaced by
-// them.
+// finishSwaps completes interrupted swaps at startup, like Kafka's LogLoader. A .cleaned file is incomplete, and so
+// is any .swap file at or after its offset; both are removed. The other .swap files are complete and replace the
+// segments in their offset range.
 func (l *Log) finishSwaps() error {
 	files, err := l.dropUnfinished()
 	if err != nil {
@@ -188,7 +185,7 @@ func (l *Log) finishSwaps() error {
 			}
 		}
 	}
-	// No new segment beside one that it replaced.
+	// A crash must not leave a new segment next to one that it replaced.
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
@@ -201,10 +198,10 @@ func (l *Log) finishSwaps() error {
 			return err
 		}
 	}
-	return nil // The caller syncs the names.
+	return nil // The caller syncs the directory.
 }
 
-// swapFile is a file of the directory that belongs to an offset.
+// swapFile is a file in the directory whose name is an offset and a suffix.
 type swapFile struct {
 	base   model.Offset
 	suffix string
@@ -220,8 +217,7 @@ func cutSuffix(suffix, last string) (plain string, ok bool) {
 
 func isSegmentFile(suffix string) bool { return slices.Contains(segmentSuffixes[:], suffix) }
 
-// dropUnfinished removes the files of cleanings that were not complete, and
-// returns the others.
+// dropUnfinished removes the files of incomplete compactions and returns the remaining files.
 func (l *Log) dropUnfinished() ([]swapFile, error) {
 	infos, err := l.fs.ReadDir(l.dir)
 	if err != nil {
@@ -239,7 +235,7 @@ func (l *Log) dropUnfinished() ([]swapFile, error) {
 		}
 		files = append(files, swapFile{base, suffix})
 	}
-	// The swaps first: a .cleaned that is gone would make them count.
+	// Remove the .swap files first. Without the .cleaned file they would look complete.
 	drop := func(last string) (err error) {
 		files = slices.DeleteFunc(files, func(f swapFile) bool {
 			_, is := cutSuffix(f.suffix, last)
@@ -262,8 +258,7 @@ func (l *Log) dropUnfinished() ([]swapFile, error) {
 	return files, drop(cleanedSuffix)
 }
 
-// swapRange is the range of the offsets in complete swaps; empty if there are
-// none.
+// swapRange returns the offset range that the complete swaps cover, which is empty if there are none.
 func (l *Log) swapRange(files []swapFile) (from, to model.Offset, err error) {
 	from, to = 1<<63-1, -1
 	for _, f := range files {

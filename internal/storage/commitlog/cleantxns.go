@@ -8,21 +8,19 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// cleanTxns follows the transactions of a log while it is read from one end to
-// the other: which batches were aborted, and whose marker still has a batch.
-// Producers are as many as wrote to the segments being read.
+// cleanTxns tracks transactions during a sequential read of the log: which batches were aborted, and which markers
+// still have batches. Its size is bounded by the number of producers in the segments being read.
 type cleanTxns struct {
-	// aborted are those to come, by first offset; they may repeat.
+	// aborted holds the upcoming aborted transactions, sorted by first offset. It may contain duplicates.
 	aborted []AbortedTxn
-	// aborting are the aborted ones under way, committing the producers of other
-	// transactions.
+	// aborting holds the ongoing aborted transactions, and committing the producers of other ongoing transactions.
 	aborting   map[model.ProducerID]*abortingTxn
 	committing map[model.ProducerID]bool
-	// retained are the aborted ones whose marker was read, and had a batch.
+	// retained holds the aborted transactions whose marker was read and that still had a batch.
 	retained []AbortedTxn
 }
 
-// abortingTxn is an aborted transaction; seen says that a batch of it was read.
+// abortingTxn is an ongoing aborted transaction. seen is set once one of its batches was read.
 type abortingTxn struct {
 	AbortedTxn
 	seen bool
@@ -32,13 +30,13 @@ func newCleanTxns() *cleanTxns {
 	return &cleanTxns{aborting: map[model.ProducerID]*abortingTxn{}, committing: map[model.ProducerID]bool{}}
 }
 
-// add tells of the aborted transactions of a segment about to be read.
+// add registers the aborted transactions of a segment that is about to be read.
 func (t *cleanTxns) add(list []AbortedTxn) {
 	t.aborted = append(t.aborted, list...)
 	slices.SortStableFunc(t.aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.First, b.First) })
 }
 
-// upTo begins the aborted transactions that a batch may belong to.
+// upTo marks the aborted transactions that begin at or before last as ongoing.
 func (t *cleanTxns) upTo(last model.Offset) {
 	for len(t.aborted) > 0 && t.aborted[0].First <= last {
 		next := t.aborted[0]
@@ -49,7 +47,7 @@ func (t *cleanTxns) upTo(last model.Offset) {
 	}
 }
 
-// data takes a batch of records, and says whether it was aborted.
+// data processes a data batch and reports whether it was aborted.
 func (t *cleanTxns) data(b record.Batch) bool {
 	t.upTo(b.LastOffset())
 	if !b.IsTransactional() {
@@ -64,8 +62,8 @@ func (t *cleanTxns) data(b record.Batch) bool {
 	return false
 }
 
-// control takes a control batch, and says whether nothing is left of what it
-// ends. One that a cleaning emptied ends nothing.
+// control processes a control batch and reports whether its transaction has no batches left. A control batch that
+// compaction emptied ends no transaction.
 func (t *cleanTxns) control(b record.Batch) (spent bool, err error) {
 	t.upTo(b.LastOffset())
 	if b.Count() == 0 {
@@ -93,8 +91,8 @@ func (t *cleanTxns) control(b record.Batch) (spent bool, err error) {
 	return false, nil
 }
 
-// takeRetained returns those that the next transaction index is to name, which
-// are those whose marker was read since the last call.
+// takeRetained returns the entries for the next transaction index: the retained transactions whose marker was read
+// since the last call.
 func (t *cleanTxns) takeRetained() []AbortedTxn {
 	list := t.retained
 	t.retained = nil

@@ -12,29 +12,28 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// cleanAhead is how many bytes of a segment being written the disk gets at a
-// time, and at most two times as much waits for it: a producer's sync waits for
-// all that the disk was given before, and for what the file system gives it then.
+// cleanAhead is how many bytes of a new segment are submitted for writeback at a time. At most twice that is
+// outstanding, because a producer's fsync waits for all earlier writeback and for whatever the file system flushes
+// along with it.
 const cleanAhead = 1 << 20
 
-// errGrown says that a cleaned segment would not fit the positions of its
-// index, which have 32 bits. Only another compression can make one grow that was
-// nearly full.
+// errGrown reports that a compacted segment would overflow the 32-bit positions of its index. Only recompression
+// can make a nearly full segment grow that far.
 var errGrown = errors.New("commitlog: compacted segment would be too large")
 
-// cleanWriter writes the segment that replaces others, under names that end
-// with .cleaned. As long as a lone segment stays as it is nothing is written.
+// cleanWriter writes a replacement segment to .cleaned files. If it replaces a single segment, it writes nothing
+// until a batch differs.
 type cleanWriter struct {
 	p *pass
-	// s is what the segment will be; both its indexes stay in memory.
+	// s is the new segment. Both of its indexes stay in memory.
 	s    *segment
 	base model.Offset
-	// source is the lone segment that is to be replaced, until something of it
-	// is different.
+	// source is the file of the segment being replaced, if there is only one. Its unchanged prefix is copied at the
+	// first difference.
 	source *handle
 	file   vfs.File
-	// buf is what comes behind the written bytes of the file. The disk was given
-	// those before begun, and has those before out.
+	// buf holds the bytes not yet written to the file. Writeback has started for the bytes before begun and has
+	// finished for those before out.
 	buf                 []byte
 	written, begun, out int64
 	aborted             []AbortedTxn
@@ -55,8 +54,7 @@ func (w *cleanWriter) path(suffix string) string {
 	return w.p.l.path(w.base, suffix) + cleanedSuffix
 }
 
-// take adds what became of the batch that stood at pos: none, one as it was
-// (same), or another.
+// take adds the filtered form of the batch that was at pos: nothing, the unchanged batch (same), or a new batch.
 func (w *cleanWriter) take(ctx context.Context, b record.Batch, pos int64, same bool) error {
 	if len(b) == 0 {
 		return nil
@@ -71,7 +69,7 @@ func (w *cleanWriter) take(ctx context.Context, b record.Batch, pos int64, same 
 	}
 	interval := w.p.indexInterval
 	if w.s.offsets.bytes()+offsetWidth > w.p.maxIndex {
-		interval = maxRelative // The index is full: readers look a little further.
+		interval = maxRelative // The index is full, so readers scan a little further.
 	}
 	w.s.note(b, w.s.size, interval)
 	w.summary.add(b)
@@ -90,7 +88,7 @@ func (w *cleanWriter) take(ctx context.Context, b record.Batch, pos int64, same 
 	return nil
 }
 
-// create makes the file, with what was left as it was so far.
+// create creates the file and copies the unchanged prefix of the source into it.
 func (w *cleanWriter) create(ctx context.Context) error {
 	f, err := w.p.l.fs.Create(w.path(logSuffix))
 	if err != nil {
@@ -136,8 +134,7 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 	return w.p.pause(ctx, len(b))
 }
 
-// writeOut gives the disk what was written, and waits for what it was given the
-// last time.
+// writeOut starts writeback of the new bytes and waits for the previous writeback.
 func (w *cleanWriter) writeOut() error {
 	if err := w.file.WriteOut(w.begun, w.written-w.begun, false); err != nil {
 		return err
@@ -165,7 +162,7 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 	if err := w.flush(ctx); err != nil {
 		return false, err
 	}
-	w.s.noteTime() // As of every sealed segment.
+	w.s.noteTime() // Every sealed segment gets a final time index entry.
 	if err := w.file.Sync(); err != nil {
 		return false, err
 	}
@@ -179,12 +176,12 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 	if err != nil {
 		return false, err
 	}
-	// Retention asks for it where records have no time.
+	// Retention uses the modification time if the records have no timestamps.
 	w.s.changed = info.ModTime
 	if err := w.p.l.fs.SetModTime(w.path(logSuffix), info.ModTime); err != nil {
 		return false, err
 	}
-	// No log without what belongs to it, whatever a crash makes of the renames.
+	// Sync the directory, so that a crash during the renames cannot leave a .log file without its indexes.
 	return true, w.p.l.fs.SyncDir(w.p.l.dir)
 }
 
@@ -223,7 +220,7 @@ func writeSynced(fsys vfs.FS, path string, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// discard removes what was written, when it is of no use.
+// discard removes the files of an abandoned segment.
 func (w *cleanWriter) discard() error {
 	if w.file == nil {
 		return nil
@@ -237,8 +234,8 @@ func (w *cleanWriter) discard() error {
 	return errors.Join(errs...)
 }
 
-// sealed is the segment as readers will see it, its indexes in memory until
-// their files have their names. The file is the segment's from now on.
+// sealed returns the segment for readers, which takes ownership of the file. Its indexes stay in memory until their
+// files have their final names.
 func (w *cleanWriter) sealed() *segment {
 	s := w.s
 	s.synced = s.size
@@ -248,7 +245,7 @@ func (w *cleanWriter) sealed() *segment {
 	return s
 }
 
-// named says that the files have their names: the memory can go.
+// named records that the files have their final names, and drops the in-memory indexes.
 func (s *segment) named() {
 	s.swapping = false
 	if n := len(s.times.tail); n > 0 {

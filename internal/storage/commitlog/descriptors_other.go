@@ -4,5 +4,5 @@ package commitlog
 
 import "math"
 
-// descriptors is how many files and connections the process may have open.
+// descriptors returns the process's limit on open file descriptors.
 func descriptors() int { return math.MaxInt }

@@ -1,58 +1,49 @@
-// Package commitlog is a directory of record batches: Kafka's segments and
-// indexes, byte for byte, with the epochs, snapshots and aborted transactions
-// that belong to them. It knows offsets, epochs, timestamps and what is synced.
-// It never knows topics, replication or the commit point: callers say how far
-// to read and how far to delete.
+// Package commitlog stores record batches in a directory, byte for byte in Kafka's segment and index formats, along
+// with their leader epochs, producer snapshots and aborted transactions. It tracks offsets, epochs, timestamps and
+// what is synced. It knows nothing of topics, replication or the high watermark: callers say how far to read and
+// how far to delete.
 //
 // # Files
 //
-// A segment is named by its base offset in 20 digits and holds the batches up
-// to the base of the next one. The last segment is the active one, the only one
-// that grows. Beside NAME.log stand NAME.index (offset to position),
-// NAME.timeindex, NAME.txnindex (aborted transactions, if any) and NAME.snapshot
-// (producer state at that offset; opaque here). docs/formats/log-directory.md
-// has the bytes.
+// A segment is named by its base offset in 20 digits and holds the batches up to the next segment's base offset.
+// Only the last segment, the active one, grows. NAME.log is accompanied by NAME.index (offset to position),
+// NAME.timeindex, NAME.txnindex (aborted transactions, if any) and NAME.snapshot (producer state at that offset,
+// opaque to this package). docs/formats/log-directory.md specifies the formats.
 //
-// # What is durable
+// # Durability
 //
-// An append is one write into the page cache. Sync makes it durable; SyncedEnd
-// says how far. A Mark, taken every so often, says: below this position data,
-// indexes, epochs and snapshot are all durable. The caller keeps it and gives it back to Open, which
-// then reads only what lies above it, and nothing at all if there is nothing.
+// An append is one write to the page cache. Sync makes it durable, and SyncedEnd reports how far the log is
+// durable. A Mark is a recovery point, taken periodically: data, indexes, leader epochs and the producer snapshot
+// are all durable below it. The caller stores it and passes it to Open, which recovers only what lies above it.
 //
-// Who has many logs may keep what they gain in one file, and sync that instead: see Gain.
+// A caller with many logs can write their new batches to one journal and sync that instead; see Gain.
 //
-// A failed sync is never retried: the kernel may have dropped the dirty pages
-// and marked them clean, so a second sync would lie. The log goes offline
-// (ErrOffline) until it is opened anew. A full disk is not that: the partial
-// write is cut away and the log goes on.
+// A failed sync is never retried. The kernel may have dropped the dirty pages and marked them clean, so a second
+// sync could falsely succeed. Instead the log goes offline (ErrOffline) until it is reopened. A full disk is
+// different: the partial write is truncated and the log stays available.
 //
 // # Compaction
 //
-// Clean does one pass: it learns the last offset of each key, writes segments
-// without what is given up, and swaps them for their originals, as Kafka does,
-// safe at any crash. The caller says how far, how fast, and with how much
-// memory. There is one pass at a time; Close ends it.
+// Clean runs one pass. As in Kafka, it finds the latest offset of each key, writes segments without the obsolete
+// records, and swaps them for the originals in a crash-safe way. The caller sets the range, the rate and the
+// memory. One pass runs at a time, and Close cancels it.
 //
 // # Damage
 //
-// ReadChecked and Scrub find corrupt and missing batches, Damaged lists them, and
-// Repair replaces them with batches that the caller fetches from another replica.
-// Damage does not take the log offline.
+// ReadChecked and Scrub find corrupt and missing batches, Damaged lists them, and Repair replaces them with batches
+// that the caller fetches from another replica. Damage does not take the log offline.
 //
 // # Locks
 //
-// Three locks. `removal` is held by what takes segments away or replaces them, disk work
-// included, and comes first. `append` is held through every change of the log and, by
-// truncation and the assignment of an epoch only, through a sync; `mu` guards
-// what readers see and is held for memory, and for opening a file, only.
-// append comes before it. A reader notes under mu a segment, its published size and
-// a reference on its file, and reads without a lock: bytes below the published
-// size change only by truncation, whose victims no consumer may have seen.
-// What a reader opens by name afterwards, an index, may belong to a segment
-// that took the place of its own: then it looks again.
+// There are three locks, taken in this order. `removal` is held while segments are deleted or replaced, including
+// the disk I/O. `append` is held during every change to the log; only truncation and epoch assignment hold it
+// across a sync. `mu` guards what readers see, and is held only for in-memory work and for opening a file.
 //
-// There is no goroutine, no timer, and after Idle no open file. Files bounds how
-// many segments of all logs have theirs open, and gives descriptors back when the
-// process lacks them.
+// Under mu, a reader captures a segment, its published size and a reference to its file. It then reads without a
+// lock. Bytes below the published size change only by truncation, which removes only records that no consumer may
+// have seen. An index that the reader opens by name afterwards may belong to a replacement segment, in which case
+// the reader retries.
+//
+// A log has no goroutine and no timer, and an idle log has no open file (see Idle). Files limits the open segment
+// files across all logs, and closes some when the process runs out of descriptors.
 package commitlog

@@ -15,29 +15,28 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// EpochStart says where a leader epoch begins (KIP-101).
+// EpochStart is the start offset of a leader epoch (KIP-101).
 type EpochStart struct {
 	Epoch model.Epoch
 	Start model.Offset
 }
 
-// maxEpochFile bounds what is read of an epoch file: far more epochs than
-// leaders can have changed.
+// maxEpochFile limits the size of a leader epoch checkpoint. It allows far more epochs than leader changes can
+// produce.
 const maxEpochFile = 64 << 20
 
-// epochs is the history of leader epochs, read when first asked for. Both
-// columns grow strictly. The lock is held for memory and while the file is read
-// or written; it comes after append and before mu.
+// epochs is the leader epoch cache, loaded on first use. Epochs and start offsets both increase strictly. The lock
+// is also held while the file is read or written. It is taken after append and before mu.
 type epochs struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Epochs]
 		loaded bool
 		list   []EpochStart
-		// ahead says that the file lacks some of list. The next mark brings them: what is
-		// above the last one, recovery finds in the batches.
+		// ahead is set if list has entries that the file lacks. The next recovery point writes them; recovery finds
+		// later epochs in the batches.
 		ahead bool
-		// stale says that the file has epochs of records that a crash took. It is written
-		// before others take their place.
+		// stale is set if the file has epochs of records lost in a crash. The file is rewritten before a new epoch
+		// reuses their offsets.
 		stale bool
 		// stored counts how often the file was written.
 		stored int
@@ -79,8 +78,8 @@ func FormatEpochs(list []EpochStart) []byte {
 	return b
 }
 
-// loadEpochs reads the file once. What lies beyond the log, because a crash took the
-// records, is left out, as is what is not monotone. Caller holds epochs.mu.
+// loadEpochsLocked reads the checkpoint on first use. It drops entries that are not monotonic, and entries past the
+// log end offset, whose records were lost in a crash. The caller holds epochs.mu.
 func (l *Log) loadEpochsLocked() error {
 	if l.epochs.mu.loaded {
 		return nil
@@ -114,8 +113,8 @@ func (l *Log) firstBase() model.Offset {
 	return l.mu.segments[0].base
 }
 
-// viewEpochs returns the epochs of the records that may be read. Those before the start
-// stay in the list while their segments do: the start may fall back in a crash.
+// viewEpochs returns the epochs of the readable records. Epochs before the log start offset stay in the cache as
+// long as their segments exist, because a crash may lower the log start offset.
 func (l *Log) viewEpochs() ([]EpochStart, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -125,8 +124,8 @@ func (l *Log) viewEpochs() ([]EpochStart, error) {
 	return epochsBetween(l.epochs.mu.list, l.Start(), l.End()), nil
 }
 
-// assignEpoch adds an epoch; later epochs, and those that begin at or after it,
-// go: they never had a record.
+// assignEpoch adds an epoch. It drops entries with the same or a later epoch or start offset, which never had a
+// record.
 func assignEpoch(list []EpochStart, e EpochStart) []EpochStart {
 	keep := slices.IndexFunc(list, func(x EpochStart) bool { return x.Epoch >= e.Epoch || x.Start >= e.Start })
 	if keep >= 0 {
@@ -135,8 +134,8 @@ func assignEpoch(list []EpochStart, e EpochStart) []EpochStart {
 	return append(list, e)
 }
 
-// epochsBetween returns the epochs of the records in [start, end]; the one that
-// start belongs to begins there.
+// epochsBetween returns the epochs of the records in [start, end]. The epoch that contains start is clamped to
+// begin there.
 func epochsBetween(list []EpochStart, start, end model.Offset) []EpochStart {
 	out := make([]EpochStart, 0, len(list))
 	for i, e := range list {
@@ -149,10 +148,10 @@ func epochsBetween(list []EpochStart, start, end model.Offset) []EpochStart {
 	return out
 }
 
-// Epochs returns the history of epochs; both columns grow.
+// Epochs returns the leader epoch history in increasing order of epoch and start offset.
 func (l *Log) Epochs() ([]EpochStart, error) { return l.viewEpochs() }
 
-// LastEpoch is the newest epoch, or model.NoEpoch.
+// LastEpoch returns the latest leader epoch, or model.NoEpoch.
 func (l *Log) LastEpoch() (model.Epoch, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -169,9 +168,8 @@ func lastEpoch(list []EpochStart) model.Epoch {
 	return list[len(list)-1].Epoch
 }
 
-// EpochEnd answers OffsetForLeaderEpoch (KIP-101, KIP-279): the largest epoch
-// that is not above e, and the end of its records. (NoEpoch, NoOffset) if there
-// is none, or if e is above the newest.
+// EpochEnd implements OffsetForLeaderEpoch (KIP-101, KIP-279). It returns the largest epoch not above e and its end
+// offset, or (NoEpoch, NoOffset) if no epoch is known or e is above the latest.
 func (l *Log) EpochEnd(e model.Epoch) (model.Epoch, model.Offset, error) {
 	list, err := l.viewEpochs()
 	if err != nil {
@@ -185,15 +183,14 @@ func (l *Log) EpochEnd(e model.Epoch) (model.Epoch, model.Offset, error) {
 	}
 	next := slices.IndexFunc(list, func(x EpochStart) bool { return x.Epoch > e })
 	if next == 0 {
-		// Kafka's answer for an epoch before all: itself, ending where the log
-		// starts.
+		// As in Kafka, an epoch older than all known ones ends where the first known one starts.
 		return e, list[0].Start, nil
 	}
 	return list[next-1].Epoch, list[next].Start, nil
 }
 
-// EpochAt is the epoch of the record at an offset, or the newest at the end;
-// model.NoEpoch if it is not known.
+// EpochAt returns the leader epoch of the record at an offset, or model.NoEpoch if it is unknown. At the log end
+// offset it returns the latest epoch.
 func (l *Log) EpochAt(o model.Offset) (model.Epoch, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -211,8 +208,8 @@ func (l *Log) EpochAt(o model.Offset) (model.Epoch, error) {
 	return model.NoEpoch, nil
 }
 
-// AssignEpoch says that the records from start on belong to epoch e, and makes
-// that durable. An epoch that is not above the newest is ignored.
+// AssignEpoch durably records that the records from start on belong to leader epoch e. An epoch that is not above
+// the latest is ignored.
 func (l *Log) AssignEpoch(e model.Epoch, start model.Offset) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -263,7 +260,7 @@ func (l *Log) keepEpochsLocked() error {
 	return l.storeEpochsLocked(l.epochs.mu.list)
 }
 
-// storeEpochsLocked makes a list durable, and then the one that holds.
+// storeEpochsLocked writes a list durably and then installs it in the cache.
 func (l *Log) storeEpochsLocked(list []EpochStart) error {
 	l.epochs.mu.stored++
 	if err := vfs.WriteFile(l.fs, l.epochFile(), FormatEpochs(list)); err != nil {
@@ -273,7 +270,7 @@ func (l *Log) storeEpochsLocked(list []EpochStart) error {
 	return nil
 }
 
-// noteEpochs assigns the epochs that an append brings.
+// noteEpochs assigns the new leader epochs found in appended batches.
 func (l *Log) noteEpochs(b []byte, in incoming) error {
 	last, err := l.lastEpochBefore(record.Batch(b).LeaderEpoch())
 	if err != nil || in.epoch <= last {
@@ -294,9 +291,9 @@ func (l *Log) noteEpochs(b []byte, in incoming) error {
 	return l.assign(add...)
 }
 
-// lastEpochBefore is the newest epoch before a batch is appended. One that is newer than
-// the batch's and has no record, because a truncation took them all, goes first: the
-// leader's log has another epoch there.
+// lastEpochBefore returns the latest epoch before a batch of epoch next is appended. If the latest epoch is newer
+// than next and a truncation removed all its records, it is dropped first, because the leader's log has a different
+// epoch there.
 func (l *Log) lastEpochBefore(next model.Epoch) (model.Epoch, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -312,9 +309,8 @@ func (l *Log) lastEpochBefore(next model.Epoch) (model.Epoch, error) {
 	return lastEpoch(l.epochs.mu.list), nil
 }
 
-// forgetEpochs forgets those of records that are gone. The file is left as it
-// is until the next epoch comes: what lies below the log is left out when it is
-// read, and retention neither waits for it nor needs space.
+// forgetEpochs drops the epochs of deleted records from the cache. The file is not rewritten until the next epoch,
+// because loading skips such entries anyway. Retention therefore neither waits for the write nor needs disk space.
 func (l *Log) forgetEpochs() error {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -325,7 +321,7 @@ func (l *Log) forgetEpochs() error {
 	return nil
 }
 
-// trimEpochs keeps the epochs of [start, end], on disk too if anything goes.
+// trimEpochs keeps only the epochs of [start, end], and rewrites the file if that changes anything.
 func (l *Log) trimEpochs(start, end model.Offset) error {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()

@@ -11,28 +11,27 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// Files is a file system on which all logs together keep a bounded number of
-// segment files open: those that were used last. One that is in use stays open.
+// Files is a file system that limits the number of open segment files across all logs. It keeps the most recently
+// used ones open, and never closes one that is in use.
 //
-// A process that has no descriptor left gets one back here: the operation that
-// met the shortage is tried again after files were closed.
+// If the process runs out of file descriptors, Files closes some files and retries the failed operation.
 //
-// Closing a file that was not synced loses no error: the system tells one that
-// nobody saw to whoever opens the file next.
+// Closing an unsynced file loses no error, because the kernel reports an unseen writeback error to the next user of
+// the file.
 type Files struct {
 	vfs.FS
 	most int
-	// freed counts files that were closed: who met a shortage before tries again.
+	// freed counts closed files, so that an operation that ran out of descriptors knows to retry.
 	freed atomic.Uint64
 	mu    struct {
 		lockorder.Mutex[lockorder.Files]
-		open    list.List // Of *handle, the next to close first.
-		closing int       // Taken out of open, and not closed yet.
+		open    list.List // Holds *handle values in eviction order.
+		closing int       // Files removed from open but not yet closed.
 	}
 }
 
-// NewFiles bounds the open segment files of all logs on fs; 0 means half of the
-// descriptors that the process may have: connections get the others.
+// NewFiles limits the open segment files of all logs on fs. A limit of 0 means half of the process's descriptor
+// limit, which leaves the rest for connections.
 func NewFiles(fs vfs.FS, most int) *Files {
 	if most <= 0 {
 		most = descriptors() / 2
@@ -40,8 +39,7 @@ func NewFiles(fs vfs.FS, most int) *Files {
 	return &Files{FS: fs, most: most}
 }
 
-// keep counts a file that a segment keeps open, and closes others if there are
-// too many.
+// keep registers a file that a segment keeps open, and closes others if the limit is exceeded.
 func (f *Files) keep(h *handle) {
 	if f == nil {
 		return
@@ -53,7 +51,7 @@ func (f *Files) keep(h *handle) {
 	f.letGo(spare)
 }
 
-// letGo closes what spareLocked took out.
+// letGo closes the files that spareLocked evicted.
 func (f *Files) letGo(spare []*handle) {
 	if len(spare) == 0 {
 		return
@@ -66,8 +64,8 @@ func (f *Files) letGo(spare []*handle) {
 	f.mu.Unlock()
 }
 
-// spareLocked takes up to n files out that nobody reads or writes. Whoever used
-// one since the last look is spared in the first round.
+// spareLocked evicts up to n files that are not in use. A file that was used since the last scan gets a second
+// chance.
 func (f *Files) spareLocked(n int) (spare []*handle) {
 	for range 2 * f.mu.open.Len() {
 		if len(spare) >= n {
@@ -87,7 +85,7 @@ func (f *Files) spareLocked(n int) (spare []*handle) {
 	return spare
 }
 
-// close closes a file that nobody refers to any more.
+// close closes a file that has no references left.
 func (f *Files) close(h *handle) {
 	if f != nil {
 		f.mu.Lock()
@@ -98,11 +96,11 @@ func (f *Files) close(h *handle) {
 		f.mu.Unlock()
 		defer f.freed.Add(1)
 	}
-	h.File.Close() // Read or synced before: nothing hangs on the result.
+	h.File.Close() // The error is ignored: durability depends on Sync, not on Close.
 }
 
-// makeSpace closes a quarter of the files, and reports whether there were any,
-// somebody else is closing some, or has since freed was as given.
+// makeSpace closes a quarter of the files and reports whether a retry may succeed. That is so if it closed any,
+// another goroutine is closing some, or f.freed no longer equals freed.
 func (f *Files) makeSpace(freed uint64) bool {
 	f.mu.Lock()
 	spare := f.spareLocked(f.mu.open.Len()/4 + 1)
@@ -115,7 +113,7 @@ func (f *Files) makeSpace(freed uint64) bool {
 // isShort reports that the process, or the system, has too many files open.
 func isShort(err error) bool { return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) }
 
-// withSpare does what needs a descriptor.
+// withSpare runs an operation that needs a descriptor. If none is left, it closes files and retries.
 func withSpare[T any](f *Files, do func() (T, error)) (T, error) {
 	for {
 		freed := f.freed.Load()
@@ -146,8 +144,7 @@ func (f *Files) ReadDir(name string) ([]vfs.Info, error) {
 	return withSpare(f, func() ([]vfs.Info, error) { return f.FS.ReadDir(name) })
 }
 
-// SyncDir implements vfs.FS. It waits while there is no descriptor: what could not
-// be synced takes a log offline.
+// SyncDir implements vfs.FS. It waits for a free descriptor, because a failed sync takes a log offline.
 func (f *Files) SyncDir(name string) error {
 	return patiently(func() error {
 		_, err := withSpare(f, func() (struct{}, error) { return struct{}{}, f.FS.SyncDir(name) })
@@ -158,7 +155,7 @@ func (f *Files) SyncDir(name string) error {
 // maxShortage is how long a sync waits for a descriptor.
 const maxShortage = 30 * time.Second
 
-// patiently does again what meets a shortage of descriptors.
+// patiently retries do for up to maxShortage while it fails for lack of descriptors.
 func patiently(do func() error) error {
 	const pause = 10 * time.Millisecond
 	for range maxShortage / pause {

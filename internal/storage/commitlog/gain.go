@@ -7,19 +7,20 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Gain is what a log has gained since its last sync. Who makes it durable elsewhere, with those of many
-// other logs, need not sync this one until later; after a crash he gives it back with [Log.Restore].
+// Gain holds the batches appended to a log since its last sync. A caller that writes the gains of many logs to a
+// durable journal can defer syncing the logs themselves. After a crash it passes the gains to [Log.Restore].
 type Gain struct {
-	// From is where the log ended before, and Epoch that of its last record then, model.NoEpoch if there
-	// was none. Two logs that agree in both are the same up to there.
+	// From is the previous log end offset, and Epoch is the leader epoch of the record before it, or model.NoEpoch.
+	// Two logs that agree on both are identical up to From.
 	From    model.Offset
 	Epoch   model.Epoch
 	Batches []byte
 }
 
-// Gain appends to buf what this sync is about, as Batches. It reports false if that is more than so many bytes, or
-// cannot be read, or if a sealed segment is not on disk: then the files have to be synced. Recovery may go on behind
-// a gap between segments, and no gain could fill that.
+// Gain appends the batches that this sync covers to buf and returns the result as Batches. It reports false if they
+// exceed maxBytes or cannot be read, or if a sealed segment is not yet synced. The caller must then sync the files.
+// Sealed segments must be synced because recovery may continue past a gap between segments, which no gain could
+// fill.
 func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
 	l := s.l
 	v, err := l.Read(s.from, s.end, maxBytes, false)
@@ -39,36 +40,39 @@ func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// In another generation it may be bytes from before and after a truncation.
+	// If the generation changed, the bytes may mix data from before and after a truncation.
 	return t, s.generation == l.mu.generation && l.mu.synced >= l.active().base
 }
 
-// Journaled says that the gain is durable elsewhere: FinishSync raises SyncedEnd, and leaves the files to a later sync.
+// Journaled records that the gain is durable in the journal. FinishSync then advances SyncedEnd and leaves the
+// files to a later sync.
 func (s *Syncing) Journaled() { s.journaled = true }
 
-// Holds reports whether the files have on disk what the log has below an offset: no gain is needed for that any more.
+// Holds reports whether the log's own files are durable below an offset, so that the journal is no longer needed
+// for that range.
 func (l *Log) Holds(end model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.synced >= min(end, l.mu.end)
 }
 
-// relies reports whether something below an offset is durable by a gain only. Such a segment must not be taken out, for
-// syncs would pass it over: a power cut could bring it back without its end, and recovery would drop all behind it.
+// relies reports whether any record below an offset is durable only in the journal. Its segment must not be deleted
+// yet, because syncs would then skip it. A power failure could bring the segment back without its tail, and
+// recovery would drop everything after it.
 func (l *Log) relies(below model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.synced < min(l.mu.journaled, below)
 }
 
-// Restore appends what gains have beyond the end of the log, and returns how many bytes that was. They come in the order
-// in which they were taken, and may be of any age: what does not continue this log is left out. What a truncation has
-// cut may come back, if nothing has taken its place; then it is as if the crash had come before the truncation.
-// The gains are needed until the next sync.
+// Restore appends the batches of the gains that lie past the log end offset, and returns their size in bytes. The
+// gains must be in the order in which they were taken and may be of any age; those that do not continue this log
+// are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded the
+// truncation. The caller must keep the gains until the next sync.
 func (l *Log) Restore(gains []Gain) (bytes int, err error) {
 	var chain []Gain // One batch each.
 	for _, t := range gains {
-		// A gain that begins inside those before it came after a truncation.
+		// A gain that overlaps earlier ones was taken after a truncation.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {
 			chain = chain[:len(chain)-1]
 		}
@@ -105,8 +109,8 @@ func (l *Log) Restore(gains []Gain) (bytes int, err error) {
 	return bytes, nil
 }
 
-// rewrite writes what the log has between two offsets over itself, unless a mark vouches for it. After a sync that failed
-// the page cache may have bytes that the disk has not, and call them clean: the next sync would not write them.
+// rewrite overwrites an offset range with its own contents, except for the part known to be durable. After a failed
+// sync, the page cache may hold pages that are marked clean but are not on disk, and the next sync would skip them.
 func (l *Log) rewrite(from, to model.Offset) error {
 	var buf []byte
 	for from, to = max(from, l.SyncedEnd(), l.Start()), min(to, l.End()); from < to; {

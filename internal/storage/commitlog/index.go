@@ -19,41 +19,36 @@ const (
 	timeWidth   = 12 // int64 timestamp, int32 offset - base.
 	// indexBlock is how much of an index is written at once.
 	indexBlock = 4096
-	// hotBlock is how much of it is read at once and remembered: 2048 entries
-	// stand for at least 8 MiB of batches, so that a reader of 1 MiB views reads the
-	// index once in eight.
+	// hotBlock is how much of an index is read and cached at once. 2048 entries cover at least 8 MiB of batches, so
+	// only one in eight 1 MiB fetches reads the index.
 	hotBlock = 2048 * offsetWidth
 )
 
-// sparse is a sorted file of fixed-size entries of which the newest may still
-// be in memory. The file is not kept open: it is written once per block and
-// read only when a reader's position is not known.
+// sparse is an index: a sorted file of fixed-size entries, the newest of which may still be in memory. The file is
+// not kept open. It is written once per block and read only when a reader's position is not cached.
 type sparse struct {
 	dir   string
-	base  model.Offset // Of the segment.
-	width int          // Of an entry: offsetWidth or timeWidth.
-	// inFile counts the entries in the file, unless unknown: then the file has
-	// yet to be asked.
+	base  model.Offset // The segment's base offset.
+	width int          // The entry size: offsetWidth or timeWidth.
+	// inFile is the number of entries in the file. If unknown is set, the file has not been examined yet.
 	inFile  int
 	unknown bool
-	// untrimmed says that the file may hold more than inFile entries: what
-	// Kafka preallocated, or what was written before a crash.
+	// untrimmed is set if the file may hold more than inFile entries, either preallocated by Kafka or written
+	// before a crash.
 	untrimmed bool
-	// floor is the last timestamp in the file. Of a time index only, once
-	// floorKnown.
+	// floor is the last timestamp in the file. It is valid only for a time index, once floorKnown is set.
 	floor      int64
 	floorKnown bool
-	// tail is the encoded entries behind those in the file.
+	// tail holds the encoded entries that follow those in the file.
 	tail []byte
-	// hot is the block that was read last, beginning at entry hotFrom; never
-	// changed, only replaced.
+	// hot is the most recently read block, starting at entry hotFrom. It is replaced, never modified.
 	hot     []byte
 	hotFrom int
-	// dirty says that the file was written and not synced.
+	// dirty is set if the file has unsynced writes.
 	dirty bool
 }
 
-// path is made when it is wanted: most logs are never looked into.
+// path builds the file name on demand, because most indexes are never opened.
 func (x *sparse) path() string {
 	suffix := indexSuffix
 	if x.width == timeWidth {
@@ -66,8 +61,8 @@ func (x *sparse) count() int { return x.inFile + len(x.tail)/x.width }
 
 func (x *sparse) bytes() int { return x.count() * x.width }
 
-// reset forgets all entries but the first n of the file. What is behind them in
-// the file, and whatever an earlier owner did to it, is not durable.
+// reset discards all entries except the first n in the file. It assumes that the file needs trimming, and that an
+// earlier owner's writes to it are not durable.
 func (x *sparse) reset(n int) {
 	x.inFile, x.unknown, x.untrimmed, x.dirty = n, false, true, true
 	x.tail, x.hot = nil, nil
@@ -93,8 +88,8 @@ func (x *sparse) loadFloor(fsys vfs.FS) error {
 	return nil
 }
 
-// load asks the file how many entries it has. ok tells a sound entry from the
-// zeros of a preallocated file and from garbage. A missing file is empty.
+// load counts the entries in the file. ok distinguishes a valid entry from garbage and from the zeros of a
+// preallocated file. A missing file is treated as empty.
 func (x *sparse) load(fsys vfs.FS, ok func(entry, before []byte) bool) error {
 	if !x.unknown {
 		return nil
@@ -121,9 +116,8 @@ func (x *sparse) load(fsys vfs.FS, ok func(entry, before []byte) bool) error {
 	return nil
 }
 
-// soundEntries counts the entries of a file before its zeros. Entries behind
-// the first of a sealed segment are not looked at: a lookup only ever names
-// places from which headers are read and checked.
+// soundEntries finds the number of entries before a file's trailing zeros by binary search. It need not validate
+// every entry, because a lookup only yields a position from which batch headers are read and checked.
 func (x *sparse) soundEntries(f vfs.File, n int, ok func(entry, before []byte) bool) (int, error) {
 	if n == 0 {
 		return 0, nil
@@ -135,7 +129,7 @@ func (x *sparse) soundEntries(f vfs.File, n int, ok func(entry, before []byte) b
 	if !ok(first[:x.width], nil) {
 		return 0, nil
 	}
-	lo, hi := 1, n // Entries below lo are sound; those from hi on are not.
+	lo, hi := 1, n // Entries below lo are valid; those from hi on are not.
 	for probe := n - 1; lo < hi; probe = (lo + hi) / 2 {
 		if _, err := f.ReadAt(e[:x.width], int64(probe*x.width)); err != nil {
 			return 0, noEOF(err)
@@ -228,7 +222,7 @@ func (x *sparse) searchFile(f vfs.File, floor *[timeWidth]byte, after func(entry
 			lo = mid + 1
 		}
 	}
-	from := max(lo-1, 0) // With the entry before, which may be the floor.
+	from := max(lo-1, 0) // Include the preceding entry, which may be the floor.
 	to := max(hi, min(x.inFile, from+hotBlock/x.width))
 	buf := make([]byte, (to-from)*x.width)
 	if n, err := f.ReadAt(buf, int64(from*x.width)); n < len(buf) {
@@ -242,8 +236,8 @@ func (x *sparse) searchFile(f vfs.File, floor *[timeWidth]byte, after func(entry
 	return from + i, nil
 }
 
-// searchHot searches the block that was read last, if the answer lies in it.
-// The caller has looked into the tail: the answer is not there.
+// searchHot searches the cached block, and reports false if the result is not in it. The caller has already ruled
+// out the tail.
 func (x *sparse) searchHot(floor *[timeWidth]byte, after func(entry []byte) bool) (int, bool) {
 	n := len(x.hot) / x.width
 	if n == 0 || after(x.hot[:x.width]) {
@@ -294,8 +288,7 @@ func (x *sparse) truncate(n int) {
 	x.floorKnown = false
 }
 
-// push adds an entry behind the others. The bytes below the old length stay as
-// they are, because readers may hold them.
+// push appends an entry. It leaves the existing bytes unchanged, because readers may hold them.
 func (x *sparse) push(e []byte) { x.tail = append(x.tail, e...) }
 
 func (x *sparse) pushOffset(rel, pos uint32) {
@@ -320,8 +313,8 @@ func entryTime(e []byte) (ts int64, rel uint32) {
 	return int64(binary.BigEndian.Uint64(e)), binary.BigEndian.Uint32(e[8:])
 }
 
-// soundOffset tells an entry of an offset index from zeros: no entry names
-// position 0, because the first batch is never indexed.
+// soundOffset distinguishes an offset index entry from zeros. No entry has position 0, because the first batch is
+// never indexed.
 func soundOffset(e, first []byte) bool {
 	_, pos := entryOffset(e)
 	if first == nil {
@@ -332,7 +325,7 @@ func soundOffset(e, first []byte) bool {
 	return pos > pos0 && rel > rel0 || (rel == rel0 && pos == pos0)
 }
 
-// soundTime tells an entry of a time index from zeros.
+// soundTime distinguishes a time index entry from zeros.
 func soundTime(e, first []byte) bool {
 	ts, _ := entryTime(e)
 	if first == nil {
@@ -342,7 +335,7 @@ func soundTime(e, first []byte) bool {
 	return ts >= ts0
 }
 
-// noEOF turns the end of a file that should go on into an error that says so.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

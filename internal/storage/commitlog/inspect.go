@@ -13,14 +13,14 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// The functions in this file read a directory without opening it as a log: they
-// change nothing, whoever owns it.
+// The functions in this file read a directory without opening it as a log. They change nothing, so they may be used
+// on a directory that another process owns.
 
 // maxIndexFile bounds what is read of an index: positions have 31 bits, and
 // Kafka allows no larger index than that.
 const maxIndexFile = 1<<31 - 1
 
-// Damage says where a file stops being what it should be.
+// Damage reports the position at which a file is corrupt.
 type Damage struct {
 	File     string
 	Position int64
@@ -69,11 +69,10 @@ func ParseTimeIndex(b []byte, base model.Offset) []TimeEntry {
 	return list
 }
 
-// EachBatch calls each with every batch of a .log, its position and its size there:
-// what is of an old format comes as [record.Upgrade] has it. The batch is valid
-// during the call only. The first byte that cannot belong to a whole
-// batch ends it with a *Damage; wrong checksums and offsets are for each to
-// judge. An error of each is returned as it is.
+// EachBatch calls each with every batch of a .log file, its position and its size on disk. Legacy message formats
+// are converted by [record.Upgrade]. The batch is valid only during the call. Bytes that do not form a whole batch
+// end the scan with a *Damage; checking checksums and offsets is left to each. An error from each is returned
+// unchanged.
 func EachBatch(fsys vfs.FS, path string, each func(pos, size int64, b record.Batch) error) error {
 	f, err := fsys.Open(path)
 	if err != nil {
@@ -112,15 +111,13 @@ func EachBatch(fsys vfs.FS, path string, each func(pos, size int64, b record.Bat
 // Report is what Verify found.
 type Report struct {
 	Segments, Batches, Records, Bytes int64
-	// Start and End are the offsets of the first segment and after the last
-	// batch.
+	// Start is the base offset of the first segment, and End is the end offset of the last batch.
 	Start, End model.Offset
 	// Problems are in the order of the files; at most maxProblems of them.
 	Problems []*Damage
 }
 
-// maxProblems is how many problems of one directory are reported: enough to see
-// what happened.
+// maxProblems limits the problems reported for one directory.
 const maxProblems = 100
 
 func (r *Report) problem(file string, pos int64, format string, args ...any) {
@@ -129,10 +126,9 @@ func (r *Report) problem(file string, pos int64, format string, args ...any) {
 	}
 }
 
-// Verify reads all of a log directory, ours or Kafka's: lengths, checksums and
-// order of the batches, their records, and whether indexes, aborted
-// transactions and epochs agree with them. The error is of the disk; what is
-// wrong with the files is in the report.
+// Verify reads a whole log directory, written by Barnabas or Kafka. It checks the lengths, checksums, order and
+// records of the batches, and that the indexes, aborted transactions and leader epochs agree with them. It returns
+// I/O errors as the error and corruption in the report.
 func Verify(fsys vfs.FS, dir string) (*Report, error) {
 	l := &Log{fs: fsys, dir: dir}
 	ls, err := l.list()
@@ -159,8 +155,7 @@ func Verify(fsys vfs.FS, dir string) (*Report, error) {
 	return r, nil
 }
 
-// verifier walks one segment after the other; the fields below the line are
-// those of the segment.
+// verifier checks one segment at a time. The second group of fields describes the current segment.
 type verifier struct {
 	fs         vfs.FS
 	dir        string
@@ -318,7 +313,7 @@ func (v *verifier) epoch(pos int64, b record.Batch) {
 	}
 	switch {
 	case i < 0 || b.LeaderEpoch() == model.NoEpoch || b.LeaderEpoch() == v.epochs[i].Epoch:
-	case i == len(v.epochs)-1 && b.LeaderEpoch() > v.epochs[i].Epoch: // The next mark would bring it.
+	case i == len(v.epochs)-1 && b.LeaderEpoch() > v.epochs[i].Epoch: // The next recovery point would add it to the checkpoint.
 		v.epochs = append(v.epochs, EpochStart{b.LeaderEpoch(), b.BaseOffset()})
 	default:
 		v.r.problem(v.log, pos, "batch at offset %d has epoch %d, where %s and the batches before have %d",

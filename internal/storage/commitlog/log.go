@@ -17,38 +17,36 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Log is one directory, open. Methods may be called concurrently.
+// Log is an open log directory. Its methods are safe for concurrent use.
 type Log struct {
 	fs vfs.FS
-	// files bounds how many segments have their file open; nil does not.
+	// files limits the number of open segment files. If it is nil, there is no limit.
 	files *Files
 	dir   string
 	opts  Options // Changed by Tune only, guarded by append.
 
-	// removal is held by whoever takes segments away, also while the disk does.
+	// removal is held while segments are deleted or replaced, including the disk I/O.
 	removal lockorder.Mutex[lockorder.Removal]
-	// append is held by whoever changes the log.
+	// append is held during every change to the log.
 	append lockorder.Mutex[lockorder.Append]
-	// markings are those between BeginMark and Finish.
+	// markings counts the recovery points between BeginMark and Finish.
 	markings sync.WaitGroup
-	// cleaning is the pass of compaction under way.
+	// cleaning tracks the running compaction pass.
 	cleaning cleaning
 
 	mu struct {
 		lockorder.Mutex[lockorder.Log]
-		// err is ErrOffline or ErrClosed with its reason, for ever.
+		// err is ErrClosed, or ErrOffline with its cause. It is never cleared.
 		err error
-		// segments by base; never empty. The last one is active.
+		// segments is sorted by base offset and is never empty. The last one is active.
 		segments   []*segment
 		start, end model.Offset
-		// synced is the end of what is durable in the files, journaled of what is so
-		// elsewhere: see Gain.
+		// synced is the offset up to which the log's files are durable, and journaled the offset up to which the
+		// journal is; see Gain.
 		synced, journaled model.Offset
-		// dirChanges counts the files that were made, dirSynced those of them
-		// whose names are durable.
+		// dirChanges counts created files, and dirSynced those whose directory entries are durable.
 		dirChanges, dirSynced int64
-		// generation counts truncations; places and syncs of an older one are
-		// void.
+		// generation counts truncations. Cached positions and syncs from an older generation are invalid.
 		generation int64
 		places     places
 		// deleted are segments that retention renamed and DeleteExpired removes.
@@ -67,22 +65,20 @@ type Log struct {
 	cleanedAtOpen model.Offset
 
 	epochs epochs
-	// mark is what was known at open; vouched is the end of what open did not
-	// have to read, found the epochs of the batches that it did.
+	// mark is the recovery point at open. vouched is the offset below which open did not have to recover, and found
+	// holds the leader epochs of the recovered batches.
 	mark    Mark
-	kept    model.Offset // Log start, as the caller kept it.
+	kept    model.Offset // The log start offset that the caller stored.
 	vouched model.Offset
 	found   []EpochStart
 	// previous is the epoch and base offset of the batch that recovery read last.
 	previous EpochStart
-	// marked is where the newest mark, if it has producers, has its snapshot. Guarded
-	// by append.
+	// marked is the offset of the latest recovery point's producer snapshot, if it has one. Guarded by append.
 	marked model.Offset
-	// truncations are those that may outdate a mark that the caller kept,
-	// guarded by append.
+	// truncations lists the truncations that may invalidate a stored recovery point. Guarded by append.
 	truncations []truncation
-	// activeReady says that what an append needs to know of the active segment
-	// was loaded; lastNow is the clock of the last Append. Guarded by append.
+	// activeReady is set once the state that appends need has been loaded for the active segment. lastNow is the
+	// time passed to the last Append. Guarded by append.
 	activeReady bool
 	lastNow     time.Time
 }
@@ -94,23 +90,22 @@ type deletedSegment struct {
 	size int64
 }
 
-// Start is the first offset that may be read.
+// Start returns the log start offset.
 func (l *Log) Start() model.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.start
 }
 
-// End is the offset that the next record gets.
+// End returns the log end offset, which the next record gets.
 func (l *Log) End() model.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.end
 }
 
-// SyncedEnd is the end of what a power cut leaves. After Open it may lie below
-// End: what was recovered above the mark is readable, and durable with the next
-// Sync.
+// SyncedEnd returns the offset up to which the log survives a power failure. After Open it may be below End:
+// records recovered above the recovery point are readable, but are durable only after the next Sync.
 func (l *Log) SyncedEnd() model.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,10 +119,10 @@ func (l *Log) Err() error {
 	return l.mu.err
 }
 
-// Dir is the directory.
+// Dir returns the log's directory.
 func (l *Log) Dir() string { return l.dir }
 
-// Size is the bytes of all segments, without their indexes.
+// Size returns the total size of the segments in bytes, excluding indexes.
 func (l *Log) Size() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,21 +137,19 @@ func (l *Log) sizeLocked() int64 {
 	return total
 }
 
-// Segments is how many segments there are.
+// Segments returns the number of segments.
 func (l *Log) Segments() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.mu.segments)
 }
 
-// Append gives offsets from the end on to one or more whole batches, stamps
-// them with the leader's epoch and writes them with one write. It changes b in
-// place: base offsets and leader epochs, which no checksum covers. What the
-// records are worth was checked before; here only lengths and offset deltas
-// are. now matters for batches without timestamps.
+// Append assigns offsets and the leader epoch to one or more whole batches and appends them in one write. It
+// modifies the base offsets and leader epochs in b, which no checksum covers. The caller has validated the records;
+// Append checks only lengths and offset deltas. now is used to roll segments whose batches have no timestamps.
 //
-// It returns the offset of the first record and the end of the log. An error
-// leaves the log as it was; only a lack of space ([vfs.IsNoSpace]) may go away by itself.
+// It returns the offset of the first record and the new log end offset. An error leaves the log unchanged. Only a
+// full disk ([vfs.IsNoSpace]) is a transient error.
 func (l *Log) Append(b []byte, epoch model.Epoch, now time.Time) (base, end model.Offset, err error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -172,10 +165,9 @@ func (l *Log) Append(b []byte, epoch model.Epoch, now time.Time) (base, end mode
 	return base, in.end, nil
 }
 
-// AppendAt writes batches that already have their offsets and epochs, as a
-// follower does. Their first offset must not lie below the end; it may lie
-// above, when compaction left a hole at the leader. The first batch decides the
-// start of an empty log only through TruncateFullyAndStartAt.
+// AppendAt appends batches that already have offsets and leader epochs, as a follower does. The first offset must
+// not be below the log end offset. It may be above, if compaction left a gap on the leader. AppendAt does not move
+// the start of an empty log; use TruncateFullyAndStartAt for that.
 func (l *Log) AppendAt(b []byte) (end model.Offset, err error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -196,11 +188,11 @@ func (l *Log) wrap(what string, err error) error {
 	return fmt.Errorf("commitlog: %s %s: %w", what, l.dir, err)
 }
 
-// incoming is what an append has to know of its batches.
+// incoming summarizes the batches of an append.
 type incoming struct {
 	first, end model.Offset
 	maxTime    int64
-	epoch      model.Epoch // The greatest.
+	epoch      model.Epoch // The highest leader epoch.
 }
 
 func stamp(b []byte, base model.Offset, epoch model.Epoch) (incoming, error) {
@@ -276,9 +268,8 @@ func (l *Log) appendBatches(b []byte, in incoming) error {
 	return nil
 }
 
-// undoWrite cuts a partial write away, durably, lest its batches follow a later
-// append of the same length after a crash. If that works and the disk was only
-// full, the log goes on.
+// undoWrite durably truncates a partial write. Otherwise, after a crash, its batches could reappear after a later
+// append. If that succeeds and the disk was merely full, the log stays online.
 func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 	if n > 0 {
 		terr := h.Truncate(s.size)
@@ -332,7 +323,7 @@ func (l *Log) event(e Event) {
 	l.opts.Events(e)
 }
 
-// active is the segment that grows. Caller holds append.
+// active returns the active segment. The caller holds append.
 func (l *Log) active() *segment { return l.mu.segments[len(l.mu.segments)-1] }
 
 // segmentFor returns the segment that takes an append, rolling if it must.
@@ -353,8 +344,8 @@ func (l *Log) segmentFor(n int64, in incoming) (*segment, error) {
 	}
 	base := l.End()
 	if far {
-		// The only roll that may leave a gap between segments. What comes before it is
-		// synced first, so that recovery need not ask whether the gap is a loss.
+		// This is the only roll that may leave a gap between segments. Sync the earlier data first, so that
+		// recovery knows the gap is not data loss.
 		if err := l.syncHeld(); err != nil {
 			return nil, err
 		}
@@ -369,12 +360,12 @@ func (l *Log) segmentFor(n int64, in incoming) (*segment, error) {
 func (l *Log) mustRoll(s *segment, n, maxTime int64) bool {
 	return s.size+n > l.opts.RollBytes ||
 		s.offsets.bytes()+offsetWidth > l.opts.MaxIndexBytes ||
-		s.times.bytes()+2*timeWidth > l.opts.MaxIndexBytes || // One is kept for the roll.
+		s.times.bytes()+2*timeWidth > l.opts.MaxIndexBytes || // One entry is reserved for the roll.
 		l.age(s, maxTime) > (l.opts.SegmentAge-l.jitter(s.base)).Milliseconds()
 }
 
-// jitter is by how much a segment's age is shortened: by chance, as its name
-// has it, and so for good.
+// jitter returns the amount subtracted from a segment's maximum age. It is a hash of the segment's path, so it is
+// stable across restarts.
 func (l *Log) jitter(base model.Offset) time.Duration {
 	most := min(l.opts.SegmentJitter, l.opts.SegmentAge).Milliseconds()
 	if most <= 0 {
@@ -385,8 +376,8 @@ func (l *Log) jitter(base model.Offset) time.Duration {
 	return time.Duration(h.Sum64()%uint64(most)) * time.Millisecond
 }
 
-// age is how far, in milliseconds, a batch lies behind the first of its
-// segment: by timestamps or, where there are none, by the clock.
+// age returns the milliseconds between the segment's first batch and maxTime. If that batch has no timestamp, it
+// uses the wall clock instead.
 func (l *Log) age(s *segment, maxTime int64) int64 {
 	if s.firstKnown && s.firstTime >= 0 {
 		return maxTime - s.firstTime
@@ -400,8 +391,7 @@ func (l *Log) age(s *segment, maxTime int64) int64 {
 	return l.lastNow.Sub(s.created).Milliseconds()
 }
 
-// readyActive loads what an append needs to know of a segment that was found
-// at open.
+// readyActive loads the state that appends need for an active segment that existed at open.
 func (l *Log) readyActive(s *segment) error {
 	if l.activeReady {
 		return nil
@@ -442,10 +432,11 @@ func (l *Log) roll() error {
 func (l *Log) rollTo(base model.Offset) error {
 	old := l.active()
 	l.mu.Lock()
-	old.noteTime() // Kafka's: the last entry of a sealed time index is its greatest timestamp.
+	old.noteTime() // As in Kafka, the last entry of a sealed time index holds the largest timestamp.
 	if old.base == l.mark.Segment && old.size == l.mark.Position {
-		// It was trusted as it was found. But a start may have cut it to that size and been killed before its sync:
-		// the next one takes it along, or a power cut would bring the torn tail back, before all that follows.
+		// Open trusted this segment. But an earlier startup may have truncated it to this size and been killed
+		// before syncing. Include it in the next sync, or a power failure could bring the torn tail back in the
+		// middle of the log.
 		old.synced = 0
 	}
 	l.mu.Unlock()
@@ -483,8 +474,8 @@ func (l *Log) rollTo(base model.Offset) error {
 	return nil
 }
 
-// snapshotRolled writes the snapshot at the end of a segment that is being sealed.
-// One of a mark is there already, and durable, which this one would not be.
+// snapshotRolled writes the producer snapshot at the end of a segment that is being sealed. It does not overwrite a
+// recovery point's snapshot, which is durable whereas this one would not be.
 func (l *Log) snapshotRolled(old *segment) error {
 	if l.opts.Snapshot == nil || old.size == 0 || l.marked == l.End() {
 		return nil
@@ -495,8 +486,8 @@ func (l *Log) snapshotRolled(old *segment) error {
 	return nil
 }
 
-// giveBack frees what was reserved for a segment and not needed. Best effort: the
-// space goes with the segment at the latest.
+// giveBack frees a segment's unused preallocated space. Errors are ignored, because deleting the segment frees the
+// space at the latest.
 func (l *Log) giveBack(s *segment) {
 	if !s.reserved {
 		return
@@ -508,8 +499,7 @@ func (l *Log) giveBack(s *segment) {
 	}
 }
 
-// createSegment makes the empty files of a segment, all three so that Kafka
-// finds nothing to rebuild.
+// createSegment creates the empty files of a segment, including both indexes so that Kafka has nothing to rebuild.
 func (l *Log) createSegment(base model.Offset) (*segment, error) {
 	s := l.newSegment(base)
 	s.setEmpty()
@@ -526,7 +516,7 @@ func (l *Log) createSegment(base model.Offset) (*segment, error) {
 		return nil, err
 	}
 	if l.opts.Preallocate {
-		f.Reserve(l.opts.RollBytes) // Best effort: without it, appends take the space as they come.
+		f.Reserve(l.opts.RollBytes) // Best effort: otherwise appends allocate space as needed.
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -543,8 +533,7 @@ func (l *Log) flushIndexes(s *segment) error {
 	return s.times.flush(l.fs, &l.mu)
 }
 
-// Idle closes the files that nobody used since the last Idle and forgets what
-// can be read again.
+// Idle closes the files that were not used since the previous call, and drops their cached data.
 func (l *Log) Idle() {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -563,14 +552,13 @@ func (l *Log) Idle() {
 	}
 	l.mu.Unlock()
 	if s := l.active(); idle && l.Err() == nil && len(s.offsets.tail)+len(s.times.tail) > 0 {
-		l.flushIndexes(s) // Best effort: gives the memory back.
+		l.flushIndexes(s) // Best effort: frees the memory.
 	}
 }
 
-// Close writes the indexes out and closes the files. It does not sync: a clean
-// shutdown takes a mark first. When it returns, nothing of this log touches the
-// directory any more, which may be renamed and made anew: it waits for a
-// marking or a deletion that has begun, and ends a cleaning.
+// Close writes the indexes and closes the files. It does not sync, so a clean shutdown takes a recovery point
+// first. Close cancels compaction and waits for any recovery point or deletion in progress. Afterwards the log no
+// longer touches the directory, which may be renamed and recreated.
 func (l *Log) Close() error {
 	l.cleaning.close()
 	l.removal.Lock()
@@ -600,7 +588,7 @@ func (l *Log) close() error {
 		s.closeLocked()
 	}
 	if errors.Is(err, ErrOffline) {
-		err = nil // It was told when it happened.
+		err = nil // The failure was reported when it occurred.
 	}
 	return l.wrap("close", err)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Suffixes of the files of a segment, and of files in transition.
+// File name suffixes of segments, and of files being deleted or swapped.
 const (
 	logSuffix      = ".log"
 	indexSuffix    = ".index"
@@ -22,13 +22,12 @@ const (
 
 	// EpochFile is Kafka's list of leader epochs, in every log directory.
 	EpochFile = "leader-epoch-checkpoint"
-	// truncationFile is ours: it outdates marks older than a truncation.
+	// truncationFile is specific to Barnabas. It invalidates recovery points older than a truncation.
 	truncationFile = "barnabas-truncation"
 )
 
-// besideSuffixes are those of the files that belong to a log, segmentSuffixes
-// all of a segment. The log comes first when a segment goes: without it the
-// others are nothing, and are removed at the next start.
+// besideSuffixes lists the index files of a segment, and segmentSuffixes all of its files. The .log file is deleted
+// first; the next startup removes any orphaned indexes.
 var (
 	besideSuffixes  = [...]string{indexSuffix, timeSuffix, txnSuffix}
 	segmentSuffixes = [...]string{logSuffix, indexSuffix, timeSuffix, txnSuffix}

@@ -5,19 +5,18 @@ import (
 	"time"
 )
 
-// Oldest tells what deletion would take next.
+// Oldest describes the segment that retention would delete next.
 type Oldest struct {
 	// Time is the greatest timestamp in the segment, in milliseconds since 1970,
 	// or when its file was last changed if no record has one.
 	Time int64
 	// Bytes is its size.
 	Bytes int64
-	// Sealed says that it is not the active segment.
+	// Sealed is set unless it is the active segment.
 	Sealed bool
 }
 
-// Oldest describes the first segment. Of one that is not sealed Time only
-// grows.
+// Oldest describes the first segment. If it is the active segment, Time may still increase.
 func (l *Log) Oldest() (Oldest, error) {
 	o, err := again(l, l.oldest)
 	return o, l.wrap("oldest", err)
@@ -35,7 +34,7 @@ func (l *Log) oldest() (Oldest, error) {
 	return o, err
 }
 
-// timeOf asks the records of a segment or, if none has a timestamp, its file.
+// timeOf returns a segment's largest timestamp or, if no record has one, the file's modification time.
 func (l *Log) timeOf(s *segment) (int64, error) {
 	if err := l.loadTimes(s); err != nil {
 		return 0, err
@@ -56,22 +55,21 @@ func (l *Log) timeOf(s *segment) (int64, error) {
 	return info.ModTime, err
 }
 
-// Waiting is how many deleted segments wait for DeleteExpired.
+// Waiting returns the number of deleted segments that await DeleteExpired.
 func (l *Log) Waiting() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.mu.deleted)
 }
 
-// ActiveSize is the bytes of the active segment.
+// ActiveSize returns the size of the active segment in bytes.
 func (l *Log) ActiveSize() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.active().size
 }
 
-// holdLocked remembers removed files that somebody reads: their space comes
-// back when he is done.
+// holdLocked tracks removed files that readers still have open. Their space is freed only when the readers finish.
 func (l *Log) holdLocked(removed []deletedSegment, now time.Time) {
 	l.mu.held = slices.DeleteFunc(l.mu.held, func(d deletedSegment) bool { return d.file.refs.Load() == 0 })
 	for _, d := range removed {
@@ -82,8 +80,7 @@ func (l *Log) holdLocked(removed []deletedSegment, now time.Time) {
 	}
 }
 
-// Held is the bytes of the largest file that was removed after a moment and that
-// somebody still reads.
+// Held returns the size of the largest file that was removed after the given time and that a reader still has open.
 func (l *Log) Held(after time.Time) (bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

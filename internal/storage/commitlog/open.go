@@ -12,16 +12,15 @@ import (
 type listing struct {
 	logs      []model.Offset
 	snapshots []model.Offset
-	// beside are the indexes that exist.
+	// beside is the set of existing index files.
 	beside  map[string]bool
 	swapped bool
 	stale   []string // Names to remove.
 	outdate bool     // There is a truncation file.
 }
 
-// Open opens a directory, which must exist, and recovers what was written since
-// the mark. With a mark that agrees with the sizes of the files nothing but the
-// directory is read.
+// Open opens an existing directory and recovers the data written since the recovery point. If the recovery point
+// matches the file sizes, only the directory listing is read.
 func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 	opts.setDefaults()
 	l := &Log{fs: fs, dir: dir, opts: opts, mark: opts.Mark, kept: opts.Mark.Start}
@@ -32,7 +31,7 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 	}
 	if err := l.open(); err != nil {
 		for _, s := range l.mu.segments {
-			s.closeLocked() // Nobody else knows the log.
+			s.closeLocked() // The log is not shared yet, so no lock is needed.
 		}
 		return nil, l.wrap("open", err)
 	}
@@ -94,7 +93,7 @@ func (l *Log) list() (listing, error) {
 	for name := range ls.beside {
 		base, _, _ := ParseFileName(name)
 		if _, found := slices.BinarySearch(ls.logs, base); !found {
-			ls.stale = append(ls.stale, name) // Its log went first.
+			ls.stale = append(ls.stale, name) // An orphaned index, whose .log file was deleted.
 		}
 	}
 	slices.Sort(ls.stale)
@@ -131,8 +130,8 @@ func (ls *listing) indexed(s *segment) bool {
 	return s.size == 0 || ls.beside[FileName(s.base, indexSuffix)] && ls.beside[FileName(s.base, timeSuffix)]
 }
 
-// tidy finishes what the last owner left half done: files that retention or
-// an incomplete cleaning left are removed, a complete cleaning is swapped in.
+// tidy finishes the previous owner's interrupted work. It removes the files left by retention or an incomplete
+// compaction, and swaps in the result of a complete one.
 func (l *Log) tidy(ls listing) (listing, error) {
 	for _, name := range ls.stale {
 		if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
@@ -150,11 +149,10 @@ func (l *Log) tidy(ls listing) (listing, error) {
 	return l.list()
 }
 
-// recover decides which segments are trusted, reads the others, and drops what
-// does not follow.
+// recover decides which segments are trusted, verifies the others, and drops those that do not continue the log.
 func (l *Log) recover(ls listing) error {
 	segments := l.mu.segments
-	next := model.NoOffset // End of the segment before, if it is known.
+	next := model.NoOffset // The end offset of the previous segment, if known.
 	good, changed := 0, false
 	var read int64
 	var repeated []*segment
@@ -215,18 +213,18 @@ func (l *Log) recover(ls listing) error {
 	return l.findEnd(next, read)
 }
 
-// repeats reports a segment that holds nothing beyond an offset, which is where
-// the one before it ends. Compaction had put the two together when the directory
-// was copied, and the copy has the new one and still the old one.
+// repeats reports whether a segment holds nothing past end, the end offset of the previous segment. This happens if
+// compaction merged the two while the directory was being copied, so that the copy has both the merged and the old
+// segment.
 func (l *Log) repeats(s *segment, end model.Offset) (bool, error) {
 	if s.size == 0 {
-		return false, nil // The active one of that time: what follows is lost.
+		return false, nil // This was the active segment then, so what follows is lost.
 	}
 	h, err := l.openFile(s)
 	if err != nil {
 		return false, err
 	}
-	defer s.closeLocked() // Nobody else knows the log yet.
+	defer s.closeLocked() // The log is not shared yet, so no lock is needed.
 	defer h.release()
 	sc := newScanner(h, 0, s.size)
 	defer sc.close()
@@ -252,8 +250,7 @@ func (l *Log) dropRepeated(segments []*segment) error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// trusted returns from which position a segment has to be read, -1 if not at
-// all.
+// trusted returns the position from which a segment must be recovered, or -1 if it needs no recovery.
 func (l *Log) trusted(i int, ls listing) int64 {
 	s := l.mu.segments[i]
 	if !l.mark.IsZero() {
@@ -263,7 +260,7 @@ func (l *Log) trusted(i int, ls listing) int64 {
 		case s.base > l.mark.Segment:
 			return 0
 		case !ls.indexed(s):
-			return 0 // Retention was about to take it.
+			return 0 // Retention was about to delete it.
 		case s.size >= l.mark.Position && !l.hasMarkedIndexes():
 			return 0
 		case s.size == l.mark.Position:
@@ -283,10 +280,9 @@ func (l *Log) trusted(i int, ls listing) int64 {
 	return 0
 }
 
-// mayGap says whether a segment that does not begin where its predecessor ends
-// may stay. A gap is a loss, except where Kafka's cleaner may have made it, or
-// where offsets were too far apart for one segment: then the predecessor was
-// synced before.
+// mayGap reports whether a segment may be kept although it does not begin where its predecessor ends. A gap means
+// data loss, unless Kafka's cleaner may have left it, or the offsets were too far apart for one segment, in which
+// case the predecessor was synced first.
 func (l *Log) mayGap(before, s *segment, from int64, end model.Offset) bool {
 	if s.base < end {
 		return false
@@ -294,8 +290,8 @@ func (l *Log) mayGap(before, s *segment, from int64, end model.Offset) bool {
 	return l.opts.Foreign || from < 0 || s.base-before.base > maxRelative || l.standsIn(before)
 }
 
-// trust takes a segment as it is and returns its end, if that is known. One
-// that lacks an index gets it here, as in Kafka: readers would get by, slowly.
+// trust accepts a segment without recovery and returns its end offset, if known. As in Kafka, it rebuilds missing
+// indexes, without which reads would work but be slow.
 func (l *Log) trust(s *segment, ls listing) (model.Offset, error) {
 	if s.base == l.mark.Segment && !l.mark.IsZero() {
 		l.adoptMark(s)
@@ -307,15 +303,15 @@ func (l *Log) trust(s *segment, ls listing) (model.Offset, error) {
 	return model.NoOffset, l.rebuildIndexes(s)
 }
 
-// adoptMark takes from the mark what would have to be read from the indexes.
+// adoptMark takes the index state from the recovery point instead of reading the indexes.
 func (l *Log) adoptMark(s *segment) {
 	s.offsets.reset(int(l.mark.IndexEntries))
 	s.times.reset(int(l.mark.TimeEntries))
 	s.timesKnown, s.maxTime, s.maxTimeOffset = true, l.mark.MaxTimestamp, l.mark.MaxTimestampOffset
 }
 
-// drop removes the segments from good on. When something was cut, the removal
-// is durable before anything is appended: what was dropped must not follow it.
+// drop removes the segments from index good on. If anything was truncated, it makes the removal durable before any
+// append, so that dropped data cannot reappear after new records.
 func (l *Log) drop(good int, changed bool) error {
 	gone := l.mu.segments[good:]
 	l.mu.segments = slices.Clip(l.mu.segments[:good])
@@ -365,7 +361,7 @@ func (l *Log) findEnd(next model.Offset, read int64) error {
 		l.vouched = next
 	}
 	if l.mark.IsZero() || last.base != l.mark.Segment || last.hasTxns {
-		l.mu.dirChanges++ // The name of a file made after the mark may not be durable.
+		l.mu.dirChanges++ // The directory entry of a file created after the recovery point may not be durable.
 	}
 	return nil
 }
@@ -387,15 +383,14 @@ func (l *Log) readEnd(s *segment) (model.Offset, error) {
 	return end, sc.err
 }
 
-// agree makes start, epochs and snapshots agree with what was recovered.
+// agree reconciles the log start offset, leader epochs and producer snapshots with the recovered data.
 func (l *Log) agree(ls listing) error {
 	if l.mu.start > l.mu.end {
-		// Records were deleted up to an offset whose own record was lost.
+		// The log start offset is past the last record that survived.
 		return l.restart(l.mu.start)
 	}
-	// A snapshot of what was recovered may have survived where the transaction
-	// index beside it did not: the caller replays that part, and finds again
-	// which transactions were aborted.
+	// A snapshot in the recovered range may have survived while the transaction index did not. Remove such
+	// snapshots, so that the caller replays the range and finds the aborted transactions again.
 	removed := false
 	for _, at := range ls.snapshots {
 		if at > min(l.vouched, l.mu.end) {
@@ -410,7 +405,7 @@ func (l *Log) agree(ls listing) error {
 			return err
 		}
 	}
-	// Sealed segments are not written again: this is the time to trim.
+	// Sealed segments are not written again, so trim their indexes now.
 	for _, s := range l.mu.segments[:len(l.mu.segments)-1] {
 		if err := l.flushIndexes(s); err != nil {
 			return err

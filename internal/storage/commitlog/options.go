@@ -9,42 +9,37 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Errors that callers tell apart. All others are of the disk.
+// Errors that callers distinguish. All others are I/O errors.
 var (
-	// ErrOffline says that a sync or a write failed in a way that leaves the
-	// content of the disk unknown. It stays until the log is opened anew.
+	// ErrOffline reports that a failed sync or write left the state of the disk unknown. It persists until the log
+	// is reopened.
 	ErrOffline = errors.New("commitlog: offline")
-	// ErrClosed says that the log was closed.
+	// ErrClosed reports that the log was closed.
 	ErrClosed = errors.New("commitlog: closed")
-	// ErrOutOfRange says that an offset lies before the start or after the end.
+	// ErrOutOfRange reports an offset below the log start offset or above the log end offset.
 	ErrOutOfRange = errors.New("commitlog: offset out of range")
-	// ErrNotNext says that AppendAt was given offsets below the end.
+	// ErrNotNext reports that AppendAt was given offsets below the log end offset.
 	ErrNotNext = errors.New("commitlog: offsets do not continue from the log end offset")
-	// ErrChanged says that a cleaning did not reach its end, because what it
-	// read was deleted or truncated meanwhile.
+	// ErrChanged reports that compaction stopped because the segments it read were deleted or truncated meanwhile.
 	ErrChanged = errors.New("commitlog: log changed during cleaning")
-	// ErrTooLarge says that one append is larger than a segment may be.
+	// ErrTooLarge reports an append that exceeds the segment size.
 	ErrTooLarge = errors.New("commitlog: append larger than a segment")
 )
 
-// Options say how a log is kept. The zero value is Kafka's defaults for an
-// empty directory.
+// Options configure a log. The zero value gives Kafka's defaults for an empty directory.
 type Options struct {
 	// SegmentBytes is the size at which a segment is rolled (segment.bytes);
 	// 0 means 1 GiB.
 	SegmentBytes int64
-	// RollBytes is a smaller size at which it is rolled already, and which one append
-	// may exceed; 0 means SegmentBytes.
+	// RollBytes rolls segments at a smaller size, which a single append may exceed; 0 means SegmentBytes.
 	RollBytes int64
 	// SegmentAge is how far the timestamps in one segment may lie apart
 	// (segment.ms); 0 means 7 days.
 	SegmentAge time.Duration
-	// SegmentJitter is the most by which a segment's age is shortened
-	// (segment.jitter.ms), so that logs that began together are not rolled
-	// together.
+	// SegmentJitter is the maximum jitter subtracted from SegmentAge (segment.jitter.ms), so that logs created
+	// together do not roll together.
 	SegmentJitter time.Duration
-	// Preallocate reserves the space of a segment when it begins (preallocate),
-	// if the disk has it.
+	// Preallocate reserves disk space for each new segment (preallocate), if available.
 	Preallocate bool
 	// IndexInterval is how many bytes lie between index entries
 	// (index.interval.bytes); 0 means 4096.
@@ -53,20 +48,19 @@ type Options struct {
 	// rolled (segment.index.bytes); 0 means 10 MiB.
 	MaxIndexBytes int
 
-	// Mark is the last mark of this directory that the caller kept.
+	// Mark is the last recovery point that the caller stored for this directory.
 	Mark Mark
-	// Start is Kafka's log-start-offset-checkpoint. It counts only if there is
-	// no mark: a mark has the start, and knows when a truncation outdated it.
-	// The log starts there, or at its first segment if that comes later.
+	// Start is the entry in Kafka's log-start-offset-checkpoint. It applies only if Mark is zero, because a Mark
+	// holds the log start offset and accounts for truncations. The log starts there or at its first segment,
+	// whichever is later.
 	Start model.Offset
-	// Clean says that the last owner shut down cleanly. It counts only if there
-	// is no mark.
+	// Clean is set if the previous owner shut down cleanly. It applies only if Mark is zero.
 	Clean bool
-	// RecoveryPoint is Kafka's recovery-point-offset-checkpoint for a directory
-	// that Kafka wrote. It counts only if there is no mark.
+	// RecoveryPoint is the entry in recovery-point-offset-checkpoint of a directory that Kafka wrote. It applies
+	// only if Mark is zero.
 	RecoveryPoint model.Offset
-	// Foreign says that Kafka wrote the directory: compaction may have left
-	// gaps between segments above the recovery point.
+	// Foreign is set if Kafka wrote the directory. Its compaction may have left gaps between segments above the
+	// recovery point.
 	Foreign bool
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
@@ -81,8 +75,7 @@ type Options struct {
 	// it is empty. Called when a segment is rolled, within an append, before
 	// anything of that append is written.
 	Snapshot func() []byte
-	// Events is told what happened, possibly with locks held: it must not call
-	// the log.
+	// Events receives the log's events. It may be called with locks held, so it must not call the log.
 	Events func(Event)
 }
 
@@ -109,8 +102,8 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Tune takes over the options that may change while the log is open: those of
-// segments and indexes. The others of o do not count.
+// Tune applies the segment and index options, which may change while the log is open. It ignores the other fields
+// of o.
 func (l *Log) Tune(o Options) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -120,15 +113,15 @@ func (l *Log) Tune(o Options) {
 	l.opts.setDefaults()
 }
 
-// Mark says: below this position everything in the directory is durable and
-// checked. The zero Mark trusts nothing.
+// Mark is a recovery point: everything in the directory below this position is durable and verified. With the zero
+// Mark, nothing is trusted.
 type Mark struct {
-	// Offset is the end of the log at the mark.
+	// Offset is the log end offset at the recovery point.
 	Offset model.Offset
 	// Segment is the base of the segment that was active, Position its size.
 	Segment  model.Offset
 	Position int64
-	// Start is the log start at the mark.
+	// Start is the log start offset at the recovery point.
 	Start model.Offset
 	// MaxTimestamp is the greatest timestamp in that segment, -1 if none, in
 	// the batch that ends with MaxTimestampOffset.
@@ -136,18 +129,18 @@ type Mark struct {
 	MaxTimestampOffset model.Offset
 	// IndexEntries and TimeEntries count the entries of its indexes.
 	IndexEntries, TimeEntries int32
-	// Producers says that there was producer state: a snapshot at Offset.
+	// Producers is set if there was producer state, which is then in a snapshot at Offset.
 	Producers bool
-	// Generation counts the truncations of this directory. A mark is outdated
-	// by a truncation of a later generation.
+	// Generation counts the truncations of this directory. A truncation of a later generation invalidates the
+	// recovery point.
 	Generation int64
 }
 
-// IsZero reports whether nothing is known.
+// IsZero reports whether m is the zero Mark.
 func (m Mark) IsZero() bool { return m == Mark{} }
 
-// IsEnd reports whether the segment of the mark ends where it did then: next to nothing
-// that Open would have to read has come since. It costs one look at the file.
+// IsEnd reports whether the recovery point's segment still has the recorded size, in which case Open has next to
+// nothing to recover. It costs one stat call.
 func (m Mark) IsEnd(fs vfs.FS, dir string) bool {
 	if m.IsZero() {
 		return false
@@ -156,32 +149,29 @@ func (m Mark) IsEnd(fs vfs.FS, dir string) bool {
 	return err == nil && info.Size == m.Position
 }
 
-// EventKind is what happened.
+// EventKind is the type of an Event.
 type EventKind string
 
 // Kinds of events, with the fields of Event that they fill.
 const (
-	// EventRecovered: on open, Bytes above the mark were read and found good up
-	// to Offset.
+	// EventRecovered: Open verified Bytes above the recovery point, up to Offset.
 	EventRecovered EventKind = "log recovered"
-	// EventTornTail: on open, Bytes from Offset on were not whole batches and
-	// were cut.
+	// EventTornTail: Open truncated Bytes from Offset on, which were not whole batches.
 	EventTornTail EventKind = "torn tail cut"
-	// EventDropped: a segment that did not follow its predecessor was dropped on
-	// open: it was written after something that was lost.
+	// EventDropped: Open dropped a segment that did not continue its predecessor, because data written before it
+	// was lost.
 	EventDropped EventKind = "segment dropped"
-	// EventMarkLost: a file is shorter than the mark says: synced data is gone.
+	// EventMarkLost: a file is shorter than the recovery point says, so synced data was lost.
 	EventMarkLost EventKind = "synced data missing"
-	// EventIndexRebuilt: an index was missing or wrong and was made anew.
+	// EventIndexRebuilt: a missing or corrupt index was rebuilt.
 	EventIndexRebuilt EventKind = "index rebuilt"
 	// EventRolled: a new segment begins at Offset.
 	EventRolled EventKind = "segment rolled"
-	// EventDeleted: retention took the segment at Offset with its Bytes.
+	// EventDeleted: retention deleted the segment at Offset, of size Bytes.
 	EventDeleted EventKind = "segment deleted"
-	// EventCleaned: compaction put another segment in the place of the one at
-	// Offset and of those that followed it, and freed Bytes.
+	// EventCleaned: compaction replaced one or more segments starting at Offset and freed Bytes.
 	EventCleaned EventKind = "segment cleaned"
-	// EventTruncated: the log was cut back to Offset.
+	// EventTruncated: the log was truncated to Offset.
 	EventTruncated EventKind = "log truncated"
 	// EventSuspect: a read of the segment at Offset failed verification because of Err. The
 	// owner should scrub the log.
@@ -190,7 +180,7 @@ const (
 	EventOffline EventKind = "log offline"
 )
 
-// Event tells what happened to a log.
+// Event describes something that happened to a log.
 type Event struct {
 	Kind    EventKind
 	Dir     string

@@ -13,28 +13,26 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A mark that the caller kept would, after a truncation below it, vouch for what is appended
-// there next. So before a truncation changes anything it is noted in a file,
-// with the generation that it begins: marks of earlier generations count only
-// up to where it cut.
+// After a truncation below a stored recovery point, that recovery point would wrongly cover newly appended data.
+// Each truncation is therefore first recorded in a file, along with the generation that it begins. Recovery points
+// of earlier generations are valid only up to the truncation.
 
 // truncation is one line of that file.
 type truncation struct {
 	generation int64
-	// offset is the end of the log after the truncation, segment the base of
-	// the segment in which it lies.
+	// offset is the log end offset after the truncation, and segment is the base offset of the segment that
+	// contains it.
 	offset, segment model.Offset
-	// restart says that everything was removed and the log went on at offset,
-	// pending that this may not be complete: then the next start completes it.
-	// Half of it would be a log that lacks its beginning.
+	// restart is set if the log was emptied and restarted at offset. pending is set while that may be incomplete.
+	// The next startup then completes it, because a partial restart would leave a log without its beginning.
 	restart, pending bool
 }
 
-// maxTruncations bounds the file. Beyond it the two oldest become one, which
-// may cost reading more after a crash, never less.
+// maxTruncations limits the entries in the file. Beyond it the two oldest are merged, which can only make recovery
+// read more.
 const maxTruncations = 64
 
-// add appends a truncation. Earlier ones that cut higher say nothing any more.
+// addTruncation appends a truncation and drops the earlier ones that it supersedes.
 func addTruncation(list []truncation, t truncation) []truncation {
 	out := make([]truncation, 0, len(list)+1)
 	for _, old := range list {
@@ -53,7 +51,7 @@ func addTruncation(list []truncation, t truncation) []truncation {
 	return out
 }
 
-// outdateMarks notes a truncation that is about to happen.
+// outdateMarks durably records a truncation that is about to happen.
 func (l *Log) outdateMarks(t truncation) error {
 	l.mu.Lock()
 	t.generation = l.mu.generation + 1
@@ -96,8 +94,7 @@ func parseTruncations(b []byte) ([]truncation, error) {
 	return list, nil
 }
 
-// applyTruncations lowers the mark that the caller kept to what later
-// truncations left of it.
+// applyTruncations lowers the stored recovery point to account for later truncations.
 func (l *Log) applyTruncations() error {
 	b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, truncationFile), 64<<10)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -113,7 +110,7 @@ func (l *Log) applyTruncations() error {
 	generation := l.mark.Generation
 	for _, t := range list {
 		if t.generation <= generation {
-			continue // The caller kept a later mark: it will never give an older one.
+			continue // The caller stored a later recovery point and will never pass an older one.
 		}
 		l.truncations = append(l.truncations, t)
 		l.mark = l.mark.after(t)
@@ -132,15 +129,15 @@ func (l *Log) interrupted() (truncation, bool) {
 	return truncation{}, false
 }
 
-// after is what a truncation leaves of a mark.
+// after returns the recovery point that remains valid after a truncation.
 func (m Mark) after(t truncation) Mark {
 	switch {
 	case t.restart:
-		// What the mark vouched for is gone.
+		// All data that the recovery point covered is gone.
 		m = Mark{Producers: true}
 	case t.offset < m.Offset || t.segment < m.Segment:
-		// Everything below the cut was durable, but how many index entries lie
-		// there is not known: that segment, which grows again, is read whole.
+		// Everything below the truncation was durable, but the number of remaining index entries is unknown. That
+		// segment is active again, so recover all of it.
 		m = Mark{Offset: t.segment, Segment: t.segment, Producers: true}
 	}
 	m.Generation = t.generation

@@ -2,22 +2,21 @@ package commitlog
 
 import "github.com/barnabas-log/barnabas/model"
 
-// maxPlaces is how many places a log remembers: a few tailing readers, the ends
-// of the last appends, and the commit point among them. 32 places are 768 bytes.
+// maxPlaces is the number of positions that a log caches. It covers a few tailing readers and the ends of recent
+// appends, including the high watermark. 32 places take 768 bytes.
 const maxPlaces = 32
 
-// place says that a batch whose first offset is at or after offset, and all of
-// whose predecessors lie before it, begins at pos of a segment.
+// place is a cached file position. The first batch at or after offset begins at pos in the given segment.
 type place struct {
 	offset, segment model.Offset
 	pos             int64
 }
 
-// places remembers where recent reads and appends ended, so that sequential
-// readers need no index. The oldest is forgotten first. A log that nobody uses has none.
+// places caches where recent reads and appends ended, so that sequential readers need no index lookup. The oldest
+// entry is evicted first. An idle log has none.
 type places struct {
 	ring []place // Grows up to maxPlaces.
-	n    int     // Places that there were, the last of which is at n-1.
+	n    int     // The number of places ever added; the latest is number n-1.
 }
 
 func (p *places) add(at place) {

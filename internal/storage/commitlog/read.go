@@ -7,13 +7,13 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// reading is what a reader noted of one segment under mu.
+// reading is the state of one segment that a reader captured under mu.
 type reading struct {
 	file       *handle
 	segment    *segment
 	base       model.Offset
 	size       int64
-	end        model.Offset // Of the records in the segment, at most.
+	end        model.Offset // An upper bound on the segment's end offset.
 	offsets    sparse
 	start      int64 // Position of the first batch to read, -1 if not known.
 	stop       int64 // Position of the limit, -1 if not known.
@@ -21,13 +21,11 @@ type reading struct {
 	last       bool // The segment is the active one.
 }
 
-// Read returns whole batches of one segment: from the one that holds offset
-// `from`, or the next one if compaction took it, on; all of them below limit;
-// no more than maxBytes, except that with minOneBatch the first one is returned
-// whatever its size. The view is empty if there is nothing to read.
+// Read returns whole batches from one segment, starting with the batch that holds offset `from`, or the next one if
+// compaction removed it. All batches are below limit and total at most maxBytes, except that minOneBatch returns
+// the first batch regardless of its size. The view is empty if there is nothing to read. The caller must close it.
 //
-// ErrOutOfRange if from lies before the start or behind the end. The caller
-// closes the view.
+// Read returns ErrOutOfRange if from is below the log start offset or above the log end offset.
 func (l *Log) Read(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	for at := from; ; {
 		r, ok, err := l.noteReading(at, from, limit)
@@ -55,8 +53,7 @@ func (l *Log) Read(from, limit model.Offset, maxBytes int, minOneBatch bool) (Vi
 	}
 }
 
-// noteReading finds the segment of an offset. ok is false if there is nothing
-// to read below the limit.
+// noteReading captures the segment that holds an offset. ok is false if there is nothing to read below the limit.
 func (l *Log) noteReading(at, from, limit model.Offset) (r reading, ok bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,8 +98,7 @@ func (l *Log) segmentIndexLocked(o model.Offset) int {
 	return max(i, 0)
 }
 
-// readSegment cuts the view out of one segment. It takes over the reference on
-// the file if the view is not empty.
+// readSegment builds a view of one segment. A non-empty view takes over the reference to the file.
 func (l *Log) readSegment(r reading, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	v := View{file: r.file, from: from, end: from}
 	start := r.start
@@ -128,7 +124,7 @@ func (l *Log) readSegment(r reading, from, limit model.Offset, maxBytes int, min
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if r.segment.replaced {
-		return View{}, errGone // The index may have been that of another.
+		return View{}, errGone // The index may have belonged to the replacement segment.
 	}
 	if l.mu.generation == r.generation && stop < r.size {
 		l.mu.places.add(place{end, r.base, stop})
@@ -156,8 +152,7 @@ func (l *Log) findStop(r reading, start int64, limit model.Offset, maxBytes int,
 		stop, end = sc.pos+sc.size, sc.header.End()
 	}
 	if stop == start && sc.err == nil && sc.pos > start {
-		// The indexed batch itself does not fit any more: what comes before it
-		// does, and ends where it begins.
+		// The indexed batch itself does not fit, so the view ends where that batch begins.
 		return sc.pos, sc.header.BaseOffset(), nil
 	}
 	if stop == r.size {
@@ -166,7 +161,7 @@ func (l *Log) findStop(r reading, start int64, limit model.Offset, maxBytes int,
 	return stop, end, sc.err
 }
 
-// floor is a position at or before the batch that holds an offset.
+// floor returns a position at or before the batch that holds an offset.
 func (l *Log) floor(r *reading, o model.Offset) int64 {
 	rel := relative(r.base, o)
 	return l.lookup(r, func(e []byte) bool {
@@ -175,8 +170,8 @@ func (l *Log) floor(r *reading, o model.Offset) int64 {
 	})
 }
 
-// lastBefore is the position of the last indexed batch that ends below limit
-// and begins before space.
+// lastBefore returns the position of the last indexed batch that ends below offset limit and begins before position
+// space.
 func (l *Log) lastBefore(r *reading, limit model.Offset, space int64) int64 {
 	rel := relative(r.base, limit)
 	return l.lookup(r, func(e []byte) bool {
@@ -185,15 +180,14 @@ func (l *Log) lastBefore(r *reading, limit model.Offset, space int64) int64 {
 	})
 }
 
-// relative is an offset as an index has it; what does not fit lies before or
-// behind all entries.
+// relative converts an offset to an index's relative offset. Values out of range are clamped to sort before or
+// after all entries.
 func relative(base, o model.Offset) uint32 {
 	return uint32(max(0, min(o-base, maxRelative+1)))
 }
 
-// lookup finds the position of the last entry that is not after. An index that
-// cannot be read, or is wrong, costs time, not correctness: the search begins
-// at the start of the segment.
+// lookup returns the position in the last index entry for which after is false. An unreadable or wrong index costs
+// time, not correctness: the scan then begins at the start of the segment.
 func (l *Log) lookup(r *reading, after func(e []byte) bool) int64 {
 	if r.offsets.unknown {
 		if err := l.loadIndex(&r.segment.offsets, soundOffset); err != nil {
@@ -219,8 +213,7 @@ func (l *Log) lookup(r *reading, after func(e []byte) bool) int64 {
 	return 0
 }
 
-// keepHot remembers a block of an index for the next reader, unless a
-// truncation came between.
+// keepHot caches an index block for the next reader, unless the log was truncated meanwhile.
 func (l *Log) keepHot(r *reading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -229,8 +222,7 @@ func (l *Log) keepHot(r *reading) {
 	}
 }
 
-// loadIndex asks the file of an index, once, how much it holds. Callers need
-// not hold a lock.
+// loadIndex counts the entries of an index file on first use. Callers need not hold a lock.
 func (l *Log) loadIndex(x *sparse, ok func(entry, first []byte) bool) error {
 	l.mu.Lock()
 	c := *x

@@ -12,29 +12,29 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// checkBlock is how much recovery reads at once.
+// checkBlock is the read size of recovery.
 const checkBlock = 1 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// crcFrom is where the part of a batch begins that its checksum covers.
+// crcFrom is the position in a batch at which the checksummed part begins.
 const crcFrom = 21
 
-// checker walks the batches of a file as a scanner does, and reads and checks
-// all of every batch, in memory that does not depend on what a length field says.
+// checker iterates over the batches of a file like a scanner, but also verifies their checksums. Its memory use
+// does not depend on their length fields.
 type checker struct {
 	f        vfs.File
 	pos, end int64
-	next     model.Offset // No batch may begin below.
-	base     model.Offset // Of the segment.
+	next     model.Offset // The lowest offset allowed for the next batch.
+	base     model.Offset // The segment's base offset.
 	header   record.Batch
 	buf      []byte
 	at       int64
 	filled   int
 }
 
-// step checks the batch at pos and moves behind it. bad says why what is there
-// is not a batch; err is of the disk.
+// step verifies the batch at pos and advances past it. bad reports why the data is not a valid batch, and err
+// reports an I/O error.
 func (c *checker) step() (size int64, bad, err error) {
 	head, err := c.bytes(c.pos, int(min(record.HeaderSize, c.end-c.pos)))
 	if err != nil {
@@ -70,12 +70,11 @@ func (c *checker) step() (size int64, bad, err error) {
 	return size, nil, nil
 }
 
-// oldCRCFrom is where the part of an entry of an old format begins that its
-// checksum covers, which stands right before it.
+// oldCRCFrom is the position in a legacy message at which the checksummed part begins. The checksum immediately
+// precedes it.
 const oldCRCFrom = 16
 
-// stepOld is step for an entry of an old format. Its length is not believed
-// before its checksum was seen.
+// stepOld is step for a legacy message. It verifies the checksum before it trusts the length.
 func (c *checker) stepOld(size int64) (_ int64, bad, err error) {
 	if size > c.end-c.pos {
 		return 0, record.ErrShort, nil
@@ -148,9 +147,9 @@ func (c *checker) crc(table *crc32.Table, from, to int64) (uint32, error) {
 	return crc, nil
 }
 
-// recoverSegment checks a segment from a position on, which the mark vouches
-// for, cuts what is not whole batches, durably, and makes the indexes of the
-// rest anew. It returns where the records end.
+// recoverSegment verifies a segment from a position up to which the recovery point covers it. It durably truncates
+// the file at the first invalid batch and rebuilds the indexes of the verified part. It returns the segment's end
+// offset.
 func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool, err error) {
 	if s.size == 0 {
 		s.setEmpty()
@@ -194,9 +193,9 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 	if err := l.recoverTxns(s, min(c.next, l.vouched)); err != nil {
 		return 0, false, err
 	}
-	s.noteTime() // As Kafka does: for a sealed segment it is due, for the active one harmless.
+	s.noteTime() // As in Kafka. A sealed segment needs this entry, and it is harmless for the active one.
 	err = l.flushIndexes(s)
-	s.closeLocked() // Nobody else knows the log yet.
+	s.closeLocked() // The log is not shared yet, so no lock is needed.
 	return c.next, cut, err
 }
 
@@ -225,7 +224,7 @@ func cutFile(h *handle, size int64) error {
 	return h.Sync()
 }
 
-// rebuildIndexes makes both indexes of a trusted segment from its headers.
+// rebuildIndexes rebuilds both indexes of a trusted segment from its batch headers.
 func (l *Log) rebuildIndexes(s *segment) error {
 	h, err := l.openFile(s)
 	if err != nil {
@@ -248,7 +247,7 @@ func (l *Log) rebuildIndexes(s *segment) error {
 	return l.flushIndexes(s)
 }
 
-// removeFiles removes a segment with all that belongs to it.
+// removeFiles removes a segment's .log file and indexes.
 func (l *Log) removeFiles(base model.Offset) error {
 	for _, suffix := range segmentSuffixes {
 		err := l.fs.Remove(l.path(base, suffix))

@@ -12,17 +12,15 @@ import (
 // Reindexed is what Reindex wrote.
 type Reindexed struct {
 	Segments, Batches, Bytes int64
-	// Entries of the indexes by offset and by time, and of aborted transactions.
+	// Offsets, Times and Aborted count the entries of the offset, time and transaction indexes.
 	Offsets, Times, Aborted int64
 }
 
-// Reindex makes all indexes anew from the batches, each in the place of the old
-// one, durably. aborted are all aborted transactions of the log, in the order of
-// their markers. A batch that is not one is a *Damage; what came before it has
-// been indexed. progress is told of bytes that were read.
+// Reindex rebuilds all indexes from the batches and durably replaces the old files. aborted must hold all aborted
+// transactions of the log, in marker order. An invalid batch yields a *Damage; the segments before it have then
+// been reindexed. progress is called with the number of bytes read.
 //
-// A mark that was taken before counts the entries of an index that is gone: the
-// caller gives it up first.
+// An earlier recovery point counts the entries of the old indexes, so the caller must discard it first.
 func (l *Log) Reindex(ctx context.Context, aborted []AbortedTxn, progress func(bytes int)) (done Reindexed, err error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()

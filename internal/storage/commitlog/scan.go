@@ -7,8 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// scanBlock is how much a scanner reads for the sake of headers: about the
-// distance of two index entries.
+// scanBlock is the read size of a scanner, roughly the distance between two index entries.
 const scanBlock = 8192
 
 var scanBuffers = sync.Pool{New: func() any { b := make([]byte, scanBlock); return &b }}
@@ -17,13 +16,13 @@ var scanBuffers = sync.Pool{New: func() any { b := make([]byte, scanBlock); retu
 // records of batches that are larger than a block.
 type scanner struct {
 	r        io.ReaderAt
-	pos, end int64 // Of the batch in header; end of the part to be walked.
+	pos, end int64 // The position of the current batch; the end of the range to scan.
 	header   record.Batch
-	size     int64 // Of the batch in header.
+	size     int64 // The size of the current batch.
 	err      error
 
 	buf    *[]byte
-	at     int64 // Where in the file buf begins.
+	at     int64 // The file position of buf.
 	filled int
 }
 
@@ -70,8 +69,7 @@ func (s *scanner) next() bool {
 	return true
 }
 
-// old reads a whole entry of an old format, for the header that it has as a
-// batch.
+// old reads a whole legacy message to derive its batch header.
 func (s *scanner) old() bool {
 	n := record.OldSize(s.header)
 	if int64(n) > s.end-s.pos {

@@ -14,27 +14,24 @@ import (
 // maxRelative is the greatest distance of an offset from its segment's base.
 const maxRelative = 1<<31 - 1
 
-// segment is one segment. Fields are written with both locks held, and read with
-// either, unless noted.
+// segment is one log segment. Unless noted, fields are written with both append and mu held, and read with either.
 type segment struct {
 	base model.Offset
 	// size is the published length of the log file in bytes.
 	size int64
 	// synced is how much of size is known to be durable.
 	synced int64
-	// file is open or nil. used says that somebody wanted it since the last
-	// Idle. Both guarded by mu.
+	// file is the open file, or nil. used is set if the segment was accessed since the last Idle. Both are guarded
+	// by mu.
 	file *handle
 	used bool
-	// gone says that the segment is not part of the log any more; replaced, that
-	// cleaning put another one in its place, to which its names lead. swapping
-	// says that the files of this one do not have their names yet. Guarded by mu.
+	// gone is set once the segment has left the log. replaced is set if its file names now refer to a replacement
+	// segment. swapping is set until its own files have their final names. Guarded by mu.
 	gone, replaced, swapping bool
-	// reserved says that the disk holds space for more than size. Guarded by
-	// append.
+	// reserved is set if disk space is preallocated beyond size. Guarded by append.
 	reserved bool
-	// changed is when the file was last changed, in milliseconds since 1970, of a
-	// segment that cleaning wrote: it is older than the file. Below 0 if not known.
+	// changed is the modification time that a compacted segment inherited from its originals, in Unix milliseconds.
+	// It is negative if unknown.
 	changed int64
 
 	offsets, times sparse
@@ -49,12 +46,10 @@ type segment struct {
 	// firstTime is the max timestamp of the first batch, once firstKnown.
 	firstKnown bool
 	firstTime  int64
-	// created is the clock when this process first appended to the segment,
-	// guarded by append.
+	// created is the time at which this process first appended to the segment. Guarded by append.
 	created time.Time
 
-	// hasTxns says that there is a .txnindex; aborted is its content once
-	// txnsKnown. Guarded by mu.
+	// hasTxns is set if there is a .txnindex, and aborted is its content once txnsKnown is set. Guarded by mu.
 	hasTxns, txnsKnown bool
 	aborted            []AbortedTxn
 	txnsDirty          bool
@@ -65,16 +60,16 @@ type segment struct {
 	health segmentHealth
 }
 
-// handle is an open file that closes when nobody refers to it any more. The first
-// reference is that of its segment, which keeps it open for the next who wants it.
+// handle is a reference-counted open file. The segment holds the first reference, which keeps the file open for
+// later use.
 type handle struct {
 	vfs.File
 	refs atomic.Int32
-	// kept says that the segment's reference was not given back; wanted, that somebody
-	// else had one since Files looked.
+	// kept is set while the segment holds its reference. wanted is set if the file was acquired since the last
+	// eviction scan of Files.
 	kept, wanted atomic.Bool
 	files        *Files
-	place        *list.Element // In files, guarded by it.
+	place        *list.Element // The element in files, guarded by its lock.
 }
 
 func (l *Log) newHandle(f vfs.File) *handle {
@@ -103,7 +98,7 @@ func (h *handle) release() {
 	}
 }
 
-// letGo gives the segment's reference back, once.
+// letGo releases the segment's reference. It is idempotent.
 func (h *handle) letGo() {
 	if h.kept.CompareAndSwap(true, false) {
 		h.release()
@@ -120,7 +115,7 @@ func (l *Log) newSegment(base model.Offset) *segment {
 	}
 }
 
-// setEmpty says that the segment has no batches: nothing needs to be loaded.
+// setEmpty resets the segment to have no batches, so that nothing needs to be loaded.
 func (s *segment) setEmpty() {
 	s.size, s.synced, s.sinceIndex = 0, 0, 0
 	s.offsets.reset(0)
@@ -130,8 +125,8 @@ func (s *segment) setEmpty() {
 	s.firstKnown = false
 }
 
-// openLocked returns the segment's file with a reference for the caller;
-// errGone if it has none any more.
+// openLocked returns the segment's file with a reference for the caller, or errGone if the segment has left the
+// log.
 func (l *Log) openLocked(s *segment) (*handle, error) {
 	if s.gone {
 		return nil, errGone
@@ -172,7 +167,7 @@ func (s *segment) note(b record.Batch, pos int64, interval int) {
 	s.noteHeader(b, pos, int64(len(b)), interval)
 }
 
-// noteHeader is note for a batch of which only the header is at hand.
+// noteHeader is note for a batch of which only the header is available.
 func (s *segment) noteHeader(b record.Batch, pos, size int64, interval int) {
 	last := b.LastOffset()
 	if pos == 0 {
@@ -198,8 +193,8 @@ func (s *segment) noteTime() {
 	}
 }
 
-// lastIndexedTime needs the tail only: a block that went to the file leaves its
-// last timestamp in timesFloor.
+// lastIndexedTime returns the last timestamp in the time index. It needs no I/O, because a flush saves that
+// timestamp in times.floor.
 func (s *segment) lastIndexedTime() int64 {
 	if n := len(s.times.tail); n > 0 {
 		ts, _ := entryTime(s.times.tail[n-timeWidth:])
@@ -250,8 +245,8 @@ func (l *Log) loadTimes(s *segment) error {
 	return nil
 }
 
-// findTimes takes the last entry of the time index, unless a batch after the
-// last indexed one is later. Without a time index it walks all headers.
+// findTimes returns the largest timestamp, from the last time index entry and the batches after the last indexed
+// one. Without a time index it scans all headers.
 func (l *Log) findTimes(s *segment, offsets, times sparse, size int64) (maxTime int64, at model.Offset, err error) {
 	maxTime, at = record.NoTimestamp, s.base
 	pos := int64(0)
@@ -316,5 +311,5 @@ func firstTime(h *handle) (int64, error) {
 	return sc.header.MaxTimestamp(), nil
 }
 
-// errShape says that a batch's header cannot be where it is.
+// errShape reports a batch header whose offsets are impossible at its position.
 var errShape = errors.New("commitlog: batch header is inconsistent with its position")

@@ -13,8 +13,8 @@ import (
 // producer.
 const maxSnapshot = 1 << 30
 
-// WriteSnapshot writes the producer state at an offset. It is not durable until
-// the next mark; its own checksum tells whether it survived.
+// WriteSnapshot writes the producer snapshot for an offset. It is not durable until the next recovery point; its
+// checksum shows whether it survived a crash.
 func (l *Log) WriteSnapshot(at model.Offset, b []byte) error {
 	f, err := l.fs.Create(l.path(at, snapshotSuffix))
 	if err != nil {
@@ -27,10 +27,11 @@ func (l *Log) WriteSnapshot(at model.Offset, b []byte) error {
 	return l.wrap("snapshot", err)
 }
 
-// LatestSnapshot returns the newest snapshot at or below an offset. It may be
-// damaged: the caller, who knows the format, then asks below it.
+// LatestSnapshot returns the latest snapshot at or below an offset. It does not validate the snapshot. If the
+// caller finds it corrupt, it retries with a lower offset.
 func (l *Log) LatestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, ok bool, err error) {
-	// Where a mark is, which is what starts ask for, there is one: no need to search.
+	// Startup asks for the snapshot at the recovery point, which normally exists, so try that before listing the
+	// directory.
 	if b, err := l.readSnapshot(notAfter); !errors.Is(err, fs.ErrNotExist) {
 		return notAfter, b, err == nil, l.wrap("snapshot", err)
 	}
@@ -52,14 +53,12 @@ func (l *Log) readSnapshot(at model.Offset) ([]byte, error) {
 	return vfs.ReadFile(l.fs, l.path(at, snapshotSuffix), maxSnapshot)
 }
 
-// ReplayFrom says from which offset on batches are to be replayed for the
-// producer state at the end of the log, which also brings back the aborted
-// transactions above what Open could trust. What lies before that offset is in
-// the snapshot that load took; state is empty there if it took none.
+// ReplayFrom returns the offset from which to replay batches to rebuild the producer state. The replay also
+// restores the aborted transactions in the recovered range. The state before that offset is in the snapshot that
+// load accepted, or is empty if load accepted none.
 //
-// A snapshot that is missing or damaged costs a longer replay. One from below the
-// start is of no use: what its producers did up to the start is not known, and a
-// transaction that ended there would be open for ever.
+// A missing or corrupt snapshot costs a longer replay. A snapshot below the log start offset is useless: the
+// records in between are gone, so a transaction that ended there would stay open forever.
 func (l *Log) ReplayFrom(load func(snapshot []byte) error) (model.Offset, error) {
 	from, below := l.Start(), l.RecoveredFrom()
 	at, empty := l.EmptyUntil()
@@ -83,15 +82,15 @@ func (l *Log) ReplayFrom(load func(snapshot []byte) error) (model.Offset, error)
 	}
 }
 
-// RecoveredFrom is the end of what Open could trust.
+// RecoveredFrom returns the offset below which Open trusted the log without recovery.
 func (l *Log) RecoveredFrom() model.Offset {
 	l.append.Lock()
 	defer l.append.Unlock()
 	return max(l.vouched, l.Start())
 }
 
-// EmptyUntil returns the offset of the last mark if producer state was empty
-// there: then no snapshot is needed, and nothing below to replay.
+// EmptyUntil returns the offset of the recovery point if the producer state was empty there. In that case no
+// snapshot is needed, and nothing below it has to be replayed.
 func (l *Log) EmptyUntil() (at model.Offset, ok bool) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -114,7 +113,7 @@ func (l *Log) snapshots() ([]model.Offset, error) {
 	return list, nil
 }
 
-// removeSnapshots removes those above an offset, after a truncation.
+// removeSnapshots removes the snapshots above an offset, after a truncation.
 func (l *Log) removeSnapshots(above model.Offset) error {
 	list, err := l.snapshots()
 	if err != nil {
@@ -130,18 +129,17 @@ func (l *Log) removeSnapshots(above model.Offset) error {
 	return nil
 }
 
-// Kept tells that the caller has kept a mark: a start finds that one, or a later
-// one, and what only earlier marks need can go. Until then a start may find any
-// mark since the last one that was kept.
+// Kept tells the log that the caller has durably stored a recovery point, so the snapshots that only earlier ones
+// need can be deleted. Until then, a restart may find any recovery point since the last stored one.
 func (l *Log) Kept(m Mark) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	if l.Err() != nil {
-		return // The directory may belong to somebody else.
+		return // The directory may have a new owner.
 	}
 	list, err := l.snapshots()
 	if err != nil {
-		return // Tidiness only.
+		return // The cleanup is optional.
 	}
 	l.mu.Lock()
 	bases := make(map[model.Offset]bool, len(l.mu.segments))

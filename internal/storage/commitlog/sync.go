@@ -11,19 +11,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Syncing is a sync between BeginSync and FinishSync. In between the caller
-// makes the files durable, by Flush or by one vfs.FS.SyncFS for many logs,
-// without any lock held.
+// Syncing is a sync in progress. Between BeginSync and FinishSync, and without holding a lock, the caller makes the
+// files durable with Flush or with one vfs.FS.SyncFS for many logs.
 type Syncing struct {
 	l          *Log
-	from, end  model.Offset // SyncedEnd, as it is and as it will be.
+	from, end  model.Offset // SyncedEnd before and after this sync.
 	generation int64
 	journaled  bool
-	// dir says that names have to be synced too, up to the change dirSeq.
+	// dir is set if the directory must be synced too, which covers the changes up to dirSeq.
 	dir    bool
 	dirSeq int64
-	// first is the segment of nearly every sync, more are the others: a segment
-	// was rolled since the last one.
+	// first is the only segment of most syncs. more holds the others if the log has rolled since the last sync.
 	first syncTarget
 	more  []syncTarget
 }
@@ -33,13 +31,13 @@ type syncTarget struct {
 	size int64
 }
 
-// End is what SyncedEnd will be.
+// End returns what SyncedEnd will be after this sync.
 func (s *Syncing) End() model.Offset { return s.end }
 
 // Empty reports that there is nothing to sync.
 func (s *Syncing) Empty() bool { return s.first.s == nil && !s.dir }
 
-// BeginSync notes what is not durable. FinishSync must follow.
+// BeginSync captures what is not yet durable. FinishSync must follow.
 func (l *Log) BeginSync() (Syncing, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,8 +51,7 @@ func (l *Log) BeginSync() (Syncing, error) {
 	for i := len(l.mu.segments) - 1; i >= 0; i-- {
 		seg := l.mu.segments[i]
 		if seg.synced == seg.size {
-			// Sealed segments are synced in order, an empty active one says
-			// nothing of those before it.
+			// Sealed segments are synced in order, but an empty active segment implies nothing about earlier ones.
 			if seg.size == 0 {
 				continue
 			}
@@ -82,8 +79,8 @@ func (s *Syncing) each(f func(*syncTarget)) {
 	}
 }
 
-// Flush makes the files of this log durable. Where it cannot open one for want of
-// descriptors it waits: that says nothing about the disk.
+// Flush makes this log's files durable. If it runs out of file descriptors it waits, because that is not a disk
+// failure.
 func (s *Syncing) Flush() (err error) {
 	s.each(func(t *syncTarget) {
 		if err == nil {
@@ -96,8 +93,7 @@ func (s *Syncing) Flush() (err error) {
 	return err
 }
 
-// flushSegment syncs the file of a segment, unless that is gone, or a truncation came
-// between, which synced what it left.
+// flushSegment syncs a segment file, unless the segment is gone or an intervening truncation has already synced it.
 func (s *Syncing) flushSegment(x *segment) error {
 	h, err := s.open(x)
 	if h == nil || err != nil {
@@ -120,7 +116,8 @@ func (s *Syncing) open(x *segment) (*handle, error) {
 	case !errors.Is(l.mu.err, ErrClosed):
 		return nil, l.mu.err
 	}
-	// Close waits for a marking, and keeps no file open.
+	// The log is closed, and Close is waiting for this recovery point. Use a temporary handle, so that no file
+	// stays open.
 	f, err := l.fs.OpenWrite(l.path(x.base, logSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, l.mu.err
@@ -131,8 +128,7 @@ func (s *Syncing) open(x *segment) (*handle, error) {
 	return l.newHandle(f), nil
 }
 
-// FinishSync tells the outcome: nil raises SyncedEnd, an error takes the log
-// offline.
+// FinishSync reports the outcome of a sync. A nil error advances SyncedEnd, and any other takes the log offline.
 func (l *Log) FinishSync(s Syncing, err error) error {
 	if err != nil {
 		return l.wrap("sync", l.fail(err))
@@ -143,7 +139,7 @@ func (l *Log) FinishSync(s Syncing, err error) error {
 		l.mu.dirSynced = max(l.mu.dirSynced, s.dirSeq)
 	}
 	if s.generation != l.mu.generation {
-		return nil // A truncation came between; it synced what it left.
+		return nil // An intervening truncation has synced the remaining data.
 	}
 	if s.journaled {
 		l.mu.journaled = max(l.mu.journaled, s.end)
@@ -167,7 +163,7 @@ func (l *Log) Sync() error {
 // syncHeld is Sync for callers that hold append.
 func (l *Log) syncHeld() error { return l.Sync() }
 
-// Marking is a mark between BeginMark and Finish.
+// Marking is a recovery point in progress, between BeginMark and Finish.
 type Marking struct {
 	l        *Log
 	mark     Mark
@@ -177,9 +173,9 @@ type Marking struct {
 	staged   staged
 }
 
-// BeginMark notes the state that a mark is to describe. snapshot is the encoded
-// producer state at the end of the log, nil if it is empty; the caller keeps
-// the end where it is until BeginMark returns. Nothing is synced yet.
+// BeginMark captures the state for a new recovery point, without syncing anything. snapshot is the encoded producer
+// state at the log end offset, or nil if it is empty. The caller must not move the log end offset until BeginMark
+// returns.
 func (l *Log) BeginMark(snapshot []byte) (*Marking, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -225,7 +221,7 @@ func (m *Marking) collectIndexesLocked() {
 				m.indexes = append(m.indexes, x.path())
 			}
 		}
-		if s.snapshotDirty { // Recovery keeps the snapshots below a mark, so they must be whole.
+		if s.snapshotDirty { // Recovery keeps the snapshots below a recovery point, so they must be complete.
 			s.snapshotDirty = false
 			m.indexes = append(m.indexes, m.l.path(s.base, snapshotSuffix))
 		}
@@ -236,9 +232,9 @@ func (m *Marking) collectIndexesLocked() {
 	}
 }
 
-// Finish syncs data, indexes and snapshot and returns the mark, for the caller
-// to keep. Earlier marks stay good until the caller has said [Log.Kept]. One
-// marking of a log at a time; every one that began is to be finished.
+// Finish syncs the data, indexes and snapshot, and returns the recovery point for the caller to store. Earlier
+// recovery points stay valid until the caller calls [Log.Kept]. A log may have only one Marking at a time, and each
+// must be finished.
 func (m *Marking) Finish() (Mark, error) {
 	defer m.l.markings.Done()
 	beside := m.flushBeside()
@@ -277,8 +273,7 @@ func (m *Marking) flushBeside() error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// Checkpoint is BeginMark and Finish: it makes everything durable and returns
-// the mark that says so.
+// Checkpoint calls BeginMark and Finish. It makes everything durable and returns the recovery point.
 func (l *Log) Checkpoint(snapshot []byte) (Mark, error) {
 	m, err := l.BeginMark(snapshot)
 	if err != nil {

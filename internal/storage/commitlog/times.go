@@ -16,7 +16,7 @@ type TimePoint struct {
 	Epoch     model.Epoch
 }
 
-// noPoint is the answer when there is no such record.
+// noPoint is the result if no record matches.
 var noPoint = TimePoint{model.NoOffset, record.NoTimestamp, model.NoEpoch}
 
 // errFound ends a walk.
@@ -72,7 +72,7 @@ func (l *Log) segmentsFromStart() []*segment {
 	return l.mu.segments[l.segmentIndexLocked(l.mu.start):]
 }
 
-// searchSegment finds the first record of a segment that is late enough.
+// searchSegment finds the first record of a segment whose timestamp is at least ts.
 func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 	if err := l.loadTimes(s); err != nil {
 		return noPoint, err
@@ -119,8 +119,7 @@ func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 	return point, err
 }
 
-// walkSegment calls each with the headers from the batch that holds an offset
-// on.
+// walkSegment calls each for every batch header, starting with the batch that holds an offset.
 func (l *Log) walkSegment(s *segment, from model.Offset, each func(*scanner) error) error {
 	l.mu.Lock()
 	r := reading{segment: s, base: s.base, size: s.size, offsets: s.offsets}
@@ -147,8 +146,7 @@ func (l *Log) walkSegment(s *segment, from model.Offset, each func(*scanner) err
 	return sc.err
 }
 
-// firstSince finds the first record of a batch at or after start that is late
-// enough.
+// firstSince finds the first record of a batch, at or after start, whose timestamp is at least ts.
 func firstSince(b record.Batch, ts int64, start model.Offset) (TimePoint, bool, error) {
 	at, stamp, ok, err := b.FirstSince(ts, start)
 	if err != nil || !ok {

@@ -7,10 +7,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// FinishAll is [Marking.Finish] for logs on one file system, with an error or nil for
-// each. sync makes durable all that is there: it is called for what the files hold, and once more
-// for names, where Finish syncs several files of each log. nil says that there
-// is no such call, or that it is not worth its while.
+// FinishAll is [Marking.Finish] for many logs on one file system, and returns an error or nil for each. sync syncs
+// the whole file system. It is called once for file contents and once more for renames, whereas Finish syncs
+// several files per log. If sync is nil, because it is unavailable or not worthwhile, each log is finished
+// separately.
 func FinishAll(markings []*Marking, sync func() error) (marks []Mark, errs []error) {
 	marks, errs = make([]Mark, len(markings)), make([]error, len(markings))
 	var err error
@@ -22,13 +22,13 @@ func FinishAll(markings []*Marking, sync func() error) (marks []Mark, errs []err
 			marks[i], errs[i] = m.finishSynced(errs[i])
 			continue
 		}
-		mark, own := m.Finish() // After an error each finds out what is durable of its log.
+		mark, own := m.Finish() // If the shared sync failed, each log syncs its own files.
 		marks[i], errs[i] = mark, errors.Join(err, own)
 	}
 	return marks, errs
 }
 
-// syncAll returns the error of a sync; errs gets those of single logs.
+// syncAll returns the error of the shared sync, and stores per-log errors in errs.
 func syncAll(markings []*Marking, errs []error, sync func() error) error {
 	for i, m := range markings {
 		errs[i] = m.stage()
@@ -48,14 +48,14 @@ func syncAll(markings []*Marking, errs []error, sync func() error) error {
 	return sync()
 }
 
-// staged is what a marking has written beside the log under temporary names.
+// staged lists what a Marking has written to temporary files.
 type staged struct {
 	snapshot bool
 	epochs   []EpochStart
-	stored   int // How often the file of the epochs had been written before.
+	stored   int // The write count of the leader epoch checkpoint at staging time.
 }
 
-// stage writes what the mark needs beside the batches; nothing is durable yet.
+// stage writes the leader epoch checkpoint and the producer snapshot to temporary files, without syncing.
 func (m *Marking) stage() error {
 	l := m.l
 	l.epochs.mu.Lock()
@@ -73,7 +73,7 @@ func (m *Marking) stage() error {
 	return l.wrap("mark", vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot))
 }
 
-// place gives the files that stage has written their names.
+// place renames the staged files to their final names.
 func (m *Marking) place() error {
 	l := m.l
 	l.append.Lock()
@@ -91,8 +91,9 @@ func (m *Marking) place() error {
 	return l.wrap("mark", m.placeSnapshotHeld())
 }
 
-// placeSnapshotHeld gives the snapshot its name, unless a truncation came since the mark began:
-// its records may be gone, and others have their offsets. Caller holds append, as truncations do.
+// placeSnapshotHeld renames the snapshot to its final name. If the log was truncated since BeginMark, it discards
+// the snapshot, because other records may now have its offsets. The caller holds append, which excludes
+// truncations.
 func (m *Marking) placeSnapshotHeld() error {
 	l := m.l
 	l.mu.Lock()
@@ -104,14 +105,13 @@ func (m *Marking) placeSnapshotHeld() error {
 	return vfs.PlaceTemporary(l.fs, m.snapshotFile())
 }
 
-// stagedEpochsLocked reports whether the file of the epochs is still this marking's to
-// write: whoever wrote it meanwhile knew more.
+// stagedEpochsLocked reports whether the staged leader epoch checkpoint is still usable. Any version written since
+// is newer.
 func (m *Marking) stagedEpochsLocked() bool {
 	return m.staged.epochs != nil && m.staged.stored == m.l.epochs.mu.stored
 }
 
-// finishSynced is Finish after everything was synced; beside is what came of the files
-// beside the batches.
+// finishSynced is Finish after a shared sync. beside is the error from staging and renaming this log's files.
 func (m *Marking) finishSynced(beside error) (Mark, error) {
 	l := m.l
 	defer l.markings.Done()

@@ -17,8 +17,8 @@ type AbortedTxn struct {
 	ProducerID model.ProducerID
 	// First is the transaction's first offset, Last that of its abort marker.
 	First, Last model.Offset
-	// LastStable is the last stable offset when the marker was written: no
-	// transaction that aborts later begins below it.
+	// LastStable is the last stable offset when the marker was written. No transaction that aborts later begins
+	// below it.
 	LastStable model.Offset
 }
 
@@ -54,9 +54,8 @@ func appendAborted(b []byte, t AbortedTxn) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(t.LastStable))
 }
 
-// AppendAborted notes a transaction whose abort marker is in the log, in the
-// segment of the marker. One that is known already, by its marker, is left
-// out, so that replay may repeat it.
+// AppendAborted adds an aborted transaction to the transaction index of the segment that holds its marker. A marker
+// that is already indexed is ignored, so replay is idempotent.
 func (l *Log) AppendAborted(t AbortedTxn) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -71,13 +70,12 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 	if n := len(list); n > 0 && list[n-1].Last >= t.Last {
 		return nil
 	}
-	// In place, if there is space: readers have the part that was there when they
-	// looked, and what is cut away is never written again.
+	// Appending in place is safe: readers see only the length they captured, and truncated entries are never
+	// overwritten.
 	return l.wrap("aborted", l.writeAborted(s, append(list, t)))
 }
 
-// writeAborted writes the entries of list that the file lacks: all in one go,
-// because the file is small and this is rare.
+// writeAborted writes the last entry of list to the transaction index, and installs list as the segment's entries.
 func (l *Log) writeAborted(s *segment, list []AbortedTxn) error {
 	path := l.path(s.base, txnSuffix)
 	f, err := l.fs.OpenWrite(path)
@@ -133,8 +131,7 @@ func (l *Log) loadAborted(s *segment) error {
 	return nil
 }
 
-// Aborted returns the aborted transactions that overlap [from, upper), for
-// consumers that read committed data.
+// Aborted returns the aborted transactions that overlap [from, upper), for read_committed consumers.
 func (l *Log) Aborted(from, upper model.Offset) ([]AbortedTxn, error) {
 	list, err := again(l, func() ([]AbortedTxn, error) { return l.abortedBetween(from, upper) })
 	return list, l.wrap("aborted", err)
@@ -166,9 +163,9 @@ func (l *Log) abortedBetween(from, upper model.Offset) ([]AbortedTxn, error) {
 	return out, nil
 }
 
-// nextWithTxns takes from the front of a list the first segment in which
-// transactions were aborted, and what comes before it; nil if there is none. A
-// pass of compaction asks for each segment, and most logs have none.
+// nextWithTxns advances list past the first segment that has a transaction index and returns that segment, or nil.
+// It skips the others under one lock, because compaction calls Aborted for every segment and most logs have no
+// aborted transactions.
 func (l *Log) nextWithTxns(list *[]*segment) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -197,8 +194,8 @@ func (l *Log) truncateTxns(s *segment, end model.Offset) error {
 	return l.cutTxns(s, n)
 }
 
-// cutTxns keeps the first n entries, durably: another marker may get the offset
-// of one that goes, and must not be taken for an abort after a crash.
+// cutTxns durably truncates the transaction index to n entries. Another marker may reuse a removed entry's offset,
+// and must not be mistaken for an abort after a crash.
 func (l *Log) cutTxns(s *segment, n int) error {
 	f, err := l.fs.OpenWrite(l.path(s.base, txnSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -221,8 +218,8 @@ func (l *Log) cutTxns(s *segment, n int) error {
 	return f.Sync()
 }
 
-// recoverTxns keeps the entries below an offset that are entries at all. Those
-// above come back when the caller replays what was recovered.
+// recoverTxns keeps the valid entries below an offset. The caller's replay of the recovered range restores the
+// later ones.
 func (l *Log) recoverTxns(s *segment, vouched model.Offset) error {
 	if !s.hasTxns {
 		return nil
@@ -230,8 +227,8 @@ func (l *Log) recoverTxns(s *segment, vouched model.Offset) error {
 	if err := l.loadAborted(s); err != nil {
 		s.aborted, s.txnsKnown = nil, true
 	}
-	// Zeros of a page that was lost look like entries: offsets must grow, and a
-	// marker comes after what it aborts.
+	// The zeros of a lost page parse as entries. In valid entries, offsets increase and the marker follows the
+	// transaction's first record.
 	n := 0
 	for i, t := range s.aborted {
 		if t.Last >= vouched || t.Last < s.base || t.First >= t.Last || i > 0 && t.Last <= s.aborted[i-1].Last {

@@ -8,9 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// View is a piece of a segment: whole batches, read when they are asked for. It
-// holds a reference on the file, so retention does not disturb it; truncation
-// does, and then reading it fails. Views are values: close each once.
+// View is a range of whole batches in a segment, read on demand. It holds a reference to the file, so retention
+// does not affect it. After a truncation, reading it fails. Views are values; close each exactly once.
 type View struct {
 	file *handle
 	pos  int64
@@ -23,11 +22,11 @@ type View struct {
 // Size is the length in bytes.
 func (v View) Size() int { return v.size }
 
-// From is the offset that was asked for; the first batch may begin before it.
+// From returns the requested offset. The first batch may begin before it.
 func (v View) From() model.Offset { return v.from }
 
-// End is where reading goes on: one past the last offset of the last batch,
-// holes after it included; From if the view is empty.
+// End returns the offset at which to continue reading: the end of the last batch, including any gap after it. For
+// an empty view it returns From.
 func (v View) End() model.Offset { return v.end }
 
 // ReadAt implements io.ReaderAt.
@@ -62,22 +61,21 @@ func (v View) Bytes(buf []byte) ([]byte, error) {
 	return buf, err
 }
 
-// Close gives the file back.
+// Close releases the view's reference to the file.
 func (v View) Close() {
 	if v.file != nil {
 		v.file.release()
 	}
 }
 
-// copyBlock is what WriteTo copies at once where it cannot send the file.
+// copyBlock is the buffer size of WriteTo when it cannot use sendfile.
 const copyBlock = 256 << 10
 
 var copyBuffers = sync.Pool{New: func() any { b := make([]byte, copyBlock); return &b }}
 
-// WriteTo writes the view to a connection: by sendfile where w is a TCP or Unix
-// socket and the view is large enough, else through a pooled buffer. After an
-// error the receiver has a part of the view and the connection is of no more
-// use.
+// WriteTo writes the view to a connection. It uses sendfile if w is a TCP or Unix socket and the view is large
+// enough, and a pooled buffer otherwise. After an error the peer has only part of the view, so the connection is
+// unusable.
 func (v View) WriteTo(w io.Writer) (int64, error) {
 	if v.size == 0 {
 		return 0, nil
@@ -89,8 +87,7 @@ func (v View) WriteTo(w io.Writer) (int64, error) {
 	return v.copyTo(w, sent)
 }
 
-// copyTo writes what comes after the first sent bytes, and returns how many are
-// written then.
+// copyTo writes the rest of the view after the first sent bytes, and returns the total written.
 func (v View) copyTo(w io.Writer, sent int64) (int64, error) {
 	buf := copyBuffers.Get().(*[]byte)
 	defer copyBuffers.Put(buf)

@@ -13,10 +13,9 @@ import (
 // see BenchmarkView.
 const sendfileMin = 32 << 10
 
-// sendTo sends the view from the page cache if it can; done says so. If not, what
-// comes after the first sent bytes is to be copied. It never uses
-// TCPConn.ReadFrom: Go would send from the file's own position, which all
-// readers of a segment share.
+// sendTo sends the view from the page cache if possible. If done is false, the caller must copy the rest after the
+// first sent bytes. It avoids TCPConn.ReadFrom, which sends from the file's seek position, shared by all readers of
+// a segment.
 func (v View) sendTo(w io.Writer) (sent int64, done bool, err error) {
 	if v.size < sendfileMin {
 		return 0, false, nil
@@ -49,7 +48,7 @@ func (v View) sendFile(w io.Writer) (sent int64, done bool, err error) {
 			case err == unix.EINTR:
 			case err == unix.EAGAIN:
 				return false
-			case err == unix.EINVAL, err == unix.ENOSYS: // This file system, or a sandbox, has none.
+			case err == unix.EINVAL, err == unix.ENOSYS: // The file system or a sandbox does not support sendfile.
 				done = false
 				return true
 			case err != nil:

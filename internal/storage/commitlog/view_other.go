@@ -6,5 +6,5 @@ import "io"
 
 func (v View) sendTo(w io.Writer) (sent int64, done bool, err error) { return v.sendFile(w) }
 
-// sendFile is for the systems on which sendfile was measured.
+// sendFile sends nothing. Sendfile is used only on systems where it has been benchmarked.
 func (v View) sendFile(io.Writer) (sent int64, done bool, err error) { return 0, false, nil }

@@ -5,9 +5,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Scan calls each with every batch from the one that holds offset `from` on, up to the
-// end that the log has now. The batch is valid during the call only. An error
-// of each ends the scan and is returned as it is.
+// Scan calls each with every batch from the one that holds offset `from` up to the current log end offset. The
+// batch is valid only during the call. An error from each ends the scan and is returned unchanged.
 func (l *Log) Scan(from model.Offset, each func(record.Batch) error) error {
 	return l.scan(from, l.Read, each)
 }
