@@ -13,20 +13,18 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// maxTextFile bounds what is read of a text file: a million partitions with
-// names of the greatest length.
+// maxTextFile limits the size of a text file. It allows for a million partitions with names of maximum length.
 const maxTextFile = 512 << 20
 
-// ErrDamaged says that a file cannot be what its name says: a disk that forgets, or somebody's editor.
+// ErrDamaged reports a file that cannot be parsed, after disk corruption or a manual edit.
 var ErrDamaged = errors.New("damaged")
 
 // Offsets is the content of one of Kafka's checkpoint files: one offset for
 // each log.
 type Offsets map[model.Partition]model.Offset
 
-// ParseOffsets reads a checkpoint: "0", the count, then lines of topic,
-// partition and offset. An empty file, as Kafka makes it at the first start, is
-// an empty map.
+// ParseOffsets parses a checkpoint: "0", the count, then lines of topic, partition and offset. An empty file, which
+// Kafka creates at its first startup, yields an empty map.
 func ParseOffsets(b []byte) (Offsets, error) {
 	if len(b) == 0 {
 		return Offsets{}, nil
@@ -55,7 +53,7 @@ func ParseOffsets(b []byte) (Offsets, error) {
 	return offsets, nil
 }
 
-// Format is the reverse of ParseOffsets, in the order of the partitions.
+// Format is the inverse of ParseOffsets. It sorts the lines by partition.
 func (o Offsets) Format() []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(o))
 	for _, p := range sorted(o) {
@@ -78,8 +76,8 @@ func sorted[V any](m map[model.Partition]V) []model.Partition {
 	return keys
 }
 
-// Checkpoint reads one of the checkpoint files; one that is missing is empty.
-// ErrDamaged if it makes no sense.
+// Checkpoint reads one of the checkpoint files. A missing file is treated as empty, and a malformed one yields
+// ErrDamaged.
 func (d *Dir) Checkpoint(file string) (Offsets, error) {
 	b, err := d.readText(file)
 	if err != nil {

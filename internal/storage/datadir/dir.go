@@ -16,33 +16,30 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Dir is a data directory that this process owns. Methods may be called
-// concurrently.
+// Dir is a data directory that this process owns. Its methods are safe for concurrent use.
 type Dir struct {
 	fs   vfs.FS
 	path string
 	lock io.Closer
 	meta Meta
-	// marks is held while the marks and the recovery points are replaced.
+	// marks is held while MarksFile and RecoveryPointFile are replaced.
 	marks lockorder.Mutex[lockorder.MarksFile]
-	// apart says that there is no call that syncs all files together.
+	// apart is set if syncfs is unavailable, so that files must be synced individually.
 	apart atomic.Bool
 	space space
-	// reserve is guarded by its lock, which is held while the file is made or
-	// removed.
+	// reserve is the state of the reserve file. Its lock is held while the file is created or removed.
 	reserve struct {
 		lockorder.Mutex[lockorder.Reserve]
 		spent atomic.Bool // Read without the lock, before every append.
-		none  atomic.Bool // The file system has no space that can be set aside.
+		none  atomic.Bool // The file system cannot preallocate space.
 	}
 }
 
-// Open takes a data directory into possession, making it if need be: it locks
-// it, and reads meta.properties or writes one with the identity wanted and a
-// new directory id.
+// Open locks a data directory, creating it if necessary. It reads meta.properties, or writes one with the wanted
+// identity and a new directory id.
 //
-// vfs.ErrLocked if another process has it, ErrIdentity if it belongs to another
-// node or cluster.
+// It returns vfs.ErrLocked if another process holds the directory, and ErrIdentity if it belongs to another node or
+// cluster.
 func Open(fs vfs.FS, path string, want Identity, random io.Reader) (*Dir, error) {
 	if err := MakeDir(fs, path); err != nil {
 		return nil, fmt.Errorf("datadir: %w", err)
@@ -61,13 +58,13 @@ func Open(fs vfs.FS, path string, want Identity, random io.Reader) (*Dir, error)
 		lock.Close()
 		return nil, err
 	}
-	// A disk that is full already has no space for a reserve; Restore tries again.
+	// A full disk has no space for the reserve. Restore retries later.
 	d.reserve.spent.Store(d.makeReserve() != nil)
 	return d, nil
 }
 
-// checkOwner keeps brokers and Dafka stores out of each other's directories: they
-// would take the logs there for strays.
+// checkOwner keeps brokers and Dafka stores out of each other's directories, where they would treat the logs as
+// strays.
 func (d *Dir) checkOwner(store bool) error {
 	log := d.LogPath(StoreLog)
 	isStore, err := exists(d.fs, log)
@@ -82,7 +79,7 @@ func (d *Dir) checkOwner(store bool) error {
 		return fmt.Errorf("%w: %s is the directory of a Dafka store", ErrIdentity, d.path)
 	case used && store && !isStore:
 		return fmt.Errorf("%w: %s has no %s, so it is the data directory of a broker", ErrIdentity, d.path, StoreLog)
-	case store && !isStore: // Before meta.properties: a crash in between must not make it a broker's.
+	case store && !isStore: // Create it before meta.properties, so that a crash in between does not leave a broker directory.
 		return errors.Join(d.fs.MkdirAll(log), d.SyncNames())
 	}
 	return nil
@@ -99,11 +96,10 @@ func exists(fsys vfs.FS, path string) (bool, error) {
 	}
 }
 
-// OpenAsIs takes a data directory that is there into possession, ours or
-// Kafka's, and changes nothing in it: for who mends logs while no broker runs.
+// OpenAsIs locks an existing Barnabas or Kafka data directory without changing its contents. It is for offline
+// repair tools.
 //
-// fs.ErrNotExist if it is not a data directory, vfs.ErrLocked if another process
-// has it.
+// It returns fs.ErrNotExist if path is not a data directory, and vfs.ErrLocked if another process holds it.
 func OpenAsIs(fs vfs.FS, path string) (*Dir, error) {
 	b, err := vfs.ReadFile(fs, filepath.Join(path, MetaFile), maxTextFile)
 	if err != nil {
@@ -119,11 +115,10 @@ func OpenAsIs(fs vfs.FS, path string) (*Dir, error) {
 	return d, nil
 }
 
-// MakeDir makes the directory, and the names on the way to it durable: what is
-// promised in it must not hang on a name that a power cut takes. A directory
-// that is there may be one that an earlier start made and was killed before it
-// could sync the name, so all names are synced at each start; where that is not
-// allowed, somebody else made them.
+// MakeDir creates a directory and syncs all its ancestors, so that a power failure cannot make durable data
+// unreachable. It syncs them even if the directory exists, because an earlier startup may have been killed between
+// creating and syncing. It ignores sync errors for entries that already existed: if it may not sync a parent,
+// someone else created the entry.
 func MakeDir(fs vfs.FS, path string) error {
 	var missing []string
 	for p := path; ; p = filepath.Dir(p) {
@@ -143,21 +138,20 @@ func MakeDir(fs vfs.FS, path string) error {
 	return nil
 }
 
-// Path is the directory.
+// Path returns the directory's path.
 func (d *Dir) Path() string { return d.path }
 
-// FS is the file system it is on.
+// FS returns the directory's file system.
 func (d *Dir) FS() vfs.FS { return d.fs }
 
 // Meta is the identity found or written at Open.
 func (d *Dir) Meta() Meta { return d.meta }
 
-// Close gives the directory back. It says nothing of a clean shutdown:
-// WriteClean does.
+// Close unlocks the directory. It does not record a clean shutdown; WriteClean does.
 func (d *Dir) Close() error { return d.lock.Close() }
 
-// Check looks whether the directory is still there, and still this one. An
-// error says that the disk was taken away, or does not work.
+// Check verifies that the directory still exists and has the same directory id. An error means that the disk was
+// removed or has failed.
 func (d *Dir) Check() error {
 	b, err := vfs.ReadFile(d.fs, filepath.Join(d.path, MetaFile), maxTextFile)
 	if err != nil {
@@ -170,13 +164,13 @@ func (d *Dir) Check() error {
 	return err
 }
 
-// Free is the space left and the size of the file system, in bytes.
+// Free returns the free space and the size of the file system, in bytes.
 func (d *Dir) Free() (free, total int64, err error) {
 	u, err := d.Usage()
 	return u.Free, u.Total, err
 }
 
-// Usage tells how full the file system is that holds the directory.
+// Usage returns the usage of the file system that holds the directory.
 func (d *Dir) Usage() (vfs.Usage, error) { return d.fs.DiskUsage(d.path) }
 
 // clean is the content of Kafka's clean shutdown file.
@@ -185,8 +179,8 @@ type clean struct {
 	BrokerEpoch int64 `json:"brokerEpoch"`
 }
 
-// CleanEpoch is the broker epoch of an owner that stopped cleanly; -1 if it did not, or
-// did not say.
+// CleanEpoch returns the broker epoch in the clean shutdown file, or -1 if there is no such file or it has no
+// epoch.
 func (d *Dir) CleanEpoch() int64 {
 	b, err := d.readText(CleanFile)
 	if c := (clean{BrokerEpoch: -1}); err == nil && json.Unmarshal(b, &c) == nil {
@@ -195,9 +189,8 @@ func (d *Dir) CleanEpoch() int64 {
 	return -1
 }
 
-// TakeClean reports whether the last owner stopped cleanly and its broker epoch
-// (-1 if not known), and takes the file away, durably, before anything is
-// written: from now on a crash is a crash.
+// TakeClean reports whether the previous owner shut down cleanly, and its broker epoch (-1 if unknown). It durably
+// removes the clean shutdown file. Call it before any write, so that a later crash is detected.
 func (d *Dir) TakeClean() (brokerEpoch int64, wasClean bool, err error) {
 	b, err := d.readText(CleanFile)
 	if err != nil {
@@ -220,8 +213,8 @@ func (d *Dir) TakeClean() (brokerEpoch int64, wasClean bool, err error) {
 	return c.BrokerEpoch, true, nil
 }
 
-// WriteClean says, as the last thing of an owner, that all logs are marked and
-// closed.
+// WriteClean writes the clean shutdown file. It must be the owner's last write, after all logs have a recovery
+// point and are closed.
 func (d *Dir) WriteClean(brokerEpoch int64) error {
 	b, err := json.Marshal(clean{0, brokerEpoch})
 	if err != nil {
@@ -230,7 +223,7 @@ func (d *Dir) WriteClean(brokerEpoch int64) error {
 	return d.Spend(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, CleanFile), b) })
 }
 
-// Logs lists the directories of logs, the metadata log not among them.
+// Logs lists the partition directories, excluding the metadata log.
 func (d *Dir) Logs() ([]LogDir, error) {
 	infos, err := d.fs.ReadDir(d.path)
 	if err != nil {
@@ -248,12 +241,12 @@ func (d *Dir) Logs() ([]LogDir, error) {
 	return logs, nil
 }
 
-// LogPath is the path of a log's directory by its name.
+// LogPath returns the path of the partition directory with the given name.
 func (d *Dir) LogPath(name string) string { return filepath.Join(d.path, name) }
 
-// CreateLog makes the directory of a partition with its topic id. The directory
-// is durable when it returns, or after SyncNames if many are made. One that is
-// there already keeps what it holds, unless it is of another topic: ErrTopicID.
+// CreateLog creates a partition directory and records its topic id. With sync, the directory is durable on return;
+// otherwise the caller syncs after creating many. An existing directory keeps its contents, but yields ErrTopicID
+// if it has a different topic id.
 func (d *Dir) CreateLog(p model.Partition, id model.TopicID, sync bool) error {
 	return d.Spend(func() error { return d.createLog(p, id, sync) })
 }
@@ -290,12 +283,12 @@ func (d *Dir) writeTopicID(dir string, id model.TopicID, sync bool) error {
 	}
 	_, err = f.WriteAt(FormatTopicID(id), 0)
 	if err = errors.Join(err, f.Close()); err != nil {
-		d.fs.Remove(path) // Half of it would stand in the way of the next try.
+		d.fs.Remove(path) // A partial file would make the next attempt fail.
 	}
 	return err
 }
 
-// SyncNames makes the names in the data directory durable.
+// SyncNames makes the entries of the data directory durable.
 func (d *Dir) SyncNames() error {
 	if err := d.fs.SyncDir(d.path); err != nil {
 		return fmt.Errorf("datadir: %w", err)
@@ -303,8 +296,8 @@ func (d *Dir) SyncNames() error {
 	return nil
 }
 
-// RetireLog renames the directory of a partition, durably, to what Rename says,
-// and returns the new name. RemoveLog may follow at leisure.
+// RetireLog durably renames a partition directory to the name that Rename gives it, and returns that name.
+// RemoveLog may follow at any time.
 func (d *Dir) RetireLog(p model.Partition, kind DirKind, random io.Reader) (name string, err error) {
 	id, err := model.NewUUID(random)
 	if err != nil {
@@ -317,7 +310,7 @@ func (d *Dir) RetireLog(p model.Partition, kind DirKind, random io.Reader) (name
 	return name, d.SyncNames()
 }
 
-// TakeBack gives a log that was retired its name again. SyncNames makes it durable.
+// TakeBack restores the original name of a retired log. SyncNames makes that durable.
 func (d *Dir) TakeBack(name string, p model.Partition, random io.Reader) error {
 	return d.rename(name, p.String(), random)
 }
@@ -333,15 +326,15 @@ func (d *Dir) RemoveLog(name string) error {
 	return nil
 }
 
-// ErrTopicID says that a directory belongs to another topic of the same name.
+// ErrTopicID reports a directory that belongs to another topic of the same name.
 var ErrTopicID = errors.New("datadir: directory of another topic id")
 
 // TopicID reads the topic id of a log's directory; ok is false if it has none.
 func (d *Dir) TopicID(name string) (id model.TopicID, ok bool, err error) {
 	b, err := d.readText(filepath.Join(name, PartitionMetaFile))
 	if err != nil || len(b) == 0 {
-		// Empty: a crash took the content of a file that was made with many
-		// others and never synced; nothing was in that log.
+		// The file is empty if it was created in bulk and a crash came before its sync. The log had no records
+		// then.
 		return id, false, err
 	}
 	if id, err = ParseTopicID(b); err != nil {

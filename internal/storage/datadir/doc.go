@@ -1,19 +1,18 @@
-// Package datadir is one data directory, as Kafka lays it out (one entry of
-// log.dirs): who may use it, whose it is, which logs it holds, and how far each
-// of them is durable. It never knows what is in a log, who leads it, or what a
-// topic's configuration says.
+// Package datadir manages one data directory (one entry of log.dirs) in Kafka's layout: its lock, its identity, the
+// logs that it holds, and their recovery points. It knows nothing of log contents, leadership or topic
+// configuration.
 //
-//	.lock                              fcntl lock: one process, ours or Kafka's
+//	.lock                              fcntl lock: one process, Barnabas or Kafka
 //	meta.properties                    node, cluster and directory id
-//	.kafka_cleanshutdown               the last owner stopped cleanly
-//	recovery-point-offset-checkpoint   how far each log is durable
-//	log-start-offset-checkpoint        where each log starts
-//	replication-offset-checkpoint      how far each log is committed
-//	cleaner-offset-checkpoint          how far each log is compacted
-//	barnabas-marks                     ours: the commitlog.Mark of each log
-//	barnabas-reserve                   ours: space to act on a full disk
+//	.kafka_cleanshutdown               the last owner shut down cleanly
+//	recovery-point-offset-checkpoint   recovery point of each log
+//	log-start-offset-checkpoint        log start offset of each log
+//	replication-offset-checkpoint      high watermark of each log
+//	cleaner-offset-checkpoint          first dirty offset of each log
+//	barnabas-marks                     Barnabas only: the commitlog.Mark of each log
+//	barnabas-reserve                   Barnabas only: reserved space for a full disk
 //	TOPIC-N                            the log of a partition
 //
-// Kafka's checkpoints are written for Kafka's sake; what Barnabas trusts is in
-// the marks. docs/formats/data-directory.md has the bytes.
+// Kafka's checkpoints are written for compatibility; Barnabas recovers from barnabas-marks.
+// docs/formats/data-directory.md specifies the formats.
 package datadir

@@ -15,31 +15,32 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The journal holds the gains of many logs for a while, so that one sync makes all of them
-// durable: see docs/formats/data-directory.md. It has two files, of which one is written while the
-// logs that the other is about are synced.
+// The journal temporarily holds the new batches (gains) of many logs, so that one sync makes them all durable; see
+// docs/formats/data-directory.md. It alternates between two files: one is written while the logs that the other
+// covers are synced.
 
 const (
 	journalFile    = "barnabas-journal-"
 	journalVersion = 1
-	// frameHead is a frame's length and checksum, and frameBody where its gains begin: behind version and number.
+	// frameHead is the size of a frame's length and checksum. frameBody is where its gains begin, after the version
+	// and frame number.
 	frameHead, frameBody = 8, 17
-	// gainHead is what stands before a gain's topic and batches.
+	// gainHead is the size of the header before a gain's topic name and batches.
 	gainHead = 16 + 4 + 8 + 4 + 2 + 4
-	// MaxJournalBytes bounds each of the two files, and so what a start reads into memory.
+	// MaxJournalBytes limits each of the two files, and hence how much startup reads into memory.
 	MaxJournalBytes = 64 << 20
 )
 
-// Frame is gains that are written together.
+// Frame is a group of gains that are written together.
 type Frame struct{ b []byte }
 
-// Reset empties the frame. It comes before the first Add.
+// Reset empties the frame. It must be called before the first Add.
 func (f *Frame) Reset() { f.b = append(f.b[:0], make([]byte, frameBody)...) }
 
-// Size is in bytes.
+// Size returns the frame's size in bytes.
 func (f *Frame) Size() int { return len(f.b) }
 
-// Add takes the gain of a sync, if it has one of at most so many bytes.
+// Add adds the gain of a sync. It reports false if the gain is unavailable or exceeds maxBytes.
 func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.Syncing, maxBytes int) bool {
 	at := len(f.b)
 	b := append(append(f.b, make([]byte, gainHead)...), p.Topic...)
@@ -58,7 +59,7 @@ func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.Syncing
 	return true
 }
 
-// JournalFile is one of the journal's two. It is made when it is first written. One goroutine at a time may use it.
+// JournalFile is one of the two journal files. It is created on the first write. It is not safe for concurrent use.
 type JournalFile struct {
 	dir  *Dir
 	path string
@@ -66,17 +67,17 @@ type JournalFile struct {
 	size int64
 }
 
-// JournalFiles are those of a directory that has none, or whose journal was removed.
+// JournalFiles returns the two journal files. The directory must have no journal yet, or it must have been removed.
 func (d *Dir) JournalFiles() [2]JournalFile {
 	return [2]JournalFile{{dir: d, path: d.journalPath(0)}, {dir: d, path: d.journalPath(1)}}
 }
 
 func (d *Dir) journalPath(i int) string { return filepath.Join(d.path, fmt.Sprint(journalFile, i)) }
 
-// Size is in bytes.
+// Size returns the file's size in bytes.
 func (j *JournalFile) Size() int64 { return j.size }
 
-// Write makes a frame durable. Its number is higher than that of each frame before it, in both files.
+// Write durably appends a frame. Its number must be higher than that of all earlier frames in both files.
 func (j *JournalFile) Write(f *Frame, number uint64) error {
 	if err := j.create(); err != nil {
 		return fmt.Errorf("datadir: %w", err)
@@ -90,7 +91,7 @@ func (j *JournalFile) Write(f *Frame, number uint64) error {
 		err = j.file.Sync()
 	}
 	if err != nil {
-		_ = j.file.Truncate(j.size) // For the space only: the next frame takes its place.
+		_ = j.file.Truncate(j.size) // This only frees space; the next frame overwrites the position anyway.
 		return fmt.Errorf("datadir: %w", err)
 	}
 	j.size += int64(len(f.b))
@@ -112,7 +113,8 @@ func (j *JournalFile) create() error {
 	return nil
 }
 
-// Empty forgets all frames. The file stays: one that vanished would disturb who copies the directory.
+// Empty discards all frames. It keeps the file, because a vanishing file would break a concurrent copy of the
+// directory.
 func (j *JournalFile) Empty() error {
 	if j.file == nil {
 		return nil
@@ -124,7 +126,7 @@ func (j *JournalFile) Empty() error {
 	return errors.Join(j.file.Sync(), j.Close())
 }
 
-// Close gives the descriptor back. Only a file that is empty may be written again.
+// Close closes the file. Only an empty file may be written again.
 func (j *JournalFile) Close() error {
 	f := j.file
 	if j.file = nil; f == nil {
@@ -149,7 +151,8 @@ func (d *Dir) RemoveJournal() error {
 	return d.SyncNames()
 }
 
-// Journaled is the log of a partition of one topic, whatever has had its name before or since.
+// Journaled identifies a log in the journal. The topic id distinguishes it from earlier or later topics of the same
+// name.
 type Journaled struct {
 	model.Partition
 	TopicID model.TopicID
@@ -177,7 +180,7 @@ func parseJournal(files ...[]byte) (map[Journaled][]commitlog.Gain, error) {
 		for len(b) >= frameBody {
 			n := frameHead + int64(binary.BigEndian.Uint32(b))
 			if n < frameBody || n > int64(len(b)) || crc32.Checksum(b[frameHead:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
-				break // A crash has torn it, so nobody was told of it.
+				break // A crash tore this frame, so it was never acknowledged.
 			}
 			if b[frameHead] != journalVersion {
 				return nil, fmt.Errorf("unknown version %d: start the release that wrote it", b[frameHead])

@@ -10,19 +10,17 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// Contents is what a data directory holds, as far as it says whether a node may
-// start with it.
+// Contents summarizes a data directory, for deciding whether a node may start with it.
 type Contents struct {
 	// Meta is the identity, the zero Meta if there is none.
 	Meta Meta
-	// HasMetadata says that the metadata log is here.
+	// HasMetadata is set if the directory holds the metadata log.
 	HasMetadata bool
-	// Used says that a broker has run on it, and not only begun to start.
+	// Used is set if a broker has run on the directory, beyond an incomplete first startup.
 	Used bool
 }
 
-// Look tells what a data directory holds without touching it. One that does not
-// exist is empty.
+// Look inspects a data directory without changing it. A missing directory is treated as empty.
 func Look(fsys vfs.FS, path string) (Contents, error) {
 	var c Contents
 	infos, err := fsys.ReadDir(path)
@@ -36,7 +34,7 @@ func Look(fsys vfs.FS, path string) (Contents, error) {
 		return slices.ContainsFunc(infos, func(i vfs.Info) bool { return i.Name == name })
 	}
 	c.HasMetadata = has(MetadataLog)
-	// Both files are written when there is a metadata log.
+	// Both files are written only once a metadata log exists.
 	c.Used = !has(StoreLog) && (has(RecoveryPointFile) || has(MarksFile) || slices.ContainsFunc(infos, isPartition))
 	if !has(MetaFile) {
 		return c, nil

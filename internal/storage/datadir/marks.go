@@ -12,29 +12,27 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Marks says of each log how far it is durable and checked.
+// Marks holds the recovery point of each log.
 type Marks map[model.Partition]commitlog.Mark
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errMarks says that a marks file is not one, or is damaged. Without it every
-// log is recovered whole: slow, not wrong.
+// errMarks reports a malformed or corrupt marks file. Every log is then recovered in full, which is slow but
+// correct.
 var errMarks = errors.New("datadir: marks file damaged")
 
 // marksVersion begins the first line. A file of another version is ignored,
 // which costs a full recovery.
 const marksVersion = "barnabas-marks 2"
 
-// witness tells whether the marks are about what stands beside them.
+// witness detects whether the marks file still describes the directory that it is in.
 type witness struct {
-	// points is two checksums, CRC-32C, of recovery-point-offset-checkpoint: as
-	// it was when the marks were written, and as it was about to be. If the file
-	// has neither, Kafka ran on the directory since, and the marks mean nothing:
-	// it may have truncated, appended or compacted what they vouch for.
+	// points holds two CRC-32C checksums of recovery-point-offset-checkpoint: its content when the marks were
+	// written, and the content about to replace it. If the file matches neither, Kafka has run on the directory
+	// since. The marks are then invalid, because Kafka may have truncated, appended to or compacted the logs.
 	points [2]uint32
-	// birth is the directory's (vfs.FS.Birth). In a copy, the marks mean nothing
-	// either: if it was made while a broker ran, they may be older or younger than
-	// the logs, and so vouch for what the copy does not have.
+	// birth identifies the directory (vfs.FS.Birth). The marks are invalid in a copy: if it was taken while a
+	// broker ran, they may be older or newer than the logs and cover data that the copy lacks.
 	birth uint64
 }
 
@@ -108,7 +106,7 @@ func parseMark(line []byte) (p model.Partition, k commitlog.Mark, err error) {
 	return p, k, nil
 }
 
-// parseInt is strconv.ParseInt without the string.
+// parseInt is strconv.ParseInt for a byte slice, without allocating a string.
 func parseInt(b []byte) (int64, error) {
 	neg := len(b) > 0 && b[0] == '-'
 	if neg {
@@ -133,9 +131,8 @@ func parseInt(b []byte) (int64, error) {
 	return int64(n), nil
 }
 
-// Marks reads the marks. known is false if there is no marks file, or a damaged
-// one, if the directory is a copy, or if Kafka ran on it since: then Kafka's
-// checkpoints and its clean shutdown file decide what is trusted.
+// Marks reads the recovery points. known is false if the marks file is missing or corrupt, the directory is a copy,
+// or Kafka has run on it since. Kafka's checkpoints and clean shutdown file then decide what is trusted.
 func (d *Dir) Marks() (m Marks, known bool, err error) {
 	b, err := d.readText(MarksFile)
 	if err != nil || len(b) == 0 {
@@ -156,9 +153,9 @@ func (d *Dir) Marks() (m Marks, known bool, err error) {
 	return m, true, nil
 }
 
-// WriteMarks replaces the marks, durably. With recoveryPoints it also tells
-// Kafka how far each log is durable, which only matters to a Kafka that takes
-// the directory over: at a clean shutdown, and now and then.
+// WriteMarks durably replaces the marks file. With recoveryPoints it also writes recovery-point-offset-checkpoint.
+// That matters only if Kafka takes over the directory, so callers request it at a clean shutdown and occasionally
+// in between.
 func (d *Dir) WriteMarks(m Marks, recoveryPoints bool) error {
 	d.marks.Lock()
 	defer d.marks.Unlock()

@@ -12,22 +12,21 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ErrIdentity says that a data directory belongs to another node or cluster
-// than the configuration says.
+// ErrIdentity reports that a data directory belongs to a node or cluster other than the configured one.
 var ErrIdentity = errors.New("datadir: belongs to another")
 
-// Identity is what the configuration says of a node. What a directory says wins
-// over what is not said here, and contradictions are refused.
+// Identity is the configured identity of a node. Values that are not configured are taken from the directory, and
+// conflicts are rejected.
 type Identity struct {
 	// Node is the node's id, or model.NoNode if it was not configured.
 	Node model.NodeID
-	// DefaultNode is the id of a new directory if Node is model.NoNode.
+	// DefaultNode is the node id for a new directory if Node is model.NoNode.
 	DefaultNode model.NodeID
-	// Cluster is the cluster's id, or "" if it is not known: a new directory gets a new one.
+	// Cluster is the cluster id. If it is "", a new directory gets a generated one.
 	Cluster string
-	// Directory is the id of a new directory, or the zero UUID: then it gets a new one.
+	// Directory is the id for a new directory. If it is the zero UUID, one is generated.
 	Directory model.UUID
-	// Store says that the directory is a Dafka store's, and no broker's.
+	// Store is set if the directory belongs to a Dafka store rather than a broker.
 	Store bool
 }
 
@@ -75,9 +74,8 @@ func ParseMeta(b []byte) (Meta, error) {
 	return m, nil
 }
 
-// splitProperty splits a line at the first unescaped '=', ':' or blank. A
-// backslash makes the next character itself; Java's \uXXXX never occurs in the
-// keys and ids of this file.
+// splitProperty splits a line at the first unescaped '=', ':' or blank. A backslash escapes the next character.
+// Java's \uXXXX never occurs in the keys and ids of this file.
 func splitProperty(line string) (key, value string) {
 	var b strings.Builder
 	i := 0
@@ -138,8 +136,8 @@ func (d *Dir) identify(want Identity, random io.Reader) error {
 	return nil
 }
 
-// checkNew refuses a directory that is none of a new cluster: a metadata log without meta.properties had one that was lost,
-// and under a new cluster id its clients would take it for another cluster.
+// checkNew rejects a directory that has a metadata log but no meta.properties. That file was lost, and with a new
+// cluster id clients would see a different cluster.
 func (d *Dir) checkNew() error {
 	used, err := exists(d.fs, d.LogPath(MetadataLog))
 	switch {
@@ -151,7 +149,7 @@ func (d *Dir) checkNew() error {
 	return nil
 }
 
-// Adopt makes the directory one of another cluster. Its node has to be stopped.
+// Adopt changes the directory's cluster id. Its node must be stopped.
 func (d *Dir) Adopt(cluster string) error {
 	m := d.meta
 	m.Cluster = cluster
@@ -174,7 +172,7 @@ func (m Meta) agree(want Identity, path string) error {
 	return nil
 }
 
-// meta is the identity of a new directory, its own id excepted.
+// meta returns the identity for a new directory, without the directory id.
 func (want Identity) meta(random io.Reader) (Meta, error) {
 	m := Meta{Node: want.Node, Cluster: want.Cluster}
 	if m.Node == model.NoNode {

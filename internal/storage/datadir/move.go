@@ -11,13 +11,12 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// MovedFile is in the directory of a log that takes the place of one in another
-// data directory, as long as that may still be there. It holds the id of the
-// other data directory.
+// MovedFile marks a log that was moved from another data directory, for as long as the old log may still exist. It
+// holds the id of that data directory.
 const MovedFile = "barnabas-moved"
 
-// CreateFuture makes, durably, the directory of a copy that is to take the place
-// of a log in another data directory, and returns its name.
+// CreateFuture durably creates the directory of a future replica, which will replace a log in another data
+// directory, and returns its name.
 func (d *Dir) CreateFuture(p model.Partition, id model.TopicID, random io.Reader) (name string, err error) {
 	unique, err := model.NewUUID(random)
 	if err != nil {
@@ -36,14 +35,14 @@ func (d *Dir) CreateFuture(p model.Partition, id model.TopicID, random io.Reader
 	return name, err
 }
 
-// FutureFits reports whether the name of a copy's directory is short enough.
-// Kafka does not move partitions of topics with longer names.
+// FutureFits reports whether the directory name of a future replica fits the file name limit. Kafka does not move
+// partitions of topics with longer names.
 func FutureFits(p model.Partition) bool {
 	return len(p.String())+1+hexDigits+len(futureSuffix) <= maxFileName
 }
 
-// Promote gives a copy the name of the log, durably, and notes in it which data
-// directory the log comes from.
+// Promote durably renames a future replica to the partition's name, and records the data directory that the log
+// came from.
 func (d *Dir) Promote(name string, p model.Partition, from model.UUID) error {
 	err := d.Spend(func() error {
 		return vfs.WriteFile(d.fs, filepath.Join(d.LogPath(name), MovedFile), []byte(from.String()))
@@ -57,8 +56,7 @@ func (d *Dir) Promote(name string, p model.Partition, from model.UUID) error {
 	return d.SyncNames()
 }
 
-// Demote takes the name of the log back from a copy that could not take its
-// place.
+// Demote undoes Promote for a future replica that could not replace the current log.
 func (d *Dir) Demote(p model.Partition, name string) error {
 	if err := d.fs.Rename(d.LogPath(p.String()), d.LogPath(name)); err != nil {
 		return fmt.Errorf("datadir: %w", err)
@@ -66,8 +64,7 @@ func (d *Dir) Demote(p model.Partition, name string) error {
 	return d.SyncNames()
 }
 
-// MovedFrom returns the data directory that a log came from, if it may still be
-// there.
+// MovedFrom returns the data directory that a log was moved from, if the old log may still exist there.
 func (d *Dir) MovedFrom(p model.Partition) (from model.UUID, ok bool, err error) {
 	b, err := d.readText(filepath.Join(p.String(), MovedFile))
 	if err != nil || b == nil {
@@ -77,8 +74,7 @@ func (d *Dir) MovedFrom(p model.Partition) (from model.UUID, ok bool, err error)
 	return from, err == nil, err
 }
 
-// ForgetMovedFrom notes that a log is nowhere else any more. If a crash undoes that, it
-// is noted again.
+// ForgetMovedFrom records that the old log is gone. The change is not synced; if a crash undoes it, it is repeated.
 func (d *Dir) ForgetMovedFrom(p model.Partition) error {
 	err := d.fs.Remove(filepath.Join(d.LogPath(p.String()), MovedFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -7,9 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Files of a data directory. MarksFile, ReserveFile and StoreLog are ours, the
-// others Kafka's. StoreLog is in the directories of Dafka stores only, and named as
-// no partition can be.
+// File names in a data directory. MarksFile, ReserveFile and StoreLog are specific to Barnabas, and the others are
+// Kafka's. StoreLog exists only in Dafka stores, and its name cannot be that of a partition.
 const (
 	LockFile          = ".lock"
 	MetaFile          = "meta.properties"
@@ -28,32 +27,30 @@ const (
 	straySuffix       = "-stray"
 )
 
-// DirKind is what a directory of a log is for.
+// DirKind is the role of a partition directory.
 type DirKind int
 
 // Kinds of directories.
 const (
 	// Live is the log of a partition.
 	Live DirKind = iota
-	// Deleted is a log on its way out: TOPIC-N.UUID-delete.
+	// Deleted is a log that awaits removal: TOPIC-N.UUID-delete.
 	Deleted
-	// Future is a copy that will replace a log of another data directory:
-	// TOPIC-N.UUID-future.
+	// Future is a future replica, which will replace a log in another data directory: TOPIC-N.UUID-future.
 	Future
-	// Stray is a log that the metadata did not know: TOPIC-N.UUID-stray.
+	// Stray is a log that is not in the cluster metadata: TOPIC-N.UUID-stray.
 	Stray
 )
 
 // LogDir is a directory that holds a log.
 type LogDir struct {
-	// Name is that of the directory, without its parents.
+	// Name is the directory's base name.
 	Name      string
 	Partition model.Partition
 	Kind      DirKind
 }
 
-// ParseLogDir tells which partition a directory belongs to; false for names
-// that are not of a log.
+// ParseLogDir parses the name of a partition directory. It reports false for any other name.
 func ParseLogDir(name string) (LogDir, bool) {
 	d := LogDir{Name: name}
 	plain := name
@@ -81,11 +78,11 @@ func ParseLogDir(name string) (LogDir, bool) {
 
 const (
 	maxFileName = 255
-	hexDigits   = 32 // Of a UUID.
+	hexDigits   = 32 // The length of a UUID in hexadecimal.
 )
 
-// Rename returns the directory name that a log gets when it changes its kind;
-// unique keeps a topic that is made and deleted again apart.
+// Rename returns the directory name for a log of the given kind. unique avoids collisions if a topic is created and
+// deleted repeatedly.
 func Rename(p model.Partition, kind DirKind, unique model.UUID) string {
 	suffix := [...]string{Deleted: deleteSuffix, Future: futureSuffix, Stray: straySuffix}[kind]
 	if kind == Live {

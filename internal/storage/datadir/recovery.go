@@ -10,25 +10,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Recovery is what a data directory says at start about how far its logs can be
-// trusted.
+// Recovery is the state from which a data directory's logs are recovered at startup.
 type Recovery struct {
-	// Clean and BrokerEpoch are those of the clean shutdown file.
+	// Clean and BrokerEpoch come from the clean shutdown file.
 	Clean       bool
 	BrokerEpoch int64
-	// Known says that the marks are ours and current.
+	// Known is set if the marks file is valid for this directory.
 	Known bool
 	Marks Marks
 	// RecoveryPoints, LogStarts and HighWatermarks are Kafka's checkpoints.
 	RecoveryPoints, LogStarts, HighWatermarks Offsets
-	// Damaged are errors of checkpoints that a start can do without: the next
-	// ones replace them.
+	// Damaged holds the errors of corrupt checkpoints that startup does not need. The next checkpoints replace
+	// them.
 	Damaged []error
 }
 
-// TakeRecovery reads the marks and checkpoints and takes the clean shutdown
-// file away. A damaged checkpoint ends nothing where the marks know better, nor
-// where it only costs time.
+// TakeRecovery reads the marks file and the checkpoints, and removes the clean shutdown file. A corrupt checkpoint
+// is not an error if the marks file supersedes it or if losing it only costs time.
 func (d *Dir) TakeRecovery() (Recovery, error) {
 	r, err := d.readRecovery(func(r *Recovery, file string) bool { return r.Known || file != LogStartFile })
 	if errors.Is(err, ErrDamaged) {
@@ -40,7 +38,7 @@ func (d *Dir) TakeRecovery() (Recovery, error) {
 	return r, err
 }
 
-// PeekRecovery is TakeRecovery for who leaves everything as it is.
+// PeekRecovery is like TakeRecovery, but changes nothing.
 func (d *Dir) PeekRecovery() (Recovery, error) {
 	r, err := d.readRecovery(func(*Recovery, string) bool { return false })
 	if err != nil {
@@ -72,10 +70,10 @@ func (d *Dir) readRecovery(dispensable func(r *Recovery, file string) bool) (r R
 	return r, nil
 }
 
-// Options fills in what commitlog.Open has to know of one log.
+// Options fills in the recovery options for commitlog.Open of one log.
 func (r *Recovery) Options(p model.Partition, o commitlog.Options) commitlog.Options {
 	if r.Known {
-		// A log without a mark was made since the marks were written.
+		// A log without a recovery point was created after the marks file was written.
 		o.Mark = r.Marks[p]
 		return o
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// rename gives the directory of a log another name; SyncNames makes it durable.
-// Overlayfs, under containers, refuses that for what came with the image (EXDEV):
-// then the log is copied, or removed if that is what would become of it.
+// rename renames a partition directory; SyncNames makes that durable. In containers, overlayfs cannot rename
+// directories that came with the image (EXDEV). The log is then copied, or simply removed if it was being renamed
+// for deletion.
 func (d *Dir) rename(from, to string, random io.Reader) error {
 	err := d.fs.Rename(d.LogPath(from), d.LogPath(to))
 	if errors.Is(err, syscall.EXDEV) {
@@ -32,8 +32,8 @@ func (d *Dir) rename(from, to string, random io.Reader) error {
 	return nil
 }
 
-// copyLog copies the directory of a log, durably. Until it is complete it has a
-// name under which any start removes it.
+// copyLog durably copies a partition directory. Until the copy is complete it has a -delete name, so that a restart
+// removes it.
 func (d *Dir) copyLog(from, to string, random io.Reader) error {
 	unique, err := model.NewUUID(random)
 	if err != nil {
@@ -83,11 +83,11 @@ func copyFile(fs vfs.FS, from, to string) error {
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
-	return fs.SetModTime(to, info.ModTime) // Compaction and retention go by it.
+	return fs.SetModTime(to, info.ModTime) // Compaction and retention use the modification time.
 }
 
-// removeWhole removes the directory of a log. Its topic id goes last: what a power
-// cut leaves must not be taken for a log of another topic of that name.
+// removeWhole removes a partition directory. It removes the topic id last, so that the remains after a power
+// failure cannot be mistaken for the log of another topic of that name.
 func (d *Dir) removeWhole(name string) error {
 	files, err := d.fs.ReadDir(d.LogPath(name))
 	if err != nil {

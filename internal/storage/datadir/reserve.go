@@ -8,9 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// reserveBytes is enough for the metadata records of many thousand deletions, for
-// a marks file of 100,000 logs and for the epoch files of truncations, and
-// nothing on a disk that holds logs.
+// reserveBytes is enough for the metadata records of many thousands of deletions, a marks file of 100,000 logs, and
+// the leader epoch checkpoints that truncations write. It is negligible on a disk that holds logs.
 const reserveBytes = 16 << 20
 
 func (d *Dir) makeReserve() error {
@@ -27,7 +26,7 @@ func (d *Dir) makeReserve() error {
 		err = cerr
 	}
 	if err != nil {
-		d.fs.Remove(path) // It failed for want of space: give back what it took.
+		d.fs.Remove(path) // Free whatever the failed allocation took.
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
 		d.reserve.none.Store(true)
@@ -36,18 +35,15 @@ func (d *Dir) makeReserve() error {
 	return err
 }
 
-// NoReserve is what to tell the administrator where HasReserve is false.
+// NoReserve is the warning for the operator if HasReserve is false.
 const NoReserve = "this file system cannot reserve space: when it is full, deletions and checkpoints may also fail"
 
-// HasReserve is false where the file system cannot set space aside, as NFS below
-// 4.2.
+// HasReserve reports whether the file system can preallocate space. NFS before 4.2, for example, cannot.
 func (d *Dir) HasReserve() bool { return !d.reserve.none.Load() }
 
-// Spend runs what must not fail for want of space: writes of metadata and
-// checkpoints, truncations, deletions. When the disk is full it gives the
-// reserve up and runs f once more, so f must be able to run twice. From then on
-// Full reports true, and whoever writes records must stop, or they would eat
-// the reserve.
+// Spend runs an operation that must succeed on a full disk: a metadata or checkpoint write, a truncation or a
+// deletion. If f runs out of space, Spend frees the reserve and calls f again, so f must be safe to repeat. Full
+// then reports true, and record appends must stop so that they do not consume the freed space.
 func (d *Dir) Spend(f func() error) error {
 	err := f()
 	if !vfs.IsNoSpace(err) {
@@ -68,14 +64,14 @@ func (d *Dir) giveUpReserve() bool {
 	return !errors.Is(err, fs.ErrNotExist) && err == nil
 }
 
-// Full reports that the reserve is spent: records are refused until Restore
-// finds space again.
+// Full reports whether the reserve has been spent. Appends are rejected until Restore finds space again.
 func (d *Dir) Full() bool { return d.reserve.spent.Load() }
 
-// leastFree is what a batch may take by default (message.max.bytes), in bytes.
+// leastFree is the default maximum batch size in bytes (message.max.bytes).
 const leastFree = 1 << 20
 
-// Refuses reports that the disk is too full for records: the reserve is spent, a quota is exhausted, or less is free than a batch may take.
+// Refuses reports whether the disk is too full for appends: the reserve is spent, a quota is exhausted, or a batch
+// of the default maximum size would not fit.
 func (d *Dir) Refuses() bool {
 	if d.Full() || d.space.overQuota.Load() {
 		return true
@@ -84,23 +80,22 @@ func (d *Dir) Refuses() bool {
 	return err == nil && free < leastFree
 }
 
-// Low reports that there is less space than Restore wants to see: deletion
-// should not wait.
+// Low reports whether there is less free space than Restore requires, in which case deletions should not be
+// delayed.
 func (d *Dir) Low() bool {
 	free, _, err := d.Free()
 	return err == nil && free < 2*reserveBytes
 }
 
-// Restore makes the reserve anew if it is spent and there is space for it and
-// as much again; it reports whether there is a reserve. To be called every few
-// seconds and after every deletion.
+// Restore recreates a spent reserve if twice its size is free, and reports whether the reserve is in place. Call it
+// every few seconds and after every deletion.
 func (d *Dir) Restore() bool {
 	d.reserve.Lock()
 	defer d.reserve.Unlock()
 	if !d.Full() {
 		return true
 	}
-	// With less the next appends would fill the disk at once.
+	// With less, the next appends would fill the disk again at once.
 	if free, _, err := d.Free(); err != nil || free < 2*reserveBytes {
 		return false
 	}

@@ -8,28 +8,27 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// SyncsTogether reports that SyncAll is one call to the system. Elsewhere it
-// opens every file there is: who has a few to sync does better to sync each.
+// SyncsTogether reports whether SyncAll is a single system call. Otherwise SyncAll opens every file, and a caller
+// with few files should sync them individually.
 func (d *Dir) SyncsTogether() bool { return !d.apart.Load() }
 
-// SyncAll makes everything in the directory durable, for those who made or wrote
-// many logs without syncing each.
+// SyncAll makes everything in the directory durable. It is for callers that created or wrote many logs without
+// syncing each.
 func (d *Dir) SyncAll() error {
 	if d.SyncsTogether() {
 		err := d.syncFS()
 		if !errors.Is(err, errors.ErrUnsupported) {
 			return err
 		}
-		d.apart.Store(true) // A sandbox refuses it.
+		d.apart.Store(true) // A sandbox blocks syncfs.
 	}
 	return d.syncEach()
 }
 
-// manyDirty is from how many logs on it is worth its while to sync all that there is.
+// manyDirty is the number of logs from which a syncfs pays off.
 const manyDirty = 8
 
-// SyncFor is for who makes n logs durable: SyncAll where that is cheaper than to sync
-// the files of each, else nil.
+// SyncFor returns SyncAll if that is cheaper than syncing the files of n logs individually, and nil otherwise.
 func (d *Dir) SyncFor(n int) func() error {
 	if n < manyDirty || !d.SyncsTogether() {
 		return nil
@@ -37,8 +36,8 @@ func (d *Dir) SyncFor(n int) func() error {
 	return d.SyncAll
 }
 
-// SyncAhead is for who syncs n logs next, each by itself: many become cheap by one sync
-// of all, after which each finds nothing to do.
+// SyncAhead prepares for syncing n logs individually. If n is large, it runs one syncfs first, which leaves the
+// individual syncs nothing to do.
 func (d *Dir) SyncAhead(n int) error {
 	if sync := d.SyncFor(n); sync != nil {
 		return sync()
@@ -53,7 +52,7 @@ func (d *Dir) syncFS() error {
 	return d.fs.SyncFS(d.path)
 }
 
-// syncEach syncs all files of all logs. What goes meanwhile needs no sync.
+// syncEach syncs all files of all logs, and skips those that are deleted meanwhile.
 func (d *Dir) syncEach() error {
 	infos, err := d.fs.ReadDir(d.path)
 	if err != nil {

@@ -2,33 +2,31 @@ package datadir
 
 import "time"
 
-// SyncChoice decides how to make a group of files durable: one fdatasync each,
-// or one syncfs of the whole file system. Which is cheaper depends on the disk,
-// on how many files there are, and on what others have left dirty on the same
-// file system: with topics of durability=os beside, a syncfs would write their
-// gigabytes too. So both are measured, and the one that has become dearer is
-// tried again now and then.
+// SyncChoice decides how to make a group of files durable: one fdatasync each, or one syncfs of the whole file
+// system. Which is cheaper depends on the disk, the number of files, and other dirty data on the file system. For
+// example, a syncfs also writes the gigabytes of topics with durability=os. SyncChoice therefore measures both, and
+// periodically retries the slower one.
 type SyncChoice struct {
-	each, all time.Duration // What one fdatasync, and one syncfs, cost lately; 0 is not known.
-	sinceEach int           // Groups since the choice was last tried.
+	each, all time.Duration // The recent cost of one fdatasync and of one syncfs; 0 if unknown.
+	sinceEach int           // Groups since this method was last used.
 	sinceAll  int
 }
 
 const (
 	// minTogether is the smallest group for which a syncfs is tried.
 	minTogether = 3
-	// retryEach and retryAll are after how many groups the loser is tried again.
-	// A syncfs may turn out to cost seconds, so it is tried seldom.
+	// retryEach and retryAll are the numbers of groups after which the slower method is retried. A syncfs may take
+	// seconds, so it is retried rarely.
 	retryEach = 64
 	retryAll  = 512
-	// maxTrial is the largest group that is synced file by file only to see what that costs: thousands
-	// take seconds, for which all producers wait. A larger one is where a syncfs takes so long that
-	// files would win at usualEach.
+	// maxTrial is the largest group that is synced file by file just to measure the cost. Thousands of files take
+	// seconds, during which all producers wait. A larger group is tried only if a syncfs takes longer than
+	// usualEach per file.
 	maxTrial  = 32
 	usualEach = time.Millisecond
 )
 
-// Together says whether to sync n files with one syncfs.
+// Together reports whether to sync n files with one syncfs.
 func (c *SyncChoice) Together(n int) bool {
 	c.sinceEach++
 	c.sinceAll++
@@ -43,7 +41,7 @@ func (c *SyncChoice) Together(n int) bool {
 	return c.all < time.Duration(n)*c.each
 }
 
-// Took learns from a group.
+// Took records how long the sync of a group took.
 func (c *SyncChoice) Took(together bool, n int, d time.Duration) {
 	if together {
 		c.sinceAll = 0
@@ -54,8 +52,8 @@ func (c *SyncChoice) Took(together bool, n int, d time.Duration) {
 	c.each = smooth(c.each, d/time.Duration(n))
 }
 
-// smooth follows a series of durations, a quarter of the way at a time; what is
-// another order of magnitude is another disk, and counts at once.
+// smooth updates an exponential moving average with a weight of one quarter. A sample below an eighth of the
+// average suggests a different disk and replaces it at once.
 func smooth(old, d time.Duration) time.Duration {
 	d = max(d, 1)
 	if old == 0 || d < old/8 {

@@ -1,21 +1,19 @@
-// Package producerstate knows what each producer id last wrote to one partition:
-// which sequence comes next, which batches are repeats, which transactions are
-// open and how far a read_committed consumer may read. It never knows files,
-// clocks or how the commit point came about.
+// Package producerstate tracks the idempotent and transactional producers of one partition: their next sequence
+// numbers, duplicate batches, open transactions, and the last stable offset (LSO). It knows nothing of files,
+// clocks or how the high watermark is computed.
 //
-// It is a machine: [State.Check] asks, [State.Apply] alone changes what is
-// durable, and replaying a log through Apply gives the same State as writing it
-// did.
+// It is a deterministic state machine. [State.Check] validates a batch, only [State.Apply] changes the durable
+// state, and replaying a log through Apply yields the same State as writing it did.
 //
-//	              data batch, first of a transaction
+//	              first data batch of a transaction
 //	┌──────────┐ ─────────────────────────────────────▶ ┌──────────┐
-//	│  no open │                                         │   open   │ holds the stable offset
+//	│  no open │                                         │   open   │ holds the LSO
 //	│   txn    │ ◀─┐                                     └────┬─────┘ at its first offset
-//	└──────────┘   │ commit point passes the marker           │ abort or commit marker
+//	└──────────┘   │ high watermark passes the marker         │ abort or commit marker
 //	               │                                     ┌────▼─────┐
-//	               └──────────────────────────────────── │ undecided│ holds it still
+//	               └──────────────────────────────────── │ undecided│ still holds the LSO
 //	                                                     └──────────┘
 //
-// The rules are those of KIP-98, KIP-360 and KIP-890, read off Apache Kafka
-// 4.4.0. Snapshots are Kafka's .snapshot files, docs/formats/producer-snapshot.md.
+// It follows KIP-98, KIP-360 and KIP-890 as implemented in Apache Kafka 4.4.0. Snapshots are Kafka's .snapshot
+// files; see docs/formats/producer-snapshot.md.
 package producerstate

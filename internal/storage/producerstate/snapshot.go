@@ -10,8 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrSnapshot says that a snapshot is not one, or is damaged. The state is then
-// rebuilt from the log.
+// ErrSnapshot reports a malformed or corrupt snapshot. The state is then rebuilt from the log.
 var ErrSnapshot = errors.New("producers: bad snapshot")
 
 // Sizes of Kafka's .snapshot file, version 1.
@@ -25,11 +24,10 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Snapshot appends the state in the format of Kafka's .snapshot files. Kafka
-// keeps one entry for each producer, so a restart forgets all but the last
-// batch; we write one for each remembered batch, oldest first, of which Kafka
-// takes the last. Only that one names the open transaction: Kafka would make a
-// second one of every mention.
+// Snapshot appends the state in the format of Kafka's .snapshot files. Kafka writes one entry per producer, so a
+// restart forgets all but the last batch. Barnabas writes one entry per cached batch, oldest first, of which Kafka
+// uses the last. Only that entry names the open transaction, because Kafka would open another transaction for each
+// mention.
 func (s *State) Snapshot(dst []byte) []byte {
 	at := len(dst)
 	dst = binary.BigEndian.AppendUint16(dst, snapshotVersion)
@@ -65,8 +63,8 @@ func (p *producer) appendEntry(dst []byte, w written, timestamp int64, txnFirst 
 	return be.AppendUint64(dst, uint64(txnFirst))
 }
 
-// Load replaces the state by a snapshot's, Kafka's or ours. On an error, which
-// is ErrSnapshot, the state is as it was.
+// Load replaces the state with a snapshot written by Kafka or Barnabas. On failure it returns ErrSnapshot and
+// leaves the state unchanged.
 func (s *State) Load(snapshot []byte) error {
 	entries, err := open(snapshot)
 	if err != nil {
@@ -81,12 +79,12 @@ func (s *State) Load(snapshot []byte) error {
 			loaded.open = insert(loaded.open, txn{producer: p.id, first: p.txnFirst, since: p.lastTimestamp})
 		}
 	}
-	loaded.guards = s.guards // None is given twice.
+	loaded.guards = s.guards // Guards must never be reused.
 	*s = *loaded
 	return nil
 }
 
-// open checks a snapshot's frame and returns its entries.
+// open validates a snapshot's header and checksum and returns its entries.
 func open(snapshot []byte) ([]byte, error) {
 	be := binary.BigEndian
 	if len(snapshot) < snapshotHead {
@@ -105,8 +103,8 @@ func open(snapshot []byte) ([]byte, error) {
 	return entries, nil
 }
 
-// loadEntry takes one entry. A later entry of the same producer and epoch is a
-// later batch; all but the batch is the last entry's.
+// loadEntry loads one entry. A later entry with the same producer and epoch adds a batch and overrides all other
+// fields.
 func (s *State) loadEntry(e []byte) {
 	be := binary.BigEndian
 	p := s.touch(model.ProducerID(be.Uint64(e)))

@@ -10,11 +10,11 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Refusals of [State.Check], named by Kafka's error codes.
+// Errors of [State.Check], named after Kafka's error codes.
 var (
 	// ErrOutOfOrderSequence is OUT_OF_ORDER_SEQUENCE_NUMBER.
 	ErrOutOfOrderSequence = errors.New("producers: out of order sequence")
-	// ErrInvalidEpoch is INVALID_PRODUCER_EPOCH: a newer incarnation wrote here.
+	// ErrInvalidEpoch is INVALID_PRODUCER_EPOCH: a newer producer epoch has written to the partition.
 	ErrInvalidEpoch = errors.New("producers: invalid producer epoch")
 	// ErrInvalidTxnState is INVALID_TXN_STATE.
 	ErrInvalidTxnState = errors.New("producers: invalid transaction state")
@@ -22,28 +22,27 @@ var (
 	ErrCoordinatorFenced = errors.New("producers: transaction coordinator fenced")
 )
 
-// window is how many batches of a producer are remembered: clients keep no more
-// in flight (max.in.flight.requests.per.connection with idempotence).
+// window is the number of batches cached per producer. Idempotent clients keep no more in flight
+// (max.in.flight.requests.per.connection).
 const window = 5
 
-// DefaultMaxProducers bounds the producers of one partition: each costs some
-// 250 bytes. Beyond it the one silent for longest is forgotten, as if its
-// records had been deleted; a client that gets a new producer id for each
-// record must not take the broker's memory.
+// DefaultMaxProducers limits the producers of one partition, each of which costs about 250 bytes. Beyond it the
+// least recently active one is evicted, as if its records had been deleted. This keeps a client that uses a new
+// producer id for each record from exhausting the broker's memory.
 const DefaultMaxProducers = 100_000
 
-// Options of a State. The zero value is usable.
+// Options configure a State. The zero value is usable.
 type Options struct {
-	// MaxProducers; 0 means DefaultMaxProducers. Producers with an open
-	// transaction are never forgotten.
+	// MaxProducers limits the tracked producers; 0 means DefaultMaxProducers. Producers with an open transaction
+	// are never evicted.
 	MaxProducers int
 }
 
-// Origin says who wants to append.
+// Origin is the source of an append.
 type Origin uint8
 
 const (
-	// Client is a Produce request: all rules hold.
+	// Client is a Produce request, to which all checks apply.
 	Client Origin = iota
 	// Coordinator writes markers and transactional offsets: epochs are checked,
 	// sequences are not.
@@ -53,29 +52,28 @@ const (
 // CheckOptions qualify one append.
 type CheckOptions struct {
 	Origin Origin
-	// TransactionVersion is that of a marker's coordinator: from 2 on a marker
-	// carries an epoch above that of the transaction's batches (KIP-890).
+	// TransactionVersion is the transaction version of a marker's coordinator. From version 2 on, a marker has a
+	// higher epoch than the transaction's batches (KIP-890).
 	TransactionVersion int16
-	// Guard is what Verify has returned for this batch. A client's batch that
-	// opens a transaction needs it.
+	// Guard is the verification guard that Verify returned for this batch. A client batch needs it to open a
+	// transaction.
 	Guard Guard
-	// Unverified says that transactions are opened unasked
-	// (transaction.partition.verification.enable=false).
+	// Unverified lets transactions open without verification (transaction.partition.verification.enable=false).
 	Unverified bool
 }
 
-// Verdict is what to do with a batch that was not refused.
+// Verdict is the result of Check for a batch that was not rejected.
 type Verdict struct {
-	// Duplicate says not to append, and to answer with what follows once that
-	// is committed: where the batch already is, and its greatest timestamp
-	// (which Kafka then answers as the append time).
+	// Duplicate is set if the batch is already in the log and must not be appended. Once the original is committed,
+	// the leader responds with the fields below: its offsets and its largest timestamp, which Kafka returns as the
+	// append time.
 	Duplicate  bool
 	BaseOffset model.Offset
 	LastOffset model.Offset
 	Timestamp  int64
 }
 
-// written is one remembered batch.
+// written is the metadata of one cached batch.
 type written struct {
 	lastOffset   model.Offset
 	timestamp    int64
@@ -85,8 +83,8 @@ type written struct {
 
 func (w *written) firstSequence() int32 { return record.AddSequence(w.lastSequence, -w.offsetDelta) }
 
-// producer is what is known of one producer id. It hangs in State's list from
-// longest silent to last heard.
+// producer is the state of one producer id. It is linked into State's list, which runs from least to most recently
+// active.
 type producer struct {
 	id               model.ProducerID
 	txnFirst         model.Offset // of the open transaction, or NoOffset
@@ -124,28 +122,28 @@ func (p *producer) add(w written) {
 	p.count++
 }
 
-// enter begins an epoch: what was written in another is no repeat.
+// enter switches to an epoch. Batches of another epoch are not duplicates, so it drops them.
 func (p *producer) enter(epoch int16) {
 	if p.epoch != epoch {
 		p.epoch, p.count = epoch, 0
 	}
 }
 
-// State is the memory of one partition. The zero value is not usable: see New.
+// State is the producer state of one partition. The zero value is not usable; call New.
 type State struct {
 	max       int
 	producers map[model.ProducerID]*producer
-	// ends of the list: oldest is the next to be forgotten.
+	// oldest and newest are the ends of the list. oldest is evicted first.
 	oldest, newest *producer
 	open           []txn // by first offset
-	undecided      []txn // by first offset; marker written, commit point below it
-	// Questions to coordinators, not durable: see Verify.
+	undecided      []txn // by first offset; marker written but not yet below the high watermark
+	// Pending transaction verifications, which are not durable; see Verify.
 	verifying map[model.ProducerID]*verification
 	asked     []asked
-	guards    Guard // The last one.
+	guards    Guard // The last guard issued.
 }
 
-// New returns a State that knows no producer.
+// New returns an empty State.
 func New(o Options) *State {
 	if o.MaxProducers <= 0 {
 		o.MaxProducers = DefaultMaxProducers
@@ -153,9 +151,9 @@ func New(o Options) *State {
 	return &State{max: o.MaxProducers, producers: make(map[model.ProducerID]*producer)}
 }
 
-// Check says whether a batch may be appended, without changing anything. It
-// reads the header; of a control batch the marker too. Batches without a
-// producer always may. The partition's lock must be held from Check to Apply.
+// Check validates a batch for appending, without changing the state. It reads the header and, for a control batch,
+// the marker. Batches without a producer id always pass. The caller must hold the partition's lock from Check to
+// Apply.
 func (s *State) Check(b record.Batch, o CheckOptions) (Verdict, error) {
 	id := b.ProducerID()
 	if id == model.NoProducer {
@@ -173,8 +171,7 @@ func (s *State) Check(b record.Batch, o CheckOptions) (Verdict, error) {
 	return Verdict{}, s.checkData(p, b, o)
 }
 
-// checkData says whether a batch that is no repeat may be appended. p is its
-// producer, nil if unknown.
+// checkData validates a data batch that is not a duplicate. p is its producer, or nil if unknown.
 func (s *State) checkData(p *producer, b record.Batch, o CheckOptions) error {
 	if p != nil && b.ProducerEpoch() < p.epoch {
 		return errStale(p, b.ProducerEpoch())
@@ -193,8 +190,8 @@ func (s *State) checkData(p *producer, b record.Batch, o CheckOptions) error {
 	return nil
 }
 
-// CheckCoordinated says what Check would say of a coordinator's transactional
-// batch of a producer.
+// CheckCoordinated returns the error that Check would return for a transactional batch that a coordinator appends
+// for this producer.
 func (s *State) CheckCoordinated(pr record.Producer, unverified bool) error {
 	p := s.producers[pr.ID]
 	switch {
@@ -216,9 +213,8 @@ func errUnverified() error {
 // inTxn reports whether a transaction of this epoch is open.
 func (p *producer) inTxn(epoch int16) bool { return p.txnFirst != model.NoOffset && p.epoch == epoch }
 
-// checkSequence also looks at who else of the same producer has asked to
-// append: when a transaction begins, its batches wait for the coordinator, and
-// must not overtake each other.
+// checkSequence also considers the producer's batches that await verification. At the start of a transaction they
+// wait for the coordinator, and must not overtake each other.
 func (s *State) checkSequence(p *producer, b record.Batch) error {
 	if v := s.verifying[b.ProducerID()]; v != nil {
 		first := b.BaseSequence()
@@ -235,7 +231,7 @@ func (s *State) checkSequence(p *producer, b record.Batch) error {
 	return p.checkSequence(b)
 }
 
-// find looks for a repeat: same epoch, same first and last sequence.
+// find looks for a duplicate: a batch with the same epoch and the same first and last sequence.
 func (p *producer) find(b record.Batch) (Verdict, bool) {
 	if b.ProducerEpoch() != p.epoch {
 		return Verdict{}, false
@@ -267,8 +263,7 @@ func (p *producer) checkSequence(b record.Batch) error {
 	return nil
 }
 
-// noEpoch is the epoch of a producer of which no epoch is known: Kafka takes
-// any sequence after it.
+// noEpoch marks an unknown producer epoch, after which Kafka accepts any sequence.
 const noEpoch = -1
 
 func next(sequence int32) int32 {
@@ -292,8 +287,7 @@ func checkMarker(p *producer, b record.Batch, o CheckOptions) error {
 	}
 	stale := b.ProducerEpoch() < p.epoch
 	if o.TransactionVersion >= 2 && b.ProducerEpoch() == p.epoch {
-		// The retry of a marker that is here already (KAFKA-19999); or there was
-		// no epoch left to bump.
+		// Accept the same epoch only for a retried marker (KAFKA-19999), or if the epoch could not be bumped.
 		stale = p.txnFirst != model.NoOffset && p.epoch != math.MaxInt16
 	}
 	if stale {
@@ -305,9 +299,9 @@ func checkMarker(p *producer, b record.Batch, o CheckOptions) error {
 	return nil
 }
 
-// Apply takes in a batch that was appended, or is replayed, in the order of
-// offsets. It refuses nothing: what is in the log is true. For a marker that
-// ends a transaction with data it returns what became of that.
+// Apply updates the state with an appended or replayed batch, in offset order. It rejects nothing, because the log
+// is authoritative. If the batch is a marker that ends a transaction with data, Apply returns the completed
+// transaction.
 func (s *State) Apply(b record.Batch) (Completed, bool) {
 	id := b.ProducerID()
 	if id == model.NoProducer {
@@ -316,7 +310,7 @@ func (s *State) Apply(b record.Batch) (Completed, bool) {
 	if b.IsControl() {
 		c, err := b.Control()
 		if err != nil || c.Type > record.Commit {
-			return Completed{}, false // Emptied by compaction, or of a kind that is not ours.
+			return Completed{}, false // Emptied by compaction, or not a transaction marker.
 		}
 		s.endQuestion(b)
 		return s.applyMarker(b, c)
@@ -335,7 +329,7 @@ func (s *State) Apply(b record.Batch) (Completed, bool) {
 	return Completed{}, false
 }
 
-// touch returns the producer, made if need be, as the last heard.
+// touch returns a producer, creating it if necessary, and marks it as the most recently active.
 func (s *State) touch(id model.ProducerID) *producer {
 	p := s.producers[id]
 	if p == nil {
@@ -384,9 +378,9 @@ func (s *State) forgetOne() {
 	}
 }
 
-// Expire forgets producers silent for at least after, and returns how many
-// (producer.id.expiration.ms; silence counts from the greatest timestamp of the
-// last batch). Those with an open transaction stay.
+// Expire removes the producers that have been inactive for at least after (producer.id.expiration.ms), and returns
+// how many. Inactivity is measured from the largest timestamp of the last batch. Producers with an open transaction
+// are kept.
 func (s *State) Expire(now time.Time, after time.Duration) int {
 	n, limit := 0, now.UnixMilli()-after.Milliseconds()
 	for p := s.oldest; p != nil; {
@@ -401,10 +395,10 @@ func (s *State) Expire(now time.Time, after time.Duration) int {
 	return n
 }
 
-// Len is how many producers are known.
+// Len returns the number of tracked producers.
 func (s *State) Len() int { return len(s.producers) }
 
-// Producer is what DescribeProducers tells of one.
+// Producer describes one producer for DescribeProducers.
 type Producer struct {
 	ID               model.ProducerID
 	Epoch            int16
@@ -417,7 +411,7 @@ type Producer struct {
 	LastOffset model.Offset
 }
 
-// Active lists all producers, the longest silent first.
+// Active lists all producers, least recently active first.
 func (s *State) Active() []Producer {
 	out := make([]Producer, 0, len(s.producers))
 	for p := s.oldest; p != nil; p = p.newer {

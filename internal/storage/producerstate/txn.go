@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// txn is a transaction that holds the stable offset.
+// txn is a transaction that holds back the last stable offset.
 type txn struct {
 	producer model.ProducerID
 	first    model.Offset
@@ -18,23 +18,21 @@ type txn struct {
 
 func byFirst(t txn, first model.Offset) int { return cmp.Compare(t.first, first) }
 
-// insert keeps ts in the order of first offsets. Nearly always t is the last.
+// insert keeps ts sorted by first offset. t nearly always goes last.
 func insert(ts []txn, t txn) []txn {
 	i, _ := slices.BinarySearchFunc(ts, t.first, byFirst)
 	return slices.Insert(ts, i, t)
 }
 
-// Completed is a transaction that a marker ended: a line of the .txnindex if it
-// was aborted.
+// Completed is a transaction that a marker ended. If it was aborted, it becomes an entry of the .txnindex.
 type Completed struct {
 	ProducerID  model.ProducerID
 	FirstOffset model.Offset
-	// LastOffset is the marker's.
+	// LastOffset is the offset of the marker.
 	LastOffset model.Offset
 	Aborted    bool
-	// LastStable is the stable offset that this end would give, were all of it
-	// committed: the first offset of the next open transaction, or one past
-	// the marker.
+	// LastStable is the last stable offset once the marker is replicated: the first offset of the oldest open
+	// transaction, or one past the marker.
 	LastStable model.Offset
 }
 
@@ -60,8 +58,8 @@ func (s *State) applyMarker(b record.Batch, c record.Control) (Completed, bool) 
 	return done, true
 }
 
-// Committed tells how far the partition is committed: transactions whose marker
-// lies below no longer hold the stable offset.
+// Committed reports the high watermark. Transactions whose marker is below it no longer hold back the last stable
+// offset.
 func (s *State) Committed(hw model.Offset) {
 	if len(s.undecided) == 0 {
 		return
@@ -69,8 +67,8 @@ func (s *State) Committed(hw model.Offset) {
 	s.undecided = slices.DeleteFunc(s.undecided, func(t txn) bool { return t.marker < hw })
 }
 
-// LogStart tells that all below start was deleted. Producers are remembered
-// although their records are gone, as in Kafka since KIP-360.
+// LogStart reports a new log start offset. Producers are kept even if their records are gone, as in Kafka since
+// KIP-360.
 func (s *State) LogStart(start model.Offset) { s.Committed(start) }
 
 // FirstUnstable is the first offset of the oldest transaction that is open, or
@@ -87,8 +85,7 @@ func (s *State) FirstUnstable() (model.Offset, bool) {
 	return min(s.open[0].first, s.undecided[0].first), true
 }
 
-// Stable is the last stable offset when the partition is committed up to hw:
-// read_committed consumers read below it.
+// Stable returns the last stable offset for the high watermark hw. Consumers with read_committed read below it.
 func (s *State) Stable(hw model.Offset) model.Offset {
 	stable := hw
 	if len(s.open) > 0 {
@@ -102,13 +99,13 @@ func (s *State) Stable(hw model.Offset) model.Offset {
 	return stable
 }
 
-// Oldest is the open transaction with the lowest first offset: the one that
-// holds the stable offset, for ever if its coordinator has forgotten it.
+// Oldest is the open transaction with the lowest first offset. It holds back the last stable offset, indefinitely
+// if it is a hanging transaction.
 type Oldest struct {
 	ProducerID model.ProducerID
 	First      model.Offset
-	// Since is the timestamp of its first batch, in milliseconds since 1970; of
-	// its last one before a restart, if that was after the first.
+	// Since is the timestamp of its first batch in Unix milliseconds. If the state was loaded from a snapshot, it
+	// is that of its last batch before the snapshot.
 	Since int64
 }
 

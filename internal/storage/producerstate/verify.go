@@ -7,46 +7,41 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Guard stands for the question whether a transaction knows this partition
-// (KIP-890). It is taken before the transaction's coordinator is asked, and
-// shown with the transaction's first batch. A marker that comes between makes it
-// void: a batch that came late would open a transaction that nobody ends.
+// Guard is a verification guard (KIP-890). The leader takes it before asking the coordinator whether the partition
+// is part of the transaction, and presents it with the transaction's first batch. An intervening marker invalidates
+// it, because a late batch would otherwise open a hanging transaction.
 type Guard uint64
 
-// NoGuard is what [State.Verify] returns when nothing is to be asked.
+// NoGuard is what [State.Verify] returns if no verification is needed.
 const NoGuard Guard = 0
 
-// maxVerifying bounds the questions that are open in one partition: each takes
-// some 100 bytes until its batch comes or its producer expires. Beyond it the
-// oldest is given up, and its batch refused; the client aborts.
+// maxVerifying limits the pending verifications of one partition. Each takes about 100 bytes until its batch
+// arrives or its producer expires. Beyond the limit the oldest is dropped, its batch is rejected, and the client
+// aborts.
 const maxVerifying = 10_000
 
-// verification is a question about a producer.
+// verification is the pending verification of one producer's transaction.
 type verification struct {
 	guard Guard
 	since int64 // Milliseconds since 1970.
-	// lowest is the least sequence that was asked with in this epoch: no batch
-	// may overtake it.
+	// lowest is the lowest sequence submitted for verification in this epoch. No batch may overtake it.
 	lowest int32
 	epoch  int16
-	// confirmed is the epoch for which the coordinator has said yes, for
-	// batches that carry no guard.
+	// confirmed is the epoch that the coordinator has verified. It is used for batches without a guard.
 	confirmed int16
-	// startAtZero is for producers of transactions version 2: one that is
-	// unknown here must begin with sequence 0.
+	// startAtZero is set for transaction version 2, in which an unknown producer must begin with sequence 0.
 	startAtZero bool
 }
 
-// asked remembers the order of questions; it may name some that have ended.
+// asked is an entry in the queue of verifications, oldest first. It may refer to one that has finished.
 type asked struct {
 	id    model.ProducerID
 	guard Guard
 }
 
-// Verify begins to ask about a transactional batch that p wants to append, whose
-// first sequence is that of p. It returns NoGuard if p has a transaction open
-// here already. startAtZero is for clients of transactions version 2. The error
-// is ErrInvalidEpoch if a later epoch has written here.
+// Verify starts the verification of a transactional batch with the id, epoch and first sequence in p. It returns
+// NoGuard if p already has an open transaction in this partition, and ErrInvalidEpoch if a later epoch has written
+// to it. startAtZero is for clients that use transaction version 2.
 func (s *State) Verify(now time.Time, p record.Producer, startAtZero bool) (Guard, error) {
 	if known := s.producers[p.ID]; known != nil {
 		if p.Epoch < known.epoch {
@@ -61,8 +56,8 @@ func (s *State) Verify(now time.Time, p record.Producer, startAtZero bool) (Guar
 	case v == nil:
 		v = s.ask(now, p, startAtZero)
 	case p.Epoch > v.epoch:
-		// Kafka keeps startAtZero, and lets a transaction of version 1 hang if one
-		// of version 2 has asked before.
+		// Kafka does not update startAtZero, so a version 1 transaction hangs if a version 2 verification preceded
+		// it.
 		v.epoch, v.lowest, v.startAtZero = p.Epoch, p.Sequence, startAtZero
 	case p.Epoch == v.epoch:
 		v.lowest = min(v.lowest, p.Sequence)
@@ -74,8 +69,8 @@ func (s *State) ask(now time.Time, p record.Producer, startAtZero bool) *verific
 	for len(s.verifying) >= maxVerifying {
 		s.giveUpOldest()
 	}
-	// Whoever was asked before this state was made, as that of a log that has
-	// moved since, has another guard.
+	// Guards derive from the clock, so that they differ from those of an earlier State, for example before the log
+	// was moved.
 	s.guards = max(s.guards+1, Guard(max(0, now.UnixNano())))
 	v := &verification{guard: s.guards, since: now.UnixMilli(), lowest: p.Sequence, epoch: p.Epoch, confirmed: noEpoch, startAtZero: startAtZero}
 	if s.verifying == nil {
@@ -86,7 +81,7 @@ func (s *State) ask(now time.Time, p record.Producer, startAtZero bool) *verific
 	return v
 }
 
-// giveUpOldest forgets the oldest question, and those before it that have ended.
+// giveUpOldest drops the oldest pending verification, and any finished entries before it.
 func (s *State) giveUpOldest() {
 	for len(s.asked) > 0 {
 		oldest := s.asked[0]
@@ -98,16 +93,15 @@ func (s *State) giveUpOldest() {
 	}
 }
 
-// Confirm says that the coordinator knows the transaction and this partition in
-// it. Batches of clients show their guard; those that a coordinator appends, for
-// whom its clients have asked, have none.
+// Confirm records that the coordinator has verified that this partition is part of the transaction. Client batches
+// present their guard, but batches that a coordinator appends on a client's behalf have none and rely on this.
 func (s *State) Confirm(id model.ProducerID, epoch int16, g Guard) {
 	if v := s.verifying[id]; v != nil && v.guard == g && g != NoGuard {
 		v.confirmed = max(v.confirmed, epoch)
 	}
 }
 
-// verified says whether a batch may open a transaction.
+// verified reports whether a batch may open a transaction.
 func (s *State) verified(b record.Batch, o CheckOptions) bool {
 	v := s.verifying[b.ProducerID()]
 	switch {
@@ -121,9 +115,8 @@ func (s *State) verified(b record.Batch, o CheckOptions) bool {
 	return v.guard == o.Guard
 }
 
-// endQuestion ends the question about a producer: its batch, or its marker, is
-// written. A marker leaves alone what the next transaction has asked already,
-// which in version 2 has the marker's epoch.
+// endQuestion ends a producer's verification once its batch or marker is written. A marker does not end a
+// verification that belongs to the next transaction, which in version 2 has the marker's epoch.
 func (s *State) endQuestion(b record.Batch) {
 	v := s.verifying[b.ProducerID()]
 	if v == nil || v.startAtZero && b.IsControl() && b.ProducerEpoch() == v.epoch {
@@ -137,7 +130,7 @@ func (s *State) endQuestion(b record.Batch) {
 	}
 }
 
-// tidyAsked drops those that have ended.
+// tidyAsked drops finished verifications from the queue.
 func (s *State) tidyAsked() {
 	rest := make([]asked, 0, len(s.verifying))
 	for _, a := range s.asked {
@@ -148,7 +141,7 @@ func (s *State) tidyAsked() {
 	s.asked = rest
 }
 
-// expireVerifying gives up questions from before limit.
+// expireVerifying drops the verifications that started at or before limit.
 func (s *State) expireVerifying(limit int64) {
 	for len(s.asked) > 0 {
 		v := s.verifying[s.asked[0].id]
