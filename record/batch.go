@@ -9,9 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Positions of the fields of a batch header. The base offset and the leader
-// epoch stand before the checksum and are not covered by it: a broker fills
-// them in without touching the rest.
+// Positions of the batch header fields. The base offset and the leader epoch precede the checksum and are not
+// covered by it, so a broker can set them without touching the rest.
 const (
 	posBaseOffset      = 0
 	posLength          = 8
@@ -29,9 +28,9 @@ const (
 
 	// HeaderSize is the length of a batch without its records.
 	HeaderSize = 61
-	// prefixSize is what stands before the bytes that the length field counts.
+	// prefixSize is the size of the base offset and length fields, which the length does not count.
 	prefixSize = 12
-	// MagicV2 is the magic of batches. What is older is read by [Upgrade].
+	// MagicV2 is the magic byte of record batches. [Upgrade] reads the older message formats.
 	MagicV2 = 2
 )
 
@@ -50,26 +49,25 @@ const NoTimestamp int64 = -1
 // NoSequence is the base sequence of a batch without a producer.
 const NoSequence int32 = -1
 
-// Sentinels of a batch that cannot be split off its neighbours.
+// Errors from parsing the framing of a batch.
 var (
-	// ErrShort says that the bytes end before the batch does.
+	// ErrShort reports that the input ends before the batch does.
 	ErrShort = errors.New("record: batch cut short")
-	// ErrCorrupt says that a header contradicts itself or a checksum is wrong.
+	// ErrCorrupt reports an inconsistent header or a checksum mismatch.
 	ErrCorrupt = errors.New("record: batch corrupt")
-	// ErrMagic says that the batch is of another format than v2.
+	// ErrMagic reports a batch whose format is not v2.
 	ErrMagic = errors.New("record: batch magic not supported")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Batch is one whole record batch in memory, header included. It aliases the
-// bytes it was cut from. Its methods read a header that [Next] has accepted.
+// Batch is one whole record batch in memory, including its header. It aliases the bytes that it was parsed from.
+// Its methods assume a header that [Next] has accepted.
 type Batch []byte
 
-// Next cuts the first batch off b. It looks at length and magic only; the rest
-// of b is returned too. ErrShort means that b holds less than one batch:
-// nothing is wrong with what there is. An entry of format 0 or 1 is returned as
-// [Upgrade] has it.
+// Next returns the first batch of b and the remaining bytes. It checks only the length and the magic byte. ErrShort
+// means that b holds less than one batch, not that the data is corrupt. A message of format v0 or v1 is converted
+// by [Upgrade].
 func Next(b []byte) (batch Batch, rest []byte, err error) {
 	if len(b) < HeaderSize || b[posMagic] != MagicV2 {
 		return nextOther(b)
@@ -84,9 +82,8 @@ func Next(b []byte) (batch Batch, rest []byte, err error) {
 	return Batch(b[:n:n]), b[n:], nil
 }
 
-// Size returns the length in bytes of the batch that header begins with, the
-// first HeaderSize bytes of which must be present, after checking length and
-// magic.
+// Size checks the length and magic byte of a batch header and returns the batch's size in bytes. header must hold
+// at least HeaderSize bytes.
 func Size(header []byte) (int, error) {
 	n := int64(int32(binary.BigEndian.Uint32(header[posLength:]))) + prefixSize
 	if header[posMagic] != MagicV2 {
@@ -104,7 +101,7 @@ func (b Batch) BaseOffset() model.Offset {
 	return model.Offset(binary.BigEndian.Uint64(b[posBaseOffset:]))
 }
 
-// SetBaseOffset moves the batch; the checksum stays right.
+// SetBaseOffset sets the base offset. The checksum stays valid.
 func (b Batch) SetBaseOffset(o model.Offset) {
 	binary.BigEndian.PutUint64(b[posBaseOffset:], uint64(o))
 }
@@ -114,7 +111,7 @@ func (b Batch) LeaderEpoch() model.Epoch {
 	return model.Epoch(binary.BigEndian.Uint32(b[posLeaderEpoch:]))
 }
 
-// SetLeaderEpoch stamps the batch; the checksum stays right.
+// SetLeaderEpoch sets the partition leader epoch. The checksum stays valid.
 func (b Batch) SetLeaderEpoch(e model.Epoch) {
 	binary.BigEndian.PutUint32(b[posLeaderEpoch:], uint32(e))
 }
@@ -125,10 +122,10 @@ func (b Batch) Magic() int8 { return int8(b[posMagic]) }
 // CRC is the stored CRC-32C of everything from the attributes to the end.
 func (b Batch) CRC() uint32 { return binary.BigEndian.Uint32(b[posCRC:]) }
 
-// ComputeCRC is what CRC should be.
+// ComputeCRC computes the checksum that CRC should return.
 func (b Batch) ComputeCRC() uint32 { return crc32.Checksum(b[posAttributes:], castagnoli) }
 
-// UpdateCRC stores what ComputeCRC finds, after a field below it was changed.
+// UpdateCRC recomputes and stores the checksum, after a change to a field that it covers.
 func (b Batch) UpdateCRC() { binary.BigEndian.PutUint32(b[posCRC:], b.ComputeCRC()) }
 
 // Attributes are the raw attribute bits.
@@ -137,8 +134,8 @@ func (b Batch) Attributes() int16 { return int16(binary.BigEndian.Uint16(b[posAt
 // Codec is the compression of the records.
 func (b Batch) Codec() Codec { return Codec(b.Attributes() & attrCodec) }
 
-// IsLogAppendTime reports that the broker's clock, not the producer's, gave
-// the timestamps: MaxTimestamp is that of every record.
+// IsLogAppendTime reports whether the timestamp type is LogAppendTime. MaxTimestamp is then the broker's time and
+// applies to every record.
 func (b Batch) IsLogAppendTime() bool { return b.Attributes()&attrLogAppendTime != 0 }
 
 // IsTransactional reports that the batch belongs to a transaction.
@@ -160,8 +157,7 @@ func (b Batch) LastOffset() model.Offset { return b.BaseOffset() + model.Offset(
 // End is one past the last offset.
 func (b Batch) End() model.Offset { return b.LastOffset() + 1 }
 
-// BaseTimestamp is what the records' timestamp deltas count from, in
-// milliseconds since 1970.
+// BaseTimestamp is the base of the records' timestamp deltas, in Unix milliseconds.
 func (b Batch) BaseTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[posBaseTimestamp:])) }
 
 // MaxTimestamp is the greatest timestamp of the records, in milliseconds since
@@ -179,7 +175,7 @@ func (b Batch) ProducerEpoch() int16 { return int16(binary.BigEndian.Uint16(b[po
 // BaseSequence is the sequence of the first record, or NoSequence.
 func (b Batch) BaseSequence() int32 { return int32(binary.BigEndian.Uint32(b[posBaseSequence:])) }
 
-// LastSequence is the sequence of the last record: after 2147483647 comes 0.
+// LastSequence is the sequence number of the last record. Sequences wrap from 2147483647 to 0.
 func (b Batch) LastSequence() int32 {
 	if b.BaseSequence() == NoSequence {
 		return NoSequence
@@ -187,10 +183,10 @@ func (b Batch) LastSequence() int32 {
 	return AddSequence(b.BaseSequence(), b.LastOffsetDelta())
 }
 
-// Count is how many records the header promises. Compaction may leave none.
+// Count is the number of records according to the header. It may be 0 after compaction.
 func (b Batch) Count() int32 { return int32(binary.BigEndian.Uint32(b[posCount:])) }
 
-// Payload is the records' block, compressed if Codec says so.
+// Payload returns the encoded records, compressed with Codec.
 func (b Batch) Payload() []byte { return b[HeaderSize:] }
 
 // AddSequence returns the sequence n after s; sequences wrap from 2147483647

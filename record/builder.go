@@ -12,15 +12,15 @@ import (
 type Producer struct {
 	ID    model.ProducerID
 	Epoch int16
-	// Sequence is that of the batch's first record, NoSequence in markers.
+	// Sequence is the sequence number of the batch's first record, or NoSequence in a transaction marker.
 	Sequence int32
 }
 
-// BuilderOptions are the header of a batch to be built. The zero value makes an
-// uncompressed batch at offset 0, without producer, as a client sends it.
+// BuilderOptions set the header of a new batch. The zero value gives an uncompressed batch at offset 0 without a
+// producer id, as a client sends it.
 type BuilderOptions struct {
 	BaseOffset model.Offset
-	// LeaderEpoch is stamped as it is; a broker overwrites it.
+	// LeaderEpoch is written as given; a broker overwrites it.
 	LeaderEpoch model.Epoch
 	Codec       Codec
 	// Level is passed to Compress; 0 means DefaultLevel.
@@ -33,10 +33,10 @@ type BuilderOptions struct {
 	LogAppendTime bool
 }
 
-// Builder collects records into one batch. It keeps its memory over Reset.
+// Builder collects records into one batch. It reuses its memory after Reset.
 type Builder struct {
 	opts     BuilderOptions
-	batch    []byte // room for a header, and the records behind it
+	batch    []byte // space for the header, followed by the records
 	count    int32
 	baseTime int64
 	maxTime  int64
@@ -58,8 +58,7 @@ func (b *Builder) Reset(o BuilderOptions) {
 	*b = Builder{opts: o, batch: append(b.batch[:0], make([]byte, HeaderSize)...), maxTime: NoTimestamp, last: -1}
 }
 
-// Add appends a record at the next offset; r.Offset is not looked at. The
-// record is copied.
+// Add appends a copy of a record at the next offset. It ignores r.Offset.
 func (b *Builder) Add(r Record) error {
 	r.Offset = b.opts.BaseOffset + model.Offset(b.last) + 1
 	return b.AddAt(r)
@@ -89,15 +88,14 @@ func (b *Builder) AddAt(r Record) error {
 	return nil
 }
 
-// Count is how many records were added.
+// Count returns the number of records added.
 func (b *Builder) Count() int32 { return b.count }
 
 // Size is the length of the batch so far, before compression, in bytes.
 func (b *Builder) Size() int { return len(b.batch) }
 
-// BuildAs is Build with other options than the records were collected under:
-// producers learn their sequence when a batch is sent, not when it is begun.
-// The base offset must be the same.
+// BuildAs is like Build but replaces the options, because producers assign the sequence number when they send a
+// batch, not when they start it. The base offset must not change.
 func (b *Builder) BuildAs(dst []byte, o BuilderOptions) ([]byte, Batch, error) {
 	if o.BaseOffset != b.opts.BaseOffset {
 		return nil, nil, fmt.Errorf("record: batch begun at %d cannot be built at %d", b.opts.BaseOffset, o.BaseOffset)
@@ -109,8 +107,8 @@ func (b *Builder) BuildAs(dst []byte, o BuilderOptions) ([]byte, Batch, error) {
 	return b.Build(dst)
 }
 
-// Seal is BuildAs without a copy: an uncompressed batch has the builder's own memory, until
-// the next Reset, Add or Seal.
+// Seal is like BuildAs but avoids a copy. An uncompressed batch aliases the builder's memory and is valid until the
+// next Reset, Add or Seal.
 func (b *Builder) Seal(o BuilderOptions) (Batch, error) {
 	if o.Codec != None {
 		_, batch, err := b.BuildAs(nil, o)
@@ -124,7 +122,7 @@ func (b *Builder) Seal(o BuilderOptions) (Batch, error) {
 	return b.batch[:len(b.batch):len(b.batch)], nil
 }
 
-// Build appends the batch to dst, and returns the whole and the batch in it.
+// Build appends the batch to dst. It returns the extended slice and the batch within it.
 func (b *Builder) Build(dst []byte) ([]byte, Batch, error) {
 	at := len(dst)
 	dst = append(dst, make([]byte, HeaderSize)...)
@@ -174,11 +172,10 @@ func (o *BuilderOptions) attributes() int16 {
 	return a
 }
 
-// Recompress packs the batch's records anew with codec and level (see
-// [Compress]), numbering those of an uncompressed batch 0, 1, 2 … as Kafka
-// does; compressed ones have passed Check only if they are numbered so. All
-// else in the header stays. The result does not alias b. It has at most limit
-// bytes, or the error wraps ErrTooBig; 0 means any.
+// Recompress recompresses the batch's records with the given codec and level (see [Compress]). As in Kafka, the
+// records of an uncompressed batch are renumbered 0, 1, 2 …; compressed ones pass Check only if they are already
+// numbered that way. The rest of the header is preserved, and the result does not alias b. If it would exceed limit
+// bytes, the error wraps ErrTooBig; 0 means no limit.
 func Recompress(b Batch, c Codec, level, limit int) (Batch, error) {
 	if limit <= 0 {
 		limit = maxRecord
@@ -197,7 +194,7 @@ func Recompress(b Batch, c Codec, level, limit int) (Batch, error) {
 	return n, nil
 }
 
-// repack returns the batch's header, as it is, and its records packed anew.
+// repack returns the batch's unchanged header followed by its recompressed records.
 func (b Batch) repack(c Codec, level, limit int) ([]byte, error) {
 	header := append([]byte(nil), b[:HeaderSize]...)
 	if from := b.Codec(); from != None {
@@ -212,8 +209,8 @@ func (b Batch) repack(c Codec, level, limit int) ([]byte, error) {
 	return Compress(c, level, header, records)
 }
 
-// renumber returns the records with offset deltas 0, 1, 2 …: payload itself if
-// they are that already.
+// renumber returns the records with offset deltas 0, 1, 2 … It returns payload itself if they are already
+// consecutive.
 func (b Batch) renumber(payload []byte) ([]byte, error) {
 	w := walk{count: b.Count(), low: math.MinInt64, high: math.MaxInt64, maxRecord: math.MaxInt}
 	if err := w.records(payload, nil); err != nil {

@@ -9,117 +9,110 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Kind says what a client did wrong. Each is one Kafka error code; which one is
-// known where requests are answered.
+// Kind is the reason why a batch was rejected. Each kind corresponds to one Kafka error code, to which the request
+// handlers map it.
 type Kind uint8
 
 // The kinds of [Error], with Kafka's name for each.
 const (
-	// InvalidRecord is INVALID_RECORD: the batch contradicts itself.
+	// InvalidRecord is INVALID_RECORD: the batch is inconsistent.
 	InvalidRecord Kind = iota + 1
 	// CorruptMessage is CORRUPT_MESSAGE: checksum or length is wrong.
 	CorruptMessage
-	// InvalidTimestamp is INVALID_TIMESTAMP: out of the topic's range, or the
-	// client claimed LogAppendTime.
+	// InvalidTimestamp is INVALID_TIMESTAMP: a timestamp is outside the topic's range, or the client set
+	// LogAppendTime.
 	InvalidTimestamp
 	// UnsupportedCompression is UNSUPPORTED_COMPRESSION_TYPE.
 	UnsupportedCompression
 	// TooLarge is MESSAGE_TOO_LARGE.
 	TooLarge
-	// Unreadable is what Kafka meets with an exception nobody foresaw,
-	// UNKNOWN_SERVER_ERROR: an unknown codec, a broken compressed block,
-	// compressed records whose offset deltas are not 0, 1, 2 …
+	// Unreadable is UNKNOWN_SERVER_ERROR, which Kafka returns for an unexpected exception: an unknown codec,
+	// corrupt compressed data, or compressed records whose offset deltas are not 0, 1, 2 …
 	Unreadable
 )
 
-// Error refuses a client's batch.
+// Error describes why a client's batch was rejected.
 type Error struct {
 	Kind Kind
 	// Message is Kafka's text.
 	Message string
-	// Shown reports that Kafka puts Message into the answer's error_message;
-	// else the text is for logs.
+	// Shown is set if Kafka returns Message in the response's error_message. Otherwise the text is only logged.
 	Shown bool
-	// Records are the faulty ones, at most [maxRecordErrors], for the answer's
-	// record_errors. They are named only if Shown.
+	// Records lists the invalid records, at most [maxRecordErrors], for the response's record_errors. They are
+	// reported only if Shown is set.
 	Records []RecordError
 }
 
 // Error returns the message.
 func (e *Error) Error() string { return "record: " + e.Message }
 
-// RecordError is one faulty record of a batch.
+// RecordError describes one invalid record of a batch.
 type RecordError struct {
 	// Index counts the batch's records from 0.
 	Index   int32
 	Message string
 }
 
-// maxRecordErrors bounds what one answer lists: a request of a million bad
-// records must not be answered by a hundred megabytes.
+// maxRecordErrors limits the record errors in one response, so that a request with a million invalid records does
+// not get a response of a hundred megabytes.
 const maxRecordErrors = 1000
 
-// Validation says how deep [Check] looks.
+// Validation selects how much of a batch [Check] validates.
 type Validation uint8
 
 const (
-	// Full walks all records, unpacking them if need be, as Kafka does.
+	// Full validates all records, decompressing them if necessary, as Kafka does.
 	Full Validation = iota
-	// HeaderOnly trusts the producer for all behind the 61 bytes of header.
+	// HeaderOnly validates the 61-byte header and trusts the producer for the records.
 	HeaderOnly
 )
 
-// CheckOptions are the rules for one batch. The zero value checks form, not
-// time, keys or size.
+// CheckOptions configure the validation of one batch. The zero value checks the format, but not timestamps, keys or
+// size.
 type CheckOptions struct {
-	// Name is what messages call the partition, "topic-0".
+	// Name is the partition's name in error messages, such as "topic-0".
 	Name string
-	// Internal admits what only brokers write: control batches and any base
-	// offset.
+	// Internal allows what only brokers write: control batches and nonzero base offsets.
 	Internal bool
 	// Validation is Full or HeaderOnly.
 	Validation Validation
 	// Now is the broker's clock in milliseconds since 1970.
 	Now int64
-	// LogAppendTime stamps the batch with Now instead of judging its times.
+	// LogAppendTime stamps the batch with Now instead of validating its timestamps.
 	LogAppendTime bool
-	// TimestampBefore and TimestampAfter are how many milliseconds a record may
-	// be older or newer than Now; 0 means any, and -1 not at all (Kafka's defaults
-	// are the greatest int64 and an hour).
+	// TimestampBefore and TimestampAfter limit how many milliseconds a record may be older or newer than Now. 0
+	// means no limit, and -1 allows no difference. Kafka's defaults are the maximum int64 and one hour.
 	TimestampBefore, TimestampAfter int64
 	// KeysRequired is for compacted topics.
 	KeysRequired bool
-	// MaxBytes bounds the batch, header included; 0 means any
-	// (max.message.bytes).
+	// MaxBytes limits the batch size, including the header (max.message.bytes); 0 means no limit.
 	MaxBytes int
-	// MaxDecompressed bounds each record of a compressed batch, in bytes; 0
-	// means any (max.decompressed.message.bytes, which despite its name is not
-	// about the batch). The batch as a whole is bounded by
-	// DefaultMaxDecompressed, always.
+	// MaxDecompressed limits the size of each record of a compressed batch, in bytes
+	// (max.decompressed.message.bytes, which applies to records, not batches); 0 means no limit.
+	// DefaultMaxDecompressed always limits the batch as a whole.
 	MaxDecompressed int
 }
 
-// Info is what Check learned.
+// Info is the result of Check.
 type Info struct {
 	// Count is the number of records.
 	Count int32
-	// MaxTimestamp is that of the header after Check.
+	// MaxTimestamp is the header's maximum timestamp after Check.
 	MaxTimestamp int64
-	// MaxTimestampDelta is the offset delta of the first record that has it;
-	// the last one's when records were not walked or the batch is stamped.
+	// MaxTimestampDelta is the offset delta of the first record with that timestamp. With HeaderOnly or
+	// LogAppendTime it is that of the last record.
 	MaxTimestampDelta int32
-	// Size is the length of the records in bytes, unpacked if they were.
+	// Size is the uncompressed size of the records in bytes. It is set only by Full validation.
 	Size int
 	// Rewritten reports that Check changed the header and its checksum.
 	Rewritten bool
 }
 
-// Check does to a client's batch what Kafka's LogValidator does: it refuses
-// what must not reach a log, and brings the header's maximum timestamp and
-// timestamp type to what the topic wants, in place. It allocates nothing per
-// batch unless it refuses. Refusals are of type *Error.
+// Check validates a client's batch like Kafka's LogValidator. It rejects invalid batches with an *Error, and
+// updates the header's maximum timestamp and timestamp type in place to match the topic. It does not allocate for a
+// valid batch.
 //
-// The order of the checks, and so which of several faults is named, is Kafka's.
+// The checks run in Kafka's order, so a batch with several faults gets the same error.
 func Check(b Batch, o CheckOptions) (Info, error) {
 	if err := checkHeader(b, &o); err != nil {
 		return Info{}, err
@@ -132,7 +125,7 @@ func Check(b Batch, o CheckOptions) (Info, error) {
 		if o.LogAppendTime {
 			return Info{}, claimed(b, &o)
 		}
-		// Kafka reads the claimed time as that of every record, and drops the bit.
+		// Kafka applies the header's timestamp to every record and clears the bit.
 		w.claimed, w.claim = true, b.MaxTimestamp()
 	}
 	info := Info{Count: w.count, MaxTimestamp: b.MaxTimestamp(), MaxTimestampDelta: b.LastOffsetDelta()}
@@ -149,8 +142,8 @@ func Check(b Batch, o CheckOptions) (Info, error) {
 	return info, nil
 }
 
-// stamp sets timestamp type and maximum, and the checksum if that changed
-// anything.
+// stamp sets the timestamp type and the maximum timestamp. If that changes the header, it updates the checksum and
+// reports true.
 func (b Batch) stamp(maxTimestamp int64, logAppendTime bool) bool {
 	if b.MaxTimestamp() == maxTimestamp && b.IsLogAppendTime() == logAppendTime {
 		return false
@@ -165,7 +158,7 @@ func (b Batch) stamp(maxTimestamp int64, logAppendTime bool) bool {
 	return true
 }
 
-// window is the range of timestamps that the topic takes.
+// window returns the range of timestamps that the topic accepts.
 func (o *CheckOptions) window() (low, high int64) {
 	low, high = math.MinInt64, math.MaxInt64
 	if o.TimestampBefore != 0 && o.TimestampBefore <= o.Now {
@@ -177,12 +170,12 @@ func (o *CheckOptions) window() (low, high int64) {
 	return low, high
 }
 
-// claimed refuses a client that set the LogAppendTime bit where the broker
-// will. Kafka names every record of the batch.
+// claimed rejects a batch whose producer set the LogAppendTime bit on a LogAppendTime topic. Kafka lists every
+// record of the batch.
 func claimed(b Batch, o *CheckOptions) error {
 	e := &Error{Kind: InvalidTimestamp, Shown: true, Message: messageTimestamps}
 	i := int32(0)
-	for r, err := range b.Records(maxWide) { // It is refused anyway.
+	for r, err := range b.Records(maxWide) { // The batch is rejected anyway, so a low limit will do.
 		switch {
 		case errors.As(err, new(*Error)):
 			return err
@@ -198,13 +191,12 @@ func claimed(b Batch, o *CheckOptions) error {
 	return e
 }
 
-// minSize is the least length field that Kafka's reader goes on from: what the
-// oldest format needed.
+// minSize is the smallest length field that Kafka's reader accepts, which is the overhead of the oldest message
+// format.
 const minSize = 14
 
-// Single returns the one batch that a produce request may carry for a
-// partition. Like Kafka it overlooks a tail too short to tell a format; the
-// caller appends the batch alone.
+// Single returns the one batch that a Produce request may carry for a partition. Like Kafka, it ignores trailing
+// bytes that are too short to parse; the caller appends only the batch.
 func Single(records []byte) (Batch, error) {
 	n, err := peek(records)
 	if err != nil {
@@ -229,8 +221,7 @@ func Single(records []byte) (Batch, error) {
 	return Batch(records[:n:n]), nil
 }
 
-// peek returns the length of the batch that b begins with, of any format that
-// ever was, or 0 if there is none that is whole.
+// peek returns the size of the first batch in b, in any message format, or 0 if b holds no whole batch.
 func peek(b []byte) (int, error) {
 	if len(b) < prefixSize {
 		return 0, nil

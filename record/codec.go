@@ -12,7 +12,7 @@ const (
 	Zstd
 )
 
-// String returns the word that compression.type uses.
+// String returns the codec's name as used in compression.type.
 func (c Codec) String() string {
 	switch c {
 	case None:

@@ -18,8 +18,7 @@ import (
 // zstd 3, as in Kafka (KIP-390).
 const DefaultLevel = math.MinInt
 
-// ParseCodec reads a word of compression.type. "uncompressed" is what the
-// topic setting calls None.
+// ParseCodec parses a value of compression.type. The topic setting calls None "uncompressed".
 func ParseCodec(s string) (Codec, error) {
 	switch s {
 	case "none", "uncompressed":
@@ -36,11 +35,9 @@ func ParseCodec(s string) (Codec, error) {
 	return None, fmt.Errorf("%w: %q", ErrCodec, s)
 }
 
-// Compress appends the packed src to dst. The level is Kafka's
-// compression.{gzip,lz4,zstd}.level, or DefaultLevel; levels that the libraries
-// do not tell apart are mapped to the nearest one, which changes speed and
-// size, never readability. Snappy has no levels and is written in the xerial
-// framing that Java writes.
+// Compress appends the compressed form of src to dst. The level is Kafka's compression.{gzip,lz4,zstd}.level, or
+// DefaultLevel. Levels that the libraries lack are mapped to the nearest one, which affects speed and size but not
+// compatibility. Snappy has no levels and uses the xerial framing, as Java does.
 func Compress(c Codec, level int, dst, src []byte) ([]byte, error) {
 	switch c {
 	case None:
@@ -57,7 +54,7 @@ func Compress(c Codec, level int, dst, src []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%w: %d", ErrCodec, c)
 }
 
-// encoders are pools as [pools] is, one of each level.
+// encoders holds one pool per compression level; see [pools].
 var encoders struct {
 	gzip [10]sync.Pool
 	lz4  [10]sync.Pool
@@ -97,8 +94,8 @@ func newGzip(level int) (*gzip.Writer, error) {
 	return z, nil
 }
 
-// lz4Levels translates Kafka's 1 to 9. Kafka takes its default, 9, as the fast
-// compressor and all others as the high compressor of that level.
+// lz4Levels maps Kafka's levels 1 to 9. Kafka uses the fast compressor for its default, 9, and the high-compression
+// mode for all other levels.
 var lz4Levels = [10]lz4.CompressionLevel{
 	1: lz4.Level1, 2: lz4.Level2, 3: lz4.Level3, 4: lz4.Level4,
 	5: lz4.Level5, 6: lz4.Level6, 7: lz4.Level7, 8: lz4.Level8, 9: lz4.Level9, 0: lz4.Fast,
@@ -122,7 +119,7 @@ func lz4Frame(level int, dst, src []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// lz4Level is an index of lz4Levels.
+// lz4Level returns the index in lz4Levels for a Kafka level.
 func lz4Level(level int) int {
 	if level == DefaultLevel || level == 9 {
 		return 0
@@ -182,8 +179,7 @@ func zstdOptions(level int) []zstd.EOption {
 
 func snap(dst, src []byte) []byte { return snapBlocks(append(dst, xerialHead...), src) }
 
-// snapBlocks writes blocks of 32 KiB, each by itself, as snappy-java's stream
-// does.
+// snapBlocks writes independently compressed blocks of 32 KiB, as snappy-java's stream does.
 func snapBlocks(dst, src []byte) []byte {
 	for len(src) > 0 {
 		block := src[:min(len(src), xerialBlock)]

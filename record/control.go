@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ControlType says what a control record means.
+// ControlType is the type of a control record.
 type ControlType int16
 
 // The control records of Kafka: the first two end transactions (KIP-98), the
@@ -44,21 +44,19 @@ func (t ControlType) String() string {
 	return "UNKNOWN"
 }
 
-// ErrControl says that a control record cannot be read, or that there is none.
+// ErrControl reports a malformed or missing control record.
 var ErrControl = errors.New("record: no control record")
 
 // Control is a control record.
 type Control struct {
 	Type ControlType
-	// CoordinatorEpoch is that of the transaction coordinator which wrote an
-	// Abort or Commit.
+	// CoordinatorEpoch is the epoch of the transaction coordinator that wrote an Abort or Commit marker.
 	CoordinatorEpoch int32
-	// Value is the record's value, a versioned message of the type's own.
+	// Value is the record's value, a versioned message whose schema depends on Type.
 	Value []byte
 }
 
-// Control reads the first record of a control batch. ErrControl also stands
-// for a batch that compaction emptied.
+// Control parses the first record of a control batch. It returns ErrControl for a batch that compaction emptied.
 func (b Batch) Control() (Control, error) {
 	if !b.IsControl() || b.Count() < 1 {
 		return Control{}, ErrControl
@@ -72,12 +70,12 @@ func (b Batch) Control() (Control, error) {
 	return Control{}, ErrControl
 }
 
-// maxControl bounds a compressed control batch, which no Kafka writes. A list
-// of voters stays far below.
+// maxControl limits the decompressed size of a control batch. Kafka never compresses them, and a list of voters is
+// far smaller.
 const maxControl = 1 << 20
 
-// ParseControl reads a record of a control batch. As Kafka does, it takes
-// versions newer than it knows for the newest it knows.
+// ParseControl parses a record of a control batch. Like Kafka, it treats an unknown newer version as the latest
+// known one.
 func ParseControl(r Record) (Control, error) {
 	if len(r.Key) < 4 {
 		return Control{}, fmt.Errorf("%w: key of %d bytes", ErrControl, len(r.Key))
@@ -98,14 +96,14 @@ func ParseControl(r Record) (Control, error) {
 	return c, nil
 }
 
-// ControlRecord is the record that means t, with the value given.
+// ControlRecord returns a control record of type t with the given value.
 func ControlRecord(t ControlType, timestamp int64, value []byte) Record {
 	key := binary.BigEndian.AppendUint16(make([]byte, 0, 4), 0) // version
 	return Record{Timestamp: timestamp, Key: binary.BigEndian.AppendUint16(key, uint16(t)), Value: value}
 }
 
-// EndTxnMarker is the batch that ends a producer's transaction, as a
-// coordinator of that epoch writes it.
+// EndTxnMarker returns the batch that ends a producer's transaction, as written by a coordinator with the given
+// epoch.
 func EndTxnMarker(id model.ProducerID, epoch int16, coordinatorEpoch int32, t ControlType, timestamp int64) Batch {
 	value := binary.BigEndian.AppendUint16(make([]byte, 0, 6), 0) // version
 	value = binary.BigEndian.AppendUint32(value, uint32(coordinatorEpoch))
@@ -113,8 +111,8 @@ func EndTxnMarker(id model.ProducerID, epoch int16, coordinatorEpoch int32, t Co
 		ControlRecord(t, timestamp, value))
 }
 
-// LeaderChangeBatch begins a leadership of the metadata log (KIP-595, message
-// version 0): who leads, who may vote, who voted for the leader.
+// LeaderChangeBatch returns the batch that begins a leader epoch of the metadata log (KIP-595, message version 0).
+// It names the leader, the voters, and the voters that granted their vote.
 func LeaderChangeBatch(base model.Offset, epoch model.Epoch, timestamp int64, leader model.NodeID, voters, granting []model.NodeID) Batch {
 	value := binary.BigEndian.AppendUint16(nil, 0) // version
 	value = binary.BigEndian.AppendUint32(value, uint32(leader))
@@ -129,8 +127,8 @@ func LeaderChangeBatch(base model.Offset, epoch model.Epoch, timestamp int64, le
 	return one(BuilderOptions{BaseOffset: base, LeaderEpoch: epoch, Control: true}, ControlRecord(LeaderChange, timestamp, value))
 }
 
-// SnapshotHeaderRecord begins a snapshot of the metadata log (KIP-630): the
-// timestamp is that of the last record it covers.
+// SnapshotHeaderRecord returns the first record of a metadata snapshot (KIP-630). lastContained is the timestamp of
+// the last record that the snapshot covers.
 func SnapshotHeaderRecord(timestamp, lastContained int64) Record {
 	value := binary.BigEndian.AppendUint16(nil, 0) // version
 	value = binary.BigEndian.AppendUint64(value, uint64(lastContained))

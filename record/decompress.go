@@ -11,44 +11,40 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Sentinels of [Decompress].
+// Errors returned by [Decompress].
 var (
-	// ErrCodec says that the attributes name a codec that does not exist.
+	// ErrCodec reports an unknown compression codec.
 	ErrCodec = errors.New("record: unknown codec")
-	// ErrTooBig says that the records would not fit the limit given.
+	// ErrTooBig reports that the records exceed the given limit.
 	ErrTooBig = errors.New("record: decompressed records exceed the limit")
-	// ErrCompressed says that a compressed block cannot be read.
+	// ErrCompressed reports corrupt compressed data.
 	ErrCompressed = errors.New("record: compressed block broken")
 )
 
-// DefaultMaxDecompressed bounds the records of one compressed batch, in bytes.
-// What is larger could never have been sent uncompressed: Kafka's largest
-// request, socket.request.max.bytes, is 100 MiB. The rest is slack for clients
-// that fill a request by its compressed size.
+// DefaultMaxDecompressed limits the decompressed size of one batch, in bytes. A larger batch could never have been
+// sent uncompressed, because Kafka's request limit, socket.request.max.bytes, is 100 MiB. The remainder is slack
+// for clients that fill requests by compressed size.
 const DefaultMaxDecompressed = 128 << 20
 
 const (
-	// minBuffer is what a decompression starts with when it must guess.
+	// minBuffer is the initial buffer size if the decompressed size is unknown.
 	minBuffer = 64 << 10
 	// maxPooled is the largest buffer that goes back to the pool: one hostile
 	// batch must not pin its decompressed size for the life of the process.
 	maxPooled = 8 << 20
-	// maxBig is how many buffers above maxPooled may be in use at once; who
-	// wants another waits. It bounds what bombs on many connections cost;
-	// honest batches are far smaller, and [Check] needs such a buffer only for
-	// those of maxWide.
+	// maxBig is how many buffers larger than maxPooled may be in use at once; further callers wait. It limits the
+	// cost of decompression bombs on many connections. Legitimate batches are far smaller, and [Check] needs such a
+	// buffer only for snappy blocks of up to maxWide.
 	maxBig = 1
 )
 
-// Buffer holds what [Decompress] found, in memory that is used again after
-// Release.
+// Buffer holds the output of [Decompress]. Its memory is reused after Release.
 type Buffer struct {
 	b   []byte
 	big bool // holds a slot of bigSlots
 }
 
-// bigSlots are maxBig slots. A goroutine holds one at most, and waits for
-// nothing else while it does.
+// bigSlots is a semaphore with maxBig slots. A goroutine holds at most one, and takes it before any turn.
 var bigSlots = make(chan struct{}, maxBig)
 
 func newBuffer() *Buffer {
@@ -61,7 +57,7 @@ func newBuffer() *Buffer {
 // Bytes are the decompressed records. They must not be used after Release.
 func (b *Buffer) Bytes() []byte { return b.b }
 
-// Release gives the memory back. It may be called once, and on nil.
+// Release returns the memory to the pool. It may be called only once. A nil Buffer is allowed.
 func (b *Buffer) Release() {
 	switch {
 	case b == nil:
@@ -78,7 +74,7 @@ func (b *Buffer) Release() {
 	pools.buffers.Put(b)
 }
 
-// grow returns b with space for at least one more byte, never above limit.
+// grow makes space for at least one more byte, up to limit.
 func (b *Buffer) grow(limit int) error {
 	if len(b.b) >= limit {
 		return ErrTooBig
@@ -91,7 +87,7 @@ func (b *Buffer) grow(limit int) error {
 	return nil
 }
 
-// resize moves what b holds to new memory of that size.
+// resize moves the contents of b to a buffer of at least the given size.
 func (b *Buffer) resize(size int) {
 	if size > maxPooled && !b.big {
 		bigSlots <- struct{}{}
@@ -101,7 +97,7 @@ func (b *Buffer) resize(size int) {
 			return
 		}
 		if size < maxWide {
-			size = maxWide // For those that come after, too.
+			size = maxWide // Make it large enough for later users of the pool.
 		}
 	}
 	grown := make([]byte, len(b.b), size)
@@ -109,30 +105,26 @@ func (b *Buffer) resize(size int) {
 	b.b = grown
 }
 
-// pools keeps coders and buffers between batches: making a zstd decoder costs
-// more than most batches do. Nothing in it is state: every coder is reset
-// before it is used.
+// pools keeps decoders and buffers between batches, because creating a zstd decoder costs more than decoding most
+// batches. It carries no state: every decoder is reset before use.
 var pools struct {
 	buffers, wide, zstd, turns sync.Pool
 }
 
-// inBubble reports that the caller runs under testing/synctest. A zstd coder
-// that is made there is not kept: it has a channel, and using that outside its
-// bubble ends the program. Coders made elsewhere work in any bubble, so only who
-// makes one asks. Go has no call for this, but a bubble's clock alone lacks the
-// monotonic reading that Round strips.
+// inBubble reports whether the caller runs under testing/synctest. A zstd encoder or decoder created there must not
+// be pooled, because using its channel outside the bubble crashes the program. Those created elsewhere work in any
+// bubble, so only the creator has to check. Go has no API for this, but only a bubble's clock lacks the monotonic
+// reading that Round strips.
 func inBubble() bool {
 	now := time.Now()
 	return now == now.Round(0)
 }
 
-// Decompress unpacks a batch's payload into at most limit bytes (0 means
-// [DefaultMaxDecompressed]). It never holds more than twice of what it has
-// unpacked so far, so that a bomb costs no more than the limit.
+// Decompress decompresses a batch's payload to at most limit bytes (0 means [DefaultMaxDecompressed]). It grows its
+// buffer as output arrives, so a decompression bomb costs no more than the limit.
 //
-// Snappy is read as Java writes it (xerial framing) and as one plain block; LZ4
-// as Kafka reads it: one frame of independent blocks. Errors are ErrCodec,
-// ErrTooBig and ErrCompressed.
+// Snappy may use Java's xerial framing or be one raw block. LZ4 is read as in Kafka: one frame of independent
+// blocks. The errors are ErrCodec, ErrTooBig and ErrCompressed.
 func Decompress(c Codec, src []byte, limit int) (*Buffer, error) {
 	if limit <= 0 {
 		limit = DefaultMaxDecompressed
@@ -145,9 +137,8 @@ func Decompress(c Codec, src []byte, limit int) (*Buffer, error) {
 	return buf, nil
 }
 
-// decompress is the one place of the project that recovers: a panic in a
-// third-party decompressor would otherwise come back at every start, with the
-// stored batch that caused it.
+// decompress recovers from panics, as an exception to the project's rule. Otherwise a stored batch that makes a
+// third-party decompressor panic would crash the broker at every startup.
 func decompress(c Codec, buf *Buffer, src []byte, limit int) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -174,7 +165,7 @@ func decompress(c Codec, buf *Buffer, src []byte, limit int) (err error) {
 	return fmt.Errorf("%w: %d", ErrCodec, c)
 }
 
-// unstream unpacks what can be unpacked as a stream.
+// unstream decompresses a payload with a streaming decoder.
 func unstream(c Codec, buf *Buffer, src []byte, limit int) error {
 	s, err := openStream(c, src)
 	if err != nil {
@@ -209,7 +200,7 @@ func drain(buf *Buffer, r io.Reader, limit int) error {
 	}
 }
 
-// probeEnd tells records that fill the limit exactly from those that exceed it.
+// probeEnd distinguishes output that fills the limit exactly from output that exceeds it.
 func probeEnd(r io.Reader) error {
 	var one [1]byte
 	for {
@@ -225,13 +216,13 @@ func probeEnd(r io.Reader) error {
 	}
 }
 
-// unzstd unpacks at once if it can tell how much space that takes, and else, or
-// if that fails, as a stream, which also says what is wrong.
+// unzstd first tries to decompress in one call, using the declared or an estimated size. If that fails it uses the
+// streaming decoder, which also gives a precise error.
 func unzstd(buf *Buffer, src []byte, limit int) error {
 	var h zstd.Header
 	if h.Decode(src) == nil && h.HasFCS {
-		// The declared size is a stranger's word. No block of less than four
-		// bytes yields more than zstdMaxBlock: what claims more is no frame.
+		// The declared size is untrusted. A block takes at least four bytes and yields at most zstdMaxBlock, so a
+		// frame that declares more is invalid.
 		if h.FrameContentSize/zstdMaxBlock > uint64(len(src)/4) {
 			return fmt.Errorf("%w: zstd: %d bytes claim to hold %d", ErrCompressed, len(src), h.FrameContentSize)
 		}
@@ -246,7 +237,7 @@ func unzstd(buf *Buffer, src []byte, limit int) error {
 	if zstdWindow(src) <= zstdStreamWindow {
 		return unzstdStream(buf, src, limit)
 	}
-	// What a stream would not read: it might refer back too far.
+	// The frame may refer back further than the streaming decoder's window, so retry with larger buffers first.
 	for space < limit {
 		if space *= 4; unzstdAtOnce(buf, src, min(space, limit)) {
 			return nil
@@ -255,9 +246,8 @@ func unzstd(buf *Buffer, src []byte, limit int) error {
 	return unzstdStream(buf, src, limit)
 }
 
-// unzstdAtOnce reports whether the records fit the space. If not they may be
-// broken, or too large: the decoder calls some blocks broken that are too large
-// for it.
+// unzstdAtOnce decompresses in one call and reports whether the records fit in space. If not, they are either
+// corrupt or too large; the decoder reports some oversized blocks as corrupt.
 func unzstdAtOnce(buf *Buffer, src []byte, space int) bool {
 	z, _ := pools.zstd.Get().(*zstd.Decoder)
 	keep := z != nil || !inBubble()
@@ -300,8 +290,7 @@ func unzstdStream(buf *Buffer, src []byte, limit int) error {
 	return err
 }
 
-// unsnap unpacks each block to where it belongs; as a stream, a large block
-// would be in memory twice.
+// unsnap decompresses each block directly into buf. A stream would hold a large block in memory twice.
 func unsnap(buf *Buffer, src []byte, limit int) error {
 	for plain := !xerial(src); ; {
 		block, rest, err := cutSnappy(src, &plain)

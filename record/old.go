@@ -9,21 +9,19 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Formats 0 (Kafka 0.7 to 0.9) and 1 (0.10) have no batches but entries of one
-// record. A compressed entry holds others in its value. Offset, length and magic
-// stand where a batch has them.
+// Message formats v0 (Kafka 0.7 to 0.9) and v1 (0.10) have no batches, only entries of one record each. A
+// compressed entry wraps others in its value. The offset, length and magic byte are at the same positions as in a
+// batch.
 const (
 	posOldCRC        = 12
 	posOldAttributes = 17
 	posOldTimestamp  = 18 // Format 1 only.
 
-	// OldHeaderSize is how many bytes tell whether an entry is of an old format,
-	// and how long it is.
+	// OldHeaderSize is the number of bytes needed to recognize a legacy entry and read its length.
 	OldHeaderSize = posMagic + 1
 )
 
-// IsOld reports that bytes begin with an entry of format 0 or 1; OldHeaderSize
-// of them are enough.
+// IsOld reports whether b begins with an entry of format v0 or v1. It needs OldHeaderSize bytes.
 func IsOld(b []byte) bool {
 	return len(b) >= OldHeaderSize && b[posMagic] < MagicV2 && int32(binary.BigEndian.Uint32(b[posLength:])) >= minSize
 }
@@ -31,9 +29,8 @@ func IsOld(b []byte) bool {
 // OldSize is the length in bytes of an entry that [IsOld].
 func OldSize(b []byte) int { return int(binary.BigEndian.Uint32(b[posLength:])) + prefixSize }
 
-// Upgrade returns one whole entry that [IsOld] as a batch of format 2, with the
-// same offsets, timestamps and codec, in memory of its own. The error is
-// ErrCorrupt, or one of Decompress.
+// Upgrade converts one whole legacy entry (see [IsOld]) to a newly allocated v2 batch with the same offsets,
+// timestamps and codec. It returns ErrCorrupt or an error from Decompress.
 func Upgrade(entry []byte) (Batch, error) {
 	outer, err := cutOld(entry)
 	if err != nil {
@@ -65,11 +62,11 @@ func Upgrade(entry []byte) (Batch, error) {
 	return batch, err
 }
 
-// UpgradeAll returns whole batches and entries of old formats as batches only: b
-// itself if it has no others.
+// UpgradeAll converts the legacy entries in b to v2 batches and keeps the other batches. If there are no legacy
+// entries, it returns b itself.
 func UpgradeAll(b []byte) ([]byte, error) {
 	var out []byte
-	kept := 0 // What out has of b.
+	kept := 0 // The number of bytes of b that out covers.
 	for rest := b; len(rest) > 0; {
 		at := len(b) - len(rest)
 		batch, tail, err := Next(rest)
@@ -88,7 +85,7 @@ func UpgradeAll(b []byte) ([]byte, error) {
 	return append(out, b[kept:]...), nil
 }
 
-// nextOther is Next for what does not begin with a whole header of format 2.
+// nextOther is the slow path of Next, for input that does not begin with a whole v2 header.
 func nextOther(b []byte) (batch Batch, rest []byte, err error) {
 	if !IsOld(b) {
 		if len(b) >= HeaderSize {
@@ -151,8 +148,8 @@ func cutOldField(b []byte) (field, rest []byte, ok bool) {
 	return b[:n:n], b[n:], true
 }
 
-// unpack reads the records of a compressed entry. In format 1 their offsets count
-// from the first one, and the entry has the offset of the last.
+// unpack parses the inner records of a compressed entry. In format v1 their offsets are relative, and the wrapper
+// has the absolute offset of the last one.
 func (outer *oldRecord) unpack(b []byte, magic byte) ([]oldRecord, error) {
 	var records []oldRecord
 	for len(b) > 0 {
@@ -188,10 +185,10 @@ func decompressOld(c Codec, magic byte, b []byte) (*Buffer, error) {
 	return Decompress(c, b, 0)
 }
 
-// mendLZ4 gives a frame the right checksum of its header: writers of format 0
-// included the magic number (KAFKA-3160).
+// mendLZ4 corrects a frame's header checksum. Writers of format v0 wrongly included the magic number in it
+// (KAFKA-3160).
 func mendLZ4(b []byte) []byte {
-	const descriptor = 4 // Where it begins.
+	const descriptor = 4 // The position of the frame descriptor.
 	end := descriptor + 2
 	if len(b) > descriptor && b[descriptor]&lz4ContentSize != 0 {
 		end += 8
@@ -204,7 +201,7 @@ func mendLZ4(b []byte) []byte {
 	return b
 }
 
-// xxh32 is XXH32 with seed 0 of less than 16 bytes.
+// xxh32 computes XXH32 with seed 0 for inputs shorter than 16 bytes.
 func xxh32(b []byte) uint32 {
 	const p1, p2, p3, p4, p5 = 2654435761, 2246822519, 3266489917, 668265263, 374761393
 	h := uint32(p5) + uint32(len(b))

@@ -18,18 +18,17 @@ type Record struct {
 	Headers    []Header
 }
 
-// Header is an attribute of a record. Keys may repeat; their order counts.
+// Header is a record header. Keys may repeat, and their order is significant.
 type Header struct {
 	Key string
 	// Value is nil when null.
 	Value []byte
 }
 
-// Records goes over the batch's records. Those of an uncompressed batch alias
-// b; those of a compressed one have memory of their own, which lives as long as
-// they are held. limit bounds what is unpacked, in bytes; 0 means
-// DefaultMaxDecompressed. After an error, which is of type *Error or one of
-// Decompress, there is nothing more.
+// Records iterates over the batch's records. Records of an uncompressed batch alias b. Those of a compressed batch
+// alias a separate allocation, which lives as long as they are referenced. limit is the maximum decompressed size
+// in bytes; 0 means DefaultMaxDecompressed. The iteration ends after an error, which is an *Error or an error from
+// Decompress.
 func (b Batch) Records(limit int) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		r, err := b.Reader(limit)
@@ -45,7 +44,7 @@ func (b Batch) Records(limit int) iter.Seq2[Record, error] {
 	}
 }
 
-// Reader reads the records of a batch one by one, for those who stop in between.
+// Reader reads the records of a batch one at a time, for callers that pause between records.
 type Reader struct {
 	batch Batch
 	data  []byte
@@ -53,17 +52,18 @@ type Reader struct {
 	room  headerRoom
 }
 
-// headerRoom saves the records of a batch an allocation for their list of headers, and one for each key: most
-// have the keys of the record before them.
+// headerRoom avoids per-record allocations for header slices and header keys. Most records have the same keys as
+// the previous one.
 type headerRoom struct {
 	free []Header
-	keys [8]string // of the record before, by their places
+	keys [8]string // keys of the previous record, by position
 }
 
-// headersAtOnce is for how many headers memory is taken at a time, 5 KiB: a record that is held keeps all of it.
+// headersAtOnce is the number of headers allocated at a time. That is 5 KiB, all of which one retained record keeps
+// alive.
 const headersAtOnce = 128
 
-// list returns n headers; so many records are still to come that may want as many.
+// list returns a slice of n headers. records is the number of remaining records, which may each need as many.
 func (h *headerRoom) list(n, records int) []Header {
 	if len(h.free) < n {
 		h.free = make([]Header, n*max(1, min(records, headersAtOnce/n)))
@@ -73,7 +73,7 @@ func (h *headerRoom) list(n, records int) []Header {
 	return list
 }
 
-// key is that of a record's header i.
+// key returns the key of header i as a string, reusing the previous record's if it is equal.
 func (h *headerRoom) key(i int, key []byte) string {
 	if i >= len(h.keys) {
 		return string(key)
@@ -84,7 +84,7 @@ func (h *headerRoom) key(i int, key []byte) string {
 	return h.keys[i]
 }
 
-// Reader begins with the first record; limit and memory are those of [Batch.Records].
+// Reader returns a Reader at the first record. limit and aliasing are as for [Batch.Records].
 func (b Batch) Reader(limit int) (Reader, error) {
 	data := b.Payload()
 	if c := b.Codec(); c != None {
@@ -98,7 +98,7 @@ func (b Batch) Reader(limit int) (Reader, error) {
 	return Reader{batch: b, data: data, left: b.Count()}, nil
 }
 
-// Next returns the next record, and io.EOF behind the last one.
+// Next returns the next record, or io.EOF after the last one.
 func (r *Reader) Next() (Record, error) {
 	if r.left <= 0 {
 		if len(r.data) > 0 {
@@ -115,7 +115,7 @@ func (r *Reader) Next() (Record, error) {
 	return rec, nil
 }
 
-// cut reads the first of so many records in data.
+// cut parses the first record in data. records is the number of records remaining.
 func (b Batch) cut(data []byte, room *headerRoom, records int) (r Record, rest []byte, err error) {
 	u, p := uvarint(data, 0)
 	size := unzigzag(u)
@@ -160,8 +160,8 @@ func field(body []byte, p int) ([]byte, int) {
 }
 
 func (h *headerRoom) read(body []byte, p int, n int32, records int) ([]Header, int) {
-	// Each header takes two bytes at least: a count cannot cost more memory
-	// than some twenty times the bytes that it came in, or headersAtOnce.
+	// Each header takes at least two bytes. A header count therefore cannot allocate more than about twenty times
+	// the input size, or headersAtOnce headers.
 	if p > len(body) || n <= 0 || int(n) > (len(body)-p)/2 {
 		return nil, invalid
 	}
@@ -179,8 +179,7 @@ func (h *headerRoom) read(body []byte, p int, n int32, records int) ([]Header, i
 	return hs, p
 }
 
-// appendRecord encodes a record whose timestamp and offset count from a
-// batch's bases.
+// appendRecord encodes a record with the given timestamp and offset deltas.
 func appendRecord(dst []byte, r *Record, timestampDelta int64, offsetDelta int32) ([]byte, error) {
 	size := 1 + sizeVarlong(timestampDelta) + sizeVarint(offsetDelta) + sizeField(r.Key) + sizeField(r.Value) +
 		sizeVarint(int32(len(r.Headers)))

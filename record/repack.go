@@ -8,8 +8,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// repack appends all that the window will show to dst, packed. As with
-// checking, a batch that does not fit the window is packed as it is unpacked.
+// repack compresses everything that the window yields and appends it to dst. A batch larger than the window is
+// recompressed as a stream.
 func (w *window) repack(c Codec, level int, dst []byte, limit int) ([]byte, error) {
 	if w.err != nil || w.ended {
 		if w.err != nil {
@@ -38,7 +38,7 @@ func (w *window) repack(c Codec, level int, dst []byte, limit int) ([]byte, erro
 	return out.Bytes(), nil
 }
 
-// bounded refuses to grow above limit.
+// bounded is a buffer whose writes fail if they would exceed limit.
 type bounded struct {
 	bytes.Buffer
 	limit int
@@ -51,14 +51,14 @@ func (b *bounded) Write(p []byte) (int, error) {
 	return b.Buffer.Write(p)
 }
 
-// Close ends what is not packed at all.
+// Close does nothing. It lets bounded serve as the writer for uncompressed output.
 func (*bounded) Close() error { return nil }
 
-// packerWindow is how far zstd looks back: the library's 8 MiB and more of each
-// level would be taken by every batch, at once.
+// packerWindow is the zstd window size for recompression. With the library's default of 8 MiB or more per level,
+// every batch would allocate that much up front.
 const packerWindow = 1 << 20
 
-// openPacker returns a writer that packs into out.
+// openPacker returns a writer that compresses into out.
 func (t *turn) openPacker(c Codec, level int, out *bounded) (io.WriteCloser, error) {
 	switch c {
 	case Gzip:
@@ -94,7 +94,7 @@ func (t *turn) openZstdPacker(level int, out *bounded) (io.WriteCloser, error) {
 	return z, nil
 }
 
-// snappyPacker writes Java's framing.
+// snappyPacker writes snappy in Java's xerial framing.
 type snappyPacker struct {
 	out   *bounded
 	block []byte

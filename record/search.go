@@ -6,9 +6,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// search is the first record of a walk that is late enough.
+// search holds the first record of a walk that reaches the target timestamp.
 type search struct {
-	from      int32 // Least offset delta.
+	from      int32 // The lowest offset delta to consider.
 	found     bool
 	delta     int32
 	timestamp int64
@@ -20,10 +20,9 @@ func (s *search) take(timestamp int64, delta int32) {
 	}
 }
 
-// FirstSince finds the batch's first record at or after the offset from whose
-// timestamp is at least ts. It walks the records without keeping them, so that
-// a batch costs no more than a window, whatever it unpacks to. Errors are of
-// type *Error.
+// FirstSince finds the batch's first record at or after the offset from whose timestamp is at least ts. It streams
+// the records, so it needs only one window of memory regardless of the decompressed size. Errors are of type
+// *Error.
 func (b Batch) FirstSince(ts int64, from model.Offset) (at model.Offset, timestamp int64, ok bool, err error) {
 	s := search{from: int32(min(max(0, from-b.BaseOffset()), math.MaxInt32))}
 	w := walk{

@@ -7,40 +7,39 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Item is what compaction asks of one record. Key is nil if it is null, and
-// valid during the call only.
+// Item holds the fields of a record that compaction needs. Key is nil if it is null, and is valid only during the
+// call.
 type Item struct {
 	Offset model.Offset
 	Key    []byte
-	// Tombstone says that the value is null: the key is deleted.
+	// Tombstone is set if the value is null, which deletes the key.
 	Tombstone bool
 }
 
-// SiftOptions say what [Sieve.Sift] does beside leaving records out.
+// SiftOptions control how [Sieve.Sift] sets the delete horizon.
 type SiftOptions struct {
-	// Horizon, in milliseconds since 1970, is set as the delete horizon of a
-	// batch that has none, if a tombstone of it is kept or Marker is set
-	// (KIP-534). Below zero none is set.
+	// Horizon is the delete horizon in Unix milliseconds (KIP-534). It is set on a batch that has none, if the
+	// batch retains a tombstone or Marker is set. A negative value sets none.
 	Horizon int64
 	Marker  bool
 }
 
-// Sifted is what became of a batch.
+// Sifted is the result of filtering a batch.
 type Sifted struct {
 	// Read and Kept count records.
 	Read, Kept int32
-	// Same says that the batch is to stay as it is.
+	// Same is set if the batch is unchanged.
 	Same bool
 }
 
-// Sieve takes records out of batches, as compaction does, and keeps its memory
-// from batch to batch. The zero value is ready; it is not for concurrent use.
+// Sieve filters records out of batches for log compaction, and reuses its memory between batches. The zero value is
+// ready to use; it is not safe for concurrent use.
 type Sieve struct {
 	kept    []span
 	records []byte
 }
 
-// span is where a record lies in the unpacked payload.
+// span is the position of a record in the decompressed payload.
 type span struct{ from, to int }
 
 // Each calls do with every record's key, until it returns false. Errors are of
@@ -52,11 +51,10 @@ func (s *Sieve) Each(b Batch, do func(Item) bool) error {
 	})
 }
 
-// Sift appends to dst the batch with the records that keep says yes to, packed
-// with its own codec; nothing if that is none, or if nothing changes. Offsets, also the first and
-// the last of the batch, sequences and epochs stay as they are. As in Kafka,
-// the base timestamp becomes the delete horizon if there is one, else the
-// timestamp of the first record kept.
+// Sift appends to dst a batch of the records that keep accepts, compressed with the original codec. It appends
+// nothing if no record is kept or the batch is unchanged. Record offsets, the batch's base and last offsets,
+// sequences and epochs are preserved. As in Kafka, the base timestamp becomes the delete horizon if there is one,
+// and otherwise the timestamp of the first retained record.
 func (s *Sieve) Sift(dst []byte, b Batch, o SiftOptions, keep func(Item) bool) (out []byte, r Sifted, err error) {
 	out = dst
 	err = s.unpacked(b, func(data []byte) error {
@@ -90,7 +88,7 @@ func (s *Sieve) Sift(dst []byte, b Batch, o SiftOptions, keep func(Item) bool) (
 	return out, r, err
 }
 
-// unpacked calls do with the batch's records, which are valid meanwhile.
+// unpacked calls do with the batch's decompressed records, which are valid only during the call.
 func (s *Sieve) unpacked(b Batch, do func(data []byte) error) error {
 	if b.Codec() == None {
 		return do(b.Payload())
@@ -106,9 +104,8 @@ func (s *Sieve) unpacked(b Batch, do func(data []byte) error) error {
 	return do(buf.Bytes())
 }
 
-// DeleteHorizon is the time after which compaction may drop the batch's
-// tombstones or its marker, in milliseconds since 1970 (KIP-534); not ok if
-// none was set.
+// DeleteHorizon returns the time after which compaction may remove the batch's tombstones or its marker, in Unix
+// milliseconds (KIP-534). ok is false if none is set.
 func (b Batch) DeleteHorizon() (millis int64, ok bool) {
 	if !b.HasDeleteHorizon() {
 		return NoTimestamp, false
@@ -116,7 +113,7 @@ func (b Batch) DeleteHorizon() (millis int64, ok bool) {
 	return b.BaseTimestamp(), true
 }
 
-// items reads the records, which data is, and returns how many there are.
+// items calls each for the records in data and returns how many it read.
 func (b Batch) items(data []byte, each func(Item, span) bool) (n int32, err error) {
 	p := 0
 	for ; n < b.Count(); n++ {
@@ -152,8 +149,7 @@ func (b Batch) item(data []byte, p int) (i Item, end int, err error) {
 	return i, len(body), nil
 }
 
-// recordBody returns data up to the end of the record at p, and where in it the
-// record goes on after its size.
+// recordBody returns data up to the end of the record at p, and the position after that record's size field.
 func recordBody(data []byte, p int) (body []byte, start int, err error) {
 	u, start := uvarint(data, p)
 	if start == invalid {
@@ -202,7 +198,7 @@ func (s *Sieve) rebuild(dst []byte, b Batch, data []byte, horizon int64) ([]byte
 	return out, nil
 }
 
-// refit makes the header of a batch fit its records.
+// refit updates the header of a batch to match its records.
 func (b Batch) refit(count int32, base, latest int64, horizon bool) {
 	be := binary.BigEndian
 	be.PutUint32(b[posLength:], uint32(len(b)-prefixSize))
@@ -232,14 +228,13 @@ func appendRetimed(dst, r []byte, delta int64) []byte {
 	_, p := uvarint(r, 0)
 	_, rest := uvarlong(r, p+1)
 	dst = appendVarint(dst, int32(1+sizeVarlong(delta)+len(r)-rest))
-	dst = append(dst, 0) // Attributes: a byte without meaning.
+	dst = append(dst, 0) // The attributes byte is unused.
 	dst = appendVarlong(dst, delta)
 	return append(dst, r[rest:]...)
 }
 
-// AppendEmptied appends the batch without its records, as Kafka's cleaner
-// leaves the last batch of a producer: what its header says of offsets, of the
-// producer and of the latest timestamp stays.
+// AppendEmptied appends the batch without its records, as Kafka's cleaner does for a producer's last batch. It
+// preserves the header's offsets, producer fields and maximum timestamp.
 func AppendEmptied(dst []byte, b Batch) []byte {
 	at := len(dst)
 	dst = append(dst, b[:HeaderSize]...)

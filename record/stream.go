@@ -12,17 +12,17 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// stream unpacks a payload as it is read. It comes from a pool; release gives
-// it back, or what it holds if it is not sound, that is, has panicked.
+// stream is a pooled streaming decompressor. release returns it to its pool. If sound is false, the decoder has
+// panicked and is not reused.
 type stream interface {
 	io.Reader
 	release(sound bool)
 }
 
-// streams are pools as [pools] is.
+// streams pools the streaming decompressors; see [pools].
 var streams struct{ gzip, lz4, snappy sync.Pool }
 
-// openStream knows all codecs but zstd, whose decoder belongs to a turn.
+// openStream handles all codecs except zstd, whose decoder belongs to a turn.
 func openStream(c Codec, src []byte) (stream, error) {
 	switch c {
 	case Gzip:
@@ -65,8 +65,7 @@ func (s *source) ReadByte() (byte, error) {
 	return c, nil
 }
 
-// gzipStream reads all members. As Java does, it takes what follows the first
-// and is no member for padding.
+// gzipStream reads all gzip members. Like Java, it ignores trailing bytes that do not start a member.
 type gzipStream struct {
 	src source
 	z   gzip.Reader
@@ -94,7 +93,7 @@ func (s *gzipStream) Read(p []byte) (int, error) {
 		case err != io.EOF:
 			return n, fmt.Errorf("%w: gzip: %w", ErrCompressed, err)
 		case n > 0:
-			return n, nil // The end comes again.
+			return n, nil // The next Read sees io.EOF again.
 		case len(s.src.b) == 0 || s.z.Reset(&s.src) != nil:
 			s.src.b = nil
 			return 0, io.EOF
@@ -185,17 +184,16 @@ func lz4FrameOf(src []byte) ([]byte, error) {
 		}
 		p += n
 	}
-	return src, nil // Cut short: the library says so.
+	return src, nil // The frame is truncated, which the library will report.
 }
 
 // zstdMaxWindow is what zstd-jni, and so every Java consumer, accepts by
 // default (ZSTD_WINDOWLOG_LIMIT_DEFAULT, 2^27).
 const zstdMaxWindow = 128 << 20
 
-// zstdStreamWindow is the widest window that is unpacked as a stream, for which
-// the library takes the whole window at once: 8 MiB is what levels up to 19
-// use, and what RFC 8878 (3.1.1.1.2) asks of every decoder. A frame that claims
-// more is read as if it claimed that much: see narrow.
+// zstdStreamWindow is the largest window for streaming decompression, for which the library allocates the whole
+// window up front. Levels up to 19 use at most 8 MiB, which RFC 8878 (3.1.1.1.2) recommends that every decoder
+// support. A frame that declares more is read as if it declared this much; see narrow.
 const zstdStreamWindow = 8 << 20
 
 // zstdMaxBlock is the most that one block holds (RFC 8878, 3.1.1.2.4).
@@ -204,9 +202,8 @@ const zstdMaxBlock = 128 << 10
 // zstdNarrow is the window of zstd's default level, and of most content.
 const zstdNarrow = 2 << 20
 
-// zstdWindow is the window that the first frame claims; of one segment, the
-// content. Frames that follow, if any, must not claim more than the turn of the
-// first allows.
+// zstdWindow returns the window size that the first frame declares, which for a single-segment frame is the content
+// size. Later frames must not declare more than the turn chosen for the first one allows.
 func zstdWindow(src []byte) uint64 {
 	var h zstd.Header
 	switch {
@@ -218,11 +215,9 @@ func zstdWindow(src []byte) uint64 {
 	return h.WindowSize
 }
 
-// narrow returns the head of a frame and its rest. If the frame claims a window
-// wider than zstdStreamWindow, the head claims zstdStreamWindow. Producers
-// with levels above 19 claim up to 128 MiB for the smallest batch. What they
-// send is still read, unless it does refer back as far; then the decoder finds
-// that it cannot.
+// narrow splits a frame into a replacement header and the rest, so that it declares a window of at most
+// zstdStreamWindow. Producers with levels above 19 declare up to 128 MiB even for the smallest batch. Their data
+// still decodes unless it really refers back further than zstdStreamWindow, in which case the decoder fails.
 func narrow(src []byte) (head [6]byte, headSize int, rest []byte) {
 	const (
 		single     = 1 << 5 // The content is the window, and its size follows.
@@ -249,7 +244,7 @@ type zstdStream struct {
 	head [6]byte
 	src  source
 	z    *zstd.Decoder
-	keep bool // The turn may have it for the next batch: see inBubble.
+	keep bool // Whether the turn may reuse it for the next batch; see inBubble.
 }
 
 func (t *turn) openZstd(src []byte) (stream, error) {
@@ -299,8 +294,8 @@ const (
 type snappyStream struct {
 	src   []byte // What follows the current block.
 	plain bool
-	block *Buffer // A block that did not fit where it was wanted.
-	rest  []byte  // What of it is still to be read.
+	block *Buffer // Holds a block that did not fit the caller's buffer.
+	rest  []byte  // The unread part of block.
 }
 
 func openSnappy(src []byte) (stream, error) {
@@ -316,7 +311,7 @@ func openSnappy(src []byte) (stream, error) {
 	if largest > maxWide {
 		return nil, fmt.Errorf("snappy: %w: a block of %d bytes", ErrTooBig, largest)
 	}
-	// Memory for large blocks is waited for here, before any other turn.
+	// Wait for the memory for large blocks here, before taking a turn.
 	if largest > maxPooled {
 		s.block.resize(largest)
 	}
@@ -327,7 +322,7 @@ func xerial(src []byte) bool {
 	return len(src) >= xerialHeaderSize && string(src[:len(xerialMagic)]) == xerialMagic
 }
 
-// next cuts off the next block, and says how much it unpacks to.
+// next returns the next block and its decompressed size.
 func (s *snappyStream) next() (block []byte, size int, err error) {
 	block, s.src, err = cutSnappy(s.src, &s.plain)
 	if err != nil {
@@ -337,7 +332,7 @@ func (s *snappyStream) next() (block []byte, size int, err error) {
 	return block, size, err
 }
 
-// cutSnappy cuts the first block off src. A plain block is all there is.
+// cutSnappy splits the first block off src. A raw block takes up all of src.
 func cutSnappy(src []byte, plain *bool) (block, rest []byte, err error) {
 	if *plain {
 		*plain = false
@@ -356,9 +351,9 @@ func cutSnappy(src []byte, plain *bool) (block, rest []byte, err error) {
 	return src[:n], src[n:], nil
 }
 
-// snappySize is what a block says it unpacks to. It may lie: six bytes can
-// claim 4 GiB. No block expands more than some 21 times (a copy of 3 bytes
-// yields 64), which bounds what a claim can cost.
+// snappySize returns the decompressed size that a block declares. The value is untrusted: six bytes can declare 4
+// GiB. No block expands more than about 21 times (a 3-byte copy yields 64 bytes), so much larger sizes are
+// rejected.
 func snappySize(block []byte) (int, error) {
 	n, err := s2.DecodedLen(block)
 	if err != nil {
@@ -370,7 +365,7 @@ func snappySize(block []byte) (int, error) {
 	return n, nil
 }
 
-// largest looks ahead at all blocks; a broken one is found when it is read.
+// largest returns the largest decompressed block size. It stops at a corrupt block, which Read reports later.
 func (s *snappyStream) largest() (int, error) {
 	src, plain, most := s.src, s.plain, 0
 	for {

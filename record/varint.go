@@ -2,8 +2,8 @@ package record
 
 import "math"
 
-// invalid is a position behind every buffer: a read there fails again, so a
-// row of reads needs one check at its end.
+// invalid is a position past the end of any buffer. A read at that position fails again, so a sequence of reads
+// needs only one check at its end.
 const invalid = math.MaxInt / 2
 
 // uvarint reads a varint of at most 32 bits at b[p] and returns the position

@@ -8,23 +8,23 @@ import (
 	"strings"
 )
 
-// walk goes over the records of a batch without copying them. The fields above
-// the line are rules, those below are findings.
+// walk iterates over the records of a batch without copying them. The first group of fields is its configuration,
+// and the second its results.
 type walk struct {
-	base      int64 // what timestamp deltas count from
-	low, high int64 // range of timestamps taken
+	base      int64 // base of the timestamp deltas
+	low, high int64 // range of accepted timestamps
 	count     int32
 	keys      bool // records must have keys
 	claimed   bool // claim is the timestamp of every record
 	claim     int64
-	maxRecord int // bytes of a record
+	maxRecord int // maximum record size in bytes
 	packed    bool
-	search    *search // Instead of refusing records, look for the first out of range.
+	search    *search // If set, find the first record out of range instead of rejecting it.
 
 	next     int32 // how many records were walked
 	max      int64 // greatest timestamp, NoTimestamp if there is no record
 	maxDelta int32 // offset delta of the first record that has it
-	size     int   // bytes of the records, unpacked
+	size     int   // decompressed size of the records
 	gaps     bool  // offset deltas are not 0, 1, 2 …
 	bad      *Error
 	badCount int
@@ -32,7 +32,7 @@ type walk struct {
 
 const messageTimestamps = "One or more records have been rejected due to invalid timestamp"
 
-// batch walks the batch, unpacking it if need be.
+// batch walks the batch, decompressing it if necessary.
 func (w *walk) batch(b Batch, o *CheckOptions) error {
 	w.maxRecord = math.MaxInt
 	if c := b.Codec(); c != None {
@@ -59,7 +59,7 @@ func unpackError(err error) error {
 	return &Error{Kind: Unreadable, Message: "Failed to decompress record stream: " + err.Error()}
 }
 
-// entry is what the walk wants to know of one record.
+// entry holds the fields of one record that the walk needs.
 type entry struct {
 	end       int   // position after the record
 	timestamp int64 // delta
@@ -67,7 +67,7 @@ type entry struct {
 	key       int32 // length, negative for null
 }
 
-// records walks all records, which data is.
+// records walks data, which must hold all of the batch's records.
 func (w *walk) records(data []byte, o *CheckOptions) error {
 	w.max = NoTimestamp
 	n, err := w.some(data, true, o)
@@ -79,9 +79,9 @@ func (w *walk) records(data []byte, o *CheckOptions) error {
 
 const messageRemaining = "Incorrect declared batch size, records still remaining in file"
 
-// some walks the records that data begins with, as far as they are whole, or
-// to the end if they are the last. It returns how many bytes they are. It is
-// the hot loop: 5 to 6 ns for a record of 100 bytes, beside the checksum's 4.
+// some walks the whole records at the start of data and returns their size in bytes. If last is set, no more data
+// follows, so an incomplete record is an error. This is the hot loop: 5 to 6 ns for a 100-byte record, compared
+// with 4 ns for the checksum.
 func (w *walk) some(data []byte, last bool, o *CheckOptions) (n int, err error) {
 	p := 0
 	for i := w.next; i < w.count; i++ {
@@ -119,11 +119,11 @@ func (w *walk) some(data []byte, last bool, o *CheckOptions) (n int, err error) 
 	return p, nil
 }
 
-// errLongVarint is a size in more bytes than an int32 can need.
+// errLongVarint reports a record size encoded in more bytes than an int32 needs.
 var errLongVarint = errors.New("varint is too long, the most significant bit in the 5th byte is set")
 
-// unreadable says what Kafka says of such a size: its reader of uncompressed
-// records does not foresee it.
+// unreadable maps errLongVarint to Kafka's error. Kafka's reader for uncompressed records fails on it with an
+// unexpected exception.
 func (w *walk) unreadable(err error) error {
 	switch {
 	case err != errLongVarint:
@@ -134,7 +134,7 @@ func (w *walk) unreadable(err error) error {
 	return refuse(Unreadable, "%v", err)
 }
 
-// found takes one record that was not read by some.
+// found processes one record that was parsed by huge rather than by some.
 func (w *walk) found(e entry, o *CheckOptions) {
 	if w.claimed {
 		e.timestamp = w.claim
@@ -151,9 +151,9 @@ func (w *walk) found(e entry, o *CheckOptions) {
 	w.next++
 }
 
-// glance reads a usual record, all of whose fields take one byte or two, from
-// two words of eight bytes. It says no to all else, sound or not, and leaves
-// it to examine, which finds the same of what glance takes.
+// glance is the fast path for a typical record, whose varints all take one or two bytes. It parses them from two
+// 8-byte words. It leaves any other record, valid or not, to examine, which gives the same result for the records
+// that glance accepts.
 func glance(data []byte, p int) (e entry, ok bool) {
 	if p > len(data)-16 {
 		return e, false
@@ -164,7 +164,7 @@ func glance(data []byte, p int) (e entry, ok bool) {
 	size := int(unzigzag(u))
 	p += n
 	e.end = p + size
-	if p++; size < minRecord || p > len(data)-8 { // The attributes are a byte without meaning.
+	if p++; size < minRecord || p > len(data)-8 { // The attributes byte is unused.
 		return e, false
 	}
 	w = binary.LittleEndian.Uint64(data[p:])
@@ -187,14 +187,14 @@ func glance(data []byte, p int) (e entry, ok bool) {
 	long |= v & (v >> 8)
 	u, n = short(v)
 	p += n + max(0, int(unzigzag(u)))
-	// One byte is left, and says that there are no headers.
+	// Exactly one byte must remain: a header count of zero.
 	return e, long&0x80 == 0 && p+1 == e.end && p < len(data) && data[p] == 0
 }
 
-// maxUvarint is how many bytes an int32 takes at most.
+// maxUvarint is the maximum encoded size of an int32.
 const maxUvarint = 5
 
-// minRecord is the size of a record with nothing in it.
+// minRecord is the size of an empty record.
 const minRecord = 6
 
 // short reads a varint of one or two bytes from the low end of w.
@@ -205,8 +205,8 @@ func short(w uint64) (v uint32, n int) {
 	return uint32(w&0x7f | w>>1&0x3f80), 2
 }
 
-// examine reads any record, or says what is wrong with it. Reads behind the end
-// yield the position invalid, which the one comparison with the end finds.
+// examine parses any record, or reports what is wrong with it. Reads past the end yield the position invalid, which
+// the final comparison detects.
 func examine(data []byte, p int) (e entry, err error) {
 	u, start := uvarint(data, p)
 	size := unzigzag(u)
@@ -234,7 +234,7 @@ func examine(data []byte, p int) (e entry, err error) {
 	return entry{end: p, timestamp: unzigzag64(td), offset: unzigzag(od), key: key}, nil
 }
 
-// skip steps over a length and as many bytes; a negative length is null.
+// skip skips a length-prefixed field. A negative length means null.
 func skip(body []byte, p int) (n int32, next int) {
 	u, p := uvarint(body, p)
 	n = unzigzag(u)
@@ -244,8 +244,7 @@ func skip(body []byte, p int) (n int32, next int) {
 	return n, p + max(0, int(n))
 }
 
-// checkSize looks at a record that may be too large: its size counts what comes
-// after the size.
+// checkSize checks a record against the size limit, which excludes the size field itself.
 func (w *walk) checkSize(data []byte, p int) error {
 	u, _ := uvarint(data, p)
 	if size := int(unzigzag(u)); size > w.maxRecord {
@@ -282,8 +281,8 @@ func badBody(size int32, p, start, end int) error {
 	return refuse(InvalidRecord, "Invalid record size: expected to read %d bytes in record payload, but instead read %d", size, p-start)
 }
 
-// reject notes a record that breaks the topic's rules. Kafka looks at the key
-// first and takes -1 for "no timestamp", which is always in range.
+// reject notes a record that violates the topic's configuration. As in Kafka, the key is checked first, and -1
+// means "no timestamp", which is always in range.
 func (w *walk) reject(index, key int32, timestamp int64, delta int32, o *CheckOptions) {
 	if w.search != nil {
 		w.search.take(timestamp, delta)
@@ -304,7 +303,7 @@ func (w *walk) reject(index, key int32, timestamp int64, delta int32, o *CheckOp
 		w.bad = &Error{Kind: kind, Shown: true}
 	}
 	if kind == InvalidTimestamp {
-		w.bad.Kind = kind // One of them is enough.
+		w.bad.Kind = kind // A single invalid timestamp determines the error code.
 	}
 	w.badCount++
 	if len(w.bad.Records) < maxRecordErrors {
@@ -312,7 +311,7 @@ func (w *walk) reject(index, key int32, timestamp int64, delta int32, o *CheckOp
 	}
 }
 
-// orAny is Kafka's word for a limit that is none.
+// orAny converts 0, meaning no limit, to the value that Kafka uses for it.
 func orAny(millis int64) int64 {
 	if millis == 0 {
 		return math.MaxInt64
@@ -320,7 +319,7 @@ func orAny(millis int64) int64 {
 	return millis
 }
 
-// verdict is the error of all rejected records.
+// verdict returns one error for all rejected records, or nil.
 func (w *walk) verdict() error {
 	if w.bad == nil {
 		return nil

@@ -10,28 +10,26 @@ import (
 )
 
 const (
-	// windowSize is how much of a batch's unpacked records is looked at at a
-	// time. What clients send in one batch mostly fits whole.
+	// windowSize is how many decompressed bytes are processed at a time. Most client batches fit in one window.
 	windowSize = 256 << 10
-	// maxWide bounds what Check has to unpack in one piece, a snappy block. It is
-	// sixteen times what a whole batch may take by default.
+	// maxWide limits a snappy block, which Check has to decompress in one piece. It is sixteen times the default
+	// maximum batch size.
 	maxWide = 16 << 20
 )
 
-// turns are taken by batches that do not fit one window. Unpacking costs
-// processor time alone, so more at once than there are processors would make
-// nothing faster, and everybody else slower; the number also bounds the memory
-// that bombs on many connections can cost. Who holds a turn waits for nothing:
-// a slot of bigSlots comes first.
+// turns limit the concurrent decompression of batches that do not fit one window. Decompression is CPU-bound, so
+// running more than there are processors would only slow down other work. The limit also bounds the memory that
+// decompression bombs on many connections can take. A goroutine that holds a turn never blocks; it takes a slot of
+// bigSlots first.
 //
-// A zstd decoder keeps the whole window that a frame claims. Few need more than
-// zstdNarrow, and they have turns of their own.
+// A zstd decoder allocates the whole window that a frame declares. The few frames that need more than zstdNarrow
+// use wideTurns.
 var (
 	turns     = newTurns(maxTurns, zstdNarrow)
 	wideTurns = newTurns(maxTurns/2, zstdStreamWindow)
 )
 
-// maxTurns bounds what the coders of all turns keep: some ten megabytes each.
+// maxTurns bounds the memory of the turns' encoders and decoders, about ten megabytes per turn.
 const maxTurns = 8
 
 func newTurns(most, zstdWindow int) chan *turn {
@@ -43,7 +41,7 @@ func newTurns(most, zstdWindow int) chan *turn {
 	return c
 }
 
-// turn has coders that are too large to be made, or pooled, for each batch.
+// turn holds encoders and decoders that are too large to create or pool per batch.
 type turn struct {
 	turns      chan *turn
 	zstdWindow int
@@ -51,23 +49,23 @@ type turn struct {
 	zstd       [zstd.SpeedBestCompression + 1]*zstd.Encoder
 }
 
-// window shows the unpacked records of a batch piece by piece.
+// window exposes the decompressed records of a batch one piece at a time.
 type window struct {
 	mem   []byte
-	data  []byte // What is shown and not yet walked.
+	data  []byte // Decompressed bytes that were not walked yet.
 	from  stream
-	whole *Buffer // Holds data instead of mem, if it had to be unpacked whole.
+	whole *Buffer // Backs data instead of mem if the batch was decompressed in one call.
 	ended bool    // Nothing follows data.
-	total int     // Bytes unpacked so far.
-	err   error   // Why no more can be unpacked.
+	total int     // Bytes decompressed so far.
+	err   error   // The decompression error, if any.
 
-	panicked bool  // Nothing is known about from any more.
+	panicked bool  // The stream panicked, so its state is unknown.
 	turn     *turn // One of turns or wideTurns, if it is held.
 }
 
 var windows sync.Pool
 
-// openWindow begins to unpack, and shows the first piece.
+// openWindow starts decompression and fills the first window.
 func openWindow(c Codec, src []byte) *window {
 	w, _ := windows.Get().(*window)
 	if w == nil {
@@ -113,8 +111,8 @@ func (w *window) survive(c Codec) {
 	}
 }
 
-// unzstd unpacks at once what fits the window, which is faster than a stream.
-// It reports whether that is all.
+// unzstd decompresses a batch that fits the window in one call, which is faster than streaming. It reports whether
+// it succeeded.
 func (w *window) unzstd(src []byte) (done bool) {
 	var h zstd.Header
 	if h.Decode(src) != nil {
@@ -133,8 +131,7 @@ func (w *window) unzstd(src []byte) (done bool) {
 	return false
 }
 
-// more moves what is left of data to the front and shows what follows. It
-// reports whether there is more than before.
+// more moves the remaining data to the front and refills the window. It reports whether it added any data.
 func (w *window) more() bool {
 	if w.ended || w.err != nil {
 		return false
@@ -146,8 +143,7 @@ func (w *window) more() bool {
 	return w.err == nil && len(w.data) > have
 }
 
-// fill unpacks until the window is full or nothing follows. What is shown
-// stands at the front of mem.
+// fill decompresses until the window is full or the stream ends. data must start at the front of mem.
 func (w *window) fill() {
 	defer w.survive(None)
 	if w.data == nil {
@@ -168,8 +164,8 @@ func (w *window) fill() {
 	}
 }
 
-// release gives everything back. A stream that panicked is not used again; one
-// that failed is, or each broken batch would cost a new one.
+// release returns all resources. A stream that panicked is discarded. One that merely failed is reused, or each
+// corrupt batch would allocate a new one.
 func (w *window) release() {
 	w.whole.Release()
 	if w.from != nil {
@@ -182,9 +178,8 @@ func (w *window) release() {
 	windows.Put(w)
 }
 
-// unpack walks the records of a compressed batch through a window: a batch
-// costs the same memory whatever it unpacks to, and a bad one ends the work at
-// its first bad record.
+// unpack walks the records of a compressed batch through a window. Memory use does not depend on the decompressed
+// size, and the first malformed record ends the work.
 func (w *walk) unpack(c Codec, src []byte, o *CheckOptions) error {
 	in := openWindow(c, src)
 	defer in.release()
@@ -212,7 +207,7 @@ func (w *walk) unpack(c Codec, src []byte, o *CheckOptions) error {
 	if w.gaps && w.search == nil {
 		return refuse(Unreadable, messageGaps)
 	}
-	for len(in.data) == 0 && in.more() { // Also has the stream look at its own end.
+	for len(in.data) == 0 && in.more() { // This also makes the stream verify its trailer.
 	}
 	w.size = in.total
 	switch {
@@ -226,8 +221,7 @@ func (w *walk) unpack(c Codec, src []byte, o *CheckOptions) error {
 
 const messageGaps = "Offsets of compressed records are not consecutive"
 
-// whole reports whether data begins with a whole record, or with what will
-// never be one.
+// whole reports whether data begins with a whole record, or with bytes that more data cannot make valid.
 func whole(data []byte) bool {
 	u, p := uvarint(data, 0)
 	if p == invalid {
@@ -237,13 +231,13 @@ func whole(data []byte) bool {
 	return size < 0 || size <= len(data)-p
 }
 
-// maxVarint and maxVarlong are the longest numbers, in bytes.
+// maxVarint and maxVarlong are the maximum encoded sizes in bytes.
 const (
 	maxVarint  = 5
 	maxVarlong = 10
 )
 
-// huge reads a record that is larger than the window, which begins with it.
+// huge parses a record that starts at the front of the window and is larger than it.
 func (w *walk) huge(in *window, o *CheckOptions) error {
 	u, start := uvarint(in.data, 0)
 	size := int(unzigzag(u))
@@ -252,7 +246,7 @@ func (w *walk) huge(in *window, o *CheckOptions) error {
 	}
 	in.data = in.data[start:]
 	c := cursor{in: in, left: size}
-	c.skip(1) // The attributes are a byte without meaning.
+	c.skip(1) // The attributes byte is unused.
 	timestamp := w.base + unzigzag64(c.uvarlong())
 	delta := unzigzag(c.uvarint())
 	key := c.field()
@@ -277,7 +271,7 @@ func (w *walk) huge(in *window, o *CheckOptions) error {
 type cursor struct {
 	in   *window
 	left int  // Bytes of the record that are still to come.
-	bad  bool // The record does not hold what it says.
+	bad  bool // The record is malformed.
 }
 
 // skip steps over n bytes.
@@ -297,7 +291,7 @@ func (c *cursor) skip(n int) {
 	}
 }
 
-// field steps over a length and as many bytes; a negative length is null.
+// field skips a length-prefixed field. A negative length means null.
 func (c *cursor) field() int32 {
 	n := unzigzag(c.uvarint())
 	c.skip(max(0, int(n)))
@@ -323,7 +317,7 @@ func (c *cursor) uvarlong() uint64 {
 	return u
 }
 
-// near shows the whole of the next number, and nothing behind the record.
+// near returns enough bytes for the next varint, but none past the end of the record.
 func (c *cursor) near() []byte {
 	for len(c.in.data) < min(maxVarlong, c.left) && c.in.more() {
 	}
