@@ -1,21 +1,15 @@
-// Package vfs is the disk as the rest of Barnabas sees it: FS and File, with
-// three implementations. [OS] is the operating system. [Mem] lives in memory
-// and can be crashed: a crash clone has lost a random part of what was not
-// synced. [Faulty] wraps another FS and fails, or is stopped, at operations of
-// the test's choice.
+// Package vfs abstracts the disk behind FS and File, with three implementations. [OS] is the operating system.
+// [Mem] is in memory and simulates crashes: a crash clone has lost a random part of the unsynced data. [Faulty]
+// wraps another FS and fails or blocks the operations that a test chooses.
 //
-// The package never knows what the files mean.
+// The package knows nothing of the files' contents.
 //
-// What a caller may rely on, and what the implementations for tests take away
-// from one who relies on more:
+// Callers may rely on the following guarantees and no more, which the test implementations enforce:
 //
-//   - File.Sync makes the bytes and the size of a file durable, not its name.
-//   - FS.SyncDir makes the names in one directory durable: creations, renames
-//     and removals. Before it, each of them may or may not survive a crash;
-//     operations on one name keep their order, those on different names do not.
-//   - Rename is atomic: after a crash the new name shows the old file or the
-//     new one.
-//   - A write that was not synced may survive whole, in part (by 512-byte
-//     sectors, in any order) or not at all, and the size of the file
-//     independently of it.
+//   - File.Sync makes a file's data and size durable, but not its directory entry.
+//   - FS.SyncDir makes the entries of one directory durable: creations, renames and removals. Until then, each may
+//     or may not survive a crash. Operations on one name keep their order; those on different names do not.
+//   - Rename is atomic: after a crash the new name refers to the old file or the new one.
+//   - An unsynced write may survive whole, in part (by 512-byte sectors, in any order) or not at all. The file's
+//     size survives independently of it.
 package vfs

@@ -37,8 +37,7 @@ type Op struct {
 	Path string
 }
 
-// Durable reports whether the operation decides what a crash leaves: the
-// moments at which a crash test must have crashed.
+// Durable reports whether the operation affects what survives a crash. Crash tests must cover these points.
 func (o Op) Durable() bool {
 	switch o.Kind {
 	case OpSync, OpSyncDir, OpSyncFS, OpRename, OpRemove, OpTruncate:
@@ -47,9 +46,8 @@ func (o Op) Durable() bool {
 	return false
 }
 
-// Matches reports whether the operation is of a kind and on a file whose last
-// name matches a pattern of path/filepath. An empty kind or pattern matches
-// all.
+// Matches reports whether the operation has the given kind and its file's base name matches a path/filepath
+// pattern. An empty kind or pattern matches everything.
 func (o Op) Matches(kind OpKind, pattern string) bool {
 	if kind != "" && kind != o.Kind {
 		return false
@@ -71,8 +69,8 @@ func (s ShortWrite) Error() string { return "vfs: short write: " + s.Err.Error()
 // Unwrap returns Err.
 func (s ShortWrite) Unwrap() error { return s.Err }
 
-// Faulty asks a hook before each operation; an error of the hook is what the
-// operation returns, without having done anything.
+// Faulty calls a hook before each operation. If the hook returns an error, the operation returns it without doing
+// anything.
 type Faulty struct {
 	fs   FS
 	hook func(Op) error

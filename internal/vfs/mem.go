@@ -18,7 +18,7 @@ const (
 	sectorSize = 512
 )
 
-// Mem is a file system in memory that remembers what was synced.
+// Mem is an in-memory file system that tracks what was synced.
 type Mem struct {
 	mu struct {
 		sync.Mutex
@@ -34,17 +34,16 @@ type Mem struct {
 	}
 }
 
-// node is a file or a directory, as an inode is: names point at it, and it
-// lives as long as a name or an open file does.
+// node is a file or a directory, like an inode. It lives as long as a name or an open file refers to it.
 type node struct {
-	// data is what readers see; synced is what survives every crash. Only the
-	// pages in dirty may differ. Of files only.
+	// data is what readers see, and synced is what survives every crash. They differ only in the dirty pages. Used
+	// for files only.
 	data, synced []byte
 	dirty        map[int]struct{}
 	modTime      int64
 
-	// names is what readers see; durable is what survives every crash; pending
-	// turns durable into names. Of directories only.
+	// names is what readers see, and durable is what survives every crash. Applying pending to durable yields
+	// names. Used for directories only.
 	names, durable map[string]*node
 	pending        []dirOp
 }
@@ -53,7 +52,7 @@ type node struct {
 // operation with two changes, a rename between directories one in each.
 type dirOp []struct {
 	name string
-	to   *node // nil: the name goes.
+	to   *node // nil removes the name.
 }
 
 func newDir() *node {
@@ -72,8 +71,8 @@ func NewMem() *Mem {
 	return m
 }
 
-// SetCapacity limits the bytes of all files together; what would go beyond
-// fails with ENOSPC after writing what fits. Zero means no limit.
+// SetCapacity limits the total size of all files. A write past the limit writes what fits and fails with ENOSPC.
+// Zero means no limit.
 func (m *Mem) SetCapacity(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -81,9 +80,8 @@ func (m *Mem) SetCapacity(bytes int64) {
 	m.mu.used = m.mu.root.size()
 }
 
-// SetPlain makes it one of the many file systems, of networks and of containers,
-// that cannot set space aside, and whose SyncFS answers that all is well and does
-// nothing.
+// SetPlain simulates the many network and container file systems that cannot preallocate space, and whose SyncFS
+// succeeds without doing anything.
 func (m *Mem) SetPlain() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,7 +112,7 @@ func pathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
-// find returns the node of a path.
+// findLocked returns the node of a path.
 func (m *Mem) findLocked(op, name string) (*node, error) {
 	n := m.mu.root
 	for _, part := range split(name) {
@@ -408,8 +406,7 @@ func (m *Mem) DiskUsage(string) (Usage, error) {
 	return Usage{Free: max(0, size-m.mu.used), Used: m.mu.used, Total: size}, nil
 }
 
-// Birth implements FS. There are no copies in memory: a crash clone is the same
-// disk.
+// Birth implements FS. It returns a constant, because a crash clone is the same disk and not a copy.
 func (m *Mem) Birth(name string) (uint64, error) {
 	if _, err := m.Stat(name); err != nil {
 		return 0, err
@@ -417,16 +414,15 @@ func (m *Mem) Birth(name string) (uint64, error) {
 	return 1, nil
 }
 
-// CrashClone returns what a power cut at this moment may leave on the disk:
-// all that was synced, and of the rest what rng picks. The receiver stays as it
-// is; locks are gone in the clone, and everything in it is synced.
+// CrashClone simulates a power failure. The clone has all synced data and a random part of the rest, chosen by rng.
+// It holds no locks, and everything in it is synced. The receiver is unchanged.
 func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := NewMem()
 	c.mu.now, c.mu.plain = m.mu.now, m.mu.plain
-	// How lucky this crash is: with one probability for all pages and names,
-	// crashes that keep or lose nearly everything would never be tried.
+	// Vary the survival probability per crash. With a fixed one, crashes that keep or lose nearly everything would
+	// never be tested.
 	keep := [...]float64{0, 0.1, 0.5, 0.9, 1}[rng.IntN(5)]
 	c.mu.root = m.mu.root.crash(rng, keep, map[*node]*node{})
 	c.mu.capacity = m.mu.capacity
@@ -434,8 +430,8 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	return c
 }
 
-// crash clones a node; seen holds the clones already made, because after a lost
-// part of a rename between directories a file may have two names.
+// crash clones a node. seen holds the existing clones, because a file may have two names if half of a rename
+// between directories is lost.
 func (n *node) crash(rng *rand.Rand, keep float64, seen map[*node]*node) *node {
 	if c := seen[n]; c != nil {
 		return c
@@ -455,8 +451,8 @@ func (n *node) crash(rng *rand.Rand, keep float64, seen map[*node]*node) *node {
 	return c
 }
 
-// crashNames replays onto the durable names the pending operations that
-// survive: when one is lost, so are all later ones that touch a name of it.
+// crashNames applies the surviving pending operations to the durable names. If one is lost, so are all later ones
+// that touch any of its names.
 func (n *node) crashNames(rng *rand.Rand, keep float64) map[string]*node {
 	names := maps.Clone(n.durable)
 	lost := map[string]bool{}
@@ -519,9 +515,8 @@ func (n *node) keep(dst []byte, from, to int) {
 	clear(dst[from+k : to])
 }
 
-// KillClone returns what the end of a process at this moment leaves: all of it,
-// no more of it synced than before. The receiver stays as it is; locks are gone
-// in the clone.
+// KillClone simulates a process kill. The clone has all data, and unsynced data stays unsynced. It holds no locks.
+// The receiver is unchanged.
 func (m *Mem) KillClone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -72,8 +72,7 @@ func (n *node) touch(from, to int) {
 	}
 }
 
-// resizeLocked changes the length of a file. What is cut reads as zeros should the
-// file grow again.
+// resizeLocked changes the length of a file. Truncated bytes read as zeros if the file grows again.
 func (m *Mem) resizeLocked(n *node, size int) {
 	old := len(n.data)
 	m.mu.used += int64(size - old)
@@ -143,14 +142,14 @@ func (f *memFile) Allocate(n int64) error {
 	return nil
 }
 
-// WriteOut does nothing: a crash may lose it all the same.
+// WriteOut does nothing, because writeback does not make data durable.
 func (f *memFile) WriteOut(int64, int64, bool) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	return f.checkLocked("write out")
 }
 
-// Reserve reserves nothing, but fails where there would be no space.
+// Reserve reserves nothing, but fails if the space is not available.
 func (f *memFile) Reserve(n int64) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()

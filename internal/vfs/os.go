@@ -13,7 +13,7 @@ import (
 
 func open(name string, flag int) (File, error) {
 	f, err := os.OpenFile(name, flag|noAccessTime, modeOf(name))
-	if errors.Is(err, unix.EPERM) { // Only a file's owner may ask for that.
+	if errors.Is(err, unix.EPERM) { // Only the file's owner may use O_NOATIME.
 		f, err = os.OpenFile(name, flag, modeOf(name))
 	}
 	if err != nil {
@@ -130,8 +130,8 @@ func (f osFile) Allocate(n int64) error {
 	return nil
 }
 
-// refused reports that a system call is not there, for this file system or for
-// this process: sandboxes answer with EPERM, some file systems with EINVAL.
+// refused reports whether a system call is unavailable for this file system or process. Sandboxes return EPERM, and
+// some file systems EINVAL.
 func refused(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL)
 }

@@ -46,5 +46,5 @@ func (OS) ReadDir(name string) ([]Info, error) {
 
 // SetModTime implements FS.
 func (OS) SetModTime(name string, millis int64) error {
-	return os.Chtimes(name, time.Time{}, time.UnixMilli(millis)) // The zero time leaves that of access.
+	return os.Chtimes(name, time.Time{}, time.UnixMilli(millis)) // The zero time leaves the access time unchanged.
 }

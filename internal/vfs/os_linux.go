@@ -13,8 +13,8 @@ import (
 // another descriptor of the same file is closed in this process.
 const setLock = unix.F_OFD_SETLK
 
-// noAccessTime keeps reads from changing a file's inode. Even with relatime each read after a write
-// would, and so each fetch of a reader who keeps up.
+// noAccessTime keeps reads from updating a file's inode. Even with relatime, every read after a write would do so,
+// which means every fetch of a caught-up consumer.
 const noAccessTime = unix.O_NOATIME
 
 // SyncsFS implements FS.
@@ -24,8 +24,8 @@ func (OS) SyncsFS(name string) bool {
 	return err == nil && syncsAll(uint32(st.Type)) && reportsErrors()
 }
 
-// syncsAll knows the file systems whose syncfs writes all that is dirty. FUSE
-// answers 0 and passes nothing on, 9p and overlays do so at times.
+// syncsAll reports whether syncfs is known to write all dirty data on this type of file system. FUSE returns
+// success without forwarding the call, and 9p and overlays sometimes do the same.
 func syncsAll(kind uint32) bool {
 	switch kind {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC:
@@ -34,8 +34,8 @@ func syncsAll(kind uint32) bool {
 	return false
 }
 
-// reportsErrors reports a kernel from 5.8 on: before, syncfs answered 0 when
-// data could not be written.
+// reportsErrors reports whether the kernel is 5.8 or later. In earlier ones, syncfs succeeds even if data could not
+// be written.
 var reportsErrors = sync.OnceValue(func() bool {
 	var name unix.Utsname
 	if unix.Uname(&name) != nil {
@@ -66,9 +66,8 @@ func syncfs(f *os.File) error {
 	return nil
 }
 
-// SyncFS syncs the file system that the lock file is on. A descriptor that
-// stays open learns of every write error since its last SyncFS; one that is
-// opened for the purpose would miss those that somebody else was told of.
+// SyncFS syncs the file system that holds the lock file. A long-lived descriptor sees every write error since its
+// last SyncFS, whereas a newly opened one would miss errors already reported to another caller.
 func (l osLock) SyncFS() error { return syncfs(l.File) }
 
 func fdatasync(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
@@ -87,8 +86,8 @@ func reserve(f *os.File, n int64) error {
 	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, n)
 }
 
-// blockSize is the unit in which statfs counts. Bsize is the best size for reads
-// and writes, which on network file systems is much larger.
+// blockSize returns the unit of the statfs block counts. Bsize is the optimal I/O size, which is much larger on
+// network file systems.
 func blockSize(st *unix.Statfs_t) int64 {
 	if st.Frsize > 0 {
 		return int64(st.Frsize)
@@ -110,6 +109,6 @@ func (OS) Birth(name string) (uint64, error) {
 	case st.Mask&unix.STATX_BTIME == 0:
 		return st.Ino, nil
 	}
-	// The root of a file system has the same inode on many of them.
+	// Mix in the birth time, because the root directories of many file systems share an inode number.
 	return st.Ino ^ uint64(st.Btime.Sec)*1e9 + uint64(st.Btime.Nsec), nil
 }

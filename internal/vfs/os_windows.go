@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// errWindows is the answer to who wants a directory of logs: those are renamed and
-// deleted while they are open, which Windows does not allow.
+// errWindows is returned by the operations that a data directory needs. Logs are renamed and deleted while they are
+// open, which Windows does not allow.
 var errWindows = errors.New("logs cannot be kept on Windows itself: run this in WSL")
 
 func open(name string, flag int) (File, error) {
@@ -32,7 +32,7 @@ func (OS) Stat(name string) (Info, error) {
 	return info, nil
 }
 
-// SyncDir implements FS. NTFS has a journal of names, and takes no order to write it.
+// SyncDir implements FS. It does nothing: NTFS journals directory changes and offers no call to flush them.
 func (OS) SyncDir(string) error { return nil }
 
 // SyncsFS implements FS.
@@ -41,7 +41,7 @@ func (OS) SyncsFS(string) bool { return false }
 // SyncFS implements FS.
 func (OS) SyncFS(string) error { return errWindows }
 
-// Lock implements FS. Who keeps logs begins with it.
+// Lock implements FS. It always fails, which stops a data directory from being opened.
 func (OS) Lock(string) (io.Closer, error) { return nil, errWindows }
 
 // DiskUsage implements FS.

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// ErrLocked is returned by FS.Lock when somebody else holds the lock.
+// ErrLocked is returned by FS.Lock if another process holds the lock.
 var ErrLocked = errors.New("vfs: locked by another process")
 
 // FS is a file system. Errors are those of package io/fs ([fs.ErrNotExist],
@@ -19,92 +19,84 @@ type FS interface {
 	Open(name string) (File, error)
 	// OpenWrite opens an existing file for reading and writing.
 	OpenWrite(name string) (File, error)
-	// Create makes a file, or empties an existing one, for reading and writing.
+	// Create creates a file, or truncates an existing one, for reading and writing.
 	Create(name string) (File, error)
-	// Rename moves a file or directory, replacing a file that is in the way.
+	// Rename moves a file or directory, replacing any existing file.
 	Rename(from, to string) error
 	// Remove removes a file or an empty directory.
 	Remove(name string) error
-	// RemoveAll removes a tree; one that is not there is no error.
+	// RemoveAll removes a tree. A missing path is not an error.
 	RemoveAll(name string) error
-	// MkdirAll makes a directory and its parents; existing ones are no error.
+	// MkdirAll creates a directory and its parents. Existing ones are not an error.
 	MkdirAll(name string) error
-	// ReadDir lists a directory by name. Sizes are not filled in.
+	// ReadDir lists a directory, sorted by name. Sizes are not filled in.
 	ReadDir(name string) ([]Info, error)
 	// Stat describes one file or directory.
 	Stat(name string) (Info, error)
 	// SetModTime sets when a file was last changed, in milliseconds since 1970.
 	SetModTime(name string, millis int64) error
-	// SyncDir makes the names in a directory durable.
+	// SyncDir makes the entries of a directory durable.
 	SyncDir(name string) error
-	// SyncFS makes everything on the file system that holds name durable. One
-	// call costs less than many File.Sync; what it does with write errors that
-	// another descriptor has not yet seen is up to the system.
+	// SyncFS makes everything durable on the file system that holds name. One call costs less than many calls of
+	// File.Sync. Whether it reports write errors that another descriptor has not yet seen depends on the system.
 	SyncFS(name string) error
-	// SyncsFS reports whether SyncFS is known to do so on the file system that
-	// holds name, and to report what could not be written. Many file systems
-	// answer that all is well and have done nothing.
+	// SyncsFS reports whether SyncFS is known to work, and to report write errors, on the file system that holds
+	// name. Many file systems return success without doing anything.
 	SyncsFS(name string) bool
-	// Lock takes an exclusive advisory lock on a file, which is made if needed,
-	// and excludes other processes, a Kafka broker among them, until closed. It
-	// does not wait: ErrLocked. What it returns may have a method SyncFS of its
-	// own, which then is the better one: it misses no write error.
+	// Lock takes an exclusive advisory lock on a file, creating the file if necessary. The lock excludes other
+	// processes, including a Kafka broker, until it is closed. Lock returns ErrLocked instead of waiting. If the
+	// result has its own SyncFS method, prefer it, because it misses no write error.
 	Lock(name string) (io.Closer, error)
-	// DiskUsage tells how full the file system is that holds name.
+	// DiskUsage returns the usage of the file system that holds name.
 	DiskUsage(name string) (Usage, error)
-	// Birth is a number that a file or directory keeps as long as it lives, under
-	// whatever name, and that its copies do not have: made of its inode and,
-	// where the system knows it, the time of its birth.
+	// Birth returns a number that identifies a file or directory for its lifetime. It survives renames and differs
+	// for copies. It derives from the inode number and, if available, the birth time.
 	Birth(name string) (uint64, error)
 }
 
-// File is an open file. There is no position: reads and writes say where.
-// Methods may be called concurrently, Close only last.
+// File is an open file. It has no seek position; reads and writes take an offset. Methods may be called
+// concurrently, except that Close must be last.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// Truncate cuts the file or extends it by zeros.
+	// Truncate shortens the file or extends it with zeros.
 	Truncate(size int64) error
 	// Sync makes bytes and size durable (fdatasync).
 	Sync() error
-	// WriteOut asks the system to write n bytes from off to the disk now, and with
-	// wait returns when that is done. It makes nothing durable, as Sync does, but
-	// leaves less for others to wait for. Where the system cannot do that, nothing
-	// happens.
+	// WriteOut starts writeback of n bytes at off and, if wait is set, waits for it. Unlike Sync it makes nothing
+	// durable, but it leaves less for other syncs to wait for. It does nothing where it is unsupported.
 	WriteOut(off, n int64, wait bool) error
 	// Size is the length in bytes.
 	Size() (int64, error)
-	// Allocate reserves disk space for the first n bytes and makes the file at
-	// least that long. [errors.ErrUnsupported] where the file system cannot do that.
+	// Allocate reserves disk space for the first n bytes and extends the file to at least that size. It returns
+	// [errors.ErrUnsupported] if the file system cannot do that.
 	Allocate(n int64) error
-	// Reserve asks for disk space for the first n bytes and leaves the size as it
-	// is; Truncate gives back what lies behind it. Where the system cannot do
-	// that, nothing happens.
+	// Reserve preallocates disk space for the first n bytes without changing the file size. Truncate frees the
+	// space past the end. It does nothing where it is unsupported.
 	Reserve(n int64) error
 	// Fd is the descriptor for sendfile, valid until Close; false if there is
 	// none.
 	Fd() (uintptr, bool)
 }
 
-// Usage tells how full a file system is, in bytes.
+// Usage is the space usage of a file system, in bytes.
 type Usage struct {
-	// Free is what is left for unprivileged users, Used what is taken; what is
-	// kept for the superuser is neither.
+	// Free is the space available to unprivileged users, and Used is the space in use. Neither includes the space
+	// reserved for the superuser.
 	Free, Used int64
 	// Total is the size of the file system.
 	Total int64
 }
 
-// Above is by how many bytes the file system is fuller than so many percent, and
-// negative if it is not. It does not overflow, however large that is.
+// Above returns the number of bytes by which usage exceeds the given percentage, which is negative if usage is
+// below it. It does not overflow for any file system size.
 func (u Usage) Above(percent int64) int64 {
 	total := u.Used + u.Free
 	return u.Used - (total/100*percent + total%100*percent/100)
 }
 
-// Percent is how much of what there is for unprivileged users is taken, as df
-// shows it, from 0 to 100.
+// Percent returns the usage from 0 to 100, relative to the space that unprivileged users can use, as df shows it.
 func (u Usage) Percent() float64 {
 	if u.Used+u.Free <= 0 {
 		return 100
@@ -124,8 +116,8 @@ type Info struct {
 	Dir bool
 }
 
-// ReadFile returns the content of a file of at most limit bytes; a longer one
-// is an error, so that a damaged file cannot cost memory without bound.
+// ReadFile returns the content of a file. It fails if the file exceeds limit bytes, so that a corrupt file cannot
+// exhaust memory.
 func ReadFile(fs FS, name string, limit int64) ([]byte, error) {
 	f, err := fs.Open(name)
 	if err != nil {
@@ -147,8 +139,7 @@ func ReadFile(fs FS, name string, limit int64) ([]byte, error) {
 	return b[:n], err
 }
 
-// SyncFile makes a file durable that others may remove meanwhile: one that is gone
-// needs no sync.
+// SyncFile makes a file durable. A missing file is not an error, because it may have been removed concurrently.
 func SyncFile(fsys FS, name string) error {
 	f, err := fsys.OpenWrite(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -160,10 +151,9 @@ func SyncFile(fsys FS, name string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// WriteFile replaces a file by data so that after a crash the old or the new
-// content is there, and the new one once WriteFile has returned: temporary
-// file, sync, rename, sync of the directory. The temporary name is the name
-// with ".tmp" behind it, as Kafka's.
+// WriteFile atomically and durably replaces a file with data, so that a crash leaves the old or the new content. It
+// writes a temporary file, syncs it, renames it and syncs the directory. As in Kafka, the temporary name has the
+// suffix ".tmp".
 func WriteFile(fs FS, name string, data []byte) error {
 	if err := writeTemporary(fs, name, data, File.Sync); err != nil {
 		return err
@@ -174,24 +164,24 @@ func WriteFile(fs FS, name string, data []byte) error {
 	return fs.SyncDir(filepath.Dir(name))
 }
 
-// WriteTemporary is the first step of WriteFile without its sync, for who makes many
-// files durable together. PlaceTemporary is the next, when that has been done.
+// WriteTemporary is the first step of WriteFile, without the sync. It is for callers that sync many files together
+// and then call PlaceTemporary.
 func WriteTemporary(fs FS, name string, data []byte) error {
 	return writeTemporary(fs, name, data, func(File) error { return nil })
 }
 
-// PlaceTemporary gives a file that was written under its temporary name its own.
+// PlaceTemporary renames a temporary file to its final name.
 func PlaceTemporary(fs FS, name string) error { return fs.Rename(name+temporary, name) }
 
 const temporary = ".tmp"
 
-// Secret ends the names of files that only their owner may read, from when they are made.
+// Secret is the suffix of files that are created readable by their owner only.
 const Secret = ".key"
 
 // RestrictedDir is the name of the directory whose files other users may not read, from when they are created.
 const RestrictedDir = "__cluster_metadata-0"
 
-// modeOf is who may do what to a new file.
+// modeOf returns the permissions of a new file.
 func modeOf(name string) fs.FileMode {
 	if strings.HasSuffix(strings.TrimSuffix(name, temporary), Secret) {
 		return 0o600

@@ -5,8 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Watched is a file system that counts the calls to it: who stands still may be
-// waiting for the disk.
+// Watched is a file system that counts its calls, to show whether a stalled component is waiting for the disk.
 type Watched struct {
 	fs    FS
 	calls calls
@@ -20,12 +19,12 @@ func (c *calls) end()   { c.ended.Add(1) }
 // Watch counts the calls to a file system.
 func Watch(fs FS) *Watched { return &Watched{fs: fs} }
 
-// Unwatched returns the file system below, whose calls are not counted.
+// Unwatched returns the underlying file system, whose calls are not counted.
 func (w *Watched) Unwatched() FS { return w.fs }
 
-// Calls is how many calls have ended so far, and how many are under way.
+// Calls returns the numbers of completed calls and of calls in progress.
 func (w *Watched) Calls() (ended, underWay uint64) {
-	ended = w.calls.ended.Load() // First, or more may have ended than begun.
+	ended = w.calls.ended.Load() // Load this first, or it could exceed begun.
 	return ended, w.calls.begun.Load() - ended
 }
 
@@ -152,7 +151,7 @@ func (w *Watched) Birth(name string) (uint64, error) {
 	return w.fs.Birth(name)
 }
 
-// syncer is what a lock may be, too: see FS.Lock.
+// syncer is an optional interface of a lock; see FS.Lock.
 type syncer interface{ SyncFS() error }
 
 type watchedLock struct {
@@ -167,7 +166,7 @@ func (l watchedLock) SyncFS() error {
 	return l.syncer.SyncFS()
 }
 
-// watchedFile counts what may wait for the disk.
+// watchedFile counts the calls that may block on the disk.
 type watchedFile struct {
 	File
 	calls *calls
