@@ -1,5 +1,5 @@
-// Package bom reads text as programs of Windows save it: with a byte-order mark, in
-// UTF-8 or in UTF-16. It knows nothing of what the text says.
+// Package bom decodes text as Windows programs save it: in UTF-8 or UTF-16, with a byte-order mark (BOM). It does
+// not interpret the text.
 package bom
 
 import (
@@ -11,20 +11,20 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// ErrUTF16 says that a text has bytes of zero, as UTF-16 without a mark has.
+// ErrUTF16 reports text that contains zero bytes, as UTF-16 without a BOM does.
 var ErrUTF16 = errors.New("it has bytes of zero, as UTF-16 without a byte-order mark has: save it as UTF-8")
 
-// ErrCut says that a text in UTF-16 ends in the middle of a character.
+// ErrCut reports UTF-16 text that ends in the middle of a character.
 var ErrCut = errors.New("it ends in the middle of a character: it was cut, or is not the UTF-16 that it begins as")
 
-// NewReader reads what r has, in UTF-8 and without the mark. Text without a mark, and
-// bytes that are no text, come as they are. It reads no further than it has to, so
-// that who types is answered line by line.
+// NewReader returns a reader that converts r to UTF-8 and strips the BOM. Input without a BOM, including binary
+// data, passes through unchanged. It never waits for more input than it needs, so interactive input is processed
+// line by line.
 func NewReader(r io.Reader) io.Reader { return &reader{from: r} }
 
 type reader struct {
 	from io.Reader
-	text io.Reader // Nil until the beginning was seen.
+	text io.Reader // Nil until the first Read has checked for a BOM.
 }
 
 func (r *reader) Read(p []byte) (int, error) {
@@ -33,7 +33,7 @@ func (r *reader) Read(p []byte) (int, error) {
 		r.text = in
 		switch {
 		case begins(in, "\xef\xbb\xbf"):
-			_, _ = in.Discard(3) // They are there.
+			_, _ = in.Discard(3) // These bytes are buffered, so this cannot fail.
 		case begins(in, "\xff\xfe"), begins(in, "\xfe\xff"):
 			r.text = unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM).NewDecoder().Reader(&pairs{from: in})
 		}
@@ -41,7 +41,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	return r.text.Read(p)
 }
 
-// pairs reads bytes of which there must be an even number.
+// pairs is a reader that fails with ErrCut if the input has an odd length.
 type pairs struct {
 	from io.Reader
 	odd  bool
@@ -56,7 +56,8 @@ func (r *pairs) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// begins looks at the next byte only where those before it fit.
+// begins reports whether the input starts with mark. It peeks one byte at a time, so that it does not block after a
+// mismatch.
 func begins(in *bufio.Reader, mark string) bool {
 	for n := 1; n <= len(mark); n++ {
 		if b, err := in.Peek(n); err != nil || string(b) != mark[:n] {
@@ -66,8 +67,8 @@ func begins(in *bufio.Reader, mark string) bool {
 	return true
 }
 
-// Text is the text of a file in UTF-8 and without the mark; ErrUTF16 for what is no
-// text.
+// Text converts a file's content to UTF-8 and strips the BOM. It returns ErrUTF16 if the result contains zero
+// bytes.
 func Text(file []byte) ([]byte, error) {
 	text, err := io.ReadAll(NewReader(bytes.NewReader(file)))
 	if err == nil && bytes.IndexByte(text, 0) >= 0 {

@@ -1,6 +1,5 @@
-// Package clockjump notices a clock that is set: it tells time that passed from time
-// that somebody, or a time server, has put on the clock. It knows nothing of who
-// asks, and has no clock of its own.
+// Package clockjump detects wall clock jumps. It distinguishes elapsed time from adjustments by an operator or a
+// time server. It has no clock of its own; callers pass in the time.
 package clockjump
 
 import (
@@ -8,31 +7,27 @@ import (
 	"time"
 )
 
-// Clock is what its owner knows of the clock on the wall. A clock that leaps by
-// years makes everything old at once: retention would delete all there is, groups
-// lose their offsets, and open transactions be aborted. So for a while age goes
-// by the old clock, and who sets the clock right loses nothing. A clock that is
-// right now, and was wrong before, costs expiry that while.
+// Clock tracks jumps of the wall clock. A jump of years would expire everything at once: retention would delete all
+// records, groups would lose their offsets, and open transactions would be aborted. After a jump, expiry therefore
+// follows the old clock for a while, so that nothing is lost if an operator corrects the clock. If the jump was
+// itself a correction, expiry is delayed by that period.
 //
-// The zero Clock is ready. Its owner tells it the time whenever it needs to know,
-// and not later than when Due says.
+// The zero Clock is ready to use. Its owner calls Look whenever it needs the time, and no later than Due.
 type Clock struct {
-	last, since time.Time // The last look, and the last leap.
+	last, since time.Time // The times of the last Look and of the last jump.
 	doubted     time.Duration
 	ran         time.Duration
 }
 
 const (
-	// Least is what a clock must be set by to be doubted. It is more than a pause
-	// of the process or the machine makes of the time between two looks, in most
-	// cases; it does no harm if it is one.
+	// Least is the smallest clock change that is treated as a jump. Most pauses of the process or machine are
+	// shorter, and mistaking one for a jump is harmless.
 	Least = time.Hour
-	// Doubt is how long a leap is not believed: time enough to hear of it.
+	// Doubt is how long a jump is distrusted, which gives an operator time to notice it.
 	Doubt = time.Hour
 )
 
-// Look is told the time. It reports by how much the clock was set ahead since the
-// last look, if it was.
+// Look records the current time. It returns how far the clock jumped forward since the last call, or 0.
 func (c *Clock) Look(now time.Time) (leapt time.Duration) {
 	last := c.last
 	c.last = now
@@ -53,10 +48,9 @@ func (c *Clock) Look(now time.Time) (leapt time.Duration) {
 	return 0
 }
 
-// between is how much time passed between two looks, and by how much the clock
-// was set.
+// between returns the time that elapsed between two readings, and the amount by which the clock was adjusted.
 func between(last, now time.Time) (passed, set time.Duration) {
-	// Round(0) takes away the clock that only runs, which Sub goes by.
+	// Round(0) strips the monotonic reading, which Sub would otherwise use.
 	wall := now.Round(0).Sub(last.Round(0))
 	switch ran := now.Sub(last); {
 	case now != now.Round(0) && last != last.Round(0):
@@ -67,13 +61,12 @@ func between(last, now time.Time) (passed, set time.Duration) {
 	return max(0, wall), 0
 }
 
-// Due is when the next look is due: without the clock that only runs, an hour
-// without a look could not be told from a leap.
+// Due returns the deadline for the next Look. Without a monotonic reading, an hour between calls would be
+// indistinguishable from a jump.
 func (c *Clock) Due() time.Time { return c.last.Add(Least / 2) }
 
-// Old is the clock by which things are old: now, unless that is in doubt.
+// Old returns the time to use for expiry: now, minus any jump that is still distrusted.
 func (c *Clock) Old(now time.Time) time.Time { return now.Add(-c.doubted) }
 
-// Ran is how much time has passed between the first look and the last, whatever
-// the clock was set to.
+// Ran returns the time that elapsed between the first and the last Look, excluding clock jumps.
 func (c *Clock) Ran() time.Duration { return c.ran }

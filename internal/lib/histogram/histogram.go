@@ -1,5 +1,5 @@
-// Package histogram counts how long things took. It knows buckets; it must
-// never know what took the time, or who shows it.
+// Package histogram counts durations in fixed buckets. It must not know what is measured or how the results are
+// exported.
 package histogram
 
 import (
@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// bounds are the upper ends of the buckets: from what a request takes in
-// memory to what makes clients give up. They are the same everywhere, so that
-// times can be compared and added.
+// bounds are the upper bounds of the buckets, from the latency of an in-memory request to a client timeout. All
+// histograms share them, so that they can be compared and added.
 var bounds = [...]time.Duration{
 	50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	1 * time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
@@ -17,25 +16,24 @@ var bounds = [...]time.Duration{
 	1 * time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second,
 }
 
-// Times counts durations. The zero Times is ready, and anybody may use it at
-// any time.
+// Times is a histogram of durations. The zero value is ready to use, and it is safe for concurrent use.
 type Times struct {
 	counts [len(bounds) + 1]atomic.Uint64
 	nanos  atomic.Uint64
 }
 
-// Observe counts one duration; a negative one, of a clock that was set, is 0.
+// Observe counts one duration. A negative one, caused by a clock adjustment, counts as 0.
 func (t *Times) Observe(d time.Duration) {
 	d = max(d, 0)
 	i := 0
-	for i < len(bounds) && d > bounds[i] { // Most are in the first few.
+	for i < len(bounds) && d > bounds[i] { // A linear search, because most durations fall in the first few buckets.
 		i++
 	}
 	t.counts[i].Add(1)
 	t.nanos.Add(uint64(d))
 }
 
-// Counts returns what was counted so far.
+// Counts returns a snapshot of the histogram.
 func (t *Times) Counts() Counts {
 	var c Counts
 	for i := range t.counts {
@@ -45,13 +43,13 @@ func (t *Times) Counts() Counts {
 	return c
 }
 
-// Counts is what a Times had counted at one moment.
+// Counts is a snapshot of a Times.
 type Counts struct {
 	each [len(bounds) + 1]uint64
 	Sum  time.Duration
 }
 
-// Add adds what somebody else counted.
+// Add merges another snapshot into c.
 func (c *Counts) Add(o Counts) {
 	for i := range c.each {
 		c.each[i] += o.each[i]
@@ -68,8 +66,7 @@ func (c *Counts) Total() uint64 {
 	return n
 }
 
-// Buckets returns how many durations were at most so many seconds, for every
-// bound.
+// Buckets returns the cumulative count for each upper bound, keyed by the bound in seconds.
 func (c *Counts) Buckets() map[float64]uint64 {
 	out := make(map[float64]uint64, len(bounds))
 	n := uint64(0)

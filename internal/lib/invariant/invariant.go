@@ -1,6 +1,5 @@
-// Package invariant states what must be true. A broken invariant panics: a dead
-// replica is better than a lying one. The package knows nothing of anybody's
-// invariants.
+// Package invariant provides assertions. A violated invariant panics, because a crashed replica is better than one
+// that serves wrong data. The package defines no invariants of its own.
 package invariant
 
 import (
@@ -16,6 +15,5 @@ func Must(ok bool, format string, args ...any) {
 	}
 }
 
-// Expensive reports whether checks should run that cost more than the work they
-// guard: in tests, not in a broker.
+// Expensive reports whether to run checks that cost more than the work they guard. It is true only in tests.
 func Expensive() bool { return testing.Testing() }

@@ -14,58 +14,57 @@ import (
 // Mutex is a sync.Mutex that panics when it is taken out of order.
 type Mutex[Rank any] struct{ mu sync.Mutex }
 
-// Lock is that of sync.Mutex.
+// Lock checks the lock order and locks m.
 func (m *Mutex[Rank]) Lock() {
 	held.take(reflect.TypeFor[Rank]())
 	m.mu.Lock()
 }
 
-// Unlock is that of sync.Mutex, by the goroutine that took the lock.
+// Unlock unlocks m. It must be called by the goroutine that locked it.
 func (m *Mutex[Rank]) Unlock() {
 	m.mu.Unlock()
 	held.giveBack(reflect.TypeFor[Rank]())
 }
 
-// RWMutex is a sync.RWMutex that panics when it is taken out of order. Readers keep
-// to the order, too: one may wait for a writer that waits for another reader.
+// RWMutex is a sync.RWMutex that panics when it is taken out of order. The order applies to readers too, because a
+// reader may wait for a writer that waits for another reader.
 type RWMutex[Rank any] struct{ mu sync.RWMutex }
 
-// Lock is that of sync.RWMutex.
+// Lock checks the lock order and locks m for writing.
 func (m *RWMutex[Rank]) Lock() {
 	held.take(reflect.TypeFor[Rank]())
 	m.mu.Lock()
 }
 
-// Unlock is that of sync.RWMutex, by the goroutine that took the lock.
+// Unlock undoes Lock. It must be called by the same goroutine.
 func (m *RWMutex[Rank]) Unlock() {
 	m.mu.Unlock()
 	held.giveBack(reflect.TypeFor[Rank]())
 }
 
-// RLock is that of sync.RWMutex.
+// RLock checks the lock order and locks m for reading.
 func (m *RWMutex[Rank]) RLock() {
 	held.take(reflect.TypeFor[Rank]())
 	m.mu.RLock()
 }
 
-// RUnlock is that of sync.RWMutex, by the goroutine that took the lock.
+// RUnlock undoes RLock. It must be called by the same goroutine.
 func (m *RWMutex[Rank]) RUnlock() {
 	m.mu.RUnlock()
 	held.giveBack(reflect.TypeFor[Rank]())
 }
 
-// held are the locks of all goroutines.
+// held tracks the locks that all goroutines hold.
 var held = &holders{}
 
-// holders are the ranks that each goroutine holds, by its id. They are spread over
-// many maps, so that goroutines seldom wait for each other here.
+// holders maps each goroutine id to the ranks that it holds. It is sharded to reduce contention.
 type holders [64]struct {
 	sync.Mutex
 	ranks map[int64][]reflect.Type
 }
 
-// take notes that this goroutine takes a lock, and panics if it must not. It comes
-// before the wait, which may be for ever.
+// take records that this goroutine is acquiring a lock, and panics if that violates the order. It runs before the
+// acquisition, which might deadlock.
 func (h *holders) take(rank reflect.Type) {
 	me := goid.Get()
 	some := &h[me%int64(len(h))]

@@ -1,17 +1,16 @@
-// Package lockorder has locks that are taken in one order, so that no two goroutines
-// wait for each other. Each names its rank where it is declared:
+// Package lockorder provides locks that are acquired in one global order, which prevents deadlocks. Each lock names
+// its rank in its declaration:
 //
 //	mu struct {
-//		ranked.Mutex[lockorder.Disk]
+//		lockorder.Mutex[lockorder.Disk]
 //		marks datadir.Marks
 //	}
 //
-// Who holds a lock takes only locks of later ranks, and never two of one rank: there
-// is no order among partitions. The order is in order.go.
+// A goroutine that holds a lock may take only locks of higher ranks. It may never hold two of the same rank,
+// because partitions have no order among themselves. The ranks are in order.go.
 //
-// Programs built with the tag "ranked", as those of the tests are, panic when a
-// goroutine takes a lock out of order, whether somebody else wants it or not. In all
-// others these are the locks of package sync.
+// Programs built with the tag "ranked", as in the tests, panic when a goroutine takes a lock out of order, even if
+// the lock is uncontended. In other builds these are the locks of package sync.
 //
-// It knows the locks' names and must never know what they guard.
+// The package knows the locks' names and must not depend on what they guard.
 package lockorder

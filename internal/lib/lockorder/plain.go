@@ -4,7 +4,7 @@ package lockorder
 
 import "sync"
 
-// Mutex is sync.Mutex: only builds with the tag "ranked" look at the rank.
+// Mutex is sync.Mutex. Only builds with the tag "ranked" check the rank.
 type Mutex[Rank any] = sync.Mutex
 
 // RWMutex is sync.RWMutex.

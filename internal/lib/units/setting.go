@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// Setting is the value of one of Kafka's settings as Kafka keeps it: retention.ms=7d and segment.bytes=64MiB become numbers, in the
-// unit that the key names. What begins with no digit, or has no unit, comes back as it is: others judge it.
+// Setting converts a setting's value to the form that Kafka stores. For example, retention.ms=7d and
+// segment.bytes=64MiB become plain numbers in the unit that the key names. A value that has no unit or does not
+// begin with a digit is returned unchanged, for the caller to validate.
 func Setting(key, value string) (string, error) {
 	unit := timeUnit(key)
 	if _, err := strconv.ParseFloat(value, 64); err == nil || unit == 0 && !countsBytes(key) || value == "" || value[0] < '0' || value[0] > '9' {
@@ -31,7 +32,7 @@ func Setting(key, value string) (string, error) {
 	return strconv.FormatFloat(n, 'f', 0, 64), nil
 }
 
-// timeUnit is the unit of time in which a key counts, by its name; 0 is none.
+// timeUnit returns the time unit that a key's name implies, or 0 if there is none.
 func timeUnit(key string) time.Duration {
 	switch unitOf(key) {
 	case "ms":
@@ -46,10 +47,10 @@ func timeUnit(key string) time.Duration {
 	return 0
 }
 
-// unitOf is the last word of a key: of those that count time it is the unit.
+// unitOf returns the last component of a key, which is the unit if the setting is a duration.
 func unitOf(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
 
-// countsBytes reports a key that counts bytes, by its name.
+// countsBytes reports whether a key's name implies a size in bytes.
 func countsBytes(key string) bool {
 	return slices.Contains(strings.Split(key, "."), "bytes") || strings.HasSuffix(key, "buffer.size")
 }

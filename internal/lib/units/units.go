@@ -1,5 +1,5 @@
-// Package units reads and shows sizes and times as people write them: 64MiB, 7d. Of
-// Kafka's settings it knows from the name which unit they count in.
+// Package units parses and formats human-readable sizes and durations, such as 64MiB and 7d. It infers the unit of
+// a Kafka setting from its name.
 package units
 
 import (
@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// byteUnit is a word for a number of bytes.
+// byteUnit is a unit suffix and its size in bytes.
 type byteUnit struct {
 	word  string
 	bytes float64
@@ -32,8 +32,7 @@ func byteUnits() []byteUnit {
 	}
 }
 
-// Bytes reads a number with an optional unit of bytes: 1048576, 1MiB,
-// 1.5 GB.
+// Bytes parses a number with an optional size unit: 1048576, 1MiB, 1.5 GB.
 func Bytes(s string) (float64, error) {
 	s = strings.TrimSpace(s)
 	scale := 1.0
@@ -50,8 +49,7 @@ func Bytes(s string) (float64, error) {
 	return n * scale, nil
 }
 
-// Format shows a number of bytes in the largest unit that leaves a digit
-// before the point.
+// Format formats a byte count in the largest binary unit in which it is at least 1.
 func Format(n float64) string {
 	for _, u := range []byteUnit{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}} {
 		if math.Abs(n) >= u.bytes {
@@ -61,7 +59,8 @@ func Format(n float64) string {
 	return fmt.Sprintf("%.0f B", n)
 }
 
-// Exact shows a number of bytes in the largest unit in which it is a whole number.
+// Exact formats a byte count without rounding, in a unit in which it is a whole number below 1000, or else without
+// a unit.
 func Exact(n int) string {
 	for _, u := range byteUnits() {
 		if unit := int(u.bytes); n != 0 && unit > 1 && n%unit == 0 && n/unit < 1000 {
@@ -71,7 +70,7 @@ func Exact(n int) string {
 	return strconv.Itoa(n)
 }
 
-// Age reads what [time.ParseDuration] does, and whole days.
+// Age parses what [time.ParseDuration] accepts, and also whole days such as 7d.
 func Age(s string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(s, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 16) // 65,535 days: no overflow.
