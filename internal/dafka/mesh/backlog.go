@@ -6,28 +6,28 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// Backlog is what a store has received and not yet stored: batches of which its
-// [rfc46.Writer] has contents. Whoever calls it has the lock of the machine.
+// Backlog holds the batches that a store has received but not yet stored, whose contents its [rfc46.Writer] still
+// references. Callers must hold the state machine's lock.
 type Backlog struct {
-	Most   int           // What Bytes may be, but for the last batch.
-	held   []*zmtp.Batch // Those of which the machine has contents.
-	bytes  int           // Of held.
-	space  sync.Cond     // Tells that held is empty, that urgent is 0, or that it is over.
-	urgent int           // Answers that wait: they go before what is published.
+	Most   int           // Limit on Bytes; the last batch may exceed it.
+	held   []*zmtp.Batch // Batches that the state machine references.
+	bytes  int           // Total size of held.
+	space  sync.Cond     // Signaled when held is emptied, urgent drops or the backlog closes.
+	urgent int           // Waiting fetch responses, which take priority over published records.
 	over   bool
 }
 
-// NewBacklog returns an empty one, with the lock of the machine.
+// NewBacklog returns an empty backlog guarded by l, the state machine's lock.
 func NewBacklog(l sync.Locker, most int) *Backlog {
 	b := &Backlog{Most: most}
 	b.space.L = l
 	return b
 }
 
-// Bytes is how much is held.
+// Bytes returns the size of the held batches.
 func (b *Backlog) Bytes() int { return b.bytes }
 
-// Await waits until there is space for more. It reports false if it was closed.
+// Await blocks until the backlog has free space. It returns false if the backlog is closed.
 func (b *Backlog) Await(urgent bool) bool {
 	if urgent {
 		b.urgent++
@@ -45,8 +45,8 @@ func (b *Backlog) Add(batch *zmtp.Batch) {
 	b.bytes += batch.Bytes()
 }
 
-// Take returns all that is held, to be given to Release when it is stored. What
-// it returned before is used again.
+// Take removes and returns all held batches. The caller passes them to Release once they are stored. before is an
+// earlier result, whose memory is reused.
 func (b *Backlog) Take(before []*zmtp.Batch) []*zmtp.Batch {
 	all := b.held
 	b.held, b.bytes = before[:0], 0
@@ -54,16 +54,16 @@ func (b *Backlog) Take(before []*zmtp.Batch) []*zmtp.Batch {
 	return all
 }
 
-// Drop lets go of all that is held.
+// Drop releases all held batches.
 func (b *Backlog) Drop() { b.held = Release(b.Take(nil)) }
 
-// Close lets those go who wait.
+// Close unblocks all callers of Await.
 func (b *Backlog) Close() {
 	b.over = true
 	b.space.Broadcast()
 }
 
-// Release gives batches back, and returns their slice, empty.
+// Release releases the batches and returns the emptied slice for reuse.
 func Release(batches []*zmtp.Batch) []*zmtp.Batch {
 	for _, b := range batches {
 		b.Release()

@@ -11,31 +11,28 @@ import (
 )
 
 const (
-	// answeredRecords is how many records of one answer are sent before it is
-	// another's turn, sentAtOnce how many are handed to the socket at once.
+	// answeredRecords is the number of records sent to one requester per turn. sentAtOnce is the number passed to
+	// the socket per call.
 	answeredRecords = 1 << 14
 	sentAtOnce      = 512
-	// headsAtOnce is how many partitions are looked at for questions for heads,
-	// before it is somebody else's turn.
+	// headsAtOnce is the number of partitions scanned for head requests per turn.
 	headsAtOnce = 4096
-	// slow is how long to wait for askers whose queues are full, when there are no
-	// others.
+	// slow is how long to wait for a requester with a full queue when no other requester can be served.
 	slow = 10 * time.Millisecond
 )
 
-// Desk is the driver of a [rfc46.Reader]: the node of a store that answers. Its
-// inlet puts questions into the machine; who has the records calls Turn when Bell
-// rings, until there is nothing more to do.
+// Desk drives a [rfc46.Reader], the store node that serves requests. Its inlet feeds requests to the state machine.
+// When Bell rings, the owner of the records calls Turn until no work remains.
 type Desk struct {
-	sync.Mutex // Of Machine, and of what its owner keeps beside it.
+	sync.Mutex // Guards Machine and the owner's related state.
 	Machine    *rfc46.Reader
 	Node       *Node
 	Bell       Bell
 	Served     atomic.Uint64 // Records sent.
 
-	// Those of Turn.
+	// State used only by Turn.
 	sends   []rfc46.Send
-	stalled int // Turns since somebody whose turn it was could take something.
+	stalled int // Consecutive turns in which the requester accepted nothing.
 }
 
 // NewDesk returns the desk of a node that has not joined yet.
@@ -45,13 +42,13 @@ func NewDesk(m *rfc46.Reader) *Desk { return &Desk{Machine: m, Bell: NewBell()} 
 func (d *Desk) Join(address string, o Options) (err error) {
 	o.Address, o.Publisher, o.Subscribed = address, zmtp.XPub, d.subscribed
 	o.Inlets = []Inlet{{Prefixes: rfc46.ReaderPrefixes(address), HighWater: o.HighWater, Receive: d.receive}}
-	d.Lock() // What is received first waits for Node.
+	d.Lock() // The first received batch must wait until Node is set.
 	defer d.Unlock()
 	d.Node, err = Join(o)
 	return err
 }
 
-// receive is told of questions.
+// receive handles a batch of requests.
 func (d *Desk) receive(b *zmtp.Batch, _ string) {
 	d.Lock()
 	var m rfc46.Message
@@ -73,36 +70,36 @@ func (d *Desk) subscribed(prefix []byte) {
 	d.publishUnlock()
 }
 
-// publishUnlock sends what the machine has to say at once, so that it does not
-// gather, after it has given the lock back: the socket may be waiting for
-// somebody slow, for whom nobody else must wait.
+// publishUnlock releases the lock and then sends the state machine's pending messages, so that they do not
+// accumulate. It unlocks first because the socket may be blocked on a slow peer, which must not stall other
+// goroutines.
 func (d *Desk) publishUnlock() {
 	sends := append([]rfc46.Send(nil), d.Machine.Drain()...)
 	d.Unlock()
 	d.Node.Publish(sends)
 }
 
-// Answer is a part of an answer that is being sent.
+// Answer is the part of a fetch response that is being sent.
 type Answer struct {
 	Read    rfc46.Read
 	Next    uint64 // One past the last record that was sent.
-	Blocked bool   // The asker does not read.
-	Moved   bool   // The log begins later than the machine knows.
-	Gap     uint64 // If not 0, where the log goes on that has nothing from the first on.
+	Blocked bool   // The requester is not reading.
+	Moved   bool   // The log start offset is past the one the state machine knows.
+	Gap     uint64 // If nonzero, the log has a gap at Read.First and resumes here.
 
 	desk *Desk
 	ctx  context.Context
-	wait time.Duration // For the asker, if he is slow.
+	wait time.Duration // How long to wait for a slow requester.
 }
 
 // Nothing reports whether no record was sent.
 func (a *Answer) Nothing() bool { return a.Next == a.Read.First }
 
-// Expected is the sequence of the record that Add wants.
+// Expected returns the sequence number of the next record to pass to Add.
 func (a *Answer) Expected() uint64 { return a.Next + uint64(len(a.desk.sends)) }
 
-// Add sends a record, and reports whether the asker takes more. Its content is
-// used until the answer is flushed.
+// Add queues a record and reports whether the requester accepts more. content must stay valid until the response is
+// flushed.
 func (a *Answer) Add(content []byte) bool {
 	d := a.desk
 	d.sends = append(d.sends, rfc46.Send{Message: a.Read.Message(a.Expected()), Content: content})
@@ -112,7 +109,7 @@ func (a *Answer) Add(content []byte) bool {
 	return !a.Blocked
 }
 
-// Flush sends what was gathered.
+// Flush sends the queued records.
 func (a *Answer) Flush() {
 	d := a.desk
 	if a.Blocked || len(d.sends) == 0 {
@@ -125,9 +122,8 @@ func (a *Answer) Flush() {
 	d.sends = d.sends[:0]
 }
 
-// Turn answers some of the questions, and reports whether there are more. source
-// is called with the lock, for the partition with the machine's number, and what
-// it returns without it, to fill the answer.
+// Turn serves some pending requests and reports whether more remain. It calls source with the lock held, passing
+// the state machine's partition number, and then calls the returned function without the lock to fill the response.
 func (d *Desk) Turn(ctx context.Context, source func(number int) func(*Answer)) bool {
 	d.Lock()
 	machine := d.Machine
@@ -158,7 +154,7 @@ func (d *Desk) Turn(ctx context.Context, source func(number int) func(*Answer)) 
 	d.Lock()
 	defer d.Unlock()
 	switch {
-	case d.Machine != machine: // It began anew, and who asked asks again.
+	case d.Machine != machine: // The state machine was replaced; the requester will retry.
 	case a.Gap > 0:
 		machine.Gap(read, a.Gap)
 	case a.Nothing() && (a.Blocked || a.Moved):
@@ -169,8 +165,7 @@ func (d *Desk) Turn(ctx context.Context, source func(number int) func(*Answer)) 
 	return true
 }
 
-// publishFor publishes, and waits so long for who is slow. It returns how much
-// was sent.
+// publishFor publishes sends, blocking up to wait on slow subscribers. It returns the number of messages sent.
 func (n *Node) publishFor(ctx context.Context, wait time.Duration, sends []rfc46.Send) int {
 	if len(sends) == 0 {
 		return 0

@@ -1,18 +1,16 @@
-// Package mesh makes a program a node of a Dafka mesh: it has the sockets, tells
-// towers where it is, connects to the nodes that towers tell of, and gives up
-// those that fell silent. What a node says and hears is its
-// owner's; [Backlog] and [Desk] are what stores of all kinds have in common, and
-// know nothing of where records are kept.
+// Package mesh makes a program a node of a Dafka mesh. It owns the sockets, announces the node to towers, connects
+// to the peers that towers report, and disconnects from peers whose beacons stop. The node's owner decides what to
+// send and handles what is received. [Backlog] and [Desk] are shared by all kinds of store and do not depend on
+// where records are kept.
 //
 //	owner ──Publish──▶ publisher ─ ─ ─▶ whoever subscribes
 //	owner ◀──Receive── inlets ◀─ ─ ─ ─ publishers of all peers
 //	                     ▲ connect, disconnect
 //	            Peers ───┘◀──beacons──▶ towers
 //
-// A node starts without a tower, and finds the others when there is one.
+// A node can start without a tower and discovers its peers once one is available.
 //
-// Goroutines: three for towers and peers, one for each inlet, and one that hears
-// what was subscribed to if the publisher is an XPUB. Each calls its function of
-// the owner's and nothing else waits for it: an owner who is slow in one is read
-// from more slowly, and TCP passes the pressure on.
+// A node runs three goroutines for towers and peers, one per inlet and, if the publisher is an XPUB, one for
+// subscriptions. Each calls its own owner callback and blocks no other goroutine. A slow callback slows only its
+// own reads, and TCP propagates the backpressure.
 package mesh

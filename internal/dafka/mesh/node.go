@@ -20,38 +20,37 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// Inlet is a socket that hears what all peers publish.
+// Inlet is a socket that receives what all peers publish.
 type Inlet struct {
-	Prefixes  [][]byte // What it subscribes to from the start.
-	HighWater int      // Messages that wait for Receive; then reading stops.
-	// Receive gets what came. from is the address of the node that said it, by its
-	// beacon. The batch is the receiver's, who releases it.
+	Prefixes  [][]byte // Initial subscriptions.
+	HighWater int      // Messages queued for Receive before reading stops.
+	// Receive handles a batch. from is the sender's address according to its beacon. Receive owns the batch and
+	// must release it.
 	Receive func(b *zmtp.Batch, from string)
 }
 
-// Options say how a node behaves.
+// Options configures a node.
 type Options struct {
-	Address   string    // Who it is: see NewAddress.
-	Publisher zmtp.Kind // Pub, or XPub for those who want to know of subscriptions.
+	Address   string    // The node's identity; see NewAddress.
+	Publisher zmtp.Kind // Pub, or XPub to be notified of subscriptions.
 	Inlets    []Inlet
 
-	// Bind is where the publisher listens: tcp://*:* is any free port. Host is what
-	// the others are told; empty: towers know better, but for a loopback address.
+	// Bind is the publisher's listen endpoint; tcp://*:* picks a free port. Host is the advertised host. If it is
+	// empty, towers derive it, unless Bind is a loopback address.
 	Bind, Host string
-	// ToTowers and FromTowers are where towers hear and where they speak.
+	// ToTowers and FromTowers are the endpoints on which towers receive and publish beacons.
 	ToTowers, FromTowers []string
-	Interval, Timeout    time.Duration // Of beacons.
-	HighWater            int           // Messages that wait for one peer.
-	HighWaterBytes       int           // And bytes; 0 is the socket's default.
-	// Linger is how long what was published may take at the end.
+	Interval, Timeout    time.Duration // Beacon interval and peer timeout.
+	HighWater            int           // Send queue limit per peer, in messages.
+	HighWaterBytes       int           // The same in bytes; 0 uses the socket's default.
+	// Linger is how long Close waits for published messages to be sent.
 	Linger   time.Duration
 	Security *Security
-	// Beside, if not empty, is another node of the same owner: the two need not
-	// hear each other.
+	// Beside, if set, is the address of another node with the same owner. This node does not connect to it.
 	Beside string
 
-	// Subscribed, of an XPub, is told of each subscription, SubscribedBy of the
-	// connection, too. Left is told of peers that are gone. Each may be nil.
+	// Subscribed is called for each subscription to an XPub. SubscribedBy also receives the connection. Left is
+	// called when a peer leaves. Each may be nil.
 	Subscribed   func(prefix []byte)
 	SubscribedBy func(prefix []byte, by *zmtp.Peer)
 	Left         func(rfc46.Peer)
@@ -59,7 +58,7 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// NewAddress makes an address as C's nodes do: 32 upper-case hexadecimal digits.
+// NewAddress returns a random address in the C implementation's format: 32 upper-case hexadecimal digits.
 func NewAddress() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // It never fails.
@@ -90,7 +89,7 @@ type Node struct {
 	running   sync.WaitGroup
 }
 
-// Join makes a node and lets it run until Close.
+// Join creates a node, which runs until Close.
 func Join(o Options) (*Node, error) {
 	n := &Node{o: o}
 	n.publisher = zmtp.New(o.Security.Listening(zmtp.Options{Kind: o.Publisher, SendHighWater: o.HighWater, SendHighWaterBytes: o.HighWaterBytes, Linger: o.Linger, Log: o.Log}))
@@ -113,8 +112,8 @@ func Join(o Options) (*Node, error) {
 	return n, nil
 }
 
-// loopback is the host of an endpoint that only this machine reaches, or empty. A
-// tower that hears the node by another address would name that one.
+// loopback returns the endpoint's host if it is a loopback address, and otherwise "". Without it, a tower could
+// advertise another address, on which the node does not listen.
 func loopback(endpoint string) string {
 	host, _, err := net.SplitHostPort(strings.TrimPrefix(endpoint, "tcp://"))
 	if ip := net.ParseIP(host); err != nil || !ip.IsLoopback() {
@@ -131,7 +130,7 @@ func portOf(endpoint string) (uint16, error) {
 	return uint16(port), nil
 }
 
-// connect makes the sockets that dial.
+// connect creates the dialing sockets.
 func (n *Node) connect() error {
 	for _, in := range n.o.Inlets {
 		s := zmtp.New(n.o.Security.Dialling(zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: in.HighWater, Log: n.o.Log}))
@@ -204,24 +203,22 @@ func (n *Node) hearSubscriptions(ctx context.Context) {
 	}
 }
 
-// Endpoint is where the publisher listens.
+// Endpoint returns the publisher's listen endpoint.
 func (n *Node) Endpoint() string { return n.endpoint }
 
-// Address is who the node is.
+// Address returns the node's identity.
 func (n *Node) Address() string { return n.o.Address }
 
-// Subscribe makes an inlet hear what begins with prefix; it counts, as
-// Unsubscribe does.
+// Subscribe subscribes an inlet to messages that start with prefix. Subscriptions are reference-counted.
 func (n *Node) Subscribe(inlet int, prefix []byte) error { return n.inlets[inlet].Subscribe(prefix) }
 
-// Unsubscribe takes a Subscribe back.
+// Unsubscribe undoes one Subscribe.
 func (n *Node) Unsubscribe(inlet int, prefix []byte) error {
 	return n.inlets[inlet].Unsubscribe(prefix)
 }
 
-// Publish sends messages to whoever subscribes to them, and returns how often
-// one was dropped because a queue was full. It never waits. Contents must not
-// change afterwards.
+// Publish sends messages to their subscribers and returns the number of drops caused by full queues. It does not
+// wait for queue space. The caller must not modify the contents afterwards.
 func (n *Node) Publish(sends []rfc46.Send) (dropped int) {
 	if len(sends) == 0 {
 		return 0
@@ -254,12 +251,12 @@ func (n *Node) PublishWait(ctx context.Context, sends []rfc46.Send) (done int, e
 	return done, nil
 }
 
-// encodedAtOnce is how many messages are encoded at a time: what is written is
-// still in the processor's cache when it is copied, and its memory is kept.
+// encodedAtOnce is the number of messages encoded at a time. It is small enough that the buffer is still in the CPU
+// cache when it is copied, and can be retained.
 const encodedAtOnce = 512
 
-// encodeLocked writes first frames one behind the other, for they are copied
-// again; a long one gets memory of its own.
+// encodeLocked packs first frames into one reused buffer, because the socket copies them. A frame too long to be
+// copied gets its own allocation.
 func (n *Node) encodeLocked(sends []rfc46.Send) []zmtp.Message {
 	x := &n.send
 	x.frames, x.messages, x.pairs = x.frames[:0], x.messages[:0], x.pairs[:0]
@@ -279,10 +276,10 @@ func (n *Node) encodeLocked(sends []rfc46.Send) []zmtp.Message {
 	return x.messages
 }
 
-// scratch is how much memory is kept between calls.
+// scratch is the largest buffer retained between calls.
 const scratch = 256 << 10
 
-// forgetLocked lets go of contents, and of memory that is seldom needed.
+// forgetLocked drops references to contents and frees oversized buffers.
 func (n *Node) forgetLocked() {
 	x := &n.send
 	clear(x.pairs)
@@ -292,23 +289,23 @@ func (n *Node) forgetLocked() {
 	}
 }
 
-// Listeners are the connections of those who hear what the node publishes.
+// Listeners returns the connections of the node's subscribers.
 func (n *Node) Listeners() []*zmtp.Peer { return n.publisher.Peers() }
 
-// Malformed counts a message that was not understood.
+// Malformed counts a malformed message.
 func (n *Node) Malformed() { n.malformed.Add(1) }
 
-// Stats are what a node has counted.
+// Stats holds a node's counters.
 type Stats struct {
 	Peers          int
-	Towers         int    // That speak to the node now.
+	Towers         int    // Towers that the node currently receives from.
 	Sent, Received uint64 // Messages.
-	Dropped        uint64 // Messages for peers whose queues were full.
-	Malformed      uint64 // Messages that were not understood.
-	Ignored        uint64 // Beacons of peers that there was no space for.
+	Dropped        uint64 // Messages dropped because a peer's queue was full.
+	Malformed      uint64 // Messages that could not be parsed.
+	Ignored        uint64 // Beacons ignored because of the peer limit.
 }
 
-// Stats returns what the node has counted.
+// Stats returns the node's counters.
 func (n *Node) Stats() Stats {
 	p := n.publisher.Stats()
 	s := Stats{Sent: p.Sent, Dropped: p.Dropped, Malformed: n.malformed.Load(), Towers: len(n.towers.from.Peers())}
@@ -323,8 +320,8 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// Close leaves the mesh. What was published is sent for as long as Linger and
-// ctx allow; an error tells that something was lost.
+// Close leaves the mesh. It sends queued messages for as long as Linger and ctx allow, and returns an error if any
+// were lost.
 func (n *Node) Close(ctx context.Context) error {
 	err := n.closeSockets(ctx)
 	n.cancel()
@@ -342,8 +339,8 @@ func (n *Node) closeSockets(ctx context.Context) error {
 	return err
 }
 
-// NextPort is where to bind a second node of the same owner: if bind names a
-// port, the next one.
+// NextPort returns the bind endpoint for the owner's second node: the next port if bind has a fixed port, and
+// otherwise bind.
 func NextPort(bind string) string {
 	at := strings.LastIndexByte(bind, ':')
 	port, err := strconv.ParseUint(bind[at+1:], 10, 16)

@@ -10,14 +10,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 )
 
-// addressAt is who is at an endpoint, or "".
+// addressAt returns the address of the peer at an endpoint, or "".
 func (n *Node) addressAt(endpoint string) string {
 	n.peers.RLock()
 	defer n.peers.RUnlock()
 	return n.peers.at[endpoint]
 }
 
-// Peers are the nodes that this one is connected to, by endpoint.
+// Peers returns the connected peers, sorted by endpoint.
 func (n *Node) Peers() []rfc46.Peer {
 	n.peers.RLock()
 	defer n.peers.RUnlock()
@@ -28,7 +28,7 @@ func (n *Node) Peers() []rfc46.Peer {
 	return all
 }
 
-// hearTowers hands on what towers say: of peers, and that they are heard.
+// hearTowers forwards peer announcements and welcome messages from towers.
 func (n *Node) hearTowers(ctx context.Context, to chan<- rfc46.Peer, welcome chan<- struct{}) {
 	for {
 		b, err := n.towers.from.Receive(ctx)
@@ -62,7 +62,7 @@ func (n *Node) hearTowers(ctx context.Context, to chan<- rfc46.Peer, welcome cha
 	}
 }
 
-// awaitTowers says when a tower begins to listen: what was sent before is lost.
+// awaitTowers signals when a tower subscribes. Beacons sent before that are lost.
 func (n *Node) awaitTowers(ctx context.Context, listening chan<- struct{}) {
 	for {
 		b, err := n.towers.to.Receive(ctx)
@@ -77,11 +77,10 @@ func (n *Node) awaitTowers(ctx context.Context, listening chan<- struct{}) {
 	}
 }
 
-// meet is the driver of the peers' machine. Peers answer the first beacon that they
-// hear, and C's no other: it is sent when the tower hears this node, and this
-// node the tower.
+// meet drives the peer state machine. Peers reply to the first beacon they receive, and C peers to no later one, so
+// it is sent once the node and the tower are subscribed to each other.
 func (n *Node) meet(ctx context.Context, heard <-chan rfc46.Peer, listening, welcome <-chan struct{}) {
-	alarm := time.NewTimer(n.o.Interval) // A tower that has no welcome waits so long.
+	alarm := time.NewTimer(n.o.Interval) // Fallback for a tower that sends no welcome.
 	defer alarm.Stop()
 	var towers struct{ listen, speak int }
 	introduce := func() {
@@ -112,7 +111,7 @@ func (n *Node) meet(ctx context.Context, heard <-chan rfc46.Peer, listening, wel
 	}
 }
 
-// turn changes the machine, and does what it wants done. Only meet changes it.
+// turn applies change to the state machine and carries out the effects. Only meet calls it.
 func (n *Node) turn(change func()) {
 	n.peers.Lock()
 	change()
@@ -130,7 +129,7 @@ func (n *Node) turn(change func()) {
 	n.peers.Unlock()
 	for _, p := range e.Disconnect {
 		for _, s := range n.inlets {
-			_ = s.Disconnect(p.Endpoint) // It was connected, or is no endpoint.
+			_ = s.Disconnect(p.Endpoint) // Fails only for an invalid endpoint, which was never connected.
 		}
 		n.o.Log.Info("peer left the mesh", "address", p.Address, "endpoint", p.Endpoint)
 	}
@@ -148,8 +147,8 @@ func (n *Node) turn(change func()) {
 	}
 }
 
-// connectTo connects to a peer. One whose connection ended, and who is heard, is
-// back, or another has its port: it is dialled at once.
+// connectTo connects to a peer. A beacon from a disconnected endpoint means that the peer is back or another node
+// has its port, so it is redialed immediately.
 func (n *Node) connectTo(p rfc46.Peer) {
 	for _, s := range n.inlets {
 		if err := s.Connect(p.Endpoint); err != nil {

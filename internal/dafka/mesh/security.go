@@ -8,12 +8,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// Security are the keys of a mesh in which all messages are encrypted, and only
-// those who know the mesh's public key have a say (CURVE, RFC 26). All nodes and
-// towers of a mesh have the same pair.
+// Security is the key pair of an encrypted mesh, which admits only nodes that authenticate with the mesh's key
+// (CURVE, RFC 26). All nodes and towers of a mesh share the pair.
 type Security struct{ Public, Secret zmtp.Key }
 
-// server and client are the two roles of a node: who listens is the server.
+// server returns the CURVE settings for listening sockets, and client those for dialing sockets.
 func (s *Security) server() *zmtp.Curve {
 	if s == nil {
 		return nil
@@ -33,18 +32,17 @@ func (s *Security) client() *zmtp.Curve {
 	return &zmtp.Curve{Secret: s.Secret, ServerKey: s.Public}
 }
 
-// Listening and Dialling are the socket options of towers and others who are no
-// nodes.
+// Listening adds the CURVE server settings to o. Towers and other non-node sockets use it too.
 func (s *Security) Listening(o zmtp.Options) zmtp.Options { o.Curve = s.server(); return o }
 
 // Dialling is the counterpart of Listening.
 func (s *Security) Dialling(o zmtp.Options) zmtp.Options { o.Curve = s.client(); return o }
 
-// ErrKeys says that the keys of a mesh are none.
+// ErrKeys reports invalid mesh keys.
 var ErrKeys = errors.New("bad keys of the mesh")
 
-// ParseSecurity reads the two keys, each 40 characters of Z85. Without them there
-// is no security, and the result is nil.
+// ParseSecurity parses the two keys, each 40 characters of Z85. If both are empty, security is off and it returns
+// nil.
 func ParseSecurity(public, secret string) (*Security, error) {
 	if public == "" && secret == "" {
 		return nil, nil

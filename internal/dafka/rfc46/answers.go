@@ -1,32 +1,30 @@
 package rfc46
 
-// question is a range of a partition that somebody asked for and has not got all
-// of.
+// question is a fetch request for a range of a partition that has not been fully served.
 type question struct {
 	asker     []byte
-	partition int // The reader's number; 0 at producers.
+	partition int // The reader's partition number; 0 in a producer.
 	next, end uint64
 }
 
-// asked names a question: an asker that asks again for a partition replaces what
-// it asked before.
+// asked identifies a request. A new request for a partition replaces the same requester's earlier one.
 type asked struct {
 	asker     string
 	partition int
 }
 
-// questions are answered by turns, so that none waits for a long one. They are
-// bounded: who asks when there are too many will ask again.
+// questions is a bounded set of fetch requests, served round-robin so that a long one does not block the others.
+// Requests over the limit are dropped, and the requester retries.
 type questions struct {
 	max   int
 	ring  []*question
-	turn  int // Where in ring the next one is.
+	turn  int // Index in ring of the next request to serve.
 	known map[asked]*question
 }
 
 func newQuestions(most int) questions { return questions{max: most, known: map[asked]*question{}} }
 
-// ask notes a question, and reports whether there was space for it.
+// ask adds a request and reports whether there was space for it.
 func (q *questions) ask(asker []byte, partition int, next, end uint64) bool {
 	if old := q.known[asked{string(asker), partition}]; old != nil {
 		old.next, old.end = next, end
@@ -41,7 +39,7 @@ func (q *questions) ask(asker []byte, partition int, next, end uint64) bool {
 	return true
 }
 
-// pick is whose turn it is, or nil.
+// pick returns the next request to serve, or nil.
 func (q *questions) pick() *question {
 	if len(q.ring) == 0 {
 		return nil
@@ -50,10 +48,10 @@ func (q *questions) pick() *question {
 	return q.ring[q.turn]
 }
 
-// pass gives the turn to the one behind it.
+// pass advances to the following request.
 func (q *questions) pass() { q.turn++ }
 
-// drop ends a question.
+// drop removes a request.
 func (q *questions) drop(it *question) {
 	delete(q.known, asked{string(it.asker), it.partition})
 	for i, other := range q.ring {

@@ -5,31 +5,31 @@ import (
 	"strconv"
 )
 
-// Messages of beacons. Each field is a frame of its own.
+// Beacon message types. Each field of a message is a separate frame.
 const (
 	welcome = "W"
 	beacon  = "B"
 )
 
-// Welcome is what a tower says to each new subscriber.
+// Welcome returns the message that a tower sends to each new subscriber.
 func Welcome() []byte { return []byte(welcome) }
 
 // IsWelcome reports whether frames are a tower's welcome.
 func IsWelcome(frames [][]byte) bool { return len(frames) == 1 && string(frames[0]) == welcome }
 
-// Beacon is what a node says to its towers.
+// Beacon is the announcement that a node sends to its towers.
 type Beacon struct {
-	Address string // Who it is.
-	Host    string // Where it can be reached, or "" if the tower knows better.
+	Address string // The node's identity.
+	Host    string // The advertised host, or "" to let the tower derive it.
 	Port    uint16
 }
 
-// Frames of b.
+// Frames encodes b.
 func (b Beacon) Frames() [][]byte {
 	return [][]byte{[]byte(beacon), []byte(b.Address), []byte(b.Host), strconv.AppendUint(nil, uint64(b.Port), 10)}
 }
 
-// ParseBeacon reads what a node says.
+// ParseBeacon parses a node's beacon.
 func ParseBeacon(frames [][]byte) (Beacon, error) {
 	if len(frames) != 4 || string(frames[0]) != beacon {
 		return Beacon{}, ErrFrames
@@ -46,21 +46,21 @@ func ParseBeacon(frames [][]byte) (Beacon, error) {
 	return b, nil
 }
 
-// Peer is a node as towers tell of it.
+// Peer is a node as announced by a tower.
 type Peer struct {
 	Address  string
 	Endpoint string // tcp://host:port
 }
 
-// Frames of p.
+// Frames encodes p.
 func (p Peer) Frames() [][]byte {
 	return [][]byte{[]byte(beacon), []byte(p.Address), []byte(p.Endpoint)}
 }
 
-// maxEndpoint has space for the longest host, and tcp://, brackets and port.
+// maxEndpoint fits the longest host plus tcp://, brackets and a port.
 const maxEndpoint = maxName + 16
 
-// ParsePeer reads what a tower says of a node.
+// ParsePeer parses a tower's announcement of a node.
 func ParsePeer(frames [][]byte) (Peer, error) {
 	if len(frames) != 3 || string(frames[0]) != beacon {
 		return Peer{}, ErrFrames
@@ -71,15 +71,14 @@ func ParsePeer(frames [][]byte) (Peer, error) {
 	return Peer{Address: string(frames[1]), Endpoint: string(frames[2])}, nil
 }
 
-// Tower rewrites beacons: that is all that towers do.
+// Tower rewrites beacons into peer announcements, which is a tower's only job.
 type Tower struct {
-	// Own is this machine's first address that is not a loopback, if it has one:
-	// where others reach nodes that reach the tower by loopback.
+	// Own is this host's first non-loopback address, if any. It is advertised for nodes that connect to the tower
+	// over loopback.
 	Own netip.Addr
 }
 
-// Rewrite says where the node is whose beacon came from the address from, which
-// is invalid if it is not known.
+// Rewrite returns the announcement for a beacon. from is the beacon's source address, or invalid if unknown.
 func (t Tower) Rewrite(b Beacon, from netip.Addr) Peer {
 	host := b.Host
 	if host == "" {
@@ -101,7 +100,7 @@ func (t Tower) host(from netip.Addr) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// bracketed is how a host is written in front of a port.
+// bracketed encloses host in brackets if it is an IPv6 address.
 func bracketed(host string) string {
 	if a, err := netip.ParseAddr(host); err == nil && a.Is6() {
 		return "[" + host + "]"

@@ -7,73 +7,65 @@ import (
 	"time"
 )
 
-// Reset says where a consumer begins in a partition that it has no position in.
+// Reset selects where a consumer starts in a partition for which it has no position.
 type Reset uint8
 
 const (
-	// Latest begins with the first message that comes. If that is a HEAD, the
-	// record it tells of is fetched: the last one that was published before. So
-	// does C.
+	// Latest starts at the first message received. If that is a HEAD, the consumer fetches the record it names,
+	// which is the last one already published. This matches the C implementation.
 	Latest Reset = iota
-	// Earliest begins with the first record, and asks stores for partitions
-	// whose producers are gone.
+	// Earliest starts at the first record, and asks stores for partitions whose producers have stopped.
 	Earliest
-	// AfterLatest begins as Latest, but after the record that a HEAD tells of. So
-	// does jdafka.
+	// AfterLatest is like Latest but starts after the record that a HEAD names. This matches jdafka.
 	AfterLatest
 )
 
-// ConsumerOptions say how a [Consumer] behaves. Zero values mean the defaults.
+// ConsumerOptions configures a [Consumer]. Zero values select the defaults.
 type ConsumerOptions struct {
-	Address string // Its own: new for each life.
+	Address string // The consumer's address, new for each incarnation.
 	Reset   Reset
 	// Siblings delivers records of all topics that start with a subscribed one,
 	// as C does.
 	Siblings bool
-	// Positions are where an earlier life stopped: the sequences wanted next.
-	// Each is at most MaxSequence+1.
+	// Positions holds the next sequence number per partition, saved by an earlier incarnation. Each is at most
+	// MaxSequence+1.
 	Positions map[Partition]uint64
-	// Retry is how long a fetch may take until it is sent again, 1 s; then twice
-	// as long, and so on up to MaxRetry, 8 s.
+	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
 	Retry, MaxRetry time.Duration
-	// Patience is how long it waits for somebody to have a record of which a
-	// store says that retention took it: 5 s. Then it is left out, and the user
-	// is told.
+	// Patience is how long to wait for another source of a record that a store reports as deleted by retention
+	// (default 5 s). The record is then skipped and the application is notified.
 	Patience time.Duration
-	// AskHeads is how often stores are asked for their heads, lest an answer was
-	// lost: 60 s.
+	// AskHeads is the interval between head requests to stores, in case a response was lost (default 60 s).
 	AskHeads time.Duration
-	// MaxPartitions bounds how many are followed: 131,072. Further ones are
-	// dropped and counted.
+	// MaxPartitions limits the tracked partitions (default 131,072). Messages for further partitions are dropped
+	// and counted.
 	MaxPartitions int
 
-	chunk int // For tests; 0 is C's.
+	chunk int // For tests; 0 means chunkSize.
 }
 
-// Delivery is a record for the user.
+// Delivery is a record for the application.
 type Delivery struct {
 	Partition
 	Sequence uint64
-	// Content is a part of what was given to Handle.
+	// Content aliases the slice passed to Handle.
 	Content []byte
 }
 
-// Skip tells that records from From on and before To are left out: the stores
-// have deleted them.
+// Skip reports that the records in [From, To) were skipped because the stores have deleted them.
 type Skip struct {
 	Partition
 	From, To uint64
 }
 
-// ConsumerEffects is what a consumer wants done, each list in order.
+// ConsumerEffects holds the actions that a consumer requests of its driver. Each list is ordered.
 type ConsumerEffects struct {
 	Sends      []Send
 	Deliveries []Delivery
 	Skips      []Skip
 }
 
-// Consumer delivers the records of its topics: those of a partition in order,
-// each once.
+// Consumer delivers the records of its topics, each once and in order within a partition.
 //
 //	                 Reset, or a position
 //	(unknown) ──────────────────────────────▶ following ──────────────────────▶ fetching
@@ -81,16 +73,16 @@ type ConsumerEffects struct {
 //	                                            └──┘ ◀───────────────────────────┘
 //	                                        next record             it came
 //
-// What it wants done gathers until [Consumer.Drain].
+// Effects accumulate until [Consumer.Drain].
 type Consumer struct {
 	o      ConsumerOptions
 	topics []string // Sorted.
 	fetcher
-	all   []*followed // In the order in which they were met.
+	all   []*followed // In order of discovery.
 	known map[Partition]*followed
-	last  *followed // The one of the last message.
-	askAt time.Time // When to ask for heads, or zero.
-	// strangers are partitions that there was no space for, by messages.
+	last  *followed // Partition of the last message.
+	askAt time.Time // Time of the next head request, or zero.
+	// strangers counts messages dropped because of MaxPartitions.
 	strangers uint64
 	out       ConsumerEffects
 }
@@ -98,7 +90,7 @@ type Consumer struct {
 // followed is a partition that the consumer has a position in.
 type followed struct {
 	cursor
-	// wanted is whether the user subscribes to it at present.
+	// wanted reports whether the application currently subscribes to the partition's topic.
 	wanted bool
 }
 
@@ -114,14 +106,13 @@ func NewConsumer(o ConsumerOptions) *Consumer {
 	return c
 }
 
-// asksHeads reports whether what stores have is of interest: to begin with, or
-// to go on from a position. C asks only in the first case; who begins with the
-// latest misses the end of a partition there, if the producer dies before it is
-// fetched.
+// asksHeads reports whether the consumer needs the stores' heads, either to start from the earliest record or to
+// continue from a position. The C implementation asks only in the first case, so with the latest policy it misses
+// the tail of a partition whose producer fails before the tail is fetched.
 func (c *Consumer) asksHeads() bool { return c.o.Reset == Earliest || len(c.all) > 0 }
 
-// Subscribe adds a topic that [CheckName] accepts; the empty one stands for all. The caller subscribes to
-// [TopicPrefixes] before it publishes what follows.
+// Subscribe adds a topic, which must pass [CheckName]. The empty topic matches all topics. The caller must
+// subscribe to [TopicPrefixes] before it publishes the resulting messages.
 func (c *Consumer) Subscribe(now time.Time, topic string) {
 	at, there := slices.BinarySearch(c.topics, topic)
 	if there {
@@ -135,8 +126,7 @@ func (c *Consumer) Subscribe(now time.Time, topic string) {
 	}
 }
 
-// Unsubscribe takes a topic away. Positions in its partitions are kept, lest it
-// is subscribed to again.
+// Unsubscribe removes a topic. Its positions are kept in case the topic is subscribed to again.
 func (c *Consumer) Unsubscribe(topic string) {
 	if at, there := slices.BinarySearch(c.topics, topic); there {
 		c.topics = slices.Delete(c.topics, at, at+1)
@@ -147,11 +137,10 @@ func (c *Consumer) Unsubscribe(topic string) {
 	}
 }
 
-// Subscription is the topics, sorted.
+// Subscription returns the subscribed topics, sorted.
 func (c *Consumer) Subscription() []string { return slices.Clone(c.topics) }
 
-// sift looks again which partitions are wanted. Those that are not fetch
-// nothing.
+// sift recomputes which partitions are wanted and cancels the fetches of the others.
 func (c *Consumer) sift() {
 	c.last = nil
 	for _, f := range c.all {
@@ -173,8 +162,8 @@ func (c *Consumer) getHeads(topic string) {
 	c.sends = append(c.sends, Send{Message: Message{Kind: GetHeads, Topic: []byte(topic), Address: c.self}})
 }
 
-// Subscribed notes that somebody subscribed to this prefix at the consumer's
-// publisher. A store that listens is greeted.
+// Subscribed handles a subscription to prefix on the consumer's publisher. If the subscriber is a store, the
+// consumer sends it a CONSUMER-HELLO.
 func (c *Consumer) Subscribed(prefix []byte) {
 	c.listens(prefix)
 	if len(prefix) > 1 && len(prefix) <= 1+maxName && Kind(prefix[0]) == ConsumerHello {
@@ -191,8 +180,8 @@ func (c *Consumer) greet(reader []byte) {
 	c.sends = append(c.sends, Send{Message: hello})
 }
 
-// Handle takes a message that came, with its content if it has one. from is who
-// sent it, as far as that is known: the address in the beacon of the endpoint.
+// Handle processes a received message and its content, if any. from is the sender's address according to the
+// endpoint's beacon, if known.
 func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string) {
 	switch m.Kind {
 	case Record:
@@ -234,9 +223,8 @@ func (c *Consumer) head(now time.Time, m *Message) {
 	}
 }
 
-// directHead takes a head from a store, or, where C would stop asking, from a
-// producer. A producer's word that something is gone means only that stores have
-// it.
+// directHead handles a head from a store, or one that a producer sends where a C consumer would stop fetching. If a
+// producer reports records as gone, that only means that stores have them.
 func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	f := c.find(m)
 	if f == nil {
@@ -252,8 +240,8 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	}
 }
 
-// find is the partition of a message, which is followed from now on if the user
-// wants it; else nil.
+// find returns the message's partition and starts tracking it if it is new. It returns nil if the partition is not
+// wanted or cannot be tracked.
 func (c *Consumer) find(m *Message) *followed {
 	if c.last != nil && c.last.is(m.Subject, m.Address) {
 		return c.last
@@ -272,7 +260,7 @@ func (c *Consumer) find(m *Message) *followed {
 func (c *Consumer) meet(m *Message) *followed {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Address)}
 	if !c.wants(p.Subject) || m.Kind == DirectHead && c.o.Reset != Earliest {
-		return nil // What it does not begin with, or was published long ago.
+		return nil // Not subscribed, or old records that the reset policy excludes.
 	}
 	if len(c.known) >= c.o.MaxPartitions {
 		c.strangers++
@@ -281,7 +269,7 @@ func (c *Consumer) meet(m *Message) *followed {
 	return c.follow(p, c.start(m))
 }
 
-// start is where to begin, given the first message of a partition.
+// start returns the initial position, given the first message of a partition.
 func (c *Consumer) start(m *Message) uint64 {
 	switch {
 	case c.o.Reset == Earliest:
@@ -300,7 +288,7 @@ func (c *Consumer) follow(p Partition, next uint64) *followed {
 	return f
 }
 
-// Tick does what is due.
+// Tick runs the timers that are due.
 func (c *Consumer) Tick(now time.Time) {
 	c.tick(now, func(cur *cursor, to uint64) {
 		c.out.Skips = append(c.out.Skips, Skip{Partition: cur.Partition, From: cur.next, To: to})
@@ -318,11 +306,10 @@ func (c *Consumer) Tick(now time.Time) {
 	}
 }
 
-// Deadline is when Tick has something to do, or zero.
+// Deadline returns when Tick must next be called, or zero.
 func (c *Consumer) Deadline() time.Time { return sooner(c.deadline(), c.askAt) }
 
-// Drain returns what the consumer wants done. It is valid until the next call of
-// anything.
+// Drain returns the pending effects. They are valid until the next method call.
 func (c *Consumer) Drain() ConsumerEffects {
 	out := c.out
 	out.Sends = c.sends
@@ -331,7 +318,7 @@ func (c *Consumer) Drain() ConsumerEffects {
 	return out
 }
 
-// Positions are the sequences wanted next, of all that is followed.
+// Positions returns the next sequence number of each tracked partition.
 func (c *Consumer) Positions() map[Partition]uint64 {
 	all := make(map[Partition]uint64, len(c.known))
 	for p, f := range c.known {
@@ -340,8 +327,7 @@ func (c *Consumer) Positions() map[Partition]uint64 {
 	return all
 }
 
-// Lag is how many records are known to exist and not delivered, by partition,
-// where there are any.
+// Lag returns the number of known but undelivered records for each partition that has any.
 func (c *Consumer) Lag() map[Partition]uint64 {
 	lag := map[Partition]uint64{}
 	for p, f := range c.known {
@@ -352,5 +338,5 @@ func (c *Consumer) Lag() map[Partition]uint64 {
 	return lag
 }
 
-// Strangers counts messages of partitions that there was no space for.
+// Strangers returns the number of messages dropped because of MaxPartitions.
 func (c *Consumer) Strangers() uint64 { return c.strangers }

@@ -1,7 +1,6 @@
-// Package rfc46 decides for Dafka: what producers, consumers, stores and towers
-// without brokers say to each other (RFC 46, as the C implementation speaks it).
-// It has the messages and the machines; it must never know sockets, logs, clocks,
-// files or who runs it.
+// Package rfc46 implements the brokerless Dafka protocol between producers, consumers, stores and towers (RFC 46,
+// as the C implementation speaks it). It contains the messages and the state machines, and must not depend on
+// sockets, logs, clocks, files or its driver.
 //
 //	Producer ──RECORD, HEAD──▶ Consumer         a partition is what one producer
 //	    ▲ │                      │ ▲            publishes on one topic; its records
@@ -12,30 +11,27 @@
 //	   (store)     FETCH▼          │
 //	                Reader ────────┘            Peers: who is there, by beacons
 //
-// Who misses a record, because a number was left out or a HEAD told of it, sends
-// a FETCH to the producer and to all stores. Whoever has it answers. Everything
-// can be lost on the way: messages are dropped where queues are full.
+// A node that detects a missing record, from a sequence gap or a HEAD, sends a FETCH to the producer and to all
+// stores. Any node that has the record responds. Any message can be lost, because full queues drop messages.
 //
-// Each machine is told what came and what time it is, and gathers what it wants
-// done until its driver drains it. A driver has one goroutine or one lock for each
-// of them, looks at Deadline and calls Tick.
+// Each state machine takes received messages and the current time as input, and accumulates effects until its
+// driver drains them. The driver serializes access with one goroutine or lock per state machine, and calls Tick at
+// Deadline.
 //
-// What is better here than in C, and what C's nodes see of it:
+// Improvements over the C implementation, and their effect on C nodes:
 //
-//   - a fetch that is not answered is sent again, later and later, and the next
-//     chunk is asked for at once; C asks once for each HEAD;
-//   - stores acknowledge again what they have, when a record or a HEAD comes that
-//     they need not fetch for: C's producers then end although an ACK was lost;
-//   - as many records as were asked for are answered, and if there are more, one
-//     DIRECT-HEAD: C's consumers then ask for the next chunk;
-//   - a store whose retention has deleted records says so in eight bytes at the
-//     end of a DIRECT-HEAD, [Message.First], which C does not look at. Our
-//     consumers wait a while for other stores, then go on behind the gap and tell
-//     the user ([Skip]). C's consumers that want the deleted records, for they
-//     begin with the earliest, wait for ever, as they would for any record that
-//     nobody has; they ask once a second, and are not sent records that they
-//     would drop. With the latest they do not notice.
-//   - stores ask each other for everything, so that a partition whose producer is
-//     gone is copied, too; and where a store and a producer both have a record,
-//     the store's is taken, because C's producers answer with wrong contents.
+//   - An unanswered fetch is retried with backoff, and the next chunk is requested immediately. C fetches once per
+//     HEAD.
+//   - A store repeats its ACK when it receives a RECORD or HEAD that it has already stored, so C producers can exit
+//     even if an ACK was lost.
+//   - A response has exactly the requested records, followed by one DIRECT-HEAD if more exist, which makes C
+//     consumers request the next chunk.
+//   - A store whose retention has deleted records reports this in eight trailing bytes of a DIRECT-HEAD,
+//     [Message.First], which C ignores. Barnabas consumers wait a while for other stores, then continue after the
+//     gap and notify the application ([Skip]). C consumers that start from the earliest record wait forever for the
+//     deleted records, as for any record that no node has. They fetch once a second and are not sent records that
+//     they would drop. C consumers that start from the latest record are unaffected.
+//   - Stores fetch everything from each other, so a partition is replicated even after its producer has stopped. If
+//     both a store and the producer have a record, the store's is preferred, because C producers respond with wrong
+//     contents.
 package rfc46

@@ -16,7 +16,7 @@ type Kind byte
 // reader.
 const (
 	Record        Kind = 'M' // P → C, W; has a content.
-	DirectRecord  Kind = 'D' // P or R → who asked; has a content.
+	DirectRecord  Kind = 'D' // P or R → requester; has a content.
 	Fetch         Kind = 'F' // C or W → P and all R.
 	Ack           Kind = 'K' // W → P.
 	Head          Kind = 'H' // P → C, W.
@@ -29,16 +29,16 @@ const (
 // HasContent reports whether a second frame with a record's content follows.
 func (k Kind) HasContent() bool { return k == Record || k == DirectRecord }
 
-// maxName bounds topics, subjects and addresses: C cuts them there.
+// maxName is the maximum length of a topic, subject or address. The C implementation truncates longer ones.
 const maxName = 255
 
-// version is the only one there is.
+// version is the only protocol version.
 const version = 1
 
-// MaxSequence is the last that a record may have. Logs count in int64.
+// MaxSequence is the highest valid sequence number. Log offsets are int64.
 const MaxSequence = math.MaxInt64 - 1
 
-// What is wrong with a message. Who receives one drops and counts it.
+// Errors for malformed messages, which the receiver drops and counts.
 var (
 	ErrTruncated = errors.New("fabric: message is cut off")
 	ErrKind      = errors.New("fabric: unknown kind of message")
@@ -127,7 +127,7 @@ func Append(dst []byte, m *Message) []byte {
 	return dst
 }
 
-// CheckName says whether a topic or an address can be in a message: [ErrName].
+// CheckName returns [ErrName] if name is not valid as a topic or address in a message.
 func CheckName(name string) error {
 	for i := range len(name) {
 		if name[i] == 0 {
@@ -140,8 +140,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Parse reads a first frame into m, whose slices are parts of it afterwards.
-// Bytes behind the last field are let be, as C does.
+// Parse decodes a first frame into m, whose slices then alias frame. Like the C implementation, it ignores trailing
+// bytes.
 func (m *Message) Parse(frame []byte) error {
 	if len(frame) == 0 {
 		return ErrTruncated
@@ -226,7 +226,7 @@ func (m *Message) ParseFrames(frames [][]byte) (content []byte, err error) {
 	return frames[1], nil
 }
 
-// cutName takes a string with a length of one byte from the front.
+// cutName splits a string with a one-byte length prefix off the front of b.
 func cutName(b []byte) (name, rest []byte, err error) {
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
 		return nil, nil, ErrTruncated
@@ -239,11 +239,10 @@ func cutName(b []byte) (name, rest []byte, err error) {
 	return name, b[end:], nil
 }
 
-// Topics is a list of names as it is in a ConsumerHello, without its count: each
-// is four bytes of length and the name.
+// Topics is the encoded name list of a ConsumerHello, without its count. Each name has a four-byte length prefix.
 type Topics []byte
 
-// MakeTopics makes a list.
+// MakeTopics encodes a list of names.
 func MakeTopics(names ...string) Topics {
 	var t Topics
 	for _, name := range names {
@@ -253,7 +252,7 @@ func MakeTopics(names ...string) Topics {
 	return t
 }
 
-// All are the names. They are parts of the list.
+// All iterates over the names, which alias t.
 func (t Topics) All() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for len(t) > 0 {
@@ -266,7 +265,7 @@ func (t Topics) All() iter.Seq[[]byte] {
 	}
 }
 
-// Len is how many there are.
+// Len returns the number of names.
 func (t Topics) Len() int {
 	n := 0
 	for range t.All() {
@@ -279,7 +278,7 @@ func (t Topics) appendTo(dst []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(t.Len())), t...)
 }
 
-// cutTopics checks that as many names are there as the count says.
+// cutTopics validates a count-prefixed name list and returns it without the count.
 func cutTopics(b []byte) (Topics, error) {
 	if len(b) < 4 {
 		return nil, ErrTruncated

@@ -25,8 +25,7 @@ type Send struct {
 	Content []byte
 }
 
-// cursor is how far somebody who reads a partition has come, and what it does
-// about the rest.
+// cursor tracks a node's position in a partition and its fetch of missing records.
 //
 //	         something is missing           due: asked in vain, ask again
 //	idle ─────────────────────────▶ fetching ───┐
@@ -35,22 +34,21 @@ type Send struct {
 //	   next has reached end, or maxTries in vain
 type cursor struct {
 	Partition
-	subject, address []byte // The same, for messages.
+	subject, address []byte // Partition's fields as bytes, for messages.
 
 	next uint64 // The sequence that is wanted next.
 	end  uint64 // One past the last that is known to exist.
 
-	// The fetch that is under way, if until is not 0.
-	asked uint64    // Its first sequence, or how far it had come at the last look.
-	until uint64    // One past its last.
-	tries int       // How often it was sent in vain, and once more.
-	sent  time.Time // When it was sent last.
-	due   time.Time // When to look after it.
-	place int       // Where it is in fetcher.heap.
+	// The in-flight fetch, if until is nonzero.
+	asked uint64    // First sequence, or the position at the last check.
+	until uint64    // One past the last sequence requested.
+	tries int       // Unanswered attempts, plus the current one.
+	sent  time.Time // Time of the last attempt.
+	due   time.Time // Time of the next check.
+	place int       // Index in fetcher.heap.
 
-	// gone, if it is not 0, is the lowest sequence before which somebody said
-	// that there is nothing any more, for the first time at goneSince and the
-	// last at goneAt.
+	// gone, if nonzero, is the lowest start offset reported by peers that no longer have the next record. goneSince
+	// and goneAt are the times of the first and the latest report.
 	gone              uint64
 	goneSince, goneAt time.Time
 }
@@ -63,29 +61,28 @@ func (c *cursor) is(subject, address []byte) bool {
 	return string(address) == c.Address && string(subject) == c.Subject
 }
 
-// exists notes that there is a record of this sequence.
+// exists records that the given sequence number has been published.
 func (c *cursor) exists(sequence uint64) { c.end = max(c.end, sequence+1) }
 
-// fetcher asks for what cursors miss, and asks again until it comes.
+// fetcher fetches the records that cursors are missing, with retries.
 type fetcher struct {
-	self     []byte // Who asks.
+	self     []byte // The requester's address.
 	retry    time.Duration
 	maxRetry time.Duration
-	// patience is how long nobody may have a record that somebody says is gone,
-	// until it is left out.
+	// patience is how long to wait for a record that was reported as deleted before skipping it.
 	patience time.Duration
 	chunk    uint64
 
-	heap  []*cursor // Those that fetch, the one that is due first at 0.
+	heap  []*cursor // Fetching cursors, as a min-heap by due.
 	sends []Send
 }
 
-// chunkSize is C's: a fetch ends where a multiple of it begins.
+// chunkSize matches the C implementation. A fetch ends at a multiple of it.
 const chunkSize = 100_000
 
-// maxTries is how often a fetch is sent in vain until it is given up, after more
-// than a minute with the usual times. A head, or a record, begins it anew. It is
-// for what a producer took with it when it died before any store had it.
+// maxTries is the number of unanswered attempts after which a fetch is abandoned, which takes over a minute with
+// the default backoff. A new head or record restarts the fetch. The limit covers records lost when a producer
+// failed before any store had them.
 const maxTries = 12
 
 func newFetcher(self string, retry, maxRetry, patience time.Duration, chunk int) fetcher {
@@ -108,7 +105,7 @@ func orDefault(n, otherwise int) int {
 	return n
 }
 
-// want asks for what c misses, if it does not already.
+// want starts a fetch if c is missing records and has none in flight.
 func (f *fetcher) want(now time.Time, c *cursor) {
 	if c.until == 0 && c.next < c.end {
 		f.fetch(now, c)
@@ -133,7 +130,7 @@ func (f *fetcher) fetch(now time.Time, c *cursor) {
 	f.fix(c.place)
 }
 
-// later asks for what c misses after a while, unless it comes by itself.
+// later schedules a fetch for c after the retry backoff, unless the records arrive first.
 func (f *fetcher) later(now time.Time, c *cursor) {
 	f.rest(c)
 	c.asked, c.until, c.sent, c.due, c.place = c.next, c.next+1, now, now.Add(f.retry), len(f.heap)
@@ -141,7 +138,7 @@ func (f *fetcher) later(now time.Time, c *cursor) {
 	f.fix(c.place)
 }
 
-// took notes that the record at c.next came and was taken.
+// took advances c past the record at c.next.
 func (f *fetcher) took(now time.Time, c *cursor) {
 	c.next++
 	c.end = max(c.end, c.next)
@@ -150,7 +147,7 @@ func (f *fetcher) took(now time.Time, c *cursor) {
 	}
 }
 
-// proceed looks whether c has what it fetched, or all there is.
+// proceed ends c's fetch if c has caught up, or fetches the next chunk if the current one is complete.
 func (f *fetcher) proceed(now time.Time, c *cursor) {
 	c.gone = 0
 	switch {
@@ -179,17 +176,15 @@ func (f *fetcher) rest(c *cursor) {
 	}
 }
 
-// hasIt notes that a store says that it has c.next: if c was waiting for longer
-// and longer, it goes back to asking at the usual pace.
+// hasIt handles a store's report that it has c.next by shortening c's backoff to the initial value.
 func (f *fetcher) hasIt(c *cursor) {
 	if c.until != 0 {
 		f.hurry(c, c.sent.Add(f.retry))
 	}
 }
 
-// listens notes that somebody subscribed to this prefix at the publisher: who
-// listens to fetches from now on has missed those that were sent a moment ago,
-// when nodes had just met. They are sent again, once.
+// listens handles a subscription to prefix on the publisher. A newly connected subscriber to fetches has missed
+// those just sent, so they are resent once.
 func (f *fetcher) listens(prefix []byte) {
 	if len(prefix) == 0 || Kind(prefix[0]) != Fetch || len(f.heap) > maxHurried {
 		return
@@ -201,18 +196,17 @@ func (f *fetcher) listens(prefix []byte) {
 	}
 }
 
-// welcomeInterval is how long after a fetch it may be sent again for the sake of
-// newcomers.
+// welcomeInterval is the minimum delay before a fetch is resent for a new subscriber.
 const welcomeInterval = 10 * time.Millisecond
 
-// maxHurried bounds what a stranger's subscription costs: with more fetches under
-// way the next ones will do.
+// maxHurried bounds the work that a subscription can cause. With more fetches in flight, the regular retries
+// suffice.
 const maxHurried = 1024
 
-// isGone notes that somebody has no record before first any more.
+// isGone records that a peer no longer has any record before first.
 func (f *fetcher) isGone(now time.Time, c *cursor, first uint64) {
 	if c.until == 0 {
-		return // It is not asking: this is an answer to an old question.
+		return // No fetch is in flight, so the response is stale.
 	}
 	if c.gone == 0 {
 		c.gone, c.goneSince = first, now
@@ -228,13 +222,13 @@ func (f *fetcher) hurry(c *cursor, due time.Time) {
 	}
 }
 
-// tick asks again for what did not come. A cursor whose next record is gone for
-// good is given to skip, which moves its next.
+// tick retries the fetches that are due. If a cursor's next record is permanently lost, tick calls skip, which must
+// advance the cursor.
 func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 	for len(f.heap) > 0 && !f.heap[0].due.After(now) {
 		c := f.heap[0]
 		switch {
-		case c.next > c.asked: // Slow, but it comes.
+		case c.next > c.asked: // Slow, but making progress.
 			c.asked, c.tries, c.due = c.next, 1, now.Add(f.retry)
 			f.fix(0)
 		case f.skips(now, c):
@@ -254,14 +248,14 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 	}
 }
 
-// skips reports whether nobody has c.next, for long enough, and somebody said so
-// to the last question: who said it once may have been taken for another, or be
-// gone itself.
+// skips reports whether c.next has been unavailable for the whole timeout and the latest fetch was also answered
+// with a report of its deletion. One early report is not enough: its sender may have been misidentified or may have
+// left.
 func (f *fetcher) skips(now time.Time, c *cursor) bool {
 	return c.gone > c.next && !now.Before(c.goneSince.Add(f.patience)) && !c.goneAt.Before(c.sent)
 }
 
-// deadline is when tick has something to do, or zero.
+// deadline returns when tick must next be called, or zero.
 func (f *fetcher) deadline() time.Time {
 	if len(f.heap) == 0 {
 		return time.Time{}

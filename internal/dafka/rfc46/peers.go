@@ -6,30 +6,27 @@ import (
 	"time"
 )
 
-// PeersOptions say how [Peers] behave. Zero values mean the defaults.
+// PeersOptions configures [Peers]. Zero values select the defaults.
 type PeersOptions struct {
-	Address  string        // This node's.
-	Interval time.Duration // Between its beacons: 1 s.
-	Timeout  time.Duration // From a peer's last beacon to its end: 4 s.
-	// MaxPeers bounds how many are connected: 4096. Further ones are ignored and
-	// counted.
+	Address  string        // This node's address.
+	Interval time.Duration // Beacon interval (default 1 s).
+	Timeout  time.Duration // Peer expiry after its last beacon (default 4 s).
+	// MaxPeers limits the connected peers (default 4096). Further peers are ignored and counted.
 	MaxPeers int
 }
 
-// PeersEffects is what is to be done.
+// PeersEffects holds the actions that [Peers] requests of its driver.
 type PeersEffects struct {
-	// Beacon says that this node's beacon is to be sent.
+	// Beacon tells the driver to send this node's beacon.
 	Beacon bool
-	// Connect and Disconnect are for all sockets that subscribe.
+	// Connect and Disconnect apply to all subscriber sockets.
 	Connect, Disconnect []Peer
-	// Renamed are connected peers at whose endpoint another node is now: sockets
-	// connect again by themselves.
+	// Renamed lists connected endpoints that now belong to a different node. Sockets reconnect automatically.
 	Renamed []Peer
 }
 
-// Peers are the nodes that beacons tell of. They are known by their endpoints,
-// as in C: a node that comes back at the same one within the timeout was never
-// gone.
+// Peers tracks the nodes announced by beacons. As in the C implementation, peers are keyed by endpoint, so a node
+// that returns at the same endpoint within the timeout is never disconnected.
 //
 //	           beacon: connect             no beacon for Timeout: disconnect
 //	(unknown) ─────────────────▶ connected ───────────────────────────────▶ (unknown)
@@ -49,7 +46,7 @@ type peerState struct {
 	expires time.Time
 }
 
-// sweepInterval is how often expired peers are looked for.
+// sweepInterval is the interval between checks for expired peers.
 const sweepInterval = time.Second
 
 // NewPeers returns the peers of a node that is about to send its first beacon.
@@ -60,8 +57,8 @@ func NewPeers(now time.Time, o PeersOptions) *Peers {
 	return &Peers{o: o, known: map[string]*peerState{}, beaconAt: now, sweepAt: now.Add(sweepInterval)}
 }
 
-// Handle takes what a tower tells. A newcomer is answered with a beacon at once,
-// so that it need not wait for the next one to know this node.
+// Handle processes a tower's announcement. A new peer triggers an immediate beacon, so that it discovers this node
+// without waiting for the next interval.
 func (p *Peers) Handle(now time.Time, peer Peer) {
 	if peer.Address == p.o.Address {
 		return
@@ -84,7 +81,7 @@ func (p *Peers) Handle(now time.Time, peer Peer) {
 	p.out.Beacon = true
 }
 
-// Tick does what is due.
+// Tick runs the timers that are due.
 func (p *Peers) Tick(now time.Time) {
 	if !now.Before(p.beaconAt) {
 		p.beaconAt = now.Add(p.o.Interval)
@@ -106,18 +103,18 @@ func (p *Peers) Tick(now time.Time) {
 
 func byEndpoint(a, b Peer) int { return strings.Compare(a.Endpoint, b.Endpoint) }
 
-// Deadline is when Tick has something to do.
+// Deadline returns when Tick must next be called.
 func (p *Peers) Deadline() time.Time { return sooner(p.beaconAt, p.sweepAt) }
 
-// Drain returns what is to be done: first Disconnect, then Connect. It is valid
-// until the next call of anything.
+// Drain returns the pending effects. The driver applies Disconnect before Connect. They are valid until the next
+// method call.
 func (p *Peers) Drain() PeersEffects {
 	out := p.out
 	p.out = PeersEffects{Connect: out.Connect[:0], Disconnect: out.Disconnect[:0], Renamed: out.Renamed[:0]}
 	return out
 }
 
-// All are the peers, by endpoint.
+// All returns the peers, sorted by endpoint.
 func (p *Peers) All() []Peer {
 	all := make([]Peer, 0, len(p.known))
 	for endpoint, known := range p.known {
@@ -127,5 +124,5 @@ func (p *Peers) All() []Peer {
 	return all
 }
 
-// Ignored counts beacons of peers that there was no space for.
+// Ignored returns the number of beacons ignored because of MaxPeers.
 func (p *Peers) Ignored() uint64 { return p.ignored }

@@ -10,49 +10,46 @@ import (
 
 // Errors of [Producer.Publish].
 var (
-	// ErrFull says that too much is unacknowledged. It goes away by itself when
-	// stores acknowledge.
+	// ErrFull reports that the buffer of unacknowledged records is full. The condition clears when stores
+	// acknowledge.
 	ErrFull = errors.New("fabric: too many records are not acknowledged")
-	// ErrTooLarge says that a record would never fit.
+	// ErrTooLarge reports a record larger than the whole buffer.
 	ErrTooLarge = errors.New("fabric: record is larger than all that may be unacknowledged")
-	// ErrTerminated says that nothing may be published any more.
+	// ErrTerminated reports a Publish after Terminate.
 	ErrTerminated = errors.New("fabric: producer is terminated")
 )
 
-// NoAcks is the MinAcks of a producer that needs no store: the newest records
-// are kept for those who missed them.
+// NoAcks is the MinAcks of a producer that needs no store. It keeps the newest records to serve fetches.
 const NoAcks = -1
 
-// ProducerOptions say how a [Producer] behaves. Zero values mean the defaults.
+// ProducerOptions configures a [Producer]. Zero values select the defaults.
 type ProducerOptions struct {
-	Address string // Its own: never that of an earlier producer, unless it resumes.
+	Address string // Must not be an earlier producer's address, unless Resume is set.
 	Topic   string // See [CheckName].
-	// HeadInterval is how often it tells what it published last: 1 s.
+	// HeadInterval is the interval between HEAD messages (default 1 s).
 	HeadInterval time.Duration
-	// MinAcks is how many different stores must have a record before it is
-	// forgotten: 1, as in C; or [NoAcks]. A store is told from others by its
-	// writer's address. One of C takes a new one at each start, and counts twice
-	// until it is noticed that the old one is gone.
+	// MinAcks is the number of distinct stores that must acknowledge a record before it is released (default 1, as
+	// in C), or [NoAcks]. Stores are identified by writer address. A C store gets a new address at each start, so
+	// it counts twice until the old address expires.
 	MinAcks int
-	// TerminateUnacked lets it end with records that no store has.
+	// TerminateUnacked lets the producer finish with unacknowledged records.
 	TerminateUnacked bool
-	// MaxRecords and MaxBytes bound what is kept: a million and 256 MiB.
+	// MaxRecords and MaxBytes limit the buffer (defaults: one million and 256 MiB).
 	MaxRecords, MaxBytes int
-	// MaxAskers is how many may be fetching at a time: 1024.
+	// MaxAskers limits concurrent fetch requests (default 1024).
 	MaxAskers int
-	// Resume is what was kept of an earlier life, with the same address.
+	// Resume is the saved state of an earlier incarnation with the same address.
 	Resume *ProducerState
 }
 
-// ProducerState is what a durable producer must find again after a crash: every
-// record that it ever published and that is not acknowledged.
+// ProducerState is what a durable producer must recover after a crash: every published record that is not
+// acknowledged.
 type ProducerState struct {
-	First    uint64   // The sequence of the first of Contents, and next if there is none.
-	Contents [][]byte // What is unacknowledged, in order.
+	First    uint64   // Sequence of Contents[0], or the next sequence if Contents is empty.
+	Contents [][]byte // Unacknowledged records, in order.
 }
 
-// Producer publishes records on one topic, keeps them until stores have them,
-// and answers those who missed some.
+// Producer publishes records on one topic, buffers them until stores acknowledge them, and serves fetches.
 //
 //	           Publish: RECORD                    all acknowledged
 //	empty ─────────────────────▶ unacknowledged ──────────────────▶ empty
@@ -60,7 +57,7 @@ type ProducerState struct {
 //	  ▼                              ▼  HEAD, answers go on           │
 //	done ◀─────────────────────── ending ◀─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ┘
 //
-// What is to be published gathers until [Producer.Drain].
+// Outgoing messages accumulate until [Producer.Drain].
 type Producer struct {
 	o       ProducerOptions
 	topic   []byte
@@ -68,8 +65,8 @@ type Producer struct {
 	kept    ring
 	acks    []storeAck
 	headAt  time.Time
-	toldAt  time.Time // Of the last HEAD, or of the first record.
-	// welcomes says that somebody waits for the HEAD at headAt.
+	toldAt  time.Time // Time of the last HEAD, or of the first record.
+	// welcomes is set if a new subscriber is waiting for the HEAD at headAt.
 	welcomes bool
 	ending   bool
 	asks     questions
@@ -82,7 +79,7 @@ type storeAck struct {
 	end   uint64 // One past the last.
 }
 
-// maxStores is how many stores are told apart: more are not counted.
+// maxStores is the number of distinct stores tracked. Further stores' acknowledgements are ignored.
 const maxStores = 256
 
 // NewProducer returns a producer that has published nothing, or resumes.
@@ -111,9 +108,8 @@ func (p *Producer) resume(now time.Time) {
 	}
 }
 
-// Publish takes a record, which is the producer's from now on, and returns its
-// sequence. It fails with [ErrFull], [ErrTooLarge] or [ErrTerminated], and has
-// then done nothing.
+// Publish takes ownership of content and returns the record's sequence number. If it fails, with [ErrFull],
+// [ErrTooLarge] or [ErrTerminated], it has no effect.
 func (p *Producer) Publish(now time.Time, content []byte) (uint64, error) {
 	switch {
 	case p.ending:
@@ -147,8 +143,7 @@ func (p *Producer) record(kind Kind, topic []byte, sequence uint64) Send {
 	}
 }
 
-// Handle takes a message that came. from is who sent it, as far as that is
-// known: the address in the beacon of the endpoint.
+// Handle processes a received message. from is the sender's address according to the endpoint's beacon, if known.
 func (p *Producer) Handle(m *Message, from string) {
 	switch {
 	case string(m.Topic) != p.o.Address:
@@ -159,8 +154,8 @@ func (p *Producer) Handle(m *Message, from string) {
 	}
 }
 
-// ack notes that a store has everything before end. With one store being
-// enough, it does not matter who it is.
+// ack records that a store has everything before end. If one acknowledgement is enough, the store's identity is
+// ignored.
 func (p *Producer) ack(from string, end uint64) {
 	if p.o.MinAcks <= 1 {
 		p.release(end)
@@ -187,15 +182,14 @@ func (p *Producer) release(end uint64) {
 	}
 }
 
-// Gone notes that a store left: what it acknowledged and nobody else counts no
-// more, lest it comes back under another name and counts twice.
+// Gone discards the acknowledgements of a store that left, so that it does not count twice if it returns under
+// another address.
 func (p *Producer) Gone(store string) {
 	p.acks = slices.DeleteFunc(p.acks, func(a storeAck) bool { return a.store == store })
 }
 
-// fetch notes what somebody wants. What is acknowledged is the stores' to
-// answer; that it is not here any more is told, since a store that comes when
-// all others are gone can begin with what is.
+// fetch queues a fetch request. Stores serve acknowledged records, so for those the producer only reports its first
+// buffered sequence. A store that joins after all others are gone can start there.
 func (p *Producer) fetch(m *Message) {
 	switch {
 	case m.Sequence < p.kept.first:
@@ -207,10 +201,10 @@ func (p *Producer) fetch(m *Message) {
 	}
 }
 
-// Serve answers fetches with at most that many records, and reports whether
-// there is more to do. Who calls it keeps the pace at which subscribers can read.
+// Serve responds to fetches with at most most records and reports whether work remains. The caller paces its calls
+// to the rate at which subscribers read.
 func (p *Producer) Serve(most int) bool {
-	const turn = 256 // Records for one asker, then another's.
+	const turn = 256 // Records per requester per turn.
 	for most > 0 {
 		q := p.asks.pick()
 		if q == nil {
@@ -231,13 +225,12 @@ func (p *Producer) Serve(most int) bool {
 	return p.asks.pick() != nil
 }
 
-// Unserved takes back what Serve gave, and could not be sent because somebody
-// reads slowly: it is served again.
+// Unserved requeues messages from Serve that could not be sent to a slow subscriber.
 func (p *Producer) Unserved(sends []Send) {
 	for i := range sends {
 		s := &sends[i]
 		if s.Kind != DirectRecord {
-			continue // A head comes again behind the records, or with time.
+			continue // A head is sent again after the records, or periodically.
 		}
 		q := p.asks.known[asked{string(s.Topic), 0}]
 		switch {
@@ -251,8 +244,8 @@ func (p *Producer) Unserved(sends []Send) {
 	}
 }
 
-// answered ends a question that has all its records. A consumer of C would not
-// ask for the next ones unless it is told that they exist.
+// answered removes a request if it is fully served. It sends a head if more records exist, because a C consumer
+// would not fetch them otherwise.
 func (p *Producer) answered(q *question) {
 	if q.next < q.end && q.next < p.kept.end() {
 		return
@@ -267,7 +260,7 @@ func (p *Producer) head(kind Kind, topic []byte) Send {
 	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: p.kept.end() - 1}}
 }
 
-// Tick does what is due.
+// Tick sends a HEAD if one is due.
 func (p *Producer) Tick(now time.Time) {
 	if p.headAt.IsZero() || now.Before(p.headAt) {
 		return
@@ -276,14 +269,13 @@ func (p *Producer) Tick(now time.Time) {
 	p.toldAt, p.headAt, p.welcomes = now, now.Add(p.o.HeadInterval), false
 }
 
-// welcomeDelay is how long after somebody subscribed to heads it is told one. By
-// then the producer hears it, too: a consumer of C asks only once for what a HEAD
-// tells it of.
+// welcomeDelay is the delay between a subscription to heads and the HEAD sent for it. It gives the producer time to
+// connect to the subscriber, because a C consumer fetches only once per HEAD.
 const welcomeDelay = 100 * time.Millisecond
 
-// Subscribed notes that somebody subscribed to this prefix at the producer's
-// publisher. Who wants heads has missed what was published before, and is told
-// of it soon, not with the next HEAD. Newcomers who follow each other share one.
+// Subscribed handles a subscription to prefix on the producer's publisher. A new subscriber to heads has missed
+// earlier records, so the next HEAD is rescheduled to follow shortly. Subscribers that arrive close together share
+// one HEAD.
 func (p *Producer) Subscribed(now time.Time, prefix []byte) {
 	if p.headAt.IsZero() || len(prefix) == 0 || Kind(prefix[0]) != Head || !bytes.HasPrefix(p.topic, prefix[1:]) {
 		return
@@ -294,34 +286,33 @@ func (p *Producer) Subscribed(now time.Time, prefix []byte) {
 	}
 }
 
-// Welcomes reports whether newcomers wait for a HEAD.
+// Welcomes reports whether new subscribers are waiting for a HEAD.
 func (p *Producer) Welcomes() bool { return p.welcomes }
 
-// Deadline is when Tick has something to do, or zero.
+// Deadline returns when Tick must next be called, or zero.
 func (p *Producer) Deadline() time.Time { return p.headAt }
 
-// Drain returns what is to be published, in order. It is valid until the next
-// call of anything.
+// Drain returns the messages to publish, in order. They are valid until the next method call.
 func (p *Producer) Drain() []Send {
 	sends := p.sends
 	p.sends = p.sends[:0]
 	return sends
 }
 
-// Terminate lets the producer end: nothing more can be published.
+// Terminate begins shutdown. Later calls to Publish fail.
 func (p *Producer) Terminate() { p.ending = true }
 
-// Done reports whether the producer was terminated and owes nothing any more. A
-// producer that needs no store owes nobody anything.
+// Done reports whether the producer is terminated and need not wait for acknowledgements. A producer that needs no
+// store never waits.
 func (p *Producer) Done() bool {
 	return p.ending && (p.kept.len() == 0 || p.o.TerminateUnacked || p.o.MinAcks == NoAcks)
 }
 
-// First is the first sequence that is kept, and Next if none is.
+// First returns the first buffered sequence number, or Next if the buffer is empty.
 func (p *Producer) First() uint64 { return p.kept.first }
 
-// Next is the sequence of the record that comes next.
+// Next returns the sequence number of the next record.
 func (p *Producer) Next() uint64 { return p.kept.end() }
 
-// Unacked is how much is kept.
+// Unacked returns the number and size of the buffered records.
 func (p *Producer) Unacked() (records, bytes int) { return p.kept.len(), p.kept.bytes }

@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// ReaderOptions say how a [Reader] behaves. Zero values mean the defaults.
+// ReaderOptions configures a [Reader]. Zero values select the defaults.
 type ReaderOptions struct {
-	Address string // Its own.
-	// Writer is the address of the same store's writer, which asks others only.
+	Address string // The reader's address.
+	// Writer is the address of the same store's writer, whose requests the reader ignores.
 	Writer string
-	// MaxAskers bounds how many fetches are being answered, and how many
-	// questions for heads: 4096. Who asks in vain asks again.
+	// MaxAskers limits pending fetches and, separately, pending head requests (default 4096). Further requests are
+	// dropped, and the requester retries.
 	MaxAskers int
 }
 
-// Read is a part of the answer to a fetch: the driver reads records and publishes
-// them as DIRECT-RECORDs, see [Read.Message].
+// Read is part of a fetch response. The driver reads the records and publishes them as DIRECT-RECORDs; see
+// [Read.Message].
 type Read struct {
 	Partition
 	Number int
-	// First is the sequence to begin with, Count how many are wanted at most.
+	// First is the first sequence number, and Count the maximum number of records.
 	First uint64
 	Count int
 
@@ -29,40 +29,39 @@ type Read struct {
 	address []byte
 }
 
-// Message is the first frame of a record of the answer.
+// Message returns the first frame for one record of the response.
 func (r *Read) Message(sequence uint64) Message {
 	return Message{Kind: DirectRecord, Topic: r.asker, Address: r.address, Subject: r.subject, Sequence: sequence}
 }
 
-// Reader is the half of a store that answers: which heads there are, and records
-// that others missed.
+// Reader is the half of a store that serves head requests and fetches.
 //
 //	GET-HEADS, CONSUMER-HELLO ──▶ questions for heads ──ServeHeads──▶ DIRECT-HEADs
 //	FETCH ──▶ questions for records ──Next──▶ Read ──Served──▶ … ──▶ DIRECT-HEAD, if there are more
 //
-// What is to be published gathers until [Reader.Drain].
+// Outgoing messages accumulate until [Reader.Drain].
 type Reader struct {
 	o     ReaderOptions
 	self  []byte
-	parts []held // By the writer's numbers.
+	parts []held // Indexed by the writer's partition number.
 	known map[Partition]int
 	asks  questions
 	heads []headQuestion
-	// headBytes is what the topics in heads take.
+	// headBytes is the total size of the topics in heads.
 	headBytes int
 	sends     []Send
 }
 
-// held is what a log has: from start to end. It began with begin, and if start
-// is above that, retention has deleted the rest.
+// held describes a log that holds [start, end). It originally started at begin; retention has deleted [begin,
+// start).
 type held struct {
 	Partition
 	subject, address  []byte
 	begin, start, end uint64
 }
 
-// gone is what to tell those who want earlier records. Where nothing was
-// deleted, others may have them.
+// gone returns the start offset to report to requesters of earlier records. It returns 0 if retention deleted
+// nothing, because other stores may have those records.
 func (h *held) gone() uint64 {
 	if h.start > h.begin {
 		return h.start
@@ -70,25 +69,24 @@ func (h *held) gone() uint64 {
 	return 0
 }
 
-// headQuestion is somebody who wants the heads of all partitions whose subjects
-// start with one of topics.
+// headQuestion is a request for the heads of all partitions whose subjects start with one of topics.
 type headQuestion struct {
 	asker  []byte
 	topics Topics
-	next   int // The number of the partition to look at next.
+	next   int // Number of the next partition to scan.
 }
 
-// maxHeadBytes bounds the topics of all questions for heads.
+// maxHeadBytes limits the total size of the topics in pending head requests.
 const maxHeadBytes = 16 << 20
 
-// NewReader returns the reader of a store that has nothing yet.
+// NewReader returns the reader of an empty store.
 func NewReader(o ReaderOptions) *Reader {
 	o.MaxAskers = orDefault(o.MaxAskers, 4096)
 	return &Reader{o: o, self: []byte(o.Address), known: map[Partition]int{}, asks: newQuestions(o.MaxAskers)}
 }
 
-// Holds tells what the log with the writer's number has: from start to end. It
-// began with begin; what is between begin and start was deleted by retention.
+// Holds records that the log with the given writer's number holds [start, end). The log originally started at
+// begin; retention has deleted [begin, start).
 func (r *Reader) Holds(number int, p Partition, begin, start, end uint64) {
 	for len(r.parts) <= number {
 		r.parts = append(r.parts, held{})
@@ -101,8 +99,8 @@ func (r *Reader) Holds(number int, p Partition, begin, start, end uint64) {
 	h.begin, h.start, h.end = begin, start, end
 }
 
-// Subscribed notes that somebody subscribed to this prefix at the reader's
-// publisher. Consumers, and writers of other stores, are greeted.
+// Subscribed handles a subscription to prefix on the reader's publisher. Consumers and other stores' writers are
+// sent a STORE-HELLO.
 func (r *Reader) Subscribed(prefix []byte) {
 	if len(prefix) < 2 || len(prefix) > 1+maxName || Kind(prefix[0]) != StoreHello || string(prefix[1:]) == r.o.Writer {
 		return
@@ -110,7 +108,7 @@ func (r *Reader) Subscribed(prefix []byte) {
 	r.sends = append(r.sends, Send{Message: Message{Kind: StoreHello, Topic: slices.Clone(prefix[1:]), Address: r.self}})
 }
 
-// Handle takes a message that came.
+// Handle processes a received message.
 func (r *Reader) Handle(m *Message) {
 	if string(m.Address) == r.o.Writer {
 		return
@@ -141,8 +139,8 @@ func (r *Reader) askHeads(asker []byte, topics Topics) {
 	r.heads = append(r.heads, headQuestion{asker: slices.Clone(asker), topics: slices.Clone(topics)})
 }
 
-// fetch notes a question. C answers one record more than was asked for; we do
-// not.
+// fetch queues a fetch request. Unlike the C implementation, the reader does not return one record more than
+// requested.
 func (r *Reader) fetch(m *Message) {
 	number, there := r.known[Partition{Subject: string(m.Subject), Address: string(m.Topic)}]
 	if !there {
@@ -164,9 +162,8 @@ func (r *Reader) head(asker []byte, h *held) {
 	}})
 }
 
-// Next is what to read next, of at most that many records; nothing if nobody
-// waits. Those who wait take turns. Each Read is answered with [Reader.Served]
-// before the next is asked for.
+// Next returns the next read, of at most most records, or false if no fetch is pending. Fetches are served
+// round-robin. The driver must complete each Read with [Reader.Served] before it calls Next again.
 func (r *Reader) Next(most int) (Read, bool) {
 	for {
 		q := r.asks.pick()
@@ -187,13 +184,12 @@ func (r *Reader) Next(most int) (Read, bool) {
 	}
 }
 
-// Served tells how far an answer has come: next is one past the last record that
-// was published, or read.First if there was none. An asker for whom there is none
-// has asked in vain: the log has a gap there, or cannot be read.
+// Served reports the progress of a response. next is one past the last record published, or read.First if there was
+// none. In that case the log has a gap or is unreadable, and the request is dropped.
 func (r *Reader) Served(read Read, next uint64) {
 	q := r.asks.known[asked{string(read.asker), read.Number}]
 	if q == nil || q.next != read.First {
-		return // It has asked anew in the meantime.
+		return // The requester has since sent a new fetch.
 	}
 	r.asks.pass()
 	q.next = next
@@ -203,23 +199,22 @@ func (r *Reader) Served(read Read, next uint64) {
 	}
 	r.asks.drop(q)
 	if next == q.end && next < h.end {
-		r.head(q.asker, h) // C's consumers ask on only if they are told.
+		r.head(q.asker, h) // C consumers fetch more only after a head.
 	}
 }
 
-// Askers is how many fetches are being answered.
+// Askers returns the number of pending fetches.
 func (r *Reader) Askers() int { return len(r.asks.ring) }
 
-// Later tells that nothing of an answer could be published yet: the asker does
-// not read fast enough. It keeps its place.
+// Later reports that nothing could be published yet because the requester is slow. The request stays queued.
 func (r *Reader) Later(read Read) {
 	if q := r.asks.known[asked{string(read.asker), read.Number}]; q != nil && q.next == read.First {
 		r.asks.pass()
 	}
 }
 
-// Gap tells that the log has nothing from read.First on and before to, and never
-// will. The asker is told; it may find somebody else who has.
+// Gap reports that the log permanently lacks [read.First, to). The requester is notified and may find the records
+// elsewhere.
 func (r *Reader) Gap(read Read, to uint64) {
 	q := r.asks.known[asked{string(read.asker), read.Number}]
 	if q == nil || q.next != read.First {
@@ -233,8 +228,7 @@ func (r *Reader) Gap(read Read, to uint64) {
 	}})
 }
 
-// ServeHeads answers questions for heads, for about as much work as that many
-// heads are, and reports whether there is more to do.
+// ServeHeads serves head requests, doing roughly the work of most heads, and reports whether work remains.
 func (r *Reader) ServeHeads(most int) bool {
 	for most > 0 && len(r.heads) > 0 {
 		q := &r.heads[0]
@@ -262,8 +256,7 @@ func (q *headQuestion) wants(subject []byte) bool {
 	return false
 }
 
-// Drain returns what is to be published, in order. It is valid until the next
-// call of anything.
+// Drain returns the messages to publish, in order. They are valid until the next method call.
 func (r *Reader) Drain() []Send {
 	sends := r.sends
 	r.sends = r.sends[:0]

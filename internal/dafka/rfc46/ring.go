@@ -1,9 +1,9 @@
 package rfc46
 
-// ring has the contents of consecutive records.
+// ring is a ring buffer of the contents of consecutive records.
 type ring struct {
 	first  uint64   // The sequence of the oldest.
-	slots  [][]byte // The one of sequence s is at s % len(slots), a power of two.
+	slots  [][]byte // Sequence s is at s % len(slots); the length is a power of two.
 	length int
 	bytes  int
 }
@@ -25,7 +25,7 @@ func (r *ring) push(content []byte) {
 	r.bytes += len(content)
 }
 
-// drop forgets the n oldest.
+// drop removes the n oldest records.
 func (r *ring) drop(n int) {
 	for range n {
 		at := r.slot(r.first)
@@ -39,7 +39,7 @@ func (r *ring) drop(n int) {
 	}
 }
 
-// minShrink is the size below which memory is kept.
+// minShrink is the size below which the ring does not shrink.
 const minShrink = 1 << 12
 
 func (r *ring) resize(size int) {

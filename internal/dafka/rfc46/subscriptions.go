@@ -1,8 +1,7 @@
 package rfc46
 
-// A subscription is the start of the frames that are wanted: a kind, and a topic
-// or the start of one. It has no zero byte at its end, so that who subscribes to
-// the topic "id" gets "idle", too.
+// A subscription is a frame prefix: a kind followed by a topic or topic prefix. It has no terminating zero byte, so
+// a subscription to "id" also matches "idle".
 
 // Prefix is a subscription to topics that start with topic.
 func (k Kind) Prefix(topic string) []byte { return append([]byte{byte(k)}, topic...) }
@@ -22,14 +21,13 @@ func TopicPrefixes(topic string) [][]byte {
 	return [][]byte{Record.Prefix(topic), Head.Prefix(topic)}
 }
 
-// WriterPrefixes is what a store's writer subscribes to with priority: answers
-// to itself. The last two are for what other stores have, and ours.
+// WriterPrefixes returns the priority subscriptions of a store's writer: responses addressed to it. The last two
+// discover what other stores hold and are a Barnabas extension.
 func WriterPrefixes(self string) [][]byte {
 	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), StoreHello.Prefix(self)}
 }
 
-// PublishedPrefixes is what a store's writer subscribes to besides: everything
-// that is published.
+// PublishedPrefixes returns the writer's other subscriptions, which match everything that producers publish.
 func PublishedPrefixes() [][]byte { return [][]byte{Record.Prefix(""), Head.Prefix("")} }
 
 // ReaderPrefixes is what a store's reader subscribes to.

@@ -5,54 +5,52 @@ import (
 	"time"
 )
 
-// WriterOptions say how a [Writer] behaves. Zero values mean the defaults.
+// WriterOptions configures a [Writer]. Zero values select the defaults.
 type WriterOptions struct {
-	// Address is its own. A store that keeps it over restarts is not taken for
-	// two by producers that want several acknowledgements.
+	// Address is the writer's address. Keeping it across restarts prevents producers that require several
+	// acknowledgements from counting the store twice.
 	Address string
 	// Reader is the address of the same store's reader.
 	Reader string
-	// Retry is how long a fetch may take until it is sent again, 1 s; then twice
-	// as long, and so on up to MaxRetry, 8 s.
+	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
 	Retry, MaxRetry time.Duration
-	// Patience is how long it waits for somebody to have records that others say
-	// are gone, 30 s, until it begins behind them: longer than a store's restart.
+	// Patience is how long to wait for another source of records reported as deleted before skipping them. The
+	// default of 30 s is longer than a store restart.
 	Patience time.Duration
-	// AskHeads is how often other stores are asked what they have: 60 s.
+	// AskHeads is the interval between head requests to other stores (default 60 s).
 	AskHeads time.Duration
-	// MaxPartitions bounds how many there may be: 262,144. Further ones are
-	// dropped and counted.
+	// MaxPartitions limits the partitions (default 262,144). Messages for further partitions are dropped and
+	// counted.
 	MaxPartitions int
 
-	chunk int // For tests; 0 is C's.
+	chunk int // For tests; 0 means chunkSize.
 }
 
 // Run is consecutive records to append to the log of a partition.
 type Run struct {
 	Partition
-	// Number is the writer's for the partition: from 0, never used again.
+	// Number is the writer's partition number. Numbers start at 0 and are never reused.
 	Number int
-	// First is the sequence of the first. It is above the end of the log where
-	// records in between are gone for good.
+	// First is the first record's sequence number. It is past the log end offset if the records in between are
+	// permanently lost.
 	First uint64
-	// Contents are parts of what was given to Handle.
+	// Contents alias the slices passed to Handle.
 	Contents [][]byte
 }
 
 // End is one past the last sequence.
 func (r *Run) End() uint64 { return r.First + uint64(len(r.Contents)) }
 
-// WriterEffects is what a writer wants done, each list in order. The runs are to
-// be appended, and synced if that is what stored means; then [Writer.Stored] is
-// called for each.
+// WriterEffects holds the actions that a writer requests of its driver. Each list is ordered. The driver appends
+// the runs, syncs them if so configured, and then calls [Writer.Stored] for each.
 type WriterEffects struct {
 	Sends []Send
 	Runs  []Run
 	Skips []Skip
 }
 
-// Work is what a writer wants done, copied so that the machine can go on while
-// that is done. Its memory is used again.
+// Work is a copy of a writer's effects, so that the state machine can continue while they are carried out. Its
+// memory is reused.
 type Work struct {
 	Sends    []Send
 	Runs     []Run
@@ -71,33 +69,33 @@ func (w *Work) Take(e WriterEffects) {
 	}
 }
 
-// Forget lets go of messages and contents.
+// Forget drops the references to messages and contents.
 func (w *Work) Forget() {
 	clear(w.Sends)
 	clear(w.Runs)
 	clear(w.contents)
 }
 
-// Writer is the half of a store that gathers records: from producers as they
-// publish, and from whoever has them what it missed.
+// Writer is the half of a store that collects records. It receives them as producers publish, and fetches missed
+// ones from any node that has them.
 //
 //	            the record at next            the log has it
 //	(missing) ─────────────────────▶ in a Run ───────────────▶ stored: ACK
 //	    │  ▲                             │                        │  ▲ HEAD or RECORD
 //	    └──┘ FETCH                       └─ Refused ─▶ (missing)  └──┘ of what is stored
 //
-// What it wants done gathers until [Writer.Drain].
+// Effects accumulate until [Writer.Drain].
 type Writer struct {
 	o WriterOptions
 	fetcher
 	parts []*written // By number.
 	known map[Partition]*written
-	last  *written // The one of the last message.
+	last  *written // Partition of the last message.
 	askAt time.Time
-	owed  []*written // Those to acknowledge.
-	runs  []Run      // Beyond its length: memory for more.
+	owed  []*written // Partitions to acknowledge.
+	runs  []Run      // Spare capacity holds memory for reuse.
 	skips []Skip
-	// What runs have.
+	// Totals over runs.
 	records, bytes int
 	strangers      uint64
 }
@@ -107,17 +105,17 @@ type Writer struct {
 type written struct {
 	cursor
 	number int
-	stored uint64 // One past the last that the log has.
+	stored uint64 // The log end offset.
 	owed   bool   // It is in Writer.owed.
 	run    int    // Its open run in Writer.runs, or -1.
-	// elsewhere is one past the last that another store has, as far as is known.
+	// elsewhere is the highest log end offset reported by another store.
 	elsewhere uint64
-	// trusts says that answers of the producer are taken: no store answered.
+	// trusts is set if the producer's responses are accepted because no store responded.
 	trusts bool
 }
 
-// NewWriter returns the writer of a store that has these partitions, up to these
-// ends. They get the numbers from 0 in this order.
+// NewWriter returns the writer of a store with the given partitions and log end offsets. The partitions are
+// numbered from 0 in that order.
 func NewWriter(now time.Time, o WriterOptions, has []Partition, ends []uint64) *Writer {
 	o.AskHeads = orSpan(o.AskHeads, time.Minute)
 	o.MaxPartitions = orDefault(o.MaxPartitions, 1<<18)
@@ -137,8 +135,8 @@ func (w *Writer) add(p Partition, end uint64) *written {
 	return it
 }
 
-// Subscribed notes that somebody subscribed to this prefix at the writer's
-// publisher. Another store's reader that listens is greeted.
+// Subscribed handles a subscription to prefix on the writer's publisher. If the subscriber is another store's
+// reader, the writer requests its heads.
 func (w *Writer) Subscribed(prefix []byte) {
 	w.listens(prefix)
 	if len(prefix) > 1 && len(prefix) <= 1+maxName && Kind(prefix[0]) == ConsumerHello {
@@ -155,8 +153,8 @@ func (w *Writer) greet(reader []byte) {
 	}
 }
 
-// Handle takes a message that came, with its content if it has one. from is who
-// sent it, as far as that is known: the address in the beacon of the endpoint.
+// Handle processes a received message and its content, if any. from is the sender's address according to the
+// endpoint's beacon, if known.
 func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) {
 	switch m.Kind {
 	case Record:
@@ -183,7 +181,7 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 func (w *Writer) record(now time.Time, p *written, sequence uint64, content []byte) {
 	switch {
 	case sequence < p.stored:
-		w.owe(p) // Who sent it again may have missed that it is stored.
+		w.owe(p) // The sender may have missed the ACK.
 	case sequence < p.next:
 	case sequence == p.next:
 		w.take(p, content)
@@ -206,7 +204,7 @@ func (w *Writer) take(p *written, content []byte) {
 	w.bytes += len(content)
 }
 
-// open adds a run, in the memory of an earlier one.
+// open adds a run, reusing the memory of an earlier one.
 func (w *Writer) open(r Run) {
 	if len(w.runs) < cap(w.runs) {
 		r.Contents = w.runs[:len(w.runs)+1][len(w.runs)].Contents[:0]
@@ -214,8 +212,8 @@ func (w *Writer) open(r Run) {
 	w.runs = append(w.runs, r)
 }
 
-// directRecord takes an answer. C's producers answer with wrong contents, so
-// those of stores are waited for where there are any.
+// directRecord handles a fetch response. C producers respond with wrong contents, so the writer waits for a store's
+// response if a store has the record.
 func (w *Writer) directRecord(now time.Time, m *Message, content []byte, from string) {
 	p := w.find(m)
 	if p == nil {
@@ -257,8 +255,7 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 	}
 }
 
-// find is the partition of a message, a new one if need be, or nil if there is
-// no space.
+// find returns the message's partition, creating it if needed, or nil if MaxPartitions is reached.
 func (w *Writer) find(m *Message) *written {
 	if w.last != nil && w.last.is(m.Subject, m.Address) {
 		return w.last
@@ -275,8 +272,7 @@ func (w *Writer) find(m *Message) *written {
 	return p
 }
 
-// Stored tells that the log of a partition has everything before end, as safely
-// as an acknowledgement promises.
+// Stored reports that a partition's log holds everything before end, as durably as an acknowledgement promises.
 func (w *Writer) Stored(number int, end uint64) {
 	if p := w.parts[number]; end > p.stored {
 		p.stored = end
@@ -284,9 +280,9 @@ func (w *Writer) Stored(number int, end uint64) {
 	}
 }
 
-// Refused tells that a run could not be appended: the log ends at end. What
-// came after will be fetched again. Runs behind the refused one that are drained
-// already do not fit any more, and are to be left out.
+// Refused reports that a run could not be appended and that the log ends at end. Later records will be fetched
+// again. The driver must discard the partition's later runs that it has already drained, since they are no longer
+// contiguous.
 func (w *Writer) Refused(now time.Time, number int, end uint64) {
 	p := w.parts[number]
 	if p.run >= 0 {
@@ -297,7 +293,7 @@ func (w *Writer) Refused(now time.Time, number int, end uint64) {
 	}
 	p.end = max(p.end, p.next)
 	p.next, p.stored = end, min(p.stored, end)
-	w.later(now, &p.cursor) // At once, a broken disk would have it fetched for ever.
+	w.later(now, &p.cursor) // An immediate refetch would spin on a failed disk.
 }
 
 func (w *Writer) forget(r *Run) {
@@ -314,11 +310,10 @@ func (w *Writer) owe(p *written) {
 	}
 }
 
-// Pending is what is in runs. Who hands in messages drains before it is too
-// much.
+// Pending returns the number and size of the records in runs. The driver must drain before they grow too large.
 func (w *Writer) Pending() (records, bytes int) { return w.records, w.bytes }
 
-// Tick does what is due.
+// Tick runs the timers that are due.
 func (w *Writer) Tick(now time.Time) {
 	w.tick(now, w.skip)
 	if now.Before(w.askAt) {
@@ -328,19 +323,18 @@ func (w *Writer) Tick(now time.Time) {
 	w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
 }
 
-// skip lets a log go on behind what nobody has any more.
+// skip advances a partition past records that no node has any more.
 func (w *Writer) skip(c *cursor, to uint64) {
 	p := w.known[c.Partition]
-	p.run = -1 // The next one begins elsewhere.
+	p.run = -1 // The next run starts after the gap.
 	w.skips = append(w.skips, Skip{Partition: p.Partition, From: p.next, To: to})
 	p.next = to
 }
 
-// Deadline is when Tick has something to do.
+// Deadline returns when Tick must next be called.
 func (w *Writer) Deadline() time.Time { return sooner(w.deadline(), w.askAt) }
 
-// Drain returns what the writer wants done. It is valid until the next call of
-// anything.
+// Drain returns the pending effects. They are valid until the next method call.
 func (w *Writer) Drain() WriterEffects {
 	for _, p := range w.owed {
 		p.owed = false
@@ -357,7 +351,7 @@ func (w *Writer) Drain() WriterEffects {
 	return out
 }
 
-// filled is the runs that have records. An empty one has been refused.
+// filled returns the non-empty runs. Refused leaves empty ones behind.
 func (w *Writer) filled() []Run {
 	full := 0
 	for i := range w.runs {
@@ -369,8 +363,8 @@ func (w *Writer) filled() []Run {
 	return w.runs[:full]
 }
 
-// Partitions is how many there are: numbers are below it.
+// Partitions returns the partition count. All partition numbers are below it.
 func (w *Writer) Partitions() int { return len(w.parts) }
 
-// Strangers counts messages of partitions that there was no space for.
+// Strangers returns the number of messages dropped because of MaxPartitions.
 func (w *Writer) Strangers() uint64 { return w.strangers }

@@ -5,11 +5,10 @@ import (
 	"strings"
 )
 
-// Parse reads a whole text. Its errors are of type [*Error].
+// Parse parses a ZPL document. Its errors are of type [*Error].
 func Parse(text []byte) (*Section, error) {
 	root := &Section{}
-	// path is the section that was read last, and those around it: path[n] is
-	// where sections of level n go.
+	// path holds the last section read and its ancestors: path[n] is the parent of sections at level n.
 	path := []*Section{root}
 	number := 0
 	for line := range strings.Lines(string(text)) {
@@ -30,7 +29,7 @@ func Parse(text []byte) (*Section, error) {
 	return root, nil
 }
 
-// parseLine reads one line without its end. A line that says nothing is nil.
+// parseLine parses one line without its terminator. It returns a nil section for a blank or comment line.
 func parseLine(line string) (level int, s *Section, err error) {
 	rest := strings.TrimLeft(line, " \t")
 	if rest == "" || rest[0] == '#' {
@@ -50,7 +49,7 @@ func parseLine(line string) (level int, s *Section, err error) {
 	return len(space) / len(indent), s, err
 }
 
-// parseProperty reads "name", "name = value", and a comment behind either.
+// parseProperty parses "name" or "name = value", with an optional trailing comment.
 func parseProperty(text string) (*Section, error) {
 	end := 0
 	for end < len(text) && nameByte(text[end]) {

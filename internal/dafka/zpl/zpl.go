@@ -9,29 +9,27 @@ import (
 // indent is one level.
 const indent = "    "
 
-// Section is a name with what stands below it. The root has neither name nor
-// value.
+// Section is a name with an optional value and children. The root has neither name nor value.
 type Section struct {
 	Name  string
 	Value string
-	// HasValue tells "name =" from "name".
+	// HasValue distinguishes "name =" from "name".
 	HasValue bool
-	// Line is where it was read, the first line being 1; 0 if it was not.
+	// Line is the 1-based source line, or 0 if the section was not parsed.
 	Line     int
 	Children []*Section
 }
 
-// Error says which line is wrong, and why.
+// Error is a syntax error and its line.
 type Error struct {
-	Line int // The first is 1.
+	Line int // 1-based.
 	Why  string
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("zpl: line %d: %s", e.Line, e.Why) }
 
-// Get looks for a value by a path such as "beacon/pub_address". Where names are
-// repeated, the first section counts, and the others are as if they were not there.
-// It reports whether there is such a name with a value.
+// Get returns the value at a path such as "beacon/pub_address" and reports whether there is one. If a name repeats,
+// only the first section is searched.
 func (s *Section) Get(path string) (string, bool) {
 	if at := s.Find(path); at != nil && at.HasValue {
 		return at.Value, true
@@ -39,8 +37,7 @@ func (s *Section) Get(path string) (string, bool) {
 	return "", false
 }
 
-// Find is the section of a path, or nil. Names may have slashes in them: the
-// first child that fits the path is followed.
+// Find returns the section at path, or nil. Names may contain slashes; Find follows the first child that matches.
 func (s *Section) Find(path string) *Section {
 	if path == "" {
 		return s
@@ -58,8 +55,7 @@ func (s *Section) Find(path string) *Section {
 	return nil
 }
 
-// Set gives the path a value. What is missing on the way there is added, each
-// part between slashes as one name.
+// Set sets the value at path. It creates missing sections, one per path element.
 func (s *Section) Set(path, value string) {
 	for path != "" {
 		if at := s.Find(path); at != nil {
@@ -78,9 +74,8 @@ func (s *Section) Set(path, value string) {
 	s.Value, s.HasValue = value, true
 }
 
-// AppendText appends all that is below s, and nothing of s itself, such that
-// [Parse] reads the same again, without comments. It fails where ZPL has no way
-// to say something.
+// AppendText appends the descendants of s, without comments, in a form that [Parse] reads back unchanged. It fails
+// if ZPL cannot represent a name or value.
 func (s *Section) AppendText(dst []byte) ([]byte, error) {
 	return s.appendText(dst, 0)
 }
@@ -109,7 +104,7 @@ func (s *Section) appendText(dst []byte, level int) ([]byte, error) {
 	return dst, nil
 }
 
-// quoted is how a value is written: bare if it can be.
+// quoted returns v as it is written in ZPL, quoted only if necessary.
 func quoted(v string) (string, error) {
 	if at := strings.IndexFunc(v, forbidden); at >= 0 {
 		return "", fmt.Errorf("control character at byte %d", at)
@@ -126,7 +121,7 @@ func quoted(v string) (string, error) {
 	return "", errors.New("needs quotes and has both kinds of them")
 }
 
-// forbidden are characters that no line may have.
+// forbidden reports whether r is not allowed in a line.
 func forbidden(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
 
 func checkName(name string) error {
