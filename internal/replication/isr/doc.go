@@ -1,15 +1,12 @@
-// Package isr is one replica's view of its partition: which end of the
-// log counts, what is committed, and who is in sync. It never knows logs, sockets
-// or topics.
+// Package isr tracks one replica's view of its partition: the log end offset that counts for replication, the high
+// watermark and the ISR. It knows nothing of logs, sockets or topics.
 //
-// It is a machine. Inputs tell it what happened, Committed and Wish say what
-// follows:
+// It is a state machine. Inputs report events; Committed and Wish return the results:
 //
-//	Assigned ──▶ leader ────Appended, Synced, Reported──▶ committed rises to what all have that are in sync
-//	         │              Reported, Passed────────────▶ Wish: who is to be in sync; Answered
-//	         └─▶ follower ──Learned─────────────────────▶ committed rises to what the leader says
+//	Assigned ──▶ leader ────Appended, Synced, Reported──▶ the high watermark rises to the lowest end in the ISR
+//	         │              Reported, Passed────────────▶ Wish proposes an ISR change; Answered
+//	         └─▶ follower ──Learned─────────────────────▶ the high watermark follows the leader's
 //
-// With durability=os a replica's end is what it appended; with durability=fsync it
-// is what it has synced, so that nothing a power cut could take is ever committed,
-// and so never read.
+// With durability=os a replica's end is its log end offset. With durability=fsync it is the synced offset, so
+// records that a power failure could lose are never committed and never read.
 package isr

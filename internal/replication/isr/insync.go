@@ -7,58 +7,54 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Follower is a replica on another node, in one life of that node.
+// Follower identifies a replica on another broker, in one incarnation of that broker.
 type Follower struct {
 	ID model.NodeID
 	// Epoch is its broker epoch, or -1 if that is not known (KIP-903).
 	Epoch int64
 }
 
-// Wish is an in-sync set that the leader asks the controller for, by compare and
-// set: it is granted only while both epochs are those of the partition
-// (AlterPartition).
+// Wish is an ISR change that the leader proposes to the controller (AlterPartition). It is a compare-and-set: the
+// controller accepts it only if both epochs match the partition's.
 type Wish struct {
 	LeaderEpoch    model.Epoch
 	PartitionEpoch int32
-	// InSync has the leader first; its own broker epoch is for the sender to
-	// fill in.
+	// InSync is the proposed ISR, leader first. The sender fills in the leader's broker epoch.
 	InSync []Follower
 
-	number uint64 // Which one of this replica's.
+	number uint64 // Sequence number among this replica's proposals.
 }
 
-// peer is what the leader knows of another replica, in its epoch.
+// peer is the leader's view of another replica in the current leader epoch.
 type peer struct {
 	Follower
-	member  bool // It is in sync.
-	joining bool // It is in the wish that is under way.
-	// end and synced are what it has; model.NoOffset until it has said so in this
+	member  bool // It is in the ISR.
+	joining bool // The in-flight ISR change adds it.
+	// end and synced are its log end offset and synced offset, or model.NoOffset until it reports them in this
 	// epoch.
 	end, synced model.Offset
-	start       model.Offset // Its durable log start offset; 0 until it has said so.
-	heard       time.Time    // When it last said so.
-	// caughtUp is a moment at which the log held nothing that the peer has not got
-	// since; zero if there was none in this epoch.
+	start       model.Offset // Its durable log start offset; 0 until reported.
+	heard       time.Time    // Time of its last report.
+	// caughtUp is the latest time at which the leader's log held only records that the peer now has. It is zero if
+	// there was no such time in this epoch.
 	caughtUp time.Time
-	// The next such moment is since, when it has everything before goal. Goal stands
-	// until it is reached, however many reports that takes: were it moved with each
-	// report, who is always half a second behind a busy leader would never reach it.
+	// caughtUp advances to since when the peer reaches goal. The goal stays fixed until it is reached: if it moved
+	// with each report, a follower that is always half a second behind a busy leader would never reach it.
 	goal  model.Offset
 	since time.Time
-	// refused is when the controller did not let it in.
+	// refused is when the controller last rejected adding the peer to the ISR.
 	refused time.Time
 }
 
-// patience is for how long a replica that is about to join may keep the commit
-// point waiting, and for how long it is left alone after the controller has refused
-// it: it is fenced, or shutting down.
+// patience is how long a replica that is about to join the ISR may hold back the high watermark. It is also the
+// backoff after the controller rejects the replica for being fenced or shutting down.
 const patience = time.Second
 
 func (r *Replica) assign(in Assigned) {
 	was, end := r.assigned, r.end
 	r.assigned, r.end, r.synced = in.Assignment, in.End, in.Synced
 	known := r.peers
-	var late []peer // That are behind, and have been.
+	var late []peer // Followers that were already lagging.
 	if was.Epoch != in.Epoch || was.Leader != in.Leader {
 		if was.Leader == in.Leader {
 			late = slices.DeleteFunc(known, func(p peer) bool { return r.counted(p.end, p.synced) >= end })
@@ -68,8 +64,7 @@ func (r *Replica) assign(in Assigned) {
 		}
 		known, r.begun, r.asking = nil, in.End, false
 	}
-	// Whoever changed the partition, what was asked for has been granted by now, or
-	// never will be.
+	// After any change of the partition epoch, the in-flight ISR change has either been applied or never will be.
 	changed := was.PartitionEpoch != in.PartitionEpoch
 	r.asking = r.asking && !changed
 	r.member, r.peers = slices.Contains(in.Members, r.self), nil
@@ -85,14 +80,14 @@ func (r *Replica) assign(in Assigned) {
 			p = known[i]
 		}
 		if i := slices.IndexFunc(late, func(p peer) bool { return p.ID == id }); i >= 0 {
-			p.caughtUp = late[i].caughtUp // Else one that hangs would be given time again with each epoch.
+			p.caughtUp = late[i].caughtUp // Otherwise each new epoch would reset a hung follower's lag timer.
 		}
 		p.member, p.joining = slices.Contains(in.Members, id), p.joining && !changed
 		r.peers = append(r.peers, p)
 	}
 }
 
-// append notes that the log has grown: until then, who had all of it was caught up.
+// append records that the log has grown. Followers that had the whole log were caught up until now.
 func (r *Replica) append(in Appended) {
 	for i := range r.peers {
 		if p := &r.peers[i]; r.counted(p.end, p.synced) >= r.end {
@@ -103,8 +98,8 @@ func (r *Replica) append(in Appended) {
 	r.passed(in.Now)
 }
 
-// report notes what a follower has. One from an earlier life of its node says
-// nothing of what it has in this one.
+// report records a follower's offsets. It ignores reports from an earlier broker epoch, which say nothing about the
+// current incarnation's log.
 func (r *Replica) report(in Reported) {
 	i := slices.IndexFunc(r.peers, func(p peer) bool { return p.ID == in.ID })
 	if i < 0 || in.Epoch >= 0 && in.Epoch < r.peers[i].Epoch {
@@ -123,22 +118,21 @@ func (r *Replica) report(in Reported) {
 	p.goal, p.since = r.end, in.Now
 }
 
-// nears reports whether a replica that is not in sync keeps up, and so will be
-// with one of its next reports. The commit point waits for it: else it would run
-// before it for ever while producers write.
+// nears reports whether a replica outside the ISR is keeping up and will qualify with one of its next reports. The
+// high watermark waits for such a replica; otherwise the replica could never reach it while producers write.
 func (r *Replica) nears(p *peer) bool {
 	last := r.now.Add(-min(patience, r.settings.MaxLag))
 	return !p.member && !p.caughtUp.Before(last) && !p.heard.Before(last) && p.refused.Before(last)
 }
 
-// joins reports whether a replica can be asked for: it has what is committed and,
-// because a new leader does not know how far that was, all that the log held when
-// the epoch began. It must also have dropped what DeleteRecords has deleted.
+// joins reports whether a replica may be added to the ISR. It must have reached the high watermark and, because a
+// new leader does not know the previous one, the log end offset at the start of the epoch. It must also have
+// dropped what DeleteRecords has deleted.
 func (r *Replica) joins(p *peer) bool {
 	return r.nears(p) && r.counted(p.end, p.synced) >= max(r.committed, r.begun) && p.start >= r.minStart
 }
 
-// lags reports whether a member has not kept up for too long.
+// lags reports whether an ISR member has been behind for longer than MaxLag.
 func (r *Replica) lags(p *peer) bool {
 	if p.caughtUp.IsZero() {
 		p.caughtUp = r.now // It was in sync when the epoch began.
@@ -146,8 +140,8 @@ func (r *Replica) lags(p *peer) bool {
 	return r.counted(p.end, p.synced) < r.end && r.now.Sub(p.caughtUp) > r.settings.MaxLag
 }
 
-// Nearest returns the in-sync follower that has most of those that are near and have all
-// before an offset; model.NoNode if there is none, or this is not the leader.
+// Nearest returns the in-sync follower with the highest log end offset among those that near accepts and that have
+// reached from. It returns model.NoNode if there is none or this replica is not the leader.
 func (r *Replica) Nearest(from model.Offset, near func(model.NodeID) bool) model.NodeID {
 	best, most := model.NoNode, from-1
 	for i := range r.peers {
@@ -158,7 +152,7 @@ func (r *Replica) Nearest(from model.Offset, near func(model.NodeID) bool) model
 	return best
 }
 
-// Wishes reports whether a replica waits to be let in.
+// Wishes reports whether a replica is ready to be added to the ISR.
 func (r *Replica) Wishes() bool {
 	if !r.asking && r.member {
 		for i := range r.peers {
@@ -170,14 +164,14 @@ func (r *Replica) Wishes() bool {
 	return false
 }
 
-// Wish returns the in-sync set to ask for, if it is another than there is and none
-// is under way. From then on the commit point waits for whom it lets in: the
-// controller may do so long before this leader hears of it.
+// Wish returns the ISR change to propose, if one is needed and none is in flight. From then on the high watermark
+// also waits for the replica being added, because the controller may apply the change long before this leader
+// learns of it.
 func (r *Replica) Wish() (Wish, bool) {
 	if !r.Leads() || !r.member || r.asking {
 		return Wish{}, false
 	}
-	var joining *peer // One at a time: if it is refused, the others are not.
+	var joining *peer // Add one at a time, so that a rejection does not affect the others.
 	lag := false
 	for i := range r.peers {
 		switch p := &r.peers[i]; {
@@ -188,7 +182,7 @@ func (r *Replica) Wish() (Wish, bool) {
 		}
 	}
 	switch {
-	case lag: // Who joins comes next.
+	case lag: // Shrink first; expand with the next change.
 	case joining == nil:
 		return Wish{}, false
 	default:
@@ -206,9 +200,9 @@ func (r *Replica) Wish() (Wish, bool) {
 	return r.asked, true
 }
 
-// Answered tells what the controller said to a wish, and reports whether the commit
-// point rose. Refused is a set that can no longer be granted. What was granted, or
-// came too late, the next assignment tells.
+// Answered records the controller's response to an ISR change and reports whether the high watermark rose. refused
+// means that the change can no longer be applied. Accepted and outdated changes are resolved by the next
+// assignment.
 func (r *Replica) Answered(w Wish, refused bool) bool {
 	if !refused || !r.asking || w.number != r.asked.number {
 		return false

@@ -7,16 +7,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Assignment says who replicates a partition, in one leader epoch.
+// Assignment describes a partition's leader, ISR and replicas in one leader epoch.
 type Assignment struct {
 	Epoch model.Epoch
 	// PartitionEpoch counts the changes of the assignment: see [Wish].
 	PartitionEpoch int32
 	Leader         model.NodeID
-	Members        []model.NodeID // The in-sync replicas, the leader among them.
-	Replicas       []model.NodeID // All of them, in sync or not.
-	// Adding is how many of them are there only because the partition moves, or gets
-	// more copies: they have to come in sync before anybody counts on them.
+	Members        []model.NodeID // The ISR, including the leader.
+	Replicas       []model.NodeID // All replicas, in sync or not.
+	// Adding is the number of replicas that a reassignment is adding. They do not count toward the replication
+	// factor until they are in sync.
 	Adding int
 	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.
 	UncleanEpoch model.Epoch
@@ -24,9 +24,9 @@ type Assignment struct {
 	Sole bool
 }
 
-// Settings are what a topic and its broker ask of replication.
+// Settings are the topic and broker settings that affect replication.
 type Settings struct {
-	// Fsync says that only what is synced counts (durability=fsync).
+	// Fsync means that only synced records count as replicated (durability=fsync).
 	Fsync bool
 	// MinInSync is min.insync.replicas.
 	MinInSync int
@@ -34,43 +34,42 @@ type Settings struct {
 	MaxLag time.Duration
 }
 
-// Input is one thing that happened.
+// Input is an event for the state machine.
 type Input interface{ input() }
 
-// Assigned tells of a new assignment, and where the log ended at that moment.
+// Assigned reports a new assignment and the log's offsets at that moment.
 type Assigned struct {
 	Assignment
 	End, Synced model.Offset
 }
 
-// Appended tells that the log now ends at End.
+// Appended reports that the log now ends at End.
 type Appended struct {
 	End model.Offset
 	Now time.Time
 }
 
-// Synced tells that everything before End is on disk.
+// Synced reports that everything before End is on disk.
 type Synced struct{ End model.Offset }
 
-// Cut tells that the log was truncated: what is left of it is on disk.
+// Cut reports that the log was truncated. The remainder is on disk.
 type Cut struct{ Start, End model.Offset }
 
-// Configured tells of new settings.
+// Configured reports new settings.
 type Configured struct{ Settings }
 
-// Reported tells the leader what a follower has of its log, and on disk. It was
-// told in the epoch of the assignment, and what the follower has was compared with
-// what the leader has.
+// Reported gives the leader a follower's log end offset and synced offset. The caller has checked that the report
+// is from the current leader epoch and that the follower's log has not diverged.
 type Reported struct {
 	Follower
 	End, Synced model.Offset
 	Now         time.Time
 }
 
-// Learned tells a follower how far its leader knows the log to be committed.
+// Learned gives a follower its leader's high watermark.
 type Learned struct{ Committed model.Offset }
 
-// Passed tells the time.
+// Passed reports the current time.
 type Passed struct{ Now time.Time }
 
 func (Assigned) input()   {}
@@ -82,7 +81,7 @@ func (Reported) input()   {}
 func (Learned) input()    {}
 func (Passed) input()     {}
 
-// Replica is the machine.
+// Replica is the state machine of one replica.
 type Replica struct {
 	self      model.NodeID
 	settings  Settings
@@ -91,30 +90,29 @@ type Replica struct {
 	synced    model.Offset
 	committed model.Offset
 
-	member bool // It is in sync itself.
+	member bool // This replica is in the ISR.
 
-	// What follows is the leader's.
+	// The remaining fields are used by the leader only.
 
-	begun model.Offset // Where the log ended when the epoch began.
+	begun model.Offset // Log end offset at the start of the epoch.
 	// elected is where the log ended when this replica became the leader. Unlike begun, it stays
 	// when the same leader continues in the next epoch.
 	elected model.Offset
 	// minStart is the log start offset that a follower needs to join the ISR.
 	minStart model.Offset
-	now      time.Time // The latest that it was told.
+	now      time.Time // The latest time seen in an input.
 	peers    []peer    // The other replicas.
-	asked    Wish      // Under way if asking.
+	asked    Wish      // The ISR change in flight, if asking is set.
 	asking   bool
-	wishes   uint64 // That there were.
+	wishes   uint64 // Number of ISR changes proposed so far.
 }
 
-// New returns a replica that leads nothing yet. committed is what it is known
-// to have committed before, 0 if nothing is known.
+// New returns a replica without an assignment. committed is its last known high watermark, or 0 if unknown.
 func New(self model.NodeID, s Settings, committed model.Offset) *Replica {
 	return &Replica{self: self, settings: s, committed: committed, assigned: Assignment{Epoch: model.NoEpoch, Leader: model.NoNode}}
 }
 
-// Handle takes one input and reports whether the commit point rose.
+// Handle applies one input and reports whether the high watermark rose.
 func (r *Replica) Handle(in Input) bool {
 	switch in := in.(type) {
 	case Assigned:
@@ -144,9 +142,9 @@ func (r *Replica) passed(now time.Time) {
 	}
 }
 
-// decide raises the commit point as far as all have the log that are in sync or
-// may be before this leader hears of it. It stands still while too few are: who
-// is elected then may be one of those that had what was committed last.
+// decide raises the high watermark to the lowest end among the replicas that are in the ISR or may join it before
+// this leader learns of it. Below min.insync.replicas the high watermark does not advance, so the replicas that
+// last had all committed records stay eligible for election.
 func (r *Replica) decide() bool {
 	if !r.Leads() || !r.member || r.TooFewInSync() {
 		return false
@@ -160,15 +158,14 @@ func (r *Replica) decide() bool {
 	return r.rise(to)
 }
 
-// rise raises the commit point. It never falls but with the log itself: what was
-// committed once stays so.
+// rise raises the high watermark. Only a truncation lowers it: committed records stay committed.
 func (r *Replica) rise(to model.Offset) bool {
 	rose := to > r.committed
 	r.committed = max(r.committed, to)
 	return rose
 }
 
-// counted is the end of what a replica has, as far as that counts.
+// counted returns the offset up to which a replica counts as having the log under the durability setting.
 func (r *Replica) counted(end, synced model.Offset) model.Offset {
 	if r.settings.Fsync {
 		return min(end, synced)
@@ -176,7 +173,8 @@ func (r *Replica) counted(end, synced model.Offset) model.Offset {
 	return end
 }
 
-// Holds reports whether this replica has all that is before end, as far as that counts: others may not.
+// Holds reports whether this replica has everything before end, under the durability setting. Other replicas may
+// not.
 func (r *Replica) Holds(end model.Offset) bool { return r.counted(r.end, r.synced) >= end }
 
 // Leads reports whether this replica is the leader.
@@ -187,21 +185,19 @@ func (r *Replica) Leads() bool {
 // InSync reports whether this replica is in sync.
 func (r *Replica) InSync() bool { return r.member }
 
-// Epoch is the epoch of the assignment.
+// Epoch returns the leader epoch of the assignment.
 func (r *Replica) Epoch() model.Epoch { return r.assigned.Epoch }
 
-// Leader is whom this replica believes to lead.
+// Leader returns the leader as known to this replica.
 func (r *Replica) Leader() model.NodeID { return r.assigned.Leader }
 
 // Replicates reports whether a node has a replica.
 func (r *Replica) Replicates(n model.NodeID) bool { return slices.Contains(r.assigned.Replicas, n) }
 
-// TooFewInSync reports whether fewer replicas are in sync than
-// min.insync.replicas asks for, or than there are, if that is less.
+// TooFewInSync reports whether the ISR is smaller than min.insync.replicas, capped at the replication factor.
 func (r *Replica) TooFewInSync() bool {
 	return len(r.assigned.Members) < min(r.settings.MinInSync, len(r.assigned.Replicas)-r.assigned.Adding)
 }
 
-// Committed is one past the last record that no failure the cluster survives
-// can take back: Kafka's high watermark.
+// Committed returns the high watermark: the offset after the last record that no tolerated failure can lose.
 func (r *Replica) Committed() model.Offset { return r.committed }

@@ -16,28 +16,27 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Appended says where a batch went.
+// Appended describes the result of an append.
 type Appended struct {
 	Base model.Offset
 	End  model.Offset
-	// LogAppendTime is the timestamp the broker gave, or NoTimestamp.
+	// LogAppendTime is the timestamp that the broker assigned, or NoTimestamp.
 	LogAppendTime int64
-	// LogStart is the start of the log at that moment.
+	// LogStart is the log start offset at the time of the append.
 	LogStart model.Offset
-	// Epoch is that of the leadership the batch was appended in: it is
-	// acknowledged in that epoch or not at all.
+	// Epoch is the leader epoch of the append. The batch can be acknowledged only under that leadership.
 	Epoch model.Epoch
-	// Duplicate says that the batch was there already (idempotence); Base and
-	// End are those of the original.
+	// Duplicate means that an idempotent producer had already written the batch. Base and End are those of the
+	// original.
 	Duplicate bool
 }
 
 // AppendOptions qualify a client's append.
 type AppendOptions struct {
-	// AcksAll refuses the batch if too few replicas are in sync.
+	// AcksAll rejects the batch if the ISR is below min.insync.replicas.
 	AcksAll bool
-	// Guard is what VerifyTransaction has returned for a transactional batch:
-	// the transaction's coordinator has said since that it knows this partition.
+	// Guard is the value that VerifyTransaction returned for a transactional batch. The transaction coordinator has
+	// since confirmed that this partition is in the transaction.
 	Guard producerstate.Guard
 }
 
@@ -46,9 +45,9 @@ func (p *Partition) Append(b record.Batch, acksAll bool, now time.Time) (Appende
 	return p.AppendWith(b, AppendOptions{AcksAll: acksAll}, now)
 }
 
-// AppendWith checks a client's batch and appends it. It changes b: offset, epoch
-// and, where the topic asks for it, timestamps. When it returns, the batch is
-// in the page cache; Acknowledged tells whether it is committed.
+// AppendWith validates a client's batch and appends it. It modifies b: the offset, the leader epoch and, if the
+// topic requires it, the timestamps. On return the batch is in the page cache; Acknowledged reports whether it is
+// committed.
 func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (Appended, error) {
 	cfg := p.config.Load()
 	if cfg.Dafka {
@@ -68,16 +67,16 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 	return a, err
 }
 
-// terms are what an append depends on.
+// terms are the preconditions of an append.
 type terms struct {
 	acksAll bool
-	epoch   model.Epoch // The leader epoch that it is meant for, or NoEpoch.
+	epoch   model.Epoch // The expected leader epoch, or NoEpoch.
 	check   producerstate.CheckOptions
 	// numbered says that the batch has its offsets already.
 	numbered bool
 }
 
-// append appends a batch that is good in itself.
+// append appends a batch that has already been validated.
 func (p *Partition) append(b record.Batch, t terms, now time.Time) (Appended, error) {
 	cfg := p.config.Load()
 	if int64(len(b)) > cfg.SegmentBytes {
@@ -89,7 +88,7 @@ func (p *Partition) append(b record.Batch, t terms, now time.Time) (Appended, er
 	t.check.Unverified = p.unverified.Load()
 	var w woken
 	p.mu.Lock()
-	home = p.Home() // It may have moved.
+	home = p.Home() // The partition may have moved to another log directory.
 	a, err := p.appendLocked(b, &t, now, &w)
 	var dirty, grown bool
 	if err == nil && !a.Duplicate {
@@ -107,7 +106,7 @@ func (p *Partition) append(b record.Batch, t terms, now time.Time) (Appended, er
 	return a, err
 }
 
-// checkOptions are the topic's rules for a client's batch.
+// checkOptions returns the topic's validation settings for a client's batch.
 func (p *Partition) checkOptions(cfg *config.Topic, now time.Time) record.CheckOptions {
 	o := record.CheckOptions{
 		Name: p.name, Now: now.UnixMilli(), LogAppendTime: cfg.LogAppendTime,
@@ -120,8 +119,8 @@ func (p *Partition) checkOptions(cfg *config.Topic, now time.Time) record.CheckO
 	return o
 }
 
-// window are the milliseconds of a limit as [record.CheckOptions] has them: 0 is no
-// limit, which Kafka's longest is, and a negative one allows nothing, as Kafka's 0.
+// window converts a timestamp limit to the milliseconds of [record.CheckOptions]. There, 0 means no limit (Kafka's
+// maximum value) and a negative value allows no difference (Kafka's 0).
 func window(d time.Duration) int64 {
 	switch d {
 	case math.MaxInt64:
@@ -145,7 +144,7 @@ func (p *Partition) appendLocked(b record.Batch, t *terms, now time.Time, w *wok
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)
 	if errors.Is(err, producerstate.ErrOutOfOrderSequence) && p.Home().Full() {
-		return a, ErrDiskFull // It misses the one before it, which was refused for that.
+		return a, ErrDiskFull // The sequence gap is from an earlier batch that was rejected for the full disk.
 	}
 	if err != nil {
 		return a, err
@@ -173,7 +172,7 @@ func (p *Partition) appendLocked(b record.Batch, t *terms, now time.Time, w *wok
 	return a, nil
 }
 
-// grewLocked notes what was appended.
+// grewLocked updates counters, waiters and replication state after an append.
 func (p *Partition) grewLocked(end model.Offset, bytes, records int64, now time.Time, w *woken) {
 	p.mu.appended += bytes
 	p.mu.above.add(end, bytes)
@@ -188,9 +187,8 @@ func (p *Partition) grewLocked(end model.Offset, bytes, records int64, now time.
 	}
 }
 
-// appendFailedLocked sorts what can go wrong when writing: a full disk refuses
-// this batch, a shortage of the process passes, anything else ends the
-// partition.
+// appendFailedLocked classifies a write error. A full disk rejects this batch, and resource exhaustion in the
+// process is transient. Other I/O errors take the partition offline.
 func (p *Partition) appendFailedLocked(err error, w *woken) error {
 	switch {
 	case vfs.IsNoSpace(err):
@@ -208,14 +206,14 @@ func (p *Partition) appendFailedLocked(err error, w *woken) error {
 
 func offline(err error) error { return fmt.Errorf("%w: %w", ErrOffline, err) }
 
-// shortage reports errors of a process that has too many files open or too
-// little memory: they say nothing about the disk.
+// shortage reports whether err means that the process is out of file descriptors or memory. Such errors do not
+// indicate a disk failure.
 func shortage(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
-// releaseLocked tells those who wait that the commit point has risen. It may be
-// anywhere, also inside what one append wrote; whoever takes any byte is told then.
+// releaseLocked notifies waiters that the high watermark has risen. It may land inside the data of one append, so
+// at least one byte is reported, which wakes fetches that accept any amount.
 func (p *Partition) releaseLocked(w *woken) {
 	to := p.mu.replica.Committed()
 	p.mu.producers.Committed(to)
@@ -226,10 +224,9 @@ func (p *Partition) releaseLocked(w *woken) {
 	}
 }
 
-// stableRoseLocked says what a rise of the commit point means to readers of
-// committed transactions. Between transactions they gain the bytes that all
-// gain. Where one is open, or has just ended, what they gain is not what was
-// committed last: then they look for themselves.
+// stableRoseLocked updates the last stable offset after the high watermark rose, and returns what read_committed
+// fetches gain. With no open transaction they gain the same bytes as other fetches. If one is open or has just
+// ended, the amount is unknown and they must read again.
 func (p *Partition) stableRoseLocked(to model.Offset) stableGain {
 	was, held := p.mu.stable, p.mu.held
 	p.mu.stable = p.mu.producers.Stable(to)
@@ -243,9 +240,8 @@ func (p *Partition) stableRoseLocked(to model.Offset) stableGain {
 	return gainNone
 }
 
-// markDirtyLocked reports whether the flusher has to be told: every append of
-// a partition with durability=fsync, whatever its acks; with durability=os
-// when flush.messages is reached. Flush.ms is looked at by NeedsFlush.
+// markDirtyLocked reports whether the flusher must be notified: after any append with durability=fsync, regardless
+// of acks, and when flush.messages is reached with durability=os. NeedsFlush handles flush.ms.
 func (p *Partition) markDirtyLocked() bool {
 	if p.mu.dirty {
 		return false
@@ -263,21 +259,20 @@ func (p *Partition) NeedsFlush(now time.Time) bool {
 	return p.mu.unflushed > 0 && now.Sub(p.mu.unflushedAt) >= p.config.Load().FlushInterval
 }
 
-// Syncing is a sync that has begun: what the log will have on disk when it is
-// done.
+// Syncing describes a sync in progress: what the log will have on disk when it completes.
 type Syncing struct {
 	commitlog.Syncing
-	Log *commitlog.Log // It began with.
+	Log *commitlog.Log // The log on which the sync began.
 	// Gained is how many bytes were appended since the last sync began.
 	Gained int64
 }
 
-// BeginSync takes what there is to sync. Appends that come later are dirty
-// again. The caller syncs, without any lock of ours, and tells Synced.
+// BeginSync captures the data to sync. Later appends make the partition dirty again. The caller syncs without
+// holding the partition's lock and then calls Synced.
 func (p *Partition) BeginSync() (Syncing, error) { return p.BeginSyncOf(p.Home()) }
 
-// BeginSyncOf is BeginSync for who keeps the directory: ErrMoved if another
-// does by now, whose disk it is that has to be synced.
+// BeginSyncOf is BeginSync for the owner of a log directory. It returns ErrMoved if the partition has moved to
+// another directory, whose disk must be synced instead.
 func (p *Partition) BeginSyncOf(h Home) (Syncing, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -294,10 +289,9 @@ func (p *Partition) BeginSyncOf(h Home) (Syncing, error) {
 	return Syncing{s, log, gained}, nil
 }
 
-// Synced tells the outcome of a sync that BeginSync began. An error takes the
-// partition offline: a failed sync is never retried, because the kernel may
-// have thrown the dirty pages away. A log that was closed meanwhile has ended
-// already, and one that the partition left has a copy.
+// Synced records the outcome of a sync started by BeginSync. An error takes the partition offline: a failed sync is
+// never retried, because the kernel may have discarded the dirty pages. Errors are ignored if the log has been
+// closed or the partition has moved to another log.
 func (p *Partition) Synced(s Syncing, err error) {
 	if err := s.Log.FinishSync(s.Syncing, err); err != nil {
 		if !errors.Is(err, commitlog.ErrClosed) && s.Log == p.Log() {

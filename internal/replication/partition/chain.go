@@ -8,13 +8,13 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// In a chain (replication.mode=chain) a follower copies from the replica before it, so
-// that the leader sends each record once. Only the bytes go another way: what a follower
-// has it tells the leader, who decides who is in sync and what is committed, as ever.
+// With chain replication (replication.mode=chain) a follower fetches from its predecessor, so the leader sends each
+// record once. Only the data path changes: followers still report their offsets to the leader, which maintains the
+// ISR and the high watermark.
 //
-// One rule makes that safe. A follower gives to others, and takes from them, only after
-// the leader of its epoch has found its log to be a beginning of the leader's. All such
-// logs are beginnings of one log until the epoch ends: none of them has to be cut.
+// One invariant makes this safe. A follower serves or fetches from other followers only after the leader of the
+// current epoch has verified that its log is a prefix of the leader's. All such logs remain prefixes of one log
+// until the epoch ends, so none needs truncation.
 
 // ErrNotAligned says that the leader has not compared this replica's log with its own in
 // this epoch yet.
@@ -29,9 +29,9 @@ func (p *Partition) alignedLocked(epoch model.Epoch) error {
 	return err
 }
 
-// ChainPosition is where this follower goes on when it copies from another one.
+// ChainPosition returns the position from which this follower fetches from another follower.
 //
-// ErrNotAligned, ErrNotFollower, ErrOffline.
+// It fails with ErrNotAligned, ErrNotFollower or ErrOffline.
 func (p *Partition) ChainPosition() (Position, error) {
 	at, err := p.Position()
 	if err != nil {
@@ -42,10 +42,10 @@ func (p *Partition) ChainPosition() (Position, error) {
 	return at, p.alignedLocked(at.Epoch)
 }
 
-// Held is what this follower tells its leader to have when records come from elsewhere:
-// what counts of it, though more is being appended meanwhile.
+// Held returns the position that this follower reports to its leader while it fetches from another follower. With
+// durability=fsync it covers only synced records, even if more have been appended.
 //
-// ErrNotAligned, ErrNotFollower, ErrOffline.
+// It fails with ErrNotAligned, ErrNotFollower or ErrOffline.
 func (p *Partition) Held() (Position, error) {
 	at, err := p.ChainPosition()
 	if err != nil || !p.Config().FsyncAcks || at.Synced >= at.End {
@@ -56,26 +56,24 @@ func (p *Partition) Held() (Position, error) {
 	return at, err
 }
 
-// Chained takes what another follower answered to a question that was asked at a position,
-// and how far it knows the log to be committed. Batches that do not belong at the end of
-// the log any more are left out: the leader may have sent them, too.
+// Chained applies another follower's response to a fetch sent at position at, with that follower's high watermark.
+// It skips batches that no longer start at the log end offset, because the leader may have sent them too.
 //
 // The errors are those of [Partition.Replicate].
 func (p *Partition) Chained(at Position, batches []byte, committed model.Offset, now time.Time) error {
 	return p.take(at, batches, now, p.alignedLocked, func(w *woken) error {
-		return p.learnLocked(Progress{Committed: committed}, w) // Its start is its own affair.
+		return p.learnLocked(Progress{Committed: committed}, w) // The predecessor's log start offset does not apply here.
 	})
 }
 
-// Told notes how far the leader is, that has compared what this follower [Partition.Held].
+// Told records the leader's progress after the leader has validated the position from [Partition.Held].
 //
-// ErrFencedEpoch, ErrNotFollower, ErrOffline.
+// It fails with ErrFencedEpoch, ErrNotFollower or ErrOffline.
 func (p *Partition) Told(at Position, leader Progress, now time.Time) error {
 	return p.take(at, nil, now, p.alignedLocked, func(w *woken) error { return p.learnLocked(leader, w) })
 }
 
-// chainsLocked says whether this replica, which does not lead, gives records to another
-// follower.
+// chainsLocked returns nil if this follower may serve a fetch from another follower.
 func (p *Partition) chainsLocked(w *Want) error {
 	if err := p.alignedLocked(p.mu.replica.Epoch()); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)

@@ -14,8 +14,7 @@ import (
 // Dirt is how much of a partition's log waits for compaction.
 type Dirt struct {
 	commitlog.Dirt
-	// Delay is how much longer than max.compaction.lag.ms something has waited; 0
-	// if nothing has.
+	// Delay is how far the oldest uncompacted record is past max.compaction.lag.ms, or 0.
 	Delay time.Duration
 	// Least is min.cleanable.dirty.ratio.
 	Least float64
@@ -24,9 +23,8 @@ type Dirt struct {
 // Due reports whether the log is to be compacted now.
 func (d Dirt) Due() bool { return d.Delay > 0 && d.Dirty > 0 || d.Ratio() > d.Least }
 
-// Dirt looks at a compacted log. cleaned is where the last pass ended, or
-// model.NoOffset, mark the last mark that is kept durably. ok is false if the
-// topic is not compacted or the partition cannot be read.
+// Dirt measures the uncompacted part of the log. cleaned is where the last pass ended, or model.NoOffset; mark is
+// the last durable recovery point. ok is false if the topic is not compacted or the partition cannot be read.
 func (p *Partition) Dirt(now time.Time, cleaned model.Offset, mark commitlog.Mark) (d Dirt, ok bool, err error) {
 	cfg := p.config.Load()
 	log, scope, _, ok := p.cleanScope(cleaned, mark)
@@ -42,9 +40,8 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, mark commitlog.Mar
 	return d, err == nil, err
 }
 
-// cleanScope is what may be cleaned: below the last stable offset, so that all
-// that is read is decided. What a log that is shorter than it was cleaned to
-// holds is dirty from its start on.
+// cleanScope returns the range that may be compacted. It ends at the last stable offset, so every transaction in it
+// is decided. If cleaned lies outside the log, the whole log is dirty.
 func (p *Partition) cleanScope(cleaned model.Offset, mark commitlog.Mark) (log *commitlog.Log, scope commitlog.CleanScope, committed model.Offset, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,18 +53,17 @@ func (p *Partition) cleanScope(cleaned model.Offset, mark commitlog.Mark) (log *
 	return p.Log(), scope, s.Committed, p.config.Load().Compact && p.mu.failed == nil && !p.mu.closed
 }
 
-// CleanTools are what a pass of compaction works with: see
-// [commitlog.CleanOptions].
+// CleanTools are the resources for a compaction pass. See [commitlog.CleanOptions].
 type CleanTools struct {
 	Map         *commitlog.OffsetMap
 	BufferBytes int
 	Pace        func(ctx context.Context, bytes int) error
 	Space       func(bytes int64) bool
-	// KeysRequired refuses a log with records that have no key.
+	// KeysRequired rejects a log that has records without a key.
 	KeysRequired bool
 }
 
-// Clean compacts what Dirt found, as far as the map holds the keys of.
+// Clean compacts the range that Dirt found, as far as its keys fit in the offset map.
 func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, mark commitlog.Mark, t CleanTools) (commitlog.Cleaned, error) {
 	log, scope, committed, ok := p.cleanScope(d.From, mark)
 	if !ok {
@@ -85,7 +81,7 @@ func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, mark commi
 	return done, err
 }
 
-// lastBatches are those of the producers that are remembered.
+// lastBatches returns the last batch of each active producer.
 func (p *Partition) lastBatches() map[model.ProducerID]commitlog.LastBatch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,8 +93,7 @@ func (p *Partition) lastBatches() map[model.ProducerID]commitlog.LastBatch {
 	return last
 }
 
-// Reindex makes the indexes of the log anew from its batches: see
-// [commitlog.Log.Reindex].
+// Reindex rebuilds the log's indexes from its batches. See [commitlog.Log.Reindex].
 func (p *Partition) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
 	log := p.Log()
 	state := producerstate.New(producerstate.Options{})

@@ -9,11 +9,11 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// copyBytes bounds one append of copied batches.
+// copyBytes limits the size of one append of replicated batches.
 const copyBytes = 256 << 10
 
-// appendCopied appends batches that have their offsets and epochs to a log, several at
-// a time, and tells the producer state of them.
+// appendCopied appends batches that already have offsets and epochs, several at a time, and applies them to the
+// producer state.
 func appendCopied(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
 	limit := int(min(copyBytes, cfg.SegmentBytes))
 	for len(b) > 0 {

@@ -13,34 +13,33 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrNotFollower says that this replica leads, or that there is no leader to copy.
+// ErrNotFollower means that this replica is the leader or that the partition has no leader.
 var ErrNotFollower = errors.New("partition: not a follower")
 
-// Position is where a follower stands: what it tells its leader when it asks for
-// more.
+// Position is the state that a follower sends to its leader in a fetch request.
 type Position struct {
 	Leader model.NodeID
-	Epoch  model.Epoch // The leader's: what is answered counts in it only.
-	// LastEpoch is that of the last record, or NoEpoch: the leader compares.
+	Epoch  model.Epoch // The leader epoch; the response is valid only in this epoch.
+	// LastEpoch is the leader epoch of the last record, or NoEpoch. The leader uses it to detect divergence.
 	LastEpoch model.Epoch
-	Start     model.Offset // First offset that exists.
-	Synced    model.Offset // What is before it is on disk.
-	End       model.Offset // Here it goes on.
+	Start     model.Offset // Log start offset.
+	Synced    model.Offset // Everything before it is on disk.
+	End       model.Offset // Log end offset, which is the fetch offset.
 	// DurableStart is the log start offset that survives a crash. KeepingStart says that it is
 	// about to rise.
 	DurableStart model.Offset
 	KeepingStart bool
 }
 
-// Progress is how far a leader is, as its answers say.
+// Progress holds the leader's offsets from a fetch response.
 type Progress struct {
 	Committed model.Offset // High watermark.
-	Start     model.Offset // First offset that exists.
+	Start     model.Offset // Log start offset.
 }
 
-// Position returns where this follower stands.
+// Position returns this follower's fetch position.
 //
-// ErrNotFollower, ErrOffline.
+// It fails with ErrNotFollower or ErrOffline.
 func (p *Partition) Position() (Position, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +63,7 @@ func (p *Partition) IsInSync() bool {
 	return p.mu.replica.InSync()
 }
 
-// followsLocked says whether this replica follows the leader of an epoch.
+// followsLocked returns nil if this replica is a follower in the given leader epoch.
 func (p *Partition) followsLocked(epoch model.Epoch) error {
 	switch {
 	case p.mu.failed != nil:
@@ -75,23 +74,21 @@ func (p *Partition) followsLocked(epoch model.Epoch) error {
 	return p.checkEpochLocked(epoch)
 }
 
-// Replicate takes what the leader answered to a question that was asked at a
-// position: batches, the last of which may be cut, and how far the leader is. Batches
-// that do not belong at the end of the log any more are left out; how far the leader
-// is counts all the same.
+// Replicate applies the leader's response to a fetch sent at position at. The last batch may be partial. Batches
+// that no longer start at the log end offset are skipped, but the leader's progress still applies.
 //
-// ErrFencedEpoch, ErrNotFollower: the answer is void. ErrDiskFull, ErrOffline,
-// [record.ErrCorrupt]: not all was appended.
+// ErrFencedEpoch and ErrNotFollower mean that the response was discarded. ErrDiskFull, ErrOffline and
+// [record.ErrCorrupt] mean that not everything was appended.
 func (p *Partition) Replicate(at Position, batches []byte, leader Progress, now time.Time) error {
 	return p.take(at, batches, now, p.followsLocked, func(w *woken) error {
-		p.mu.aligned = at.Epoch // Else the leader would have said so.
+		p.mu.aligned = at.Epoch // Otherwise the leader would have reported divergence.
 		p.mu.integrity.set(p.mu.integrity.lost, model.NoEpoch)
 		return p.learnLocked(leader, w)
 	})
 }
 
-// take appends batches that were asked for at a position, if they still belong there, and
-// then has learn do the rest. may says, under the lock as learn, whether the answer counts.
+// take appends batches fetched at position at, if the log still ends there, and then calls learn. may decides
+// whether the response is still valid. Both callbacks run under the lock.
 func (p *Partition) take(at Position, batches []byte, now time.Time, may func(model.Epoch) error, learn func(*woken) error) error {
 	batches, newest, err := intact(batches)
 	if err != nil {
@@ -102,10 +99,10 @@ func (p *Partition) take(at Position, batches []byte, now time.Time, may func(mo
 	defer home.Wrote(len(batches))
 	var w woken
 	p.mu.Lock()
-	home = p.Home() // It may have moved.
+	home = p.Home() // The partition may have moved to another log directory.
 	err = may(at.Epoch)
 	if err == nil && newest > at.Epoch {
-		// Who gave them was cut, and has grown again, between his word and his bytes.
+		// The source was truncated and grew again between building the response and sending its data.
 		err = fmt.Errorf("%w: records of epoch %d", ErrUnknownEpoch, newest)
 	}
 	var dirty, grown bool
@@ -128,9 +125,8 @@ func (p *Partition) take(at Position, batches []byte, now time.Time, may func(mo
 	return err
 }
 
-// intact returns the whole batches that an answer begins with, after looking at
-// their checksums, and the newest epoch of them. The last one may be cut, where the leader
-// sends so many bytes.
+// intact verifies the checksums of the complete batches at the start of b, and returns those batches and their
+// highest leader epoch. The last batch in b may be partial because of the fetch size limit.
 func intact(b []byte) (whole []byte, newest model.Epoch, err error) {
 	n := 0
 	newest = model.NoEpoch
@@ -179,7 +175,7 @@ func (p *Partition) copyLocked(b []byte, now time.Time, w *woken) error {
 	return nil
 }
 
-// learnLocked notes how far the leader is.
+// learnLocked applies the leader's high watermark and log start offset.
 func (p *Partition) learnLocked(leader Progress, w *woken) error {
 	if p.mu.replica.Handle(isr.Learned{Committed: leader.Committed}) {
 		p.releaseLocked(w)
@@ -187,12 +183,11 @@ func (p *Partition) learnLocked(leader Progress, w *woken) error {
 	return p.followStartLocked(min(leader.Start, p.mu.replica.Committed()), w)
 }
 
-// Diverged takes the leader's answer that its log is another than this one was at a
-// position: the newest epoch of the leader that is not above the last one here, and
-// where it ends there. What follows in this log is cut off, and the follower asks
-// again; more may have to go.
+// Diverged truncates the log after the leader reported divergence for a fetch at position at. leader is the
+// leader's highest epoch that is not above this log's last epoch, with its end offset. The follower then fetches
+// again and may have to truncate further.
 //
-// ErrFencedEpoch, ErrNotFollower, ErrOffline, ErrLeaderLacksCommitted.
+// It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
 func (p *Partition) Diverged(at Position, leader EpochEnd) error {
 	return p.cut(at, func(log *commitlog.Log) error {
 		to, err := sharedEnd(log, leader)
@@ -212,10 +207,10 @@ func (p *Partition) Diverged(at Position, leader EpochEnd) error {
 	})
 }
 
-// RestartAt empties the log and lets it go on at an offset, because the leader has
-// deleted what would come next at a position.
+// RestartAt empties the log and restarts it at start, because the leader has deleted the records that follow
+// position at.
 //
-// ErrFencedEpoch, ErrNotFollower, ErrOffline, ErrLeaderLacksCommitted.
+// It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
 func (p *Partition) RestartAt(at Position, start model.Offset) error {
 	return p.cut(at, func(log *commitlog.Log) error {
 		if err := p.checkTruncationLocked(start); err != nil {
@@ -225,8 +220,8 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 	})
 }
 
-// cut truncates a log that still ends as it did at a position: else the answer is of
-// yesterday, and what has come since is good.
+// cut truncates the log if it still ends as it did at position at. Otherwise the response is stale and the records
+// appended since are valid.
 func (p *Partition) cut(at Position, truncate func(*commitlog.Log) error) error {
 	var w woken
 	defer w.wake()
@@ -254,9 +249,9 @@ func (p *Partition) cut(at Position, truncate func(*commitlog.Log) error) error 
 	return nil
 }
 
-// sharedEnd is how far a log can be the same as another in which an epoch ends as
-// told, and none follows that this one has. A record is the same in both if its epoch
-// is: an epoch is written by one leader once.
+// sharedEnd returns the highest offset up to which log can match another log, given the end of the other's latest
+// epoch that log may share. Records with the same offset and epoch are identical, because one leader writes each
+// epoch once.
 func sharedEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 	if other.Epoch == model.NoEpoch || other.End == model.NoOffset {
 		return log.Start(), nil
@@ -268,7 +263,7 @@ func sharedEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 	return max(log.Start(), min(end, other.End)), err
 }
 
-// cutLocked makes the rest follow a log that was truncated.
+// cutLocked updates the producer and replication state after a truncation.
 func (p *Partition) cutLocked() error {
 	log := p.Log()
 	if p.mu.producers.Len() > 0 {
@@ -285,9 +280,8 @@ func (p *Partition) cutLocked() error {
 	return nil
 }
 
-// replayed is the producer state at the end of a log that was replayed when it was
-// opened, and truncated since: all its snapshots are good, and so is its index of
-// transactions.
+// replayed rebuilds the producer state of a log that was recovered at open and truncated since. Its snapshots and
+// transaction index are therefore valid.
 func replayed(log *commitlog.Log) (*producerstate.State, error) {
 	state, from := producerstate.New(producerstate.Options{}), log.Start()
 	for below := log.End(); ; {

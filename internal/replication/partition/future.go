@@ -11,20 +11,19 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Future is a copy of a partition's log in another data directory, on its way to
-// take its place (KIP-113). It belongs to one goroutine, the mover's, until it
-// has: then it is the partition's log.
+// Future is a future replica: a copy of a partition's log in another log directory that will replace it (KIP-113).
+// Only the mover's goroutine uses it until it becomes the partition's log.
 type Future struct {
 	p         *Partition
-	o         Options // Of where it lies.
+	o         Options // Options for the destination directory.
 	log       *commitlog.Log
-	producers *producerstate.State // At its end.
-	taken     bool                 // The partition's state is at its end now.
+	producers *producerstate.State // Producer state at its log end offset.
+	taken     bool                 // It is now the partition's log and uses the partition's producer state.
 	buf       []byte
 }
 
-// OpenFuture opens a copy, or begins one in an empty directory. What it holds
-// and the partition does not, because a crash took it there, is cut.
+// OpenFuture opens a future replica, or creates one in an empty directory. It truncates any records that the
+// partition itself lost in a crash.
 func OpenFuture(p *Partition, o Options) (*Future, error) {
 	f := &Future{p: p, o: o}
 	if err := f.open(); err != nil {
@@ -46,8 +45,7 @@ func (f *Future) open() (err error) {
 	return err
 }
 
-// snapshot is called when a segment is rolled: by the copying, or under the
-// partition's lock.
+// snapshot is called when a segment rolls, either while copying or under the partition's lock.
 func (f *Future) snapshot() []byte {
 	if f.taken {
 		return f.p.snapshotLocked()
@@ -58,7 +56,7 @@ func (f *Future) snapshot() []byte {
 	return f.producers.Snapshot(nil)
 }
 
-// align makes the copy follow a partition that was truncated, as followers are.
+// align truncates the future replica if the partition was truncated, as happens to followers.
 func (f *Future) align() error {
 	cut, err := f.cut()
 	if err == nil && cut {
@@ -67,8 +65,8 @@ func (f *Future) align() error {
 	return err
 }
 
-// cut cuts the copy back to what the partition has as well, and reports whether
-// anything went.
+// cut truncates the future replica to the prefix it shares with the partition, and reports whether it removed
+// anything.
 func (f *Future) cut() (cut bool, err error) {
 	from := f.p.Log()
 	for {
@@ -94,15 +92,14 @@ func (f *Future) cut() (cut bool, err error) {
 	}
 }
 
-// End, Size and Lag tell how far the copy is: the bytes of its segments, and how
-// many offsets it lacks.
+// End returns the log end offset of the future replica.
 func (f *Future) End() model.Offset { return f.log.End() }
 
 // Size is the bytes of the copy's segments.
 func (f *Future) Size() int64 { return f.log.Size() }
 
-// Copy copies the next batches, so many bytes or one batch at least, and returns
-// how many bytes that were; 0 when there is nothing more.
+// Copy copies up to atMost bytes, but at least one batch, and returns the number of bytes copied. It returns 0 when
+// the future replica has caught up.
 func (f *Future) Copy(atMost int) (int, error) {
 	n, err := 0, f.align()
 	if err == nil {
@@ -120,7 +117,7 @@ func (f *Future) copy(atMost int) (int, error) {
 	at, end := max(f.log.End(), from.Start()), from.End()
 	v, err := from.ReadChecked(at, end, atMost, true)
 	if errors.Is(err, commitlog.ErrOutOfRange) && at < from.Start() {
-		return f.copy(atMost) // Retention came between.
+		return f.copy(atMost) // Retention deleted the segment concurrently.
 	}
 	if err != nil {
 		return 0, err
@@ -148,10 +145,9 @@ func (f *Future) copy(atMost int) (int, error) {
 	return v.Size(), f.append()
 }
 
-// copyHole makes the copy end where the log ends when nothing is left of what was
-// there, because compaction took it and a power cut all that came behind: with
-// a batch without records, as compaction leaves it, lest an offset be given
-// twice.
+// copyHole advances the future replica over an empty range at the end of the log. Such a range remains if
+// compaction removed its records and a power failure lost all later ones. It appends an empty batch, as compaction
+// does, so that no offset is assigned twice.
 func (f *Future) copyHole(at, end model.Offset) (int, error) {
 	end = min(end, at+math.MaxInt32) // More does not fit into a batch.
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: at})
@@ -172,8 +168,8 @@ func (f *Future) copyHole(at, end model.Offset) (int, error) {
 	return len(f.buf), f.append()
 }
 
-// restart begins the copy at the batch in the buffer or, if there is none, where
-// the partition starts.
+// restart empties the future replica and restarts it at the buffered batch or, if there is none, at the given
+// offset.
 func (f *Future) restart(at model.Offset) error {
 	if len(f.buf) > 0 {
 		at = record.Batch(f.buf).BaseOffset()
@@ -189,14 +185,13 @@ func (f *Future) tune() {
 	f.log.Tune(tuned(commitlog.Options{}, f.p.config.Load()))
 }
 
-// Sync makes durable what was copied.
+// Sync makes the copied data durable.
 func (f *Future) Sync() error { return f.log.Sync() }
 
-// Checkpoint makes the copy durable and returns the mark that says so.
+// Checkpoint makes the future replica durable and returns its recovery point.
 func (f *Future) Checkpoint() (commitlog.Mark, error) { return f.log.Checkpoint(f.snapshot()) }
 
-// Rehouse closes the copy, calls rename, and opens it in the directory that has
-// the new name. After an error it is closed.
+// Rehouse closes the future replica, calls rename, and reopens it in dir. After an error it stays closed.
 func (f *Future) Rehouse(dir string, mark commitlog.Mark, rename func() error) error {
 	if err := f.log.Close(); err != nil {
 		return err
@@ -213,10 +208,9 @@ func (f *Future) Rehouse(dir string, mark commitlog.Mark, rename func() error) e
 	return nil
 }
 
-// Take puts the copy in the place of the partition's log, if no more than so
-// many bytes are missing, which it copies under the partition's lock. It returns
-// the log that was left; the caller syncs the partition before he removes it:
-// till then it may be the only one that has all of it on disk.
+// Take replaces the partition's log with the future replica if at most atMost bytes are missing, which it copies
+// under the partition's lock. It returns the old log. The caller must sync the partition before removing the old
+// log, which until then may be the only complete one on disk.
 func (f *Future) Take(atMost int) (left *commitlog.Log, err error) {
 	p := f.p
 	var w woken

@@ -90,9 +90,8 @@ func (p *Partition) Wish(now time.Time) (isr.Wish, bool) {
 	return p.mu.replica.Wish()
 }
 
-// Answered tells what became of a wish. Refused is one that the controller said no to,
-// and that can no longer be granted; what was granted, or came too late, the next
-// Assign tells.
+// Answered records the outcome of an ISR change. refused means that the controller rejected it and it can no longer
+// be applied. Accepted and outdated changes are resolved by the next Assign.
 func (p *Partition) Answered(wish isr.Wish, refused bool) {
 	p.mu.Lock()
 	if p.mu.replica.Answered(wish, refused) {

@@ -10,16 +10,15 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrForeign says that the partition is that of a Dafka producer, whose numbers
-// are the offsets: nobody else can append. Nor can Dafka producers elsewhere.
+// ErrForeign means that the producer type does not match the topic. Only a Dafka producer, whose sequence numbers
+// are the offsets, can append to its partition, and it cannot append to other topics.
 var ErrForeign = errors.New("partition: only a topic's Dafka producers, or only others, write to it")
 
-// AppendNumbered appends a batch whose records have their offsets already: at
-// the end of the log or, where what was between is gone for good, above it. An
-// empty log begins there then. The rest is as with AppendWith.
+// AppendNumbered appends a batch that already has offsets. It starts at the log end offset, or above it if the
+// records in between are permanently lost; an empty log then starts at the batch. Otherwise it behaves like
+// AppendWith.
 //
-// Besides what Append refuses: [commitlog.ErrNotNext], for offsets that the log
-// has.
+// In addition to the errors of Append, it returns [commitlog.ErrNotNext] for offsets that the log already has.
 func (p *Partition) AppendNumbered(b record.Batch, now time.Time) (Appended, error) {
 	if !p.config.Load().Dafka {
 		return Appended{}, ErrForeign
@@ -27,7 +26,7 @@ func (p *Partition) AppendNumbered(b record.Batch, now time.Time) (Appended, err
 	return p.append(b, terms{acksAll: true, epoch: model.NoEpoch, numbered: true}, now)
 }
 
-// appendNumberedLocked is what AppendNumbered does to the log.
+// appendNumberedLocked performs the log write for AppendNumbered.
 func (p *Partition) appendNumberedLocked(b record.Batch, epoch model.Epoch) (base, end model.Offset, err error) {
 	log, first := p.Log(), b.BaseOffset()
 	switch at := log.End(); {
@@ -43,8 +42,7 @@ func (p *Partition) appendNumberedLocked(b record.Batch, epoch model.Epoch) (bas
 	return first, end, err
 }
 
-// noTransactions is the answer to a marker for a partition in which no
-// transaction can have begun.
+// noTransactions returns the result for a transaction marker on a partition that cannot have transactions.
 func (p *Partition) noTransactions() (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

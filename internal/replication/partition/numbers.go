@@ -1,18 +1,18 @@
 package partition
 
-// Numbers are what metrics show of a partition.
+// Numbers are a partition's metrics.
 type Numbers struct {
 	State
 	Bytes     int64
 	Segments  int
-	Producers int // That are remembered.
+	Producers int // Producers with retained state.
 	Offline   bool
 	// OldestTxn is the timestamp of the first batch of the oldest open
 	// transaction, in milliseconds since 1970; 0 if none is open.
 	OldestTxn int64
 }
 
-// Numbers returns the partition's numbers now.
+// Numbers returns the partition's current metrics.
 func (p *Partition) Numbers() Numbers {
 	p.mu.Lock()
 	n := Numbers{State: p.stateLocked(), Producers: p.mu.producers.Len(), Offline: p.mu.failed != nil}

@@ -7,9 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 )
 
-// RetainAt tells when Retain has something to do because of retention.ms, in
-// milliseconds since 1970: when the oldest segment is old enough. Appends may
-// make that later. ok is false if time alone changes nothing.
+// RetainAt returns when the oldest segment expires under retention.ms, in Unix milliseconds. Appends may postpone
+// that time. ok is false if nothing expires by time alone.
 func (p *Partition) RetainAt() (at int64, ok bool, err error) {
 	cfg := p.config.Load()
 	if !cfg.Delete || cfg.Retention < 0 || cfg.Retention == math.MaxInt64 {
@@ -33,16 +32,14 @@ func (p *Partition) Droppable() (o commitlog.Oldest, ok bool, err error) {
 	return o, err == nil && o.Sealed, err
 }
 
-// DropOldest deletes the oldest segment, to make space, whatever retention says.
-// It reports false if there is none that is committed. Its files wait for
-// [commitlog.Log.DeleteExpired].
+// DropOldest deletes the oldest segment to free space, regardless of retention. It reports false if no segment is
+// fully committed. The files remain until [commitlog.Log.DeleteExpired].
 func (p *Partition) DropOldest(now time.Time) (bool, error) {
 	n, err := p.drop(now, commitlog.Retention{Oldest: 1})
 	return n > 0, err
 }
 
-// DropTrimmed deletes the segments that Trim has left before the start of the
-// log, and returns how many went.
+// DropTrimmed deletes the segments that Trim left below the log start offset, and returns their number.
 func (p *Partition) DropTrimmed(now time.Time) (int, error) {
 	return p.drop(now, commitlog.Retention{})
 }
@@ -60,7 +57,7 @@ func (p *Partition) drop(now time.Time, r commitlog.Retention) (int, error) {
 	return n, err
 }
 
-// started tells the producers' state, and followers that wait, that segments were deleted.
+// started updates the producer state and wakes waiting followers after segments were deleted.
 func (p *Partition) started(segments int) {
 	if segments > 0 {
 		var w woken

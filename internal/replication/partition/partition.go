@@ -16,21 +16,19 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Errors that callers tell apart; what producers, record and commitlog refuse
-// comes through as it is.
+// Errors that callers distinguish. Errors from producerstate, record and commitlog are passed through unchanged.
 var (
-	// ErrNotLeader says that another replica leads, or none.
+	// ErrNotLeader means that this replica is not the leader.
 	ErrNotLeader = errors.New("partition: not the leader")
 	// ErrOffline says that the partition's disk has failed.
 	ErrOffline = errors.New("partition: offline")
 	// ErrDiskFull says that an append found no space; nothing was written.
 	ErrDiskFull = errors.New("partition: disk full")
-	// ErrFencedEpoch and ErrUnknownEpoch say that the caller believes in an
-	// older or a newer leader epoch than this replica (KIP-320).
+	// ErrFencedEpoch and ErrUnknownEpoch mean that the caller's leader epoch is older or newer than this replica's
+	// (KIP-320).
 	ErrFencedEpoch  = errors.New("partition: leader epoch is older")
 	ErrUnknownEpoch = errors.New("partition: leader epoch is newer")
-	// ErrOutOfRange says that an offset is below the start or above what the
-	// reader may see.
+	// ErrOutOfRange means that an offset is below the log start offset or above what the reader may see.
 	ErrOutOfRange = errors.New("partition: offset out of range")
 	// ErrTooFewInSync says that acks=all needs more replicas than are in sync
 	// (min.insync.replicas); nothing was written.
@@ -39,41 +37,38 @@ var (
 	ErrTooLargeForSegment = errors.New("partition: batch larger than segment.bytes")
 )
 
-// Options are what a partition needs to live.
+// Options configure a partition.
 type Options struct {
 	FS   vfs.FS
 	Dir  string
 	ID   model.Partition
 	Self model.NodeID
-	// Log holds the mark, start and so on of the directory; sizes come from
-	// Config.
+	// Log holds the recovery point, log start offset and other per-directory options. Sizes come from Config.
 	Log commitlog.Options
 	// HighWatermark is the checkpointed high watermark, 0 if there is none.
 	HighWatermark model.Offset
 	// Verified is the initial value of [Report.Verified].
 	Verified bool
-	// Config is the topic's.
+	// Config is the topic configuration.
 	Config *config.Topic
-	// ProducerExpiry is how long a silent producer is remembered
-	// (producer.id.expiration.ms).
+	// ProducerExpiry is how long the state of an idle producer is kept (producer.id.expiration.ms).
 	ProducerExpiry time.Duration
-	// MaxLag is how long a follower may lack records and stay in sync
-	// (replica.lag.time.max.ms).
+	// MaxLag is how long a follower may lag and stay in the ISR (replica.lag.time.max.ms).
 	MaxLag time.Duration
-	// Unverified lets transactions begin here unasked: see SetUnverified.
+	// Unverified disables transaction verification. See SetUnverified.
 	Unverified bool
-	// Home keeps the data directory; nil if nobody does.
+	// Home is the owner of the log directory, or nil.
 	Home Home
 }
 
-// openLog opens the directory as the topic's configuration says.
+// openLog opens the log with the topic's configuration.
 func (o *Options) openLog(snapshot func() []byte) (*commitlog.Log, error) {
 	l := tuned(o.Log, o.Config)
 	l.Snapshot = snapshot
 	return commitlog.Open(o.FS, o.Dir, l)
 }
 
-// tuned are the options of a log with those that the topic's configuration says.
+// tuned returns o with the topic's segment and index settings applied.
 func tuned(o commitlog.Options, c *config.Topic) commitlog.Options {
 	o.SegmentBytes, o.SegmentAge, o.SegmentJitter = c.SegmentBytes, c.SegmentAge, c.SegmentJitter
 	o.RollBytes = c.RollBytes
@@ -81,10 +76,10 @@ func tuned(o commitlog.Options, c *config.Topic) commitlog.Options {
 	return o
 }
 
-// Partition is one replica. Its methods may be called by anybody at any time.
+// Partition is one replica. It is safe for concurrent use.
 type Partition struct {
 	ID     model.Partition
-	name   string // Of ID, for messages.
+	name   string // ID as a string, for messages.
 	self   model.NodeID
 	expiry atomic.Int64  // Nanoseconds: Options.ProducerExpiry.
 	maxLag time.Duration // Options.MaxLag.
@@ -108,12 +103,11 @@ type Partition struct {
 		closed    bool
 		// Bytes ever appended since open, and how many of those the newest sync covers.
 		appended, syncing int64
-		above             ledger      // What was appended above the commit point.
+		above             ledger      // Bytes appended above the high watermark.
 		nearby            bool        // State.Nearby.
 		aligned           model.Epoch // See chain.go.
 		since             model.Epoch // See ownLocked.
-		// The stable offset at the last rise of the commit point, and whether a
-		// transaction held it below.
+		// The last stable offset when the high watermark last rose, and whether an open transaction held it back.
 		stable model.Offset
 		held   bool
 		// Messages and the time since the last sync, for flush.messages and
@@ -125,8 +119,7 @@ type Partition struct {
 	}
 }
 
-// Open opens the directory and rebuilds what the producers wrote. The
-// partition leads nothing until Assign.
+// Open opens the log and rebuilds the producer state. The partition has no role until Assign is called.
 func Open(o Options) (*Partition, error) {
 	p := &Partition{ID: o.ID, name: o.ID.String(), self: o.Self, maxLag: o.MaxLag}
 	p.SetProducerExpiry(o.ProducerExpiry)
@@ -153,8 +146,8 @@ func Open(o Options) (*Partition, error) {
 	return p, nil
 }
 
-// replayProducers returns the producer state at the end of a log: from the newest
-// snapshot that recovery can vouch for, then batch by batch.
+// replayProducers rebuilds the producer state at the log end offset. It loads the newest snapshot that recovery
+// trusts and replays the batches after it.
 func replayProducers(log *commitlog.Log) (*producerstate.State, error) {
 	state := producerstate.New(producerstate.Options{})
 	from, err := log.ReplayFrom(state.Load)
@@ -169,8 +162,8 @@ func replayProducers(log *commitlog.Log) (*producerstate.State, error) {
 	})
 }
 
-// applyBatch tells the producer state of a batch in the log. Where the batch
-// ends an aborted transaction, that goes to the transaction index.
+// applyBatch applies an appended batch to the producer state. If the batch aborts a transaction, it adds an entry
+// to the transaction index.
 func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) error {
 	done, ok := state.Apply(b)
 	if !ok || !done.Aborted {
@@ -179,8 +172,7 @@ func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) 
 	return log.AppendAborted(abortedTxn(done))
 }
 
-// Assign tells the partition who leads and who replicates. synced says that
-// everything the log holds is known to be on disk.
+// Assign applies a new leader, ISR and replica set.
 func (p *Partition) Assign(a isr.Assignment) {
 	var w woken
 	p.mu.Lock()
@@ -204,21 +196,21 @@ func (p *Partition) Assign(a isr.Assignment) {
 		p.mu.waiters.everybody(&w)
 	} else {
 		p.mu.waiters.committed(p.mu.replica.Committed(), &w)
-		p.mu.waiters.noReaders(&w) // They look again: seldom, and simpler than counting.
+		p.mu.waiters.noReaders(&w) // Waking all fetches is simpler than counting bytes, and this is rare.
 	}
 	p.mu.Unlock()
 	w.wake()
 }
 
-// ownLocked reports whether what this replica appended as the leader of an epoch is still
-// what the log has there: it has not followed anybody since, who would have had it cut. That
-// another led in an epoch that this replica never heard of does no harm.
+// ownLocked reports whether the records that this replica appended as leader in epoch are still in the log. That
+// holds if it has not been a follower since, which could have truncated them. Another leader in an epoch that this
+// replica never saw does no harm.
 func (p *Partition) ownLocked(epoch model.Epoch) bool {
 	return p.mu.since <= epoch && epoch <= p.mu.replica.Epoch()
 }
 
-// committedLocked notes where the commit point is after something else than an append or
-// a sync: whoever reads is told to look.
+// committedLocked updates the state that depends on the high watermark after an event other than an append or a
+// sync. It does not wake waiters.
 func (p *Partition) committedLocked() {
 	to := p.mu.replica.Committed()
 	p.mu.above.take(to)
@@ -226,7 +218,7 @@ func (p *Partition) committedLocked() {
 	p.stableRoseLocked(to)
 }
 
-// settings are what replication has to know of a configuration.
+// settings extracts the replication settings from a topic configuration.
 func (p *Partition) settings(c *config.Topic) isr.Settings {
 	return isr.Settings{Fsync: c.FsyncAcks, MinInSync: c.MinISR, MaxLag: p.maxLag}
 }
@@ -254,8 +246,8 @@ func (p *Partition) Err() error {
 	return p.mu.failed
 }
 
-// Resign takes no more requests, for a clean stop. Readers who wait are told at
-// once; what was appended is still being committed.
+// Resign rejects new requests, for a clean shutdown. Waiting fetches are woken at once; records already appended
+// can still be committed.
 func (p *Partition) Resign() {
 	var w woken
 	p.mu.Lock()
@@ -265,7 +257,7 @@ func (p *Partition) Resign() {
 	w.wake()
 }
 
-// Retire ends the partition: its topic is deleted.
+// Retire stops the partition because its topic is deleted.
 func (p *Partition) Retire() {
 	var w woken
 	p.mu.Lock()
@@ -275,21 +267,21 @@ func (p *Partition) Retire() {
 	w.wake()
 }
 
-// Close gives back files. Resign or Retire comes first.
+// Close closes the log's files. Call Resign or Retire first.
 func (p *Partition) Close() error { return p.Log().Close() }
 
-// Epoch returns the leader epoch that this replica knows, and who leads in it.
+// Epoch returns the leader epoch and the leader as known to this replica.
 func (p *Partition) Epoch() (model.Epoch, model.NodeID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.replica.Epoch(), p.mu.replica.Leader()
 }
 
-// BeginMark begins a mark of the log as it is now: see [commitlog.Marking].
+// BeginMark starts a recovery point at the current log end offset. See [commitlog.Marking].
 func (p *Partition) BeginMark() (*commitlog.Marking, error) { return p.BeginMarkOf(p.Home()) }
 
-// BeginMarkOf is BeginMark for who keeps the directory: ErrMoved if another
-// does by now.
+// BeginMarkOf is BeginMark for the owner of a log directory. It returns ErrMoved if the partition has moved to
+// another directory.
 func (p *Partition) BeginMarkOf(h Home) (*commitlog.Marking, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -303,8 +295,7 @@ func (p *Partition) BeginMarkOf(h Home) (*commitlog.Marking, error) {
 	return m, err
 }
 
-// snapshotLocked is nil when there are no producers, which saves a file and its
-// syncs.
+// snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs.
 func (p *Partition) snapshotLocked() []byte {
 	if p.mu.producers.Len() == 0 {
 		return nil
@@ -312,9 +303,8 @@ func (p *Partition) snapshotLocked() []byte {
 	return p.mu.producers.Snapshot(nil)
 }
 
-// Retain deletes what the topic's retention gives up, never above the commit
-// point. It returns how many segments went. The lock is held for the decision
-// only, within which the log may be rolled; deleting waits for the disk.
+// Retain deletes the segments that have exceeded retention, never above the high watermark, and returns their
+// number. It holds the lock only to decide and possibly roll the log, because deleting waits for the disk.
 func (p *Partition) Retain(now time.Time) (int, error) {
 	r, ok, err := p.beginRetain(now)
 	if err != nil || !ok {
@@ -325,8 +315,8 @@ func (p *Partition) Retain(now time.Time) (int, error) {
 	return n, err
 }
 
-// beginRetain rolls a log whose newest records are too old as well: under the
-// lock, because rolling writes a snapshot of the producers at the log's end.
+// beginRetain computes the retention limits and rolls the active segment if it has expired too. It holds the lock
+// because rolling writes a producer snapshot at the log end offset.
 func (p *Partition) beginRetain(now time.Time) (r commitlog.Retention, ok bool, err error) {
 	cfg := p.config.Load()
 	p.mu.Lock()
@@ -338,7 +328,7 @@ func (p *Partition) beginRetain(now time.Time) (r commitlog.Retention, ok bool, 
 	if cfg.Delete {
 		r.Age, r.Bytes, r.All = cfg.Retention, cfg.RetentionBytes, cfg.RetentionBytes == 0
 		if r.Age == 0 {
-			r.Age = 1 // What is older than now: an Age of zero would keep all.
+			r.Age = 1 // Expire everything older than now; an Age of zero would keep everything.
 		}
 	}
 	return r, true, p.Log().RollExpired(now, r)
@@ -347,14 +337,14 @@ func (p *Partition) beginRetain(now time.Time) (r commitlog.Retention, ok bool, 
 // SetProducerExpiry changes Options.ProducerExpiry.
 func (p *Partition) SetProducerExpiry(d time.Duration) { p.expiry.Store(int64(d)) }
 
-// ExpireProducers forgets producers that have been silent too long.
+// ExpireProducers removes the state of producers that have been idle too long.
 func (p *Partition) ExpireProducers(now time.Time) {
 	p.mu.Lock()
 	p.mu.producers.Expire(now, time.Duration(p.expiry.Load()))
 	p.mu.Unlock()
 }
 
-// usableLocked says whether the partition can serve at all.
+// usableLocked returns nil if the partition is online, open and the leader.
 func (p *Partition) usableLocked() error {
 	switch {
 	case p.mu.failed != nil:
@@ -365,8 +355,7 @@ func (p *Partition) usableLocked() error {
 	return nil
 }
 
-// checkEpochLocked compares the epoch a caller believes in; NoEpoch is not
-// compared.
+// checkEpochLocked validates a caller's leader epoch. NoEpoch skips the check.
 func (p *Partition) checkEpochLocked(e model.Epoch) error {
 	switch ours := p.mu.replica.Epoch(); {
 	case e == model.NoEpoch || e == ours:
@@ -378,7 +367,7 @@ func (p *Partition) checkEpochLocked(e model.Epoch) error {
 	}
 }
 
-// IdleSince is for how long nothing was appended.
+// IdleSince returns the time since the last append.
 func (p *Partition) IdleSince(now time.Time) time.Duration {
 	return now.Sub(time.Unix(0, p.lastAppend.Load()))
 }

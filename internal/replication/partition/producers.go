@@ -2,8 +2,7 @@ package partition
 
 import "github.com/barnabas-log/barnabas/internal/storage/producerstate"
 
-// Producers returns what is known of the producers that wrote here, in the
-// order of their ids. As in Kafka, a follower answers too.
+// Producers returns the state of the partition's producers, sorted by ID. As in Kafka, followers serve it too.
 func (p *Partition) Producers() ([]producerstate.Producer, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

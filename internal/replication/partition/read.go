@@ -10,26 +10,26 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Isolation is how far a reader may see.
+// Isolation determines how far a fetch may read.
 type Isolation int8
 
 // Kafka's isolation levels.
 const (
-	Uncommitted Isolation = iota // Everything below the commit point.
-	Committed                    // Nothing of open transactions.
-	Everything                   // To the end of the log: for followers.
+	Uncommitted Isolation = iota // Up to the high watermark.
+	Committed                    // Up to the last stable offset.
+	Everything                   // Up to the log end offset, for followers.
 )
 
-// State is what a partition's offsets are at one moment.
+// State is a snapshot of a partition's offsets.
 type State struct {
-	Start     model.Offset // First offset that exists.
+	Start     model.Offset // Log start offset.
 	Committed model.Offset // High watermark.
 	Stable    model.Offset // Last stable offset: LSO.
-	End       model.Offset // Log end, committed or not.
+	End       model.Offset // Log end offset.
 	Epoch     model.Epoch
-	// Nearby says that clients were sent to followers in this epoch: these want to know
-	// at once what is committed. Else that comes with the next records, or the end of a
-	// follower's wait, which saves each of them a question for each append.
+	// Nearby means that consumers were redirected to followers in this epoch, so followers need each new high
+	// watermark at once. Otherwise they learn it with the next records or when their fetch times out, which saves
+	// each follower one request per append.
 	Nearby bool
 	// NewLeader says that the high watermark may still be below one that an earlier leader exposed.
 	NewLeader bool
@@ -49,8 +49,7 @@ func (s State) Readable(i Isolation) model.Offset {
 	return s.Committed
 }
 
-// State returns the offsets, after comparing the epoch that the caller
-// believes in. Only the leader says so.
+// State validates the caller's leader epoch and returns the offsets. It fails on a follower.
 func (p *Partition) State(believes model.Epoch) (State, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +63,7 @@ func (p *Partition) LocalState(believes model.Epoch) (State, error) {
 	return p.stateLocked(), cmp.Or(p.openLocked(), p.checkEpochLocked(believes))
 }
 
-// openLocked returns why this replica can answer nothing, whatever its role.
+// openLocked returns an error if this replica is offline or closed, regardless of its role.
 func (p *Partition) openLocked() error {
 	if p.mu.failed == nil && p.mu.closed {
 		return ErrNotLeader
@@ -72,13 +71,13 @@ func (p *Partition) openLocked() error {
 	return p.mu.failed
 }
 
-// stateForLocked is the state for a reader, if this replica serves him.
+// stateForLocked returns the state, with an error if this replica cannot serve the fetch.
 func (p *Partition) stateForLocked(w *Want) (State, error) {
 	s, err := p.stateLocked(), p.usableLocked()
 	switch {
 	case err == nil:
 	case w.Isolation == Everything && p.mu.failed == nil && p.mu.replica.Leads():
-		err = nil // It has resigned: what it appended is still being committed.
+		err = nil // The leader has resigned, but followers still fetch so that its records are committed.
 	case w.Anywhere:
 		if follows := p.followsLocked(model.NoEpoch); !errors.Is(follows, ErrNotFollower) {
 			err = follows
@@ -95,20 +94,20 @@ func (p *Partition) stateForLocked(w *Want) (State, error) {
 func (p *Partition) stateLocked() State {
 	committed, start := p.mu.replica.Committed(), p.Log().Start()
 	return State{
-		// What a transaction holds may have been deleted.
+		// The first records of an open transaction may have been deleted.
 		Start: start, Committed: committed, Stable: max(start, p.mu.producers.Stable(committed)),
 		End: p.Log().End(), Epoch: p.mu.replica.Epoch(), Nearby: p.mu.nearby,
 		NewLeader: !p.mu.replica.KnowsCommitted(), Replicated: p.mu.replica.HasFollowersInSync(), UnderMinISR: p.mu.replica.TooFewInSync(),
 	}
 }
 
-// Read is what a reader is given.
+// Read is the result of a fetch.
 type Read struct {
 	State State
 	// View is empty when there is nothing to read yet. The reader closes it.
 	View commitlog.View
-	// Diverged is set instead when the reader's last record is not in this log:
-	// it should go back to End of Epoch (KIP-595).
+	// Diverged is set instead of View if the reader's last record is not in this log. The reader should truncate to
+	// the end of that epoch (KIP-595).
 	Diverged *EpochEnd
 	// RemovedEnd is set for a follower whose fetch offset is below [commitlog.Log.RemovedEnd].
 	RemovedEnd model.Offset
@@ -120,29 +119,27 @@ type EpochEnd struct {
 	End   model.Offset
 }
 
-// Want is what a reader asks for.
+// Want holds the parameters of a fetch.
 type Want struct {
 	From      model.Offset
 	MaxBytes  int
 	Isolation Isolation
 	Believes  model.Epoch // The leader epoch the reader knows, or NoEpoch.
 	LastEpoch model.Epoch // The epoch of the last record it has, or NoEpoch.
-	AtLeast   bool        // Give one whole batch even if it exceeds MaxBytes.
-	// Anywhere lets a follower answer, as far as it knows the log to be committed
-	// (KIP-392).
+	AtLeast   bool        // Return one whole batch even if it exceeds MaxBytes.
+	// Anywhere lets a follower serve the fetch, up to its own high watermark (KIP-392).
 	Anywhere bool
 
-	// Follower is who asks for Everything. It has all before From and, of that, all
-	// before Synced on disk; NoOffset if it does not say.
+	// Follower identifies the replica that fetches with isolation Everything. It has all records before From, and
+	// those before Synced are on disk. Synced is NoOffset if the follower does not report it.
 	Follower isr.Follower
 	Synced   model.Offset
 	Start    model.Offset // The follower's log start offset.
 	Now      time.Time
 }
 
-// Read returns whole batches from the one that contains the offset on, as far
-// as the reader may see. A follower's question is a report, too: what all have that
-// are in sync is committed.
+// Read returns whole batches, from the one that contains the fetch offset up to the limit of the isolation level. A
+// follower's fetch also reports its progress, which can advance the high watermark.
 func (p *Partition) Read(w Want) (Read, error) {
 	p.mu.Lock()
 	s, err := p.stateForLocked(&w)
@@ -153,7 +150,7 @@ func (p *Partition) Read(w Want) (Read, error) {
 	case err != nil:
 		return r, err
 	case !leads && w.Isolation == Everything && w.From >= s.End:
-		return r, nil // The reader has what there is, or more.
+		return r, nil // The fetching follower is level with this one, or ahead.
 	}
 	if w.LastEpoch > model.NoEpoch {
 		end, err := p.epochEnd(s, w.LastEpoch)
@@ -168,7 +165,7 @@ func (p *Partition) Read(w Want) (Read, error) {
 			return r, nil
 		}
 	}
-	// A reader may stand anywhere in the log: above what it may see it waits.
+	// Any offset in the log is valid. Above its isolation limit, the reader waits.
 	if w.From < s.Start || w.From > s.End {
 		return r, ErrOutOfRange
 	}
@@ -185,11 +182,11 @@ func (p *Partition) Read(w Want) (Read, error) {
 	}
 	log := p.Log()
 	view, err := log.ReadChecked(w.From, limit, w.MaxBytes, w.AtLeast)
-	if errors.Is(err, commitlog.ErrClosed) && log != p.Log() { // It moved.
+	if errors.Is(err, commitlog.ErrClosed) && log != p.Log() { // The partition moved to another log directory.
 		view, err = p.Log().ReadChecked(w.From, limit, w.MaxBytes, w.AtLeast)
 	}
 	switch {
-	case errors.Is(err, commitlog.ErrOutOfRange): // Retention came between.
+	case errors.Is(err, commitlog.ErrOutOfRange): // Retention deleted the segment concurrently.
 		r.State.Start = p.Log().Start()
 		return r, ErrOutOfRange
 	case err != nil:
@@ -205,8 +202,8 @@ func (p *Partition) Read(w Want) (Read, error) {
 	return r, nil
 }
 
-// readFailed sorts what can go wrong when reading. A disk that fails ends the
-// partition; a shortage of the process is this reader's problem alone.
+// readFailed classifies a read error. A disk failure takes the partition offline; resource exhaustion in the
+// process fails only this read.
 func (p *Partition) readFailed(err error) error {
 	switch {
 	case errors.Is(err, commitlog.ErrClosed):
@@ -225,14 +222,14 @@ func (p *Partition) Aborted(from, upTo model.Offset) ([]commitlog.AbortedTxn, er
 	return p.Log().Aborted(from, upTo)
 }
 
-// Acknowledged tells how an append stands: done when everything before end is
-// committed, an error when another leads, or has led since the epoch it was made in.
+// Acknowledged reports whether an append is committed up to end. It returns an error if another replica is the
+// leader, or has been since the epoch of the append.
 func (p *Partition) Acknowledged(end model.Offset, epoch model.Epoch) (done bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case !p.ownLocked(epoch):
-		// What is at these offsets now may be another leader's.
+		// These offsets may now hold another leader's records.
 		return false, ErrNotLeader
 	case p.mu.replica.Committed() >= end:
 		return true, nil
@@ -244,16 +241,15 @@ func (p *Partition) Acknowledged(end model.Offset, epoch model.Epoch) (done bool
 	return false, nil
 }
 
-// Holds reports whether this replica has done its part for what is before end to be committed.
+// Holds reports whether this replica has everything before end, under the topic's durability setting.
 func (p *Partition) Holds(end model.Offset) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.replica.Holds(end)
 }
 
-// AwaitCommitted wakes who when the commit point reaches end, or when it never
-// will. It reports false, and registers nothing, when there is nothing to wait
-// for.
+// AwaitCommitted registers who to be woken when the high watermark reaches end or no longer can. It reports false,
+// and registers nothing, if there is nothing to wait for.
 func (p *Partition) AwaitCommitted(end model.Offset, epoch model.Epoch, who Waker) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -265,7 +261,7 @@ func (p *Partition) AwaitCommitted(end model.Offset, epoch model.Epoch, who Wake
 	return true
 }
 
-// insertByEnd keeps the order; nearly always the new one is the last.
+// insertByEnd inserts c in offset order. It nearly always belongs at the end.
 func insertByEnd(s []commitWait, c commitWait) []commitWait {
 	s = append(s, c)
 	for i := len(s) - 1; i > 0 && s[i-1].end > s[i].end; i-- {
@@ -274,16 +270,15 @@ func insertByEnd(s []commitWait, c commitWait) []commitWait {
 	return s
 }
 
-// ForgetCommit takes back AwaitCommitted.
+// ForgetCommit cancels AwaitCommitted.
 func (p *Partition) ForgetCommit(who Waker) {
 	p.mu.Lock()
 	p.mu.waiters.forgetCommit(who)
 	p.mu.Unlock()
 }
 
-// AwaitData registers a fetch that saw the partition in state seen and found
-// too little. It reports false, and registers nothing, when there has been
-// something new since: the fetch should look again.
+// AwaitData registers a fetch that found too little data in state seen. If the state has changed since, it
+// registers nothing and reports false, and the fetch should read again.
 func (p *Partition) AwaitData(seen State, n *Need) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -296,17 +291,17 @@ func (p *Partition) AwaitData(seen State, n *Need) bool {
 	return true
 }
 
-// ForgetData takes back AwaitData.
+// ForgetData cancels AwaitData.
 func (p *Partition) ForgetData(n *Need) {
 	p.mu.Lock()
 	p.mu.waiters.forgetRead(n)
 	p.mu.Unlock()
 }
 
-// Start is the first offset of this replica, whether it leads or not.
+// Start returns this replica's log start offset, regardless of its role.
 func (p *Partition) Start() model.Offset { return p.Log().Start() }
 
-// End is behind the last record of this replica, committed or not.
+// End returns this replica's log end offset.
 func (p *Partition) End() model.Offset { return p.Log().End() }
 
 // OffsetForTime is [commitlog.Log.OffsetForTime]. What it finds may not be committed.
@@ -317,9 +312,8 @@ func (p *Partition) OffsetForTime(timestamp int64) (commitlog.TimePoint, error) 
 // MaxTimestamp is [commitlog.Log.MaxTimestamp]. What it finds may not be committed.
 func (p *Partition) MaxTimestamp() (commitlog.TimePoint, error) { return p.Log().MaxTimestamp() }
 
-// EpochAt is the leader epoch of the record at an offset. Kafka's leader notes
-// its epoch when it is elected, we note it with the first record; an epoch
-// without records begins at the end all the same.
+// EpochAt returns the leader epoch of the record at an offset. Kafka records an epoch at election, whereas Barnabas
+// records it with the first batch. In both, an epoch without records begins at the log end offset.
 func (p *Partition) EpochAt(o model.Offset) (model.Epoch, error) {
 	epoch, err := p.Log().EpochAt(o)
 	if err == nil && (epoch == model.NoEpoch || o >= p.Log().End()) {
@@ -328,8 +322,8 @@ func (p *Partition) EpochAt(o model.Offset) (model.Epoch, error) {
 	return epoch, err
 }
 
-// EpochEnd tells where an epoch ends in the log: see [commitlog.Log.EpochEnd].
-// The current epoch ends at the end.
+// EpochEnd returns the end offset of a leader epoch; see [commitlog.Log.EpochEnd]. The current epoch ends at the
+// log end offset.
 func (p *Partition) EpochEnd(believes, of model.Epoch) (EpochEnd, error) {
 	s, err := p.State(believes)
 	if err != nil {
@@ -342,15 +336,15 @@ func (p *Partition) epochEnd(s State, of model.Epoch) (EpochEnd, error) {
 	switch {
 	case of == s.Epoch:
 		return EpochEnd{of, s.End}, nil
-	case of < model.NoEpoch: // Kafka takes it for one before the first.
+	case of < model.NoEpoch: // Kafka treats it as an epoch before the first.
 		return EpochEnd{of, s.Start}, nil
 	}
 	epoch, end, err := p.Log().EpochEnd(of)
 	if err == nil && of > model.NoEpoch && of < s.Epoch && epoch == model.NoEpoch {
-		// Above all that the log holds, below what this leader would note.
+		// The epoch is above all epochs in the log but below the current one.
 		last, err := p.Log().LastEpoch()
 		switch {
-		case err == nil && last > of: // An append came between.
+		case err == nil && last > of: // An append happened concurrently.
 			epoch, end, err = p.Log().EpochEnd(of)
 			return EpochEnd{epoch, end}, err
 		case err == nil && last != model.NoEpoch:

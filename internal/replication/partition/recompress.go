@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// recompress packs a batch as the topic's compression.type asks. Nearly always
-// that is "producer": as it came, and b is returned.
+// recompress compresses a batch according to the topic's compression.type. With the usual value, "producer", it
+// returns b unchanged.
 func recompress(cfg *config.Topic, b record.Batch) (record.Batch, error) {
 	codec, level := b.Codec(), -1
 	switch cfg.Compression.Type {
@@ -27,7 +27,7 @@ func recompress(cfg *config.Topic, b record.Batch) (record.Batch, error) {
 		return b, nil
 	}
 	again, err := record.Recompress(b, codec, level, int(cfg.MaxMessageBytes))
-	if errors.Is(err, record.ErrTooBig) { // Kafka looks at the size again, too.
+	if errors.Is(err, record.ErrTooBig) { // Kafka also checks the size again.
 		return nil, &record.Error{Kind: record.TooLarge, Message: err.Error()}
 	}
 	return again, err

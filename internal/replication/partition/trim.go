@@ -6,19 +6,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ErrKept says that the records of a topic that is compacted, and nothing else,
-// cannot be deleted.
+// ErrKept means that records cannot be deleted because the topic's cleanup.policy is compact only.
 var ErrKept = errors.New("partition: records are kept by the topic's policy")
 
 // ToCommitted asks Trim for everything that is committed.
 const ToCommitted model.Offset = -1
 
-// Trim ends reading of the records before an offset, which must be committed,
-// and returns where the log starts now: there, or higher. It is not durable
-// until who keeps the directory has kept a mark; what lies before goes with the
-// next Retain.
+// Trim advances the log start offset to a committed offset (DeleteRecords) and returns the new start, which may be
+// higher. The change is durable only after the log directory has stored a recovery point. The next Retain deletes
+// the segments below it.
 //
-// ErrKept, ErrOutOfRange, ErrNotLeader, ErrOffline.
+// It fails with ErrKept, ErrOutOfRange, ErrNotLeader or ErrOffline.
 func (p *Partition) Trim(to model.Offset) (start model.Offset, err error) {
 	var w woken
 	defer w.wake()
@@ -42,6 +40,6 @@ func (p *Partition) Trim(to model.Offset) (start model.Offset, err error) {
 	start = p.Log().Start()
 	p.mu.producers.LogStart(start)
 	p.mu.replica.RequireStart(start)
-	p.mu.waiters.noReaders(&w) // Who waits below the start has to be told.
+	p.mu.waiters.noReaders(&w) // Fetches that wait below the new start must get an error.
 	return start, nil
 }

@@ -8,19 +8,17 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// SetUnverified says that transactions may begin here without their coordinator
-// being asked (transaction.partition.verification.enable=false).
+// SetUnverified sets whether transactions may begin here without verification by their coordinator
+// (transaction.partition.verification.enable=false).
 func (p *Partition) SetUnverified(v bool) { p.unverified.Store(v) }
 
-// VerifyTransaction is called before a transactional batch of a producer, whose
-// first sequence is in pr, is appended. If it returns producerstate.NoGuard, the
-// producer has a transaction open here. Else the transaction's coordinator has
-// to be asked whether it knows this partition; after a yes, the batch is appended
-// with the guard. startAtZero is for clients of transactions version 2, whose
-// partitions the broker adds to the transaction itself: they are always asked
-// for.
+// VerifyTransaction is called before appending a transactional batch; pr holds the batch's first sequence. If it
+// returns producerstate.NoGuard, no verification is needed. Otherwise the caller must confirm with the transaction
+// coordinator that this partition is in the transaction, and then append with the guard. startAtZero is for
+// transaction version 2 clients, for which the broker itself adds the partition, so the coordinator is contacted
+// even if verification is disabled.
 //
-// ErrNotLeader, ErrOffline, [producerstate.ErrInvalidEpoch].
+// It fails with ErrNotLeader, ErrOffline or [producerstate.ErrInvalidEpoch].
 func (p *Partition) VerifyTransaction(pr record.Producer, startAtZero bool, now time.Time) (producerstate.Guard, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -33,8 +31,8 @@ func (p *Partition) VerifyTransaction(pr record.Producer, startAtZero bool, now 
 	return p.mu.producers.Verify(now, pr, startAtZero)
 }
 
-// ConfirmTransaction says that the coordinator has said yes, where the batch is
-// not appended by who asked: that of a coordinator, with a client's offsets.
+// ConfirmTransaction records a successful verification when the verifying caller does not append the batch itself.
+// That is the case for a coordinator's batch of transactional offset commits.
 func (p *Partition) ConfirmTransaction(id model.ProducerID, epoch int16, g producerstate.Guard) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,8 +45,8 @@ type Marker struct {
 	ProducerEpoch    int16
 	CoordinatorEpoch int32
 	Committed        bool
-	// TransactionVersion is that of the coordinator: from 2 on, the marker's
-	// epoch is above that of the transaction.
+	// TransactionVersion is the coordinator's transaction version. From version 2, the marker's producer epoch is
+	// higher than the transaction's.
 	TransactionVersion int16
 }
 
@@ -64,11 +62,10 @@ func (m *Marker) check() producerstate.CheckOptions {
 	return producerstate.CheckOptions{Origin: producerstate.Coordinator, TransactionVersion: m.TransactionVersion}
 }
 
-// AppendMarker ends a producer's transaction. A repeated marker is appended once
-// more and changes nothing. Readers of committed transactions go on when the
-// marker is committed, for which there have to be enough replicas in sync.
+// AppendMarker ends a producer's transaction. A duplicate marker is appended again and has no effect.
+// read_committed consumers advance once the marker is committed, which requires min.insync.replicas.
 //
-// Besides what Append refuses: [producerstate.ErrInvalidEpoch] and
+// In addition to the errors of Append, it returns [producerstate.ErrInvalidEpoch] and
 // [producerstate.ErrCoordinatorFenced].
 func (p *Partition) AppendMarker(m Marker, now time.Time) (Appended, error) {
 	if p.config.Load().Dafka {
@@ -77,8 +74,7 @@ func (p *Partition) AppendMarker(m Marker, now time.Time) (Appended, error) {
 	return p.append(m.batch(now), terms{acksAll: true, epoch: model.NoEpoch, check: m.check()}, now)
 }
 
-// CheckMarker says whether a marker would be refused by what is known of its
-// producer.
+// CheckMarker validates a marker against the producer state without appending it.
 func (p *Partition) CheckMarker(m Marker) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,23 +82,21 @@ func (p *Partition) CheckMarker(m Marker) error {
 	return err
 }
 
-// CheckCoordinated says whether a coordinator's transactional batch would be
-// refused by what is known of its producer.
+// CheckCoordinated validates a coordinator's transactional batch against the producer state.
 func (p *Partition) CheckCoordinated(pr record.Producer) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.producers.CheckCoordinated(pr, p.unverified.Load())
 }
 
-// AppendInEpoch appends a batch that a coordinator has made, or a marker, while
-// this replica leads in the epoch: else ErrFencedEpoch, ErrUnknownEpoch or
-// ErrNotLeader. Sequences are not checked.
+// AppendInEpoch appends a coordinator's batch or a marker if this replica is the leader in epoch. Otherwise it
+// returns ErrFencedEpoch, ErrUnknownEpoch or ErrNotLeader. Sequences are not checked.
 func (p *Partition) AppendInEpoch(epoch model.Epoch, b record.Batch, now time.Time) (Appended, error) {
 	return p.append(b, terms{acksAll: true, epoch: epoch, check: producerstate.CheckOptions{Origin: producerstate.Coordinator}}, now)
 }
 
-// Replay calls each with all batches of the log, whether they are committed or
-// not, and returns where the log ended. A batch is valid during the call.
+// Replay calls each for every batch in the log, committed or not, and returns the log end offset. A batch is valid
+// only during the call.
 func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) {
 	log := p.Log()
 	end := log.End()
@@ -113,8 +107,7 @@ func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) 
 	return end, err
 }
 
-// OldestTransaction returns the open transaction that holds the stable offset,
-// if there is one.
+// OldestTransaction returns the open transaction that holds back the last stable offset, if any.
 func (p *Partition) OldestTransaction() (producerstate.Oldest, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -7,26 +7,24 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Waker is somebody who waits. Wake may be called more often than needed, and
-// late; it must not block.
+// Waker is a waiting request. Wake may be called spuriously or late, and must not block.
 type Waker interface{ Wake() }
 
-// commitWait waits for the commit point to reach an offset.
+// commitWait waits for the high watermark to reach an offset.
 type commitWait struct {
 	end model.Offset
 	who Waker
 }
 
-// Need counts down the bytes that a fetch of several partitions still lacks.
-// It wakes its fetch when they have come, or when something happened that
-// needs a look.
+// Need counts down the bytes that a multi-partition fetch still needs. It wakes the fetch when they have arrived or
+// when a partition's state changes.
 type Need struct {
 	who       Waker
 	bytes     atomic.Int64
 	isolation Isolation // How far the fetch may see.
 }
 
-// NewNeed returns a need of so many bytes, over all partitions it waits at.
+// NewNeed returns a Need for the given number of bytes, summed over all partitions it waits on.
 func NewNeed(who Waker, bytes int64, i Isolation) *Need {
 	n := &Need{who: who, isolation: i}
 	n.bytes.Store(bytes)
@@ -36,15 +34,15 @@ func NewNeed(who Waker, bytes int64, i Isolation) *Need {
 // take counts bytes that have become readable.
 func (n *Need) take(bytes int64) bool { return n.bytes.Add(-bytes) <= 0 }
 
-// waiters are those who wait at one partition. All methods are called under
-// the partition's lock and return whom to wake after it.
+// waiters holds the requests that wait on one partition. Its methods run under the partition's lock and collect the
+// wakers to call after unlocking.
 type waiters struct {
-	commits []commitWait // By end, as the appends came.
+	commits []commitWait // Sorted by end offset.
 	reads   []*Need
-	copies  []*Need // Of followers.
+	copies  []*Need // Follower fetches.
 }
 
-// ledger knows how many bytes there are up to which offset.
+// ledger records the size and end offset of each append.
 type ledger []ledgerEntry
 
 type ledgerEntry struct {
@@ -52,8 +50,8 @@ type ledgerEntry struct {
 	bytes int64
 }
 
-// maxLedger bounds a ledger: beyond, appends are counted as one. They are many only
-// while a disk or a follower hangs.
+// maxLedger limits the length of a ledger; further appends are merged into the last entry. It is reached only while
+// a disk or a follower hangs.
 const maxLedger = 256
 
 func (l *ledger) add(end model.Offset, bytes int64) {
@@ -64,7 +62,7 @@ func (l *ledger) add(end model.Offset, bytes int64) {
 	*l = append(*l, ledgerEntry{end, bytes})
 }
 
-// take forgets what ends at or before an offset, and returns its bytes.
+// take removes the entries that end at or before an offset and returns their total size.
 func (l *ledger) take(to model.Offset) (bytes int64) {
 	n := 0
 	for ; n < len(*l) && (*l)[n].end <= to; n++ {
@@ -79,7 +77,7 @@ func (l *ledger) take(to model.Offset) (bytes int64) {
 type woken struct {
 	list  []Waker
 	array [4]Waker
-	then  func() // Nil, or what else waits for the lock: seldom.
+	then  func() // Optional callback to run after unlocking; rarely set.
 }
 
 func (w *woken) add(who Waker) {
@@ -89,7 +87,7 @@ func (w *woken) add(who Waker) {
 	w.list = append(w.list, who)
 }
 
-// wake calls them all; the lock has been given back.
+// wake calls the collected wakers. The lock must have been released.
 func (w *woken) wake() {
 	for _, who := range w.list {
 		who.Wake()
@@ -99,7 +97,7 @@ func (w *woken) wake() {
 	}
 }
 
-// committed releases those who waited for what is committed now.
+// committed releases the waiters whose offsets are now committed.
 func (s *waiters) committed(to model.Offset, w *woken) {
 	n := 0
 	for n < len(s.commits) && s.commits[n].end <= to {
@@ -113,17 +111,17 @@ func (s *waiters) committed(to model.Offset, w *woken) {
 	}
 }
 
-// stableGain is what readers of committed transactions gain when others do.
+// stableGain describes what read_committed fetches gain when the high watermark rises.
 type stableGain int8
 
 const (
 	gainNone  stableGain = iota
 	gainSame             // The same bytes.
-	gainOther            // Something; how much is not known.
+	gainOther            // An unknown amount.
 )
 
-// readable tells readers of bytes that have become visible, and those of
-// committed transactions of what became visible to them.
+// readable credits newly visible bytes to waiting consumer fetches. stable determines what read_committed fetches
+// gain.
 func (s *waiters) readable(bytes int64, stable stableGain, w *woken) {
 	s.reads = slices.DeleteFunc(s.reads, func(n *Need) bool {
 		if n.isolation == Committed && stable == gainNone {
@@ -137,7 +135,7 @@ func (s *waiters) readable(bytes int64, stable stableGain, w *woken) {
 	})
 }
 
-// appended tells followers of bytes that they can copy.
+// appended credits appended bytes to waiting follower fetches.
 func (s *waiters) appended(bytes int64, w *woken) {
 	if len(s.copies) == 0 {
 		return
@@ -158,7 +156,7 @@ func (s *waiters) noCopies(w *woken) {
 	s.copies = nil
 }
 
-// everybody releases all, because the partition is no longer what it was.
+// everybody releases all waiters after a change of the partition's state.
 func (s *waiters) everybody(w *woken) {
 	for _, c := range s.commits {
 		w.add(c.who)
@@ -167,7 +165,7 @@ func (s *waiters) everybody(w *woken) {
 	s.noReaders(w)
 }
 
-// noReaders releases those who wait for data.
+// noReleasesPlaceholder
 func (s *waiters) noReaders(w *woken) {
 	s.noCopies(w)
 	for _, n := range s.reads {
