@@ -248,5 +248,5 @@ func (f *Future) Take(atMost int) (left *commitlog.Log, err error) {
 	return left, nil
 }
 
-// Close closes a copy that has not taken its place.
+// Close closes a future replica that has not replaced the partition's log.
 func (f *Future) Close() error { return f.log.Close() }

@@ -7,40 +7,36 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 )
 
-// ErrMoved says that the partition no longer lies where the caller thinks.
+// ErrMoved means that the partition has moved to another log directory.
 var ErrMoved = errors.New("partition: moved to another data directory")
 
-// Home keeps the data directory that partitions lie in. It hears what they need,
-// from many goroutines at once; all calls but Full and NoSpace come without a partition's
-// lock, and none may wait but Space.
+// Home is the owner of the log directory that holds a partition. Partitions call it concurrently. Only Full and
+// NoSpace are called under a partition's lock, and only Space may block.
 type Home interface {
-	// Dirty is told, once until the next BeginSyncOf, that there is something to
-	// sync.
+	// Dirty reports that there is data to sync. It is called once until the next BeginSyncOf.
 	Dirty(*Partition)
-	// Grown is told, once until the next BeginMarkOf, that something was appended.
+	// Grown reports that records were appended. It is called once until the next BeginMarkOf.
 	Grown(*Partition)
-	// Full is asked before each append, under the partition's lock: records are
-	// refused while it says so, because the space left is for other things.
+	// Full is called before each append, under the partition's lock. While it returns true, appends are rejected
+	// because the remaining space is reserved.
 	Full() bool
-	// NoSpace is told, under the partition's lock, that an append failed for lack of space.
+	// NoSpace reports, under the partition's lock, that an append failed for lack of space.
 	NoSpace()
-	// Space is told before each append how many bytes come, the settings of the topic, and
-	// whether somebody waits for them: nobody does for those of a copy that catches up. It
-	// may take a moment to make space.
+	// Space announces an append of the given size. awaited is whether a producer waits for it, which is false for a
+	// replica that is catching up. Space may block briefly to free disk space.
 	Space(cfg *config.Topic, bytes int, awaited bool)
-	// Wrote is told the same bytes when that append has ended, whatever came of it.
+	// Wrote reports the end of an append announced by Space, whether or not it succeeded.
 	Wrote(bytes int)
-	// StartMoved is told that a follower has taken a new log start offset from its leader. It makes
-	// that durable and then calls [Partition.StartKept].
+	// StartMoved reports that a follower has taken a new log start offset from its leader. The Home makes it
+	// durable and then calls [Partition.StartKept].
 	StartMoved(*Partition)
-	// Failed is told, once, that the partition went offline and why.
+	// Failed reports, once, that the partition went offline and why.
 	Failed(*Partition, error)
-	// InSync is told that the partition, whose leader this is, has an in-sync set to
-	// ask the controller for: see [Partition.Wish].
+	// InSync reports that the leader has an ISR change to propose. See [Partition.Wish].
 	InSync(*Partition)
 }
 
-// NoHome is the Home of a partition that nobody keeps.
+// NoHome is a Home that does nothing.
 type NoHome struct{}
 
 // Dirty implements [Home].
@@ -70,8 +66,8 @@ func (NoHome) Failed(*Partition, error) {}
 // InSync implements [Home].
 func (NoHome) InSync(*Partition) {}
 
-// place is a log and who keeps its directory. It is replaced as a whole, under the
-// partition's lock, when the partition moves to another data directory.
+// place pairs a log with the owner of its directory. It is replaced as a whole, under the partition's lock, when
+// the partition moves to another log directory.
 type place struct {
 	Home
 	log *commitlog.Log
@@ -84,12 +80,11 @@ func newPlace(o *Options, log *commitlog.Log) *place {
 	return &place{o.Home, log}
 }
 
-// Log returns the partition's log, for those who keep its directory: marks,
-// retention, sizes. Appending goes through the partition. After a move it is
-// another one, and this one is closed.
+// Log returns the partition's log, for recovery points, retention and sizes. Appends must go through the partition.
+// A move between log directories replaces the log and closes the old one.
 func (p *Partition) Log() *commitlog.Log { return p.place.Load().log }
 
-// Home keeps the directory in which the partition lies now.
+// Home returns the owner of the partition's current log directory.
 func (p *Partition) Home() Home { return p.place.Load().Home }
 
 // Fail takes the partition offline: its disk can no longer be trusted.
@@ -101,8 +96,8 @@ func (p *Partition) Fail(err error) {
 	w.wake()
 }
 
-// failLocked takes the partition offline, tells who keeps its directory when
-// the lock is free, and returns the error to report.
+// failLocked takes the partition offline, arranges to notify its Home after unlocking, and returns the error to
+// report.
 func (p *Partition) failLocked(err error, w *woken) error {
 	p.mu.waiters.everybody(w)
 	if p.mu.failed == nil {

@@ -8,12 +8,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ErrNotReplica says that who copies the log is none of the partition's replicas, as
-// far as this leader knows yet.
+// ErrNotReplica means that the fetching broker is not a replica of the partition, as far as this leader knows.
 var ErrNotReplica = errors.New("partition: not a replica")
 
-// reported notes what a follower has, whose log was found to be the same as this one,
-// and returns the state after it.
+// reported records the progress of a follower whose log has not diverged, and returns the resulting state.
 func (p *Partition) reported(w *Want) (State, error) {
 	p.mu.Lock()
 	rose, err := p.reportLocked(w)
@@ -37,9 +35,9 @@ func (p *Partition) reportLocked(w *Want) (rose bool, err error) {
 	case !p.mu.replica.Replicates(w.Follower.ID) && w.Believes == model.NoEpoch:
 		return false, ErrNotLeader
 	case !p.mu.replica.Replicates(w.Follower.ID):
-		return false, ErrNotReplica // It may know a newer assignment of this epoch.
+		return false, ErrNotReplica // The follower may know a newer assignment in this epoch.
 	case w.Believes == model.NoEpoch:
-		return false, ErrFencedEpoch // What it has counts in one epoch only.
+		return false, ErrFencedEpoch // A follower's offsets are valid only within a known leader epoch.
 	}
 	p.mu.replica.NoteStart(w.Follower, w.Start)
 	r := isr.Reported{Follower: w.Follower, End: w.From, Synced: w.Synced, Now: w.Now}
@@ -49,8 +47,7 @@ func (p *Partition) reportLocked(w *Want) (rose bool, err error) {
 	return p.mu.replica.Handle(r), nil
 }
 
-// releaseAndUnlock tells those who wait that the commit point has risen, and gives the
-// lock back.
+// releaseAndUnlock releases the lock and notifies waiters that the high watermark has risen.
 func (p *Partition) releaseAndUnlock() {
 	var w woken
 	p.releaseLocked(&w)
@@ -58,8 +55,8 @@ func (p *Partition) releaseAndUnlock() {
 	w.wake()
 }
 
-// Nearest returns which follower a client may read from an offset on, of those that are
-// near to him (KIP-392); model.NoNode if there is none. near is called under the lock.
+// Nearest returns the preferred read replica for a consumer at an offset, among the followers that near accepts
+// (KIP-392), or model.NoNode. near is called under the lock.
 func (p *Partition) Nearest(from model.Offset, near func(model.NodeID) bool) model.NodeID {
 	var w woken
 	defer w.wake()
@@ -73,10 +70,9 @@ func (p *Partition) Nearest(from model.Offset, near func(model.NodeID) bool) mod
 	return id
 }
 
-// Wish returns the in-sync set that this leader wants, if it is another than there is
-// and none was asked for yet: the caller asks the controller (AlterPartition), again
-// and again with the same wish while there is no answer. Somebody calls it about once
-// a second for each partition with several replicas, and whenever [Home] is told.
+// Wish returns the ISR change that this leader needs, if any and if none is in flight. The caller sends it to the
+// controller (AlterPartition) and retries the same change until it gets a response. Wish must be called about once
+// a second for each replicated partition, and whenever [Home] is notified.
 func (p *Partition) Wish(now time.Time) (isr.Wish, bool) {
 	p.mu.Lock()
 	if p.mu.replica.Handle(isr.Passed{Now: now}) {

@@ -165,7 +165,7 @@ func (s *waiters) everybody(w *woken) {
 	s.noReaders(w)
 }
 
-// noReleasesPlaceholder
+// noReaders releases all waiting consumer and follower fetches.
 func (s *waiters) noReaders(w *woken) {
 	s.noCopies(w)
 	for _, n := range s.reads {

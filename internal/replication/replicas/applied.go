@@ -6,16 +6,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// appliedFile says up to which metadata offset the node has made the
-// directories it was told to make, in the form of Kafka's checkpoints.
+// appliedFile stores the metadata offset up to which the node has created its assigned partition directories. It
+// has the format of Kafka's checkpoint files.
 const appliedFile = "barnabas-applied"
 
-// appliedKey is the one line of appliedFile.
+// appliedKey is the key of the only entry in appliedFile.
 func appliedKey() model.Partition { return model.Partition{Topic: metadata.LogTopic} }
 
-// Applied is the metadata offset up to which a node has made what it was told to
-// make in a directory, so that the metadata log was synced that far; 0 if nobody knows.
-// Of a copy nobody does: its files are of different moments.
+// Applied returns the metadata offset up to which the node has created its partitions in d, which implies that the
+// metadata log was synced that far. It returns 0 if unknown, and for a copied directory, whose files date from
+// different moments.
 func Applied(d *datadir.Dir) model.Offset {
 	end, copied := appliedIn(d)
 	if copied {
@@ -24,20 +24,18 @@ func Applied(d *datadir.Dir) model.Offset {
 	return end
 }
 
-// Copied reports that a directory is a copy of one in which something was made.
+// Copied reports whether d is a copy of a data directory in which partitions were created.
 func Copied(d *datadir.Dir) bool {
 	end, copied := appliedIn(d)
 	return copied && end > 0
 }
 
-// ForgetApplied makes a directory one of which nobody knows that: its metadata log begins
-// anew.
+// ForgetApplied clears the applied offset of d because its metadata log starts over.
 func ForgetApplied(d *datadir.Dir) error {
 	return d.WriteCheckpoint(appliedFile, datadir.Offsets{})
 }
 
-// appliedIn is what a directory says of itself, and whether that was said of another
-// one, whose copy it is.
+// appliedIn returns the applied offset stored in d, and whether d is a copy of the directory that stored it.
 func appliedIn(d *datadir.Dir) (end model.Offset, copied bool) {
 	_, known, err := d.Marks()
 	if err != nil {
@@ -50,15 +48,15 @@ func appliedIn(d *datadir.Dir) (end model.Offset, copied bool) {
 	return offsets[appliedKey()], !known
 }
 
-// wasMade reports whether a partition that was decided at an offset has been
-// made here. What a snapshot says was decided long ago; but in a directory
-// that comes from Kafka nothing is known, and Kafka makes what is missing.
+// wasMade reports whether a partition created at a metadata offset should already have a directory here. Partitions
+// from a snapshot count as old. In a directory taken over from Kafka nothing is known, so missing partitions are
+// created, as Kafka does.
 func (d *disk) wasMade(created model.Offset) bool {
 	return d.made > 0 && (created == model.NoOffset || created < d.made)
 }
 
-// applied says that all directories decided before end were made here, unless
-// one could not be: then the next start makes it.
+// applied records that all partitions assigned before end have directories here. It does nothing if a creation
+// failed, so that the next startup retries it.
 func (d *disk) applied(end model.Offset) error {
 	if !d.allMade() {
 		return nil
@@ -66,7 +64,7 @@ func (d *disk) applied(end model.Offset) error {
 	return d.dir.WriteCheckpoint(appliedFile, datadir.Offsets{appliedKey(): end})
 }
 
-// allMade reports whether every partition that was decided for this disk was made.
+// allMade reports whether every partition assigned to this disk has been created.
 func (d *disk) allMade() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// busy knows until when somebody is given way to who waits for appends.
+// busy tracks until when background work yields to awaited appends.
 type busy struct {
-	seen  atomic.Int64 // Bytes that were awaited, at the last look.
+	seen  atomic.Int64 // Total awaited bytes at the last check.
 	until atomic.Pointer[time.Time]
 }
 
-// Busy is for how much longer the cleaner, and copies that catch up, give way to those who
-// wait for appends: producers, and leaders elsewhere whose followers in sync are here.
+// Busy returns how much longer the cleaner and replicas that are catching up should yield to awaited appends: those
+// of producers and those of in-sync followers on this broker.
 func (r *Replicas) Busy() time.Duration {
 	awaited := int64(0)
 	for _, d := range r.disks {

@@ -7,38 +7,35 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A new copy has gigabytes to get, and producers wait for the same disks, cores and wires.
-// So partitions that catch up have a copier of their own, with a connection of its own: what
-// is in sync waits for no large answer. And that copier gives way while somebody waits for
-// appends, here or where it copies from.
+// A new replica has gigabytes to fetch, and producers share its disks, CPUs and network. Partitions that are
+// catching up therefore use a separate replica fetcher and connection, so that in-sync partitions never wait behind
+// a large response. That fetcher yields while appends are awaited on this broker or on the source.
 
 const (
-	// pursuitPiece is how many bytes it asks for at a time then. What a producer waits for is
-	// a core that copies, and a core is done with this in a tenth of a millisecond or two: the
-	// piece takes as long as a producer's request does, and longer where many want the cores.
-	// Smaller ones cost more, and are no better.
+	// pursuitPiece is the fetch size while yielding. Producers compete for the CPU that copies, and this size takes
+	// 0.1 to 0.2 ms: about as long as a produce request, and longer under CPU contention. Smaller sizes cost more
+	// and gain nothing.
 	pursuitPiece = 256 << 10
-	// pursuitRest is how many times as long as a piece took it rests, and pursuitPause how
-	// long at most: a copy gets some megabytes a second where producers never rest.
+	// pursuitRest is the pause after a fetch as a multiple of its duration, and pursuitPause is the longest pause.
+	// Under constant produce load a replica still gets a few megabytes a second.
 	pursuitRest  = 3
 	pursuitPause = 50 * time.Millisecond
-	// pursuitHaste is how many bytes it asks for at a time when it has to get on, and where each
-	// piece is synced: what producers wait for there is the disk, and a sync takes nearly as long
-	// for a smaller one.
+	// pursuitHaste is the fetch size when the replica must gain on the leader, or when each fetch is synced. In the
+	// latter case producers wait for the disk, and a smaller sync takes nearly as long.
 	pursuitHaste = 1 << 20
-	// pursuitLead is how many records have to come for each that is written meanwhile, rest
-	// or no rest: else a copy would never be done.
+	// pursuitLead is how many records must be fetched per newly produced record, regardless of pauses. Otherwise
+	// the replica would never catch up.
 	pursuitLead = 2
 )
 
-// pursuit decides how a copier gives way. It is a machine: it has no clock.
+// pursuit decides how a catch-up fetcher yields. It is a state machine without a clock.
 type pursuit struct {
-	until time.Time // Somebody waits for appends until then, as far as is known.
-	owed  int64     // Records that have to come before the next rest.
-	syncs bool      // The last piece had to be synced.
+	until time.Time // Appends are expected to be awaited until then.
+	owed  int64     // Records to fetch before the next pause.
+	syncs bool      // The last response had to be synced.
 }
 
-// most is how many bytes to ask for, of so many that are allowed.
+// most returns the number of bytes to fetch, at most allowed.
 func (p *pursuit) most(now time.Time, allowed int) int {
 	switch {
 	case !now.Before(p.until):
@@ -49,13 +46,12 @@ func (p *pursuit) most(now time.Time, allowed int) int {
 	return min(allowed, pursuitPiece)
 }
 
-// got notes that records came, and that others were written since the last time.
+// got records how many records were fetched and how many were produced since the last call.
 func (p *pursuit) got(came, written int64) {
 	p.owed = max(0, p.owed+pursuitLead*written-came)
 }
 
-// rest is how long to rest after a piece that took some time, when somebody waits for appends
-// for a while yet.
+// rest returns the pause after a fetch that lasted took, given that appends are awaited for another busy.
 func (p *pursuit) rest(now time.Time, took, busy time.Duration) time.Duration {
 	p.until = now.Add(busy)
 	if busy <= 0 || p.owed > 0 {
@@ -64,7 +60,7 @@ func (p *pursuit) rest(now time.Time, took, busy time.Duration) time.Duration {
 	return min(pursuitRest*took, pursuitPause)
 }
 
-// gained notes how much came of a partition, and how much was written meanwhile.
+// gained records how many records of a partition were fetched and how many were produced meanwhile.
 func (c *copier) gained(x *copied, committed model.Offset) {
 	written := model.Offset(0)
 	if x.goal != model.NoOffset {
@@ -74,8 +70,8 @@ func (c *copier) gained(x *copied, committed model.Offset) {
 	c.pursuit.got(int64(x.Log().End()-x.at.End), int64(written))
 }
 
-// giveWay rests after an answer that was asked for at some time, if somebody waits for appends
-// here, or where it came from: there for a while, as the answer says. News end the rest.
+// giveWay pauses after a fetch that was sent at asked, if appends are awaited on this broker or on the source.
+// there is the busy time from the source's response. An assignment change ends the pause.
 func (c *copier) giveWay(ctx context.Context, asked time.Time, there time.Duration) {
 	now := time.Now()
 	rest := c.pursuit.rest(now, now.Sub(asked), max(there, c.owner.Busy()))

@@ -7,25 +7,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A follower in a chain (replication.mode=chain) has two copiers: one asks the replica
-// before it, the other the leader, as if there were no chain. While records come from the
-// one, the other asks for none, and a [reporter] tells the leader what is here. When they
-// stay away, because nobody writes or because the replica before is gone or slow, the
-// leader is asked again: so a record that comes alone takes the short way, and a chain
-// never waits for a member that does not work.
+// With chain replication (replication.mode=chain) a follower has two replica fetchers, one for its predecessor and
+// one for the leader. While the predecessor delivers records, the partition is not fetched from the leader, and a
+// [reporter] sends the leader the follower's offsets. If the records stop, because the partition is idle or the
+// predecessor is down or slow, the follower fetches from the leader again. An isolated record thus takes the short
+// path, and a chain never waits for a failed member.
 
-// chainPatience is how long a follower relies on the replica before it, after that gave
-// records.
+// chainPatience is how long a follower relies on its predecessor after last receiving records from it.
 const chainPatience = 200 * time.Millisecond
 
-// link is the place of a follower in a chain.
+// link is a follower's position in a chain.
 type link struct {
-	before model.NodeID              // Whom it copies.
-	by     *copier                   // The lock of copiers guards it.
-	fed    atomic.Pointer[time.Time] // When that last gave records: nil if it has to again.
+	before model.NodeID              // The predecessor.
+	by     *copier                   // Guarded by the lock of copiers.
+	fed    atomic.Pointer[time.Time] // When the predecessor last delivered records; nil after a reset.
 }
 
-// relies is how much longer the leader need not be asked for records.
+// relies returns how much longer fetching from the leader can be skipped.
 func (l *link) relies(now time.Time) time.Duration {
 	if l == nil {
 		return 0

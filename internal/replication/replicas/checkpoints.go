@@ -8,22 +8,20 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// checkpoints are what Kafka's two files of a disk say: how far each partition is
-// committed, and where it starts.
+// checkpoints maintains a disk's two Kafka checkpoint files: high watermarks and log start offsets.
 type checkpoints struct {
 	disk    *disk
-	writing lockorder.Mutex[lockorder.Checkpoints] // Held while one is written, and guards what they say.
-	// committed is nil until all partitions were looked at; unwritten says that the
-	// file has something else.
+	writing lockorder.Mutex[lockorder.Checkpoints] // Held while a file is written; guards the cached contents.
+	// committed is nil until all partitions have been scanned. unwritten means that the file is out of date.
 	committed datadir.Offsets
 	unwritten bool
-	// loaded is what the file said at start, as long as committed is nil.
+	// loaded is the file's content at startup. It is used while committed is nil.
 	loaded datadir.Offsets
 	starts datadir.Offsets
 	mu     struct {
 		lockorder.Mutex[lockorder.Uncertain]
-		// uncertain are partitions of which the checkpoint of what is committed may say
-		// something else, besides those that have grown.
+		// uncertain are the partitions whose checkpointed high watermark may be stale, in addition to those that
+		// have grown.
 		uncertain map[model.Partition]struct{}
 	}
 }
@@ -49,22 +47,22 @@ func (c *checkpoints) fresh(p model.Partition) error {
 	return err
 }
 
-// forget has the next checkpoint of what is committed look at all partitions.
+// forget makes the next high watermark checkpoint scan all partitions.
 func (c *checkpoints) forget() {
 	c.writing.Lock()
 	c.committed = nil
 	c.writing.Unlock()
 }
 
-// isUncertain notes a partition that has come, gone or been marked.
+// isUncertain flags a partition that was added, was removed or got a new recovery point.
 func (c *checkpoints) isUncertain(p model.Partition) {
 	c.mu.Lock()
 	c.mu.uncertain[p] = struct{}{}
 	c.mu.Unlock()
 }
 
-// writeCommitted writes Kafka's checkpoint of what is committed. It looks at
-// the partitions that may have changed: of 100,000 seldom all do.
+// writeCommitted writes the high watermark checkpoint. It examines only partitions that may have changed, which
+// with 100,000 partitions is rarely all.
 func (c *checkpoints) writeCommitted() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -98,8 +96,8 @@ func (c *checkpoints) writeCommitted() error {
 	return err
 }
 
-// committedOf is how far a partition is committed, if it is here. What is not
-// committed yet is looked at again.
+// committedOf returns a partition's high watermark if it is on this disk. A partition with uncommitted records is
+// flagged for the next checkpoint.
 func (c *checkpoints) committedOf(p model.Partition) (model.Offset, bool) {
 	x := c.disk.owner.entry(p)
 	if x == nil || x.err != nil || x.disk != c.disk {
@@ -112,8 +110,7 @@ func (c *checkpoints) committedOf(p model.Partition) (model.Offset, bool) {
 	return s.Committed, true
 }
 
-// writeStarts writes Kafka's checkpoint of where logs start, if that has
-// changed.
+// writeStarts writes the log start offset checkpoint if it has changed.
 func (c *checkpoints) writeStarts() error {
 	starts := datadir.Offsets{}
 	c.disk.each(func(x *replica) {

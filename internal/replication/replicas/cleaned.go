@@ -9,19 +9,18 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// cleaned is Kafka's cleaner-offset-checkpoint of a disk: how far each log is
-// compacted. The lock is held while it is written.
+// cleaned is a disk's cleaner-offset-checkpoint: how far each log is compacted. The lock is held while the file is
+// written.
 type cleaned struct {
 	lockorder.Mutex[lockorder.Cleaned]
 	offsets datadir.Offsets
-	// stale are partitions that are gone and still in the file.
+	// stale are removed partitions that are still in the file.
 	stale map[model.Partition]struct{}
 	// atStart is what the file held when the node started. It is read without the lock.
 	atStart datadir.Offsets
 }
 
-// loadCleaned reads the checkpoint. One that cannot be read costs compacting
-// logs from their beginning.
+// loadCleaned reads the checkpoint. If it is unreadable, logs are compacted from their start.
 func (d *disk) loadCleaned() {
 	d.cleaned.stale = map[model.Partition]struct{}{}
 	var err error
@@ -32,7 +31,7 @@ func (d *disk) loadCleaned() {
 	d.cleaned.atStart = maps.Clone(d.cleaned.offsets)
 }
 
-// setCleaned keeps where a pass ended, unless the partition is gone.
+// setCleaned stores where a compaction pass ended, unless the partition has been removed.
 func (d *disk) setCleaned(p *partition.Partition, o model.Offset) error {
 	d.cleaned.Lock()
 	defer d.cleaned.Unlock()
@@ -44,8 +43,8 @@ func (d *disk) setCleaned(p *partition.Partition, o model.Offset) error {
 	return d.writeCleaned(next)
 }
 
-// forgetCleaned forgets a partition that is gone; the file follows when it is
-// written next, or when one of the same name is made.
+// forgetCleaned drops a removed partition. The file is updated at the next write, or when a partition with the same
+// name is created.
 func (d *disk) forgetCleaned(p model.Partition) {
 	d.cleaned.Lock()
 	defer d.cleaned.Unlock()
@@ -55,8 +54,7 @@ func (d *disk) forgetCleaned(p model.Partition) {
 	}
 }
 
-// freshCleaned prepares a partition that is made now: what the file says of one
-// of its name must not count.
+// freshCleaned prepares for a new partition by removing any entry left by an earlier one with the same name.
 func (d *disk) freshCleaned(p model.Partition) error {
 	d.forgetCleaned(p)
 	d.cleaned.Lock()
@@ -67,8 +65,7 @@ func (d *disk) freshCleaned(p model.Partition) error {
 	return d.writeCleaned(d.cleaned.offsets)
 }
 
-// writeCleaned replaces the file, without partitions that are gone. Caller holds
-// the lock.
+// writeCleaned replaces the file, omitting removed partitions. The caller holds the lock.
 func (d *disk) writeCleaned(next datadir.Offsets) error {
 	maps.DeleteFunc(next, func(p model.Partition, _ model.Offset) bool {
 		x := d.owner.entry(p)

@@ -15,16 +15,14 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// cleaner compacts the logs of this node. Its workers each take the log that
-// has the largest share of dirty bytes, or has waited too long, clean as much
-// of it as their memory holds the keys of, and look again. A log that cannot be
-// cleaned is left alone until its configuration changes or the node starts
-// anew; the others go on.
+// cleaner performs log compaction on this node. Each worker picks the log with the highest dirty ratio among those
+// that are due, compacts as much as its offset map allows, and repeats. An uncleanable log is skipped until its
+// configuration changes or the node restarts.
 type cleaner struct {
 	owner *Replicas
 	stats CleanerStats
 	pacer pacer
-	// changed says that the configuration is another.
+	// changed signals a configuration change.
 	changed chan struct{}
 
 	// choosing is held while the next log is chosen.
@@ -32,23 +30,22 @@ type cleaner struct {
 	mu       struct {
 		lockorder.Mutex[lockorder.Cleaner]
 		busy map[*partition.Partition]*cleaning
-		// bad are logs that cannot be cleaned, resting those that are not to be tried
-		// before a time.
+		// bad are uncleanable logs; resting are logs in backoff.
 		bad     map[*partition.Partition]error
 		resting map[*partition.Partition]rest
 	}
 }
 
-// cleaning is a pass under way.
+// cleaning is a compaction pass in progress.
 type cleaning struct {
 	stop context.CancelFunc
 	done chan struct{}
 }
 
-// rest is why and for how long a log is left alone.
+// rest is a log's backoff and its cause.
 type rest struct {
 	until time.Time
-	err   error // That was said.
+	err   error // Already logged.
 }
 
 func newCleaner(r *Replicas) *cleaner {
@@ -60,8 +57,7 @@ func newCleaner(r *Replicas) *cleaner {
 	return c
 }
 
-// run compacts until ctx ends. When the configuration changes the workers end,
-// and others begin with the new one.
+// run compacts until ctx ends. It restarts the workers when the configuration changes.
 func (c *cleaner) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		cfg := c.owner.config.Load().Cleaner
@@ -84,8 +80,7 @@ func (c *cleaner) run(ctx context.Context) {
 	}
 }
 
-// reconfigure makes the cleaner look at the configuration, and try again what
-// it could not clean.
+// reconfigure makes the cleaner reload its configuration and retry uncleanable logs.
 func (c *cleaner) reconfigure() {
 	c.mu.Lock()
 	clear(c.mu.bad)
@@ -105,7 +100,7 @@ func (c *cleaner) retry(p *partition.Partition) {
 	delete(c.mu.resting, p)
 }
 
-// stop ends the pass over a partition, if there is one, and waits for it.
+// stop cancels the compaction of a partition, if any, and waits for it to end.
 func (c *cleaner) stop(p *partition.Partition) {
 	c.mu.Lock()
 	pass := c.mu.busy[p]
@@ -176,7 +171,7 @@ func (c *cleaner) cleanOne(ctx context.Context, tools partition.CleanTools) bool
 	return true
 }
 
-// take chooses a log and keeps others from it. The context is that of the pass.
+// take chooses a log and reserves it. The returned context is that of the pass.
 func (c *cleaner) take(ctx context.Context) (dirtyLog, context.Context, bool) {
 	c.choosing.Lock()
 	defer c.choosing.Unlock()
@@ -189,8 +184,8 @@ func (c *cleaner) take(ctx context.Context) (dirtyLog, context.Context, bool) {
 	c.mu.Lock()
 	c.mu.busy[next.Partition] = &cleaning{stop, make(chan struct{})}
 	c.mu.Unlock()
-	// A move that began since looks for passes. After one that ended the mark is
-	// that of a log that is not the partition's any more.
+	// A move that starts from now on stops this pass. If one has already completed, the recovery point belongs to a
+	// log that the partition no longer uses.
 	if c.owner.moving(next.ID) != nil || c.owner.opened(next.ID) != next.replica {
 		c.release(next)
 		return next, ctx, false
@@ -207,8 +202,7 @@ func (c *cleaner) release(x dirtyLog) {
 	close(pass.done)
 }
 
-// dirtiest is the log with the largest share of dirty bytes of those whose
-// time has come.
+// dirtiest returns the log with the highest dirty ratio among those that are due.
 func (c *cleaner) dirtiest() (best dirtyLog, found bool) {
 	now := c.owner.opts.Now()
 	most, delay := 0.0, time.Duration(0)
@@ -235,9 +229,8 @@ func (c *cleaner) dirtiest() (best dirtyLog, found bool) {
 	return best, found
 }
 
-// free reports whether a log may be cleaned now. While it is copied to another
-// directory it may not: the copy would have the value of a key and not the
-// tombstone that was removed behind it.
+// free reports whether a log may be compacted now. It may not during a move to another log directory: the future
+// replica could get a key's value and miss the later tombstone.
 func (c *cleaner) free(x *replica, now time.Time) bool {
 	if x.disk.hasFailed() != nil || c.owner.moving(x.ID) != nil {
 		return false
@@ -247,7 +240,7 @@ func (c *cleaner) free(x *replica, now time.Time) bool {
 	return c.mu.busy[x.Partition] == nil && c.mu.bad[x.Partition] == nil && !now.Before(c.mu.resting[x.Partition].until)
 }
 
-// forgetGone forgets partitions that are not here any more.
+// forgetGone drops partitions that are no longer on this node.
 func (c *cleaner) forgetGone() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -268,12 +261,12 @@ func (c *cleaner) forgetGone() {
 	c.stats.Uncleanable.Store(int64(len(c.mu.bad)))
 }
 
-// tell says what became of a pass, and leaves the log alone if it should be.
+// tell logs the outcome of a pass, and backs off or marks the log uncleanable if needed.
 func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.Duration) {
 	log := c.owner.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
 	switch {
 	case err == nil && done.End <= x.dirt.From:
-		c.rest(x, nil) // What was to be cleaned is not to be any more.
+		c.rest(x, nil) // The dirty range is no longer cleanable.
 	case err == nil:
 		log.Info("log compacted", "from", x.dirt.From, "offset", done.End, "bytes", done.BytesIndexed+done.BytesRead, "freed", done.Freed,
 			"records", done.RecordsRead, "removed", done.RecordsRead-done.RecordsKept, "took", took)
@@ -281,7 +274,7 @@ func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.
 			log.Warn("records without keys removed by compaction", "records", done.Keyless)
 		}
 		c.retry(x.Partition)
-	case errors.Is(err, context.Canceled): // By a move, a new configuration or the end.
+	case errors.Is(err, context.Canceled): // By a move, a configuration change or shutdown.
 	case isOver(err) || x.Err() != nil:
 		c.rest(x, nil) // Something else changed the log, or took it offline.
 	case isShortage(err):
@@ -302,7 +295,7 @@ func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.
 	}
 }
 
-// rest leaves a log alone for a while. It reports whether that is news.
+// rest puts a log in backoff. It reports true unless an error has already been logged for it.
 func (c *cleaner) rest(x dirtyLog, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -311,7 +304,7 @@ func (c *cleaner) rest(x dirtyLog, err error) bool {
 	return !said
 }
 
-// isOver reports the end of a pass that is nobody's fault.
+// isOver reports whether err is a benign interruption of a pass.
 func isOver(err error) bool {
 	for _, of := range []error{context.Canceled, commitlog.ErrClosed, commitlog.ErrChanged, partition.ErrNotLeader} {
 		if errors.Is(err, of) {
@@ -321,7 +314,7 @@ func isOver(err error) bool {
 	return false
 }
 
-// isShortage reports what may be better the next time.
+// isShortage reports whether err is a transient lack of disk space, file descriptors or memory.
 func isShortage(err error) bool {
 	for _, of := range []error{commitlog.ErrNoSpace, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
 		if errors.Is(err, of) {
@@ -331,13 +324,12 @@ func isShortage(err error) bool {
 	return vfs.IsNoSpace(err)
 }
 
-// cleanMargin is what compaction leaves free, as others need space, too.
+// cleanMargin is the disk space that compaction leaves free for other writers.
 const cleanMargin = 64 << 20
 
-// spaceToClean reports whether there is space for a segment beside those that it
-// will replace. Where producers keep the disk at log.retention.disk.percent, the
-// trimmer makes some: else what is compacted would grow until it had pushed out all
-// that is deleted from.
+// spaceToClean reports whether there is space for a new segment next to those it will replace. If producers keep
+// the disk at log.retention.disk.percent, the trimmer frees some. Otherwise compacted topics would grow until they
+// had displaced all topics with cleanup.policy=delete.
 func (d *disk) spaceToClean(ctx context.Context, bytes int64) bool {
 	free, _, err := d.dir.Free()
 	if err != nil || d.dir.Full() || free-bytes < cleanMargin {

@@ -7,27 +7,27 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 )
 
-// CleanerStats are what the cleaner did, and what it saw last.
+// CleanerStats are the log cleaner's metrics.
 type CleanerStats struct {
-	// Passes ended well, Failed did not, those that were stopped not among them.
+	// Passes counts successful passes and Failed unsuccessful ones. Interrupted passes count as neither.
 	Passes, Failed atomic.Uint64
-	// BytesRead counts what was read to learn the keys, and what was cleaned;
-	// BytesWritten what was written; BytesFreed by how much logs became smaller.
+	// BytesRead includes both building the offset map and rewriting. BytesWritten is the output, and BytesFreed is
+	// how much the logs shrank.
 	BytesRead, BytesWritten, BytesFreed atomic.Uint64
 	RecordsRead, RecordsRemoved         atomic.Uint64
 	Nanos                               atomic.Uint64
-	// Busy is how many passes are under way; BytesMoved is what was read and
-	// written so far, theirs included.
+	// Busy is the number of passes in progress. BytesMoved is the bytes read and written so far, including by those
+	// passes.
 	Busy       atomic.Int64
 	BytesMoved atomic.Uint64
-	// MapPercent is how full the map of the last pass was, of what it may be.
+	// MapPercent is the offset map utilization of the last pass, relative to its allowed load.
 	MapPercent atomic.Int64
-	// DirtyPercent is the largest share of dirty bytes of a log at the last look,
-	// DelayMillis how much longer than max.compaction.lag.ms a log has waited.
+	// DirtyPercent is the highest dirty ratio at the last scan. DelayMillis is the longest delay beyond
+	// max.compaction.lag.ms.
 	DirtyPercent, DelayMillis atomic.Int64
 	// Uncleanable is how many logs cannot be cleaned.
 	Uncleanable atomic.Int64
-	// LookedNanos is when the cleaner looked for work last, since 1970.
+	// LookedNanos is when the cleaner last scanned for work, in Unix nanoseconds.
 	LookedNanos atomic.Int64
 }
 

@@ -14,73 +14,72 @@ import (
 )
 
 const (
-	// copyRetry is how long a partition, or a node, is left alone after its first error;
-	// that doubles up to replica.fetch.backoff.ms.
+	// copyRetry is the backoff after the first error of a partition or broker. It doubles up to
+	// replica.fetch.backoff.ms.
 	copyRetry = 50 * time.Millisecond
-	// copyPatience is after how many errors on end it is said.
+	// copyPatience is the number of consecutive errors after which a warning is logged.
 	copyPatience = 10
-	// copySays is how often a copier speaks of partitions.
+	// copySays is the minimum interval between a fetcher's partition warnings.
 	copySays = time.Minute
 )
 
-// copier copies all partitions that this node follows and one other leads, or has before it
-// in a chain: one goroutine, one connection, one fetch session (KIP-227), in which it names
-// only the partitions of which it wants something else than the last time. What one of them
-// lacks, or does wrong, holds up no other. Those that have to catch up have a copier of their
-// own: see [copier.handOver].
+// copier is a replica fetcher. It replicates all partitions for which one other broker is the leader or this node's
+// predecessor in a chain. It uses one goroutine, one connection and one fetch session (KIP-227), in which it lists
+// only partitions whose fetch position has changed. An error on one partition does not delay the others. Partitions
+// that are catching up have a separate fetcher; see [copier.handOver].
 //
-// An offset that is asked for says that everything before it is here: with
-// durability=fsync, on disk. So a copier asks again when that is so.
+// A fetch offset acknowledges all records before it, which with durability=fsync must be on disk. The fetcher
+// therefore waits for the sync before it fetches again.
 type copier struct {
 	source
 	owner *Replicas
 	wake  chan struct{}
-	// hurrying says that hurry is under way.
+	// hurrying is set while hurry runs.
 	hurrying atomic.Bool
-	// news are partitions that begin, change their epoch or, without one, end. The lock of
-	// copiers guards it.
+	// news are pending changes: partitions that are added, have a new epoch or, if the Partition is nil, are
+	// removed. It is guarded by the lock of copiers.
 	news map[partID]copyNews
 
-	// What follows is the goroutine's own.
+	// The remaining fields belong to the fetcher's goroutine.
 
 	parts   map[partID]*copied
-	due     []*copied // To be named in the next request.
+	due     []*copied // To be listed in the next request.
 	resting []*copied
 	lost    []*copied // See findLost.
-	fed     []*copied // Of which leaders have to be told: see reporter.
-	// forgotten are partitions that the session has and should not; named is how many
-	// others it has. Before one is named again the leader has to have forgotten it, or he
-	// would not repeat what he believes to be known: how far it is committed.
+	fed     []*copied // To be reported to their leaders; see reporter.
+	// forgotten are the partitions to remove from the session, and named counts the others in it. A partition must
+	// be removed before it is listed again; otherwise the leader would omit the high watermark, which it assumes
+	// the follower knows.
 	forgotten map[partID]struct{}
 	named     int
 	session   int32
-	epoch     int32 // Of the session; 0 begins one.
+	epoch     int32 // Fetch session epoch; 0 starts a new session.
 	failures  int
 	said      time.Time
-	pursuit   pursuit // Of what is late.
+	pursuit   pursuit // Used by catch-up fetchers.
 	// keepingStart are the partitions whose log start offset is being written; see pollStarts.
 	keepingStart map[*copied]struct{}
 	startWait    time.Duration
 }
 
-// copyNews is what a copier has to know of a partition.
+// copyNews describes a partition assigned to a fetcher.
 type copyNews struct {
 	*partition.Partition
-	link    *link // If it is copied in a chain, too.
-	chained bool  // The peer does not lead, but is before this node in a chain.
+	link    *link // Set with chain replication.
+	chained bool  // The peer is this node's predecessor in a chain, not the leader.
 }
 
-// copied is one partition of a copier.
+// copied is a fetcher's state for one partition.
 type copied struct {
 	copyNews
 	id       partID
-	at       partition.Position // What the leader was told.
-	named    bool               // The session has it.
+	at       partition.Position // The position last sent to the peer.
+	named    bool               // It is in the fetch session.
 	due      bool
 	failures int
-	until    time.Time    // When its rest ends.
-	caughtUp bool         // It has all that is committed.
-	goal     model.Offset // How far all was committed, when it was heard last.
+	until    time.Time    // When its backoff ends.
+	caughtUp bool         // It has reached the high watermark.
+	goal     model.Offset // The high watermark in the last response.
 }
 
 func newCopier(r *Replicas, s source) *copier {
@@ -90,7 +89,7 @@ func newCopier(r *Replicas, s source) *copier {
 	}
 }
 
-// tell has the copier look at a partition. Caller holds the lock of copiers.
+// tell queues a partition change for the fetcher. The caller holds the lock of copiers.
 func (c *copier) tell(id partID, n copyNews) {
 	c.news[id] = n
 	select {
@@ -99,15 +98,15 @@ func (c *copier) tell(id partID, n copyNews) {
 	}
 }
 
-// hurry has the leader answer a fetch that waits for records, until the copier has the news:
-// a leader answers a follower at once who sends another request behind.
+// hurry ends a long-polling fetch so that the fetcher picks up its pending changes. It relies on the leader
+// responding at once when a follower pipelines another request.
 func (c *copier) hurry(ctx context.Context) {
 	defer c.hurrying.Store(false)
 	for ctx.Err() == nil && c.hasNews() {
 		q := wire.NewFetchRequest()
 		q.ReplicaState.ReplicaID, q.MaxWaitMs, q.SessionEpoch = int32(c.owner.opts.Self), 0, -1
 		if _, err := c.ask(ctx, q); err != nil {
-			return // It is not waiting, then.
+			return // Then no fetch is waiting either.
 		}
 		pause(ctx, copyRetry)
 	}
@@ -120,7 +119,7 @@ func (c *copier) hasNews() bool {
 	return len(c.news) > 0
 }
 
-// run copies until ctx ends, or nothing is left to copy.
+// run replicates until ctx ends or no partitions are left.
 func (c *copier) run(ctx context.Context) {
 	for ctx.Err() == nil && c.learn() {
 		q := c.request()
@@ -150,7 +149,7 @@ func (c *copier) run(ctx context.Context) {
 	}
 }
 
-// ask asks the peer.
+// ask sends a request to the peer.
 func (c *copier) ask(ctx context.Context, q wire.Request) (wire.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.owner.config.Load().Cluster.Fetch.Timeout)
 	defer cancel()
@@ -161,8 +160,7 @@ func (c *copier) ask(ctx context.Context, q wire.Request) (wire.Response, error)
 	return ask(ctx, c.peer, q)
 }
 
-// learn takes the news. It returns false if nothing is left to copy: then nobody
-// knows of this copier any more.
+// learn applies the pending changes. If no partitions are left, it unregisters the fetcher and returns false.
 func (c *copier) learn() bool {
 	mu := &c.owner.copiers.mu
 	mu.Lock()
@@ -188,7 +186,7 @@ func (c *copier) learn() bool {
 			c.want(c.parts[id])
 		case c.late && n.IsInSync():
 			c.handOver(x)
-		default: // Its epoch is another one, and so may be what was wrong.
+		default: // The epoch changed, which may have resolved its errors.
 			x.failures, x.until = 0, time.Time{}
 			c.want(x)
 		}
@@ -196,7 +194,7 @@ func (c *copier) learn() bool {
 	return true
 }
 
-// want has a partition named in the next request.
+// want schedules a partition for the next request.
 func (c *copier) want(x *copied) {
 	if !x.due {
 		x.due = true
@@ -213,7 +211,7 @@ func (c *copier) forget(x *copied) {
 	}
 }
 
-// rest leaves a partition alone for a while.
+// rest puts a partition in backoff.
 func (c *copier) rest(x *copied, err error) {
 	c.forget(x)
 	x.failures++
@@ -231,7 +229,7 @@ func (c *copier) backoff(failures int) time.Duration {
 	return min(c.owner.config.Load().Cluster.Fetch.Backoff, copyRetry<<min(failures-1, 10))
 }
 
-// failed begins a new session after a while.
+// failed resets the fetch session and backs off.
 func (c *copier) failed(ctx context.Context, err error) {
 	c.epoch = 0
 	if ctx.Err() != nil {
@@ -243,7 +241,7 @@ func (c *copier) failed(ctx context.Context, err error) {
 	pause(ctx, c.backoff(c.failures))
 }
 
-// idle waits for news, or the end of a rest.
+// idle waits for a partition change or the end of a backoff.
 func (c *copier) idle(ctx context.Context) {
 	t := time.NewTimer(c.longest(time.Minute))
 	defer t.Stop()
@@ -254,7 +252,7 @@ func (c *copier) idle(ctx context.Context) {
 	}
 }
 
-// longest is how long to wait, so as not to miss the end of a rest.
+// longest caps wait at the end of the earliest backoff.
 func (c *copier) longest(wait time.Duration) time.Duration {
 	for _, x := range c.resting {
 		wait = min(wait, time.Until(x.until))
@@ -262,8 +260,8 @@ func (c *copier) longest(wait time.Duration) time.Duration {
 	return max(wait, 0)
 }
 
-// request asks for what has changed, and of a new session for all; nil if there is
-// nothing to ask for.
+// request builds an incremental fetch, or a full fetch for a new session. It returns nil if there is nothing to
+// fetch.
 func (c *copier) request() *wire.FetchRequest {
 	if c.epoch == 0 {
 		clear(c.forgotten)
@@ -307,10 +305,10 @@ func (c *copier) request() *wire.FetchRequest {
 	}
 	switch {
 	case c.named > 0 && len(c.due) == 0:
-		q.MaxWaitMs = int32((c.longest(c.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Not to ask again and again in the last one.
+		q.MaxWaitMs = int32((c.longest(c.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Round up, to avoid spinning during the last millisecond.
 	case c.named == 0 && len(c.due) == 0:
 		return nil
-	case c.named == 0: // There is nothing to continue.
+	case c.named == 0: // The session is empty, so start a new one.
 		c.epoch = 0
 		return c.request()
 	}
@@ -318,7 +316,7 @@ func (c *copier) request() *wire.FetchRequest {
 	return q
 }
 
-// askFor adds a partition to what a fetch asks for; places has its topics.
+// askFor adds a partition to a fetch request. places maps topics to their indexes in all.
 func (x *copied) askFor(all []wire.FetchRequestFetchTopic, places map[model.TopicID]int, at *partition.Position, maxBytes int32) []wire.FetchRequestFetchTopic {
 	n, ok := places[x.id.topic]
 	if !ok {
@@ -334,7 +332,7 @@ func (x *copied) askFor(all []wire.FetchRequestFetchTopic, places map[model.Topi
 	return all
 }
 
-// place finds out where a partition stands, and reports whether that has to be said.
+// place updates a partition's fetch position and reports whether the request must list it.
 func (c *copier) place(x *copied, now time.Time) bool {
 	if c.parts[x.id] != x || x.until.After(now) {
 		return false
@@ -351,7 +349,7 @@ func (c *copier) place(x *copied, now time.Time) bool {
 		c.forget(x)
 		return false
 	case wait > 0:
-		c.forget(x) // Else the leader would send more.
+		c.forget(x) // Otherwise the leader would keep sending records.
 		x.until = now.Add(wait)
 		c.resting = append(c.resting, x)
 		return false
@@ -370,11 +368,11 @@ func (c *copier) place(x *copied, now time.Time) bool {
 	return !known
 }
 
-// take hands the leader's answers to the partitions.
+// take applies a fetch response to the partitions.
 func (c *copier) take(answer *wire.FetchResponse) {
 	c.failures = 0
 	switch c.session = answer.SessionID; {
-	case c.session == 0: // The leader has no place for one.
+	case c.session == 0: // The leader's fetch session cache is full.
 		c.epoch = 0
 	case c.epoch == 1<<31-1:
 		c.epoch = 1
@@ -424,8 +422,8 @@ func (c *copier) takeOne(x *copied, p *wire.FetchResponsePartitionData) {
 	c.went(x, err, moved)
 }
 
-// takeFed takes records from a replica that does not lead. What else it says is its own
-// affair: the leader's log counts.
+// takeFed applies records from the predecessor in a chain. Its errors and divergence never cause a truncation,
+// because only the leader's log is authoritative.
 func (c *copier) takeFed(x *copied, p *wire.FetchResponsePartitionData) error {
 	switch {
 	case p.ErrorCode != 0:
@@ -448,8 +446,7 @@ func (c *copier) takeFed(x *copied, p *wire.FetchResponsePartitionData) error {
 	return err
 }
 
-// went notes what became of an answer; moved says that the partition wants something
-// else now.
+// went handles the outcome of a response for one partition. moved means that its fetch position has changed.
 func (c *copier) went(x *copied, err error, moved bool) {
 	switch {
 	case x.isOver(err):
@@ -467,15 +464,14 @@ func (c *copier) went(x *copied, err error, moved bool) {
 	}
 }
 
-// isOver reports an error after which a partition does not copy from this leader in this
-// epoch any more: the next assignment says more, or the disk has failed, and that was said.
+// isOver reports whether err ends replication from this leader in this epoch. Either a new assignment will follow,
+// or the disk has failed, which is already logged.
 func (x *copied) isOver(err error) bool {
 	return err != nil && (errors.Is(err, partition.ErrNotFollower) || errors.Is(err, partition.ErrFencedEpoch) || x.Err() != nil)
 }
 
-// findLost asks where the leader's logs start that have nothing in common with what is
-// here, most often because their beginning was deleted, and has the partitions begin
-// anew there.
+// findLost handles OFFSET_OUT_OF_RANGE, which usually means that the leader has deleted the records. It asks for
+// the leader's log start offsets and restarts the partitions there.
 func (c *copier) findLost(ctx context.Context) {
 	if len(c.lost) == 0 {
 		return
@@ -514,8 +510,8 @@ func (c *copier) findLost(ctx context.Context) {
 	}
 }
 
-// awaitSync waits until what was copied is on disk, where that counts, and reports whether it
-// had to. A disk that takes too long holds up its own partitions only.
+// awaitSync waits until the fetched records are on disk, for topics with durability=fsync, and reports whether it
+// had to wait. A disk that takes too long delays only its own partitions.
 func (c *copier) awaitSync(ctx context.Context) (waited bool) {
 	late, cancel := context.WithTimeout(ctx, c.owner.config.Load().Cluster.Fetch.Wait)
 	defer cancel()

@@ -10,43 +10,41 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// partID names a partition of one topic, whatever bears its name by now.
+// partID identifies a partition by topic ID, so it is unaffected by reuse of the topic name.
 type partID struct {
 	topic model.TopicID
 	index int32
 }
 
-// copiers knows which partitions this node copies, and from which other. For each of
-// these there is one copier, and a second one while some of them catch up. A node that is
-// alone has none.
+// copiers is the replica fetcher manager: it tracks which partitions are fetched from which broker. Each source has
+// one fetcher, and a second while some partitions are catching up. A single-node cluster has none.
 type copiers struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Copiers]
 		of   map[source]*copier
 		from map[partID]*copier
-		// chains has the places of those that are copied in chains, too.
+		// chains holds the links of partitions that use chain replication.
 		chains    map[partID]*link
 		reporters map[model.NodeID]*reporter
-		// changes are those that the copiers are told of together: see tellCopiers.
+		// changes are queued for the fetchers; see tellCopiers.
 		changes []copyChange
 	}
 }
 
-// source is where a copier gets records, and for which partitions.
+// source identifies a fetcher by its peer and its class of partitions.
 type source struct {
 	peer model.NodeID
-	// late are partitions that have to catch up: producers wait for the others, and these
-	// for no large answer.
+	// late selects partitions that are catching up. They are kept apart so that in-sync partitions, which producers
+	// wait for, do not wait behind large responses.
 	late bool
 }
 
-// copyChange has a partition copied from a node, and no longer from another;
-// model.NoNode is nobody.
+// copyChange sets the broker from which a partition is fetched. model.NoNode stops fetching.
 type copyChange struct {
 	id     partID
 	p      *partition.Partition
 	from   model.NodeID
-	before model.NodeID // Of a chain: whom to copy from as well.
+	before model.NodeID // The predecessor in a chain, which is fetched from as well.
 }
 
 func (c *copiers) init() {
@@ -54,7 +52,7 @@ func (c *copiers) init() {
 	c.mu.chains, c.mu.reporters = map[partID]*link{}, map[model.NodeID]*reporter{}
 }
 
-// follow has a partition copied from its leader, if that is another node.
+// follow queues a change to fetch a partition from its leader, if that is another broker.
 func (r *Replicas) follow(x *replica, p *metadata.Partition) {
 	leader := p.Leader
 	if leader == r.opts.Self || r.opts.AskNode == nil {
@@ -83,8 +81,8 @@ func (r *Replicas) copy(x copyChange) {
 	}
 }
 
-// tellCopiers tells them what has changed since the last time: all at once, as who has
-// begun to ask for some waits for these before he asks for others.
+// tellCopiers passes the queued changes to the fetchers all at once, because a fetcher that has sent a request for
+// some partitions waits for it before adding others.
 func (r *Replicas) tellCopiers() {
 	c := &r.copiers
 	c.mu.Lock()
@@ -119,7 +117,7 @@ func (r *Replicas) tellCopierLocked(x copyChange) {
 			l = &link{before: x.before, by: r.copierLocked(source{x.before, !x.p.IsInSync()})}
 			c.mu.chains[x.id] = l
 		}
-		l.fed.Store(nil) // In another epoch it has to begin anew.
+		l.fed.Store(nil) // The chain starts over in a new epoch.
 		l.by.tell(x.id, copyNews{x.p, l, true})
 	}
 	if c.mu.from[x.id] == nil {
@@ -128,7 +126,7 @@ func (r *Replicas) tellCopierLocked(x copyChange) {
 	c.mu.from[x.id].tell(x.id, copyNews{x.p, c.mu.chains[x.id], false})
 }
 
-// copierLocked is the copier for a source, which is started for it.
+// copierLocked returns the fetcher for a source, starting it if needed.
 func (r *Replicas) copierLocked(s source) *copier {
 	c := &r.copiers
 	if c.mu.of[s] == nil {
@@ -138,8 +136,8 @@ func (r *Replicas) copierLocked(s source) *copier {
 	return c.mu.of[s]
 }
 
-// handOver has the other copier of the same node go on with a partition that has caught up,
-// or has to. No fetch that asks for it is under way. If there are news of it, they come first.
+// handOver moves a partition that has caught up or fallen behind to the other fetcher for the same peer. No fetch
+// for it may be in flight. A pending change for the partition takes precedence.
 func (c *copier) handOver(x *copied) {
 	all := &c.owner.copiers
 	all.mu.Lock()
@@ -158,7 +156,7 @@ func (c *copier) handOver(x *copied) {
 	next.tell(x.id, x.copyNews)
 }
 
-// later are goroutines that only some nodes need. Run starts them, and waits for them.
+// later holds goroutines that are started on demand. Run starts them and waits for them.
 type later struct {
 	wake chan struct{}
 	mu   struct {
@@ -167,7 +165,7 @@ type later struct {
 	}
 }
 
-// begin has a goroutine started.
+// begin schedules task to run in a new goroutine.
 func (l *later) begin(task func(context.Context)) {
 	l.mu.Lock()
 	l.mu.tasks = append(l.mu.tasks, task)
@@ -178,7 +176,7 @@ func (l *later) begin(task func(context.Context)) {
 	}
 }
 
-// run starts what is begun until ctx ends.
+// run starts the scheduled tasks until ctx ends.
 func (l *later) run(ctx context.Context, all *sync.WaitGroup) {
 	for {
 		l.mu.Lock()

@@ -16,31 +16,32 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// disk is one data directory and what goes on in it.
+// disk is one log directory and its background work.
 type disk struct {
 	owner    *Replicas
 	dir      *datadir.Dir
 	flusher  *flusher
-	awaited  atomic.Int64 // Bytes of appends that somebody waited for.
-	placed   atomic.Int64 // Partitions here.
-	planned  int64        // Those that are decided and not made yet; guarded by the lock of the table.
+	awaited  atomic.Int64 // Total bytes of awaited appends.
+	placed   atomic.Int64 // Number of partitions here.
+	planned  int64        // Partitions assigned here but not created yet; guarded by the partition table's lock.
 	unsure   atomic.Bool  // Load found directories that may not be durable.
-	outdated atomic.Int64 // Logs that load has put away because others have the partitions.
-	told     atomic.Bool  // The cluster knows that it failed.
-	saidFull bool         // The keeper has said so.
+	outdated atomic.Int64 // Logs that load renamed to -stray because their partitions were reassigned.
+	told     atomic.Bool  // The failure has been reported to the controller.
+	saidFull bool         // The keeper has logged that the disk is full.
 	recovery datadir.Recovery
 	made     model.Offset // See appliedFile; math.MaxInt64 if not known.
-	// failed is nil while the disk can be used. It has no lock: who holds that of the
-	// table of partitions asks, too.
+	// failed is nil while the disk is usable. It is atomic because it is also read under the partition table's
+	// lock.
 	failed atomic.Pointer[error]
-	// unread is why the start could not read the journal, or list the logs: what is here is not known.
+	// unread is the startup error from reading the journal or listing the logs. If set, the disk's contents are
+	// unknown.
 	unread error
 
 	mu struct {
 		lockorder.Mutex[lockorder.Disk]
-		// unmade are partitions whose directory could not be made.
+		// unmade are partitions whose directory could not be created.
 		unmade map[model.Partition]struct{}
-		// refused are partitions that there was no space for: see refuse.
+		// refused are partitions that failed for lack of resources; see refuse.
 		refused map[model.Partition]bool
 	}
 	early       chan struct{} // Wakes the keeper.
@@ -76,7 +77,7 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	switch {
 	case err == nil:
 		k.made = offsets[appliedKey()]
-	case errors.Is(err, datadir.ErrDamaged): // What is missing was made, as far as anybody knows, and is no new partition.
+	case errors.Is(err, datadir.ErrDamaged): // Assume that all partitions were created, so that a missing one is not treated as new.
 		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
 		k.made = math.MaxInt64
 	default:
@@ -85,7 +86,7 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	return k, nil
 }
 
-// wakeKeeper has the keeper look at what is early.
+// wakeKeeper makes the keeper run urgent jobs ahead of schedule.
 func (d *disk) wakeKeeper() {
 	select {
 	case d.early <- struct{}{}:
@@ -93,8 +94,7 @@ func (d *disk) wakeKeeper() {
 	}
 }
 
-// replicaOf is the replica of a partition, nil if it was retired or moved away
-// meanwhile.
+// replicaOf returns the replica for p, or nil if it has been removed or moved to another disk.
 func (d *disk) replicaOf(p *partition.Partition) *replica {
 	if x := d.owner.opened(p.ID); x != nil && x.Partition == p && x.disk == d {
 		return x
@@ -102,7 +102,7 @@ func (d *disk) replicaOf(p *partition.Partition) *replica {
 	return nil
 }
 
-// each calls do for every partition that lies here.
+// each calls do for every partition on this disk.
 func (d *disk) each(do func(*replica)) {
 	d.owner.openRest()
 	for _, x := range d.all() {
@@ -110,7 +110,7 @@ func (d *disk) each(do func(*replica)) {
 	}
 }
 
-// all are the partitions that lie here and are open by now.
+// all returns the partitions on this disk that are already open.
 func (d *disk) all() (all []*replica) {
 	d.owner.eachOpened(func(x *replica) {
 		if x.disk == d {
@@ -120,7 +120,7 @@ func (d *disk) all() (all []*replica) {
 	return all
 }
 
-// partitionOptions are those of a partition that lies here.
+// partitionOptions returns the options for a partition on this disk.
 func (d *disk) partitionOptions(p model.Partition, cfg *config.Topic, log commitlog.Options) partition.Options {
 	r := d.owner
 	return partition.Options{
@@ -130,8 +130,7 @@ func (d *disk) partitionOptions(p model.Partition, cfg *config.Topic, log commit
 	}
 }
 
-// logOptions is what commitlog has to know of a partition; found says that its
-// directory has a past.
+// logOptions returns the commitlog options for a partition. found means that its directory already existed.
 func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 	o := commitlog.Options{Events: d.tell(p)}
 	if !found {
@@ -141,7 +140,7 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 	return d.recovery.Options(p, o)
 }
 
-// tell logs what happens to a log.
+// tell returns the handler that logs a partition's commitlog events.
 func (d *disk) tell(p model.Partition) func(commitlog.Event) {
 	log := d.owner.opts.Log
 	return func(e commitlog.Event) {
@@ -160,7 +159,7 @@ func (d *disk) tell(p model.Partition) func(commitlog.Event) {
 		case commitlog.EventSuspect: // The scrubber logs what it finds.
 			d.owner.scrubber.schedule(p)
 			log.Debug(string(e.Kind), attrs...)
-		case commitlog.EventDeleted: // There may be many: who deletes sums them up.
+		case commitlog.EventDeleted: // There may be many, so the deleter logs a summary.
 			d.retention.deleted.segments.Add(1)
 			d.retention.deleted.bytes.Add(e.Bytes)
 			log.Debug(string(e.Kind), attrs...)
@@ -170,8 +169,8 @@ func (d *disk) tell(p model.Partition) func(commitlog.Event) {
 	}
 }
 
-// failUnlessShort is fail for what is tried again: a disk that is full has not
-// failed, nor has that of a process without descriptors.
+// failUnlessShort fails the disk unless err is a lack of space, file descriptors or memory. Those are only logged,
+// because the operation is retried.
 func (d *disk) failUnlessShort(what string, err error) {
 	switch {
 	case err == nil:
@@ -189,7 +188,7 @@ func (d *disk) failUnlessShort(what string, err error) {
 func (d *disk) retire(x *replica) error {
 	d.placed.Add(-1)
 	if err := x.Close(); err != nil {
-		// A full disk has no space for its indexes: no matter.
+		// Harmless: a full disk has no space for the indexes.
 		d.owner.opts.Log.Debug("cannot close deleted log", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 	}
 	d.marks.forgetGrown(x.Partition)
@@ -198,8 +197,7 @@ func (d *disk) retire(x *replica) error {
 	return d.putAway(x.ID)
 }
 
-// fresh prepares a partition that is made now: what files say of one that had its
-// name must not count.
+// fresh prepares for a new partition by removing checkpoint entries of an earlier one with the same name.
 func (d *disk) fresh(p model.Partition) error {
 	if err := d.freshCleaned(p); err != nil {
 		return err
@@ -210,7 +208,7 @@ func (d *disk) fresh(p model.Partition) error {
 	return d.marks.fresh(p)
 }
 
-// putAway renames the directory of a deleted topic's partition.
+// putAway renames a removed partition's directory to -delete and schedules its removal.
 func (d *disk) putAway(p model.Partition) error {
 	d.marks.forget(p)
 	d.checkpoints.isUncertain(p)
@@ -227,8 +225,8 @@ func (d *disk) putAway(p model.Partition) error {
 	return nil
 }
 
-// close marks the logs that need it, closes all, and says that all is well, if
-// it is.
+// close stores the outstanding recovery points, closes all logs and, if nothing failed, writes the clean shutdown
+// marker.
 func (d *disk) close(brokerEpoch int64) error {
 	if d.hasFailed() != nil {
 		d.closeFailed()
@@ -263,8 +261,7 @@ func (d *disk) close(brokerEpoch int64) error {
 	return nil
 }
 
-// closeFailed gives back the files of a disk that does not work: nothing that
-// it says matters.
+// closeFailed closes the files of a failed disk and ignores errors.
 func (d *disk) closeFailed() {
 	for _, x := range d.all() {
 		x.Close()

@@ -1,36 +1,31 @@
-// Package replicas holds all replicas of this node: it makes, opens, assigns,
-// configures and retires partitions as the cluster's image changes, and does
-// the periodic work of their directories. It never knows requests or groups.
+// Package replicas is the replica manager. It creates, opens, assigns, configures and removes this node's
+// partitions as the metadata image changes, and runs the periodic work of the log directories. It knows nothing of
+// client requests or groups.
 //
-// # Who runs what
+// # Goroutines
 //
-// Each data directory has a flusher, which makes appends durable in groups (small ones by the journal), a
-// keeper, which writes marks and checkpoints, applies retention and removes what
-// was deleted, and a trimmer, which keeps the file system below
-// log.retention.disk.percent. All call the partitions; partitions have no
-// goroutines. Movers copy partitions from one directory to another. The cleaner, one
-// for all directories, compacts: its workers choose the dirtiest log, and keep in the
-// directory's cleaner-offset-checkpoint how far they came.
-// A partition that moves is not compacted meanwhile.
+// Each log directory has three. The flusher makes appends durable by group commit, using the journal for small
+// ones. The keeper writes recovery points (marks) and checkpoints, applies retention and removes deleted files. The
+// trimmer keeps the file system below log.retention.disk.percent. Partitions have no goroutines of their own.
+// Movers copy partitions between log directories. One log cleaner serves all directories: its workers compact the
+// dirtiest log and record their progress in the directory's cleaner-offset-checkpoint. A partition is not compacted
+// while it moves.
 //
-// # Other nodes
+// # Replication
 //
-// What other nodes lead is copied from them: by one copier for each of these nodes, which
-// has one connection and one fetch session for all partitions (copier.go). Leaders that want
-// another in-sync set are heard together (wishes.go). A node that is alone has none of these
+// Followers use one replica fetcher per leader, with one connection and one fetch session for all partitions
+// (copier.go). ISR changes of all local leaders are batched (wishes.go). A single-node cluster runs none of these
 // goroutines.
 //
-// # A directory that fails
+// # Log directory failure
 //
-// An error of the disk, wherever it shows, takes all partitions of the data
-// directory offline, and no others; the cluster is told. See failed.go.
+// Any disk error takes all partitions of that log directory offline, and no others. The failure is reported to the
+// controller. See failed.go.
 //
-// # A directory that is missing
+// # Missing partition directories
 //
-// A partition of the image whose directory should exist and does not is
-// offline, never an empty log, unless other nodes have the records and know that this one
-// has not: then they are copied. Which should exist is kept in each data
-// directory (appliedFile): the metadata offset up to which the node has made
-// the directories it was told to make. A partition decided after that is made
-// at start; one decided before is missing.
+// If a partition's directory should exist and does not, the partition is offline. It starts as an empty log only if
+// other brokers have the records and know that this one does not; it is then re-replicated. Each log directory
+// stores the metadata offset up to which the node has created its partitions (appliedFile). A partition assigned
+// after that offset is created at startup; one assigned before it is missing.
 package replicas

@@ -9,9 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Reconfigure gives the node another effective configuration: what it was
-// started with under what the metadata log sets for brokers. All partitions
-// get what it says about topics that do not say it themselves.
+// Reconfigure sets the node's effective configuration: its static settings overridden by the dynamic broker
+// settings in the metadata log. Its topic defaults apply to all partitions whose topics do not override them.
 func (r *Replicas) Reconfigure(b *config.Broker) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -28,8 +27,8 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 	})
 }
 
-// effective are the configurations of topics with one image and one broker's. All
-// partitions of a topic have the same: thousands are opened together.
+// effective caches topic configurations for one image and one broker configuration. All partitions of a topic share
+// one, and thousands may be opened at once.
 type effective struct {
 	image  *metadata.Image
 	broker *config.Broker
@@ -54,8 +53,7 @@ func (r *Replicas) topicConfig(image *metadata.Image, topic string) (*config.Top
 	return c, err
 }
 
-// resolve says what a topic's own configuration and the broker's come to. Topics that
-// set nothing share one.
+// resolve applies a topic's overrides to the broker defaults. Topics without overrides share one value.
 func resolve(image *metadata.Image, broker *config.Broker, topic string) (*config.Topic, error) {
 	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
 	if len(set) == 0 && broker.Topic.TopicBytes < 0 {
@@ -90,7 +88,7 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 				r.follow(x, t.Partitions[i])
 			}
 			if !cfg.Compact {
-				r.cleaner.stop(x.Partition) // What it would remove is to be kept.
+				r.cleaner.stop(x.Partition) // The records that the pass would remove must now be kept.
 			}
 			x.SetProducerExpiry(r.config.Load().ProducerExpiration)
 			x.SetUnverified(!r.config.Load().Coordinators.Txn.Verify)

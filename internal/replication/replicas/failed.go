@@ -8,11 +8,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A data directory fails as a whole, as in Kafka: after an error of the disk
-// nobody knows what it did with the other files. Its partitions go offline,
-// those of other directories go on, and the cluster is told, so that clients
-// see partitions without leaders. The directory that holds the metadata log
-// takes the node with it, and so does the last one.
+// A log directory fails as a whole, as in Kafka, because after a disk error the state of its other files is
+// unknown. Its partitions go offline, those in other directories stay available, and the controller is notified so
+// that clients see the partitions as leaderless. The node stops if the directory holds the metadata log or is the
+// last one.
 
 // ErrDirFailed says that a data directory has failed.
 var ErrDirFailed = errors.New("replicas: data directory failed")
@@ -44,8 +43,7 @@ func (d *disk) hasFailed() error {
 	return nil
 }
 
-// diskFailed ends the node if it cannot go on without a disk, or sees to it
-// that the cluster is told.
+// diskFailed stops the node if it cannot run without the disk, and otherwise schedules a report to the controller.
 func (r *Replicas) diskFailed(d *disk) {
 	switch {
 	case d.dir.Path() == r.opts.MetadataDir:
@@ -63,7 +61,7 @@ func (r *Replicas) fatal(err error) {
 	}
 }
 
-// online are the ids of the directories that can be used.
+// online returns the IDs of the usable log directories.
 func (r *Replicas) online() (ids []model.UUID) {
 	for _, d := range r.disks {
 		if d.hasFailed() == nil {
@@ -73,15 +71,14 @@ func (r *Replicas) online() (ids []model.UUID) {
 	return ids
 }
 
-// judge decides whether an error of one file is one of the disk. Who has no
-// descriptor left to ask it waits for the next error.
+// judge fails the disk if an error on one file indicates a disk failure. If no file descriptor is left to probe the
+// disk, the decision waits for the next error.
 func (d *disk) judge(err error) {
 	if err == nil || isShortage(err) || d.hasFailed() != nil {
 		return
 	}
 	if !ofDisk(err) {
-		// A file is missing, or holds what it should not. That may be one file's
-		// misfortune, or somebody has taken the disk away.
+		// A file is missing or corrupt. That may affect only this file, or the disk may have been removed.
 		if err = d.dir.Check(); err == nil || isShortage(err) {
 			return
 		}
@@ -89,7 +86,7 @@ func (d *disk) judge(err error) {
 	d.fail(err)
 }
 
-// ofDisk reports errors by which the system says that a disk does not work.
+// ofDisk reports whether err is an errno that indicates a disk failure.
 func ofDisk(err error) bool {
 	var e syscall.Errno
 	if !errors.As(err, &e) {

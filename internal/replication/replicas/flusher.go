@@ -10,20 +10,19 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 )
 
-// flusher makes the appends of one disk durable. It takes all partitions that
-// are dirty, syncs them, and releases who waited; meanwhile the next group
-// forms. There is no timer: the disk's own latency is the batch window.
+// flusher makes one disk's appends durable by group commit. It takes all dirty partitions, syncs them and releases
+// their waiters while the next group forms. There is no timer: the disk's own latency is the batch window.
 type flusher struct {
 	disk *disk
 	mu   struct {
 		lockorder.Mutex[lockorder.Dirty]
 		dirty   []*partition.Partition
-		awaited chan struct{} // See round; nil if nobody waits.
+		awaited chan struct{} // See round; nil if there are no waiters.
 	}
 	wake   chan struct{}
 	beat   chan struct{} // See Beat.
 	choice datadir.SyncChoice
-	// Kept for the next group.
+	// Reused for the next group.
 	group []*partition.Partition
 	syncs []syncing
 }
@@ -37,8 +36,8 @@ func newFlusher(d *disk) *flusher {
 	return &flusher{disk: d, wake: make(chan struct{}, 1), beat: make(chan struct{})}
 }
 
-// add says that a partition is dirty. A partition says so once per group, so
-// the queue is bounded by the number of partitions.
+// add queues a dirty partition. Each partition is added once per group, so the queue is bounded by the number of
+// partitions.
 func (f *flusher) add(p *partition.Partition) {
 	f.mu.Lock()
 	f.mu.dirty = append(f.mu.dirty, p)
@@ -46,8 +45,7 @@ func (f *flusher) add(p *partition.Partition) {
 	f.poke()
 }
 
-// round returns what is closed when everything is synced, or has failed, that is dirty
-// now.
+// round returns a channel that is closed when all currently dirty partitions have been synced or have failed.
 func (f *flusher) round() <-chan struct{} {
 	f.mu.Lock()
 	if f.mu.awaited == nil {
@@ -55,7 +53,7 @@ func (f *flusher) round() <-chan struct{} {
 	}
 	awaited := f.mu.awaited
 	f.mu.Unlock()
-	f.poke() // It may be under way, and nothing dirty any more.
+	f.poke() // The last flush may be in progress with nothing dirty left to trigger another.
 	return awaited
 }
 
@@ -66,7 +64,7 @@ func (f *flusher) poke() {
 	}
 }
 
-// run flushes until ctx ends, and then once more what is left.
+// run flushes until ctx ends, and then flushes once more.
 func (f *flusher) run(ctx context.Context) {
 	for {
 		select {
@@ -103,7 +101,7 @@ func (f *flusher) flush() {
 		s, err := p.BeginSyncOf(f.disk)
 		switch {
 		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved):
-			continue // Its topic was deleted, or it lies elsewhere.
+			continue // Its topic was deleted, or it moved to another disk.
 		case err != nil:
 			p.Fail(err)
 			continue
@@ -119,7 +117,7 @@ func (f *flusher) flush() {
 	f.disk.marks.synced(gained)
 }
 
-// syncFiles syncs the files of some logs: each by itself, or all that the disk has.
+// syncFiles syncs the given logs, either one by one or with a single sync of the file system.
 func (f *flusher) syncFiles(some []syncing) {
 	if len(some) == 0 {
 		return

@@ -5,12 +5,12 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 )
 
-// A disk is the [partition.Home] of the partitions that lie on it.
+// disk implements [partition.Home] for its partitions.
 
-// Dirty has a partition synced.
+// Dirty queues a partition for the flusher.
 func (d *disk) Dirty(p *partition.Partition) { d.flusher.add(p) }
 
-// Grown notes that a partition has something above its mark.
+// Grown records that a partition has data above its recovery point.
 func (d *disk) Grown(p *partition.Partition) {
 	d.marks.grew(p)
 	d.retention.touch(p)
@@ -33,13 +33,13 @@ func (d *disk) Space(cfg *config.Topic, bytes int, awaited bool) {
 // Wrote implements [partition.Home].
 func (d *disk) Wrote(bytes int) { d.trimmer.wrote(bytes) }
 
-// Failed hears of a partition that went offline. If it is the only one, others may lead
-// in its place.
+// Failed handles a partition that went offline. If the disk itself is healthy, it notifies the controller so that
+// another replica can lead.
 func (d *disk) Failed(_ *partition.Partition, err error) {
 	if d.judge(err); d.hasFailed() == nil {
 		d.owner.haveNews()
 	}
 }
 
-// InSync hears of a leader that has an in-sync set to ask for.
+// InSync queues a leader's ISR change.
 func (d *disk) InSync(p *partition.Partition) { d.owner.wishes.hear(p) }

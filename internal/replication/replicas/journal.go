@@ -12,44 +12,47 @@ import (
 )
 
 const (
-	// journalFrom is how many logs of one group have the journal begin. Fewer are synced as quickly by themselves.
+	// journalFrom is the number of logs in one group from which the journal is used. Fewer are synced just as
+	// quickly one by one.
 	journalFrom = 8
-	// maxGain is the most that a log gives to the journal at once. To write more twice costs as much as
-	// a sync of its own.
+	// maxGain is the most that one log writes to the journal per group. Writing more twice costs as much as a
+	// separate sync.
 	maxGain = 16 << 10
-	// maxFrame bounds the memory of one group: it is a hundred bytes for each of 40,000 logs.
+	// maxFrame limits the memory of one group. It allows 100 bytes for each of 40,000 logs.
 	maxFrame = 4 << 20
-	// turnEvery and turnBytes say when the logs that rely on the journal are marked. For thousands that keeps disk and
-	// processor busy for a second, and saves a start the reading of a few pages of each.
+	// turnEvery and turnBytes determine when the logs that rely on the journal get recovery points. For thousands
+	// of logs that takes a second of disk and CPU time, and saves reading a few pages of each at startup.
 	turnEvery = time.Minute
 	turnBytes = datadir.MaxJournalBytes / 4
 )
 
-// journal makes a few bytes of each of many logs durable with one write and one sync, where a sync of
-// all would write a page and an inode of each. Their own files follow within a minute.
+// journal makes small appends to many logs durable with one write and one sync. Syncing the logs themselves would
+// write a page and an inode for each; that follows within a minute.
 //
-// The flusher writes to one half. The keeper turns it to the other, has the logs marked, and empties the first.
+// The journal has two halves. The flusher writes to one. The keeper switches to the other, takes recovery points
+// for the logs, and empties the first.
 type journal struct {
 	disk *disk
 	mu   struct {
 		lockorder.Mutex[lockorder.Journal]
 		current, old *half
 	}
-	// Only the start writes these. kept says that it could not give back all that the files have: they stay
-	// as they are for the next one. rest is what that is.
+	// These are written only at startup. kept means that not all entries could be restored, so the files are left
+	// unchanged for the next startup. rest holds those entries.
 	kept   bool
 	rest   map[datadir.Journaled][]commitlog.Gain
-	turned time.Time // The keeper's own: since when the current half has been filled, at most.
-	// The flusher's own.
+	turned time.Time // Owned by the keeper: the earliest time at which the current half began to fill.
+	// Owned by the flusher.
 	frame  datadir.Frame
 	frames uint64
 }
 
-// half is one of the journal's files. It is the flusher's while he writes, and else the keeper's if it is the old one.
+// half is one of the journal's two files. The flusher owns it while writing; otherwise the keeper owns the old
+// half.
 type half struct {
 	file    *datadir.JournalFile
-	ends    map[*commitlog.Log]model.Offset // Of the logs that rely on it.
-	writing bool                            // Guarded by the lock of the journal, as used.
+	ends    map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
+	writing bool                            // Guarded by the journal's lock, as is used.
 	used    bool
 }
 
@@ -60,7 +63,7 @@ func (j *journal) init(d *disk) {
 	j.mu.old = &half{file: &files[1], ends: map[*commitlog.Log]model.Offset{}}
 }
 
-// sync finishes those syncs of a group that the journal can take, and returns the others.
+// sync completes the syncs of a group that fit in the journal, and returns the others.
 func (j *journal) sync(group []syncing) (rest []syncing) {
 	h := j.begin(group)
 	if h == nil {
@@ -68,7 +71,7 @@ func (j *journal) sync(group []syncing) (rest []syncing) {
 	}
 	defer j.end(h)
 	j.frame.Reset()
-	taken := 0 // They are put first.
+	taken := 0 // Journaled syncs are moved to the front.
 	for i := range group {
 		x, r := &group[i], j.disk.replicaOf(group[i].p)
 		if r != nil && x.s.Gained < maxGain && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.s.Syncing, maxGain) {
@@ -81,7 +84,7 @@ func (j *journal) sync(group []syncing) (rest []syncing) {
 	}
 	j.frames++
 	if err := h.file.Write(&j.frame, j.frames); err != nil {
-		j.disk.judge(err) // A full disk may still have the space that the logs have taken.
+		j.disk.judge(err) // On a full disk the logs may still sync, as their space is already allocated.
 		return group
 	}
 	for _, x := range group[:taken] {
@@ -90,13 +93,14 @@ func (j *journal) sync(group []syncing) (rest []syncing) {
 		x.p.Synced(x.s, nil)
 	}
 	if h.file.Size() >= turnBytes {
-		j.disk.marks.synced(markBytes) // That calls the keeper.
+		j.disk.marks.synced(markBytes) // This wakes the keeper.
 	}
 	return group[taken:]
 }
 
-// begin returns the half to write to, nil if a group is better off without. While logs rely on the journal it takes
-// small groups, too: a sync of all would write what those have left in the page cache.
+// begin returns the half to write to, or nil if the group should bypass the journal. While logs rely on the journal
+// it takes small groups too, because a file system sync would write out everything those logs have in the page
+// cache.
 func (j *journal) begin(group []syncing) *half {
 	small := 0
 	for i := range group {
@@ -121,7 +125,8 @@ func (j *journal) end(h *half) {
 	h.writing, h.used = false, len(h.ends) > 0
 }
 
-// renew has the logs marked that have grown: those that rely on the journal only when it is time to turn it.
+// renew takes recovery points for the logs that have grown. Logs that rely on the journal are included only when it
+// is time to switch halves.
 func (j *journal) renew() error {
 	d := j.disk
 	j.mu.Lock()
@@ -133,7 +138,7 @@ func (j *journal) renew() error {
 	return d.marks.renewSome(func(x *replica) bool { return x.Config().FsyncAcks && x.Log().Holds(x.Log().SyncedEnd()) })
 }
 
-// turn has all logs marked, and empties the half whose logs are on disk by that.
+// turn switches halves, takes recovery points for all logs, and empties the old half once its logs are on disk.
 func (j *journal) turn() error {
 	j.turned = j.disk.owner.opts.Now()
 	j.mu.Lock()
@@ -152,8 +157,8 @@ func (j *journal) turn() error {
 	return errors.Join(err, j.release(old))
 }
 
-// release syncs the logs that still rely on a half, and empties it. For one that is offline the half stays as it is, and the
-// other fills up. On a disk that has failed both stay: a sync that came after the one that failed may have lied.
+// release syncs the logs that still rely on a half and empties it. If one of them is offline, the half is kept and
+// the other fills up. On a failed disk both are kept, because a sync after a failed one may falsely report success.
 func (j *journal) release(h *half) error {
 	forget := func() {
 		for l, end := range h.ends {
@@ -164,7 +169,7 @@ func (j *journal) release(h *half) error {
 	}
 	forget()
 	if err := j.disk.dir.SyncAhead(len(h.ends)); err != nil {
-		j.disk.fail(err) // The syncs of single files would not hear of it any more.
+		j.disk.fail(err) // Later syncs of single files would not report this error again.
 		return err
 	}
 	for l := range h.ends {
@@ -182,7 +187,7 @@ func (j *journal) release(h *half) error {
 	return err
 }
 
-// close removes the journal of a disk that stops, unless a log relies on it. The logs are still open.
+// close removes the journal at shutdown, unless a log relies on it. The logs must still be open.
 func (j *journal) close() error {
 	defer j.abandon()
 	if err := errors.Join(j.release(j.mu.old), j.release(j.mu.current)); err != nil || j.kept || j.mu.old.used || j.mu.current.used {

@@ -12,10 +12,10 @@ import (
 
 // Periods of the keeper's work that Kafka has no setting for.
 const (
-	// markEvery bounds what recovery has to read after a crash, with markBytes.
+	// markEvery and markBytes limit how much recovery must read after a crash.
 	markEvery = 5 * time.Second
 	markBytes = 64 << 20
-	// idleAfter is when the files of a partition that nobody writes are closed.
+	// idleAfter is how long after the last append a partition's files are closed.
 	idleAfter = 30 * time.Second
 )
 
@@ -56,8 +56,7 @@ func (d *disk) keep(ctx context.Context) {
 	}
 }
 
-// flushEvery is how often flush.ms is looked at. Kafka never does unless it is
-// told how often.
+// flushEvery returns how often flush.ms is checked. Kafka checks it only if an interval is configured.
 func flushEvery(c *config.Broker) time.Duration {
 	if c.FlushCheck == math.MaxInt64 {
 		return time.Second
@@ -65,18 +64,18 @@ func flushEvery(c *config.Broker) time.Duration {
 	return c.FlushCheck
 }
 
-// hurry makes due what somebody does not want to wait for.
+// hurry makes the urgent jobs due immediately.
 func (d *disk) hurry(jobs []*job) {
 	if d.marks.behind.Load() >= markBytes {
 		jobs[marking].due = time.Time{}
 	}
 	jobs[keepingStarts].due = time.Time{}
-	if d.retention.soon.Swap(false) { // A check is under way.
+	if d.retention.soon.Swap(false) { // A retention check is in progress.
 		jobs[retaining].due = time.Time{}
 	}
 }
 
-// Places of jobs that may become due before their time.
+// Indexes of the jobs that may run ahead of schedule.
 const (
 	marking = iota
 	retaining
@@ -107,14 +106,14 @@ func (d *disk) runDue(jobs []*job) {
 	}
 }
 
-// tellOffline logs partitions that went offline by themselves, such as one whose
-// epoch file cannot be read. A directory that failed has been logged as one.
+// tellOffline logs partitions that went offline individually, such as one with an unreadable epoch file. A failed
+// log directory has already been logged as a whole.
 func (d *disk) tellOffline() error {
 	if d.hasFailed() != nil {
 		return nil
 	}
 	d.each(func(x *replica) {
-		if err := x.Err(); err != nil && !x.told && !errors.Is(err, partition.ErrNotLeader) { // Else it was deleted just now.
+		if err := x.Err(); err != nil && !x.told && !errors.Is(err, partition.ErrNotLeader) { // ErrNotLeader means that it was just deleted.
 			x.told = true
 			d.owner.opts.Log.Error("partition offline", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 		}
@@ -133,7 +132,7 @@ func (d *disk) flushDue() error {
 	return nil
 }
 
-// idle closes the files of partitions that nobody writes.
+// idle closes the files of partitions without recent appends.
 func (d *disk) idle() error {
 	now := d.owner.opts.Now()
 	d.each(func(x *replica) {

@@ -11,22 +11,21 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A node with very many partitions should not be late because of those that nobody has
-// touched since their last mark. A start leaves them as they are; each is opened, and
-// checked as any other, before the first who asks for it gets it. Right after the start
-// the rest is opened, too.
+// Startup with very many partitions should not wait for logs that are unchanged since their last recovery point.
+// Those logs are deferred: each is opened, with the usual checks, on first use. The remainder are opened right
+// after startup.
 
-// late is a log that a start has left for later.
+// late is a log whose opening was deferred at startup.
 type late struct {
 	disk  *disk
-	topic *metadata.Topic // As it was at the start: it may be deleted meanwhile.
+	topic *metadata.Topic // As of startup; the topic may have been deleted since.
 	log   datadir.LogDir
-	// opened is closed when the partition is in the table; nil while nobody opens it.
+	// opened is closed when the partition is in the table. It is nil until opening begins.
 	opened chan struct{}
 }
 
-// postpone leaves a log for later if a start has nothing to do for it. Where other nodes
-// have replicas, these wait for ours.
+// postpone defers opening a log that needs no recovery. Replicated partitions are never deferred, because other
+// brokers wait for them.
 func (d *disk) postpone(t *metadata.Topic, l datadir.LogDir) bool {
 	if l.Kind != datadir.Live || t == nil || !d.recovery.Known {
 		return false
@@ -49,7 +48,7 @@ func (d *disk) postpone(t *metadata.Topic, l datadir.LogDir) bool {
 	return true
 }
 
-// openLate opens a log that was left for later, or waits for who does.
+// openLate opens a deferred log, or waits for the goroutine that is opening it.
 func (r *Replicas) openLate(p model.Partition) {
 	r.mu.Lock()
 	l := r.mu.late[p]
@@ -73,7 +72,7 @@ func (r *Replicas) openLate(p model.Partition) {
 
 func (d *disk) openLate(l *late) {
 	r, p := d.owner, l.log.Partition
-	d.placed.Add(-1) // It counts when it is open.
+	d.placed.Add(-1) // It is counted again once it is open.
 	if err := d.hasFailed(); err != nil {
 		r.put(p, &replica{id: l.topic.ID, disk: d, err: fmt.Errorf("%w: %w", partition.ErrOffline, err)})
 		return
@@ -81,18 +80,18 @@ func (d *disk) openLate(l *late) {
 	d.loadOne(r.image.Load(), l.topic, l.log)
 	x := r.opened(p)
 	switch {
-	case x == nil: // It was another topic's, and is put away.
+	case x == nil: // The directory belonged to another topic and was renamed.
 		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
 		r.put(p, &replica{id: l.topic.ID, err: ErrMissing})
 	case x.err == nil:
 		d.failUnlessShort("recover", d.syncRecovered([]*replica{x}))
-		if err := d.hasFailed(); err != nil { // Perhaps before the table had it.
+		if err := d.hasFailed(); err != nil { // The disk may have failed before the partition was in the table.
 			x.Fail(err)
 		}
 	}
 }
 
-// openRest opens all that was left for later.
+// openRest opens all deferred logs.
 func (r *Replicas) openRest() {
 	began, n := r.opts.Now(), 0
 	for rest := r.rest(); len(rest) > 0; rest = r.rest() {
@@ -104,7 +103,7 @@ func (r *Replicas) openRest() {
 	}
 }
 
-// rest are the partitions that were left for later and are not open yet.
+// rest returns the deferred partitions that are not open yet.
 func (r *Replicas) rest() []model.Partition {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -2,7 +2,7 @@ package replicas
 
 import "time"
 
-// watchClock looks whether the clock leapt: each second, for the keeper.
+// watchClock checks for a forward jump of the system clock. The keeper calls it every second.
 func (d *disk) watchClock(now time.Time) {
 	if by := d.retention.leap.Look(now); by > 0 {
 		d.owner.opts.Log.Warn("system clock jumped forward: time-based retention and offset expiry use the old time for an hour; if the clock is wrong, correct it now",

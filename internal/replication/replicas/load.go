@@ -22,19 +22,19 @@ func (d *disk) load(image *metadata.Image, ours map[model.Partition]*metadata.To
 		d.owner.opts.Log.Warn("partitions were reassigned while this broker was removed or down: their old logs are kept as *-stray and can be deleted; run "+
 			"'barnabas cluster rebalance' to give it new replicas", "dir", d.dir.Path(), "logs", n)
 	}
-	// Before appliedFile says that everything was made: a kill may have come
-	// between making and syncing.
+	// Sync before appliedFile records the directories as created: the process may have been killed between creating
+	// and syncing them.
 	if d.unsure.Load() {
 		if err := d.dir.SyncAll(); err != nil {
 			return err
 		}
 	}
-	// What was recovered above the marks is in the page cache at best.
+	// Data recovered above the recovery points may be only in the page cache.
 	if err := d.syncRecovered(d.all()); err != nil {
 		return err
 	}
 	say := d.owner.opts.Log.Info
-	if d.recovery.Clean || len(logs) == 0 { // As it should be, at every start.
+	if d.recovery.Clean || len(logs) == 0 { // The normal case.
 		say = d.owner.opts.Log.Debug
 	}
 	say("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
@@ -42,7 +42,7 @@ func (d *disk) load(image *metadata.Image, ours map[model.Partition]*metadata.To
 	return nil
 }
 
-// sideBySide has so many goroutines, one at least, do n things.
+// sideBySide calls do for each index below n, on up to workers goroutines but at least one.
 func sideBySide(workers, n int, do func(i int)) {
 	var next atomic.Int64
 	var all sync.WaitGroup
@@ -56,7 +56,8 @@ func sideBySide(workers, n int, do func(i int)) {
 	all.Wait()
 }
 
-// loadOne opens a log, or puts it away. t is the topic of its name, nil if there is none here.
+// loadOne opens a log, or renames it to -stray or -delete. t is the topic with its name, or nil if the partition is
+// not assigned here.
 func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDir) {
 	log := d.owner.opts.Log
 	id, known, err := d.dir.TopicID(l.Name)
@@ -68,7 +69,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	}
 	switch {
 	case err != nil && t != nil && !d.wasMade(t.Partitions[l.Partition.Index].Created):
-		// The power failed while it was being made: it never held a record.
+		// The power failed during its creation, so it never held a record.
 		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if name, err := d.dir.RetireLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
 			d.retention.removeLater(name)
@@ -88,7 +89,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		if !d.wasMade(t.Partitions[l.Partition.Index].Created) {
 			d.unsure.Store(true) // It is there, but perhaps in the page cache only.
 		}
-		if !known { // Lost in a power cut, or of a Kafka before topic ids.
+		if !known { // The topic ID was lost in a power failure, or the log predates Kafka's topic IDs.
 			if err := d.dir.CreateLog(l.Partition, t.ID, true); err != nil {
 				log.Error("cannot write the topic id of a partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 			}
@@ -97,9 +98,9 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	}
 }
 
-// stray puts away a directory that belongs to no topic. If the metadata log
-// knows that its topic was deleted, a crash came between, and it goes; else
-// somebody may want what is in it.
+// stray renames a directory that belongs to no topic. If the metadata log shows that its topic was deleted, a crash
+// interrupted the deletion and the directory is removed. Otherwise it is kept as -stray, because its data may be
+// needed.
 func (d *disk) stray(l datadir.LogDir, id model.TopicID, known bool) {
 	log, kind := d.owner.opts.Log, datadir.Stray
 	if known && d.owner.wasRemoved(id) {
@@ -117,7 +118,7 @@ func (d *disk) stray(l datadir.LogDir, id model.TopicID, known bool) {
 	}
 }
 
-// outdate puts away a directory of a partition that has its replicas on other nodes.
+// outdate renames to -stray the directory of a partition that was reassigned to other brokers.
 func (d *disk) outdate(l datadir.LogDir) {
 	if _, err := d.dir.RetireLog(l.Partition, datadir.Stray, d.owner.opts.Random); err != nil {
 		d.owner.opts.Log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
@@ -126,7 +127,7 @@ func (d *disk) outdate(l datadir.LogDir) {
 	d.outdated.Add(1)
 }
 
-// forgetStrangers forgets the marks of partitions that the image does not have.
+// forgetStrangers drops the recovery points of partitions that the image does not assign here.
 func (d *disk) forgetStrangers(ours map[model.Partition]*metadata.Topic) {
 	for p := range d.recovery.Marks {
 		if ours[p] == nil {
@@ -135,8 +136,8 @@ func (d *disk) forgetStrangers(ours map[model.Partition]*metadata.Topic) {
 	}
 }
 
-// syncRecovered makes durable what recovery found in some partitions, and tells them so:
-// from then on it is committed.
+// syncRecovered syncs the recovered records of the given partitions and notifies them, so that the records can be
+// committed.
 func (d *disk) syncRecovered(opened []*replica) error {
 	var found []*replica
 	for _, x := range opened {
@@ -153,7 +154,7 @@ func (d *disk) syncRecovered(opened []*replica) error {
 			return err
 		}
 		x.Synced(s, s.Flush())
-		d.Grown(x.Partition) // The next start need not read this again.
+		d.Grown(x.Partition) // Take a recovery point, so that the next startup need not read this again.
 	}
 	return nil
 }

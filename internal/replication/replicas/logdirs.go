@@ -7,29 +7,27 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// LogDir is a data directory and what lies in it.
+// LogDir describes a log directory and its contents.
 type LogDir struct {
 	Path string
-	// Err is why it cannot be used, or nil; then nothing else is known.
+	// Err is why the directory is unusable, or nil. If it is set, only Path is valid.
 	Err      error
 	Usage    vfs.Usage
 	Cordoned bool
 	Logs     []LogInDir
 }
 
-// LogInDir is the log of a partition, or a copy of it.
+// LogInDir describes a partition's log or future replica.
 type LogInDir struct {
 	Partition model.Partition
 	Bytes     int64
-	// Lag is how many offsets it lacks: of a copy compared with the log, of a log
-	// compared with what is committed.
+	// Lag is the offset lag: of a future replica behind the log, or of a log behind the high watermark.
 	Lag int64
-	// Future says that it is a copy that is to take the log's place.
+	// Future means that this is a future replica, which will replace the log.
 	Future bool
 }
 
-// LogDirs describes the data directories of this node, those that cannot be used
-// among them.
+// LogDirs describes this node's log directories, including unusable ones.
 func (r *Replicas) LogDirs() []LogDir {
 	dirs := make([]LogDir, 0, len(r.disks)+len(r.opts.Unusable))
 	for _, d := range r.disks {
@@ -50,7 +48,7 @@ func (d *disk) describe() LogDir {
 		return l
 	}
 	if d.dir.Refuses() {
-		l.Usage.Free = 0 // What is left is no use to records.
+		l.Usage.Free = 0 // The remaining space is not available for records.
 	}
 	l.Cordoned = d.cordoned(d.owner.config.Load())
 	d.each(func(x *replica) {
@@ -66,7 +64,7 @@ func (d *disk) describe() LogDir {
 	return l
 }
 
-// movesTo are the moves to a disk that have not taken their place.
+// movesTo returns the moves to a disk that are still copying.
 func (r *Replicas) movesTo(d *disk) (to []*move) {
 	r.moves.Lock()
 	defer r.moves.Unlock()

@@ -96,7 +96,7 @@ func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
 			message = "truncated committed records that the leader has compacted"
 		}
 		r.opts.Log.Warn(message, "topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
-		// The old checkpoint would call the records committed that take their place.
+		// The old checkpoint would mark the replacement records as committed.
 		d.checkpoints.isUncertain(p.ID)
 		d.failUnlessShort("high watermark checkpoint", d.checkpoints.writeCommitted())
 	}

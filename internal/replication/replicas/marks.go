@@ -14,38 +14,38 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// marks say of each log of a disk up to where the next start need not read it. A log
-// that has grown gets a new one: first it is taken, and then all are written.
+// marks holds the recovery points of a disk's logs: the offsets below which startup need not read them. A log that
+// has grown gets a new one in two steps: it is taken, and then all are written together.
 type marks struct {
 	disk    *disk
-	keeping lockorder.Mutex[lockorder.Keeping] // Held by who takes marks: one at a time of a log.
+	keeping lockorder.Mutex[lockorder.Keeping] // Held while taking recovery points, so that a log has only one in progress.
 	writing lockorder.Mutex[lockorder.Writing] // Held by write.
-	// behind is how many bytes were synced since the last marks: many call for the keeper.
+	// behind is the number of bytes synced since the last recovery points. A large value wakes the keeper.
 	behind atomic.Int64
 	mu     struct {
 		lockorder.Mutex[lockorder.Marks]
 		newest datadir.Marks
-		// written are those that the file has.
+		// written are the recovery points in the file.
 		written datadir.Marks
-		// forgotten are partitions that are gone, but have a mark in the file.
+		// forgotten are removed partitions that still have a recovery point in the file.
 		forgotten map[model.Partition]struct{}
-		// grown are the partitions that have something above their mark: the keeper
-		// looks at these only, however many there are.
+		// grown are the partitions with data above their recovery point. The keeper examines only these, regardless
+		// of the total number.
 		grown  map[*partition.Partition]struct{}
 		starts starts
 	}
 }
 
-// load takes the marks that the file had: they are good until a log has a newer one.
+// load adopts the recovery points from the file. Each is valid until its log has a newer one.
 func (m *marks) load(d *disk, found datadir.Marks) {
 	m.disk = d
 	m.mu.newest, m.mu.written = maps.Clone(found), maps.Clone(found)
 	m.mu.forgotten, m.mu.grown, m.mu.starts = map[model.Partition]struct{}{}, map[*partition.Partition]struct{}{}, starts{}
 }
 
-// own marks all logs of a directory whose marks are not ours, or that is new.
-// From then on a log without a mark is one that we made: recovery need not
-// expect the gaps that Kafka's cleaner leaves, and takes none for records.
+// own takes recovery points for all logs in a directory that is new or has no valid ones from Barnabas. From then
+// on, a log without a recovery point was created by Barnabas, so recovery need not allow for the offset gaps that
+// Kafka's cleaner leaves and does not accept them.
 func (m *marks) own() error {
 	if m.disk.recovery.Known {
 		return nil
@@ -59,8 +59,7 @@ func (m *marks) own() error {
 	return errors.Join(m.take(all, markTogether), m.write(false))
 }
 
-// stale reports whether the next start would have to read something, or find
-// another beginning, because of what happened since the mark.
+// stale reports whether the log's start or end offset has changed since its recovery point.
 func (m *marks) stale(x *replica) bool {
 	m.mu.Lock()
 	mark := m.mu.newest[x.ID]
@@ -69,14 +68,14 @@ func (m *marks) stale(x *replica) bool {
 	return mark.Offset != l.End() || mark.Start != l.Start()
 }
 
-// grew notes that a partition has something above its mark, or another start.
+// grew records that a partition has data above its recovery point, or a new log start offset.
 func (m *marks) grew(p *partition.Partition) {
 	m.mu.Lock()
 	m.mu.grown[p] = struct{}{}
 	m.mu.Unlock()
 }
 
-// grown are the partitions that grew since their last mark.
+// grown returns the partitions that have grown since their last recovery point.
 func (m *marks) grown() []*partition.Partition {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,8 +88,7 @@ func (m *marks) forgetGrown(p *partition.Partition) {
 	m.mu.Unlock()
 }
 
-// eachGrown calls do for the partitions with something above their mark, and
-// forgets those that are gone.
+// eachGrown calls do for each partition that has grown, and drops those that are removed or offline.
 func (m *marks) eachGrown(do func(*replica)) {
 	for _, p := range m.grown() {
 		if x := m.disk.replicaOf(p); x != nil && x.Err() == nil {
@@ -101,23 +99,21 @@ func (m *marks) eachGrown(do func(*replica)) {
 	}
 }
 
-// synced counts what a recovery would have to read, and calls for marks when it
-// becomes much.
+// synced counts the bytes that recovery would have to read, and wakes the keeper at markBytes.
 func (m *marks) synced(bytes int64) {
 	if m.behind.Add(bytes) >= markBytes {
 		m.disk.wakeKeeper()
 	}
 }
 
-// renew marks the logs that have grown since their last mark. Where appends
-// are not synced anyway, a mark costs a sync, and so comes seldom, unless
-// compaction waits for it.
+// renew takes recovery points for the logs that have grown. For logs that are not synced on append, a recovery
+// point costs a sync, so it is taken rarely unless compaction is waiting for it.
 func (m *marks) renew() error {
 	m.behind.Store(0)
 	return m.renewSome(func(x *replica) bool { return x.Config().FsyncAcks })
 }
 
-// renewSome is renew for who says which logs are synced anyway.
+// renewSome is renew with a predicate for the logs that are already synced.
 func (m *marks) renewSome(isSynced func(*replica) bool) error {
 	now := m.disk.owner.opts.Now()
 	var due []*replica
@@ -132,17 +128,16 @@ func (m *marks) renewSome(isSynced func(*replica) bool) error {
 	return errors.Join(m.take(due, markTogether), m.write(false))
 }
 
-// cleanerWaits reports whether a log has segments that only the lack of a mark
-// keeps from being compacted.
+// cleanerWaits reports whether a log has segments that need only a recovery point to become compactable.
 func (m *marks) cleanerWaits(x *replica) bool {
 	return x.Config().Compact && x.Log().ActiveBase() > m.written(x.ID).Segment
 }
 
-// markTogether is how many logs are marked in one go. A topic that is deleted
-// meanwhile waits for the end of it.
+// markTogether is the number of recovery points taken in one batch. A concurrent topic deletion waits for the
+// batch.
 const markTogether = 256
 
-// take marks logs, so many at a time; write keeps the marks.
+// take takes recovery points for logs, in batches of together. write makes them durable.
 func (m *marks) take(logs []*replica, together int) error {
 	var errs []error
 	for some := range slices.Chunk(logs, max(together, 1)) {
@@ -156,17 +151,17 @@ func (m *marks) take(logs []*replica, together int) error {
 // takeSome returns an error or nil for each log. Caller holds keeping.
 func (m *marks) takeSome(logs []*replica) []error {
 	errs := make([]error, len(logs))
-	var begun []int // Places in logs.
+	var begun []int // Indexes into logs.
 	var markings []*commitlog.Marking
 	for i, x := range logs {
-		m.forgetGrown(x.Partition)          // Before it begins: what grows from now on says so again.
-		m.disk.retention.touch(x.Partition) // The last look at it may have been before the last append.
+		m.forgetGrown(x.Partition)          // Clear first, so that later appends flag it again.
+		m.disk.retention.touch(x.Partition) // The last retention check may predate the last append.
 		marking, err := x.BeginMarkOf(m.disk)
 		if err != nil {
 			errs[i] = m.notTaken(x, err)
 			continue
 		}
-		m.disk.checkpoints.isUncertain(x.ID) // It has not grown any more.
+		m.disk.checkpoints.isUncertain(x.ID) // It is no longer in the grown set.
 		x.marked.Store(m.disk.owner.opts.Now().UnixNano())
 		begun, markings = append(begun, i), append(markings, marking)
 	}
@@ -181,7 +176,7 @@ func (m *marks) takeSome(logs []*replica) []error {
 	return errs
 }
 
-// notTaken sees to it that a log is marked another time, unless it is gone.
+// notTaken schedules another attempt at a recovery point, unless the log was closed or moved.
 func (m *marks) notTaken(x *replica, err error) error {
 	if errors.Is(err, commitlog.ErrClosed) || errors.Is(err, partition.ErrMoved) {
 		return nil
@@ -190,8 +185,8 @@ func (m *marks) notTaken(x *replica, err error) error {
 	return err
 }
 
-// keep keeps a mark, unless the partition was deleted meanwhile: one of the
-// same name may be there already.
+// keep records a recovery point unless the partition was deleted meanwhile, because a new one with the same name
+// may already exist.
 func (m *marks) keep(x *replica, mark commitlog.Mark) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -200,15 +195,15 @@ func (m *marks) keep(x *replica, mark commitlog.Mark) {
 	}
 }
 
-// set gives a mark to a partition that is not open here yet.
+// set records a recovery point for a partition that is not open here yet.
 func (m *marks) set(p model.Partition, mark commitlog.Mark) {
 	m.mu.Lock()
 	m.mu.newest[p] = mark
 	m.mu.Unlock()
 }
 
-// write makes the marks durable. It holds a lock while the disk works: an
-// older set must not be written over a newer one.
+// write makes the recovery points durable. It holds a lock during the I/O so that an older set cannot overwrite a
+// newer one.
 func (m *marks) write(recoveryPoints bool) error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
@@ -225,8 +220,7 @@ func (m *marks) write(recoveryPoints bool) error {
 	return nil
 }
 
-// noteWritten notes which marks the file has, and returns the replicas that have
-// another one there now.
+// noteWritten records the file's new contents and returns the replicas whose durable recovery point changed.
 func (m *marks) noteWritten(all datadir.Marks, forgotten []model.Partition) map[*replica]commitlog.Mark {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -246,15 +240,14 @@ func (m *marks) noteWritten(all datadir.Marks, forgotten []model.Partition) map[
 	return changed
 }
 
-// written is the mark of a partition that the next start finds.
+// written returns a partition's durable recovery point.
 func (m *marks) written(p model.Partition) commitlog.Mark {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.written[p]
 }
 
-// forget forgets the mark of a partition that is gone: a topic of its name
-// may be made again.
+// forget drops the recovery point of a removed partition, because its topic name may be reused.
 func (m *marks) forget(p model.Partition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -265,8 +258,8 @@ func (m *marks) forget(p model.Partition) {
 	}
 }
 
-// fresh prepares a partition that is made now: a mark that a partition of its
-// name left in the file would vouch for what this one will write.
+// fresh prepares for a new partition. It removes any recovery point left by an earlier one with the same name,
+// which would otherwise vouch for the new log's data.
 func (m *marks) fresh(p model.Partition) error {
 	m.forget(p)
 	m.mu.Lock()

@@ -16,65 +16,62 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A partition moves to another data directory by a copy (KIP-113): TOPIC-N.HEX-future
-// is filled from the log while appends and fetches go on, and when it lacks next
-// to nothing takes its place. The order of the last steps is what a crash has to
-// find the way by:
+// A partition moves to another log directory through a future replica
+// (KIP-113). TOPIC-N.HEX-future is filled from the log while appends and
+// fetches continue, and replaces the log once it has nearly caught up. Crash
+// recovery depends on the order of the final steps:
 //
-//  1. The copy is durable. It gets the name TOPIC-N, and a note of where it comes
-//     from. Now two directories have the name.
-//  2. Under the partition's lock the rest is copied and the copy takes the place
-//     of the log: from here on it is appended to, and nothing else.
-//  3. It is synced, and marked.
-//  4. The cluster is told where the partition lies (KIP-858).
-//  5. The log that was left is put away, and the note removed.
+//  1. The future replica is made durable and renamed to TOPIC-N, with a note of
+//     its source directory. Two directories now have that name.
+//  2. Under the partition's lock, the remainder is copied and the future
+//     replica replaces the log. From here on it receives all appends.
+//  3. It is synced and gets a recovery point.
+//  4. The new log directory is reported to the controller (KIP-858).
+//  5. The old log is renamed to -delete, and the note is removed.
 //
-// A start that finds two directories takes the one that has more. Before step 2
-// that is the old log; after it every acknowledged record is in the copy, or was
-// synced in the old log, and which of the two has all of them shows by their
-// ends, since both hold the same records from the same start. One that finds a
-// copy that has no name yet goes on copying.
+// If startup finds two directories, it uses the longer log. Before step 2 that
+// is the old log. After it, every acknowledged record is in the new log or was
+// synced in the old one. Both hold the same records from the same start, so the
+// log end offsets show which has them all. If startup finds a future replica
+// that has not been renamed, it resumes copying.
 
 // Errors of moves.
 var (
-	// ErrNoDir says that a path is not one of log.dirs.
+	// ErrNoDir means that a path is not in log.dirs.
 	ErrNoDir = errors.New("replicas: no such data directory")
-	// ErrCordoned says that a directory takes nothing new.
+	// ErrCordoned means that a log directory accepts no new partitions.
 	ErrCordoned = errors.New("replicas: data directory is cordoned")
-	// ErrLongName says that the name of a copy's directory would be too long.
+	// ErrLongName means that the future replica's directory name would be too long.
 	ErrLongName = errors.New("replicas: topic name too long to move")
 )
 
 const (
-	// moveBytes is how much is copied in one go.
+	// moveBytes is the size of one copy step.
 	moveBytes = 1 << 20
-	// moveSync is how much is copied between two syncs: what is left for the end
-	// should not take long.
+	// moveSync is the number of bytes copied between syncs, which keeps the final sync short.
 	moveSync = 64 << 20
-	// moveNear is a piece so small that the copy is as good as complete.
+	// moveNear is the step size below which the future replica counts as caught up.
 	moveNear = 64 << 10
-	// moveRetry is how long a move waits that has no space.
+	// moveRetry is the backoff of a move that has no disk space.
 	moveRetry = time.Second
 )
 
-// move is a partition on its way.
+// move is a partition's move to another log directory.
 type move struct {
 	p    model.Partition
 	to   *disk
-	name string // Of the copy's directory.
+	name string // Directory name of the future replica.
 
 	cancelled atomic.Bool
-	givenUp   atomic.Bool  // Nobody carries it on.
-	size, end atomic.Int64 // Of the copy, for those who ask.
+	givenUp   atomic.Bool  // No goroutine is working on it any more.
+	size, end atomic.Int64 // Of the future replica, for LogDirs.
 
-	// from is where the partition lay, from step 2 on, and left its log. Guarded by
-	// changing.
+	// from and left are the source disk and the old log, set from step 2 on. Guarded by changing.
 	from *disk
 	left *commitlog.Log
 }
 
-// moves are those that have begun and not ended: under way up to step 2,
-// finishing from there on.
+// moves tracks moves in progress: in under until step 2, and in finishing afterwards.
 type moves struct {
 	lockorder.Mutex[lockorder.Moves]
 	under, finishing map[model.Partition]*move
@@ -83,9 +80,9 @@ type moves struct {
 	pacer            pacer
 }
 
-// Move moves a partition to the data directory of a path, in the background, or
-// leaves it where it is and ends a move that is under way. Where a partition
-// that does not exist is to go is remembered: ErrUnknown.
+// Move moves a partition to the log directory at path in the background. If the partition is already there, it
+// cancels any move in progress. For a partition that does not exist, it remembers the preferred directory and
+// returns ErrUnknown.
 func (r *Replicas) Move(p model.Partition, path string) error {
 	to, err := r.target(p, path)
 	if err != nil {
@@ -115,7 +112,7 @@ func (r *Replicas) Move(p model.Partition, path string) error {
 	return r.beginMove(p, x, to)
 }
 
-// target finds the disk of a path, and refuses what cannot be moved there.
+// target returns the disk at path, or an error if the partition cannot move there.
 func (r *Replicas) target(p model.Partition, path string) (*disk, error) {
 	if !datadir.FutureFits(p) {
 		return nil, ErrLongName
@@ -137,7 +134,7 @@ func (r *Replicas) target(p model.Partition, path string) (*disk, error) {
 	return nil, ErrNoDir
 }
 
-// prefer remembers where a partition is to be made.
+// prefer remembers the disk on which to create a partition.
 func (r *Replicas) prefer(p model.Partition, d *disk) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,7 +143,7 @@ func (r *Replicas) prefer(p model.Partition, d *disk) {
 	}
 }
 
-// beginMove makes the directory of the copy. Caller holds changing.
+// beginMove creates the future replica's directory and queues the move. The caller holds changing.
 func (r *Replicas) beginMove(p model.Partition, x *replica, to *disk) error {
 	err := to.fresh(p)
 	name := ""
@@ -172,7 +169,7 @@ func (r *Replicas) enqueueMove(m *move) {
 	r.moves.queue = append(r.moves.queue, m)
 	r.moves.Unlock()
 	if x := r.entry(m.p); x != nil && x.err == nil {
-		r.cleaner.stop(x.Partition) // It does not begin anew before the move ends.
+		r.cleaner.stop(x.Partition) // Compaction does not resume until the move ends.
 	}
 	r.wakeMovers()
 }
@@ -184,15 +181,15 @@ func (r *Replicas) wakeMovers() {
 	}
 }
 
-// moving is the move of a partition that has not taken its place, or nil.
+// moving returns the partition's move if it is still copying, or nil.
 func (r *Replicas) moving(p model.Partition) *move {
 	r.moves.Lock()
 	defer r.moves.Unlock()
 	return r.moves.under[p]
 }
 
-// awaitFinished waits until a move that took its place has put away what it left,
-// or does so where somebody gave up.
+// awaitFinished waits until the partition's previous move has disposed of its old log. If that move was abandoned,
+// it finishes it.
 func (r *Replicas) awaitFinished(ctx context.Context, m *move, x *replica) error {
 	for {
 		r.moves.Lock()
@@ -213,7 +210,7 @@ func (r *Replicas) awaitFinished(ctx context.Context, m *move, x *replica) error
 	}
 }
 
-// cancel ends a move: who carries it out drops the copy. Caller holds changing.
+// cancel cancels a move; its mover then deletes the future replica. The caller holds changing.
 func (r *Replicas) cancel(m *move) {
 	m.cancelled.Store(true)
 	r.forgetMove(m)
@@ -253,7 +250,7 @@ func (r *Replicas) carryMoves(ctx context.Context) {
 			}
 			continue
 		}
-		r.wakeMovers() // There may be one for another of us.
+		r.wakeMovers() // There may be work for another mover.
 		r.carryOut(ctx, m)
 	}
 }
@@ -269,11 +266,10 @@ func (r *Replicas) nextMove() *move {
 	return m
 }
 
-// errCancelled ends a move that nobody wants any more.
+// errCancelled ends a canceled move.
 var errCancelled = errors.New("replicas: move cancelled")
 
-// carryOut carries out one move and says what became of it. What a stop of the
-// node interrupts is left for the next start.
+// carryOut runs one move and logs its outcome. A move interrupted by shutdown resumes at the next startup.
 func (r *Replicas) carryOut(ctx context.Context, m *move) {
 	err := r.carry(ctx, m)
 	m.givenUp.Store(err != nil)
@@ -293,14 +289,14 @@ func (r *Replicas) carryOut(ctx context.Context, m *move) {
 		log.Error("cannot move partition to another log directory", "err", err)
 		m.to.judge(err)
 		r.forgetMove(m)
-		// If the log itself is broken, the copy may be all that there is.
+		// If the log itself is broken, the future replica may be the only data left.
 		if x := r.entry(m.p); x == nil || x.err == nil && x.Err() == nil && m.to.hasFailed() == nil {
 			r.dropCopy(m)
 		}
 	}
 }
 
-// dropCopy removes the directory of a copy.
+// dropCopy removes the directory of a future replica.
 func (r *Replicas) dropCopy(m *move) {
 	m.to.placed.Add(-1)
 	if err := m.to.dir.RemoveLog(m.name); err != nil {
@@ -335,7 +331,7 @@ func (r *Replicas) carry(ctx context.Context, m *move) error {
 	return err
 }
 
-// goesOn returns why a move should end.
+// goesOn returns nil if a move may continue, or the reason to stop.
 func (m *move) goesOn(ctx context.Context, x *replica) error {
 	switch {
 	case ctx.Err() != nil:
@@ -348,7 +344,7 @@ func (m *move) goesOn(ctx context.Context, x *replica) error {
 	return m.to.hasFailed()
 }
 
-// copyAll copies until next to nothing is missing.
+// copyAll copies until the future replica has nearly caught up.
 func (r *Replicas) copyAll(ctx context.Context, m *move, x *replica, f *partition.Future) error {
 	for unsynced, said := 0, false; ; {
 		if err := m.goesOn(ctx, x); err != nil {
@@ -386,8 +382,8 @@ func (r *Replicas) copyAll(ctx context.Context, m *move, x *replica, f *partitio
 	}
 }
 
-// movePiece is how much to copy in one go: a tenth of what is allowed in a
-// second, so that the pauses are short. 0 says that moves are halted.
+// movePiece returns the size of one copy step: at most a tenth of the per-second rate, which keeps pauses short. 0
+// means that moves are halted.
 func (r *Replicas) movePiece() int {
 	return int((min(r.moveRate(), 10*moveBytes) + 9) / 10)
 }
@@ -396,8 +392,7 @@ func (r *Replicas) movePiece() int {
 // share.
 func (r *Replicas) moveRate() int64 { return r.config.Load().Disks.MoveBytesPerSecond }
 
-// pace waits as long as the rate wants it after so many bytes, or until it is
-// another one.
+// pace throttles a move after it copied bytes. It returns early if the rate changes.
 func (r *Replicas) pace(ctx context.Context, m *move, bytes int) {
 	rate := r.moveRate()
 	if rate == math.MaxInt64 || rate <= 0 {
@@ -412,14 +407,13 @@ func (r *Replicas) pace(ctx context.Context, m *move, bytes int) {
 	}
 }
 
-// takePlace makes the copy durable and puts it in the place of the log: steps 1
-// and 2.
+// takePlace makes the future replica durable and replaces the log with it (steps 1 and 2).
 func (r *Replicas) takePlace(ctx context.Context, m *move, x *replica, f *partition.Future) error {
 	mark, err := f.Checkpoint()
 	if err != nil {
 		return err
 	}
-	for range 100 { // What came while it was synced.
+	for range 100 { // Copy what was appended during the sync.
 		if n, err := f.Copy(moveBytes); err != nil {
 			return err
 		} else if n < moveNear {
@@ -461,9 +455,8 @@ func (r *Replicas) takePlace(ctx context.Context, m *move, x *replica, f *partit
 	return nil
 }
 
-// take lets the copy take the place of the log. An append waits for as long as
-// the rest takes to be copied; if producers are faster than that, for a longer
-// rest.
+// take replaces the log with the future replica. Appends block while the remainder is copied. If producers outpace
+// the copying, the allowed remainder doubles.
 func (r *Replicas) take(m *move, f *partition.Future, mark commitlog.Mark) (left *commitlog.Log, err error) {
 	m.to.marks.set(m.p, mark)
 	err = m.to.marks.write(false)
@@ -477,9 +470,8 @@ func (r *Replicas) take(m *move, f *partition.Future, mark commitlog.Mark) (left
 	return left, err
 }
 
-// finish makes the partition durable where it is now, tells the cluster, and
-// puts away what was left: steps 3 to 5. As long as one of them fails the old log
-// stays.
+// finish makes the partition durable in its new directory, notifies the controller, and disposes of the old log
+// (steps 3 to 5). The old log is kept as long as any step fails.
 func (r *Replicas) finish(ctx context.Context, m *move) error {
 	y := r.entry(m.p)
 	if y == nil || y.err != nil || y.disk != m.to {
@@ -511,7 +503,7 @@ func (r *Replicas) finish(ctx context.Context, m *move) error {
 	return m.to.dir.ForgetMovedFrom(m.p)
 }
 
-// believes is where the cluster believes a partition to be.
+// believes returns the log directory that the cluster metadata records for a partition.
 func (r *Replicas) believes(p model.Partition) model.UUID {
 	t := r.image.Load().Topic(p.Topic)
 	if t == nil || int(p.Index) >= len(t.Partitions) {
@@ -520,8 +512,7 @@ func (r *Replicas) believes(p model.Partition) model.UUID {
 	return r.believed(t.Partitions[p.Index])
 }
 
-// putAwayLeft puts away the log that a partition has left. Caller holds
-// changing.
+// putAwayLeft closes a move's old log and renames it to -delete. The caller holds changing.
 func (r *Replicas) putAwayLeft(m *move) {
 	if m.left == nil {
 		return

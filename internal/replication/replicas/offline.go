@@ -21,18 +21,16 @@ import (
 // ErrNoLog says that a directory is not the log of a partition.
 var ErrNoLog = errors.New("replicas: not the log of a partition")
 
-// Offline is the log of a partition that no broker has open, ours or Kafka's, to
-// be mended.
+// Offline is a partition log, written by Barnabas or Kafka, opened for maintenance while no broker uses it.
 type Offline struct {
 	*partition.Partition
-	// data is nil for a log that lies in no data directory: a copy, say.
+	// data is nil for a log outside any data directory, such as a copy.
 	data     *datadir.Dir
 	recovery datadir.Recovery
 }
 
-// OpenOffline opens a log directory and locks the data directory that it is in:
-// vfs.ErrLocked if a broker has it, ErrNoLog if it is not a log. What a crash
-// left is recovered, as at a start. c is how the topic is kept.
+// OpenOffline opens a partition directory and locks its data directory. It returns vfs.ErrLocked if a broker holds
+// the lock, and ErrNoLog if dir is not a log. It runs crash recovery as at startup. c is the topic configuration.
 func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
 	return openOffline(fsys, dir, c, false)
 }
@@ -66,8 +64,7 @@ func openOffline(fsys vfs.FS, dir string, c *config.Topic, asIs bool) (*Offline,
 	return o, nil
 }
 
-// open opens the log as the only replica of its partition: all of it is
-// committed that is synced.
+// open opens the log as the only replica of its partition, so everything synced is committed.
 func (o *Offline) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, asIs bool) (err error) {
 	log := o.recovery.Options(p, commitlog.Options{CleanedTo: o.cleanedEnd(p)})
 	log.Clean = log.Clean || asIs
@@ -93,15 +90,14 @@ func (o *Offline) release() error {
 	return o.data.Close()
 }
 
-// Close gives the directory back, without the files that were replaced.
+// Close deletes replaced files, closes the log and unlocks the data directory.
 func (o *Offline) Close() error {
 	_, err := o.Log().DeleteExpired(time.Now(), 0)
 	return errors.Join(err, o.Partition.Close(), o.release())
 }
 
-// Compact seals all that there is and compacts it, as far as it is committed
-// and no transaction is open, in as many passes as the map needs. It returns
-// the sum of what they did.
+// Compact rolls the log and compacts it up to the high watermark or the first open transaction, in as many passes
+// as the offset map requires. It returns their totals.
 func (o *Offline) Compact(ctx context.Context, now time.Time, t partition.CleanTools) (sum commitlog.Cleaned, passes int, err error) {
 	if err := o.Roll(); err != nil {
 		return sum, 0, err
@@ -144,8 +140,8 @@ func add(sum *commitlog.Cleaned, done commitlog.Cleaned) {
 	sum.Freed += done.Freed
 }
 
-// committed is how far the log is known to be committed: in a cluster of Kafka
-// it may end with records that its followers never had.
+// committed returns the known high watermark. In a Kafka cluster the log may end with records that its followers
+// never received.
 func (o *Offline) committed() model.Offset {
 	if o.data == nil {
 		return o.Log().End()
@@ -153,9 +149,8 @@ func (o *Offline) committed() model.Offset {
 	return o.recovery.HighWatermarks[o.ID]
 }
 
-// mark takes a mark, and keeps it where marks are kept. In a directory that
-// Kafka wrote last there are none, and Kafka's checkpoints go on saying what can
-// be trusted.
+// mark takes a recovery point and stores it if the directory has Barnabas recovery points. A directory last written
+// by Kafka has none, and Kafka's checkpoints remain authoritative.
 func (o *Offline) mark() (commitlog.Mark, error) {
 	m, err := o.BeginMark()
 	if err != nil {
@@ -176,20 +171,20 @@ func (o *Offline) keep(m commitlog.Mark) error {
 	return o.data.WriteMarks(o.recovery.Marks, o.recovery.Clean)
 }
 
-// keepCleaned keeps where a pass ended.
+// keepCleaned stores where a compaction pass ended.
 func (o *Offline) keepCleaned(end model.Offset) error {
 	if o.data == nil {
 		return nil
 	}
 	offsets, err := o.data.Checkpoint(datadir.CleanerFile)
 	if err != nil {
-		offsets = datadir.Offsets{} // It says nothing anyway.
+		offsets = datadir.Offsets{} // An unreadable checkpoint is ignored anyway.
 	}
 	offsets[o.ID] = end
 	return o.data.WriteCheckpoint(datadir.CleanerFile, offsets)
 }
 
-// Reindex makes all indexes of the log anew.
+// Reindex rebuilds all indexes of the log.
 func (o *Offline) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
 	m, err := o.BeginMark()
 	if err != nil {
@@ -199,8 +194,7 @@ func (o *Offline) Reindex(ctx context.Context, progress func(bytes int)) (commit
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}
-	// Until there is another mark nothing vouches for the last segment, whose
-	// index is about to be another one.
+	// Until the next recovery point, nothing may vouch for the last segment, whose index is about to change.
 	weak := commitlog.Mark{
 		Offset: mark.Segment, Segment: mark.Segment, Start: mark.Start, MaxTimestamp: record.NoTimestamp,
 		Producers: true, Generation: mark.Generation,

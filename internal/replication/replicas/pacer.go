@@ -7,37 +7,35 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 )
 
-// maxBurst is how far ahead of its rate the cleaner may be: less costs a timer
-// for every read, more would be noticed.
+// maxBurst is how far the cleaner may run ahead of its rate. Less would cost a timer per read; more would be
+// noticeable.
 const maxBurst = 50 * time.Millisecond
 
-// maxWait is as good as for ever, in nanoseconds, and can be added to a time.
+// maxWait is a practically infinite duration in nanoseconds that can still be added to a time.
 const maxWait = 1 << 60
 
-// mannersLast is how long after an append producers are still given way to: one
-// that sends a few records a second wants an answer as soon as others.
+// mannersLast is how long background work keeps yielding after an append. A producer that sends a few records a
+// second expects the same latency as any other.
 const mannersLast = time.Second
 
-// mannersRest is how many times as long as it worked a worker then rests.
+// mannersRest is a worker's pause as a multiple of the time it worked.
 const mannersRest = 3
 
-// mannersLead is how many bytes a worker reads and writes for each that is
-// appended to a log that is compacted, rest or no rest. A log that is cleaned when
-// a share r of it is dirty wants 2/r of them; one that is cleaned more slowly
-// than it is written would grow for ever.
+// mannersLead is how many bytes a worker reads and writes per byte appended to compacted logs, regardless of
+// pauses. A log compacted at dirty ratio r needs 2/r. If compaction were slower than the writes, the log would grow
+// without bound.
 const mannersLead = 8
 
-// manners make one worker of the cleaner give way: as long as records are
-// appended it rests after each piece of work, so that who wants a core or the
-// disk waits for a piece at most, and not for a pass.
+// manners makes a cleaner worker yield to producers. While records are being appended it pauses after each piece of
+// work, so a request waits for the CPU or disk for at most one piece, not a whole pass.
 type manners struct {
 	busy func() time.Duration // See Replicas.Busy.
-	// appended is how many bytes of appends to logs that are compacted began so far.
+	// appended returns the total bytes of appends started on compacted logs.
 	appended func() int64
 
-	// Of the pass: what was appended before, and moved since.
+	// Bytes appended before the pass, and bytes read and written during it.
 	before, moved int64
-	began         time.Time // Of the piece.
+	began         time.Time // Start of the current piece.
 }
 
 // begin is called before a pass.
@@ -46,8 +44,7 @@ func (m *manners) begin() {
 	m.moved, m.began = 0, time.Now()
 }
 
-// giveWay is called after each piece, with the bytes that it moved, and waits if
-// there is somebody to give way to.
+// giveWay is called after each piece with the bytes it processed, and pauses if appends are awaited.
 func (m *manners) giveWay(ctx context.Context, bytes int, ended time.Time) {
 	busy := m.busy() > 0
 	m.moved += int64(bytes)
@@ -59,19 +56,19 @@ func (m *manners) giveWay(ctx context.Context, bytes int, ended time.Time) {
 	m.began = time.Now()
 }
 
-// pacer holds those who share it to a number of bytes per second: the workers of
-// the cleaner, or the moves between directories.
+// pacer is a bytes-per-second rate limiter shared by the cleaner's workers, or by the moves between log
+// directories.
 type pacer struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Pacer]
 		rate float64
-		// free is when all bytes so far would have been due.
+		// free is when all bytes so far are paid for at the current rate.
 		free time.Time
 	}
 }
 
-// setRate sets another rate. What was done at the old one is forgotten: at one
-// byte per second it would take days to be due.
+// setRate changes the rate. It forgets the debt from the old rate, which at one byte per second could take days to
+// pay off.
 func (p *pacer) setRate(bytesPerSecond float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,8 +77,7 @@ func (p *pacer) setRate(bytesPerSecond float64) {
 	}
 }
 
-// due is how long to wait after so many bytes: without end if the rate is not
-// above zero.
+// due charges bytes and returns how long to wait, which is maxWait if the rate is not positive.
 func (p *pacer) due(bytes int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,7 +92,7 @@ func (p *pacer) due(bytes int) time.Duration {
 	return p.mu.free.Sub(now)
 }
 
-// pace waits as long as the rate wants it after so many bytes.
+// pace charges bytes and waits as long as the rate requires.
 func (p *pacer) pace(ctx context.Context, bytes int) error {
 	if wait := p.due(bytes); wait > maxBurst {
 		pause(ctx, wait)

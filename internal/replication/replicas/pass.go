@@ -5,18 +5,16 @@ import (
 	"sync"
 )
 
-// Step is a place that the node's own work has to get through.
+// Step is a liveness probe of a lock or loop that the node's work depends on.
 type Step struct {
 	Name string
-	// Disk says that work may wait for the disk here: else it takes next to no time.
+	// Disk means that the step may wait for the disk. Other steps should take almost no time.
 	Disk bool
-	// Pass returns when it was got through, or ctx has ended. It does not wait for ctx
-	// where it waits for a lock.
+	// Pass returns when the probe succeeds or ctx ends. It ignores ctx while waiting for a lock.
 	Pass func(ctx context.Context)
 }
 
-// Steps are the locks that are never held while the disk works, and the loops of
-// the disks.
+// Steps returns probes for the locks that are never held during disk I/O, and for each disk's loops.
 func (r *Replicas) Steps() []Step {
 	steps := []Step{
 		lockStep("partitions", &r.mu),
@@ -40,7 +38,7 @@ func lockStep(of string, l sync.Locker) Step {
 	}}
 }
 
-// Beat is the step of a loop that offers a beat whenever it waits for work.
+// Beat returns the probe for a loop that offers a value on beat whenever it waits for work.
 func Beat(loop string, beat <-chan struct{}) Step {
 	return Step{Name: "loop: " + loop, Disk: true, Pass: func(ctx context.Context) {
 		select {

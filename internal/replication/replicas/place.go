@@ -8,14 +8,13 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// maxPreferred bounds what is remembered of partitions that do not exist. In
-// Kafka nothing does; beyond it a wish is forgotten, and the partition goes
-// where there are fewest.
+// maxPreferred limits the directory preferences remembered for partitions that do not exist; Kafka has no limit.
+// Beyond it a preference is dropped and the partition goes to the directory with the fewest partitions.
 const maxPreferred = 10_000
 
-// Place chooses the directory of a new partition: the one that somebody asked
-// for, or the one with the fewest partitions, those that are decided and not
-// made yet among them. The zero UUID if there is none that takes any.
+// Place chooses the log directory for a new partition: the requested one, or else the one with the fewest
+// partitions, counting those assigned but not yet created. It returns the zero UUID if no directory accepts
+// partitions.
 func (r *Replicas) Place(p model.Partition) model.UUID {
 	if d := r.chooseDisk(p); d != nil {
 		return d.id()
@@ -38,18 +37,19 @@ func (r *Replicas) chooseDisk(p model.Partition) *disk {
 	return d
 }
 
-// plan is where a partition goes that is decided, or was about to be.
+// plan is the disk chosen for a partition that has not been created yet.
 type plan struct {
 	disk *disk
 	at   time.Time
 }
 
-// planFor is how long a plan counts of which no image has come: it was refused.
+// planFor is how long a plan lasts without its partition appearing in an image. After that the creation is assumed
+// to have been rejected.
 const planFor = time.Minute
 
 func (r *Replicas) planLocked(p model.Partition, d *disk) {
 	r.unplanLocked(p)
-	if len(r.mu.plans) >= maxPreferred { // They were spread evenly.
+	if len(r.mu.plans) >= maxPreferred { // They were spread evenly, so dropping them keeps the balance.
 		clear(r.mu.plans)
 		for _, d := range r.disks {
 			d.planned = 0
@@ -97,7 +97,7 @@ func (r *Replicas) emptiestLocked() *disk {
 	return best
 }
 
-// forgetPlans forgets those of which nothing has come.
+// forgetPlans drops expired plans.
 func (r *Replicas) forgetPlans() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,8 +109,8 @@ func (r *Replicas) forgetPlans() {
 	}
 }
 
-// id is that of the data directory.
+// id returns the log directory's ID.
 func (d *disk) id() model.UUID { return d.dir.Meta().Directory }
 
-// cordoned reports whether the disk takes nothing new.
+// cordoned reports whether the disk accepts no new partitions.
 func (d *disk) cordoned(b *config.Broker) bool { return b.Disks.IsCordoned(d.dir.Path()) }

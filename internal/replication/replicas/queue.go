@@ -6,9 +6,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 )
 
-// queue orders partitions by a time, the earliest first: each stands in it once
-// at most. A look at what is due costs nothing for what is not, however many
-// partitions there are.
+// queue is a priority queue of partitions, earliest time first, with each partition at most once. Checking for due
+// partitions costs nothing for those that are not due.
 type queue struct {
 	items heapItems
 }
@@ -18,7 +17,7 @@ type queued struct {
 	at int64 // Milliseconds since 1970.
 }
 
-// heapItems is what package heap sees.
+// heapItems implements heap.Interface.
 type heapItems struct {
 	list  []queued
 	place map[*partition.Partition]int
@@ -26,7 +25,7 @@ type heapItems struct {
 
 func newQueue() queue { return queue{heapItems{place: map[*partition.Partition]int{}}} }
 
-// set puts a partition at a time, whether it was there or not.
+// set inserts a partition or updates its time.
 func (q *queue) set(p *partition.Partition, at int64) {
 	if i, ok := q.items.place[p]; ok {
 		q.items.list[i].at = at
@@ -42,8 +41,7 @@ func (q *queue) remove(p *partition.Partition) {
 	}
 }
 
-// takeFirst takes the earliest out; false if there is none that is not after
-// the time.
+// takeFirst removes and returns the earliest entry. It reports false if none is due by notAfter.
 func (q *queue) takeFirst(notAfter int64) (queued, bool) {
 	if len(q.items.list) == 0 || q.items.list[0].at > notAfter {
 		return queued{}, false

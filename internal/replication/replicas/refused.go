@@ -6,16 +6,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// refuse remembers a partition that could not be opened, or made, for want of
-// space or of descriptors. found says that its directory was there.
+// refuse records a partition that could not be opened or created for lack of space or file descriptors. found means
+// that its directory existed.
 func (d *disk) refuse(p model.Partition, found bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.refused[p] = found
 }
 
-// regainSpace takes a reserve again when a full disk has space, and opens what
-// could not be opened.
+// regainSpace restores the reserve once a full disk has space again, and retries the partitions that could not be
+// opened.
 func (d *disk) regainSpace() error {
 	switch {
 	case !d.dir.Full():
@@ -35,7 +35,7 @@ func (d *disk) regainSpace() error {
 	return d.admit()
 }
 
-// admit opens the partitions that were refused.
+// admit retries the partitions recorded by refuse.
 func (d *disk) admit() error {
 	r := d.owner
 	r.changing.Lock()

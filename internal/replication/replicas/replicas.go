@@ -30,58 +30,55 @@ var (
 	// ErrMissing says that a partition's directory should exist and does not: a
 	// disk was wiped or not mounted.
 	ErrMissing = errors.New("replicas: directory missing")
-	// ErrDiskFull says that there was no space to make a partition's directory.
+	// ErrDiskFull means that there was no space to create a partition's directory.
 	ErrDiskFull = errors.New("replicas: disk full")
 )
 
-// Options are what the replicas of a node need.
+// Options configure the replica manager.
 type Options struct {
 	Self model.NodeID
 	Dirs []*datadir.Dir
-	// Unusable are the data directories that could not be opened: what is missing
-	// may be there.
+	// Unusable are the log directories that could not be opened. Missing partitions may be in them.
 	Unusable []Unusable
 	// MetadataDir is the path of the data directory that holds the metadata log.
 	// When it fails, so does the node.
 	MetadataDir string
-	// Removed are topics that the metadata log knows to be deleted: what is left
-	// of them goes.
+	// Removed are the topics that the metadata log records as deleted. Their remaining logs are removed.
 	Removed map[model.TopicID]struct{}
-	// PutAwayStrays lets a start put away logs of unknown topics even where these
-	// are nearly all.
+	// PutAwayStrays lets startup rename the logs of unknown topics to -stray even if that affects nearly all logs.
 	PutAwayStrays bool
-	// JournalFrom is how many logs of one group have a disk's journal begin; 0 is the usual number.
+	// JournalFrom is the number of logs in one group from which the journal is used. 0 selects the default.
 	JournalFrom int
 	// Config is the effective configuration: see Reconfigure.
 	Config *config.Broker
-	// AskNode asks another node; nil in a node that is alone.
+	// AskNode sends a request to another broker. It is nil in a single-node cluster.
 	AskNode func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
-	// AskAside asks as AskNode does, over another connection: who asks there gets much, and
-	// nobody is to wait for that. If it is nil, AskNode does it.
+	// AskAside is like AskNode but uses a separate connection, so that large responses do not delay other requests.
+	// If it is nil, AskNode is used.
 	AskAside func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
-	// Ask asks the active controller, wherever that is: for the in-sync sets that leaders
-	// want, and to take note of what becomes of directories. If it is nil, nobody is told.
+	// Ask sends a request to the active controller, for ISR changes and log directory reports. If it is nil, none
+	// are sent.
 	Ask func(context.Context, wire.Request) (wire.Response, error)
-	// BrokerEpoch is what the cluster calls this life of the node.
+	// BrokerEpoch returns this node's current broker epoch.
 	BrokerEpoch func() int64
 	// Heartbeat, if not nil, asks for a heartbeat soon, because [Replicas.LogReports] has news. It must not block.
 	Heartbeat func()
-	// Fatal is told what ends the node.
+	// Fatal is called with an error that must stop the node.
 	Fatal  func(error)
 	Now    func() time.Time
 	Log    *slog.Logger
 	Random io.Reader
 }
 
-// Replicas are all partitions of this node.
+// Replicas manages all partition replicas on this node.
 type Replicas struct {
 	opts      Options
 	disks     []*disk
 	stats     Stats
 	config    atomic.Pointer[config.Broker]
 	effective atomic.Pointer[effective]
-	image     atomic.Pointer[metadata.Image] // The newest that was published.
-	news      chan struct{}                  // There is something to tell the cluster.
+	image     atomic.Pointer[metadata.Image] // The latest published image.
+	news      chan struct{}                  // Signals that there is something to report to the controller.
 	// hasReports is false while LogReports is known to return nothing.
 	hasReports atomic.Bool
 
@@ -95,16 +92,15 @@ type Replicas struct {
 	cleaner  *cleaner
 	scrubber scrubber
 
-	// changing is held by whoever makes, opens, moves or removes partitions.
+	// changing is held while creating, opening, moving or removing partitions.
 	changing lockorder.Mutex[lockorder.Changing]
 
 	mu struct {
 		lockorder.RWMutex[lockorder.Table]
 		parts map[model.Partition]*replica
-		// late are those that a start has left for later, and that are not in parts yet, or
-		// not ready to be used.
+		// late are the logs deferred at startup that are not yet in parts or not yet ready for use.
 		late map[model.Partition]*late
-		// preferred says where somebody wants a partition that does not exist.
+		// preferred holds the requested disks of partitions that do not exist yet.
 		preferred map[model.Partition]*disk
 		plans     map[model.Partition]plan
 	}
@@ -117,11 +113,11 @@ type replica struct {
 	disk *disk // Nil if it is not known where the directory is.
 	err  error // Set instead of Partition.
 
-	marked atomic.Int64 // The time of the last mark, in nanoseconds since 1970.
-	told   bool         // That it is offline was logged; the keeper's.
+	marked atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
+	told   bool         // Its going offline has been logged. Owned by the keeper.
 }
 
-// Open opens the replicas that the image gives to this node.
+// Open opens the replicas that the image assigns to this node.
 func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r := &Replicas{opts: o, news: make(chan struct{}, 1)}
 	r.config.Store(o.Config)
@@ -151,8 +147,8 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	return r, nil
 }
 
-// load opens every partition of the image that is ours, the disks side by
-// side, and puts away directories that no topic of the image owns.
+// load opens every partition that the image assigns to this node, on all disks in parallel, and renames directories
+// that belong to no topic in the image.
 func (r *Replicas) load(image *metadata.Image) error {
 	for _, d := range r.disks {
 		d.unread = d.journal.restore()
@@ -198,13 +194,13 @@ func (r *Replicas) load(image *metadata.Image) error {
 	return nil
 }
 
-// AllMade reports whether all partitions were made that the images which were
-// published give to this node. What a failed disk lacks is not waited for.
+// AllMade reports whether all partitions that the published images assign to this node have been created. Failed
+// disks are ignored.
 func (r *Replicas) AllMade() bool {
 	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.hasFailed() == nil && !d.allMade() })
 }
 
-// ours are the partitions of the image that this node has a replica of.
+// ours returns the partitions that the image assigns to this node.
 func (r *Replicas) ours(image *metadata.Image) map[model.Partition]*metadata.Topic {
 	ours := map[model.Partition]*metadata.Topic{}
 	image.Topics("", func(t *metadata.Topic) bool {
@@ -218,8 +214,8 @@ func (r *Replicas) ours(image *metadata.Image) map[model.Partition]*metadata.Top
 	return ours
 }
 
-// makeMissing makes a partition that was decided but not made before the node
-// stopped; one that had been made is offline, unless others have what it had.
+// makeMissing creates a partition that was assigned but not created before the node stopped. One that had been
+// created goes offline, unless it can be re-replicated.
 func (r *Replicas) makeMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
 	decided := t.Partitions[p.Index]
 	d := r.homeOf(p, decided)
@@ -231,18 +227,16 @@ func (r *Replicas) makeMissing(image *metadata.Image, p model.Partition, t *meta
 	r.create(image, d, p, t.ID)
 }
 
-// mayBeginAnew reports whether our replica of a partition may begin with an empty
-// log: somebody else leads, and nobody takes us for one that has the records. So it
-// copies them, and is never a leader that has others truncate theirs. A directory that
-// cannot be opened may still have them.
+// mayBeginAnew reports whether the local replica may start with an empty log: another broker leads, and this one is
+// in neither the ISR nor the ELR. It then replicates the records and cannot become a leader that makes others
+// truncate. It may not while a log directory is unusable, because the records could be there.
 func (r *Replicas) mayBeginAnew(p *metadata.Partition) bool {
 	return len(r.opts.Unusable) == 0 && p.Leader != model.NoNode && p.Leader != r.opts.Self &&
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
 }
 
-// homeOf is the disk on which to make our replica of a partition: the one that the
-// image says, nil if that is not here. Where it says none, and where the one that was
-// here was replaced and has nothing to give, chooseDisk decides.
+// homeOf returns the disk on which to create the local replica: the one in the image, or nil if that disk is
+// absent. chooseDisk decides if the image names none, or if the disk was replaced and the replica may start empty.
 func (r *Replicas) homeOf(name model.Partition, p *metadata.Partition) *disk {
 	switch id := r.believed(p); {
 	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayBeginAnew(p)):
@@ -253,8 +247,7 @@ func (r *Replicas) homeOf(name model.Partition, p *metadata.Partition) *disk {
 	return r.chooseDisk(name)
 }
 
-// entry is this node's replica, nil if there is none. One that a start has left for later
-// is opened first.
+// entry returns the local replica, or nil. It opens a deferred log first.
 func (r *Replicas) entry(p model.Partition) *replica {
 	r.mu.RLock()
 	x, isLate := r.mu.parts[p], r.mu.late[p] != nil
@@ -266,8 +259,8 @@ func (r *Replicas) entry(p model.Partition) *replica {
 	return r.opened(p)
 }
 
-// opened is entry for who means a partition that is open, or holds locks under which none
-// can be.
+// opened is like entry but does not open deferred logs. Use it for partitions known to be open, or under locks that
+// forbid opening one.
 func (r *Replicas) opened(p model.Partition) *replica {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -285,8 +278,7 @@ func (r *Replicas) put(p model.Partition, x *replica) {
 	}
 }
 
-// Partition returns this node's replica: ErrUnknown, ErrMissing, or why it
-// could not be opened.
+// Partition returns the local replica. It fails with ErrUnknown, ErrMissing, or the error from opening the log.
 func (r *Replicas) Partition(p model.Partition) (*partition.Partition, error) {
 	x := r.entry(p)
 	switch {
@@ -298,8 +290,7 @@ func (r *Replicas) Partition(p model.Partition) (*partition.Partition, error) {
 	return x.Partition, nil
 }
 
-// PartitionOf is Partition for who means that of one topic, whatever bears its
-// name by now: else ErrUnknown.
+// PartitionOf is like Partition but returns ErrUnknown unless the topic ID matches.
 func (r *Replicas) PartitionOf(topic model.TopicID, p model.Partition) (*partition.Partition, error) {
 	x := r.entry(p)
 	switch {
@@ -324,7 +315,7 @@ func (r *Replicas) each(do func(*replica)) {
 	r.eachOpened(do)
 }
 
-// eachOpened calls do for every partition that is open by now.
+// eachOpened calls do for every partition that is already open.
 func (r *Replicas) eachOpened(do func(*replica)) {
 	r.mu.RLock()
 	all := make([]*replica, 0, len(r.mu.parts))
@@ -339,7 +330,7 @@ func (r *Replicas) eachOpened(do func(*replica)) {
 	}
 }
 
-// Publish makes the node act on a new image.
+// Publish applies a new metadata image.
 func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -353,7 +344,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	r.openMade(image, made)
 	for _, id := range delta.Topics {
 		if from, to := delta.From.TopicByID(id), image.TopicByID(id); from != nil && to != nil && len(from.Partitions) != len(to.Partitions) {
-			r.configure(image, to.Name) // What they have together is shared anew.
+			r.configure(image, to.Name) // Limits shared across the topic's partitions must be divided again.
 		}
 	}
 	for _, c := range delta.Configs {
@@ -363,14 +354,14 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	}
 }
 
-// made is a partition whose directory has been made.
+// made is a partition to create on a disk.
 type made struct {
 	disk *disk
 	p    model.Partition
 	id   model.TopicID
 }
 
-// topic acts on what became of one topic, and returns the partitions to make.
+// topic applies the changes of one topic and returns the partitions to create.
 func (r *Replicas) topic(from, to *metadata.Topic, image *metadata.Image) (add []made) {
 	if to == nil {
 		if from != nil {
@@ -400,11 +391,10 @@ func (r *Replicas) topic(from, to *metadata.Topic, image *metadata.Image) (add [
 	return add
 }
 
-// fewMade is up to how many partitions are synced one by one; more are made
-// first and synced together.
+// fewMade is the most new partitions that are synced one by one. More are created first and synced together.
 const fewMade = 4
 
-// openMade makes and opens partitions, and makes their directories durable.
+// openMade creates and opens partitions, and makes their directories durable.
 func (r *Replicas) openMade(image *metadata.Image, add []made) {
 	if len(add) == 0 {
 		return
@@ -439,7 +429,7 @@ func (r *Replicas) openMade(image *metadata.Image, add []made) {
 	}
 }
 
-// create makes and opens one partition.
+// create creates and opens one partition.
 func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id model.TopicID) {
 	err := d.fresh(p)
 	if err == nil {
@@ -452,8 +442,8 @@ func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id 
 	r.open(image, d, p, id, false)
 }
 
-// notMade notes a partition whose directory could not be made: the next start
-// tries again, or whoever finds that there is space, or are descriptors.
+// notMade records a partition whose directory could not be created. It is retried at the next startup, or once
+// space or file descriptors are available.
 func (r *Replicas) notMade(d *disk, p model.Partition, id model.TopicID, err error) {
 	d.mu.Lock()
 	d.mu.unmade[p] = struct{}{}
@@ -464,7 +454,7 @@ func (r *Replicas) notMade(d *disk, p model.Partition, id model.TopicID, err err
 	}
 }
 
-// isMade says that nothing is to be made any more: it is there, or not wanted.
+// isMade records that a partition no longer needs creating, because it exists or was removed.
 func (d *disk) isMade(p model.Partition) {
 	d.mu.Lock()
 	delete(d.mu.unmade, p)
@@ -481,8 +471,8 @@ func (r *Replicas) failed(d *disk, p model.Partition, id model.TopicID, err erro
 	d.judge(err)
 }
 
-// open opens a partition whose directory is there, and assigns it. found says
-// that the directory was not made just now.
+// open opens a partition whose directory exists, and applies its assignment. found means that the directory was not
+// just created.
 func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id model.TopicID, found bool) {
 	cfg, err := r.topicConfig(image, p.Topic)
 	if err != nil {
@@ -519,7 +509,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	y.marked.Store(r.opts.Now().UnixNano())
 	r.put(p, y)
 	d.retention.touch(x)
-	d.trimmer.hasRolled(p) // It may have segments to give.
+	d.trimmer.hasRolled(p) // It may have segments that the trimmer can delete.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
 		if x.Troubled() {
 			r.logLoss(y, t.Partitions[p.Index])
@@ -543,15 +533,15 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	r.wishes.lead(x, p)
 }
 
-// remove ends the partitions of a topic that was deleted.
+// remove removes the partitions of a deleted topic.
 func (r *Replicas) remove(t *metadata.Topic) {
 	for i := range t.Partitions {
 		r.leave(model.Partition{Topic: t.Name, Index: int32(i)}, t.ID)
 	}
 }
 
-// leave closes our replica of a partition, if there is one, and puts its directory
-// away; the keeper removes that later.
+// leave closes the local replica of a partition, if any, and renames its directory to -delete. The keeper removes
+// it later.
 func (r *Replicas) leave(p model.Partition, topic model.TopicID) {
 	r.openLate(p)
 	r.mu.Lock()
@@ -602,15 +592,13 @@ func (r *Replicas) Run(ctx context.Context) {
 	all.Wait()
 }
 
-// Resign ends all leaderships, so that whoever waits is told, before the node
-// stops.
+// Resign ends all leaderships before shutdown, which releases waiting requests.
 func (r *Replicas) Resign() { r.each(func(x *replica) { x.Resign() }) }
 
-// Close marks and closes every log and says that the node stopped cleanly. Run
-// has returned.
+// Close stores recovery points, closes every log and records a clean shutdown. Run must have returned.
 func (r *Replicas) Close(brokerEpoch int64) error {
 	var errs []error
-	for _, m := range r.moves.finishing { // Its journal may go before the new place is synced.
+	for _, m := range r.moves.finishing { // The source disk's journal may be removed before the new log is synced.
 		m.from.judge(m.left.Sync())
 	}
 	r.closeLeft()
@@ -620,16 +608,14 @@ func (r *Replicas) Close(brokerEpoch int64) error {
 	return errors.Join(errs...)
 }
 
-// closeLeft closes the logs that partitions have left and that are still there:
-// the next start puts them away.
+// closeLeft closes the old logs of unfinished moves. The next startup disposes of them.
 func (r *Replicas) closeLeft() {
 	for _, m := range r.moves.finishing {
 		m.left.Close()
 	}
 }
 
-// Abandon closes the files of a node whose start failed. Nothing is said of a
-// clean stop.
+// Abandon closes all files after a failed startup, without recording a clean shutdown.
 func (r *Replicas) Abandon() { r.closeAll() }
 
 func (r *Replicas) closeAll() {

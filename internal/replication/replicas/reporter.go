@@ -12,12 +12,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// reportAgain is how soon a leader is told again what it knows already, to hear whether
-// that is committed by now.
+// reportAgain is how soon an unchanged position is reported again, to learn whether it has been committed.
 const reportAgain = 5 * time.Millisecond
 
-// reporter tells one leader how much of its partitions came here through a chain. The
-// answers say how far they are committed. It works while there is something to tell.
+// reporter sends one leader the offsets of partitions replicated through a chain. The responses carry the high
+// watermarks. It runs only while there is something to report.
 type reporter struct {
 	owner  *Replicas
 	leader model.NodeID
@@ -35,7 +34,7 @@ func newReporter(r *Replicas, leader model.NodeID) *reporter {
 	return p
 }
 
-// report has the leaders told of partitions that got records from others.
+// report queues reports to the leaders of partitions that received records from a predecessor.
 func (r *Replicas) report(some []*copied) {
 	c := &r.copiers
 	c.mu.Lock()
@@ -66,8 +65,7 @@ func (r *reporter) tell(x *copied) {
 	}
 }
 
-// run reports until nothing is left to say: what is new at once, and from time to time what
-// was not committed yet.
+// run reports until nothing is left: new positions at once, and uncommitted ones periodically.
 func (r *reporter) run(ctx context.Context) {
 	open := map[partID]*copied{}
 	for ctx.Err() == nil {
@@ -98,8 +96,8 @@ func (r *reporter) run(ctx context.Context) {
 	}
 }
 
-// ask reports partitions, and forgets those of which all is committed, or which the leader
-// is asked for anyway. It reports whether to wait before the others are told again.
+// ask reports partitions and drops those that are fully committed or are fetched from the leader again. It returns
+// whether to wait before reporting the rest again.
 func (r *reporter) ask(ctx context.Context, open map[partID]*copied) (wait bool) {
 	q := wire.NewFetchRequest()
 	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(r.owner.opts.Self), r.owner.brokerEpoch()
@@ -137,11 +135,10 @@ func (r *reporter) ask(ctx context.Context, open map[partID]*copied) (wait bool)
 	return true
 }
 
-// heard takes the leader's answer about one partition, and reports whether there is more
-// to hear.
+// heard applies the leader's response for one partition and reports whether it still has uncommitted records.
 func (r *reporter) heard(x *copied, at partition.Position, p *wire.FetchResponsePartitionData) bool {
 	if p.ErrorCode != 0 || p.DivergingEpoch.EndOffset >= 0 {
-		x.link.fed.Store(nil) // The leader's copier finds out.
+		x.link.fed.Store(nil) // The fetcher for the leader handles the problem.
 		return false
 	}
 	leader := partition.Progress{Committed: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}

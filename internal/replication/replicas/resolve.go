@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// What a start finds of moves that an end of the process interrupted: see move.
+// This file resolves, at startup, the moves that a process exit interrupted. See move.
 
-// found is a directory of a log.
+// found is a log's directory found on a disk.
 type found struct {
 	disk *disk
 	datadir.LogDir
@@ -39,8 +39,8 @@ func (r *Replicas) survey() (all []found, errs map[*disk]error) {
 	return all, errs
 }
 
-// sortOut decides which of the directories to look at, by disk: one for each
-// partition, and none of copies, of which it takes up the moves.
+// sortOut selects the directories to load on each disk, one per partition. It resumes the moves of future replicas
+// instead of loading them.
 func (r *Replicas) sortOut(ours map[model.Partition]*metadata.Topic, all []found) map[*disk][]datadir.LogDir {
 	live, futures := map[model.Partition][]found{}, map[model.Partition][]found{}
 	open := map[*disk][]datadir.LogDir{}
@@ -67,12 +67,12 @@ func (r *Replicas) sortOut(ours map[model.Partition]*metadata.Topic, all []found
 	return open
 }
 
-// choose picks the directories of a partition that loadOne is to look at.
+// choose selects the directories of a partition to pass to loadOne.
 func (r *Replicas) choose(p model.Partition, t *metadata.Topic, fs []found) []found {
 	if len(r.disks)+len(r.opts.Unusable) == 1 {
 		return fs
 	}
-	// What is of another topic of the same name, or unreadable, is put away later.
+	// loadOne later handles directories that are unreadable or belong to another topic with the same name.
 	same, others := fs, []found(nil)
 	if len(fs) > 1 {
 		same = slices.DeleteFunc(slices.Clone(fs), func(f found) bool {
@@ -90,9 +90,8 @@ func (r *Replicas) choose(p model.Partition, t *metadata.Topic, fs []found) []fo
 	return append(same, others...)
 }
 
-// mayServe reports whether the only directory that was found of a partition is
-// the partition. If it is not where the cluster believes, and a directory cannot
-// be read, the partition may be there.
+// mayServe reports whether the only directory found for a partition is current. It may not be if the metadata
+// places the partition in another log directory that cannot be read.
 func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f found) bool {
 	from, moved, err := f.disk.dir.MovedFrom(p)
 	if err != nil {
@@ -100,7 +99,7 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f found) bool 
 	}
 	believed := r.believed(t.Partitions[p.Index])
 	if d := r.diskByID(from); moved && d != nil && d.unread == nil {
-		// What it left was put away; after a kill, perhaps only in the page cache.
+		// The old log was renamed, but after a kill the rename may not be durable.
 		if err := d.dir.SyncNames(); err != nil {
 			d.failUnlessShort("sync", err)
 		} else {
@@ -124,9 +123,8 @@ func (r *Replicas) diskByID(id model.UUID) *disk {
 	return r.disks[i]
 }
 
-// chooseLongest compares several directories of one partition: a move was
-// interrupted, or somebody made a copy by hand. The one with most records is the
-// partition; if that does not decide, the one that the cluster believes in.
+// chooseLongest picks among several directories of one partition, left by an interrupted move or a manual copy. The
+// highest log end offset wins; on a tie, the directory in the metadata does.
 func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []found) []found {
 	believed := r.believed(t.Partitions[p.Index])
 	ends := map[found]model.Offset{}
@@ -136,7 +134,7 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 		if err != nil {
 			r.opts.Log.Error("cannot read one of the duplicate directories of a partition", "dir", f.path(), "err", err)
 			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journal.owes(p, t.ID) {
-				// It took the place of another one, which lacks what has come since; or it was written up to the crash.
+				// It replaced another log that lacks the later records, or it was being written until the crash.
 				r.opts.Log.Error("partition offline until its unreadable directory can be read", "topic", p.Topic, "partition", p.Index)
 				return nil
 			}
@@ -154,15 +152,14 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 		}
 		return cmp.Or(cmp.Compare(ends[a], ends[b]), believe(a)-believe(b))
 	})
-	// The others may be the only ones that have on disk what this one has in the page
-	// cache.
+	// Sync first: the others may hold the only durable copy of what this one has in the page cache.
 	if ends[best] != model.NoOffset {
 		if err := best.disk.syncLog(best); err != nil {
 			best.disk.failUnlessShort("sync", err)
 			return []found{best}
 		}
 	}
-	// What was deleted stays so, whichever of them was told.
+	// Deleted records stay deleted, whichever log recorded the deletion.
 	best.disk.failUnlessShort("start", best.disk.raiseStart(p, start))
 	for _, f := range fs {
 		if f != best {
@@ -184,12 +181,12 @@ func (d *disk) extent(f found) (start, end model.Offset, err error) {
 	return start, end, err
 }
 
-// syncLog makes durable what a directory holds, and its name.
+// syncLog makes a log's contents and directory name durable.
 func (d *disk) syncLog(f found) error {
 	return errors.Join(d.look(f, (*commitlog.Log).Sync), d.dir.SyncNames())
 }
 
-// look opens a log for a moment.
+// look opens a log, calls do and closes it.
 func (d *disk) look(f found, do func(*commitlog.Log) error) error {
 	var l *commitlog.Log
 	err := d.dir.Spend(func() (err error) {
@@ -202,7 +199,7 @@ func (d *disk) look(f found, do func(*commitlog.Log) error) error {
 	return errors.Join(do(l), l.Close())
 }
 
-// raiseStart has a log start no lower, from its opening on, durably.
+// raiseStart durably raises the log start offset with which a log will be opened.
 func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 	if !d.recovery.Known {
 		d.recovery.LogStarts[p] = max(d.recovery.LogStarts[p], start)
@@ -221,8 +218,8 @@ func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 	return d.marks.write(false)
 }
 
-// putAwayOther puts away the directory that is not the partition: what a move
-// left goes, what nobody knows of stays under another name.
+// putAwayOther disposes of a duplicate directory. The leftover of a move is deleted; one of unknown origin is kept
+// as -stray.
 func (r *Replicas) putAwayOther(p model.Partition, best, f found) {
 	kind := datadir.Stray
 	for _, x := range []struct{ here, there *disk }{{best.disk, f.disk}, {f.disk, best.disk}} {
@@ -242,8 +239,8 @@ func (r *Replicas) putAwayOther(p model.Partition, best, f found) {
 	}
 }
 
-// resume takes up the move of a partition from the copy that was found, or drops
-// copies that nobody needs.
+// resume resumes a partition's move from an existing future replica, and deletes future replicas that are not
+// needed.
 func (r *Replicas) resume(p model.Partition, t *metadata.Topic, fs []found, home *disk) {
 	taken := false
 	for _, f := range fs {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// restore gives the logs back what only the journal has, before anything else looks at them, and removes it.
+// restore replays the journal into the logs, before anything else opens them, and then removes it.
 func (j *journal) restore() (err error) {
 	d := j.disk
 	j.kept = true
@@ -25,7 +25,7 @@ func (j *journal) restore() (err error) {
 	logs, bytes := 0, 0
 	for i, of := range all {
 		if errs[i] != nil {
-			continue // Who opens the log tries again, and says why it is offline.
+			continue // Opening the log retries the restore and reports why it is offline.
 		}
 		if delete(j.rest, of); gained[i] > 0 {
 			logs, bytes = logs+1, bytes+gained[i]
@@ -44,12 +44,12 @@ func (j *journal) restore() (err error) {
 	return d.dir.RemoveJournal()
 }
 
-// owes reports whether the start could not give a log what the journal has of it.
+// owes reports whether a log has journal entries that startup could not restore.
 func (j *journal) owes(p model.Partition, topic model.TopicID) bool {
 	return j.rest[datadir.Journaled{Partition: p, TopicID: topic}] != nil
 }
 
-// restoreRest comes before a log that was found is opened: without all that the journal has of it, it must not be.
+// restoreRest replays a log's remaining journal entries. An existing log must not be opened until this succeeds.
 func (j *journal) restoreRest(p model.Partition) error {
 	if len(j.rest) == 0 {
 		return nil
@@ -68,7 +68,7 @@ func (j *journal) restoreRest(p model.Partition) error {
 func (j *journal) restoreOne(of datadir.Journaled, gains []commitlog.Gain, sync bool) (bytes int, err error) {
 	d, name := j.disk, of.Partition.String()
 	if id, known, err := d.dir.TopicID(name); err != nil || !known || id != of.TopicID {
-		return 0, err // Without an error it was deleted, or lies elsewhere.
+		return 0, err // If err is nil, the log was deleted or moved to another disk.
 	}
 	err = d.look(found{d, datadir.LogDir{Name: name, Partition: of.Partition}}, func(l *commitlog.Log) error {
 		err := d.dir.Spend(func() error {

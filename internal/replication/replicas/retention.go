@@ -15,14 +15,12 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// retention gives up what the topics' retention says, and removes from the disk what
-// was deleted, by whomever. It looks at the partitions whose time has come, and at
-// those that somebody touched, by appending, trimming or configuring. All others cost
-// nothing.
+// retention applies the topics' retention policies and removes deleted files from the disk, whatever deleted them.
+// It checks only partitions that are due or were appended to, trimmed or reconfigured. All others cost nothing.
 type retention struct {
 	disk *disk
 	leap clockjump.Clock
-	// soon is set when a check should go on. deleted counts what it and others took.
+	// soon is set when a check should continue at once. deleted counts segments deleted for any reason.
 	soon    atomic.Bool
 	deleted struct{ segments, bytes atomic.Int64 }
 	mu      struct {
@@ -30,9 +28,8 @@ type retention struct {
 		due     queue
 		touched map[*partition.Partition]struct{}
 		trimmed map[*partition.Partition]struct{} // See trimmed.
-		looking []*partition.Partition            // The rest of the check under way.
-		// deleting are the partitions with deleted segments to remove, retired the
-		// directories.
+		looking []*partition.Partition            // The remainder of the check in progress.
+		// deleting are the partitions with deleted segments to remove; retired are the directories to remove.
 		deleting map[*partition.Partition]struct{}
 		retired  []retired
 	}
@@ -50,19 +47,18 @@ func (r *retention) init(d *disk) {
 	r.mu.deleting = map[*partition.Partition]struct{}{}
 }
 
-// retainAtOnce is how many partitions are looked at in one go. After a start
-// each is looked at once, which may cost reading an index; then marks and
-// checkpoints have their turn in between.
+// retainAtOnce is the number of partitions checked in one batch. After startup each is checked once, which may read
+// an index; recovery points and checkpoints are written between batches.
 const retainAtOnce = 500
 
-// touch says that retention should look at a partition with its next check.
+// touch includes a partition in the next retention check.
 func (r *retention) touch(p *partition.Partition) {
 	r.mu.Lock()
 	r.mu.touched[p] = struct{}{}
 	r.mu.Unlock()
 }
 
-// trimmed says that segments of a partition may lie before its start.
+// trimmed records that a partition may have segments below its log start offset.
 func (r *retention) trimmed(p *partition.Partition) {
 	r.mu.Lock()
 	r.mu.trimmed[p] = struct{}{}
@@ -76,7 +72,7 @@ func (r *retention) hasDeleted(p *partition.Partition) {
 	r.mu.Unlock()
 }
 
-// removeLater notes a directory that was put away.
+// removeLater schedules a renamed directory for removal.
 func (r *retention) removeLater(name string) {
 	r.mu.Lock()
 	r.mu.retired = append(r.mu.retired, retired{name, r.disk.owner.opts.Now()})
@@ -93,8 +89,8 @@ func (r *retention) forget(p *partition.Partition) {
 	delete(r.mu.deleting, p)
 }
 
-// takeDue takes some of the partitions to look at; more says that there are
-// others. Who is touched while they are looked at waits for the next check.
+// takeDue returns up to atMost partitions to check; more means that others remain. A partition touched during a
+// check waits for the next one.
 func (r *retention) takeDue(now time.Time, atMost int) (due []*partition.Partition, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -110,7 +106,7 @@ func (r *retention) takeDue(now time.Time, atMost int) (due []*partition.Partiti
 	return due, len(r.mu.looking) > 0
 }
 
-// retain gives up what the topics' retention says.
+// retain deletes segments according to the topics' retention policies.
 func (r *retention) retain() error {
 	d := r.disk
 	now := r.leap.Old(d.owner.opts.Now())
@@ -132,7 +128,7 @@ func (r *retention) retain() error {
 	return errors.Join(errs...)
 }
 
-// retainOne looks at a partition, and notes when to look again.
+// retainOne applies retention to a partition and schedules its next check.
 func (r *retention) retainOne(x *replica, now time.Time) error {
 	n, err := x.Retain(now)
 	if n > 0 {
@@ -143,7 +139,7 @@ func (r *retention) retainOne(x *replica, now time.Time) error {
 		at, ok = 0, true // It is tried again.
 	}
 	if ok {
-		// What could not go yet waits for the next check.
+		// Segments that could not be deleted yet wait for the next check.
 		next := now.Add(r.disk.owner.config.Load().RetentionCheck).UnixMilli()
 		if at <= now.UnixMilli() {
 			at = next
@@ -153,25 +149,24 @@ func (r *retention) retainOne(x *replica, now time.Time) error {
 		r.mu.Unlock()
 	}
 	if s, _ := x.State(model.NoEpoch); s.Committed < s.End {
-		r.touch(x.Partition) // What is not committed could not go.
+		r.touch(x.Partition) // Uncommitted records could not be deleted.
 	}
 	if x.IdleSince(now) >= idleAfter {
-		// Looking opened files that nobody else wants: the second time they have not
-		// been used since the first.
+		// Close the files that the check opened. Idle closes those unused since its previous call, hence two calls.
 		x.Log().Idle()
 		x.Log().Idle()
 	}
 	return err
 }
 
-// deletedSome notes a partition of which segments were deleted: their files
-// have to be removed, and its mark has the old start.
+// deletedSome records that a partition's segments were deleted: their files must be removed, and its recovery point
+// has the old log start offset.
 func (d *disk) deletedSome(x *replica) {
 	d.retention.hasDeleted(x.Partition)
 	d.marks.grew(x.Partition)
 }
 
-// notClosed forgets the error of a log that was closed meanwhile.
+// notClosed ignores the error of a log that was closed concurrently.
 func notClosed(err error) error {
 	if errors.Is(err, commitlog.ErrClosed) {
 		return nil
@@ -179,7 +174,7 @@ func notClosed(err error) error {
 	return err
 }
 
-// dropTrimmed deletes the segments that lie before where logs start.
+// dropTrimmed deletes the segments below the log start offsets.
 func (r *retention) dropTrimmed() error {
 	r.mu.Lock()
 	trimmed := slices.Collect(maps.Keys(r.mu.trimmed))
@@ -201,16 +196,14 @@ func (r *retention) dropTrimmed() error {
 	return errors.Join(errs...)
 }
 
-// waiting are the partitions with files to remove, and how many directories there
-// are.
+// waiting returns the partitions with files to remove, and the number of directories to remove.
 func (r *retention) waiting() (deleting []*partition.Partition, directories int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Keys(r.mu.deleting)), len(r.mu.retired)
 }
 
-// remove frees deleted segments and directories whose time has come: on a disk that
-// is nearly full, at once.
+// remove removes deleted segments and directories after their delay, or at once if the disk is nearly full.
 func (r *retention) remove() error {
 	if deleting, directories := r.waiting(); len(deleting)+directories == 0 {
 		return nil
@@ -218,7 +211,7 @@ func (r *retention) remove() error {
 	return r.removeNow(r.disk.dir.Low())
 }
 
-// removeNow is remove; atOnce says that nothing waits for its time.
+// removeNow implements remove. atOnce skips the delay.
 func (r *retention) removeNow(atOnce bool) error {
 	return errors.Join(r.removeSegments(atOnce), r.removeDirectories(atOnce))
 }
@@ -230,7 +223,7 @@ func (r *retention) removeSegments(atOnce bool) error {
 	for _, p := range deleting {
 		delay := p.Config().FileDeleteDelay
 		if atOnce {
-			delay = math.MinInt64 // Whatever the clock has done: the trimmer goes on until it is done.
+			delay = math.MinInt64 // Ignore clock changes, because the trimmer loops until the files are gone.
 		}
 		waiting, err := p.Log().DeleteExpired(now, delay)
 		errs = append(errs, notClosed(err))

@@ -6,17 +6,15 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Where a log starts must not fall back once somebody was told: not in a crash,
-// where Kafka's may by the minute between two checkpoints. So a mark is taken,
-// and Kafka's checkpoint written, before the answer. Those who come meanwhile
-// share the next one.
+// An acknowledged log start offset must never move back, even after a crash. In Kafka it can, by the minute between
+// two checkpoints. So a recovery point and Kafka's checkpoint are written before the response. Concurrent requests
+// share the next write.
 
-// starts are the partitions whose start has moved and is not durable.
+// starts are the partitions whose new log start offset is not yet durable.
 type starts map[model.Partition]*replica
 
-// KeepStarts makes durable where partitions start after [partition.Partition.Trim],
-// and has the segments removed that lie before. It returns an error or nil for
-// each.
+// KeepStarts makes log start offsets durable after [partition.Partition.Trim] and schedules the removal of the
+// segments below them. It returns an error or nil for each partition.
 func (r *Replicas) KeepStarts(ps []model.Partition) []error {
 	errs := make([]error, len(ps))
 	byDisk := map[*disk][]*replica{}
@@ -43,7 +41,7 @@ func (r *Replicas) KeepStarts(ps []model.Partition) []error {
 	return errs
 }
 
-// keepStarts notes in failed the partitions for which it could not be done.
+// keepStarts implements KeepStarts for one disk and records errors in failed.
 func (d *disk) keepStarts(moved []*replica, failed map[model.Partition]error) {
 	mine := map[*replica]bool{}
 	d.marks.mu.Lock()
@@ -56,7 +54,7 @@ func (d *disk) keepStarts(moved []*replica, failed map[model.Partition]error) {
 	defer d.marks.keeping.Unlock()
 	todo := d.startsToKeep(mine)
 	if len(todo) == 0 {
-		return // Somebody else did it meanwhile.
+		return // A concurrent call has already written them.
 	}
 	kept := make([]model.Offset, len(todo))
 	for i, x := range todo {
@@ -81,14 +79,14 @@ func (d *disk) keepStarts(moved []*replica, failed map[model.Partition]error) {
 	}
 }
 
-// startsToKeep are all that wait, if one of mine still does.
+// startsToKeep returns all pending replicas, or nil if none of mine is still pending.
 func (d *disk) startsToKeep(mine map[*replica]bool) (todo []*replica) {
 	d.marks.mu.Lock()
 	defer d.marks.mu.Unlock()
 	waits := false
 	for p, x := range d.marks.mu.starts {
 		if !mine[x] && d.replicaOf(x.Partition) == nil {
-			delete(d.marks.mu.starts, p) // Nobody waits: its topic was deleted.
+			delete(d.marks.mu.starts, p) // Its topic was deleted and no caller waits for it.
 			continue
 		}
 		waits = waits || mine[x]
@@ -100,8 +98,8 @@ func (d *disk) startsToKeep(mine map[*replica]bool) (todo []*replica) {
 	return todo
 }
 
-// keepStartsOf takes marks and writes them. It returns an error or nil for each.
-// Caller holds keeping.
+// keepStartsOf takes and writes recovery points. It returns an error or nil for each replica. The caller holds
+// keeping.
 func (d *disk) keepStartsOf(moved []*replica) []error {
 	err := d.hasFailed()
 	errs := make([]error, len(moved))

@@ -10,11 +10,11 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Stats counts what the disks did.
+// Stats are the flush metrics of all disks.
 type Stats struct {
 	// Flushes is how long each group of appends took to become durable.
 	Flushes histogram.Times
-	// FlushedBytes and FlushedPartitions are what the groups held.
+	// FlushedBytes and FlushedPartitions are totals over all groups.
 	FlushedBytes, FlushedPartitions atomic.Uint64
 }
 
@@ -39,7 +39,7 @@ type Totals struct {
 	OldestTxn int64
 }
 
-// Totals sums up what this node has.
+// Totals returns sums over this node's partitions.
 func (r *Replicas) Totals() Totals {
 	var t Totals
 	r.openRest()
@@ -67,23 +67,21 @@ func (r *Replicas) Totals() Totals {
 	return t
 }
 
-// DirStats is what became of one data directory.
+// DirStats are the metrics of one log directory.
 type DirStats struct {
 	Path string
-	// Partitions are those that lie here, copies on their way here included;
-	// Moving are these.
+	// Partitions counts the partitions here, including future replicas. Moving counts only the future replicas.
 	Partitions, Moving int64
-	// DeletedSegments and DeletedBytes went for whatever reason.
+	// DeletedSegments and DeletedBytes count deletions for any reason.
 	DeletedSegments, DeletedBytes uint64
-	// Percent is log.retention.disk.percent, 0 while it is off. PercentSegments and
-	// PercentBytes went because of it; PercentStuck says that the file system is
-	// fuller and nothing is left to delete.
+	// Percent is log.retention.disk.percent, or 0 if disabled. PercentSegments and PercentBytes count the deletions
+	// it caused. PercentStuck means that usage exceeds the limit and nothing is left to delete.
 	Percent                       int64
 	PercentSegments, PercentBytes uint64
 	PercentStuck                  bool
 }
 
-// DirStats tells what became of each data directory that could be opened.
+// DirStats returns the metrics of each log directory that could be opened.
 func (r *Replicas) DirStats() []DirStats {
 	all := make([]DirStats, 0, len(r.disks))
 	for _, d := range r.disks {

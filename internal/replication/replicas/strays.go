@@ -13,27 +13,24 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A log that belongs to no topic is put away: it stays, as TOPIC-N.HEX-stray. When
-// a later start knows its topic, because the metadata log was not the right one,
-// the partition gets it back.
+// A log that belongs to no topic is renamed to TOPIC-N.HEX-stray and kept. If a later startup knows its topic,
+// because the earlier one used the wrong metadata log, the log is restored to its partition.
 
-// errStrays says that next to nothing of what the disks hold belongs to a topic.
+// errStrays means that almost none of the logs on disk belong to a known topic.
 var errStrays = errors.New("the metadata log does not know the topics")
 
-// claim is a log that was put away, and the partition that wants it.
+// claim is a stray log and the partition to restore it to.
 type claim struct {
 	found
 	p model.Partition
-	// displaces are the directories that bear the partition's name meanwhile, and
-	// have no record of it.
+	// displaces are the directories that now have the partition's name but hold none of its records.
 	displaces []found
-	mark      commitlog.Mark // Of the log as it is now.
+	mark      commitlog.Mark // Recovery point of the log in its current state.
 	err       error
 }
 
-// reclaim gives partitions the logs that were put away, and reports whether there
-// were any. It refuses a start that would put away nearly all that there is: then it
-// is not the logs that are wrong.
+// reclaim restores stray logs to their partitions and reports whether it found any. It fails a startup that would
+// make nearly all logs stray, because then the metadata log is at fault.
 func (r *Replicas) reclaim(image *metadata.Image, ours map[model.Partition]*metadata.Topic, all []found) (bool, error) {
 	claims := r.claims(ours, all)
 	if err := r.checkStrays(image, ours, all, len(claims)); err != nil || len(claims) == 0 {
@@ -69,7 +66,7 @@ func (r *Replicas) checkStrays(image *metadata.Image, ours map[model.Partition]*
 			known++
 		default:
 			id, ok, err := f.disk.dir.TopicID(f.Name)
-			elsewhere := image.TopicByID(id) != nil // Its replicas are.
+			elsewhere := image.TopicByID(id) != nil // Its replicas are on other brokers.
 			if err != nil || !ok || !elsewhere && !r.wasRemoved(id) {
 				unknown, example = unknown+1, f
 			}
@@ -82,9 +79,9 @@ func (r *Replicas) checkStrays(image *metadata.Image, ours map[model.Partition]*
 		"or once with --put-away-strays, which renames these logs to *-stray and goes on without them", errStrays, unknown, known+unknown, example.path())
 }
 
-// claims finds the logs that were put away, whose topic is known, and whose
-// partition has no record elsewhere. What is put away for other reasons, as an old
-// copy, lies where the cluster does not believe the partition to be.
+// claims finds stray logs whose topic is known and whose partition has no records in another directory. Logs that
+// are stray for other reasons, such as stale duplicates, are excluded because the metadata places the partition in
+// another log directory.
 func (r *Replicas) claims(ours map[model.Partition]*metadata.Topic, all []found) (claims []*claim) {
 	live, topics := map[model.Partition][]found{}, map[model.TopicID]*metadata.Topic{}
 	for _, f := range all {
@@ -104,7 +101,7 @@ func (r *Replicas) claims(ours map[model.Partition]*metadata.Topic, all []found)
 		if err != nil || t == nil {
 			continue
 		}
-		// The name of the directory may be cut short.
+		// The directory name may be truncated.
 		p := model.Partition{Topic: t.Name, Index: f.Partition.Index}
 		if ours[p] != t || r.believed(t.Partitions[p.Index]) != f.disk.id() {
 			continue
@@ -147,8 +144,8 @@ func (r *Replicas) readClaims(image *metadata.Image, claims []*claim) {
 	workers.Wait()
 }
 
-// readClaim takes the mark that a log needs: without one it would pass for one that
-// was made since the marks were written, and has no gaps that compaction left.
+// readClaim takes a recovery point for a stray log. Without one it would be treated as newly created, and so as
+// free of compaction gaps.
 func (r *Replicas) readClaim(image *metadata.Image, c *claim) error {
 	cfg, err := r.topicConfig(image, c.p.Topic)
 	if err != nil {
@@ -168,8 +165,8 @@ func (r *Replicas) readClaim(image *metadata.Image, c *claim) error {
 	return errors.Join(err, x.Close())
 }
 
-// takeBack gives logs of this disk their names again. The marks come first: a log
-// that has its name and no mark is taken for a new one.
+// takeBack renames this disk's stray logs back. It writes the recovery points first, because a live log without one
+// is treated as new.
 func (d *disk) takeBack(claims map[model.Partition]*claim) {
 	log := d.owner.opts.Log
 	var mine []*claim
@@ -203,8 +200,7 @@ func (d *disk) takeBack(claims map[model.Partition]*claim) {
 	d.failUnlessShort("take back", d.dir.SyncNames())
 }
 
-// displace puts away what bears the partition's name, and reports whether that is
-// free.
+// displace renames the directories that have the partition's name, and reports whether the name is free.
 func (c *claim) displace() bool {
 	for _, f := range c.displaces {
 		id, known, err := f.disk.dir.TopicID(f.Name)

@@ -17,10 +17,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tellAgain is how long to wait when the cluster did not take note.
+// tellAgain is the backoff after a failed report to the controller.
 const tellAgain = time.Second
 
-// haveNews wakes who tells the cluster.
+// haveNews wakes tellCluster.
 func (r *Replicas) haveNews() {
 	select {
 	case r.news <- struct{}{}:
@@ -28,8 +28,7 @@ func (r *Replicas) haveNews() {
 	}
 }
 
-// tellCluster tells the cluster, until ctx ends, which directories have failed and
-// which partitions lie elsewhere.
+// tellCluster reports failed log directories and changed directory assignments to the controller until ctx ends.
 func (r *Replicas) tellCluster(ctx context.Context) {
 	if r.opts.Ask == nil {
 		return
@@ -49,9 +48,8 @@ func (r *Replicas) tellCluster(ctx context.Context) {
 	}
 }
 
-// tellFailures takes the leaders from the partitions of failed disks. It has to
-// be done within log.dir.failure.timeout.ms: till then clients are sent to
-// partitions that nobody serves.
+// tellFailures reports failed disks so that the controller moves leadership off them. It must succeed within
+// log.dir.failure.timeout.ms, because until then clients are sent to offline replicas.
 func (r *Replicas) tellFailures(ctx context.Context) {
 	failed := r.failedDisks()
 	if !slices.ContainsFunc(failed, func(d *disk) bool { return !d.told.Load() }) {
@@ -76,10 +74,10 @@ func (r *Replicas) tellFailures(ctx context.Context) {
 	}
 }
 
-// errNotTold ends a node that goes on serving what the cluster cannot see.
+// errNotTold stops a node that cannot report a failed log directory in time.
 var errNotTold = errors.New("the metadata log did not take note within log.dir.failure.timeout.ms")
 
-// tellOffline tells the active controller of failed disks, by a heartbeat.
+// tellOffline reports failed disks to the active controller in a heartbeat.
 func (r *Replicas) tellOffline(ctx context.Context, failed []*disk) error {
 	q := wire.NewBrokerHeartbeatRequest()
 	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(r.opts.Self), r.brokerEpoch(), int64(r.image.Load().End())-1
@@ -93,11 +91,10 @@ func (r *Replicas) tellOffline(ctx context.Context, failed []*disk) error {
 	return err
 }
 
-// placedTogether bounds the partitions of which one request tells where they lie.
+// placedTogether limits the number of partitions in one AssignReplicasToDirs request.
 const placedTogether = 2000
 
-// tellPlaces tells the cluster where partitions lie. It returns false if it has to be
-// told again.
+// tellPlaces reports changed directory assignments to the controller. It returns false if it must be retried.
 func (r *Replicas) tellPlaces(ctx context.Context) bool {
 	places := r.misplaced()
 	if len(places) == 0 {
@@ -115,8 +112,8 @@ func (r *Replicas) tellPlaces(ctx context.Context) bool {
 	return err == nil
 }
 
-// assignPlaces asks the active controller to note places (KIP-858). What is gone by then
-// is left out.
+// assignPlaces sends directory assignments to the active controller (KIP-858). Partitions deleted in the meantime
+// are ignored.
 func (r *Replicas) assignPlaces(ctx context.Context, places []controller.Placement) error {
 	q := wire.NewAssignReplicasToDirsRequest()
 	q.BrokerID, q.BrokerEpoch = int32(r.opts.Self), r.brokerEpoch()
@@ -143,11 +140,11 @@ func (r *Replicas) assignPlaces(ctx context.Context, places []controller.Placeme
 	return err
 }
 
-// misplaced are the partitions that lie elsewhere than the cluster believes.
+// misplaced returns the partitions whose log directory differs from the one in the metadata.
 func (r *Replicas) misplaced() (moved []controller.Placement) {
 	image := r.image.Load()
 	r.mu.RLock()
-	parts := maps.Clone(r.mu.parts) // Each is asked how it is, which a disk that hangs may hold up.
+	parts := maps.Clone(r.mu.parts) // Clone, because a hung disk can block querying a partition.
 	r.mu.RUnlock()
 	for p, x := range parts {
 		t := image.Topic(p.Topic)
@@ -161,10 +158,10 @@ func (r *Replicas) misplaced() (moved []controller.Placement) {
 	return moved
 }
 
-// place is the directory in which the cluster should believe our replica to be. One whose
-// log has failed, on a disk that works, is lost, if others have what it had.
+// place returns the log directory that the metadata should record for the local replica. A failed log on a healthy
+// disk is reported as lost if the ISR has other members.
 func (r *Replicas) place(x *replica, p *metadata.Partition) model.UUID {
-	works := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // Else it was deleted just now.
+	works := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // ErrNotLeader means that it was just deleted.
 	isOther := func(n model.NodeID) bool { return n != r.opts.Self }
 	switch {
 	case works:
@@ -175,7 +172,7 @@ func (r *Replicas) place(x *replica, p *metadata.Partition) model.UUID {
 	return r.believed(p)
 }
 
-// believed is the directory in which the cluster believes our replica to be.
+// believed returns the log directory that the metadata records for the local replica.
 func (r *Replicas) believed(p *metadata.Partition) (id model.UUID) {
 	for i, n := range p.Replicas {
 		if n == r.opts.Self && i < len(p.Directories) {

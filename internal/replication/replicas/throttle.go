@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/quota"
 )
 
-// throttle holds what this node copies to catch up to follower.replication.throttled.rate,
-// all copiers together (KIP-73). Who is in sync is never held up.
+// throttle limits catch-up replication to follower.replication.throttled.rate across all fetchers (KIP-73). In-sync
+// replicas are never throttled.
 type throttle struct {
 	owner *Replicas
 	mu    struct {
@@ -23,7 +23,7 @@ func (t *throttle) holds(x *copied) (rate int64, held bool) {
 	return rate, rate != config.Unlimited && config.IsThrottled(x.Config().ThrottledFollowers, x.ID.Index, int32(t.owner.opts.Self))
 }
 
-// wait is how long a partition is not copied.
+// wait returns how long to delay fetching a partition.
 func (t *throttle) wait(x *copied, now time.Time) time.Duration {
 	rate, held := t.holds(x)
 	if !held || x.caughtUp || x.IsInSync() {
@@ -34,7 +34,7 @@ func (t *throttle) wait(x *copied, now time.Time) time.Duration {
 	return t.mu.pace.Wait(rate, now)
 }
 
-// spend counts what was copied.
+// spend charges fetched bytes to the throttle.
 func (t *throttle) spend(x *copied, bytes int, now time.Time) {
 	if _, held := t.holds(x); !held || bytes == 0 {
 		return

@@ -14,57 +14,51 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Each data directory has a trimmer, which keeps the file system that it is on
-// at log.retention.disk.percent: when it is fuller, the oldest sealed segments
-// of the directory go, over all partitions whose policy is deletion, until it is
-// not; when no sealed one is left, active ones are sealed, the largest first.
-// Internal topics are never touched, and those that are only compacted, or kept
-// for ever, are not deleted from.
+// Each log directory has a trimmer, which keeps its file system at or below log.retention.disk.percent. Above the
+// limit it deletes the oldest sealed segments across all partitions with cleanup.policy=delete. If none is left, it
+// rolls active segments, largest first. It never deletes from internal topics or from topics whose cleanup policy
+// lacks delete.
 //
-// It asks the file system every second, and whenever as much was appended as was
-// left at the last look, so that a fast producer cannot run away from it. Files
-// are removed at once, file.delete.delay.ms or not; the space of one that
-// somebody reads comes back when he is done.
+// It checks disk usage every second, and whenever appends have used up the headroom from the last check, so a fast
+// producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file
+// that is being read is freed when the read ends.
 //
-// Below the limit it makes space for a segment that the cleaner is about to write.
+// Below the limit it also frees space for a segment that the cleaner is about to write.
 
 const (
-	// trimPatience is how long an append waits when the limit was passed by more
-	// than half a segment: deleting takes milliseconds, and a producer that waits is
-	// better off than one that is refused when the disk is full.
+	// trimPatience is how long an append waits when usage exceeds the limit by more than half a segment. Deleting
+	// takes milliseconds, and a short wait is better for a producer than a rejection on a full disk.
 	trimPatience = time.Second
-	// trimHeld is how long a removed file that somebody reads counts as free, if
-	// it is the largest of such. Without it one slow reader would cost the segment
-	// after his, too; with all of them as many could fill the disk.
+	// trimHeld is how long the largest removed file that is still being read counts as free space. Without it one
+	// slow reader would cause the next segment to be deleted too. Counting all such files would let many readers
+	// fill the disk.
 	trimHeld = 10 * time.Second
-	// trimStuck is how many bytes may be appended before the trimmer looks again
-	// when there was nothing to delete.
+	// trimStuck is how many bytes may be appended before the trimmer retries after finding nothing to delete.
 	trimStuck = 16 << 20
-	// trimPending is how long the trimmer waits for a sync that has to come before
-	// a segment can go, and trimTries how often.
+	// trimPending is how long the trimmer waits for a sync that must precede a deletion, and trimTries is the
+	// number of attempts.
 	trimPending = 10 * time.Millisecond
 	trimTries   = 100
-	// trimSays is how often it says what it does.
+	// trimSays is the minimum interval between its warnings.
 	trimSays = time.Minute
 )
 
-// trimmer is what is known of one disk.
+// trimmer enforces log.retention.disk.percent on one disk.
 type trimmer struct {
 	disk    *disk
 	percent atomic.Int64 // 0 is off.
-	// begun and done count the bytes of appends that began and that ended, limit is
-	// what begun may come to before the limit is reached. What was done before a look
-	// at the file system is in what it tells; all that began and was not done before
-	// it is taken to come on top. So nothing in between is forgotten.
+	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the
+	// disk reaches its limit. Appends completed before a usage check are included in its result; all others are
+	// counted on top, so none is missed.
 	begun, done, limit atomic.Int64
-	toCompact          atomic.Int64 // Of begun, for the cleaner: to logs that are compacted.
+	toCompact          atomic.Int64 // The part of begun that went to compacted logs, for the cleaner.
 	wake               chan struct{}
 	mu                 struct {
 		lockorder.Mutex[lockorder.Trimmer]
-		// round ends when something was freed, or nothing can be.
+		// round is closed when space was freed or none can be.
 		round chan struct{}
-		// rolled are partitions that have sealed a segment lately, holders those
-		// whose removed files somebody may read.
+		// rolled are partitions that recently rolled a segment. holders are those whose removed files may still be
+		// read.
 		rolled  map[model.Partition]struct{}
 		holders map[*partition.Partition]struct{}
 	}
@@ -73,8 +67,8 @@ type trimmer struct {
 	// wanted is how many bytes below the limit the cleaner waits for.
 	wanted atomic.Int64
 
-	// The trimmer's own: partitions with a segment to delete by the time of the
-	// oldest, once known; what was said last.
+	// Owned by the trimmer's goroutine: the partitions with a deletable segment, ordered by its timestamp and valid
+	// once known is set, and the totals at the last warning.
 	oldest queue
 	known  bool
 	said   struct {
@@ -91,7 +85,7 @@ func newTrimmer(d *disk) *trimmer {
 	return t
 }
 
-// reconfigure takes what a new configuration says of the disk.
+// reconfigure applies a new log.retention.disk.percent.
 func (t *trimmer) reconfigure(c *config.Broker) {
 	t.percent.Store(int64(c.Disks.RetentionPercent))
 	t.poke()
@@ -105,7 +99,7 @@ func (t *trimmer) poke() {
 	}
 }
 
-// nextRound lets those who wait look again.
+// nextRound wakes the waiters so that they check again.
 func (t *trimmer) nextRound() {
 	t.mu.Lock()
 	close(t.mu.round)
@@ -117,11 +111,10 @@ func (t *trimmer) nextRound() {
 // is known.
 func (t *trimmer) left() int64 { return t.limit.Load() - t.begun.Load() }
 
-// wrote is told of the end of every append that space was told of.
+// wrote records the end of an append announced by space.
 func (t *trimmer) wrote(bytes int) { t.done.Add(int64(bytes)) }
 
-// toCompact is how many bytes of appends to logs that are compacted began since the
-// start on all disks.
+// toCompact returns the bytes of appends to compacted logs since startup, across all disks.
 func (r *Replicas) toCompact() (sum int64) {
 	for _, d := range r.disks {
 		sum += d.trimmer.toCompact.Load()
@@ -129,9 +122,8 @@ func (r *Replicas) toCompact() (sum int64) {
 	return sum
 }
 
-// space is told of every append before it begins. It calls for the trimmer when
-// the limit is reached, and waits for it when the limit was passed by more than
-// half a segment, unless nothing is deleted from the topic: nobody makes space there.
+// space announces an append. It wakes the trimmer at the limit, and waits for it if the limit is exceeded by more
+// than half a segment. Topics without cleanup.policy=delete never wait, because the trimmer frees nothing in them.
 func (t *trimmer) space(cfg *config.Topic, bytes int) {
 	if cfg.Compact {
 		t.toCompact.Add(int64(bytes))
@@ -140,14 +132,13 @@ func (t *trimmer) space(cfg *config.Topic, bytes int) {
 	t.near(left, cfg.SegmentBytes, cfg.Delete)
 }
 
-// copied is told of bytes that were copied here: they count as if they had been
-// appended.
+// copied counts the bytes that a move copied to this disk as if they had been appended.
 func (t *trimmer) copied(cfg *config.Topic, bytes int) {
 	left := t.limit.Add(-int64(bytes)) - t.begun.Load()
 	t.near(left, cfg.SegmentBytes, true)
 }
 
-// near calls for the trimmer when nothing is left, and may wait for it.
+// near wakes the trimmer when no headroom is left, and may wait for it.
 func (t *trimmer) near(left, segment int64, mayWait bool) {
 	if left > 0 || t.percent.Load() == 0 {
 		return
@@ -158,7 +149,7 @@ func (t *trimmer) near(left, segment int64, mayWait bool) {
 	}
 }
 
-// await waits for the trimmer until it is enough; false if that takes too long.
+// await waits for the trimmer until enough returns true. It reports false on timeout.
 func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
 	late := time.NewTimer(trimPatience)
 	defer late.Stop()
@@ -179,8 +170,7 @@ func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
 	}
 }
 
-// awaitSpace waits until there are so many bytes below the limit; false if they
-// do not come.
+// awaitSpace waits until usage is at least bytes below the limit, and reports whether that happened.
 func (t *trimmer) awaitSpace(ctx context.Context, bytes int64) bool {
 	t.wanted.Add(bytes)
 	defer t.wanted.Add(-bytes)
@@ -226,9 +216,8 @@ func (t *trimmer) run(ctx context.Context) {
 	}
 }
 
-// relieve deletes until the file system is not fuller than the limit, nor will be
-// when the appends under way are done, and the cleaner has the space that it waits
-// for.
+// relieve deletes segments until usage, including appends in progress, is within the limit and the cleaner has the
+// space it is waiting for.
 func (t *trimmer) relieve(ctx context.Context) {
 	if t.percent.Load() == 0 || t.disk.hasFailed() != nil {
 		if t.limit.Load() != math.MaxInt64 {
@@ -270,7 +259,7 @@ func (t *trimmer) relieve(ctx context.Context) {
 	}
 }
 
-// off ends all waiting.
+// off disables the limit and releases all waiters.
 func (t *trimmer) off() {
 	t.limit.Store(math.MaxInt64)
 	t.known = false
@@ -278,7 +267,7 @@ func (t *trimmer) off() {
 	t.nextRound()
 }
 
-// pause waits, but not beyond the end of ctx.
+// pause sleeps for d or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -288,8 +277,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// over is how many bytes are above the limit; below it they are negative. The
-// cleaner asks, too.
+// over returns the bytes by which usage exceeds the limit, negative if below it. The cleaner calls it too.
 func (t *trimmer) over() (int64, error) {
 	u, err := t.disk.dir.Usage()
 	if err != nil {
@@ -299,8 +287,7 @@ func (t *trimmer) over() (int64, error) {
 	return u.Above(t.percent.Load()) - held, nil
 }
 
-// held is the bytes of the largest file that was removed after a moment and that
-// somebody still reads.
+// held returns the size of the largest file that was removed after the given time and is still being read.
 func (t *trimmer) held(after time.Time) (held int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -314,16 +301,15 @@ func (t *trimmer) held(after time.Time) (held int64) {
 	return held
 }
 
-// isRead notes a partition whose removed files somebody may read.
+// isRead records a partition whose removed files may still be read.
 func (t *trimmer) isRead(p *partition.Partition) {
 	t.mu.Lock()
 	t.mu.holders[p] = struct{}{}
 	t.mu.Unlock()
 }
 
-// makeSpace takes one step: it removes what waits for removal, or deletes the
-// oldest segment, or, if it may, seals the largest active one. pending says that
-// a segment could go if it were synced.
+// makeSpace takes one step: it removes files awaiting removal, deletes the oldest segment or, if maySeal is set,
+// rolls the largest active segment. pending means that a segment could be deleted once it is synced.
 func (t *trimmer) makeSpace(maySeal bool) (freed, pending bool) {
 	if t.removeWaiting() {
 		return true, false
@@ -354,12 +340,12 @@ func (t *trimmer) tellIf(err error) {
 	}
 }
 
-// internalTopic reports the topics that the broker itself needs.
+// internalTopic reports whether name is one of the broker's internal topics.
 func internalTopic(name string) bool {
 	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state"
 }
 
-// droppable describes the oldest segment of a partition if it may go.
+// droppable describes a partition's oldest segment if it may be deleted.
 func droppable(x *replica) (o commitlog.Oldest, ok bool, err error) {
 	if internalTopic(x.ID.Topic) || x.Err() != nil {
 		return o, false, nil
@@ -367,8 +353,8 @@ func droppable(x *replica) (o commitlog.Oldest, ok bool, err error) {
 	return x.Droppable()
 }
 
-// learn brings the queue up to date: with all partitions when the limit is
-// passed for the first time, later with those that sealed a segment.
+// learn updates the queue: from all partitions the first time the limit is exceeded, and later from those that
+// rolled a segment.
 func (t *trimmer) learn() {
 	t.mu.Lock()
 	rolled := t.mu.rolled
@@ -387,7 +373,7 @@ func (t *trimmer) learn() {
 	}
 }
 
-// enqueue puts a partition where its oldest segment stands.
+// enqueue queues a partition by the timestamp of its oldest segment.
 func (t *trimmer) enqueue(x *replica) {
 	o, ok, err := droppable(x)
 	if err != nil {
@@ -423,7 +409,7 @@ func (t *trimmer) dropOldest() (dropped, pending bool) {
 		case err != nil || !ok:
 			t.tellIf(notClosed(err))
 			continue
-		case o.Time > q.at: // Somebody else deleted what stood here.
+		case o.Time > q.at: // The queued segment has already been deleted.
 			t.oldest.set(x.Partition, o.Time)
 			continue
 		}
@@ -452,7 +438,7 @@ func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
 	return true, errors.Join(err, err2)
 }
 
-// rollLargest seals the largest active segment that may be deleted then.
+// rollLargest rolls the largest active segment that would then be deletable.
 func (t *trimmer) rollLargest() bool {
 	var largest *replica
 	size := int64(0)
@@ -472,8 +458,8 @@ func (t *trimmer) rollLargest() bool {
 	return err == nil
 }
 
-// sayFull says, now and then, that segments go for want of space, and how many
-// went since it was said last.
+// sayFull logs a rate-limited warning that segments are being deleted for space, with the totals since the last
+// warning.
 func (t *trimmer) sayFull() {
 	now := t.disk.owner.opts.Now()
 	if now.Sub(t.said.at) < trimSays {
@@ -485,7 +471,7 @@ func (t *trimmer) sayFull() {
 	t.said.at, t.said.segments, t.said.bytes = now, segments, bytes
 }
 
-// cannotRelieve gives up until there is something new.
+// cannotRelieve logs that nothing can be deleted and lets appends continue for another trimStuck bytes.
 func (t *trimmer) cannotRelieve(over int64) {
 	t.limit.Store(t.begun.Load() + trimStuck)
 	if !t.stuck.Swap(true) {

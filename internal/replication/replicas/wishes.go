@@ -15,24 +15,22 @@ import (
 )
 
 const (
-	// wishEvery is how often leaders look who lags.
+	// wishEvery is how often leaders check for lagging followers.
 	wishEvery = time.Second
-	// wishTogether bounds what one request asks for: the controller decides about others
-	// meanwhile.
+	// wishTogether limits the ISR changes in one request, so that the controller can serve other requests in
+	// between.
 	wishTogether = 1000
 )
 
-// wishes asks the controller for the in-sync sets that the leaders on this node want:
-// all that have gathered in one request, and one request at a time. What is granted
-// comes with the next image.
+// wishes sends the ISR changes of this node's leaders to the controller. It batches pending changes, with one
+// request in flight at a time. Accepted changes arrive with the next image.
 type wishes struct {
 	owner *Replicas
 	wake  chan struct{}
 	mu    struct {
 		lockorder.Mutex[lockorder.Wishes]
 		begun bool
-		// leads are the partitions with several replicas that this node leads; told are
-		// those that want something now.
+		// leads are the replicated partitions that this node leads. told are those with an ISR change to propose.
 		leads map[*partition.Partition]model.TopicID
 		told  map[*partition.Partition]struct{}
 	}
@@ -66,7 +64,7 @@ func (w *wishes) forget(p *partition.Partition) {
 	w.mu.Unlock()
 }
 
-// hear is told of a leader that wants something.
+// hear queues a leader that has an ISR change to propose.
 func (w *wishes) hear(p *partition.Partition) {
 	w.mu.Lock()
 	if _, ok := w.mu.leads[p]; ok {
@@ -79,17 +77,17 @@ func (w *wishes) hear(p *partition.Partition) {
 	}
 }
 
-// wish is one that was not answered yet.
+// wish is an ISR change without a response yet.
 type wish struct {
 	*partition.Partition
 	topic model.TopicID
 	isr.Wish
-	// unsure says that a request may still be on its way to the controller that was
-	// given up: a refusal counts when it comes twice.
+	// unsure means that an abandoned request may still reach the controller, so a rejection counts only when it is
+	// repeated.
 	unsure bool
 }
 
-// run asks until ctx ends.
+// run sends ISR changes until ctx ends.
 func (w *wishes) run(ctx context.Context) {
 	tick := time.NewTicker(wishEvery)
 	defer tick.Stop()
@@ -107,7 +105,7 @@ func (w *wishes) run(ctx context.Context) {
 			some := min(len(open), wishTogether)
 			left := w.ask(ctx, open[:some])
 			if open = append(left, open[some:]...); len(left) > 0 {
-				break // With the next tick again.
+				break // Retry at the next tick.
 			}
 		}
 	}
@@ -130,7 +128,7 @@ func (w *wishes) heard() map[*partition.Partition]model.TopicID {
 	return heard
 }
 
-// gather asks the partitions what they want. None wants two things at a time.
+// gather collects the partitions' ISR changes. Each has at most one in flight.
 func (w *wishes) gather(of map[*partition.Partition]model.TopicID) (all []wish) {
 	now := w.owner.opts.Now()
 	for p, topic := range of {
@@ -141,7 +139,7 @@ func (w *wishes) gather(of map[*partition.Partition]model.TopicID) (all []wish) 
 	return all
 }
 
-// ask sends wishes, and returns those that have to be sent again.
+// ask sends ISR changes and returns those to retry.
 func (w *wishes) ask(ctx context.Context, some []wish) (left []wish) {
 	codes, err := w.decided(ctx, some)
 	if err != nil {
@@ -155,7 +153,7 @@ func (w *wishes) ask(ctx context.Context, some []wish) (left []wish) {
 			left = append(left, x)
 		case !ok, code == wire.OperationNotAttempted, code == wire.NotController:
 			left = append(left, x)
-		case code != wire.IneligibleReplica && code != wire.InvalidRequest: // Granted, or too late.
+		case code != wire.IneligibleReplica && code != wire.InvalidRequest: // Accepted or outdated.
 			x.Answered(x.Wish, false)
 		case x.unsure:
 			x.unsure = false
@@ -167,7 +165,7 @@ func (w *wishes) ask(ctx context.Context, some []wish) (left []wish) {
 	return left
 }
 
-// decided is what the controller says to each wish.
+// decided sends an AlterPartition request and returns each partition's error code.
 func (w *wishes) decided(ctx context.Context, some []wish) (map[partID]wire.ErrorCode, error) {
 	answer, err := peers.As[*wire.AlterPartitionResponse](w.owner.opts.Ask(ctx, w.request(some)))
 	if err == nil && answer.ErrorCode != 0 {
