@@ -1,28 +1,24 @@
-// Package bootstrap decides how nodes that start together, each with an empty disk, found
-// one cluster and never two. It is a machine: it knows what nodes say of themselves, and
-// never how they are reached or where a promise is kept.
+// Package bootstrap lets nodes that start together with empty disks form exactly one cluster. It is a state
+// machine: it knows the status that nodes report, but not how they are reached or where a promise is stored.
 //
-// Each node asks all others what they are, and is asked. As soon as the one whose
-// address sorts first has heard of exactly as many as there should be, it draws the id of
-// a cluster and one for the disk of each, and promises that. The others promise the same.
-// A promise is on disk before anybody hears of it, and is never replaced by another. Who
-// has heard the same promise from all founds the cluster, with all as voters.
+// Each node polls all others for their status. Once the node whose address sorts first has heard from exactly the
+// expected number, it generates a cluster ID and a directory ID for each node, and promises to bootstrap that
+// cluster. The others make the same promise. A promise is on disk before it is announced and is never replaced. A
+// node that has seen the same promise from all members bootstraps the cluster, with all of them as voters.
 //
-//	            it is the first, and knows all          heard it from all
-//	undecided ────────────────────────────────→ promised ────────────────→ founded
-//	    │       heard of it from the first                                    ↑
-//	    └── heard of a founded cluster: joins it, as any later node            from a member
+//	            sorts first and knows all nodes         all have promised
+//	undecided ────────────────────────────────→ promised ────────────────→ bootstrapped
+//	    │       sees the first node's promise                                 ↑
+//	    └── finds an existing cluster: joins it like any later node        a member has bootstrapped
 //
-// Why there are never two: a cluster needs the promise of every member, and a node gives
-// one. Who sees other nodes than the rest may promise what nobody else does, and then
-// none is founded.
+// Two clusters cannot form, because a cluster needs every member's promise and each node gives only one. A node
+// that sees different peers than the rest may make a promise that no other node shares, and then no cluster forms.
 //
-// # Disks that are replaced
+// # Replaced disks
 //
-// A node whose disk was replaced has forgotten its promise. It gets the same one again,
-// with the id that its old disk had, as long as nobody has founded: then nobody has asked
-// the old disk for a vote. So that the first node does not make a second proposal, others
-// may promise nothing that they heard from an earlier life of it. A life is a process from
-// its start to its end; a question is numbered, and its answer does not count if another
-// life came by in between.
+// A node whose disk was replaced has lost its promise. As long as no node has bootstrapped, it adopts the same
+// promise again, with its old directory ID. That is safe because the old disk has never been asked for a vote. To
+// keep the first node from making a second proposal, the others must not adopt a promise from an earlier
+// incarnation of it. An incarnation (Life) is one run of a process. Requests are numbered, and a response is
+// ignored if another incarnation appeared after the request was sent.
 package bootstrap

@@ -9,55 +9,55 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Member is a node that a cluster is founded with.
+// Member is one of a cluster's initial nodes.
 type Member struct {
 	Listener  string       `json:"listener"`
-	Address   string       `json:"address"` // HOST:PORT by which other nodes reach it.
+	Address   string       `json:"address"` // HOST:PORT at which other nodes reach it.
 	Node      model.NodeID `json:"node"`
-	Directory string       `json:"directory"` // The id that its disk gets.
+	Directory string       `json:"directory"` // The directory ID assigned to its disk.
 }
 
-// Promise is a cluster that a node has agreed to found, and no other.
+// Promise is a node's commitment to bootstrap one specific cluster and no other.
 type Promise struct {
 	Cluster string   `json:"cluster"`
-	Members []Member `json:"members"` // The first of them proposed it.
-	Me      int      `json:"me"`      // Which of them has promised.
+	Members []Member `json:"members"` // The first member is the proposer.
+	Me      int      `json:"me"`      // Index of the member that made this promise.
 }
 
-// Status is what a node says of itself.
+// Status is what a node reports about itself.
 type Status struct {
-	Life     string       `json:"life"` // The id of its process.
+	Life     string       `json:"life"` // Incarnation ID of its process.
 	Listener string       `json:"listener"`
 	Address  string       `json:"address"`
-	Node     model.NodeID `json:"node"`              // model.NoNode if any will do.
-	Founders int          `json:"founders"`          // How many nodes it wants to found a cluster with.
-	Promise  *Promise     `json:"promise,omitempty"` // What it has on disk.
-	Cluster  string       `json:"cluster,omitempty"` // Of a node that belongs to one.
-	Known    []string     `json:"known,omitempty"`   // Addresses of other nodes that answer it.
-	// NowMillis is the clock of a node that belongs to a cluster, since 1970; 0 if it does not say.
+	Node     model.NodeID `json:"node"`              // model.NoNode if any ID is acceptable.
+	Founders int          `json:"founders"`          // Expected number of initial nodes.
+	Promise  *Promise     `json:"promise,omitempty"` // The promise on its disk.
+	Cluster  string       `json:"cluster,omitempty"` // Set if the node belongs to a cluster.
+	Known    []string     `json:"known,omitempty"`   // Addresses of other nodes that respond to it.
+	// NowMillis is the clock of a node that belongs to a cluster, in Unix milliseconds, or 0 if not reported.
 	NowMillis int64 `json:"now,omitempty"`
 }
 
-// maxOthers is how many addresses are remembered: strangers may come by.
+// maxOthers limits the remembered addresses, because unrelated nodes may connect.
 const maxOthers = 100
 
 // other is what is known of the node at an address.
 type other struct {
 	Status
-	fresh bool  // Status is what it said when it was last asked.
-	why   error // Of the last question that failed.
-	since int   // The question or visit at which this life of it was first met.
+	fresh bool  // Status is from the most recent request.
+	why   error // Error of the last failed request.
+	since int   // Value of clock when this incarnation was first seen.
 }
 
-// Machine is one node that wants to found a cluster.
+// Machine is the bootstrap state machine of one node.
 type Machine struct {
 	me     Status
-	clock  int // Counts questions and visits.
+	clock  int // Logical clock, advanced by requests and new incarnations.
 	others map[string]*other
-	twin   string // Why this node's address is not its own, if so.
+	twin   string // Address of another node that advertises this node's address, if any.
 }
 
-// New returns the machine of a node, with the promise that is on its disk.
+// New returns the state machine for a node. me includes the promise on its disk, if any.
 func New(me Status) *Machine {
 	m := &Machine{me: me, others: map[string]*other{}}
 	if me.Promise != nil {
@@ -70,7 +70,7 @@ func New(me Status) *Machine {
 	return m
 }
 
-// Status is what the node tells others.
+// Status returns the status that this node reports to others.
 func (m *Machine) Status() Status {
 	s := m.me
 	for _, o := range m.known() {
@@ -79,10 +79,10 @@ func (m *Machine) Status() Status {
 	return s
 }
 
-// Addresses are where other nodes are, as far as they came by or others know them.
+// Addresses returns the addresses of other nodes, learned from their requests or from peers.
 func (m *Machine) Addresses() []string { return slices.Sorted(maps.Keys(m.others)) }
 
-// known are the nodes that answer, in the order of their addresses.
+// known returns the nodes that respond, sorted by address.
 func (m *Machine) known() (all []*other) {
 	for _, address := range m.Addresses() {
 		if o := m.others[address]; o.fresh {
@@ -92,14 +92,14 @@ func (m *Machine) known() (all []*other) {
 	return all
 }
 
-// Visited tells of a node that asked this one, before it is answered.
+// Visited records a request from another node. Call it before responding.
 func (m *Machine) Visited(s Status) {
 	if s.Address != m.me.Address {
 		m.meet(s)
 	}
 }
 
-// at is what is known of an address.
+// at returns the entry for an address, creating it if needed.
 func (m *Machine) at(address string) *other {
 	o := m.others[address]
 	if o == nil {
@@ -111,7 +111,7 @@ func (m *Machine) at(address string) *other {
 	return o
 }
 
-// meet notes which life is at an address. What an earlier one said is forgotten.
+// meet records the incarnation at an address and discards the status of an earlier one.
 func (m *Machine) meet(s Status) *other {
 	o := m.at(s.Address)
 	if o.Life != s.Life {
@@ -121,14 +121,14 @@ func (m *Machine) meet(s Status) *other {
 	return o
 }
 
-// Ask numbers a question that is about to be sent.
+// Ask returns the number for a request that is about to be sent.
 func (m *Machine) Ask() (question int) {
 	m.clock++
 	return m.clock
 }
 
-// Heard tells what the node at an address has answered. Only what it says by the address
-// that it gives itself counts: there it will be reached later.
+// Heard records a response from address. The status is accepted only if it came from the node's advertised address,
+// where the node must be reachable later.
 func (m *Machine) Heard(question int, address string, s Status) {
 	m.forgive(address)
 	switch {
@@ -151,32 +151,32 @@ func (m *Machine) Heard(question int, address string, s Status) {
 	}
 }
 
-// forgive ends the trouble with a twin that is not at an address any more.
+// forgive clears an address conflict that was seen at address.
 func (m *Machine) forgive(address string) {
 	if m.twin == address {
 		m.twin = ""
 	}
 }
 
-// Failed tells that nobody answered at an address, and why.
+// Failed records that a request to address failed.
 func (m *Machine) Failed(address string, why error) {
 	m.forgive(address)
 	o := m.at(address)
 	o.fresh, o.why = false, why
 }
 
-// Promised tells that a promise is on disk.
+// Promised records that a promise is on disk.
 func (m *Machine) Promised(p *Promise) { m.me.Promise = p }
 
 // Outcome is what a node does next.
 type Outcome struct {
-	Promise *Promise // To be written to disk: then call Promised.
-	Found   bool     // The cluster that was promised is founded.
-	Join    string   // There is a cluster: the node at this address belongs to it.
-	Why     error    // What it waits for.
+	Promise *Promise // Write it to disk, then call Promised.
+	Found   bool     // Bootstrap the promised cluster.
+	Join    string   // Join the existing cluster of the node at this address.
+	Why     error    // What the node is waiting for.
 }
 
-// Next says what follows. random is asked for ids.
+// Next returns the node's next step. It generates IDs from random.
 func (m *Machine) Next(random io.Reader) (Outcome, error) {
 	if p := m.me.Promise; p != nil {
 		return m.await(p), nil
@@ -203,7 +203,7 @@ func (m *Machine) Next(random io.Reader) (Outcome, error) {
 	return Outcome{Promise: p}, err
 }
 
-// await looks whether all members have promised the same.
+// await checks whether all members have made the same promise.
 func (m *Machine) await(p *Promise) Outcome {
 	var missing []string
 	for i, x := range p.Members {
@@ -211,15 +211,15 @@ func (m *Machine) await(p *Promise) Outcome {
 			missing = append(missing, x.Address)
 		}
 	}
-	// Who belongs to the cluster knows that all have promised.
+	// A node that belongs to the cluster proves that all members have promised.
 	if missing == nil || slices.ContainsFunc(m.known(), func(o *other) bool { return o.Cluster == p.Cluster }) {
 		return Outcome{Found: true}
 	}
 	return Outcome{Why: &Missing{Promised: p.Cluster, Addresses: missing}}
 }
 
-// holder is the node that is a member of a promise: it has promised the same or, if it has
-// forgotten, is where that member was.
+// holder returns the node that fills a member's slot in a promise: one that made the same promise or, if the
+// promise was lost, the node at that member's address.
 func (m *Machine) holder(p *Promise, member int) *other {
 	for _, o := range m.known() {
 		if o.Promise != nil && o.Promise.Cluster == p.Cluster && o.Promise.Me == member {
@@ -233,9 +233,9 @@ func (m *Machine) holder(p *Promise, member int) *other {
 	return o
 }
 
-// follow returns the promise of another node as one of this node, nil if it is not to be
-// made. Only who proposed it is believed, or everybody if that was an earlier life of
-// this node.
+// follow returns another node's promise adapted for this node, or nil if it must not be adopted. Only the
+// proposer's promise is accepted, unless the proposer was an earlier incarnation of this node; then any member's
+// is.
 func (m *Machine) follow(o *other) *Promise {
 	if o.Promise == nil {
 		return nil
@@ -253,7 +253,7 @@ func (m *Machine) follow(o *other) *Promise {
 	return &p
 }
 
-// propose makes a promise for this node and all others.
+// propose creates a promise that covers this node and all known nodes.
 func (m *Machine) propose(known []*other, random io.Reader) (*Promise, error) {
 	id, err := model.NewUUID(random)
 	p := &Promise{Cluster: id.String()}

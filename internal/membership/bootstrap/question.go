@@ -6,28 +6,28 @@ import (
 	"fmt"
 )
 
-// Nodes ask each other in envelopes, which carry what no request of Kafka's is for. Kafka's
-// hold a request, which begins with its key: none has the one that prefix would be.
+// prefix marks a bootstrap request inside an Envelope request. Kafka's envelopes hold a request that begins with
+// its API key, and no API key matches these bytes.
 const prefix = "founding "
 
-// Question is what an envelope holds that asks a node what it is, and tells it who asks.
+// Question encodes the envelope payload that asks a node for its status and carries the sender's.
 func Question(s Status) ([]byte, error) {
 	b, err := json.Marshal(s)
 	return append([]byte(prefix), b...), err
 }
 
-// IsQuestion reports whether an envelope holds one.
+// IsQuestion reports whether an envelope holds a bootstrap request.
 func IsQuestion(b []byte) bool { return bytes.HasPrefix(b, []byte(prefix)) }
 
-// Asker is who has sent a question.
+// Asker decodes the sender's status from a request.
 func Asker(question []byte) (Status, error) {
 	return Answered(bytes.TrimPrefix(question, []byte(prefix)))
 }
 
-// Answer is what the node says.
+// Answer encodes a node's status as a response.
 func Answer(s Status) ([]byte, error) { return json.Marshal(s) }
 
-// Answered reads it.
+// Answered decodes a response.
 func Answered(answer []byte) (s Status, err error) {
 	if err = json.Unmarshal(answer, &s); err == nil && (s.Life == "" || s.Address == "") {
 		err = fmt.Errorf("no life or no address")

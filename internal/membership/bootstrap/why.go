@@ -8,13 +8,13 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Missing says whose answer or promise a node waits for.
+// Missing is an error that lists the nodes whose response or promise is outstanding.
 type Missing struct {
-	Promised  string // The cluster; "" if there is no promise yet.
+	Promised  string // The cluster ID, or "" if there is no promise yet.
 	Addresses []string
-	Known     []string // Who is there, this node included.
+	Known     []string // The nodes present, including this one.
 	Founders  int
-	Silent    error // Why others do not answer.
+	Silent    error // Why other nodes do not respond.
 }
 
 // Error implements error.
@@ -34,7 +34,7 @@ type errFirst string
 // Error implements error.
 func (e errFirst) Error() string { return fmt.Sprintf("%s proposes a cluster", string(e)) }
 
-// errTwin is about a node that gives itself the address of this one.
+// errTwin reports another node that advertises this node's address.
 type errTwin struct{ at, address string }
 
 // Error implements error.
@@ -42,7 +42,7 @@ func (e errTwin) Error() string {
 	return fmt.Sprintf("the node at %s says that it is reached at %s, as this one does: give each an address of its own (advertised.listeners)", e.at, e.address)
 }
 
-// hindrance is why these nodes and this one cannot found a cluster.
+// hindrance returns why this node and the known ones cannot bootstrap a cluster, or nil.
 func (m *Machine) hindrance(known []*other) error {
 	all := []string{m.me.Address}
 	ids := map[model.NodeID]string{m.me.Node: m.me.Address}
@@ -68,7 +68,7 @@ func (m *Machine) hindrance(known []*other) error {
 	return nil
 }
 
-// silent is why a node does not answer, nil if all do.
+// silent returns the error of a node that does not respond, or nil if all do.
 func (m *Machine) silent() error {
 	for _, address := range m.Addresses() {
 		if o := m.others[address]; !o.fresh && o.why != nil {

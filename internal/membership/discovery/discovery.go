@@ -1,6 +1,5 @@
-// Package discovery knows where other nodes may be: addresses and names that somebody
-// configured, as DNS has them at the moment. It never knows who is there, or what is
-// asked of them: what it finds is a hint.
+// Package discovery finds candidate addresses of other nodes from configured addresses, DNS and gossip. The results
+// are only hints: it does not verify which node is at an address or know what is sent there.
 package discovery
 
 import (
@@ -17,33 +16,33 @@ import (
 )
 
 const (
-	// pause is between two look-ups of the same names: many tries may come in it.
+	// pause is the minimum interval between lookups, however many connection attempts occur.
 	pause = time.Second
-	// patience is how long one look-up may take.
+	// patience is the timeout of one lookup.
 	patience = 5 * time.Second
-	// maxAddresses is more than a name has that stands for the nodes of one cluster.
+	// maxAddresses limits the results. It exceeds the size of any one cluster.
 	maxAddresses = 200
 )
 
-// SRV begins what names a record of DNS that lists nodes with their ports (RFC 2782).
+// SRV is the prefix for the name of a DNS SRV record, which lists nodes with their ports (RFC 2782).
 const SRV = "srv:"
 
-// Resolver asks DNS. The system's is a [net.Resolver].
+// Resolver performs DNS lookups. [net.Resolver] implements it.
 type Resolver interface {
 	LookupSRV(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// Options of a Finder.
+// Options configure a Finder.
 type Options struct {
 	// Places are HOST:PORT, where a host may have several addresses, or srv:NAME.
 	Places   []string
-	Resolver Resolver // Nil is the system's.
-	// Heard returns further addresses, without waiting; nil is none.
+	Resolver Resolver // Nil selects the system resolver.
+	// Heard, if not nil, returns additional addresses. It must not block.
 	Heard func() []string
 }
 
-// Finder finds addresses of nodes. Its methods may be called by many goroutines at once.
+// Finder finds node addresses. It is safe for concurrent use.
 type Finder struct {
 	opts   Options
 	found  atomic.Pointer[found]
@@ -51,10 +50,10 @@ type Finder struct {
 	wanted chan struct{}
 }
 
-// found is what a look-up came to.
+// found is the result of a lookup.
 type found struct {
 	addresses []string
-	why       error // Of places that were not found.
+	why       error // Errors for the places that did not resolve.
 	at        time.Time
 }
 
@@ -69,13 +68,13 @@ func New(o Options) *Finder {
 	return f
 }
 
-// Hint names addresses that somebody else has found, in place of those named before.
+// Hint sets addresses learned elsewhere, replacing the previous hints.
 func (f *Finder) Hint(addresses ...string) {
 	addresses = addresses[:min(len(addresses), maxAddresses)]
 	f.hints.Store(&addresses)
 }
 
-// with are the addresses of a look-up, and those that were named.
+// with adds the hinted and gossiped addresses to a lookup result.
 func (f *Finder) with(all []string) []string {
 	all = slices.Clone(all)
 	more := *f.hints.Load()
@@ -90,7 +89,7 @@ func (f *Finder) with(all []string) []string {
 	return all
 }
 
-// Look returns all addresses, HOST:PORT, as they are now, and why some places have none.
+// Look returns all current addresses as HOST:PORT, and an error for the places that did not resolve.
 func (f *Finder) Look(ctx context.Context) ([]string, error) {
 	last := f.found.Load()
 	if !last.at.IsZero() && time.Since(last.at) < pause {
@@ -138,7 +137,7 @@ func (f *Finder) look(ctx context.Context, place string) ([]string, error) {
 	return all, errors.Join(errs...)
 }
 
-// addresses are those of a host.
+// addresses resolves a host to HOST:PORT addresses.
 func (f *Finder) addresses(ctx context.Context, host, port string) ([]string, error) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return []string{net.JoinHostPort(host, port)}, nil
@@ -154,8 +153,8 @@ func (f *Finder) addresses(ctx context.Context, host, port string) ([]string, er
 	return all, nil
 }
 
-// unknown is the error of a name that was not found. It may be there later: names of
-// nodes often come with the nodes.
+// unknown returns the error for a failed lookup. The name may resolve later, because DNS records are often created
+// together with the nodes.
 func unknown(name string, err error) error {
 	var e *net.DNSError
 	if errors.As(err, &e) && e.IsNotFound {
@@ -164,7 +163,7 @@ func unknown(name string, err error) error {
 	return fmt.Errorf("DNS: %w", err)
 }
 
-// Known returns the addresses of the last look-up without waiting, and has Run look again.
+// Known returns the addresses from the last lookup without blocking, and asks Run to refresh them.
 func (f *Finder) Known() []string {
 	select {
 	case f.wanted <- struct{}{}:
@@ -173,12 +172,12 @@ func (f *Finder) Known() []string {
 	return f.with(f.found.Load().addresses)
 }
 
-// Run looks up what Known is asked for, until ctx ends.
+// Run performs the lookups that Known requests, until ctx ends.
 func (f *Finder) Run(ctx context.Context) {
 	for {
 		select {
 		case <-f.wanted:
-			_, _ = f.Look(ctx) // Who waits for an address says so.
+			_, _ = f.Look(ctx) // Callers that wait for an address report the error.
 		case <-ctx.Done():
 			return
 		}

@@ -19,47 +19,47 @@ import (
 )
 
 const (
-	// gossipLabel keeps apart what other programs gossip on the same network.
+	// gossipLabel separates this gossip from that of other programs on the same network.
 	gossipLabel = "barnabas"
-	// farewell is how long it may take to tell others that this node leaves.
+	// farewell is the timeout for announcing that this node leaves.
 	farewell = 200 * time.Millisecond
-	// maxMembers is more than a cluster has: others are not remembered.
+	// maxMembers limits the remembered members. It exceeds the size of any one cluster.
 	maxMembers = 200
-	// rejoin is how often a node asks for those of its peers that it does not hear, and
-	// search the same while it hears nobody.
+	// rejoin is how often a node contacts configured peers that are not gossip members. search replaces it while
+	// the node knows no members.
 	rejoin, search = 5 * time.Second, 300 * time.Millisecond
 )
 
-// Tags are what a node tells others by gossip: memberlist.MetaMaxSize bytes at most.
+// Tags are the metadata that a node gossips, at most memberlist.MetaMaxSize bytes.
 type Tags struct {
-	Address string       `json:"a"`           // HOST:PORT by which nodes reach it.
+	Address string       `json:"a"`           // HOST:PORT at which other nodes reach it.
 	Node    model.NodeID `json:"n"`           // model.NoNode while it has no id.
 	Cluster string       `json:"c,omitempty"` // "" while it belongs to none.
 }
 
-// GossipOptions say how to gossip.
+// GossipOptions configure gossip.
 type GossipOptions struct {
-	Listen string // HOST:PORT, by UDP and TCP.
-	Key    []byte // Of 16, 24 or 32 bytes, to encrypt by AES; nil is not at all.
+	Listen string // HOST:PORT, for both UDP and TCP.
+	Key    []byte // AES key of 16, 24 or 32 bytes; nil disables encryption.
 	Peers  *Finder
-	Name   string // Of this process, and of no other ever.
+	Name   string // Unique to this process, and never reused.
 	Tags   Tags
 	Log    *slog.Logger
-	// Transport takes the place of sockets; nil is sockets.
+	// Transport replaces the network; nil means real sockets.
 	Transport memberlist.Transport
 }
 
-// Gossip hears where other nodes are from any one of them, and tells where this one is.
-// What it hears is a hint: whoever is reached there says who it is.
+// Gossip learns the addresses of all nodes from any one of them, and announces this node's. The addresses are only
+// hints: the node reached there identifies itself.
 type Gossip struct {
 	opts    GossipOptions
 	list    *memberlist.Memberlist
-	tags    atomic.Pointer[[]byte] // Of this node.
+	tags    atomic.Pointer[[]byte] // This node's encoded tags.
 	others  others
-	unclear atomic.Bool // It was said that there are several clusters.
+	unclear atomic.Bool // The warning about multiple clusters has been logged.
 }
 
-// NewGossip begins to gossip.
+// NewGossip starts gossiping.
 func NewGossip(o GossipOptions) (*Gossip, error) {
 	g := &Gossip{opts: o}
 	g.others.self = o.Name
@@ -79,7 +79,7 @@ func NewGossip(o GossipOptions) (*Gossip, error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name, c.Label, c.SecretKey, c.Transport = o.Name, gossipLabel, o.Key, o.Transport
 	c.BindAddr, c.BindPort, c.AdvertisePort = host, int(port), int(port)
-	if o.Transport == nil { // Memberlist takes a name for all addresses.
+	if o.Transport == nil { // Memberlist would treat a host name as all interfaces.
 		at, err := net.ResolveIPAddr("ip", host)
 		if err != nil {
 			return nil, fmt.Errorf("gossip on %s: %w", o.Listen, err)
@@ -107,16 +107,16 @@ func (g *Gossip) keep(t Tags) error {
 	return err
 }
 
-// Tell tells others what this node has become.
+// Tell announces this node's new tags.
 func (g *Gossip) Tell(t Tags) error {
 	if err := g.keep(t); err != nil {
 		return err
 	}
-	_ = g.list.UpdateNode(time.Second) // Who misses it hears it with the next exchange.
+	_ = g.list.UpdateNode(time.Second) // Nodes that miss the update get it in the next exchange.
 	return nil
 }
 
-// Run looks for others to gossip with until ctx ends, and then says goodbye.
+// Run looks for gossip peers until ctx ends, and then leaves the group.
 func (g *Gossip) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		g.join(ctx)
@@ -131,12 +131,12 @@ func (g *Gossip) Run(ctx context.Context) {
 			t.Stop()
 		}
 	}
-	_ = g.list.Leave(farewell) // Who misses it finds out.
+	_ = g.list.Leave(farewell) // Nodes that miss this detect the departure themselves.
 	_ = g.list.Shutdown()
 }
 
-// join asks those peers that are not heard: they may be new, or on the other side of a cut
-// that is mended.
+// join contacts the configured peers that are not members. They may be new, or behind a network partition that has
+// healed.
 func (g *Gossip) join(ctx context.Context) {
 	peers, why := g.opts.Peers.Look(ctx)
 	for _, m := range *g.others.all.Load() {
@@ -151,8 +151,8 @@ func (g *Gossip) join(ctx context.Context) {
 	}
 }
 
-// Addresses are where other nodes of a cluster are, or of all if it is "". Where there are
-// several clusters, a node that belongs to none cannot know which is meant.
+// Addresses returns the addresses of a cluster's other nodes, or of all nodes if cluster is "". In that case it
+// returns nil if several clusters are visible, because the intended one is unknown.
 func (g *Gossip) Addresses(cluster string) (all []string) {
 	var clusters []string
 	for _, t := range *g.others.all.Load() {
@@ -176,7 +176,7 @@ func (g *Gossip) Addresses(cluster string) (all []string) {
 	return all
 }
 
-// Address is where a node of a cluster is by now, "" if nothing is heard of it.
+// Address returns the current address of a node in a cluster, or "" if unknown.
 func (g *Gossip) Address(cluster string, id model.NodeID) string {
 	for _, t := range *g.others.all.Load() {
 		if t.Cluster == cluster && t.Node == id {
@@ -186,7 +186,7 @@ func (g *Gossip) Address(cluster string, id model.NodeID) string {
 	return ""
 }
 
-// tagger tells memberlist the tags of this node, and has nothing else to say.
+// tagger is a memberlist.Delegate that supplies only this node's tags.
 type tagger struct{ g *Gossip }
 
 // NodeMeta implements memberlist.Delegate.
@@ -204,15 +204,15 @@ func (tagger) LocalState(bool) []byte { return nil }
 // MergeRemoteState implements memberlist.Delegate.
 func (tagger) MergeRemoteState([]byte, bool) {}
 
-// others are the nodes that are there, by name. Memberlist tells of them under its lock,
-// and of no more than maxMembers: strangers could make this node remember too much.
+// others holds the live members by name. Memberlist updates it under its own lock. It is capped at maxMembers so
+// that unauthenticated peers cannot exhaust memory.
 type others struct {
 	self string
 	by   map[string]member
 	all  atomic.Pointer[[]member]
 }
 
-// member is another node: what it says, and where it gossips.
+// member is another node's tags and gossip address.
 type member struct {
 	Tags
 	at string
@@ -238,7 +238,7 @@ func (o *others) NotifyUpdate(n *memberlist.Node) {
 	}
 	m := member{at: n.Address()}
 	if json.Unmarshal(n.Meta, &m.Tags) != nil {
-		m.Tags = Tags{} // It is there, and nothing can be done with what it says.
+		m.Tags = Tags{} // The member exists, but its tags are unusable.
 	}
 	o.by[n.Name] = m
 	o.show()

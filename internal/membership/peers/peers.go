@@ -1,9 +1,8 @@
-// Package peers holds the connections of this node to other nodes, and knows who
-// does not answer. It never knows what a request means, or which node has which
-// address.
+// Package peers manages this node's inter-broker connections and tracks unresponsive addresses. It does not
+// interpret requests or map nodes to addresses.
 //
-// An address that did not answer is left alone for a while that doubles: who asks
-// for it meanwhile is told at once. Then one tries again, and only he waits.
+// After a failure an address is in exponential backoff, during which requests fail at once. Then one request probes
+// the address, and only that caller waits.
 package peers
 
 import (
@@ -22,65 +21,65 @@ import (
 
 // Errors of Ask, besides those of package conn.
 var (
-	// ErrAway says that a peer did not answer a moment ago, and was not asked.
+	// ErrAway means that the request was not sent because the peer failed recently.
 	ErrAway = errors.New("peers: no answer from there lately")
-	// ErrElsewhere says that Forget was called while the peer was asked.
+	// ErrElsewhere means that Forget was called while the request was in flight.
 	ErrElsewhere = errors.New("peers: the node is not there any more")
 	// ErrClosed says that Close was called.
 	ErrClosed = errors.New("peers: closed")
 )
 
-// Options of Peers. The zero value is usable.
+// Options configure Peers. The zero value is usable.
 type Options struct {
-	// ClientID and SoftwareVersion are what peers see of this node.
+	// ClientID and SoftwareVersion identify this node to its peers.
 	ClientID, SoftwareVersion string
 	// Dial opens a connection; nil means TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Login says how to log in at an address, and must not wait. Nil, or an answer of nil, is not at all.
+	// Login returns the SASL mechanism for an address and must not block. A nil function or result disables
+	// authentication.
 	Login func(address string) sasl.Mechanism
-	// ConnectTimeout bounds dialling and the first exchange; 0 means 10 s.
+	// ConnectTimeout limits dialing and the initial handshake; 0 means 10 s.
 	ConnectTimeout time.Duration
-	// RequestTimeout bounds what Ask takes in all; 0 means 30 s, as in Kafka. Who does
-	// not answer in time has failed, so no request may ask for longer.
+	// RequestTimeout limits the total duration of Ask; 0 means 30 s, as in Kafka. A timeout counts as a peer
+	// failure, so no request may ask the peer to wait longer.
 	RequestTimeout time.Duration
-	// Backoff is for how long an address is left alone that did not answer, MaxBackoff
-	// what that grows to; 0 means 50 ms and 1 s, as in Kafka's clients.
+	// Backoff is the initial backoff for a failed address and MaxBackoff its limit. 0 means 50 ms and 1 s
+	// respectively, as in Kafka's clients.
 	Backoff, MaxBackoff time.Duration
-	// Reuse says that of each peer one goroutine asks for records, and is done with an
-	// answer when it asks again: see [conn.Options].
+	// Reuse allows fetch buffers to be reused. It requires that one goroutine per peer fetches, and that it is done
+	// with each response before the next request. See [conn.Options].
 	Reuse bool
 }
 
-// SoftwareName is how a node names itself to others, and is not a client to them.
+// SoftwareName is the client software name by which a node identifies itself as a node rather than a client.
 const SoftwareName = "barnabas-node"
 
-// maxIdle is how many addresses are remembered that nobody uses: nodes change
-// theirs, and clusters have fewer nodes.
+// maxIdle limits the unused addresses that are remembered, since nodes change addresses. It exceeds the size of a
+// cluster.
 const maxIdle = 256
 
-// Peers are the connections to other nodes. Its methods may be called by many
-// goroutines at once.
+// Peers holds the connections to other nodes. It is safe for concurrent use.
 type Peers struct {
 	opts Options
 	mu   struct {
 		lockorder.Mutex[lockorder.Peers]
 		closed bool
 		peers  map[string]*peer
-		// retired have requests under way, and get no more. With each stands its address.
+		// retired are peers that have requests in flight but get no new ones, with their addresses.
 		retired map[*peer]string
 	}
-	closing sync.WaitGroup // Connections that are forgotten.
+	closing sync.WaitGroup // Connections that are being closed.
 }
 
-// peer is what is known of one address. The lock of Peers guards it.
+// peer is the state of one address. It is guarded by the lock of Peers.
 type peer struct {
 	lanes    [lanes]*conn.Conn
-	used     time.Time   // The last request's end.
-	failures int         // Since the last answer.
-	until    time.Time   // Left alone till then.
-	trying   [lanes]bool // Somebody looks whether it is back.
-	why      error       // Of the last failure.
-	// asking are the requests under way, by what ends them.
+	used     time.Time   // When the last request ended.
+	failures int         // Consecutive failures.
+	until    time.Time   // End of the backoff.
+	trying   [lanes]bool // A probe request is in flight.
+	why      error       // Error of the last failure.
+	// asking holds the cancel functions of the requests in flight.
 	asking map[*context.CancelCauseFunc]struct{}
 }
 
@@ -100,9 +99,9 @@ func New(o Options) *Peers {
 	return p
 }
 
-// Ask sends a request and returns the answer. An error says nothing about whether
-// the peer acted, except ErrAway: it was not asked. A peer answers in order, so what
-// may wait there has a connection of its own: see laneOf.
+// Ask sends a request and returns the response. After an error the peer may or may not have acted, except after
+// ErrAway, when nothing was sent. A peer responds in order, so requests that may block there use separate
+// connections; see laneOf.
 func (p *Peers) Ask(ctx context.Context, address string, q wire.Request) (wire.Response, error) {
 	l := laneOf(q)
 	asking, giveUp := context.WithCancelCause(ctx)
@@ -121,8 +120,8 @@ func (p *Peers) Ask(ctx context.Context, address string, q wire.Request) (wire.R
 	return answer, err
 }
 
-// Forget ends all connections to an address, and the requests under way: the node that was
-// there is elsewhere by now, or has begun a new life, and the old one may never answer.
+// Forget closes all connections to an address and fails the requests in flight. Call it when the node has moved or
+// restarted, because the old process may never respond.
 func (p *Peers) Forget(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,8 +137,7 @@ func (p *Peers) Forget(address string) {
 	}
 }
 
-// Redial has new connections made for all that is asked from now on. The old ones end when
-// their requests are answered.
+// Redial makes all later requests use new connections. The old ones close when their requests complete.
 func (p *Peers) Redial() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -159,7 +157,7 @@ func (p *Peers) retireLocked(address string) {
 	}
 }
 
-// dropLocked ends the connections of a peer, if it is retired.
+// dropLocked closes a peer's connections if it is retired.
 func (p *Peers) dropLocked(x *peer) {
 	if _, ok := p.mu.retired[x]; ok {
 		delete(p.mu.retired, x)
@@ -167,7 +165,7 @@ func (p *Peers) dropLocked(x *peer) {
 	}
 }
 
-// As is an answer of the type that belongs to the request.
+// As converts a response to the type that matches the request.
 func As[A wire.Response](a wire.Response, err error) (answer A, _ error) {
 	if err != nil {
 		return answer, err
@@ -179,24 +177,23 @@ func As[A wire.Response](a wire.Response, err error) (answer A, _ error) {
 	return answer, err
 }
 
-// lane says which of a peer's connections a request takes. One is dialled when it is
-// first used.
+// lane selects which of a peer's connections a request uses. Each is dialed on first use.
 type lane int
 
 const (
-	soon       lane = iota // Heartbeats, votes, and what waits for the metadata log at most.
-	copying                // Waits for records.
-	reporting              // Says what is here, while the copier waits for records.
-	clients                // Waits for what a client wants.
-	committing             // Waits until partitions have committed.
-	verifying              // Waits for the coordinator of a transaction.
+	soon       lane = iota // Heartbeats, votes, and requests that wait at most for the metadata log.
+	copying                // Fetches that wait for records.
+	reporting              // Offset reports, sent while the replica fetcher waits for records.
+	clients                // Requests made on behalf of clients.
+	committing             // Transaction markers, which wait until they are committed.
+	verifying              // Requests that wait for a transaction coordinator.
 	lanes
 )
 
 func laneOf(q wire.Request) lane {
 	switch q.Key() {
 	case wire.FetchKey:
-		// One without topics belongs behind the one that waits, and has it answered.
+		// A fetch without topics must follow the waiting fetch on its connection, to end that wait.
 		if f, ok := q.(*wire.FetchRequest); ok && f.MaxWaitMs <= 0 && f.SessionEpoch < 0 && len(f.Topics) > 0 {
 			return reporting
 		}
@@ -213,8 +210,8 @@ func laneOf(q wire.Request) lane {
 	return soon
 }
 
-// Close ends all connections; requests under way fail. It returns when their
-// goroutines are gone.
+// Close closes all connections and fails the requests in flight. It returns when the connections' goroutines have
+// exited.
 func (p *Peers) Close() {
 	p.mu.Lock()
 	p.mu.closed = true
@@ -249,7 +246,7 @@ func (x *peer) close() {
 	}
 }
 
-// begin returns the peer if it may be asked.
+// begin registers a request and returns its peer, unless the address is in backoff.
 func (p *Peers) begin(address string, l lane, giveUp *context.CancelCauseFunc) (*peer, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -272,8 +269,8 @@ func (p *Peers) begin(address string, l lane, giveUp *context.CancelCauseFunc) (
 	return x, nil
 }
 
-// forgetLocked makes place for one more address. Connections that nobody uses are
-// closed by the peer at last, or are closed already.
+// forgetLocked makes room for one more address by evicting the least recently used idle one. Idle connections are
+// eventually closed by the peer anyway.
 func (p *Peers) forgetLocked() {
 	if len(p.mu.peers) < maxIdle {
 		return
@@ -287,7 +284,7 @@ func (p *Peers) forgetLocked() {
 	p.retireLocked(oldest)
 }
 
-// end notes what the outcome of a request says of the peer.
+// end updates a peer's failure state from the outcome of a request.
 func (p *Peers) end(ctx context.Context, x *peer, l lane, giveUp *context.CancelCauseFunc, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -301,8 +298,8 @@ func (p *Peers) end(ctx context.Context, x *peer, l lane, giveUp *context.Cancel
 	case err == nil || errors.Is(err, conn.ErrUnsupported):
 		x.failures, x.why = 0, nil
 	case errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, conn.ErrClosed):
-		// The asker's affair.
-	case now.Before(x.until): // One of several that failed together.
+		// Canceled locally, which says nothing about the peer.
+	case now.Before(x.until): // Concurrent failures count once.
 	default:
 		x.until = now.Add(min(p.opts.MaxBackoff, p.opts.Backoff<<min(x.failures, 16)))
 		x.failures++
