@@ -1,7 +1,7 @@
-// Package balance plans which nodes have the copies of which partitions: it is told how a cluster
-// is, and says which partitions should have other replicas. It knows nothing of how they get there.
+// Package balance plans replica placement. Given a cluster's state, it returns the partitions to reassign. It does
+// not carry out reassignments.
 //
-// Three rules hold for every plan. Copies never come closer together than they were: what counts is
-// how many of them a rack has. A node that is closed gets nothing. And no copy moves without need,
-// for that is what costs: to change who leads costs nothing.
+// Every plan follows three rules. Rack awareness never gets worse, measured by a partition's replicas per rack. A
+// closed node receives nothing. And no replica moves without need, because moving data is expensive whereas
+// changing the leader is free.
 package balance

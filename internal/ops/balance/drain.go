@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Drain takes everything from a node. Its copies go to the nodes that have least, rather into a
-// rack that has none yet. Where each other node has a copy already, this one stays, and another
-// leads; stay says how many do. With fewer they go without one in their place, but never the last.
+// Drain plans moving all replicas off a node. They go to the least loaded nodes, preferring racks that have no
+// replica of the partition. If every other node already has one, the replica stays and only leadership moves; stay
+// counts these. With fewer set, such replicas are removed without replacement, except a partition's last one.
 func Drain(nodes []Node, parts []Partition, id model.NodeID, fewer bool) (moves []Move, stay int) {
 	w := newWorld(nodes, parts)
 	gone := slices.IndexFunc(w.nodes, func(n Node) bool { return n.ID == id })
@@ -30,7 +30,7 @@ func Drain(nodes []Node, parts []Partition, id model.NodeID, fewer bool) (moves 
 	return w.moves(), stay
 }
 
-// heir is who gets the copy of a partition that a node has, or -1 if all have one.
+// heir returns the node that should take over a node's replica, or -1 if every open node already has one.
 func (w *world) heir(p, from int) int {
 	best := -1
 	for n := range w.nodes {
@@ -45,8 +45,8 @@ func (w *world) heir(p, from int) int {
 	return best
 }
 
-// relieve has the open node lead that leads least, if a node that goes did, or the one that came
-// in its place.
+// relieve gives leadership to the open replica with the fewest leaderships, if the drained node was the preferred
+// leader.
 func (w *world) relieve(p, gone int) {
 	led := w.given[p].Replicas[0] == w.nodes[gone].ID
 	for _, n := range slices.Clone(w.parts[p].nodes) {

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// Even shares copies, bytes, leaders and traffic out among the nodes that are open, with as few new copies
-// as can be. What closed nodes have stays there.
+// Even balances replicas, bytes, leaders and traffic across the open nodes, with as few replica moves as possible.
+// Replicas on closed nodes stay there.
 func Even(nodes []Node, parts []Partition) []Move {
 	w := newWorld(nodes, parts)
 	w.spread()
-	// An exchange for traffic undoes nothing of what comes before it, but may let that get further.
+	// A swap for traffic does not undo the earlier steps, but may let them make more progress.
 	for again := true; again; again = w.evenWritten() {
 		w.even(w.copies, w.movable, w.move)
 		w.evenBytes()
@@ -21,20 +21,20 @@ func Even(nodes []Node, parts []Partition) []Move {
 	return w.moves()
 }
 
-// spread takes copies out of racks that have more of a partition than others could.
+// spread moves replicas to racks that hold fewer replicas of their partition.
 func (w *world) spread() {
 	for p := range w.parts {
 		for at := 0; at < len(w.parts[p].nodes); at++ {
 			from := w.parts[p].nodes[at]
 			if to := w.heir(p, from); !w.nodes[from].Closed && to >= 0 && w.near(p, to, from) < w.near(p, from, from) {
 				w.move(p, from, to)
-				at = -1 // Others may go by now. Each move brings the copies further apart, so that it ends.
+				at = -1 // Other replicas may be movable now. Each move improves the spread, so this terminates.
 			}
 		}
 	}
 }
 
-// movable finds a partition whose copy may go from one node to another, and is not among some, or -1.
+// movable returns a partition whose replica may move between two nodes and that is not excluded by not, or -1.
 func (w *world) movable(from, to int, not []int) int {
 	for _, p := range w.has[from] {
 		if w.may(p, from, to) && !slices.Contains(not, p) {
@@ -44,29 +44,29 @@ func (w *world) movable(from, to int, not []int) int {
 	return -1
 }
 
-// step is a copy, or a leadership, that goes from one node to another.
+// step moves one replica or leadership between two nodes.
 type step struct{ part, from, to int }
 
-// even shares a load out until no node has two more than another to which it could give one, be it
-// by way of others. find says what could go from one node to another, and give has it go.
+// even balances a load until no node has two more than a node it could give to, directly or through others. find
+// returns what could move between two nodes, and give moves it.
 func (w *world) even(load []int, find func(from, to int, not []int) int, give func(p, from, to int)) {
 	for moved := true; moved; {
 		moved = false
-		content := make([]bool, len(w.nodes)) // Those who have nobody to give to.
+		content := make([]bool, len(w.nodes)) // Nodes that have no node to give to.
 		for from := w.fullest(load, content); from >= 0; from = w.fullest(load, content) {
 			path, reached := w.path(load, from, find)
 			for _, s := range path {
 				give(s.part, s.from, s.to)
 				moved = true
 			}
-			for _, n := range reached { // Who has no more finds nobody either.
+			for _, n := range reached { // A reachable node with no higher load would find no path either.
 				content[n] = content[n] || load[n] <= load[from]
 			}
 		}
 	}
 }
 
-// fullest is the open node with most that is not content, or -1.
+// fullest returns the most loaded open node that is not content, or -1.
 func (w *world) fullest(load []int, content []bool) int {
 	best := -1
 	for n := range w.nodes {
@@ -77,9 +77,9 @@ func (w *world) fullest(load []int, content []bool) int {
 	return best
 }
 
-// path finds the shortest way from a node to one that has two less, and tries those first that have
-// least. No partition is on it twice, so that each step leaves the others possible. If there is no
-// way, it returns the nodes that can be reached.
+// path finds the shortest chain of moves from a node to one whose load is at least two lower, trying the least
+// loaded first. No partition appears twice, so the steps do not conflict. If there is no path, it returns the
+// reachable nodes.
 func (w *world) path(load []int, from int, find func(from, to int, not []int) int) (path []step, reached []int) {
 	var rest []int // Not reached yet.
 	for n := range w.nodes {
@@ -118,7 +118,7 @@ func (w *world) path(load []int, from int, find func(from, to int, not []int) in
 	return nil, reached
 }
 
-// evenLeaders changes the order of replicas: it costs nothing.
+// evenLeaders balances preferred leaders by reordering replicas, which moves no data.
 func (w *world) evenLeaders() {
 	w.even(w.leads, func(from, to int, not []int) int {
 		for _, p := range w.has[from] {
@@ -130,11 +130,11 @@ func (w *world) evenLeaders() {
 	}, func(p, _, to int) { w.prefer(p, to) })
 }
 
-// worth is the part of the average bytes of a node by which two nodes may differ: to be more exact
-// would cost more copies than it is worth.
+// worth sets the tolerated byte difference between two nodes, as a divisor of the average. A closer balance would
+// not be worth the extra moves.
 const worth = 10
 
-// evenBytes lets nodes exchange large copies for small ones.
+// evenBytes balances disk usage by swapping large replicas for small ones.
 func (w *world) evenBytes() {
 	open := w.open()
 	slack := mean(w.bytes, open) / worth
@@ -142,8 +142,8 @@ func (w *world) evenBytes() {
 	}
 }
 
-// exchange makes the best exchange between the fullest and the emptiest nodes that have one. It
-// returns false if there is none that helps.
+// exchange makes the best swap between the fullest and emptiest nodes that have one. It returns false if no swap
+// helps.
 func (w *world) exchange(open []int, slack int64) bool {
 	slices.SortStableFunc(open, func(a, b int) int { return cmp.Compare(w.bytes[b], w.bytes[a]) })
 	for _, from := range open {
@@ -166,9 +166,9 @@ func (w *world) exchange(open []int, slack int64) bool {
 	return false
 }
 
-// trade finds a copy to give, and one to take for it, that bring two nodes together: as small a one
-// to take as closes half of the gap or more, else those that close most of it. Less than half the
-// slack is not worth it. A node that has more copies takes none.
+// trade picks a replica to give and one to take in return to narrow the gap between two nodes. It prefers the
+// smallest one to take that closes at least half the gap, and otherwise the pair that closes the most. Moving less
+// than half the slack is not worthwhile. A node that has more replicas takes none back.
 func (w *world) trade(from, to int, gap, slack int64) (give, take int) {
 	bySize := func(a, b int) int { return cmp.Compare(w.parts[a].bytes, w.parts[b].bytes) }
 	offers, wants := w.offers(from, to), w.offers(to, from)
@@ -178,7 +178,7 @@ func (w *world) trade(from, to int, gap, slack int64) (give, take int) {
 		wants = []int{-1}
 	}
 	give, take = -1, -1
-	left := gap - max(slack, 1) // What would be between them.
+	left := gap - max(slack, 1) // The remaining gap that a swap must achieve.
 	for _, want := range wants {
 		size := int64(0)
 		if want >= 0 {
@@ -202,7 +202,7 @@ func (w *world) trade(from, to int, gap, slack int64) (give, take int) {
 
 func abs(n int64) int64 { return max(n, -n) }
 
-// offers are the partitions whose copies may go from one node to another.
+// offers returns the partitions whose replicas may move from one node to another.
 func (w *world) offers(from, to int) (out []int) {
 	for _, p := range w.has[from] {
 		if w.may(p, from, to) {

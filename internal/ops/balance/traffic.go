@@ -5,34 +5,34 @@ import (
 	"slices"
 )
 
-// Traffic is shared out last, and by exchanges alone: each node keeps as many copies and leaders
-// as it has. What is written to a partition counts for each node that has a copy, and once
-// more, apart from that, for the one that leads: it sends all of it to followers and consumers.
+// Traffic is balanced last and only by swaps, so each node keeps its replica and leader counts. A partition's write
+// rate counts for every replica. It counts separately for the leader, which sends all of it to followers and
+// consumers.
 
 const (
-	// trafficWorth is as [worth], and less exact: traffic changes from hour to hour.
+	// trafficWorth is like [worth] but more tolerant, because traffic changes from hour to hour.
 	trafficWorth = 5
-	// leastTraffic is by how many bytes a second two nodes may always differ: no machine feels it.
+	// leastTraffic is a difference in bytes per second that is always tolerated, because it is negligible.
 	leastTraffic = 100 << 10
-	// maxBusy is how many partitions of a node, the busiest, are tried against each of another's.
+	// maxBusy is how many of a node's busiest partitions are tried against each partition of another node.
 	maxBusy = 32
 )
 
-// goods are what nodes exchange for the sake of traffic: copies, or leaderships.
+// goods describes what nodes swap to balance traffic: replicas or leaderships.
 type goods struct {
 	holders func(p part) []int
 	offers  func(from, to int) []int
-	// fits says which exchanges between two nodes do no other harm.
+	// fits reports which swaps between two nodes do no other harm.
 	fits func(from, to int) func(give, take int) bool
 	hand func(p, from, to int)
 }
 
-// evenWritten lets nodes exchange busy copies for quiet ones, and reports whether any did.
+// evenWritten swaps busy replicas for quiet ones and reports whether it swapped any.
 func (w *world) evenWritten() bool {
 	return w.evenTraffic(goods{holders: func(p part) []int { return p.nodes }, offers: w.offers, fits: w.keepsBytes, hand: w.move})
 }
 
-// evenLed does so with leaderships, which costs nothing.
+// evenLed is evenWritten for leaderships, which moves no data.
 func (w *world) evenLed() bool {
 	return w.evenTraffic(goods{
 		holders: func(p part) []int { return p.nodes[:min(1, len(p.nodes))] },
@@ -44,12 +44,12 @@ func (w *world) evenLed() bool {
 	})
 }
 
-// keepsBytes allows the exchanges that bring the bytes of two nodes no further apart, or leave
-// those of all nodes even: a full disk is worse than a busy one.
+// keepsBytes allows swaps that do not widen the byte gap between two nodes, or that leave all nodes within
+// tolerance. A full disk is worse than a busy one.
 func (w *world) keepsBytes(from, to int) func(give, take int) bool {
 	open := w.open()
 	slack := mean(w.bytes, open) / worth
-	least := (w.bytes[from] + w.bytes[to]) / 2 // Between the two, whatever they exchange.
+	least := (w.bytes[from] + w.bytes[to]) / 2 // Their midpoint, which no swap changes.
 	most := least
 	for _, n := range open {
 		if n != from && n != to {
@@ -63,7 +63,7 @@ func (w *world) keepsBytes(from, to int) func(give, take int) bool {
 	}
 }
 
-// evenTraffic makes exchanges until none helps, and reports whether it made any.
+// evenTraffic swaps until no swap helps, and reports whether it made any.
 func (w *world) evenTraffic(g goods) (changed bool) {
 	for w.round(g) {
 		changed = true
@@ -71,7 +71,7 @@ func (w *world) evenTraffic(g goods) (changed bool) {
 	return changed
 }
 
-// round has each node, the busiest first, make one exchange with the quietest that has one.
+// round lets each node, busiest first, make one swap with the quietest node that offers one.
 func (w *world) round(g goods) (changed bool) {
 	load := make([]int64, len(w.nodes))
 	for _, p := range w.parts {
@@ -101,9 +101,9 @@ func (w *world) round(g goods) (changed bool) {
 	return changed
 }
 
-// barter finds the exchange that closes most of the gap between two nodes, or -1. It has to close a
-// fifth of the busier partition's traffic, lest two that are alike change places with each plan, and a
-// thousandth of the gap.
+// barter finds the swap that closes most of the traffic gap between two nodes, or returns -1. It must close a
+// thousandth of the gap and a fifth of the busier partition's traffic, so that similar partitions do not trade
+// places in every plan.
 func (w *world) barter(g goods, from, to int, gap int64) (give, take int) {
 	busiest := func(a, b int) int { return cmp.Or(cmp.Compare(w.parts[b].traffic, w.parts[a].traffic), a-b) }
 	offers := slices.Compact(slices.SortedFunc(slices.Values(g.offers(from, to)), busiest))

@@ -7,52 +7,52 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Node is one that may have copies.
+// Node is a broker that may host replicas.
 type Node struct {
 	ID     model.NodeID
-	Rack   string // Those without one are in one rack together.
-	Closed bool   // It gets nothing: it is away, or is to be empty.
+	Rack   string // Nodes without a rack count as one rack.
+	Closed bool   // It receives no replicas, because it is down or being drained.
 }
 
-// Partition is where copies are, or will be when all that moves has arrived.
+// Partition is a replica assignment, as it will be once ongoing reassignments complete.
 type Partition struct {
 	model.Partition
-	Replicas []model.NodeID // The first one is to lead.
-	Bytes    int64          // Of one copy.
-	Traffic  int64          // Bytes a second that are written to it.
+	Replicas []model.NodeID // The first is the preferred leader.
+	Bytes    int64          // Size of one replica.
+	Traffic  int64          // Write rate in bytes per second.
 }
 
-// Move gives a partition other replicas, or the same in another order.
+// Move reassigns a partition to other replicas or reorders them.
 type Move struct {
 	Partition
 	From []model.NodeID
 }
 
-// New are the nodes that get a copy.
+// New returns the nodes that gain a replica.
 func (m *Move) New() []model.NodeID {
 	return slices.DeleteFunc(slices.Clone(m.Replicas), func(n model.NodeID) bool { return slices.Contains(m.From, n) })
 }
 
-// world is a cluster that is being changed. Nodes and partitions are known by their places in it.
+// world is the working copy of a cluster during planning. Nodes and partitions are identified by index.
 type world struct {
 	nodes  []Node
-	rack   []int // Of each node, by number.
+	rack   []int // Rack index of each node.
 	parts  []part
 	given  []Partition
 	copies []int
 	bytes  []int64
 	leads  []int
-	// has are the partitions of each node, and some that it had: look before you take one.
+	// has lists each node's partitions. It may include ones that have moved away, so check before use.
 	has [][]int
 }
 
-// part is a partition with the places of its nodes.
+// part is a partition with the indexes of its nodes.
 type part struct {
 	nodes          []int
 	bytes, traffic int64
 }
 
-// newWorld takes nodes and partitions; who is not among the nodes counts as one that is closed.
+// newWorld builds a world. A replica's node that is missing from nodes counts as closed.
 func newWorld(nodes []Node, parts []Partition) *world {
 	w := &world{nodes: slices.Clone(nodes), given: parts, parts: make([]part, len(parts))}
 	at := map[model.NodeID]int{}
@@ -79,7 +79,7 @@ func newWorld(nodes []Node, parts []Partition) *world {
 	}
 	n := len(w.nodes)
 	w.copies, w.bytes, w.leads, w.has = make([]int, n), make([]int64, n), make([]int, n), make([][]int, n)
-	// In no order, so that what moves together is of many topics.
+	// Shuffle, so that partitions that move together come from many topics.
 	for _, i := range rand.New(rand.NewPCG(0, 0)).Perm(len(parts)) {
 		for at, n := range w.parts[i].nodes {
 			w.count(i, n, 1)
@@ -91,7 +91,7 @@ func newWorld(nodes []Node, parts []Partition) *world {
 	return w
 }
 
-// count notes that a node has a copy more, or one less.
+// count records that a node gained or lost a replica.
 func (w *world) count(p, n, by int) {
 	w.copies[n] += by
 	w.bytes[n] += int64(by) * w.parts[p].bytes
@@ -100,7 +100,7 @@ func (w *world) count(p, n, by int) {
 	}
 }
 
-// near is how many copies a partition has in the rack of a node, without that of another node.
+// near returns how many replicas of p are in node n's rack, not counting node without.
 func (w *world) near(p, n, without int) (near int) {
 	for _, x := range w.parts[p].nodes {
 		if x != without && w.rack[x] == w.rack[n] {
@@ -110,18 +110,18 @@ func (w *world) near(p, n, without int) (near int) {
 	return near
 }
 
-// may reports whether a copy may go from one node to another.
+// may reports whether a replica may move from one node to another.
 func (w *world) may(p, from, to int) bool {
 	nodes := w.parts[p].nodes
 	return !w.nodes[to].Closed && slices.Contains(nodes, from) && !slices.Contains(nodes, to) && w.near(p, to, from) <= w.near(p, from, from)
 }
 
-// mayLead reports whether a leadership may go from one node to another.
+// mayLead reports whether leadership may move from one node to another.
 func (w *world) mayLead(p, from, to int) bool {
 	return w.parts[p].nodes[0] == from && slices.Contains(w.parts[p].nodes, to)
 }
 
-// open are the nodes that may get something.
+// open returns the nodes that may receive replicas.
 func (w *world) open() (open []int) {
 	for n := range w.nodes {
 		if !w.nodes[n].Closed {
@@ -139,7 +139,7 @@ func mean(load []int64, nodes []int) (sum int64) {
 	return sum / int64(max(len(nodes), 1))
 }
 
-// move takes a copy from one node to another, which leads if that did.
+// move moves a replica between nodes, together with its leadership, if any.
 func (w *world) move(p, from, to int) {
 	at := slices.Index(w.parts[p].nodes, from)
 	w.parts[p].nodes[at] = to
@@ -151,7 +151,7 @@ func (w *world) move(p, from, to int) {
 	}
 }
 
-// drop takes a copy away.
+// drop removes a replica.
 func (w *world) drop(p, from int) {
 	w.leads[w.parts[p].nodes[0]]--
 	w.parts[p].nodes = slices.DeleteFunc(w.parts[p].nodes, func(n int) bool { return n == from })
@@ -159,7 +159,7 @@ func (w *world) drop(p, from int) {
 	w.count(p, from, -1)
 }
 
-// prefer has another node lead a partition of which it has a copy.
+// prefer makes one of a partition's replicas the preferred leader.
 func (w *world) prefer(p, n int) {
 	nodes := w.parts[p].nodes
 	w.leads[nodes[0]]--
@@ -168,7 +168,7 @@ func (w *world) prefer(p, n int) {
 	nodes[0], nodes[at] = nodes[at], nodes[0]
 }
 
-// moves are what has changed.
+// moves returns the assignments that have changed.
 func (w *world) moves() (out []Move) {
 	for i, p := range w.given {
 		to := make([]model.NodeID, len(w.parts[i].nodes))

@@ -1,6 +1,5 @@
-// Package health finds out how a cluster is: its nodes, who keeps the metadata, and what is
-// not as it should be. It asks as clients do, so that whoever asks gets the same answer, and any
-// Kafka cluster has one.
+// Package health reports on a cluster's nodes, metadata quorum and problems. It uses ordinary client requests, so
+// all callers get the same result and it works with any Kafka cluster.
 package health
 
 import (
@@ -21,47 +20,49 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Cluster is how a cluster is.
+// Cluster is a cluster's health report.
 type Cluster struct {
 	ID         string       `json:"cluster"`
 	Controller model.NodeID `json:"controller"`
 	Nodes      []*Node      `json:"nodes"`
-	// Controllers only keep the metadata, and are not among Nodes. Without an active one they are not known.
+	// Controllers are the controller-only nodes, which are not in Nodes. They are unknown while there is no active
+	// controller.
 	Controllers []*Node  `json:"controllers,omitempty"`
 	Partitions  int      `json:"partitions"`
 	Leaderless  int      `json:"withoutLeader"`
 	Behind      int      `json:"withTooFewInSync"`
 	Moving      int      `json:"moving"`
 	Problems    []string `json:"problems"`
-	// Secure is the step of cluster secure that the node has taken that was asked; "" for none.
+	// Secure is the step of 'cluster secure' that the queried node has reached, or "" for none.
 	Secure string `json:"secure,omitempty"`
-	voters int    // Some may be no brokers.
+	voters int    // Size of the quorum, including controller-only nodes.
 }
 
-// Node is one of a cluster.
+// Node is one node in the report.
 type Node struct {
 	ID      model.NodeID `json:"node"`
 	Address string       `json:"address"`
-	// Role is "controller" for a node that only keeps the metadata, else "".
+	// Role is "controller" for a controller-only node, and otherwise "".
 	Role   string `json:"role,omitempty"`
 	Rack   string `json:"rack,omitempty"`
 	Fenced bool   `json:"fenced"`
 	Votes  bool   `json:"votes"`
-	Lag    *int64 `json:"lag"` // nil if nobody knows
+	Lag    *int64 `json:"lag"` // Metadata log lag; nil if unknown.
 	Leads  int    `json:"leads"`
 	Copies int    `json:"copies"`
 	Behind int    `json:"behind"`
-	// Chains has how many copies are in chains, nil if the cluster has none.
+	// Chains counts the node's roles in chain replication. It is nil if the cluster has no chains.
 	Chains *Roles `json:"chains,omitempty"`
-	// Drained nodes get no copies.
+	// Drained means that the node receives no replicas.
 	Drained bool `json:"drained,omitempty"`
-	// Maintenance is until when nobody else gets the node's copies, nil if it has none.
+	// Maintenance is when the node's maintenance mode ends, or nil. Until then its replicas are not rebuilt
+	// elsewhere.
 	Maintenance *time.Time `json:"maintenance,omitempty"`
 	// LogDirs is empty if the broker is fenced, or it or the controller does not report directories.
 	LogDirs []LogDir `json:"logDirs,omitempty"`
 }
 
-// Roles are how often a node has each role in chains.
+// Roles counts a node's replicas by their role in a chain.
 type Roles struct {
 	Solo   int `json:"solo"`
 	Head   int `json:"head"`
@@ -83,16 +84,16 @@ func (r *Roles) Add(role string) {
 	}
 }
 
-// The settings of a cluster that say what operators do to its nodes.
+// Cluster-wide settings that list the drained nodes and those in maintenance mode.
 const (
 	Drained     = "cluster.drained"
 	Maintenance = "cluster.maintenance"
 )
 
-// Examine asks a cluster for all that says how it is.
+// Examine queries a cluster and returns its health report.
 func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, error) {
 	q := wire.NewMetadataRequest()
-	q.Topics, q.AllowAutoTopicCreation = nil, false // All of them.
+	q.Topics, q.AllowAutoTopicCreation = nil, false // Nil requests all topics.
 	meta, err := ask[*wire.MetadataResponse](ctx, b, q)
 	if err != nil {
 		return nil, err
@@ -124,8 +125,7 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 	return h, nil
 }
 
-// ask sends a request and returns the answer in its own type. An error code of the whole is an
-// error.
+// ask sends a request and returns the response as its concrete type.
 func ask[R wire.Response](ctx context.Context, b cluster.Broker, q wire.Request) (answer R, _ error) {
 	r, err := b.Do(ctx, q)
 	if err != nil {
@@ -145,7 +145,7 @@ func refusal(what string, code int16) error {
 	return fmt.Errorf("%s: %w", what, wire.ErrorCode(code))
 }
 
-// Nodes are those that are registered, by their numbers, without what they have.
+// Nodes returns the registered brokers, sorted by ID, without replica counts.
 func Nodes(ctx context.Context, b cluster.Broker, now time.Time) ([]*Node, error) {
 	q := wire.NewDescribeClusterRequest()
 	q.IncludeFencedBrokers = true
@@ -180,9 +180,9 @@ func Nodes(ctx context.Context, b cluster.Broker, now time.Time) ([]*Node, error
 	return nodes, nil
 }
 
-// defaults are the lists that operators have set.
+// defaults returns the cluster-wide Drained and Maintenance lists.
 func defaults(ctx context.Context, b cluster.Broker) (map[string][]string, error) {
-	const broker = 4 // Without a name it is all of them.
+	const broker = 4 // An empty resource name selects the cluster-wide defaults.
 	q := wire.NewDescribeConfigsRequest()
 	x := wire.Extend(&q.Resources)
 	x.ResourceType, x.ConfigurationKeys = broker, []string{Drained, Maintenance}
@@ -204,7 +204,7 @@ func defaults(ctx context.Context, b cluster.Broker) (map[string][]string, error
 	return out, nil
 }
 
-// Node returns a node, or one without anything: it is gone.
+// Node returns the node with an ID, or an empty Node if it no longer exists.
 func (h *Cluster) Node(id int32) *Node {
 	for _, of := range [][]*Node{h.Nodes, h.Controllers} {
 		for _, n := range of {
@@ -216,7 +216,7 @@ func (h *Cluster) Node(id int32) *Node {
 	return &Node{}
 }
 
-// askSecure finds out whether nodes know each other by the cluster's key.
+// askSecure determines whether nodes authenticate each other with the cluster key.
 func (h *Cluster) askSecure(ctx context.Context, b cluster.Broker) error {
 	q := wire.NewApiVersionsRequest()
 	q.ClientSoftwareName, q.ClientSoftwareVersion = "barnabas", "health"
@@ -232,15 +232,14 @@ func (h *Cluster) askSecure(ctx context.Context, b cluster.Broker) error {
 	return nil
 }
 
-// IsSecured reports whether nobody is a node without the cluster's key.
+// IsSecured reports whether every node must authenticate with the cluster key.
 func (h *Cluster) IsSecured() bool { return h.Secure == clustertls.RefusePlain.String() }
 
-// controllerPatience is how long an answer of the controller is waited for: a new one is there
-// sooner, if there can be one.
+// controllerPatience is the timeout for the controller's responses. A failover, if one is possible, takes less.
 const controllerPatience = 5 * time.Second
 
-// askController finds out what only the active controller knows. Who has none, because most of
-// the nodes that vote are away, wants to know the rest most of all.
+// askController fetches what only the active controller knows. A missing controller is not an error: the rest of
+// the report matters most when a majority of voters is down.
 func (h *Cluster) askController(ctx context.Context, b cluster.Broker) error {
 	soon, cancel := context.WithTimeout(ctx, controllerPatience)
 	defer cancel()
@@ -255,7 +254,7 @@ func (h *Cluster) askController(ctx context.Context, b cluster.Broker) error {
 	return err
 }
 
-// askMoving counts the partitions that get other copies.
+// askMoving counts the partitions being reassigned.
 func (h *Cluster) askMoving(ctx context.Context, b cluster.Broker) error {
 	moving, err := ask[*wire.ListPartitionReassignmentsResponse](ctx, b, wire.NewListPartitionReassignmentsRequest())
 	if err == nil {
@@ -270,7 +269,7 @@ func (h *Cluster) askMoving(ctx context.Context, b cluster.Broker) error {
 	return nil
 }
 
-// askQuorum finds out who keeps the metadata log.
+// askQuorum records the metadata quorum's leader, voters and lag.
 func (h *Cluster) askQuorum(ctx context.Context, b cluster.Broker) error {
 	p, err := h.Quorum(ctx, b)
 	if err != nil {
@@ -290,7 +289,7 @@ func (h *Cluster) askQuorum(ctx context.Context, b cluster.Broker) error {
 	return nil
 }
 
-// Quorum asks who has the metadata log. Who is there for that and not among h.Nodes becomes one of h.Controllers.
+// Quorum describes the metadata quorum. Quorum members that are not in h.Nodes are added to h.Controllers.
 func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorumResponsePartitionData, error) {
 	q := wire.NewDescribeQuorumRequest()
 	q.IncludeLogDirReports = true
@@ -312,11 +311,11 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	return &r.Topics[0].Partitions[0], nil
 }
 
-// silence is after how long without a fetch a controller is away: it sends two in a second, and
-// no heartbeats.
+// silence is how long a controller may go without fetching before it counts as down. Controllers fetch twice a
+// second and send no heartbeats.
 const silence = 3 * time.Second
 
-// findControllers notes the nodes of the quorum that are no brokers.
+// findControllers records the quorum members that are not brokers.
 func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
 	p := &r.Topics[0].Partitions[0]
 	fetched := map[int32]int64{}
@@ -330,13 +329,13 @@ func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
 		}
 		h.Controllers = append(h.Controllers, &Node{
 			ID: model.NodeID(x.NodeID), Address: net.JoinHostPort(x.Listeners[0].Host, strconv.Itoa(int(x.Listeners[0].Port))), Role: "controller",
-			Fenced: fetched[p.LeaderID]-fetched[x.NodeID] > silence.Milliseconds(), // By the leader's clock alone.
+			Fenced: fetched[p.LeaderID]-fetched[x.NodeID] > silence.Milliseconds(), // Both times are from the leader's clock.
 		})
 	}
 	slices.SortFunc(h.Controllers, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// count gives the partitions of a topic to the nodes that have them.
+// count adds a topic's partitions to the cluster and node totals.
 func (h *Cluster) count(t *wire.MetadataResponseTopic) {
 	for _, p := range t.Partitions {
 		h.Partitions++
@@ -358,7 +357,7 @@ func (h *Cluster) count(t *wire.MetadataResponseTopic) {
 	}
 }
 
-// chainedTopics are those whose copies copy each other. Kafka has none.
+// chainedTopics returns the topics that use chain replication. Kafka has none.
 func chainedTopics(ctx context.Context, b cluster.Broker, topics []wire.MetadataResponseTopic) (map[string]bool, error) {
 	const topic = 2
 	q := wire.NewDescribeConfigsRequest()
@@ -373,7 +372,7 @@ func chainedTopics(ctx context.Context, b cluster.Broker, topics []wire.Metadata
 		return nil, err
 	}
 	chained := map[string]bool{}
-	for _, of := range r.Results { // Some may be gone by now.
+	for _, of := range r.Results { // Some topics may have been deleted since.
 		for _, c := range of.Configs {
 			if c.Value != nil && *c.Value == "chain" {
 				chained[of.ResourceName] = true
@@ -383,7 +382,7 @@ func chainedTopics(ctx context.Context, b cluster.Broker, topics []wire.Metadata
 	return chained, nil
 }
 
-// countRoles gives the nodes their roles in the chains of a topic.
+// countRoles adds a topic's chain roles to the nodes' totals.
 func (h *Cluster) countRoles(t *wire.MetadataResponseTopic) {
 	for _, p := range t.Partitions {
 		of := metadata.Partition{Leader: model.NodeID(p.LeaderID), Replicas: nodeIDs(p.ReplicaNodes), ISR: nodeIDs(p.IsrNodes)}
@@ -405,7 +404,7 @@ func nodeIDs(all []int32) []model.NodeID {
 	return ids
 }
 
-// judge says what is not as it should be.
+// judge fills in h.Problems.
 func (h *Cluster) judge() {
 	say := func(bad bool, format string, args ...any) {
 		if bad {
@@ -418,7 +417,7 @@ func (h *Cluster) judge() {
 		say(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
 		h.Problems = append(h.Problems, n.logDirProblems()...)
 	}
-	able := len(h.Controllers) // To vote. Brokers beside controllers do not, as a rule.
+	able := len(h.Controllers) // Potential voters. With dedicated controllers, brokers normally do not vote.
 	if able == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
 		able += len(h.Nodes)
 	}
