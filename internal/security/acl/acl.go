@@ -1,8 +1,7 @@
-// Package acl decides who may do what, by Kafka's rules.
+// Package acl authorizes operations with Kafka's ACL semantics.
 //
-// A rule allows or denies a user an operation on the resources of a name, or of
-// all names that begin with it. One that denies counts more than any that allow,
-// and what no rule allows is denied.
+// An ACL (a Rule) allows or denies a principal an operation on resources with a literal name or a name prefix. Deny
+// takes precedence over allow, and anything that no ACL allows is denied.
 package acl
 
 import (
@@ -13,12 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ResourceType is a kind of thing that rules are about, by Kafka's numbers.
+// ResourceType is the type of resource that an ACL applies to, with Kafka's codes.
 type ResourceType int8
 
 // The resource types of Kafka.
 const (
-	AnyResource ResourceType = 1 + iota // Of filters.
+	AnyResource ResourceType = 1 + iota // For filters only.
 	Topic
 	Group
 	Cluster
@@ -30,12 +29,12 @@ const (
 // ClusterName is the name of the only resource of type Cluster.
 const ClusterName = "kafka-cluster"
 
-// Operation is what may be allowed or denied, by Kafka's numbers.
+// Operation is an action that an ACL allows or denies, with Kafka's codes.
 type Operation int8
 
 // The operations of Kafka.
 const (
-	AnyOperation Operation = 1 + iota // Of filters.
+	AnyOperation Operation = 1 + iota // For filters only.
 	All
 	Read
 	Write
@@ -52,34 +51,34 @@ const (
 	TwoPhaseCommit
 )
 
-// Pattern says which names a rule is about, by Kafka's numbers.
+// Pattern is an ACL's resource pattern type, with Kafka's codes.
 type Pattern int8
 
-// The patterns of Kafka. The first two are of filters.
+// Kafka's pattern types. The first two are for filters only.
 const (
 	AnyPattern Pattern = 1 + iota
-	Matching           // All rules that are about a name.
-	Literal            // The name, or each if it is Wildcard.
-	Prefixed           // Each name that begins with it.
+	Matching           // All ACLs that apply to a name.
+	Literal            // The exact name, or every name if it is Wildcard.
+	Prefixed           // Every name with this prefix.
 )
 
-// Permission is what a rule comes to, by Kafka's numbers.
+// Permission is an ACL's permission type, with Kafka's codes.
 type Permission int8
 
 // The permissions of Kafka.
 const (
-	AnyPermission Permission = 1 + iota // Of filters.
+	AnyPermission Permission = 1 + iota // For filters only.
 	Deny
 	Allow
 )
 
-// Wildcard stands for each name or host, and userType before it for each user.
+// Wildcard matches every name or host. After userType it matches every user.
 const Wildcard = "*"
 
-// userType begins the principals that are users. Kafka has no others of its own.
+// userType is the prefix of user principals, the only principal type built into Kafka.
 const userType = "User:"
 
-// Principal is what rules call a user.
+// Principal returns the ACL principal for a user name.
 func Principal(user string) string { return userType + user }
 
 // Rule is an entry of an access control list.
@@ -89,25 +88,24 @@ type Rule struct {
 	Pattern    Pattern
 	Name       string
 	Principal  string
-	Host       string // An address, a network or Wildcard.
+	Host       string // An IP address, a CIDR network or Wildcard.
 	Operation  Operation
 	Permission Permission
 }
 
-// compare orders rules by whom they are about. Those of one resource that differ in their IDs
-// alone are the same.
+// compare orders a resource's ACLs, by principal first. ACLs that differ only in their IDs are equal.
 func compare(a, b *Rule) int {
 	return cmp.Or(strings.Compare(a.Principal, b.Principal), strings.Compare(a.Host, b.Host),
 		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission))
 }
 
-// compareResource orders rules by what they are about.
+// compareResource orders ACLs by resource pattern.
 func (r *Rule) compareResource(o *Rule) int {
 	return cmp.Or(cmp.Compare(r.Type, o.Type), cmp.Compare(r.Pattern, o.Pattern), strings.Compare(r.Name, o.Name))
 }
 
-// covers reports whether a rule says something of an operation. To allow some is to allow to
-// look, too; to deny them is not.
+// covers reports whether an ACL applies to an operation. Allowing certain operations implies allowing Describe or
+// DescribeConfigs; denying them implies nothing.
 func (r *Rule) covers(o Operation) bool {
 	if r.Operation == All || r.Operation == o {
 		return true
@@ -124,7 +122,7 @@ func (r *Rule) covers(o Operation) bool {
 	return false
 }
 
-// ParseHost reads the host of a rule, which is an address or a network.
+// ParseHost parses an ACL's host, which is an IP address or a CIDR network.
 func ParseHost(text string) (netip.Prefix, error) {
 	if strings.Contains(text, "/") {
 		return netip.ParsePrefix(text)
@@ -136,7 +134,7 @@ func ParseHost(text string) (netip.Prefix, error) {
 	return a.Unmap().Prefix(a.Unmap().BitLen())
 }
 
-// Operations are those that a resource has. A set of them has the bit of each operation's
+// Operations returns the operations that a resource type supports. In a bit set, each operation's code is its bit
 // number.
 func Operations(t ResourceType) []Operation {
 	switch t {

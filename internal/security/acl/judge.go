@@ -6,32 +6,33 @@ import (
 	"strings"
 )
 
-// Judge decides by the rules of a cluster and what its broker was started with.
+// Judge is an authorizer that uses the cluster's ACLs and the broker's static settings.
 type Judge struct {
 	Rules *List
-	Super []string // Principals that may do everything.
-	// Open says that everybody may do what no rule is about.
+	Super []string // Super users, who may do everything.
+	// Open allows everyone access to resources that have no ACL (allow.everyone.if.no.acl.found).
 	Open bool
 }
 
-// Client is who wants something.
+// Client is the user and host to authorize.
 type Client struct {
 	User string
 	Host netip.Addr
 }
 
-// Verdict is what a Judge decides.
+// Verdict is an authorization result.
 type Verdict struct {
 	Allowed bool
-	Rule    *Rule // That decided it; nil where none did.
+	Rule    *Rule // The deciding ACL, or nil.
 }
 
-// Decide tells whether a client may do something to a resource.
+// Decide authorizes a client's operation on a resource.
 func (j *Judge) Decide(who Client, o Operation, t ResourceType, name string) Verdict {
 	return j.decide(who, o, t, name, true)
 }
 
-// decide is Decide, with the rules of the name itself or only with those of many names.
+// decide implements Decide. If itself is false, it skips the literal ACLs for name and uses only prefixed and
+// wildcard ones.
 func (j *Judge) decide(who Client, o Operation, t ResourceType, name string, itself bool) Verdict {
 	if j.isSuper(who.User) {
 		return Verdict{Allowed: true}
@@ -69,8 +70,9 @@ func (j *Judge) isSuper(user string) bool {
 	return false
 }
 
-// DecideAllTopics tells whether a client may create or delete every topic, whatever rules about topics say, because it may
-// do that to the cluster. To delete takes a rule: in Kafka an open cluster will do, and then no rule keeps a topic.
+// DecideAllTopics decides whether a client's permission on the cluster lets it create or delete any topic,
+// regardless of topic ACLs. Deleting requires an explicit ACL. In Kafka a cluster without ACLs suffices if Open is
+// set, and then no topic ACL can prevent a deletion.
 func (j *Judge) DecideAllTopics(who Client, o Operation) Verdict {
 	if v := j.Decide(who, o, Cluster, ClusterName); o == Create || o == Delete && v.Rule != nil {
 		return v
@@ -78,8 +80,7 @@ func (j *Judge) DecideAllTopics(who Client, o Operation) Verdict {
 	return Verdict{}
 }
 
-// DecideAny tells whether there may be a resource of a type to which a client may do
-// something.
+// DecideAny reports whether a client may perform an operation on at least one possible resource of a type.
 func (j *Judge) DecideAny(who Client, o Operation, t ResourceType) bool {
 	if v := j.Decide(who, o, t, ""); v.Allowed || v.Rule != nil || j.Rules == nil {
 		return v.Allowed
@@ -97,7 +98,7 @@ func (j *Judge) DecideAny(who Client, o Operation, t ResourceType) bool {
 	return false
 }
 
-// at returns the rules about a name, or nil.
+// at returns the literal ACLs for a name, or nil.
 func (l *List) at(t ResourceType, name string) *resource {
 	if i, ok := l.find(t, Literal, name); ok {
 		return l.resources[i]
@@ -105,7 +106,7 @@ func (l *List) at(t ResourceType, name string) *resource {
 	return nil
 }
 
-// prefixOf returns the rules about the longest prefix of a name that has any, or nil.
+// prefixOf returns the prefixed ACLs for the longest prefix of name that has any, or nil.
 func (l *List) prefixOf(t ResourceType, name string) *resource {
 	for {
 		i, ok := l.find(t, Prefixed, name)
@@ -115,12 +116,12 @@ func (l *List) prefixOf(t ResourceType, name string) *resource {
 		if i == 0 || l.resources[i-1].kind != t || l.resources[i-1].pattern != Prefixed {
 			return nil
 		}
-		before := l.resources[i-1] // All prefixes of the name that are left are prefixes of this one, too.
+		before := l.resources[i-1] // Any remaining prefix of name is also a prefix of this entry.
 		name = name[:common(name, before.name)]
 	}
 }
 
-// common is how many bytes two texts begin with alike.
+// common returns the length of the common prefix of a and b.
 func common(a, b string) int {
 	n := min(len(a), len(b))
 	for i := range n {
@@ -131,15 +132,15 @@ func common(a, b string) int {
 	return n
 }
 
-// search is what rules say of one question.
+// search collects the ACLs that match one authorization request.
 type search struct {
 	who         Client
 	operation   Operation
 	allow, deny *entry
-	known       bool // There is a rule about the resource, whomever it is for.
+	known       bool // The resource has an ACL, for any principal.
 }
 
-// look looks through the rules about some names: those of the user, and of everybody.
+// look checks a resource pattern's ACLs for the user and for the wildcard user.
 func (s *search) look(r *resource) {
 	if r == nil {
 		return

@@ -10,13 +10,13 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// List holds the rules of a cluster. It is immutable; nil is empty.
+// List holds a cluster's ACLs. It is immutable; nil is empty.
 type List struct {
-	resources []*resource // In their order.
+	resources []*resource // Sorted.
 	count     int
 }
 
-// resource has the rules that are about the same names, in the order of compare.
+// resource holds the ACLs of one resource pattern, sorted by compare.
 type resource struct {
 	kind    ResourceType
 	pattern Pattern
@@ -34,13 +34,13 @@ func (r *resource) compare(t ResourceType, p Pattern, name string) int {
 	return strings.Compare(r.name, name)
 }
 
-// entry is a rule, and its host as it is compared.
+// entry is an ACL with its parsed host.
 type entry struct {
 	Rule
-	network netip.Prefix // Of nobody, if the host is no address.
+	network netip.Prefix // Matches nothing if the host is not an address or network.
 }
 
-// Len is how many rules there are.
+// Len returns the number of ACLs.
 func (l *List) Len() int {
 	if l == nil {
 		return 0
@@ -48,7 +48,7 @@ func (l *List) Len() int {
 	return l.count
 }
 
-// All are the rules, by what they are about.
+// All iterates over the ACLs, ordered by resource pattern.
 func (l *List) All() iter.Seq[*Rule] {
 	return func(yield func(*Rule) bool) {
 		for e := range l.entries() {
@@ -91,7 +91,7 @@ func (l *List) find(t ResourceType, p Pattern, name string) (int, bool) {
 	return low, false
 }
 
-// With returns the list with more rules. What it has already stays as it is.
+// With returns a list with the given ACLs added. Duplicates of existing ACLs are ignored.
 func (l *List) With(rules ...Rule) *List {
 	all := make([]*entry, 0, l.Len()+len(rules))
 	for r := range l.entries() {
@@ -108,7 +108,7 @@ func (l *List) With(rules ...Rule) *List {
 	return listOf(slices.CompactFunc(all, func(a, b *entry) bool { return a.compareResource(&b.Rule) == 0 && compare(&a.Rule, &b.Rule) == 0 }))
 }
 
-// listOf makes a list of rules that are in order.
+// listOf builds a List from sorted entries.
 func listOf(all []*entry) *List {
 	l := &List{count: len(all)}
 	for len(all) > 0 {
@@ -122,7 +122,7 @@ func listOf(all []*entry) *List {
 	return l
 }
 
-// Has reports whether there is a rule that says the same.
+// Has reports whether the list has an ACL equal to r, ignoring IDs.
 func (l *List) Has(r *Rule) bool {
 	if l == nil {
 		return false
@@ -131,7 +131,7 @@ func (l *List) Has(r *Rule) bool {
 	return ok && slices.ContainsFunc(l.resources[i].rules, func(e *entry) bool { return compare(&e.Rule, r) == 0 })
 }
 
-// Without returns the list without the rules of some IDs.
+// Without returns a list without the ACLs that have the given IDs.
 func (l *List) Without(ids map[model.UUID]bool) *List {
 	var left []*entry
 	for e := range l.entries() {
@@ -142,7 +142,7 @@ func (l *List) Without(ids map[model.UUID]bool) *List {
 	return listOf(left)
 }
 
-// Filter selects rules. Nil and the numbers of Any are all.
+// Filter selects ACLs. Nil fields and the Any values match everything.
 type Filter struct {
 	Type                  ResourceType
 	Pattern               Pattern
@@ -151,7 +151,7 @@ type Filter struct {
 	Permission            Permission
 }
 
-// Matches reports whether a filter selects a rule.
+// Matches reports whether the filter selects an ACL.
 func (f *Filter) Matches(r *Rule) bool {
 	is := func(want *string, has string) bool { return want == nil || *want == has }
 	return (f.Type == AnyResource || f.Type == r.Type) && f.matchesName(r) && is(f.Principal, r.Principal) && is(f.Host, r.Host) &&

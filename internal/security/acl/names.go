@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The words of Kafka, by its numbers.
+// Kafka's names, indexed by code.
 var (
 	resourceNames   = []string{"UNKNOWN", "ANY", "TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID", "DELEGATION_TOKEN", "USER"}
 	patternNames    = []string{"UNKNOWN", "ANY", "MATCH", "LITERAL", "PREFIXED"}
@@ -29,14 +29,13 @@ func (p Pattern) String() string      { return nameOf(patternNames, int8(p)) }
 func (p Permission) String() string   { return nameOf(permissionNames, int8(p)) }
 func (o Operation) String() string    { return nameOf(operationNames, int8(o)) }
 
-// ParseOperation reads the name of an operation as people write it: alter-configs, AlterConfigs
-// or ALTER_CONFIGS.
+// ParseOperation parses an operation name in any of the forms alter-configs, AlterConfigs and ALTER_CONFIGS.
 func ParseOperation(text string) (Operation, bool) {
 	n := numberOf(operationNames, text)
 	return Operation(n), n > 0
 }
 
-// ParseResourceType reads the name of a type of resources likewise.
+// ParseResourceType parses a resource type name in the same forms as ParseOperation.
 func ParseResourceType(text string) (ResourceType, bool) {
 	n := numberOf(resourceNames, text)
 	return ResourceType(n), n > 0

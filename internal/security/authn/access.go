@@ -1,4 +1,4 @@
-// Package authn finds out who a client is, by SASL: PLAIN, SCRAM and OAUTHBEARER, with Kafka's answers.
+// Package authn implements server-side SASL authentication (PLAIN, SCRAM and OAUTHBEARER) with Kafka's responses.
 package authn
 
 import (
@@ -19,53 +19,53 @@ const (
 	ScramSHA512 = "SCRAM-SHA-512"
 )
 
-// Mechanisms are those that work.
+// Mechanisms returns the supported SASL mechanisms.
 func Mechanisms() []string { return []string{Plain, ScramSHA256, ScramSHA512, Bearer} }
 
-// Keys prove a password by SCRAM, and are no password.
+// Keys are a SCRAM credential. They verify a password without containing it.
 type Keys struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int
 }
 
-// Users knows the passwords.
+// Users provides the credentials for authentication.
 type Users struct {
-	// Plain has those of PLAIN by name.
+	// Plain maps user names to PLAIN passwords.
 	Plain map[string]string
-	// Scram finds the keys of a user for a mechanism, and takes as long if there are none.
+	// Scram returns a user's credential for a mechanism. It must take the same time for an unknown user.
 	Scram func(mechanism, user string) (Keys, bool)
-	// Delegated finds the secret of a delegation token, which is its password in base64; nil is that there is none.
+	// Delegated looks up a delegation token. Its secret, in base64, is the password; a nil secret means that the
+	// token does not exist.
 	Delegated func(id string) (secret []byte, owner string, until time.Time)
-	// Others calls each for every user of a mechanism: who does not exist looks like one of them.
+	// Others calls each for every user of a mechanism. Unknown users are made to resemble one of them.
 	Others func(mechanism string, each func(user string, k Keys))
-	// Token tells whose a token is, and until when.
+	// Token validates an OAuth token and returns its user and expiry.
 	Token func(text string) (user string, until time.Time, err error)
-	// Secret is a random text of this process. Who asks for a user that does not exist is
-	// answered as if there was one.
+	// Secret is a random per-process value. It is used to respond for an unknown user as if the user existed.
 	Secret []byte
-	// Cluster is a text that all nodes know, and that nobody is told before he has logged in.
+	// Cluster is a value that all nodes share and that unauthenticated clients never see.
 	Cluster string
 }
 
-// Refusal is why somebody is not let in, in Kafka's words.
+// Refusal is an authentication failure, with Kafka's message.
 type Refusal struct{ Message string }
 
 func (r *Refusal) Error() string { return r.Message }
 
 func refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...)} }
 
-// Dialogue is a client that says who it is.
+// Dialogue is one client's SASL exchange.
 type Dialogue struct {
 	users     *Users
 	mechanism string
-	scram     *scram // Of SCRAM.
-	bearer    bearer // Of OAUTHBEARER.
-	user      string // Once it has been proven.
+	scram     *scram // For SCRAM.
+	bearer    bearer // For OAUTHBEARER.
+	user      string // Set once authenticated.
 	why       error  // See Why.
-	owner     string // Of a delegation token.
+	owner     string // Owner of the delegation token.
 }
 
-// Begin takes one of Mechanisms.
+// Begin starts an exchange with one of Mechanisms.
 func (u *Users) Begin(mechanism string) (*Dialogue, error) {
 	d := &Dialogue{users: u, mechanism: mechanism}
 	if mechanism == Plain || mechanism == Bearer && u.Token != nil {
@@ -78,7 +78,7 @@ func (u *Users) Begin(mechanism string) (*Dialogue, error) {
 		if isToken {
 			return d.tokenKeys(user)
 		}
-		invented := u.nobody(mechanism, user) // For everybody, or the time would tell who exists.
+		invented := u.nobody(mechanism, user) // Computed for every user, so that timing does not reveal which exist.
 		if k, ok := u.Scram(mechanism, user); ok {
 			return k
 		}
@@ -87,8 +87,8 @@ func (u *Users) Begin(mechanism string) (*Dialogue, error) {
 	return d, nil
 }
 
-// Next takes what the client says, and returns the answer. Done says that it has proven who it
-// is: see User. An error is a [*Refusal].
+// Next processes a client message and returns the response. done means that the client is authenticated; see User.
+// Errors are of type [*Refusal].
 func (d *Dialogue) Next(words []byte) (answer []byte, done bool, err error) {
 	if d.mechanism == Plain {
 		err := d.plain(words)
@@ -109,10 +109,10 @@ func (d *Dialogue) Next(words []byte) (answer []byte, done bool, err error) {
 	return []byte(text), done, nil
 }
 
-// User is who the client is, or "".
+// User returns the authenticated user, or "".
 func (d *Dialogue) User() string { return d.user }
 
-// plain reads the one message of PLAIN (RFC 4616): who to be, who one is, the password.
+// plain handles the single PLAIN message (RFC 4616): authorization ID, user name and password.
 func (d *Dialogue) plain(words []byte) error {
 	if n := bytes.Count(words, []byte{0}) + 1; n != 3 {
 		return refuse("Invalid SASL/PLAIN response: expected 3 tokens, got %d", n)
@@ -136,7 +136,7 @@ func (d *Dialogue) plain(words []byte) error {
 	return nil
 }
 
-// same takes as long for one text as for another, however long they are.
+// same compares a and b without leaking their contents or a length mismatch through timing.
 func (d *Dialogue) same(a, b []byte) bool {
 	sum := func(b []byte) []byte {
 		m := hmac.New(sha256.New, d.users.Secret)

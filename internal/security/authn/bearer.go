@@ -8,18 +8,19 @@ import (
 	"time"
 )
 
-// Bearer is the mechanism by which a client shows a token that somebody else has given (RFC 7628).
+// Bearer is the mechanism in which a client presents an OAuth token (RFC 7628).
 const Bearer = "OAUTHBEARER"
 
-// bearer is what a client says with a token.
+// bearer is the state of an OAUTHBEARER exchange.
 type bearer struct {
-	refused bool // It was told so, and has to agree.
+	refused bool // The client was sent an error and must acknowledge it.
 	until   time.Time
 }
 
 var errNotBearer = errors.New("access: no message of OAUTHBEARER")
 
-// next takes what the client says. Who is refused is told in JSON, and answers with a byte: so the RFC wants it.
+// bearerNext processes a client message. As the RFC requires, a rejected client gets a JSON error and acknowledges
+// it with one byte.
 func (d *Dialogue) bearerNext(words []byte) (answer []byte, done bool, err error) {
 	if d.bearer.refused {
 		return nil, false, refuse("Authentication failed: the token is not good")
@@ -33,14 +34,14 @@ func (d *Dialogue) bearerNext(words []byte) (answer []byte, done bool, err error
 		err = errors.New("access: the client wants to be " + as + ", and its token is of " + user)
 	}
 	if err != nil {
-		d.bearer.refused, d.why = true, fmt.Errorf("%.500s", err.Error()) // It may quote a stranger, at any length.
+		d.bearer.refused, d.why = true, fmt.Errorf("%.500s", err.Error()) // The error may quote unauthenticated input of any length.
 		return []byte(`{"status":"invalid_token"}`), false, nil
 	}
 	d.user, d.bearer.until = user, until
 	return nil, true, nil
 }
 
-// readBearer reads n,a=WHO,^Aauth=Bearer TOKEN^A…^A^A.
+// readBearer parses n,a=AUTHZID,^Aauth=Bearer TOKEN^A…^A^A.
 func readBearer(words []byte) (token, as string, err error) {
 	header, rest, ok := bytes.Cut(words, []byte{1})
 	parts := strings.SplitN(string(header), ",", 4)
@@ -62,11 +63,11 @@ func readBearer(words []byte) (token, as string, err error) {
 	return token, as, nil
 }
 
-// Until is when what the client has proven ends; zero is never.
+// Until returns when the client's credential expires, or zero if it never does.
 func (d *Dialogue) Until() time.Time { return d.bearer.until }
 
-// ByToken reports whether the client has proven a delegation token, and no password.
+// ByToken reports whether the client authenticated with a delegation token rather than a password.
 func (d *Dialogue) ByToken() bool { return d.scram != nil && d.scram.isToken }
 
-// Why is why a login was refused, for the log: more than the client is told. Nil is no more.
+// Why returns details of an authentication failure for the log, beyond what the client is told, or nil.
 func (d *Dialogue) Why() error { return d.why }

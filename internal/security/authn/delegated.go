@@ -9,10 +9,10 @@ import (
 	"hash"
 )
 
-// tokenRounds is how often the secret of a token is hashed: it is no word that could be guessed.
+// tokenRounds is the SCRAM iteration count for delegation tokens, whose secrets cannot be guessed.
 const tokenRounds = 4096
 
-// tokenKeys are those of a delegation token. They are not kept, but made of its secret.
+// tokenKeys derives a delegation token's SCRAM credential from its secret. The credential is not stored.
 func (d *Dialogue) tokenKeys(id string) Keys {
 	k := d.users.nobody(d.mechanism, id)
 	k.Iterations = tokenRounds
@@ -36,7 +36,8 @@ func (d *Dialogue) tokenKeys(id string) Keys {
 	return k
 }
 
-// Proofs are what a server keeps of a salted password: they prove it, and cannot be used in its place.
+// Proofs derives SCRAM's StoredKey and ServerKey from a salted password. They verify the password but cannot be
+// used in its place.
 func Proofs(of func() hash.Hash, salted []byte) (stored, server []byte) {
 	mac := func(text string) []byte {
 		m := hmac.New(of, salted)

@@ -5,40 +5,41 @@ import (
 	"crypto/rand"
 )
 
-// ownRounds is as often as barnabas user add has a password hashed.
+// ownRounds is the SCRAM iteration count, the same as that of 'barnabas user add'.
 const ownRounds = 8192
 
-// Own is the user that this node logs in with at others. They know it by their own configuration: the
-// users of SCRAM are in the metadata, which nodes get after they have logged in.
+// Own is the user for inter-broker authentication. Each node knows it from its own configuration, because SCRAM
+// users are in the metadata, which a node gets only after authenticating.
 type Own struct {
 	mechanism string
 	user      func() string
 	keys      Keys
 }
 
-// NewOwn takes as long as a client's side of a login.
+// NewOwn derives the user's SCRAM credential, which takes as long as a client's side of authentication.
 func NewOwn(mechanism, user, password string) *Own {
 	o := &Own{mechanism, func() string { return user }, Keys{Salt: []byte(rand.Text()), Iterations: ownRounds}}
 	of := newScram(mechanism, nil).hash
-	if salted, err := pbkdf2.Key(of, password, o.keys.Salt, ownRounds, of().Size()); err == nil { // Else no proof fits.
+	if salted, err := pbkdf2.Key(of, password, o.keys.Salt, ownRounds, of().Size()); err == nil { // On error the keys stay empty and no proof matches.
 		o.keys.StoredKey, o.keys.ServerKey = Proofs(of, salted)
 	}
 	return o
 }
 
-// OwnOfTokens is the user whom this node's tokens name; "" while it has had none.
+// OwnOfTokens returns the Own for OAUTHBEARER. user returns the user in this node's tokens, or "" before the first
+// token.
 func OwnOfTokens(user func() string) *Own { return &Own{mechanism: Bearer, user: user} }
 
-// Is reports whether a user is that one. Nobody is a nil Own.
+// Is reports whether user is the inter-broker user. A nil Own matches no user.
 func (o *Own) Is(user string) bool { return o != nil && user != "" && o.user() == user }
 
-// AddTo lets it log in by SCRAM. A user of its name in the metadata does not count: with another password there
-// nodes would stay apart, and nobody could change it back.
+// AddTo lets the inter-broker user authenticate with SCRAM. It overrides a user of the same name in the metadata: a
+// different password there would disconnect the nodes, and it could not be changed back.
 func (o *Own) AddTo(u *Users) {
 	others := u.Scram
 	u.Scram = func(mechanism, user string) (k Keys, found bool) {
 		if others != nil {
-			k, found = others(mechanism, user) // For everybody, or the time would tell the name.
+			k, found = others(mechanism, user) // Looked up for every user, so that timing does not reveal the name.
 		}
 		if mechanism == o.mechanism && o.Is(user) {
 			return o.keys, true

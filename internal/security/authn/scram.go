@@ -15,22 +15,22 @@ import (
 	"strings"
 )
 
-// scram is the server's side of SCRAM (RFC 5802), without channel binding. A library would do but for one thing:
-// librdkafka 2.0 says its own nonce twice in its last message, which Kafka does not mind and RFC 5802 does.
+// scram is the server side of SCRAM (RFC 5802), without channel binding. It does not use a library because
+// librdkafka 2.0 repeats its nonce in the final message, which Kafka accepts and RFC 5802 does not.
 type scram struct {
 	hash  func() hash.Hash
 	find  func(user string, isToken bool) Keys
-	nonce string // ours
+	nonce string // The server's nonce.
 
-	header, clientNonce string // of the client's first message
-	exchanged           string // all but the client's last message
+	header, clientNonce string // From the client's first message.
+	exchanged           string // The messages before the client's final one.
 	user                string
-	isToken             bool // The name is the id of a delegation token.
+	isToken             bool // The user name is a delegation token ID.
 	keys                Keys
 }
 
-// maxScram bounds a message in bytes, for the first is kept until the second comes: a name of 4 KiB, and more than any
-// client's nonce.
+// maxScram limits a message's size, because the first is held until the second arrives. It allows a 4 KiB name and
+// any client's nonce.
 const maxScram = 5 << 10
 
 var errScram = errors.New("access: not what SCRAM says")
@@ -43,7 +43,7 @@ func newScram(mechanism string, find func(user string, isToken bool) Keys) *scra
 	return s
 }
 
-// next answers a message. After the second one without an error the client is s.user.
+// next responds to a message. If the second one succeeds, the client is authenticated as s.user.
 func (s *scram) next(words string) (answer string, done bool, err error) {
 	if len(words) > maxScram {
 		return "", false, errScram
@@ -122,14 +122,14 @@ func (s *scram) mac(key []byte, text string) []byte {
 	return m.Sum(nil)
 }
 
-// Whose salts are made of which letters: those of our commands, and of Kafka's tools.
+// The salt alphabets of Barnabas's commands and of Kafka's tools.
 const (
 	ourSalts   = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 	kafkaSalts = "0123456789abcdefghijklmnopqrstuvwxyz"
 )
 
-// likeness chooses the user whom a name that nobody has is made to look like. All nodes choose the same one, and users
-// that come and go change that for few names (rendezvous hashing).
+// likeness picks the real user whose credential an unknown user name will resemble. All nodes pick the same one,
+// and adding or removing users affects few names (rendezvous hashing).
 func (u *Users) likeness(mechanism, user string) Keys {
 	like, best := Keys{Salt: []byte(ourSalts[:26]), Iterations: 8192}, uint64(0)
 	if u.Others == nil {
@@ -147,9 +147,9 @@ func (u *Users) likeness(mechanism, user string) Keys {
 	return like
 }
 
-// nobody are keys that no password fits. They look like those of some user who exists: as many rounds, and a salt of
-// the same kind, which like a real one is the same on all nodes and after a restart. Nothing that comes of a password
-// may go into it: strangers could try guesses against it at home.
+// nobody returns a fake credential that no password matches. It resembles a real user's, with the same iteration
+// count and kind of salt. Like a real salt, this one is the same on all nodes and across restarts. Nothing derived
+// from a password may go into it, because that would allow offline guessing.
 func (u *Users) nobody(mechanism, user string) Keys {
 	like := u.likeness(mechanism, user)
 	text := func(secret []byte, what string) []byte {

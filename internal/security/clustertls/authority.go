@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// nodeName is in every certificate, in the place of addresses, which change. What it proves is
-	// that a node belongs to the cluster.
+	// nodeName is the name in every certificate, instead of addresses, which change. It proves only cluster
+	// membership.
 	nodeName = "node.barnabas.invalid"
 	// renewal is how long a node uses a certificate.
 	renewal = 24 * time.Hour
-	// validity is how long before and after it was made a certificate counts: a clock that is some
-	// days off must not split the cluster.
+	// validity is how long a certificate is valid before and after its creation, so that a clock that is days off
+	// does not split the cluster.
 	validity = 30 * 24 * time.Hour
 )
 
-// authority signs this node's certificates, and judges those of others.
+// authority is the cluster CA. It signs this node's certificates and verifies those of its peers.
 type authority struct {
 	key   ed25519.PrivateKey
 	root  *x509.Certificate
@@ -34,7 +34,7 @@ type authority struct {
 	own   atomic.Pointer[tls.Certificate]
 }
 
-// newAuthority makes the same one of a key on every node.
+// newAuthority derives the CA from the cluster key, identically on every node.
 func newAuthority(key []byte, now func() time.Time) (*authority, error) {
 	if len(key) != KeyBytes {
 		return nil, fmt.Errorf("a key of %d bytes, not %d", len(key), KeyBytes)
@@ -60,7 +60,8 @@ func (a *authority) sign(c *x509.Certificate, of ed25519.PrivateKey) (*x509.Cert
 	return x509.ParseCertificate(der)
 }
 
-// certificate is the one to show now. Its key never leaves the process.
+// certificate returns this node's current certificate, renewing it when due. Its private key never leaves the
+// process.
 func (a *authority) certificate() (*tls.Certificate, error) {
 	now := a.now()
 	if c := a.own.Load(); c != nil && now.Sub(c.Leaf.NotBefore.Add(validity)).Abs() < renewal {
@@ -82,7 +83,7 @@ func (a *authority) certificate() (*tls.Certificate, error) {
 	return c, nil
 }
 
-// config is for both ends of a connection.
+// config returns the TLS config for both clients and servers.
 func (a *authority) config() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Time: a.now, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
@@ -92,7 +93,7 @@ func (a *authority) config() *tls.Config {
 	}
 }
 
-// call encrypts a connection to another node, or closes it.
+// call performs the client TLS handshake with another node. It closes the connection on failure.
 func (a *authority) call(ctx context.Context, c net.Conn) (net.Conn, error) {
 	secret := tls.Client(c, a.config())
 	err := secret.HandshakeContext(ctx)

@@ -1,17 +1,15 @@
-// Package clustertls lets the nodes of a cluster know each other by mutual TLS, with no certificate that
-// anybody has to make. It knows the cluster's key and how far this node has come; it never knows which
-// nodes there are, or what they tell each other.
+// Package clustertls provides inter-broker mTLS without manually issued certificates. It knows the cluster key and
+// this node's migration step, but not the other nodes or their traffic.
 //
-// The key stands for a certificate authority. Every node has it, since any of them may become the
-// controller, and signs its own certificates: so they are renewed where there is no controller, and
-// after any time that a node was away. The key is never in the metadata log, which is copied in the
-// clear until the last step.
+// A certificate authority is derived from the key. Every node has the key, since any node may become the
+// controller, and signs its own certificates. They can therefore be renewed without a controller and after any
+// length of downtime. The key is never in the metadata log, which is replicated in plaintext until the last step.
 //
-// A cluster that runs changes over in steps, in either direction:
+// A running cluster migrates in steps, in either direction:
 //
 //	Plain ⇄ AcceptBoth ⇄ DialTLS ⇄ RefusePlain
 //
-// Nodes that are one step apart reach each other. The next step is taken when every node has
-// confirmed the last one, which it does when that is on its disk: so they are never further apart,
-// whoever crashes when.
+// Nodes that are one step apart can communicate. The next step begins when every node has confirmed the previous
+// one, which it does once that step is on its disk. Nodes are thus never more than one step apart, even after
+// crashes.
 package clustertls

@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// file lies beside the metadata log: a node needs it to reach those from whom it gets that.
+	// file is stored next to the metadata log, because a node needs it to reach the peers from which it fetches
+	// that log.
 	file        = "barnabas-cluster" + vfs.Secret
 	fileVersion = 1
-	maxFile     = 1 << 12 // It has some eighty bytes.
+	maxFile     = 1 << 12 // The file has about 80 bytes.
 )
 
-// Stored is what a data directory knows. The zero value is that of a cluster that was never secured.
+// Stored is the state kept in a data directory. The zero value describes a cluster that was never secured.
 type Stored struct {
 	Step Step   `json:"step"`
 	Key  []byte `json:"key,omitempty"`
@@ -28,7 +29,7 @@ type versioned struct {
 	Stored
 }
 
-// Read returns what the directory of a metadata log knows. Its node may run.
+// Read returns the state stored in the metadata log's directory. The node may be running.
 func Read(fsys vfs.FS, dir string) (Stored, error) {
 	path := filepath.Join(dir, file)
 	b, err := vfs.ReadFile(fsys, path, maxFile)
@@ -39,7 +40,7 @@ func Read(fsys vfs.FS, dir string) (Stored, error) {
 		return Stored{}, fmt.Errorf("trust: %w", err)
 	}
 	var v versioned
-	err = json.Unmarshal(b, &v) // What it says may quote the key.
+	err = json.Unmarshal(b, &v) // Never report this error: it may quote the key.
 	switch {
 	case v.Version > fileVersion:
 		return Stored{}, fmt.Errorf("trust: %s is of version %d: install a newer release", path, v.Version)

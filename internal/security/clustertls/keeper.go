@@ -20,24 +20,24 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Feature is the one whose level in the metadata is the cluster's Step.
+// Feature is the metadata feature whose level is the cluster's Step.
 const Feature = "barnabas.secure.version"
 
 // KeyBytes is the size of a cluster's key.
 const KeyBytes = 32
 
-// Step is how far a node has come.
+// Step is a stage of the migration to mTLS.
 type Step int16
 
 // The steps, in their order.
 const (
-	Plain       Step = iota // Nodes are known by their listener or address.
-	AcceptBoth              // They have the key, and take TLS from who calls so.
-	DialTLS                 // They call so.
-	RefusePlain             // Nobody else is a node.
+	Plain       Step = iota // Nodes are recognized by their listener or address.
+	AcceptBoth              // Nodes have the key and accept both TLS and plaintext.
+	DialTLS                 // Nodes connect with TLS.
+	RefusePlain             // Only TLS peers are accepted as nodes.
 )
 
-// String is for messages.
+// String returns the step's name for messages.
 func (s Step) String() string {
 	if s < Plain || s > RefusePlain {
 		return fmt.Sprintf("step %d", int16(s))
@@ -45,39 +45,39 @@ func (s Step) String() string {
 	return [...]string{"plain", "accept both", "dial TLS", "refuse plain"}[s]
 }
 
-// ErrNoKey says that the cluster has gone where this node cannot follow.
+// ErrNoKey means that the cluster's step requires a key that this node lacks.
 var ErrNoKey = errors.New("trust: the cluster is secured, and this node lacks its key: set cluster.key to what barnabas cluster key prints on another node")
 
-// Options are what a Keeper needs.
+// Options configure a Keeper.
 type Options struct {
 	FS  vfs.FS
-	Dir string // Has the metadata log, or will before anything is written.
-	// Key is that of the configuration, or nil. It pins the node to RefusePlain.
+	Dir string // The metadata log's directory. It must exist before the first write.
+	// Key is the configured cluster.key, or nil. It pins the node to RefusePlain.
 	Key []byte
 	Now func() time.Time
-	// Stepped is told of each step before the node confirms it.
+	// Stepped is called for each step change before the node confirms it.
 	Stepped func(from, to Step)
 }
 
-// Keeper has the key and the step of this node. Many goroutines may use it at once.
+// Keeper holds this node's cluster key and step. It is safe for concurrent use.
 type Keeper struct {
 	opts    Options
 	current atomic.Pointer[standing]
 	mu      struct { // Held while the file is written.
 		sync.Mutex
 		stored Stored
-		end    model.Offset    // Of the newest image that was followed.
-		opener hpke.PrivateKey // Opens the next key that is handed over.
+		end    model.Offset    // End offset of the newest image applied.
+		opener hpke.PrivateKey // Decrypts the next key that is handed over.
 	}
 }
 
-// standing is what connections go by.
+// standing is the state that applies to connections.
 type standing struct {
 	step      Step
 	authority *authority // Nil at Plain, and without a key.
 }
 
-// Open reads how far the node had come. It writes nothing.
+// Open reads the node's stored step and key. It writes nothing.
 func Open(o Options) (*Keeper, error) {
 	k := &Keeper{opts: o}
 	var err error
@@ -119,8 +119,8 @@ func (k *Keeper) storeLocked(s Stored) error {
 
 func sameKey(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 
-// Follow takes the step of the image that ends at an offset, unless it knows a newer one. After an error
-// the node stays where it was.
+// Follow applies the step from the image that ends at end, unless it has seen a newer image. On error the node's
+// step is unchanged.
 func (k *Keeper) Follow(step Step, end model.Offset) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -133,7 +133,7 @@ func (k *Keeper) Follow(step Step, end model.Offset) error {
 	case step == Plain && k.mu.stored.Step > Plain:
 		next.Key = nil
 	case step > Plain && k.opts.Key != nil:
-		next.Key = k.opts.Key // So that the setting is needed for the first start alone.
+		next.Key = k.opts.Key // Store the key, so that the setting is needed only for the first startup.
 	}
 	if !next.isSound() {
 		return ErrNoKey
@@ -141,8 +141,8 @@ func (k *Keeper) Follow(step Step, end model.Offset) error {
 	return k.storeLocked(next)
 }
 
-// NewKey returns the key to secure a cluster with. It is never one that was handed over before: until
-// then anybody could have.
+// NewKey returns the key with which to secure a cluster: the configured one, or a new random one. It never reuses a
+// key that was handed over, because before the cluster is secured anyone could have sent one.
 func (k *Keeper) NewKey() []byte {
 	if k.opts.Key != nil {
 		return k.opts.Key
@@ -152,7 +152,7 @@ func (k *Keeper) NewKey() []byte {
 	return key
 }
 
-// Step is the one that this node acts on. A nil Keeper is at Plain.
+// Step returns the step in effect on this node. A nil Keeper is at Plain.
 func (k *Keeper) Step() Step {
 	if k == nil {
 		return Plain
@@ -160,7 +160,7 @@ func (k *Keeper) Step() Step {
 	return k.current.Load().step
 }
 
-// Accepting is for a connection that begins a handshake; nil while this node takes none.
+// Accepting returns the TLS config for an incoming handshake, or nil if this node accepts none yet.
 func (k *Keeper) Accepting() *tls.Config {
 	if a := k.current.Load().authority; a != nil {
 		return a.config()
@@ -168,7 +168,7 @@ func (k *Keeper) Accepting() *tls.Config {
 	return nil
 }
 
-// Call encrypts a new connection to another node, if it is time to. An error closes it.
+// Call wraps a new connection to another node in TLS, from step DialTLS on. It closes the connection on error.
 func (k *Keeper) Call(ctx context.Context, c net.Conn) (net.Conn, error) {
 	if s := k.current.Load(); s.step >= DialTLS {
 		return s.authority.call(ctx, c)
@@ -176,8 +176,8 @@ func (k *Keeper) Call(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return c, nil
 }
 
-// Vouches reports whether a certificate that passed a handshake of Accepting still proves a node: a
-// connection may outlive the key.
+// Vouches reports whether a certificate that passed an Accepting handshake still authenticates a node. A connection
+// may outlive the key.
 func (k *Keeper) Vouches(c *x509.Certificate) bool {
 	if c == nil {
 		return false

@@ -10,40 +10,41 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The controller asks in envelopes. Kafka's hold a request, which begins with its key: none has the one
-// that prefix would be. No question gets the key out of a node.
+// prefix marks the controller's requests inside an Envelope request. Kafka's envelopes hold a request that begins
+// with its API key, and no API key matches these bytes. No request makes a node reveal the cluster key.
 const prefix = "trust "
 
-// question asks a node how far it is.
+// question is a request for a node's status.
 type question struct {
-	// Epoch is the controller's. One that was deposed must not hand its key over after the next one did.
+	// Epoch is the controller epoch. It keeps a deposed controller from handing over its key after its successor
+	// has.
 	Epoch model.Epoch `json:"epoch"`
-	// Sealed is the cluster's key, if the node is to take it.
+	// Sealed is the encrypted cluster key, if the node is to store it.
 	Sealed []byte `json:"sealed,omitempty"`
 }
 
-// Status is what a node answers.
+// Status is a node's response.
 type Status struct {
-	// Step is the last one of the metadata that is on its disk.
+	// Step is the latest step from the metadata that the node has on disk.
 	Step Step `json:"step"`
-	// Pinned says that its configuration has the key, so that it takes no step back.
+	// Pinned means that the key is in the node's configuration, so the node never steps back.
 	Pinned bool `json:"pinned"`
-	// Seal is a public key for HPKE (RFC 9180). It counts for the next question alone.
+	// Seal is a public key for HPKE (RFC 9180). It is valid only for the next request.
 	Seal []byte `json:"seal"`
-	// Refusal says why the rest is missing.
+	// Refusal is the error message if the request failed. The other fields are then unset.
 	Refusal string `json:"refusal,omitempty"`
 }
 
-// IsQuestion reports whether an envelope holds one.
+// IsQuestion reports whether an envelope holds a request of this package.
 func IsQuestion(b []byte) bool { return bytes.HasPrefix(b, []byte(prefix)) }
 
-// Line takes a question to one node, and returns what [Keeper.Answer] says there.
+// Line sends a request to one node and returns the result of its [Keeper.Answer].
 type Line func(question []byte) (answer []byte, err error)
 
-// Status asks how far the node is.
+// Status requests the node's status.
 func (l Line) Status(epoch model.Epoch) (Status, error) { return l.ask(question{Epoch: epoch}) }
 
-// HandOver gives the node a key, and returns when that is on its disk. Who listens learns nothing.
+// HandOver sends the node a key and returns once it is on the node's disk. An eavesdropper learns nothing.
 func (l Line) HandOver(epoch model.Epoch, key []byte) error {
 	s, err := l.Status(epoch)
 	if err != nil {
@@ -62,7 +63,7 @@ func (l Line) HandOver(epoch model.Epoch, key []byte) error {
 }
 
 func (l Line) ask(q question) (s Status, err error) {
-	b, _ := json.Marshal(q) // Numbers and bytes.
+	b, _ := json.Marshal(q) // Numbers and bytes always encode.
 	if b, err = l(append([]byte(prefix), b...)); err != nil {
 		return s, err
 	}
@@ -72,19 +73,19 @@ func (l Line) ask(q question) (s Status, err error) {
 	return s, err
 }
 
-// Answer answers a question, if it is one of the controller of an epoch.
+// Answer responds to a request, provided that it comes from the controller of the given epoch.
 func (k *Keeper) Answer(text []byte, epoch model.Epoch) []byte {
 	s, err := k.answer(text, epoch)
 	if err != nil {
 		return Refusal(err)
 	}
-	b, _ := json.Marshal(s) // Numbers and bytes.
+	b, _ := json.Marshal(s) // Numbers and bytes always encode.
 	return b
 }
 
-// Refusal is the answer of a node that cannot take part.
+// Refusal encodes the response of a node that cannot take part.
 func Refusal(why error) []byte {
-	b, _ := json.Marshal(Status{Refusal: why.Error()}) // A text.
+	b, _ := json.Marshal(Status{Refusal: why.Error()}) // A string always encodes.
 	return b
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// OpenToCall is Open for the listener of nodes: by its settings they call each other, too.
+// OpenToCall is Open for the inter-broker listener, whose settings are also used for outgoing connections.
 func OpenToCall(s *config.TLS, renewed func(error)) (*Keeper, error) {
 	k := &Keeper{renewed: renewed, calls: true}
 	return k, k.Set(s)
@@ -33,7 +33,7 @@ func OwnUser(s *config.TLS) (string, error) {
 	return names.User(leaf)
 }
 
-// Follow is Set, for settings that seldom are other ones.
+// Follow is like Set but does nothing if the settings are unchanged.
 func (k *Keeper) Follow(s *config.TLS) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -43,8 +43,8 @@ func (k *Keeper) Follow(s *config.TLS) error {
 	return k.loadLocked(s)
 }
 
-// Call encrypts a connection to an address. Who is there has to prove that it is that host, or at least
-// that its certificate is one to trust (ssl.endpoint.identification.algorithm).
+// Call performs the client TLS handshake with address. The server's certificate must be trusted and, unless
+// ssl.endpoint.identification.algorithm disables the check, must match the host.
 func (k *Keeper) Call(ctx context.Context, c net.Conn, address string) (net.Conn, error) {
 	own := k.now()
 	k.mu.Lock()
@@ -64,7 +64,7 @@ func (k *Keeper) Call(ctx context.Context, c net.Conn, address string) (net.Conn
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own.Certificates[0], nil },
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !anyHost {
-				return nil // It was looked at.
+				return nil // crypto/tls has already verified it.
 			}
 			o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 			for _, x := range s.PeerCertificates[1:] {

@@ -1,5 +1,5 @@
-// Package keystore gives listeners their TLS settings, from the files that people have for
-// Kafka: PEM, PKCS12 and JKS. It takes renewed files by itself.
+// Package keystore builds listeners' TLS configurations from the keystore and truststore formats used with Kafka:
+// PEM, PKCS12 and JKS. It reloads renewed files automatically.
 package keystore
 
 import (
@@ -17,38 +17,38 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// lookEvery is how often files are looked at, when somebody connects.
+// lookEvery is the minimum interval between checks for changed files, which happen at handshakes.
 const lookEvery = 5 * time.Second
 
 // Keeper keeps a listener's settings up to date.
 type Keeper struct {
-	// renewed is told when files have changed: nil, or why they cannot be taken.
+	// renewed is called after a reload, with nil or the reason it failed.
 	renewed func(error)
 
 	mu       sync.Mutex
 	settings *config.TLS
 	current  *tls.Config
 	looked   time.Time
-	files    [2]state // Of keystore and truststore, when they were read last.
-	failed   bool     // They could not be taken then.
-	// calls says that the node calls others, who have to be signed by roots; nil is whom the system trusts.
+	files    [2]state // State of the keystore and truststore when they were last read.
+	failed   bool     // The last reload failed.
+	// calls means that the node also dials peers, which are verified against roots. Nil roots are the system's.
 	calls bool
 	roots *x509.CertPool
 }
 
-// state tells whether a file is another one than before.
+// state is the file metadata used to detect a change.
 type state struct {
 	size     int64
 	modified time.Time
 }
 
-// Open reads the files.
+// Open loads the keystore and truststore.
 func Open(s *config.TLS, renewed func(error)) (*Keeper, error) {
 	k := &Keeper{renewed: renewed}
 	return k, k.Set(s)
 }
 
-// Set takes other settings. After an error the old ones hold.
+// Set applies new settings. On error the old ones stay in effect.
 func (k *Keeper) Set(s *config.TLS) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -56,7 +56,7 @@ func (k *Keeper) Set(s *config.TLS) error {
 }
 
 func (k *Keeper) loadLocked(s *config.TLS) error {
-	files := [2]state{stateOf(s.Keystore), stateOf(s.Truststore)} // Before they are read: who writes meanwhile is noticed.
+	files := [2]state{stateOf(s.Keystore), stateOf(s.Truststore)} // Stat before reading, so that a concurrent write is noticed later.
 	c, err := load(s)
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (k *Keeper) loadLocked(s *config.TLS) error {
 	return nil
 }
 
-// Config is for connections: each gets the settings of its time.
+// Config returns a TLS config that picks up renewed certificates at each handshake.
 func (k *Keeper) Config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return k.now(), nil }}
 }
@@ -84,14 +84,14 @@ func (k *Keeper) now() *tls.Config {
 	k.looked = time.Now()
 	files := [2]state{stateOf(k.settings.Keystore), stateOf(k.settings.Truststore)}
 	changed := files != k.files
-	if !changed && !k.failed { // A file whose owner or rights were mended looks as before.
+	if !changed && !k.failed { // Retry after a failure: fixing a file's owner or permissions does not change its state.
 		return k.current
 	}
 	err := k.loadLocked(k.settings)
 	if err != nil {
 		k.files, k.failed = files, true
 	}
-	if err == nil || changed { // What stays wrong is said once.
+	if err == nil || changed { // Report a persistent error only once.
 		k.renewed(err)
 	}
 	return k.current
@@ -109,7 +109,7 @@ func stateOf(file string) state {
 }
 
 func load(s *config.TLS) (*tls.Config, error) {
-	c := &tls.Config{DynamicRecordSizingDisabled: true} // Answers are long, and nobody looks at their first bytes alone.
+	c := &tls.Config{DynamicRecordSizingDisabled: true} // Responses are large, and clients do not process their first bytes early.
 	var err error
 	if c.MinVersion, c.MaxVersion, err = versions(s.Protocols); err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func load(s *config.TLS) (*tls.Config, error) {
 	return c, err
 }
 
-// Roots are those who may have signed a certificate. Nil is whom the system trusts, as in Java.
+// Roots returns the trusted CAs. Nil means the system's, as in Java.
 func Roots(s *config.TLS) (*x509.CertPool, error) {
 	if s.Truststore == "" && s.Trusted == "" {
 		return nil, nil
@@ -161,7 +161,7 @@ func Roots(s *config.TLS) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// read returns what a file has, or a key in its place, and the name of that for errors.
+// read returns the contents of file or, if it is unset, the inline text. from names the source for error messages.
 func read(fileKey, file, textKey, text string) (_ []byte, from string, err error) {
 	if file == "" {
 		if strings.TrimSpace(text) == "" {
@@ -176,8 +176,8 @@ func read(fileKey, file, textKey, text string) (_ []byte, from string, err error
 	return b, fileKey + " " + file, nil
 }
 
-// versions leaves out old ones if there is a good one: Java does not speak them either, and they are
-// still in many files.
+// versions returns the range of enabled TLS versions. It ignores TLSv1 and TLSv1.1 if a supported version is
+// listed: Java disables them too, and many configurations still name them.
 func versions(names []string) (least, most uint16, err error) {
 	known := map[string]uint16{"TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13}
 	var all []uint16
@@ -198,8 +198,8 @@ func versions(names []string) (least, most uint16, err error) {
 	return slices.Min(all), slices.Max(all), nil
 }
 
-// ciphers finds suites by their names. Those of TLS 1.3 are all good, and always there. Java has more of TLS 1.2 than
-// Go has or calls safe: they are left out if a good one stays.
+// ciphers resolves cipher suite names. TLS 1.3 suites are all safe and always enabled. Java has TLS 1.2 suites that
+// Go lacks or considers insecure; these are ignored if a supported one remains.
 func ciphers(names []string) (ids []uint16, err error) {
 	known := tls.CipherSuites()
 	good := slices.ContainsFunc(known, func(c *tls.CipherSuite) bool {

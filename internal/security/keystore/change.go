@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// CheckChange refuses new settings of a listener that cannot be read, or by which it is somebody else to those
-// who know it by the old ones (KIP-226, KIP-978). Old ones that are nil, or cannot be read any more, bind nobody.
+// CheckChange rejects new listener settings that cannot be loaded or that change the certificate's identity
+// (KIP-226, KIP-978). The identity is not checked if the old settings are nil or can no longer be loaded.
 func CheckChange(was, will *config.TLS) error {
 	next, err := load(will)
 	if err == nil {
@@ -39,7 +39,7 @@ func CheckChange(was, will *config.TLS) error {
 	return nil
 }
 
-// namesIn are the subjects of a listener's certificates, sorted, and the hosts that they name.
+// namesIn returns the sorted subjects of a listener's certificates, and their subject alternative names.
 func namesIn(c *tls.Config) (subjects, hosts []string) {
 	for _, own := range c.Certificates {
 		leaf, err := x509.ParseCertificate(own.Certificate[0])

@@ -17,11 +17,11 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// How private keys are encrypted.
+// OIDs of private key encryption schemes.
 const (
 	oidPBES2 = "1.2.840.113549.1.5.13"
 	oid3DES  = "1.2.840.113549.3.7" // A cipher of PBES2; the others are AES.
-	// oidSHA13DES is PBE-SHA1-3DES, which people use for Kafka because Java long read no PBES2.
+	// oidSHA13DES is PBE-SHA1-3DES, which is common with Kafka because Java long lacked PBES2 support.
 	oidSHA13DES = "1.2.840.113549.1.12.1.3"
 )
 
@@ -76,14 +76,14 @@ func decryptSHA13DES(parameters, data []byte, password string) (any, error) {
 	}
 	plain := make([]byte, len(data))
 	cipher.NewCBCDecrypter(c, derive(forIV, password, p.Salt, p.Rounds, des.BlockSize)).CryptBlocks(plain, data)
-	key, err := x509.ParsePKCS8PrivateKey(plain) // It does not mind the padding.
+	key, err := x509.ParsePKCS8PrivateKey(plain) // The parser ignores the padding.
 	if err != nil {
 		return nil, errors.New("incorrect password")
 	}
 	return key, nil
 }
 
-// derive makes n bytes of a password, by RFC 7292, B.2.
+// derive derives n bytes from a password (RFC 7292, B.2).
 func derive(purpose byte, password string, salt []byte, rounds, n int) (out []byte) {
 	const size = sha1.BlockSize
 	fill := func(b []byte) []byte { return bytes.Repeat(b, size)[:(len(b)+size-1)/size*size] }
@@ -98,7 +98,7 @@ func derive(purpose byte, password string, salt []byte, rounds, n int) (out []by
 			sum = sha1.Sum(sum[:])
 		}
 		out = append(out, sum[:]...)
-		for number := range slices.Chunk(input[size:], size) { // Each grows by the sum, repeated, and one.
+		for number := range slices.Chunk(input[size:], size) { // Add the repeated hash plus one to each block.
 			for i, carry := size-1, 1; i >= 0; i-- {
 				carry += int(number[i]) + int(sum[i%sha1.Size])
 				number[i], carry = byte(carry), carry>>8

@@ -21,7 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
 
-// Forms of files, as their beginnings tell them.
+// form is a keystore format, detected from the file's first bytes.
 type form int
 
 const (
@@ -42,7 +42,7 @@ func formOf(text []byte) form {
 	return asPEM
 }
 
-// ReadKeys reads a keystore of a client, in any form.
+// ReadKeys reads a client's keystore in any supported format.
 func ReadKeys(text []byte, password, keyPassword string) ([]tls.Certificate, error) {
 	all, err := keys(text, password, cmp.Or(keyPassword, password))
 	for i := 0; err == nil && i < len(all); i++ {
@@ -51,7 +51,8 @@ func ReadKeys(text []byte, password, keyPassword string) ([]tls.Certificate, err
 	return all, err
 }
 
-// ReadRoots reads a truststore of a client, in any form. In a bundle of PEM one that cannot be read harms no other.
+// ReadRoots reads a client's truststore in any supported format. Unreadable certificates in a PEM bundle are
+// skipped.
 func ReadRoots(text []byte, password string) (*x509.CertPool, error) {
 	roots := x509.NewCertPool()
 	if roots.AppendCertsFromPEM(text) {
@@ -119,8 +120,8 @@ func keysOfJKS(text []byte, password, keyPassword string) ([]tls.Certificate, er
 	return all, nil
 }
 
-// openJKS reads a store. Its last bytes prove the password and that nothing was changed. Without a
-// password Java does not look at them, and many truststores of Kafka are used so.
+// openJKS reads a JKS store. Its trailing digest verifies the password and the contents. Without a password Java
+// skips that check, and many Kafka truststores are used that way.
 func openJKS(text []byte, password string) (jks.KeyStore, error) {
 	store := jks.New(jks.WithOrderedAliases())
 	if at := len(text) - sha1.Size; password == "" && at > 0 {
@@ -132,9 +133,9 @@ func openJKS(text []byte, password string) (jks.KeyStore, error) {
 
 var block = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END `)
 
-// blocks finds what is in PEM. In a properties file it may be a single line, with spaces or nothing
-// between its parts; pem.Decode wants lines. In variables and options the ends of lines are often
-// written as \n.
+// blocks extracts PEM blocks more leniently than pem.Decode, which requires line breaks. In a properties file, PEM
+// may be a single line with or without spaces. In environment variables and flags, line breaks are often written as
+// a backslash and n.
 func blocks(text []byte) (all []pem.Block, err error) {
 	if text, err = bom.Text(text); err != nil {
 		return nil, err
@@ -185,8 +186,8 @@ func keyOfPEM(text []byte, password string) (tls.Certificate, error) {
 	return c, nil
 }
 
-// trustedOfPKCS12 reads a truststore, which may be a keystore, too. There keytool writes the key's chain first, and
-// then those who are trusted.
+// trustedOfPKCS12 reads a truststore, which may also be a keystore. In that case keytool writes the key's chain
+// first and the trusted certificates after it.
 func trustedOfPKCS12(text []byte, password string) ([]*x509.Certificate, error) {
 	all, err := pkcs12.DecodeTrustStore(text, password)
 	if err == nil {
@@ -202,8 +203,8 @@ func trustedOfPKCS12(text []byte, password string) ([]*x509.Certificate, error) 
 	return append(rest, own), nil
 }
 
-// trusted reads certificates of authorities. Of a private key in a store Java trusts its own certificate, and not who
-// signed that.
+// trusted reads the trusted certificates. For a private key entry, Java trusts the key's own certificate but not
+// its issuer.
 func trusted(text []byte, password string) (all []*x509.Certificate, err error) {
 	switch formOf(text) {
 	case asPKCS12:
@@ -247,7 +248,7 @@ func trusted(text []byte, password string) (all []*x509.Certificate, err error) 
 	return all, err
 }
 
-// fits checks that a certificate is that of its key.
+// fits checks that the leaf certificate matches the private key.
 func fits(c *tls.Certificate) error {
 	if len(c.Certificate) == 0 {
 		return errors.New("the private key has no certificate")
@@ -265,7 +266,7 @@ func fits(c *tls.Certificate) error {
 	if ok && public.Equal(leaf.PublicKey) {
 		return nil
 	}
-	// People put files together in any order: another certificate may be that of the key.
+	// Files are concatenated in any order, so another certificate may match the key.
 	for i, raw := range c.Certificate {
 		if x, err := x509.ParseCertificate(raw); err == nil && ok && public.Equal(x.PublicKey) {
 			c.Certificate = slices.Insert(slices.Delete(c.Certificate, i, i+1), 0, raw)

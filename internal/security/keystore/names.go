@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// Names say which user a certificate is: the rules of ssl.principal.mapping.rules, of which the first
-// that fits counts.
+// Names maps a certificate to a user with ssl.principal.mapping.rules. The first matching rule applies.
 type Names []rule
 
-// rule replaces a name that it fits as a whole. Without a pattern it is DEFAULT: the name as it is.
+// rule rewrites a distinguished name that it matches in full. Without a pattern it is DEFAULT, which keeps the
+// name.
 type rule struct {
 	pattern *regexp.Regexp
 	by      string
@@ -46,7 +46,7 @@ func ParseNames(text string) (names Names, err error) {
 	return names, nil
 }
 
-// parseRule reads RULE:PATTERN/REPLACEMENT/, with L or U behind it for small or capital letters.
+// parseRule parses RULE:PATTERN/REPLACEMENT/, optionally followed by L or U for lower or upper case.
 func parseRule(text string) (r rule, rest string, err error) {
 	rest, ok := strings.CutPrefix(text, "RULE:")
 	if !ok {
@@ -70,8 +70,9 @@ func parseRule(text string) (r rule, rest string, err error) {
 	return r, rest, nil
 }
 
-// replacement says in Go's way what Kafka reads in Java's: a backslash takes the meaning from what follows, a number is
-// as long as there is such a group, and that of no group stays as it is written.
+// replacement translates a Java replacement string to Go syntax. As in Kafka, a backslash escapes the next
+// character, a group number takes as many digits as name an existing group, and a reference to no group stays
+// literal.
 func replacement(java string, groups int) string {
 	return regexp.MustCompile(`\\(?s:.)|\$\d+`).ReplaceAllStringFunc(java, func(s string) string {
 		if s[0] == '\\' {
@@ -103,7 +104,7 @@ func cutSlash(text string) (before, after string, found bool) {
 
 var errNoName = errors.New("certificates: no rule of ssl.principal.mapping.rules fits")
 
-// User is who has a certificate.
+// User returns the user name for a certificate.
 func (n Names) User(c *x509.Certificate) (string, error) {
 	name := subject(c)
 	for _, r := range n {
@@ -121,13 +122,14 @@ func (n Names) User(c *x509.Certificate) (string, error) {
 	return "", fmt.Errorf("%w %q", errNoName, name)
 }
 
-// attributeSET is a part of a name, as it is encoded. Package asn1 knows a set by the end of its type's name.
+// attributeSET is an encoded relative distinguished name. Package asn1 treats a type whose name ends in SET as a
+// set.
 type attributeSET []struct {
 	Type  asn1.ObjectIdentifier
 	Value asn1.RawValue
 }
 
-// words are the attributes that Java writes by name; others are numbers.
+// words returns the attributes that Java prints by keyword. Others are printed as OIDs.
 func words() map[string]string {
 	return map[string]string{
 		"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
@@ -135,7 +137,8 @@ func words() map[string]string {
 	}
 }
 
-// subject is whose a certificate is, as Java writes it and so Kafka's rules know it: the last part first.
+// subject formats a certificate's distinguished name as Java does, last component first, which is the form that
+// Kafka's rules match.
 func subject(c *x509.Certificate) string {
 	var parts []attributeSET
 	if _, err := asn1.Unmarshal(c.RawSubject, &parts); err != nil {

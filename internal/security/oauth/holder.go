@@ -20,14 +20,15 @@ import (
 )
 
 const (
-	// leastRest spares an issuer that gives the same token until it ends.
+	// leastRest is the minimum refresh interval. It protects an issuer that returns the same token until it
+	// expires.
 	leastRest = time.Second
-	// readAgain is how long a new token may lie in a file unseen.
+	// readAgain is the longest interval between reads of a token file.
 	readAgain = 10 * time.Second
 )
 
-// Holder has the token that this node shows to others. It gets the next one ahead of time: a heartbeat that needs a new
-// connection must not wait for an issuer.
+// Holder keeps this node's token for inter-broker authentication. It refreshes the token ahead of time, so that a
+// heartbeat that needs a new connection never waits for the issuer.
 type Holder struct {
 	settings *config.Grant
 	now      func() time.Time
@@ -35,21 +36,21 @@ type Holder struct {
 	held     atomic.Pointer[held]
 }
 
-// held is the last token that came, and why none came after it.
+// held is the latest token and the error of any failed refresh since.
 type held struct {
 	text, user string
 	until      time.Time
 	failed     error
 }
 
-// NewHolder returns a Holder that has nothing until it runs.
+// NewHolder returns a Holder that has no token until Run is called.
 func NewHolder(s *config.Grant, now func() time.Time) *Holder {
 	h := &Holder{settings: s, now: now, tried: make(chan struct{})}
 	h.held.Store(new(held))
 	return h
 }
 
-// Token returns one that has not ended, or why there is none. It waits for the first attempt only.
+// Token returns an unexpired token or an error. It waits only for the first attempt to get one.
 func (h *Holder) Token(ctx context.Context) (string, error) {
 	select {
 	case <-h.tried:
@@ -65,10 +66,10 @@ func (h *Holder) Token(ctx context.Context) (string, error) {
 
 var errEnded = errors.New("the token has ended")
 
-// User is whose the last token was; "" before the first.
+// User returns the user of the latest token, or "" before the first.
 func (h *Holder) User() string { return h.held.Load().user }
 
-// Run gets tokens until ctx ends, and tells of each attempt that fails.
+// Run refreshes the token until ctx ends, and calls failed for each failed attempt.
 func (h *Holder) Run(ctx context.Context, failed func(error)) {
 	s, tried := h.settings, sync.OnceFunc(func() { close(h.tried) })
 	var backoff time.Duration
@@ -89,7 +90,7 @@ func (h *Holder) Run(ctx context.Context, failed func(error)) {
 	}
 }
 
-// renew gets a token, and says when the next one is due.
+// renew gets a token and returns the time until the next refresh.
 func (h *Holder) renew(ctx context.Context) (time.Duration, error) {
 	next, err := h.next(ctx)
 	if err != nil {
@@ -106,7 +107,7 @@ func (h *Holder) renew(ctx context.Context) (time.Duration, error) {
 	return rest, nil
 }
 
-// next reads a new token. Whether it is good is for those to judge who are shown it.
+// next obtains and parses a new token. Verifying it is left to the peers that receive it.
 func (h *Holder) next(ctx context.Context) (*held, error) {
 	text, err := obtain(ctx, h.settings)
 	if err != nil {
@@ -116,7 +117,7 @@ func (h *Holder) next(ctx context.Context) (*held, error) {
 	var all map[string]any
 	token, err := jwt.ParseSigned(text, algorithms())
 	if err != nil || token.UnsafeClaimsWithoutVerification(&common, &all) != nil {
-		return nil, errors.New("the token is no JWT that public keys could prove") // The parser's words may quote it.
+		return nil, errors.New("the token is no JWT that public keys could prove") // The parser's error may quote the token.
 	}
 	user, _ := all[h.settings.UserClaim].(string)
 	switch {
@@ -128,7 +129,7 @@ func (h *Holder) next(ctx context.Context) (*held, error) {
 	return &held{text: text, user: user, until: common.Expiry.Time()}, nil
 }
 
-// obtain takes a token from a file, or asks for one by client credentials (RFC 6749, 4.4).
+// obtain reads a token from a file or requests one with the client credentials grant (RFC 6749, 4.4).
 func obtain(ctx context.Context, s *config.Grant) (string, error) {
 	if file, ok := fileOf(s.URL); ok {
 		text, err := os.ReadFile(file)
@@ -144,7 +145,7 @@ func obtain(ctx context.Context, s *config.Grant) (string, error) {
 	}
 	q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	q.Header.Set("Accept", "application/json")
-	q.SetBasicAuth(s.Client, s.Secret) // Not escaped as the RFC wants: Kafka's brokers send them as they are.
+	q.SetBasicAuth(s.Client, s.Secret) // Not URL-encoded as the RFC requires, because Kafka's brokers send them unencoded.
 	text, err := ask(q, &s.Trust)
 	if err != nil {
 		return "", err

@@ -14,13 +14,13 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 )
 
-// fileOf is the file that a URL names, if it does. Java writes file:/etc/keys.json.
+// fileOf returns the path of a file URL, including Java's form file:/etc/keys.json.
 func fileOf(url string) (string, bool) {
 	file, ok := strings.CutPrefix(url, "file:")
 	return strings.TrimPrefix(file, "//"), ok
 }
 
-// get reads a file, or a page of an issuer.
+// get reads a file URL or fetches a URL from the issuer.
 func get(ctx context.Context, url string, trust *config.TLS) ([]byte, error) {
 	if file, ok := fileOf(url); ok {
 		return os.ReadFile(file)
@@ -32,7 +32,8 @@ func get(ctx context.Context, url string, trust *config.TLS) ([]byte, error) {
 	return ask(q, trust)
 }
 
-// ask returns what an issuer answers. That is seldom wanted, so no connection is kept.
+// ask sends a request to the issuer and returns the response body. Requests are rare, so the connection is not
+// kept.
 func ask(q *http.Request, trust *config.TLS) ([]byte, error) {
 	roots, err := keystore.Roots(trust)
 	if err != nil {
@@ -51,7 +52,7 @@ func ask(q *http.Request, trust *config.TLS) ([]byte, error) {
 	if r.StatusCode == http.StatusOK {
 		return text, err
 	}
-	var refusal struct{ Error string } // A code (RFC 6749, 5.2). The rest may repeat a secret.
+	var refusal struct{ Error string } // Only the error code (RFC 6749, 5.2); the rest may echo a secret.
 	if json.Unmarshal(text, &refusal) == nil && refusal.Error != "" {
 		return nil, fmt.Errorf("%s: %s: %.40s", q.URL.Redacted(), r.Status, refusal.Error)
 	}

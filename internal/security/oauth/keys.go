@@ -7,7 +7,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// parseKeys reads a set of keys (RFC 7517). One that nobody here understands does no harm to the others.
+// parseKeys parses a JWKS (RFC 7517). It skips keys that it does not understand.
 func parseKeys(text []byte) (*jose.JSONWebKeySet, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -21,7 +21,7 @@ func parseKeys(text []byte) (*jose.JSONWebKeySet, error) {
 		if err := k.UnmarshalJSON(one); err != nil || k.Use != "" && k.Use != "sig" {
 			continue
 		}
-		if !k.IsPublic() { // A file may have the whole pair, or a secret that is shared.
+		if !k.IsPublic() { // A file may hold a whole key pair or a shared secret.
 			if k = k.Public(); !k.Valid() {
 				continue
 			}

@@ -1,5 +1,5 @@
-// Package oauth tells whose a token is, by the keys of who gives tokens out (OAUTHBEARER, KIP-768), and gets this
-// node its own. It never knows by which connection a token goes, or what its user may do.
+// Package oauth validates OAUTHBEARER tokens against the issuer's keys (KIP-768) and obtains this node's own token.
+// It knows nothing of connections or authorization.
 package oauth
 
 import (
@@ -17,36 +17,38 @@ import (
 )
 
 const (
-	// maxAnswer bounds what an issuer may say.
+	// maxAnswer limits the size of an issuer's response.
 	maxAnswer = 1 << 20
-	// patience is how long it may take to say it: logins wait.
+	// patience is the timeout for issuer requests, which authenticating clients wait for.
 	patience = 10 * time.Second
-	// askAgain is how long an issuer is left alone that did not answer, or lacked a key.
+	// askAgain is the minimum interval between key requests, such as after a failure or an unknown key ID.
 	askAgain = 10 * time.Second
 )
 
-// Judge knows the keys of one issuer.
+// Judge validates tokens with one issuer's keys.
 type Judge struct {
 	settings *config.Tokens
 	now      func() time.Time
 
 	mu     sync.Mutex
 	keys   jose.JSONWebKeySet
-	loaded time.Time     // When keys came last.
-	asked  time.Time     // When they were asked for last.
-	asking chan struct{} // Closed when the issuer has answered; nil while nobody asks.
+	loaded time.Time     // When keys were last loaded.
+	asked  time.Time     // When keys were last requested.
+	asking chan struct{} // Closed when the request completes; nil if none is in flight.
 	failed error
 }
 
-// New returns a Judge that asks for keys when it is first needed.
+// New returns a Judge that loads the keys on first use.
 func New(s *config.Tokens, now func() time.Time) *Judge { return &Judge{settings: s, now: now} }
 
-// algorithms are those by which nobody can sign who only knows the issuer's public keys.
+// algorithms returns the accepted signature algorithms. All are asymmetric, so the issuer's public keys cannot be
+// used to sign.
 func algorithms() []jose.SignatureAlgorithm {
 	return []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
 }
 
-// User tells whose a token is, and until when. The error is for the log, and not for who has shown it.
+// User validates a token and returns its user and expiry. The error is for the log and must not be sent to the
+// client.
 func (j *Judge) User(ctx context.Context, text string) (user string, until time.Time, err error) {
 	token, err := jwt.ParseSigned(text, algorithms())
 	if err != nil || len(token.Headers) == 0 {
@@ -83,8 +85,9 @@ func (j *Judge) User(ctx context.Context, text string) (user string, until time.
 	return user, common.Expiry.Time(), nil
 }
 
-// keysFor are the keys that may have signed a token. They are asked for anew when they are old, or one is missing:
-// issuers change them. Who finds that out asks, and nobody else waits for it who has a key.
+// keysFor returns the keys that may have signed a token. Issuers rotate keys, so it reloads them when they are
+// stale or the ID is unknown. The first caller to notice does the reload; other callers wait only if they have no
+// matching key.
 func (j *Judge) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
 	found, mine, others := j.look(id)
 	switch {
@@ -104,14 +107,14 @@ func (j *Judge) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, erro
 	found = j.pick(id)
 	switch {
 	case len(found) > 0:
-		return found, nil // Also old ones, if there are no others to be had.
+		return found, nil // Stale keys are used if the reload failed.
 	case j.failed != nil:
 		return nil, fmt.Errorf("tokens: keys: %w", j.failed)
 	}
 	return nil, fmt.Errorf("tokens: the issuer has no key %q", id)
 }
 
-// pick returns the keys of an id, all without one. Caller holds mu.
+// pick returns the keys with an ID, or all keys if id is empty. The caller holds mu.
 func (j *Judge) pick(id string) []jose.JSONWebKey {
 	if id == "" {
 		return j.keys.Keys
@@ -119,7 +122,8 @@ func (j *Judge) pick(id string) []jose.JSONWebKey {
 	return j.keys.Key(id)
 }
 
-// look returns what is known, whether the caller is to ask the issuer, and what is closed when others have.
+// look returns the cached keys, whether the caller must reload them, and the channel of another caller's reload, if
+// any.
 func (j *Judge) look(id string) (found []jose.JSONWebKey, mine bool, others chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -132,7 +136,7 @@ func (j *Judge) look(id string) (found []jose.JSONWebKey, mine bool, others chan
 	return found, false, j.asking
 }
 
-// take notes what an issuer has said.
+// take records the result of a reload.
 func (j *Judge) take(keys *jose.JSONWebKeySet, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -144,7 +148,7 @@ func (j *Judge) take(keys *jose.JSONWebKeySet, err error) {
 	j.asking = nil
 }
 
-// load reads keys from a file, or asks for them.
+// load reads the JWKS from a file or from the issuer.
 func load(ctx context.Context, s *config.Tokens) (*jose.JSONWebKeySet, error) {
 	text, err := get(ctx, s.KeysURL, &s.Trust)
 	if err != nil {
