@@ -13,11 +13,11 @@ import (
 	"github.com/linkedin/goavro/v2"
 )
 
-// avro has the JSON that the Avro specification describes: a value of a union names its type.
-// Fields come in the order of the alphabet.
+// avro uses the JSON encoding of the Avro specification, in which a union value names its type. Fields are sorted
+// alphabetically.
 //
-// goavro wants all types in one text. So the codec is that of a record: first an empty list for
-// each schema that the last one needs, then the value.
+// goavro needs all types in one schema. The codec is therefore for a wrapper record: an empty array for each
+// referenced schema, followed by the value.
 type avro struct {
 	*goavro.Codec
 	needed int
@@ -26,7 +26,7 @@ type avro struct {
 // theValue is the name of the field with the value.
 const theValue = "value"
 
-// boundItems is for damaged values that say that they have billions of items: goavro makes room for them first.
+// boundItems guards against corrupt values that claim billions of items, for which goavro would allocate up front.
 var boundItems = sync.OnceFunc(func() { goavro.MaxBlockCount = 1 << 20 })
 
 func newAvro(text string, needed []string) (codec, error) {
@@ -46,7 +46,7 @@ func newAvro(text string, needed []string) (codec, error) {
 	fields = append(fields, map[string]any{"name": theValue, "type": main})
 	record := map[string]any{"type": "record", "name": "barnabas_value", "fields": fields}
 	c, err := compile(record, true)
-	if err != nil { // Others take more defaults than goavro, and who reads needs none.
+	if err != nil { // Other libraries accept defaults that goavro rejects, and decoding needs none.
 		c, err = compile(record, false)
 	}
 	return avro{c, len(needed)}, err
@@ -60,9 +60,9 @@ func compile(schema any, defaults bool) (*goavro.Codec, error) {
 	return goavro.NewCodec(string(whole))
 }
 
-// physical takes the logical types out of a schema. In the JSON of the specification they change
-// nothing, but goavro has names of its own for them in unions, and rounds some. It takes out
-// defaults, too: all, or those that goavro would change.
+// physical removes the logical types from a schema. They do not affect the specification's JSON encoding, but
+// goavro gives them its own names in unions and rounds some. It also removes the defaults that goavro would alter,
+// or all of them if defaults is false.
 func physical(schema any, defaults bool) any {
 	switch s := schema.(type) {
 	case []any:
@@ -83,7 +83,7 @@ func physical(schema any, defaults bool) any {
 	return schema
 }
 
-// exact reports whether goavro writes a default as it is: it has numbers as float64, and bytes as UTF-8.
+// exact reports whether goavro preserves a default value. It holds numbers as float64 and bytes as UTF-8.
 func exact(value, kind any) bool {
 	if union, ok := kind.([]any); ok && len(union) > 0 {
 		kind = union[0]
@@ -113,7 +113,7 @@ func (a avro) toJSON(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	object, err := parse(string(text)) // goavro has fields in another order each time.
+	object, err := parse(string(text)) // goavro's field order is not deterministic.
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (a avro) toJSON(data []byte) ([]byte, error) {
 }
 
 func (a avro) fromJSON(text []byte) ([]byte, error) {
-	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil { // goavro takes some that is no JSON.
+	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil { // goavro accepts some invalid JSON.
 		return nil, err
 	}
 	ascii := inASCII(text)
@@ -143,16 +143,16 @@ func (a avro) fromJSON(text []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if wide(back) < wide(text) { // goavro cuts them.
+		if wide(back) < wide(text) { // goavro truncates such characters in bytes values.
 			return nil, errors.New(`a letter beyond \u00ff is no byte`)
 		}
 	}
 	return data, nil
 }
 
-// wide counts the letters in JSON that are no bytes.
+// wide counts the characters above U+00FF in a JSON value.
 func wide(text []byte) (n int) {
-	value, _ := parse(string(text)) // It is JSON.
+	value, _ := parse(string(text)) // The text is known to be valid JSON.
 	for _, r := range fmt.Sprint(value) {
 		if r > 0xff {
 			n++
@@ -161,8 +161,8 @@ func wide(text []byte) (n int) {
 	return n
 }
 
-// inASCII writes letters beyond ASCII as \u and their number: goavro takes the others in bytes for
-// UTF-8, though each stands for one byte.
+// inASCII replaces non-ASCII characters with \u escapes. In bytes values each character stands for one byte, but
+// goavro would read unescaped ones as UTF-8.
 func inASCII(text []byte) []byte {
 	out := make([]byte, 0, len(text))
 	for _, r := range string(text) {

@@ -10,7 +10,7 @@ import (
 	"github.com/google/jsonschema-go/jsonschema"
 )
 
-// jsonSchema is JSON already. It is compared with its schema before it is written.
+// jsonSchema is the codec for JSON Schema. Values are already JSON and are validated before they are written.
 type jsonSchema struct{ *jsonschema.Resolved }
 
 func newJSONSchema(text string, others map[string]string) (codec, error) {
@@ -26,7 +26,7 @@ func newJSONSchema(text string, others map[string]string) (codec, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := make(map[string]string, len(others)) // By the addresses that references come to.
+	at := make(map[string]string, len(others)) // Keyed by resolved reference URL.
 	for name, other := range others {
 		address, err := url.Parse(name)
 		if err != nil {

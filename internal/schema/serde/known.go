@@ -2,8 +2,8 @@ package serde
 
 import "strings"
 
-// knownFile is the schema of a file that others import without a reference, since each client has it: messages of
-// Google's APIs and of Confluent's serializers, as they are on the wire.
+// knownFile returns the source of a file that schemas import without a reference, because every client bundles it.
+// These are wire-compatible definitions of the Google API and Confluent serializer types.
 func knownFile(path string) (text string, ok bool) {
 	const begin = "syntax = \"proto3\";\n"
 	if name, ok := strings.CutPrefix(path, "google/type/"); ok {

@@ -19,10 +19,11 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// protobuf writes the first message of a file; a value says by numbers which one it is.
+// protobuf encodes values as the first message type of a file. When decoding, a value's message indexes select the
+// type.
 type protobuf struct {
 	file  protoreflect.FileDescriptor
-	types *dynamicpb.Types // Of the file and all that it imports, for extensions and google.protobuf.Any.
+	types *dynamicpb.Types // From the file and all its imports, for extensions and google.protobuf.Any.
 }
 
 func newProtobuf(ctx context.Context, text string, others map[string]string) (codec, error) {
@@ -66,7 +67,7 @@ func newProtobuf(ctx context.Context, text string, others map[string]string) (co
 	return protobuf{compiled[0], dynamicpb.NewTypes(all)}, nil
 }
 
-// register adds a file and those that it imports. One whose names are taken is left out.
+// register adds a file and its imports. It skips a file whose names are already registered.
 func register(all *protoregistry.Files, f protoreflect.FileDescriptor) {
 	if _, err := all.FindFileByPath(f.Path()); err == nil {
 		return
@@ -77,7 +78,7 @@ func register(all *protoregistry.Files, f protoreflect.FileDescriptor) {
 	}
 }
 
-// nameInJSON gives fields the names that protoc adds, and Python leaves out.
+// nameInJSON adds the JSON field names that protoc generates and Python omits.
 func nameInJSON(messages []*descriptorpb.DescriptorProto) {
 	for _, m := range messages {
 		for _, f := range m.Field {
@@ -97,7 +98,7 @@ func nameInJSON(messages []*descriptorpb.DescriptorProto) {
 }
 
 func (p protobuf) toJSON(data []byte) (_ []byte, err error) {
-	defer func() { // proto panics if the key of a map is of another type.
+	defer func() { // proto panics if a map key has the wrong type.
 		if why := recover(); why != nil {
 			err = fmt.Errorf("it is damaged: %v", why)
 		}
@@ -114,7 +115,7 @@ func (p protobuf) toJSON(data []byte) (_ []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var line bytes.Buffer // protojson puts spaces in by chance.
+	var line bytes.Buffer // protojson inserts random spaces.
 	err = json.Compact(&line, text)
 	return line.Bytes(), err
 }
@@ -127,8 +128,8 @@ func (p protobuf) fromJSON(text []byte) ([]byte, error) {
 	return proto.MarshalOptions{}.MarshalAppend([]byte{0}, m)
 }
 
-// message reads which message it is: how many numbers follow, then one in the file, one among
-// the messages in that, and so on. No number stands for the first.
+// message reads the message indexes: a count, an index into the file's messages, an index into that message's
+// nested types, and so on. An empty list means the first message.
 func (p protobuf) message(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
 	errIndex := errors.New("it names a message that is not there")
 	depth, n := protowire.ConsumeVarint(data)

@@ -1,5 +1,5 @@
-// Package serde reads and writes values whose schema is in a schema registry: Avro, Protobuf
-// and JSON Schema, framed as Confluent's serializers do. For people they are JSON.
+// Package serde converts between JSON and values whose schema is in a schema registry. It supports Avro, Protobuf
+// and JSON Schema in Confluent's wire format.
 package serde
 
 import (
@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// frame is the length of what stands before the data: a zero and the schema's number.
+	// frame is the length of the header: a zero magic byte and the schema ID.
 	frame = 5
-	// maxAnswer bounds a schema, in bytes.
+	// maxAnswer limits the size of a registry response, in bytes.
 	maxAnswer = 16 << 20
-	// maxReferences bounds how many schemas one may need.
+	// maxReferences limits the number of schemas that one schema may reference.
 	maxReferences = 1000
-	// codeNoSchema is what a registry says of a number that no schema has.
+	// codeNoSchema is the registry's error code for an unknown schema ID.
 	codeNoSchema = 40403
 )
 
@@ -33,17 +33,17 @@ type Registry struct {
 	http *http.Client
 
 	mu   sync.Mutex
-	byID map[uint32]codec // Schemas never change. One that the registry does not have is nil.
+	byID map[uint32]codec // Schemas are immutable. A nil entry caches an unknown ID.
 }
 
-// codec turns what is behind the frame into JSON, and back.
+// codec converts the payload after the header to and from JSON.
 type codec interface {
 	toJSON(data []byte) ([]byte, error)
 	fromJSON(text []byte) ([]byte, error)
 }
 
-// New takes the registry's address, with user and password in it if it wants them, and how long one
-// answer may take.
+// New returns a client for the registry at address, which may include a user and password. patience is the request
+// timeout.
 func New(address string, patience time.Duration) (*Registry, error) {
 	base, err := url.Parse(strings.TrimRight(address, "/"))
 	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
@@ -52,7 +52,7 @@ func New(address string, patience time.Duration) (*Registry, error) {
 	return &Registry{base: base, http: &http.Client{Timeout: patience}, byID: map[uint32]codec{}}, nil
 }
 
-// Framed reports whether a value begins as those do whose schema is in a registry.
+// Framed reports whether a value starts with a schema registry header.
 func Framed(value []byte) bool { return len(value) >= frame && value[0] == 0 }
 
 // SchemaError says that a value could not be read because its schema is missing, not because of the value.
@@ -65,8 +65,8 @@ func (e *SchemaError) Error() string { return fmt.Sprintf("schema %d: %v", e.ID,
 
 func (e *SchemaError) Unwrap() error { return e.Err }
 
-// ErrUnknown is in the errors of [Registry.Decode] if the registry has no schema of that number.
-// Then the value may be something else that begins with a zero, such as a number.
+// ErrUnknown is wrapped by errors of [Registry.Decode] if the registry has no schema with that ID. The value may
+// then be other data that starts with a zero byte, such as a number.
 var ErrUnknown = errors.New("it has no such schema")
 
 // Decode returns a framed value as JSON.
@@ -86,7 +86,7 @@ func (r *Registry) Decode(ctx context.Context, value []byte) ([]byte, error) {
 	return text, err
 }
 
-// Encoder returns what makes framed values of JSON, by the newest schema of a subject.
+// Encoder returns a function that encodes JSON as framed values with the latest schema of a subject.
 func (r *Registry) Encoder(ctx context.Context, subject string) (func(text []byte) ([]byte, error), error) {
 	var s schema
 	if err := r.get(ctx, &s, "subjects", subject, "versions", "latest"); err != nil {
@@ -122,7 +122,7 @@ func (r *Registry) codec(ctx context.Context, id uint32) (codec, error) {
 		}
 		return nil, err
 	}
-	if s.Type == "JSON" { // To read it, no schema is needed, and many are in drafts that we cannot check.
+	if s.Type == "JSON" { // Decoding needs no schema, and many use drafts that the validator does not support.
 		r.byID[id] = jsonSchema{}
 		return jsonSchema{}, nil
 	}
@@ -133,11 +133,11 @@ func (r *Registry) codec(ctx context.Context, id uint32) (codec, error) {
 	return c, err
 }
 
-// schema is one as the registry shows it.
+// schema is a schema as the registry returns it.
 type schema struct {
 	ID         uint32 `json:"id"`
 	Text       string `json:"schema"`
-	Type       string `json:"schemaType"` // None is Avro.
+	Type       string `json:"schemaType"` // Empty means Avro.
 	References []struct {
 		Name    string `json:"name"`
 		Subject string `json:"subject"`
@@ -166,8 +166,8 @@ func (r *Registry) compile(ctx context.Context, s *schema) (codec, error) {
 	return nil, fmt.Errorf("a schema of the kind %s is not known", s.Type)
 }
 
-// collect finds the schemas that one refers to, by the names it has for them. In the order that it
-// returns, each comes after those that it needs itself.
+// collect fetches the schemas that s references, keyed by reference name. It returns the names with dependencies
+// first.
 func (r *Registry) collect(ctx context.Context, s *schema, found map[string]string) (order []string, err error) {
 	for _, ref := range s.References {
 		if _, ok := found[ref.Name]; ok {
@@ -215,7 +215,7 @@ func (r *Registry) get(ctx context.Context, into any, path ...string) error {
 			Code    int `json:"error_code"`
 			Message string
 		}
-		_ = json.Unmarshal(body, &why) // What stands before a registry may answer in another form.
+		_ = json.Unmarshal(body, &why) // A proxy in front of the registry may respond in another format.
 		if why.Code == codeNoSchema {
 			return fmt.Errorf("the registry answers %s: %w", a.Status, ErrUnknown)
 		}
