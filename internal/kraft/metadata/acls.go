@@ -8,10 +8,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ACLs are the rules of access.
+// ACLs returns the cluster's ACLs.
 func (i *Image) ACLs() *acl.List { return i.acls }
 
-// ACLRecord adds a rule.
+// ACLRecord returns the record that adds an ACL.
 func ACLRecord(r *acl.Rule) *wire.AccessControlEntryRecord {
 	m := wire.NewAccessControlEntryRecord()
 	m.ID, m.ResourceType, m.ResourceName, m.PatternType = r.ID, int8(r.Type), r.Name, int8(r.Pattern)
@@ -26,8 +26,8 @@ func rule(m *wire.AccessControlEntryRecord) acl.Rule {
 	}
 }
 
-// addRule and removeRule note what settleRules does: a list that grew by each of ten thousand rules would be made ten
-// thousand times.
+// addRule and removeRule queue changes for settleRules, so that adding ten thousand ACLs does not rebuild the list
+// ten thousand times.
 func (b *builder) addRule(r acl.Rule) {
 	if len(b.gone) > 0 {
 		b.settleRules()
@@ -45,7 +45,7 @@ func (b *builder) removeRule(id model.UUID) {
 	b.gone[id] = true
 }
 
-// settleRules is called before the image is shown.
+// settleRules applies the queued ACL changes. It must be called before the image is published.
 func (b *builder) settleRules() {
 	if len(b.rules) == 0 && len(b.gone) == 0 {
 		return

@@ -18,12 +18,10 @@ type Record struct {
 	Version int16
 }
 
-// ErrRecord says that a record does not fit the image: the log is damaged or
-// was written by a newer Kafka.
+// ErrRecord means that a record is inconsistent with the image: the log is corrupt or was written by a newer Kafka.
 var ErrRecord = errors.New("metadata: record is inconsistent with the current state")
 
-// builder is an image in the making. It owns its trees, and those maps and
-// topics that it has already copied.
+// builder is an image under construction. It owns its trees, and the maps and topics that it has already cloned.
 type builder struct {
 	*Image
 	delta      Delta
@@ -39,12 +37,11 @@ func build(from *Image) *builder {
 	return &builder{Image: from.clone(), delta: Delta{From: from}, maker: new(maker)}
 }
 
-// maker stands for a builder in the topics that it has made, which may be changed until
-// the image is published. It outlives the builder, and so must not hold on to it.
+// maker marks the topics that a builder owns and may mutate until the image is published. It outlives the builder,
+// so it must not reference it.
 type maker struct{ _ byte }
 
-// apply changes the image by one record. Strings of messages alias their
-// frame, so what is kept is cloned.
+// apply applies one record to the image. Message strings alias their frame, so retained strings are cloned.
 func (b *builder) apply(offset model.Offset, r Record, created model.Offset) error {
 	b.end = offset + 1
 	switch m := r.Message.(type) {
@@ -261,7 +258,7 @@ func (b *builder) setConfig(m *wire.ConfigRecord) {
 	}
 }
 
-// clearELR forgets the eligible leaders of a topic, or of all of them (KIP-966).
+// clearELR clears the eligible leader replicas of one topic or of all topics (KIP-966).
 func (b *builder) clearELR(m *wire.ClearElrRecord) error {
 	if m.TopicName != "" {
 		t := b.Topic(m.TopicName)
@@ -368,12 +365,12 @@ func (b *builder) editBroker(id model.NodeID, edit func(*Broker)) error {
 	return nil
 }
 
-// carry keeps a record that means nothing to us for the next snapshot. The
-// message is read again from its own bytes, so that it holds on to no frame.
+// carry retains an uninterpreted record for the next snapshot. The message is re-encoded and decoded so that it
+// does not pin its frame.
 func (b *builder) carry(r Record) {
 	raw, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)
 	if err != nil {
-		return // It was just read from such bytes.
+		return // Cannot happen: the record was just decoded.
 	}
 	if !b.ownOthers {
 		b.others, b.ownOthers = slices.Clone(b.others), true

@@ -6,9 +6,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Chain is the order in which the replicas of a partition copy each other where its topic
-// says replication.mode=chain: the leader, which is the head, and the others that are in
-// sync, the last of which is the tail.
+// Chain returns the replication order for replication.mode=chain: the leader (the head), then the other ISR
+// members, the last of which is the tail.
 func (p *Partition) Chain() []model.NodeID {
 	chain := make([]model.NodeID, 0, len(p.ISR))
 	if p.Leader != model.NoNode {
@@ -22,8 +21,8 @@ func (p *Partition) Chain() []model.NodeID {
 	return chain
 }
 
-// Before is the replica that one copies in a chain; model.NoNode if it leads, or nobody
-// does. Who is not in sync copies the tail.
+// Before returns the replica that self fetches from in a chain, or model.NoNode if self is the leader or not a
+// replica, or there is no leader. Replicas outside the ISR fetch from the tail.
 func (p *Partition) Before(self model.NodeID) model.NodeID {
 	chain := p.Chain()
 	if p.Leader == model.NoNode || p.Leader == self || !slices.Contains(p.Replicas, self) {
@@ -43,7 +42,7 @@ const (
 	Tail   = "tail"
 )
 
-// RoleIn is the role of a node in a chain, or "" if that is without it.
+// RoleIn returns a node's role in a chain, or "" if it is not a member.
 func RoleIn[N ~int32](chain []N, node N) string {
 	switch at := slices.Index(chain, node); {
 	case at < 0:

@@ -10,17 +10,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ControllerVersion is a feature of ours that a node registers if it knows nodes that only keep
-// the metadata (process.roles=controller). It tells those from Kafka's controllers, which are
-// registered whatever else they are, and stay so when they have left.
+// ControllerVersion is a Barnabas feature, registered by nodes that support dedicated controllers
+// (process.roles=controller). It distinguishes them from Kafka's controllers, which register regardless of their
+// other roles and stay registered after they leave.
 const ControllerVersion = "barnabas.controller.version"
 
-// Controller returns a node of ours that only keeps the metadata, or nil. It is no broker, and
-// shares the type for what all nodes have: ID, Endpoints, Features. Its Epoch is another with each
-// registration; its Incarnation is the id of its metadata directory.
+// Controller returns a dedicated Barnabas controller, or nil. It is not a broker, but uses the Broker type for ID,
+// Endpoints and Features. Its Epoch changes with each registration, and its Incarnation is the id of its metadata
+// directory.
 func (i *Image) Controller(id model.NodeID) *Broker { return i.controllers[id] }
 
-// HasControllers reports whether some nodes of ours only keep the metadata.
+// HasControllers reports whether the cluster has dedicated Barnabas controllers.
 func (i *Image) HasControllers() bool { return len(i.controllers) > 0 }
 
 // Node returns a broker or a controller, or nil.
@@ -33,7 +33,7 @@ func (i *Image) Nodes() []*Broker {
 	return slices.SortedFunc(maps.Values(all), func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// registerController takes note of a controller, ours or Kafka's.
+// registerController records the registration of a Barnabas or Kafka controller.
 func (b *builder) registerController(offset model.Offset, r Record, m *wire.RegisterControllerRecord) {
 	b.forgetController(m.ControllerID)
 	b.carry(r)
@@ -49,8 +49,7 @@ func (b *builder) registerController(offset model.Offset, r Record, m *wire.Regi
 	}
 }
 
-// forgetController drops what a controller said in an earlier life, and leaves the builder
-// with controllers of its own.
+// forgetController drops a controller's previous registration and gives the builder its own controllers map.
 func (b *builder) forgetController(id int32) {
 	b.others = slices.DeleteFunc(slices.Clone(b.others), func(r Record) bool {
 		m, ok := r.Message.(*wire.RegisterControllerRecord)

@@ -4,8 +4,7 @@ import (
 	"maps"
 )
 
-// Difference is the way to an image that did not come about by records, but was
-// read from a snapshot.
+// Difference computes the delta to an image that was loaded from a snapshot rather than built from records.
 func Difference(from, to *Image) *Delta {
 	d := &Delta{From: from, Removed: true, Quotas: true, Brokers: true, ACLs: from.acls != to.acls}
 	from.byID.Ascend(func(t *Topic) bool {

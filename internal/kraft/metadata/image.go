@@ -13,13 +13,13 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// LogTopic is what requests call the log that holds the records.
+// LogTopic is the topic name of the metadata log in requests.
 const LogTopic = "__cluster_metadata"
 
 // LogTopicID is the id that Kafka reserves for it.
 func LogTopicID() model.TopicID { return model.TopicID{15: 1} }
 
-// ResourceType is what a configuration belongs to, by Kafka's numbers.
+// ResourceType is the type of a config resource, numbered as in Kafka.
 type ResourceType int8
 
 // The resource types of Kafka's ConfigResource.
@@ -31,19 +31,17 @@ const (
 	ResourceGroup         ResourceType = 32
 )
 
-// Resource is something that can be configured. The default of all brokers is
-// the broker "".
+// Resource identifies a config resource. The cluster-wide broker default is the broker named "".
 type Resource struct {
 	Type ResourceType
 	Name string
 }
 
-// Partition is what the cluster has decided about one partition. It is
-// immutable, like everything an Image shows.
+// Partition is the metadata of one partition. Like everything in an Image, it is immutable.
 type Partition struct {
 	Leader         model.NodeID // NoNode while there is none.
 	LeaderEpoch    model.Epoch
-	PartitionEpoch int32 // Counts every change of this struct.
+	PartitionEpoch int32 // Incremented on every change.
 	Replicas       []model.NodeID
 	ISR            []model.NodeID
 	Removing       []model.NodeID
@@ -51,18 +49,18 @@ type Partition struct {
 	ELR            []model.NodeID // KIP-966.
 	LastKnownELR   []model.NodeID
 	Recovery       int8         // 0 recovered, 1 recovering from an unclean election (KIP-704).
-	Directories    []model.UUID // Beside Replicas; KIP-858.
+	Directories    []model.UUID // Parallel to Replicas (KIP-858).
 	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none. Only
 	// records of earlier epochs may be truncated after they were committed. Snapshots keep it in a
 	// tagged field, so it is lost in a snapshot that Kafka wrote.
 	UncleanEpoch model.Epoch
-	// Created is the offset of the record that made the partition, or NoOffset
-	// when it came from a snapshot. Of a leader's snapshot the quorum says what it knows.
+	// Created is the offset of the record that created the partition, or NoOffset if it came from a snapshot. For a
+	// snapshot fetched from the leader, package quorum fills in what it knows.
 	Created model.Offset
 }
 
-// Copies is how many replicas a partition has, without those that it is about to
-// get: while it grows, no more have to be in sync than before.
+// Copies returns the replication factor, excluding adding replicas, so that a reassignment does not raise the
+// required ISR size.
 func (p *Partition) Copies() int { return len(p.Replicas) - len(p.Adding) }
 
 // Topic is one topic. Partitions is indexed by partition.
@@ -74,7 +72,7 @@ type Topic struct {
 	maker *maker
 }
 
-// SecuritySSL is the Security of an Endpoint where clients speak TLS and need not log in.
+// SecuritySSL is the Endpoint.Security value for TLS without SASL.
 const SecuritySSL = 1
 
 // Endpoint is where a broker listens.
@@ -95,16 +93,16 @@ type Broker struct {
 	Fenced      bool
 	Stopping    bool // In controlled shutdown.
 	Directories []model.UUID
-	Features    []Feature // What it can serve.
+	Features    []Feature // Supported features.
 }
 
-// Feature is a feature and the levels of it that a broker can serve.
+// Feature is the range of levels that a broker supports for a feature.
 type Feature struct {
 	Name     string
 	Min, Max int16
 }
 
-// Supports reports whether the broker can serve some level of a feature.
+// Supports reports whether the broker supports any level of a feature.
 func (b *Broker) Supports(feature string) bool {
 	return slices.ContainsFunc(b.Features, func(f Feature) bool { return f.Name == feature && f.Max > 0 })
 }
@@ -126,14 +124,14 @@ type Image struct {
 	nextPID  model.ProducerID
 	acls     *acl.List
 	count    int // Partitions of all topics.
-	// others are records that are looked at one by one (SCRAM credentials), or that we do not
-	// act on. They are carried on in order, so that nothing is lost in a snapshot.
+	// others holds records that are scanned linearly (such as SCRAM credentials) or not interpreted. They are
+	// retained in order so that snapshots preserve them.
 	others []Record
-	// controllers are those of ours. Their records are among the others.
+	// controllers holds the dedicated Barnabas controllers. Their records are in others.
 	controllers map[model.NodeID]*Broker
 }
 
-// degree of the trees: nodes of this size make a clone of a large image cheap.
+// degree is the B-tree degree. It keeps cloning a large image cheap.
 const degree = 16
 
 func lessName(a, b *Topic) bool { return a.Name < b.Name }
@@ -177,7 +175,7 @@ func (i *Image) Topics(from string, each func(*Topic) bool) {
 	i.byName.AscendGreaterOrEqual(&Topic{Name: from}, func(t *Topic) bool { return each(t) })
 }
 
-// TopicCount and PartitionCount tell the size of the cluster.
+// TopicCount returns the number of topics.
 func (i *Image) TopicCount() int { return i.byName.Len() }
 
 // PartitionCount is the number of partitions of all topics.
@@ -207,7 +205,7 @@ func (i *Image) Brokers() []*Broker {
 	return slices.SortedFunc(maps.Values(i.brokers), func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// Live returns the brokers that may be given work, in the order of their ids.
+// Live returns the brokers that are neither fenced nor in controlled shutdown, sorted by id.
 func (i *Image) Live() []*Broker {
 	return slices.DeleteFunc(i.Brokers(), func(b *Broker) bool { return b.Fenced || b.Stopping })
 }
@@ -221,8 +219,8 @@ func (i *Image) Features() map[string]int16 { return i.features }
 // NextProducerID is the first producer id that no broker has been given.
 func (i *Image) NextProducerID() model.ProducerID { return i.nextPID }
 
-// clone returns an image that can be changed without changing i. Maps are
-// copied by whoever changes them.
+// clone returns an image that can be modified without affecting i. The caller must clone a map before writing to
+// it.
 func (i *Image) clone() *Image {
 	c := *i
 	c.byName, c.byID, c.configs, c.quotas = i.byName.Clone(), i.byID.Clone(), i.configs.Clone(), i.quotas.Clone()

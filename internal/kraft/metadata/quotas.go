@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Quota is what is set for one entity, by Kafka's keys. It is immutable.
+// Quota holds the quotas of one entity, keyed by Kafka's quota names. It is immutable.
 type Quota struct {
 	Entity quota.Entity
 	Values map[string]float64
@@ -50,8 +50,7 @@ const (
 	QuotaIP       = "ip"
 )
 
-// QuotaSide returns the side of an entity that a type names, or nil for a type
-// that there is not.
+// QuotaSide returns the component of e for an entity type, or nil if the type is unknown.
 func QuotaSide(e *quota.Entity, entityType string) *quota.Part {
 	switch entityType {
 	case QuotaUser:
@@ -67,8 +66,7 @@ func QuotaSide(e *quota.Entity, entityType string) *quota.Part {
 // QuotaTypes are the entity types, in the order in which Kafka names them.
 func QuotaTypes() []string { return []string{QuotaClientID, QuotaUser, QuotaIP} }
 
-// QuotaPart is a side of an entity as requests and records write it: null is
-// everybody.
+// QuotaPart converts an entity name from a request or record. Null means the default entity.
 func QuotaPart(name *string) quota.Part {
 	if name == nil {
 		return quota.Everybody()
@@ -97,8 +95,7 @@ func QuotaRecord(e quota.Entity, key string, value *float64) *wire.ClientQuotaRe
 	return m
 }
 
-// setQuota applies a record. It reports false for an entity that we do not
-// know: the record is carried on.
+// setQuota applies a record. It returns false for an unknown entity type, and the caller then retains the record.
 func (b *builder) setQuota(m *wire.ClientQuotaRecord) bool {
 	var e quota.Entity
 	for i := range m.Entity {

@@ -14,7 +14,7 @@ const (
 	ScramSHA512 int8 = 2
 )
 
-// ScramKeys is what proves a user's password, nil if there is none for the mechanism.
+// ScramKeys returns a user's SCRAM credential for a mechanism, or nil.
 func (i *Image) ScramKeys(user string, mechanism int8) *wire.UserScramCredentialRecord {
 	for _, r := range i.others {
 		if m, ok := r.Message.(*wire.UserScramCredentialRecord); ok && m.Name == user && m.Mechanism == mechanism {
@@ -42,13 +42,13 @@ func (b *builder) forgetScram(user string, mechanism int8) {
 	b.ownOthers = true
 }
 
-// ScramCredential is what may be told of a user's SCRAM credential.
+// ScramCredential is the non-secret part of a SCRAM credential.
 type ScramCredential struct {
 	Mechanism  int8 // 1 is SCRAM-SHA-256, 2 is SCRAM-SHA-512
 	Iterations int32
 }
 
-// ScramUsers are the users with SCRAM credentials, and their names in order.
+// ScramUsers returns the SCRAM credentials by user, and the sorted user names.
 func (i *Image) ScramUsers() (users map[string][]ScramCredential, names []string) {
 	users = map[string][]ScramCredential{}
 	for _, r := range i.others {

@@ -61,8 +61,8 @@ func (i *Image) snapshotFeatures(add func(wire.MetadataRecord, int16)) {
 	}
 }
 
-// PartitionRecordVersion is what we write: 1 added directories, 2 the eligible
-// leaders. RegisterBrokerVersion likewise.
+// The record versions that Barnabas writes. PartitionRecord version 1 added directories, and version 2 the eligible
+// leader replicas.
 const (
 	PartitionRecordVersion = 2
 	RegisterBrokerVersion  = 3
@@ -102,7 +102,7 @@ func (n *Broker) record() (wire.MetadataRecord, int16) {
 	return m, RegisterBrokerVersion
 }
 
-// FeatureRecord says that a feature is finalised at a level; 0 is off.
+// FeatureRecord returns the record that finalises a feature level. Level 0 disables the feature.
 func FeatureRecord(name string, level int16) *wire.FeatureLevelRecord {
 	m := wire.NewFeatureLevelRecord()
 	m.Name, m.FeatureLevel = name, level

@@ -7,8 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Tracker turns the metadata log into images. It is a machine: records in,
-// images out.
+// Tracker turns the metadata log into images. It is a pure state machine.
 type Tracker struct {
 	image *Image
 	open  *builder // Inside a transaction (KIP-868).
@@ -20,8 +19,7 @@ func NewTracker(from *Image) *Tracker { return &Tracker{image: from} }
 // Image is the last image published.
 func (t *Tracker) Image() *Image { return t.image }
 
-// Open reports whether a transaction has begun and not ended. At the start of
-// a new leader's epoch such a transaction is void: see Abort.
+// Open reports whether a transaction is open. A new leader must abort such a transaction: see Abort.
 func (t *Tracker) Open() bool { return t.open != nil }
 
 // Abort throws away the records of an open transaction.

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// step is what follows from one change, or from a proposal that changes nothing.
-// It waits until all before end is committed.
+// step is the result of one change, or of a proposal that changes nothing. It is held until everything before end
+// is committed.
 type step struct {
 	end      model.Offset
 	delta    *metadata.Delta
@@ -21,11 +21,11 @@ type step struct {
 	read     int64           // Bytes of the log that led to the image, since Open.
 	time     int64           // Timestamp of the newest batch in it.
 	epoch    model.Epoch     // Its epoch.
-	voters   []raft.Voter    // By then, if the log says who votes.
-	proposal *proposal       // Waits for it; nil if nobody does.
+	voters   []raft.Voter    // The voter set at end, if the log stores one.
+	proposal *proposal       // The waiting proposal, or nil.
 }
 
-// step is how far tracker is, by way of delta.
+// step returns a step for the tracker's current position, reached through delta.
 func (q *Quorum) step(delta *metadata.Delta) step {
 	s := step{end: q.next, delta: delta, image: q.tracker.Image(), read: q.read, time: q.time, epoch: q.epoch}
 	if !q.static {
@@ -34,7 +34,7 @@ func (q *Quorum) step(delta *metadata.Delta) step {
 	return s
 }
 
-// note counts a batch that tracker has.
+// note accounts for a batch that the tracker has applied.
 func (q *Quorum) note(b record.Batch) {
 	q.next = b.End()
 	q.read += int64(len(b))
@@ -49,11 +49,10 @@ func (q *Quorum) skip(b record.Batch) {
 	q.pending = append(q.pending, q.step(&metadata.Delta{From: from}))
 }
 
-// errFull ends the reading of the log until who publishes has space.
+// errFull stops the log scan at the high watermark, or until the publisher has space.
 var errFull = errors.New("no space")
 
-// apply gives to who publishes what is committed: what this leader decided, or what
-// another wrote into the log.
+// apply hands committed changes to the publisher, whether this node proposed or replicated them.
 func (q *Quorum) apply() error {
 	q.give()
 	committed := q.raft.Committed()
@@ -95,7 +94,7 @@ func (q *Quorum) readBatch(b record.Batch) error {
 	return nil
 }
 
-// give passes on what is committed, as far as there is space.
+// give queues committed steps for the publisher while there is space.
 func (q *Quorum) give() {
 	committed, n := q.raft.Committed(), 0
 	for _, s := range q.pending {
@@ -111,7 +110,7 @@ func (q *Quorum) give() {
 			p.done <- p.err
 			s.proposal = nil
 		}
-		if q.image.Load() != nil && (s.image != nil || s.proposal != nil) { // Without an image nobody publishes yet: see Open.
+		if q.image.Load() != nil && (s.image != nil || s.proposal != nil) { // The publisher does not run until there is an image: see Open.
 			q.steps <- s
 		}
 	}

@@ -9,14 +9,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A snapshot does not say when a partition was decided, and a start takes what is in one, and missing, for lost. A
-// node's own snapshots wait until all is made. A leader's may have what was decided while the node was away: so
-// it notes beside it which of its partitions are recent, and since when.
+// A snapshot does not record when a partition was created, so startup treats a partition that is in the snapshot
+// but not on disk as lost. Local snapshots wait until all logs exist. A snapshot from the leader may contain
+// partitions created while this node was down, so the node stores the creation offsets of its recent partitions
+// next to it.
 
-// createdFile is a checkpoint with those offsets, and under the name of the metadata log the end of the snapshot.
+// createdFile is the checkpoint file with those offsets. Its entry for the metadata log is the snapshot's end
+// offset.
 const createdFile = "barnabas-created"
 
-// keepCreated dates the partitions of a leader's snapshot, which nobody has seen yet, and notes that down.
+// keepCreated sets and persists the creation offsets of this node's partitions in a snapshot from the leader that
+// is not published yet.
 func (q *Quorum) keepCreated(s snapshot) error {
 	created := datadir.Offsets{{Topic: metadata.LogTopic}: s.Offset}
 	s.image.Topics("", func(t *metadata.Topic) bool {
@@ -33,7 +36,7 @@ func (q *Quorum) keepCreated(s snapshot) error {
 	return q.opts.Dir.WriteCheckpoint(createdFile, created)
 }
 
-// createdAt is when a partition was decided, if this life of the node knows it or an earlier one did; else latest.
+// createdAt returns a partition's creation offset if this or an earlier incarnation saw it, and latest otherwise.
 func (q *Quorum) createdAt(topic model.TopicID, index int, latest model.Offset) model.Offset {
 	for _, image := range []*metadata.Image{q.tracker.Image(), q.hints} {
 		if image == nil {
@@ -46,12 +49,12 @@ func (q *Quorum) createdAt(topic model.TopicID, index int, latest model.Offset) 
 	return latest
 }
 
-// recallCreated dates the snapshot that a start has read. That may be an older one than the file is about, after
-// a crash between the two; a newer one is the node's own.
+// recallCreated restores the creation offsets in the snapshot loaded at startup. After a crash between the two
+// writes, the snapshot may be older than the file. A newer snapshot is a local one.
 func (q *Quorum) recallCreated(s snapshot) error {
 	created, err := q.opts.Dir.Checkpoint(createdFile)
 	if errors.Is(err, datadir.ErrDamaged) {
-		return nil // Then what is missing stays offline.
+		return nil // Missing partitions then stay offline.
 	}
 	if err != nil || s.Offset > created[model.Partition{Topic: metadata.LogTopic}] {
 		return err

@@ -15,11 +15,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxProposals bounds those who wait for their turn; more wait in Propose.
+// maxProposals bounds the proposal queue. Further callers block in Propose.
 const maxProposals = 256
 
-// proposal is one change on its way. Whoever claims it first, Run or a proposer
-// who gives up, decides whether decide is called.
+// proposal is a pending change. Run and a proposer that gives up race to claim it, and decide is called only if Run
+// wins.
 type proposal struct {
 	decide  func(*metadata.Image) ([]metadata.Record, error)
 	early   bool // See Decide.
@@ -29,24 +29,24 @@ type proposal struct {
 	err     error
 }
 
-// Propose lets decide look at the newest image and returns when the records
-// that it wants are committed and published; a refusal, too, is told when all that
-// decide saw is committed. decide is called by another goroutine, at most once, and
-// never after Propose has returned. When ctx ends first, the change may still
-// happen if decide was called. ErrNotLeader if another node decides, ErrLost if it
-// does so by now, and may or may not have the change.
+// Propose calls decide with the latest image and returns once the resulting records are committed and published. A
+// rejection is also returned only after everything that decide saw is committed.
+//
+// decide runs on another goroutine, at most once, and never after Propose has returned. If ctx ends after decide
+// was called, the change may still take effect. Propose returns ErrNotLeader if this node is not the active
+// controller, and ErrLost if it lost leadership and the outcome is unknown.
 func (q *Quorum) Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	return q.propose(ctx, &proposal{decide: decide})
 }
 
-// Decide is like Propose, but returns when the records are committed: who asked does not
-// look at this node's image, and should not wait while it makes thousands of logs.
+// Decide is like Propose, but returns as soon as the records are committed. It is for callers that do not read this
+// node's image and should not wait while the node creates thousands of logs.
 func (q *Quorum) Decide(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	return q.propose(ctx, &proposal{decide: decide, early: true})
 }
 
 func (q *Quorum) propose(ctx context.Context, p *proposal) error {
-	if err := ctx.Err(); err != nil { // Else chance would decide about a request that gives no time.
+	if err := ctx.Err(); err != nil { // Otherwise select would decide at random whether an expired request runs.
 		return err
 	}
 	p.decided, p.done = make(chan struct{}), make(chan error, 1)
@@ -67,8 +67,8 @@ func (q *Quorum) propose(ctx context.Context, p *proposal) error {
 	}
 }
 
-// giveUp ends a wait: decide is not called any more, or has been, and the
-// outcome may have come in the same moment.
+// giveUp ends the wait for a proposal. It either prevents the call to decide or waits for it, and returns the
+// result if that is already available.
 func (p *proposal) giveUp(why error) error {
 	if p.claimed.CompareAndSwap(false, true) {
 		return why
@@ -82,9 +82,8 @@ func (p *proposal) giveUp(why error) error {
 	}
 }
 
-// Run carries out proposals and takes part in the quorum until ctx ends. Any other
-// error is of the disk: then nothing that was not answered may be believed, and the
-// process should end.
+// Run processes proposals and participates in the quorum until ctx ends. An error is a disk failure: unacknowledged
+// changes cannot be trusted, and the process should exit.
 func (q *Quorum) Run(ctx context.Context) error {
 	defer close(q.stopped)
 	ctx, cancel := context.WithCancel(ctx)
@@ -107,14 +106,13 @@ func (q *Quorum) Run(ctx context.Context) error {
 	return nil
 }
 
-// call is something that the goroutine which decides does for another.
+// call is a function that the event loop runs for another goroutine.
 type call struct {
-	do   func() error // An error is of the disk.
-	done chan bool    // Whether all went well.
+	do   func() error // An error is a disk failure.
+	done chan bool    // Receives whether the call succeeded.
 }
 
-// do has the goroutine that decides do something, and returns when all that
-// follows from it is on disk. It reports whether that happened.
+// do runs a function on the event loop and returns once its effects are on disk. It reports whether that succeeded.
 func (q *Quorum) do(ctx context.Context, do func() error) bool {
 	c := call{do, make(chan bool, 1)}
 	select {
@@ -127,7 +125,7 @@ func (q *Quorum) do(ctx context.Context, do func() error) bool {
 	return <-c.done
 }
 
-// decide is the life of the goroutine that decides.
+// decide is the event loop.
 func (q *Quorum) decide(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -164,7 +162,7 @@ func (q *Quorum) decide(ctx context.Context) error {
 	}
 }
 
-// due is when time has something to say, the zero time if never.
+// due returns the next timer deadline, or the zero time if there is none.
 func (q *Quorum) due() time.Time {
 	due := q.raft.Due()
 	if at := q.tended.Add(tendEvery); !due.IsZero() && at.Before(due) {
@@ -173,8 +171,8 @@ func (q *Quorum) due() time.Time {
 	return due
 }
 
-// proposals is the queue, or nil while there is no space for what follows, or this
-// node is about to lead.
+// proposals returns the proposal queue, or nil while the publisher is backed up or this node is a leader that is
+// not active yet.
 func (q *Quorum) proposals() <-chan *proposal {
 	if len(q.steps)+len(q.pending) >= cap(q.steps) || q.raft.Role() == raft.Leader && !q.leads {
 		return nil
@@ -182,8 +180,7 @@ func (q *Quorum) proposals() <-chan *proposal {
 	return q.queue
 }
 
-// obey does what follows from what the machine was told. When it returns,
-// requests may leave the node.
+// obey carries out the effects of the state machine's latest input. Once it returns, requests may be sent.
 func (q *Quorum) obey() error {
 	for {
 		if err := q.keepState(); err != nil {
@@ -217,7 +214,7 @@ func (q *Quorum) obey() error {
 	return nil
 }
 
-// beginEpoch writes the first record of a leadership.
+// beginEpoch writes the LeaderChange record that starts an epoch.
 func (q *Quorum) beginEpoch(granting []model.NodeID) error {
 	var voters []model.NodeID
 	for _, v := range q.raft.Voters() {
@@ -230,14 +227,13 @@ func (q *Quorum) beginEpoch(granting []model.NodeID) error {
 	return q.sync()
 }
 
-// takeOver lets this node decide, on top of all that was committed. It ends what an
-// earlier leader left open, and formats a cluster that is new; it reports whether
-// it wrote anything.
+// takeOver makes this node the active controller once all committed records are applied. It aborts a transaction
+// that an earlier leader left open, and formats a new cluster. It reports whether it wrote anything.
 func (q *Quorum) takeOver() (bool, error) {
 	q.leads = true
 	end := q.log.End()
 	if q.tracker.Open() {
-		// Void, and so that no reader of the log waits for its end.
+		// Abort explicitly, so that no reader of the log waits for the end marker.
 		if err := q.change([]metadata.Record{{Message: wire.NewAbortTransactionRecord()}}, nil); err != nil {
 			return false, err
 		}
@@ -259,14 +255,14 @@ func (q *Quorum) takeOver() (bool, error) {
 	return true, q.sync()
 }
 
-// drop forgets what was decided and not committed: another decides now.
+// drop discards uncommitted changes after leadership is lost.
 func (q *Quorum) drop() {
 	for _, s := range q.pending {
 		if s.proposal == nil {
 			continue
 		}
 		if s.image == nil {
-			s.proposal.done <- ErrNotLeader // Nothing was to happen.
+			s.proposal.done <- ErrNotLeader // The proposal changed nothing.
 		} else {
 			s.proposal.done <- ErrLost
 		}
@@ -277,7 +273,7 @@ func (q *Quorum) drop() {
 
 // sync makes the log durable, which is this voter's part of committing it.
 func (q *Quorum) sync() error {
-	// A log that has failed fails here: what it appended is of no worth.
+	// Sync also reports an earlier log failure, which invalidates the appends.
 	if err := q.log.Sync(); err != nil {
 		return err
 	}
@@ -285,13 +281,12 @@ func (q *Quorum) sync() error {
 	return nil
 }
 
-// group carries out a proposal and those that came with it, under one sync.
-// Nobody is answered before it, not even who is refused: the reason may be a
-// change that a crash would take back.
+// group processes a proposal and those queued after it with a single sync. Even rejections wait for the sync,
+// because they may depend on a change that a crash would undo.
 func (q *Quorum) group(first *proposal) error {
 	q.carryOut(first)
 	for n := 1; n < maxProposals && len(q.queue) > 0 && len(q.steps)+len(q.pending) < cap(q.steps); n++ {
-		q.carryOut(<-q.queue) // Nobody else receives.
+		q.carryOut(<-q.queue) // This is the only receiver.
 	}
 	if !q.leads {
 		return nil
@@ -302,7 +297,7 @@ func (q *Quorum) group(first *proposal) error {
 	return q.obey()
 }
 
-// carryOut decides and appends, unless the proposer has given up.
+// carryOut calls decide and appends its records, unless the proposer has given up.
 func (q *Quorum) carryOut(p *proposal) {
 	if !p.claimed.CompareAndSwap(false, true) {
 		return
@@ -323,8 +318,7 @@ func (q *Quorum) carryOut(p *proposal) {
 	q.pending = append(q.pending, step{end: q.log.End(), proposal: p})
 }
 
-// change makes records a part of the log and of the image; it is not synced
-// yet. On an error nothing has changed.
+// change appends records to the log and applies them to the image, without syncing. On error nothing has changed.
 func (q *Quorum) change(records []metadata.Record, p *proposal) error {
 	if len(records) > 1 {
 		records = transaction(records)
@@ -370,7 +364,7 @@ func (q *Quorum) encode(records []metadata.Record) (record.Batch, error) {
 	return batch, err
 }
 
-// append writes a batch of this leader's, from the reserve if the disk is full.
+// append writes a batch as leader, using the disk reserve if the disk is full.
 func (q *Quorum) append(b record.Batch) error {
 	err := q.write(func() error {
 		_, _, err := q.log.Append(b, q.stored.Epoch, q.opts.Now())
@@ -382,7 +376,7 @@ func (q *Quorum) append(b record.Batch) error {
 	return q.tell(b)
 }
 
-// tell tells the machine of a batch that was appended.
+// tell reports an appended batch to the state machine.
 func (q *Quorum) tell(b record.Batch) error {
 	voters, err := votersIn(b)
 	q.static = q.static && voters == nil

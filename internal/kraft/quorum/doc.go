@@ -1,18 +1,15 @@
-// Package quorum keeps the metadata log: it is the driver that lets decisions
-// about the cluster become records, durable and in one order, and images. It
-// never knows what a record means.
+// Package quorum drives the metadata log: it turns controller decisions into durable, totally ordered records and
+// into images. It does not interpret records.
 //
-// The log is Kafka's own __cluster_metadata-0, its snapshots are Kafka's
-// .checkpoint files, and its epoch is in Kafka's quorum-state. A change of
-// several records stands between BeginTransaction and EndTransaction records,
-// in one batch (KIP-868).
+// The log is Kafka's __cluster_metadata-0, snapshots are Kafka's .checkpoint files, and the epoch is stored in
+// Kafka's quorum-state. A multi-record change is one batch enclosed in BeginTransaction and EndTransaction records
+// (KIP-868).
 //
-// Who decides is up to package raft, whose machine is told of all that happens by
-// one goroutine. That one also decides, appends and syncs, in groups: while one
-// group is being synced the next one gathers. Another makes the node act on the
-// images that are committed, and then answers who proposed. Requests of other nodes
-// are served by the goroutines that bring them, and those to others have one each.
+// Package raft elects the leader. One goroutine, the event loop, drives its state machine and also evaluates,
+// appends and syncs proposals with group commit. A second goroutine, the publisher, applies committed images to the
+// node and then completes the proposals. Incoming requests are served on the caller's goroutine, and each outgoing
+// request has its own.
 //
-// A node that is its own quorum leads from the moment it opens the log, and asks
-// nobody. The log names its voters only since there is more than one (KIP-853).
+// A sole voter becomes leader as soon as it opens the log. The log stores the voter set only once there is more
+// than one voter (KIP-853).
 package quorum

@@ -26,7 +26,7 @@ const (
 	snapshotBatch = 1024
 )
 
-// prepareDir makes the directory of the metadata log.
+// prepareDir creates the metadata log directory.
 func (q *Quorum) prepareDir() error {
 	_, err := q.fs.Stat(q.path(datadir.PartitionMetaFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -46,9 +46,8 @@ func (q *Quorum) prepareDir() error {
 	return q.fs.SyncDir(q.opts.Dir.Path())
 }
 
-// establish makes the log one of a new cluster with several voters. As when Kafka formats a
-// disk for them, a snapshot of nothing names them; and this node knows that it has not
-// voted yet.
+// establish bootstraps the log of a new cluster with several voters. As in Kafka's storage format command, an empty
+// snapshot lists the voters. It also writes a quorum-state with no vote cast.
 func (q *Quorum) establish() error {
 	_, err := q.fs.Stat(q.path(stateFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -66,7 +65,7 @@ func (q *Quorum) establish() error {
 	return q.opts.Dir.Spend(q.writeSnapshot)
 }
 
-// snapshotName is Kafka's: end and epoch of what the snapshot contains.
+// snapshotName returns Kafka's file name for a snapshot with the given end offset and epoch.
 func snapshotName(end model.Offset, epoch model.Epoch) string {
 	return fmt.Sprintf("%020d-%010d%s", end, epoch, snapshotSuffix)
 }
@@ -101,17 +100,16 @@ func (q *Quorum) snapshots() ([]string, error) {
 	return names, nil
 }
 
-// snapshot is what the log said up to a position.
+// snapshot is the state of the log at a position.
 type snapshot struct {
 	raft.Position
 	image  *metadata.Image
-	voters []raft.Voter // Nil if it does not say.
+	voters []raft.Voter // Nil if the snapshot has no voter set.
 }
 
-// loadSnapshot returns the newest snapshot that is whole. One that is not was being
-// written when the node stopped: the log still has what it was made from. One that
-// is whole and not understood is refused: the log behind it is gone, or holds the
-// same.
+// loadSnapshot returns the newest complete snapshot. An incomplete one was being written when the node stopped, and
+// the log still has its records. A complete one that cannot be parsed is an error, because the log that it covers
+// is deleted or has the same records.
 func (q *Quorum) loadSnapshot() (snapshot, error) {
 	names, err := q.snapshots()
 	if err != nil {
@@ -134,7 +132,7 @@ func (q *Quorum) loadSnapshot() (snapshot, error) {
 	return snapshot{image: metadata.Empty()}, nil
 }
 
-// errTorn says that a snapshot is not whole.
+// errTorn means that a snapshot is incomplete.
 var errTorn = errors.New("incomplete snapshot")
 
 func parseSnapshot(name string, b []byte) (s snapshot, err error) {
@@ -178,10 +176,8 @@ func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 	return s, err
 }
 
-// maybeSnapshot writes a snapshot when the log has grown enough, and gives up
-// the log and the snapshots before it. What fails is tried again when the log
-// has grown as much once more: the log has everything. Only a log that can no
-// longer be trusted is an error.
+// maybeSnapshot writes a snapshot if one is due, then deletes older snapshots and segments. A failed attempt loses
+// nothing and is retried when the next snapshot is due. It returns an error only if the log itself has failed.
 func (q *Quorum) maybeSnapshot() error {
 	now := q.opts.Now()
 	since := q.acted.read - q.readThen
@@ -203,7 +199,7 @@ func (q *Quorum) maybeSnapshot() error {
 	return q.log.Err()
 }
 
-// writeSnapshot writes one of the newest image that the node acts on.
+// writeSnapshot writes a snapshot of the latest published image.
 func (q *Quorum) writeSnapshot() error {
 	image, epoch, now := q.acted.image, q.acted.epoch, q.opts.Now().UnixMilli()
 	head := []record.Record{record.SnapshotHeaderRecord(now, q.acted.time)}

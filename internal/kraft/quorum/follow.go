@@ -20,16 +20,15 @@ const (
 	// retry is the pause before a fetch that failed is tried again
 	// (controller.quorum.retry.backoff.ms is 20).
 	retry = 50 * time.Millisecond
-	// fetchWait is how long a leader may keep a fetch, and fetchBytes how much it
-	// sends at once, as in Kafka.
+	// fetchWait is how long the leader may hold a fetch, and fetchBytes is the maximum fetch size, as in Kafka.
 	fetchWait  = 500 * time.Millisecond
 	fetchBytes = 1 << 20
-	// tendEvery is how often a node looks whether the voters are the right ones.
+	// tendEvery is how often a node checks the voter set.
 	tendEvery = 3 * time.Second
 )
 
-// send asks another node, on a goroutine of its own: there is one fetch at a time,
-// and a vote or the news of an epoch for each voter, until ElectionTimeout.
+// send sends a request on its own goroutine. The number is bounded: there is one fetch at a time, and vote and
+// epoch requests to each voter expire after ElectionTimeout.
 func (q *Quorum) send(ctx context.Context, r raft.Request) {
 	places := slices.DeleteFunc(q.places(r), func(at string) bool { return at == "" })
 	if len(places) == 0 || q.opts.Peers == nil {
@@ -51,8 +50,7 @@ func (q *Quorum) send(ctx context.Context, r raft.Request) {
 	}
 }
 
-// anybody is the address of a node that may know who leads: a seed, or one that
-// this node has heard of.
+// anybody returns the address of a seed or known node that may know the leader.
 func (q *Quorum) anybody() string {
 	listener := ""
 	if e := q.endpoints(); len(e) > 0 {
@@ -76,8 +74,8 @@ func (q *Quorum) anybody() string {
 	return known[q.seed%len(known)]
 }
 
-// Hinted is the newest image there is, be it of what was in the log at the start and is not
-// known to be committed. It says where nodes may be; nobody acts on it.
+// Hinted returns the newest image available, which may include records that were in the log at startup and are not
+// known to be committed. Use it only to locate nodes.
 func (q *Quorum) Hinted() *metadata.Image { return q.orHints(q.Image()) }
 
 func (q *Quorum) orHints(image *metadata.Image) *metadata.Image {
@@ -87,8 +85,8 @@ func (q *Quorum) orHints(image *metadata.Image) *metadata.Image {
 	return image
 }
 
-// hint reads of a log that this node cannot yet take for committed where other
-// nodes were: without seeds, that is how it finds them.
+// hint reads node addresses from the part of the log that is not known to be committed. A node without seeds finds
+// its peers this way.
 func (q *Quorum) hint(s snapshot) error {
 	tracker := metadata.NewTracker(s.image)
 	err := q.log.Scan(s.Offset, func(b record.Batch) error { return remember(tracker, b) })
@@ -96,7 +94,7 @@ func (q *Quorum) hint(s snapshot) error {
 	return err
 }
 
-// remember applies a batch, whatever became of it.
+// remember applies a batch, committed or not.
 func remember(tracker *metadata.Tracker, b record.Batch) error {
 	if b.IsControl() {
 		tracker.Skip(b.End())
@@ -109,7 +107,7 @@ func remember(tracker *metadata.Tracker, b record.Batch) error {
 	return err
 }
 
-// resign lets others lead at once when this node stops.
+// resign hands off leadership at shutdown, so that a successor is elected immediately.
 func (q *Quorum) resign() error {
 	if q.raft.Role() != raft.Leader || q.opts.Peers == nil {
 		return nil
@@ -123,14 +121,14 @@ func (q *Quorum) resign() error {
 			q.asking.Go(func() {
 				ctx, cancel := context.WithTimeout(context.Background(), q.opts.ElectionTimeout/2)
 				defer cancel()
-				_, _ = q.opts.Peers.Ask(ctx, at, q.request(r)) // Who does not hear it finds out.
+				_, _ = q.opts.Peers.Ask(ctx, at, q.request(r)) // A voter that misses this times out instead.
 			})
 		}
 	}
 	return nil
 }
 
-// answered takes the answer to a request, and does to the log what it says.
+// answered handles a response and performs the log operation that it requires.
 func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, response wire.Response, err error) error {
 	now := q.opts.Now()
 	if h := q.raft.Hard(); r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch && isGone(response, err) {
@@ -171,7 +169,7 @@ func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, resp
 	return nil
 }
 
-// isGone reports whether a fetch has met nobody where a node was, or one of another cluster.
+// isGone reports whether a fetch was refused a connection or reached a node of another cluster.
 func isGone(response wire.Response, err error) bool {
 	if err != nil {
 		return errors.Is(err, syscall.ECONNREFUSED)
@@ -180,10 +178,10 @@ func isGone(response wire.Response, err error) bool {
 	return ok && r.ErrorCode == int16(wire.InconsistentClusterID)
 }
 
-// errForeign says that another node sent what does not belong into the log.
+// errForeign means that another node sent data that does not belong in this log.
 var errForeign = errors.New("batches do not continue the log")
 
-// copy appends batches of the leader's as they are, and syncs them.
+// copy appends the leader's batches unchanged and syncs them.
 func (q *Quorum) copy(b []byte) error {
 	var batches []record.Batch
 	end, size := q.log.End(), 0
@@ -219,7 +217,7 @@ func (q *Quorum) copy(b []byte) error {
 	return q.sync()
 }
 
-// download gets a snapshot from the leader, and puts it in the place of the log.
+// download fetches a snapshot from the leader and replaces the log with it.
 func (q *Quorum) download(ctx context.Context, r raft.Request, at raft.Position, from string) {
 	b, err := q.fetchSnapshot(ctx, r, at, from)
 	q.do(ctx, func() error {
@@ -262,7 +260,7 @@ func (q *Quorum) fetchSnapshot(ctx context.Context, r raft.Request, at raft.Posi
 	}
 }
 
-// restore puts a leader's snapshot in the place of the log.
+// restore replaces the log with a snapshot from the leader.
 func (q *Quorum) restore(at raft.Position, b []byte) error {
 	name := snapshotName(at.Offset, at.Epoch)
 	s, err := parseSnapshot(name, b)
@@ -282,12 +280,11 @@ func (q *Quorum) restore(at raft.Position, b []byte) error {
 	q.raft.Restored(at, s.voters)
 	q.static = false
 	q.startFrom(s)
-	q.pending = []step{q.step(metadata.Difference(q.given, s.image))} // What was not given yet is in the snapshot.
+	q.pending = []step{q.step(metadata.Difference(q.given, s.image))} // The snapshot covers all pending steps.
 	return nil
 }
 
-// tend sees to it that the voters are the right ones: a leader changes them, others
-// ask it to.
+// tend maintains the voter set. The leader changes it, and followers ask the leader to add or update them.
 func (q *Quorum) tend(ctx context.Context) error {
 	now := q.opts.Now()
 	if now.Sub(q.tended) < tendEvery {

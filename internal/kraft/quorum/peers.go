@@ -12,20 +12,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ErrNotLeader says that this node does not lead the quorum: the leader decides.
+// ErrNotLeader means that this node is not the active controller.
 var ErrNotLeader = errors.New("quorum: not the active controller")
 
-// ErrLost says that leadership went while a change was on its way: it may have
-// happened or not.
+// ErrLost means that leadership was lost while a change was in flight, so its outcome is unknown.
 var ErrLost = errors.New("quorum: leadership was lost, the outcome is not known")
 
-// ErrNoLeader says that nobody is known to lead the quorum.
+// ErrNoLeader means that no quorum leader is known.
 var ErrNoLeader = errors.New("quorum: no leader is known")
 
-// Peers reaches other nodes.
+// Peers sends requests to other nodes.
 type Peers interface {
-	// Ask sends a request to an address, HOST:PORT, and returns the answer. An
-	// error says that none came; the request may have been served.
+	// Ask sends a request to HOST:PORT and returns the response. An error means that no response arrived; the
+	// request may still have been served.
 	Ask(ctx context.Context, address string, q wire.Request) (wire.Response, error)
 }
 
@@ -43,26 +42,26 @@ func (a address) String() string {
 	return net.JoinHostPort(a.host, strconv.Itoa(int(a.port)))
 }
 
-// view is what other goroutines see of the one that decides.
+// view is the event loop's state as seen by other goroutines.
 type view struct {
 	leader    model.NodeID
 	at        address // Of the leader, as far as it is known.
 	epoch     model.Epoch
-	leads     bool // This node decides.
+	leads     bool // This node is the active controller.
 	committed model.Offset
-	readable  model.Offset // For who fetches from this leader.
+	readable  model.Offset // The fetch limit, if this node is the leader.
 	voters    []raft.Voter
 	goal      model.Offset  // See Current; model.NoOffset while not known.
-	changed   chan struct{} // Closed when there is another view.
-	reign     chan struct{} // Closed when it has another leader.
+	changed   chan struct{} // Closed when the view is replaced.
+	reign     chan struct{} // Closed when the leader or its address changes.
 }
 
-// sameVoter compares all of two voters.
+// sameVoter reports whether two voters have the same identity and endpoints.
 func sameVoter(a, b raft.Voter) bool {
 	return a.Replica == b.Replica && slices.Equal(a.Endpoints, b.Endpoints)
 }
 
-// report shows others what has changed.
+// report publishes a new view if anything has changed.
 func (q *Quorum) report() {
 	h := q.raft.Hard()
 	v := view{leader: h.Leader, epoch: h.Epoch, leads: q.leads, committed: q.raft.Committed(), voters: q.raft.Voters(), goal: q.goal, changed: make(chan struct{})}
@@ -126,7 +125,7 @@ func (q *Quorum) addressOf(r raft.Replica) address {
 	return address{id: r.ID}
 }
 
-// moved is where a node says that it is by now, if that is heard.
+// moved returns a node's current address according to Options.Moved, if known.
 func (q *Quorum) moved(id model.NodeID) address {
 	if q.opts.Moved == nil {
 		return address{}
@@ -134,7 +133,7 @@ func (q *Quorum) moved(id model.NodeID) address {
 	return placeOf(id, q.opts.Moved(id))
 }
 
-// placeOf is a node at HOST:PORT, nowhere if that is none.
+// placeOf parses HOST:PORT. It returns the zero address if that fails.
 func placeOf(id model.NodeID, at string) address {
 	host, port, err := net.SplitHostPort(at)
 	n, err2 := strconv.ParseUint(port, 10, 16)
@@ -144,29 +143,28 @@ func placeOf(id model.NodeID, at string) address {
 	return address{id, host, uint16(n)}
 }
 
-// Leader is who leads the quorum, and in which epoch: model.NoNode while nobody
-// is known.
+// Leader returns the quorum leader, or model.NoNode if unknown, and the epoch.
 func (q *Quorum) Leader() (model.NodeID, model.Epoch) {
 	v := q.view.Load()
 	return v.leader, v.epoch
 }
 
-// Leads reports whether this node is the active controller, and in which epoch:
-// it leads, and has applied all that was decided before.
+// Leads returns the epoch and whether this node is the active controller: the leader, with all earlier records
+// applied.
 func (q *Quorum) Leads() (model.Epoch, bool) {
 	v := q.view.Load()
 	return v.epoch, v.leads
 }
 
-// Voters are those that this node knows of. Nobody may change them.
+// Voters returns the known voter set. The caller must not modify it.
 func (q *Quorum) Voters() []raft.Voter { return q.view.Load().voters }
 
 // IsAlone reports whether no other node has a vote.
 func (q *Quorum) IsAlone() bool { return len(q.view.Load().voters) == 1 }
 
-// Ask asks the leader of the quorum, wherever it is, but not this node itself:
-// callers look at Leads first. ErrNoLeader while there is none, ErrLost if there is
-// another one before it has answered: one that the network has lost never would.
+// Ask sends a request to the quorum leader, but never to this node, so callers check Leads first. It returns
+// ErrNoLeader if there is no leader. It returns ErrLost if the leader changes before responding, because a
+// partitioned leader would never respond.
 func (q *Quorum) Ask(ctx context.Context, r wire.Request) (wire.Response, error) {
 	v := q.view.Load()
 	at := v.at.String()
@@ -209,8 +207,8 @@ func (q *Quorum) Reached(ctx context.Context, end model.Offset) error {
 	}
 }
 
-// Current waits until Image has what was committed when a leader was first heard
-// of: what a node should know before it acts. A node alone always does.
+// Current waits until Image includes everything that was committed when this node first reached a leader. A node
+// should catch up that far before it acts. A sole voter is always current.
 func (q *Quorum) Current(ctx context.Context) error {
 	err := q.awaitCurrent(ctx)
 	if err == nil {

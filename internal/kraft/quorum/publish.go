@@ -6,18 +6,16 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// snapshotLook is how often it is looked whether a snapshot is due where nothing changes:
-// what a start has read may be worth one, and an old one has its time.
+// snapshotLook is how often an idle node checks whether a snapshot is due, either for the log read at startup or
+// because the snapshot interval has passed.
 const snapshotLook = 10 * time.Second
 
-// maxSteps bounds the images that wait to be acted on. What would go beyond it
-// is not decided yet.
+// maxSteps bounds the images waiting to be published. Proposals wait while it is reached.
 const maxSteps = 2 * maxProposals
 
-// publish acts on images, one after the other, until steps is closed. It makes
-// directories and opens logs: who decides and syncs does not wait for it. Nobody
-// is answered before his image can be seen, nor before those that were decided
-// earlier can: a refusal may rest on them.
+// publish applies images in order until steps is closed. It creates directories and opens logs, so it runs apart
+// from the event loop. A proposal completes only after its image and all earlier ones are visible, because a
+// rejection may depend on them.
 func (q *Quorum) publish() error {
 	look := time.NewTicker(snapshotLook)
 	defer look.Stop()
@@ -43,7 +41,7 @@ func (q *Quorum) publish() error {
 	}
 }
 
-// take makes the node act on one step.
+// take publishes one step.
 func (q *Quorum) take(s step) error {
 	if s.image != nil {
 		q.opts.Publish(s.delta, s.image)
@@ -56,7 +54,7 @@ func (q *Quorum) take(s step) error {
 	return q.maybeSnapshot()
 }
 
-// show makes an image the newest and wakes who waits for it.
+// show makes an image current and wakes its waiters.
 func (q *Quorum) show(image *metadata.Image) {
 	q.image.Store(image)
 	next := make(chan struct{})

@@ -20,64 +20,61 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrStopped says that the node stops: nothing is decided any more.
+// ErrStopped means that the node is shutting down and accepts no more proposals.
 var ErrStopped = errors.New("quorum: stopped")
 
-// Options are what a quorum needs.
+// Options configures a Quorum.
 type Options struct {
 	Dir  *datadir.Dir // The data directory that holds the metadata log.
 	Self model.NodeID
 	Now  func() time.Time
 	Log  *slog.Logger
-	// Publish makes the node act on a new image, before requests see it. It is
-	// called by one goroutine, in order, and may take its time: newer images are
-	// decided meanwhile.
+	// Publish applies a new image to the node before requests see it. One goroutine calls it, in order. It may be
+	// slow: proposals continue meanwhile.
 	Publish func(*metadata.Delta, *metadata.Image)
-	// AllMade reports whether the data directories are as the published images say;
-	// nil is always. Snapshots wait for it: the log knows since when a partition is
-	// there, and which topics were deleted. A snapshot does not, and a start that
-	// reads it takes what was never made for lost.
+	// AllMade reports whether the data directories match the published images; nil means always. Snapshots wait for
+	// it, because only the log records when a partition was created and which topics were deleted. A startup from
+	// the snapshot would treat a log that was never created as lost.
 	AllMade func() bool
-	// SnapshotBytes is how much log makes a new snapshot worth it
-	// (metadata.log.max.record.bytes.between.snapshots); SnapshotInterval is the
-	// time after which any log does (metadata.log.max.snapshot.interval.ms), 0 for
-	// never. Both are looked at when something changes.
+	// SnapshotBytes is the amount of log that triggers a snapshot
+	// (metadata.log.max.record.bytes.between.snapshots). SnapshotInterval is the time after which any new record
+	// does (metadata.log.max.snapshot.interval.ms), or 0 for never. Both are checked after each change and
+	// periodically.
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
-	// SegmentBytes and SegmentAge are of the log's segments; 0 is Kafka's default.
+	// SegmentBytes and SegmentAge limit the log's segments; 0 means Kafka's default.
 	SegmentBytes int64
 	SegmentAge   time.Duration
-	// Synced is an offset up to which the log is known to have been synced, 0 if
-	// none is: a log that is not whole up to there is damaged, and refused.
+	// Synced is an offset up to which the log is known to have been synced, or 0. Open rejects a log that is
+	// corrupt or incomplete below it.
 	Synced model.Offset
-	// Copied says that the log is a copy, of which no such offset is known. It may
-	// end in the middle of a batch; whole ones behind a broken one are damage.
+	// Copied means that the log was restored from a backup, so no synced offset is known. It may end mid-batch, but
+	// valid batches after an invalid one indicate corruption.
 	Copied bool
 
 	// Peers reaches other nodes; nil if there are none.
 	Peers Peers
-	// Seeds returns addresses where other nodes may be found, HOST:PORT, without waiting;
-	// nil is none.
+	// Seeds returns the HOST:PORT addresses of possible peers. It must not block, and may be nil.
 	Seeds func() []string
-	// Moved returns where a node is by now, HOST:PORT, "" if that is not known; nil is never.
+	// Moved returns a node's current HOST:PORT, or "" if unknown. It may be nil.
 	Moved func(model.NodeID) string
-	// Join says that this node never founds a cluster: an empty log waits for one
-	// that the seeds know.
+	// Join prevents this node from bootstrapping a cluster. With an empty log it waits to join one through the
+	// seeds.
 	Join bool
-	// Founders are the voters of a cluster that is founded with several, this node among
-	// them; nil if there is one, or it is to be another.
+	// Founders are the initial voters, including this node, if it bootstraps a cluster with several voters.
+	// Otherwise it is nil.
 	Founders []raft.Voter
-	// Observer says that this node never votes.
+	// Observer prevents this node from becoming a voter.
 	Observer bool
-	// MayVote reports whether a node may get a vote that has none, this one or another; nil is
-	// all. It must not wait.
+	// MayVote reports whether a non-voter, this node or another, may become a voter; nil allows all. It must not
+	// block.
 	MayVote func(model.NodeID) bool
-	// Endpoint is where other nodes reach this one; nil is nowhere.
+	// Endpoint returns the address at which other nodes reach this one. It may be nil.
 	Endpoint func() (listener, host string, port uint16)
 	// ElectionTimeout and FetchTimeout are Kafka's controller.quorum.election.timeout.ms
 	// and .fetch.timeout.ms; 0 is Kafka's default.
 	ElectionTimeout, FetchTimeout time.Duration
-	// Random spreads elections in time; nil is a source of its own.
+	// Random randomizes election timeouts; nil means a private source.
 	Random rand.Source
 }
 
@@ -110,7 +107,7 @@ type Quorum struct {
 	queue   chan *proposal
 	calls   chan call
 	steps   chan step
-	space   chan struct{} // Received from when steps has got shorter.
+	space   chan struct{} // Signalled when steps has shrunk.
 	stopped chan struct{}
 	ending  <-chan struct{} // Closed when Run is to return; nil before Run.
 	noSpace atomic.Bool     // See OutOfSpace.
@@ -118,48 +115,48 @@ type Quorum struct {
 	beat, publishBeat chan struct{}
 	wasCurrent        atomic.Bool
 
-	// removed are topics whose deletion was seen in the log, nil once they were taken.
+	// removed holds the topics whose deletion was seen in the log. The map is nil after TakeRemoved.
 	removed struct {
 		lockorder.Mutex[lockorder.Removed]
 		topics map[model.TopicID]struct{}
 	}
 
-	// Of the goroutine that decides.
+	// Owned by the event loop.
 	raft      *raft.Machine
 	stored    raft.Hard // On disk.
-	static    bool      // The log does not say who votes: this node does.
+	static    bool      // The log has no voter set, so this node is the sole voter.
 	format    []metadata.Record
-	leads     bool              // Decides: tracker has all that there is.
+	leads     bool              // Active controller: tracker has the whole log.
 	tracker   *metadata.Tracker // Ahead of given while it leads.
-	next      model.Offset      // Tracker has what is before.
-	given     *metadata.Image   // The newest that was committed and given to who publishes.
-	pending   []step            // Decided and not committed.
+	next      model.Offset      // The next offset for tracker to apply.
+	given     *metadata.Image   // The latest committed image handed to the publisher.
+	pending   []step            // Not yet committed or handed to the publisher.
 	read      int64             // Bytes of the log that tracker has seen since Open.
 	time      int64             // Timestamp of the newest batch in it.
 	epoch     model.Epoch       // Its epoch.
 	builder   *record.Builder
 	found     address // Of the leader.
 	strays    map[model.NodeID]*stray
-	goal      model.Offset    // What was committed when a leader first said so.
-	seed      int             // Who is asked next.
-	hints     *metadata.Image // See hint; nil for who led at once.
+	goal      model.Offset    // The first high watermark received from a leader.
+	seed      int             // Index of the next seed to try.
+	hints     *metadata.Image // See hint; nil if this node became leader at startup.
 	wishes    []wish
-	dismissed raft.Replica // The voter that is to go, if any.
-	preferred raft.Replica // The next to vote, if any.
-	told      time.Time    // When members was made.
+	dismissed raft.Replica // The voter to remove, if any.
+	preferred raft.Replica // The preferred next voter, if any.
+	told      time.Time    // When members was last updated.
 	tended    time.Time    // See tend.
 	asking    sync.WaitGroup
 
-	// Of the goroutine that publishes.
-	acted       step         // The newest with an image.
+	// Owned by the publisher.
+	acted       step         // The latest step with an image.
 	snapshotted model.Offset // End of the newest snapshot.
 	snapshotAt  time.Time    // When it was written, or this node started.
-	readThen    int64        // What acted had read by then.
+	readThen    int64        // The value of acted.read at that time.
 	trimmed     atomic.Pointer[raft.Position]
 }
 
-// Open reads the log. A node that is its own quorum begins a new epoch of
-// leadership; format are the records of a cluster that holds none yet.
+// Open opens the metadata log. A sole voter starts a new epoch as leader. format holds the bootstrap records for a
+// new cluster.
 func Open(o Options, format []metadata.Record) (*Quorum, error) {
 	o.fill()
 	q := &Quorum{
@@ -217,7 +214,7 @@ func (q *Quorum) open() error {
 	if err != nil {
 		return err
 	}
-	// A snapshot of a leader's that should have taken the place of the log.
+	// Finish an interrupted installation of a snapshot from the leader.
 	if q.log.End() < s.Offset || last != model.NoEpoch && last < s.Epoch {
 		if err := q.log.TruncateFullyAndStartAt(s.Offset); err != nil {
 			return err
@@ -243,12 +240,12 @@ func (q *Quorum) open() error {
 	return nil
 }
 
-// startFrom makes a snapshot what the tracker knows.
+// startFrom resets the tracker to a snapshot.
 func (q *Quorum) startFrom(s snapshot) {
 	q.tracker, q.next, q.epoch = metadata.NewTracker(s.image), s.Offset, s.Epoch
 }
 
-// startMachine tells the machine what is on disk.
+// startMachine initializes the state machine from disk.
 func (q *Quorum) startMachine(s snapshot) error {
 	state, alone, err := q.readState()
 	if err != nil {
@@ -277,20 +274,20 @@ func (q *Quorum) startMachine(s snapshot) error {
 	}
 	voters = q.raft.Voters()
 	if len(voters) == 1 && voters[0].ID == q.opts.Self && voters[0].Replica != q.me {
-		q.me = voters[0].Replica // The log was moved; there is nobody else who could have it.
+		q.me = voters[0].Replica // The log was moved to another directory, and no other replica can have it.
 		return q.startMachine(s)
 	}
 	if err := q.checkVoters(state); err != nil {
 		return err
 	}
 	q.raft.Synced(now, q.log.End())
-	q.raft.Tick(now) // Who is alone leads at once.
+	q.raft.Tick(now) // A sole voter becomes leader immediately.
 	return nil
 }
 
-// TakeRemoved returns the topics that were deleted since the newest snapshot, and
-// forgets them. A deletion reaches the disks before a snapshot that has it is
-// written, so what an image and this list lack was not deleted here.
+// TakeRemoved returns and clears the topics deleted since the latest snapshot. A deletion reaches the disks before
+// a snapshot that includes it is written, so a topic that is in neither the image nor this set was not deleted by
+// this cluster.
 func (q *Quorum) TakeRemoved() map[model.TopicID]struct{} {
 	q.removed.Lock()
 	defer q.removed.Unlock()
@@ -312,19 +309,19 @@ func (q *Quorum) noteRemoved(s step) {
 	}
 }
 
-// Image is the newest image that the node acts on.
+// Image returns the latest published image.
 func (q *Quorum) Image() *metadata.Image { return q.image.Load() }
 
-// Epoch is the epoch of the leadership.
+// Epoch returns the current quorum epoch.
 func (q *Quorum) Epoch() model.Epoch { return q.view.Load().epoch }
 
-// Beat can be received from whenever nothing is being decided.
+// Beat returns a channel that is ready whenever the event loop is idle.
 func (q *Quorum) Beat() <-chan struct{} { return q.beat }
 
-// PublishBeat can be received from whenever no image is being published.
+// PublishBeat returns a channel that is ready whenever the publisher is idle.
 func (q *Quorum) PublishBeat() <-chan struct{} { return q.publishBeat }
 
-// Close closes the log; Run has returned.
+// Close closes the log. Run must have returned.
 func (q *Quorum) Close() error { return q.log.Close() }
 
 // Size is the length of the log in bytes.

@@ -15,18 +15,16 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ahead is how far epochs and offsets of a log that begins anew are beyond those that it
-// had. Nodes that are gone, or come later, may have newer ones than this node has seen:
-// what they say must count as old.
+// ahead is how far recovery advances epochs and offsets. Lost nodes, and nodes that join later, may have seen newer
+// ones than this node, and theirs must compare as stale.
 const ahead = 1_000_000
 
-// ErrMajority says that enough voters are left: they go on when they are started.
+// ErrMajority means that a majority of voters survives, so starting them restores the quorum.
 var ErrMajority = errors.New("quorum: a majority of voters has survived")
 
-// Recover makes the node of a data directory, while it is stopped, the only voter of a
-// cluster without those that are lost for good, who are most voters. What they had decided
-// and this node has not seen is lost. The result is a snapshot behind everything that is
-// there; without it the directory is as it was.
+// Recover makes a stopped node the only voter of its cluster after the permanent loss of a majority of voters, and
+// removes the lost nodes. Changes that this node has not replicated are lost. The result is a snapshot past the end
+// of the existing log; until it is written, the metadata is unchanged.
 func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Image, error) {
 	q := &Quorum{
 		opts: Options{Dir: dir, Self: dir.Meta().Node, Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler)},
@@ -59,9 +57,8 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 	return image, q.writeSnapshot()
 }
 
-// renewed are the records of a snapshot with epochs and ids that nobody has met. A node
-// leads the partitions of which it has all that is left; the others wait for nodes that
-// have it, and come back.
+// renewed returns a snapshot's records with epochs and producer ids that were never used. This node leads the
+// partitions for which it is in the ISR or ELR. The others stay offline until such a replica returns.
 func renewed(records []metadata.Record, self int32, lost []model.NodeID) (out []metadata.Record) {
 	isLost := func(id int32) bool { return slices.Contains(lost, model.NodeID(id)) }
 	for _, r := range records {
@@ -92,8 +89,8 @@ func renewed(records []metadata.Record, self int32, lost []model.NodeID) (out []
 	return out
 }
 
-// giveUp takes the copies of lost nodes out of a partition, unless there are no others:
-// then it stays without a leader, for all to see.
+// giveUp removes the replicas on lost nodes from a partition. If no replica would remain, the partition is left
+// visibly leaderless instead.
 func giveUp(m *wire.PartitionRecord, isLost func(int32) bool) {
 	if !slices.ContainsFunc(m.Replicas, func(id int32) bool { return !isLost(id) }) {
 		return
@@ -113,12 +110,12 @@ func giveUp(m *wire.PartitionRecord, isLost func(int32) bool) {
 	for _, set := range []*[]int32{&m.Isr, &m.EligibleLeaderReplicas, &m.LastKnownElr} {
 		*set = slices.DeleteFunc(slices.Clone(*set), isLost)
 	}
-	if len(m.Isr)+len(m.EligibleLeaderReplicas) == 0 { // Who had the newest records is lost.
+	if len(m.Isr)+len(m.EligibleLeaderReplicas) == 0 { // All up-to-date replicas are lost.
 		m.Isr = slices.Clone(replicas)
 	}
 }
 
-// remembered is all that the directory knows, committed or not, and who votes by that.
+// remembered returns the image and voter set from the directory's whole log, committed or not.
 func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
 	s, err := q.loadSnapshot()
 	if err != nil {
@@ -150,7 +147,7 @@ func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
 		})
 		var damage *commitlog.Damage
 		if errors.Is(err, errSeen) || errors.As(err, &damage) {
-			break // A crash tore it here.
+			break // A torn write from a crash.
 		}
 		if err != nil {
 			return nil, nil, err
@@ -159,8 +156,7 @@ func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
 	return q.tracker.Image(), voters, nil
 }
 
-// Forget empties the metadata log of a data directory whose node is stopped: it copies the
-// one of the cluster that it joins.
+// Forget empties the metadata log of a stopped node, which then replicates the log of the cluster that it joins.
 func Forget(dir *datadir.Dir) error {
 	q := &Quorum{opts: Options{Dir: dir, Log: slog.New(slog.DiscardHandler)}, fs: dir.FS(), dir: dir.LogPath(datadir.MetadataLog)}
 	if err := q.fs.RemoveAll(q.dir); err != nil {

@@ -12,10 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Serve answers what nodes ask each other about the metadata log: Vote,
-// BeginQuorumEpoch, EndQuorumEpoch, Fetch of its topic, FetchSnapshot,
-// AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter. It may wait, as a Fetch
-// does, until ctx ends.
+// Serve handles quorum requests: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch for the metadata log, FetchSnapshot,
+// AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter. It may block until ctx ends, as for a Fetch.
 func (q *Quorum) Serve(ctx context.Context, r wire.Request) wire.Response {
 	if q.foreignCluster(r) {
 		return refuse(r, wire.InconsistentClusterID)
@@ -63,7 +61,7 @@ func (q *Quorum) Serve(ctx context.Context, r wire.Request) wire.Response {
 		}
 		if a.at.host != "" && a.Epoch >= q.raft.Hard().Epoch {
 			q.found = a.at
-			delete(q.strays, a.at.id) // It says itself where it is.
+			delete(q.strays, a.at.id) // The leader has announced its address.
 		}
 		answer = q.raft.Serve(q.opts.Now(), a.Request)
 		return nil
@@ -71,7 +69,7 @@ func (q *Quorum) Serve(ctx context.Context, r wire.Request) wire.Response {
 	if !done {
 		return refuse(r, wire.NotLeaderOrFollower)
 	}
-	if stranger { // Nobody else has ever had a vote here.
+	if stranger { // This quorum has never had another voter.
 		return refuse(r, wire.InconsistentVoterSet)
 	}
 	if a.Kind == raft.Fetch {
@@ -80,7 +78,7 @@ func (q *Quorum) Serve(ctx context.Context, r wire.Request) wire.Response {
 	return q.respond(r, answer)
 }
 
-// respond puts an answer into Kafka's words.
+// respond converts a state machine response to a Kafka response.
 func (q *Quorum) respond(r wire.Request, a raft.Answer) wire.Response {
 	at := q.view.Load().at
 	know := at.host != "" && at.id == a.Leader
@@ -114,8 +112,7 @@ func (q *Quorum) respond(r wire.Request, a raft.Answer) wire.Response {
 	return m
 }
 
-// serveFetch sends what there is, or waits for more of the log, or for more of it
-// to be committed.
+// serveFetch returns the available records, or waits for the log or the high watermark to advance.
 func (q *Quorum) serveFetch(ctx context.Context, a asked, answer raft.Answer) wire.Response {
 	m := wire.NewFetchResponse()
 	t := wire.Extend(&m.Responses)
@@ -127,7 +124,7 @@ func (q *Quorum) serveFetch(ctx context.Context, a asked, answer raft.Answer) wi
 		if v.epoch != a.Epoch || v.leader != q.opts.Self {
 			answer = raft.Answer{Error: wire.NotLeaderOrFollower, Epoch: v.epoch, Leader: v.leader}
 		} else if err := q.readInto(p, a, v.readable); err != nil {
-			answer.Error = wire.OffsetOutOfRange // A snapshot was made meanwhile: the next fetch is told.
+			answer.Error = wire.OffsetOutOfRange // A snapshot was taken meanwhile; the next fetch is redirected to it.
 		}
 	}
 	p.ErrorCode, p.HighWatermark, p.LastStableOffset, p.LogStartOffset = int16(answer.Error), int64(v.committed), int64(v.committed), int64(q.log.Start())
@@ -144,8 +141,7 @@ func (q *Quorum) serveFetch(ctx context.Context, a asked, answer raft.Answer) wi
 	return m
 }
 
-// awaitMore waits until there is something to send, this node does not lead any
-// more, or the time is over.
+// awaitMore waits until there is something to send, leadership is lost, or the fetch wait expires.
 func (q *Quorum) awaitMore(ctx context.Context, a asked) *view {
 	late := time.NewTimer(min(time.Duration(a.waitMs)*time.Millisecond, fetchWait))
 	defer late.Stop()
@@ -228,7 +224,7 @@ func (q *Quorum) readSnapshotInto(p *wire.FetchSnapshotResponsePartitionSnapshot
 	return wire.None
 }
 
-// serveVoter hears that a replica wants to vote, or is reached elsewhere.
+// serveVoter handles a replica's request to become a voter or to update its endpoints.
 func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorCode) {
 	done := q.do(ctx, func() error {
 		if !q.leads {
@@ -237,7 +233,7 @@ func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorC
 		}
 		ok, err := q.wants(v)
 		if !ok {
-			code = wire.RequestTimedOut // It may be one later: see next.
+			code = wire.RequestTimedOut // It may become a voter later: see next.
 		}
 		return err
 	})
@@ -248,14 +244,12 @@ func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorC
 }
 
 const (
-	// dismissFor is how long a voter has to be replaced that was dismissed, and
-	// dismissLook how often it is seen whether it was.
+	// dismissFor is the timeout for replacing a removed voter, and dismissLook is the polling interval.
 	dismissFor  = 15 * time.Second
 	dismissLook = 100 * time.Millisecond
 )
 
-// dismiss takes a voter out of the quorum, and another into it: that takes two
-// changes, each of which has to be committed.
+// dismiss replaces a voter with another node. That takes two voter changes, each of which must be committed.
 func (q *Quorum) dismiss(ctx context.Context, r raft.Replica) (wire.ErrorCode, string) {
 	ctx, cancel := context.WithTimeout(ctx, dismissFor)
 	defer cancel()
@@ -293,7 +287,7 @@ func (q *Quorum) dismiss(ctx context.Context, r raft.Replica) (wire.ErrorCode, s
 	}
 }
 
-// refuse answers a request as a whole.
+// refuse returns a response with a top-level error code.
 func refuse(r wire.Request, code wire.ErrorCode) wire.Response {
 	answer := r.NewResponse()
 	switch a := answer.(type) {

@@ -11,14 +11,12 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// A log is cut at its first bad byte when it is opened: that is where a crash
-// tore it. Where a disk forgot what it had synced, that would take the topics
-// behind it, and what they hold would be put away. So the log is looked at
-// before anything of it is changed.
+// Opening a log truncates it at the first invalid byte, on the assumption of a torn write. If the disk has lost
+// synced data, that would drop the topics created after that point and rename their logs to -stray. The log is
+// therefore checked before it is modified.
 
-// checkSound refuses a log that is damaged below what was synced, as far as that
-// is known. Of a copy it is not: there, whole batches behind a broken one are
-// damage.
+// checkSound rejects a log that is corrupt below the known synced offset. A restored backup has no such offset, so
+// there valid batches after an invalid one indicate corruption.
 func (q *Quorum) checkSound(snapshot model.Offset) error {
 	if !q.opts.Copied && q.opts.Synced <= snapshot {
 		return nil
@@ -34,14 +32,14 @@ func (q *Quorum) checkSound(snapshot model.Offset) error {
 	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.at)
 }
 
-// soundness is what a walk over the log has found.
+// soundness is the result of a log scan.
 type soundness struct {
-	end  model.Offset // All batches before are there, whole and in order.
-	at   string       // Where that ends.
-	more bool         // In a copy: whole batches come behind, not all in the snapshot.
+	end  model.Offset // All earlier batches are present, valid and in order.
+	at   string       // The file position of end.
+	more bool         // In a backup: valid batches that the snapshot does not cover follow an invalid one.
 }
 
-// errSeen ends the walk when there is nothing more to find.
+// errSeen ends a scan early.
 var errSeen = errors.New("seen enough")
 
 func (q *Quorum) look(snapshot model.Offset) (s soundness, err error) {
@@ -86,7 +84,7 @@ func (q *Quorum) look(snapshot model.Offset) (s soundness, err error) {
 	return s, nil
 }
 
-// segments are the bases of the log's segments, in order.
+// segments returns the sorted base offsets of the log's segments.
 func (q *Quorum) segments() (bases []model.Offset, err error) {
 	infos, err := q.fs.ReadDir(q.dir)
 	for _, i := range infos {

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster is the id that requests carry, nil while this node has none.
+// cluster returns the cluster id for requests, or nil if this node has none yet.
 func (q *Quorum) cluster() *string {
 	if id := q.opts.Dir.Meta().Cluster; id != "" {
 		return &id
@@ -19,7 +19,7 @@ func (q *Quorum) cluster() *string {
 	return nil
 }
 
-// request is a machine's request in Kafka's words.
+// request converts a state machine request to a Kafka request.
 func (q *Quorum) request(r raft.Request) wire.Request {
 	switch r.Kind {
 	case raft.BeginEpoch:
@@ -69,15 +69,15 @@ func (q *Quorum) request(r raft.Request) wire.Request {
 	return m
 }
 
-// answer is what another node said.
+// answer is a decoded response from another node.
 type answer struct {
 	raft.Answer
-	at      address // Of the leader that it knows.
+	at      address // The leader's address, if the responder knows it.
 	records []byte
 }
 
-// answerIn understands an answer in Kafka's words. One that says nothing of our log
-// is an error of the whole, in an epoch that changes nothing.
+// answerIn decodes a Kafka response. A response that does not cover the metadata log becomes an error with an epoch
+// that has no effect.
 func (q *Quorum) answerIn(response wire.Response) answer {
 	a := answer{Answer: raft.Answer{Error: wire.UnknownServerError, Epoch: model.NoEpoch, Leader: model.NoNode}}
 	say := func(code int16, leader, epoch int32) {
@@ -141,7 +141,7 @@ func (q *Quorum) snapshotRequest(r raft.Request, at raft.Position, position int6
 	return m
 }
 
-// snapshotIn is the piece of a snapshot that an answer has.
+// snapshotIn returns the snapshot chunk in a response.
 func snapshotIn(response wire.Response) (*wire.FetchSnapshotResponsePartitionSnapshot, error) {
 	m, ok := response.(*wire.FetchSnapshotResponse)
 	if !ok || m.ErrorCode != 0 || len(m.Topics) != 1 || len(m.Topics[0].Partitions) != 1 {
@@ -173,16 +173,15 @@ func (q *Quorum) updateRequest(v raft.Voter) wire.Request {
 	return m
 }
 
-// asked is a machine's request as it came, and what only a Fetch has.
+// asked is a decoded incoming request, with its Fetch parameters.
 type asked struct {
 	raft.Request
-	at       address // Of who says that he leads.
+	at       address // The leader's address, in a BeginQuorumEpoch.
 	maxBytes int
 	waitMs   int32
 }
 
-// requestIn understands a request in Kafka's words; false if it is not about our
-// log.
+// requestIn decodes a Kafka request. It returns false if the request is invalid or not for the metadata log.
 func (q *Quorum) requestIn(r wire.Request) (a asked, ok bool) {
 	me := func(id int32, directory model.UUID) raft.Replica {
 		if id < 0 { // Versions before directories had ids.
@@ -266,7 +265,7 @@ func (q *Quorum) foreignCluster(r wire.Request) bool {
 	return id != nil && *id != q.opts.Dir.Meta().Cluster
 }
 
-// endpointsIn copies what a request says of listeners.
+// endpointsIn copies the listeners from a request.
 func endpointsIn[T any](list []T, each func(*T) (name, host string, port uint16)) (out []raft.Endpoint) {
 	for i := range list {
 		name, host, port := each(&list[i])

@@ -18,8 +18,8 @@ const (
 	maxState = 1 << 20
 )
 
-// static is Kafka's quorum-state, data version 0: of a quorum whose voters do not
-// stand in the log. Ours then has one, itself.
+// static is Kafka's quorum-state at data version 0, for a quorum whose voter set is not in the log. In Barnabas
+// that means a sole voter.
 type static struct {
 	ClusterID     string  `json:"clusterId"`
 	LeaderID      int32   `json:"leaderId"`
@@ -43,13 +43,12 @@ type dynamic struct {
 	DataVersion      int    `json:"data_version"`
 }
 
-// noState is the state that is not there.
+// noState returns the state of a node without a quorum-state file.
 func noState() raft.Hard {
 	return raft.Hard{Epoch: model.NoEpoch, Leader: model.NoNode, Voted: raft.Nobody()}
 }
 
-// readState returns the state of an earlier life, and whether this node was, or is
-// to be, a quorum of its own.
+// readState returns the persisted quorum state, and whether this node was or will be a sole voter.
 func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
 	h = noState()
 	b, err := vfs.ReadFile(q.fs, q.path(stateFile), maxState)
@@ -78,7 +77,7 @@ func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
 			return h, false, fmt.Errorf("%s: damaged: %w", q.path(stateFile), err)
 		}
 	} else if h.Leader == q.opts.Self {
-		h.Voted = q.me // For itself, or it would not have led.
+		h.Voted = q.me // A leader has voted for itself.
 	}
 	return h, s.DataVersion == 0 && !q.opts.Join || len(s.CurrentVoters) > 0, nil
 }
@@ -115,8 +114,8 @@ func (q *Quorum) writeState(s any) error {
 	return q.write(func() error { return vfs.WriteFile(q.fs, q.path(stateFile), b) })
 }
 
-// checkVoters refuses a log whose other voters cannot be reached, or may have got a
-// vote that this one does not remember: it could give another.
+// checkVoters rejects a log with other voters if this node cannot contact peers, or if it has lost its quorum-state
+// and could vote twice in an epoch.
 func (q *Quorum) checkVoters(state raft.Hard) error {
 	voters := q.raft.Voters()
 	i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.ID != q.opts.Self })

@@ -9,28 +9,28 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Status is what this node knows of the quorum. Only the leader knows how far
-// the others are: elsewhere their times are zero and their ends model.NoOffset.
+// Status is this node's view of the quorum. Only the leader tracks the progress of other replicas; on other nodes
+// their times are zero and their End is model.NoOffset.
 type Status struct {
-	Leader    model.NodeID // model.NoNode while nobody is known.
+	Leader    model.NodeID // model.NoNode if unknown.
 	Epoch     model.Epoch
 	Committed model.Offset // Kafka's high watermark.
 	Voters    []Member
 	Observers []Member
 }
 
-// Member is a node that copies the metadata log.
+// Member is a replica of the metadata log.
 type Member struct {
 	ID        model.NodeID
 	Directory model.UUID // Of its metadata log.
 	End       model.Offset
-	// LastFetch is when it last asked for more, LastCaughtUp when it last had all
-	// that the leader had.
+	// LastFetch is the time of the replica's last fetch, and LastCaughtUp when it was last caught up with the
+	// leader.
 	LastFetch, LastCaughtUp time.Time
 	Endpoints               []raft.Endpoint
 }
 
-// Status tells who keeps the metadata log.
+// Status returns the state of the quorum and its members.
 func (q *Quorum) Status() Status {
 	v := q.view.Load()
 	s := Status{Leader: v.leader, Epoch: v.epoch, Committed: v.committed}
@@ -59,10 +59,10 @@ func (q *Quorum) Status() Status {
 	return s
 }
 
-// reportEvery is how old a leader's knowledge of others is in Status, at most.
+// reportEvery is the minimum interval between updates of the replica progress in Status.
 const reportEvery = 500 * time.Millisecond
 
-// reportMembers shows how far the others are.
+// reportMembers publishes the progress of the other replicas.
 func (q *Quorum) reportMembers() {
 	now := q.opts.Now()
 	if now.Sub(q.told) < reportEvery {

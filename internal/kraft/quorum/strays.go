@@ -7,20 +7,20 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Voters may all come back with other addresses, as after a power cut: then nobody is left who knows where they are, but DNS, which does
-// not say which is which. So a voter that does not answer where it was is asked for its vote where any node may be. What is asked of one
-// voter no other answers in its place.
+// All voters may restart with new addresses, for example after a power outage. Only DNS then knows the addresses,
+// and it does not say which voter has which. Vote requests for an unreachable voter are therefore also sent to the
+// seeds. This is safe because only the addressed voter accepts them.
 
-// maxPlaces is how many of those are tried at once: as many as there are voters.
+// maxPlaces is how many seeds are tried at once. It equals the maximum number of voters.
 const maxPlaces = 5
 
-// stray is a voter that does not answer where the log says it is.
+// stray is a voter that does not respond at the address in the log.
 type stray struct {
 	tried int
-	met   address // Where it answered since, if it did.
+	met   address // The address at which it has since responded, if any.
 }
 
-// places are where a request is sent.
+// places returns the addresses to send a request to.
 func (q *Quorum) places(r raft.Request) []string {
 	if r.To == raft.Nobody() {
 		return []string{q.anybody()}
@@ -40,12 +40,12 @@ func (q *Quorum) places(r raft.Request) []string {
 	return all
 }
 
-// isForVoter reports whether only the voter that it names answers a request.
+// isForVoter reports whether only the addressed voter accepts a request.
 func isForVoter(r raft.Request) bool {
 	return r.Kind == raft.PreVote || r.Kind == raft.Vote || r.Kind == raft.BeginEpoch
 }
 
-// sought notes whether a voter was where it was asked.
+// sought records whether a voter responded at the address that was tried.
 func (q *Quorum) sought(r raft.Request, at string, a answer, err error) {
 	if !isForVoter(r) {
 		return

@@ -11,10 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxControl bounds what is unpacked of a control batch, which nobody packs.
+// maxControl bounds the decompressed size of a control batch, which is normally uncompressed.
 const maxControl = 1 << 20
 
-// votersIn are the voters that a control batch names, nil if it is not about them.
+// votersIn returns the voter set in a control batch, or nil if it has none.
 func votersIn(b record.Batch) (voters []raft.Voter, err error) {
 	if !b.IsControl() {
 		return nil, nil
@@ -46,7 +46,7 @@ func votersIn(b record.Batch) (voters []raft.Voter, err error) {
 	return voters, nil
 }
 
-// votersRecords are what a log or a snapshot says of its voters (KIP-853).
+// votersRecords returns the control records that store a voter set in a log or snapshot (KIP-853).
 func votersRecords(voters []raft.Voter, now int64) ([]record.Record, error) {
 	version := wire.NewKRaftVersionRecord()
 	version.KRaftVersion = 1
@@ -66,7 +66,7 @@ func votersRecords(voters []raft.Voter, now int64) ([]record.Record, error) {
 	return []record.Record{record.ControlRecord(record.KRaftVersion, now, first), record.ControlRecord(record.KRaftVoters, now, second)}, err
 }
 
-// changeVoters writes other voters into the log.
+// changeVoters appends a new voter set to the log.
 func (q *Quorum) changeVoters(to []raft.Voter) error {
 	records, err := votersRecords(to, q.opts.Now().UnixMilli())
 	if err != nil {
@@ -91,25 +91,25 @@ func (q *Quorum) changeVoters(to []raft.Voter) error {
 }
 
 const (
-	// wishFor is how long a replica is a candidate that asked to vote.
+	// wishFor is how long a request to become a voter stays valid.
 	wishFor = time.Minute
-	// maxWishes is more than there are nodes that a few voters are chosen from.
+	// maxWishes bounds those requests. It is ample for choosing a few voters.
 	maxWishes = 100
-	// deadAfter is when a voter that does not fetch may be replaced.
+	// deadAfter is how long a voter must stop fetching before it may be replaced.
 	deadAfter = time.Minute
 )
 
-// wish is a replica that wants to vote.
+// wish is a replica's request to become a voter.
 type wish struct {
 	voter raft.Voter
 	at    time.Time
 }
 
-// wants notes that a replica wants to vote, or is reached elsewhere than the log
-// says, and reports whether all is as it wants.
+// wants records a replica's request to become a voter or to update its endpoints, and reports whether the request
+// is satisfied.
 func (q *Quorum) wants(v raft.Voter) (bool, error) {
 	now := q.opts.Now()
-	if len(v.Endpoints) == 0 { // An operator wants it to, who knows its name only.
+	if len(v.Endpoints) == 0 { // An operator's request, which has only the replica's identity.
 		q.preferred = v.Replica
 		return q.raft.IsVoter(v.Replica), q.steer()
 	}
@@ -137,8 +137,7 @@ func (q *Quorum) wants(v raft.Voter) (bool, error) {
 	return q.raft.IsVoter(v.Replica), nil
 }
 
-// steer brings the number of voters to 1, 3 or 5, and lets living ones take the
-// place of dead ones.
+// steer moves the number of voters towards 1, 3 or 5, and replaces failed voters with live nodes.
 func (q *Quorum) steer() error {
 	now := q.opts.Now()
 	heard, ready := map[raft.Replica]time.Time{q.me: now}, map[raft.Replica]bool{}
@@ -149,13 +148,13 @@ func (q *Quorum) steer() error {
 			newest[r.ID] = m.LastFetch
 		}
 	})
-	// A node that comes with another disk has lost the one that voted.
+	// A node that fetches with a new directory id has lost the voter's disk.
 	alive := func(v raft.Voter) bool {
 		at := heard[v.Replica]
 		return now.Sub(at) < deadAfter && !at.Before(newest[v.ID]) && v.Replica != q.dismissed
 	}
 	away := func(r raft.Replica) bool { return now.Sub(heard[r]) > q.opts.FetchTimeout }
-	// Who is preferred takes the place of who is dismissed, even if others have asked before.
+	// The preferred replica replaces the removed voter, even if others asked earlier.
 	only := q.dismissed != raft.Nobody() && !q.raft.IsVoter(q.preferred) && !away(q.preferred)
 	var candidates []raft.Voter
 	for _, w := range q.wishes {
@@ -177,12 +176,12 @@ func (q *Quorum) steer() error {
 	return q.changeVoters(to)
 }
 
-// maxVoters is as many as make a quorum safer; more make it slower.
+// maxVoters is the largest quorum. More voters would add latency for little safety.
 const maxVoters = 5
 
-// next are the voters after the next change, nil if none is due. An even number
-// of voters bears no more deaths than one less, so it lasts for a moment only. Two
-// come to a sole voter at once, for of two none could be spared.
+// next returns the voter set after the next change, or nil if none is due. An even-sized quorum tolerates no more
+// failures than one with a voter less, so it is only transitional. A sole voter gains two voters at once, because a
+// quorum of two tolerates no failure.
 func next(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.Voter {
 	dead := slices.IndexFunc(voters, func(v raft.Voter) bool { return !alive(v) })
 	odd := len(voters)%2 == 1
@@ -199,9 +198,9 @@ func next(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.V
 	return nil
 }
 
-// fewer are the voters of a cluster that got smaller, nil if it did not: who leaves
-// does so though nobody comes, and then one more, for an even number of voters bears
-// no more deaths than one less.
+// fewer returns the next voter set of a shrinking cluster, or nil if no change is due. A departing voter is removed
+// without a replacement, and then one more, because an even-sized quorum tolerates no more failures than one with a
+// voter less.
 func fewer(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica) []raft.Voter {
 	at := slices.IndexFunc(voters, leaves)
 	if at < 0 && len(voters)%2 == 0 {
@@ -213,7 +212,7 @@ func fewer(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replic
 	return slices.Delete(voters, at, at+1)
 }
 
-// endpoints are where others reach this node.
+// endpoints returns the endpoints at which other nodes reach this one.
 func (q *Quorum) endpoints() []raft.Endpoint {
 	if q.opts.Endpoint == nil {
 		return nil

@@ -7,10 +7,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Kind is what a request wants.
+// Kind is the type of a request.
 type Kind uint8
 
-// Kafka's requests. PreVote is a Vote that binds nobody.
+// The KRaft request types. PreVote is a non-binding Vote.
 const (
 	PreVote Kind = iota
 	Vote
@@ -20,40 +20,40 @@ const (
 	FetchSnapshot
 )
 
-// Request is what replicas ask each other.
+// Request is a request from one replica to another.
 type Request struct {
 	Kind     Kind
 	From, To Replica // To is Nobody if any node will do.
 	Epoch    model.Epoch
-	// Last is the end of the asker's log, in votes and fetches.
+	// Last is the sender's log end, in vote and fetch requests.
 	Last Position
-	// Committed is what the asker of a Fetch knows to be committed.
+	// Committed is the sender's high watermark, in a Fetch.
 	Committed model.Offset
-	// Successors are who should lead after an EndEpoch, the best first.
+	// Successors lists the preferred next leaders in an EndEpoch, best first.
 	Successors []Replica
 	sequence   int
 }
 
-// Answer is what they say. Whoever answers says who leads, if he knows.
+// Answer is the response to a Request. It names the leader if the responder knows it.
 type Answer struct {
 	Error   wire.ErrorCode
 	Epoch   model.Epoch
 	Leader  model.NodeID
-	Granted bool // A vote.
-	// Of a Fetch: what is committed, and if the asker has another log, where his
-	// ends to agree with this one, or the snapshot that he needs.
+	Granted bool // The vote was granted.
+	// A Fetch response carries the high watermark or, if the logs differ, the diverging position or the snapshot
+	// that the fetcher needs.
 	Committed           model.Offset
 	Diverging, Snapshot *Position
 }
 
-// Take returns what is to be asked, and forgets it.
+// Take returns and clears the outgoing requests.
 func (m *Machine) Take() []Request {
 	out := m.out
 	m.out = nil
 	return out
 }
 
-// leader is the voter that is followed, as far as it is known.
+// leader returns the current leader, with its directory id if known.
 func (m *Machine) leader() Replica {
 	for _, v := range m.Voters() {
 		if v.ID == m.hard.Leader {
@@ -63,7 +63,7 @@ func (m *Machine) leader() Replica {
 	return Replica{ID: m.hard.Leader}
 }
 
-// ask asks for the votes that are missing.
+// ask requests the outstanding votes.
 func (m *Machine) ask(now time.Time) {
 	if m.role != Prospective && m.role != Candidate || now.Before(m.retry) {
 		return
@@ -74,14 +74,14 @@ func (m *Machine) ask(now time.Time) {
 		kind = Vote
 	}
 	m.others(func(r Replica) {
-		// Who refused a PreVote may hear only now that the leader is gone.
+		// A voter that rejected a PreVote may have noticed since that the leader is gone.
 		if granted, answered := m.votes[r]; !answered || !granted && kind == PreVote {
 			m.out = append(m.out, Request{Kind: kind, From: m.opts.Self, To: r, Epoch: m.hard.Epoch, Last: m.last()})
 		}
 	})
 }
 
-// begin tells the voters that do not fetch, or all of them, that there is an epoch.
+// begin sends BeginEpoch to the voters that are not fetching, or to all voters.
 func (m *Machine) begin(now time.Time, all bool) {
 	m.others(func(r Replica) {
 		if all || !now.Before(m.beginAt(r)) {
@@ -91,7 +91,7 @@ func (m *Machine) begin(now time.Time, all bool) {
 	})
 }
 
-// beginAt is when a voter is told again.
+// beginAt returns when BeginEpoch is next due for a voter.
 func (m *Machine) beginAt(r Replica) time.Time {
 	x := m.member(r)
 	fetch, begun := x.LastFetch.Add(m.opts.FetchTimeout/2), x.begun.Add(m.opts.FetchTimeout/4)
@@ -101,8 +101,8 @@ func (m *Machine) beginAt(r Replica) time.Time {
 	return fetch
 }
 
-// fetch asks for more of the log, once all that is there is synced: who is asked
-// takes it for that.
+// fetch sends a Fetch once the whole log is synced, because the leader treats the fetch offset as an
+// acknowledgement.
 func (m *Machine) fetch(now time.Time, from Replica) {
 	if m.fetching || now.Before(m.retry) || m.synced < m.end && m.without != ruleSyncedFollower {
 		return
@@ -114,8 +114,7 @@ func (m *Machine) fetch(now time.Time, from Replica) {
 	})
 }
 
-// fetchAt is when fetch has something to do; a fetch on its way wakes by its
-// answer.
+// fetchAt returns when the next fetch is due, or the zero time while one is in flight.
 func (m *Machine) fetchAt() time.Time {
 	if m.fetching {
 		return time.Time{}
@@ -123,22 +122,22 @@ func (m *Machine) fetchAt() time.Time {
 	return m.retry
 }
 
-// Do is what an answer wants of the log.
+// Do is the log operation that a response requires.
 type Do uint8
 
-// Nothing, or one of these.
+// The log operations.
 const (
 	Nothing Do = iota
 	// Append the records of the answer, sync them, and then call Learn.
 	Append
 	// Truncate the log to the offset of the position.
 	Truncate
-	// Restore the snapshot at the position, in place of the log. Nothing is fetched
-	// until that is told by Restored, or by Failed.
+	// Restore replaces the log with the snapshot at the position. Fetching pauses until Restored or Failed is
+	// called.
 	Restore
 )
 
-// Answered takes the answer to a request.
+// Answered handles the response to a request.
 func (m *Machine) Answered(now time.Time, r Request, a Answer) (Do, Position) {
 	current := r.Kind != Fetch || r.sequence == m.sequence && m.fetching
 	if r.Kind == Fetch && current {
@@ -160,15 +159,15 @@ func (m *Machine) Answered(now time.Time, r Request, a Answer) (Do, Position) {
 	return Nothing, Position{}
 }
 
-// Failed says that no answer came.
+// Failed reports that a request got no response.
 func (m *Machine) Failed(now time.Time, r Request) {
 	if r.Kind == Fetch && r.sequence == m.sequence {
 		m.fetching, m.retry = false, now.Add(m.opts.Retry)
 	}
 }
 
-// Gone says that where the leader was no process listens any more. A follower asks soon
-// whether others would vote, as they do if they see the same.
+// Gone reports that no process is listening at the leader's address. A follower then starts a pre-vote early, which
+// succeeds if the other voters see the same.
 func (m *Machine) Gone(now time.Time) {
 	if m.role == Follower {
 		m.fetched = false
@@ -176,18 +175,18 @@ func (m *Machine) Gone(now time.Time) {
 	}
 }
 
-// Heard says that the leader sends a snapshot, which may take long.
+// Heard resets the fetch timeout, for example during a long snapshot download.
 func (m *Machine) Heard(now time.Time) {
 	if m.role == Follower {
 		m.until = now.Add(m.opts.FetchTimeout)
 	}
 }
 
-// continued is what the leader's answer to a fetch means for the log.
+// continued maps the leader's fetch response to a log operation.
 func (m *Machine) continued(now time.Time, r Request, a Answer) (Do, Position) {
 	switch {
 	case a.Error == wire.NotLeaderOrFollower && a.Leader == model.NoNode:
-		m.unattach(now, m.hard.Epoch) // It says itself that it leads no more.
+		m.unattach(now, m.hard.Epoch) // The leader has stepped down.
 		return Nothing, Position{}
 	case a.Error != wire.None:
 		m.retry = now.Add(m.opts.Retry)
@@ -203,7 +202,7 @@ func (m *Machine) continued(now time.Time, r Request, a Answer) (Do, Position) {
 		}
 	}
 	if do != Append && at.Offset < m.committed {
-		// No leader lacks what is committed: this one is none, whatever it says.
+		// A valid leader has every committed record, so ignore this response.
 		m.retry = now.Add(m.opts.Retry)
 		return Nothing, Position{}
 	}
@@ -212,14 +211,14 @@ func (m *Machine) continued(now time.Time, r Request, a Answer) (Do, Position) {
 	return do, at
 }
 
-// hear takes note of an epoch and its leader, and reports whether that was news.
+// hear records an epoch and its leader, and reports whether either was new.
 func (m *Machine) hear(now time.Time, epoch model.Epoch, leader model.NodeID) bool {
 	if epoch == LastEpoch && m.hard.Epoch < LastEpoch {
 		return false
 	}
 	news := epoch > m.hard.Epoch
 	if leader == m.opts.Self.ID {
-		leader = model.NoNode // It led, before it was restarted or resigned.
+		leader = model.NoNode // This replica led before it restarted or resigned.
 	}
 	switch {
 	case leader != model.NoNode && (news || epoch == m.hard.Epoch && m.hard.Leader == model.NoNode):

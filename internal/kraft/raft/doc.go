@@ -1,25 +1,22 @@
-// Package raft is KRaft, Kafka's form of Raft (KIP-595), as a machine: it is told
-// what happened, and says what to answer, to ask and to write. It never knows what
-// a record means, nor how requests travel. Time and chance are given to it.
+// Package raft implements KRaft, Kafka's variant of Raft (KIP-595), as a state machine: the caller reports events,
+// and the machine returns what to respond, send and write. It knows nothing of record contents or transport. Time
+// and randomness are injected.
 //
-// Followers fetch the log from their leader, and by fetching from an offset they
-// say that they have synced what is before it. Elections begin with a vote that
-// binds nobody (KIP-996). Who votes stands in the log, each by the id of its
-// directory, and changes one by one (KIP-853).
+// Followers fetch from the leader, and a fetch offset acknowledges that everything before it is synced. Elections
+// start with a pre-vote (KIP-996). The voter set is stored in the log, identifies voters by directory id, and
+// changes one voter at a time (KIP-853).
 //
-//	           time is up            most would vote        most have voted
+//	            timeout          pre-vote majority       vote majority
 //	Unattached ──────────→ Prospective ──────────→ Candidate ──────────→ Leader
-//	    ↑  ↑ ↖ a later epoch     │  ↑    epoch+1       │ time is up        │
+//	    ↑  ↑ ↖ a later epoch     │  ↑    epoch+1       │ timeout           │
 //	    │  └─────────────────────┘  └──────────────────┘                   │
-//	    │        nobody, or too few                                        │
-//	    │        ... whoever hears of a leader becomes its Follower        │
-//	    └──────────────── most have not fetched for long ──────────────────┘
+//	    │        too few votes                                             │
+//	    │        ... a replica that learns of a leader becomes a Follower  │
+//	    └──────────────── a majority has stopped fetching ─────────────────┘
 //
-// A Follower that does not get on with its leader for the fetch timeout becomes
-// Prospective. Who does not vote is Unattached or Follower, and looks for the
-// leader instead: an observer.
+// A Follower with no successful fetch within the fetch timeout becomes Prospective. An observer (a non-voter) is
+// only ever Unattached or Follower, and searches for the leader instead.
 //
-// The law of its owner: after each call, [Machine.Hard] is on disk before anything
-// leaves the node; what [Machine.Answered] asks to be written is written, and told,
-// before the next call.
+// After each call, the caller must persist [Machine.Hard] before it sends anything. It must also perform and report
+// the write that [Machine.Answered] requests before the next call.
 package raft

@@ -28,7 +28,7 @@ func (m *Machine) endOf(e model.Epoch) Position {
 	return m.snapshot
 }
 
-// Appended says that the log has grown by a batch, which may hold voters.
+// Appended reports that a batch was appended. voters is non-nil if the batch changes the voter set.
 func (m *Machine) Appended(epoch model.Epoch, end model.Offset, voters []Voter) {
 	if len(m.epochs) == 0 || m.epochs[len(m.epochs)-1].epoch != epoch {
 		m.epochs = append(m.epochs, epochStart{epoch, m.end})
@@ -42,16 +42,16 @@ func (m *Machine) Appended(epoch model.Epoch, end model.Offset, voters []Voter) 
 	}
 }
 
-// Synced says that the log is on disk up to end.
+// Synced reports that the log is durable up to end.
 func (m *Machine) Synced(now time.Time, end model.Offset) {
 	m.synced = end
 	m.advance(now)
 }
 
-// Learn takes what the leader says is committed, as far as the log is here.
+// Learn advances the high watermark to the leader's, capped at the local synced offset.
 func (m *Machine) Learn(committed model.Offset) { m.commit(min(committed, m.synced)) }
 
-// Truncated says that the log ends earlier now.
+// Truncated reports that the log was truncated to end.
 func (m *Machine) Truncated(end model.Offset) {
 	m.end, m.synced = end, min(m.synced, end)
 	m.epochs = slices.DeleteFunc(m.epochs, func(x epochStart) bool { return x.start >= end })
@@ -60,17 +60,17 @@ func (m *Machine) Truncated(end model.Offset) {
 	}
 }
 
-// Restored says that a leader's snapshot has taken the place of the log.
+// Restored reports that a snapshot from the leader has replaced the log.
 func (m *Machine) Restored(snapshot Position, voters []Voter) {
 	m.snapshot, m.epochs = snapshot, nil
 	m.end, m.synced, m.committed = snapshot.Offset, snapshot.Offset, snapshot.Offset
 	m.changes, m.fetching = []change{{snapshot.Offset, voters}}, false
 }
 
-// Trimmed says that the log begins at a snapshot of its own now.
+// Trimmed reports that the log now starts at a local snapshot.
 func (m *Machine) Trimmed(snapshot Position) {
 	if snapshot.Offset < m.snapshot.Offset {
-		return // That of a leader came between.
+		return // A newer snapshot from the leader was installed meanwhile.
 	}
 	m.snapshot = snapshot
 	for len(m.epochs) > 0 && m.endOf(m.epochs[0].epoch).Offset <= snapshot.Offset {
@@ -78,8 +78,8 @@ func (m *Machine) Trimmed(snapshot Position) {
 	}
 }
 
-// advance finds what most voters have synced. Only a record of the leader's own
-// epoch shows that it is committed, and all before it (Raft, 5.4.2).
+// advance moves the high watermark to the offset that a majority of voters has synced, provided that this covers a
+// record of the leader's own epoch (Raft, 5.4.2).
 func (m *Machine) advance(now time.Time) {
 	if m.role != Leader || len(m.Voters()) == 0 {
 		return
@@ -100,7 +100,7 @@ func (m *Machine) advance(now time.Time) {
 		m.commit(at)
 	}
 	if newest := m.changes[len(m.changes)-1]; newest.end <= m.committed && !m.IsVoter(m.opts.Self) {
-		m.Resign(now) // It was voted out, and has seen to it.
+		m.Resign(now) // The leader's own removal is committed.
 	}
 }
 
@@ -111,17 +111,15 @@ func (m *Machine) commit(at model.Offset) {
 	}
 }
 
-// ErrBusy says that the voters cannot change now, but soon: others change, or the
-// leader has just begun.
+// ErrBusy means that the voter set cannot change yet: another change is uncommitted, or the leader is new.
 var ErrBusy = errors.New("raft: the voters cannot change now")
 
-// ErrTooMany says that more than one voter would change.
+// ErrTooMany means that more than one voter would change.
 var ErrTooMany = errors.New("raft: voters must change one at a time")
 
-// MayChange says whether the leader may write other voters into the log. They
-// count as soon as they are there. Any majority of the old and any of the new have
-// a voter in common if only one differs. A sole voter is its own majority, and has
-// the record before anybody: it may add several.
+// MayChange checks whether the leader may append a new voter set, which takes effect as soon as it is appended. Old
+// and new majorities overlap if the sets differ by one voter. A sole voter may add several, because it is its own
+// majority and has the record first.
 func (m *Machine) MayChange(to []Voter) error {
 	if !m.Leads() && m.without != ruleChangeEpoch || m.changes[len(m.changes)-1].end > m.committed && m.without != ruleOneChange {
 		return ErrBusy

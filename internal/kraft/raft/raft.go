@@ -8,17 +8,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Replica is a copy of the log: a node's id, and that of the directory it is in.
-// A disk that was wiped is another one, for it has forgotten whom it voted for.
+// Replica identifies a replica of the log by node id and directory id. A wiped disk is a different replica, because
+// it has lost its vote.
 type Replica struct {
 	ID        model.NodeID
 	Directory model.UUID
 }
 
-// Nobody is no replica.
+// Nobody returns the value that stands for no replica.
 func Nobody() Replica { return Replica{ID: model.NoNode} }
 
-// Voter is a replica that votes, and where it is reached.
+// Voter is a voting replica and its endpoints.
 type Voter struct {
 	Replica
 	Endpoints []Endpoint
@@ -41,28 +41,27 @@ func (p Position) before(q Position) bool {
 	return p.Epoch < q.Epoch || p.Epoch == q.Epoch && p.Offset < q.Offset
 }
 
-// Hard is what has to be on disk before anybody hears of it: Kafka's quorum-state.
+// Hard is the state that must be persisted before any message reveals it: Kafka's quorum-state.
 type Hard struct {
 	Epoch  model.Epoch
-	Leader model.NodeID // model.NoNode if nobody is known.
-	Voted  Replica      // In this epoch; Nobody if nobody yet.
+	Leader model.NodeID // model.NoNode if unknown.
+	Voted  Replica      // The vote in this epoch, or Nobody.
 }
 
-// Options are what a machine needs.
+// Options configures a Machine.
 type Options struct {
 	Self   Replica
 	Random *rand.Rand
-	// An election takes ElectionTimeout at least and twice that at most. A follower
-	// gives its leader up after FetchTimeout, and a leader itself when most voters
-	// have not fetched for one and a half of that.
+	// An election times out after one to two times ElectionTimeout. A follower abandons its leader after
+	// FetchTimeout. A leader resigns if a majority of voters has not fetched for 1.5 times FetchTimeout.
 	ElectionTimeout, FetchTimeout time.Duration
-	// Retry is the pause before something that failed is asked again.
+	// Retry is the backoff before a failed request is retried.
 	Retry time.Duration
 	// UnanimousUntil is set if the log was restored from a backup: see restored.go.
 	UnanimousUntil time.Time
 }
 
-// Role is what a replica does in its epoch.
+// Role is a replica's state in its epoch.
 type Role uint8
 
 // See the package comment.
@@ -74,31 +73,31 @@ const (
 	Follower
 )
 
-// Machine is one replica's part in KRaft.
+// Machine is the KRaft state machine of one replica.
 type Machine struct {
 	opts  Options
 	hard  Hard
 	role  Role
-	until time.Time // When the role has lasted too long.
-	retry time.Time // When to ask again.
+	until time.Time // When the role times out.
+	retry time.Time // When to retry a request.
 	out   []Request
 
-	votes     map[Replica]bool    // Answers to who is Prospective or Candidate.
+	votes     map[Replica]bool    // Vote responses, while Prospective or Candidate.
 	canvassed map[Replica]Request // The last pre-vote request of each voter, while this replica counts as restored.
-	granting  []model.NodeID      // Who voted for this leader.
+	granting  []model.NodeID      // The voters that elected this leader.
 	sequence  int                 // Of the newest fetch.
 	fetching  bool
-	fetched   bool // From the leader that is followed.
+	fetched   bool // A fetch from the current leader has succeeded.
 
 	began   model.Offset // Where the leader's epoch begins.
 	members map[Replica]*Member
 
 	snapshot  Position     // Where the log begins.
-	epochs    []epochStart // In the log behind it.
+	epochs    []epochStart // Epochs in the log after the snapshot.
 	end       model.Offset
 	synced    model.Offset
 	committed model.Offset // Kafka's high watermark.
-	changes   []change     // The first is what held before the others.
+	changes   []change     // Voter sets, oldest first.
 
 	without rule // For tests.
 }
@@ -108,7 +107,7 @@ type epochStart struct {
 	start model.Offset
 }
 
-// change is a set of voters, and the end of its record.
+// change is a voter set and the end offset of its record.
 type change struct {
 	end    model.Offset
 	voters []Voter
@@ -116,20 +115,19 @@ type change struct {
 
 // Member is what the leader knows of a replica that fetches.
 type Member struct {
-	End                     model.Offset // It has synced what is before.
+	End                     model.Offset // The replica has synced everything before this offset.
 	LastFetch, LastCaughtUp time.Time
-	begun                   time.Time // When it was last told of the epoch.
+	begun                   time.Time // When BeginEpoch was last sent.
 }
 
-// maxObservers bounds the replicas without a vote that a leader remembers; more
-// are served all the same.
+// maxObservers bounds the observers that a leader tracks. Further observers are still served.
 const maxObservers = 1000
 
-// ObserverSession is after what time without a fetch an observer is gone, as in Kafka.
+// ObserverSession is how long an observer is tracked after its last fetch, as in Kafka.
 const ObserverSession = 5 * time.Minute
 
-// New begins with what a snapshot, or nothing, says: where it ends and who votes.
-// The log behind it is told by Appended and Synced.
+// New returns a machine that starts from a snapshot's position and voters, both of which may be empty. The caller
+// reports the log after the snapshot with Appended and Synced.
 func New(o Options, hard Hard, snapshot Position, voters []Voter, now time.Time) *Machine {
 	m := &Machine{opts: o, hard: hard, snapshot: snapshot, end: snapshot.Offset, synced: snapshot.Offset, committed: snapshot.Offset}
 	m.changes = []change{{end: snapshot.Offset, voters: voters}}
@@ -138,30 +136,29 @@ func New(o Options, hard Hard, snapshot Position, voters []Voter, now time.Time)
 	return m
 }
 
-// Hard is what has to be on disk.
+// Hard returns the state that must be persisted.
 func (m *Machine) Hard() Hard { return m.hard }
 
-// Role is what the replica does.
+// Role returns the replica's current role.
 func (m *Machine) Role() Role { return m.role }
 
 // End is the end of the log.
 func (m *Machine) End() model.Offset { return m.end }
 
-// Committed is the end of what cannot be lost any more.
+// Committed returns the high watermark.
 func (m *Machine) Committed() model.Offset { return m.committed }
 
-// Leads reports whether the replica leads and has all that was committed before:
-// then it may decide.
+// Leads reports whether the replica is the leader and has committed a record in its epoch, so that it may accept
+// writes.
 func (m *Machine) Leads() bool { return m.role == Leader && m.committed > m.began }
 
-// Elected reports whether a leader has yet to begin its epoch in the log, and who
-// voted for it.
+// Elected reports whether a new leader has yet to append its epoch's first record, and returns the voters that
+// elected it.
 func (m *Machine) Elected() (granting []model.NodeID, ok bool) {
 	return m.granting, m.role == Leader && m.end == m.began
 }
 
-// VotersBefore are those that the log names before an offset, or newer ones if they are
-// committed.
+// VotersBefore returns the voter set in effect at an offset, or a newer one if that is committed.
 func (m *Machine) VotersBefore(end model.Offset) []Voter {
 	i := len(m.changes) - 1
 	for i > 0 && m.changes[i].end > end {
@@ -170,7 +167,7 @@ func (m *Machine) VotersBefore(end model.Offset) []Voter {
 	return m.changes[i].voters
 }
 
-// Voters are those of the newest record in the log, whether committed or not.
+// Voters returns the latest voter set in the log, committed or not.
 func (m *Machine) Voters() []Voter { return m.changes[len(m.changes)-1].voters }
 
 // IsVoter reports whether a replica votes.
@@ -182,13 +179,13 @@ func (m *Machine) isOf(voters []Voter, r Replica) bool {
 	})
 }
 
-// mayLead reports whether this replica votes, or did and does not know that it is
-// over: it may be the only one that has the record which says so.
+// mayLead reports whether this replica is a voter or its removal is not known to be committed. In that case it may
+// be the only replica with the removal record.
 func (m *Machine) mayLead() bool {
 	return slices.ContainsFunc(m.changes, func(c change) bool { return m.isOf(c.voters, m.opts.Self) })
 }
 
-// alone reports whether there is nobody to ask.
+// alone reports whether this replica is the only voter.
 func (m *Machine) alone() bool { return len(m.Voters()) == 1 && m.IsVoter(m.opts.Self) }
 
 // others calls each for every voter but this one.
@@ -200,14 +197,14 @@ func (m *Machine) others(each func(Replica)) {
 	}
 }
 
-// Members calls each for everybody that this leader knows of.
+// Members calls each for every replica that this leader tracks.
 func (m *Machine) Members(each func(Replica, Member)) {
 	for r, x := range m.members {
 		each(r, *x)
 	}
 }
 
-// Tick is called when Due says, or at any other time.
+// Tick runs the timers. Call it at the time that Due returns; extra calls are harmless.
 func (m *Machine) Tick(now time.Time) {
 	late := !now.Before(m.until)
 	switch m.role {
@@ -215,7 +212,7 @@ func (m *Machine) Tick(now time.Time) {
 		if late && m.mayLead() || m.alone() {
 			m.campaign(now, Prospective)
 		} else {
-			m.fetch(now, Nobody()) // Somebody may know where the voters are by now.
+			m.fetch(now, Nobody()) // Any node may know the leader by now.
 		}
 	case Prospective:
 		if late {
@@ -247,7 +244,7 @@ func (m *Machine) Tick(now time.Time) {
 	}
 }
 
-// Due is when Tick has something to do, the zero time if never.
+// Due returns when Tick must next be called, or the zero time if never.
 func (m *Machine) Due() time.Time {
 	switch m.role {
 	case Leader:
@@ -268,7 +265,7 @@ func (m *Machine) Due() time.Time {
 	return earlier(m.until, m.retry)
 }
 
-// earlier is the first of two times, of which the zero one is never.
+// earlier returns the earlier of two times. The zero time means never.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -276,7 +273,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// unattach forgets the leader; in a later epoch nobody has been voted for.
+// unattach clears the leader, and also the vote if the epoch is newer.
 func (m *Machine) unattach(now time.Time, epoch model.Epoch) {
 	m.enter(now, Unattached, epoch, model.NoNode)
 	m.until = now.Add(m.electionTime())
@@ -295,13 +292,13 @@ func (m *Machine) enter(now time.Time, role Role, epoch model.Epoch, leader mode
 	m.role, m.retry, m.fetching, m.fetched, m.members, m.votes = role, now, false, false, nil, nil
 }
 
-// electionTime differs from node to node, so that one is the first.
+// electionTime returns a randomized election timeout, so that one node times out first.
 func (m *Machine) electionTime() time.Duration {
 	return m.opts.ElectionTimeout + time.Duration(m.opts.Random.Int64N(int64(m.opts.ElectionTimeout)+1))
 }
 
-// turn is how long to wait when all voters learn at the same time that they need a
-// leader: the first of them begins, and the next one only if nothing comes of that.
+// turn returns a delay that staggers elections when all voters lose the leader at once: the first voter campaigns,
+// and the next only if that fails.
 func (m *Machine) turn() time.Duration {
 	place := 1
 	for _, v := range m.Voters() {
@@ -316,8 +313,7 @@ func (m *Machine) turn() time.Duration {
 	return time.Duration(place)*unit + time.Duration(m.opts.Random.Int64N(int64(unit/2)+1))
 }
 
-// campaign asks whether others would vote, and then, in an epoch of its own, that
-// they do.
+// campaign starts a pre-vote (Prospective) or a vote in a new epoch (Candidate).
 func (m *Machine) campaign(now time.Time, role Role) {
 	if m.OutOfEpochs() {
 		m.giveUp(now)
@@ -337,8 +333,8 @@ func (m *Machine) campaign(now time.Time, role Role) {
 	m.ask(now)
 }
 
-// giveUp ends a campaign without enough votes: the leader, if one is known, is
-// well for others.
+// giveUp ends a failed campaign. It returns to the known leader, if any, since other voters still consider it
+// alive.
 func (m *Machine) giveUp(now time.Time) {
 	if m.hard.Leader != model.NoNode {
 		m.follow(now, m.hard.Epoch, m.hard.Leader)
@@ -347,7 +343,7 @@ func (m *Machine) giveUp(now time.Time) {
 	}
 }
 
-// vote counts the answer of a voter.
+// vote counts a voter's response.
 func (m *Machine) vote(now time.Time, from Replica, granted bool) {
 	m.votes[from] = granted
 	var yes []model.NodeID
@@ -371,7 +367,7 @@ func (m *Machine) vote(now time.Time, from Replica, granted bool) {
 	}
 }
 
-// lead begins a leadership.
+// lead makes this replica the leader.
 func (m *Machine) lead(now time.Time, granting []model.NodeID) {
 	m.opts.UnanimousUntil = time.Time{}
 	m.enter(now, Leader, m.hard.Epoch, m.opts.Self.ID)
@@ -380,20 +376,19 @@ func (m *Machine) lead(now time.Time, granting []model.NodeID) {
 	m.begin(now, true)
 }
 
-// heardUntil is until when the leader may believe that it leads: most voters
-// fetched not long before.
+// heardUntil returns when the leader must resign unless a majority of voters fetches again.
 func (m *Machine) heardUntil() time.Time {
 	var heard []time.Time
 	m.others(func(r Replica) { heard = append(heard, m.member(r).LastFetch) })
 	slices.SortFunc(heard, func(a, b time.Time) int { return b.Compare(a) })
-	need := len(m.Voters()) / 2 // Beside this one.
+	need := len(m.Voters()) / 2 // Excluding this replica.
 	if !m.IsVoter(m.opts.Self) {
 		need++
 	}
 	return heard[need-1].Add(m.opts.FetchTimeout * 3 / 2)
 }
 
-// member is a voter that a leader knows, or gets to know.
+// member returns the leader's state for a replica, creating it if needed.
 func (m *Machine) member(r Replica) *Member {
 	x := m.members[r]
 	if x == nil {
@@ -403,7 +398,7 @@ func (m *Machine) member(r Replica) *Member {
 	return x
 }
 
-// Resign ends a leadership: at once for those who hear of it.
+// Resign steps down as leader and notifies the other voters, so that they hold an election immediately.
 func (m *Machine) Resign(now time.Time) {
 	if m.role != Leader {
 		return

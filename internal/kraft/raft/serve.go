@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Serve answers another replica.
+// Serve handles a request from another replica.
 func (m *Machine) Serve(now time.Time, r Request) Answer {
 	switch r.Kind {
 	case Fetch, FetchSnapshot:
@@ -33,12 +33,12 @@ func (m *Machine) Serve(now time.Time, r Request) Answer {
 		if m.role == Follower && m.hard.Leader == r.From.ID {
 			m.unattach(now, r.Epoch)
 		}
-		if m.role == Unattached { // Its answer to a fetch may have said so before.
-			// The best one begins at once, the others give it time.
+		if m.role == Unattached { // A fetch response may already have announced the resignation.
+			// The preferred successor campaigns immediately, and the others back off.
 			m.until = earlier(m.until, now.Add(time.Duration(slices.Index(r.Successors, m.opts.Self))*m.opts.ElectionTimeout/2))
 		}
 	case PreVote, Vote:
-		if r.Kind == Vote && m.role == Candidate { // Another one wants the same epoch: perhaps nobody gets it.
+		if r.Kind == Vote && m.role == Candidate { // A rival in the same epoch may split the vote.
 			m.until = earlier(m.until, now.Add(m.turn()))
 		}
 		granted := m.restoredGrants(now, r) && m.grants(r)
@@ -57,8 +57,8 @@ func (m *Machine) answer(code wire.ErrorCode) Answer {
 	return Answer{Error: code, Epoch: m.hard.Epoch, Leader: m.hard.Leader}
 }
 
-// grants decides about a vote in this epoch. Who is content with his leader would
-// not vote for another, so that one who cannot hear the leader disturbs nobody.
+// grants decides whether to grant a vote in this epoch. A follower with a live leader rejects pre-votes, so that a
+// partitioned replica cannot disrupt the quorum.
 func (m *Machine) grants(r Request) bool {
 	if r.Last.before(m.last()) && m.without != ruleUpToDate {
 		return false
@@ -74,8 +74,8 @@ func (m *Machine) grants(r Request) bool {
 	return m.hard.Leader == model.NoNode
 }
 
-// serveFetch answers who wants more of the log: if there is no error and neither
-// Diverging nor Snapshot, he gets what is synced behind his end.
+// serveFetch handles a fetch. If the response has no error, Diverging or Snapshot, the caller sends the synced
+// records from the fetch offset on.
 func (m *Machine) serveFetch(now time.Time, r Request) Answer {
 	switch {
 	case r.Epoch < m.hard.Epoch:
@@ -117,7 +117,7 @@ func (m *Machine) serveFetch(now time.Time, r Request) Answer {
 	return a
 }
 
-// forget makes space for other observers.
+// forget evicts expired observers.
 func (m *Machine) forget(now time.Time) {
 	for r, x := range m.members {
 		if !m.IsVoter(r) && now.Sub(x.LastFetch) > ObserverSession {
@@ -126,8 +126,8 @@ func (m *Machine) forget(now time.Time) {
 	}
 }
 
-// Readable is up to where a leader's log may be sent: not what it could still
-// lose. A sole voter that makes others voters has that on disk before they hear.
+// Readable returns the offset up to which the leader may send its log, which excludes unsynced records. A sole
+// voter that adds voters thus persists the change before they see it.
 func (m *Machine) Readable() model.Offset {
 	if m.without == ruleReadable {
 		return m.end
