@@ -12,8 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// CreateACLs adds rules of access, and returns an error or nil for each. One that there is
-// already stays as it is.
+// CreateACLs adds ACLs and returns an error or nil for each. An existing ACL is left unchanged.
 func CreateACLs(image *metadata.Image, rules []acl.Rule, random io.Reader) (records []metadata.Record, refused []error, err error) {
 	refused = make([]error, len(rules))
 	made := map[acl.Rule]bool{}
@@ -33,7 +32,7 @@ func CreateACLs(image *metadata.Image, rules []acl.Rule, random io.Reader) (reco
 	return records, refused, nil
 }
 
-// checkRule refuses what Kafka refuses, in its words.
+// checkRule validates an ACL as Kafka does, with the same messages.
 func checkRule(r *acl.Rule) error {
 	switch {
 	case r.Type < acl.AnyResource || r.Type > acl.User:
@@ -65,7 +64,7 @@ func checkRule(r *acl.Rule) error {
 	return refuse(ErrInvalidRequest, "Invalid CIDR notation '%s'", r.Host)
 }
 
-// DeleteACLs takes away the rules that filters select, and returns them, or an error, for each.
+// DeleteACLs removes the ACLs that match the filters. For each filter it returns the matches or an error.
 func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata.Record, gone [][]*acl.Rule, refused []error) {
 	gone, refused = make([][]*acl.Rule, len(filters)), make([]error, len(filters))
 	removed := map[model.UUID]bool{}

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ConfigOp is what is to be done to one key (KIP-339).
+// ConfigOp is an IncrementalAlterConfigs operation (KIP-339).
 type ConfigOp int8
 
 // The operations, by Kafka's numbers.
@@ -24,17 +24,16 @@ const (
 	SubtractConfig ConfigOp = 3
 )
 
-// KeyChange is one key of a ConfigChange. Value is not looked at by
-// DeleteConfig.
+// KeyChange is the change to one setting in a ConfigChange. DeleteConfig ignores Value.
 type KeyChange struct {
 	Name  string
 	Op    ConfigOp
 	Value string
 }
 
-// ConfigChange is what somebody wants of the configuration of one resource.
-// Replace removes every key that is not named. No key is named twice. Forwarded says
-// that it comes from another broker, which has looked at it: see CheckNode.
+// ConfigChange is a requested change to one resource's configuration. Each setting appears at most once. Replace
+// removes all settings that are not listed. Forwarded means that another broker has validated and forwarded the
+// request: see CheckNode.
 type ConfigChange struct {
 	Resource  metadata.Resource
 	Keys      []KeyChange
@@ -43,17 +42,15 @@ type ConfigChange struct {
 }
 
 const (
-	// maxRecords is how many records one request may cause: more do not fit an
-	// atomic batch of Kafka's.
+	// maxRecords is the most records that one request may produce, which is Kafka's limit for an atomic batch.
 	maxRecords = 10_000
-	// maxValueLength is Kafka's, in bytes: no record has space for more. (Kafka
-	// counts UTF-16 units, and fails at what lies between.)
+	// maxValueLength is the longest value that fits in a record, in bytes. Kafka checks the same limit in UTF-16
+	// units, and fails on values that exceed it only in bytes.
 	maxValueLength = 1<<15 - 1
 )
 
-// AlterConfigs decides about the configurations of several resources, each of
-// which changes whole or not at all. The errors stand beside the changes; the
-// last one refuses everything. No resource comes twice.
+// AlterConfigs alters the configuration of several distinct resources, each atomically. The error slice is parallel
+// to changes; the final error fails the whole request.
 func (r Rules) AlterConfigs(image *metadata.Image, changes []ConfigChange) ([]metadata.Record, []error, error) {
 	var records []metadata.Record
 	errs := make([]error, len(changes))
@@ -106,9 +103,8 @@ func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.R
 	return records, nil
 }
 
-// apply returns the configuration that is wanted, and the keys that it changes,
-// in the order in which they were named. The keys of brokers count as changed
-// even when their values stay: that makes brokers load them anew (KAFKA-14136).
+// apply returns the resulting configuration and the altered settings, in request order. Broker settings count as
+// altered even if their value is unchanged, which makes brokers reload them (KAFKA-14136).
 func (c *ConfigChange) apply(was map[string]string) (will map[string]string, altered []string, err error) {
 	will = maps.Clone(was)
 	if will == nil || c.Replace {
@@ -142,8 +138,8 @@ func (c *ConfigChange) apply(was map[string]string) (will map[string]string, alt
 	return will, altered, nil
 }
 
-// newValue is what a key is to be, nil for nothing. Lists are cut and joined at
-// bare commas, as Kafka's controller does it: what was written stays as it was.
+// newValue returns a setting's new value, or nil to delete it. As in Kafka's controller, lists are split and joined
+// at commas without trimming.
 func (k *KeyChange) newValue(of metadata.ResourceType, was map[string]string) (*string, error) {
 	switch k.Op {
 	case SetConfig:
@@ -151,7 +147,7 @@ func (k *KeyChange) newValue(of metadata.ResourceType, was map[string]string) (*
 	case DeleteConfig:
 		return nil, nil
 	case AppendConfig, SubtractConfig:
-	default: // Kafka's controller stumbles over it, and with it the request.
+	default: // Kafka's controller fails the whole request here.
 		return nil, wire.UnknownServerError
 	}
 	key, ok := lookup(of, k.Name)
@@ -166,7 +162,7 @@ func (k *KeyChange) newValue(of metadata.ResourceType, was map[string]string) (*
 	return &value, nil
 }
 
-// onList appends to a list what it does not have, or takes away what it has.
+// onList appends missing elements to a list, or subtracts present ones.
 func (op ConfigOp) onList(old, change string) string {
 	list := slices.DeleteFunc(strings.Split(old, ","), func(e string) bool { return e == "" })
 	for _, e := range strings.Split(change, ",") {
@@ -181,7 +177,7 @@ func (op ConfigOp) onList(old, change string) string {
 	return strings.Join(list, ",")
 }
 
-// String returns Kafka's word.
+// String returns Kafka's name for the operation.
 func (op ConfigOp) String() string {
 	switch op {
 	case SetConfig:
@@ -196,7 +192,7 @@ func (op ConfigOp) String() string {
 	return "ConfigOp(" + strconv.Itoa(int(op)) + ")"
 }
 
-// lookup finds the key of a topic or broker: those alone can be appended to.
+// lookup finds a topic or broker setting. Only those support APPEND and SUBTRACT.
 func lookup(of metadata.ResourceType, name string) (config.Key, bool) {
 	switch of {
 	case metadata.ResourceTopic:
@@ -207,8 +203,8 @@ func lookup(of metadata.ResourceType, name string) (config.Key, bool) {
 	return config.Key{}, false
 }
 
-// CheckNode does what the node that is asked checks of its own configuration
-// before the controller hears of it.
+// CheckNode is the validation that the receiving broker performs on a broker config change before forwarding it to
+// the controller.
 func (r Rules) CheckNode(image *metadata.Image, c *ConfigChange) error {
 	if c.Resource.Type != metadata.ResourceBroker {
 		return nil
@@ -229,8 +225,8 @@ func (r Rules) CheckNode(image *metadata.Image, c *ConfigChange) error {
 	return r.effective(image).CheckDynamic(want, named)
 }
 
-// After is this node's configuration once a change of its own settings is made; nil for other changes, and for
-// what CheckNode refuses.
+// After returns this node's configuration after a change to its own settings. It returns nil for other changes and
+// for those that CheckNode rejects.
 func (r Rules) After(image *metadata.Image, c *ConfigChange) *config.Broker {
 	if c.Resource.Type != metadata.ResourceBroker || c.Resource.Name == "" || r.CheckNode(image, c) != nil {
 		return nil
@@ -239,8 +235,8 @@ func (r Rules) After(image *metadata.Image, c *ConfigChange) *config.Broker {
 	return Effective(r.Config, own, image.Config(allBrokers))
 }
 
-// checkForwarded checks what another node has let pass, as far as it does not depend on that
-// node's own configuration: an older release, or another program, may let too much pass.
+// checkForwarded revalidates a forwarded change, as far as possible without the forwarding node's configuration. An
+// older release or another implementation may validate too little.
 func (Rules) checkForwarded(image *metadata.Image, c *ConfigChange) error {
 	if c.Resource.Type != metadata.ResourceBroker {
 		return nil
@@ -261,7 +257,7 @@ func (Rules) checkForwarded(image *metadata.Image, c *ConfigChange) error {
 	return config.CheckDynamicKeys(want, named)
 }
 
-// node is the broker whose configuration changes.
+// node returns the id of the broker whose configuration changes.
 func (c *ConfigChange) node() (model.NodeID, error) {
 	id, err := strconv.ParseInt(c.Resource.Name, 10, 32)
 	if err != nil {
@@ -270,7 +266,7 @@ func (c *ConfigChange) node() (model.NodeID, error) {
 	return model.NodeID(id), nil
 }
 
-// onNode is the configuration that is wanted of a broker, in the words of the node.
+// onNode returns a broker's resulting configuration, with the error messages of Kafka's broker-side validation.
 func (c *ConfigChange) onNode(image *metadata.Image) (map[string]string, error) {
 	want := map[string]string{}
 	if !c.Replace {
@@ -284,7 +280,7 @@ func (c *ConfigChange) onNode(image *metadata.Image) (map[string]string, error) 
 	return want, nil
 }
 
-// onNode changes one key of a broker's configuration, in the words of the node.
+// onNode applies one change to want, with the error messages of Kafka's broker-side validation.
 func (k *KeyChange) onNode(want map[string]string) error {
 	switch k.Op {
 	case SetConfig:
@@ -314,7 +310,7 @@ func (k *KeyChange) onNode(want map[string]string) error {
 	return nil
 }
 
-// checkConfig does what the controller checks, in its order.
+// checkConfig runs the checks of Kafka's controller, in the same order.
 func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, was, will map[string]string, altered []string) error {
 	for _, key := range altered {
 		value, set := will[key]
@@ -364,9 +360,8 @@ const minISR = "min.insync.replicas"
 // elr reports whether eligible leader replicas are on (KIP-966).
 func elr(image *metadata.Image) bool { return image.Feature(ELRVersion) > 0 }
 
-// clearELR forgets eligible leaders where fewer replicas in sync will do from
-// now on, or more are needed. Where nobody leads nothing is committed meanwhile,
-// so that they stay what they are; without them nobody could lead again.
+// clearELR clears the ELR of partitions whose min.insync.replicas changes. Offline partitions keep theirs: they
+// commit nothing meanwhile, and could not elect a leader without it.
 func clearELR(image *metadata.Image, changes []metadata.Record) []metadata.Record {
 	var records []metadata.Record
 	for _, c := range changes {
@@ -390,7 +385,7 @@ func clearELR(image *metadata.Image, changes []metadata.Record) []metadata.Recor
 	return records
 }
 
-// keepELR says again who may lead the partitions of a topic that nobody leads.
+// keepELR returns the records that restore the ELR of a topic's offline partitions.
 func keepELR(t *metadata.Topic) []metadata.Record {
 	var records []metadata.Record
 	for i, p := range t.Partitions {

@@ -8,12 +8,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxAltered bounds the partitions that one request changes; the others are not
-// attempted, and asked for again. It is what Kafka fits into one atomic batch.
+// maxAltered bounds the partitions that one request changes, to Kafka's atomic batch limit. The rest get
+// OPERATION_NOT_ATTEMPTED and are retried.
 const maxAltered = 10_000
 
-// AlterPartition decides about the in-sync sets that a leader wants. Each
-// partition stands for itself; its epoch says which state the leader has seen.
+// AlterPartition handles a leader's ISR changes. Each partition is handled independently, and its partition epoch
+// identifies the state that the leader saw.
 func (r Rules) AlterPartition(image *metadata.Image, q *wire.AlterPartitionRequest) ([]metadata.Record, *wire.AlterPartitionResponse) {
 	answer := wire.NewAlterPartitionResponse()
 	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
@@ -59,7 +59,7 @@ func (r Rules) alterPartition(
 		v.ISR[i] = model.NodeID(m.BrokerID)
 	}
 	records = v.conclude()
-	if v.Leader != from { // The end of a reassignment took it away.
+	if v.Leader != from { // A completed reassignment removed the leader.
 		answer.ErrorCode = int16(wire.NewLeaderElected)
 		return records, answer
 	}
@@ -68,8 +68,7 @@ func (r Rules) alterPartition(
 	return records, answer
 }
 
-// wanted is the in-sync set of a request; before version 3 its members have no
-// epochs.
+// wanted returns the requested ISR. Before version 3 its members have no broker epochs.
 func wanted(q *wire.AlterPartitionRequestPartitionData) []wire.AlterPartitionRequestBrokerState {
 	if len(q.NewIsr) == 0 {
 		return q.NewIsrWithEpochs
@@ -81,10 +80,10 @@ func wanted(q *wire.AlterPartitionRequestPartitionData) []wire.AlterPartitionReq
 	return out
 }
 
-// anyEpoch is the epoch of a member whose leader does not know it.
+// anyEpoch means that the leader does not know a member's broker epoch.
 const anyEpoch = -1
 
-// refuseISR returns why a leader does not get the in-sync set it wants, or None.
+// refuseISR returns the error that rejects an ISR change, or None.
 func (r Rules) refuseISR(
 	image *metadata.Image, t *metadata.Topic, from model.NodeID, q *wire.AlterPartitionRequestPartitionData, isr []wire.AlterPartitionRequestBrokerState,
 ) wire.ErrorCode {
@@ -97,7 +96,7 @@ func (r Rules) refuseISR(
 	p := t.Partitions[q.PartitionIndex]
 	switch {
 	case q.LeaderEpoch > int32(p.LeaderEpoch) || q.PartitionEpoch > p.PartitionEpoch:
-		return wire.NotController // The leader has seen what we have not: another controller decides now.
+		return wire.NotController // The leader has newer metadata, so another controller is active.
 	case q.LeaderEpoch < int32(p.LeaderEpoch):
 		return wire.FencedLeaderEpoch
 	case from != p.Leader:
@@ -134,7 +133,7 @@ func areReplicas(p *metadata.Partition, isr []wire.AlterPartitionRequestBrokerSt
 	return true
 }
 
-// checkEpoch refuses what an old incarnation of a broker says.
+// checkEpoch rejects a request with a stale broker epoch.
 func checkEpoch(image *metadata.Image, id int32, epoch int64) wire.ErrorCode {
 	if b := image.Broker(model.NodeID(id)); b == nil || b.Epoch != epoch {
 		return wire.StaleBrokerEpoch

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// AssignReplicasToDirs takes note of where a broker's replicas lie (KIP-858). One
-// that lies in a directory that is offline leads nothing.
+// AssignReplicasToDirs records the log directories of a broker's replicas (KIP-858). A replica in an offline
+// directory cannot lead.
 func (r Rules) AssignReplicasToDirs(image *metadata.Image, q *wire.AssignReplicasToDirsRequest) ([]metadata.Record, *wire.AssignReplicasToDirsResponse) {
 	answer := wire.NewAssignReplicasToDirsResponse()
 	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
@@ -36,7 +36,7 @@ func (r Rules) AssignReplicasToDirs(image *metadata.Image, q *wire.AssignReplica
 	return records, answer
 }
 
-// assigner decides about the replicas of one request.
+// assigner handles the replicas of one request.
 type assigner struct {
 	image    *metadata.Image
 	policies func(*metadata.Topic) policy
@@ -60,18 +60,18 @@ func (a assigner) assign(self model.NodeID, topic model.TopicID, index int32, di
 	}
 	if dir == LostDirectory {
 		if slices.Equal(v.ISR, []model.NodeID{self}) {
-			return nil, wire.EligibleLeadersNotAvailable // What is left there can still be mended.
+			return nil, wire.EligibleLeadersNotAvailable // The last in-sync replica may still be repairable.
 		}
 		v.lost = []model.NodeID{self}
 	}
 	if !isOnline(v.from, self, a.image.Broker(self).Directories) && len(v.Replicas) > 1 {
-		v.LastKnownELR = without(v.LastKnownELR, []model.NodeID{self}) // What begins anew must not lead those that have something.
+		v.LastKnownELR = without(v.LastKnownELR, []model.NodeID{self}) // A recreated, empty replica must not lead replicas that have data.
 	}
 	v.Directories = make([]model.UUID, len(v.Replicas))
 	copy(v.Directories, v.from.Directories)
 	v.Directories[i] = dir
 	if v.Leader == model.NoNode && len(v.Replicas) == 1 {
-		v.ISR = []model.NodeID{self} // Nobody else has anything of it.
+		v.ISR = []model.NodeID{self} // No other replica exists.
 	}
 	if !v.able(self) {
 		v.ISR = without(v.ISR, []model.NodeID{self})
@@ -79,8 +79,8 @@ func (a assigner) assign(self model.NodeID, topic model.TopicID, index int32, di
 	return v.conclude(), wire.None
 }
 
-// once are the partitions that a request has named: each is decided about on
-// the state before the request, so none can be decided about twice.
+// once is the set of partitions seen in a request. Each is evaluated against the image from before the request, so
+// none may appear twice.
 type once map[onceKey]struct{}
 
 type onceKey struct {

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Register returns the records by which a broker joins that is alone, unfenced,
-// with a new incarnation. Without features it has those of this release.
+// Register returns the records that register a standalone broker, unfenced and with a new incarnation. Its features
+// default to those of this release.
 func Register(image *metadata.Image, b metadata.Broker, random io.Reader) ([]metadata.Record, error) {
 	incarnation, err := model.NewUUID(random)
 	if err != nil {

@@ -7,11 +7,11 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// replicationMode is how the copies of a topic get their records.
+// replicationMode is the topic setting that selects how replicas receive records.
 const replicationMode = "replication.mode"
 
-// chained gives new partitions to the nodes of the chain that has the topic's name; nil if
-// none has. Whoever asked for a number of copies gets those of the chain.
+// chained assigns new partitions to the nodes of the chain that matches the topic name, or returns nil if none
+// matches. The chain overrides a requested replication factor.
 func (r Rules) chained(image *metadata.Image, topic string, partitions int) ([][]model.NodeID, error) {
 	chain := r.effective(image).Cluster.ChainOf(topic)
 	if chain == nil {
@@ -33,8 +33,8 @@ func (r Rules) chained(image *metadata.Image, topic string, partitions int) ([][
 	return out, nil
 }
 
-// inChain has the copies of a new topic of a chain copy each other, unless somebody says
-// otherwise.
+// inChain sets replication.mode=chain on a new topic that belongs to a chain, unless the request sets the mode or
+// an assignment.
 func (r Rules) inChain(image *metadata.Image, s *TopicSpec, configs map[string]string) map[string]string {
 	if _, said := configs[replicationMode]; said || len(s.Assignment) > 0 || r.effective(image).Cluster.ChainOf(s.Name) == nil {
 		return configs

@@ -8,20 +8,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// allBrokers is the resource of what is set for every broker of the cluster.
+// allBrokers is the resource for cluster-wide broker defaults.
 var allBrokers = metadata.Resource{Type: metadata.ResourceBroker}
 
-// Dynamic returns what the metadata log sets for a broker, and for all. The
-// maps must not be changed.
+// Dynamic returns a broker's per-broker and cluster-wide dynamic settings. The maps must not be modified.
 func Dynamic(image *metadata.Image, self model.NodeID) (own, all map[string]string) {
 	name := strconv.Itoa(int(self))
 	return image.Config(metadata.Resource{Type: metadata.ResourceBroker, Name: name}), image.Config(allBrokers)
 }
 
-// Effective is a broker's configuration: what it was started with, under what
-// the metadata log sets. A stored value that cannot be read is as if it were not
-// stored; where values contradict each other, the broker works with what it was
-// started with.
+// Effective returns a broker's static configuration overlaid with its dynamic settings. Unparsable dynamic values
+// are ignored. If the result is inconsistent, it returns the static configuration.
 func Effective(static *config.Broker, own, all map[string]string) *config.Broker {
 	b, err := static.WithDynamic(own, all)
 	if err != nil {
@@ -30,8 +27,7 @@ func Effective(static *config.Broker, own, all map[string]string) *config.Broker
 	return b
 }
 
-// effective is the configuration that holds in an image: Config, under what
-// was set while the broker runs.
+// effective returns Config overlaid with the image's dynamic settings.
 func (r Rules) effective(image *metadata.Image) *config.Broker {
 	if r.Effective != nil {
 		return r.Effective(image)

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ControllerRegistration takes note of a controller (KIP-919): one of Kafka's, which asks until
-// somebody does, or a node of ours that only keeps the metadata. Such a node is no broker from then
-// on. Our others say all that it tells when they register as brokers.
+// ControllerRegistration registers a controller (KIP-919): either a Kafka controller, which retries until it
+// succeeds, or a dedicated Barnabas controller, which is then unregistered as a broker. Other Barnabas nodes
+// provide the same information when they register as brokers.
 func (r Rules) ControllerRegistration(image *metadata.Image, q *wire.ControllerRegistrationRequest) ([]metadata.Record, *wire.ControllerRegistrationResponse) {
 	m := wire.NewRegisterControllerRecord()
 	m.ControllerID, m.IncarnationID, m.ZkMigrationReady = q.ControllerID, q.IncarnationID, q.ZkMigrationReady
@@ -42,7 +42,7 @@ func (r Rules) ControllerRegistration(image *metadata.Image, q *wire.ControllerR
 	return records, answer
 }
 
-// servesAll reports whether a node with some features can serve what the cluster has finalised.
+// servesAll reports whether features covers all of the cluster's finalised feature levels.
 func servesAll(image *metadata.Image, features []metadata.Feature) bool {
 	for name, level := range image.Features() {
 		if !slices.ContainsFunc(features, func(f metadata.Feature) bool { return f.Name == name && f.Min <= level && level <= f.Max }) {
@@ -52,7 +52,7 @@ func servesAll(image *metadata.Image, features []metadata.Feature) bool {
 	return true
 }
 
-// Copies is of how many partitions a node has a copy, or is getting one.
+// Copies returns the number of replicas assigned to a node, including adding replicas.
 func Copies(image *metadata.Image, id model.NodeID) (n int) {
 	image.Topics("", func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
@@ -65,7 +65,7 @@ func Copies(image *metadata.Image, id model.NodeID) (n int) {
 	return n
 }
 
-// UnregisterController forgets a node of ours that only kept the metadata.
+// UnregisterController unregisters a dedicated Barnabas controller.
 func (r Rules) UnregisterController(image *metadata.Image, id model.NodeID) ([]metadata.Record, error) {
 	if err := requireLevel(image, unregisterControllerLevel, "The current MetadataVersion is too old to support controller unregistration."); err != nil {
 		return nil, err
@@ -85,8 +85,8 @@ func unregisteredController(id model.NodeID) metadata.Record {
 	return metadata.Record{Message: m}
 }
 
-// LetInSilent lets a broker in that is the only one and sends no heartbeats for that reason, though it
-// is not the controller: see [CountsBrokersOnly]. Nobody else could lead in its place.
+// LetInSilent unfences a cluster's only broker if it sends no heartbeats because it believes it is alone: see
+// [CountsBrokersOnly]. No other broker could lead in its place.
 func (r Rules) LetInSilent(image *metadata.Image) []metadata.Record {
 	all := image.Brokers()
 	if len(all) != 1 || !CountsBrokersOnly(all[0]) {
@@ -97,9 +97,9 @@ func (r Rules) LetInSilent(image *metadata.Image) []metadata.Record {
 	return r.amend(image, &next)
 }
 
-// CountsBrokersOnly reports whether a broker is of a release of ours that takes the brokers for all
-// nodes there are. As the only one it sends no heartbeats; as the active controller it would secure
-// the cluster and leave nodes that only keep the metadata without the key.
+// CountsBrokersOnly reports whether a broker runs a Barnabas release that is unaware of dedicated controllers. As
+// the only broker it sends no heartbeats. As the active controller it would secure the cluster without giving
+// dedicated controllers the key.
 func CountsBrokersOnly(b *metadata.Broker) bool {
 	return b != nil && !b.Supports(metadata.ControllerVersion) &&
 		slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })

@@ -14,11 +14,10 @@ type DafkaTopic struct {
 	Producers []string // Addresses, each once.
 }
 
-// DafkaProducers decides about producers that are new: each gets the next
-// partition of its topic, which is made if need be, and keeps it for ever. What
-// an earlier life could not finish is completed. Topics of Kafka producers are
-// refused, and so is what is beyond most partitions of all Dafka topics. The
-// errors stand beside the topics, each of which changes whole or not at all.
+// DafkaProducers permanently assigns each new producer the next partition of its topic, creating the topic if
+// needed. It also completes work that an earlier incarnation left unfinished. It rejects topics of Kafka producers,
+// and producers beyond a total of most Dafka partitions. Each topic changes atomically, and the errors are parallel
+// to topics.
 func (r Rules) DafkaProducers(image *metadata.Image, topics []DafkaTopic, most int) ([]metadata.Record, []error) {
 	space := most - dafkaPartitions(image)
 	var records []metadata.Record
@@ -70,7 +69,7 @@ func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, space int) (reco
 	return records, more, err
 }
 
-// dafkaPartitionsUpTo makes a topic, or its partitions, up to a count.
+// dafkaPartitionsUpTo creates or expands a topic so that it has count partitions.
 func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, name string, count int) ([]metadata.Record, error) {
 	switch {
 	case t == nil:
@@ -82,7 +81,7 @@ func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, nam
 	return nil, nil
 }
 
-// checkDafkaTopic refuses topics that are not for Dafka's producers.
+// checkDafkaTopic rejects topics that Dafka producers may not write to.
 func checkDafkaTopic(name string, t *metadata.Topic, producers []string) error {
 	switch {
 	case strings.HasPrefix(name, "__"):
@@ -93,7 +92,7 @@ func checkDafkaTopic(name string, t *metadata.Topic, producers []string) error {
 	return nil
 }
 
-// checkProducer refuses what cannot be told from its neighbours in a list.
+// checkProducer rejects an address that cannot be stored in a comma-separated list.
 func checkProducer(address string) error {
 	odd := func(c rune) bool { return c <= ' ' || c > '~' || c == ',' || c == '"' || c == '\\' }
 	if address == "" || strings.ContainsFunc(address, odd) {
@@ -102,8 +101,8 @@ func checkProducer(address string) error {
 	return nil
 }
 
-// DafkaTopics calls each for every topic of Dafka producers, with those, and for
-// every topic that is published, without, in the order of names.
+// DafkaTopics calls each, in name order, for every topic of Dafka producers and for every published topic. The
+// latter have no producers.
 func DafkaTopics(image *metadata.Image, each func(t *metadata.Topic, producers []string)) {
 	image.Configs(metadata.ResourceTopic, func(name string, values map[string]string) bool {
 		producers := config.ProducersOf(values)

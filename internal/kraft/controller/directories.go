@@ -15,14 +15,13 @@ const (
 	brokerChangeVersion    = 2
 )
 
-// LostDirectory is where Kafka says that a replica lies whose directory is offline, and not
-// named (KIP-858). Ours say it of one whose log alone has failed.
+// LostDirectory is Kafka's directory id for a replica in an unidentified offline directory (KIP-858). Barnabas
+// brokers also use it when a single log has failed.
 var LostDirectory = model.UUID{15: 1}
 
-// Restart elects this broker anew for the partitions of which it holds the only
-// replica. A member that restarts gets a new epoch, even where it led before:
-// what it had not made durable may be gone, and readers notice by the epoch
-// (KIP-320). Partitions in a directory that is not online get no leader.
+// Restart re-elects this broker for the partitions of which it has the only replica. The leader epoch is bumped
+// even if the broker led before: unsynced records may be lost, and consumers detect that by the epoch (KIP-320).
+// Partitions in an offline directory get no leader.
 func Restart(image *metadata.Image, self model.NodeID, online []model.UUID) []metadata.Record {
 	var records []metadata.Record
 	eachAlone(image, self, func(t *metadata.Topic, index int32, p *metadata.Partition) {
@@ -33,7 +32,7 @@ func Restart(image *metadata.Image, self model.NodeID, online []model.UUID) []me
 			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 		case p.Leader != model.NoNode:
 			m := leaderless(t, index, self)
-			m.EligibleLeaderReplicas = []int32{} // What it has is not known: nobody says that it is all.
+			m.EligibleLeaderReplicas = []int32{} // The log's contents are unknown, so it is not eligible.
 			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 		}
 	})
@@ -47,8 +46,8 @@ type Placement struct {
 	Directory model.UUID
 }
 
-// eachAlone visits the partitions of which a broker holds the only replica, or leads the
-// only one of a broker that is still there.
+// eachAlone visits the partitions where a broker has the only replica, or is the leader and the only registered
+// replica.
 func eachAlone(image *metadata.Image, self model.NodeID, visit func(t *metadata.Topic, index int32, p *metadata.Partition)) {
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
@@ -61,8 +60,7 @@ func eachAlone(image *metadata.Image, self model.NodeID, visit func(t *metadata.
 	})
 }
 
-// isOnline reports whether a broker's replica of a partition is in one of the
-// directories, or nobody knows where it is.
+// isOnline reports whether a broker's replica is in one of the online directories, or its directory is unknown.
 func isOnline(p *metadata.Partition, of model.NodeID, online []model.UUID) bool {
 	i := slices.Index(p.Replicas, of)
 	return i < 0 || i >= len(p.Directories) || p.Directories[i].IsZero() || slices.Contains(online, p.Directories[i])
@@ -74,7 +72,7 @@ func change(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
 	return m
 }
 
-// lead makes the only replica that there is the leader of a partition.
+// lead makes a partition's only replica its leader.
 func lead(m *wire.PartitionChangeRecord, p *metadata.Partition, self model.NodeID) {
 	m.Leader, m.Isr = int32(self), []int32{int32(self)}
 	if len(p.ELR)+len(p.LastKnownELR) > 0 {

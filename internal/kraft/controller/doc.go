@@ -1,11 +1,9 @@
-// Package controller decides about the cluster: an image and a command in,
-// metadata records out. It never knows how records are replicated, and is pure:
-// identifiers come from the source of randomness it is given.
+// Package controller holds the controller's logic: it takes an image and a command and returns metadata records. It
+// is pure, with ids from an injected random source, and does not know how records are replicated.
 //
-// A command is what a client wants, or a request of another node as it travels.
-// Whatever changes a partition goes through a revision, the one place that knows
-// what follows: who leads, who else could (KIP-966), when a reassignment ends.
-// Liveness is the only thing that remembers anything: who was heard, and when.
+// A command is a client operation or a wire request from another node. Partition changes go through a revision,
+// which derives the leader, the eligible leader replicas (KIP-966) and the completion of reassignments. Liveness
+// and LogReports keep state between commands, both from broker heartbeats.
 //
-// Messages of refusals are Kafka's, because tools show and match them.
+// Error messages match Kafka's, because tools display and match them.
 package controller

@@ -6,20 +6,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Election says which replicas may lead.
+// Election is a leader election type.
 type Election int8
 
 // The elections, by Kafka's numbers.
 const (
 	// Preferred gives the leadership to the first replica.
 	Preferred Election = 0
-	// Unclean gives it, where nobody leads, to any replica, whatever it lacks.
+	// Unclean elects any replica of an offline partition, even one that lacks committed records.
 	Unclean Election = 1
 )
 
-// ElectLeaders decides who leads some partitions. The errors stand beside the
-// partitions; that of one that needs no election is ELECTION_NOT_NEEDED. broken
-// reports replicas of this node that cannot serve.
+// ElectLeaders runs leader elections. The errors are parallel to parts, with ELECTION_NOT_NEEDED where no election
+// is needed. broken reports the failed replicas on this node.
 func (r Rules) ElectLeaders(image *metadata.Image, e Election, parts []model.Partition, broken func(model.Partition) bool) ([]metadata.Record, []error) {
 	var records []metadata.Record
 	errs := make([]error, len(parts))
@@ -59,11 +58,11 @@ func (r Rules) electLeader(
 	return records, nil
 }
 
-// maxElections is how many leaders change at once when nobody asked for it.
+// maxElections bounds the elections in one automatic leader rebalance.
 const maxElections = 1000
 
-// PreferLeaders gives partitions back to their first replicas, where those are in
-// sync again; and to any, where nobody leads and the topic allows it since.
+// PreferLeaders moves leadership back to preferred replicas that are in sync. It also elects a leader for offline
+// partitions whose topic now allows an unclean election.
 func (r Rules) PreferLeaders(image *metadata.Image) []metadata.Record {
 	var records []metadata.Record
 	policies := r.policies(image)

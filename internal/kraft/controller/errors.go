@@ -5,8 +5,7 @@ import (
 	"fmt"
 )
 
-// Why a command was refused. What a client is shown is the message of the
-// Refusal around it.
+// The reasons for rejecting a command. Clients see the message of the wrapping Refusal.
 var (
 	ErrTopicExists        = errors.New("controller: topic exists")
 	ErrInvalidName        = errors.New("controller: invalid topic name")
@@ -20,13 +19,13 @@ var (
 	ErrUnsupported        = errors.New("controller: not supported")
 )
 
-// Refusal is a command that is not carried out.
+// Refusal is the error for a rejected command.
 type Refusal struct {
 	Why     error // One of the errors above.
 	Message string
 }
 
-// Error returns the message alone: it goes to the client as it is.
+// Error returns only the message, which is sent to the client verbatim.
 func (r *Refusal) Error() string { return r.Message }
 
 // Unwrap returns Why.

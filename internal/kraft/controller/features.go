@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Level is the metadata.version of Kafka 4.4.0 that our records follow; a
-// directory that says more was written by a newer Kafka.
+// Level is the metadata.version of Kafka 4.4.0, whose record formats Barnabas uses. A higher level was written by a
+// newer Kafka.
 const Level = 33
 
 // minLevel is the oldest metadata.version that Kafka 4 reads.
@@ -27,7 +27,7 @@ const (
 	TransactionVersion = "transaction.version"
 )
 
-// Feature is a feature that we can serve, and its levels.
+// Feature is a supported feature and its levels.
 type Feature struct {
 	Name     string
 	Min, Max int16
@@ -35,9 +35,8 @@ type Feature struct {
 	New int16
 }
 
-// Features are what we support: they are advertised, finalised in new clusters,
-// and can be switched on and off. Those that are [unserved] are left out, so that
-// no client counts on them.
+// Features returns the supported features, which are advertised, finalised in new clusters and can be updated. The
+// [unserved] features are omitted so that clients do not rely on them.
 func Features() []Feature {
 	return []Feature{
 		{metadata.MetadataVersion, minLevel, Level, Level},
@@ -47,17 +46,16 @@ func Features() []Feature {
 	}
 }
 
-// kraftVersion is the feature of controllers that come and go (KIP-853). Kafka
-// keeps its level beside the records of the metadata log, and not in them.
+// kraftVersion is the feature for dynamic quorums (KIP-853). Kafka stores its level in control records, not
+// metadata records.
 const kraftVersion = "kraft.version"
 
-// KRaft is that feature as voters of the metadata log tell each other.
+// KRaft returns that feature as quorum voters advertise it.
 func KRaft() Feature { return Feature{kraftVersion, 0, 1, 0} }
 
-// unserved are features whose level may be set, though we do not serve them yet:
-// an upgrade to a release of Kafka names all that it has, and all change or none.
-// The levels of share and streams groups stay in the metadata log, for a version
-// that has such groups; kraft.version stays 0 while one node keeps that log.
+// unserved returns the features whose level may be set although Barnabas does not implement them. An upgrade to a
+// Kafka release version sets all of its features atomically. The share and streams group levels are stored for a
+// future release; kraft.version stays 0 with a single voter.
 func unserved() []Feature {
 	return []Feature{KRaft(), {"share.version", 0, 2, 0}, {"streams.version", 0, 1, 0}}
 }
@@ -87,8 +85,7 @@ func Bootstrap(minInSync int) []metadata.Record {
 	return append(records, metadata.Record{Message: metadata.ConfigRecord(allBrokers, minISR, new(strconv.Itoa(minInSync)))})
 }
 
-// CheckLevel refuses an image of a newer Kafka, whose records we might
-// misread.
+// CheckLevel rejects an image from a newer Kafka, whose records might be misread.
 func CheckLevel(image *metadata.Image) error {
 	if level := image.Feature(metadata.MetadataVersion); level > Level {
 		return fmt.Errorf("controller: metadata.version is %d, but this release supports at most %d", level, Level)
@@ -106,14 +103,14 @@ const (
 	UnsafeDowngrade UpgradeType = 3
 )
 
-// FeatureUpdate is a level that somebody wants a feature to have.
+// FeatureUpdate is a requested feature level.
 type FeatureUpdate struct {
 	Name  string
 	Level int16
 	Type  UpgradeType
 }
 
-// UpdateFeatures decides about several features at once: all change, or none.
+// UpdateFeatures updates several features atomically.
 func (r Rules) UpdateFeatures(image *metadata.Image, updates []FeatureUpdate) ([]metadata.Record, error) {
 	var records []metadata.Record
 	updates = lastOfEach(updates)
@@ -134,7 +131,7 @@ func (r Rules) UpdateFeatures(image *metadata.Image, updates []FeatureUpdate) ([
 	return records, nil
 }
 
-// lastOfEach keeps, of what is said of one feature, the last.
+// lastOfEach keeps only the last update for each feature.
 func lastOfEach(updates []FeatureUpdate) []FeatureUpdate {
 	var out []FeatureUpdate
 	for _, u := range updates {
@@ -176,8 +173,8 @@ func (r Rules) updateFeature(image *metadata.Image, u FeatureUpdate) error {
 	return nil
 }
 
-// unable says which other broker cannot serve a level, or nothing. One that was
-// registered before we kept what it can is not asked.
+// unable returns a message naming another node that does not support a level, or "". Nodes that registered no
+// features are skipped.
 func (r Rules) unable(image *metadata.Image, u FeatureUpdate) string {
 	for _, b := range image.Nodes() {
 		if u.Level == 0 || b.ID == model.NodeID(r.Config.NodeID) || len(b.Features) == 0 {
@@ -194,8 +191,7 @@ func (r Rules) unable(image *metadata.Image, u FeatureUpdate) string {
 	return ""
 }
 
-// noOlderRecords refuses an older format of the metadata log: what it cannot
-// say would be lost.
+// noOlderRecords returns the error for a metadata.version downgrade that could lose metadata.
 func noOlderRecords(u FeatureUpdate, now int16) error {
 	why := "Refusing to perform the requested downgrade because it might delete metadata information."
 	if u.Type == UnsafeDowngrade {
@@ -204,8 +200,7 @@ func noOlderRecords(u FeatureUpdate, now int16) error {
 	return refuse(wire.InvalidUpdateVersion, "Unsupported metadata.version downgrade from %d to %d. %s", now, u.Level, why)
 }
 
-// safeForELR makes min.insync.replicas the same for all brokers, which eligible
-// leader replicas take for granted.
+// safeForELR makes min.insync.replicas the same on all brokers, as ELR requires.
 func (r Rules) safeForELR(image *metadata.Image) []metadata.Record {
 	var records []metadata.Record
 	if _, ok := image.Config(allBrokers)[minISR]; !ok {

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// amend returns the records by which registered brokers become what next says:
-// their own, and those of the partitions that follow them.
+// amend returns the records that move registered brokers to the states in next, with the resulting partition
+// changes.
 func (r Rules) amend(image *metadata.Image, next ...*metadata.Broker) []metadata.Record {
 	var records []metadata.Record
 	for _, n := range next {
@@ -38,10 +38,9 @@ func (r Rules) amend(image *metadata.Image, next ...*metadata.Broker) []metadata
 	return append(records, r.follow(image, nil, next...)...)
 }
 
-// follow lets partitions follow brokers into a next state, of which the image
-// does not know yet: one that does not serve leaves the in-sync sets and leads
-// nothing; one that serves again leads what nobody else could. lost, if not nil,
-// reports partitions of which the brokers may lack records that they once had.
+// follow returns the partition changes for broker states that are not in the image yet. An unavailable broker
+// leaves its ISRs and loses leadership; a returning one is elected for offline partitions where possible. lost, if
+// not nil, reports the partitions in which the brokers may have lost records.
 func (r Rules) follow(image *metadata.Image, lost func(*metadata.Topic, *metadata.Partition) bool, next ...*metadata.Broker) []metadata.Record {
 	var records []metadata.Record
 	policies := r.policies(image)

@@ -9,41 +9,38 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Liveness is what the active controller knows about who lives. It is a machine
-// that begins with the controller's term and ends with it:
+// Liveness tracks broker sessions for the active controller. It is a state machine that lasts for one controller
+// term:
 //
 //	registered: fenced ──heartbeat that has seen the registration──▶ unfenced
 //	unfenced ──no heartbeat for a session──▶ fenced
 //	unfenced ──wants to stop──▶ stopping ──leads nothing, and all know──▶ fenced, may stop
 //
-// What it says are records to propose and answers to give once they are
-// committed. A proposal may ask it again, on another image: that does no harm.
-// The caller sees to it that one at a time asks.
+// Its methods return records to propose, and responses to send once those are committed. Repeating a call on
+// another image is harmless. The caller must serialize calls.
 type Liveness struct {
 	rules    Rules
 	self     model.NodeID
 	timeout  time.Duration
 	sessions map[model.NodeID]*session // Of registered brokers only.
-	// lastDeath is when a broker was last taken for dead before its session ended.
+	// lastDeath is when a broker was last declared dead before its session expired.
 	lastDeath time.Time
-	away      map[model.NodeID]time.Time // Since when, as [Liveness.Missing] saw it.
+	away      map[model.NodeID]time.Time // When [Liveness.Missing] first saw each broker fenced.
 }
 
-// session is the time in which a broker counts as alive.
+// session is a broker's heartbeat session.
 type session struct {
 	epoch int64     // Of the broker.
-	until time.Time // Without another heartbeat.
+	until time.Time // Expiry time.
 	seen  model.Offset
-	// led is the end of the metadata log when a broker that stops was first seen
-	// to lead nothing, or 0.
+	// led is the metadata log end offset when a broker in controlled shutdown first led no partitions, or 0.
 	led    model.Offset
 	beaten bool // A heartbeat has arrived in this term.
 	direct bool // See [DirectVersion].
 	death
 }
 
-// NewLiveness begins a controller's term: nobody has been heard yet, so everybody
-// gets a whole session.
+// NewLiveness starts a controller term. No heartbeat has arrived yet, so every unfenced broker gets a full session.
 func NewLiveness(r Rules, image *metadata.Image, self model.NodeID, timeout time.Duration, now time.Time) *Liveness {
 	l := &Liveness{rules: r, self: self, timeout: timeout, sessions: map[model.NodeID]*session{}}
 	for _, b := range image.Brokers() {
@@ -64,20 +61,20 @@ func (l *Liveness) of(b *metadata.Broker, now time.Time) *session {
 	return s
 }
 
-// Heard reports whether a broker's session still runs.
+// Heard reports whether a broker's session is unexpired.
 func (l *Liveness) Heard(id model.NodeID, now time.Time) bool {
 	s := l.sessions[id]
 	return s != nil && now.Before(s.until)
 }
 
-// Behind reports whether a broker that lives has yet to act on the metadata up to an offset.
+// Behind reports whether any live broker has yet to apply the metadata up to an offset.
 func (l *Liveness) Behind(image *metadata.Image, end model.Offset, now time.Time) bool {
 	return slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool {
 		return !b.Fenced && l.Heard(b.ID, now) && l.sessions[b.ID].seen < end
 	})
 }
 
-// Heartbeat takes a broker's word that it lives, and decides about what it wants.
+// Heartbeat renews a broker's session and handles its fencing and shutdown requests.
 func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, now time.Time) ([]metadata.Record, *wire.BrokerHeartbeatResponse) {
 	answer := wire.NewBrokerHeartbeatResponse()
 	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
@@ -97,7 +94,7 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	}
 	switch {
 	case q.WantShutDown && !q.WantFence && !b.Fenced && !b.Stopping && l.isNeeded(image, b):
-		// Later.
+		// Defer the controlled shutdown.
 	case q.WantShutDown:
 		answer.ShouldShutDown = b.Fenced || q.WantFence || l.mayStop(image, b, s)
 		next.Fenced, next.Stopping = answer.ShouldShutDown, !answer.ShouldShutDown
@@ -110,9 +107,9 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	return l.rules.amend(image, &next), answer
 }
 
-// isNeeded reports whether a partition would fall below its minimum without a
-// broker, while another member is back and about to catch up: who restarts the
-// nodes one by one does not have to know when. When all stop, none waits.
+// isNeeded reports whether a partition would drop below min.insync.replicas without a broker while another replica
+// is back and catching up. Deferring the shutdown makes a rolling restart safe without manual pacing. If all
+// brokers stop together, none waits.
 func (l *Liveness) isNeeded(image *metadata.Image, b *metadata.Broker) (needed bool) {
 	policies := l.rules.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
@@ -129,8 +126,8 @@ func (l *Liveness) isNeeded(image *metadata.Image, b *metadata.Broker) (needed b
 	return needed
 }
 
-// mayStop reports whether a broker leads nothing, and all others have seen it:
-// they send nobody there any more.
+// mayStop reports whether a broker leads no partitions and all other brokers have seen that, so that they no longer
+// direct clients to it.
 func (l *Liveness) mayStop(image *metadata.Image, b *metadata.Broker, s *session) bool {
 	if leads(image, b.ID) {
 		return false
@@ -156,8 +153,8 @@ func leads(image *metadata.Image, id model.NodeID) (any bool) {
 	return any
 }
 
-// Expire fences the brokers whose sessions are over, all at once, so that none of
-// them is made a leader. This node is never among them: it is here.
+// Expire fences all brokers with expired sessions in one batch, so that none of them is elected leader. It never
+// fences this node.
 func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Record {
 	for id, s := range l.sessions {
 		if b := image.Broker(id); b == nil || b.Fenced && !now.Before(s.until) {
@@ -173,10 +170,10 @@ func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Recor
 		late := now.Sub(s.until)
 		switch {
 		case late < 0:
-		case late > l.timeout/2: // Nobody asked in time: it was this node that slept.
+		case late > l.timeout/2: // The check is late: this node was paused.
 			s.until = now.Add(l.timeout)
 		default:
-			s.until = now.Add(l.timeout / 8) // By then it is fenced, or asked about again.
+			s.until = now.Add(l.timeout / 8) // Check again then, unless it has been fenced.
 			next := *b
 			next.Fenced = true
 			silent = append(silent, &next)

@@ -34,7 +34,7 @@ func (v *revision) readLogReports() {
 	}
 }
 
-// reportsLoss reports whether a replica says that it lost records.
+// reportsLoss reports whether a replica reports lost records.
 func (v *revision) reportsLoss(n model.NodeID) bool {
 	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n && l.LostRecords })
 }

@@ -5,17 +5,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// MorePartitions is a number of partitions that somebody wants a topic to have.
-// Assignment, if it is not nil, names the replicas of each new one.
+// MorePartitions is a requested partition count for a topic. Assignment, if not nil, lists the replicas of each new
+// partition.
 type MorePartitions struct {
 	Topic      string
 	Count      int32
 	Assignment [][]model.NodeID
 }
 
-// CreatePartitions decides about several topics, each for itself. The errors
-// stand beside the topics; the last one refuses everything. No topic comes
-// twice.
+// CreatePartitions expands several distinct topics independently. The error slice is parallel to topics; the final
+// error fails the whole request.
 func (r Rules) CreatePartitions(image *metadata.Image, topics []MorePartitions) ([]metadata.Record, []error, error) {
 	total := int64(0)
 	for _, m := range topics {
@@ -67,8 +66,8 @@ func (r Rules) morePartitions(image *metadata.Image, m MorePartitions) ([]metada
 	return records, nil
 }
 
-// additional chooses, or checks, the replicas of new partitions: as many each
-// as the first partition has.
+// additional chooses or validates the replicas of new partitions, with the replication factor of the first
+// partition.
 func (r Rules) additional(image *metadata.Image, t *metadata.Topic, m MorePartitions, more int) ([][]model.NodeID, error) {
 	want := len(t.Partitions[0].Replicas)
 	for i, nodes := range m.Assignment {

@@ -9,31 +9,29 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// placer gives partitions to brokers, with the goals of Kafka's
-// StripedReplicaPlacer: no two replicas in one rack while there are others, then
-// as even a share as can be, then rather brokers that live. A leader must live.
+// placer assigns replicas to brokers with the goals of Kafka's StripedReplicaPlacer, in order: spread across racks,
+// balance evenly, prefer unfenced brokers. The leader is always unfenced.
 //
-// Each partition begins with the next rack, and in it with the next broker. After
-// as many partitions as brokers live, all are shuffled: so the leaders of a broker
-// that dies go to different others. Chance comes from the number of the partition,
-// so that topics of one partition are dealt out evenly, too.
+// Each partition starts at the next rack and the next broker in it. After one partition per live broker, racks and
+// brokers are shuffled, so that a failed broker's partitions fail over to different brokers. The shuffle is seeded
+// from the cluster's partition count, so single-partition topics are also spread evenly.
 type placer struct {
 	racks   []rack
 	live    int
 	ordinal int // Of the next partition.
-	round   int // The one that racks and brokers are mixed for.
+	round   int // The round of the last shuffle.
 }
 
 // rack has the brokers of one rack. Those without a rack are in one together.
 type rack struct{ live, fenced []model.NodeID }
 
-// newPlacer returns a placer over the brokers that may be given replicas, at least
-// one of which lives. ordinal is how many partitions there are.
+// newPlacer returns a placer over the eligible brokers, at least one of which must be unfenced. ordinal is the
+// cluster's partition count.
 func newPlacer(brokers []*metadata.Broker, ordinal int) *placer {
 	p := &placer{ordinal: ordinal}
 	index := map[string]int{}
 	for _, b := range brokers {
-		name := "" // A rack has a name, if it is one.
+		name := "" // Brokers without a rack share the empty name.
 		if b.Rack != nil {
 			name = *b.Rack
 		}
@@ -52,7 +50,7 @@ func newPlacer(brokers []*metadata.Broker, ordinal int) *placer {
 	return p
 }
 
-// shuffle mixes racks and brokers for a round. The first one takes them in order.
+// shuffle reorders racks and brokers for a round. The first round is unshuffled.
 func (p *placer) shuffle(round int) {
 	p.round = round
 	random := rand.New(rand.NewPCG(uint64(round), 0))
@@ -64,7 +62,7 @@ func (p *placer) shuffle(round int) {
 	}
 }
 
-// next places one partition. There are at least as many brokers as copies.
+// next places one partition. copies must not exceed the number of brokers.
 func (p *placer) next(copies int) []model.NodeID {
 	turn := p.ordinal % p.live
 	if round := p.ordinal / p.live; round != p.round {
@@ -90,7 +88,7 @@ func (p *placer) next(copies int) []model.NodeID {
 	return out
 }
 
-// turned returns a list that begins with element by, counted round and round.
+// turned returns list rotated left by the given count.
 func turned(list []model.NodeID, by int) []model.NodeID {
 	if len(list) == 0 {
 		return nil
@@ -99,7 +97,7 @@ func turned(list []model.NodeID, by int) []model.NodeID {
 	return slices.Concat(list[by:], list[:by])
 }
 
-// place chooses the replicas of new partitions. ordinal is how many there are.
+// place chooses the replicas of new partitions. ordinal is the cluster's partition count.
 func (r Rules) place(image *metadata.Image, ordinal, partitions, copies int) ([][]model.NodeID, error) {
 	brokers := slices.DeleteFunc(r.usable(image), func(b *metadata.Broker) bool { return r.isCordoned(image, b) })
 	switch {
@@ -119,8 +117,7 @@ func (r Rules) place(image *metadata.Image, ordinal, partitions, copies int) ([]
 	return out, nil
 }
 
-// usable are the brokers that may be given replicas: all but those that stop, and
-// those that are being emptied.
+// usable returns the brokers that may get replicas: all except those in controlled shutdown or being drained.
 func (r Rules) usable(image *metadata.Image) []*metadata.Broker {
 	drained := r.effective(image).Cluster.Drained
 	return slices.DeleteFunc(image.Brokers(), func(b *metadata.Broker) bool {
@@ -128,17 +125,17 @@ func (r Rules) usable(image *metadata.Image) []*metadata.Broker {
 	})
 }
 
-// open are those of them that live.
+// open returns the usable brokers that are unfenced.
 func (r Rules) open(image *metadata.Image) []*metadata.Broker {
 	return slices.DeleteFunc(r.usable(image), func(b *metadata.Broker) bool { return b.Fenced })
 }
 
-// manyNodes is from how many nodes on partitions get as many copies, unless
-// somebody says otherwise: one may die, and nothing is lost or stands still.
+// manyNodes is the cluster size from which the default replication factor is 3, so that one broker can fail without
+// data loss or downtime.
 const manyNodes = 3
 
-// copies is how many copies a partition gets of which nobody says it. Kafka's 1
-// holds while only one node lives, whatever was registered once.
+// copies returns the default replication factor. Kafka's default of 1 applies while only one broker is live,
+// however many are registered.
 func (r Rules) copies(image *metadata.Image) int16 {
 	if r.Config.ReplicationGiven || !r.isMany(image) {
 		return r.Config.ReplicationFactor
@@ -150,8 +147,8 @@ func (r Rules) isMany(image *metadata.Image) bool {
 	return len(r.usable(image)) >= manyNodes && len(r.open(image)) >= manyNodes-1
 }
 
-// safe adds to a topic's own settings that two copies must have a record before
-// it counts, where there are three or more and nobody said anything.
+// safe adds min.insync.replicas=2 to a topic's settings if its replication factor is at least 3 and the setting is
+// not configured anywhere.
 func (r Rules) safe(image *metadata.Image, configs map[string]string, copies int) map[string]string {
 	if _, said := configs[minISR]; said || r.Config.MinISRGiven || copies < manyNodes || r.effective(image).Topic.MinISR > 1 {
 		return configs

@@ -10,8 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/quota"
 )
 
-// QuotaName is one side of an entity as a client names it: a type, and a name
-// or nil for everybody who has no quota of their own.
+// QuotaName is one component of a quota entity: a type and a name, or nil for the default entity.
 type QuotaName struct {
 	Type string
 	Name *string
@@ -23,7 +22,7 @@ type QuotaOp struct {
 	Value *float64
 }
 
-// QuotaChange is what somebody wants of one entity. No type is named twice.
+// QuotaChange is a requested change to one entity's quotas. Each entity type appears at most once.
 type QuotaChange struct {
 	Entity []QuotaName
 	Ops    []QuotaOp
@@ -32,10 +31,9 @@ type QuotaChange struct {
 // maxQuotaRecords is how many records fit one atomic batch of Kafka's.
 const maxQuotaRecords = 10_000
 
-// AlterQuotas decides about the quotas of several entities. The errors stand
-// beside the changes; the last one refuses everything. Of changes of the same
-// entity the first is carried out, and all are answered with the error of the
-// last, as in Kafka. isHost tells whether the name of an address is one.
+// AlterQuotas alters the quotas of several entities. The error slice is parallel to changes; the final error fails
+// the whole request. As in Kafka, if an entity is repeated, its first change is applied and all get the error of
+// the last. isHost validates the name of an IP entity.
 func AlterQuotas(image *metadata.Image, changes []QuotaChange, isHost func(string) bool) ([]metadata.Record, []error, error) {
 	var records []metadata.Record
 	result := map[string]error{} // By entity.
@@ -70,14 +68,13 @@ func namesKeyTwice(ops []QuotaOp) bool {
 	return false
 }
 
-// Sorted are the sides of the entity in the order in which Kafka names them:
-// that of its hash table.
+// Sorted returns the entity's components in Kafka's order, which is that of its hash table.
 func (c QuotaChange) Sorted() []QuotaName {
 	order := func(n QuotaName) int { return slices.Index(metadata.QuotaTypes(), n.Type) }
 	return slices.SortedStableFunc(slices.Values(c.Entity), func(a, b QuotaName) int { return order(a) - order(b) })
 }
 
-// Key is the same for the same entity, and for no other: the text of String may be, for a name may be null or have commas.
+// Key identifies the entity uniquely. String does not, because a name may be "null" or contain commas.
 func (c QuotaChange) Key() string {
 	var b strings.Builder
 	for _, n := range c.Sorted() {
@@ -102,7 +99,7 @@ func (c QuotaChange) String() string {
 	return "ClientQuotaEntity(entries={" + strings.Join(parts, ", ") + "})"
 }
 
-// alterQuota changes one entity, as a whole or not at all.
+// alterQuota changes one entity atomically.
 func alterQuota(image *metadata.Image, c QuotaChange, isHost func(string) bool) ([]metadata.Record, error) {
 	e, err := quotaEntity(c.Entity)
 	if err != nil {
@@ -162,8 +159,7 @@ func checkEntity(e quota.Entity, isHost func(string) bool) error {
 	return nil
 }
 
-// checkQuota refuses a key that is none of the entity's, and a value that its
-// type cannot say.
+// checkQuota rejects a key that does not apply to the entity, and a value that is out of range for its type.
 func checkQuota(e quota.Entity, key string, v float64) error {
 	kind, ok := quota.KindOf(key)
 	if !ok || (kind == quota.Connection) == e.IP.Absent() {
@@ -194,21 +190,21 @@ func checkWhole(key string, v, most float64, typ string) error {
 	return nil
 }
 
-// QuotaFilter is what somebody wants to know of quotas.
+// QuotaFilter is a DescribeClientQuotas filter.
 type QuotaFilter struct {
-	parts map[string]*quota.Part // By type; nil is any entity that has the side.
-	// Strict leaves out entities that have other sides, too.
+	parts map[string]*quota.Part // By type; nil matches any entity with that component.
+	// Strict excludes entities that have other components.
 	Strict bool
 }
 
-// The ways in which a filter names a side of an entity, by Kafka's numbers.
+// The filter match types, numbered as in Kafka.
 const (
 	matchExact   = 0
 	matchDefault = 1
 	matchAny     = 2
 )
 
-// Add adds what one side of an entity must be.
+// Add adds a filter component.
 func (f *QuotaFilter) Add(entityType string, match int8, name *string) error {
 	var e quota.Entity
 	_, again := f.parts[entityType]
@@ -248,7 +244,7 @@ func filterPart(match int8, name *string) (*quota.Part, error) {
 	return nil, nil
 }
 
-// Check refuses what no entity can match.
+// Check rejects a filter that no entity can match.
 func (f *QuotaFilter) Check() error {
 	if _, ip := f.parts[metadata.QuotaIP]; ip && len(f.parts) > 1 {
 		return refuse(ErrInvalidRequest,
@@ -257,7 +253,7 @@ func (f *QuotaFilter) Check() error {
 	return nil
 }
 
-// Matches reports whether an entity is asked for.
+// Matches reports whether an entity matches the filter.
 func (f *QuotaFilter) Matches(e quota.Entity) bool {
 	for _, t := range metadata.QuotaTypes() {
 		side := *metadata.QuotaSide(&e, t)

@@ -8,12 +8,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Some clients that were sent to a follower stay there until their partition has a new
-// epoch, even when the follower is dead. Where clients read from followers, a death brings
-// one: see revision.lead. Where they do so no more, nobody may be left behind.
+// Some clients keep fetching from a follower, even a dead one, until the leader epoch changes. With follower
+// fetching enabled, a follower failure therefore bumps the epoch: see revision.lead. Disabling follower fetching
+// must bump it too, so that no client is stranded.
 
-// sendHome gives new epochs to the partitions whose readers were sent to followers, and are
-// not any more once the changes of configurations hold.
+// sendHome bumps the leader epoch of partitions for which the config changes disable follower fetching.
 func (r Rules) sendHome(image *metadata.Image, changes []metadata.Record) ([]metadata.Record, error) {
 	isMode := func(c metadata.Record) bool {
 		m, ok := c.Message.(*wire.ConfigRecord)

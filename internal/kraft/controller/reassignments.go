@@ -8,15 +8,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Reassignment is where somebody wants the replicas of a partition. Nil
-// Replicas cancel what is going on.
+// Reassignment is the target replica list of a partition. Nil Replicas cancels an ongoing reassignment.
 type Reassignment struct {
 	Partition model.Partition
 	Replicas  []model.NodeID
 }
 
-// Reassign decides about several partitions, each for itself. The errors stand
-// beside the wishes. sameCount refuses another number of replicas.
+// Reassign reassigns several partitions independently. The errors are parallel to wishes. sameCount rejects a
+// change of replication factor.
 func (r Rules) Reassign(image *metadata.Image, wishes []Reassignment, sameCount bool) ([]metadata.Record, []error) {
 	var records []metadata.Record
 	errs := make([]error, len(wishes))
@@ -50,15 +49,14 @@ func reassign(image *metadata.Image, policies func(*metadata.Topic) policy, w Re
 	return v.conclude(), nil
 }
 
-// move begins to bring a partition to other replicas. Those it had stay until the
-// new ones are in sync.
+// move starts a reassignment. The old replicas stay until the new ones are in sync.
 func (v *revision) move(to []model.NodeID) {
 	old := without(v.Replicas, v.Adding)
 	v.Adding, v.Removing = sorted(without(to, old)), sorted(without(v.Replicas, to))
 	v.Replicas = slices.Concat(to, v.Removing)
 }
 
-// cancel goes back to the replicas from before.
+// cancel reverts an ongoing reassignment.
 func (v *revision) cancel(id model.Partition) ([]metadata.Record, error) {
 	if len(v.Removing)+len(v.Adding) == 0 {
 		return nil, refuse(wire.NoReassignmentInProgress, "")
@@ -93,9 +91,8 @@ func ints(list []model.NodeID) []int32 {
 	return out
 }
 
-// Unregister decides about a broker that is gone for ever: it leaves the
-// replicas in sync, and the cluster. This node does not unregister itself: it
-// would stay up, and lead nothing.
+// Unregister permanently removes a broker from its ISRs and from the cluster. This node cannot unregister itself,
+// because it would keep running without leading anything.
 func (r Rules) Unregister(image *metadata.Image, id model.NodeID) ([]metadata.Record, error) {
 	b := image.Broker(id)
 	switch {

@@ -7,34 +7,32 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A crashed process can be told before its session is over: the system resets its
-// connections, and its port refuses new ones. But a refused port alone proves
-// nothing (a listener that is set anew, a proxy, a firewall), and to fence a broker
-// that lives costs records of acks=1. So all of these must hold, for one
-// incarnation and since its last heartbeat:
+// death is the evidence that a broker has crashed before its session expires: the OS resets its connections, and
+// its port refuses new ones. A refused connection alone proves nothing (a restarting listener, a proxy, a
+// firewall), and fencing a live broker loses acks=1 records. So all of these must hold, for one incarnation and
+// since its last heartbeat:
 //
-//   - it has no connection to the controller, and was not stopping
-//   - others reach it at its own address, not by way of a proxy
-//   - the controller was refused twice, and another node once
-//   - no other broker was taken for dead within a session's time
+//   - it has no connection to the controller, and was not shutting down
+//   - other nodes reach it directly, not through a proxy
+//   - it refused the controller twice, and another node once
+//   - no other broker was declared dead within the session timeout
 //
-// In every other case the session decides.
+// Otherwise the session timeout applies.
 type death struct {
-	hungUp   bool // No connection brings its heartbeats.
+	hungUp   bool // It has no heartbeat connection.
 	stopping bool // It wanted to shut down.
-	here     int  // Refusals that this node met.
-	there    int  // Refusals that others met.
+	here     int  // Connections refused to this node.
+	there    int  // Connections refused to other nodes.
 }
 
 func (d *death) isSure() bool { return d.hungUp && !d.stopping && d.here >= 2 && d.there >= 1 }
 
-// HungUp notes that the connection ended by which a broker sent its heartbeats.
+// HungUp records that a broker's heartbeat connection has closed.
 func (l *Liveness) HungUp(id model.NodeID, epoch int64, now time.Time) {
 	l.witness(id, epoch, now, func(d *death) { d.hungUp = true })
 }
 
-// Refused notes that a broker's own address, with no proxy before it, refused a
-// connection of some node.
+// Refused records that a broker's direct, unproxied address refused a connection from a node.
 func (l *Liveness) Refused(id model.NodeID, epoch int64, by model.NodeID, now time.Time) {
 	l.witness(id, epoch, now, func(d *death) {
 		if by == l.self {
@@ -45,13 +43,12 @@ func (l *Liveness) Refused(id model.NodeID, epoch int64, by model.NodeID, now ti
 	})
 }
 
-// Reached notes that a broker's address took a connection: refusals before that prove
-// nothing.
+// Reached records that a broker accepted a connection, which voids earlier refusals.
 func (l *Liveness) Reached(id model.NodeID, epoch int64, now time.Time) {
 	l.witness(id, epoch, now, func(d *death) { d.here, d.there = 0, 0 })
 }
 
-// Doubtful are the brokers that may have crashed: it is worth to look at them.
+// Doubtful returns the brokers that may have crashed and should be probed.
 func (l *Liveness) Doubtful(image *metadata.Image, now time.Time) (doubtful []*metadata.Broker) {
 	if now.Sub(l.lastDeath) < l.timeout {
 		return nil
@@ -64,7 +61,7 @@ func (l *Liveness) Doubtful(image *metadata.Image, now time.Time) (doubtful []*m
 	return doubtful
 }
 
-// witness ends the session of a broker that is surely dead.
+// witness records evidence, and expires the session if the broker is certainly dead.
 func (l *Liveness) witness(id model.NodeID, epoch int64, now time.Time, note func(*death)) {
 	s := l.sessions[id]
 	if s == nil || s.epoch != epoch {

@@ -11,14 +11,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// SyncedVersion is a feature of ours that a broker registers if it answers no
-// acks=all before the records are synced, where a topic does not say otherwise:
-// then a crash takes nothing from it that counted.
+// SyncedVersion is a Barnabas feature that a broker registers if, by default, it syncs records before acknowledging
+// acks=all. A crash then loses no committed record.
 const SyncedVersion = "barnabas.synced.version"
 
-// DirectVersion is a feature of ours that a broker registers if other nodes reach it at
-// an address of its own, with no proxy in between: then nobody listens there if a
-// connection is refused. See [Liveness.Refused].
+// DirectVersion is a Barnabas feature that a broker registers if other nodes reach it without a proxy. A refused
+// connection then means that the broker is not listening. See [Liveness.Refused].
 const DirectVersion = "barnabas.direct.version"
 
 // Supported are the features that a broker registers with.
@@ -45,13 +43,12 @@ func featuresOf(list []Feature) []metadata.Feature {
 	return out
 }
 
-// BrokerRegistration decides about a broker that joins or comes back. heard
-// reports whether the session of the incarnation that is registered still runs
-// ([Liveness.Heard]). The broker is fenced until its heartbeats say that it has
-// seen its registration.
+// BrokerRegistration registers a new or returning broker. heard reports whether the registered incarnation's
+// session is unexpired ([Liveness.Heard]). The broker stays fenced until its heartbeats show that it has applied
+// its registration.
 //
-// An incarnation with the same directories replaces the old one at once: no two
-// processes hold one directory. Kafka lets it wait for the end of the session.
+// An incarnation with the same directories replaces the old one immediately, because two processes cannot lock one
+// directory. Kafka waits for the session to expire.
 func (r Rules) BrokerRegistration(
 	image *metadata.Image, cluster string, q *wire.BrokerRegistrationRequest, heard func(model.NodeID) bool,
 ) ([]metadata.Record, *wire.BrokerRegistrationResponse) {
@@ -71,16 +68,15 @@ func (r Rules) BrokerRegistration(
 	answer.BrokerEpoch = m.BrokerEpoch
 	records := []metadata.Record{{Message: m, Version: metadata.RegisterBrokerVersion}}
 	next := &metadata.Broker{ID: model.NodeID(q.BrokerID), Fenced: true}
-	if image.Controller(next.ID) != nil { // It has got the other role, too.
+	if image.Controller(next.ID) != nil { // A dedicated controller has gained the broker role.
 		records = append(records, unregisteredController(next.ID))
 	}
 	lost := func(t *metadata.Topic, p *metadata.Partition) bool { return !kept(image, q, old, t, p) }
 	return append(records, r.follow(image, lost, next)...), answer
 }
 
-// kept reports whether a broker that comes back still has every record of a
-// partition that it ever counted: it stopped in order, or had synced them; and
-// the directory is there.
+// kept reports whether a returning broker still has every record of a partition that it acknowledged: the directory
+// is present, and the broker shut down cleanly or had synced the records.
 func kept(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic, p *metadata.Partition) bool {
 	if old == nil {
 		return false
@@ -103,11 +99,10 @@ func kept(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadat
 		slices.ContainsFunc(q.Features, func(f wire.BrokerRegistrationRequestFeature) bool { return f.Name == SyncedVersion })
 }
 
-// isRestored reports whether directories that lack the mark of the last life's end may be
-// older than that life: they have the mark of an earlier one, or the life was seen to stop
-// in order. What a backup holds was synced, and is not all that was. A broker that died while
-// it started or stopped looks the same, and only leaves the lead to another. One that has got
-// or lost a directory names no mark, whatever became of it.
+// isRestored reports whether directories that lack the last incarnation's clean shutdown marker may come from a
+// backup: they have an earlier marker, or that incarnation was in controlled shutdown. A backup is synced but may
+// be incomplete. A broker that crashed during startup or shutdown looks the same, which only costs it leadership. A
+// broker that gained or lost a directory never reports a marker.
 func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 	return q.PreviousBrokerEpoch >= 0 || old.Stopping && len(q.LogDirs) == len(old.Directories) &&
 		!slices.ContainsFunc(q.LogDirs, func(d model.UUID) bool { return !slices.Contains(old.Directories, d) })
@@ -146,7 +141,7 @@ func featuresIn(q *wire.BrokerRegistrationRequest) (out []metadata.Feature) {
 	return out
 }
 
-// reserved reports the ids that mean no directory (KIP-858): 0 to 99.
+// reserved reports whether d is one of the reserved directory ids 0 to 99 (KIP-858).
 func reserved(d model.UUID) bool {
 	last := d[15]
 	d[15] = 0
@@ -162,8 +157,8 @@ func hasTwice(list []model.UUID) bool {
 	return false
 }
 
-// sameDirectories reports whether both have one in common, which is enough: a
-// directory is locked by the process that has it.
+// sameDirectories reports whether the lists share a directory. One is enough, because a process locks its
+// directories.
 func sameDirectories(a, b []model.UUID) bool {
 	return slices.ContainsFunc(a, func(d model.UUID) bool { return slices.Contains(b, d) })
 }

@@ -9,11 +9,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Missing returns the broker that has been away for longer than delay, if it is
-// the only one: where several are gone it is a rack or a network, and to copy
-// all that they have would be a storm. One without copies does not count: it was
-// replaced or drained, and may stay on the list for ever. It has to be asked from
-// time to time.
+// Missing returns the broker that has been fenced for longer than delay, if it is the only one down. Several
+// failures suggest a rack or network outage, where rebuilding would cause a replication storm. Brokers without
+// replicas are ignored: they were replaced or drained and may stay registered forever. Missing must be called
+// periodically.
 func (l *Liveness) Missing(image *metadata.Image, delay time.Duration, now time.Time) model.NodeID {
 	away := map[model.NodeID]time.Time{}
 	missing, holding := model.NoNode, 0
@@ -38,7 +37,7 @@ func (l *Liveness) Missing(image *metadata.Image, delay time.Duration, now time.
 	return missing
 }
 
-// holds reports whether a broker has a copy of any partition that is to stay there.
+// holds reports whether a broker has any replica that is not being removed.
 func holds(image *metadata.Image, id model.NodeID) (any bool) {
 	image.Topics("", func(t *metadata.Topic) bool {
 		any = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return stays(p, id) })
@@ -47,7 +46,7 @@ func holds(image *metadata.Image, id model.NodeID) (any bool) {
 	return any
 }
 
-// stays reports whether a broker has a copy when a partition's move, if any, is over.
+// stays reports whether a broker has a replica after any ongoing reassignment completes.
 func stays(p *metadata.Partition, id model.NodeID) bool {
 	return slices.Contains(p.Replicas, id) && !slices.Contains(p.Removing, id)
 }
@@ -55,11 +54,9 @@ func stays(p *metadata.Partition, id model.NodeID) bool {
 // maxMoving is how many partitions get new replicas at the same time.
 const maxMoving = 16
 
-// Replace begins to copy what a broker has to others, some partitions at a time:
-// rather into a rack that has no copy yet, then to who has least. It is asked
-// again until nothing is left to do; what has nowhere to go stays. A move that
-// waits for the broker would never end, and gets another goal. During its
-// maintenance a broker will be back.
+// Replace starts reassigning a failed broker's replicas, a few partitions at a time, preferring a rack without a
+// replica and then the least loaded broker. It is called until nothing is left to do; replicas with no target stay.
+// A reassignment that waits for the failed broker is retargeted. A broker in maintenance mode is not replaced.
 func (r Rules) Replace(image *metadata.Image, gone model.NodeID, now time.Time) []metadata.Record {
 	if now.Before(r.effective(image).Cluster.Maintenance[int32(gone)]) {
 		return nil
@@ -91,7 +88,7 @@ func (r Rules) Replace(image *metadata.Image, gone model.NodeID, now time.Time) 
 			v := revise(image, policies(t), t, int32(i))
 			replicas := without(p.Replicas, p.Removing)
 			replicas[slices.Index(replicas, gone)] = to
-			if slices.Contains(p.Adding, gone) && !slices.Contains(p.ISR, gone) { // It never had a copy, to which a cancelled move could go back.
+			if slices.Contains(p.Adding, gone) && !slices.Contains(p.ISR, gone) { // It never caught up, so a cancellation must not revert to it.
 				v.Replicas = without(v.Replicas, []model.NodeID{gone})
 			}
 			v.move(replicas)
@@ -104,8 +101,7 @@ func (r Rules) Replace(image *metadata.Image, gone model.NodeID, now time.Time) 
 	return records
 }
 
-// heir chooses who gets the copy of a partition that another broker has, or
-// NoNode if all have one.
+// heir chooses the broker that takes over a replica, or NoNode if all candidates already have one.
 func heir(image *metadata.Image, live []*metadata.Broker, p *metadata.Partition, gone model.NodeID, load map[model.NodeID]int) model.NodeID {
 	shared := func(b *metadata.Broker) int {
 		if b.Rack != nil && slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {

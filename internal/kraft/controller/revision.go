@@ -10,9 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// revision is a partition on its way to its next state. Who revises it changes
-// the copy that is embedded; conclude adds what follows from that: the end of a
-// reassignment, who else has every committed record (KIP-966), who leads.
+// revision is a partition change in progress. The caller modifies the embedded copy, and conclude derives the rest:
+// reassignment completion, the ELR (KIP-966) and the leader.
 type revision struct {
 	metadata.Partition
 	from  *metadata.Partition
@@ -30,22 +29,22 @@ type revision struct {
 	logs []replicaLog
 	// requested says that an administrator asked for this election, so it waits for no report.
 	requested bool
-	// preferred gives the leadership to the first replica, if it is in sync.
+	// preferred elects the preferred replica if it is in sync.
 	preferred bool
 }
 
-// policy is what is set for a topic and decides about its leaders.
+// policy holds the topic settings that affect leader election.
 type policy struct {
 	minISR  int
-	unclean bool // Any replica may lead if nobody is left that has all records.
+	unclean bool // Unclean leader election is enabled.
 	elr     bool // The feature of eligible leader replicas is on.
-	nearby  bool // Clients read from followers, too.
+	nearby  bool // Clients may fetch from followers.
 	synced  bool // Records are committed only after they are synced (durability=fsync).
 	reports *LogReports
 }
 
-// policies returns what holds for each topic. To find what holds for all costs
-// more than one topic does, so it is done once for each decision.
+// policies returns a function that resolves a topic's policy. Resolving the broker defaults is the expensive part,
+// so it is done once per command.
 func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) policy {
 	b, elr := r.effective(image), elr(image)
 	base, nearest := b.Topic, b.Cluster.Nearest
@@ -58,7 +57,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) policy {
 		if mode, set := own[replicationMode]; set {
 			of.nearby = mode == "chain"
 		}
-		of.nearby = (of.nearby || nearest) && !strings.HasPrefix(t.Name, "__") // Those are read by their leaders.
+		of.nearby = (of.nearby || nearest) && !strings.HasPrefix(t.Name, "__") // Internal topics are read from the leader.
 		if n, err := strconv.Atoi(strings.TrimSpace(own[minISR])); err == nil {
 			of.minISR = n
 		}
@@ -83,8 +82,8 @@ func serves(b *metadata.Broker, p *metadata.Partition) bool {
 	return b != nil && !b.Fenced && !b.Stopping && isOnline(p, b.ID, b.Directories)
 }
 
-// directoryOf is where a broker's new replica goes, as far as the controller
-// knows: brokers with several directories choose, and tell (KIP-858).
+// directoryOf returns the directory for a broker's new replica, if the broker has only one. Otherwise the broker
+// chooses and reports it (KIP-858).
 func directoryOf(b *metadata.Broker) (d model.UUID) {
 	if b != nil && len(b.Directories) == 1 {
 		return b.Directories[0]
@@ -92,8 +91,7 @@ func directoryOf(b *metadata.Broker) (d model.UUID) {
 	return d
 }
 
-// conclude adds what follows, and returns the record that makes it so, or nil if
-// nothing changes.
+// conclude derives the remaining changes and returns the change record, or nil if nothing changes.
 func (v *revision) conclude() []metadata.Record {
 	v.finishMove()
 	v.house()
@@ -108,9 +106,8 @@ func (v *revision) conclude() []metadata.Record {
 	return []metadata.Record{{Message: m, Version: partitionChangeVersion}}
 }
 
-// finishMove ends a reassignment once all that come are in sync; where more go
-// than come, once all that stay are, so that the in-sync set does not shrink more
-// than it must.
+// finishMove completes a reassignment once all adding replicas are in sync. If the replication factor shrinks, it
+// waits for all remaining replicas, so that the ISR shrinks no more than necessary.
 func (v *revision) finishMove() {
 	if len(v.Removing)+len(v.Adding) == 0 {
 		return
@@ -125,14 +122,14 @@ func (v *revision) finishMove() {
 	}
 }
 
-// keepEligible remembers who left the in-sync set when it fell below its
-// minimum: from then on nothing is committed, so that they have all there is.
+// keepEligible maintains the ELR: the replicas that left an ISR below min.insync.replicas. Nothing is committed
+// from then on, so they have every committed record.
 func (v *revision) keepEligible() {
 	switch {
 	case !v.elr:
 		v.ELR, v.LastKnownELR = nil, nil
 		if len(v.ISR) == 0 {
-			v.ISR = v.from.ISR // Somebody has to know who had everything.
+			v.ISR = v.from.ISR // Without ELR, the last ISR records who has every committed record.
 		}
 	case len(v.ISR) >= min(v.minISR, v.Copies()):
 		v.ELR = nil
@@ -144,7 +141,7 @@ func (v *revision) keepEligible() {
 	}
 }
 
-// lead finds the leader.
+// lead elects the leader and updates the ISR, ELR and leader epoch.
 func (v *revision) lead() {
 	leader, clean := v.elect()
 	switch {
@@ -162,16 +159,15 @@ func (v *revision) lead() {
 	default:
 		v.LastKnownELR = nil
 	}
-	// A replica that was taken away may not know: a new epoch fences it. And some clients go on
-	// asking a follower that is gone, until a new epoch sends them to the leader.
+	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep
+	// fetching from a failed follower back to the leader.
 	if v.Leader = leader; leader != v.from.Leader || len(without(v.from.Replicas, v.Replicas)) > 0 || v.nearby && len(without(v.from.ISR, v.ISR)) > 0 {
 		v.LeaderEpoch++
 	}
 }
 
-// elect chooses who leads: the leader that there is, or the first replica that
-// has every committed record; if nobody has, who led last, if he is all that is
-// known (KIP-966); or, if it is allowed, any.
+// elect chooses the leader. In order, it tries the current leader, the first replica with every committed record,
+// the last known leader if the ISR and ELR are empty (KIP-966), and any replica if unclean election is enabled.
 func (v *revision) elect() (leader model.NodeID, clean bool) {
 	if v.comparesLogs() {
 		return v.electByLogs()
@@ -196,7 +192,7 @@ func (v *revision) elect() (leader model.NodeID, clean bool) {
 	return model.NoNode, true
 }
 
-// house keeps the directories beside the replicas.
+// house keeps Directories parallel to Replicas.
 func (v *revision) house() {
 	if len(v.from.Directories) == 0 || slices.Equal(v.Replicas, v.from.Replicas) {
 		return
@@ -211,7 +207,7 @@ func (v *revision) house() {
 	}
 }
 
-// record says how the partition differs from what it was.
+// record returns the change record for the revision.
 func (v *revision) record() (m *wire.PartitionChangeRecord, changed bool) {
 	m = change(v.topic, v.index)
 	differ := func(to *[]int32, now, was []model.NodeID) {

@@ -10,19 +10,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Kafka's bounds of how often a password is hashed.
+// Kafka's bounds for the SCRAM iteration count.
 const (
 	minScramIterations = 4096
 	maxScramIterations = 16384
 )
 
-// ScramResult is what became of a user's credentials; nil is good.
+// ScramResult is the outcome for one user; a nil Err means success.
 type ScramResult struct {
 	User string
 	Err  error
 }
 
-// AlterScram decides about passwords of users, one change for each (KIP-554).
+// AlterScram alters SCRAM credentials, with at most one change per user (KIP-554).
 func AlterScram(image *metadata.Image, q *wire.AlterUserScramCredentialsRequest) (records []metadata.Record, results []ScramResult) {
 	decided := map[string]int{} // Index of a user's result.
 	made := map[string]metadata.Record{}
@@ -76,7 +76,8 @@ func checkScram(user string, mechanism int8) error {
 	return nil
 }
 
-// scramRecord keeps what proves a password, and not what could be used in its place.
+// scramRecord stores the keys that verify a password, not the salted password, which would be enough to
+// authenticate.
 func scramRecord(u *wire.AlterUserScramCredentialsRequestScramCredentialUpsertion) *wire.UserScramCredentialRecord {
 	of := sha256.New
 	if u.Mechanism == metadata.ScramSHA512 {

@@ -14,9 +14,8 @@ const (
 	TransactionsTopic = "__transaction_state"
 )
 
-// StateTopic decides about a coordinator's topic, which is made when somebody
-// first needs it. Kafka insists on its configured replication and so leaves a
-// small cluster without coordinators; we take fewer copies.
+// StateTopic returns the records that create a coordinator's internal topic on first use. Kafka insists on the
+// configured replication factor, which leaves a small cluster without coordinators; Barnabas lowers it.
 func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record, error) {
 	if image.Topic(name) != nil {
 		return nil, nil
@@ -53,9 +52,8 @@ func (r Rules) stateTopic(name string) TopicSpec {
 	return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: configs}
 }
 
-// stateCopies is how many copies of what is configured there can be: with too
-// few nodes it is one, which can grow to three; of two copies, the loss of either
-// would stop the groups.
+// stateCopies returns the achievable replication factor. With fewer than three brokers it falls back to 1, which
+// can later grow to 3. With 2, losing either replica would stop the groups.
 func (r Rules) stateCopies(image *metadata.Image, configured int16) int16 {
 	have := int16(len(r.open(image)))
 	if r.isMany(image) {
@@ -70,12 +68,11 @@ func (r Rules) stateCopies(image *metadata.Image, configured int16) int16 {
 	return 1
 }
 
-// maxGrowing is how many partitions of the coordinators' topics get new copies at
-// the same time, so that the groups' clients do not notice.
+// maxGrowing bounds the concurrent reassignments of a coordinator's topic, so that group clients are not affected.
 const maxGrowing = 8
 
-// GrowStateTopics gives the partitions that were made when there was one node
-// three copies, some at a time. It is asked again until nothing is left to do.
+// GrowStateTopics raises the replication factor of the coordinators' topics from 1 to 3, a few partitions at a
+// time. It is called until nothing is left to do.
 func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	live := r.open(image)
 	if len(live) < manyNodes {

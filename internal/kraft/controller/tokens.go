@@ -11,12 +11,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A delegation token is a login that somebody gives away for a while (KIP-48). Principals are written as User:NAME.
+// A delegation token is a temporary credential that a user can hand to others (KIP-48). Principals are written as
+// User:NAME.
 
-// TokenLife is how long tokens live: until they have to be renewed, and at most.
+// TokenLife holds the renewal interval and the maximum lifetime of tokens.
 type TokenLife struct{ Renewal, Most time.Duration }
 
-// CreateToken makes a token. Those that have expired go at the same time: they count for nothing any more.
+// CreateToken creates a token and removes expired ones.
 func CreateToken(image *metadata.Image, owner, requester string, renewers []string, life time.Duration, l TokenLife, now time.Time, random io.Reader) (records []metadata.Record, t *wire.DelegationTokenRecord, err error) {
 	if err := requireLevel(image, tokenLevel, "Delegation tokens need metadata.version 3.6-IV2 or later."); err != nil {
 		return nil, nil, err
@@ -57,8 +58,8 @@ func removedToken(id string) metadata.Record {
 	return metadata.Record{Message: m}
 }
 
-// ChangeToken renews a token for some time, or lets it end after some time. Below zero, the first is as long as
-// tokens live, the second is at once. It returns when the token expires now.
+// ChangeToken renews a token for d, or expires it after d, and returns the new expiry time. A negative d means the
+// default renewal interval or immediate expiry, respectively.
 func ChangeToken(image *metadata.Image, id, by string, renew bool, d time.Duration, l TokenLife, now time.Time) ([]metadata.Record, int64, error) {
 	old := image.Token(id)
 	switch {
@@ -78,7 +79,7 @@ func ChangeToken(image *metadata.Image, id, by string, renew bool, d time.Durati
 	return []metadata.Record{{Message: &t}}, t.ExpirationTimestamp, nil
 }
 
-// OwnsToken reports whether a principal may see and renew a token: it has it, asked for it, or was named for that.
+// OwnsToken reports whether a principal may describe and renew a token, as its owner, requester or a renewer.
 func OwnsToken(t *wire.DelegationTokenRecord, principal string) bool {
 	return t.Owner == principal || t.Requester == principal || slices.Contains(t.Renewers, principal)
 }

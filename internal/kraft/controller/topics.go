@@ -12,14 +12,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Rules are what a broker's configuration says about topics.
+// Rules holds the broker configuration and callbacks that controller commands use.
 type Rules struct {
 	Config *config.Broker
-	// Effective returns the configuration that holds in an image, if somebody
-	// remembers it; nil makes it of Config each time.
+	// Effective returns the cached effective configuration for an image. If it is nil, the configuration is
+	// computed from Config each time.
 	Effective func(*metadata.Image) *config.Broker
-	// Directories are the data directories that a broker has; a new partition
-	// goes to the one that Place names.
+	// Place returns this broker's log directory for a new partition.
 	Place func(model.Partition) model.UUID
 	// Cordoned, if not nil, reports that no directory takes new partitions.
 	Cordoned func() bool
@@ -31,12 +30,12 @@ type Rules struct {
 	Silent func(model.NodeID) bool
 	// Random is where topic ids come from.
 	Random io.Reader
-	// Charge is told how many partitions are about to be made or deleted, once for
-	// each topic; an error forbids it (KIP-599). Nil charges nobody.
+	// Charge is called once per topic with the number of partitions to be created or deleted. An error rejects the
+	// change (KIP-599). It may be nil.
 	Charge func(partitions int) error
 }
 
-// charge asks whether partitions may be made or deleted.
+// charge applies the controller mutation quota.
 func (r Rules) charge(partitions int) error {
 	if r.Charge == nil {
 		return nil
@@ -48,7 +47,7 @@ func (r Rules) charge(partitions int) error {
 // records than fit one atomic batch of 10,000.
 const maxPartitionsPerCreate = 10_000
 
-// TopicSpec is a topic that somebody wants.
+// TopicSpec describes a topic to create.
 type TopicSpec struct {
 	Name string
 	// Partitions and Replication may be -1, the broker's default.
@@ -58,7 +57,7 @@ type TopicSpec struct {
 	Assignment []Replicas
 	Configs    []config.Override
 
-	before int // Partitions that the same request makes first.
+	before int // Partitions created earlier in the same request.
 }
 
 // Replicas are the nodes of one partition, as a client wants them.
@@ -67,7 +66,7 @@ type Replicas struct {
 	Nodes     []model.NodeID
 }
 
-// TopicCreated is what became of one TopicSpec.
+// TopicCreated is the result for one TopicSpec.
 type TopicCreated struct {
 	Name        string
 	ID          model.TopicID
@@ -77,9 +76,8 @@ type TopicCreated struct {
 	Err         error
 }
 
-// CreateTopics decides about several topics at once; each stands for itself,
-// so that two names of one request may collide, as in Kafka. Names that come
-// more than once are refused.
+// CreateTopics creates several topics independently, so two names in one request may collide, as in Kafka.
+// Duplicate names are rejected.
 func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadata.Record, []TopicCreated, error) {
 	if len(specs) > maxPartitionsPerCreate || r.partitions(specs) > maxPartitionsPerCreate {
 		return nil, nil, refuse(ErrPolicy, "Excessively large number of partitions per request.")
@@ -108,7 +106,7 @@ func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadat
 	for _, s := range specs {
 		if count[s.Name] > 1 {
 			created = append(created, TopicCreated{Name: s.Name, Err: refuse(ErrInvalidRequest, "Duplicate topic name.")})
-			count[s.Name] = 0 // Said once.
+			count[s.Name] = 0 // Report it once.
 		}
 	}
 	if count[metadata.LogTopic] == 1 {
@@ -117,7 +115,7 @@ func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadat
 	return records, created, nil
 }
 
-// partitions is how many a request asks for, the ones it will not get included.
+// partitions returns the number of partitions requested, including those that will be rejected.
 func (r Rules) partitions(specs []TopicSpec) int64 {
 	total := int64(0)
 	for _, s := range specs {
@@ -183,8 +181,7 @@ func (r Rules) topicRecords(image *metadata.Image, name string, id model.TopicID
 	return records
 }
 
-// partitionRecord makes a partition. Replicas on brokers that do not serve now
-// join the in-sync set when they do.
+// partitionRecord returns the record for a new partition. Replicas on unavailable brokers join the ISR later.
 func (r Rules) partitionRecord(image *metadata.Image, topic string, id model.TopicID, index int32, replicas []model.NodeID) metadata.Record {
 	p := wire.NewPartitionRecord()
 	p.TopicID, p.PartitionID, p.LeaderEpoch, p.PartitionEpoch = id, index, 0, 0
@@ -286,7 +283,7 @@ func checkReplicas(image *metadata.Image, replicas []model.NodeID, want int) err
 	return nil
 }
 
-// DeleteTopics decides about the topics of ids; errors stand beside them.
+// DeleteTopics deletes topics by id. The errors are parallel to ids.
 func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metadata.Record, []error) {
 	var records []metadata.Record
 	errs := make([]error, len(ids))
@@ -310,7 +307,7 @@ func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metad
 // and what is appended to the names of directories that are being deleted.
 const maxNameLength = 249
 
-// CheckName refuses what Kafka does not take for a topic's name.
+// CheckName validates a topic name as Kafka does.
 func CheckName(name string) error {
 	switch {
 	case name == "":
@@ -329,14 +326,13 @@ func CheckName(name string) error {
 	return nil
 }
 
-// collision looks for a topic whose name differs in '.' and '_' only: metrics
-// systems cannot tell the two apart. It goes down the names as down a trie, so
-// that it costs no look at all topics.
+// collision finds a topic whose name differs only in '.' and '_', which metrics systems cannot distinguish. It
+// walks the names like a trie, to avoid scanning all topics.
 func collision(image *metadata.Image, name string) (string, bool) {
 	return collisionBelow(image, "", name)
 }
 
-// collisionBelow looks for a topic that begins with head and goes on like tail.
+// collisionBelow finds a topic whose name is head followed by a string that collides with tail.
 func collisionBelow(image *metadata.Image, head, tail string) (string, bool) {
 	i := strings.IndexAny(tail, "._")
 	if i < 0 {

@@ -1,9 +1,7 @@
-// Package active is what the active controller does: it answers the nodes, and looks
-// after the cluster without being asked. It never decides what follows from what
-// (that is controller's), nor how the decision is kept (quorum's).
+// Package active runs the active controller: it serves requests from other nodes and performs background tasks. The
+// logic is in package controller, and persistence is in package quorum.
 //
-// Every node has one; it rests where the quorum is led by another, and where there is
-// no other node.
+// Every node has a Controller. It is idle unless the node leads the quorum and the cluster has other nodes.
 package active
 
 import (
@@ -27,7 +25,7 @@ type Quorum interface {
 	Decide(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error
 }
 
-// Options are what a Controller needs.
+// Options configures a Controller.
 type Options struct {
 	Quorum Quorum
 	Rules  controller.Rules
@@ -35,22 +33,21 @@ type Options struct {
 	Disks     *Disks
 	Self      model.NodeID
 	ClusterID string
-	// SessionTimeout is after how long without a heartbeat a broker counts as dead
-	// (broker.session.timeout.ms).
+	// SessionTimeout is how long a broker may miss heartbeats before it is fenced (broker.session.timeout.ms).
 	SessionTimeout time.Duration
-	// Rebalance is how often partitions go back to their first replicas; 0 is never
+	// Rebalance is the interval of preferred leader elections; 0 disables them
 	// (leader.imbalance.check.interval.seconds).
 	Rebalance time.Duration
 	// UncleanInterval is how often offline partitions are checked for an unclean election
 	// (unclean.leader.election.interval.ms).
 	UncleanInterval time.Duration
-	// Replacement is how long a node may be away until others get its copies; below 0 is
-	// for ever.
+	// Replacement is how long a broker may be down before its replicas are rebuilt elsewhere. A negative value
+	// disables rebuilding.
 	Replacement time.Duration
-	// Look connects to a node, as another one or this one does it, and hangs up.
-	// ECONNREFUSED says that nobody listens there.
+	// Look probes node at with a connection from node by, which may be this node. ECONNREFUSED means that nothing
+	// is listening.
 	Look func(ctx context.Context, by, at model.NodeID) error
-	// TakesPlain reports whether a node takes this one for a node without the cluster's key.
+	// TakesPlain reports whether a node accepts this one as a cluster member without the cluster key.
 	TakesPlain func(ctx context.Context, id model.NodeID) (bool, error)
 	// AskTrust is a [clustertls.Line] to a node, this one included. NewKey makes a key for the cluster.
 	AskTrust func(ctx context.Context, of model.NodeID, question []byte) ([]byte, error)
@@ -59,23 +56,23 @@ type Options struct {
 	Log      *slog.Logger
 }
 
-// Controller answers nodes while its own node leads the quorum.
+// Controller serves other nodes while this node leads the quorum.
 type Controller struct {
 	opts     Options
 	news     chan struct{} // The cluster has changed.
-	doubts   chan struct{} // Somebody may have crashed.
+	doubts   chan struct{} // A broker may have crashed.
 	securing chan struct{} // Holds a token while Secure is under way.
-	// deadline is when somebody's session ends, in nanoseconds since 1970; 0 is never.
+	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
 	deadline atomic.Int64
 
-	// Of the goroutine on which the quorum decides, which asks one after the other.
+	// Owned by the quorum's event loop, which runs one proposal at a time.
 	term     model.Epoch
 	liveness *controller.Liveness
 	joined   map[model.NodeID]time.Time // When a broker registered in this term.
 	lines    map[model.NodeID]line
 }
 
-// New returns a Controller. Run looks after the cluster.
+// New returns a Controller. Call Run to start its background tasks.
 func New(o Options) *Controller {
 	if o.Disks == nil {
 		o.Disks = new(Disks)
@@ -120,10 +117,10 @@ func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 	return answer
 }
 
-// seeAgain is how often Everywhere looks: nodes send a heartbeat as soon as they act on new rules.
+// seeAgain is the polling interval of Everywhere. Nodes send a heartbeat as soon as they apply new ACLs.
 const seeAgain = 10 * time.Millisecond
 
-// Everywhere waits until all nodes that live act on the metadata as they are now.
+// Everywhere waits until all live brokers have applied the current metadata.
 func (c *Controller) Everywhere(ctx context.Context) error {
 	end := c.opts.Quorum.Image().End()
 	t := time.NewTicker(seeAgain)
@@ -145,8 +142,8 @@ func (c *Controller) Everywhere(ctx context.Context) error {
 	}
 }
 
-// register decides about a broker that registers. One that did so a moment ago counts
-// as alive: two that join at the same time may have chosen the same id.
+// register handles a broker registration. A recently registered broker counts as alive, because two nodes that join
+// concurrently may have chosen the same id.
 func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationRequest, now time.Time) ([]metadata.Record, wire.Response) {
 	rules := c.opts.Rules
 	rules.Silent = func(id model.NodeID) bool { return c.liveness.Silent(id, now) }
@@ -160,15 +157,15 @@ func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationR
 	return records, answer
 }
 
-// decide has the quorum carry out what follows from the newest image. The liveness of
-// this term is there by then.
+// decide proposes the records that follow returns for the latest image. It first initializes the state for a new
+// term.
 func (c *Controller) decide(ctx context.Context, follow func(*metadata.Image) []metadata.Record) error {
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
 		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
 			c.term, c.joined, c.lines = term, map[model.NodeID]time.Time{}, map[model.NodeID]line{}
 			c.liveness = controller.NewLiveness(c.opts.Rules, image, c.opts.Self, c.opts.SessionTimeout, c.opts.Now())
 			c.opts.Disks.reports.Clear()
-			c.doubt() // Whoever does not send heartbeats by now: the last controller, perhaps.
+			c.doubt() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
 		}
 		records := follow(image)
 		c.deadline.Store(0)
@@ -179,8 +176,7 @@ func (c *Controller) decide(ctx context.Context, follow func(*metadata.Image) []
 	})
 }
 
-// refuse answers a request of which nothing became. Who asked looks for the
-// controller and asks again.
+// refuse returns the error response for a failed request. The sender finds the controller and retries.
 func refuse(q wire.Request, err error) wire.Response {
 	code := int16(wire.NotController)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -204,7 +200,7 @@ func refuse(q wire.Request, err error) wire.Response {
 	return answer
 }
 
-// Publish tells of a new image.
+// Publish notifies the controller of a new image.
 func (c *Controller) Publish(image *metadata.Image) {
 	if !c.hearsBrokers(image) {
 		return
@@ -215,16 +211,16 @@ func (c *Controller) Publish(image *metadata.Image) {
 	}
 }
 
-// hearsBrokers reports whether a broker on another node owes this one heartbeats.
+// hearsBrokers reports whether this node expects heartbeats from a broker on another node.
 func (c *Controller) hearsBrokers(image *metadata.Image) bool {
 	all := image.Brokers()
 	return len(all) > 1 || len(all) == 1 && all[0].ID != c.opts.Self && !controller.CountsBrokersOnly(all[0])
 }
 
-// lookEvery is how often a node of several looks whether it leads now.
+// lookEvery is how often a node in a multi-node cluster checks whether it is the active controller.
 const lookEvery = time.Second
 
-// Run looks after the cluster until ctx ends.
+// Run performs the background tasks until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
 	var finding sync.WaitGroup
 	defer finding.Wait()
@@ -269,7 +265,7 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// expire has others lead in the place of brokers that are dead.
+// expire fences brokers whose sessions have expired and moves their leadership.
 func (c *Controller) expire(image *metadata.Image, now time.Time) []metadata.Record {
 	records := c.liveness.Expire(image, now)
 	for _, r := range records {
@@ -280,7 +276,7 @@ func (c *Controller) expire(image *metadata.Image, now time.Time) []metadata.Rec
 	return records
 }
 
-// replace has others copy what a node had that has been away for too long.
+// replace rebuilds the replicas of a broker that has been down too long.
 func (c *Controller) replace(image *metadata.Image, now time.Time) []metadata.Record {
 	gone := c.liveness.Missing(image, c.opts.Replacement, now)
 	if gone == model.NoNode {
@@ -293,7 +289,7 @@ func (c *Controller) replace(image *metadata.Image, now time.Time) []metadata.Re
 	return records
 }
 
-// pause is how long nothing is due.
+// pause returns the time until the next task is due.
 func (c *Controller) pause() time.Duration {
 	wait := lookEvery
 	if d := c.deadline.Load(); d != 0 {
@@ -302,7 +298,7 @@ func (c *Controller) pause() time.Duration {
 	return max(wait, time.Millisecond)
 }
 
-// tend does what nobody asked for. What is not done now is looked at again.
+// tend runs a background task. A failed task is retried in a later round.
 func (c *Controller) tend(ctx context.Context, follow func(*metadata.Image) []metadata.Record) {
 	if err := c.decide(ctx, follow); err != nil && ctx.Err() == nil {
 		c.opts.Log.Debug("periodic controller task failed, retrying later", "err", err)

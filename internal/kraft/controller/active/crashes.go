@@ -12,25 +12,25 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// When a process crashes its connections end, and its port refuses others. The machine
-// says whom to look at, and what follows: see [controller.Liveness.Refused].
+// When a process crashes, its connections close and its port refuses new ones. Liveness selects the brokers to
+// probe and evaluates the results: see [controller.Liveness.Refused].
 
 const (
-	// lookAgain is the least pause between two looks, whatever happens: longer than a
-	// listener is closed that is opened anew. It grows to lookSeldom.
+	// lookAgain is the minimum interval between probes, longer than a listener takes to reopen. The interval backs
+	// off to lookSeldom.
 	lookAgain  = 50 * time.Millisecond
 	lookSeldom = time.Second
-	// lookPatience is how long one look may take. Who refuses does so at once.
+	// lookPatience is the probe timeout. A refusal is immediate.
 	lookPatience = 300 * time.Millisecond
 )
 
 // line is the connection by which a broker sends heartbeats.
 type line struct {
-	ctx   context.Context // Ends with it.
+	ctx   context.Context // Ends when the connection closes.
 	epoch int64           // Of the broker.
 }
 
-// attend notes by which connection a heartbeat came.
+// attend records the connection on which a heartbeat arrived.
 func (c *Controller) attend(ctx context.Context, q *wire.BrokerHeartbeatRequest) {
 	id := model.NodeID(q.BrokerID)
 	if id == c.opts.Self {
@@ -42,7 +42,7 @@ func (c *Controller) attend(ctx context.Context, q *wire.BrokerHeartbeatRequest)
 	c.lines[id] = line{ctx, q.BrokerEpoch}
 }
 
-// doubt has somebody look for crashed brokers.
+// doubt triggers a check for crashed brokers.
 func (c *Controller) doubt() {
 	select {
 	case c.doubts <- struct{}{}:
@@ -50,10 +50,10 @@ func (c *Controller) doubt() {
 	}
 }
 
-// findCrashed looks at brokers that may have crashed, until ctx ends.
+// findCrashed probes brokers that may have crashed, until ctx ends.
 func (c *Controller) findCrashed(ctx context.Context) {
 	timer := time.NewTimer(lookSeldom)
-	timer.Stop() // Until there is a doubt.
+	timer.Stop() // Idle until doubt is called.
 	defer timer.Stop()
 	rest := time.Duration(0)
 	for {
@@ -97,8 +97,7 @@ func (c *Controller) doubtful(ctx context.Context) (doubtful []*metadata.Broker)
 	return doubtful
 }
 
-// lookAt has this node and another one connect to a broker, and fences it if that is the
-// last proof of its death.
+// lookAt probes a broker from this node and one other, and fences it if that completes the evidence of a crash.
 func (c *Controller) lookAt(ctx context.Context, b *metadata.Broker) {
 	witnesses := []model.NodeID{c.opts.Self}
 	err := c.look(ctx, c.opts.Self, b.ID)
@@ -122,7 +121,7 @@ func (c *Controller) lookAt(ctx context.Context, b *metadata.Broker) {
 	})
 }
 
-// askOthers has another broker look, the first that can tell.
+// askOthers asks other brokers to probe a node, until one gets a conclusive result.
 func (c *Controller) askOthers(ctx context.Context, at model.NodeID) (by model.NodeID, err error) {
 	err = errNobody
 	for _, b := range c.opts.Quorum.Image().Live() {

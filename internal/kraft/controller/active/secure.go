@@ -16,24 +16,24 @@ import (
 )
 
 const (
-	// securePatience is how long all steps may take: less than a node waits that has forwarded the request.
+	// securePatience is the timeout for all steps. It is shorter than that of a node that forwarded the request.
 	securePatience = 20 * time.Second
-	// confirmAgain is how often a node is asked that has not confirmed.
+	// confirmAgain is the retry interval for a node that has not confirmed.
 	confirmAgain = 50 * time.Millisecond
 )
 
-// walk is the way of a cluster to a step of package trust, under one controller.
+// walk is the transition of a cluster to a [clustertls.Step] within one controller term.
 type walk struct {
 	*Controller
 	epoch  model.Epoch
 	to     clustertls.Step
 	key    []byte
-	turned error // Why it goes back to where it came from.
+	turned error // Why the transition is being rolled back.
 }
 
-// Secure takes the cluster to a step, by all that lie between, and returns when every node has
-// confirmed it. Where it ends early the cluster works, and the next call goes on. With dry it only looks
-// whether all nodes are ready.
+// Secure moves the cluster to a step, through all intermediate steps, and returns once every node has confirmed it.
+// If it is interrupted, the cluster stays available and the next call resumes. With dry it only checks that all
+// nodes are ready.
 func (c *Controller) Secure(ctx context.Context, to clustertls.Step, dry bool) error {
 	ctx, cancel := context.WithTimeout(ctx, securePatience)
 	defer cancel()
@@ -46,7 +46,7 @@ func (c *Controller) Secure(ctx context.Context, to clustertls.Step, dry bool) e
 	epoch, _ := c.opts.Quorum.Leads()
 	w := &walk{Controller: c, epoch: epoch, to: to, key: c.opts.NewKey()}
 	for {
-		var image *metadata.Image // The newest: the last step may be decided, and not acted on here.
+		var image *metadata.Image // The latest image: the last step may be committed but not yet published here.
 		if err := c.decide(ctx, func(i *metadata.Image) []metadata.Record { image = i; return nil }); err != nil {
 			return err
 		}
@@ -90,8 +90,8 @@ func (w *walk) confirm(ctx context.Context, image *metadata.Image) error {
 	})
 }
 
-// tryPlain turns round where the key is all that nodes know each other by: one step further there would be
-// no controller to take it back.
+// tryPlain rolls back if the nodes can recognize each other only by the key. One step further, no controller could
+// undo the change.
 func (w *walk) tryPlain(ctx context.Context, image *metadata.Image) error {
 	return w.each(ctx, image, func(b *metadata.Broker, _ clustertls.Line) error {
 		takes, err := w.opts.TakesPlain(ctx, b.ID)
@@ -103,11 +103,11 @@ func (w *walk) tryPlain(ctx context.Context, image *metadata.Image) error {
 	})
 }
 
-// step decides on the next one, unless a node has come or started anew since the image that all confirmed.
+// step proposes the next step, unless a node has joined or restarted since the confirmed image.
 func (w *walk) step(ctx context.Context, confirmed *metadata.Image) error {
 	at := stepOf(confirmed)
 	next := at + clustertls.Step(cmp.Compare(w.to, at))
-	if next > at && next <= clustertls.DialTLS { // Before the second step again: nodes without the key join until then.
+	if next > at && next <= clustertls.DialTLS { // Repeat before the second step, because nodes can join without the key until then.
 		if err := w.each(ctx, confirmed, func(_ *metadata.Broker, l clustertls.Line) error { return l.HandOver(w.epoch, w.key) }); err != nil {
 			return err
 		}
@@ -126,10 +126,10 @@ func (w *walk) leads() bool {
 	return leads && epoch == w.epoch
 }
 
-// hopeless is what does not pass by waiting.
+// hopeless marks an error that retrying cannot fix.
 type hopeless struct{ error }
 
-// each tries something with every node until it works.
+// each calls try for every node, retrying until it succeeds.
 func (w *walk) each(ctx context.Context, image *metadata.Image, try func(*metadata.Broker, clustertls.Line) error) error {
 	for _, b := range image.Nodes() {
 		line := func(question []byte) ([]byte, error) { return w.opts.AskTrust(ctx, b.ID, question) }
@@ -153,7 +153,7 @@ func refusal(at clustertls.Step, by model.NodeID, why error) error {
 	return &controller.Refusal{Why: wire.FeatureUpdateFailed, Message: fmt.Sprintf("The cluster stays at %q because of node %d: %v.", at, by, why)}
 }
 
-// wait reports whether a time has passed before ctx ended.
+// wait sleeps for d, and returns false if ctx ends first.
 func wait(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
