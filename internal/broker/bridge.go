@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
 )
 
-// startBridge makes the broker a node of a Dafka mesh, if it is to be one.
+// startBridge joins the Dafka mesh if dafka.enable is set.
 func (b *Broker) startBridge() error {
 	if !b.config.Dafka.Enable {
 		return nil
@@ -31,11 +31,11 @@ func (b *Broker) startBridge() error {
 	b.acting.Lock()
 	b.hearers = append(b.hearers, x.Publish)
 	b.acting.Unlock()
-	x.Publish(nil, b.quorum.Image()) // It may be newer.
+	x.Publish(nil, b.quorum.Image()) // The image may have changed since Start.
 	return nil
 }
 
-// meshConfig is the file of dafka.config, or Dafka's defaults.
+// meshConfig loads the dafka.config file, or returns Dafka's defaults.
 func (b *Broker) meshConfig() (*dafka.Config, error) {
 	if b.config.Dafka.File == "" {
 		return dafka.DefaultConfig(), nil

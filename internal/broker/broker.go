@@ -31,7 +31,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Options are what a broker is started with.
+// Options configures a Broker.
 type Options struct {
 	Config *config.Broker
 	FS     vfs.FS
@@ -41,22 +41,20 @@ type Options struct {
 	Listen func(network, address string) (net.Listener, error)
 	// Dial connects to another node, HOST:PORT; nil is TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Resolver asks DNS where other nodes are; nil is the system's.
+	// Resolver resolves the addresses of other nodes; nil means the system resolver.
 	Resolver discovery.Resolver
-	// GiveUp, when closed, ends a start that waits for other nodes; nil is never.
+	// Closing GiveUp aborts a startup that is waiting for other nodes. It may be nil.
 	GiveUp <-chan struct{}
 	// PutAwayStrays is [replicas.Options.PutAwayStrays].
 	PutAwayStrays bool
-	// Alive is called about once a second, from the beginning of a start on, as long as
-	// the broker does not stand still; nil is nobody.
+	// Alive is called about once a second, including during startup, unless the broker is stalled. It may be nil.
 	Alive func()
 }
 
-// stopPatience is how long connections have to take the answers they are owed
-// when the broker stops.
+// stopPatience is how long connections have to drain pending responses at shutdown.
 const stopPatience = 3 * time.Second
 
-// Broker is a node that runs.
+// Broker is a running node.
 type Broker struct {
 	opts     Options
 	config   *config.Broker
@@ -82,33 +80,33 @@ type Broker struct {
 
 	bridge atomic.Pointer[bridge.Bridge] // Nil without dafka.enable.
 
-	// Nil until they may be asked.
+	// Nil until the replicas are open.
 	coordinators atomic.Pointer[coordinators]
 
-	// acting is held while an image is acted on, and guards newest, the last one, hearers and roles.
-	// To open the partitions may take minutes, in which the cluster goes on.
+	// acting is held while an image is applied, and guards newest (the latest image), hearers and roles. Opening
+	// the partitions may take minutes, during which new images arrive.
 	acting  sync.Mutex
 	newest  *metadata.Image
-	hearers []hearer           // In this order; each from when it has started.
-	roles   map[string]string  // In chains, by their names: see sayRoles.
-	company chan struct{}      // Receives when there are other nodes.
-	awaited chan model.Offset  // Receives up to where somebody waits for this node to act on the metadata.
-	serving chan struct{}      // Closed when clients are answered.
-	beating context.CancelFunc // Ends the heartbeats.
+	hearers []hearer           // Called in order; each is added once it has started.
+	roles   map[string]string  // By chain name: see sayRoles.
+	company chan struct{}      // Signalled when the cluster has other nodes.
+	awaited chan model.Offset  // Requests a heartbeat once the metadata is applied up to this offset.
+	serving chan struct{}      // Closed once clients are served.
+	beating context.CancelFunc // Stops the heartbeats.
 
 	founded  atomic.Bool // See noticeWiped.
 	restored atomic.Bool // See noticeRestored.
 
-	opened  atomic.Bool // Everything above is there, for who comes by http.
+	opened  atomic.Bool // The fields above are initialized, so HTTP handlers may read them.
 	ready   atomic.Bool
 	watch   *watch
 	disks   diskState
-	fatal   chan error // Receives what ends the process.
+	fatal   chan error // Receives a fatal error.
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-// hearer is a part of the node that acts on each new image.
+// hearer is a callback that applies each new image to a component.
 type hearer func(*metadata.Delta, *metadata.Image)
 
 // Start starts a node. It serves when Start returns, until Stop.
@@ -144,7 +142,7 @@ func Start(o Options) (*Broker, error) {
 
 func (b *Broker) start(ctx context.Context) error {
 	b.running.Go(func() { b.watch.look(ctx) })
-	// First, so that whoever watches the node sees that it starts: that may take minutes after a crash.
+	// Start HTTP first, so that monitoring sees the node during startup, which may take minutes after a crash.
 	if err := b.serveHTTP(); err != nil {
 		return err
 	}
@@ -165,7 +163,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.logs = controller.NewLogReports(b.config.Cluster.SessionTimeout)
 	b.doors.init(b)
 	b.monitorDisks(ctx)
-	if err := b.checkTwin(ctx, b.quorum.Hinted()); err != nil { // Before it votes, and before it could answer itself.
+	if err := b.checkTwin(ctx, b.quorum.Hinted()); err != nil { // Check before this node votes, and before it could respond to its own inquiry.
 		return err
 	}
 	if err := b.checkCluster(ctx, b.quorum.Hinted()); err != nil {
@@ -236,8 +234,7 @@ func (b *Broker) openQuorum() error {
 	return controller.CheckLevel(q.Image())
 }
 
-// runCluster begins to keep the metadata log, and to look after the cluster where this
-// node leads it.
+// runCluster starts the metadata quorum and the controller's background tasks.
 func (b *Broker) runCluster(ctx context.Context) {
 	b.cluster.active = active.New(active.Options{
 		Quorum: b.quorum, Rules: b.rules(), Disks: &b.disks.reported, Self: b.self(), ClusterID: b.ClusterID(), SessionTimeout: b.config.Cluster.SessionTimeout,
@@ -252,7 +249,7 @@ func (b *Broker) runCluster(ctx context.Context) {
 	b.running.Go(func() { b.cluster.active.Run(ctx) })
 }
 
-// openReplicas opens the partitions, and answers clients from then on.
+// openReplicas opens the partitions and starts serving clients.
 func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 	image := b.quorum.Image()
 	r, err := replicas.Open(replicas.Options{
@@ -281,14 +278,14 @@ func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 	return r, nil
 }
 
-// allMade reports whether the data directories are as the image says: not before
-// the replicas are open, for until then nobody makes what an earlier life left unmade.
+// allMade reports whether the data directories match the image. It is false until the replicas are open, because
+// logs that an earlier incarnation failed to create are still missing.
 func (b *Broker) allMade() bool {
 	r := b.replicas.Load()
 	return r != nil && r.AllMade()
 }
 
-// publish makes the node act on a new image.
+// publish applies a new image to the node.
 func (b *Broker) publish(d *metadata.Delta, i *metadata.Image) {
 	b.acting.Lock()
 	defer b.acting.Unlock()
@@ -328,7 +325,8 @@ func (b *Broker) reconfigure(d *metadata.Delta, i *metadata.Image) {
 	}
 }
 
-// restrict holds connections to new limits, and has the controller told that new rules of access count.
+// restrict applies new connection limits, and triggers a heartbeat to tell the controller that new ACLs are
+// enforced.
 func (b *Broker) restrict(d *metadata.Delta, i *metadata.Image) {
 	if d.Quotas || reconfigures(d) {
 		b.limits.Load().set(i)
@@ -341,7 +339,7 @@ func (b *Broker) restrict(d *metadata.Delta, i *metadata.Image) {
 	}
 }
 
-// fail reports what ends the process: a metadata log that cannot be trusted.
+// fail reports a fatal error, such as a failed metadata log.
 func (b *Broker) fail(err error) {
 	b.log("broker").Error("fatal error, stopping the broker", "err", err)
 	select {
@@ -353,7 +351,7 @@ func (b *Broker) fail(err error) {
 // Fatal receives an error when the process should end.
 func (b *Broker) Fatal() <-chan error { return b.fatal }
 
-// serve lets clients in, who find the node as an image says.
+// serve starts serving clients from the given image.
 func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
 	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: partitions{b.replicas.Load()}, Disks: b.replicas.Load(),
@@ -364,7 +362,7 @@ func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
 	b.coordinators.Load().start(ctx, image)
 	b.api.Publish(nil, image)
 	close(b.serving)
-	if l := b.limits.Load(); l != nil { // Nodes are let in already, as an older image had it.
+	if l := b.limits.Load(); l != nil { // The listeners already accept other nodes, with the limits of an older image.
 		l.set(image)
 		b.doors.want(b.configIn(image))
 		return
@@ -381,7 +379,7 @@ func (b *Broker) openDoors(ctx context.Context) {
 	b.doors.serve(ctx, limits)
 }
 
-// rules are those of this node about topics.
+// rules returns this node's controller rules.
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
 		Config: b.config, Effective: b.configs.In, Logs: b.logs, Random: rand.Reader, Storage: b.disks.reported.Storage,
@@ -389,7 +387,7 @@ func (b *Broker) rules() controller.Rules {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)
 			}
-			return model.UUID{} // The node says later where it is.
+			return model.UUID{} // The node reports the directory later.
 		},
 		Cordoned: func() bool {
 			r := b.replicas.Load()
@@ -398,7 +396,7 @@ func (b *Broker) rules() controller.Rules {
 	}
 }
 
-// partitions is how requests reach partitions.
+// partitions adapts the replicas for the API.
 type partitions struct{ *replicas.Replicas }
 
 // Partition returns this node's replica, with errors that the API knows.
@@ -413,12 +411,12 @@ func (d partitions) Partition(p model.Partition) (*partition.Partition, error) {
 	return x, err
 }
 
-// Stop ends the node: no more requests, then the answers that are owed, then
-// everything durable and marked. It gives up on a node that stands still.
+// Stop shuts the node down: it stops reading requests, sends pending responses, syncs the logs and writes the clean
+// shutdown marker. It gives up if the node is stalled.
 func (b *Broker) Stop() error {
 	b.ready.Store(false)
 	b.beating()
-	b.handOver() // Waits for others, and does nothing meanwhile.
+	b.handOver() // Only waits for other nodes, so it runs outside the stall watchdog.
 	return b.watch.await(b.stop)
 }
 
@@ -429,7 +427,7 @@ func (b *Broker) stop() error {
 	stopping.Go(func() { b.doors.stop(patience) })
 	stopping.Go(func() { b.stopBridge(patience) })
 	b.replicas.Load().Resign()
-	b.coordinators.Load().close() // Members that wait for others would wait longer than we do.
+	b.coordinators.Load().close() // Members waiting in a rebalance would outlast the shutdown timeout.
 	stopping.Wait()
 	b.stopHTTP(patience)
 	b.cancel()
@@ -438,7 +436,7 @@ func (b *Broker) stop() error {
 	return errors.Join(b.quorum.Close(), b.replicas.Load().Close(b.cluster.BrokerEpoch()), b.closeMetadata())
 }
 
-// abandon gives back what a start that failed has taken.
+// abandon releases the resources of a failed startup.
 func (b *Broker) abandon() {
 	b.cancel()
 	if b.http != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// sayRoles logs which role this node has in the chains of cluster.chains, when it is another
-// than before: head, middle, tail or solo among the nodes that are up, or none. Caller holds acting.
+// sayRoles logs changes of this node's role in the chains of cluster.chains: head, middle, tail or solo among the
+// live nodes, or none. Caller holds acting.
 func (b *Broker) sayRoles(image *metadata.Image) {
 	roles := map[string]string{}
 	for _, c := range b.configIn(image).Cluster.Chains {

@@ -23,31 +23,29 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster is how this node reaches the others, and what answers them. It implements
-// [kafkaapi.Cluster]. A node that is alone has no connections.
+// cluster sends and serves inter-broker requests. It implements [kafkaapi.Cluster]. A single node has no
+// connections.
 type cluster struct {
 	b *Broker
-	// nodes brings all but the records of partitions. Those have connections of their
-	// own: a node answers in order, and they wait. Those of copies that catch up are many,
-	// and no others wait for them.
+	// nodes carries everything except replica fetches. Those long-poll and responses are ordered, so they use
+	// copies. Replicas that are catching up use aside, so that their large fetches delay no others.
 	nodes, copies, aside *peers.Peers
 	// monitoring carries lag queries, so that a slow one delays no other request.
 	monitoring *peers.Peers
 	active     *active.Controller
-	epoch      atomic.Int64 // Broker epoch, or where a controller's life begins in the log; -1 until the node is registered.
-	// heard is when the last heartbeat was sent that a controller has answered; nil if
-	// there was none yet.
+	epoch      atomic.Int64 // Broker epoch, or a dedicated controller's registration offset; -1 until the node is registered.
+	// heard is the send time of the last heartbeat that a controller acknowledged, or nil.
 	heard atomic.Pointer[time.Time]
 }
 
-// askAgain is how long to wait before the controller, or a new one, is asked again.
+// askAgain is the backoff before a request to the controller is retried.
 const askAgain = 50 * time.Millisecond
 
 func newCluster(b *Broker) *cluster {
 	o := b.calling(fmt.Sprintf("node-%d", b.self()))
 	o.RequestTimeout = b.config.Cluster.Fetch.Timeout
 	c := &cluster{b: b, nodes: peers.New(o), monitoring: peers.New(o)}
-	o.Reuse = true // One copier for each node.
+	o.Reuse = true // Each node has a single replica fetcher.
 	c.copies, c.aside = peers.New(o), peers.New(o)
 	c.epoch.Store(-1)
 	return c
@@ -87,7 +85,7 @@ func (c *cluster) Everywhere(ctx context.Context) error {
 // Status implements [kafkaapi.Cluster].
 func (c *cluster) Status() quorum.Status { return c.b.quorum.Status() }
 
-// isForController reports requests of nodes that the active controller answers.
+// isForController reports whether the active controller serves this inter-broker request.
 func isForController(k wire.Key) bool {
 	switch k {
 	case wire.BrokerRegistrationKey, wire.BrokerHeartbeatKey, wire.AlterPartitionKey, wire.AllocateProducerIDsKey, wire.AssignReplicasToDirsKey,
@@ -97,8 +95,8 @@ func isForController(k wire.Key) bool {
 	return false
 }
 
-// Serve implements [kafkaapi.Cluster]. A node that joins knows one address, of whichever
-// node: its registration is passed on.
+// Serve implements [kafkaapi.Cluster]. A joining node may know the address of any node, so registrations are
+// forwarded to the controller.
 func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 	if q, ok := q.(*wire.EnvelopeRequest); ok {
 		if kafkaapi.IsLagQuery(q.RequestData) {
@@ -126,7 +124,7 @@ func (c *cluster) Serve(ctx context.Context, q wire.Request) wire.Response {
 	return c.active.Serve(ctx, q)
 }
 
-// errHere says that this node has become the controller, and can answer by itself.
+// errHere means that this node has become the controller and can handle the request locally.
 var errHere = errors.New("broker: this node is the controller")
 
 // Ask implements [kafkaapi.Cluster].
@@ -152,7 +150,7 @@ func (c *cluster) askOnce(ctx context.Context, q wire.Request) (wire.Response, e
 	return nil, errHere
 }
 
-// isMisled reports answers of a node that is not the active controller any more.
+// isMisled reports whether a response has a NOT_CONTROLLER error.
 func isMisled(answer wire.Response) (misled bool) {
 	answer.EachError(func(e wire.ErrorCode) { misled = misled || e == wire.NotController })
 	return misled
@@ -163,7 +161,7 @@ func (c *cluster) AskNode(ctx context.Context, id model.NodeID, q wire.Request) 
 	return c.askNode(ctx, c.nodes, id, q)
 }
 
-// copyFrom asks the leader of partitions for records.
+// copyFrom sends a replica fetcher's request to a partition leader.
 func (c *cluster) copyFrom(ctx context.Context, id model.NodeID, q wire.Request) (wire.Response, error) {
 	return c.askNode(ctx, c.copies, id, q)
 }
@@ -181,8 +179,8 @@ func (c *cluster) askNode(ctx context.Context, by *peers.Peers, id model.NodeID,
 	return by.Ask(ctx, at, q)
 }
 
-// forget ends requests to nodes that have begun a new life, at another address perhaps: the old one may have ended
-// without a word, and a copier would wait for it while the new one leads.
+// forget cancels requests to nodes that have re-registered, possibly at another address. The old incarnation may
+// have died silently, and a replica fetcher would wait for it while the new one leads.
 func (c *cluster) forget(was, is *metadata.Image) {
 	ways := c.b.config.Cluster.Ways()
 	for _, old := range was.Brokers() {
@@ -199,7 +197,7 @@ func (c *cluster) forget(was, is *metadata.Image) {
 	}
 }
 
-// addressOf is where a node is reached by the others, who know these ways.
+// addressOf returns a node's address on the first of the given listeners that it has.
 func addressOf(image *metadata.Image, id model.NodeID, ways []string) (string, error) {
 	if b := image.Node(id); b != nil {
 		if e, ok := reached(b.Endpoints, ways); ok {
@@ -209,7 +207,7 @@ func addressOf(image *metadata.Image, id model.NodeID, ways []string) (string, e
 	return "", fmt.Errorf("broker: no address of node %d is known for the listeners %s", id, strings.Join(ways, ", "))
 }
 
-// reached is the endpoint for the first way there is.
+// reached returns the endpoint of the first listener in ways that exists.
 func reached(endpoints []metadata.Endpoint, ways []string) (metadata.Endpoint, bool) {
 	for _, w := range ways {
 		if i := slices.IndexFunc(endpoints, func(e metadata.Endpoint) bool { return e.Listener == w }); i >= 0 {
@@ -239,15 +237,15 @@ func (c *cluster) CatchUp(ctx context.Context) error {
 	return c.b.quorum.Reached(ctx, model.Offset(r.Topics[0].Partitions[0].HighWatermark))
 }
 
-// isSevered reports whether no controller has answered for a session: others may lead what
-// this node led.
+// isSevered reports whether this node is isolated: no controller has responded within the session timeout, so
+// leadership may have moved.
 func (c *cluster) isSevered() bool {
 	heard := c.heard.Load()
 	return heard != nil && c.b.opts.Now().Sub(*heard) > c.b.config.Cluster.SessionTimeout && c.b.sendsHeartbeats()
 }
 
-// answered notes that the controller has answered a heartbeat, and counts this node as
-// alive. One that was severed leads again when it knows what has been decided meanwhile.
+// answered records that the controller acknowledged a heartbeat and considers this node alive. An isolated node
+// must first catch up with the metadata before it leads again.
 func (c *cluster) answered(ctx context.Context, sent time.Time) {
 	if !c.isSevered() || c.CatchUp(ctx) == nil {
 		c.heard.Store(&sent)

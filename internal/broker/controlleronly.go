@@ -15,18 +15,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A node that only keeps the metadata (process.roles=controller) is put together like any other,
-// and never registers as a broker: so nothing that places copies or answers clients has to know of
-// it. It registers as Kafka's controllers do (KIP-919), and sends no heartbeats: the quorum sees who
-// fetches.
+// A dedicated controller (process.roles=controller) is assembled like any other node but never registers as a
+// broker, so replica placement and client APIs need not know about it. It registers as Kafka's controllers do
+// (KIP-919) and sends no heartbeats, because the quorum sees its fetches.
 
-// registerController makes this node known as one that only keeps the metadata.
+// registerController registers this node as a dedicated controller.
 func (b *Broker) registerController(ctx context.Context) error {
 	if err := b.checkController(ctx, b.quorum.Image()); err != nil {
 		return err
 	}
 	q := wire.NewControllerRegistrationRequest()
-	// Kafka's request has no other place for the directory, by which this node is told from another with its id.
+	// The request has no other field for the directory id, which distinguishes this node from another with the same
+	// node id.
 	q.ControllerID, q.IncarnationID = int32(b.self()), b.metadata.Meta().Directory
 	for _, e := range b.endpoints() {
 		x := wire.Extend(&q.Listeners)
@@ -41,11 +41,11 @@ func (b *Broker) registerController(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case answer.ErrorCode == int16(wire.InvalidRegistration): // It has got some since it looked.
+		case answer.ErrorCode == int16(wire.InvalidRegistration): // It was assigned replicas after the check.
 			return hasCopies(b.self())
 		case answer.ErrorCode != 0:
 			return refusedBroker(wire.ErrorCode(answer.ErrorCode), b.self())
-		case b.cluster.Leads(): // The answer came before the image.
+		case b.cluster.Leads(): // The response precedes the image, so wait for that.
 			return b.quorum.Propose(ctx, func(*metadata.Image) ([]metadata.Record, error) { return nil, nil })
 		}
 		return b.cluster.CatchUp(ctx)
@@ -56,8 +56,8 @@ func (b *Broker) registerController(ctx context.Context) error {
 	return err
 }
 
-// checkController returns an error if this node would take the place of another, leave copies behind, or come
-// into a cluster whose active controller may not know of it.
+// checkController returns an error if this node would displace another, abandon replicas, or join a cluster whose
+// active controller may not support dedicated controllers.
 func (b *Broker) checkController(ctx context.Context, image *metadata.Image) error {
 	isMine := func(id model.UUID) bool {
 		return slices.ContainsFunc(b.dirs, func(d *datadir.Dir) bool { return d.Meta().Directory == id })
@@ -80,7 +80,7 @@ func (b *Broker) checkController(ctx context.Context, image *metadata.Image) err
 		return nil // Its disk was replaced.
 	}
 	leader, _ := b.quorum.Leader()
-	voters := []model.NodeID{leader} // The log does not name one that has always voted alone.
+	voters := []model.NodeID{leader} // The log does not list a voter that has always been the only one.
 	for _, v := range b.quorum.Voters() {
 		voters = append(voters, v.ID)
 	}
@@ -97,8 +97,8 @@ func hasCopies(self model.NodeID) error {
 		"(barnabas cluster drain %[2]d), and then change its roles", errRefused, self)
 }
 
-// stayRegistered registers anew when somebody has had the cluster forget this node while it runs: it may
-// get a vote again, and then has to be among those who are given the cluster's key.
+// stayRegistered registers again if this node is unregistered while it runs. It may become a voter again, and must
+// then receive the cluster key.
 func (b *Broker) stayRegistered(ctx context.Context) {
 	for pause(ctx, sayWaiting); ctx.Err() == nil; pause(ctx, sayWaiting) {
 		if b.quorum.Image().Controller(b.self()) != nil {
@@ -112,8 +112,8 @@ func (b *Broker) stayRegistered(ctx context.Context) {
 	}
 }
 
-// mayVote implements [quorum.Options.MayVote]. A controller asks for no vote before it is taken, since it
-// would leave the cluster with a dead voter if it is not.
+// mayVote implements [quorum.Options.MayVote]. A dedicated controller asks to become a voter only after it has
+// registered, because a rejection would leave the quorum with a dead voter.
 func (b *Broker) mayVote(id model.NodeID) bool {
 	if id == b.self() {
 		return !b.config.Cluster.ControllerOnly || b.cluster.BrokerEpoch() >= 0
@@ -122,8 +122,8 @@ func (b *Broker) mayVote(id model.NodeID) bool {
 	return !image.HasControllers() || !controller.CountsBrokersOnly(image.Broker(id))
 }
 
-// controllerAddresses are where an image has the nodes that only keep the metadata, by whichever listener:
-// a broker need not have one of the same name.
+// controllerAddresses returns the addresses of all listeners of the dedicated controllers. A broker need not have a
+// listener of the same name.
 func controllerAddresses(image *metadata.Image) (all []string) {
 	for _, n := range image.Nodes() {
 		if image.Controller(n.ID) == nil {
@@ -136,13 +136,13 @@ func controllerAddresses(image *metadata.Image) (all []string) {
 	return all
 }
 
-// highestController is the highest id of the nodes that keep the metadata, as far as a node tells of them.
+// highestController returns the highest controller id that a seed reports.
 func highestController(ctx context.Context, p *peers.Peers, seed string) (highest model.NodeID) {
 	q := wire.NewDescribeClusterRequest()
 	q.EndpointType = 2
 	r, err := peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
 	if err != nil {
-		return 0 // The id of a controller that is registered is refused all the same.
+		return 0 // The id of a registered controller is still rejected.
 	}
 	for _, c := range r.Brokers {
 		highest = max(highest, model.NodeID(c.BrokerID))

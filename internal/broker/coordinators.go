@@ -24,8 +24,8 @@ import (
 // default of max.message.bytes, which those topics keep.
 const maxCoordinatorBatch = 1 << 20
 
-// maxNeeds is how many shards of transactions may wait for producer ids: all of
-// the usual fifty do when the node starts. One beyond asks again in a second.
+// maxNeeds bounds the transaction shards waiting for producer ids. All of the default 50 wait at startup. A shard
+// beyond the limit retries after a second.
 const maxNeeds = 1000
 
 // coordinators are this node's shards of the two coordinators.
@@ -34,11 +34,11 @@ type coordinators struct {
 	groups, txns *coordinator.Runtime
 	memory       *coordinator.Memory
 	markers      *markers
-	needs        chan int32 // Shards that want producer ids.
+	needs        chan int32 // Shards that need producer ids.
 	mu           struct {
 		sync.Mutex
-		led map[string]*metadata.Topic // As the shards know them.
-		// quiet is until when no word is said about records that are too large.
+		led map[string]*metadata.Topic // The topics as last applied to the shards.
+		// quiet is the time until which warnings about oversized records are suppressed.
 		quiet time.Time
 	}
 }
@@ -80,7 +80,7 @@ func (c *coordinators) newTxns(_ int32, share *coordinator.Share) coordinator.Ma
 	})
 }
 
-// start lets the shards find what they stand on. The API is there by now.
+// start connects the marker writer and loads the shards. The API must exist by now.
 func (c *coordinators) start(ctx context.Context, image *metadata.Image) {
 	others := newCouriers(ctx, c.b.cluster.AskNode, c.b.running.Go)
 	c.markers.write = func(p model.Partition, m partition.Marker, done func(error)) {
@@ -102,14 +102,14 @@ func (c *coordinators) start(ctx context.Context, image *metadata.Image) {
 		if err := c.txns.Submit(shard, news, nil); errors.Is(err, coordinator.ErrUnavailable) {
 			return err
 		}
-		return nil // One that has moved sends anew.
+		return nil // If the shard has moved, its new owner resends the markers.
 	}
 	c.b.running.Go(func() { c.run(ctx) })
 	c.b.running.Go(func() { c.markers.run(ctx) })
 	c.publish(nil, image)
 }
 
-// leaderOf is who leads a partition, or model.NoNode.
+// leaderOf returns a partition's leader, or model.NoNode.
 func (b *Broker) leaderOf(p model.Partition) model.NodeID {
 	if t := b.quorum.Image().Topic(p.Topic); t != nil && int(p.Index) < len(t.Partitions) {
 		return t.Partitions[p.Index].Leader
@@ -117,8 +117,7 @@ func (b *Broker) leaderOf(p model.Partition) model.NodeID {
 	return model.NoNode
 }
 
-// publish makes the shards follow the image: those that this node leads, in
-// the leader epochs that it says, are loaded, and others end.
+// publish loads the shards that this node leads in the image, at their leader epochs, and unloads the others.
 func (c *coordinators) publish(d *metadata.Delta, i *metadata.Image) {
 	c.follow(c.groups, controller.OffsetsTopic, i)
 	c.follow(c.txns, controller.TransactionsTopic, i)
@@ -135,7 +134,7 @@ func (c *coordinators) follow(r *coordinator.Runtime, name string, i *metadata.I
 		return
 	}
 	c.mu.led[name] = t
-	if was != nil && (t == nil || t.ID != was.ID) { // Deleted: its shards have nothing to stand on.
+	if was != nil && (t == nil || t.ID != was.ID) { // The topic was deleted.
 		for p := range was.Partitions {
 			r.Resign(int32(p))
 		}
@@ -158,7 +157,7 @@ func (c *coordinators) follow(r *coordinator.Runtime, name string, i *metadata.I
 	}
 }
 
-// send does what the machine of a shard of transactions wants done.
+// send performs an action requested by a transaction shard's state machine.
 func (c *coordinators) send(shard int32, epoch model.Epoch, what any) {
 	switch what := what.(type) {
 	case txn.WriteMarkers:
@@ -173,7 +172,7 @@ func (c *coordinators) send(shard int32, epoch model.Epoch, what any) {
 	}
 }
 
-// sendOfGroups says what the machine of a shard of groups has met.
+// sendOfGroups logs an event from a group shard's state machine.
 func (c *coordinators) sendOfGroups(_ int32, _ model.Epoch, what any) {
 	large, ok := what.(group.TooLarge)
 	if !ok || !c.maySay() {
@@ -183,8 +182,7 @@ func (c *coordinators) sendOfGroups(_ int32, _ model.Epoch, what any) {
 		"group", large.Group, "bytes", large.Bytes, "limit", large.Limit)
 }
 
-// maySay reports whether it is time to speak of records that are too large:
-// clients try again every few seconds.
+// maySay rate-limits the warning about oversized records, because clients retry every few seconds.
 func (c *coordinators) maySay() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -199,11 +197,10 @@ func (c *coordinators) maySay() bool {
 // idsPerShard is how many producer ids a shard of transactions gets at a time.
 const idsPerShard = 100
 
-// fullPause is how often it is said that memory is full, or a record too large.
+// fullPause is the minimum interval between warnings about the memory limit or oversized records.
 const fullPause = time.Minute
 
-// run gets producer ids for the shards, and says that they refuse what is new,
-// until ctx ends.
+// run allocates producer ids for the shards and logs memory limit rejections, until ctx ends.
 func (c *coordinators) run(ctx context.Context) {
 	look := time.NewTicker(fullPause)
 	defer look.Stop()

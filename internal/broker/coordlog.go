@@ -57,7 +57,7 @@ func (l coordLog) Admit(b coordinator.Batch) error {
 	})
 }
 
-// shardError tells a shard whether its epoch is over.
+// shardError wraps errors that mean lost leadership in [coordinator.ErrNotCoordinator].
 func shardError(err error) error {
 	for _, over := range []error{partition.ErrNotLeader, partition.ErrFencedEpoch, partition.ErrUnknownEpoch} {
 		if errors.Is(err, over) {

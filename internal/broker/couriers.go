@@ -9,26 +9,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// couriers bring the markers that end transactions to the partitions that other nodes
-// lead. Those that gather while a node is asked travel in the next request.
+// couriers sends transaction markers to partitions that other nodes lead. Markers that accumulate during a request
+// are batched into the next.
 type couriers struct {
 	ctx   context.Context
 	ask   func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
 	start func(func())
 	mu    struct {
 		sync.Mutex
-		bags map[model.NodeID][]parcel // A node that is asked, or will be at once, has one.
+		bags map[model.NodeID][]parcel // Queues; a node has one while its sender runs.
 	}
 }
 
-// parcel is one marker on its way.
+// parcel is a queued marker.
 type parcel struct {
 	to     model.Partition
 	marker partition.Marker
 	done   func(error)
 }
 
-// maxParcels is how many markers one request takes.
+// maxParcels is the maximum number of markers per request.
 const maxParcels = 1000
 
 func newCouriers(ctx context.Context, ask func(context.Context, model.NodeID, wire.Request) (wire.Response, error), start func(func())) *couriers {
@@ -37,8 +37,7 @@ func newCouriers(ctx context.Context, ask func(context.Context, model.NodeID, wi
 	return c
 }
 
-// send brings a marker to the leader of a partition, and calls done when it is
-// committed, or with the reason why it is not.
+// send queues a marker for a partition's leader, and calls done when it is committed or has failed.
 func (c *couriers) send(leader model.NodeID, to model.Partition, m partition.Marker, done func(error)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,7 +48,7 @@ func (c *couriers) send(leader model.NodeID, to model.Partition, m partition.Mar
 	}
 }
 
-// run asks a node until nothing is left for it.
+// run sends requests to a node until its queue is empty.
 func (c *couriers) run(leader model.NodeID) {
 	for {
 		c.mu.Lock()

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
-// caller calls other nodes as their listeners want it.
+// caller connects to other nodes with the TLS and SASL settings of their listeners.
 type caller struct {
 	b  *Broker
 	mu struct {
@@ -24,7 +24,7 @@ type caller struct {
 	}
 }
 
-// calling returns how this node calls others, under a name.
+// calling returns the options for inter-broker connections with the given client id.
 func (b *Broker) calling(as string) peers.Options {
 	c := &caller{b: b}
 	c.mu.keepers = map[string]*keystore.Keeper{}
@@ -52,7 +52,7 @@ func (c *caller) dial(ctx context.Context, address string) (net.Conn, error) {
 	return k.Call(ctx, nc, address)
 }
 
-// keeper has the certificates of a listener, as they are set by now.
+// keeper returns a listener's certificates under its current settings.
 func (c *caller) keeper(name string) (*keystore.Keeper, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,20 +60,20 @@ func (c *caller) keeper(name string) (*keystore.Keeper, error) {
 	if k != nil {
 		return k, k.Follow(settings)
 	}
-	k, err := keystore.OpenToCall(settings, func(error) {}) // The listener tells of the same files.
+	k, err := keystore.OpenToCall(settings, func(error) {}) // The listener reports errors for the same files.
 	if err == nil {
 		c.mu.keepers[name] = k
 	}
 	return k, err
 }
 
-// login is how this node proves who it is at an address; nil where nobody asks.
+// login returns the SASL mechanism for an address, or nil if its listener does not use SASL.
 func (c *caller) login(address string) sasl.Mechanism {
 	return c.b.logins.proofs[c.doorAt(address).Name]
 }
 
-// doorAt is this node's listener with the name of the one at an address. One that nobody knows is
-// taken for that of the controllers, or that by which nodes reach this one.
+// doorAt returns the local listener with the same name as the one at an address. An unknown address is assumed to
+// be the controller listener or else the inter-broker listener.
 func (c *caller) doorAt(address string) config.Listener {
 	doors, name := c.b.config.Doors(), c.nameAt(address)
 	if i := slices.IndexFunc(doors, func(l config.Listener) bool { return l.Name == name }); i >= 0 {

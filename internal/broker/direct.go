@@ -11,11 +11,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// direct says that nobody stands between this node and others: see [controller.DirectVersion].
+// direct is the feature of a node that is reached without a proxy: see [controller.DirectVersion].
 var direct = metadata.Feature{Name: controller.DirectVersion, Max: 1}
 
-// isDirect reports whether others reach this node where it listens, and not at a proxy. Of
-// a host that cannot be found soon nobody knows.
+// isDirect reports whether this node's advertised address is its bound address rather than a proxy. It returns
+// false if the host does not resolve quickly.
 func (b *Broker) isDirect(ctx context.Context) bool {
 	name, host, port := b.endpoint()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -27,7 +27,7 @@ func (b *Broker) isDirect(ctx context.Context) bool {
 	return !slices.ContainsFunc(found, func(ip netip.Addr) bool { return !b.doors.listensAt(name, net.IP(ip.Unmap().AsSlice()), int(port)) })
 }
 
-// listensAt reports whether a listener has an address of this machine.
+// listensAt reports whether a listener is bound to the given local address.
 func (l *listeners) listensAt(name string, ip net.IP, port int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

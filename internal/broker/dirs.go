@@ -17,9 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// openDirs takes the data directories into possession. The one that holds the
-// metadata log comes first and decides who this node is; the others must agree.
-// One of the others that cannot be read takes its partitions offline, no more.
+// openDirs locks and opens the data directories. The metadata directory comes first and determines the node's
+// identity, which the others must match. Any other unreadable directory only takes its partitions offline.
 func (b *Broker) openDirs(ctx context.Context) error {
 	want := datadir.Identity{Node: model.NoNode, DefaultNode: model.NodeID(b.config.NodeID)}
 	if b.config.NodeIDGiven {
@@ -71,10 +70,9 @@ func (b *Broker) allDirs() []*datadir.Dir {
 	return append(slices.Clone(b.dirs), b.metadata)
 }
 
-// checkMetadata refuses data directories among which the metadata log is not where
-// it is looked for: a new one would know no topic, and all logs would be put away.
-// It comes before anything is written, so that the next start finds everything as
-// it was.
+// checkMetadata fails if the directories are in use but the metadata log is not where it is expected. A new
+// metadata log would have no topics, so every log would be treated as a stray. The check runs before any write,
+// leaving the directories unchanged.
 func (b *Broker) checkMetadata(at string) error {
 	here, err := datadir.Look(b.opts.FS, at)
 	if err != nil {
@@ -91,7 +89,7 @@ func (b *Broker) checkMetadata(at string) error {
 		}
 		c, err := datadir.Look(b.opts.FS, path)
 		if err != nil || path == at {
-			continue // Who opens it knows what to do about an error.
+			continue // Errors are handled when the directory is opened.
 		}
 		switch {
 		case c.HasMetadata && !here.HasMetadata:
@@ -138,7 +136,7 @@ func (b *Broker) openLogDir(path string, want datadir.Identity) error {
 	return nil
 }
 
-// checkCopy refuses a directory that has the id of another one: it is a copy, with the same partitions in it.
+// checkCopy rejects a directory with the same directory.id as another. It is a copy, with the same partitions.
 func (b *Broker) checkCopy(d *datadir.Dir) error {
 	for _, o := range append([]*datadir.Dir{b.metadata}, b.dirs...) {
 		if o != d && o.Meta().Directory == d.Meta().Directory {
@@ -149,7 +147,7 @@ func (b *Broker) checkCopy(d *datadir.Dir) error {
 	return nil
 }
 
-// openDir takes a directory into possession.
+// openDir locks and opens a directory.
 func (b *Broker) openDir(path string, want datadir.Identity) (*datadir.Dir, error) {
 	d, err := datadir.Open(b.opts.FS, path, want, rand.Reader)
 	if err == nil && !d.HasReserve() {
@@ -158,8 +156,7 @@ func (b *Broker) openDir(path string, want datadir.Identity) (*datadir.Dir, erro
 	return d, explain(path, err)
 }
 
-// explain says what to do about an error of a data directory, where that is up to
-// the administrator.
+// explain adds advice to data directory errors that an administrator can fix.
 func explain(path string, err error) error {
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
@@ -172,8 +169,7 @@ func explain(path string, err error) error {
 	return err
 }
 
-// closeMetadata gives back the directory of the metadata log, if it has one of
-// its own.
+// closeMetadata closes the metadata directory, unless it is also a log directory.
 func (b *Broker) closeMetadata() error {
 	if b.metadata == nil {
 		return nil
@@ -186,7 +182,7 @@ func (b *Broker) closeMetadata() error {
 	return b.metadata.Close()
 }
 
-// applied is how far the metadata log was synced, as far as the data directories know.
+// applied returns the offset up to which the data directories know the metadata log to be synced.
 func (b *Broker) applied() (end model.Offset) {
 	for _, d := range b.dirs {
 		end = max(end, replicas.Applied(d))

@@ -175,8 +175,8 @@ func (b *Broker) logDirReport(id model.NodeID) []byte {
 	return b.disks.reported.LogDirReport(id)
 }
 
-// stallReason says why the node counts as dead, or returns "". It waits for twice the stall
-// timeout, because a restart costs more than moving leadership does.
+// stallReason returns why the node is not live, or "". It waits for twice the stall timeout, because a restart
+// costs more than moving leadership does.
 func (b *Broker) stallReason() string {
 	if dir := b.disks.monitor.Load().blockedDir(2); dir != "" {
 		return stalledMessage(dir)

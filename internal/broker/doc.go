@@ -1,3 +1,3 @@
-// Package broker puts a node together: who gets which door, in which order
-// things start and stop. It knows no business.
+// Package broker assembles a node: it wires the components together and starts and stops them in order. It contains
+// no domain logic.
 package broker

@@ -13,23 +13,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A node of several has to answer the others before it can answer clients: they need
-// its vote to find a controller, and it needs one to know its partitions.
+// A node in a multi-node cluster must serve other nodes before it can serve clients. They need its vote to elect a
+// controller, and it needs the controller to learn its partitions.
 
-// earlyPatience is how long a client is kept waiting. He comes again.
+// earlyPatience is how long a client waits during startup before it is disconnected and has to retry.
 const earlyPatience = 10 * time.Second
 
-// early is a connection that came before clients are answered.
+// early is the session of a connection accepted before clients are served.
 type early struct {
 	ctx     context.Context
 	conn    *listener.Conn
 	serving <-chan struct{}
 	whole   func(*listener.Conn) listener.Session
 	nodes   listener.Session
-	session listener.Session // Nil until clients are answered.
+	session listener.Session // Nil until clients are served.
 }
 
-// receive makes the sessions of connections by a listener.
+// receive returns the session factory for a listener.
 func (b *Broker) receive(ctx context.Context, by config.Listener, at kafkaapi.Address) func(*listener.Conn) listener.Session {
 	serving := sync.OnceValue(func() func(*listener.Conn) listener.Session { return b.api.Serving(ctx, by, at) })
 	whole := func(c *listener.Conn) listener.Session { return serving()(c) }
@@ -48,7 +48,7 @@ func (b *Broker) receive(ctx context.Context, by config.Listener, at kafkaapi.Ad
 	}
 }
 
-// serves reports whether clients are answered.
+// serves reports whether the node serves clients yet.
 func (b *Broker) serves() bool {
 	select {
 	case <-b.serving:
@@ -58,8 +58,7 @@ func (b *Broker) serves() bool {
 	}
 }
 
-// Handle implements [listener.Session]. What nodes ask is answered at once, all else
-// when it can be.
+// Handle implements [listener.Session]. Inter-broker requests are served immediately, and others wait for startup.
 func (e *early) Handle(frame []byte, a *listener.Answer) {
 	if e.session == nil {
 		select {
@@ -77,7 +76,7 @@ func (e *early) Handle(frame []byte, a *listener.Answer) {
 		case <-e.ctx.Done():
 			a.Hangup()
 			return
-		case <-time.After(earlyPatience): // Who has gone is noticed by reading only.
+		case <-time.After(earlyPatience): // Only a read would detect a disconnected client.
 			a.Hangup()
 			return
 		}
@@ -93,14 +92,14 @@ func (e *early) Close() {
 	}
 }
 
-// dropped tells of a connection that ended by an error.
+// dropped reports a connection that ended with an error.
 func (b *Broker) dropped(remote net.Addr, err error) {
 	if b.serves() {
 		b.api.Dropped(remote, err)
 	}
 }
 
-// noReplicas are the partitions of a node that has not opened them.
+// noReplicas stands in for the replicas before they are open.
 type noReplicas struct{}
 
 // Partition implements [kafkaapi.Replicas].

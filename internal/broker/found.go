@@ -25,25 +25,25 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// promiseFile holds which cluster a node has agreed to found, beside the metadata log.
-// It is there until the log is.
+// promiseFile records which cluster a node has agreed to bootstrap. It is in the metadata directory until the
+// metadata log exists.
 const promiseFile = "barnabas-founding"
 
 // maxPromise is far above what five members take.
 const maxPromise = 1 << 16
 
-// candidate is this node while it founds a cluster with others. The machine decides; this
-// asks, answers, and keeps the promise.
+// candidate is this node while it bootstraps a cluster with others. The state machine decides; candidate does the
+// network I/O and persists the promise.
 type candidate struct {
 	b       *Broker
 	dir     string
-	way     string // The listener by which nodes reach each other.
+	way     string // The inter-broker listener.
 	peers   *peers.Peers
 	mu      sync.Mutex // Guards machine.
 	machine *bootstrap.Machine
 }
 
-// readPromise returns what a node has promised, nil if nothing.
+// readPromise returns the persisted bootstrap promise, or nil.
 func readPromise(fsys vfs.FS, dir string) (*bootstrap.Promise, error) {
 	path := filepath.Join(dir, promiseFile)
 	b, err := vfs.ReadFile(fsys, path, maxPromise)
@@ -63,8 +63,8 @@ func readPromise(fsys vfs.FS, dir string) (*bootstrap.Promise, error) {
 	return p, nil
 }
 
-// found makes this node one of those that found a cluster. It says who the node is then
-// or, if there is a cluster by now, where.
+// found bootstraps a cluster with other nodes. It returns the node's identity or, if a cluster already exists, its
+// address.
 func (b *Broker) found(ctx context.Context, dir string, promise *bootstrap.Promise, want datadir.Identity) (id datadir.Identity, cluster string, err error) {
 	founders := b.config.Cluster.Founders
 	if promise != nil {
@@ -104,7 +104,7 @@ func (b *Broker) found(ctx context.Context, dir string, promise *bootstrap.Promi
 	return want, "", err
 }
 
-// stand makes this node a candidate, whom others can ask until stop is called.
+// stand makes this node a candidate that responds to other nodes until stop is called.
 func (b *Broker) stand(dir string, me bootstrap.Status) (c *candidate, stop func(), err error) {
 	door := b.config.NodeDoor()
 	if door.Port == 0 {
@@ -133,7 +133,7 @@ func (b *Broker) stand(dir string, me bootstrap.Status) (c *candidate, stop func
 	}, nil
 }
 
-// lockNew makes a data directory, and keeps other processes out of it.
+// lockNew creates and locks a data directory.
 func (b *Broker) lockNew(dir string) (interface{ Close() error }, error) {
 	if err := datadir.MakeDir(b.opts.FS, dir); err != nil {
 		return nil, explain(dir, err)
@@ -142,7 +142,7 @@ func (b *Broker) lockNew(dir string) (interface{ Close() error }, error) {
 	return lock, explain(dir, err)
 }
 
-// placeOf is where others reach a listener.
+// placeOf returns the address at which other nodes reach a listener.
 func (b *Broker) placeOf(door config.Listener) string {
 	for _, a := range slices.Concat(b.config.Advertised, b.config.AdvertisedNodes) {
 		if a.Name == door.Name {
@@ -155,8 +155,8 @@ func (b *Broker) placeOf(door config.Listener) string {
 	return door.Address()
 }
 
-// askAll asks all nodes that are known what they are, and returns when each has answered
-// or failed. An error says of which names no address is known.
+// askAll queries the status of all known nodes and waits until each has responded or failed. The error lists names
+// that did not resolve.
 func (c *candidate) askAll(ctx context.Context) (unknown error) {
 	all, unknown := c.b.finder.Look(ctx)
 	c.mu.Lock()
@@ -185,7 +185,7 @@ func (c *candidate) ask(ctx context.Context, address string) {
 	c.machine.Heard(question, address, s)
 }
 
-// exchange tells a node what this one is, and returns what that one is.
+// exchange sends this node's status to a node and returns that node's status.
 func exchange(ctx context.Context, p *peers.Peers, address string, me bootstrap.Status) (s bootstrap.Status, err error) {
 	question, err := bootstrap.Question(me)
 	if err != nil {
@@ -198,8 +198,8 @@ func exchange(ctx context.Context, p *peers.Peers, address string, me bootstrap.
 	return bootstrap.Answered(answer)
 }
 
-// next does what follows, and returns where a cluster is if there is one, or why this node
-// waits. A promise that may or may not be on disk ends it: the next start knows.
+// next advances the state machine. It returns the address of an existing cluster, or why this node is waiting.
+// Failing to persist a promise is fatal, because only the next startup can tell whether it is on disk.
 func (c *candidate) next() (cluster string, why, failed error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -222,7 +222,7 @@ func (c *candidate) next() (cluster string, why, failed error) {
 	}
 }
 
-// introduce answers a node that asks what this one is.
+// introduce responds to a status query from another node.
 func introduce(q *wire.EnvelopeRequest, me func(asker bootstrap.Status) bootstrap.Status) wire.Response {
 	r := wire.NewEnvelopeResponse()
 	asker, err := bootstrap.Asker(q.RequestData)
@@ -235,7 +235,7 @@ func introduce(q *wire.EnvelopeRequest, me func(asker bootstrap.Status) bootstra
 	return r
 }
 
-// status is what this node says of itself when it belongs to a cluster.
+// status returns this node's status as a cluster member.
 func (b *Broker) status() bootstrap.Status {
 	name, host, port := b.endpoint()
 	return bootstrap.Status{
@@ -244,8 +244,8 @@ func (b *Broker) status() bootstrap.Status {
 	}
 }
 
-// founders are the voters of a cluster that this node has promised to found, and belongs
-// to by now; nil if it has not, or it is another one.
+// founders returns the initial voters from the bootstrap promise, or nil if there is no promise for this node's
+// cluster.
 func (b *Broker) founders() ([]raft.Voter, error) {
 	p, err := readPromise(b.opts.FS, b.metadata.Path())
 	if err != nil || p == nil || p.Cluster != b.ClusterID() {
@@ -264,7 +264,7 @@ func (b *Broker) founders() ([]raft.Voter, error) {
 	return voters, nil
 }
 
-// forgetPromise removes what the metadata log knows by now.
+// forgetPromise removes the promise file once the metadata log has its contents.
 func (b *Broker) forgetPromise() error {
 	err := b.opts.FS.Remove(filepath.Join(b.metadata.Path(), promiseFile))
 	if errors.Is(err, fs.ErrNotExist) {

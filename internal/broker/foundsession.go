@@ -22,7 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// serve answers other nodes until the function is called that it returns.
+// serve responds to other nodes until the returned function is called.
 func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(), err error) {
 	var secret *tls.Config
 	if door.Encrypted() {
@@ -59,7 +59,7 @@ func (c *candidate) serve(open net.Listener, door config.Listener) (stop func(),
 	}, nil
 }
 
-// usersAt are those who can log in at a listener before there are metadata.
+// usersAt returns the users that can authenticate on a listener before there is any metadata.
 func (c *candidate) usersAt(ctx context.Context, listener string) *authn.Users {
 	s := c.b.config.Logins(listener)
 	u := &authn.Users{Plain: s.Plain, Secret: []byte(rand.Text())}
@@ -70,14 +70,14 @@ func (c *candidate) usersAt(ctx context.Context, listener string) *authn.Users {
 	return u
 }
 
-// candidateSession is a connection to a node that founds a cluster. Others may ask what it
-// is, and nobody may ask anything else.
+// candidateSession is a connection to a bootstrapping node. Besides the handshake, it serves only status queries
+// from other nodes.
 type candidateSession struct {
 	*candidate
 	conn *listener.Conn
-	told *sync.Once // Of all connections: why a token was refused.
+	told *sync.Once // Logs one token rejection across all connections.
 
-	// Nil where nodes do not log in.
+	// Nil if nodes do not use SASL.
 	login    *config.NodeLogin
 	own      *authn.Own
 	users    *authn.Users
@@ -85,7 +85,7 @@ type candidateSession struct {
 	refused  bool
 }
 
-// isNode is decided without rules of access: there are none yet.
+// isNode reports whether the peer is a cluster node. There are no ACLs yet.
 func (s *candidateSession) isNode() bool {
 	c := s.b.config
 	switch {
@@ -101,7 +101,7 @@ func (s *candidateSession) isNode() bool {
 	return s.own.Is(s.dialogue.User()) || c.Cluster.IsForNodes(s.way)
 }
 
-// logIn gives a connection one try.
+// logIn allows one SASL authentication attempt per connection.
 func (s *candidateSession) logIn(q wire.Request) wire.Response {
 	switch q := q.(type) {
 	case *wire.SaslHandshakeRequest:
@@ -113,7 +113,7 @@ func (s *candidateSession) logIn(q wire.Request) wire.Response {
 			r.ErrorCode = int16(wire.UnsupportedSaslMechanism)
 			return r
 		}
-		s.dialogue, _ = s.users.Begin(s.login.Mechanism) // The configuration has no other than those that work.
+		s.dialogue, _ = s.users.Begin(s.login.Mechanism) // The configuration accepts only supported mechanisms.
 		return r
 	case *wire.SaslAuthenticateRequest:
 		if s.dialogue == nil || s.refused || s.dialogue.User() != "" {
@@ -163,7 +163,7 @@ func (s *candidateSession) answer(q wire.Request) wire.Response {
 	switch q := q.(type) {
 	case *wire.ApiVersionsRequest:
 		if q.ClientSoftwareName != peers.SoftwareName {
-			return nil // A client comes again, and would give up where it is told of nothing that it needs.
+			return nil // A disconnected client retries, but would give up on a response without the APIs it needs.
 		}
 		r := wire.NewApiVersionsResponse()
 		for _, k := range []wire.Key{wire.SaslHandshakeKey, wire.ApiVersionsKey, wire.SaslAuthenticateKey, wire.EnvelopeKey} {

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// startGossip begins to tell other nodes where this one is, and to hear of them.
+// startGossip starts exchanging addresses with other nodes.
 func (b *Broker) startGossip(ctx context.Context) error {
 	c := &b.config.Cluster.Gossip
 	if c.Listen == "" {
@@ -34,7 +34,7 @@ func (b *Broker) startGossip(ctx context.Context) error {
 	return nil
 }
 
-// tellGossip says to which cluster this node belongs by now, and where it is.
+// tellGossip announces this node's cluster, id and address.
 func (b *Broker) tellGossip() error {
 	if b.gossip == nil {
 		return nil
@@ -42,7 +42,7 @@ func (b *Broker) tellGossip() error {
 	return b.gossip.Tell(discovery.Tags{Address: b.status().Address, Node: b.self(), Cluster: b.ClusterID()})
 }
 
-// heard are the addresses of other nodes by gossip.
+// heard returns the addresses of other nodes learned by gossip.
 func (b *Broker) heard() []string {
 	switch {
 	case b.gossip == nil:
@@ -53,7 +53,7 @@ func (b *Broker) heard() []string {
 	return b.gossip.Addresses(b.ClusterID())
 }
 
-// moved is where a node of this cluster is by now, if it gossips.
+// moved returns the gossiped address of a node in this cluster, or "".
 func (b *Broker) moved(id model.NodeID) string {
 	if b.gossip == nil {
 		return ""

@@ -24,8 +24,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 )
 
-// serveHTTP serves /metrics, /live, /ready and /cluster, and Go's profiles if they are
-// asked for, from the beginning of a start on. A port that is taken is an error only if somebody asked for it.
+// serveHTTP serves /metrics, /live, /ready, /cluster and optionally Go's profiles, from the beginning of startup. A
+// port in use is an error only if http.listen was set explicitly.
 func (b *Broker) serveHTTP() error {
 	if b.config.HTTPListen == "" {
 		return nil
@@ -57,38 +57,35 @@ func (b *Broker) serveHTTP() error {
 }
 
 const (
-	// maxScrapes is how many scrapes may run at a time: more is a mistake, or
-	// somebody who wants the broker busy.
+	// maxScrapes bounds concurrent scrapes. More indicate a misconfiguration or an attack.
 	maxScrapes = 4
-	// writeTimeout is how long somebody may take to read an answer, far more than
-	// Prometheus waits: who does not read would else keep a place among maxScrapes.
-	// Profiles have theirs in addition.
+	// writeTimeout is how long a client may take to read a response, far more than Prometheus waits. Without it, a
+	// client that does not read would hold one of the maxScrapes slots. Profiles add their own duration.
 	writeTimeout = 30 * time.Second
-	// idleTimeout is how long a connection may rest between two requests: a few
-	// times what lies between two scrapes.
+	// idleTimeout is how long a connection may be idle: a few scrape intervals.
 	idleTimeout = 5 * time.Minute
 )
 
-// pageServer bounds how long strangers may keep a connection.
+// pageServer returns an HTTP server with timeouts that bound how long any client can hold a connection.
 func pageServer(pages http.Handler, to *slog.Logger) *http.Server {
 	return &http.Server{
 		Handler: pages, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(pageLog{to}, "", 0),
 	}
 }
 
-// pageLog takes what the server of pages has to say, which would else go past the node's log and its format.
+// pageLog routes the HTTP server's errors to the node's logger.
 type pageLog struct{ to *slog.Logger }
 
 func (p pageLog) Write(line []byte) (int, error) {
 	level := slog.LevelWarn
-	if bytes.Contains(line, []byte("TLS handshake error")) { // Whoever reaches the port can have that said, as often as he likes.
+	if bytes.Contains(line, []byte("TLS handshake error")) { // Any client can trigger this at will.
 		level = slog.LevelDebug
 	}
 	p.to.Log(context.Background(), level, "HTTP request failed", "err", string(bytes.TrimSpace(line)))
 	return len(line), nil
 }
 
-// askLogin lets in who knows a name and a password. Whether the broker lives, everybody may know.
+// askLogin requires HTTP basic authentication, except for /live and /ready.
 func askLogin(want string, pages http.Handler) http.Handler {
 	if want == "" {
 		return pages
@@ -108,8 +105,7 @@ func askLogin(want string, pages http.Handler) http.Handler {
 	})
 }
 
-// pages are what the port answers. Nothing of it goes through the default mux,
-// where packages register what they like.
+// pages returns the HTTP handler. It avoids the default mux, on which any package can register handlers.
 func (b *Broker) pages() http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), b.Collector())
@@ -128,11 +124,10 @@ func (b *Broker) pages() http.Handler {
 	return mux
 }
 
-// notReady says why the node cannot do what it is for: "" if it serves and none
-// of its partitions is offline.
+// notReady returns why the node is not ready, or "" if it is serving and has no offline partitions.
 func (b *Broker) notReady() string {
 	if why := b.stallReason(); why != "" {
-		return why // Else the question would wait, too.
+		return why // The checks below would block.
 	}
 	if dir := b.disks.monitor.Load().blockedDir(1); dir != "" {
 		return stalledMessage(dir)
@@ -160,7 +155,7 @@ func (b *Broker) answerReady(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	io.WriteString(w, "ready\n")
-	for _, d := range b.allDirs() { // Reading and deleting go on, so it stays ready.
+	for _, d := range b.allDirs() { // Reads and deletions still work, so the node stays ready.
 		if d.Refuses() {
 			fmt.Fprintf(w, "%s is full: records are refused until there is space\n", d.Path())
 		}
@@ -176,5 +171,5 @@ func (b *Broker) stopHTTP(ctx context.Context) {
 	}
 }
 
-// Collector has the node's metrics, for a registry.
+// Collector returns the Prometheus collector for the node's metrics.
 func (b *Broker) Collector() prometheus.Collector { return &collector{b} }

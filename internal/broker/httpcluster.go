@@ -15,15 +15,13 @@ import (
 )
 
 const (
-	// clusterPatience is how long the page about the cluster may take: without a controller
-	// that is some seconds.
+	// clusterPatience is the timeout for /cluster, which takes several seconds without a controller.
 	clusterPatience = 10 * time.Second
-	// maxClusterPages is how many may be made at a time: each looks at all partitions.
+	// maxClusterPages bounds concurrent /cluster requests, each of which examines all partitions.
 	maxClusterPages = 2
 )
 
-// answerCluster tells how the cluster is, as cluster status --json does: this node is asked
-// like any other.
+// answerCluster serves the same report as cluster status --json, by querying this node as a client.
 func (b *Broker) answerCluster() http.HandlerFunc {
 	busy := make(chan struct{}, maxClusterPages)
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -44,11 +42,11 @@ func (b *Broker) answerCluster() http.HandlerFunc {
 		w.Header().Set("Content-Type", "application/json")
 		e := json.NewEncoder(w)
 		e.SetEscapeHTML(false)
-		_ = e.Encode(h) // Who asked has gone.
+		_ = e.Encode(h) // Fails only if the client has disconnected.
 	}
 }
 
-// examine asks the node over a connection that leaves no process, as a client of its first listener would.
+// examine queries this node over an in-process connection, as a client of its first client listener.
 func (b *Broker) examine(ctx context.Context) (*health.Cluster, error) {
 	if !b.ready.Load() {
 		return nil, errors.New("not ready")
@@ -70,7 +68,7 @@ func (b *Broker) examine(ctx context.Context) (*health.Cluster, error) {
 	return health.Examine(ctx, c, b.opts.Now())
 }
 
-// forClients is the first listener that nodes do not have to themselves, and where its clients find the node.
+// forClients returns the first listener that is not reserved for nodes, and its advertised address.
 func (b *Broker) forClients() (name string, at kafkaapi.Address) {
 	for _, l := range b.Bound() {
 		if b.config.Cluster.OwnListener && l.Name == b.config.Cluster.Listener {

@@ -18,9 +18,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// identify says who a node with a new data directory is: one that founds a cluster, alone
-// or with others, or one of the cluster that it is told to join. A promise to found one
-// holds whatever the configuration says by now.
+// identify determines the identity of a node with a new data directory. The node bootstraps a cluster, alone or
+// with others, or joins the configured one. A persisted bootstrap promise overrides the configuration.
 func (b *Broker) identify(ctx context.Context, dir string, want datadir.Identity) (datadir.Identity, error) {
 	promise, err := readPromise(b.opts.FS, dir)
 	if err != nil {
@@ -50,12 +49,10 @@ func (b *Broker) joinsRunningCluster(ctx context.Context) bool {
 	return slices.ContainsFunc(seeds, func(at string) bool { return knock(ctx, b.calling("joining"), at) == nil })
 }
 
-// join gets an id in a cluster, which no other node has. It never founds one, but waits
-// until a seed answers.
+// join obtains a unique node id from an existing cluster. It never bootstraps one, but waits until a seed responds.
 //
-// The id is registered for the directory before anything is written: two nodes that
-// join at the same time get two. Who crashes in between leaves one behind that nobody
-// uses.
+// The id is registered for the directory before anything is written, so nodes that join concurrently get different
+// ids. A crash in between leaves an unused registration.
 func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Identity, error) {
 	directory, err := model.NewUUID(rand.Reader)
 	if err != nil {
@@ -83,19 +80,19 @@ func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Ident
 		if err != nil {
 			return errors.Join(explainStranger(err, seed), unknown)
 		}
-		if b.config.Cluster.ControllerOnly { // It has an id, and registers when it knows the metadata.
+		if b.config.Cluster.ControllerOnly { // It has a configured id, and registers once it has the metadata.
 			want.Cluster = cluster
 			return nil
 		}
 		q := wire.NewBrokerRegistrationRequest()
 		q.ClusterID, q.IncarnationID, q.LogDirs = cluster, incarnation, []model.UUID{directory}
 		if q.BrokerID = int32(want.Node); want.Node == model.NoNode {
-			if free == 0 || highest != free { // Else it may be this node's: the answer was lost.
+			if free == 0 || highest != free { // Otherwise the id may be this node's, from an attempt whose response was lost.
 				free = max(free, highest+1, highestController(ctx, p, seed)+1)
 			}
 			q.BrokerID = int32(free)
 		}
-		for _, l := range b.config.Doors() { // The real ones come when they are open. A Kafka's controller does not survive port 0.
+		for _, l := range b.config.Doors() { // Placeholders until the listeners are open. Port 0 would crash a Kafka controller.
 			x := wire.Extend(&q.Listeners)
 			x.Name, x.Host, x.Port = l.Name, cmp.Or(l.Host, "localhost"), uint16(max(l.Port, 1))
 		}
@@ -120,8 +117,8 @@ func (b *Broker) join(ctx context.Context, want datadir.Identity) (datadir.Ident
 	return want, err
 }
 
-// compare warns if the addresses of other nodes lead to another cluster than this node's, where
-// checkCluster could not see that: they came up later, or are Kafka's. A node that serves is not ended for it.
+// compare warns if the seeds belong to another cluster and checkCluster could not detect it, because they started
+// later or run Kafka. A serving node is not stopped for this.
 func (b *Broker) compare(ctx context.Context) {
 	for ; ctx.Err() == nil; pause(ctx, sayWaiting) {
 		b.finder.Known()
@@ -139,7 +136,7 @@ func (b *Broker) compare(ctx context.Context) {
 	}
 }
 
-// explainStranger says what to do where another node serves this one as it does clients.
+// explainStranger adds advice to the error from a node that treats this one as a client.
 func explainStranger(err error, address string) error {
 	if errors.Is(err, conn.ErrUnsupported) {
 		return fmt.Errorf("%s did not accept this node as a cluster member: a secured cluster requires its cluster.key; with authentication or an "+
@@ -149,15 +146,15 @@ func explainStranger(err error, address string) error {
 	return err
 }
 
-// errSilence says that gossip has brought no address.
+// errSilence means that gossip has found no address.
 var errSilence = errors.New("no node found by gossip")
 
-// lookAround asks a node for its cluster, and for the highest id that a node of it has.
+// lookAround asks a node for its cluster id and the highest node id in that cluster.
 func lookAround(ctx context.Context, p *peers.Peers, seed string) (cluster string, highest model.NodeID, err error) {
 	q := wire.NewDescribeClusterRequest()
 	q.IncludeFencedBrokers = true
 	r, err := peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
-	if err == nil && r.ErrorCode == int16(wire.MismatchedEndpointType) { // The controllers' listener of a Kafka knows only them.
+	if err == nil && r.ErrorCode == int16(wire.MismatchedEndpointType) { // A Kafka controller listener describes only controllers.
 		q.IncludeFencedBrokers, q.EndpointType = false, 2
 		r, err = peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
 	}
@@ -173,8 +170,8 @@ func lookAround(ctx context.Context, p *peers.Peers, seed string) (cluster strin
 	return r.ClusterID, highest, nil
 }
 
-// seeds are where other nodes may be. A name that stands for all of them stands for this
-// one, too.
+// seeds returns the possible addresses of other nodes. It filters out this node, to which a shared DNS name also
+// resolves.
 func (b *Broker) seeds() []string {
 	_, host, port := b.endpoint()
 	self := net.JoinHostPort(host, strconv.Itoa(int(port)))

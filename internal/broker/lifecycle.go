@@ -21,22 +21,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A node of several lives like this: it registers with the active controller, which
-// fences it; its heartbeats say that it has seen that, and it is let in; when it stops
-// it waits until it leads nothing. A node that is alone decides all of that by itself,
-// at once: see Broker.registerAlone.
+// A broker in a multi-node cluster registers with the active controller and starts out fenced. It is unfenced once
+// its heartbeats show that it has applied its registration. At shutdown it waits until it leads no partitions. A
+// single node does all of this locally: see Broker.registerAlone.
 
 const (
-	// registerPatience is how long one registration may take. There is always another.
+	// registerPatience is the timeout for one registration attempt. Attempts are retried.
 	registerPatience = 10 * time.Second
-	// stopLeading is how long a node that stops waits until others lead in its place.
+	// stopLeading is the timeout for a controlled shutdown.
 	stopLeading = 20 * time.Second
-	// sayFirst is when it is first said that a start waits for other nodes, sayWaiting how
-	// often after that.
+	// sayFirst is the delay before startup first logs that it is waiting for other nodes, and sayWaiting is the
+	// interval after that.
 	sayFirst, sayWaiting = 2 * time.Second, 10 * time.Second
 )
 
-// enter makes this node one of its cluster.
+// enter registers this node with its cluster.
 func (b *Broker) enter(ctx context.Context) error {
 	if b.isAlone() && !b.config.Cluster.ControllerOnly {
 		return b.registerAlone(ctx)
@@ -56,8 +55,8 @@ func (b *Broker) enter(ctx context.Context) error {
 	return b.register(ctx)
 }
 
-// awaitQuorum waits until this node knows what the others have decided. If that takes long it finds out why: the
-// quorum only knows that no answer came.
+// awaitQuorum waits until this node has caught up with the metadata log. If that is slow, it diagnoses the cause,
+// because the quorum knows only that no response arrived.
 func (b *Broker) awaitQuorum(ctx context.Context) error {
 	soon, cancel := context.WithTimeout(ctx, registerPatience/2)
 	defer cancel()
@@ -77,7 +76,7 @@ func (b *Broker) awaitQuorum(ctx context.Context) error {
 	return cmp.Or(why, err)
 }
 
-// whatKeeps says what is in the way of a voter's answers, if that can be seen.
+// whatKeeps returns the reason why a voter does not respond, if it can find one.
 func (b *Broker) whatKeeps(ctx context.Context, voter model.NodeID, at string) error {
 	if err := knock(ctx, b.calling("starting"), at); err != nil {
 		return explainStranger(err, at)
@@ -88,13 +87,12 @@ func (b *Broker) whatKeeps(ctx context.Context, voter model.NodeID, at string) e
 	return nil
 }
 
-// isAlone reports whether this node is all there is of its cluster.
+// isAlone reports whether this node is the only one in its cluster.
 func (b *Broker) isAlone() bool {
 	return b.cluster.Leads() && b.quorum.IsAlone() && !hasOthers(b.quorum.Image())
 }
 
-// registerAlone registers the only node there is, and elects it anew for its
-// partitions.
+// registerAlone registers a single node and re-elects it for its partitions.
 func (b *Broker) registerAlone(ctx context.Context) error {
 	me := metadata.Broker{ID: b.self(), Rack: b.config.Rack, Endpoints: b.endpoints(), Features: controller.Supported(b.config)}
 	if b.isDirect(ctx) {
@@ -110,11 +108,10 @@ func (b *Broker) registerAlone(ctx context.Context) error {
 	})
 }
 
-// entryPatience is how long a start waits until the node is let in: it has partitions to
-// lead from then on.
+// entryPatience is how long startup waits for the broker to be unfenced, after which it can lead partitions.
 const entryPatience = 30 * time.Second
 
-// awaitEntry begins to send heartbeats, and returns when the node is let in.
+// awaitEntry starts the heartbeats and waits until the broker is unfenced.
 func (b *Broker) awaitEntry(ctx context.Context) {
 	beating, cancel := context.WithCancel(ctx)
 	b.beating = cancel
@@ -127,14 +124,14 @@ func (b *Broker) awaitEntry(ctx context.Context) {
 	b.running.Go(func() { b.live(beating, in) })
 	select {
 	case <-let:
-		if b.sendsHeartbeats() { // Until its own image says so, it would leave itself out of its answers.
+		if b.sendsHeartbeats() { // Until its own image shows it unfenced, the broker would omit itself from responses.
 			soon, cancel := context.WithTimeout(ctx, sayFirst)
 			defer cancel()
-			_ = b.cluster.CatchUp(soon) // It is in, whether it hears of that in time or not.
+			_ = b.cluster.CatchUp(soon) // The broker is unfenced even if this times out.
 		}
 	case <-time.After(entryPatience):
 		b.log("broker").Warn("the controller has not unfenced this broker yet")
-	case <-b.opts.GiveUp: // It can be stopped from now on.
+	case <-b.opts.GiveUp: // Stop can be called from here on.
 	case <-ctx.Done():
 	}
 }
@@ -157,7 +154,7 @@ func (b *Broker) endpoint() (listener, host string, port uint16) {
 	return e.Listener, e.Host, e.Port
 }
 
-// registration is how this node asks to be taken into a cluster.
+// registration builds this node's BrokerRegistration request.
 func (b *Broker) registration(ctx context.Context, incarnation model.UUID) *wire.BrokerRegistrationRequest {
 	q := wire.NewBrokerRegistrationRequest()
 	q.BrokerID, q.ClusterID, q.IncarnationID, q.Rack = int32(b.self()), b.ClusterID(), incarnation, b.config.Rack
@@ -175,25 +172,25 @@ func (b *Broker) registration(ctx context.Context, incarnation model.UUID) *wire
 		if epoch := d.CleanEpoch(); i == 0 || epoch == q.PreviousBrokerEpoch {
 			q.PreviousBrokerEpoch = epoch
 		} else {
-			q.PreviousBrokerEpoch = -1 // One of them is not as it was.
+			q.PreviousBrokerEpoch = -1 // The directories disagree about the last clean shutdown.
 		}
 	}
 	return q
 }
 
-// addFeatures says what this node can do.
+// addFeatures adds this node's supported features to a registration.
 func (b *Broker) addFeatures(q *wire.BrokerRegistrationRequest) {
 	for _, f := range controller.Supported(b.config) {
 		if f.Name == controller.SyncedVersion && slices.ContainsFunc(b.dirs, replicas.Copied) {
-			continue // What a backup holds was synced once, and is not all that was.
+			continue // A backup is synced but may be incomplete.
 		}
 		x := wire.Extend(&q.Features)
 		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
 	}
 }
 
-// register makes this node one of the cluster, and returns when its image says so. It
-// waits for a controller as long as it takes.
+// register registers this broker and returns once its image includes the registration. It waits indefinitely for a
+// controller.
 func (b *Broker) register(ctx context.Context) error {
 	incarnation, err := model.NewUUID(rand.Reader)
 	if err != nil {
@@ -215,19 +212,19 @@ func (b *Broker) register(ctx context.Context) error {
 	return b.quorum.Reached(ctx, model.Offset(answer.BrokerEpoch)+1)
 }
 
-// errRefused is a registration that will not be granted however often it is tried.
+// errRefused is a permanent rejection of a registration.
 var errRefused = errors.New("the cluster rejected this node")
 
-// errTaken says that another node has the id. It may be this one's last life, on a disk
-// that was replaced: then its session ends.
+// errTaken means that another node has the id. If that is this node's previous incarnation on a replaced disk, its
+// session will expire.
 var errTaken = fmt.Errorf("%w yet", errRefused)
 
-// refusedBroker says what a refusal of a registration means, and what to do.
+// refusedBroker converts a registration error code to an error with advice.
 func refusedBroker(e wire.ErrorCode, self model.NodeID) error {
 	switch e {
 	case wire.None:
 		return nil
-	case wire.InconsistentClusterID: // Who registers has just heard from its own cluster, so this passes.
+	case wire.InconsistentClusterID: // This node has just heard from its own cluster, so the error is transient.
 		return errors.New("a node of another cluster runs at the controller's address")
 	case wire.DuplicateBrokerRegistration:
 		return fmt.Errorf("%w: another node with node.id %d is alive: give this node another id, or stop the other node", errTaken, self)
@@ -239,10 +236,10 @@ func refusedBroker(e wire.ErrorCode, self model.NodeID) error {
 	return e
 }
 
-// ErrGivenUp says that [Options.GiveUp] ended a start.
+// ErrGivenUp means that [Options.GiveUp] aborted the startup.
 var ErrGivenUp = errors.New("stopped while waiting for other nodes")
 
-// untilGivenUp is a context for what waits for other nodes while the node starts.
+// untilGivenUp returns a context that [Options.GiveUp] cancels, for startup steps that wait for other nodes.
 func (b *Broker) untilGivenUp(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	b.running.Go(func() {
@@ -255,8 +252,8 @@ func (b *Broker) untilGivenUp(ctx context.Context) (context.Context, context.Can
 	return ctx, func() { cancel(nil) }
 }
 
-// patiently tries until it works, is refused for good, or ctx ends, and says from time
-// to time for what it waits.
+// patiently retries until try succeeds, is rejected permanently, or ctx ends. It periodically logs what it is
+// waiting for.
 func (b *Broker) patiently(ctx context.Context, what string, try func(context.Context) error) error {
 	var taken time.Time // Since when the controller has been saying that the node id is in use.
 	for said := b.opts.Now().Add(sayFirst - sayWaiting); ; {
@@ -284,7 +281,7 @@ func (b *Broker) patiently(ctx context.Context, what string, try func(context.Co
 	}
 }
 
-// heartbeat tells the active controller that this node lives, and returns what it says.
+// heartbeat sends a heartbeat to the active controller and returns the response.
 func (b *Broker) heartbeat(ctx context.Context, wantShutDown bool) (*wire.BrokerHeartbeatResponse, error) {
 	q := b.heartbeatRequest()
 	q.WantShutDown = wantShutDown
@@ -307,15 +304,14 @@ func (b *Broker) heartbeat(ctx context.Context, wantShutDown bool) (*wire.Broker
 	return answer, err
 }
 
-// sendsHeartbeats reports whether this node is a broker that others have to let in. The controllers
-// of one that does not vote may be Kafka's, which are no nodes of the image.
+// sendsHeartbeats reports whether this node is a broker that must send heartbeats. An observer's controllers may be
+// Kafka's, which the image does not list as nodes.
 func (b *Broker) sendsHeartbeats() bool {
 	c := &b.config.Cluster
 	return !c.ControllerOnly && (c.Observer && !b.cluster.Leads() || hasOthers(b.quorum.Image()))
 }
 
-// live sends heartbeats until ctx ends, as long as there are other nodes, and calls in
-// whenever this node has been let in.
+// live sends heartbeats while there are other nodes, until ctx ends. It calls in whenever the broker is unfenced.
 func (b *Broker) live(ctx context.Context, in func()) {
 	for ctx.Err() == nil {
 		if b.sendsHeartbeats() {
@@ -326,13 +322,13 @@ func (b *Broker) live(ctx context.Context, in func()) {
 		in()
 		select {
 		case <-b.company:
-			b.doors.machine.forget() // Nobody has tried it meanwhile.
+			b.doors.machine.forget() // The cached address has gone untested while the node was alone.
 		case <-ctx.Done():
 		}
 	}
 }
 
-// beat sends one heartbeat, and returns when the next is due.
+// beat sends one heartbeat and returns the delay until the next.
 func (b *Broker) beat(ctx context.Context, in func()) time.Duration {
 	answer, err := b.heartbeat(ctx, false)
 	switch {
@@ -353,14 +349,14 @@ func (b *Broker) beat(ctx context.Context, in func()) time.Duration {
 	return b.config.Cluster.HeartbeatInterval
 }
 
-// isRegistered reports whether the image has this life of the node. An answer that says otherwise is not
-// believed before: it may be that of another cluster's node at the controller's address.
+// isRegistered reports whether the image has this incarnation. Until it does not, a response that says otherwise is
+// distrusted: it may come from another cluster's node at the controller's address.
 func (b *Broker) isRegistered() bool {
 	me := b.quorum.Image().Broker(b.self())
 	return me != nil && me.Epoch == b.cluster.BrokerEpoch()
 }
 
-// registerAnew is for a node whose life the cluster has forgotten.
+// registerAnew registers again after the cluster has dropped this incarnation.
 func (b *Broker) registerAnew(ctx context.Context) error {
 	if err := b.checkTwin(ctx, b.quorum.Image()); err != nil {
 		return err
@@ -377,8 +373,8 @@ func (b *Broker) heartbeatSoon() {
 	}
 }
 
-// rest waits until the next heartbeat is due: at once where somebody waits for it, and where the controller is another one
-// than in the epoch in which the last was sent, and has not heard anybody.
+// rest waits until the next heartbeat is due. It returns early if a heartbeat is requested, or if the quorum epoch
+// has changed since the last one, because a new controller has no heartbeats yet.
 func (b *Broker) rest(ctx context.Context, d time.Duration, heard model.Epoch) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -409,8 +405,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// handOver lets other nodes lead what this one leads, before it stops. Where no
-// controller answers, the others are stopping, too, or cut off: nobody would lead.
+// handOver performs a controlled shutdown, moving leadership to other brokers. It gives up if no controller
+// responds: the other nodes are then stopping or unreachable too, and none could take over.
 func (b *Broker) handOver() {
 	if !b.config.ControlledShutdown() || !b.sendsHeartbeats() || b.cluster.BrokerEpoch() < 0 {
 		return
@@ -431,8 +427,8 @@ func (b *Broker) handOver() {
 	b.log("broker").Warn("controlled shutdown did not complete, stopping before leadership has moved")
 }
 
-// host is where a listener without an advertised address is reached: where it listens
-// or, if that is everywhere, an address of this machine.
+// host returns the host of a listener without an advertised address: its bound address or, for a wildcard, an
+// address of this machine.
 func (l *listeners) host(name string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -444,7 +440,7 @@ func (l *listeners) host(name string) string {
 	return loopback
 }
 
-// order is where a listener stands in the configuration.
+// order returns a listener's index in the configuration.
 func (l *listeners) order(name string) int {
 	return slices.IndexFunc(l.b.config.Doors(), func(c config.Listener) bool { return c.Name == name })
 }

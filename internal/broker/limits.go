@@ -15,8 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// limits keeps the gate of the listeners to what the configuration and the
-// quotas of addresses say.
+// limits applies the configured connection limits and IP quotas to the listeners' gate.
 type limits struct {
 	broker *Broker
 	gate   *listener.Gate
@@ -25,7 +24,7 @@ type limits struct {
 	mu      sync.Mutex // Held while the gate is given new limits.
 	servers []*listener.Server
 	hosts   map[string][]netip.Addr
-	end     model.Offset // Of the newest image whose limits the gate has.
+	end     model.Offset // End offset of the latest image applied.
 }
 
 // newLimits makes the gate, with the limits of an image.
@@ -36,9 +35,8 @@ func newLimits(ctx context.Context, b *Broker, image *metadata.Image) *limits {
 	return l
 }
 
-// set takes over the limits of an image, if it is not older than the last one.
-// Names of hosts are looked up behind the caller's back, who may be the
-// metadata log, and count from then on.
+// set applies the limits of an image, unless it is older than the last one. The caller may be the metadata
+// publisher, so host names are resolved in the background and take effect afterwards.
 func (l *limits) set(image *metadata.Image) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,15 +61,14 @@ func (l *limits) set(image *metadata.Image) {
 	}
 }
 
-// watch makes a server one that has to close connections when there are too
-// many.
+// watch registers a server that must shed connections when there are too many.
 func (l *limits) watch(s *listener.Server) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.servers = append(l.servers, s)
 }
 
-// configIn is the configuration that holds in an image.
+// configIn returns the effective configuration for an image.
 func (b *Broker) configIn(image *metadata.Image) *config.Broker {
 	return b.configs.In(image)
 }
@@ -101,7 +98,7 @@ func (l *limits) overrides(cfg *config.Broker, unknown map[string]bool) map[neti
 	return out
 }
 
-// addresses are the quotas of addresses.
+// addresses returns the connection rate quotas by IP address.
 func (l *limits) addresses(image *metadata.Image, unknown map[string]bool) quota.Limits {
 	bounds := map[quota.Part]float64{}
 	image.Quotas(func(q *metadata.Quota) bool {
@@ -121,8 +118,7 @@ func (l *limits) addresses(image *metadata.Image, unknown map[string]bool) quota
 	return quota.Addresses(bounds)
 }
 
-// host are the addresses of a host; of a name that was not looked up yet, none
-// so far.
+// host returns a host's addresses. For an unresolved name it returns none and adds the name to unknown.
 func (l *limits) host(name string, unknown map[string]bool) []netip.Addr {
 	if name == "" {
 		return nil
@@ -143,7 +139,7 @@ func isHost(ctx context.Context, name string) bool {
 	return err == nil && len(found) > 0
 }
 
-// lookUpTime is how long names may be looked up.
+// lookUpTime is the timeout for resolving host names.
 const lookUpTime = 10 * time.Second
 
 func (l *limits) lookUp(names map[string]bool) {

@@ -18,30 +18,29 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 )
 
-// listeners are the doors of the node: those of its file, and those that were
-// added while it ran. As in Kafka a listener is known by its name: another
-// address for the same name does not count before the next start.
+// listeners holds the node's static and dynamically added listeners. As in Kafka, a listener is identified by name,
+// so a new address for an existing name takes effect only after a restart.
 type listeners struct {
 	b    *Broker
-	news chan struct{} // Something else is wanted.
-	// machine is where they are, if they listen everywhere.
+	news chan struct{} // Signalled when wanted changes.
+	// machine supplies the address of wildcard listeners.
 	machine machine
 	mu      struct {
 		sync.Mutex
 		open    []*door
-		wanted  *config.Broker // Its listeners.
+		wanted  *config.Broker // The desired configuration.
 		stopped bool
 	}
 }
 
-// door is one listener and what serves it.
+// door is one listener and its server.
 type door struct {
 	config.Listener
 	net    net.Listener
 	keeper *keystore.Keeper // Nil without TLS.
-	tls    *config.TLS      // What the keeper was told.
-	server *listener.Server // Nil until clients are let in.
-	giveUp func()           // Ends what requests wait for.
+	tls    *config.TLS      // The keeper's current settings.
+	server *listener.Server // Nil until connections are accepted.
+	giveUp func()           // Cancels waiting requests.
 }
 
 // Bound is a listener and the address it got.
@@ -51,7 +50,7 @@ type Bound struct {
 	TLS  bool
 }
 
-// Bound are the listeners and their addresses.
+// Bound returns the listeners and their bound addresses.
 func (b *Broker) Bound() (all []Bound) {
 	b.doors.mu.Lock()
 	defer b.doors.mu.Unlock()
@@ -63,10 +62,9 @@ func (b *Broker) Bound() (all []Bound) {
 
 func (l *listeners) init(b *Broker) { l.b, l.news = b, make(chan struct{}, 1) }
 
-// openAll opens the listeners that are wanted at the start. What was set while
-// the node ran must not keep it from starting, for then nobody could take it
-// back: where it cannot be opened the node's own address of that name is, and
-// that one must. But where less is asked of clients by that one, it stays closed.
+// openAll opens the configured listeners at startup. A dynamic setting must not prevent startup, because it could
+// then never be reverted. If such a listener fails to open, the static listener of that name is opened instead, and
+// must succeed. If the static listener is less secure, it stays closed.
 func (l *listeners) openAll(wanted *config.Broker) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,7 +96,7 @@ func (l *listeners) openAll(wanted *config.Broker) error {
 	return nil
 }
 
-// weaker reports whether one listener lets in who would not get in by the other.
+// weaker reports whether a lacks encryption or authentication that b requires.
 func weaker(a, b config.Listener) bool {
 	return b.Encrypted() && !a.Encrypted() || b.Authenticated() && !a.Authenticated()
 }
@@ -126,7 +124,7 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*door, error) {
 	return d, nil
 }
 
-// secrets are the settings that a listener encrypts by; nil while it is not open.
+// secrets returns a listener's TLS settings, or nil if it is not open.
 func (l *listeners) secrets(name string) *config.TLS {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,7 +134,7 @@ func (l *listeners) secrets(name string) *config.TLS {
 	return nil
 }
 
-// renewed says what became of changed certificates.
+// renewed logs the result of a certificate reload.
 func (l *listeners) renewed(name string, err error) {
 	if err != nil {
 		l.b.log("broker").Error("cannot load changed certificates, keeping the old ones", "listener", name, "err", err)
@@ -145,7 +143,7 @@ func (l *listeners) renewed(name string, err error) {
 	l.b.log("broker").Info("certificates renewed", "listener", name)
 }
 
-// explainListen says what to do about an address, a value of that key, on which nobody can listen.
+// explainListen adds advice to a listen error. key is the setting that holds the address.
 func explainListen(err error, key string) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -158,7 +156,7 @@ func explainListen(err error, key string) error {
 	return err
 }
 
-// advertised is where clients are told to go, by listener.
+// advertised returns the advertised addresses by listener.
 func (l *listeners) advertised() map[string]kafkaapi.Address {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -169,8 +167,7 @@ func (l *listeners) advertised() map[string]kafkaapi.Address {
 	return out
 }
 
-// address is where clients of a listener are told to go. Without a host it is
-// the address that a client came in by.
+// address returns a listener's advertised address. An empty host means the address that the client connected to.
 func (l *listeners) address(d *door) kafkaapi.Address {
 	for _, a := range slices.Concat(l.b.config.Advertised, l.b.config.AdvertisedNodes) {
 		if a.Name == d.Name {
@@ -194,8 +191,7 @@ func (l *listeners) security(name string) int16 {
 	return int16(max(0, slices.Index([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, l.mu.open[i].Protocol)))
 }
 
-// serve lets clients in, and from then on follows what is wanted until ctx
-// ends.
+// serve starts accepting connections, and applies listener changes until ctx ends.
 func (l *listeners) serve(ctx context.Context, limits *limits) {
 	l.mu.Lock()
 	for _, d := range l.mu.open {
@@ -214,7 +210,7 @@ func (l *listeners) serve(ctx context.Context, limits *limits) {
 	})
 }
 
-// run makes the server of a door. Caller holds mu.
+// run starts a listener's server. Caller holds mu.
 func (l *listeners) run(ctx context.Context, d *door, limits *limits) {
 	c := l.b.config
 	ctx, d.giveUp = context.WithCancel(ctx)
@@ -233,7 +229,7 @@ func (l *listeners) run(ctx context.Context, d *door, limits *limits) {
 	})
 }
 
-// config is for the connections of a door that encrypts them.
+// config returns the listener's TLS config, or nil without TLS.
 func (d *door) config() *tls.Config {
 	if d.keeper == nil {
 		return nil
@@ -241,7 +237,7 @@ func (d *door) config() *tls.Config {
 	return d.keeper.Config()
 }
 
-// want says which listeners there should be, and with what certificates.
+// want sets the desired listeners and certificates.
 func (l *listeners) want(wanted *config.Broker) {
 	l.mu.Lock()
 	l.mu.wanted = wanted
@@ -252,8 +248,7 @@ func (l *listeners) want(wanted *config.Broker) {
 	}
 }
 
-// follow opens what is wanted and missing, and closes what is there and not
-// wanted.
+// follow opens, closes and reconfigures listeners to match the desired configuration.
 func (l *listeners) follow(ctx context.Context, limits *limits) {
 	l.mu.Lock()
 	c := l.mu.wanted
@@ -266,7 +261,7 @@ func (l *listeners) follow(ctx context.Context, limits *limits) {
 			surplus = append(surplus, d)
 		} else if s := c.TLS(d.Name); d.keeper != nil && !reflect.DeepEqual(s, d.tls) {
 			err := d.keeper.Set(s)
-			if err == nil { // Else the next change of settings tries it again.
+			if err == nil { // On failure, the next config change retries.
 				d.tls = s
 			}
 			l.renewed(d.Name, err)
@@ -311,7 +306,7 @@ func (l *listeners) add(ctx context.Context, c *config.Broker, w config.Listener
 	l.b.log("broker").Info("listener opened", "listener", d.Name, "address", d.net.Addr().String())
 }
 
-// stopAll gives the connections of doors a few seconds to send what they owe.
+// stopAll stops listeners, giving their connections a few seconds to send pending responses.
 func stopAll(ctx context.Context, doors []*door) {
 	patience, cancel := context.WithTimeout(ctx, stopPatience)
 	defer cancel()
@@ -330,7 +325,7 @@ func stopAll(ctx context.Context, doors []*door) {
 	stopping.Wait()
 }
 
-// stop closes all doors for good, and returns when the last connection ended.
+// stop closes all listeners permanently and returns when the last connection has ended.
 func (l *listeners) stop(ctx context.Context) {
 	l.mu.Lock()
 	l.mu.stopped = true
@@ -339,7 +334,7 @@ func (l *listeners) stop(ctx context.Context) {
 	stopAll(ctx, open)
 }
 
-// servers are those that clients are let in by, by name.
+// servers returns the running servers by listener name.
 func (l *listeners) servers() iter.Seq2[string, *listener.Server] {
 	l.mu.Lock()
 	open := slices.Clone(l.mu.open)

@@ -13,11 +13,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 )
 
-// LowestLevel is what the handler of [Options.Log] has to let through for
-// every level to be had: Kafka's TRACE.
+// LowestLevel is Kafka's TRACE. The handler of [Options.Log] must enable it for all levels to be available.
 const LowestLevel = slog.LevelDebug - 4
 
-// levelWords are Kafka's levels and ours, the loudest first.
+// levelWords maps Kafka's level names to slog levels, most verbose first.
 func levelWords() []levelWord {
 	return []levelWord{
 		{"TRACE", LowestLevel},
@@ -52,14 +51,13 @@ func levelName(l slog.Level) string {
 	return "FATAL"
 }
 
-// rooms are the parts of the broker that log.
+// rooms returns the names of the component loggers.
 func rooms() []string {
 	return []string{"api", "bridge", "broker", "coordinator", "quorum", "replicas"}
 }
 
-// logging gives each room a logger whose level can be changed at any time. A
-// room without a level of its own follows the root. It implements
-// [kafkaapi.Loggers].
+// logging gives each component a logger whose level can change at runtime. A component without its own level
+// inherits the root level. It implements [kafkaapi.Loggers].
 type logging struct {
 	base slog.Handler
 
@@ -73,7 +71,7 @@ type room struct {
 	own   bool
 }
 
-// newLogging takes levels as log.level has them: info,replicas=debug.
+// newLogging parses levels in the format of log.level, such as info,replicas=debug.
 func newLogging(base slog.Handler, levels string) (*logging, error) {
 	l := &logging{base: base, root: slog.LevelInfo, rooms: map[string]*room{}}
 	for _, name := range rooms() {
@@ -91,15 +89,15 @@ func newLogging(base slog.Handler, levels string) (*logging, error) {
 	return l, nil
 }
 
-// logger is the logger of a room.
+// logger returns a component's logger.
 func (l *logging) logger(name string) *slog.Logger {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slog.New(&roomHandler{l.base.WithAttrs([]slog.Attr{slog.String("room", name)}), &l.rooms[name].level})
 }
 
-// RootLogger is a logger for what is said before a broker runs: it follows the
-// root of levels (log.level), and names no room.
+// RootLogger returns a logger for use before a broker runs. It has the root level of levels (log.level) and no
+// component name.
 func RootLogger(base slog.Handler, levels string) (*slog.Logger, error) {
 	l, err := newLogging(base, levels)
 	if err != nil {
@@ -110,7 +108,7 @@ func RootLogger(base slog.Handler, levels string) (*slog.Logger, error) {
 	return slog.New(h), nil
 }
 
-// Levels returns the level of every logger, in Kafka's words.
+// Levels returns the level of every logger, using Kafka's level names.
 func (l *logging) Levels() map[string]string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -155,7 +153,7 @@ func errNoRoom(name string, known []string) error {
 	return fmt.Errorf("%w: %q; there are %s and %s", errRoom, name, kafkaapi.RootLogger, strings.Join(known, ", "))
 }
 
-// roomHandler lets through what its room's level says.
+// roomHandler filters records by its component's level.
 type roomHandler struct {
 	slog.Handler
 	level *slog.LevelVar
@@ -166,15 +164,15 @@ func (h *roomHandler) Enabled(ctx context.Context, l slog.Level) bool {
 	return l >= h.level.Level() && h.Handler.Enabled(ctx, l)
 }
 
-// WithAttrs and WithGroup keep the room.
+// WithAttrs returns a handler with the same component level.
 func (h *roomHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return &roomHandler{h.Handler.WithAttrs(attrs), h.level}
 }
 
-// WithGroup keeps the room.
+// WithGroup returns a handler with the same component level.
 func (h *roomHandler) WithGroup(name string) slog.Handler {
 	return &roomHandler{h.Handler.WithGroup(name), h.level}
 }
 
-// log is the logger of a room of this broker.
+// log returns the logger of one of this broker's components.
 func (b *Broker) log(name string) *slog.Logger { return b.logging.logger(name) }

@@ -10,7 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
-// logins say who this node is and how it proves that, by the listeners where nodes log in. They are set at the start.
+// logins holds this node's principals and SASL credentials for inter-broker authentication, by listener. It is set
+// at startup.
 type logins struct {
 	users  map[string]*authn.Own
 	proofs map[string]sasl.Mechanism

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// look connects to a node, as another one or this one does it, and hangs up.
-// ECONNREFUSED says that nobody listens there.
+// look probes node at with a connection from node by, which may be this node. ECONNREFUSED means that nothing is
+// listening.
 func (c *cluster) look(ctx context.Context, by, at model.NodeID) error {
 	if by != c.b.self() {
 		return c.askLook(ctx, by, at)
@@ -28,16 +28,16 @@ func (c *cluster) look(ctx context.Context, by, at model.NodeID) error {
 	return err
 }
 
-// refusedThere is how a node says that another one refuses its connections.
+// refusedThere is the error code with which a node reports that the probed node refused its connection.
 const refusedThere = wire.BrokerNotAvailable
 
-// askLook has another node look. One of an older release does not know the question.
+// askLook asks another node to probe. Older releases do not support the request.
 func (c *cluster) askLook(ctx context.Context, by, at model.NodeID) error {
 	q := wire.NewBrokerHeartbeatRequest()
 	q.BrokerID, q.BrokerEpoch, q.LookAt = int32(c.b.self()), c.BrokerEpoch(), int32(at)
 	answer, err := peers.As[*wire.BrokerHeartbeatResponse](c.AskNode(ctx, by, q))
 	switch {
-	case err != nil: // That it is refused itself says nothing about the other one.
+	case err != nil: // Do not wrap: a refusal by the prober says nothing about the target.
 		return fmt.Errorf("broker: request to node %d failed: %v", by, err)
 	case answer.ErrorCode == int16(refusedThere):
 		return syscall.ECONNREFUSED
@@ -47,7 +47,7 @@ func (c *cluster) askLook(ctx context.Context, by, at model.NodeID) error {
 	return nil
 }
 
-// serveLook looks at a node for the controller.
+// serveLook probes a node on behalf of the controller.
 func (c *cluster) serveLook(ctx context.Context, at model.NodeID) wire.Response {
 	answer := wire.NewBrokerHeartbeatResponse()
 	switch err := c.look(ctx, c.b.self(), at); {

@@ -7,18 +7,17 @@ import (
 
 const loopback = "127.0.0.1"
 
-// machine knows an address by which others can reach this machine. It looks at the network
-// once, and again when something may have changed: then connections to other nodes end, and
-// these do not answer.
+// machine caches an address at which other nodes can reach this machine. The cache is cleared when inter-broker
+// requests fail, since the network may have changed.
 type machine struct {
 	look  func() ([]net.Addr, error) // Nil is [net.InterfaceAddrs].
 	known atomic.Pointer[string]
 }
 
-// forget has it look again.
+// forget clears the cached address.
 func (m *machine) forget() { m.known.Store(nil) }
 
-// address is loopback as long as the machine has no other.
+// address returns the machine's address, or loopback while it has no other.
 func (m *machine) address() string {
 	if known := m.known.Load(); known != nil {
 		return *known
@@ -41,7 +40,7 @@ func (m *machine) address() string {
 	return loopback
 }
 
-// hostOf is where others reach who listens at an address.
+// hostOf returns the host at which others reach a bound address.
 func (m *machine) hostOf(listening net.Addr) string {
 	tcp, ok := listening.(*net.TCPAddr)
 	switch {

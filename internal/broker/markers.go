@@ -14,40 +14,39 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// markerPause is how long a partition that does not take a marker is left
-// alone before the next try.
+// markerPause is the backoff before a failed marker write is retried.
 const markerPause = 200 * time.Millisecond
 
-// markers writes what ends transactions, for the coordinator that has decided
-// it, and tries until each partition has its marker or is gone.
+// markers writes transaction markers for the coordinator, and retries until each partition has its marker or is
+// deleted.
 type markers struct {
 	// write writes a marker to a partition, and calls done when it is committed.
 	write func(p model.Partition, m partition.Marker, done func(error))
 	// exists reports whether the cluster has a partition.
 	exists func(model.Partition) bool
-	// written tells the shard that a transactional id belongs to. An error says that it
-	// has too much to do, and is to be told again: it would wait for ever.
+	// written notifies the shard that owns the transactional id. An error means that the shard is overloaded and
+	// must be notified again, or it would wait forever.
 	written func(shard int32, news txn.MarkersWritten) error
 	log     *slog.Logger
-	// order is held while markers are given to partitions: those of an attempt
-	// that was replaced must not come after its successor's.
+	// order is held while markers are submitted, so that those of a superseded attempt cannot follow its
+	// successor's.
 	order sync.Mutex
 
 	mu struct {
 		sync.Mutex
 		jobs    map[string]*markerJob // By transactional id.
-		waiting map[*markerJob]bool   // For the next try.
+		waiting map[*markerJob]bool   // Jobs waiting for a retry.
 	}
 	wake chan struct{}
 }
 
-// markerJob is one transaction that ends.
+// markerJob tracks the markers of one transaction.
 type markerJob struct {
 	shard  int32
 	epoch  model.Epoch
 	send   txn.WriteMarkers
 	failed []model.Partition // To be tried again.
-	left   int               // Tries under way.
+	left   int               // Writes in flight.
 }
 
 func newMarkers(log *slog.Logger) *markers {
@@ -89,7 +88,7 @@ func (m *markers) try(j *markerJob, partitions []model.Partition) {
 	}
 }
 
-// again tries what has failed, unless another attempt has taken its place.
+// again retries the failed partitions, unless the attempt was superseded.
 func (m *markers) again(j *markerJob) {
 	m.order.Lock()
 	defer m.order.Unlock()
@@ -101,14 +100,13 @@ func (m *markers) again(j *markerJob) {
 	}
 }
 
-// took is told of one partition.
+// took handles the result for one partition.
 func (m *markers) took(j *markerJob, p model.Partition, err error) {
 	switch {
 	case err == nil:
 		err = m.written(j.shard, txn.MarkersWritten{TransactionalID: j.send.TransactionalID, Attempt: j.send.Attempt, Partitions: []model.Partition{p}})
 	case overtaken(err):
-		// A later coordinator, or a later incarnation of the producer, was here:
-		// the transaction is theirs.
+		// A newer coordinator or producer epoch owns the transaction now.
 		m.log.Warn("transaction marker rejected: a newer coordinator or producer epoch has ended the transaction", "topic", p.Topic, "partition", p.Index, "txn", j.send.TransactionalID, "err", err)
 	}
 	m.mu.Lock()
@@ -138,7 +136,7 @@ func overtaken(err error) bool {
 	return errors.Is(err, producerstate.ErrCoordinatorFenced) || errors.Is(err, producerstate.ErrInvalidEpoch)
 }
 
-// run tries again what was not taken, until ctx ends.
+// run retries failed writes until ctx ends.
 func (m *markers) run(ctx context.Context) {
 	for {
 		select {

@@ -12,12 +12,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 )
 
-// metric is a row of the tables of metrics: what /metrics shows, and what
-// docs/operating/metrics.md says of it.
+// metric defines one metric, for both /metrics and docs/operating/metrics.md.
 type metric struct {
 	name   string // Without the prefix.
 	kind   kind
-	help   string // What to do about it.
+	help   string // Its meaning, and what to do about it.
 	labels []string
 }
 
@@ -27,7 +26,7 @@ const (
 	counter kind = iota
 	gauge
 	times // A histogram of seconds.
-	// mean is a summary of values that say nothing alone: their sum and how many.
+	// mean is a summary with only a sum and a count.
 	mean
 )
 
@@ -42,7 +41,7 @@ func (k kind) valueType() prometheus.ValueType {
 
 const metricPrefix = "barnabas_"
 
-// metrics are all that we have, but for those of Go and of the process.
+// metrics returns all metrics except the Go runtime and process metrics.
 func metrics() []metric {
 	var all []metric
 	for _, table := range [][]metric{listenerMetrics(), apiMetrics(), groupMetrics(), clientMetrics(), replicaMetrics(), cleanerMetrics(), scrubMetrics(), bridgeMetrics(), clusterMetrics(), nodeMetrics()} {
@@ -51,7 +50,7 @@ func metrics() []metric {
 	return all
 }
 
-// described are the metrics as Prometheus knows them, made once.
+// described returns the Prometheus descriptors, built once.
 var described = sync.OnceValue(func() map[string]describedMetric {
 	all := map[string]describedMetric{}
 	for _, m := range metrics() {
@@ -73,8 +72,7 @@ type collector struct{ b *Broker }
 // Collect.
 func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect reads the counters. While the node starts there are none, and it says
-// so: ready is 0.
+// Collect reads the counters. During startup most are absent, and ready is 0.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	s := sink{out, described()}
 	c.node(s)

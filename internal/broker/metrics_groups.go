@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxLags is of how many groups, each with each of its topics, the lag is shown: clients make groups as they like, and
-// Prometheus pays for each series.
+// maxLags bounds the group and topic pairs whose lag is exported. Clients can create any number of groups, and each
+// series has a cost in Prometheus.
 const maxLags = 1000
 
 func groupMetrics() []metric {
@@ -28,14 +28,14 @@ func groupMetrics() []metric {
 	}
 }
 
-// lag is how far a group is behind in a topic.
+// lag is a group's consumer lag in one topic.
 type lag struct {
 	group, topic string
 	records      int64
 	behind       []lagProbe // The committed offsets of the partitions that have unread records.
 }
 
-// position is where a group goes on reading.
+// position is the offset at which a group resumes reading a partition.
 type position struct {
 	replica *partition.Partition
 	offset  model.Offset
@@ -127,11 +127,12 @@ func lagIn(group string, t *wire.OffsetFetchResponseTopics, ends map[lagProbe]la
 	return l, ok
 }
 
-// maxMarkers is how many ends of transactions are skipped to find a record: a group that has read all may have a few before it.
+// maxMarkers bounds the transaction markers skipped to find a record. A group that has read everything may still
+// have a few ahead of it.
 const maxMarkers = 10
 
-// unreadSince is the timestamp of the first record that is not read, in milliseconds since 1970; 0 if there is none, or it
-// cannot be told. Of a batch it is that of the first record.
+// unreadSince returns the timestamp of the first unread record in Unix milliseconds, or 0 if there is none or it is
+// unknown. Within a batch, it uses the batch's first record.
 func (p position) unreadSince() int64 {
 	var header [record.HeaderSize]byte
 	for range maxMarkers {
@@ -146,7 +147,7 @@ func (p position) unreadSince() int64 {
 		case err != nil:
 			return 0
 		case b.IsControl():
-		case b.IsLogAppendTime() || b.HasDeleteHorizon(): // Its other time is not that of a record.
+		case b.IsLogAppendTime() || b.HasDeleteHorizon(): // The base timestamp is not a record's timestamp here.
 			return b.MaxTimestamp()
 		default:
 			return b.BaseTimestamp()
@@ -155,13 +156,13 @@ func (p position) unreadSince() int64 {
 	return 0
 }
 
-// lagPatience is how long a scrape waits for coordinators, and for leaders: those that hang are left out.
+// lagPatience is how long a scrape waits for coordinators and for leaders. Those that do not respond are omitted.
 const lagPatience = time.Second
 
-// groupsVersion is of OffsetFetch, the last in which topics have names.
+// groupsVersion is the last OffsetFetch version that identifies topics by name.
 const groupsVersion = 9
 
-// askGroups asks shards of groups, each its own question, and returns who answers what in time.
+// askGroups sends each group shard its request and returns the responses that arrive in time.
 func askGroups[R wire.Response](c *collector, questions map[int32]wire.Request) map[int32]R {
 	type told struct {
 		shard  int32

@@ -73,8 +73,7 @@ func (c *collector) replicas(s sink) {
 	}
 }
 
-// age is for how many seconds something lasts that began at a time in
-// milliseconds since 1970; 0 is nothing.
+// age returns the seconds since a time in Unix milliseconds, or 0 if that time is unset.
 func (c *collector) age(since int64) float64 {
 	if since <= 0 {
 		return 0
@@ -82,8 +81,7 @@ func (c *collector) age(since int64) float64 {
 	return max(0, float64(c.b.opts.Now().UnixMilli()-since)/1000)
 }
 
-// partitions shows each partition for itself: seven series each, so only who
-// asks for it gets it.
+// partitions exports the per-partition metrics. They are opt-in, because each partition adds seven series.
 func (c *collector) partitions(s sink) {
 	c.b.replicas.Load().Numbers(func(p model.Partition, n partition.Numbers) {
 		index := strconv.Itoa(int(p.Index))
@@ -113,7 +111,7 @@ func (c *collector) disks(s sink) {
 		s.count("datadir_percent_deleted_bytes_total", d.PercentBytes, dir)
 		s.level("datadir_percent_stuck", number(d.PercentStuck), dir)
 	}
-	if !slices.Contains(c.b.dirs, c.b.metadata) { // Were it not usable, nobody would be here to say so.
+	if !slices.Contains(c.b.dirs, c.b.metadata) { // The node cannot run without its metadata directory.
 		s.level("datadir_online", 1, inLabel(c.b.metadata.Path()))
 	}
 	for _, d := range c.b.allDirs() {
@@ -197,7 +195,7 @@ func (c *collector) cluster(s sink) {
 	s.level("metadata_chain_partitions", int64(h.roles.Tail), metadata.Tail)
 }
 
-// condition is how many partitions need somebody.
+// condition counts partitions by replication health.
 type condition struct {
 	leaders, leaderless, underReplicated, underMinISR, atMinISR int64
 	roles                                                       health.Roles

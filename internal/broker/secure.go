@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// openTrust comes before any other node is called.
+// openTrust loads the inter-broker TLS state. It must run before any other node is contacted.
 func (b *Broker) openTrust(dir string) (err error) {
 	b.trust, err = clustertls.Open(clustertls.Options{FS: b.opts.FS, Dir: dir, Key: b.config.Cluster.Key, Now: b.opts.Now, Stepped: b.stepped})
 	if door := b.config.NodeDoor(); err == nil && b.trust.Step() > clustertls.Plain && !door.Plain() {
@@ -33,8 +33,8 @@ func (b *Broker) stepped(from, to clustertls.Step) {
 	}
 }
 
-// followTrust takes the step that the cluster has decided on. Images from before this life's
-// registration are history, which a start reads again: they would take the node back.
+// followTrust applies the cluster's inter-broker TLS step. It ignores images from before this incarnation's
+// registration, which startup replays and which would roll the step back.
 func (b *Broker) followTrust(image *metadata.Image) error {
 	if epoch := b.cluster.BrokerEpoch(); epoch < 0 || int64(image.End()) <= epoch {
 		return nil
@@ -42,8 +42,8 @@ func (b *Broker) followTrust(image *metadata.Image) error {
 	return b.trust.Follow(clustertls.Step(image.Feature(clustertls.Feature)), image.End())
 }
 
-// staySecured has the metadata, and so all disks, say what cluster.key does: a cluster that began with the setting
-// must not turn plain because it is missing one day.
+// staySecured persists the effect of cluster.key in the metadata, and so on every node. A cluster that started with
+// the setting must not fall back to plaintext if it is later missing.
 func (b *Broker) staySecured(ctx context.Context) {
 	for ; ctx.Err() == nil && b.quorum.Image().Feature(clustertls.Feature) < int16(clustertls.RefusePlain); pause(ctx, time.Second) {
 		if !b.cluster.Leads() {
@@ -63,7 +63,8 @@ func (b *Broker) optionalTLS(l config.Listener) func() *tls.Config {
 	return b.trust.Accepting
 }
 
-// answerTrust answers the controller. A step that could not be written is tried again, and it is told why.
+// answerTrust responds to the controller. It first retries a step that could not be persisted, and reports any
+// error.
 func (b *Broker) answerTrust(question []byte) []byte {
 	if err := b.followTrust(b.quorum.Image()); err != nil {
 		return clustertls.Refusal(err)
@@ -91,8 +92,8 @@ func (c *cluster) takesPlain(ctx context.Context, id model.NodeID) (bool, error)
 	return err == nil, err
 }
 
-// knock tries whether an address takes who calls so for a node: if not, that is [conn.ErrUnsupported]. An empty
-// envelope is refused by everybody, and only nodes hear that.
+// knock checks whether an address accepts a caller with these options as a cluster node, and returns
+// [conn.ErrUnsupported] if not. Every node rejects the empty envelope, but only other nodes get that response.
 func knock(ctx context.Context, o peers.Options, address string) error {
 	p := peers.New(o)
 	defer p.Close()
@@ -100,14 +101,14 @@ func knock(ctx context.Context, o peers.Options, address string) error {
 	return err
 }
 
-// envelope carries what no request of Kafka's is for.
+// envelope wraps a Barnabas-specific message in an Envelope request.
 func envelope(question []byte) wire.Request {
 	q := wire.NewEnvelopeRequest()
 	q.RequestData, q.ClientHostAddress = question, []byte{}
 	return q
 }
 
-// opened is what the answer to an envelope holds.
+// opened returns the payload of an Envelope response.
 func opened(answer wire.Response, err error) ([]byte, error) {
 	r, err := peers.As[*wire.EnvelopeResponse](answer, err)
 	if err != nil {

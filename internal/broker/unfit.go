@@ -12,29 +12,28 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 )
 
-// Three things make a node unfit for its cluster that no registration shows: a data directory
-// that is the copy of a living node's, one of another cluster, and a clock that is far ahead. It
-// finds them out by asking others what they are. Who does not answer proves nothing, and keeps
-// nobody from starting.
+// Registration cannot detect three problems that make a node unfit for its cluster: a data directory copied from a
+// live node, a data directory of another cluster, and a clock that is far ahead. The node detects them by querying
+// the status of other nodes. A node that does not respond proves nothing and does not block startup.
 
 const (
-	// inquiryPatience is how long another node has to say what it is: the address may be
-	// that of a machine that is gone, and a start waits for it.
+	// inquiryPatience is the timeout for a status query. It is short because startup waits for it and the machine
+	// may be gone.
 	inquiryPatience = time.Second
-	// maxAhead is how far a clock may be ahead of the others': more than a wrong time zone
-	// makes, and little of the week for which records are kept by default.
+	// maxAhead is how far a clock may be ahead of the others. It exceeds any time zone error, and is small compared
+	// with the default retention of a week.
 	maxAhead = 24 * time.Hour
 )
 
-// inquire asks what is at an address. It has a connection of its own: one that fails is not tried
-// again for a while.
+// inquire queries the status of the node at an address. It uses its own connection, because a failed one backs off
+// before it reconnects.
 func (b *Broker) inquire(ctx context.Context, address string) (bootstrap.Status, error) {
 	o := b.calling("inquiring")
 	o.ConnectTimeout, o.RequestTimeout = inquiryPatience, inquiryPatience
 	p := peers.New(o)
 	defer p.Close()
 	me := b.status()
-	me.Address = b.placeOf(b.config.NodeDoor()) // It may not listen yet.
+	me.Address = b.placeOf(b.config.NodeDoor()) // The listener may not be open yet.
 	return exchange(ctx, p, address, me)
 }
 
@@ -47,7 +46,8 @@ const (
 	objects
 )
 
-// objection asks at all addresses at once. If most of them object and none agrees, it returns what one of those has said.
+// objection queries all addresses concurrently. If a majority objects and none agrees, it returns the status of one
+// that objects.
 func (b *Broker) objection(ctx context.Context, addresses []string, judge func(bootstrap.Status) opinion) *bootstrap.Status {
 	asking, agree := context.WithCancel(ctx)
 	defer agree()
@@ -74,13 +74,12 @@ func (b *Broker) objection(ctx context.Context, addresses []string, judge func(b
 	return new(<-against)
 }
 
-// checkTwin returns an error if another process has this node's data directory, or a copy,
-// and lives where an image has the node. The controller would take each for the next life of
-// the other, for ever, and both would have the same vote. A node that is alone may be copied:
-// that is how a backup is tried.
+// checkTwin returns an error if another process with this node's data directory, or a copy of it, runs at the
+// node's registered address. The two would keep replacing each other's registration and would share one vote. A
+// single node may be copied, which is how backups are tested.
 func (b *Broker) checkTwin(ctx context.Context, image *metadata.Image) error {
 	at, err := addressOf(image, b.self(), b.config.Cluster.Ways())
-	if err != nil || !hasOthers(image) || at == b.config.NodeDoor().Address() { // No two listen there.
+	if err != nil || !hasOthers(image) || at == b.config.NodeDoor().Address() { // Two processes cannot listen on the same address.
 		return nil
 	}
 	me := b.status()
@@ -91,9 +90,9 @@ func (b *Broker) checkTwin(ctx context.Context, image *metadata.Image) error {
 		"directory and --join; to move the node, stop it there first", errRefused, b.self(), at)
 }
 
-// checkCluster returns an error if the addresses that this node is told to join lead to another cluster than that
-// of its data directory. One that an image has for a node of its own says nothing against it: that node has
-// lost its disk, or is still in the cluster from before a recovery.
+// checkCluster returns an error if the seeds belong to a different cluster than the data directory. Seeds that the
+// image lists as this cluster's nodes are ignored: such a node has lost its disk, or is still in the cluster from
+// before a recovery.
 func (b *Broker) checkCluster(ctx context.Context, image *metadata.Image) error {
 	soon, cancel := context.WithTimeout(ctx, inquiryPatience)
 	defer cancel()
@@ -117,8 +116,8 @@ func (b *Broker) checkCluster(ctx context.Context, image *metadata.Image) error 
 		"controller.quorum.*", errRefused, b.ClusterID(), s.Address, s.Cluster)
 }
 
-// checkClock returns an error if this node's clock is far ahead of those of most others, and
-// none agrees with it: retention would delete all that it has, and what it leads everywhere.
+// checkClock returns an error if this node's clock is far ahead of a majority of the others, and none agrees with
+// it. Retention would delete all its records, and on every replica those of the partitions that it leads.
 func (b *Broker) checkClock(ctx context.Context) error {
 	asked := b.opts.Now()
 	s := b.objection(ctx, b.others(b.quorum.Image()), func(s bootstrap.Status) opinion {

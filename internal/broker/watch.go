@@ -13,32 +13,31 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// A broker whose goroutines wait for each other answers nobody, and looks idle. So
-// one goroutine walks through the locks and loops that all work needs, once a second,
-// and another one looks whether it gets on.
+// A deadlocked broker serves no requests but looks idle. So once a second a walker goroutine passes through the
+// locks and loops that all work depends on, and a watchdog goroutine checks that it makes progress.
 //
-// Looks are counted, not time: a laptop that slept, or a process that was stopped, had
-// no looks. On a busy machine who looks has to wait for a core as long as who walks.
-// Where the disk may be waited for, it is an excuse that the disk does something.
+// The watchdog counts ticks, not time, so a suspended machine or process does not count as stalled. On a busy
+// machine it waits for a core as long as the walker does. For steps that may wait for the disk, disk activity
+// counts as progress.
 
 const (
 	lookInterval = time.Second
-	// maxLooks is how many looks in a row may find the walk where it was: more than any
-	// of these steps takes, and little for who waits for a restart.
+	// maxLooks is how many consecutive ticks without progress mean a stall. It is longer than any step takes, and
+	// short enough for a prompt restart.
 	maxLooks = 10
 )
 
-// errStuck says that the broker waits for itself.
+// errStuck means that the broker is deadlocked.
 var errStuck = errors.New("broker is stalled")
 
-// watch knows whether the broker gets on.
+// watch detects a stalled broker.
 type watch struct {
 	disk   *vfs.Watched
 	log    *slog.Logger
-	alive  func()                        // Called at each look, unless the broker stands still.
-	at     atomic.Pointer[replicas.Step] // Where the walk is; nil while it rests.
+	alive  func()                        // Called on each tick unless the broker is stalled.
+	at     atomic.Pointer[replicas.Step] // The walker's current step; nil between rounds.
 	passed atomic.Uint64
-	stuck  atomic.Pointer[string] // What stands still.
+	stuck  atomic.Pointer[string] // The name of the stalled step.
 }
 
 // walk passes all steps again and again until ctx ends.
@@ -60,7 +59,7 @@ func (w *watch) walk(ctx context.Context, steps []replicas.Step) {
 	}
 }
 
-// look watches the walk until ctx ends.
+// look monitors the walker until ctx ends.
 func (w *watch) look(ctx context.Context) {
 	tick := time.NewTicker(lookInterval)
 	defer tick.Stop()
@@ -91,8 +90,7 @@ func (w *watch) look(ctx context.Context) {
 	}
 }
 
-// diskMoves returns what reports whether the disk has done something since the last
-// call, or is at it.
+// diskMoves returns a function that reports whether disk I/O has completed since its last call or is in progress.
 func (w *watch) diskMoves() func() bool {
 	before, _ := w.disk.Calls()
 	return func() bool {
@@ -103,18 +101,17 @@ func (w *watch) diskMoves() func() bool {
 	}
 }
 
-// maxStacks is how much of the goroutines is logged: those of 10,000 connections
-// say the same again and again.
+// maxStacks bounds the logged goroutine dump, which is repetitive with 10,000 connections.
 const maxStacks = 1 << 20
 
-// say logs what stands still, with what all goroutines do.
+// say logs the stalled step with a goroutine dump.
 func (w *watch) say(what string) {
 	stacks := make([]byte, maxStacks)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	w.log.Error("broker is stalled: restart it, and report this as a bug", "at", what, "goroutines", string(stacks))
 }
 
-// standsStill names what nobody gets through, "" if all is well.
+// standsStill describes the stalled step, or returns "" if there is none.
 func (w *watch) standsStill() string {
 	if at := w.stuck.Load(); at != nil {
 		return fmt.Sprintf("%s (%s)", errStuck, *at)
@@ -122,8 +119,7 @@ func (w *watch) standsStill() string {
 	return ""
 }
 
-// await waits for the end of a stop, but not for one that does not get on: it may take
-// long as long as the disk does something.
+// await runs stop and waits for it while the disk is active. It gives up if stop makes no progress.
 func (w *watch) await(stop func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- stop() }()

@@ -11,17 +11,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// The first node of a cluster is often started without the address of another. If its disk is
-// replaced it founds a new cluster at the old address, where clients would write what the
-// real one never gets. It cannot know that when it starts, but the others call it at once.
+// The first node of a cluster is often configured without seeds. If its disk is replaced, it bootstraps a new
+// cluster at the old address, and records that clients produce there never reach the real cluster. It cannot detect
+// this at startup, but the other nodes contact it immediately.
 
-// wipedFile holds why a node has ended. Its directory is not new at the next start, which
-// systemd makes two seconds later.
+// wipedFile records why the node stopped. It is needed because the directory is no longer new when systemd restarts
+// the node two seconds later.
 const wipedFile = "barnabas-wiped"
 
-// noticeWiped ends a node that has founded its cluster in this life and is alone there, if a request
-// shows that another cluster has a voter at its address. One that had its data before is not
-// ended by what others believe, nor one whose port the system has chosen: that is chance.
+// noticeWiped stops a single node that bootstrapped its cluster in this incarnation, if a request shows that
+// another cluster has a voter at its address. It does not stop a node with pre-existing data, or one on an
+// ephemeral port, where the match is a coincidence.
 func (b *Broker) noticeWiped(q wire.Request) {
 	var cluster *string
 	switch q := q.(type) {
@@ -36,14 +36,14 @@ func (b *Broker) noticeWiped(q wire.Request) {
 	b.endForGood(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, so it bootstrapped a separate cluster", *cluster))
 }
 
-// noticeRestored ends a node that knows of no time when others voted, if one of its own cluster calls
-// it as a voter, by the id of its directory. That was put back from a backup, and the node would
-// decide alone under the id of a cluster that goes on without it.
+// noticeRestored stops a node that has only ever been a sole voter, if a node of its own cluster addresses it as a
+// voter by its directory id. The directory was restored from a backup, and the node would act as a second
+// controller under the same cluster id.
 func (b *Broker) noticeRestored(q wire.Request, answer wire.Response) {
 	var called model.UUID
 	switch a := answer.(type) {
 	case *wire.VoteResponse:
-		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet { // So it was about one partition, the log's.
+		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet { // This error implies that the request has exactly one partition.
 			called = q.(*wire.VoteRequest).Topics[0].Partitions[0].VoterDirectoryID
 		}
 	case *wire.BeginQuorumEpochResponse:
@@ -56,13 +56,13 @@ func (b *Broker) noticeRestored(q wire.Request, answer wire.Response) {
 	}
 }
 
-// endForGood ends the node, and has further starts on its directory refused.
+// endForGood stops the node and blocks further startups on its directory.
 func (b *Broker) endForGood(why string) {
 	file := filepath.Join(b.metadata.Path(), wipedFile)
 	b.fail(errors.Join(wiped(why, file), vfs.WriteFile(b.opts.FS, file, []byte(why))))
 }
 
-// checkWiped refuses a directory of which endForGood has spoken.
+// checkWiped rejects a directory that endForGood has marked.
 func (b *Broker) checkWiped(dir string) error {
 	file := filepath.Join(dir, wipedFile)
 	why, err := vfs.ReadFile(b.opts.FS, file, 1<<20)
