@@ -349,8 +349,8 @@ func (b *Broker) beat(ctx context.Context, in func()) time.Duration {
 	return b.config.Cluster.HeartbeatInterval
 }
 
-// isRegistered reports whether the image has this incarnation. Until it does not, a response that says otherwise is
-// distrusted: it may come from another cluster's node at the controller's address.
+// isRegistered reports whether the image has this incarnation. While it does, a response that says otherwise is
+// ignored: it may come from another cluster's node at the controller's address.
 func (b *Broker) isRegistered() bool {
 	me := b.quorum.Image().Broker(b.self())
 	return me != nil && me.Epoch == b.cluster.BrokerEpoch()
