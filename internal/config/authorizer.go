@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// StandardAuthorizer is Kafka's name for the one authorizer that there is.
+// StandardAuthorizer is Kafka's class name for the only supported authorizer.
 const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// Authorizer says who may do what besides the rules in the metadata log.
+// Authorizer holds the authorization settings that apply in addition to the ACLs.
 type Authorizer struct {
-	Super []string // Principals that may do everything.
-	Open  bool     // Everybody may do what no rule is about.
+	Super []string // super.users
+	Open  bool     // allow.everyone.if.no.acl.found
 }
 
 func (b *Broker) fillAuthorizer() {
@@ -33,7 +33,8 @@ func SuperUsers(text string) (users []string) {
 	return users
 }
 
-// openToAll warns of listeners beyond this machine that ask nobody who comes, where everybody may do everything.
+// openToAll returns a warning if a non-loopback listener admits unauthenticated clients and ACLs do not restrict
+// them.
 func (b *Broker) openToAll(secured bool) string {
 	var open []string
 	for _, l := range b.Doors() {
@@ -53,7 +54,7 @@ func (b *Broker) openToAll(secured bool) string {
 	return "any client that reaches " + strings.Join(open, ", ") + " may read and change everything: enable authentication (sasl.enabled.mechanisms, ssl.client.auth) or ACLs (authorizer.class.name)"
 }
 
-// authorizers refuses those that we are not: others would decide otherwise.
+// authorizers rejects any other authorizer class, whose decisions could differ.
 func authorizers(name string, v value) (value, error) {
 	if v.text != "" && v.text != StandardAuthorizer {
 		return v, invalid(name, v.text, "only "+StandardAuthorizer+" works")

@@ -12,16 +12,16 @@ import (
 	"time"
 )
 
-// Broker is the effective configuration of this broker. It is never changed: [Broker.WithDynamic] and [Broker.WithNodeID]
-// give another one.
+// Broker is the effective configuration of this broker. It is immutable: [Broker.WithDynamic] and
+// [Broker.WithNodeID] return a new one.
 type Broker struct {
 	NodeID      int32
-	NodeIDGiven bool // by whoever started the broker; else the data directory may say another
+	NodeIDGiven bool // set explicitly; otherwise the data directory's id takes precedence
 
 	Listeners  []Listener // those that clients may use
 	NodeDoors  []Listener // those of controller.listener.names, which only nodes use
-	Advertised []Listener // by name; a listener without one answers with the address the client came in by
-	// AdvertisedNodes are where NodeDoors are reached by others.
+	Advertised []Listener // by name; a listener without one advertises the address that the client connected to
+	// AdvertisedNodes are the advertised addresses of NodeDoors.
 	AdvertisedNodes []Listener
 	LogDirs         []string
 	Rack            *string // broker.rack, nil for none
@@ -30,8 +30,8 @@ type Broker struct {
 	DeleteTopics       bool
 	NumPartitions      int32
 	ReplicationFactor  int16 // default.replication.factor
-	ReplicationGiven   bool  // by somebody; else a cluster of many nodes has its own default
-	MinISRGiven        bool  // min.insync.replicas, by whoever started the broker
+	ReplicationGiven   bool  // set explicitly; otherwise the default depends on the cluster size
+	MinISRGiven        bool  // min.insync.replicas is in the static configuration
 	MaxPartitionsShown int   // max.request.partition.size.limit, of DescribeTopicPartitions
 
 	RequestMaxBytes     int64 // socket.request.max.bytes
@@ -41,7 +41,7 @@ type Broker struct {
 	SendBufferBytes     int // -1 is the system's default
 	ReceiveBufferBytes  int
 	ListenBacklog       int           // -1 is the system's default
-	ConnectionsMaxIdle  time.Duration // not above zero is for ever
+	ConnectionsMaxIdle  time.Duration // zero or less means no timeout
 	MaxConnections      int
 	MaxConnectionsPerIP int
 	PerIPOverrides      map[string]int // host → connections
@@ -55,7 +55,7 @@ type Broker struct {
 	TelemetryMaxBytes int
 	PartitionMetrics  bool   // metrics.partitions
 	LogFormat         string // text or json
-	LogLevels         string // log.level: a level, then room=level
+	LogLevels         string // log.level: a level, then component=level
 
 	ProducerExpiration      time.Duration
 	ProducerExpirationCheck time.Duration
@@ -78,22 +78,22 @@ type Broker struct {
 	TokenKey             string        // delegation.token.secret.key
 	TokenRenewal         time.Duration // delegation.token.expiry.time.ms
 	TokenLife            time.Duration // delegation.token.max.lifetime.ms
-	Authorizer           *Authorizer   // Nil where everybody may do everything.
+	Authorizer           *Authorizer   // Nil if authorization is off.
 	Dafka                Dafka
 
 	HTTPListen      string // empty is off
-	HTTPListenGiven bool   // else a taken port is no error
+	HTTPListenGiven bool   // set explicitly; otherwise a port in use is not an error
 	HTTPTLS         bool
 	HTTPLogin       string // name:password, or none
 	HTTPPprof       bool
 
-	Topic Topic // of a topic without configs of its own
+	Topic Topic // the defaults for a topic without overrides
 
 	static          map[string]string // file, environment and flags
-	clusterDefaults map[string]string // set for all brokers while running
-	dynamic         map[string]string // set for this broker while running
+	clusterDefaults map[string]string // dynamic cluster-wide defaults
+	dynamic         map[string]string // dynamic per-broker settings
 	memoryBytes     int64
-	topicEntries    []Entry // of a topic that sets nothing: see describeTopics
+	topicEntries    []Entry // for a topic without overrides: see describeTopics
 }
 
 // Listener is an address under a name. Host is empty for all interfaces, and without brackets for IPv6.
@@ -110,8 +110,8 @@ func (l Listener) Address() string { return net.JoinHostPort(l.Host, strconv.Ito
 // String returns NAME://host:port.
 func (l Listener) String() string { return l.Name + "://" + l.Address() }
 
-// WithDynamic returns the broker with the configs that were set while it runs: for this broker and for all. They win over
-// the static ones. Those that cannot be read are left out; an error is an [*InvalidError] about values that contradict each other.
+// WithDynamic returns the configuration with per-broker and cluster-wide dynamic settings applied over the static
+// ones. Unparsable settings are ignored. An error is an [*InvalidError] about conflicting values.
 func (b *Broker) WithDynamic(broker, all map[string]string) (*Broker, error) {
 	n, err := newBroker(b.static, Readable(all, false), Readable(broker, true), b.memoryBytes)
 	if err != nil {
@@ -121,7 +121,7 @@ func (b *Broker) WithDynamic(broker, all map[string]string) (*Broker, error) {
 	return n, nil
 }
 
-// WithNodeID returns the broker under the number that its data directory holds.
+// WithNodeID returns the configuration with the node id from the data directory.
 func (b *Broker) WithNodeID(id int32) (*Broker, error) {
 	static := maps.Clone(b.static)
 	static["node.id"] = strconv.Itoa(int(id))
@@ -156,8 +156,8 @@ func (b *Broker) value(name string) (value, bool) {
 	return v, err == nil
 }
 
-// hidden reports whether a layer above the static one sets another key of the same meaning, which hides this one in the layers
-// below: while log.retention.ms is set for a running broker, the hours of its file do not count.
+// hidden reports whether a layer sets a synonym that hides this setting in lower layers. For example, a dynamic
+// log.retention.ms hides log.retention.hours in the file.
 func hidden(name string, layer map[string]string) bool {
 	if len(layer) == 0 {
 		return false
@@ -175,7 +175,7 @@ func (b *Broker) int(name string) int64 {
 	return v.int
 }
 
-// intIfGiven is the value that somebody set, or -1.
+// intIfGiven returns the explicitly set value, or -1.
 func (b *Broker) intIfGiven(name string) int {
 	for _, m := range []map[string]string{b.dynamic, b.clusterDefaults, b.static} {
 		if _, ok := m[name]; ok {
@@ -192,7 +192,7 @@ func (b *Broker) bool(name string) bool {
 
 func (b *Broker) millis(name string) time.Duration { return Millis(b.int(name)) }
 
-// newBroker checks the texts and fills the struct.
+// newBroker validates the settings and builds a Broker.
 func newBroker(static, clusterDefaults, dynamic map[string]string, memoryBytes int64) (*Broker, error) {
 	b := &Broker{static: static, clusterDefaults: clusterDefaults, dynamic: dynamic, memoryBytes: memoryBytes}
 	if err := errors.Join(validateAll(static), validateAll(clusterDefaults), validateAll(dynamic)); err != nil {
@@ -205,7 +205,7 @@ func newBroker(static, clusterDefaults, dynamic map[string]string, memoryBytes i
 	return b, nil
 }
 
-// fill fills what needs no check but that of each value alone.
+// fill sets the fields that need no cross-validation.
 func (b *Broker) fill() {
 	b.fillNumbers()
 	b.fillTimes()
@@ -220,7 +220,7 @@ func (b *Broker) fill() {
 	b.fillDafka()
 }
 
-// check fills the rest, and looks at the values together.
+// check sets the remaining fields and cross-validates the settings.
 func (b *Broker) check() error {
 	topic, topicErr := ResolveTopic(b, nil)
 	b.Topic = topic
@@ -234,12 +234,12 @@ func (b *Broker) check() error {
 	return errors.Join(append(errs, topicErr)...)
 }
 
-// validateAll looks at each value alone. Keys that do not apply are not looked at: nobody will read their values.
+// validateAll validates each value individually. It skips settings that do not apply to Barnabas.
 func validateAll(texts map[string]string) error {
 	var errs []error
 	for _, name := range sortedKeys(texts) {
 		if name == "broker.id" && texts[name] == texts["node.id"] {
-			continue // The same, and nobody wants to read it twice.
+			continue // Avoid reporting the same error twice.
 		}
 		if key, known := LookupBrokerKey(name); known && key.Status != NotApplicable {
 			errs = append(errs, key.Validate(texts[name]))
@@ -263,12 +263,11 @@ func (b *Broker) fillNumbers() {
 	}
 	b.FetchMaxBytes = b.int("fetch.max.bytes")
 	b.FetchSessions = int(b.int("max.incremental.fetch.session.cache.slots"))
-	// Kafka's default of 100 KiB stops the system from sizing a socket's buffers
-	// by what the connection needs: a third of the speed with large requests. So
-	// only a size that somebody asked for counts.
+	// Kafka's default of 100 KiB disables the kernel's buffer autotuning, which cuts throughput to a third with
+	// large requests. So only an explicit size is applied.
 	b.SendBufferBytes = b.intIfGiven("socket.send.buffer.bytes")
 	b.ReceiveBufferBytes = b.intIfGiven("socket.receive.buffer.bytes")
-	// Kafka's 50 is few where the system allows thousands: a burst of clients would be turned away.
+	// Kafka's default of 50 would drop a burst of connections, while the system allows thousands.
 	b.ListenBacklog = b.intIfGiven("socket.listen.backlog.size")
 	b.MaxConnections = int(b.int("max.connections"))
 	b.MaxConnectionsPerIP = int(b.int("max.connections.per.ip"))
@@ -297,13 +296,13 @@ func (b *Broker) fillTimes() {
 	b.MutationSample = time.Duration(b.int("controller.quota.window.size.seconds")) * time.Second
 }
 
-// A requirement is a rule that several values keep together.
+// A requirement is a constraint across several settings.
 type requirement struct {
 	met     bool
 	message string // Kafka's
 }
 
-// requirements are what Kafka demands at its start and of every change, in its order.
+// requirements returns the constraints that Kafka checks at startup and on every change, in Kafka's order.
 func (b *Broker) requirements() []requirement {
 	millis := func(topicKey string) int64 {
 		key, _ := LookupTopicKey(topicKey)

@@ -10,15 +10,15 @@ import (
 // ChainsKey is the setting that keeps the chains of a cluster.
 const ChainsKey = "cluster.chains"
 
-// Chain is a row of nodes that have the topics of a range of names, and copy them one from the other (cluster.chains).
+// Chain is an ordered list of nodes that store a range of topic names with chain replication (cluster.chains).
 type Chain struct {
 	Name  string
 	Nodes []int32 // The head first, the tail last.
-	// From is the first name of the range, To the first behind it; without To it has no end.
+	// From is the inclusive start of the range and To the exclusive end. An empty To means unbounded.
 	From, To string
 }
 
-// String is a chain as cluster.chains has it: name:1-2-3:from:to.
+// String formats the chain as in cluster.chains: name:1-2-3:from:to.
 func (c Chain) String() string {
 	nodes := make([]string, len(c.Nodes))
 	for i, n := range c.Nodes {
@@ -55,7 +55,8 @@ func ParseChain(text string) (Chain, error) {
 	return c, nil
 }
 
-// Holds reports whether a chain has the topics of a name. Internal ones, which begin with two underscores, belong to none.
+// Holds reports whether a topic is in the chain's range. Internal topics, which start with two underscores, belong
+// to no chain.
 func (c *Chain) Holds(topic string) bool {
 	return c.From <= topic && (c.To == "" || topic < c.To) && !strings.HasPrefix(topic, "__")
 }
@@ -64,7 +65,7 @@ func (c *Chain) overlaps(d *Chain) bool {
 	return (c.To == "" || d.From < c.To) && (d.To == "" || c.From < d.To)
 }
 
-// ParseChains reads several, no two of which have a name or a topic in common.
+// ParseChains parses several chains, which must have distinct names and disjoint ranges.
 func ParseChains(list []string) ([]Chain, error) {
 	var all []Chain
 	for _, text := range list {
@@ -85,7 +86,7 @@ func ParseChains(list []string) ([]Chain, error) {
 	return all, nil
 }
 
-// chains takes what ParseChains does.
+// chains validates a value with ParseChains.
 func chains(name string, v value) (value, error) {
 	if _, err := ParseChains(v.list); err != nil {
 		return v, invalid(name, strings.Join(v.list, ","), err.Error())
@@ -93,7 +94,7 @@ func chains(name string, v value) (value, error) {
 	return v, nil
 }
 
-// ChainOf is the chain that has the topics of a name, or nil.
+// ChainOf returns the chain that holds a topic, or nil.
 func (c *Cluster) ChainOf(topic string) *Chain {
 	if i := slices.IndexFunc(c.Chains, func(x Chain) bool { return x.Holds(topic) }); i >= 0 {
 		return &c.Chains[i]

@@ -8,18 +8,19 @@ import (
 // keyBytes is what one key costs in the cleaner's map.
 const keyBytes = 24
 
-// Cleaner is what the configuration says about who compacts, beside what topics say.
+// Cleaner holds the broker-level log compaction settings.
 type Cleaner struct {
 	// Enabled is log.cleaner.enable: without it nothing is compacted.
 	Enabled bool
 	// Threads is how many logs are compacted at a time (log.cleaner.threads).
 	Threads int
-	// MapBytes is the memory for keys, and MapLoad how full it may be, from 0 to 1; BufferBytes that for reading and writing: all
-	// threads together (log.cleaner.dedupe.buffer.size, log.cleaner.io.buffer.load.factor, log.cleaner.io.buffer.size).
+	// MapBytes is the size of the offset map, MapLoad its maximum load from 0 to 1, and BufferBytes the size of the
+	// I/O buffers. Sizes are totals over all threads (log.cleaner.dedupe.buffer.size,
+	// log.cleaner.io.buffer.load.factor, log.cleaner.io.buffer.size).
 	MapBytes    int64
 	MapLoad     float64
 	BufferBytes int
-	// BytesPerSecond bounds what all threads read and write together (log.cleaner.io.max.bytes.per.second); +Inf if nobody set it.
+	// BytesPerSecond limits the combined I/O of all threads (log.cleaner.io.max.bytes.per.second); +Inf if unset.
 	BytesPerSecond float64
 	// Backoff is the pause when no log needs compaction (log.cleaner.backoff.ms).
 	Backoff time.Duration
@@ -38,7 +39,8 @@ func (b *Broker) fillCleaner() {
 	}
 }
 
-// checkCleaner refuses a map that no key fits into. Kafka starts with one: it compacts nothing, and its cleaner tries without a pause.
+// checkCleaner rejects an offset map too small for any key. Kafka accepts one, and its cleaner then spins without
+// compacting.
 func (b *Broker) checkCleaner() error {
 	keys := b.Cleaner.MapBytes / int64(max(b.Cleaner.Threads, 1)) / keyBytes
 	if b.Cleaner.Enabled && float64(keys)*b.Cleaner.MapLoad <= 1 {

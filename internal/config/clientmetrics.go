@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// clientMetricsRows holds the configs of client metrics subscriptions (KIP-714) of Kafka 4.4.0, in the order of its
-// DescribeConfigs answer.
+// clientMetricsRows returns Kafka 4.4.0's settings for client metrics subscriptions (KIP-714), in DescribeConfigs
+// order.
 func clientMetricsRows() []row {
 	return []row{
 		{
@@ -32,8 +32,8 @@ const (
 	mostPushInterval  = 3_600_000
 )
 
-// CheckClientMetrics looks at all configs of a subscription together, as Kafka's controller does. Its error is an [*InvalidError]
-// or a [*RequestError].
+// CheckClientMetrics validates a subscription's settings as Kafka's controller does. Its error is an
+// [*InvalidError] or a [*RequestError].
 func CheckClientMetrics(configs map[string]string) error {
 	for _, name := range sortedKeys(configs) {
 		if _, ok := LookupClientMetricsKey(name); !ok {
@@ -64,8 +64,8 @@ func CheckClientMetrics(configs map[string]string) error {
 	return nil
 }
 
-// ParseMatch reads one element of match: whose value must match the pattern, and the pattern. It is Go's regular expression, which
-// has no look-around and no back references, as Java's has.
+// ParseMatch parses one element of match into a parameter name and a pattern. The pattern is a Go regular
+// expression, which lacks Java's lookaround and backreferences.
 func ParseMatch(element string) (param string, pattern *regexp.Regexp, ok bool) {
 	name, text, found := strings.Cut(element, "=")
 	name = strings.TrimSpace(name)

@@ -7,47 +7,49 @@ import (
 	"time"
 )
 
-// Cluster is what the configuration says about the other nodes.
+// Cluster holds the settings for cluster membership and replication.
 type Cluster struct {
-	// Join says where other nodes are of the cluster that this one belongs to, as host:port or srv:name (cluster.join, cluster.discover,
-	// controller.quorum.bootstrap.servers, controller.quorum.voters); none for a node that is its own cluster.
+	// Join lists the seeds of this node's cluster, as host:port or srv:name (cluster.join, cluster.discover,
+	// controller.quorum.bootstrap.servers, controller.quorum.voters). It is empty for a standalone node.
 	Join []string
-	// Founders is how many nodes found a cluster together, this one among them (cluster.bootstrap.expect, or Kafka's keys); 0 if it joins
-	// one, or is one of its own.
+	// Founders is the number of nodes, including this one, that bootstrap the cluster together
+	// (cluster.bootstrap.expect, or Kafka's settings). It is 0 for a joining or standalone node.
 	Founders int
 	Gossip   Gossip
-	// Key is that of the cluster's own TLS (cluster.key), or nil.
+	// Key is the key for built-in inter-broker TLS (cluster.key), or nil.
 	Key []byte
-	// Observer says that this node never votes on the metadata (process.roles=broker).
+	// Observer means that this node is never a quorum voter (process.roles=broker).
 	Observer bool
-	// ControllerOnly says that this node keeps the metadata, and no partitions (process.roles=controller).
+	// ControllerOnly means that this node is a dedicated controller, with no partitions (process.roles=controller).
 	ControllerOnly bool
-	// Listener is the name of the listener by which nodes reach each other (inter.broker.listener.name), or the first.
+	// Listener is the name of the inter-broker listener (inter.broker.listener.name, or a default).
 	Listener string
-	// OwnListener says that clients have other listeners: then who comes by that one is a node.
+	// OwnListener means that clients have other listeners, so any peer on Listener is treated as a node.
 	OwnListener bool
-	// Controllers are listeners that only nodes use, too, in Kafka's way (controller.listener.names).
+	// Controllers are the controller listeners, which only nodes use (controller.listener.names).
 	Controllers []string
-	// Remote is such a listener that others have and this node has not, as a broker of Kafka's; nil if it calls none. Of a node that
-	// only keeps the metadata it is the listener of brokers.
+	// Remote is a listener that this node connects to but does not have, or nil. For a broker it is the controller
+	// listener, as in Kafka; for a dedicated controller it is the inter-broker listener.
 	Remote *Listener
 
 	SessionTimeout    time.Duration // broker.session.timeout.ms
 	HeartbeatInterval time.Duration // broker.heartbeat.interval.ms
 
-	// Rebalance is how often partitions go back to their first replicas, 0 for never (auto.leader.rebalance.enable, leader.imbalance.check.interval.seconds).
+	// Rebalance is the interval of preferred leader elections, or 0 for never (auto.leader.rebalance.enable,
+	// leader.imbalance.check.interval.seconds).
 	Rebalance time.Duration
 	// UncleanInterval is how often offline partitions are checked for an unclean election (unclean.leader.election.interval.ms).
 	UncleanInterval time.Duration
 
-	// Replacement is how long a node may be away until others get its copies (replica.replacement.delay.ms); below 0 is for ever.
+	// Replacement is how long a broker may be down before its replicas are rebuilt elsewhere
+	// (replica.replacement.delay.ms). A negative value disables rebuilding.
 	Replacement time.Duration
 
-	// Drained are nodes that get no copies (cluster.drained).
+	// Drained lists the nodes that get no new replicas (cluster.drained).
 	Drained []int32
-	// Chains have the topics of ranges of names (cluster.chains).
+	// Chains assigns ranges of topic names to chains (cluster.chains).
 	Chains []Chain
-	// Maintenance are nodes whose copies are not made anew until a time (cluster.maintenance).
+	// Maintenance maps nodes to the time until which their replicas are not rebuilt (cluster.maintenance).
 	Maintenance map[int32]time.Time
 
 	ElectionTimeout time.Duration // controller.quorum.election.timeout.ms
@@ -55,25 +57,25 @@ type Cluster struct {
 
 	Fetch    ReplicaFetch
 	Throttle Throttle // leader.replication.throttled.rate, follower.replication.throttled.rate
-	// Lag is how long a follower may lack records and stay in sync (replica.lag.time.max.ms).
+	// Lag is how long a follower may lag before it leaves the ISR (replica.lag.time.max.ms).
 	Lag time.Duration
 	// Nearest sends consumers to a follower in their rack (replica.selector.class is Kafka's RackAwareReplicaSelector).
 	Nearest bool
 }
 
-// Gossip is how nodes hear of each other. Without an address they do not.
+// Gossip configures node discovery by gossip. It is off if Listen is empty.
 type Gossip struct {
 	Listen string   // cluster.gossip.listen
 	Join   []string // cluster.gossip.join
 	Key    []byte   // cluster.gossip.key
 }
 
-// Joins reports whether a node with a new directory waits for others, instead of founding a cluster of its own.
+// Joins reports whether a node with a new directory waits for other nodes instead of bootstrapping a cluster alone.
 func (c *Cluster) Joins() bool {
 	return c.Founders > 1 || c.Founders == 0 && (len(c.Join) > 0 || c.Gossip.Listen != "")
 }
 
-// ReplicaFetch is how followers copy.
+// ReplicaFetch configures the replica fetchers.
 type ReplicaFetch struct {
 	Wait          time.Duration // replica.fetch.wait.max.ms
 	MinBytes      int           // replica.fetch.min.bytes
@@ -83,12 +85,13 @@ type ReplicaFetch struct {
 	Timeout       time.Duration // replica.socket.timeout.ms
 }
 
-// IsForNodes reports whether clients have no business at a listener.
+// IsForNodes reports whether a listener is reserved for nodes.
 func (c *Cluster) IsForNodes(listener string) bool {
 	return slices.Contains(c.Controllers, listener) || c.OwnListener && listener == c.Listener
 }
 
-// Ways are the listeners by which nodes reach each other, the best first: a node may lack one.
+// Ways returns the names of the listeners that nodes use to reach each other, in order of preference. A node need
+// not have all of them.
 func (c *Cluster) Ways() []string { return append(slices.Clone(c.Controllers), c.Listener) }
 
 func (b *Broker) fillCluster() {
@@ -129,7 +132,8 @@ func (b *Broker) fillCluster() {
 	}
 }
 
-// fillNodeListener finds the listener that nodes use, and refuses what a node of several cannot be. A node that is alone needs none.
+// fillNodeListener selects the inter-broker listener and rejects settings that are invalid in a multi-node cluster.
+// A single node needs no such listener.
 func (b *Broker) fillNodeListener() error {
 	if err := b.fillOthers(); err != nil {
 		return err

@@ -1,11 +1,11 @@
-// Package config holds every setting of the broker and of topics: their names, types, defaults and limits as tables, the
-// structs they become, where each value came from, and the reading of files, environment and flags.
+// Package config defines all broker and topic settings: tables of names, types, defaults and limits, the structs
+// built from them, the source of each value, and the loading of files, environment variables and flags.
 //
-// Names, types, defaults, sources and error messages are Apache Kafka 4.4.0's, as a running broker and its ConfigDef gave
-// them; the documentation sentences are ours. Keys that Kafka does not have are marked [Key.Ours].
+// Names, types, defaults, sources and error messages are Apache Kafka 4.4.0's, taken from a running broker and its
+// ConfigDef. The descriptions are written for Barnabas. Settings that Kafka lacks are marked [Key.Ours].
 //
-// It must never know what a setting does: it imports no other package of the product, and it neither watches nor changes
-// anything after [Load].
+// The package does not implement any setting: it does not depend on the broker's components, and it neither watches
+// nor changes anything after [Load].
 package config
 
 import (
@@ -14,7 +14,7 @@ import (
 	"sync"
 )
 
-// Type is the type of a key, numbered as in DescribeConfigs answers.
+// Type is the type of a setting, numbered as in DescribeConfigs responses.
 type Type int8
 
 // The types of Kafka's ConfigDef.
@@ -41,15 +41,15 @@ func (t Type) String() string {
 	return typeNames[t]
 }
 
-// Status says how much of a key's meaning Barnabas has.
+// Status is how fully Barnabas implements a setting.
 type Status int8
 
-// What becomes of a key that is set.
+// The implementation statuses.
 const (
 	Works         Status = iota // it does what Kafka's documentation says
 	Partial                     // some of its values or effects are missing
 	Later                       // it is accepted, shown and so far without effect
-	NotApplicable               // it belongs to the JVM, or to a part of Kafka that is solved otherwise here
+	NotApplicable               // it is specific to the JVM, or to a part of Kafka that Barnabas implements differently
 )
 
 var statusNames = [...]string{"works", "partial", "later", "not applicable"}
@@ -57,7 +57,7 @@ var statusNames = [...]string{"works", "partial", "later", "not applicable"}
 // String returns the status as the documentation writes it.
 func (s Status) String() string { return statusNames[s] }
 
-// Update says who may change a broker key while the broker runs.
+// Update is the dynamic update mode of a broker setting.
 type Update int8
 
 // Kafka's update modes.
@@ -82,8 +82,8 @@ type Key struct {
 	Sensitive  bool // never shown or logged
 	Update     Update
 	Internal   bool      // Kafka shows it only when it is set
-	Ours       bool      // Kafka does not have it: comparisons with Kafka leave it out
-	Synonyms   []Synonym // of a topic or group key: the broker keys that give its default, the strongest first
+	Ours       bool      // Barnabas only; omitted from comparisons with Kafka
+	Synonyms   []Synonym // for a topic or group setting: the broker settings that supply its default, by precedence
 	Status     Status
 	Doc        string // one sentence
 
@@ -100,10 +100,12 @@ type Synonym struct {
 	Scale int64
 }
 
-// TopicKeys returns the topic configs in the order in which Kafka 4.4.0 describes them, then ours. The caller owns the slice.
+// TopicKeys returns the topic configs in the order in which Kafka 4.4.0 describes them, followed by those of
+// Barnabas. The caller owns the slice.
 func TopicKeys() []Key { return slices.Clone(topicTable().keys) }
 
-// BrokerKeys returns the broker configs in the order in which Kafka 4.4.0 describes them, then ours. The caller owns the slice.
+// BrokerKeys returns the broker configs in the order in which Kafka 4.4.0 describes them, followed by those of
+// Barnabas. The caller owns the slice.
 func BrokerKeys() []Key { return slices.Clone(brokerTable().keys) }
 
 // GroupKeys returns the configs of groups in the order in which Kafka 4.4.0 describes them. The caller owns the slice.
@@ -124,7 +126,7 @@ func LookupGroupKey(name string) (Key, bool) { return groupTable().lookup(name) 
 // LookupClientMetricsKey finds a config of client metrics subscriptions by its name.
 func LookupClientMetricsKey(name string) (Key, bool) { return clientMetricsTable().lookup(name) }
 
-// A row is a line of the key files.
+// A row is one entry of a settings table.
 type row struct {
 	name   string
 	typ    Type
@@ -144,7 +146,7 @@ const (
 	ours
 )
 
-// null is the default of a key that has none: no value is equal to it, because it is no text a file can hold.
+// null marks a setting without a default. It is not text that a file can hold, so it equals no real value.
 const null = "\x00null"
 
 // Short names, for the tables only.

@@ -2,7 +2,7 @@ package config
 
 import "time"
 
-// Coordinators is what the configuration says about the coordinators, and the topics that hold their state.
+// Coordinators holds the settings of the coordinators and their internal topics.
 type Coordinators struct {
 	Offsets, Transactions StateTopic
 	Groups                Groups
@@ -10,7 +10,7 @@ type Coordinators struct {
 	MemoryBytes           int64 // coordinator.memory.max.bytes, or an eighth of the memory
 }
 
-// StateTopic is how a topic of a coordinator is made.
+// StateTopic holds the settings for creating a coordinator's internal topic.
 type StateTopic struct {
 	Partitions   int32
 	Replication  int16
@@ -25,7 +25,7 @@ type Groups struct {
 	MaxSize                                int           // group.max.size
 	MetadataMaxBytes                       int           // offset.metadata.max.bytes
 	OffsetsRetention, OffsetsCheck         time.Duration
-	CommitTimeout                          time.Duration // offsets.commit.timeout.ms: of every change of a group
+	CommitTimeout                          time.Duration // offsets.commit.timeout.ms: applies to every write for a group
 	OffsetsCodec                           int8          // offsets.topic.compression.codec, as a record batch numbers it
 	Protocols                              []string      // group.coordinator.rebalance.protocols
 	Assignors                              []string      // group.consumer.assignors; the first is the default
@@ -87,13 +87,13 @@ func (b *Broker) fillCoordinators() {
 		MemoryBytes: b.int("coordinator.memory.max.bytes"),
 	}
 	if b.Coordinators.MemoryBytes <= 0 {
-		// An eighth: what Go's collector needs beside it makes that a quarter, and requests may have another.
+		// An eighth of memory becomes a quarter with garbage collector overhead. Requests may use another quarter.
 		b.Coordinators.MemoryBytes = b.memoryBytes / 8
 	}
 }
 
-// consumerAssignors are the names that group.consumer.assignors has, some of them as the classes of Kafka's assignors, which was the
-// default of older ones, and what else it asks for: those would be plugins.
+// consumerAssignors splits group.consumer.assignors into built-in assignors and unsupported plugins. It accepts
+// Kafka's class names, which older Kafka releases used as the default.
 func (b *Broker) consumerAssignors() (known, plugins []string) {
 	const classes = "org.apache.kafka.coordinator.group.assignor."
 	v, _ := b.value("group.consumer.assignors")

@@ -2,11 +2,11 @@ package config
 
 import "slices"
 
-// Dafka is the broker's part in a mesh of Dafka nodes.
+// Dafka configures the broker's participation in a Dafka mesh.
 type Dafka struct {
 	Enable        bool
-	File          string // dafka.config: where the mesh is; empty for Dafka's defaults.
-	MaxPartitions int    // That its producers are given.
+	File          string // dafka.config; empty for Dafka's defaults.
+	MaxPartitions int    // dafka.max.partitions
 }
 
 func (b *Broker) fillDafka() {
@@ -19,7 +19,7 @@ const DafkaProducers = "dafka.producers"
 
 const dafkaPublish = "dafka.publish"
 
-// ProducersOf are the Dafka producers of a topic that has these configs, by partition.
+// ProducersOf returns the Dafka producers in a topic's configs, indexed by partition.
 func ProducersOf(configs map[string]string) []string { return splitList(configs[DafkaProducers]) }
 
 // Published reports whether a topic that has these configs is published to Dafka consumers (dafka.publish).
@@ -33,7 +33,8 @@ func Published(configs map[string]string) bool {
 	return err == nil && v.bool
 }
 
-// checkDafka keeps the numbers of producers' partitions: who changed the list would give records to others.
+// checkDafka validates a change to a Dafka topic. The producer list is read-only, because changing it would
+// attribute records to other producers.
 func (v values) checkDafka(was, will map[string]string) error {
 	producers := will[DafkaProducers]
 	switch {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Source says where a value comes from, numbered as in DescribeConfigs answers.
+// Source is where a value comes from, numbered as in DescribeConfigs responses.
 type Source int8
 
 // Kafka's config sources.
@@ -21,7 +21,7 @@ const (
 	DynamicGroup         Source = 8
 )
 
-// Entry is one line of a DescribeConfigs answer.
+// Entry is one entry of a DescribeConfigs response.
 type Entry struct {
 	Name      string
 	Value     *string // nil is null: no value, or a secret
@@ -29,24 +29,24 @@ type Entry struct {
 	Type      Type
 	ReadOnly  bool
 	Sensitive bool
-	Synonyms  []SynonymEntry // all that would give the value, the strongest first, the one in force included
+	Synonyms  []SynonymEntry // all sources of the value by precedence, including the effective one
 	Doc       string
 	Ours      bool // Kafka does not have this key
 }
 
-// IsDefault reports whether nobody set the value.
+// IsDefault reports whether the value is the default.
 func (e *Entry) IsDefault() bool { return e.Source == Default }
 
-// SynonymEntry is one of the places a value could come from. Its Value is as it was written, not tidied.
+// SynonymEntry is one possible source of a value. Its Value is not normalized.
 type SynonymEntry struct {
 	Name   string
 	Value  *string
 	Source Source
 }
 
-// DescribeTopic answers DescribeConfigs for a topic: every key, in Kafka's order. Overrides that Kafka or we do not know
-// are shown as Kafka shows them, without their value. Where keys
-// are asked for, others that we know are left out: there may be thousands of topics.
+// DescribeTopic returns a topic's DescribeConfigs entries in Kafka's order. Unknown overrides are shown without
+// their value, as in Kafka. If asked is not empty, other known settings are skipped, which matters with thousands
+// of topics.
 func DescribeTopic(b *Broker, overrides map[string]string, asked ...string) []Entry {
 	var entries []Entry
 	if len(asked) == 0 {
@@ -65,7 +65,7 @@ func DescribeTopic(b *Broker, overrides map[string]string, asked ...string) []En
 		if key.Internal && !set {
 			continue
 		}
-		// A stored value that cannot be read is not in force.
+		// An unparsable stored value has no effect.
 		if v, err := key.parse(text); set && err == nil {
 			e.Value, e.Source = ref(v.String()), DynamicTopic
 			e.Synonyms = append([]SynonymEntry{{e.Name, e.Value, DynamicTopic}}, e.Synonyms...)
@@ -75,8 +75,8 @@ func DescribeTopic(b *Broker, overrides map[string]string, asked ...string) []En
 	return entries
 }
 
-// describeTopics makes the entries of a topic that sets nothing, one for each key: what most topics show, and there may be
-// thousands.
+// describeTopics precomputes the entries of a topic without overrides, which most of possibly thousands of topics
+// share.
 func (b *Broker) describeTopics() {
 	b.topicEntries = make([]Entry, len(topicTable().keys))
 	for i, key := range topicTable().keys {
@@ -90,7 +90,7 @@ func (b *Broker) describeTopics() {
 	}
 }
 
-// DescribeGroup answers DescribeConfigs for a group: every key, in Kafka's order, those that it hides only when they are set.
+// DescribeGroup returns a group's DescribeConfigs entries in Kafka's order. Internal settings appear only if set.
 func DescribeGroup(b *Broker, overrides map[string]string) []Entry {
 	var entries []Entry
 	for _, key := range groupTable().keys {
@@ -116,7 +116,7 @@ func DescribeGroup(b *Broker, overrides map[string]string) []Entry {
 	return entries
 }
 
-// sets reports whether somebody set a broker key.
+// sets reports whether a broker setting is set explicitly.
 func (b *Broker) sets(name string) bool {
 	for _, m := range []map[string]string{b.dynamic, b.clusterDefaults, b.static} {
 		if _, ok := m[name]; ok {
@@ -135,7 +135,7 @@ func (b *Broker) groupDefault(key *Key) value {
 	return v
 }
 
-// DescribeClientMetrics answers DescribeConfigs for a subscription, also for one that does not exist.
+// DescribeClientMetrics returns a subscription's DescribeConfigs entries, even if it does not exist.
 func DescribeClientMetrics(configs map[string]string) []Entry {
 	var entries []Entry
 	for _, key := range clientMetricsTable().keys {
@@ -150,7 +150,8 @@ func DescribeClientMetrics(configs map[string]string) []Entry {
 	return entries
 }
 
-// DescribeBroker answers DescribeConfigs for this broker: every key, in Kafka's order, and what is set besides.
+// DescribeBroker returns this broker's DescribeConfigs entries: any unknown settings that are set, and all known
+// ones in Kafka's order.
 func DescribeBroker(b *Broker) []Entry {
 	var entries []Entry
 	for _, layer := range []struct {
@@ -172,8 +173,8 @@ func DescribeBroker(b *Broker) []Entry {
 	return entries
 }
 
-// unknownEntry shows a key of the broker that is in no table: that of one listener, as the key that it stands for, or one that nobody
-// knows.
+// unknownEntry describes a broker setting that is in no table. A listener override takes the type of its base
+// setting.
 func (b *Broker) unknownEntry(name string) Entry {
 	e := unknownEntry(name, StaticBroker)
 	e.Synonyms = b.synonyms(name)
@@ -185,7 +186,7 @@ func (b *Broker) unknownEntry(name string) Entry {
 	return e
 }
 
-// listenersKey finds the broker key that a key of one listener stands for: of the listener, or of one of its SASL mechanisms.
+// listenersKey returns the base setting of a per-listener or per-mechanism override.
 func listenersKey(name string) (Key, bool) {
 	base, forListener := baseKey(name)
 	if !forListener {
@@ -201,7 +202,8 @@ func listenersKey(name string) (Key, bool) {
 	return LookupBrokerKey(base)
 }
 
-// DescribeClusterDefaults answers DescribeConfigs for the broker resource without a name: what is set for all brokers.
+// DescribeClusterDefaults returns the DescribeConfigs entries of the unnamed broker resource, which holds the
+// cluster-wide defaults.
 func DescribeClusterDefaults(b *Broker) []Entry {
 	var entries []Entry
 	for _, name := range sortedKeys(b.clusterDefaults) {
@@ -237,9 +239,9 @@ func (b *Broker) brokerEntry(key *Key) Entry {
 	return e
 }
 
-// synonyms lists what gives a broker key its value: per source, the strongest first, each of the keys that share the
-// meaning. Kafka drops all before the key's own first mention, so that log.retention.ms shows nothing when only the hours
-// are set: odd, and kept.
+// synonyms lists the sources of a broker setting's value by precedence, including equivalent settings. Like Kafka,
+// it drops the entries before the setting's own first one, so log.retention.ms shows none if only
+// log.retention.hours is set.
 func (b *Broker) synonyms(name string) []SynonymEntry {
 	var all []SynonymEntry
 	for _, source := range []Source{DynamicBroker, DynamicDefaultBroker, StaticBroker, Default} {
@@ -256,12 +258,12 @@ func (b *Broker) synonyms(name string) []SynonymEntry {
 	return all[own:]
 }
 
-// text is what one source says of one key; ok with nil for a secret.
+// text returns a setting's value in one source. For a secret it returns nil and true.
 func (b *Broker) text(name string, source Source) (*string, bool) {
 	key, known := LookupBrokerKey(name)
 	if !known {
 		if key, known = listenersKey(name); known {
-			key.HasDefault = false // It has that of the key that it stands for.
+			key.HasDefault = false // The default belongs to the base setting.
 		}
 	}
 	text, ok := "", false
@@ -286,7 +288,7 @@ func replicationQuota(name string) bool {
 	return strings.HasSuffix(name, ".replication.throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second"
 }
 
-// brokerSynonyms lists the broker keys of one meaning, the strongest first, if the name is one of them.
+// brokerSynonyms returns the broker settings equivalent to name, including name, by precedence.
 func brokerSynonyms(name string) []string {
 	for _, group := range [][]string{
 		{"log.roll.ms", "log.roll.hours"},
@@ -313,7 +315,7 @@ func firstSource(synonyms []SynonymEntry) Source {
 	return synonyms[0].Source
 }
 
-// unknownEntry shows a key nobody knows as Kafka does: it might be a secret.
+// unknownEntry describes an unknown setting as sensitive, as Kafka does.
 func unknownEntry(name string, source Source) Entry {
 	return Entry{
 		Name: name, Source: source, Sensitive: true, ReadOnly: source != DynamicTopic,

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// Disks is what the configuration says about data directories, beside their paths.
+// Disks holds the data directory settings other than LogDirs.
 type Disks struct {
-	// RetentionPercent is how full a file system may be, in percent as df shows them, before the oldest segments of its data
-	// directory go; 0 is off (log.retention.disk.percent).
+	// RetentionPercent is the file system usage, in percent as df shows it, above which a data directory's oldest
+	// segments are deleted; 0 is off (log.retention.disk.percent).
 	RetentionPercent int
-	// Cordoned are the directories of LogDirs, as they are written there, that take nothing new (cordoned.log.dirs).
+	// Cordoned lists the entries of LogDirs that accept no new replicas (cordoned.log.dirs).
 	Cordoned []string
 	// MoveBytesPerSecond bounds moves between directories (replica.alter.log.dirs.io.max.bytes.per.second); 0 halts them.
 	MoveBytesPerSecond int64
@@ -44,7 +44,7 @@ func (b *Broker) cordoned() []string {
 	return v.list
 }
 
-// cordonedNowhere are those that are no data directories.
+// cordonedNowhere returns the cordoned entries that are not data directories.
 func (b *Broker) cordonedNowhere() []string {
 	dirs := b.logDirs()
 	return slices.DeleteFunc(slices.Clone(b.cordoned()), func(dir string) bool { return slices.Contains(dirs, dir) })
@@ -59,7 +59,7 @@ func (b *Broker) logDirs() []string {
 	return dirs.list
 }
 
-// IsCordoned reports whether a data directory, named by its absolute path, takes nothing new.
+// IsCordoned reports whether the data directory at an absolute path is cordoned.
 func (d *Disks) IsCordoned(path string) bool {
 	return slices.ContainsFunc(d.Cordoned, func(dir string) bool {
 		abs, err := filepath.Abs(dir)
@@ -67,7 +67,7 @@ func (d *Disks) IsCordoned(path string) bool {
 	})
 }
 
-// percentOrOff takes -1 for off. From 100 on a file system is never fuller, and 0 is never reached.
+// percentOrOff accepts 1 to 99, or -1 for off. Usage never exceeds 100 percent and never falls to 0.
 func percentOrOff(name string, v value) (value, error) {
 	if v.int == -1 || v.int >= 1 && v.int <= 99 {
 		return v, nil

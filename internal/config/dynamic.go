@@ -21,8 +21,8 @@ func baseKey(name string) (base string, forListener bool) {
 	return name, false
 }
 
-// Readable keeps of what is stored for a broker (named), or for all, what may be in force: keys that Kafka would not have taken, and
-// values that cannot be read, are left out, so that the others still count. The caller owns the map.
+// Readable returns the usable subset of the stored per-broker (named) or cluster-wide dynamic settings. It drops
+// settings that Kafka would reject and unparsable values, so that the rest still apply. The caller owns the map.
 func Readable(stored map[string]string, named bool) map[string]string {
 	readable := make(map[string]string, len(stored))
 	for name, text := range stored {
@@ -40,8 +40,8 @@ func nonDynamic(name string) bool {
 	return known && key.ReadOnly()
 }
 
-// bareSecurity reports where a listener finds its keys and certificates, without the listener's prefix: Kafka changes those for
-// single listeners only.
+// bareSecurity reports whether name is a keystore or truststore setting without a listener prefix. Kafka updates
+// those only per listener.
 func bareSecurity(name string) bool {
 	if name == "ssl.key.password" {
 		return true
@@ -60,9 +60,9 @@ func onlyPerBroker(name string) bool {
 	return known && key.Update == PerBroker
 }
 
-// CheckDynamic tells whether configs may be all that is set, while it runs, for this broker (named) or for all brokers. It answers in
-// the words of Kafka's broker, and in its order: which keys, each value alone, all values together, and whether what runs can follow.
-// Its error is a [*RequestError].
+// CheckDynamic validates configs as the complete set of per-broker (named) or cluster-wide dynamic settings. It
+// uses Kafka's messages and order of checks: names, individual values, cross-validation, and whether the running
+// broker can apply the change. Its error is a [*RequestError].
 func (b *Broker) CheckDynamic(configs map[string]string, named bool) error {
 	if err := CheckDynamicKeys(configs, named); err != nil {
 		return err
@@ -81,7 +81,7 @@ func (b *Broker) CheckDynamic(configs map[string]string, named bool) error {
 		return &RequestError{err.Error()}
 	}
 	for _, c := range n.contradictions() {
-		if !slices.Contains(b.contradictions(), c) { // What contradicted itself before is not this change's fault.
+		if !slices.Contains(b.contradictions(), c) { // Do not blame this change for an existing conflict.
 			return &RequestError{c}
 		}
 	}
@@ -94,7 +94,7 @@ func (b *Broker) CheckDynamic(configs map[string]string, named bool) error {
 	return nil
 }
 
-// CheckDynamicKeys is the part of [Broker.CheckDynamic] that is the same for every broker: which keys, and each value alone.
+// CheckDynamicKeys is the broker-independent part of [Broker.CheckDynamic]: it checks names and individual values.
 func CheckDynamicKeys(configs map[string]string, named bool) error {
 	refuse := func(those func(string) bool, why string) error {
 		if names := javaSet(configs, those); len(names) > 0 {
@@ -119,7 +119,8 @@ func CheckDynamicKeys(configs map[string]string, named bool) error {
 	return checkListenerValues(configs)
 }
 
-// checkDynamicValues looks at each value alone. Keys that nobody knows may belong to a plugin of Kafka's, and are let through.
+// checkDynamicValues validates each value individually. Unknown settings are accepted, since they may belong to a
+// Kafka plugin.
 func checkDynamicValues(configs map[string]string) error {
 	for _, name := range sortedKeys(configs) {
 		key, known := LookupBrokerKey(name)
@@ -133,7 +134,7 @@ func checkDynamicValues(configs map[string]string) error {
 	return nil
 }
 
-// checkListenerValues looks at the values of keys of single listeners.
+// checkListenerValues validates per-listener overrides.
 func checkListenerValues(configs map[string]string) error {
 	for _, name := range sortedKeys(configs) {
 		key, ok := listenersKey(name)
@@ -147,13 +148,13 @@ func checkListenerValues(configs map[string]string) error {
 	return nil
 }
 
-// NotDynamic wraps what is wrong with a change as Kafka does, whose running parts find it.
+// NotDynamic wraps an error as Kafka does when a running component rejects a dynamic change.
 func NotDynamic(err error) error {
 	return &RequestError{"Invalid value org.apache.kafka.common.config.ConfigException: " + err.Error() + " for configuration Invalid dynamic configuration"}
 }
 
-// validateDynamic is Validate for a running broker, where Kafka is stricter: what a file may say twice is refused, and classes are
-// looked for.
+// validateDynamic is Validate for dynamic changes, where Kafka is stricter: it rejects duplicate list elements and
+// unknown classes.
 func (k *Key) validateDynamic(text string) error {
 	list := splitList(javaTrim(text))
 	v, err := k.parse(text)
@@ -170,18 +171,18 @@ func repeats(list []string) bool {
 	return len(slices.Compact(slices.Sorted(slices.Values(list)))) < len(list)
 }
 
-// kafkasOwn reports the name of a class that a Kafka without plugins has; here, it stands for nothing else than what is built in.
+// kafkasOwn reports whether a class ships with Kafka. In Barnabas such a name selects built-in behavior.
 func kafkasOwn(class string) bool {
 	return class == "" || strings.HasPrefix(class, "org.apache.kafka.")
 }
 
-// checkChange refuses what a running broker cannot change to: Kafka's rules for its threads, kept because tools know them, and values
-// that would contradict each other.
+// checkChange rejects changes that a running broker cannot apply: conflicting values, and violations of Kafka's
+// thread count rules, which are kept because tools expect them.
 func (b *Broker) checkChange(n *Broker) error {
 	if err := b.checkCleaners(n); err != nil {
 		return err
 	}
-	// What contradicted itself before is not this change's fault.
+	// Do not blame this change for an existing conflict.
 	if err := n.checkRemote(); err != nil && b.checkRemote() == nil {
 		return err
 	}
@@ -201,7 +202,7 @@ func (b *Broker) checkChange(n *Broker) error {
 	return b.checkNewListeners(n)
 }
 
-// checkReporters refuses plugins that Kafka would have to load. Those of the file were warned of.
+// checkReporters rejects new metric reporter plugins. Those in the static configuration only cause a warning.
 func (b *Broker) checkReporters(n *Broker) error {
 	had, _ := b.value("metric.reporters")
 	want, _ := n.value("metric.reporters")
@@ -235,7 +236,7 @@ func checkThreads(name string, was, will int64) error {
 	return nil
 }
 
-// checkRemote holds what stays on the broker's own disk of tiered topics to what is kept at all.
+// checkRemote checks that the local retention of tiered topics does not exceed their total retention.
 func (b *Broker) checkRemote() error {
 	for _, r := range []struct{ local, total, lag string }{
 		{"log.local.retention.ms", "log.retention.ms", "log.remote.copy.lag.ms"},
@@ -264,10 +265,10 @@ func (b *Broker) checkRemote() error {
 	return nil
 }
 
-// What retention may be instead of a size or time.
+// Special retention values.
 const (
 	noLimit    = -1
-	takesTotal = -2 // of what is on the broker's own disk
+	takesTotal = -2 // local retention equals total retention
 )
 
 // retentionMillis is log.retention in milliseconds, whichever of its keys was set.
@@ -277,7 +278,8 @@ func (b *Broker) retentionMillis() int64 {
 	return v.int
 }
 
-// checkNewListeners keeps the listeners that run as they are: others may come and go.
+// checkNewListeners allows adding and removing listeners, but not removing an advertised one or changing a security
+// protocol.
 func (b *Broker) checkNewListeners(n *Broker) error {
 	for _, a := range b.Advertised {
 		if !slices.ContainsFunc(n.Listeners, func(l Listener) bool { return l.Name == a.Name }) {
@@ -301,8 +303,8 @@ func listenerNames(all []Listener) string {
 	return "Set(" + strings.Join(names, ", ") + ")"
 }
 
-// javaSet lists those keys as java.util.HashSet prints them, since messages show such sets: by the place that each has in a table of a
-// power of two.
+// javaSet returns the matching names in java.util.HashSet order, which is by bucket in a power-of-two table,
+// because Kafka's messages print such sets.
 func javaSet(configs map[string]string, those func(string) bool) []string {
 	size := max(16, 1<<bits.Len(uint(max(0, len(configs)*4/3))))
 	place := func(s string) uint32 {

@@ -13,9 +13,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// ParseProperties reads the format of java.util.Properties: comments with # or !, a backslash at a line's end, key and
-// value parted by =, : or white space, escapes. Of a repeated key the last counts. Java reads Latin-1; we read UTF-8 where the
-// text is UTF-8, so that a path with an umlaut is the path that was written.
+// ParseProperties parses the java.util.Properties format: # and ! comments, backslash continuations, =, : or white
+// space as the separator, and escapes. The last of repeated keys wins. Java reads Latin-1, but valid UTF-8 is read
+// as UTF-8 here so that non-ASCII paths work.
 func ParseProperties(data []byte) (map[string]string, error) {
 	text := decode(data)
 	values := make(map[string]string)
@@ -222,7 +222,7 @@ func didYouMean(name string) string {
 	return ""
 }
 
-// topicHint helps who writes a topic's key where a broker's belongs.
+// topicHint returns a hint for a topic setting used in the broker configuration.
 func topicHint(name string) string {
 	key, _ := LookupTopicKey(name)
 	if len(key.Synonyms) == 0 {
@@ -231,7 +231,7 @@ func topicHint(name string) string {
 	return fmt.Sprintf(" (it is a topic setting; the broker-wide default is %s)", key.Synonyms[0].Name)
 }
 
-// distance is Levenshtein's, given up when it cannot be under the limit.
+// distance returns the Levenshtein distance, or limit if the lengths alone rule out less.
 func distance(a, b string, limit int) int {
 	if d := len(a) - len(b); d >= limit || -d >= limit {
 		return limit

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// Grant says how a node comes by the tokens that it logs in with (KIP-768).
+// Grant configures how a node obtains OAUTHBEARER tokens (KIP-768).
 type Grant struct {
 	URL                   string // of the issuer, or of a file with a token
 	Client, Secret, Scope string
-	Trust                 TLS               // who has signed the issuer's certificate
-	UserClaim             string            // which part of a token is the user
-	Extensions            map[string]string // said beside the token (KIP-342)
-	Share                 float64           // of a token's life, after which the next is due
+	Trust                 TLS               // truststore for the issuer's certificate
+	UserClaim             string            // the claim that holds the principal
+	Extensions            map[string]string // SASL extensions (KIP-342)
+	Share                 float64           // fraction of a token's lifetime after which it is refreshed
 	Backoff, MaxBackoff   time.Duration     // after an attempt that failed
 }
 
-// grantKeys may have a listener and the mechanism before them.
+// grantKeys returns the token settings, which may have a listener and mechanism prefix.
 func grantKeys() []string {
 	return []string{
 		"sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.scope",
@@ -26,13 +26,14 @@ func grantKeys() []string {
 	}
 }
 
-// isIdleGrantKey reports whether a key is one of them where nodes show no tokens: it has no effect.
+// isIdleGrantKey reports whether name is a token setting that has no effect because nodes do not use OAUTHBEARER.
 func isIdleGrantKey(values map[string]string, name string) bool {
 	return !strings.Contains(values["sasl.mechanism.inter.broker.protocol"]+values["sasl.mechanism.controller.protocol"], bearerMechanism) &&
 		slices.ContainsFunc(grantKeys(), func(k string) bool { return strings.HasSuffix(name, k) })
 }
 
-// grant returns that of a listener, or the keys that it lacks. They go before the options of the login module (KIP-1139).
+// grant returns a listener's Grant, or the settings that are missing. Settings take precedence over JAAS options
+// (KIP-1139).
 func (b *Broker) grant(listener string) (g *Grant, missing string) {
 	of := func(key string) value { return b.mechanismValue(listener, bearerMechanism, "sasl."+key) }
 	options := JAASOptions(of("jaas.config").text)
@@ -44,7 +45,7 @@ func (b *Broker) grant(listener string) (g *Grant, missing string) {
 		Trust:      b.issuerTrust(listener),
 		UserClaim:  of("oauthbearer.sub.claim.name").text,
 		Extensions: prefixed(options, "extension_"),
-		// Connections are made anew after nine tenths of their logins: the next token has to be there by then.
+		// Connections are reopened at 90% of the session lifetime, so the next token must be ready by then.
 		Share:      min(max(of("login.refresh.window.factor").num, 0.5), 0.85),
 		Backoff:    time.Duration(of("login.retry.backoff.ms").int) * time.Millisecond,
 		MaxBackoff: time.Duration(of("login.retry.backoff.max.ms").int) * time.Millisecond,
@@ -59,7 +60,8 @@ func (b *Broker) grant(listener string) (g *Grant, missing string) {
 	return g, ""
 }
 
-// issuerTrust is not the truststore of the listener: Kafka takes it from the options of the login module.
+// issuerTrust returns the truststore for the issuer. As in Kafka, it comes from the JAAS options, not from the
+// listener.
 func (b *Broker) issuerTrust(listener string) TLS {
 	options := prefixed(JAASOptions(b.mechanismValue(listener, bearerMechanism, "sasl.jaas.config").text), "ssl.truststore.")
 	return TLS{Truststore: options["location"], Trusted: options["certificates"], TruststorePassword: options["password"]}

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// groupRows holds the group configs of Kafka 4.4.0 in the order of its DescribeConfigs answer; then those that it shows only
-// when they are set.
+// groupRows returns Kafka 4.4.0's group configs in DescribeConfigs order, followed by the internal ones.
 func groupRows() []row {
 	return []row{
 		{
@@ -155,7 +154,7 @@ func offsetReset(name string, v value) (value, error) {
 	return v, nil
 }
 
-// CheckGroup looks at all configs of a group together, as Kafka's controller does. Its error is an [*InvalidError].
+// CheckGroup validates a group's configs as Kafka's controller does. Its error is an [*InvalidError].
 func CheckGroup(b *Broker, configs map[string]string) error {
 	for _, name := range sortedKeys(configs) {
 		if _, ok := LookupGroupKey(name); !ok {
@@ -201,8 +200,8 @@ func groupRanges() []groupRange {
 	}
 }
 
-// contradictions says which settings for all groups lie outside of the bounds that are set for single ones. Kafka does not start with
-// such, and does not take them while it runs.
+// contradictions returns a message for each broker-level group setting outside its configured bounds. Kafka rejects
+// these both at startup and dynamically.
 func (b *Broker) contradictions() (found []string) {
 	holds := func(least, most, message string) {
 		if least != "" && most != "" && b.int(least) > b.int(most) {
@@ -218,7 +217,7 @@ func (b *Broker) contradictions() (found []string) {
 	return found
 }
 
-// checkGroup holds what a group sets to what the broker allows, in Kafka's order.
+// checkGroup checks a group's settings against the broker's bounds, in Kafka's order.
 func (b *Broker) checkGroup(v values) error {
 	for _, r := range groupRanges() {
 		if err := r.check(b, v); err != nil {
@@ -260,7 +259,7 @@ func (r groupRange) check(b *Broker, v values) error {
 	return nil
 }
 
-// checkHeartbeat refuses sessions that end before the next heartbeat is due.
+// checkHeartbeat rejects a session timeout that does not exceed the heartbeat interval.
 func (b *Broker) checkHeartbeat(v values, kind string) error {
 	session, heartbeat := kind+".session.timeout.ms", kind+".heartbeat.interval.ms"
 	effective := func(name string) int64 {

@@ -15,7 +15,7 @@ type ListenerLimits struct {
 // listenerPrefix begins the keys that are about one listener: listener.name.internal.max.connections.
 const listenerPrefix = "listener.name."
 
-// listenerKeys are the broker keys that a listener may have of its own, as far as they work here.
+// listenerKeys returns the broker settings that Barnabas supports per listener.
 func listenerKeys() []string {
 	return append(slices.Concat(tlsKeys(), saslKeys(), grantKeys()), "max.connections", "max.connection.creation.rate")
 }
@@ -35,13 +35,13 @@ func splitListenerKey(name string) (listener string, key Key, ok bool) {
 	return "", Key{}, false
 }
 
-// isListenerKey reports whether a name is a key of one listener that works here.
+// isListenerKey reports whether name is a supported per-listener setting.
 func isListenerKey(name string) bool {
 	_, _, ok := splitListenerKey(name)
 	return ok
 }
 
-// validateListenerKeys looks at the values of keys of listeners.
+// validateListenerKeys validates the values of per-listener settings.
 func validateListenerKeys(texts map[string]string) error {
 	var errs []error
 	for _, name := range sortedKeys(texts) {
@@ -53,7 +53,8 @@ func validateListenerKeys(texts map[string]string) error {
 	return errors.Join(errs...)
 }
 
-// fillListenerLimits collects them by listener. The name of a listener is written in lower case within a key.
+// fillListenerLimits collects the connection limits of each listener. Listener names are lower case in setting
+// names.
 func (b *Broker) fillListenerLimits() {
 	b.ListenerLimits = map[string]ListenerLimits{}
 	for _, l := range b.Doors() {
@@ -63,7 +64,8 @@ func (b *Broker) fillListenerLimits() {
 	}
 }
 
-// closed reports that no listener takes a connection. Kafka lets it be set, for its controllers listen elsewhere.
+// closed reports whether no listener accepts connections. Kafka allows this, because its controllers have their own
+// listeners.
 func (b *Broker) closed() bool {
 	for _, l := range b.Listeners {
 		if b.MaxConnections > 0 && b.ListenerLimits[l.Name].MaxConnections > 0 {
@@ -83,7 +85,7 @@ func (b *Broker) listenerInt(listener string, key *Key) int {
 	return unlimited
 }
 
-// spelled finds a key whatever its case; of several that differ in it only, the one in lower case, or the first.
+// spelled looks up a name case-insensitively. It prefers an exact match, and then the first in sort order.
 func spelled(m map[string]string, name string) (text string, ok bool) {
 	if text, ok = m[name]; ok {
 		return text, true
@@ -97,8 +99,8 @@ func spelled(m map[string]string, name string) (text string, ok bool) {
 	return text, ok
 }
 
-// ofListener is what a key is set to for one listener. Kafka takes the listener's name in lower case only, and says nothing
-// of others: who wrote them wants them to count.
+// ofListener returns a listener's override of a setting. Kafka silently ignores a listener name that is not lower
+// case; Barnabas accepts any case.
 func (b *Broker) ofListener(listener string, key *Key) (value, bool) {
 	name := listenerPrefix + strings.ToLower(listener) + "." + key.Name
 	for _, m := range []map[string]string{b.dynamic, b.clusterDefaults, b.static} {

@@ -15,11 +15,12 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
-// Sources are the places a broker's configuration may come from. Of one key the first wins:
-// Flags, Options, Environ, File, default. Where Kafka has several keys for one meaning (log.dirs and log.dir, the units of
-// log.retention), the strongest place that names any of them hides all of them in the weaker places.
+// Sources are the inputs of a broker's configuration. In order of precedence they are Flags, Options, Environ, File
+// and the defaults. For equivalent settings (log.dirs and log.dir, the units of log.retention), a source that sets
+// any of them hides all of them in lower sources.
 type Sources struct {
-	// Secured reports whether the directory of the metadata is that of a secured cluster, which needs fewer warnings; nil is no.
+	// Secured reports whether a metadata directory belongs to a secured cluster, which suppresses some warnings. It
+	// may be nil.
 	Secured   func(dir string) bool
 	Flags     map[string]string // key → value, of flags that stand for a key (--data-dir is log.dirs)
 	Listen    string            // --listen, HOST:PORT; listeners win over it
@@ -29,7 +30,7 @@ type Sources struct {
 	File      string            // .yaml and .yml are YAML, all others Kafka's properties; may be empty
 	FileData  []byte            // the file's content; nil reads File
 
-	// MemoryBytes is what the machine, or the group the process lives in, has; 0 asks the system.
+	// MemoryBytes is the memory of the machine or cgroup; 0 detects it.
 	MemoryBytes int64
 }
 
@@ -39,17 +40,18 @@ const (
 	DefaultDataDir = "barnabas-data"
 )
 
-// ErrSource marks what is wrong with a place (a file that cannot be read, an option without a value, an unknown key), as
-// opposed to a value: those are [*InvalidError].
+// ErrSource marks a problem with a source, such as an unreadable file, an option without a value or an unknown
+// setting. Invalid values are [*InvalidError].
 var ErrSource = errors.New("config")
 
-// layer is what one place says.
+// layer holds the settings from one source.
 type layer struct {
 	from   string
 	values map[string]string
 }
 
-// plain turns values with units, 7d and 64MiB, into the numbers that Kafka keeps. Its own file has none.
+// plain converts values with units, such as 7d and 64MiB, to Kafka's plain numbers. Properties files do not support
+// units.
 func (l layer) plain() error {
 	var errs []error
 	for _, name := range sortedKeys(l.values) {
@@ -128,7 +130,7 @@ func Load(s Sources) (*Broker, []string, error) {
 	return b, append(warnings, idleKeys(static)...), nil
 }
 
-// oneMeaning lists keys that say the same thing.
+// oneMeaning returns the groups of equivalent settings.
 func oneMeaning() [][]string {
 	return [][]string{
 		{"log.dirs", "log.dir"},
@@ -139,7 +141,7 @@ func oneMeaning() [][]string {
 	}
 }
 
-// merge lays the strong over the weak.
+// merge combines layers, given in descending precedence.
 func merge(strongFirst []layer) map[string]string {
 	static := make(map[string]string)
 	for _, l := range slices.Backward(strongFirst) {
@@ -155,7 +157,7 @@ func merge(strongFirst []layer) map[string]string {
 	return static
 }
 
-// idleFlags warns about --listen and --advertise where a key wins over them: who says where to listen means it.
+// idleFlags warns if --listen or --advertise is overridden by a setting.
 func idleFlags(static map[string]string, s Sources) (warnings []string) {
 	idle := func(flag, text, key string) {
 		if _, set := static[key]; set && text != "" {
@@ -167,8 +169,8 @@ func idleFlags(static map[string]string, s Sources) (warnings []string) {
 	return warnings
 }
 
-// imply writes down what follows from the flags that are no keys and from Barnabas' own defaults, where Kafka demands a
-// value: the node's number, its directory and its address.
+// imply derives the settings that Kafka requires (node id, log directory and listeners) from flags and Barnabas's
+// defaults.
 func imply(static map[string]string, s Sources) error {
 	has := func(k string) bool { _, ok := static[k]; return ok }
 	if !has("log.dirs") && !has("log.dir") {
@@ -240,7 +242,7 @@ func parseOptions(options []string) (layer, error) {
 
 func checkFlags(l layer) error { return checkAllKnown("flag", l.values) }
 
-// checkAllKnown names every unknown key of a place.
+// checkAllKnown returns an error for each unknown setting in a source.
 func checkAllKnown(where string, values map[string]string) error {
 	var errs []error
 	for _, name := range sortedKeys(values) {
@@ -261,7 +263,7 @@ func known(name string) bool {
 	return ok || isListenerKey(name) || isProviderKey(name)
 }
 
-// UnknownKey says of a broker's key that nobody knows so, and what may have been meant; of others it says nothing.
+// UnknownKey returns a warning with a suggestion if a broker setting is unknown, and "" otherwise.
 func UnknownKey(name string) string {
 	if known(name) {
 		return ""
@@ -274,7 +276,8 @@ func EnvironName(key string) string {
 	return "BARNABAS_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
 }
 
-// parseEnviron picks our variables. An empty one counts as absent: compose files and unit files leave such behind.
+// parseEnviron reads the BARNABAS_ variables. Empty ones are ignored, because compose and unit files often define
+// them.
 func parseEnviron(environ []string, s *Sources, warnings *[]string) layer {
 	l := layer{"environment", make(map[string]string)}
 	names := make(map[string]string)
@@ -295,7 +298,7 @@ func parseEnviron(environ []string, s *Sources, warnings *[]string) layer {
 			s.Listen = orElse(s.Listen, value)
 		case name == "BARNABAS_ADVERTISE":
 			s.Advertise = orElse(s.Advertise, value)
-		case name == "BARNABAS_BROKERS" || name == "BARNABAS_CONFIG": // of the command line
+		case name == "BARNABAS_BROKERS" || name == "BARNABAS_CONFIG": // used by the CLI
 		default:
 			*warnings = append(*warnings, fmt.Sprintf("environment variable %s matches no setting and is ignored", name))
 		}
@@ -372,8 +375,8 @@ func idleKeys(static map[string]string) []string {
 // Setting is a line of the configuration as it is logged at start.
 type Setting struct{ Key, Value string }
 
-// Effective lists what is in force: every key that was set, and every other one that has an effect and a value. Secrets, and keys nobody
-// knows, are masked.
+// Effective lists every explicit setting, and every other one that has an effect and a value. Secrets and unknown
+// settings are masked.
 func (b *Broker) Effective() []Setting {
 	var settings []Setting
 	for _, e := range DescribeBroker(b) {

@@ -2,10 +2,10 @@ package config
 
 import "strings"
 
-// LogLevels are the words for how much is logged, the most silent last.
+// LogLevels returns the log level names, most verbose first.
 func LogLevels() []string { return []string{"debug", "info", "warn", "error"} }
 
-// logLevels takes a level, and room=level.
+// logLevels accepts a list of levels and component=level pairs.
 func logLevels(name string, v value) (value, error) {
 	for _, e := range v.list {
 		room, level, of := strings.Cut(e, "=")

@@ -2,19 +2,18 @@ package config
 
 import "github.com/KimMachineGun/automemlimit/memlimit"
 
-// SystemMemory is what this process may use at most: the memory of the machine, or
-// what a control group leaves of it (a container, a unit of systemd). False where
-// nobody says.
+// SystemMemory returns the machine's memory or, if lower, the cgroup limit of a container or systemd unit. It
+// returns false if the amount is unknown.
 func SystemMemory() (bytes int64, known bool) {
 	machine, err := memlimit.FromSystem()
 	if err != nil {
 		return 0, false
 	}
-	if group, err := memlimit.FromCgroup(); err == nil { // An error is no limit, or no groups.
+	if group, err := memlimit.FromCgroup(); err == nil { // An error means no limit or no cgroups.
 		machine = min(machine, group)
 	}
 	return int64(machine), true
 }
 
-// leastMemory is what a broker counts on where nobody says how much there is.
+// leastMemory is the amount assumed if the memory is unknown.
 const leastMemory = 1 << 30

@@ -2,12 +2,13 @@ package config
 
 import "time"
 
-// MetadataLog is what the configuration says about the metadata log, beside where it lives.
+// MetadataLog holds the metadata log settings other than its directory.
 type MetadataLog struct {
 	SegmentBytes int64         // metadata.log.segment.bytes
 	SegmentAge   time.Duration // metadata.log.segment.ms
-	// SnapshotBytes is how much log makes a new snapshot worth it (metadata.log.max.record.bytes.between.snapshots); SnapshotInterval
-	// the time after which any log does (metadata.log.max.snapshot.interval.ms), 0 for never.
+	// SnapshotBytes is the amount of log that triggers a snapshot
+	// (metadata.log.max.record.bytes.between.snapshots). SnapshotInterval is the time after which any new record
+	// does (metadata.log.max.snapshot.interval.ms), or 0 for never.
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
 }

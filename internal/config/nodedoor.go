@@ -18,13 +18,13 @@ func (b *Broker) NodeDoor() Listener {
 	return doors[0]
 }
 
-// NodeLogin is what a node logs in with at others.
+// NodeLogin holds a node's SASL credentials for inter-broker connections.
 type NodeLogin struct {
 	Mechanism, User, Password string
 	Grant                     *Grant // Of OAUTHBEARER, in place of user and password.
 }
 
-// NodeLogin returns that for a listener; nil where nodes do not log in.
+// NodeLogin returns the credentials for a listener, or nil if nodes do not use SASL on it.
 func (b *Broker) NodeLogin(l Listener) *NodeLogin {
 	isRemote := b.Cluster.Remote != nil && b.Cluster.Remote.Name == l.Name
 	if !l.Authenticated() || !isRemote && !slices.Contains(b.Cluster.Ways(), l.Name) {
@@ -60,7 +60,7 @@ func (b *Broker) nodeLogin(l Listener) (*NodeLogin, error) {
 	return nil, &InvalidError{fmt.Sprintf("nodes have to log in at listener %s: %s", l.Name, missing)}
 }
 
-// checkNodeDoor refuses a listener by which nodes cannot meet.
+// checkNodeDoor rejects a listener that cannot serve inter-broker connections.
 func (b *Broker) checkNodeDoor(l Listener) error {
 	if err := b.checkCall(l); err != nil || !l.Authenticated() {
 		return err
@@ -71,7 +71,7 @@ func (b *Broker) checkNodeDoor(l Listener) error {
 	return b.checkLogins(l)
 }
 
-// checkCall refuses a listener at which this node cannot call others.
+// checkCall rejects a listener whose settings do not let this node connect to other nodes.
 func (b *Broker) checkCall(l Listener) error {
 	s := b.TLS(l.Name)
 	switch {

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// fillOthers finds out where other nodes are. Our keys name them. Kafka's keys name the controllers, and so this node, too, if it is
-// to be one of them: several that name themselves found a cluster together.
+// fillOthers determines the seeds and roles. Barnabas's settings list other nodes. Kafka's list the controllers,
+// including this node if it is one; several nodes that list themselves bootstrap a cluster together.
 func (b *Broker) fillOthers() error {
 	if err := b.fillGossip(); err != nil {
 		return err
@@ -65,7 +65,7 @@ func (b *Broker) fillGossip() error {
 	return nil
 }
 
-// gossipAddress takes host:port with a port that others can know.
+// gossipAddress accepts host:port with a fixed port.
 func gossipAddress(name string, v value) (value, error) {
 	_, port, err := net.SplitHostPort(v.text)
 	if n, err2 := strconv.ParseUint(port, 10, 16); err != nil || err2 != nil || n == 0 {
@@ -74,7 +74,7 @@ func gossipAddress(name string, v value) (value, error) {
 	return v, nil
 }
 
-// gossipKey takes the keys of AES.
+// gossipKey accepts a base64 AES key.
 func gossipKey(name string, v value) (value, error) {
 	if key, err := base64.StdEncoding.DecodeString(v.text); err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 {
 		return v, invalid(name, "[hidden]", "it must be 16, 24 or 32 bytes in base64, as openssl rand -base64 32 prints")
@@ -82,7 +82,7 @@ func gossipKey(name string, v value) (value, error) {
 	return v, nil
 }
 
-// founders takes as many nodes as a cluster may begin with.
+// founders accepts the valid sizes of an initial quorum.
 func founders(name string, v value) (value, error) {
 	if v.int != 1 && v.int != 3 && v.int != 5 {
 		return v, invalid(name, v.String(), "it must be 1, 3 or 5: an even number tolerates no more failures than one node fewer, and more than five voters are slow to agree. Additional nodes can join later")
@@ -90,8 +90,8 @@ func founders(name string, v value) (value, error) {
 	return v, nil
 }
 
-// controllers returns where the other controllers are, and how many there are together with this node; 0 if it is none of them.
-// The voters count if both keys are set, as in Kafka.
+// controllers returns the other controllers' addresses, and the number of controllers including this node, or 0 if
+// this node is not one. As in Kafka, controller.quorum.voters takes precedence over the bootstrap servers.
 func (b *Broker) controllers() (others []string, founders int, err error) {
 	voters, _ := b.value("controller.quorum.voters")
 	servers, _ := b.value("controller.quorum.bootstrap.servers")
@@ -122,7 +122,7 @@ func (b *Broker) controllers() (others []string, founders int, err error) {
 	return others, founders, nil
 }
 
-// maxFounders is how many nodes vote at most.
+// maxFounders is the maximum number of voters.
 const maxFounders = 5
 
 // isHere reports whether an address is one by which this node is reached, as far as its configuration says.
@@ -145,7 +145,7 @@ func (b *Broker) isHere(address string) bool {
 	return false
 }
 
-// fillNodeDoors looks at the listeners that only nodes use. A node that is alone needs none, and does without one that cannot be.
+// fillNodeDoors validates the controller listeners. A single node needs none, so it drops invalid ones.
 func (b *Broker) fillNodeDoors(protocols map[string]string) error {
 	_, mapped := b.static["listener.security.protocol.map"]
 	var errs []error
@@ -169,7 +169,7 @@ func (b *Broker) fillNodeDoors(protocols map[string]string) error {
 	return errors.Join(errs...)
 }
 
-// remote is the controllers' listener, if this node calls them and has none itself.
+// remote returns the controller listener if this node connects to it but does not have it.
 func (b *Broker) remote() *Listener {
 	names, _ := b.value("controller.listener.names")
 	others, _, _ := b.controllers()
@@ -180,7 +180,8 @@ func (b *Broker) remote() *Listener {
 	return &Listener{Name: names.list[0], Protocol: cmp.Or(protocols[names.list[0]], plaintext)}
 }
 
-// cannotCall warns of a listener of controllers for which something is missing: their addresses may be of another one.
+// cannotCall warns if the settings for the controller listener are incomplete. That is not an error, because the
+// controller addresses may belong to another listener.
 func (b *Broker) cannotCall() string {
 	if l := b.remote(); l != nil && b.Cluster.Remote == nil {
 		return fmt.Sprintf("connections to controllers use the security settings of listener %s: %v", b.NodeDoor().Name, b.checkCall(*l))
@@ -191,8 +192,8 @@ func (b *Broker) cannotCall() string {
 // Doors are all listeners: those of clients, then those that only nodes use.
 func (b *Broker) Doors() []Listener { return slices.Concat(b.Listeners, b.NodeDoors) }
 
-// hardToReach warns of a node that others cannot copy from, unless they are on its machine: as long as nobody has to log in, nodes are
-// known by their listener.
+// hardToReach warns if only nodes on the same machine can replicate from this one. Without authentication, nodes
+// are recognized by the listener they use.
 func (b *Broker) hardToReach(secured bool) string {
 	l := b.Doors()[0]
 	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || secured || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
@@ -206,7 +207,7 @@ func isLoopback(host string) bool {
 	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
 }
 
-// services takes names of SRV records, as often as one likes.
+// services accepts a list of SRV record names.
 func services(name string, v value) (value, error) {
 	for _, e := range v.list {
 		if host, ok := strings.CutPrefix(e, "srv:"); !ok || !hostName.MatchString(host) || strings.ContainsAny(host, ":%") || host == "" {
@@ -216,7 +217,7 @@ func services(name string, v value) (value, error) {
 	return v, nil
 }
 
-// voters takes what controller.quorum.voters may be: id@host:port, as often as one likes.
+// voters accepts a list of id@host:port, as in controller.quorum.voters.
 func voters(name string, v value) (value, error) {
 	for _, e := range v.list {
 		id, address, _ := strings.Cut(e, "@")

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// builtInClasses lists the settings that name a Java class with a say in who gets in or what may be changed. For
-// each it gives the classes of Kafka whose behavior is built into Barnabas.
+// builtInClasses lists the settings that name a Java class for authentication or policy. For each it gives the
+// Kafka classes whose behavior is built into Barnabas.
 func builtInClasses() map[string][]string {
 	const security, oauth = "org.apache.kafka.common.security.", "org.apache.kafka.common.security.oauthbearer."
 	return map[string][]string{

@@ -14,7 +14,7 @@ import (
 
 const providersKey = "config.providers"
 
-// isProviderKey reports whether a name says what a provider is, or how it works.
+// isProviderKey reports whether name configures a config provider.
 func isProviderKey(name string) bool { return strings.HasPrefix(name, providersKey+".") }
 
 // Placeholders are ${provider:path:key} or ${provider:key}, as in Kafka.
@@ -23,9 +23,8 @@ var placeholder = regexp.MustCompile(`\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}`)
 // provider finds the value of a key at a path.
 type provider func(path, key string) (string, error)
 
-// resolve puts in place of placeholders what the providers have that
-// config.providers names. A placeholder that stays would be a name of something:
-// that is refused.
+// resolve replaces placeholders with values from the providers in config.providers. An unresolved placeholder is an
+// error, because it would be used as a literal value.
 func resolve(values map[string]string, environ []string) error {
 	providers := map[string]provider{}
 	for name := range strings.SplitSeq(values[providersKey], ",") {
@@ -88,7 +87,7 @@ func newProvider(values map[string]string, name string, environ []string) (provi
 	return nil, fmt.Errorf("%w: %s: %s: the supported providers are FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider", ErrSource, providersKey, class)
 }
 
-// within keeps a provider to some paths, if any are named.
+// within restricts a provider to the allowed paths, if any are set.
 func within(allowed string, p provider) provider {
 	if allowed == "" {
 		return p

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// fillControllerListener finds the listener by which a node that only keeps the metadata calls brokers. As in Kafka's
-// controller.properties it need not have that one itself. Where it cannot call there, it knows no way to them.
+// fillControllerListener selects the listener with which a dedicated controller connects to brokers. As in Kafka's
+// controller.properties, the controller need not have that listener itself. If its settings are incomplete, the
+// controller cannot reach brokers through it.
 func (b *Broker) fillControllerListener() error {
 	if len(b.Listeners) > 0 {
 		listeners, _ := b.value("listeners")
@@ -24,5 +25,5 @@ func (b *Broker) fillControllerListener() error {
 	return nil
 }
 
-// NeedsNodeDoors reports whether the node is of no use without the listeners of controller.listener.names.
+// NeedsNodeDoors reports whether the node requires the listeners in controller.listener.names.
 func (c *Cluster) NeedsNodeDoors() bool { return c.Joins() || c.ControllerOnly }

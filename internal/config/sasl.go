@@ -9,29 +9,29 @@ import (
 	"time"
 )
 
-// Logins says how clients of a listener prove who they are.
+// Logins holds a listener's SASL settings.
 type Logins struct {
 	Mechanisms []string          // sasl.enabled.mechanisms
 	Plain      map[string]string // passwords of PLAIN, by user
-	// Life is how long a login counts, by mechanism (connections.max.reauth.ms); 0 is for ever.
+	// Life is the session lifetime by mechanism (connections.max.reauth.ms); 0 is unlimited.
 	Life map[string]time.Duration
-	// MaxBytes bounds a request of a client that is not known yet.
+	// MaxBytes bounds the requests of an unauthenticated client.
 	MaxBytes int
-	// Tokens say whom to believe with OAUTHBEARER; nil where nobody shows tokens.
+	// Tokens configures OAUTHBEARER validation; nil if that mechanism is off.
 	Tokens *Tokens
-	// Pause is how long who was refused waits for the answer (connection.failed.authentication.delay.ms).
+	// Pause delays the response to a failed authentication (connection.failed.authentication.delay.ms).
 	Pause time.Duration
 }
 
-// Tokens say which tokens of OAUTHBEARER are good: Kafka's keys sasl.oauthbearer.….
+// Tokens holds the sasl.oauthbearer.* settings for validating tokens.
 type Tokens struct {
 	KeysURL   string   // of the issuer's public keys: https://…, file://…
-	Trust     TLS      // who has signed the certificate there
+	Trust     TLS      // truststore for KeysURL
 	Issuer    string   // "" is any
 	Audiences []string // of which a token has to name one; none is any
-	UserClaim string   // which part of it is the user
+	UserClaim string   // the claim that holds the principal
 	Skew      time.Duration
-	Refresh   time.Duration // how long keys count
+	Refresh   time.Duration // how long keys are cached
 }
 
 const (
@@ -39,13 +39,13 @@ const (
 	bearerMechanism = "OAUTHBEARER"
 )
 
-// saslMechanisms are those that work.
+// saslMechanisms returns the supported mechanisms.
 func saslMechanisms() []string {
 	return []string{plainMechanism, "SCRAM-SHA-256", "SCRAM-SHA-512", bearerMechanism}
 }
 
-// saslKeys are those of listeners. sasl.jaas.config has the mechanism before it, as a part of the listener's name, and
-// connections.max.reauth.ms and sasl.oauthbearer.… may have it.
+// saslKeys returns the per-listener SASL settings. sasl.jaas.config requires the mechanism after the listener name;
+// for connections.max.reauth.ms and sasl.oauthbearer.* it is optional.
 func saslKeys() []string {
 	return []string{
 		"sasl.enabled.mechanisms", "connections.max.reauth.ms", "sasl.server.max.receive.size", "sasl.jaas.config",
@@ -54,7 +54,7 @@ func saslKeys() []string {
 	}
 }
 
-// Authenticated reports whether clients have to log in.
+// Authenticated reports whether the listener requires SASL.
 func (l Listener) Authenticated() bool { return strings.HasPrefix(l.Protocol, "SASL_") }
 
 // Logins returns the settings of a listener.
@@ -88,8 +88,8 @@ func (b *Broker) mechanismValue(listener, mechanism, name string) value {
 	return b.listenerValue(listener, name)
 }
 
-// jaasOption is an option of a login module: a name and a value, each with or without quotes. Or it is a comment, in
-// which nothing counts.
+// jaasOption matches either a login module option, with optionally quoted name and value, or a comment, which is
+// ignored.
 var jaasOption = regexp.MustCompile(`//[^\r\n]*|/\*(?s:.*?)(?:\*/|$)|(?:` + jaasQuoted + `|([^\s;"'=]+))\s*=\s*(?:` + jaasQuoted + `|([^\s;"']+))`)
 
 // jaasQuoted is a text in quotes of either kind.
@@ -124,7 +124,7 @@ func JAASOptions(jaas string) map[string]string {
 // plainUsers reads the users of Kafka's PlainLoginModule: user_olga="castle".
 func plainUsers(jaas string) map[string]string { return prefixed(JAASOptions(jaas), "user_") }
 
-// prefixed are the options whose names begin so, by the rest of their names.
+// prefixed returns the options that have a prefix, with the prefix removed.
 func prefixed(options map[string]string, prefix string) map[string]string {
 	found := map[string]string{}
 	for name, value := range options {
@@ -135,7 +135,7 @@ func prefixed(options map[string]string, prefix string) map[string]string {
 	return found
 }
 
-// checkLogins refuses a listener by which nobody could log in.
+// checkLogins rejects a listener on which no client could authenticate.
 func (b *Broker) checkLogins(l Listener) error {
 	s := b.Logins(l.Name)
 	for _, m := range s.Mechanisms {
@@ -155,7 +155,8 @@ func (b *Broker) checkLogins(l Listener) error {
 	return nil
 }
 
-// checkTokens refuses to believe what nobody has looked at: a token for somebody else is good for him alone.
+// checkTokens requires settings that verify a token's signature, issuer and audience, unless the last two are
+// waived. Otherwise a token issued for another service would be accepted.
 func (b *Broker) checkTokens(l Listener, t *Tokens) error {
 	allows := func(what string) bool {
 		return b.mechanismValue(l.Name, bearerMechanism, "sasl.oauthbearer.allow.unverified."+what).bool

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Throttle is what followers that catch up are held to (KIP-73). Rates are bytes per second.
+// Throttle holds the replication quotas for followers that are catching up, in bytes per second (KIP-73).
 type Throttle struct{ Leader, Follower int64 }
 
 // Unlimited is the rate that bounds nothing.

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// plaintext is the protocol of listeners that neither encrypt nor ask who comes.
+// plaintext is the security protocol without encryption or authentication.
 const plaintext = "PLAINTEXT"
 
-// TLS says how a listener proves who it is, and whom it lets in: Kafka's ssl keys.
+// TLS holds a listener's ssl.* settings.
 type TLS struct {
 	// Keystore is the file with the private key and its certificates; Key and Chain are the same as text in PEM.
 	Keystore, Key, Chain          string
@@ -19,10 +19,11 @@ type TLS struct {
 	TruststorePassword  string
 	ClientAuth          string   // none, requested or required
 	Names               string   // ssl.principal.mapping.rules
-	AnyHost             bool     // Whom nodes call need not have the host's name in its certificate.
+	AnyHost             bool     // Hostname verification is off for inter-broker connections.
 	Protocols           []string // TLSv1.2, TLSv1.3
-	Ciphers             []string // all good ones if there is none
-	// AnySubject and FewerHosts say what another keystore may have (ssl.allow.dn.changes, ssl.allow.san.changes).
+	Ciphers             []string // empty means all secure suites
+	// AnySubject and FewerHosts allow a new keystore to change the subject or drop host names
+	// (ssl.allow.dn.changes, ssl.allow.san.changes).
 	AnySubject, FewerHosts bool
 	// ClientTLS12 limits connections to other nodes to TLS 1.2 (ssl.protocol).
 	ClientTLS12 bool
@@ -37,12 +38,12 @@ func tlsKeys() []string {
 	}
 }
 
-// TLS returns the settings of a listener: its own, and for the rest those of all.
+// TLS returns a listener's TLS settings, falling back to the broker-wide ones.
 func (b *Broker) TLS(listener string) *TLS {
 	text := func(key string) string { return b.listenerValue(listener, key).text }
 	clientAuth := text("ssl.client.auth")
 	if key, _ := LookupBrokerKey("ssl.client.auth"); slices.ContainsFunc(b.Doors(), func(l Listener) bool { return l.Name == listener && l.Authenticated() }) {
-		own, _ := b.ofListener(listener, &key) // Who logs in needs a certificate only if the listener itself says so (KIP-684).
+		own, _ := b.ofListener(listener, &key) // A SASL listener uses only its own ssl.client.auth (KIP-684).
 		clientAuth = cmp.Or(own.text, "none")
 	}
 	return &TLS{
@@ -56,13 +57,13 @@ func (b *Broker) TLS(listener string) *TLS {
 	}
 }
 
-// Plain reports whether a listener neither encrypts nor asks who comes.
+// Plain reports whether a listener uses PLAINTEXT.
 func (l Listener) Plain() bool { return l.Protocol == plaintext }
 
 // Encrypted reports whether clients have to speak TLS.
 func (l Listener) Encrypted() bool { return strings.HasSuffix(l.Protocol, "SSL") }
 
-// listenerValue is a key's value for a listener, or that for all.
+// listenerValue returns a listener's override of a setting, or the broker-wide value.
 func (b *Broker) listenerValue(listener, name string) value {
 	key, _ := LookupBrokerKey(name)
 	if v, ok := b.ofListener(listener, &key); ok {
@@ -72,7 +73,8 @@ func (b *Broker) listenerValue(listener, name string) value {
 	return v
 }
 
-// nodeListener is the listener that nodes use if none is named: the first of security.inter.broker.protocol, or that they can speak.
+// nodeListener returns the default inter-broker listener: the first with security.inter.broker.protocol, else the
+// first PLAINTEXT one, else the first.
 func (b *Broker) nodeListener() string {
 	protocol, _ := b.value("security.inter.broker.protocol")
 	if i := slices.IndexFunc(b.Listeners, func(l Listener) bool { return l.Protocol == protocol.text }); i >= 0 {
@@ -84,7 +86,7 @@ func (b *Broker) nodeListener() string {
 	return b.Listeners[0].Name
 }
 
-// HTTPListener is how keys of one listener name the port of metrics.
+// HTTPListener is the listener name of the HTTP port in per-listener settings.
 const HTTPListener = "HTTP"
 
 // httpLogin takes a name and a password.

@@ -44,14 +44,15 @@ type Topic struct {
 
 	FlushMessages  int64
 	FlushInterval  time.Duration
-	FsyncAcks      bool // acks=all is answered after a sync: durability is fsync, or SyncEach
-	SyncEach       bool // flush.messages is 1: acks=1, too, is answered after a sync
+	FsyncAcks      bool // acks=all is acknowledged after a sync: durability is fsync, or SyncEach
+	SyncEach       bool // flush.messages is 1: acks=1 is also acknowledged after a sync
 	ValidateHeader bool // record.validation is header: records are not walked
 
-	// Replicas that are held to [Cluster.Throttle], as [IsThrottled] reads them: *.replication.throttled.replicas.
+	// The replicas subject to [Cluster.Throttle], in the format of [IsThrottled]
+	// (*.replication.throttled.replicas).
 	ThrottledLeaders, ThrottledFollowers string
 
-	Dafka bool // dafka.producers is not empty: Dafka producers write to it, and nobody else
+	Dafka bool // dafka.producers is not empty: only Dafka producers write to the topic
 }
 
 // Compression says how batches are stored. Type is one of Kafka's words: producer, uncompressed, gzip, snappy, lz4, zstd.
@@ -65,11 +66,11 @@ type Compression struct {
 // Override is a topic config as a request carries it.
 type Override struct {
 	Name  string
-	Value *string // null is refused
+	Value *string // null is rejected
 }
 
-// CheckTopic looks at the configs of a new topic as Kafka's controller does and returns them as a map, of a repeated name
-// the last. Its error is an [*InvalidError] (INVALID_CONFIG, with Kafka's message).
+// CheckTopic validates a new topic's configs as Kafka's controller does and returns them as a map, in which the
+// last of repeated names wins. Its error is an [*InvalidError] (INVALID_CONFIG, with Kafka's message).
 func CheckTopic(b *Broker, configs []Override) (map[string]string, error) {
 	overrides := make(map[string]string, len(configs))
 	var nulls []string
@@ -83,7 +84,7 @@ func CheckTopic(b *Broker, configs []Override) (map[string]string, error) {
 	if len(nulls) > 0 {
 		return nil, &InvalidError{"Null value not supported for topic configs: " + strings.Join(nulls, ",")}
 	}
-	if len(overrides) == 0 { // Nobody asks whether the defaults contradict each other.
+	if len(overrides) == 0 { // The defaults alone are not cross-validated.
 		return overrides, nil
 	}
 	if err := CheckTopicChange(b, nil, overrides); err != nil {
@@ -92,8 +93,8 @@ func CheckTopic(b *Broker, configs []Override) (map[string]string, error) {
 	return overrides, nil
 }
 
-// CheckTopicChange looks at all configs that a topic is to have, beside those that it has, as Kafka's controller does. Its error is
-// an [*InvalidError].
+// CheckTopicChange validates a topic's new configs against its current ones, as Kafka's controller does. Its error
+// is an [*InvalidError].
 func CheckTopicChange(b *Broker, was, will map[string]string) error {
 	for _, name := range sortedKeys(will) {
 		if _, ok := LookupTopicKey(name); !ok {
@@ -182,8 +183,8 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 	return t, nil
 }
 
-// Shared is the configuration of each partition of a topic that has so many: its share of what retention.topic.bytes gives to
-// all of them. Only whole segments are deleted, so these are small enough for it.
+// Shared returns the configuration of one of a topic's partitions, with its share of retention.topic.bytes. Only
+// whole segments are deleted, so segments roll at a fraction of that share.
 func (t Topic) Shared(partitions int) Topic {
 	if t.TopicBytes < 0 || partitions == 0 {
 		return t
@@ -205,7 +206,7 @@ func (v values) text(name string) string          { return v[name].text }
 func (v values) list(name string) []string        { return v[name].list }
 func (v values) millis(name string) time.Duration { return Millis(v[name].int) }
 
-// segmentBytes lets Kafka's hidden key win, by which tests ask for segments below the public minimum.
+// segmentBytes prefers Kafka's internal.segment.bytes, which tests use for segments below the public minimum.
 func (v values) segmentBytes() int64 {
 	if hidden, ok := v["internal.segment.bytes"]; ok {
 		return hidden.int
@@ -213,7 +214,7 @@ func (v values) segmentBytes() int64 {
 	return v.int("segment.bytes")
 }
 
-// checkTogether refuses values that are good alone and contradict each other.
+// checkTogether rejects values that conflict with each other.
 func (v values) checkTogether() error {
 	least, most := v.int("min.compaction.lag.ms"), v.int("max.compaction.lag.ms")
 	switch {
@@ -225,7 +226,8 @@ func (v values) checkTogether() error {
 	return nil
 }
 
-// checkTopicDefaults refuses defaults that no topic could have. Only a start does so: a broker that runs takes them, as Kafka's does.
+// checkTopicDefaults rejects defaults that are invalid for any topic. It runs only at startup; a running broker
+// accepts them, as Kafka does.
 func (b *Broker) checkTopicDefaults() error {
 	v, err := topicValues(b, nil)
 	if err != nil {
@@ -234,7 +236,8 @@ func (b *Broker) checkTopicDefaults() error {
 	return v.checkTogether()
 }
 
-// topicValues parses what is set and takes the rest from the broker, in Kafka's order, which decides the error that is told.
+// topicValues parses the overrides and fills in the broker's defaults. It uses Kafka's order, which determines the
+// error that is reported.
 func topicValues(b *Broker, overrides map[string]string) (values, error) {
 	v := make(values)
 	for _, name := range topicParseOrder() {

@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// InvalidError says why a value or a name is refused, in Kafka's words: Message is the error_message of an INVALID_CONFIG answer.
+// InvalidError rejects a value or name. Message is Kafka's error_message for an INVALID_CONFIG response.
 type InvalidError struct{ Message string }
 
 // Error returns the message and nothing else, because clients see it.
 func (e *InvalidError) Error() string { return e.Message }
 
-// RequestError says why a change is refused where Kafka finds the request at fault (INVALID_REQUEST), not a value.
+// RequestError rejects a change for which Kafka returns INVALID_REQUEST rather than INVALID_CONFIG.
 type RequestError struct{ Message string }
 
 // Error returns the message and nothing else, because clients see it.
@@ -26,7 +26,8 @@ func invalid(name, value, why string) error {
 	return &InvalidError{fmt.Sprintf("Invalid value %s for configuration %s: %s", value, name, why)}
 }
 
-// Validate tells whether the text is a value of this key, with Kafka's message if it is not. It looks at no other key.
+// Validate returns an error with Kafka's message if text is not a valid value for this setting. It does not
+// consider other settings.
 func (k *Key) Validate(text string) error {
 	_, err := k.parse(text)
 	return err
@@ -111,7 +112,7 @@ func javaTrim(s string) string {
 // comma is what Kafka splits lists at.
 var comma = regexp.MustCompile(`\s*,\s*`)
 
-// splitList splits at commas; empty elements stay, as in Kafka, and the checks refuse them where they must.
+// splitList splits at commas. Empty elements are kept, as in Kafka, for the checks to reject where needed.
 func splitList(text string) []string {
 	if text == "" {
 		return nil
@@ -156,7 +157,7 @@ func withPoint(s string) string {
 	return s + ".0"
 }
 
-// A check looks at a value of the right type and returns it, perhaps tidied, or says what is wrong with it.
+// A check validates a value of the right type and returns it, possibly normalized.
 type check func(name string, v value) (value, error)
 
 func atLeast(least int64) check { return between(least, math.MaxInt64) }
@@ -206,7 +207,7 @@ func oneOfFold(words ...string) check {
 	}
 }
 
-// distinct drops repeated elements and refuses empty ones and, if there are words, all others.
+// distinct drops duplicates and rejects empty elements. If words are given, it accepts only those.
 func distinct(words ...string) check {
 	return func(name string, v value) (value, error) {
 		list := make([]string, 0, len(v.list))
@@ -243,7 +244,7 @@ func notEmpty(name string, v value) (value, error) {
 	return v, nil
 }
 
-// addresses takes host:port, as often as one likes.
+// addresses accepts a list of host:port.
 func addresses(name string, v value) (value, error) {
 	for _, a := range v.list {
 		host, port, err := net.SplitHostPort(a)
@@ -254,7 +255,7 @@ func addresses(name string, v value) (value, error) {
 	return v, nil
 }
 
-// nodes takes ids of nodes.
+// nodes accepts a list of node ids.
 func nodes(name string, v value) (value, error) {
 	for _, n := range v.list {
 		if _, err := strconv.ParseUint(n, 10, 31); err != nil {
@@ -264,7 +265,7 @@ func nodes(name string, v value) (value, error) {
 	return v, nil
 }
 
-// nodesUntil takes id:milliseconds of nodes.
+// nodesUntil accepts a list of id:milliseconds.
 func nodesUntil(name string, v value) (value, error) {
 	for _, n := range v.list {
 		id, until, _ := strings.Cut(n, ":")
@@ -276,7 +277,7 @@ func nodesUntil(name string, v value) (value, error) {
 	return v, nil
 }
 
-// addressOrOff takes host:port, :port, and nothing at all, which --http calls off.
+// addressOrOff accepts host:port or :port, and "" or off to disable.
 func addressOrOff(name string, v value) (value, error) {
 	if v.text == "" || v.text == "off" {
 		v.text = ""

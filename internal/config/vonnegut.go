@@ -7,12 +7,13 @@ import (
 	"strings"
 )
 
-// vonnegut takes the environment variables by which a node of Vonnegut found its chain: CHAIN_NAME, the name of the chain, REPLICAS, how
-// many nodes it has, and DISCOVERY_DOMAIN, the SRV record that lists them. Such names may be there for others: they count together with
-// CHAIN_NAME only, and give way to whatever is set elsewhere. One node alone needs no chain: it would keep new topics from nodes that join.
+// vonnegut maps the environment variables of a Vonnegut node to settings: CHAIN_NAME is the chain's name, REPLICAS
+// its number of nodes, and DISCOVERY_DOMAIN the SRV record that lists them. Other software may use these names, so
+// they apply only if CHAIN_NAME is set, and any other source takes precedence. A single node gets no chain, which
+// would keep new topics off nodes that join later.
 func vonnegut(static map[string]string, environ []string) (warnings []string, err error) {
 	get := func(name string) (value string) {
-		for _, pair := range environ { // The last one counts, as for os.Getenv.
+		for _, pair := range environ { // The last one wins.
 			if v, ok := strings.CutPrefix(pair, name+"="); ok {
 				value = strings.TrimSpace(v)
 			}
@@ -37,7 +38,7 @@ func vonnegut(static map[string]string, environ []string) (warnings []string, er
 	}
 	id, err := strconv.ParseInt(orElse(orElse(static["node.id"], static["broker.id"]), "1"), 10, 32)
 	if err != nil {
-		return nil, nil // Whoever looks at node.id says so.
+		return nil, nil // The validation of node.id reports this.
 	}
 	chain := Chain{Name: name, Nodes: []int32{int32(id)}}
 	switch {
