@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Why a request is refused.
+// Reasons for rejecting a telemetry request.
 var (
 	ErrThrottled    = errors.New("telemetry: before the push interval is over")
 	ErrUnknown      = errors.New("telemetry: unknown subscription id")
@@ -22,41 +22,41 @@ var (
 )
 
 const (
-	// maxClients is how many instances are remembered, as in Kafka: the one that
-	// asked longest ago is forgotten, and asks anew.
+	// maxClients is the size of the client instance cache, as in Kafka. The least recently used instance is evicted
+	// and must request its subscription again.
 	maxClients = 16384
-	// minIdle is how long one is remembered at least; three intervals otherwise.
+	// minIdle is the minimum time an idle instance stays cached. Otherwise it expires after three push intervals.
 	minIdle = time.Minute
 	// codecs are Kafka's compression types, none included.
 	codecs = 5
 )
 
-// Clients are the client instances that asked lately.
+// Clients caches the recently active client instances.
 type Clients struct {
 	MaxBytes int // telemetry.max.bytes
 
 	subscriptions []*Subscription
 	version       int // Of subscriptions.
 	byID          map[model.UUID]*list.Element
-	order         list.List // Of *client, the last one that asked first.
+	order         list.List // Holds *client, most recently used first.
 }
 
 // client is one client instance.
 type client struct {
 	id           model.UUID
 	who          Identity
-	version      int // Of the subscriptions that wanted is made of.
+	version      int // The version of the subscriptions that wanted was computed from.
 	wanted       wanted
 	subscription int32
 
-	// When it last asked, for what: zero if it never did.
+	// The times of the last Get, Push and request of either kind; zero if there was none.
 	got, pushed, seen time.Time
 	ended             bool
-	// mayAsk is set when a push was refused for what only a new Get can tell.
+	// mayAsk allows an early Get, after a push failed with an error that only a new Get resolves.
 	mayAsk bool
 }
 
-// NewClients returns an empty memory without subscriptions.
+// NewClients returns an empty cache without subscriptions.
 func NewClients(maxBytes int) *Clients {
 	return &Clients{MaxBytes: maxBytes, byID: map[model.UUID]*list.Element{}}
 }
@@ -64,8 +64,7 @@ func NewClients(maxBytes int) *Clients {
 // Len is how many instances are remembered.
 func (c *Clients) Len() int { return c.order.Len() }
 
-// SetSubscriptions replaces what clients are asked for: each learns it with its
-// next request.
+// SetSubscriptions replaces the subscriptions. Each client sees the change at its next request.
 func (c *Clients) SetSubscriptions(all []*Subscription) {
 	c.subscriptions = all
 	c.version++
@@ -81,8 +80,8 @@ type Wanted struct {
 // Known reports whether an instance is remembered.
 func (c *Clients) Known(id model.UUID) bool { return c.byID[id] != nil }
 
-// Get tells a client what to push. Who asks again before the interval is over
-// is refused, unless there is something new to tell.
+// Get returns the metrics that a client should push. A repeated request within the push interval is throttled,
+// unless the subscriptions changed or mayAsk is set.
 func (c *Clients) Get(now time.Time, id model.UUID, who Identity) (Wanted, error) {
 	x := c.client(now, id, who)
 	last := x.got
@@ -104,7 +103,7 @@ type Push struct {
 	Subscription int32
 	Codec        int8
 	Bytes        int
-	Last         bool // The client is about to end.
+	Last         bool // The client is terminating.
 }
 
 // Push reports whether a client may push, and if so which metrics were asked
@@ -117,7 +116,7 @@ func (c *Clients) Push(now time.Time, id model.UUID, who Identity, p Push) (has 
 	err = c.mayPush(now, x, p)
 	x.ended = p.Last
 	x.mayAsk = errors.Is(err, ErrUnknown) || errors.Is(err, ErrCompression)
-	asked := x.wanted // Used when the client may already be asked for something else.
+	asked := x.wanted // A copy, because the client's subscription may change before the caller uses it.
 	return asked.has, err
 }
 
@@ -127,7 +126,7 @@ func (c *Clients) mayPush(now time.Time, x *client, p Push) error {
 	if x.ended {
 		return ErrAfterEnd
 	}
-	// The first push after a Get comes at any time: clients spread it.
+	// The first push after a Get is allowed at any time, because clients add jitter.
 	inTime := x.got.After(x.pushed) || x.pushed.IsZero() || now.Sub(x.pushed) >= x.wanted.interval
 	if inTime {
 		x.pushed = now
@@ -145,8 +144,8 @@ func (c *Clients) mayPush(now time.Time, x *client, p Push) error {
 	return nil
 }
 
-// client finds an instance, or makes it. When subscriptions have changed, what
-// it did before counts no longer, as in Kafka.
+// client finds or creates an instance. If the subscriptions have changed, it resets the instance's state, as Kafka
+// does.
 func (c *Clients) client(now time.Time, id model.UUID, who Identity) *client {
 	c.expire(now)
 	if e := c.byID[id]; e != nil {
@@ -193,7 +192,7 @@ func subscriptionID(id model.UUID, w *wanted) int32 {
 	return int32(sum)
 }
 
-// expire forgets who has been silent for three intervals.
+// expire evicts instances that have been idle for three push intervals.
 func (c *Clients) expire(now time.Time) {
 	for e := c.order.Back(); e != nil; e = c.order.Back() {
 		x := e.Value.(*client)

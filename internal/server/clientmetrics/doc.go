@@ -1,12 +1,9 @@
-// Package clientmetrics keeps the broker's side of client metrics (KIP-714): which
-// metrics a client is asked for, how often it may push, and what the pushes of
-// all clients come to.
+// Package clientmetrics implements the broker side of client metrics (KIP-714): subscriptions, push intervals, and
+// the aggregation of pushed metrics.
 //
-// It is a machine. [Clients] remembers the client instances that asked lately
-// and answers their requests; [ReadMetrics] reads what they push, which is
-// OpenTelemetry's protobuf; [Totals] adds it up, by metric and by the software
-// that sent it, never by client. Everything comes from strangers, and all of it
-// is bounded.
+// It is a state machine without I/O. [Clients] caches recently active client instances and handles their requests.
+// [ReadMetrics] decodes pushes, which are OpenTelemetry protobuf. [Totals] aggregates them by metric and client
+// software, never by client. All input is untrusted, and all state is bounded.
 //
-// It must never know connections, compression, or who shows the totals.
+// The package must not depend on connections, compression or the metrics exporter.
 package clientmetrics

@@ -14,12 +14,11 @@ type Kind int8
 
 // The kinds of points, as far as adding them up is concerned.
 const (
-	// Value is a value at a moment: a gauge, a sum since the client's start, or
-	// one that may fall.
+	// Value is an instantaneous value: a gauge, a cumulative sum or a non-monotonic sum.
 	Value Kind = iota
 	// Delta is what was added since the client's last push.
 	Delta
-	// Distribution is how many values there were since then, and their sum.
+	// Distribution is the count and sum of the values observed since the last push.
 	Distribution
 )
 
@@ -69,7 +68,7 @@ func ReadMetrics(b []byte, each func(Point)) error {
 	})
 }
 
-// readMetric reads one Metric. Its name may stand behind its points.
+// readMetric reads one Metric. Its name may follow its points.
 func readMetric(b []byte, each func(Point)) error {
 	var name string
 	err := eachField(b, func(f field) error {
@@ -92,15 +91,14 @@ func readMetric(b []byte, each func(Point)) error {
 			return readSum(f.bytes, name, each)
 		case metricHistogram, metricExpHistogram:
 			return readHistogram(f.bytes, name, each)
-		case metricSummary: // Since the client's start, always.
+		case metricSummary: // Summaries are always cumulative.
 			return checkMessages(f.bytes)
 		}
 		return nil
 	})
 }
 
-// readSum reads a Sum: what only grows and is told since the last push can be
-// added up, other sums are values of a moment.
+// readSum reads a Sum. Monotonic delta sums can be added up; other sums are treated as instantaneous values.
 func readSum(b []byte, name string, each func(Point)) error {
 	delta, monotonic, err := readNature(b)
 	if err != nil {
@@ -113,8 +111,8 @@ func readSum(b []byte, name string, each func(Point)) error {
 	return readNumbers(b, name, kind, each)
 }
 
-// readHistogram reads a histogram of either kind. One since the client's start
-// cannot be added to others, and tells nothing of now: it is left out.
+// readHistogram reads a plain or exponential histogram. It skips cumulative ones, which cannot be aggregated and do
+// not describe the present.
 func readHistogram(b []byte, name string, each func(Point)) error {
 	delta, _, err := readNature(b)
 	if err != nil {
@@ -138,7 +136,7 @@ func readHistogram(b []byte, name string, each func(Point)) error {
 	})
 }
 
-// readNature reads what sums and histograms say of all their points.
+// readNature reads the temporality and monotonicity of a sum or histogram.
 func readNature(b []byte) (delta, monotonic bool, err error) {
 	err = eachField(b, func(f field) error {
 		switch {
@@ -172,7 +170,7 @@ func readNumbers(b []byte, name string, kind Kind, each func(Point)) error {
 	})
 }
 
-// checkMessages reads a message for its form only.
+// checkMessages only checks that a message is well formed.
 func checkMessages(b []byte) error {
 	return eachMessage(b, pointsField, func(b []byte) error { return eachField(b, func(field) error { return nil }) })
 }

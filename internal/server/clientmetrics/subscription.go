@@ -23,7 +23,7 @@ const DefaultInterval = 5 * time.Minute
 // allMetrics asks for everything.
 const allMetrics = "*"
 
-// Subscription is what some clients are asked for (KIP-714).
+// Subscription is a set of metrics requested from matching clients (KIP-714).
 type Subscription struct {
 	Name     string
 	Metrics  []string // Prefixes, or "*".
@@ -61,9 +61,8 @@ func attribute(name string) (func(*Identity) string, bool) {
 	return nil, false
 }
 
-// ParseSubscription reads the configuration of a CLIENT_METRICS resource. An
-// error is about a pattern that Go's expressions do not have, or a value that
-// nobody checked: such a subscription is nobody's.
+// ParseSubscription parses the configuration of a CLIENT_METRICS resource. It fails on a pattern that Go's regexp
+// does not support, or on an invalid value that escaped validation. Such a subscription matches no client.
 func ParseSubscription(name string, configs map[string]string) (*Subscription, error) {
 	s := &Subscription{Name: name, Metrics: splitList(configs[metricsKey]), Interval: DefaultInterval}
 	if text, ok := configs[intervalKey]; ok {
@@ -102,7 +101,7 @@ func splitList(text string) []string {
 	return list
 }
 
-// matches reports whether a subscription is about a client.
+// matches reports whether a subscription applies to a client.
 func (s *Subscription) matches(i *Identity) bool {
 	for _, x := range s.match {
 		if v := x.of(i); v == "" || !x.pattern.MatchString(v) {
@@ -118,7 +117,7 @@ type wanted struct {
 	interval time.Duration
 }
 
-// forClient puts together all subscriptions that are about a client.
+// forClient merges all subscriptions that apply to a client.
 func forClient(all []*Subscription, i *Identity) wanted {
 	w := wanted{interval: DefaultInterval}
 	for _, s := range all {

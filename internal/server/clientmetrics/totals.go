@@ -8,22 +8,20 @@ import (
 	"time"
 )
 
-// Bounds of what clients may make us remember.
+// Limits on the state that clients can create.
 const (
 	maxSeries   = 2000 // Some 400 bytes each.
-	maxSoftware = 40   // Names with versions; what comes later is "other".
+	maxSoftware = 40   // Distinct name and version pairs; further ones are reported as "other".
 	maxName     = 200
 	maxVersion  = 64
-	// maxValue is more than any time, size or count: greater ones would spoil a
-	// sum for good, and so would what is no number.
+	// maxValue exceeds any real time, size or count. A larger value, or NaN, would corrupt a sum permanently.
 	maxValue = 1e18
-	// idleSeries is how long a series is kept that nobody pushes.
+	// idleSeries is how long a series is kept without pushes.
 	idleSeries = time.Hour
-	// spacePause is how long nobody looks for idle series after somebody has: a
-	// push that finds no place for its thousands of points must not be dear.
+	// spacePause is the minimum interval between scans for idle series, so that a push of thousands of points stays
+	// cheap when the table is full.
 	spacePause = time.Minute
-	// maxWindow is over how long the greatest value is kept: between one and two
-	// of it.
+	// maxWindow is the window for maxima. A maximum is kept for one to two windows.
 	maxWindow = 5 * time.Minute
 )
 
@@ -31,17 +29,16 @@ const (
 type Totals struct {
 	series   map[seriesKey]*series
 	software map[software]time.Time // When each was last seen.
-	looked   time.Time              // For what is idle, to make space.
-	// Dropped counts points that found no place, or were no number; Unasked those
-	// that nobody had asked for.
+	looked   time.Time              // The time of the last scan for idle entries.
+	// Dropped counts points that were invalid or did not fit. Unasked counts points that no subscription requested.
 	Dropped, Unasked uint64
 }
 
 // software is what a client says it runs.
 type software struct{ name, version string }
 
-// seriesKey names a series. Values and distributions of one name share it: both
-// are a sum and a count, and whoever shows them has one name for them.
+// seriesKey identifies a series. Values and distributions with the same name share one, because both are a sum and
+// a count and are exported under one name.
 type seriesKey struct {
 	metric string
 	delta  bool
@@ -67,8 +64,8 @@ func (t *Totals) Add(now time.Time, who *Identity, p Point) {
 		t.Dropped++
 		return
 	}
-	// Kafka's clients say -1 where they mean never, as of the last poll. It would
-	// spoil a mean, and a sum that falls looks like a node that has started anew.
+	// Kafka's clients report -1 for "never", for example for the last poll. It would skew a mean, and a decreasing
+	// sum looks like a broker restart.
 	if p.Value < 0 {
 		return
 	}
@@ -87,8 +84,7 @@ func (t *Totals) Add(now time.Time, who *Identity, p Point) {
 	s.peak(now, p.Value)
 }
 
-// kind is what the points of a series were: of values and distributions, values
-// if there was one.
+// kind returns the kind of a series. A mix of values and distributions is reported as Value.
 func (s *series) kind(delta bool) Kind {
 	switch {
 	case delta:
@@ -125,7 +121,7 @@ func cleanName(name string) bool {
 	})
 }
 
-// softwareOf is what a client runs, as far as there is a place for it.
+// softwareOf returns the client's software, or "other" if the table is full or the name is too long.
 func (t *Totals) softwareOf(now time.Time, who *Identity) software {
 	s := software{who.Software, who.Version}
 	if len(s.name) > maxVersion || len(s.version) > maxVersion {
@@ -144,7 +140,7 @@ func (t *Totals) softwareOf(now time.Time, who *Identity) software {
 	return s
 }
 
-// find returns a series, made when it is new and there is a place for it.
+// find returns a series, creating it if needed. It returns nil if the table is full.
 func (t *Totals) find(now time.Time, k seriesKey) *series {
 	if s := t.series[k]; s != nil {
 		return s
@@ -190,8 +186,7 @@ type Total struct {
 	Max                       float64 // Of values only.
 }
 
-// All returns all series that somebody pushed lately, in the order of their
-// names.
+// All returns all recently pushed series, sorted by name.
 func (t *Totals) All(now time.Time) []Total {
 	t.expire(now)
 	out := make([]Total, 0, len(t.series))

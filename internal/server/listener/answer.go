@@ -16,19 +16,17 @@ type View interface {
 	Close()
 }
 
-// Pending is an answer that has to wait for something.
+// Pending is a delayed response.
 type Pending interface {
-	// Poll is called by the connection when the answer is its next one and
-	// somebody has called Wake since the last Poll. It completes the answer with
-	// Send, Skip or Hangup, or leaves it parked. It must not block.
+	// Poll is called when the response is next on its connection and Wake has been called since the last Poll. It
+	// completes the response with Send, Skip or Hangup, or leaves it parked. It must not block.
 	Poll(a *Answer)
 	// Cancel is called instead when the connection ends first.
 	Cancel()
 }
 
-// Answer is the place of one answer in the order of its connection. Exactly
-// one of Send, Skip, Hangup or Park must be called before Handle returns; a
-// parked answer is completed by its Pending.
+// Answer is one response's slot in its connection's response queue. Exactly one of Send, Skip, Hangup or Park must
+// be called before Handle returns. A parked response is completed by its Pending.
 type Answer struct {
 	conn    *Conn
 	buf     *buffer
@@ -54,8 +52,8 @@ type placed struct {
 	view View
 }
 
-// Buffer returns an empty slice to append the answer's bytes to, the size of
-// the frame included (see [Answer.Send]). It is recycled with the answer.
+// Buffer returns an empty slice to append the response to, including the size prefix (see [Answer.Send]). It is
+// recycled with the Answer.
 func (a *Answer) Buffer() []byte {
 	if a.buf == nil {
 		a.buf = &buffer{make([]byte, 0, 512)}
@@ -78,23 +76,21 @@ func (a *Answer) ViewBytes() int {
 	return n
 }
 
-// Send completes the answer with a whole frame: its size, header and body, as
-// far as they are not in views. out usually grew from Buffer.
+// Send completes the response with a whole frame: size, header and body, except for the parts in views. out is
+// usually built on Buffer.
 func (a *Answer) Send(out []byte) {
 	a.out = out
 	a.complete(answerReady)
 }
 
-// Skip completes the answer without sending anything, as acks=0 asks.
+// Skip completes the response without sending anything, as acks=0 requires.
 func (a *Answer) Skip() { a.complete(answerSkip) }
 
-// Hangup closes the connection once all earlier answers are sent; what the
-// client sent after this request is not read. It is how Kafka answers what it
-// cannot parse.
+// Hangup closes the connection once all earlier responses are sent. Later requests are not read. Kafka does the
+// same for a request that it cannot parse.
 func (a *Answer) Hangup() { a.complete(answerHangup) }
 
-// Park leaves the answer open. From now on Poll is called after each Wake.
-// Wakes that came before Park are not lost.
+// Park delays the response. From now on Poll is called after each Wake. A Wake that came before Park is not lost.
 func (a *Answer) Park(p Pending) {
 	a.conn.mu.Lock()
 	a.conn.parked.Add(1)
@@ -103,9 +99,8 @@ func (a *Answer) Park(p Pending) {
 	a.conn.mu.Unlock()
 }
 
-// Wake asks for a Poll. Anybody may call it at any time, even after the answer
-// was completed: a late Wake costs the connection's next answer one Poll in
-// vain, which is why Poll must look for itself.
+// Wake requests a Poll. Any goroutine may call it at any time, even after the response is complete. A late Wake
+// causes a spurious Poll of a later response, so Poll must check its own condition.
 func (a *Answer) Wake() {
 	if a.woken.Swap(true) {
 		return
@@ -113,8 +108,8 @@ func (a *Answer) Wake() {
 	a.conn.wakeWriter()
 }
 
-// Hurried reports whether the client has sent another request, which waits for this answer.
-// A Wake tells when that happens.
+// Hurried reports whether the client has sent another request that is blocked on this response. The response is
+// woken when that happens.
 func (a *Answer) Hurried() bool { return a.conn.hurried.Load() }
 
 // Conn returns the answer's connection.
@@ -134,8 +129,8 @@ func (a *Answer) complete(s answerState) {
 	a.conn.mu.Unlock()
 }
 
-// closeViews gives back the views. Not under conn.mu: it may take locks of
-// those who call Park under theirs.
+// closeViews releases the views. It must not run under conn.mu, because it may take locks that callers of Park
+// hold.
 func (a *Answer) closeViews() {
 	for i := range a.views {
 		a.views[i].view.Close()
@@ -144,8 +139,7 @@ func (a *Answer) closeViews() {
 	a.views = a.views[:0]
 }
 
-// reset makes a used answer new, whose views are closed; its buffer is kept
-// unless it grew large.
+// reset prepares a used Answer, whose views are closed, for reuse. It keeps the buffer unless that grew large.
 func (a *Answer) reset() {
 	if a.buf != nil && a.out != nil {
 		if cap(a.out) <= keptAnswer {
@@ -158,6 +152,6 @@ func (a *Answer) reset() {
 	a.woken.Store(false)
 }
 
-// keptAnswer is the greatest answer buffer that a connection keeps for the
-// next answer: produce, heartbeat and fetch answers without data fit.
+// keptAnswer is the largest response buffer that a connection reuses. Produce, Heartbeat and empty Fetch responses
+// fit.
 const keptAnswer = 4 << 10

@@ -7,9 +7,8 @@ import (
 	"syscall"
 )
 
-// SetBacklog bounds the connections that wait for l to accept them; the system
-// has a bound of its own above it. Below 1, and for what is no socket, it does
-// nothing.
+// SetBacklog sets the listen backlog of l, subject to the system's own limit. It does nothing if connections is
+// below 1 or l is not a TCP listener.
 func SetBacklog(l net.Listener, connections int) error {
 	tcp, ok := l.(*net.TCPListener)
 	if !ok || connections < 1 {
@@ -20,7 +19,7 @@ func SetBacklog(l net.Listener, connections int) error {
 		return err
 	}
 	var listenErr error
-	// Listening anew on a socket that listens changes the length of its queue.
+	// Calling listen again on a listening socket changes its backlog.
 	err = raw.Control(func(fd uintptr) { listenErr = syscall.Listen(int(fd), connections) })
 	if err != nil {
 		return err

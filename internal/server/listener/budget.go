@@ -8,18 +8,18 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 )
 
-// smallFrame is the greatest frame that is charged to the reserve: every
-// request that only asks or keeps alive fits, record data seldom does.
+// smallFrame is the largest frame that is charged to the reserve. Queries and heartbeats fit; record data seldom
+// does.
 const smallFrame = 16 << 10
 
-// maxStrangers is what the frames of all who have not logged in may hold: thousands of long tokens a second, or
-// sixteen requests of Kafka's sasl.server.max.receive.size.
+// maxStrangers limits the total frame memory of unauthenticated clients. It allows thousands of long tokens a
+// second, or sixteen requests of Kafka's sasl.server.max.receive.size.
 const maxStrangers = 8 << 20
 
 // Budget bounds the bytes of all frames in flight.
 type Budget struct {
 	large, small pool
-	// strangers is beside the total: who is known never waits for who is not.
+	// strangers is separate from the total, so that authenticated clients never wait for unauthenticated ones.
 	strangers pool
 	// Waits is how often and how long a frame had to wait for its turn.
 	Waits histogram.Times
@@ -42,7 +42,7 @@ func (b *Budget) InUse() int64 { return b.large.inUse() + b.small.inUse() }
 // Total returns what may be charged at most.
 func (b *Budget) Total() int64 { return b.large.total + b.small.total }
 
-// claim begins the claim of a frame of n bytes, which has nothing yet.
+// claim returns an empty claim for a frame of n bytes.
 func (b *Budget) claim(n int) claim {
 	if n <= smallFrame {
 		return claim{pool: &b.small}
@@ -58,14 +58,14 @@ func (b *Budget) acquire(c *claim, n int, stop <-chan struct{}) bool {
 	return c.acquire(n, stop)
 }
 
-// claim is what one frame has of a pool. It grows with what arrives of the frame:
-// a size alone is quickly said.
+// claim is the memory that one frame holds in a pool. It grows as the frame arrives, because announcing a size
+// costs a client nothing.
 type claim struct {
 	pool *pool
 	held int
 }
 
-// try charges n bytes more if nobody has to wait for it.
+// try charges n more bytes if that is possible without waiting.
 func (c *claim) try(n int) bool {
 	p := c.pool
 	p.mu.Lock()
@@ -96,7 +96,7 @@ func (c *claim) acquire(n int, stop <-chan struct{}) bool {
 		p.grantLocked()
 		return false
 	}
-	return true // Granted and stopped at once.
+	return true // The grant raced with the stop; the caller owns the memory.
 }
 
 // release gives back what the claim has.
@@ -112,17 +112,16 @@ func (c *claim) release() {
 	p.grantLocked()
 }
 
-// pool is a semaphore of bytes: first come, first served, but who has begun goes
-// before who has not.
+// pool is a FIFO semaphore of bytes, in which claims that already hold memory take priority.
 type pool struct {
 	total int64
 	mu    struct {
 		sync.Mutex
 		used int64
-		// growing have something and want more, waiting have nothing yet.
+		// Claims in growing hold memory and need more. Claims in waiting hold none yet.
 		growing, waiting []*turn
-		// overdrawn is the one claim that may have what is not there: if all were
-		// held by claims that want more, none would ever be whole.
+		// overdrawn is the one claim that may exceed the total. Without it, partial frames could hold all memory
+		// and deadlock.
 		overdrawn *claim
 	}
 }
@@ -154,8 +153,8 @@ func (p *pool) tryLocked(c *claim, n int) bool {
 	return (isFirst || p.mu.overdrawn == c) && p.takeLocked(c, n)
 }
 
-// takeLocked charges n bytes to a claim if they are there, if nobody else has
-// any, or if it is the one that may go beyond.
+// takeLocked charges n bytes to a claim if they are available, if no other claim holds memory, or if the claim may
+// overdraw.
 func (p *pool) takeLocked(c *claim, n int) bool {
 	if p.mu.used+int64(n) > p.total && p.mu.used > int64(c.held) {
 		if c.held == 0 || p.mu.overdrawn != nil && p.mu.overdrawn != c {

@@ -15,13 +15,12 @@ import (
 // Limits of what one connection may have outstanding. A client that sends
 // requests without reading answers is not read further.
 const (
-	maxQueued      = 256     // Answers in order; Java clients have five in flight, kcat up to a few hundred.
-	maxQueuedBytes = 4 << 20 // Bytes of answers built and not yet taken by the client.
+	maxQueued      = 256     // Queued responses. Java clients have five requests in flight, kcat up to a few hundred.
+	maxQueuedBytes = 4 << 20 // Bytes of responses that are built but not yet sent.
 	maxFree        = 64      // Answers kept for the next requests, each with a buffer of up to keptAnswer.
 )
 
-// Session is what the upper floor keeps per connection. Handle is called by
-// one goroutine, in the order of the requests.
+// Session is the per-connection state of the layer above. One goroutine calls Handle, in request order.
 type Session interface {
 	// Handle takes one request, without its size prefix. The frame is valid
 	// until Handle returns. Handle must complete or park a.
@@ -39,11 +38,11 @@ type Conn struct {
 	session Session
 	frames  frames
 	wake    chan struct{} // Holds a token when the writer has something to look at.
-	gone    chan struct{} // Closed when either side gives up.
+	gone    chan struct{} // Closed when the connection closes.
 	halt    chan struct{} // Closed when the server stops.
 	muted   mute
-	parked  atomic.Int32 // Answers that are.
-	hurried atomic.Bool  // The next request waits for them.
+	parked  atomic.Int32 // The number of parked responses.
+	hurried atomic.Bool  // The next request is waiting for the parked responses.
 	lane    Lane         // Of the last request. Used by the reader only.
 	unknown *time.Timer  // See Bound. Used by the reader only.
 
@@ -51,16 +50,16 @@ type Conn struct {
 		sync.Mutex
 		queue   []*Answer // In the order of the requests.
 		free    []*Answer
-		bytes   int  // Of ready answers in queue.
-		writing bool // Somebody is in flush.
+		bytes   int  // The size of the ready responses in queue.
+		writing bool // A goroutine is in flush.
 		closed  bool
 	}
-	space   *sync.Cond // On mu: the queue has become shorter, no answer is parked, or it ends.
+	space   *sync.Cond // Uses mu. Signaled when the queue shrinks, no response is parked, or the connection ends.
 	scratch net.Buffers
-	joined  []byte        // Small answers written together.
+	joined  []byte        // Small responses, coalesced into one write.
 	cork    func(on bool) // See corker.
 	ends    sync.Once
-	why     error // Set in ends: why the connection was closed, if somebody else than its reader did.
+	why     error // Why the connection was closed. Set once, in ends.
 
 	writeDeadline time.Time // Guarded by being in flush.
 
@@ -74,9 +73,9 @@ func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 // LocalAddr is the address that the client reached us by.
 func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 
-// Bound is for a client that is not known yet, until it is called with zeros: a request has at most so many bytes,
-// takes nothing of what known clients share, and the connection ends after patience, whatever it does then. It is for
-// when the session is made, and for its Handle.
+// Bound restricts an unauthenticated client until it is called again with zeros. Requests are limited to frame
+// bytes and use a separate memory pool, and the connection closes after patience regardless of activity. Call it
+// only while creating the session or from Handle.
 func (c *Conn) Bound(frame int, patience time.Duration) {
 	c.frames.max, c.frames.stranger = c.server.opts.MaxFrame, frame > 0 || patience > 0
 	if frame > 0 {
@@ -128,7 +127,7 @@ func (c *Conn) read() error {
 		if c.dying.Load() {
 			return errHangup
 		}
-		if c.frames.stranger || !c.frames.hasFrame() { // Answers to a stranger do not pile up.
+		if c.frames.stranger || !c.frames.hasFrame() { // Do not accumulate responses for an unauthenticated client.
 			c.flush()
 		}
 	}
@@ -146,12 +145,10 @@ func (c *Conn) write() {
 	}
 }
 
-// takeTurn waits until the next request may be handled, as its first bytes
-// say. What a handler finds while an earlier answer is parked is older than
-// what that one will say, and the client would see the world go backwards: an
-// end of the log below the high watermark that it was told before, a group that
-// still rebalances after it was joined. Of the request only what is in the
-// connection's buffer takes memory meanwhile.
+// takeTurn waits until the next request, identified by its first bytes, may be handled. A handler that ran while an
+// earlier response is parked would read older state than that response later reports. The client would see state go
+// backwards: a log end offset below a high watermark it already received, or a group still rebalancing after the
+// join completed. While waiting, the request uses no memory beyond the connection's buffer.
 func (c *Conn) takeTurn(head []byte) error {
 	if c.server.opts.Lane == nil {
 		return nil
@@ -188,8 +185,8 @@ func (c *Conn) wakeWriter() {
 	}
 }
 
-// enqueue takes the next place in the order, after waiting for space. It
-// returns nil when the connection has ended.
+// enqueue reserves the next slot in the response queue, waiting for space. It returns nil if the connection has
+// closed.
 func (c *Conn) enqueue() *Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -214,8 +211,8 @@ func (c *Conn) enqueue() *Answer {
 	return a
 }
 
-// flush writes every answer that is ready and next in order. One caller at a
-// time does the work; the others leave it to that one.
+// flush writes the ready responses at the head of the queue. If another goroutine is already flushing, it returns
+// at once.
 func (c *Conn) flush() {
 	c.mu.Lock()
 	if c.mu.writing || c.mu.closed {
@@ -269,8 +266,7 @@ func (c *Conn) readyLocked() int {
 	return len(c.mu.queue)
 }
 
-// pollLocked gives the next answer, if it was woken, its chance. It reports
-// whether there was something to do.
+// pollLocked polls the next response if it was woken, and reports whether it did.
 func (c *Conn) pollLocked() bool {
 	if len(c.mu.queue) == 0 {
 		return false
@@ -300,12 +296,11 @@ func (c *Conn) recycleLocked(n int) {
 	c.space.Broadcast()
 }
 
-// joinUpTo is the greatest answer that is copied to go out with its neighbours
-// in one write, rather than as a piece of its own.
+// joinUpTo is the largest response that is copied so that it can share a write with its neighbours.
 const joinUpTo = 4 << 10
 
-// maxJoined is how much is copied for one write: beyond, a call more costs
-// less than the memory that the connection would keep.
+// maxJoined limits the bytes copied for one write. Beyond it, another system call costs less than the memory that
+// the connection would retain.
 const maxJoined = 16 << 10
 
 // send writes a run of ready answers in as few calls as possible.
@@ -336,9 +331,8 @@ func (c *Conn) send(run []*Answer) error {
 	return c.sendJoined()
 }
 
-// armWrite gives the client until the idle time to take what is sent, or it
-// could hold views and memory for ever. As with reading, the deadline is moved
-// only when a sixteenth has passed.
+// armWrite sets the write deadline to the idle timeout, so that a client that stops reading cannot hold views and
+// memory forever. As for reads, the deadline moves only after a sixteenth of the timeout has passed.
 func (c *Conn) armWrite(now time.Time) {
 	idle := c.server.opts.Idle
 	if idle <= 0 {
@@ -351,7 +345,7 @@ func (c *Conn) armWrite(now time.Time) {
 	}
 }
 
-// join puts at most joinUpTo bytes behind those that go out in the next write.
+// join appends b, at most joinUpTo bytes, to the next write.
 func (c *Conn) join(b []byte) error {
 	if len(c.joined)+len(b) > maxJoined {
 		if err := c.sendJoined(); err != nil {
@@ -417,19 +411,18 @@ func (c *Conn) sendPiece(b []byte) error {
 	return err
 }
 
-// maxLinger is more than a sync takes, and little for a client that is gone and holds
-// a connection.
+// maxLinger is longer than an fsync takes, but short enough that a departed client does not hold a connection for
+// long.
 const maxLinger = 5 * time.Second
 
-// drain sends what is ready, and waits for the answers that are still being
-// made: until they are out, or the server's patience ends and it calls close. A
-// client that sends no more may still listen; only writing to it tells whether
-// it does, and it has maxLinger for what it asked for last.
+// drain sends the ready responses and waits for the pending ones, until they are sent or the server times out and
+// calls close. A half-closed client may still be reading, which only a write can reveal, so its last requests get
+// maxLinger to complete.
 func (c *Conn) drain(why error) {
 	c.flush()
 	switch {
 	case errors.Is(why, errStopped), errors.Is(why, errHangup), errors.Is(why, errFrameSize):
-	case why != io.EOF: // In the middle of a request, or torn.
+	case why != io.EOF: // The connection broke, or ended in the middle of a request.
 		return
 	default:
 		defer time.AfterFunc(maxLinger, func() { c.close(errIdle) }).Stop()
@@ -441,7 +434,7 @@ func (c *Conn) drain(why error) {
 	c.mu.Unlock()
 }
 
-// stopReading ends the reader at the next request's border.
+// stopReading stops the reader at the next request boundary.
 func (c *Conn) stopReading() {
 	if c.stopping.Swap(true) {
 		return
@@ -460,8 +453,7 @@ func (c *Conn) busy() bool {
 	return len(c.mu.queue) > 0
 }
 
-// close ends the connection. Whoever notices first calls it and says why; the
-// reader then cleans up.
+// close closes the connection and records the first reason given. The reader then cleans up.
 func (c *Conn) close(why error) {
 	c.ends.Do(func() {
 		c.why = why
@@ -474,8 +466,7 @@ func (c *Conn) close(why error) {
 	})
 }
 
-// abandon releases what the answers that were never sent hold. Reader and
-// writer have ended.
+// abandon releases the resources of unsent responses. The reader and writer have exited.
 func (c *Conn) abandon() {
 	c.mu.Lock() // Shed may look at it still.
 	queue := c.mu.queue
@@ -489,7 +480,7 @@ func (c *Conn) abandon() {
 	}
 }
 
-// expected tells the ends of connections that are nobody's business.
+// expected reports whether err is a normal end of a connection that need not be reported.
 func expected(err error) bool {
 	for _, e := range []error{io.EOF, net.ErrClosed, os.ErrDeadlineExceeded, syscall.EPIPE, syscall.ECONNRESET, errIdle, errStopped, errHangup, errShed} {
 		if errors.Is(err, e) {

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// corker returns a function that holds back partial segments, so that the
-// header of an answer and the file sections behind it share packets.
+// corker returns a function that toggles TCP_CORK, so that a response header shares packets with the file sections
+// that follow it.
 func corker(c net.Conn) func(on bool) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {

@@ -8,13 +8,12 @@ import (
 	"syscall"
 )
 
-// keptDescriptors are left to the files of logs, if there are eight times as many
-// in all, or an eighth: else who opens connections enough takes partitions offline,
-// because nobody can sync a directory any more.
+// keptDescriptors is the number of file descriptors reserved for logs, capped at an eighth of the limit. Otherwise
+// a connection flood could take partitions offline, because directories could no longer be synced.
 const keptDescriptors = 1000
 
-// descriptorLimit is the number from which on a descriptor is not for a connection.
-// The system gives the lowest that is free.
+// descriptorLimit returns the lowest file descriptor that connections may not use. The system always allocates the
+// lowest free one.
 func descriptorLimit() uintptr {
 	var r syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil {

@@ -1,32 +1,25 @@
-// Package listener owns client connections: it accepts them, cuts requests out
-// of the byte stream and sends the answers in the order of the requests, while
-// several requests of one connection may be in flight. It never knows what a
-// request means.
+// Package listener manages client connections. It accepts them, splits the byte stream into requests and sends
+// responses in request order, with several requests in flight per connection. It never interprets a request.
 //
-// # Who runs what
+// # Goroutines
 //
-// One goroutine accepts. Each connection has two: the reader cuts frames and
-// calls [Session.Handle]; the writer waits for answers that could not be given
-// at once. Handle fixes the order of what it does before it returns; an answer
-// that has to wait is parked with a [Pending]. When somebody wakes it and it is
-// the connection's next answer, the connection polls it and writes.
+// One goroutine accepts. Each connection has two more: the reader reads frames and calls [Session.Handle], and the
+// writer sends delayed responses. Handle fixes the order of its effects before it returns, and parks a delayed
+// response with a [Pending]. When that response is woken and is next in order, the connection polls and writes it.
 //
-// A request is handled when no answer before it is parked, or its client would
-// see older state after newer: see [Options].Lane for those that go ahead. A
-// client that closes its side still gets its answers.
+// A request is handled only when no earlier response is parked, or the client could see older state after newer.
+// See [Options].Lane for the exceptions. A client that half-closes its connection still gets its responses.
 //
 // # Memory
 //
-// All frames of all connections that are being read or handled share one
-// [Budget]. A frame is charged once its first 8 KiB are here: 64 KiB, or as much as
-// the connection has sent before; then as its body arrives, at most four times
-// what is here; and given back when Handle returns. So who only claims to send
-// much keeps nobody waiting. A parked Pending holds no frame. A body that stops
-// arriving for 30 seconds, and a client that takes no answer for the idle time,
-// end their connection. When the budget is spent, reading pauses: TCP passes the
-// pressure on to the clients. One frame at a time may go beyond the budget, or
-// frames that are all half here would wait for each other.
-// Frames up to smallFrame bytes have a reserve of their own, so that heartbeats
-// and fetches pass while large produce requests wait.
-// Clients that have yet to log in share a small budget apart: see [Conn.Bound].
+// All frames being read or handled, on all connections, share one [Budget]. A frame is first charged once 8 KiB of
+// it have arrived: 64 KiB, or as much as the connection has sent before. The charge then grows with the body, to at
+// most four times the bytes received, and is released when Handle returns. A client that only announces a large
+// request therefore blocks no other client. A parked Pending holds no frame.
+//
+// A connection is closed if a body stalls for 30 seconds, or if the client reads no response for the idle timeout.
+// When the budget is exhausted, reading pauses and TCP applies backpressure. One frame at a time may exceed the
+// budget, so that partial frames cannot deadlock. Frames of up to smallFrame bytes have their own reserve, so that
+// heartbeats and fetches proceed while large produce requests wait. Unauthenticated clients share a separate small
+// budget: see [Conn.Bound].
 package listener

@@ -13,11 +13,10 @@ import (
 	"time"
 )
 
-// handshakePatience is how long a client may take until it has proven that it speaks TLS: until
-// then nobody knows who holds the connection.
+// handshakePatience is the TLS handshake timeout. Until the handshake completes, the peer is unidentified.
 const handshakePatience = 10 * time.Second
 
-// handshakeRecord is the first byte of TLS. A request that began so would have more than 350 MiB.
+// handshakeRecord is the first byte of a TLS handshake. A Kafka request starting with it would exceed 350 MiB.
 const handshakeRecord = 0x16
 
 // encrypt has everything go through TLS.
@@ -28,8 +27,8 @@ func (c *Conn) encrypt(over net.Conn, config *tls.Config) {
 	c.secret.Store(t)
 }
 
-// letChoose waits for the first bytes of a client that may speak TLS or not. One that does not keeps
-// the bare socket, and so sendfile.
+// letChoose inspects the first bytes of a connection on which TLS is optional. A plaintext client keeps the raw
+// socket, and with it sendfile.
 func (c *Conn) letChoose() error {
 	f := &c.frames
 	if err := f.fill(); err != nil || f.buf[0] != handshakeRecord {
@@ -50,7 +49,7 @@ type reread struct {
 
 func (r reread) Read(b []byte) (int, error) { return r.whole.Read(b) }
 
-// shakeHands begins TLS, if the listener wants it, or the client does and may.
+// shakeHands performs the TLS handshake if the listener requires TLS, or allows it and the client starts it.
 func (c *Conn) shakeHands() error {
 	if o := &c.server.opts; o.TLS == nil && o.OptionalTLS != nil {
 		if err := c.letChoose(); err != nil {
@@ -70,7 +69,7 @@ func (c *Conn) shakeHands() error {
 	return err
 }
 
-// Certificate is the one that the client has shown and the listener trusts, nil if there is none. It is for Handle.
+// Certificate returns the verified client certificate, or nil if there is none. Call it from Handle.
 func (c *Conn) Certificate() *x509.Certificate {
 	if t := c.secret.Load(); t != nil {
 		if chain := t.ConnectionState().VerifiedChains; len(chain) > 0 {
@@ -80,8 +79,8 @@ func (c *Conn) Certificate() *x509.Certificate {
 	return nil
 }
 
-// hangUp closes the connection. TLS tells the client that this is the end, for which one that
-// does not listen may let it wait; nobody else waits for that.
+// hangUp closes the connection. Sending the TLS close_notify alert can block if the client is not reading, so it
+// runs in the background.
 func (c *Conn) hangUp() {
 	t := c.secret.Load()
 	if t == nil {
@@ -89,13 +88,13 @@ func (c *Conn) hangUp() {
 		return
 	}
 	if g, ok := t.NetConn().(*gather); ok {
-		if !g.mu.TryLock() { // An answer is on its way, and the client may never take it: no farewell, as without TLS.
+		if !g.mu.TryLock() { // A write is in progress and may never finish, so close without close_notify.
 			g.Conn.Close()
 			return
 		}
 		g.mu.Unlock()
 	}
-	t.NetConn().SetReadDeadline(time.Unix(1, 0)) // The reader need not wait either.
+	t.NetConn().SetReadDeadline(time.Unix(1, 0)) // Unblock the reader too.
 	c.server.running.Go(func() { t.Close() })
 }
 
@@ -105,7 +104,7 @@ const gatherBytes = 128 << 10
 
 var gathered = sync.Pool{New: func() any { b := make([]byte, 0, gatherBytes); return &b }}
 
-// gather holds what TLS writes while an answer is sent in pieces, as corker does for others.
+// gather buffers TLS records while a response is sent in pieces, as corker does for plaintext connections.
 type gather struct {
 	net.Conn
 
@@ -136,7 +135,7 @@ func (g *gather) Write(b []byte) (int, error) {
 func (g *gather) flushLocked() {
 	if g.err == nil && len(*g.buf) > 0 {
 		if _, g.err = g.Conn.Write(*g.buf); g.err != nil {
-			g.Conn.Close() // Who sent the answer thinks that it is out: the reader has to notice.
+			g.Conn.Close() // The sender assumes that the write succeeded, so the reader must notice the failure.
 		}
 	}
 	*g.buf = (*g.buf)[:0]

@@ -20,13 +20,11 @@ const (
 	busyBuffer = 64 << 10
 )
 
-// bodyStep is how much of a body may take [frames.body] to arrive: who sends
-// less in that time holds memory for nothing.
+// bodyStep is how many bytes of a body must arrive within [frames.body]. A slower client would tie up memory.
 const bodyStep = 1 << 20
 
-// Buffers that a size alone gets: a connection that has sent a body as large
-// before gets up to trustedBody, a stranger firstBody. Both grow with what
-// arrives: three hundred connections that stall amid a large body must not hold
+// Initial body buffer sizes. A connection gets firstBody, or up to trustedBody if it has sent a body that large
+// before. The buffer grows as data arrives, so that three hundred connections stalled in large bodies do not hold
 // hundreds of megabytes.
 const (
 	firstBody   = 64 << 10
@@ -50,7 +48,7 @@ type frames struct {
 	idle   time.Duration // How long a connection may send nothing; 0 is for ever.
 	body   time.Duration // How long bodyStep bytes of a request's body may take to arrive.
 	stop   <-chan struct{}
-	busy   func() bool // Whether answers are outstanding: then silence is not idleness.
+	busy   func() bool // Reports whether responses are outstanding, in which case the connection is not idle.
 	flush  func()      // Sends what is ready: called before waiting for the budget.
 
 	stranger bool // See [Conn.Bound].
@@ -68,8 +66,8 @@ type frames struct {
 	filled   bool    // The last read filled buf: more is likely on the way.
 	deadline time.Time
 
-	claim    claim   // What the frame being read, or handed out, has of the budget.
-	largest  int     // The greatest body that came whole, at most trustedBody.
+	claim    claim   // The budget held by the current frame.
+	largest  int     // The largest complete body so far, capped at trustedBody.
 	heldBody *buffer // Where that frame is, if it did not fit buf.
 }
 
@@ -94,7 +92,7 @@ func (f *frames) next() (frame []byte, err error) {
 		}
 	}
 	n := int(int32(binary.BigEndian.Uint32(f.buf[f.r:])))
-	if n>>16 == 0x1603 && n > f.max { // What begins a handshake.
+	if n>>16 == 0x1603 && n > f.max { // The start of a TLS handshake.
 		return nil, fmt.Errorf("%w: the client speaks TLS, this listener does not", errFrameSize)
 	}
 	if n < 0 || n > f.max {
@@ -106,7 +104,7 @@ func (f *frames) next() (frame []byte, err error) {
 	if err := f.turn(f.buf[f.r+4 : min(f.w, f.r+4+n)]); err != nil {
 		return nil, err
 	}
-	if err := f.listen(); err != nil { // Muted while it waited for this request, or for its turn.
+	if err := f.listen(); err != nil { // The connection may have been muted during the waits above.
 		return nil, err
 	}
 	f.claim = f.budget.claim(n)
@@ -114,7 +112,7 @@ func (f *frames) next() (frame []byte, err error) {
 		f.claim.pool = &f.budget.strangers
 	}
 	if f.w-f.r >= 4+n { // All here: hand out the buffer itself.
-		if !f.stranger && !f.charge(n) { // A usual login fits, and so waits for no other.
+		if !f.stranger && !f.charge(n) { // A typical SASL request fits the buffer, and so never waits for other clients.
 			return nil, errStopped
 		}
 		frame = f.buf[f.r+4 : f.r+4+n : f.r+4+n]
@@ -147,8 +145,8 @@ func (f *frames) listen() error {
 	return f.sitOut()
 }
 
-// begin waits for the first bytes of a frame of n. Until they are here it
-// costs nothing: a size is quickly said.
+// begin waits for the first bytes of a frame of size n. Nothing is charged until they arrive, because announcing a
+// size costs a client nothing.
 func (f *frames) begin(n int) error {
 	want := min(4+n, idleBuffer)
 	if f.w-f.r >= want {
@@ -187,8 +185,8 @@ func (f *frames) release() {
 	}
 }
 
-// readBody reads the rest of a frame of n bytes, of which have are here,
-// straight to where it will be used. What was charged is what may be read.
+// readBody reads the rest of an n-byte frame, of which have bytes have arrived, directly into its buffer. It never
+// reads more than has been charged.
 func (f *frames) readBody(have, n int) error {
 	for have < n {
 		if have == f.claim.held && !f.grow(min(n, 4*have)) {
@@ -206,7 +204,7 @@ func (f *frames) readBody(have, n int) error {
 	return nil
 }
 
-// grow charges n bytes in all, and sees to it that the body has as many.
+// grow raises the claim to n bytes and enlarges the body buffer to match.
 func (f *frames) grow(n int) bool {
 	if !f.charge(n - f.claim.held) {
 		return false
@@ -220,11 +218,11 @@ func (f *frames) grow(n int) bool {
 	return true
 }
 
-// armBody gives the next step of a body its time.
+// armBody sets the read deadline for the next part of a body.
 func (f *frames) armBody() error {
 	f.conn.SetReadDeadline(time.Now().Add(f.body))
 	f.deadline = time.Time{}
-	if f.stopping.Load() { // Asked after arming, as in fill.
+	if f.stopping.Load() { // Checked after setting the deadline, as in fill.
 		return errStopped
 	}
 	return nil
@@ -260,7 +258,7 @@ func (f *frames) fill() error {
 	}
 	for {
 		f.arm()
-		if f.stopping.Load() { // Asked after arming: stopReading sets, then moves the deadline.
+		if f.stopping.Load() { // Checked after setting the deadline, because stopReading sets the flag and then moves the deadline.
 			return errStopped
 		}
 		n, err := f.conn.Read(f.buf[f.w:])

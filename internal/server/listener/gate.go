@@ -14,30 +14,29 @@ const Unlimited = 1<<31 - 1
 
 // Limits bound the connections of a node (KIP-402, KIP-612).
 type Limits struct {
-	// Connections is how many there may be, and of one address.
+	// Connections limits the total number of connections, and PerAddress the number per IP address.
 	Connections, PerAddress int
 	// Overrides are the limits of addresses that have one of their own.
 	Overrides map[netip.Addr]int
-	// Rate is how many may come a second.
+	// Rate limits new connections per second.
 	Rate int
 	// Listeners bound the connections of one listener each, by its name.
 	Listeners map[string]ListenerLimits
-	// Addresses bound how many may come a second from one address.
+	// Addresses limits new connections per second for each IP address.
 	Addresses quota.Limits
 }
 
 // ListenerLimits are those of one listener.
 type ListenerLimits struct{ Connections, Rate int }
 
-// NoLimits returns limits that let everybody in.
+// NoLimits returns limits that admit every connection.
 func NoLimits() Limits {
 	return Limits{Connections: Unlimited, PerAddress: Unlimited, Rate: Unlimited}
 }
 
-// Gate lets connections in, for all listeners of a node together. Where there
-// are too many, or they come too fast, a listener accepts no more until there
-// is space, so that they queue where they cost nothing; an address that alone is
-// too much is turned away.
+// Gate enforces connection limits across all listeners of a node. At a count or rate limit, the listener stops
+// accepting, so that connections wait in the kernel backlog. A connection that exceeds a per-address limit is
+// rejected.
 type Gate struct {
 	window quota.Window
 	born   time.Time
@@ -51,7 +50,7 @@ type Gate struct {
 		rate       quota.Rate
 		rates      map[string]*quota.Rate // By listener.
 		addresses  *quota.Meter
-		changed    chan struct{} // Closed when there may be space, and made anew.
+		changed    chan struct{} // Closed and replaced when there may be space.
 	}
 }
 
@@ -66,8 +65,7 @@ func NewGate(w quota.Window, l Limits) *Gate {
 	return g
 }
 
-// Update replaces the limits. It returns how many connections there are above
-// the limit now: the caller closes as many.
+// Update replaces the limits. It returns the number of connections over the new limit, which the caller must close.
 func (g *Gate) Update(l Limits) (excess int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,13 +83,12 @@ func (g *Gate) wakeLocked() {
 // verdict is what becomes of a connection.
 type verdict struct {
 	admitted bool
-	// wait is how long one that is not admitted is kept waiting before it is
-	// closed, so that it does not come back at once.
+	// wait delays closing a rejected connection, so that the client does not reconnect at once.
 	wait time.Duration
 }
 
-// enter waits until a listener may take one more connection, and decides about
-// it. Somebody who is admitted has to leave.
+// enter waits until a listener may take another connection, then admits or rejects it. The caller must call leave
+// for an admitted connection.
 func (g *Gate) enter(listener string, from netip.Addr, halt <-chan struct{}) verdict {
 	if wait := g.pace(listener); wait > 0 && !sleep(wait, halt, nil) {
 		return verdict{}
@@ -169,8 +166,8 @@ func (g *Gate) decide(listener string, from netip.Addr) (verdict, <-chan struct{
 	return verdict{admitted: true}, nil
 }
 
-// addressWaitLocked counts a connection of an address. One that comes too soon
-// was none: it counts neither here nor for the others.
+// addressWaitLocked records a connection from an address and returns its throttle time. A throttled connection does
+// not count toward the address, listener or node rate.
 func (g *Gate) addressWaitLocked(listener string, from netip.Addr) time.Duration {
 	now, name := time.Now(), from.String()
 	wait := g.mu.addresses.Charge(now, "", name, 1)
@@ -201,7 +198,7 @@ func (g *Gate) leave(listener string, from netip.Addr) {
 	g.wakeLocked()
 }
 
-// addressOf is the address behind a connection; not valid for what has none.
+// addressOf returns the IP address of a, or the zero Addr if a is not a TCP address.
 func addressOf(a net.Addr) netip.Addr {
 	if t, ok := a.(*net.TCPAddr); ok {
 		return t.AddrPort().Addr().Unmap().WithZone("")

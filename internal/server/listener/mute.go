@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// mute is until when a connection is not read: how a client waits that uses
-// more than its share (KIP-219). Its answers go out meanwhile.
+// mute is the time until which a connection is not read. It throttles a client that exceeds its quota (KIP-219).
+// Responses are still sent.
 type mute struct {
 	until atomic.Int64 // Nanoseconds after born; 0 is not muted.
 	born  time.Time
 }
 
-// set mutes for d from now on. Of several the longest counts.
+// set mutes the connection for d from now, unless it is already muted for longer.
 func (m *mute) set(d time.Duration) {
 	until := int64(time.Since(m.born) + d)
 	for {
@@ -36,8 +36,8 @@ func (m *mute) left() time.Duration {
 	return left
 }
 
-// Mute stops the connection from being read for d, beginning now. A request
-// that has come already, and whose turn it is not yet, waits as long.
+// Mute stops reading from the connection for d. A request that has arrived but is not yet being handled is delayed
+// too.
 func (c *Conn) Mute(d time.Duration) {
 	if d > 0 {
 		c.server.stats.Mutes.Add(1)
@@ -45,9 +45,8 @@ func (c *Conn) Mute(d time.Duration) {
 	}
 }
 
-// sitOut waits until the connection may be read again. Like silence, being
-// muted ends a connection after the idle time: a client that is gone would
-// hold it for as long as its quota is exceeded.
+// sitOut waits until the connection is unmuted. The idle timeout still applies, or a departed client would hold the
+// connection for the whole throttle time.
 func (c *Conn) sitOut() error {
 	left := c.muted.left()
 	if left <= 0 {
@@ -72,8 +71,7 @@ func (c *Conn) sitOut() error {
 	return nil
 }
 
-// sleep waits, and reports false when one of two ends comes first; nil never
-// comes.
+// sleep waits for d. It returns false if end or other is closed first. Either may be nil.
 func sleep(d time.Duration, end, other <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -25,43 +25,40 @@ type Options struct {
 	Idle time.Duration
 	// Name is that of the listener, in the gate's limits.
 	Name string
-	// Gate lets connections in; nil lets in everybody.
+	// Gate enforces connection limits. Nil admits every connection.
 	Gate *Gate
-	// Lane looks at the first bytes of a request. It is handled while answers of
-	// the same lane are parked; otherwise only when all before it are made: see
-	// [Conn.takeTurn]. Nil lets every request go ahead.
+	// Lane classifies a request by its first bytes. A request may be handled while responses of the same lane are
+	// parked; otherwise it waits for all earlier responses (see [Conn.takeTurn]). If Lane is nil, no request waits.
 	Lane func(head []byte) Lane
 	// TLS is for connections that are encrypted; nil for none.
 	TLS *tls.Config
-	// OptionalTLS is asked when a client begins a handshake at a listener without TLS. Nil, or
-	// an answer of nil, refuses that client.
+	// OptionalTLS is called when a client starts a TLS handshake on a plaintext listener. If it is nil or returns
+	// nil, the client is rejected.
 	OptionalTLS func() *tls.Config
 	// Open makes the session of a new connection.
 	Open func(*Conn) Session
-	// Dropped is told of connections that ended by an error.
+	// Dropped is called for connections that end with an error.
 	Dropped func(remote net.Addr, err error)
 	// SendBuffer and ReceiveBuffer are socket buffer sizes in bytes; 0 or less
 	// leaves the system's.
 	SendBuffer, ReceiveBuffer int
 }
 
-// Lane is a kind of requests that do not wait for each other's answers.
+// Lane is a class of requests that do not wait for each other's responses.
 type Lane int8
 
-// Alone is the lane of requests that wait for every answer before theirs.
+// Alone is the lane of requests that wait for all earlier responses.
 const Alone Lane = 0
 
 // Stats counts what a server has seen.
 type Stats struct {
 	Accepted, Requests, BytesOut atomic.Uint64
-	// Refused counts connections that were turned away, Throttled those of them
-	// that came too fast.
+	// Refused counts rejected connections. Throttled counts those rejected by a rate limit.
 	Refused, Throttled atomic.Uint64
 	// WaitNanos is the sum of the finished waits for the gate. See AcceptWait.
 	WaitNanos atomic.Uint64
 	waits     acceptWaits
-	// Sends is how long answers took to be written: as long as the client takes to
-	// make space for them.
+	// Sends records the time taken to write responses, including waits for the client to read.
 	Sends histogram.Times
 	// Mutes is how often a connection was muted; Muted is how many are now.
 	Mutes atomic.Uint64
@@ -77,13 +74,13 @@ type Server struct {
 	mu struct {
 		sync.Mutex
 		conns     map[*Conn]struct{}
-		delayed   map[net.Conn]*time.Timer // Turned away, and not told yet.
+		delayed   map[net.Conn]*time.Timer // Rejected, but not yet closed.
 		listeners []net.Listener
 		stopped   bool
 	}
 	halt    chan struct{}  // Closed by Stop.
 	running sync.WaitGroup // Connections.
-	// descriptors is the first that is not for connections.
+	// descriptors is the lowest file descriptor that connections may not use.
 	descriptors uintptr
 }
 
@@ -171,11 +168,11 @@ func (s *Server) Admit(nc net.Conn) {
 	}()
 }
 
-// maxDelayed is how many connections are kept waiting for their end, for a
-// second at most. More are closed at once: somebody floods us.
+// maxDelayed limits the rejected connections whose close is delayed, for at most a second. Any more indicate a
+// flood and are closed at once.
 const maxDelayed = 1000
 
-// refuse closes a connection that is not let in, after wait.
+// refuse closes a rejected connection after wait.
 func (s *Server) refuse(nc net.Conn, wait time.Duration) {
 	s.stats.Refused.Add(1)
 	if wait > 0 {
@@ -229,8 +226,8 @@ func (s *Server) tune(nc net.Conn) {
 	}
 }
 
-// Stop closes the listeners, gives connections until ctx ends to send what
-// they owe, then closes them, and returns when all have ended.
+// Stop closes the listeners, lets connections send outstanding responses until ctx ends, and then closes them. It
+// returns when all have ended.
 func (s *Server) Stop(ctx context.Context) {
 	s.mu.Lock()
 	if !s.mu.stopped {

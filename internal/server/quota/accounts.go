@@ -5,10 +5,8 @@ import (
 	"strings"
 )
 
-// maxAccounts is how many clients are remembered: the one that was idle
-// longest is forgotten first. Somebody who comes under ever new names gets a
-// fresh account each time whether or not the old ones are kept; what has to be
-// bounded is the memory, here some 5 MB a kind.
+// maxAccounts limits the tracked clients, which are evicted least recently used first. A client that keeps changing
+// its name gets a fresh account regardless, so the limit only bounds memory: about 5 MB per quota type.
 const maxAccounts = 10_000
 
 // idleMillis is how long an account is kept unused, as long as Kafka keeps a
@@ -56,7 +54,7 @@ func (a *accounts[T]) find(who account) *T {
 	return nil
 }
 
-// expire forgets who has been idle.
+// expire evicts idle accounts.
 func (a *accounts[T]) expire(now int64) {
 	for e := a.order.Back(); e != nil && now-e.Value.(*entry[T]).last > idleMillis; e = a.order.Back() {
 		a.remove(e)

@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// ParseAddress reads an address as Kafka does, which takes more than most: an
-// IPv4 address may have fewer than four parts, of which the last fills the rest
-// (127.1 is 127.0.0.1), and zeros in front, that mean nothing; an IPv6 address
-// may stand in brackets.
+// ParseAddress parses an IP address as leniently as Kafka does. An IPv4 address may have leading zeros, which are
+// ignored, and fewer than four parts, the last of which fills the rest (127.1 is 127.0.0.1). An IPv6 address may be
+// in brackets.
 func ParseAddress(text string) (netip.Addr, bool) {
 	if inner, ok := strings.CutPrefix(text, "["); ok {
 		inner, ok = strings.CutSuffix(inner, "]")

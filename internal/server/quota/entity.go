@@ -13,7 +13,7 @@ const (
 	Produce    Kind = iota // Bytes per second written.
 	Fetch                  // Bytes per second read.
 	Request                // Percent of one core's time.
-	Mutation               // Partitions per second made or deleted.
+	Mutation               // Partitions created or deleted per second.
 	Connection             // Connections per second opened from an address.
 )
 
@@ -35,8 +35,7 @@ func KindOf(key string) (Kind, bool) {
 	return 0, false
 }
 
-// Entity is whom a quota is for: a user, a client id, both together, or an
-// address.
+// Entity is a quota entity: a user, a client ID, both, or an IP address.
 type Entity struct{ User, Client, IP Part }
 
 // Part is one side of an entity. The zero Part is absent.
@@ -51,17 +50,16 @@ const (
 	named
 )
 
-// Everybody is the part that stands for all who have no quota of their own:
-// Kafka's default entity.
+// Everybody returns Kafka's default entity, which applies to names without their own quota.
 func Everybody() Part { return Part{is: everybody} }
 
 // Named is the part for one user, client id or address.
 func Named(name string) Part { return Part{named, name} }
 
-// Absent reports whether the entity does not speak of this side.
+// Absent reports whether the entity omits this component.
 func (p Part) Absent() bool { return p.is == absent }
 
-// Name returns the name; false for an absent part and for everybody.
+// Name returns the name, or false for an absent or default component.
 func (p Part) Name() (string, bool) { return p.name, p.is == named }
 
 // clone returns a part that aliases no foreign memory.
@@ -70,8 +68,8 @@ func (p Part) clone() Part { return Part{p.is, strings.Clone(p.name)} }
 // Clone returns an entity that aliases no foreign memory.
 func (e Entity) Clone() Entity { return Entity{e.User.clone(), e.Client.clone(), e.IP.clone()} }
 
-// Compare orders entities: by user, client, address, each absent first, then
-// everybody, then by name.
+// Compare orders entities by user, client ID and address. In each, absent sorts first, then the default, then
+// names.
 func (e Entity) Compare(o Entity) int {
 	return cmp.Or(e.User.compare(o.User), e.Client.compare(o.Client), e.IP.compare(o.IP))
 }

@@ -1,7 +1,7 @@
 package quota
 
-// Limits are the limits of one kind by user and client. They are never
-// changed once they are in use. The zero value limits nobody.
+// Limits holds the quotas of one kind by user and client ID. It is immutable once in use. The zero value has no
+// quotas.
 type Limits struct {
 	bounds map[Entity]float64
 	levels [levels]bool // Whether bounds has any entity of that level.
@@ -18,11 +18,11 @@ func NewLimits(bounds map[Entity]float64) Limits {
 	return l
 }
 
-// None reports whether nobody has a limit.
+// None reports whether no quota is set.
 func (l *Limits) None() bool { return len(l.bounds) == 0 }
 
-// levels is how many kinds of entities there are, from the most special to the
-// most general: the first that has a bound for a client counts (KIP-55).
+// levels is the number of entity levels, from most to least specific. The first level with a quota for a client
+// applies (KIP-55).
 const levels = 8
 
 // atLevel is the entity of a level that a client belongs to.
@@ -51,12 +51,11 @@ func ofLevel(i int, e Entity) bool {
 	return o.User.is == e.User.is && o.Client.is == e.Client.is
 }
 
-// account is whose use is counted together. What a limit of everybody counts
-// is still counted for each alone.
+// account identifies the clients that share a quota. A default quota is tracked separately for each name.
 type account struct{ user, client string }
 
-// find returns the bound of a client and the account that it uses; false when
-// nobody limits it. A client without a name is met by limits of users only.
+// find returns a client's quota and the account it is charged to, or false if no quota applies. Only user quotas
+// apply to an empty client ID.
 func (l *Limits) find(user, client string) (bound float64, a account, ok bool) {
 	for i := range levels {
 		if !l.levels[i] {

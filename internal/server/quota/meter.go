@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Meter counts what clients use of one kind, and says how long they wait.
+// Meter tracks one kind of usage per client and computes throttle times.
 type Meter struct {
 	kind   Kind
 	window Window
@@ -14,7 +14,7 @@ type Meter struct {
 	rates  accounts[Rate]
 }
 
-// NewMeter returns a meter that limits nobody.
+// NewMeter returns a meter without quotas.
 func NewMeter(kind Kind, w Window, now time.Time) *Meter {
 	return &Meter{kind: kind, window: w, start: now}
 }
@@ -25,8 +25,7 @@ func millis(start, now time.Time) int64 { return now.Sub(start).Milliseconds() }
 // SetLimits replaces the limits. What clients have used stays counted.
 func (m *Meter) SetLimits(l Limits) { m.limits = l }
 
-// Charge counts v for a client and returns how long it has to wait now: 0 if
-// it may go on or nothing limits it.
+// Charge records v for a client and returns its throttle time, which is 0 if it is within its quota or has none.
 func (m *Meter) Charge(now time.Time, user, client string, v float64) time.Duration {
 	bound, who, ok := m.limits.find(user, client)
 	if !ok {
@@ -38,9 +37,8 @@ func (m *Meter) Charge(now time.Time, user, client string, v float64) time.Durat
 	return m.wait(r.Wait(m.window, bound, at))
 }
 
-// wait bounds the wait for request time and connections by one sample, as Kafka
-// does: it cannot be known how long the next request takes, and one slow one
-// must not stop a client for minutes.
+// wait caps the throttle time of request and connection quotas at one sample, as Kafka does. Request time is
+// unknown in advance, and one slow request must not block a client for minutes.
 func (m *Meter) wait(ms int64) time.Duration {
 	if m.kind == Request || m.kind == Connection {
 		ms = min(ms, m.window.length())
@@ -48,7 +46,7 @@ func (m *Meter) wait(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// Note counts v without looking whether it is too much: the next Charge will.
+// Note records v without checking the quota. The next Charge checks it.
 func (m *Meter) Note(now time.Time, user, client string, v float64) {
 	if _, who, ok := m.limits.find(user, client); ok {
 		at := millis(m.start, now)
@@ -56,8 +54,8 @@ func (m *Meter) Note(now time.Time, user, client string, v float64) {
 	}
 }
 
-// Largest is the most that one request may use without being sure to wait, and
-// false if nothing limits the client.
+// Largest returns the most that one request can use without certainly being throttled, or false if the client has
+// no quota.
 func (m *Meter) Largest(user, client string) (float64, bool) {
 	bound, _, ok := m.limits.find(user, client)
 	if !ok {
@@ -87,15 +85,15 @@ type Mutations struct {
 	buckets accounts[Bucket]
 }
 
-// NewMutations returns a meter that limits nobody.
+// NewMutations returns a meter without quotas.
 func NewMutations(w Window, now time.Time) *Mutations { return &Mutations{window: w, start: now} }
 
 // SetLimits replaces the limits. What clients have used stays counted.
 func (m *Mutations) SetLimits(l Limits) { m.limits = l }
 
-// Charge takes v tokens of a client and returns how long it has to wait. A
-// strict charge of an overdrawn bucket takes nothing: what was asked for must
-// not be done. Otherwise the work is done and the client waits afterwards.
+// Charge takes v tokens from a client's bucket and returns its throttle time. If strict is set and the bucket is
+// overdrawn, it takes nothing and the caller must reject the operation. Otherwise the operation proceeds and the
+// client is throttled afterwards.
 func (m *Mutations) Charge(now time.Time, user, client string, v float64, strict bool) (wait time.Duration, refused bool) {
 	bound, who, ok := m.limits.find(user, client)
 	if !ok {

@@ -2,17 +2,17 @@ package quota
 
 import "time"
 
-// Pace holds work to a rate, after the fact: who did too much waits until it would have been
-// due. Another rate begins anew, for what was done at a low one may be due in days.
+// Pace limits the rate of work after the fact: a caller that is ahead waits until its work would have been due.
+// Changing the rate resets it, because work done at a low rate may not be due for days.
 type Pace struct {
 	rate int64
-	due  time.Time // All that was done.
+	due  time.Time // When the work done so far is paid for.
 }
 
-// longestWait is after what time to ask again at the latest: the rate may have changed.
+// longestWait caps a wait, because the rate may change meanwhile.
 const longestWait = time.Second
 
-// Wait returns how long to do nothing, at a rate per second. With 0 it never ends.
+// Wait returns how long to pause at the given rate per second. At rate 0 it always returns longestWait.
 func (p *Pace) Wait(rate int64, now time.Time) time.Duration {
 	if rate != p.rate {
 		p.rate, p.due = rate, time.Time{}

@@ -70,9 +70,8 @@ func (r *Rate) Measure(w Window, now int64) float64 {
 	return sum / inSeconds(elapsed)
 }
 
-// elapsed is over how many milliseconds the samples are spread. A young rate
-// counts as if it had been idle for all samples but one, or its first request
-// would look like a flood.
+// elapsed returns the milliseconds that the samples span. A new rate is padded to all samples but one, or its first
+// request would look like a burst.
 func (r *Rate) elapsed(w Window, now int64) int64 {
 	r.at(now)
 	oldest := int64(math.MaxInt64)
@@ -100,7 +99,7 @@ func (r *Rate) Wait(w Window, bound float64, now int64) int64 {
 	return round((rate - bound) / bound * float64(r.elapsed(w, now)))
 }
 
-// round is Java's Math.round, and bounded by what a throttle time can say.
+// round is Java's Math.round, capped at the maximum throttle time.
 func round(ms float64) int64 {
 	return int64(math.Min(math.Floor(ms+0.5), math.MaxInt32))
 }
