@@ -11,15 +11,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Without an authorizer everybody may do everything, and rules would mislead. Tools ask all the
-// same, and take SECURITY_DISABLED for the answer that it is.
+// noAuthorizer is the message for SECURITY_DISABLED. Without an authorizer every operation is allowed, so storing
+// ACLs would mislead. Tools send ACL requests anyway and understand this error.
 const noAuthorizer = "No Authorizer is configured."
 
-// describeACLs lists the rules of access that a filter selects.
+// describeACLs lists the ACLs that match a filter.
 func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Response {
 	r := wire.NewDescribeAclsResponse()
 	if s.judge() == nil {
-		r.ErrorCode, r.ErrorMessage = int16(wire.SecurityDisabled), new("No Authorizer is configured on the broker") // In Kafka's other words.
+		r.ErrorCode, r.ErrorMessage = int16(wire.SecurityDisabled), new("No Authorizer is configured on the broker") // Kafka words this message differently.
 		return r
 	}
 	f := acl.Filter{
@@ -42,7 +42,7 @@ func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Respon
 	return r
 }
 
-// createACLs adds rules, each or none of them good.
+// createACLs creates ACLs and returns a result for each.
 func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 	r, errs := wire.NewCreateAclsResponse(), make([]error, len(q.Creations))
 	rules := make([]acl.Rule, len(q.Creations))
@@ -74,8 +74,8 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 	return r
 }
 
-// changeACLs has the metadata log changed, where there is an authorizer, and returns when no node decides by the
-// old rules any more: who took a right away wants to know that.
+// changeACLs writes an ACL change to the metadata log, if an authorizer is configured. It returns once every live
+// node enforces the change, so that a successful revocation is already in effect.
 func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
 	if s.judge() == nil {
 		return false, &controller.Refusal{Why: wire.SecurityDisabled, Message: noAuthorizer}
@@ -88,12 +88,12 @@ func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, er
 	ctx, cancel := context.WithTimeout(s.ctx, configMillis*time.Millisecond)
 	defer cancel()
 	if s.opts.Cluster.Everywhere(ctx) != nil {
-		return true, wire.RequestTimedOut // Some node may not know yet.
+		return true, wire.RequestTimedOut // Some node may not have applied the change yet.
 	}
 	return true, nil
 }
 
-// deleteACLs takes away the rules that filters select, and tells which they were.
+// deleteACLs deletes and returns the ACLs that match the filters.
 func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 	r := wire.NewDeleteAclsResponse()
 	filters := make([]acl.Filter, len(q.Filters))

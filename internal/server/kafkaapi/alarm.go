@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 )
 
-// alarm wakes an answer at its deadline. It is used again for later answers;
-// ringing late for an earlier one costs the later one a Poll in vain.
+// alarm wakes a delayed response at its deadline. It is reused, so a late timer may cause a spurious Poll of a
+// later response.
 type alarm struct {
 	timer *time.Timer
 	a     atomic.Pointer[listener.Answer]

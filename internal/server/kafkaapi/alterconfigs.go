@@ -11,22 +11,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// configMillis is how long a change of configuration waits for the metadata
-// log: these requests name no time.
+// configMillis is the timeout for committing a config change. These requests carry no timeout of their own.
 const configMillis = 30_000
 
-// configAsk is what a request wants of one resource, and what became of it.
+// configAsk is the requested change to one resource, and its result.
 type configAsk struct {
-	kind int8 // As it came: resources that do not exist are answered, too.
+	kind int8 // As received, because unknown resource types also get a result.
 	name string
 	keys []controller.KeyChange
 	// nulls are the keys whose value is null and must not be.
 	nulls []string
 	err   error
-	done  bool // Answered without the controller.
+	done  bool // Handled without the controller.
 }
 
-// alterConfigs sets all configs of resources at once (deprecated, and used).
+// alterConfigs replaces all configs of resources. The API is deprecated but still in use.
 func (s *session) alterConfigs(c *call, q *wire.AlterConfigsRequest) wire.Response {
 	asks := make([]configAsk, len(q.Resources))
 	for i := range q.Resources {
@@ -78,14 +77,14 @@ func (a *configAsk) add(op controller.ConfigOp, name string, value *string) {
 	a.keys = append(a.keys, k)
 }
 
-// changeConfigs carries out what can be, all of it in one change of the metadata log.
-// Loggers are no part of that, and what a broker refuses of its own configuration no other
-// could judge: only the rest goes to the active controller.
+// changeConfigs applies all valid changes in one write to the metadata log. Log levels are changed locally, and a
+// broker validates its own configuration first because no other node can. Only what remains goes to the active
+// controller.
 func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly bool) {
 	refuseRepeats(asks)
 	var (
 		changes []controller.ConfigChange
-		at      []int // Whose they are.
+		at      []int // The index in asks of each change.
 	)
 	for i := range asks {
 		a := &asks[i]
@@ -118,7 +117,7 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 				asks[n].err = errs[i]
 			}
 			return
-		} // Without a controller it says so in its own words.
+		} // With no controller, the local proposal below produces the error.
 	}
 	errs := make([]error, len(changes))
 	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
@@ -144,8 +143,7 @@ func (s *session) altersOtherNode(a *configAsk) bool {
 		slices.Contains(s.opts.Config.Cluster.Controllers, s.listener)
 }
 
-// refuseRepeats refuses resources that come more than once: which one would
-// count?
+// refuseRepeats rejects resources that appear more than once, which would be ambiguous.
 func refuseRepeats(asks []configAsk) {
 	var seen places[metadata.Resource]
 	first := make([]int, 0, len(asks))
@@ -162,8 +160,7 @@ func refuseRepeats(asks []configAsk) {
 	}
 }
 
-// preprocess checks what needs no image, and changes loggers, which are no part
-// of it.
+// preprocess runs the checks that need no metadata image, and changes log levels, which are not in the image.
 func (s *session) preprocess(a *configAsk, replace, validateOnly bool) error {
 	var seen places[string]
 	for i := range a.keys {
@@ -211,7 +208,7 @@ func (s *session) changeLoggers(a *configAsk, validateOnly bool) error {
 	return nil
 }
 
-// levels are those of the loggers that there are.
+// levels returns the level of each logger.
 func (s *session) levels() map[string]string {
 	if s.opts.Loggers == nil {
 		return nil
@@ -219,7 +216,7 @@ func (s *session) levels() map[string]string {
 	return s.opts.Loggers.Levels()
 }
 
-// checkNode refuses loggers of other nodes.
+// checkNode rejects a logger resource that names another node.
 func (s *session) checkNode(name string) error {
 	id, err := parseNode(name)
 	switch {

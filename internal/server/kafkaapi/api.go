@@ -44,13 +44,12 @@ var ErrNoReplica = errors.New("api: no replica here")
 
 // Metadata is how requests see and change the cluster.
 type Metadata interface {
-	// Image is the newest state of the cluster that this node acts on.
+	// Image returns the latest metadata image that this node has applied.
 	Image() *metadata.Image
 	// Epoch is the leader epoch of the metadata log.
 	Epoch() model.Epoch
-	// Propose lets decide look at the newest image and returns when what it
-	// wants is committed and this node acts on it. An error of decide comes
-	// back as it is, and nothing is changed.
+	// Propose calls decide with the latest image, and returns once the resulting records are committed and applied
+	// on this node. If decide fails, Propose returns its error and changes nothing.
 	Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error
 }
 
@@ -58,12 +57,12 @@ type Metadata interface {
 type Options struct {
 	Self      model.NodeID
 	ClusterID string
-	Config    *config.Broker // What the node was started with.
-	Configs   *Configs       // Nil: nobody else asks for them.
+	Config    *config.Broker // The static configuration.
+	Configs   *Configs       // Nil if the API need not share it.
 	Metadata  Metadata
 	Replicas  Replicas
-	// Busy is for how much longer this node gives way to producers; nil is never. Who copies
-	// from it to catch up is told.
+	// Busy returns how much longer this node prioritizes producers; nil means never. Followers that are catching up
+	// receive the value.
 	Busy  func() time.Duration
 	Disks Disks
 	Rules controller.Rules
@@ -71,21 +70,21 @@ type Options struct {
 	Groups, Transactions Coordinator
 	Now                  func() time.Time
 	Log                  *slog.Logger
-	Loggers              Loggers // Nil: there is none to see or change.
+	Loggers              Loggers // Nil if there are no loggers to describe or alter.
 	// Cluster reaches the other nodes; nil if there will never be any.
 	Cluster Cluster
-	// Trust knows nodes by the key of the cluster; nil if it has none.
+	// Trust authenticates nodes by the cluster key. It is nil if there is no key.
 	Trust *clustertls.Keeper
-	// Own is who this node is at others, by the listeners where nodes log in.
+	// Own holds this node's SASL identity for each listener on which nodes authenticate.
 	Own map[string]*authn.Own
-	// Severed reports whether no controller has answered this node's heartbeats for a
-	// session; nil is never.
+	// Severed reports whether this node is isolated: no controller has acknowledged its heartbeats for a session
+	// timeout. Nil means never.
 	Severed func() bool
 	// Stalled reports whether a hung disk may be keeping this node's metadata out of date; nil is never.
 	Stalled func() bool
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
 	LogDirReport func(model.NodeID) []byte
-	// IsHost tells whether a name is that of a host. Nil knows addresses only.
+	// IsHost reports whether a name resolves to a host. If it is nil, only IP addresses are accepted.
 	IsHost func(ctx context.Context, name string) bool
 }
 
@@ -95,12 +94,12 @@ type Address struct {
 	Port int32
 }
 
-// API answers requests. One serves all connections of a node.
+// API handles Kafka requests. One instance serves all connections of a node.
 type API struct {
 	opts       Options
 	operations *table
 	configs    *Configs
-	nodeDoor   config.Listener // The listener by which nodes meet.
+	nodeDoor   config.Listener // The listener for inter-broker connections.
 	sessions   *sessions
 	producers  producerIDs
 	throttle   throttle
@@ -112,7 +111,7 @@ type API struct {
 	secret     []byte                    // See [authn.Users].
 	judged     atomic.Pointer[acl.Judge] // See judge.
 	refusals   refusals
-	tokens     sync.Map // Of each listener by its name, an *issuer.
+	tokens     sync.Map // Maps a listener name to its *issuer.
 }
 
 // New returns the API of a node.
@@ -130,8 +129,8 @@ func New(o Options) *API {
 	return a
 }
 
-// Publish tells of a new image: what is enforced between requests follows it.
-// Without a delta, everything may have changed.
+// Publish updates quotas and client metrics subscriptions from a new image. A nil delta means that anything may
+// have changed.
 func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 	if d == nil || d.Quotas {
 		a.throttle.set(image)
@@ -148,10 +147,8 @@ func (a *API) Stats() *Stats { return &a.stats }
 // FetchSessions is the number of fetch sessions that are cached.
 func (a *API) FetchSessions() int { return a.sessions.len() }
 
-// Serving returns a function that makes the sessions of connections that come
-// in by a listener. Their clients find this node at an address of which
-// a host of "" stands for the one that the connection came in by. ctx ends when
-// the node stops.
+// Serving returns a function that creates the session for each connection on a listener. at is the advertised
+// address; an empty host stands for the connection's local address. ctx ends when the node stops.
 func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(*listener.Conn) listener.Session {
 	names := a.namesAt(by)
 	var own *authn.Own
@@ -174,8 +171,8 @@ func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(
 	}
 }
 
-// Inside is Serving for what the node asks itself: it may see what super users may, whoever has to
-// log in elsewhere. Its answers are those for clients of a listener.
+// Inside is Serving for the node's own in-process requests. They skip authentication and run as a super user.
+// Responses are those that clients of listener by would get.
 func (a *API) Inside(ctx context.Context, by string, at Address) func(*listener.Conn) listener.Session {
 	open := a.Serving(ctx, config.Listener{Name: by}, at)
 	return func(c *listener.Conn) listener.Session {
@@ -187,16 +184,15 @@ func (a *API) Inside(ctx context.Context, by string, at Address) func(*listener.
 	}
 }
 
-// Lanes of requests that are handled while answers of their own kind wait: they
-// say what became of the request, and nothing that a client compares.
+// Lanes for requests that are handled while earlier responses of the same API are pending. These responses report
+// only the request's outcome, and no state that a client could see go backwards.
 const (
 	produceLane listener.Lane = 1 + iota
 	commitLane
 )
 
-// Lane tells by the first bytes of a request whether answers before it may still
-// wait. None may, but for producers and those who commit offsets: they have many
-// requests on the way to the disk.
+// Lane classifies a request by its first bytes. Only Produce and OffsetCommit requests are pipelined, because
+// clients keep many of them waiting for the disk.
 func Lane(head []byte) listener.Lane {
 	if len(head) < 2 {
 		return listener.Alone
@@ -210,28 +206,28 @@ func Lane(head []byte) listener.Lane {
 	return listener.Alone
 }
 
-// session is one connection. Handle and the Polls of its answers may run at
-// the same time; what they share is guarded where it stands.
+// session is the state of one connection. Handle and the Polls of its responses may run concurrently; shared fields
+// have their own synchronization.
 type session struct {
 	*API
 	conn       *listener.Conn
 	listener   string
-	login      *login            // Nil where nobody has to.
-	own        *authn.Own        // The user of nodes; nil where they do not log in.
-	choosing   bool              // The client may speak the cluster's own TLS, and has asked nothing yet.
-	member     *x509.Certificate // What it has shown if it does.
-	names      keystore.Names    // Who a certificate is; nil once it was looked at.
-	user       string            // Who the client is. Written before anything is parked.
+	login      *login            // Nil on listeners without SASL.
+	own        *authn.Own        // The SASL identity of nodes; nil if nodes do not authenticate here.
+	choosing   bool              // The client may be using cluster TLS and has sent no request yet.
+	member     *x509.Certificate // The client's certificate, if it uses cluster TLS.
+	names      keystore.Names    // Maps a certificate to a principal; nil once that is done.
+	user       string            // The client's principal. Written before any response is parked.
 	byToken    bool              // See call.
-	host       netip.Addr        // Where it is.
-	advertised Address           // Of this node, for its client.
+	host       netip.Addr        // The client's address.
+	advertised Address           // This node's address as advertised to the client.
 	ctx        context.Context   // Ends with the connection.
 	cancel     context.CancelCauseFunc
-	serving    sync.WaitGroup // Of serveNode.
+	serving    sync.WaitGroup // Tracks background work such as serveNode's.
 
 	// Used by Handle only.
-	client   string     // Client id of the last request that had to be named.
-	software software   // What the client says it runs.
+	client   string     // The last client ID that named copied.
+	software software   // The client's reported software name and version.
 	instance model.UUID // The client instance that came with the connection (KIP-714).
 
 	// Used by Handle only, and empty between requests: what they hold aliases a
@@ -249,37 +245,38 @@ type session struct {
 
 var errConnectionClosed = errors.New("api: connection closed")
 
-// Close ends what the connection has under way.
+// Close cancels the connection's outstanding work.
 func (s *session) Close() {
 	s.cancel(errConnectionClosed)
 	s.forgetInstance()
 	s.serving.Wait()
 }
 
-// call is one request that is being answered.
+// call is one request in progress.
 type call struct {
 	wire.RequestHeader
 	client string // Client id.
 	user   string
 	host   netip.Addr
-	// byToken says that the client has logged in with a delegation token.
+	// byToken means that the client authenticated with a delegation token.
 	byToken bool
-	// free says that its time counts for no quota: nobody knows yet whose it is, or it is the cluster's own work.
+	// free exempts the request from the request time quota, because the client is not authenticated yet or the
+	// request is internal to the cluster.
 	free   bool
 	a      *listener.Answer
 	began  time.Time
 	bytes  int           // Of the request.
-	worked time.Duration // Until it was parked.
-	idle   time.Duration // Of the time since began, waiting for the metadata log.
-	wait   time.Duration // What the client is told to wait, because of quotas.
+	worked time.Duration // Processing time until the request was parked.
+	idle   time.Duration // Time since began that was spent waiting, such as for the metadata log.
+	wait   time.Duration // The throttle time.
 	parked bool
-	// amend changes the answer before it goes: it adds what others than its author have to say.
+	// amend modifies the response just before it is sent, for example to add authorization errors.
 	amend func(wire.Response)
-	// envelope is the request of another node that this one came in, or nil.
+	// envelope is the header of the Envelope request that forwarded this one, or nil.
 	envelope *wire.RequestHeader
 }
 
-// park notes that the answer has to wait: from now on nothing is worked for it.
+// park records that the response is delayed. Later time does not count as processing time.
 func (c *call) park(now time.Time) {
 	c.worked = c.work(now)
 	c.parked = true
@@ -298,11 +295,10 @@ type operation struct {
 	key      wire.Key
 	min, max int16
 	serve    func(*session, *call)
-	// decided says that the active controller carries it out, nodes that only nodes may
-	// ask for it.
+	// decided means that the active controller handles the API. nodes means that only nodes may send it.
 	decided, nodes bool
-	// needs is what one has to be allowed to do to the cluster. Zero is nothing, or something
-	// to what the request names: its function asks for that.
+	// needs is the operation required on the cluster resource. If it is zero, the handler does any authorization
+	// itself.
 	needs acl.Operation
 }
 
@@ -418,8 +414,7 @@ func newTable() *table {
 	return &t
 }
 
-// find returns the operation that a request is for, or nil. ApiVersions answers
-// versions that it does not know.
+// find returns the operation for a request, or nil. ApiVersions also handles unsupported versions.
 func (t *table) find(h wire.RequestHeader) *operation {
 	if h.Key < 0 || int(h.Key) >= len(t) || t[h.Key] == nil {
 		return nil
@@ -430,9 +425,8 @@ func (t *table) find(h wire.RequestHeader) *operation {
 	return nil
 }
 
-// Handle answers one request. What it cannot parse it answers as Kafka does:
-// by closing the connection. Bytes after the request are ignored, also as Kafka
-// does: some clients of old wrote them.
+// Handle handles one request. Like Kafka, it closes the connection if it cannot parse the request, and ignores
+// trailing bytes, which some old clients send.
 func (s *session) Handle(frame []byte, a *listener.Answer) {
 	if s.login != nil && s.login.bare {
 		s.bareWords(frame, a)
@@ -492,8 +486,7 @@ func (s *session) malformed(a *listener.Answer, h wire.RequestHeader, err error)
 	a.Hangup()
 }
 
-// answer makes an operation of a function that answers at once, or waits for
-// the metadata log.
+// answer wraps a handler that returns its response directly, possibly after waiting for the metadata log.
 func answer[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
@@ -506,7 +499,7 @@ func answer[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*
 	}
 }
 
-// reply sends an answer.
+// reply sends a response.
 func (s *session) reply(c *call, r wire.Response) { s.replyIn(c, c.Version, r) }
 
 func (s *session) replyIn(c *call, version int16, r wire.Response) {
@@ -516,7 +509,7 @@ func (s *session) replyIn(c *call, version int16, r wire.Response) {
 		c.amend(r)
 	}
 	c.tell(r)
-	if c.Key != wire.ProduceKey { // It counts its errors where it meets them.
+	if c.Key != wire.ProduceKey { // Produce counts its errors where they occur.
 		r.EachError(func(e wire.ErrorCode) { s.stats.failed(c.Key, e) })
 	}
 	correlation, err := c.CorrelationID, error(nil)
@@ -528,7 +521,7 @@ func (s *session) replyIn(c *call, version int16, r wire.Response) {
 	if err == nil {
 		out, err = wire.AppendResponse(c.a.Buffer(), version, correlation, r)
 	}
-	if err != nil { // A bug of ours: an answer that its version cannot say.
+	if err != nil { // A broker bug: the response cannot be encoded in this version.
 		s.opts.Log.Error("cannot encode response", "api", c.Key, "version", version, "err", err)
 		s.stats.unanswered(c.Key)
 		c.a.Hangup()
@@ -553,13 +546,12 @@ func (s *session) address(b *metadata.Broker) (Address, bool) {
 		}
 	}
 	if len(b.Endpoints) > 0 && s.opts.Config.Cluster.IsForNodes(s.listener) {
-		return Address{b.Endpoints[0].Host, int32(b.Endpoints[0].Port)}, true // Who joins must know that the node is there.
+		return Address{b.Endpoints[0].Host, int32(b.Endpoints[0].Port)}, true // A joining node must learn that this broker exists.
 	}
 	return Address{}, false
 }
 
-// localAddress is the address that the client's connection came in by: what
-// the client used to reach us will reach us again.
+// localAddress returns the connection's local address, which the client is known to be able to reach.
 func localAddress(a net.Addr, port int32) Address {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		ip := tcp.IP
@@ -571,7 +563,7 @@ func localAddress(a net.Addr, port int32) Address {
 	return Address{a.String(), port}
 }
 
-// Dropped tells of a connection that ended by an error.
+// Dropped logs a connection that ended with an error.
 func (a *API) Dropped(remote net.Addr, err error) {
 	if a.limit.allow() {
 		a.opts.Log.Info("connection dropped", "peer", remote, "err", err)

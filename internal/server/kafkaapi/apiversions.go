@@ -13,8 +13,8 @@ import (
 // softwareName is what KIP-511 allows as a client's name and version.
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
-// serveApiVersions tells what we speak. A version that we do not know is
-// answered in version 0, so that the client can ask again.
+// serveApiVersions returns the supported API versions. An unsupported request version gets a version 0 response, so
+// that the client can retry.
 func (s *session) serveApiVersions(c *call) {
 	api, _ := wire.LookupAPI(c.Key)
 	if !api.Supports(c.Version) {
@@ -58,8 +58,7 @@ func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response
 		v := wire.Extend(&r.ApiKeys)
 		v.ApiKey, v.MinVersion, v.MaxVersion = int16(op.key), op.min, op.max
 		if op.key == wire.ProduceKey {
-			// Not understood, but librdkafka turns compression off when it is not
-			// advertised (KAFKA-18659).
+			// Not supported, but librdkafka disables compression unless it is advertised (KAFKA-18659).
 			v.MinVersion = 0
 		}
 	}
@@ -71,7 +70,7 @@ func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response
 
 func byKey(a, b operation) int { return cmp.Compare(a.key, b.key) }
 
-// acquainted checks what the client says of itself, and then of us.
+// acquainted validates the client's software name and version, and then the cluster and node that it expects.
 func (s *session) acquainted(c *call, q *wire.ApiVersionsRequest) wire.ErrorCode {
 	if c.Version < 3 {
 		return wire.None
@@ -114,7 +113,7 @@ func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 			x.Name, x.MinVersion, x.MaxVersion = f.Name, f.Min, f.Max
 		}
 		level := image.Feature(f.Name)
-		if f.Name == clustertls.Feature { // What holds: cluster.key goes before the metadata.
+		if f.Name == clustertls.Feature { // Report the effective level: cluster.key takes precedence over the metadata.
 			level = int16(step)
 		}
 		if f.Name == kraft.Name && s.hasVoters() { // Its level is in the quorum's control records, not in the image.

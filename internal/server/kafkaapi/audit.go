@@ -8,13 +8,14 @@ import (
 )
 
 const (
-	// maxAudited is how much of a name is noted down: all of a topic's.
+	// maxAudited is the longest resource name that is logged. Any topic name fits.
 	maxAudited = 256
-	// maxRefused is how many users' refusals are told in a logWindow: a hundred lines a second at most.
+	// maxRefused is the number of users whose denials are logged per logWindow, which allows at most a hundred
+	// lines a second.
 	maxRefused = 100
 )
 
-// audit tells of what was refused, and of who was let change something.
+// audit logs denied operations, and allowed operations that change something.
 func (s *session) audit(c *call, o acl.Operation, t acl.ResourceType, name string, v acl.Verdict) {
 	line := func() []any {
 		return []any{"user", c.user, "host", c.host, "operation", o, "type", t, "name", name[:min(len(name), maxAudited)], "api", c.Key}
@@ -33,7 +34,7 @@ func (s *session) audit(c *call, o acl.Operation, t acl.ResourceType, name strin
 	}
 }
 
-// auditChange tells that somebody has changed who gets in, or may what.
+// auditChange logs a change to credentials or ACLs.
 func (s *session) auditChange(c *call, what string, attributes ...any) {
 	s.opts.Log.Info(what, append([]any{"user", c.user, "host", c.host}, attributes...)...)
 }
@@ -42,15 +43,15 @@ func (s *session) auditRule(c *call, what string, r *acl.Rule) {
 	s.auditChange(c, what, "permission", r.Permission, "principal", r.Principal, "from", r.Host, "operation", r.Operation, "type", r.Type, "pattern", r.Pattern, "name", r.Name)
 }
 
-// refusals is a logLimit for each user: one that tries all the time must not hide the others.
+// refusals rate-limits denial logging per user, so that one noisy user cannot hide the others.
 type refusals struct {
 	mu      sync.Mutex
 	until   time.Time
-	told    map[string]int // By user, until then.
-	omitted int            // Since the last that was told.
+	told    map[string]int // Lines logged per user in the current window.
+	omitted int            // Denials suppressed since the last logged one.
 }
 
-// note reports whether a refusal is told, and if so how many before it were not.
+// note reports whether to log a denial, and if so how many were suppressed before it.
 func (r *refusals) note(user string, now time.Time) (tell bool, omitted int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

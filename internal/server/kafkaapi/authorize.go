@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// judge decides by the rules as they are now. It is nil without an authorizer.
+// judge returns the authorizer for the current ACLs, or nil if none is configured.
 func (a *API) judge() *acl.Judge {
 	x := a.opts.Config.Authorizer
 	if x == nil {
@@ -32,9 +32,9 @@ func (a *API) awaitsACLs() bool {
 	return a.opts.Config.Authorizer != nil && a.opts.Cluster != nil && !a.opts.Cluster.MetadataLoaded()
 }
 
-// Whoever gives something of a resource away, or changes it, asks one of these first.
+// Every handler that reveals or changes a resource calls one of the following first.
 
-// may reports whether who makes a call may do something to a resource, and notes it down.
+// may authorizes an operation on a resource for the caller and audits the result.
 func (s *session) may(c *call, o acl.Operation, t acl.ResourceType, name string) bool {
 	if s.judge() == nil {
 		return true
@@ -55,14 +55,13 @@ func (s *session) mayCluster(c *call, o acl.Operation) bool {
 	return s.may(c, o, acl.Cluster, acl.ClusterName)
 }
 
-// sees reports whether a resource is shown in lists: nobody asked for it by name, so there is
-// nothing to note down.
+// sees reports whether a resource appears in listings. The client did not name it, so nothing is audited.
 func (s *session) sees(c *call, t acl.ResourceType, name string) bool {
 	return s.decide(c, acl.Describe, t, name).Allowed
 }
 
-// looker is sees of topics for whoever outlives the call, and follows the rules as they change. It
-// is nil where everybody sees all.
+// looker returns sees for topics as a function that outlives the call and follows ACL changes. It returns nil
+// without an authorizer.
 func (s *session) looker(c *call) func(topic string) bool {
 	if s.judge() == nil {
 		return nil
@@ -71,12 +70,12 @@ func (s *session) looker(c *call) func(topic string) bool {
 	return func(topic string) bool { return a.judge().Decide(who, acl.Describe, acl.Topic, topic).Allowed }
 }
 
-// mayCreate reports whether who makes a call may make a topic: that one, or any.
+// mayCreate reports whether the caller may create a topic, by a cluster or a topic ACL.
 func (s *session) mayCreate(c *call, topic string) bool {
 	return s.mayAny(c, acl.Create, topic) || s.mayTopic(c, acl.Create, topic)
 }
 
-// mayAny reports whether a right on the cluster covers a topic, and notes it down if so.
+// mayAny reports whether a cluster ACL grants an operation on all topics, and audits it if so.
 func (s *session) mayAny(c *call, o acl.Operation, topic string) bool {
 	j := s.judge()
 	if j == nil {
@@ -89,23 +88,24 @@ func (s *session) mayAny(c *call, o acl.Operation, topic string) bool {
 	return v.Allowed
 }
 
-// mayWriteSomewhere reports whether who makes a call may write to any topic, and so wants a producer id.
+// mayWriteSomewhere reports whether the caller may get a producer ID: it has WRITE on some topic, or
+// IDEMPOTENT_WRITE on the cluster.
 func (s *session) mayWriteSomewhere(c *call) bool {
 	j := s.judge()
 	return j == nil || j.DecideAny(c.who(), acl.Write, acl.Topic) || s.mayCluster(c, acl.IdempotentWrite)
 }
 
-// actsForCluster reports whether a node asks, or somebody who may act as one.
+// actsForCluster reports whether the caller is a node or has CLUSTER_ACTION.
 func (s *session) actsForCluster(c *call) bool {
 	j := s.judge()
 	if j == nil || c.envelope == nil && s.isPeer() {
 		return true
 	}
-	granted := acl.Judge{Rules: j.Rules, Super: j.Super} // allow.everyone.if.no.acl.found makes no client a node.
+	granted := acl.Judge{Rules: j.Rules, Super: j.Super} // allow.everyone.if.no.acl.found does not make a client a node.
 	return granted.Decide(c.who(), acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 }
 
-// rights are the operations that who makes a call may do, a bit for each.
+// rights returns the caller's authorized operations as a bit set.
 func (s *session) rights(c *call, t acl.ResourceType, name string) (bits int32) {
 	for _, o := range acl.Operations(t) {
 		if s.decide(c, o, t, name).Allowed {
@@ -115,7 +115,7 @@ func (s *session) rights(c *call, t acl.ResourceType, name string) (bits int32) 
 	return bits
 }
 
-// clusterRights are shown to who may look at the cluster.
+// clusterRights returns the authorized cluster operations, or 0 if the caller may not describe the cluster.
 func (s *session) clusterRights(c *call) int32 {
 	if !s.sees(c, acl.Cluster, acl.ClusterName) {
 		return 0
@@ -123,8 +123,8 @@ func (s *session) clusterRights(c *call) int32 {
 	return s.rights(c, acl.Cluster, acl.ClusterName)
 }
 
-// decide is what all of them come to. Without an authorizer everything is allowed, and so it is for a node with the
-// cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
+// decide evaluates the ACLs for the functions above. Without an authorizer everything is allowed, as it is for a
+// node with the cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
 func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Verdict {
 	j := s.judge()
 	if j == nil || c.envelope == nil && (s.opts.Trust.Vouches(s.member) || isSentByNodes(c.Key, name) && s.isNode()) {
@@ -135,8 +135,8 @@ func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name stri
 
 func (c *call) who() acl.Client { return acl.Client{User: c.user, Host: c.host} }
 
-// addressOf is the address of a client, or none if there is no network. With the zone of a local link it would be in no
-// network that a rule names.
+// addressOf returns a client's IP address, or the zero Addr if it is not on TCP. It strips the IPv6 zone, which
+// would keep the address from matching any ACL host.
 func addressOf(a net.Addr) netip.Addr {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		return tcp.AddrPort().Addr().Unmap().WithZone("")
@@ -144,7 +144,7 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// run carries out what was asked, if who asks may do that to the cluster.
+// run checks the API's required cluster permission and then handles the request.
 func (s *session) run(op *operation, c *call) {
 	if op.needs == 0 || s.mayCluster(c, op.needs) {
 		op.serve(s, c)

@@ -16,7 +16,7 @@ const (
 	controllerEndpoints = 2
 )
 
-// describeCluster tells which brokers there are.
+// describeCluster lists the brokers or the controllers.
 func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.Response {
 	r := wire.NewDescribeClusterResponse()
 	switch q.EndpointType {
@@ -46,8 +46,8 @@ func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.
 	return r
 }
 
-// forwarder is whom clients are told to be the controller. Any live broker will do, for each forwards;
-// a node that only keeps the metadata is none.
+// forwarder returns the controller ID to report to clients. Any live broker will do, because all of them forward
+// requests. A controller-only node is not a broker.
 func (s *session) forwarder(image *metadata.Image) int32 {
 	if !s.opts.Config.Cluster.ControllerOnly {
 		return int32(s.opts.Self)
@@ -58,7 +58,7 @@ func (s *session) forwarder(image *metadata.Image) int32 {
 	return int32(model.NoNode)
 }
 
-// describeControllers tells who keeps the metadata, to who has come by their listener (KIP-919).
+// describeControllers lists the controllers for a client on a controller listener (KIP-919).
 func (s *session) describeControllers(c *call, q *wire.DescribeClusterRequest) wire.Response {
 	r, status := wire.NewDescribeClusterResponse(), s.opts.Cluster.Status()
 	r.EndpointType, r.ClusterID, r.ControllerID = controllerEndpoints, s.opts.ClusterID, int32(status.Leader)

@@ -8,9 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// configResources are the kinds that ListConfigResources knows, in the order of
-// its answer. Version 0, which had another name, knows client metrics alone
-// (KIP-1142).
+// configResources returns the resource types of ListConfigResources in response order. Version 0, which had another
+// name, covers only client metrics (KIP-1142).
 func configResources(version int16) []int8 {
 	if version == 0 {
 		return []int8{int8(metadata.ResourceClientMetrics)}
@@ -21,8 +20,7 @@ func configResources(version int16) []int8 {
 	}
 }
 
-// listConfigResources tells what can be configured, and, of groups and client
-// metrics, what is.
+// listConfigResources lists configurable resources. Groups and client metrics are listed only if they have configs.
 func (s *session) listConfigResources(c *call, q *wire.ListConfigResourcesRequest) wire.Response {
 	r := wire.NewListConfigResourcesResponse()
 	kinds := configResources(c.Version)

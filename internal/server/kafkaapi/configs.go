@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Configs gives a broker's effective configuration, and remembers it: it takes
-// longer to make than most requests.
+// Configs computes a broker's effective configuration and caches it, because computing it takes longer than most
+// requests.
 type Configs struct {
 	static *config.Broker
 	self   model.NodeID
@@ -24,12 +24,12 @@ type effective struct {
 	own, all map[string]string
 }
 
-// NewConfigs returns the configurations of a broker that was started with one.
+// NewConfigs returns the Configs for a broker's static configuration.
 func NewConfigs(static *config.Broker, self model.NodeID) *Configs {
 	return &Configs{static: static, self: self}
 }
 
-// In returns the configuration that holds in an image.
+// In returns the effective configuration for an image.
 func (c *Configs) In(image *metadata.Image) *config.Broker {
 	own, all := controller.Dynamic(image, c.self)
 	if e := c.last.Load(); e != nil && maps.Equal(e.own, own) && maps.Equal(e.all, all) {

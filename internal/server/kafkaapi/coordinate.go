@@ -21,14 +21,14 @@ import (
 
 // Coordinator is how requests reach the shards of one coordinator on this node.
 type Coordinator interface {
-	// Submit gives an input to a partition's shard. Done is called with its
-	// answer, from another goroutine, unless Submit returns an error.
+	// Submit passes an input to a partition's shard. Unless Submit returns an error, done is called with the result
+	// from another goroutine.
 	Submit(partition int32, in any, done coordinator.Done) error
 	// Shards lists the partitions that this node leads.
 	Shards() []int32
 }
 
-// coordinated is an answer that a coordinator gives.
+// coordinated is a delayed response that waits for a coordinator.
 type coordinated struct {
 	session *session
 	call    call
@@ -44,17 +44,17 @@ func (s *session) coordinated(c *call) *coordinated {
 	return p
 }
 
-// park waits for the answer. The wait is no work of the client's.
+// park waits for the response. The wait does not count toward the request time quota.
 func (p *coordinated) park() {
 	p.call.park(p.session.opts.Now())
 	p.call.a.Park(p)
 }
 
-// give takes the answer, from any goroutine.
+// give sets the response. It may be called from any goroutine.
 func (p *coordinated) give(r wire.Response) { p.promise(func() wire.Response { return r }) }
 
-// promise takes how the answer is to be made, from any goroutine. That is done
-// by the connection's, for a shard has others to serve.
+// promise sets a function that builds the response, and may be called from any goroutine. The function runs on the
+// connection's goroutine, to keep the work off the shard.
 func (p *coordinated) promise(answer func() wire.Response) {
 	p.mu.Lock()
 	p.given = answer
@@ -62,7 +62,7 @@ func (p *coordinated) promise(answer func() wire.Response) {
 	p.call.a.Wake()
 }
 
-// Poll sends the answer once it is there. See [listener.Pending].
+// Poll sends the response once it is ready. See [listener.Pending].
 func (p *coordinated) Poll(*listener.Answer) {
 	p.mu.Lock()
 	answer := p.given
@@ -72,12 +72,10 @@ func (p *coordinated) Poll(*listener.Answer) {
 	}
 }
 
-// Cancel ends the wait: what was asked of a coordinator is done, whether the
-// client is still there or not.
+// Cancel ends the wait. The coordinator completes the request even if the client has disconnected.
 func (p *coordinated) Cancel() { p.session.stats.unanswered(p.call.Key) }
 
-// ask gives an input to a shard and answers with what comes back. refused makes
-// an answer of an error of the shard's.
+// ask submits an input to a shard and responds with its result. refused builds the response for a shard error.
 func (s *session) ask(c *call, of Coordinator, partition int32, in any, refused func(wire.ErrorCode) wire.Response) {
 	p := s.coordinated(c)
 	err := of.Submit(partition, in, func(answer any, err error) {
@@ -94,19 +92,19 @@ func (s *session) ask(c *call, of Coordinator, partition int32, in any, refused 
 	p.park()
 }
 
-// question is one part of a request that several shards answer.
+// question is one shard's part of a request that spans several shards.
 type question struct {
 	partition int32
 	in        any
 }
 
-// askAll gives inputs to shards and answers when all have answered. whole
-// makes the answer; got[i] and errs[i] are what came of the question i.
+// askAll submits inputs to shards and responds when all have finished. whole builds the response; got[i] and
+// errs[i] are the result of questions[i].
 func (s *session) askAll(c *call, of Coordinator, questions []question, whole func(got []any, errs []error) wire.Response) {
 	p := s.coordinated(c)
 	got, errs := make([]any, len(questions)), make([]error, len(questions))
 	var mu sync.Mutex
-	left := len(questions) + 1 // And this function.
+	left := len(questions) + 1 // Plus one for this function.
 	share(questions)
 	one := func(i int, answer any, err error) {
 		mu.Lock()
@@ -127,7 +125,7 @@ func (s *session) askAll(c *call, of Coordinator, questions []question, whole fu
 	p.park()
 }
 
-// share lets each of the questions take its part of what their request takes.
+// share divides the request's memory charge among its questions.
 func share(questions []question) {
 	for i := range questions {
 		switch in := questions[i].in.(type) {
@@ -141,8 +139,7 @@ func share(questions []question) {
 	}
 }
 
-// owned makes an operation of a function whose request outlives the frame: it
-// has memory of its own, and so have the names of the call.
+// owned wraps a handler whose request outlives the frame. It copies the request and the client ID.
 func owned[Q wire.Request](serve func(*session, *call, Q)) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
@@ -158,15 +155,13 @@ func owned[Q wire.Request](serve func(*session, *call, Q)) func(*session, *call)
 	}
 }
 
-// readBytes is about how many bytes a request takes for each of its frame, with
-// what was read from it.
+// readBytes estimates the memory of a decoded request per byte of its frame.
 const readBytes = 4
 
-// errNoCoordinator says that the topic of a coordinator has no leader to ask.
+// errNoCoordinator means that a coordinator's internal topic is unavailable.
 var errNoCoordinator = errors.New("api: coordinator not available")
 
-// stateTopic is the topic that holds a coordinator's state. It is made when it
-// is needed first.
+// stateTopic returns a coordinator's internal topic, creating it on first use.
 func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 	if t := s.opts.Metadata.Image().Topic(name); t != nil {
 		return t, nil
@@ -179,7 +174,7 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 	if t := s.opts.Metadata.Image().Topic(name); t != nil {
 		return t, nil
 	}
-	return nil, errNoCoordinator // Another node has it by now, this one soon.
+	return nil, errNoCoordinator // The topic exists, but this node has not applied it yet.
 }
 
 // makeStateTopic creates the topic of a coordinator. As in Kafka, the settings of the broker that needs it apply. If
@@ -224,8 +219,7 @@ func (s *session) requestStateTopic(name string) error {
 	return refusedThere(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
 }
 
-// shardOf is the partition of a coordinator that has a key; -1 if its topic
-// does not exist yet: then nothing has the key.
+// shardOf returns the coordinator partition for a key, or -1 if the internal topic does not exist yet.
 func (s *session) shardOf(topic, key string) int32 {
 	t := s.opts.Metadata.Image().Topic(topic)
 	if t == nil {
@@ -238,8 +232,7 @@ func (s *session) groupShard(group string) int32 { return s.shardOf(controller.O
 
 func (s *session) txnShard(id string) int32 { return s.shardOf(controller.TransactionsTopic, id) }
 
-// ProducerIDs takes producer ids for a coordinator: none if there are none to
-// be had now.
+// ProducerIDs allocates up to n producer IDs for a coordinator. The range is empty if none are available now.
 func (a *API) ProducerIDs(ctx context.Context, n int) (first, end model.ProducerID) {
 	s := &session{API: a, ctx: ctx}
 	first, err := s.newProducerID()

@@ -11,15 +11,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// whereabouts is a coordinator, or why there is none.
+// whereabouts is a coordinator's location, or an error code.
 type whereabouts struct {
 	code wire.ErrorCode
 	node model.NodeID
 	at   Address
 }
 
-// findCoordinator names the brokers that lead the partitions of keys. The topic
-// of a coordinator is made when it is first asked for.
+// findCoordinator returns the coordinator for each key. The first request creates the coordinator's internal topic.
 func (s *session) findCoordinator(c *call, q *wire.FindCoordinatorRequest) wire.Response {
 	r := wire.NewFindCoordinatorResponse()
 	if c.Version < 4 {
@@ -67,7 +66,7 @@ func (s *session) coordinatorOf(c *call, keyType int8, key string) whereabouts {
 	case keyType == shareCoordinator && (c.Version < 6 || !sharePartition(key)):
 		return none(wire.InvalidRequest)
 	case keyType == shareCoordinator:
-		return none(wire.CoordinatorNotAvailable) // Share groups come later.
+		return none(wire.CoordinatorNotAvailable) // Share groups are not supported.
 	case keyType == txnCoordinator:
 		topic = controller.TransactionsTopic
 	}

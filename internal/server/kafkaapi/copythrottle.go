@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// copyThrottle holds what followers get that catch up to leader.replication.throttled.rate,
-// all together (KIP-73). Who is in sync is never held up.
+// copyThrottle limits all out-of-sync followers together to leader.replication.throttled.rate (KIP-73). In-sync
+// followers are never throttled.
 type copyThrottle struct {
 	mu struct {
 		sync.Mutex
@@ -20,7 +20,7 @@ type copyThrottle struct {
 	}
 }
 
-// rateOf is the rate that holds for who fetches.
+// rateOf returns the replication throttle rate for this fetch.
 func (f *fetchAnswer) rateOf(image *metadata.Image) int64 {
 	if f.follower.ID == model.NoNode {
 		return config.Unlimited
@@ -28,7 +28,7 @@ func (f *fetchAnswer) rateOf(image *metadata.Image) int64 {
 	return f.session.configs.In(image).Cluster.Throttle.Leader
 }
 
-// wait is how long a partition gives nothing to who fetches.
+// wait returns how long replication throttling withholds a partition's records from this fetch.
 func (c *copyThrottle) wait(f *fetchAnswer, p *fetchPart) time.Duration {
 	p.throttled = false
 	if f.copyRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.session.opts.Self)) ||
@@ -41,8 +41,8 @@ func (c *copyThrottle) wait(f *fetchAnswer, p *fetchPart) time.Duration {
 	return c.mu.pace.Wait(f.copyRate, f.session.opts.Now())
 }
 
-// givesWay is for how much longer this node gives way to producers, if who catches up gets
-// records here. He is told, and rests between his questions.
+// givesWay returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync
+// follower. The follower receives the value and pauses between fetches.
 func (f *fetchAnswer) givesWay() time.Duration {
 	if f.isolation != partition.Everything || f.session.opts.Busy == nil {
 		return 0
@@ -55,7 +55,7 @@ func (f *fetchAnswer) givesWay() time.Duration {
 	return 0
 }
 
-// spend counts what an answer takes.
+// spend charges the throttled bytes of a response.
 func (c *copyThrottle) spend(f *fetchAnswer, now time.Time) {
 	bytes := 0
 	for i := range f.parts {

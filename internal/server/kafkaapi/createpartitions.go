@@ -11,8 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// createPartitions gives topics more partitions (KIP-195). Names that come more
-// than once are refused.
+// createPartitions adds partitions to topics (KIP-195). Duplicate topic names are rejected.
 func (s *session) createPartitions(c *call, q *wire.CreatePartitionsRequest) wire.Response {
 	r := wire.NewCreatePartitionsResponse()
 	wants, repeated := morePartitions(q)
@@ -54,7 +53,7 @@ func createdPartitions(r *wire.CreatePartitionsResponse, s *session, c *call, to
 	x.Name, x.ErrorCode, x.ErrorMessage = topic, s.codeOf(err, c), message(err)
 }
 
-// morePartitions translates; what it keeps does not alias the frame.
+// morePartitions converts the request. The result does not alias the frame.
 func morePartitions(q *wire.CreatePartitionsRequest) (wants []controller.MorePartitions, repeated []string) {
 	var seen places[string]
 	count := make([]int, 0, len(q.Topics))
@@ -73,7 +72,7 @@ func morePartitions(q *wire.CreatePartitionsRequest) (wants []controller.MorePar
 			wants = append(wants, morePartitionsOf(t))
 		case count[n] > 1:
 			repeated = append(repeated, strings.Clone(t.Name))
-			count[n] = 0 // Said once.
+			count[n] = 0 // Report each duplicate once.
 		}
 	}
 	return wants, repeated
@@ -90,7 +89,7 @@ func morePartitionsOf(t *wire.CreatePartitionsRequestCreatePartitionsTopic) cont
 	return m
 }
 
-// nodeIDs keeps null apart from none.
+// nodeIDs converts broker IDs, keeping null distinct from empty.
 func nodeIDs(ids []int32) []model.NodeID {
 	if ids == nil {
 		return nil

@@ -13,14 +13,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tokenSecret is what a client proves that it has a token with. All nodes make it of the same key.
+// tokenSecret returns a delegation token's HMAC. All nodes derive it from the same key.
 func (a *API) tokenSecret(id string) []byte {
 	m := hmac.New(sha512.New, []byte(a.opts.Config.TokenKey))
 	m.Write([]byte(id))
 	return m.Sum(nil)
 }
 
-// refuseTokens is why a client may not ask about tokens: nobody knows who it is, or it has only a token itself.
+// refuseTokens returns the error for a token request from a client that is anonymous or itself authenticated with a
+// token, or if tokens are disabled.
 func (s *session) refuseTokens(c *call) wire.ErrorCode {
 	switch {
 	case c.user == anonymous || c.byToken:
@@ -35,12 +36,12 @@ func (s *session) tokenLife() controller.TokenLife {
 	return controller.TokenLife{Renewal: s.opts.Config.TokenRenewal, Most: s.opts.Config.TokenLife}
 }
 
-// period is a time of a request. Clients say "for ever" with the largest number that they have.
+// period converts a request's milliseconds without overflow. Clients send the maximum value to mean "forever".
 func period(ms int64) time.Duration {
 	return time.Duration(min(max(ms, -1), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }
 
-// createToken makes a delegation token for the client, or for somebody else.
+// createToken creates a delegation token for the client or for another owner.
 func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wire.Response {
 	r, requester := wire.NewCreateDelegationTokenResponse(), acl.Principal(strings.Clone(c.user))
 	owner := requester
@@ -78,7 +79,7 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 	return r
 }
 
-// renewToken and expireToken change when a token ends.
+// renewToken and expireToken change a token's expiry time.
 func (s *session) renewToken(c *call, q *wire.RenewDelegationTokenRequest) wire.Response {
 	r := wire.NewRenewDelegationTokenResponse()
 	d := s.opts.Config.TokenRenewal
@@ -122,7 +123,7 @@ func (s *session) changeToken(c *call, secret []byte, renew bool, d time.Duratio
 	return ends, 0
 }
 
-// describeTokens lists the tokens that a client may know of, all or those of some owners.
+// describeTokens lists the tokens that the client may see, optionally filtered by owner.
 func (s *session) describeTokens(c *call, q *wire.DescribeDelegationTokenRequest) wire.Response {
 	r := wire.NewDescribeDelegationTokenResponse()
 	if r.ErrorCode = int16(s.refuseTokens(c)); r.ErrorCode != 0 {

@@ -11,22 +11,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// invalidLowWatermark is the low watermark of a partition that was refused.
+// invalidLowWatermark is the low watermark of a partition with an error.
 const invalidLowWatermark = -1
 
-// trim is a partition of a DeleteRecords request, and what became of it.
+// trim is one partition of a DeleteRecords request, and its result.
 type trim struct {
 	partition model.Partition
-	topic     int // Place of its topic.
+	topic     int // The index of its topic.
 	to        model.Offset
 	start     model.Offset
 	replica   *partition.Partition // Set once it is trimmed.
 	err       error
 }
 
-// deleteRecords ends reading of what lies before offsets (KIP-107). It is
-// answered when the new starts are durable, here and on the followers. Of a partition that comes more than
-// once, the last offset counts.
+// deleteRecords advances log start offsets (KIP-107). It responds once they are durable on the leader and the
+// followers. If a partition appears more than once, the last offset applies.
 func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Response {
 	trims, topics := trimsOf(q)
 	image := s.opts.Metadata.Image()
@@ -50,7 +49,7 @@ func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Resp
 	s.keepStarts(trims, moved)
 	s.awaitFollowerStarts(trims, patience-s.opts.Now().Sub(c.began))
 	r := wire.NewDeleteRecordsResponse()
-	answers := make([]int, topics) // By topic: 1 more than where in the answer.
+	answers := make([]int, topics) // By topic: its index in the response plus one.
 	for i := range trims {
 		t := &trims[i]
 		if answers[t.topic] == 0 {
@@ -140,7 +139,7 @@ func (s *session) awaitFollowerStarts(trims []trim, timeout time.Duration) {
 	}
 }
 
-// keepStarts makes durable what was trimmed.
+// keepStarts makes the new log start offsets durable.
 func (s *session) keepStarts(trims []trim, moved []model.Partition) {
 	if len(moved) == 0 {
 		return

@@ -2,8 +2,8 @@ package kafkaapi
 
 import "github.com/barnabas-log/barnabas/wire"
 
-// denied answers a request that is about the whole cluster. Where Kafka says no more than its
-// code does, neither do we.
+// denied builds the CLUSTER_AUTHORIZATION_FAILED response to a request. It includes a specific message only where
+// Kafka does.
 func denied(c *call, q wire.Request, why string) wire.Response {
 	code, plain := int16(wire.ClusterAuthorizationFailed), new(wire.ClusterAuthorizationFailed.Message())
 	switch q := q.(type) {
@@ -29,7 +29,7 @@ func denied(c *call, q wire.Request, why string) wire.Response {
 		return movedNothing(q, code)
 	case *wire.DescribeLogDirsRequest:
 		r := wire.NewDescribeLogDirsResponse()
-		if c.Version >= 3 { // Before, there is no place for it.
+		if c.Version >= 3 { // Earlier versions have no top-level error code.
 			r.ErrorCode = code
 		}
 		return r
@@ -71,7 +71,7 @@ func denied(c *call, q wire.Request, why string) wire.Response {
 	return deniedByController(c, q, code, plain, &why)
 }
 
-// deniedByController is denied for what only the active controller answers.
+// deniedByController is denied for the APIs that the active controller handles.
 func deniedByController(c *call, q wire.Request, code int16, plain, why *string) wire.Response {
 	switch q := q.(type) {
 	case *wire.ElectLeadersRequest:
@@ -128,7 +128,7 @@ func deniedByController(c *call, q wire.Request, code int16, plain, why *string)
 	panic("api: " + q.Key().String() + " has no answer for who may not")
 }
 
-// movedNothing answers for each partition that was to move.
+// movedNothing returns code for every partition of the request.
 func movedNothing(q *wire.AlterReplicaLogDirsRequest, code int16) wire.Response {
 	r := wire.NewAlterReplicaLogDirsResponse()
 	for i := range q.Dirs {
@@ -144,7 +144,7 @@ func movedNothing(q *wire.AlterReplicaLogDirsRequest, code int16) wire.Response 
 	return r
 }
 
-// scramUsers are those whose passwords somebody wants to change.
+// scramUsers returns the users whose credentials a request changes.
 func scramUsers(q *wire.AlterUserScramCredentialsRequest) (users []string) {
 	for i := range q.Upsertions {
 		users = append(users, q.Upsertions[i].Name)

@@ -14,8 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// describeTopicPartitions pages through topics in the order of their names,
-// those that do not exist among them.
+// describeTopicPartitions pages through topics in name order, including requested topics that do not exist.
 func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitionsRequest) wire.Response {
 	r := wire.NewDescribeTopicPartitionsResponse()
 	if refused := refusePages(q); refused != wire.None {
@@ -57,7 +56,7 @@ func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitio
 	return r
 }
 
-// describeNoTopic shows a name that no topic has, or can have.
+// describeNoTopic adds the result for an unknown or invalid topic name.
 func (s *session) describeNoTopic(c *call, r *wire.DescribeTopicPartitionsResponse, name string) {
 	x := wire.Extend(&r.Topics)
 	x.Name, x.ErrorCode, x.TopicAuthorizedOperations = &name, int16(wire.UnknownTopicOrPartition), s.rights(c, acl.Topic, name)
@@ -66,7 +65,7 @@ func (s *session) describeNoTopic(c *call, r *wire.DescribeTopicPartitionsRespon
 	}
 }
 
-// refusePages finds what makes Kafka refuse a request as a whole.
+// refusePages returns the error with which Kafka rejects the whole request, if any.
 func refusePages(q *wire.DescribeTopicPartitionsRequest) wire.ErrorCode {
 	named := false
 	for i := range q.Topics {
@@ -81,8 +80,8 @@ func refusePages(q *wire.DescribeTopicPartitionsRequest) wire.ErrorCode {
 	return wire.None
 }
 
-// namesToDescribe are those asked for, or all, from the cursor on: of all, not
-// more than have a place, and the one that the next cursor points to.
+// namesToDescribe returns the requested topics, or all topics, starting at the cursor. For all topics it stops
+// after enough to fill the page and set the next cursor.
 func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.DescribeTopicPartitionsRequest, limit int) []string {
 	if q.Cursor != nil && q.Cursor.PartitionIndex < 0 {
 		return nil
@@ -97,7 +96,7 @@ func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.Descri
 			if s.sees(c, acl.Topic, t.Name) {
 				names = append(names, t.Name)
 			}
-			// A cursor behind a topic's last partition shows it empty.
+			// A cursor past a topic's last partition returns that topic empty.
 			return len(names) <= limit+1
 		})
 		return names
@@ -117,7 +116,7 @@ func (s *session) describePartitions(c *call, r *wire.DescribeTopicPartitionsRes
 	for i := first; i < end; i++ {
 		p := t.Partitions[i]
 		y := wire.Extend(&x.Partitions)
-		leader, _ := s.leader(t, i) // Kafka names no error here: that there is no leader shows.
+		leader, _ := s.leader(t, i) // Kafka returns no error here; the leader ID shows that there is none.
 		y.PartitionIndex, y.LeaderID, y.LeaderEpoch = int32(i), int32(leader), int32(p.LeaderEpoch)
 		y.ReplicaNodes, y.IsrNodes = ints(p.Replicas), ints(p.ISR)
 		y.EligibleLeaderReplicas, y.LastKnownElr = ints(p.ELR), ints(p.LastKnownELR)
@@ -125,12 +124,11 @@ func (s *session) describePartitions(c *call, r *wire.DescribeTopicPartitionsRes
 	}
 }
 
-// maxDescribed bounds the configs of one answer: those of some 15,000 topics.
-// Each takes a stranger a few bytes to ask for and us some 200 to say, without
-// documentation.
+// maxDescribed limits the configs in one response to those of about 15,000 topics. Each costs a client a few bytes
+// to request and the broker about 200 to return, without documentation.
 const maxDescribed = 1 << 19
 
-// describeConfigs shows every configuration with where its value comes from.
+// describeConfigs returns configs with their sources.
 func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.Response {
 	r := wire.NewDescribeConfigsResponse()
 	image := s.opts.Metadata.Image()
@@ -162,7 +160,7 @@ func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.
 	return r
 }
 
-// deniedConfigs is the error of who may not see, or change, the configuration of a resource.
+// deniedConfigs returns an error if the caller may not describe or alter a resource's configs.
 func (s *session) deniedConfigs(c *call, o acl.Operation, kind int8, name string) error {
 	e := wire.None
 	switch metadata.ResourceType(kind) {
@@ -183,17 +181,17 @@ func (s *session) deniedConfigs(c *call, o acl.Operation, kind int8, name string
 	case e == wire.None:
 		return nil
 	case o == acl.AlterConfigs && (kind == int8(metadata.ResourceBroker) || kind == int8(metadata.ResourceBrokerLogger)):
-		return e // In Kafka, too, these two have no text.
+		return e // Kafka returns no message for these two either.
 	}
 	return &controller.Refusal{Why: e, Message: e.Message()}
 }
 
-// onlyAsked keeps the entries of the keys that are asked for; no keys are all.
+// onlyAsked filters entries by the requested keys. No keys means all.
 func onlyAsked(entries []config.Entry, keys []string) []config.Entry {
 	if len(keys) == 0 {
 		return entries
 	}
-	at := make(map[string]int, len(entries)) // Of our names, not of the stranger's.
+	at := make(map[string]int, len(entries)) // Index the broker's names, not the client's unbounded list.
 	for i := range entries {
 		at[entries[i].Name] = i
 	}
@@ -260,7 +258,7 @@ func (s *session) brokerConfigs(image *metadata.Image, name string) ([]config.En
 	return config.DescribeBroker(s.configs.In(image)), nil
 }
 
-// parseNode reads a node's number as resources are named by it.
+// parseNode parses the node ID in a resource name.
 func parseNode(name string) (model.NodeID, error) {
 	id, err := strconv.ParseInt(name, 10, 32)
 	return model.NodeID(id), err
@@ -303,6 +301,6 @@ func describeConfig(q *wire.DescribeConfigsRequest, e *config.Entry, out *wire.D
 		out.Documentation = &e.Doc
 	}
 	if e.Source == config.DynamicLogger {
-		out.Documentation = new("") // As Kafka, whether it is asked for or not.
+		out.Documentation = new("") // Kafka sets this whether or not it was requested.
 	}
 }

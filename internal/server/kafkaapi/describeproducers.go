@@ -8,12 +8,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxProducersDescribed bounds the producers of one answer, some 50 MB: a
-// stranger asks for a partition in four bytes, which may have a hundred
-// thousand producers.
+// maxProducersDescribed limits the producers in one response, to about 50 MB. A client names a partition in four
+// bytes, and it may have a hundred thousand producers.
 const maxProducersDescribed = 1 << 20
 
-// describeProducers tells who has written to partitions (KIP-664).
+// describeProducers returns the active producers of partitions (KIP-664).
 func (s *session) describeProducers(c *call, q *wire.DescribeProducersRequest) wire.Response {
 	r := wire.NewDescribeProducersResponse()
 	image := s.opts.Metadata.Image()
@@ -37,7 +36,7 @@ func (s *session) describeProducers(c *call, q *wire.DescribeProducersRequest) w
 	return r
 }
 
-// refuseTopic finds what is wrong with a topic's name, or that there is none or one may not read it.
+// refuseTopic returns an error if a topic name is invalid, unauthorized for reading, or unknown.
 func (s *session) refuseTopic(c *call, image *metadata.Image, name string) error {
 	if err := controller.CheckName(name); err != nil {
 		return err

@@ -1,4 +1,4 @@
-// Package kafkaapi is what a broker answers: one file per Kafka API, each of which
-// checks, translates and delegates. It holds the one map from errors to Kafka's
-// codes, and the fetch sessions. It never knows files, sockets or Raft.
+// Package kafkaapi implements the broker's request handlers. There is one file per Kafka API, which validates,
+// translates and delegates. The package holds the only mapping from errors to Kafka error codes, and the fetch
+// session cache. It does not deal with files, sockets or Raft.
 package kafkaapi

@@ -7,11 +7,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// IsEarly reports whether a node can answer the request that a frame holds before it has
-// opened its partitions: what nodes ask, and what needs no more than the metadata log.
+// IsEarly reports whether a node can handle the request in frame before it has opened its partitions. That is true
+// of node requests and of those that need only the metadata log.
 func IsEarly(of listener.Session, frame []byte) bool {
 	if len(frame) < 2 {
-		return true // To be refused.
+		return true // It will be rejected.
 	}
 	s, k := of.(*session), binary.BigEndian.Uint16(frame)
 	switch key := wire.Key(k); {
@@ -30,9 +30,8 @@ func IsEarly(of listener.Session, frame []byte) bool {
 	return int(k) >= len(s.operations) || s.operations[k] == nil || s.operations[k].nodes || s.operations[k].decided
 }
 
-// Introduce tells a session what the client has said of itself to another one, which had
-// the connection before. Only a node's login goes on counting: it was judged by old metadata,
-// which may have had users who are gone.
+// Introduce passes the client's identity from a connection's startup session to its regular one. Only a node's
+// authentication carries over, because it was checked against old metadata that may have included deleted users.
 func Introduce(to, from listener.Session) {
 	s, before := to.(*session), from.(*session)
 	s.software = before.software

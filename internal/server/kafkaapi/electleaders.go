@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// electLeaders elects leaders of some partitions, or of all. Of all, those that
-// need no election are not answered.
+// electLeaders runs leader elections for the named partitions, or for all. In the latter case, partitions that need
+// no election are omitted from the response.
 func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Response {
 	r := wire.NewElectLeadersResponse()
 	how := controller.Election(q.ElectionType)
@@ -60,7 +60,7 @@ func unknownElection(r *wire.ElectLeadersResponse, q *wire.ElectLeadersRequest) 
 	return r
 }
 
-// electedNone tells of all partitions that are named why nothing became of it.
+// electedNone returns code for every named partition.
 func electedNone(c *call, q *wire.ElectLeadersRequest, code int16) wire.Response {
 	r := wire.NewElectLeadersResponse()
 	if c.Version > 0 {
@@ -109,7 +109,7 @@ func (s *session) brokenPartition(p model.Partition) bool {
 	return err != nil || replica.Err() != nil
 }
 
-// elected answers in the order of the request, or of all topics.
+// elected adds the results in request order, or in topic order if the request was for all partitions.
 func (s *session) elected(c *call, q *wire.ElectLeadersRequest, r *wire.ElectLeadersResponse, parts []model.Partition, errs []error) {
 	next := 0
 	add := func(topic string, count int) {

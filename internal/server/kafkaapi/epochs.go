@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// offsetForLeaderEpoch tells where epochs end, so that readers notice that
-// what they read was taken back (KIP-320).
+// offsetForLeaderEpoch returns the end offsets of leader epochs, so that consumers can detect log truncation
+// (KIP-320).
 func (s *session) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeaderEpochRequest) wire.Response {
 	r := wire.NewOffsetForLeaderEpochResponse()
 	image := s.opts.Metadata.Image()

@@ -18,8 +18,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// sentinels are the errors of lower floors and Kafka's code for each. It is
-// the one place where the two meet; an error that is not here is a bug.
+// sentinels maps the errors of lower layers to Kafka error codes. It is the only such mapping; a missing error is a
+// bug.
 func sentinels() []sentinel {
 	return []sentinel{
 		{ErrNoReplica, wire.NotLeaderOrFollower},
@@ -86,7 +86,7 @@ type sentinel struct {
 	code wire.ErrorCode
 }
 
-// kinds are the codes of what record.Check refuses.
+// kindCode returns the error code for a batch that record.Check rejected.
 func kindCode(k record.Kind) wire.ErrorCode {
 	switch k {
 	case record.InvalidRecord:
@@ -132,8 +132,7 @@ func code(err error) wire.ErrorCode {
 	return wire.UnknownServerError
 }
 
-// codeOf is code for answers: an error that nobody foresaw is logged, once in
-// a while, with what was asked.
+// codeOf is code for responses. It also logs unexpected errors with the request, subject to a rate limit.
 func (s *session) codeOf(err error, c *call) int16 {
 	k := code(err)
 	if k == wire.UnknownServerError && !foreseen(err) && s.limit.allow() {
@@ -142,15 +141,14 @@ func (s *session) codeOf(err error, c *call) int16 {
 	return int16(k)
 }
 
-// foreseen reports an error that Kafka answers with UNKNOWN_SERVER_ERROR, and
-// so do we.
+// foreseen reports whether err is one for which Kafka, too, returns UNKNOWN_SERVER_ERROR.
 func foreseen(err error) bool {
 	var direct wire.ErrorCode
 	return errors.As(err, new(*record.Error)) || errors.As(err, &direct)
 }
 
-// message is the text that goes with an error's code: what was written for the
-// client, and nothing that tells of our insides.
+// message returns the error message for a response. Only messages written for clients are returned, never internal
+// details.
 func message(err error) *string {
 	var (
 		refused *controller.Refusal
@@ -166,11 +164,11 @@ func message(err error) *string {
 	return nil // The code says it all.
 }
 
-// maxMessage is how many bytes the protocol has for a text. Messages that repeat
-// a stranger's name, which may be as long, are cut.
+// maxMessage is the protocol's maximum string length. Messages that quote a client-supplied name may exceed it and
+// are truncated.
 const maxMessage = 1<<15 - 1
 
-// fitting cuts a text that does not fit an answer, between two characters.
+// fitting truncates text to maxMessage at a character boundary.
 func fitting(text string) *string {
 	if len(text) > maxMessage {
 		end := maxMessage

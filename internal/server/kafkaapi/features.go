@@ -10,12 +10,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// featuresMillis is how long a change of features waits for the metadata log, at
-// least: Kafka does not look at the time of the request.
+// featuresMillis is the minimum timeout for committing a feature change. Kafka ignores the request's timeout.
 const featuresMillis = 30_000
 
-// updateFeatures switches features of the cluster on and off (KIP-584), all
-// that are named or none.
+// updateFeatures changes feature levels atomically (KIP-584).
 func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
 	updates := make([]controller.FeatureUpdate, len(q.FeatureUpdates))
 	for i, u := range q.FeatureUpdates {
@@ -56,7 +54,8 @@ func (s *session) changeFeatures(q *wire.UpdateFeaturesRequest, updates []contro
 	})
 }
 
-// secure changes the one feature that takes more than a record: all nodes confirm each level on the way.
+// secure changes the cluster TLS feature. Unlike other features, it needs every node to confirm each intermediate
+// level.
 func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
 	image, err := s.decidedImage(featuresMillis)
 	if err != nil {
@@ -74,7 +73,8 @@ func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
 	return s.opts.Cluster.Secure(s.ctx, to, dry)
 }
 
-// shutsOutAsker refuses to secure a cluster by the listener that would serve nodes alone: clients use it, as one sees.
+// shutsOutAsker rejects a request to secure the cluster if it arrives on the listener that would then serve only
+// nodes. The request itself shows that clients use that listener.
 func (s *session) shutsOutAsker(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
 	secures := len(q.FeatureUpdates) == 1 && q.FeatureUpdates[0].Feature == clustertls.Feature && q.FeatureUpdates[0].MaxVersionLevel == int16(clustertls.RefusePlain)
 	if !secures || c.envelope != nil || s.listener != s.nodeDoor.Name || !s.claimsNode() {

@@ -22,7 +22,7 @@ const (
 	fetchInSessions = 7  // KIP-227.
 )
 
-// serveFetch gives readers what there is, or waits until there is enough.
+// serveFetch returns the available records, or waits until there are enough.
 func (s *session) serveFetch(c *call) {
 	q, body := &s.fetch, s.reader.Offset()
 	defer s.forgetFetch()
@@ -59,7 +59,7 @@ func (s *session) serveFetch(c *call) {
 	f.park()
 }
 
-// forgetFetch forgets the request, and gives back what a large one took.
+// forgetFetch resets the request and frees the memory of a large one.
 func (s *session) forgetFetch() {
 	s.parts.reset()
 	n := 0
@@ -73,7 +73,7 @@ func (s *session) forgetFetch() {
 	s.fetch.Reset()
 }
 
-// fetchAnswer is the answer to one Fetch, while it is made.
+// fetchAnswer is a Fetch response under construction.
 type fetchAnswer struct {
 	session   *session
 	call      call
@@ -82,32 +82,32 @@ type fetchAnswer struct {
 	wait      time.Duration
 	deadline  time.Time
 	isolation partition.Isolation
-	follower  isr.Follower // Who copies; its ID is model.NoNode for a client.
+	follower  isr.Follower // The fetching replica. Its ID is model.NoNode for a consumer.
 
 	// durableStart says that the follower reports each change of its log start offset, once it is durable.
 	durableStart bool
 
-	// In a fetch session: which, and that only changes are answered.
+	// The fetch session, if any, and whether the response is incremental.
 	inSession   *fetchSession
 	sessionID   int32
 	incremental bool
 
 	parts  []fetchPart
 	bytes  int
-	exist  int            // Partitions that there are.
-	urgent bool           // Some partition has an answer that cannot wait.
-	failed wire.ErrorCode // Of the whole.
+	exist  int            // The number of partitions that exist.
+	urgent bool           // Some partition has a result that must not wait.
+	failed wire.ErrorCode // The top-level error.
 
 	severed  bool          // See API.isSevered.
-	copyRate int64         // Of a follower that catches up, in bytes per second.
+	copyRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
 	busy     time.Duration // See givesWay.
-	held     time.Duration // Until a follower may have more of what is throttled; 0 if nothing is held back.
-	rack     string        // Of a client that may read from followers.
+	held     time.Duration // The time until throttled records may be sent; 0 if none are withheld.
+	rack     string        // The rack of a consumer that may fetch from followers.
 	parked   bool
 	alarm    alarm
 	need     *partition.Need
 
-	endpoints []wire.FetchResponseNodeEndpoint // Of the leaders that the answer names.
+	endpoints []wire.FetchResponseNodeEndpoint // The endpoints of the leaders named in the response.
 }
 
 // fetchPart is one partition of a fetch. Its names never alias a frame.
@@ -122,14 +122,13 @@ type fetchPart struct {
 	aborted   []commitlog.AbortedTxn
 	err       error
 	missing   bool         // There is no such partition.
-	inSync    bool         // The follower that asks is, by the image.
-	throttled bool         // What it gives counts for leader.replication.throttled.rate.
-	near      model.NodeID // Whom to ask instead, or NoNode.
+	inSync    bool         // The fetching follower is in the ISR, according to the image.
+	throttled bool         // Its bytes count toward leader.replication.throttled.rate.
+	near      model.NodeID // The preferred read replica, or NoNode.
 	leader    wire.FetchResponseLeaderIDAndEpoch
 }
 
-// begin reads what is not about partitions. It reports false for an isolation
-// level that does not exist.
+// begin reads the request's top-level fields. It returns false for an unknown isolation level.
 func (f *fetchAnswer) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
 	f.call.client, f.call.ClientID = f.session.named(c.client), nil // Both aliased the frame.
@@ -149,14 +148,13 @@ func (f *fetchAnswer) begin(c *call, q *wire.FetchRequest) (known bool) {
 	return known
 }
 
-// followerOf returns who copies by a request. Before version 15 it has no epoch.
+// followerOf returns the replica that sent a request. Versions before 15 carry no broker epoch.
 func followerOf(q *wire.FetchRequest) isr.Follower {
 	id := max(q.ReplicaID, q.ReplicaState.ReplicaID)
 	return isr.Follower{ID: model.NodeID(max(id, int32(model.NoNode))), Epoch: q.ReplicaState.ReplicaEpoch}
 }
 
-// enter finds out which partitions are asked for: those of the request, or
-// those of its session.
+// enter determines the partitions to fetch, from the request or from its fetch session.
 func (f *fetchAnswer) enter(q *wire.FetchRequest) wire.ErrorCode {
 	sessions := f.session.sessions
 	switch {
@@ -175,8 +173,7 @@ func (f *fetchAnswer) enter(q *wire.FetchRequest) wire.ErrorCode {
 	return sessions.resume(f, q)
 }
 
-// addAll asks for the partitions of a request, once each: of one that is named
-// twice, the last offset counts, as in Kafka.
+// addAll adds each partition of a request once. If a partition appears twice, the last offset applies, as in Kafka.
 func (f *fetchAnswer) addAll(q *wire.FetchRequest) {
 	image := f.session.opts.Metadata.Image()
 	seen := &f.session.parts
@@ -198,8 +195,8 @@ func (f *fetchAnswer) addAll(q *wire.FetchRequest) {
 // byID reports whether topics are named by id.
 func (f *fetchAnswer) byID() bool { return f.call.Version >= fetchByID }
 
-// resolve returns a topic's name, in memory of its own, and id. By id it may
-// be a topic without a name: one that we do not know.
+// resolve returns a topic's name, which does not alias the frame, and its ID. The name is empty for an unknown
+// topic ID.
 func (f *fetchAnswer) resolve(image *metadata.Image, name string, id model.TopicID) (string, model.TopicID) {
 	if f.byID() {
 		if t := image.TopicByID(id); t != nil {
@@ -220,8 +217,8 @@ func newFetchPart(name string, id model.TopicID, q *wire.FetchRequestFetchPartit
 	}}
 }
 
-// look reads all partitions, in the order asked. The first that has something
-// gives at least one whole batch, however large (KIP-74).
+// look reads all partitions in request order. The first one with records returns at least one whole batch, however
+// large (KIP-74).
 func (f *fetchAnswer) look() {
 	f.release()
 	left := f.maxBytes
@@ -231,7 +228,7 @@ func (f *fetchAnswer) look() {
 		f.session.copiers.heard(f.follower, image, f.session.opts.Now())
 	}
 	f.severed = f.isolation != partition.Everything && f.session.isSevered()
-	var t *metadata.Topic // Of the partition before: most have the same.
+	var t *metadata.Topic // The previous partition's topic, which is usually the same.
 	var denied error
 	for i := range f.parts {
 		p := &f.parts[i]
@@ -242,11 +239,11 @@ func (f *fetchAnswer) look() {
 		f.lookAt(p, t, denied, left)
 		switch {
 		case p.missing:
-			continue // It ends no wait for the others: Kafka does not look at it.
+			continue // As in Kafka, a missing partition does not end the wait for the others.
 		case p.err != nil || p.read.Diverged != nil || p.near != model.NoNode:
 			f.urgent = true
 		case p.read.State.Nearby && f.isolation == partition.Everything && p.cached != nil && p.cached.known && p.cached.committed < p.read.State.Committed:
-			f.urgent = true // It may let others read more.
+			f.urgent = true // The new high watermark may unblock consumers on the follower.
 		case f.isolation == partition.Everything && p.cached != nil && p.cached.known && p.cached.logStart < p.read.State.Start:
 			f.urgent = true // DeleteRecords may be waiting for this follower.
 		}
@@ -257,11 +254,11 @@ func (f *fetchAnswer) look() {
 	}
 }
 
-// denied is the error of who may not read a topic. Who copies is a node, or may act as one.
+// denied returns an error if the caller may not read a topic. A follower must be a node or have CLUSTER_ACTION.
 func (f *fetchAnswer) denied(p *fetchPart, t *metadata.Topic) error {
 	s, name := f.session, p.topic
 	if t != nil {
-		name = t.Name // It may have been made since the session began.
+		name = t.Name // The topic may have been created since the session began.
 	}
 	switch {
 	case t == nil && f.byID(), f.isolation == partition.Everything:
@@ -287,14 +284,14 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 	case f.maxBytes < 0 || p.want.MaxBytes < 0: // Kafka fails on them.
 		p.err = wire.UnknownServerError
 		return
-	case f.follower.ID != model.NoNode && f.isolation != partition.Everything: // A stranger.
+	case f.follower.ID != model.NoNode && f.isolation != partition.Everything: // A replica ID from a client that is not a node.
 		p.err = wire.NotLeaderOrFollower
 		return
 	}
 	p.inSync = f.follower.ID != model.NoNode && slices.Contains(t.Partitions[p.index].ISR, f.follower.ID)
 	want := p.want
 	want.Isolation = f.isolation
-	// A follower that wants no records only says what it has: see partition.Held.
+	// A follower that requests no bytes is only reporting its position: see partition.Held.
 	want.AtLeast = f.bytes == 0 && (want.MaxBytes > 0 || f.isolation != partition.Everything)
 	want.MaxBytes = min(want.MaxBytes, left)
 	if held := f.session.copies.wait(f, p); held > 0 {
@@ -323,7 +320,7 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 		return
 	}
 	if p.aborted, p.err = p.partition.Aborted(want.From, p.read.View.End()); p.err != nil {
-		p.read.View.Close() // Without the list, nobody may see the records.
+		p.read.View.Close() // Records must not be returned without the aborted transactions.
 		p.read.View = commitlog.View{}
 	}
 }
@@ -336,7 +333,7 @@ func (f *fetchAnswer) topic(image *metadata.Image, p *fetchPart) *metadata.Topic
 	return image.Topic(p.topic)
 }
 
-// find looks for the partition here, and tells apart what is missing.
+// find looks up the local replica, and distinguishes an unknown topic ID from an unknown partition.
 func (f *fetchAnswer) find(p *fetchPart, t *metadata.Topic) error {
 	switch {
 	case t == nil && f.byID():
@@ -351,13 +348,13 @@ func (f *fetchAnswer) find(p *fetchPart, t *metadata.Topic) error {
 	return err
 }
 
-// enough reports whether the answer can go now.
+// enough reports whether the response can be sent now.
 func (f *fetchAnswer) enough() bool {
-	nothing := f.exist == 0 && f.watch() == nil // A follower asks again at once.
+	nothing := f.exist == 0 && f.watch() == nil // A follower would fetch again at once.
 	return f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent
 }
 
-// watch is that of a follower's session, else nil.
+// watch returns the watch of a follower's session, or nil.
 func (f *fetchAnswer) watch() *watch {
 	if f.inSession == nil {
 		return nil
@@ -385,7 +382,7 @@ func (f *fetchAnswer) park() {
 	f.call.a.Park(f)
 }
 
-// setAlarm has the answer looked at again when its time is up, or more may go out.
+// setAlarm schedules a Poll for the deadline or the end of throttling, whichever is first.
 func (f *fetchAnswer) setAlarm(now time.Time) {
 	wait := f.deadline.Sub(now)
 	if f.held > 0 {
@@ -394,7 +391,7 @@ func (f *fetchAnswer) setAlarm(now time.Time) {
 	f.alarm.set(wait, f.call.a)
 }
 
-// await registers at all partitions, and holds nothing meanwhile.
+// await registers for new data at all partitions, and holds no records while waiting.
 func (f *fetchAnswer) await() {
 	if w := f.watch(); w != nil {
 		late := w.wake(f.call.a)
@@ -434,7 +431,7 @@ func (f *fetchAnswer) Poll(a *listener.Answer) {
 		f.askAgain()
 	}
 	f.look()
-	hurried := f.watch() != nil && a.Hurried() // A follower has more to ask for.
+	hurried := f.watch() != nil && a.Hurried() // The follower has sent another request.
 	if f.enough() || hurried || !f.session.opts.Now().Before(f.deadline) {
 		f.alarm.stop()
 		f.send()
@@ -456,15 +453,15 @@ func (f *fetchAnswer) Cancel() {
 	f.leave()
 }
 
-// unseen has the next fetch of a follower's session look at all: nobody was told what this
-// one has seen.
+// unseen makes the next fetch of a follower's session read all partitions, because this fetch's results were never
+// sent.
 func (f *fetchAnswer) unseen() {
 	if w := f.watch(); w != nil {
 		w.looked = time.Time{}
 	}
 }
 
-// refuse answers the fetch as a whole with an error.
+// refuse responds with a top-level error.
 func (f *fetchAnswer) refuse(e wire.ErrorCode) {
 	f.session.stats.FetchErrors.Add(1)
 	r := wire.NewFetchResponse()
@@ -473,8 +470,7 @@ func (f *fetchAnswer) refuse(e wire.ErrorCode) {
 	f.free()
 }
 
-// refuseAll answers every partition, and the fetch as a whole, as Kafka does
-// when it fails on a request.
+// refuseAll sets an error on every partition and at the top level, as Kafka does when a request throws.
 func (f *fetchAnswer) refuseAll(q *wire.FetchRequest) {
 	f.addAll(q)
 	f.failed = wire.UnknownServerError
@@ -484,7 +480,7 @@ func (f *fetchAnswer) refuseAll(q *wire.FetchRequest) {
 	f.send()
 }
 
-// send answers. Views belong to the listener's answer from now on.
+// send sends the response. The listener's Answer takes ownership of the views.
 func (f *fetchAnswer) send() {
 	s, a := f.session, f.call.a
 	now := s.opts.Now()
@@ -510,8 +506,8 @@ func (f *fetchAnswer) send() {
 	f.free()
 }
 
-// charge counts the bytes of the answer and the time that it took. Who has to
-// wait gets none of the bytes, so they were not used.
+// charge charges the response's bytes and processing time to the quotas. A throttled client gets no records, so its
+// bytes are refunded.
 func (f *fetchAnswer) charge(now time.Time) {
 	s, c := f.session, &f.call
 	s.chargeTime(c, now)
@@ -525,14 +521,13 @@ func (f *fetchAnswer) charge(now time.Time) {
 	}
 }
 
-// What an answer takes besides records, near enough: for itself and for a
-// partition.
+// The approximate size of a response without records: overall and per partition.
 const (
 	fetchOverhead     = 20
 	fetchPartOverhead = 45
 )
 
-// size is how many bytes the answer will have.
+// size estimates the size of the response in bytes.
 func (f *fetchAnswer) size() int {
 	n := fetchOverhead + f.bytes
 	for i := range f.parts {
@@ -543,8 +538,8 @@ func (f *fetchAnswer) size() int {
 	return n
 }
 
-// sendNothing answers who has to wait: with the time, and no partitions. A
-// session that would have begun with this answer does not begin.
+// sendNothing sends a throttled client the throttle time and no partitions. A fetch session that this request
+// created is discarded.
 func (f *fetchAnswer) sendNothing(now time.Time) {
 	f.unseen()
 	f.release()
@@ -565,7 +560,7 @@ func (f *fetchAnswer) sendNothing(now time.Time) {
 	f.free()
 }
 
-// missingLast puts what does not exist behind what does, as Kafka does.
+// missingLast sorts unknown partitions to the end, as Kafka does.
 func (f *fetchAnswer) missingLast() {
 	isMissing := func(p fetchPart) bool { return p.missing }
 	if !slices.ContainsFunc(f.parts, isMissing) {
@@ -599,7 +594,7 @@ func (f *fetchAnswer) free() {
 	}
 }
 
-// keptParts is how large a fetch may be to be kept for the next one.
+// keptParts is the most partitions that a request may have for its memory to be reused.
 const keptParts = 256
 
 // byTopic calls each for every run of partitions of one topic.

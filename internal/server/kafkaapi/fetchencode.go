@@ -7,9 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A fetch answer is written by hand, because its records are not in memory:
-// they are sections of files, put between the bytes. TestFetchEncoding holds
-// it against the generated encoder in every version.
+// The Fetch response is encoded by hand, because its records are not in memory: they are file sections inserted
+// between the bytes. TestFetchEncoding compares it with the generated encoder in every version.
 
 // encode appends the whole frame but for the records, and places their views.
 func (f *fetchAnswer) encode(out []byte) []byte {
@@ -111,8 +110,7 @@ func (f *fetchAnswer) encodeTags(out []byte, p *fetchPart) []byte {
 	return out
 }
 
-// encodeAnswerTags appends where the leaders are that the partitions name, and for a
-// follower for how long this node is busy.
+// encodeAnswerTags appends the endpoints of the named leaders and, for a follower, how long this node is busy.
 func (f *fetchAnswer) encodeAnswerTags(out []byte) []byte {
 	busy := int32(f.busy.Milliseconds())
 	tags := uint32(0)
@@ -146,7 +144,7 @@ func (f *fetchAnswer) encodeEndpoints(out []byte) []byte {
 	return append(out, list...)
 }
 
-// offsets are what Kafka shows of a partition: nothing when it has an error.
+// offsets returns the high watermark, last stable offset and log start offset. As in Kafka, all are -1 on error.
 func (p *fetchPart) offsets() (hw, lso, logStart int64) {
 	if p.err != nil {
 		return int64(model.NoOffset), int64(model.NoOffset), int64(model.NoOffset)

@@ -6,8 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// fetchNear is the first version in which a client says in which rack it is, and is sent
-// to a follower there (KIP-392).
+// fetchNear is the first Fetch version with a client rack and a preferred read replica (KIP-392).
 const fetchNear = 11
 
 // rackOf is the rack of a client that may read from followers, or "".
@@ -18,9 +17,9 @@ func (f *fetchAnswer) rackOf(rack string) string {
 	return rack
 }
 
-// nearest is the follower that a client had better read from: one in its rack, if that is
-// wanted, or the tail of a chain. model.NoNode if there is none, or the leader is in that
-// rack itself. Who names no rack may not know that there are followers to read from.
+// nearest returns the preferred read replica: a follower in the client's rack, if that is enabled, or the tail of a
+// replication chain. It returns model.NoNode if there is none or the leader is in that rack. A client without a
+// rack is never redirected, because it may not support follower fetching.
 func (f *fetchAnswer) nearest(p *fetchPart, t *metadata.Topic) model.NodeID {
 	if f.rack == "" {
 		return model.NoNode

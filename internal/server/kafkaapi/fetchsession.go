@@ -18,15 +18,14 @@ const (
 	finalEpoch   = -1
 )
 
-// evictAfter is how long a session is safe from others that want its place.
+// evictAfter is how long a fetch session is protected from eviction.
 const evictAfter = 2 * time.Minute
 
-// maxCachedParts bounds the partitions of all sessions: each costs some 250
-// bytes, and a stranger can name any number. That is 64 MiB. Above it fetches
-// get no session, which every client understands.
+// maxCachedParts limits the partitions of all fetch sessions to 64 MiB, at about 250 bytes each, because a client
+// can name any number. Beyond it fetches get no session, which every client handles.
 const maxCachedParts = 1 << 18
 
-// sessions caches what readers ask for, so that they need only name changes.
+// sessions is the fetch session cache, which lets fetchers send only changes.
 type sessions struct {
 	max int
 	now func() time.Time
@@ -50,16 +49,15 @@ func (s *sessions) len() int {
 	return len(s.mu.byID)
 }
 
-// fetchSession is one cached fetch. What it holds belongs to the fetch that is
-// under way in it; a second one at the same time is refused, because its epoch
-// cannot be the next one yet.
+// fetchSession is one cached fetch session. The fetch in progress owns its contents. A concurrent fetch is
+// rejected, because its epoch cannot be the next one yet.
 type fetchSession struct {
 	id      int32
 	owner   *sessions
 	element *list.Element
 	byID    bool // Names or ids: a session does not mix them.
 	created time.Time
-	size    int // Of parts, as the cache counts it.
+	size    int // len(parts), as last counted by the cache.
 
 	// Guarded by owner.mu.
 	lastUsed time.Time
@@ -67,7 +65,7 @@ type fetchSession struct {
 	busy     bool
 	doomed   bool // To be removed when no longer busy.
 
-	watch *watch        // Nil but for a follower.
+	watch *watch        // Nil except for followers.
 	parts []*cachedPart // In the order to serve.
 	index map[partKey]*cachedPart
 }
@@ -78,7 +76,7 @@ type partKey struct {
 	index int32
 }
 
-// cachedPart is one partition of a session, and what its reader knows.
+// cachedPart is one partition of a session, with the state last sent to the fetcher.
 type cachedPart struct {
 	topic               string
 	id                  model.TopicID
@@ -90,7 +88,7 @@ type cachedPart struct {
 	committed, logStart model.Offset
 }
 
-// knows reports whether the reader was told how far a log is committed, and where it starts.
+// knows reports whether the fetcher already has this high watermark and log start offset.
 func (c *cachedPart) knows(s *partition.State) bool {
 	return c.known && c.committed == s.Committed && c.logStart == s.Start
 }
@@ -102,8 +100,7 @@ func (p *fetchPart) key(byID bool) partKey {
 	return partKey{topic: p.topic, index: p.index}
 }
 
-// create makes a session of the partitions that f asks for, or returns nil
-// when there is no place for it. The session is busy.
+// create creates a busy session for the partitions of f. It returns nil if the cache is full.
 func (s *sessions) create(f *fetchAnswer) *fetchSession {
 	now := s.now()
 	x := &fetchSession{owner: s, byID: f.byID(), created: now, lastUsed: now, busy: true, epoch: 1}
@@ -130,8 +127,8 @@ func (s *sessions) create(f *fetchAnswer) *fetchSession {
 	return x
 }
 
-// placeLocked makes a place as Kafka does: first of a session unused for long,
-// else of a smaller one that has had its time.
+// placeLocked makes room as Kafka does: it evicts a stale session, or else a smaller one that is older than
+// evictAfter.
 func (s *sessions) placeLocked(x *fetchSession, now time.Time) bool {
 	if s.max <= 0 || len(x.parts) > maxCachedParts {
 		return false
@@ -231,8 +228,7 @@ func (s *sessions) resume(f *fetchAnswer, q *wire.FetchRequest) wire.ErrorCode {
 	return wire.None
 }
 
-// askAgain asks for the partitions of the session: of a follower's, for those that may have
-// something new.
+// askAgain fills the fetch with the session's partitions. For a follower it takes only those that may have changed.
 func (f *fetchAnswer) askAgain() {
 	x := f.inSession
 	parts := x.parts
@@ -298,9 +294,9 @@ func (x *fetchSession) put(parts []fetchPart) {
 	}
 }
 
-// answered remembers what the reader will know and returns the parts to send:
-// all of a full fetch, of an incremental one those that changed. A partition
-// that gave records goes to the end, so that no other starves.
+// answered records what the fetcher is about to receive and returns the partitions to send: all for a full fetch,
+// the changed ones for an incremental fetch. A partition that returned records moves to the end, so that no other
+// starves.
 func (x *fetchSession) answered(parts []fetchPart, incremental bool) []fetchPart {
 	var moved []*cachedPart
 	out := parts[:0]

@@ -7,29 +7,28 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 )
 
-// A follower has all its partitions of a leader in one session, thousands perhaps, and
-// fetches hundreds of times in a second. So its fetches look only at those that it named,
-// and at those that had something new: between fetches a watch stays at the partitions.
+// A follower fetches all its partitions on a leader, perhaps thousands, in one session, hundreds of times a second.
+// Each fetch therefore reads only the partitions that it names and those that changed. Between fetches, a watch
+// stays registered at the partitions.
 //
-// Some things wake nobody, because they do not hurry: a leader has to hear a follower that
-// is not in sync, and a follower how far the leader is. So the session looks again, by
-// itself, at partitions that are open. One at which nothing is left to say is at rest until
-// something happens there. Those that are at rest are looked at, too, a few at a time: what
-// nobody thought of is then late, and not lost.
+// Some updates are not urgent and trigger no wakeup: the leader must hear from an out-of-sync follower, and the
+// follower must learn the leader's position. The session therefore periodically rechecks its "open" partitions. A
+// partition with nothing left to report is idle until it changes. Idle partitions are rechecked too, a few at a
+// time, so that a missed wakeup only delays an update.
 const (
-	// lookAgain is how often a session looks at what is open.
+	// lookAgain is the interval for rechecking open partitions.
 	lookAgain = 500 * time.Millisecond
-	// lookAtAll is how long it takes until each partition had its turn.
+	// lookAtAll is the time within which every partition is rechecked.
 	lookAtAll = 15 * time.Second
 )
 
 // watch is what wakes the session of a follower.
 type watch struct {
-	// What follows belongs to the fetch under way.
+	// The fetch in progress owns the following fields.
 
-	looked time.Time // At what was open; zero has the next look be at all.
+	looked time.Time // When the open partitions were last checked. Zero forces a check of all partitions.
 	open   []*cachedPart
-	turn   int // Whose turn is next, of all partitions.
+	turn   int // The next index in the round-robin over all partitions.
 
 	mu struct {
 		sync.Mutex
@@ -40,19 +39,19 @@ type watch struct {
 
 // watched is how a session watches one partition.
 type watched struct {
-	// Of the fetch under way.
+	// Owned by the fetch in progress.
 
 	open bool      // It is in the watch's list.
-	calm time.Time // Since when nothing happens, and nothing is left to say; zero if not so.
+	calm time.Time // Since when the partition has had nothing to report; zero if it has.
 
 	// The lock of the watch guards the rest.
 
 	due       bool
 	forgotten bool
-	spot      *spot // Nil while nobody waits at the partition.
+	spot      *spot // Nil while not registered at the partition.
 }
 
-// spot waits at a partition for the next thing that happens there.
+// spot is a registration for the next change of a partition.
 type spot struct {
 	watch *watch
 	part  *cachedPart
@@ -60,7 +59,7 @@ type spot struct {
 	need  *partition.Need
 }
 
-// Wake hears that something happened. See [partition.Waker].
+// Wake marks the partition as due and wakes the waiting fetch. See [partition.Waker].
 func (s *spot) Wake() {
 	w := s.watch
 	w.mu.Lock()
@@ -89,8 +88,8 @@ func (w *watch) wantLocked(c *cachedPart) {
 	}
 }
 
-// wake says who is woken from now on; nil is nobody. It reports whether a partition is due
-// already, of which nobody was woken.
+// wake sets the fetch to wake, or nil for none. It reports whether a partition is already due, for which no wakeup
+// will come.
 func (w *watch) wake(who partition.Waker) (late bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -136,7 +135,7 @@ func (w *watch) takeDue() []*cachedPart {
 	return due
 }
 
-// inTurn returns those whose turn it is, after some time.
+// inTurn returns the next partitions of the round-robin, in proportion to the time passed.
 func (w *watch) inTurn(all []*cachedPart, passed time.Duration) []*cachedPart {
 	if w.turn >= len(all) {
 		w.turn = 0
@@ -146,9 +145,8 @@ func (w *watch) inTurn(all []*cachedPart, passed time.Duration) []*cachedPart {
 	return all[from:w.turn]
 }
 
-// stay watches partitions that were looked at. Those that have more than the follower are
-// due again, who gave records last, so that no other starves. It reports whether one has
-// changed meanwhile.
+// stay keeps watching the partitions that were read. Those on which the follower is behind become due again, with
+// those that returned records last so that no other starves. It reports whether any changed meanwhile.
 func (w *watch) stay(parts []fetchPart, now time.Time) (changed bool) {
 	for _, gave := range []bool{false, true} {
 		for i := range parts {
@@ -170,8 +168,8 @@ func (w *watch) stay(parts []fetchPart, now time.Time) (changed bool) {
 	return changed
 }
 
-// keepOpen notes a partition that was looked at, and is not at rest yet. It has to be calm
-// for a while: the image may be of a moment ago, and with it the in-sync set.
+// keepOpen keeps a partition in the open list until it has been quiet for lookAgain. The delay is needed because
+// the image, and with it the ISR, may be slightly stale.
 func (w *watch) keepOpen(p *fetchPart, served bool, now time.Time) {
 	c, s := p.cached, &p.read.State
 	calm := served && p.inSync && p.want.From == s.End && s.Committed == s.End && c.knows(s)

@@ -15,28 +15,29 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Cluster is how requests reach the other nodes, and what they ask. All that has a
-// context may wait until it ends.
+// Cluster connects the handlers to the other nodes and serves node requests. Methods that take a context may block
+// until it ends.
 type Cluster interface {
 	// Leads reports whether this node is the active controller.
 	Leads() bool
-	// Ask asks the active controller, wherever it is, and goes on asking while there
-	// is none. So what it asks may be carried out twice.
+	// Ask sends a request to the active controller, retrying while there is none. The request may therefore be
+	// executed twice.
 	Ask(ctx context.Context, q wire.Request) (wire.Response, error)
-	// AskNode asks another node.
+	// AskNode sends a request to another node.
 	AskNode(ctx context.Context, id model.NodeID, q wire.Request) (wire.Response, error)
-	// CatchUp waits until this node acts on what the active controller had decided when
-	// it was called.
+	// CatchUp waits until this node has applied everything that the active controller had committed at the time of
+	// the call.
 	CatchUp(ctx context.Context) error
-	// Everywhere waits until all nodes that live act on what this one, as the controller, has decided.
+	// Everywhere waits until all live nodes have applied what this node has committed as the controller.
 	Everywhere(ctx context.Context) error
-	// Secure takes all nodes to a step, as the controller; with dry it only looks whether they are ready.
+	// Secure, on the controller, moves all nodes to a cluster TLS step. With dry it only checks that they are
+	// ready.
 	Secure(ctx context.Context, to clustertls.Step, dry bool) error
-	// Serve answers a request that only nodes send.
+	// Serve handles a request that only nodes send.
 	Serve(ctx context.Context, q wire.Request) wire.Response
-	// BrokerEpoch is what the cluster calls this life of the node.
+	// BrokerEpoch returns this node's current broker epoch.
 	BrokerEpoch() int64
-	// Status tells who keeps the metadata log.
+	// Status returns the state of the metadata quorum.
 	Status() quorum.Status
 	// MetadataLoaded reports whether this node has caught up with the metadata log since it started.
 	MetadataLoaded() bool
@@ -46,17 +47,17 @@ type Cluster interface {
 	CertificatePrincipal(listener string) string
 }
 
-// forwardPatience is how long a request waits for a controller: less than Kafka's
-// clients wait for an answer. One that can be answered without waits for less.
+// forwardPatience is how long a forwarded request waits for a controller. It is below the request timeout of
+// Kafka's clients. Requests that can succeed without a controller wait less.
 const forwardPatience = 25 * time.Second
 
-// decided makes an operation of a function that the active controller carries out,
-// whichever node was asked. The function may return nil, and answer later.
+// decided wraps a handler that runs on the active controller, forwarding the request if needed. The handler may
+// return nil and respond later.
 func decided[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return decidedUnless(func(*session, *call, Q) wire.Response { return nil }, serve)
 }
 
-// decidedUnless is decided, unless the node that was asked has a refusal that no other could know of.
+// decidedUnless is decided with a check, refuse, that only the receiving node can make.
 func decidedUnless[Q wire.Request](refuse, serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
@@ -72,27 +73,26 @@ func decidedUnless[Q wire.Request](refuse, serve func(*session, *call, Q) wire.R
 		if s.isElsewhere(c) && s.forward(c) {
 			return
 		}
-		if r := serve(s, c, q); r != nil { // Without a controller it says so in its own words.
+		if r := serve(s, c, q); r != nil { // With no controller, the handler itself produces the error.
 			s.reply(c, r)
 		}
 	}
 }
 
-// isElsewhere reports whether another node has to decide. What another node has
-// forwarded goes no further.
+// isElsewhere reports whether a request must be forwarded to the controller. A forwarded request is never forwarded
+// again.
 func (s *session) isElsewhere(c *call) bool {
 	return s.opts.Cluster != nil && c.envelope == nil && !s.opts.Cluster.Leads()
 }
 
-// forward passes a request on as it came, and its answer back. It reports false if
-// there is no controller.
+// forward forwards a request unchanged and relays the response. It returns false if there is no controller.
 func (s *session) forward(c *call) bool {
 	answer, ok := s.forwarded(bytes.Clone(s.frame), forwardPatience)
 	if !ok {
 		return false
 	}
 	if r, ok := readAnswer(c.RequestHeader, answer); ok {
-		c.mute(toldIn(r)) // The controller has the count, and this node the connection.
+		c.mute(toldIn(r)) // The controller tracks the quota, but this node has the connection.
 	}
 	out, start := wire.BeginFrame(c.a.Buffer())
 	out = wire.EndFrame(append(out, answer...), start)
@@ -101,8 +101,8 @@ func (s *session) forward(c *call) bool {
 	return true
 }
 
-// forwarded has the active controller carry out a client's request, and returns its answer.
-// Both are without their sizes. It reports false if there is no controller.
+// forwarded runs a client's request on the active controller and returns the response. Neither has a size prefix.
+// It returns false if there is no controller.
 func (s *session) forwarded(request []byte, patience time.Duration) (answer []byte, ok bool) {
 	q := wire.NewEnvelopeRequest()
 	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(s.user, s.byToken), hostOf(s.conn.RemoteAddr())
@@ -117,7 +117,7 @@ func (s *session) forwarded(request []byte, patience time.Duration) (answer []by
 	return e.ResponseData, true
 }
 
-// forwardOwn is forwarded for a request that this node has made in its client's name.
+// forwardOwn is forwarded for a request that this node built on its client's behalf.
 func (s *session) forwardOwn(h wire.RequestHeader, q wire.Request, patience time.Duration) (wire.Response, bool) {
 	request, err := wire.AppendRequest(nil, h, q)
 	if err != nil {
@@ -138,8 +138,8 @@ func readAnswer(to wire.RequestHeader, answer []byte) (wire.Response, bool) {
 	return a, err == nil && wire.ReadExactly(r, a, to.Version) == nil
 }
 
-// askController asks the active controller on another node, and returns when this one
-// acts on what that has decided.
+// askController sends a request to the active controller on another node, and waits until this node has applied the
+// result.
 func (s *session) askController(q wire.Request, patience time.Duration) (wire.Response, error) {
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
@@ -149,7 +149,7 @@ func (s *session) askController(q wire.Request, patience time.Duration) (wire.Re
 	if err != nil {
 		return nil, err
 	}
-	// The change is made, whether this node hears of it in time or not.
+	// The change is committed even if this node does not catch up in time.
 	_ = s.opts.Cluster.CatchUp(ctx)
 	return answer, nil
 }
@@ -165,7 +165,7 @@ func hostOf(a net.Addr) []byte {
 	return net.IPv4zero.To4()
 }
 
-// serveEnvelope carries out what a client has asked another node (KIP-590).
+// serveEnvelope handles a client request that another node forwarded (KIP-590).
 func (s *session) serveEnvelope(c *call) {
 	q := wire.NewEnvelopeRequest()
 	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
@@ -221,8 +221,8 @@ func (s *session) refuseEnvelope(c *call, e wire.ErrorCode) {
 	s.reply(c, r)
 }
 
-// enclose puts an answer into the one that the forwarding node waits for. Who was the
-// controller a moment ago says so outside: the other node asks again.
+// enclose wraps a response in an Envelope response. NOT_CONTROLLER goes on the envelope itself, so that the
+// forwarding node retries.
 func (c *call) enclose(r wire.Response) (wire.Response, error) {
 	e := wire.NewEnvelopeResponse()
 	r.EachError(func(code wire.ErrorCode) {

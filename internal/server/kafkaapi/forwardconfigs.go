@@ -7,9 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// forwardConfigs has the active controller change configurations, all of which come from one
-// request and are named once, and returns what it says to each. It reports false if there
-// is no controller.
+// forwardConfigs forwards the config changes of one request, each for a distinct resource, to the active controller
+// and returns their results. It returns false if there is no controller.
 func (s *session) forwardConfigs(c *call, changes []controller.ConfigChange, validateOnly bool) ([]error, bool) {
 	answer, ok := s.forwardOwn(c.RequestHeader, configsRequest(changes, validateOnly), forwardPatience)
 	if !ok {
@@ -59,7 +58,7 @@ func configsRequest(changes []controller.ConfigChange, validateOnly bool) wire.R
 	return q
 }
 
-// refusedThere is an error as another node has answered it.
+// refusedThere converts an error code and message from another node into an error.
 func refusedThere(code int16, message *string) error {
 	if code == 0 {
 		return nil

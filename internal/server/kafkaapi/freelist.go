@@ -2,8 +2,8 @@ package kafkaapi
 
 import "sync"
 
-// freeList keeps what answers need for the next ones of their connection. An
-// answer is begun by the connection's reader and may be ended by its writer.
+// freeList recycles response objects within a connection. It needs a lock because the reader starts a response and
+// the writer may finish it.
 type freeList[T any] struct {
 	mu   sync.Mutex
 	free []*T

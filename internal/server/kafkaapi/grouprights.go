@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What follows is asked after the call is over: coordinators answer from other goroutines.
+// The functions returned here outlive the call, because coordinators respond from other goroutines.
 
 // groupRights returns rights for groups.
 func (s *session) groupRights(c *call) func(group string) int32 {
@@ -16,7 +16,7 @@ func (s *session) groupRights(c *call) func(group string) int32 {
 	return func(group string) int32 { return s.rights(&of, acl.Group, group) }
 }
 
-// groupLooker tells which groups are shown in lists: all to who may look at the cluster.
+// groupLooker returns the filter for group listings. A caller that may describe the cluster sees all groups.
 func (s *session) groupLooker(c *call) func(group string) bool {
 	if s.sees(c, acl.Cluster, acl.ClusterName) {
 		return func(string) bool { return true }
@@ -25,8 +25,8 @@ func (s *session) groupLooker(c *call) func(group string) bool {
 	return func(group string) bool { return s.sees(&of, acl.Group, group) }
 }
 
-// divide tells apart the topics of a request to which one may do something, and others. A topic has
-// a name or an id; what there is not by its id is for others to refuse.
+// divide splits a request's topics into authorized and denied. Unknown topic IDs count as authorized and are
+// rejected later.
 func divide[T any](s *session, c *call, o acl.Operation, topics []T, named func(*T) (string, model.TopicID)) (allowed, denied []T) {
 	if s.judge() == nil {
 		return topics, nil
@@ -49,8 +49,8 @@ func divide[T any](s *session, c *call, o acl.Operation, topics []T, named func(
 	return allowed, denied
 }
 
-// hideOffsets has a request of offsets answered without those of topics that one may not see. Of
-// topics that are named, it is told.
+// hideOffsets removes unauthorized topics from an OffsetFetch. Topics that the request names get
+// TOPIC_AUTHORIZATION_FAILED.
 func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
 	if s.judge() == nil {
 		return
@@ -127,7 +127,7 @@ func (s *session) hideGroupOffsets(c *call, groups []wire.OffsetFetchRequestGrou
 	}
 }
 
-// seesAll reports whether one may see all topics that members of a group have.
+// seesAll reports whether the caller may describe every topic assigned to a group's members.
 func seesAll(g *wire.ConsumerGroupDescribeResponseDescribedGroup, sees func(topic string) bool) bool {
 	for i := range g.Members {
 		m := &g.Members[i]
@@ -140,7 +140,7 @@ func seesAll(g *wire.ConsumerGroupDescribeResponseDescribedGroup, sees func(topi
 	return true
 }
 
-// hiddenGroup is what is told of a group with topics that one may not see.
+// hiddenGroup is the result for a group with topics that the caller may not describe.
 func hiddenGroup(id string) wire.ConsumerGroupDescribeResponseDescribedGroup {
 	var g wire.ConsumerGroupDescribeResponseDescribedGroup
 	g.Reset()

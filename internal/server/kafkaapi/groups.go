@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// groupQuestion is what the shard of a group is asked.
+// groupQuestion builds the input for a group's shard.
 func (s *session) groupQuestion(c *call, body wire.Request) group.Request {
 	return group.Request{Body: body, Version: c.Version, ClientID: c.client, ClientHost: clientHost(s.conn.RemoteAddr()), Bytes: readBytes * c.bytes, Sees: s.looker(c)}
 }
@@ -24,7 +24,7 @@ func clientHost(a net.Addr) string {
 	return "/" + a.String()
 }
 
-// askMember is askGroup for who may be a member of the group.
+// askMember is askGroup after checking READ on the group.
 func (s *session) askMember(c *call, id string, body wire.Request, refused func(wire.ErrorCode) wire.Response) {
 	if !s.may(c, acl.Read, acl.Group, id) {
 		s.reply(c, refused(wire.GroupAuthorizationFailed))
@@ -33,7 +33,7 @@ func (s *session) askMember(c *call, id string, body wire.Request, refused func(
 	s.askGroup(c, id, body, refused)
 }
 
-// askGroup gives a request to the shard of a group. refused makes an answer of an error.
+// askGroup submits a request to a group's shard. refused builds the response for an error.
 func (s *session) askGroup(c *call, id string, body wire.Request, refused func(wire.ErrorCode) wire.Response) {
 	shard := s.groupShard(id)
 	if shard < 0 {
@@ -44,7 +44,7 @@ func (s *session) askGroup(c *call, id string, body wire.Request, refused func(w
 }
 
 func (s *session) joinGroup(c *call, q *wire.JoinGroupRequest) {
-	member, version := strings.Clone(q.MemberID), c.Version // It may wait for long, and holds no frame.
+	member, version := strings.Clone(q.MemberID), c.Version // A join may wait a long time and must not retain the frame.
 	s.askMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewJoinGroupResponse()
 		r.ErrorCode, r.MemberID = int16(e), member
@@ -105,8 +105,8 @@ func (s *session) consumerGroupHeartbeat(c *call, q *wire.ConsumerGroupHeartbeat
 	s.askGroup(c, q.GroupID, q, refused)
 }
 
-// takesConsumers reports whether the consumer protocol is switched on. Where it
-// is not, clients are told so whether there is a coordinator or not.
+// takesConsumers reports whether the consumer group protocol is enabled. If not, clients get that error whether or
+// not a coordinator exists.
 func (s *session) takesConsumers() bool {
 	return group.TakesConsumers(&s.opts.Config.Coordinators.Groups, s.opts.Metadata.Image())
 }
@@ -187,7 +187,7 @@ func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
 		t := &q.Topics[i]
 		t.PartitionIndexes = onceEach(&seen, offsetPlace{topic: t.Name}, t.PartitionIndexes)
 	}
-	version := c.Version // The call is another's by the time the shard answers.
+	version := c.Version // The call is reused before the shard responds.
 	refused := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewOffsetFetchResponse()
 		r.ErrorCode = int16(e)
@@ -219,8 +219,8 @@ type offsetPlace struct {
 	index int32
 }
 
-// onceEach drops partitions of a topic that were named before. Each is answered
-// with as much as its group has ever said of it, for four bytes.
+// onceEach drops duplicate partitions of a topic. Otherwise each four-byte repeat would return the partition's
+// whole offset metadata again.
 func onceEach(seen *places[offsetPlace], of offsetPlace, partitions []int32) []int32 {
 	return slices.DeleteFunc(partitions, func(index int32) bool {
 		of.index = index
@@ -229,7 +229,7 @@ func onceEach(seen *places[offsetPlace], of offsetPlace, partitions []int32) []i
 	})
 }
 
-// oneEach is a request that names each group once, and each partition of it.
+// oneEach removes duplicate groups and partitions from a request.
 func oneEach(groups []wire.OffsetFetchRequestGroup) []wire.OffsetFetchRequestGroup {
 	var seen places[string]
 	groups = slices.DeleteFunc(groups, func(g wire.OffsetFetchRequestGroup) bool {
@@ -280,8 +280,8 @@ type part struct {
 	in    any
 }
 
-// byShard sorts the groups of a request by shard. Groups without one, because there is no topic of
-// offsets, are in no part, and neither are those to which one may not do that: they get their error.
+// byShard partitions a request's groups by shard. It leaves out unauthorized groups, whose error it sets, and all
+// groups if the offsets topic does not exist.
 func (s *session) byShard(c *call, o acl.Operation, n int, group func(i int) (id string, e *int16)) (parts []part) {
 	var seen places[int32]
 	for i := range n {
@@ -303,7 +303,7 @@ func (s *session) byShard(c *call, o acl.Operation, n int, group func(i int) (id
 	return parts
 }
 
-// gather asks all parts, hands what they answer to take, and answers.
+// gather submits all parts, passes each result to take, and responds.
 func (s *session) gather(c *call, parts []part, take func(p part, got any, e wire.ErrorCode), whole func() wire.Response) {
 	questions := make([]question, 0, len(parts))
 	for _, p := range parts {
@@ -409,8 +409,7 @@ func (s *session) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
 	}, func() wire.Response { return r })
 }
 
-// unique drops what was named before: a few bytes of a request must not be
-// answered with all that there is to say of a group, again and again.
+// unique drops duplicate names, so that a small request cannot produce a huge response by repeating one.
 func unique(names []string) []string {
 	var seen places[string]
 	return slices.DeleteFunc(names, func(name string) bool {
@@ -419,8 +418,7 @@ func unique(names []string) []string {
 	})
 }
 
-// listGroups asks all shards. One that is loading makes the answer an error,
-// with the groups of the others.
+// listGroups queries all shards. If one is loading, the response has an error and the groups of the others.
 func (s *session) listGroups(c *call, q *wire.ListGroupsRequest) {
 	var parts []part
 	for _, shard := range s.opts.Groups.Shards() {

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 )
 
-// checkKeystores refuses a change of this node's configuration that a listener could not encrypt by. It reads
-// files, which the controller neither has nor may wait for.
+// checkKeystores rejects a change to this node's configuration that would leave a listener without usable TLS
+// settings. It reads files, which the controller does not have and must not block on.
 func (s *session) checkKeystores(c *controller.ConfigChange) error {
 	image := s.opts.Metadata.Image()
 	will := s.opts.Rules.After(image, c)
@@ -26,7 +26,7 @@ func (s *session) checkKeystores(c *controller.ConfigChange) error {
 		if !l.Encrypted() || reflect.DeepEqual(open[l.Name], next) {
 			continue
 		}
-		started := s.opts.Config.TLS(l.Name) // No change allows itself.
+		started := s.opts.Config.TLS(l.Name) // A change cannot relax its own validation.
 		next.AnySubject, next.FewerHosts = started.AnySubject, started.FewerHosts
 		if err := keystore.CheckChange(open[l.Name], next); err != nil {
 			return config.NotDynamic(fmt.Errorf("listener %s: %w", l.Name, err))

@@ -8,14 +8,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Who asks a node that does not lead is told who does, and where that is: it goes there at
-// once, instead of asking for metadata first (KIP-951).
+// From these versions on, a non-leader returns the current leader and its endpoint, so that the client need not
+// refresh its metadata first (KIP-951).
 const (
 	produceNamesLeaders = 10
 	fetchNamesLeaders   = 16
 )
 
-// leaderOf is who leads a partition as this node knows it; both are -1 where it does not exist.
+// leaderOf returns a partition's leader and leader epoch, or -1 for both if the partition does not exist.
 func leaderOf(image *metadata.Image, topic string, index int32) (model.NodeID, model.Epoch) {
 	t := image.Topic(topic)
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
@@ -24,7 +24,7 @@ func leaderOf(image *metadata.Image, topic string, index int32) (model.NodeID, m
 	return t.Partitions[index].Leader, t.Partitions[index].LeaderEpoch
 }
 
-// nameLeaders puts the leaders of partitions that are led elsewhere into an answer.
+// nameLeaders adds the current leader to partitions that failed with NOT_LEADER_OR_FOLLOWER.
 func (p *produceAnswer) nameLeaders() {
 	if !p.failed || p.call.Version < produceNamesLeaders {
 		return
@@ -48,8 +48,7 @@ func (p *produceAnswer) nameLeaders() {
 	}
 }
 
-// nameLeaders is that of produceAnswer. A reader who believes in an older epoch is told of
-// this one, too.
+// nameLeaders is like produceAnswer.nameLeaders, but also covers FENCED_LEADER_EPOCH.
 func (f *fetchAnswer) nameLeaders() {
 	f.endpoints = nil
 	if f.call.Version < fetchNamesLeaders {
@@ -80,7 +79,7 @@ func (f *fetchAnswer) nameLeaders() {
 	}
 }
 
-// endpointsOf tells where nodes are reached that are alive, each once.
+// endpointsOf returns the endpoints of the live brokers among nodes, without duplicates.
 func (s *session) endpointsOf(image *metadata.Image, nodes []int32) (out []wire.FetchResponseNodeEndpoint) {
 	slices.Sort(nodes)
 	for _, id := range slices.Compact(nodes) {

@@ -34,15 +34,15 @@ func (s *session) replicaOf(t *metadata.Topic, index int32) (*partition.Partitio
 	return s.opts.Replicas.Partition(model.Partition{Topic: t.Name, Index: index})
 }
 
-// listOffsets finds offsets by time, once what was written before the request
-// is committed. A partition that is asked for twice is refused, once.
+// listOffsets looks up offsets by timestamp, after waiting for earlier writes to be committed. A duplicate
+// partition gets one error result.
 func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response {
 	r := wire.NewListOffsetsResponse()
 	image := s.opts.Metadata.Image()
 	late := s.awaitCommitted(s.endsAsked(c, image, q), leastCommitWait)
 	var topics places[string]
 	mentions := mentionsOf(&topics, q)
-	answers := make([]int, topics.n) // By topic: 1 more than where in the answer.
+	answers := make([]int, topics.n) // By topic: its index in the response plus one.
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		at, _ := topics.at(t.Name)
@@ -74,8 +74,7 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response
 	return r
 }
 
-// endsAsked lists the partitions of which the request asks for what depends on
-// their ends.
+// endsAsked lists the partitions whose result depends on records that are not committed yet.
 func (s *session) endsAsked(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
 	if q.ReplicaID != consumerReplica {
 		return nil
@@ -104,7 +103,7 @@ func dependsOnEnd(timestamp int64) bool {
 // mention is a partition of a request: the place of its topic, and its number.
 type mention struct{ topic, index int32 }
 
-// answered is the count of a partition that is in the answer.
+// answered replaces the count of a partition that is already in the response.
 const answered = -1
 
 // mentionsOf counts how often each partition is asked for. A request may name
@@ -165,8 +164,7 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 	return nil
 }
 
-// endUnknown says that the end cannot be told yet, in a way that makes clients
-// of all ages try again.
+// endUnknown returns an error for an end offset that is not known yet, which clients of that version retry.
 func endUnknown(version int16) error {
 	if version < 5 {
 		return wire.LeaderNotAvailable
@@ -203,7 +201,7 @@ type found struct {
 	epoch     model.Epoch
 }
 
-// findOffset looks for an offset below what the reader may see.
+// findOffset looks up an offset, considering only records below readable.
 func findOffset(p *partition.Partition, s partition.State, timestamp int64, readable model.Offset) (found, error) {
 	nothing := found{model.NoOffset, -1, model.NoEpoch}
 	switch timestamp {

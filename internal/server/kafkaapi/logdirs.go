@@ -10,17 +10,16 @@ import (
 
 // Disks is how requests reach the data directories of this node.
 type Disks interface {
-	// KeepStarts makes durable where partitions start after Trim. It returns an
-	// error or nil for each.
+	// KeepStarts makes the log start offsets durable after Trim. It returns one result per partition.
 	KeepStarts(ps []model.Partition) []error
 	// LogDirs describes the data directories.
 	LogDirs() []replicas.LogDir
-	// Move moves a partition to the data directory of a path, in the background.
-	// Where one that does not exist is to go is remembered: replicas.ErrUnknown.
+	// Move moves a replica to the log directory at path, in the background. If the replica does not exist, it
+	// remembers the directory and returns replicas.ErrUnknown.
 	Move(p model.Partition, path string) error
 }
 
-// describeLogDirs tells what lies in which data directory (KIP-113).
+// describeLogDirs lists the replicas in each log directory (KIP-113).
 func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
 	r := wire.NewDescribeLogDirsResponse()
 	var wanted map[model.Partition]bool // Nil is all.
@@ -62,8 +61,8 @@ func logsByTopic(logs []replicas.LogInDir, wanted map[model.Partition]bool) []wi
 	return topics
 }
 
-// alterReplicaLogDirs moves partitions to data directories (KIP-113). Of a
-// partition that comes more than once, the last directory counts.
+// alterReplicaLogDirs moves replicas between log directories (KIP-113). If a partition appears more than once, the
+// last directory applies.
 func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsRequest) wire.Response {
 	wishes := wishesOf(q)
 	r := wire.NewAlterReplicaLogDirsResponse()
@@ -81,7 +80,7 @@ func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsReques
 	return r
 }
 
-// wish is a partition and where somebody wants it.
+// wish is a partition and its requested log directory.
 type wish struct {
 	partition model.Partition
 	path      string
@@ -107,8 +106,8 @@ func wishesOf(q *wire.AlterReplicaLogDirsRequest) (wishes []wish) {
 	return wishes
 }
 
-// move translates what Kafka says where the partition is not here: it does not
-// exist, or it is somewhere else.
+// move moves one replica. Like Kafka, it distinguishes an unknown partition from one with no replica on this
+// broker.
 func (s *session) move(w wish) error {
 	err := s.opts.Disks.Move(w.partition, w.path)
 	if !errors.Is(err, replicas.ErrUnknown) {

@@ -1,14 +1,13 @@
 package kafkaapi
 
-// Loggers are the levels of what a broker logs, which clients see and change
-// as the BROKER_LOGGER resource (KIP-412). It may be called by many at once.
+// Loggers exposes a broker's log levels as the BROKER_LOGGER resource (KIP-412). It must be safe for concurrent
+// use.
 type Loggers interface {
 	// Levels returns the level of every logger by its name, in Kafka's words:
 	// FATAL, ERROR, WARN, INFO, DEBUG or TRACE. One of them is RootLogger.
 	Levels() map[string]string
-	// Set changes the level of one logger at once and until the process ends.
-	// An empty level makes the logger follow the root again. The name is one that
-	// Levels knows and the level is one of Kafka's words, or the error tells.
+	// Set changes a logger's level immediately, until the process exits. An empty level makes the logger follow the
+	// root again. It fails if the name is not in Levels or the level is not one of Kafka's.
 	Set(name, level string) error
 }
 

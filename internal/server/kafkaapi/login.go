@@ -20,27 +20,27 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// loginPatience is how long a client may take to say who it is.
+// loginPatience is how long a client may take to authenticate.
 const loginPatience = 30 * time.Second
 
 var errUnknownClient = errors.New("api: the client has not logged in")
 
-// login is how far a client has come that has to say who it is. It is used by Handle only.
+// login is a connection's SASL authentication state. Only Handle uses it.
 type login struct {
 	settings  *config.Logins
 	users     authn.Users
 	began     time.Time
 	mechanism string          // Of the last handshake.
-	dialogue  *authn.Dialogue // Nil unless the client is about to prove something.
+	dialogue  *authn.Dialogue // Nil unless a SASL exchange is in progress.
 	known     bool
-	until     time.Time // When it has to prove it again; zero is never.
+	until     time.Time // When the client must re-authenticate; zero means never.
 	refused   bool      // The next request ends the connection.
-	bare      bool      // What comes next is no request, but words of the dialogue.
+	bare      bool      // The next frame is a raw SASL token, not a request.
 	// toldVersions says that an ApiVersions request has succeeded.
 	toldVersions bool
 }
 
-// newLogin makes a connection one that is good for nothing but to log in.
+// newLogin restricts a connection to SASL authentication.
 func (a *API) newLogin(c *listener.Conn, name string) *login {
 	image := a.opts.Metadata.Image()
 	l := &login{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
@@ -59,7 +59,7 @@ func (a *API) eachScramUser(mechanism string, each func(user string, k authn.Key
 	})
 }
 
-// scramKeysOf looks at all users, also after it has found one: the time must not tell that it has.
+// scramKeysOf scans all users even after a match, so that timing does not reveal whether the user exists.
 func (a *API) scramKeysOf(mechanism, user string) (keys authn.Keys, found bool) {
 	a.eachScramUser(mechanism, func(name string, k authn.Keys) {
 		if name == user {
@@ -69,7 +69,7 @@ func (a *API) scramKeysOf(mechanism, user string) (keys authn.Keys, found bool) 
 	return keys, found
 }
 
-// delegated finds a delegation token that counts, whose it is and until when.
+// delegated returns the secret, owner and expiry time of a valid delegation token.
 func (a *API) delegated(id string) (secret []byte, owner string, until time.Time) {
 	t := a.opts.Metadata.Image().Token(id)
 	if t == nil || a.opts.Config.TokenKey == "" || t.ExpirationTimestamp <= a.opts.Now().UnixMilli() {
@@ -78,7 +78,7 @@ func (a *API) delegated(id string) (secret []byte, owner string, until time.Time
 	return a.tokenSecret(id), strings.TrimPrefix(t.Owner, "User:"), time.UnixMilli(t.ExpirationTimestamp)
 }
 
-// scramNumber is a mechanism as the metadata know it.
+// scramNumber returns a mechanism's number in the metadata log.
 func scramNumber(mechanism string) int8 {
 	if mechanism == authn.ScramSHA512 {
 		return metadata.ScramSHA512
@@ -86,21 +86,22 @@ func scramNumber(mechanism string) int8 {
 	return metadata.ScramSHA256
 }
 
-// tokensOf tells whose a token is at a listener, by the keys that are known there. Nil is that it takes none.
+// tokensOf returns a listener's OAUTHBEARER token validator, which keeps its cached keys. It returns nil if the
+// listener accepts no tokens.
 func (a *API) tokensOf(ctx context.Context, listener string, s *config.Tokens) func(string) (string, time.Time, error) {
 	if s == nil {
 		return nil
 	}
 	fresh := &issuer{s, oauth.New(s, a.opts.Now)}
 	known, _ := a.tokens.LoadOrStore(listener, fresh)
-	if !reflect.DeepEqual(known.(*issuer).settings, s) { // They were changed: the keys of the last issuer count no more.
+	if !reflect.DeepEqual(known.(*issuer).settings, s) { // The settings changed, so the previous issuer's keys no longer apply.
 		a.tokens.CompareAndSwap(listener, known, fresh)
 		known = fresh
 	}
 	return func(text string) (string, time.Time, error) { return known.(*issuer).judge.User(ctx, text) }
 }
 
-// issuer is who judges the tokens of a listener, and by which settings.
+// issuer is a listener's token validator and its settings.
 type issuer struct {
 	settings *config.Tokens
 	judge    *oauth.Judge
@@ -108,7 +109,7 @@ type issuer struct {
 
 func newSecret() []byte { return []byte(rand.Text()) }
 
-// admits reports whether a request may be answered.
+// admits reports whether a request is allowed in the current authentication state.
 func (l *login) admits(k wire.Key, now time.Time) bool {
 	switch {
 	case l.refused || !l.known && now.Sub(l.began) > loginPatience:
@@ -119,25 +120,26 @@ func (l *login) admits(k wire.Key, now time.Time) bool {
 	return l.known && (l.until.IsZero() || now.Before(l.until))
 }
 
-// saslHandshake begins a login. Who is known may begin another one where logins end (KIP-368).
+// saslHandshake starts SASL authentication. An authenticated client may re-authenticate if its session has a
+// lifetime (KIP-368).
 func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Response {
 	r, l := wire.NewSaslHandshakeResponse(), s.login
 	if l == nil || l.known && l.until.IsZero() {
 		r.ErrorCode = int16(wire.IllegalSaslState)
 		return r
 	}
-	if l.dialogue != nil { // Who could begin anew would try token after token without the pause.
+	if l.dialogue != nil { // Restarting would let a client try many tokens without the failure delay.
 		l.refused, r.ErrorCode = true, int16(wire.IllegalSaslState)
 		return r
 	}
-	l.settings = s.configs.In(s.opts.Metadata.Image()).Logins(s.listener) // A password may have changed since the last login.
+	l.settings = s.configs.In(s.opts.Metadata.Image()).Logins(s.listener) // A password may have changed since the last authentication.
 	l.users.Plain, l.users.Token = l.settings.Plain, s.tokensOf(s.ctx, s.listener, l.settings.Tokens)
 	r.Mechanisms = l.settings.Mechanisms
 	if !slices.Contains(l.settings.Mechanisms, q.Mechanism) {
 		l.refused, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
 		return r
 	}
-	if l.known && q.Mechanism != l.mechanism { // Kafka, too, names no error, and hangs up.
+	if l.known && q.Mechanism != l.mechanism { // Kafka also returns no error and closes the connection.
 		l.refused = true
 		return r
 	}
@@ -150,12 +152,12 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 	return r
 }
 
-// bareWords is saslAuthenticate for clients of old, which had no request for it (KIP-43).
+// bareWords is saslAuthenticate for old clients, which send raw SASL tokens (KIP-43).
 func (s *session) bareWords(words []byte, a *listener.Answer) {
 	q := wire.NewSaslAuthenticateRequest()
 	q.AuthBytes = words
 	r := s.saslAuthenticate(new(call), q).(*wire.SaslAuthenticateResponse)
-	if r.ErrorCode != 0 { // There are no words for it.
+	if r.ErrorCode != 0 { // The raw protocol cannot carry an error.
 		a.Hangup()
 		return
 	}
@@ -187,7 +189,7 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 		return r
 	}
 	r.AuthBytes = append(r.AuthBytes, answer...)
-	if why := l.dialogue.Why(); why != nil && s.limit.allow() { // The client is told less, and may not answer any more.
+	if why := l.dialogue.Why(); why != nil && s.limit.allow() { // Log now: the client gets less detail and may not reply.
 		s.opts.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why)
 	}
 	if !done {
@@ -198,7 +200,7 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 		l.known, s.user = true, strings.Clone(l.dialogue.User())
 		s.conn.Bound(0, 0)
 	}
-	s.byToken, l.dialogue = l.dialogue.ByToken(), nil // Who goes on by a token must not make the next one.
+	s.byToken, l.dialogue = l.dialogue.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
 	l.until = time.Time{}
 	life := l.settings.Life[l.mechanism]
 	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (life <= 0 || left < life) {
@@ -206,15 +208,15 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 	}
 	if life > 0 {
 		l.until = s.opts.Now().Add(life)
-		if c.Version >= 1 { // Older clients are not told, and come again.
+		if c.Version >= 1 { // Older clients do not learn the lifetime, and reconnect.
 			r.SessionLifetimeMs = life.Milliseconds()
 		}
 	}
 	return r
 }
 
-// namesAt returns who tells the rules by which certificates are users at a listener, as they are set at that time. They
-// are nil where certificates are no users.
+// namesAt returns a function that gives a listener's current principal mapping rules. The rules are nil on
+// listeners where certificates do not determine the principal.
 func (a *API) namesAt(by config.Listener) func() keystore.Names {
 	if !by.Encrypted() || by.Authenticated() {
 		return func() keystore.Names { return nil }
@@ -230,7 +232,7 @@ func (a *API) namesAt(by config.Listener) func() keystore.Names {
 			return p.names
 		}
 		names, err := keystore.ParseNames(now.TLS(by.Name).Names)
-		if err != nil { // Then the listener was opened by what the node was started with.
+		if err != nil { // In that case the listener uses the static configuration.
 			names, _ = keystore.ParseNames(a.opts.Config.TLS(by.Name).Names)
 		}
 		last.Store(&parsed{now, names})
@@ -238,8 +240,8 @@ func (a *API) namesAt(by config.Listener) func() keystore.Names {
 	}
 }
 
-// identify finds out who a client is by its certificate, if it has shown one. That is known once it has said
-// something.
+// identify derives the principal from the client certificate, if there is one. The certificate is available once
+// the first request has arrived.
 func (s *session) identify() bool {
 	names := s.names
 	s.names = nil
@@ -261,7 +263,7 @@ func (s *session) identify() bool {
 	return true
 }
 
-// refuseLogin lets who guesses passwords wait for each answer.
+// refuseLogin fails authentication after a delay, to slow down password guessing.
 func (s *session) refuseLogin(err error, r *wire.SaslAuthenticateResponse) {
 	s.login.refused, s.login.dialogue = true, nil
 	select {
@@ -277,7 +279,7 @@ func (s *session) refuseLogin(err error, r *wire.SaslAuthenticateResponse) {
 // maxUser is how long a name may be, in bytes.
 const maxUser = 4096
 
-// checkUser refuses names that nodes could not tell each other.
+// checkUser rejects user names that could not be forwarded between nodes.
 func checkUser(name string) error {
 	if name == "" || len(name) > maxUser {
 		return fmt.Errorf("api: a name of %d bytes", len(name))
@@ -285,7 +287,7 @@ func checkUser(name string) error {
 	return nil
 }
 
-// principal is a user as nodes tell each other: version 0 of Kafka's DefaultPrincipalData.
+// principal serializes a user for forwarding, as version 0 of Kafka's DefaultPrincipalData.
 func principal(user string, byToken bool) []byte {
 	p := wire.NewDefaultPrincipalData()
 	p.Type, p.Name, p.TokenAuthenticated = "User", user, byToken
@@ -293,7 +295,7 @@ func principal(user string, byToken bool) []byte {
 	return b
 }
 
-// userOf reads what principal wrote, or another node of Kafka's. It reports false for what is no user.
+// userOf parses a principal serialized by principal or by a Kafka node. It returns false if that is not a user.
 func userOf(b []byte) (user string, byToken, ok bool) {
 	r, p := wire.NewReader(b), wire.NewDefaultPrincipalData()
 	if version := r.Int16(); version != 0 || p.ReadFrom(r, 0) != nil || p.Type != "User" || p.Name == "" {

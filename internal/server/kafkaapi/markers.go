@@ -12,9 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// WriteMarker writes a marker to a partition of this node, and calls done when
-// it is committed, or with the reason why it is not. One of a partition of
-// offsets goes through its group coordinator, which has to know.
+// WriteMarker writes a transaction marker to a local partition, and calls done when it is committed or has failed.
+// Markers for the offsets topic go through the group coordinator, which must see them.
 func (a *API) WriteMarker(p model.Partition, m partition.Marker, done func(error)) {
 	if p.Topic == controller.OffsetsTopic {
 		a.writeOffsetMarker(p.Index, m, done)
@@ -84,8 +83,7 @@ func (w *commitWait) finish(err error) {
 	}
 }
 
-// writeTxnMarkers is what other coordinators ask for, and administrators who
-// end a transaction that hangs.
+// writeTxnMarkers writes markers for other coordinators, and for administrators who abort a hanging transaction.
 func (s *session) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 	r := wire.NewWriteTxnMarkersResponse()
 	denied := !s.actsForCluster(c) && !s.mayCluster(c, acl.Alter)

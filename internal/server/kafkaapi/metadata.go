@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// metadata tells which brokers and topics there are.
+// metadata returns the brokers and topics.
 func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 	if refused := refuseMetadata(c.Version, q); refused != wire.None {
 		return metadataRefused(q, refused)
@@ -57,7 +57,7 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 // firstMetadataByID is the first version that may ask by id (KIP-516).
 const firstMetadataByID = 12
 
-// refuseMetadata finds what makes Kafka refuse a request as a whole.
+// refuseMetadata returns the error with which Kafka rejects the whole request, if any.
 func refuseMetadata(version int16, q *wire.MetadataRequest) wire.ErrorCode {
 	for i := range q.Topics {
 		t := &q.Topics[i]
@@ -71,7 +71,7 @@ func refuseMetadata(version int16, q *wire.MetadataRequest) wire.ErrorCode {
 	return wire.None
 }
 
-// metadataRefused is the answer to a request that is refused as a whole.
+// metadataRefused builds the response to a request that is rejected as a whole.
 func metadataRefused(q *wire.MetadataRequest, e wire.ErrorCode) wire.Response {
 	r := wire.NewMetadataResponse()
 	r.ErrorCode = int16(e)
@@ -85,7 +85,7 @@ func metadataRefused(q *wire.MetadataRequest, e wire.ErrorCode) wire.Response {
 	return r
 }
 
-// topicsByID answers a request that has ids: its names do not count.
+// topicsByID handles a request with topic IDs. Any names in it are ignored.
 func (s *session) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
 	var seen places[model.TopicID]
 	for i := range q.Topics {
@@ -159,7 +159,7 @@ func (s *session) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.Metad
 	}
 }
 
-// leader is whom clients should ask for a partition, and what is wrong.
+// leader returns the leader to report for a partition, or an error code.
 func (s *session) leader(t *metadata.Topic, index int) (model.NodeID, wire.ErrorCode) {
 	p := t.Partitions[index]
 	if p.Leader == model.NoNode {
@@ -194,15 +194,14 @@ func (s *session) offline(t *metadata.Topic, index int) []int32 {
 	return out
 }
 
-// createsTopics reports whether topics that a request names and that do not exist are to be made.
+// createsTopics reports whether a request auto-creates the unknown topics that it names.
 func (s *session) createsTopics(c *call, q *wire.MetadataRequest) bool {
 	return s.opts.Config.AutoCreateTopics && (c.Version < 4 || q.AllowAutoTopicCreation)
 }
 
-// autoCreate makes the topics that are asked for and do not exist, with the
-// broker's defaults (auto.create.topics.enable). What cannot be made is
-// answered as unknown. The answer shows the new topics at once, where Kafka
-// sends its client round once more.
+// autoCreate creates the requested topics that do not exist, with the broker's defaults
+// (auto.create.topics.enable). A topic that cannot be created is reported as unknown. The response includes new
+// topics at once, whereas Kafka makes the client retry.
 func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 	image := s.opts.Metadata.Image()
 	partitions, replication := s.opts.Config.AutoTopicDefaults()
@@ -224,13 +223,13 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 	if s.isElsewhere(c) {
 		create = s.autoCreateElsewhere
 	}
-	if err := create(c, specs); err != nil && s.limit.allow() { // The client is told of an unknown topic only.
+	if err := create(c, specs); err != nil && s.limit.allow() { // The client only sees an unknown topic.
 		s.opts.Log.Warn("cannot auto-create topics", "peer", s.conn.RemoteAddr(), "err", err)
 	}
 }
 
 func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
-	changes := s.mutations(c, 0) // Kafka asks its controller in a version that refuses.
+	changes := s.mutations(c, 0) // Always strict, like the request version that Kafka sends to its controller.
 	var refused error
 	err := s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, created, err := changes.rules().CreateTopics(image, specs)
@@ -246,7 +245,8 @@ func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
 	return errors.Join(err, refused)
 }
 
-// autoCreateElsewhere has the controller make topics in the client's name: they count for its quota.
+// autoCreateElsewhere forwards topic creation to the controller on the client's behalf, so that it counts toward
+// the client's quota.
 func (s *session) autoCreateElsewhere(c *call, specs []controller.TopicSpec) error {
 	q := wire.NewCreateTopicsRequest()
 	q.TimeoutMs = autoCreateMillis

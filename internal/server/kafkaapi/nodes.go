@@ -14,9 +14,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// IsNode reports whether a connection by a listener may bring what only nodes ask. As
-// long as nobody has to log in, that is one by a listener that nodes have to themselves
-// or, where they share theirs with clients, one from this machine.
+// IsNode reports whether a connection without authentication may send node requests. It must arrive on a listener
+// reserved for nodes or, if nodes share their listener with clients, come from this machine.
 func IsNode(c *config.Cluster, conn *listener.Conn, name string) bool {
 	return c.IsForNodes(name) || !c.OwnListener && isLocal(conn.RemoteAddr(), conn.LocalAddr())
 }
@@ -45,15 +44,16 @@ func (s *session) isPeer() bool {
 	return s.isNodeByAddress(isWay)
 }
 
-// claimsNode reports whether the client is a node by its own word, or by where it came in.
+// claimsNode reports whether the client identifies itself as a node or uses a listener for nodes.
 func (s *session) claimsNode() bool {
 	return s.software.name == peers.SoftwareName || s.opts.Config.Cluster.IsForNodes(s.listener)
 }
 
 var errShutOut = errors.New("api: the cluster is secured, and its nodes have the cluster.key")
 
-// isShutOut reports whether the client comes as a node, or by their own listener, without the key of a cluster that
-// wants it. Other listeners that are named for nodes may be those of clients, too, and nodes do not use them.
+// isShutOut reports whether the cluster requires its key, and a client without it identifies itself as a node or
+// uses the nodes' own listener. Other listeners configured for nodes are exempt, because clients may share them and
+// nodes do not use them.
 func (s *session) isShutOut() bool {
 	return s.opts.Trust.Step() == clustertls.RefusePlain && !s.isPeer() &&
 		(s.software.name == peers.SoftwareName || s.listener == s.nodeDoor.Name && s.claimsNode())
@@ -63,14 +63,14 @@ func (s *session) isShutOut() bool {
 func isLocal(remote, local net.Addr) bool {
 	r, ok := remote.(*net.TCPAddr)
 	if !ok {
-		return true // It has no network.
+		return true // Not a network connection.
 	}
 	l, ok := local.(*net.TCPAddr)
 	return r.IP.IsLoopback() || ok && r.IP.Equal(l.IP)
 }
 
-// isAdvertised reports whether a connection is told of an operation. Those of nodes
-// would confuse clients. A node is told before it logs in.
+// isAdvertised reports whether ApiVersions lists an API on this connection. Node APIs would confuse clients. A node
+// sees them before it authenticates.
 func (s *session) isAdvertised(op *operation) bool {
 	if s.isShutOut() {
 		return op.key == wire.ApiVersionsKey
@@ -78,13 +78,13 @@ func (s *session) isAdvertised(op *operation) bool {
 	return !op.nodes || s.claimsNode() && (s.own != nil || s.isPeer() && !s.isForControllersOnly(op.key))
 }
 
-// isNode reports whether a node of ours is connected.
+// isNode reports whether the peer is a Barnabas node.
 func (s *session) isNode() bool { return s.software.name == peers.SoftwareName && s.isPeer() }
 
-// ofNode makes an operation of two: one for nodes of ours, one for clients.
+// ofNode combines two handlers: one for Barnabas nodes and one for clients.
 func ofNode(node, client func(*session, *call)) func(*session, *call) {
 	return func(s *session, c *call) {
-		if s.isNode() && c.envelope == nil { // Else a client asks, by way of a node.
+		if s.isNode() && c.envelope == nil { // An envelope carries a client's request.
 			node(s, c)
 			return
 		}
@@ -92,11 +92,11 @@ func ofNode(node, client func(*session, *call)) func(*session, *call) {
 	}
 }
 
-// serveNodes answers what only nodes ask.
+// serveNodes handles a request that only nodes send.
 func (s *session) serveNodes(c *call) { s.serveNode(c, s.reader.Offset()) }
 
-// serveNode answers the request whose body begins somewhere in the frame. That may
-// take long, so it does not hold up the reader.
+// serveNode handles a node request whose body starts at offset at of the frame. That can be slow, so it runs in its
+// own goroutine.
 func (s *session) serveNode(c *call, at int) {
 	if s.isForControllersOnly(c.Key) {
 		s.malformed(c.a, c.RequestHeader, errForControllersOnly)
@@ -116,7 +116,7 @@ func (s *session) serveNode(c *call, at int) {
 	p.park()
 }
 
-// isOfMetadataLog reports whether a node asks for more of the metadata log.
+// isOfMetadataLog reports whether a Fetch is for the metadata log.
 func isOfMetadataLog(q *wire.FetchRequest) bool {
 	return len(q.Topics) == 1 && (q.Topics[0].TopicID == model.UUID(metadata.LogTopicID()) || q.Topics[0].Topic == metadata.LogTopic)
 }

@@ -1,9 +1,7 @@
 package kafkaapi
 
-// places finds where a key came first in a request, and so merges what a
-// client names twice. Few keys are searched one by one, since most requests
-// name a few partitions and must not cost a map; many are hashed, so that a
-// hostile request costs no quadratic time.
+// places numbers the distinct keys of a request, to merge duplicates. It searches a few keys linearly, so that
+// typical requests need no map, and hashes many, so that a hostile request cannot take quadratic time.
 type places[K comparable] struct {
 	few  []K
 	many map[K]int
@@ -13,8 +11,7 @@ type places[K comparable] struct {
 // fewPlaces is about where a map becomes faster than looking at all.
 const fewPlaces = 16
 
-// at returns the place of k, in the order of first mention, and whether k is
-// new.
+// at returns the index of k in order of first appearance, and whether k is new.
 func (p *places[K]) at(k K) (place int, isNew bool) {
 	if p.many == nil {
 		for i := range p.few {

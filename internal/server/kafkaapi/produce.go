@@ -14,11 +14,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// acksAll asks for an answer when the records are committed.
+// acksAll requests a response once the records are committed.
 const acksAll = -1
 
-// serveProduce appends batches in the order in which they came, and answers
-// when they are as safe as acks asks.
+// serveProduce appends batches in arrival order and responds once acks is satisfied.
 func (s *session) serveProduce(c *call) {
 	x := &s.produce
 	defer x.reset()
@@ -47,7 +46,7 @@ func (s *session) serveProduce(c *call) {
 	case p.acks == 0 && p.failed:
 		p.free()
 		s.stats.unanswered(c.Key)
-		c.a.Hangup() // The only way to tell a client that does not listen.
+		c.a.Hangup() // With acks=0, this is the only way to signal an error.
 	case p.acks == 0:
 		p.free()
 		s.stats.unanswered(c.Key)
@@ -64,11 +63,11 @@ type produceScratch struct {
 	request wire.ProduceRequest
 	wanted  []wantedBatch
 	topics  places[topicKey]
-	found   []*metadata.Topic // By place in topics; nil for what is not.
-	denied  []bool            // By place in topics.
+	found   []*metadata.Topic // Indexed like topics; nil for an unknown topic.
+	denied  []bool            // Indexed like topics.
 	parts   places[partKey]
-	// A batch is transactional. Nameless is that nobody may say so: the request does not tell whose
-	// transaction it is, or it is none of the client's.
+	// transactional means that some batch is transactional. nameless means that this is not allowed, because the
+	// transactional ID is missing or the client is not authorized for it.
 	transactional, nameless bool
 	verdicts                verdicts // Nil without a transaction.
 }
@@ -84,8 +83,7 @@ type topicKey struct {
 	id   model.TopicID
 }
 
-// collect lists the partitions of the request. Of one that is named twice, the
-// last batch counts, as in Kafka.
+// collect lists the partitions of the request. If one appears twice, the last batch applies, as in Kafka.
 func (x *produceScratch) collect() {
 	for i := range x.request.TopicData {
 		t := &x.request.TopicData[i]
@@ -103,13 +101,13 @@ func (x *produceScratch) collect() {
 	}
 }
 
-// transactional looks at a batch that nobody has checked yet.
+// transactional reports whether an unvalidated batch is transactional.
 func transactional(records []byte) bool {
 	b := record.Batch(records)
 	return len(b) >= record.HeaderSize && b.Magic() == record.MagicV2 && b.IsTransactional()
 }
 
-// reset forgets the request, and gives back what a large one took.
+// reset clears the request and frees the memory of a large one.
 func (x *produceScratch) reset() {
 	if cap(x.wanted) > keptParts || cap(x.request.TopicData) > keptTopics {
 		*x = produceScratch{}
@@ -129,7 +127,7 @@ func (x *produceScratch) reset() {
 	x.parts.reset()
 }
 
-// produceAnswer is the answer to one Produce, while it is made.
+// produceAnswer is a Produce response under construction.
 type produceAnswer struct {
 	session  *session
 	call     call
@@ -143,7 +141,7 @@ type produceAnswer struct {
 	alarm    alarm
 }
 
-// produceWait is a partition of the answer whose batch is not committed yet.
+// produceWait is a partition whose batch is not committed yet.
 type produceWait struct {
 	partition *partition.Partition
 	end       model.Offset
@@ -160,8 +158,7 @@ func (p *produceAnswer) begin(c *call, q *wire.ProduceRequest) {
 	p.waits, p.count = p.waits[:0], 0
 }
 
-// partition appends one batch. The names in an answer that may be parked must
-// not alias the frame.
+// partition appends one batch. Names in the response must not alias the frame, because it may be parked.
 func (p *produceAnswer) partition(c *call, x *produceScratch, w *wantedBatch) {
 	at, isNew := x.topics.at(topicKey{w.topic.Name, w.topic.TopicID})
 	if isNew {
@@ -189,7 +186,7 @@ func (p *produceAnswer) partition(c *call, x *produceScratch, w *wantedBatch) {
 	}
 }
 
-// begins begins the answer for a topic.
+// begins adds a topic to the response.
 func (p *produceAnswer) begins(c *call, x *produceScratch, asked *wire.ProduceRequestTopicProduceData) {
 	image := p.session.opts.Metadata.Image()
 	out := wire.Extend(&p.response.Responses)
@@ -268,7 +265,8 @@ func (p *produceAnswer) append(c *call, x *produceScratch, t *metadata.Topic, in
 	return nil
 }
 
-// leaderFirst is why a batch was refused. As in Kafka only the leader says what is wrong with it.
+// leaderFirst returns the error for a rejected batch. As in Kafka, a leadership error takes precedence over a
+// validation error.
 func leaderFirst(replica *partition.Partition, refused error) error {
 	if _, err := replica.State(model.NoEpoch); err != nil {
 		return err
@@ -276,8 +274,8 @@ func leaderFirst(replica *partition.Partition, refused error) error {
 	return refused
 }
 
-// tellsStart reports whether Kafka shows where the log starts beside an error:
-// only when it was found while the batch was being validated.
+// tellsStart reports whether Kafka returns the log start offset with an error. It does so only for errors found
+// during batch validation.
 func tellsStart(e wire.ErrorCode) bool {
 	switch e {
 	case wire.CorruptMessage, wire.MessageTooLarge, wire.RecordListTooLarge, wire.NotLeaderOrFollower, wire.KafkaStorageError,
@@ -301,7 +299,7 @@ func internalTopic(name string) bool {
 	return false
 }
 
-// refuse puts an error into a partition's answer.
+// refuse sets a partition's error in the response.
 func (p *produceAnswer) refuse(c *call, out *wire.ProduceResponsePartitionProduceResponse, err error) {
 	p.failed = true
 	p.session.stats.ProduceErrors.Add(1)
@@ -331,15 +329,14 @@ func (p *produceAnswer) refuse(c *call, out *wire.ProduceResponsePartitionProduc
 	}
 }
 
-// foreignTopic is what Kafka producers are told of a topic of Dafka producers.
+// foreignTopic is the error message for Kafka producers that write to a Dafka topic.
 const foreignTopic = "The topic belongs to Dafka producers, whose sequences are its offsets: nobody else can write to it."
 
-// leastProduceWait is how long the leader's own disk may take, whatever the
-// client's timeout: that is about other replicas, and Kafka's leader syncs, if
-// it is told to, before it looks at the clock.
+// leastProduceWait is the minimum time allowed for the leader's own disk. The client's timeout applies to
+// replication; a Kafka leader that is configured to fsync does so before it checks the timeout.
 const leastProduceWait = 5 * time.Second
 
-// park waits for the commit points.
+// park waits for the high watermarks to pass the appended batches.
 func (p *produceAnswer) park(timeoutMs int32) {
 	d := time.Duration(max(0, timeoutMs)) * time.Millisecond
 	now := p.session.opts.Now()
@@ -371,7 +368,7 @@ func (p *produceAnswer) Poll(*listener.Answer) {
 				continue
 			}
 			w.partition.ForgetCommit(p.call.a)
-			err = wire.RequestTimedOut // The records stay.
+			err = wire.RequestTimedOut // The records remain in the log.
 		}
 		if err != nil {
 			out := &p.response.Responses[w.topic].PartitionResponses[w.index]
@@ -414,5 +411,5 @@ func (p *produceAnswer) free() {
 	}
 }
 
-// keptTopics is how large an answer may be to be kept for the next one.
+// keptTopics is the most topics that a request may have for its memory to be reused.
 const keptTopics = 64

@@ -27,13 +27,12 @@ func (p *producerIDs) take() (model.ProducerID, bool) {
 	return p.next - 1, true
 }
 
-// more takes those that follow one that was taken, so that n are taken in all if
-// there are so many, and returns the end.
+// more extends an allocated ID to a range of up to n consecutive IDs, and returns the end of the range.
 func (p *producerIDs) more(first model.ProducerID, n int) (end model.ProducerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.next != first+1 {
-		return first + 1 // Somebody else was quicker.
+		return first + 1 // Another caller took the next ID.
 	}
 	p.next = max(p.next, min(p.end, first+model.ProducerID(n)))
 	return p.next

@@ -13,15 +13,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Versions of Produce (KIP-890): from the first on clients know
-// TRANSACTION_ABORTABLE, from the second on a write adds its partition to the
-// transaction; before, AddPartitionsToTxn has.
+// Produce versions of KIP-890. From the first, clients understand TRANSACTION_ABORTABLE. From the second, a write
+// adds its partition to the transaction without AddPartitionsToTxn.
 const (
 	firstAbortableProduce = 11
 	firstImplicitProduce  = 12
 )
 
-// verdicts are what is known of the partitions of a transactional request.
+// verdicts holds the verification result for each partition of a transactional request.
 type verdicts map[model.Partition]verdict
 
 type verdict struct {
@@ -34,8 +33,8 @@ func (v verdicts) of(topic string, index int32) (producerstate.Guard, error) {
 	return x.guard, x.err
 }
 
-// unverified is a batch whose transaction its coordinator does not vouch for,
-// in words that the client is shown.
+// unverified is the error, with a message for the client, for a batch whose transaction the coordinator did not
+// verify.
 type unverified struct {
 	code    wire.ErrorCode
 	message string
@@ -44,15 +43,12 @@ type unverified struct {
 func (u *unverified) Error() string { return u.message }
 func (u *unverified) Unwrap() error { return u.code }
 
-// verifyPatience is how long the coordinator of a transaction, here or on
-// another broker, has for its answer.
+// verifyPatience is the timeout for the transaction coordinator, whether local or remote.
 const verifyPatience = 30 * time.Second
 
-// verify asks the coordinator of the request's transaction about partitions in
-// which the transaction is not open: a batch that comes late must not begin one
-// that nobody ends. It waits for the answer, because what the connection sends
-// next must not overtake this request; that is once for each transaction and
-// partition.
+// verify checks with the transaction coordinator for partitions where the transaction is not open yet, so that a
+// late batch cannot start a hanging transaction. It blocks, because later requests on the connection must not
+// overtake this one. This happens once per transaction and partition.
 func (p *produceAnswer) verify(c *call, x *produceScratch) verdicts {
 	s, out := p.session, verdicts{}
 	by := supportOf(c.Version, firstAbortableProduce, firstImplicitProduce)
@@ -111,10 +107,9 @@ func (s *session) verification(at model.Partition, of record.Producer, by suppor
 	return verdict{guard, err}
 }
 
-// addPatiently asks, for clients whose writes add partitions, again while the
-// transaction before has yet to end: such a client goes on as soon as EndTxn is
-// answered, and markers are written after that. The pauses grow from a
-// millisecond, in which most transactions end.
+// addPatiently is askAdded with retries while the previous transaction is still completing. Only clients whose
+// writes add partitions need that: they continue as soon as EndTxn returns, before the markers are written. The
+// backoff starts at a millisecond, within which most transactions complete.
 func (s *session) addPatiently(question txn.Request, id string, by support) []wire.ErrorCode {
 	codes := s.askAdded(question, id, by)
 	if by != addsByWriting {
@@ -132,8 +127,7 @@ func (s *session) addPatiently(question txn.Request, id string, by support) []wi
 	return codes
 }
 
-// pause waits, which is not the request's own time, and reports whether the
-// connection is still there.
+// pause sleeps without charging the request time quota, and reports whether the connection is still open.
 func (s *session) pause(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -174,9 +168,8 @@ func (s *session) askAdded(question txn.Request, id string, by support) []wire.E
 	}
 }
 
-// produceCode says a coordinator's refusal in a way that producers of all ages
-// act rightly on: NOT_ENOUGH_REPLICAS is what all of them try again without
-// looking for another leader.
+// produceCode translates a coordinator error into one that all producer versions handle correctly. All of them
+// retry NOT_ENOUGH_REPLICAS without looking for a new leader.
 func produceCode(e wire.ErrorCode, by support) error {
 	switch e {
 	case wire.InvalidTxnState:

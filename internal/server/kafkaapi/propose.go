@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// propose waits for the metadata log as long as the client does. What decide returns
-// is kept after the answer: it must not point into the frame.
+// propose commits a metadata change within the client's timeout. The records that decide returns outlive the
+// response and must not alias the frame.
 func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
@@ -18,9 +18,9 @@ func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metad
 	return s.opts.Metadata.Propose(ctx, decide)
 }
 
-// decidedImage is all that has been decided, for a controller that looks before it proposes
-// or answers. The image that it acts on will not do: one that has just taken over may still
-// be opening the logs of older changes, and would deny what clients were told by the one before.
+// decidedImage returns the controller's latest image, for reads before a proposal or response. The applied image
+// will not do: a new controller may still be opening logs for older changes, and would contradict what its
+// predecessor told clients.
 func (s *session) decidedImage(timeoutMs int32) (image *metadata.Image, err error) {
 	err = s.propose(timeoutMs, func(newest *metadata.Image) ([]metadata.Record, error) {
 		image = newest
@@ -29,7 +29,7 @@ func (s *session) decidedImage(timeoutMs int32) (image *metadata.Image, err erro
 	return image, err
 }
 
-// left is what remains now of the time that a request gives.
+// left returns the remainder of a request's timeout.
 func (s *session) left(c *call, timeoutMs int32) int32 {
 	return int32(max(0, int64(timeoutMs)-s.opts.Now().Sub(c.began).Milliseconds()))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// describeQuorum tells who keeps the metadata log (KIP-595).
+// describeQuorum describes the metadata quorum (KIP-595).
 func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Response {
 	r := wire.NewDescribeQuorumResponse()
 	only := len(q.Topics) == 1 && q.Topics[0].TopicName == metadata.LogTopic &&
@@ -43,7 +43,7 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 	return r
 }
 
-// describeNodes tells where the voters are reached. A node alone has nobody to tell.
+// describeNodes adds the voters' endpoints. A standalone broker reports none.
 func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
 	if s.opts.Cluster == nil {
 		wire.Extend(&r.Nodes).NodeID = int32(s.opts.Self)
@@ -63,7 +63,7 @@ func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
 	}
 }
 
-// keepers are the voters, and the nodes that are there for nothing else and have no vote at present.
+// keepers returns the voters, plus the controller-only nodes that are not currently voters.
 func (s *session) keepers(status quorum.Status) []quorum.Member {
 	all, image := status.Voters, s.opts.Metadata.Image()
 	for _, n := range image.Nodes() {
@@ -79,14 +79,15 @@ func (s *session) keepers(status quorum.Status) []quorum.Member {
 	return all
 }
 
-// quorumDirectories is the first DescribeQuorum that tells of directories, and of nodes (KIP-853).
+// quorumDirectories is the first DescribeQuorum version with directory IDs and nodes (KIP-853).
 const quorumDirectories = 2
 
 func (s *session) describeVoters(c *call, out *wire.DescribeQuorumResponsePartitionData) {
 	if s.opts.Cluster != nil {
 		status := s.opts.Cluster.Status()
 		named := c.Version >= quorumDirectories
-		// A change may be answered a moment before the status has it, and the node that forwarded it asks how far to catch up.
+		// A change may be acknowledged just before the status reflects it, and the forwarding node uses this offset
+		// to catch up.
 		committed := max(status.Committed, s.opts.Metadata.Image().End())
 		out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(status.Leader), int32(status.Epoch), int64(committed)
 		out.CurrentVoters, out.Observers = replicaStates(status.Voters, named && !isAlone(status)), replicaStates(status.Observers, named)
@@ -98,8 +99,8 @@ func (s *session) describeVoters(c *call, out *wire.DescribeQuorumResponsePartit
 	v.ReplicaID, v.LogEndOffset, v.LastFetchTimestamp, v.LastCaughtUpTimestamp = int32(s.opts.Self), end, now, now
 }
 
-// isAlone reports whether a node keeps the metadata log for itself: in Kafka, too, it
-// then has neither listeners nor a directory to tell of.
+// isAlone reports whether the quorum is a single node. Kafka, too, then reports neither listeners nor a directory
+// ID.
 func isAlone(s quorum.Status) bool { return len(s.Voters)+len(s.Observers) == 1 }
 
 func replicaStates(members []quorum.Member, named bool) (out []wire.DescribeQuorumResponseReplicaState) {

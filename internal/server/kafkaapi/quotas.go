@@ -85,7 +85,7 @@ func (s *session) alterClientQuotas(c *call, q *wire.AlterClientQuotasRequest) w
 	said := map[string]bool{}
 	for i := range changes {
 		key := changes[i].Key()
-		if said[key] { // One answer for each entity.
+		if said[key] { // One result per entity.
 			continue
 		}
 		said[key] = true
@@ -109,8 +109,8 @@ func (s *session) quotaAltered(c *call, change *controller.QuotaChange, err erro
 	}
 }
 
-// quotaChange translates; what it keeps does not alias the frame. Of a type
-// that is named twice the last name counts, as in Kafka.
+// quotaChange converts a request entry. The result does not alias the frame. If an entity type appears twice, the
+// last name applies, as in Kafka.
 func quotaChange(e *wire.AlterClientQuotasRequestEntryData) controller.QuotaChange {
 	var c controller.QuotaChange
 	var seen places[string]
@@ -135,14 +135,14 @@ func quotaChange(e *wire.AlterClientQuotasRequestEntryData) controller.QuotaChan
 	return c
 }
 
-// maxHosts is how many names of hosts one request may have looked up, and
-// hostTime how long each may take: the others are refused as unknown.
+// maxHosts limits the host name lookups per request, and hostTime the duration of each. Further names are rejected
+// as unknown.
 const (
 	maxHosts = 20
 	hostTime = 2 * time.Second
 )
 
-// lookUpHosts finds out which addresses of a change are hosts.
+// lookUpHosts records which IP entities of a change are valid addresses or host names.
 func (s *session) lookUpHosts(c controller.QuotaChange, hosts map[string]bool) {
 	for _, n := range c.Entity {
 		if n.Type != metadata.QuotaIP || n.Name == nil {
@@ -161,7 +161,7 @@ func (s *session) lookUpHosts(c controller.QuotaChange, hosts map[string]bool) {
 	}
 }
 
-// Quotas in force of an image, by kind: what metrics show of them.
+// Quotas returns the number of entities with a quota of each kind, for metrics.
 func (a *API) Quotas() (entities [quota.Kinds]int) {
 	a.opts.Metadata.Image().Quotas(func(q *metadata.Quota) bool {
 		for k := range quota.Kind(quota.Kinds) {

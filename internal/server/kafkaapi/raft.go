@@ -9,14 +9,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// controllerListener is the listener of controllers by its usual name. We have
-// none of our own.
+// controllerListener is the conventional name of the controller listener. Barnabas has no fixed name of its own.
 const controllerListener = "CONTROLLER"
 
-// addRaftVoter and removeRaftVoter change who keeps the metadata log (KIP-853),
-// in clusters whose kraft.version is 1. That of a node alone is 0. What is wrong
-// with the request itself is said first, as Kafka does. Nodes with all of the log
-// ask for a vote by themselves: who is added here goes before others.
+// addRaftVoter and removeRaftVoter change the voters of the metadata quorum (KIP-853). They need kraft.version 1; a
+// standalone node has 0. As in Kafka, an invalid request is reported first. Caught-up nodes ask to become voters on
+// their own, and a node added here takes precedence over them.
 func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Response {
 	r := wire.NewAddRaftVoterResponse()
 	code, text := s.checkVoter("Add", q.ClusterID, q.VoterID, q.VoterDirectoryID)
@@ -24,7 +22,7 @@ func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Respon
 		code, text = checkVoterListeners(q.Listeners)
 	}
 	if code == wire.None && s.hasVoters() {
-		q.ClusterID, q.Listeners = nil, nil // Where it is, it says itself.
+		q.ClusterID, q.Listeners = nil, nil // The node reports its own endpoints.
 		return s.askQuorum(c, q)
 	}
 	if code == wire.None {
@@ -50,8 +48,7 @@ func (s *session) removeRaftVoter(c *call, q *wire.RemoveRaftVoterRequest) wire.
 
 func (s *session) hasVoters() bool { return s.opts.Cluster != nil && !isAlone(s.opts.Cluster.Status()) }
 
-// askQuorum has the quorum answer, which may take some elections, and holds up no
-// other request.
+// askQuorum passes a request to the quorum in the background, because it may take several elections.
 func (s *session) askQuorum(c *call, q wire.Request) wire.Response {
 	p := s.coordinated(c)
 	s.serving.Go(func() { p.give(s.opts.Cluster.Serve(s.ctx, q)) })
@@ -84,7 +81,7 @@ func checkVoterListeners(list []wire.AddRaftVoterRequestListener) (wire.ErrorCod
 		strings.Join(endpoints, ", "), controllerListener)
 }
 
-// unregisterController forgets a node that only kept the metadata, and will not come back.
+// unregisterController removes the registration of a decommissioned controller-only node.
 func (s *session) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
 	r := wire.NewUnregisterControllerResponse()
 	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {

@@ -31,7 +31,7 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 		copy(errs, each)
 		return records, nil
 	})
-	if err != nil { // It is that of all.
+	if err != nil { // The error applies to every partition.
 		for i := range errs {
 			errs[i] = err
 		}
@@ -52,7 +52,7 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 // listPartitionReassignments tells which partitions are being moved.
 func (s *session) listPartitionReassignments(c *call, q *wire.ListPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewListPartitionReassignmentsResponse()
-	image, err := s.decidedImage(max(q.TimeoutMs, 1000)) // Who gives no time is answered, too, as a rule.
+	image, err := s.decidedImage(max(q.TimeoutMs, 1000)) // A request without a timeout should normally succeed too.
 	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
 	if err != nil {
 		return r

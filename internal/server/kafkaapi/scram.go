@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// describeScram tells whose SCRAM credentials there are (KIP-554), without the
-// credentials. Tools that show a user's quotas ask for these, too.
+// describeScram lists users' SCRAM mechanisms and iteration counts (KIP-554), never the credentials. Tools that
+// describe a user's quotas send this request too.
 func (s *session) describeScram(_ *call, q *wire.DescribeUserScramCredentialsRequest) wire.Response {
 	r := wire.NewDescribeUserScramCredentialsResponse()
 	users, all := s.opts.Metadata.Image().ScramUsers()
@@ -40,7 +40,7 @@ func (s *session) describeScram(_ *call, q *wire.DescribeUserScramCredentialsReq
 	return r
 }
 
-// alterScram gives users passwords, or takes them away.
+// alterScram sets or deletes SCRAM credentials.
 func (s *session) alterScram(c *call, q *wire.AlterUserScramCredentialsRequest) wire.Response {
 	r := wire.NewAlterUserScramCredentialsResponse()
 	var results []controller.ScramResult
@@ -48,7 +48,7 @@ func (s *session) alterScram(c *call, q *wire.AlterUserScramCredentialsRequest) 
 		records, results = controller.AlterScram(image, q)
 		return records, nil
 	})
-	if err != nil && len(results) == 0 { // There was nobody to decide.
+	if err != nil && len(results) == 0 { // No controller handled the request.
 		for _, u := range q.Upsertions {
 			results = append(results, controller.ScramResult{User: u.Name})
 		}

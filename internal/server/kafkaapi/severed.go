@@ -13,18 +13,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A node that no controller has answered for a session does not know what has become of its
-// partitions. Where all the others that are in sync still copy from it, nobody else leads.
-// Else somebody may, or they are dead: it cannot tell. So it takes no records, which would be
-// lost or never be acknowledged. It gives readers what is committed, which stays so, and
-// sends who has all of that to look for another leader.
+// A node is isolated ("severed") when no controller has acknowledged it for a session timeout. It then cannot know
+// the state of its partitions. If all other in-sync replicas still fetch from it, no other leader can exist.
+// Otherwise they may have a new leader or be down, and the node cannot tell which. It then rejects writes, which
+// would be lost or never acknowledged. It still serves committed records, which remain committed, and sends
+// consumers that have read them all to look for another leader.
 
-// copiers knows when each node copied from this one last.
+// copiers tracks when each follower last fetched from this node.
 type copiers struct {
 	last sync.Map // Of model.NodeID: *atomic.Int64, nanoseconds since 1970.
 }
 
-// heard notes that a follower asks, if it is a node of the cluster.
+// heard records a fetch from a follower, if it is a registered broker.
 func (c *copiers) heard(f isr.Follower, image *metadata.Image, now time.Time) {
 	if f.ID == model.NoNode {
 		return
@@ -39,23 +39,21 @@ func (c *copiers) heard(f isr.Follower, image *metadata.Image, now time.Time) {
 	at.(*atomic.Int64).Store(now.UnixNano())
 }
 
-// since reports whether a node has copied since some time.
+// since reports whether a follower has fetched since t.
 func (c *copiers) since(id model.NodeID, t time.Time) bool {
 	at, ok := c.last.Load(id)
 	return ok && at.(*atomic.Int64).Load() >= t.UnixNano()
 }
 
-// isSevered reports whether no controller has answered this node for a session.
+// isSevered reports whether no controller has acknowledged this node for a session timeout.
 func (a *API) isSevered() bool { return a.opts.Severed != nil && a.opts.Severed() }
 
-// mayBeLedElsewhere reports whether others may have elected a leader for a partition, of
-// which a severed node would not know.
+// mayBeLedElsewhere reports whether a partition may have a new leader that an isolated node would not know of.
 func (a *API) mayBeLedElsewhere(p *metadata.Partition) bool {
 	return a.lacksFollower(p, a.opts.Config.Cluster.SessionTimeout)
 }
 
-// lacksFollower reports whether a replica that could be elected has not copied from this
-// node for some time.
+// lacksFollower reports whether an electable replica has not fetched from this node for the given time.
 func (a *API) lacksFollower(p *metadata.Partition, silence time.Duration) bool {
 	since := a.opts.Now().Add(-silence)
 	for _, members := range [][]model.NodeID{p.ISR, p.ELR} {
@@ -68,13 +66,13 @@ func (a *API) lacksFollower(p *metadata.Partition, silence time.Duration) bool {
 	return false
 }
 
-// doubting is a coordinator that does not answer for shards that may be led elsewhere. By
-// what it knows, a producer that went on there is fenced, which would be its end, and a group
-// has the offsets of before, to which a consumer would go back.
+// doubting is a Coordinator that rejects requests for shards that may have another leader. With stale state it
+// could fatally fence a producer that continued on the new coordinator, or rewind a consumer to old committed
+// offsets.
 type doubting struct {
 	Coordinator
 	api   *API
-	topic string // Whose partitions the shards are.
+	topic string // The coordinator's internal topic.
 }
 
 // Submit implements [Coordinator].
@@ -97,16 +95,16 @@ func (d doubting) doubts(shard int32) bool {
 	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.lacksFollower(t.Partitions[shard], d.patience())
 }
 
-// patience is how long a follower may be silent: two of its fetches, or a second. That is
-// less than for records, since followers go on copying until there is another leader, and
-// what is answered after that is wrong.
+// patience is how long a follower may be silent: two fetch waits, but at least a second. It is shorter than the
+// limit for records, because followers keep fetching until there is a new leader, and any response after that is
+// wrong.
 func (d doubting) patience() time.Duration {
 	c := &d.api.opts.Config.Cluster
 	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
 }
 
-// confirming holds an answer back until the followers have asked anew: then none of them had
-// another leader when it was made. A write needs no such thing, as it waits for them anyway.
+// confirming delays a response until the followers have fetched again, which proves that none had another leader
+// when it was built. Writes do not need this, because they wait for the followers anyway.
 func (d doubting) confirming(shard int32, done coordinator.Done) coordinator.Done {
 	return func(answer any, err error) {
 		if err != nil {
@@ -114,7 +112,7 @@ func (d doubting) confirming(shard int32, done coordinator.Done) coordinator.Don
 			return
 		}
 		time.AfterFunc(d.api.opts.Config.Cluster.Fetch.Wait+d.patience(), func() {
-			if !d.api.isSevered() || d.doubts(shard) { // Who is back may have heard of another leader.
+			if !d.api.isSevered() || d.doubts(shard) { // A node that has reconnected may have learned of another leader.
 				done(nil, coordinator.ErrNotCoordinator)
 				return
 			}

@@ -16,13 +16,12 @@ type Stats struct {
 	// ProducedBytes, ProducedRecords and ProducedBatches count what was appended;
 	// FetchedBytes counts record bytes handed to readers.
 	ProducedBytes, ProducedRecords, ProducedBatches, FetchedBytes atomic.Uint64
-	// ProduceErrors and FetchErrors count partitions answered with an error.
+	// ProduceErrors and FetchErrors count partitions that returned an error.
 	ProduceErrors, FetchErrors atomic.Uint64
 
-	// apis and errors are by the number of the API; those that Kafka has none of
-	// share the last one, which nobody is shown.
+	// apis and errors are indexed by API key. Out-of-range keys share the last slot, which is not exported.
 	apis [tallies]apiStats
-	// errors counts what was answered by API and code.
+	// errors counts returned errors by API and error code.
 	errors [tallies][maxCode]atomic.Uint64
 }
 
@@ -41,13 +40,13 @@ func tallyOf(k wire.Key) int {
 // leaves Kafka some to add.
 const maxCode = 160
 
-// apiStats counts one API. Most answers are given while the request is
-// handled; of the others, the wait is known apart from the work.
+// apiStats holds the counters of one API. Most responses are immediate. For delayed ones, waiting and processing
+// time are tracked separately.
 type apiStats struct {
 	received, requestBytes, answerBytes atomic.Uint64
 	unanswered                          atomic.Uint64   // acks=0, and those whose connection ended first.
-	direct                              histogram.Times // Whole time of those answered at once.
-	whole, worked, waited               histogram.Times // Of those that waited.
+	direct                              histogram.Times // Total time of immediate responses.
+	whole, worked, waited               histogram.Times // Times of delayed responses.
 }
 
 // received counts a request of so many bytes.
@@ -57,7 +56,7 @@ func (s *Stats) received(k wire.Key, bytes int) {
 	a.requestBytes.Add(uint64(bytes))
 }
 
-// answered counts an answer of so many bytes.
+// answered counts a response of the given size.
 func (s *Stats) answered(c *call, now time.Time, bytes int) {
 	a := &s.apis[tallyOf(c.Key)]
 	a.answerBytes.Add(uint64(bytes))
@@ -71,7 +70,7 @@ func (s *Stats) answered(c *call, now time.Time, bytes int) {
 	a.waited.Observe(whole - c.worked)
 }
 
-// unanswered counts a request that gets no answer.
+// unanswered counts a request that gets no response.
 func (s *Stats) unanswered(k wire.Key) { s.apis[tallyOf(k)].unanswered.Add(1) }
 
 func (s *Stats) failed(k wire.Key, e wire.ErrorCode) {
@@ -80,18 +79,17 @@ func (s *Stats) failed(k wire.Key, e wire.ErrorCode) {
 	}
 }
 
-// APIStats is what has become of the requests of one API.
+// APIStats is a snapshot of one API's request statistics.
 type APIStats struct {
 	Received                  uint64
 	RequestBytes, AnswerBytes uint64
 	Parked                    int64 // Received and not answered yet.
-	// Whole is from reading the request to its answer, Worked is of that without
-	// waiting for a sync, a timeout or other requests, and Waited is the rest, of
-	// those that had to.
+	// Whole is the time from reading a request to its response. Worked excludes waits for an fsync, a timeout or
+	// other requests. Waited is the remainder, for delayed responses only.
 	Whole, Worked, Waited histogram.Counts
 }
 
-// APIs calls each for every API that was asked.
+// APIs calls each for every API that has received a request.
 func (s *Stats) APIs(each func(k wire.Key, a *APIStats)) {
 	for i := range s.apis[:tallies-1] {
 		a := &s.apis[i]
@@ -110,9 +108,8 @@ func (s *Stats) APIs(each func(k wire.Key, a *APIStats)) {
 	}
 }
 
-// Errors calls each for every API and code that was answered; and, of the APIs
-// that we serve, for those codes of which a single one matters, before there is
-// one: a counter that appears with its first event cannot be seen to rise.
+// Errors calls each for every API and error code that has been returned. For supported APIs it also reports grave
+// codes at zero, because monitoring cannot see an increase in a counter that first appears with its first event.
 func (s *Stats) Errors(each func(k wire.Key, e wire.ErrorCode, n uint64)) {
 	var served [len(s.errors)]bool
 	for _, op := range operations() {
@@ -134,7 +131,7 @@ func (s *Stats) Errors(each func(k wire.Key, e wire.ErrorCode, n uint64)) {
 // grave reports errors of which a single one is worth an alert.
 func grave(e wire.ErrorCode) bool { return e == wire.UnknownServerError || e == wire.KafkaStorageError }
 
-// logLimit lets through what strangers can provoke, a few lines in a while.
+// logLimit rate-limits log lines that clients can trigger.
 type logLimit struct {
 	now func() time.Time
 	mu  sync.Mutex

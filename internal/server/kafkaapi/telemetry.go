@@ -44,8 +44,8 @@ func (m *clientMetrics) init(maxBytes int) {
 	m.totals.Totals = clientmetrics.NewTotals()
 }
 
-// subscribe takes over the subscriptions of an image, unless a newer one was
-// here. One that cannot be read is nobody's.
+// subscribe applies an image's subscriptions, unless a newer image was already applied. Invalid subscriptions are
+// ignored.
 func (a *API) subscribe(image *metadata.Image) {
 	m := &a.metrics
 	m.clients.Lock()
@@ -79,7 +79,7 @@ func (s *session) identity(c *call, id model.UUID) clientmetrics.Identity {
 // software is what a client said of itself (KIP-511).
 type software struct{ name, version string }
 
-// unknownSoftware is what a client runs that has said nothing.
+// unknownSoftware stands for a client that has not reported its software.
 const unknownSoftware = "unknown"
 
 func (s *session) introduce(q *wire.ApiVersionsRequest) {
@@ -152,8 +152,8 @@ func (s *session) pushTelemetry(c *call, q *wire.PushTelemetryRequest) wire.Resp
 	return r
 }
 
-// addMetrics reads a push and adds it to the totals. What it unpacks to is
-// bounded as the push itself is, as in Kafka.
+// addMetrics decodes a push and adds it to the totals. As in Kafka, the size limit also applies after
+// decompression.
 func (s *session) addMetrics(q *wire.PushTelemetryRequest, who *clientmetrics.Identity, has func(string) bool) error {
 	m := &s.metrics
 	now := s.opts.Now()
@@ -213,8 +213,8 @@ func (a *API) ClientInstances() int {
 	return a.metrics.clients.Len()
 }
 
-// ClientMetrics is what clients pushed, all together, and how many points were
-// dropped because there was no place for them, or not asked for.
+// ClientMetrics returns the aggregated client metrics, and the numbers of points that were dropped or not
+// requested.
 func (a *API) ClientMetrics(now time.Time) (all []clientmetrics.Total, dropped, unasked uint64) {
 	a.metrics.totals.Lock()
 	defer a.metrics.totals.Unlock()

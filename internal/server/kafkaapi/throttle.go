@@ -15,11 +15,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// anonymous is who everybody is where nobody has to log in.
+// anonymous is the user name of unauthenticated clients.
 const anonymous = "ANONYMOUS"
 
-// throttle enforces the quotas of users and clients. Who has to wait is
-// answered at once, told for how long, and not read meanwhile (KIP-219).
+// throttle enforces user and client quotas. A throttled client gets its response at once, with the throttle time,
+// and its connection is muted for that time (KIP-219).
 type throttle struct {
 	produce, fetch, request meter
 	mutation                mutationMeter
@@ -28,15 +28,15 @@ type throttle struct {
 	end model.Offset // Of the newest image whose limits are enforced.
 }
 
-// meter is one of quota's meters, for many at once.
+// meter is a quota.Meter that is safe for concurrent use.
 type meter struct {
-	on atomic.Bool // Whether anybody is limited: usually nobody is, and that must cost nothing.
+	on atomic.Bool // Whether any quota is set. Usually none is, and that case must cost nothing.
 	mu sync.Mutex
 	m  *quota.Meter
 	throttled
 }
 
-// throttled counts who had to wait, and how long together.
+// throttled counts throttled responses and their total throttle time.
 type throttled struct{ Answers, Nanos atomic.Uint64 }
 
 func (t *throttled) count(wait time.Duration) {
@@ -46,7 +46,7 @@ func (t *throttled) count(wait time.Duration) {
 	}
 }
 
-// init makes the meters. Before, nobody is limited.
+// init creates the meters, without quotas.
 func (t *throttle) init(cfg *config.Broker, now time.Time) {
 	t.end = -1
 	w := quota.Window{Samples: cfg.QuotaSamples, Length: cfg.QuotaSample}
@@ -54,7 +54,7 @@ func (t *throttle) init(cfg *config.Broker, now time.Time) {
 	t.mutation.m = quota.NewMutations(quota.Window{Samples: cfg.MutationSamples, Length: cfg.MutationSample}, now)
 }
 
-// set enforces what an image says, unless a newer one was here.
+// set applies an image's quotas, unless a newer image was already applied.
 func (t *throttle) set(image *metadata.Image) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -76,7 +76,7 @@ func (t *throttle) set(image *metadata.Image) {
 	t.mutation.on.Store(!l.None())
 }
 
-// charge counts what a client uses and returns how long it has to wait.
+// charge records a client's usage and returns its throttle time.
 func (m *meter) charge(now time.Time, user, client string, v float64) time.Duration {
 	if !m.on.Load() {
 		return 0
@@ -95,7 +95,7 @@ func (m *meter) refund(now time.Time, user, client string, v float64) {
 	m.mu.Unlock()
 }
 
-// largest bounds n by what a client may use at once without being sure to wait.
+// largest caps n at what a client can use at once without certainly being throttled.
 func (m *meter) largest(user, client string, n int) int {
 	if !m.on.Load() {
 		return n
@@ -137,8 +137,8 @@ func (m *mutationMeter) clients() int {
 	return m.m.Clients()
 }
 
-// named returns the client's id in memory of its own, where somebody will need
-// it after the frame is gone: to charge it.
+// named returns a copy of the client ID for charging quotas after the frame is released, or "" if no quota needs
+// it.
 func (s *session) named(client string) string {
 	if !s.throttle.fetch.on.Load() && !s.throttle.request.on.Load() {
 		return ""
@@ -149,8 +149,8 @@ func (s *session) named(client string) string {
 	return s.client
 }
 
-// mute keeps the connection of a call silent, and remembers what to tell it. That of
-// another node stays: it has other clients, too.
+// mute records a call's throttle time and mutes its connection. A forwarding node's connection is not muted,
+// because it carries other clients too.
 func (c *call) mute(wait time.Duration) {
 	if wait <= 0 {
 		return
@@ -165,7 +165,7 @@ func (s *session) chargeProduce(c *call) {
 	c.mute(s.throttle.produce.charge(c.began, c.user, c.client, float64(c.bytes)))
 }
 
-// chargeTime counts the time that an answer took to make.
+// chargeTime charges a request's processing time to the request quota.
 func (s *session) chargeTime(c *call, now time.Time) {
 	if s.throttle.request.on.Load() && !c.free && (c.envelope != nil || !s.isNode()) {
 		c.mute(s.throttle.request.charge(now, c.user, c.client, percent(c.work(now))))
@@ -175,8 +175,7 @@ func (s *session) chargeTime(c *call, now time.Time) {
 // percent is how much of a second of one core it was, in percent (KIP-124).
 func percent(d time.Duration) float64 { return 100 * d.Seconds() }
 
-// tell writes into an answer how long its client has to wait. Only such answers
-// pay for the field being looked up by its name.
+// tell sets the throttle time in a response. Only throttled responses pay for the reflection.
 func (c *call) tell(r wire.Response) {
 	if c.wait <= 0 {
 		return
@@ -194,26 +193,25 @@ func toldIn(r wire.Response) time.Duration {
 	return 0
 }
 
-// mutations is what one request may change, by its client's quota (KIP-599).
+// mutations applies the controller mutation quota to one request (KIP-599).
 type mutations struct {
 	session *session
 	user    string
-	client  string // In memory of its own: it may be charged after the request was given up.
+	client  string // A copy, because it may be charged after the request was abandoned.
 	strict  bool
 
 	mu    sync.Mutex
 	until time.Time
 }
 
-// mutations begins a request that changes topics. From some version on, clients
-// know the error of quotas and are refused what is too much; older ones get
-// everything and wait afterwards.
+// mutations starts quota tracking for a request that changes topics. From version strictFrom on, clients understand
+// THROTTLING_QUOTA_EXCEEDED and excess changes are rejected. Older clients succeed and are throttled afterwards.
 func (s *session) mutations(c *call, strictFrom int16) *mutations {
 	return &mutations{session: s, user: c.user, client: strings.Clone(c.client), strict: c.Version >= strictFrom}
 }
 
-// charge counts partitions that are about to be made or deleted. An error says
-// that they must not be.
+// charge records partitions that are about to be created or deleted. An error means that the change must be
+// rejected.
 func (m *mutations) charge(partitions int) error {
 	s := m.session
 	now := s.opts.Now()
@@ -229,14 +227,14 @@ func (m *mutations) charge(partitions int) error {
 	return nil
 }
 
-// rules are the node's, under this quota.
+// rules returns the node's controller rules with this quota applied.
 func (m *mutations) rules() controller.Rules {
 	r := m.session.opts.Rules
 	r.Charge = m.charge
 	return r
 }
 
-// end makes the client of a request wait for what it has changed.
+// end throttles the client for the request's changes.
 func (m *mutations) end(c *call) {
 	m.mu.Lock()
 	wait := m.until.Sub(m.session.opts.Now())
@@ -247,15 +245,15 @@ func (m *mutations) end(c *call) {
 	}
 }
 
-// Throttled is what one kind of quota has done.
+// Throttled holds the statistics of one kind of quota.
 type Throttled struct {
 	Kind    quota.Kind
-	Answers uint64        // To clients that had to wait.
-	Wait    time.Duration // All of them together.
-	Clients int           // Whose use is counted now.
+	Answers uint64        // Throttled responses.
+	Wait    time.Duration // Total throttle time.
+	Clients int           // Clients currently tracked.
 }
 
-// Throttled tells what the quotas have done.
+// Throttled returns the statistics of each kind of quota.
 func (a *API) Throttled() []Throttled {
 	t := &a.throttle
 	of := func(k quota.Kind, x *throttled, clients int) Throttled {

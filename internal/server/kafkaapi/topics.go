@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// createTopics makes topics, or only says whether it would.
+// createTopics creates topics, or only validates the request.
 func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Response {
 	r := wire.NewCreateTopicsResponse()
 	specs := make([]controller.TopicSpec, 0, len(q.Topics))
@@ -22,7 +22,7 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 		named[q.Topics[i].Name]++
 	}
 	for i := range q.Topics {
-		if named[q.Topics[i].Name] == 1 && !s.mayCreate(c, q.Topics[i].Name) { // The controller refuses the others, whoever asks.
+		if named[q.Topics[i].Name] == 1 && !s.mayCreate(c, q.Topics[i].Name) { // The controller rejects duplicates regardless of authorization.
 			x := wire.Extend(&r.Topics)
 			x.Name, x.ErrorCode, x.ErrorMessage = q.Topics[i].Name, int16(wire.TopicAuthorizationFailed), new("Authorization failed.")
 			continue
@@ -46,7 +46,7 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 		}
 		return records, err
 	})
-	if err != nil { // None was made.
+	if err != nil { // No topic was created.
 		for i := range specs {
 			x := wire.Extend(&r.Topics)
 			x.Name, x.ErrorCode, x.ErrorMessage = specs[i].Name, s.codeOf(err, c), message(err)
@@ -67,7 +67,7 @@ const (
 	strictCreatePartitions = 3
 )
 
-// topicSpec translates; what it keeps does not alias the frame.
+// topicSpec converts a requested topic. The result does not alias the frame.
 func topicSpec(t *wire.CreateTopicsRequestCreatableTopic) controller.TopicSpec {
 	spec := controller.TopicSpec{Name: strings.Clone(t.Name), Partitions: t.NumPartitions, Replication: t.ReplicationFactor}
 	for _, a := range t.Assignments {
@@ -106,7 +106,7 @@ func (s *session) topicCreated(c *call, t *controller.TopicCreated, out *wire.Cr
 		x := wire.Extend(&out.Configs)
 		x.Name, x.Value, x.ReadOnly, x.IsSensitive, x.ConfigSource = e.Name, e.Value, e.ReadOnly, e.Sensitive, int8(e.Source)
 		if text, ok := t.Configs[e.Name]; ok {
-			x.Value = &text // As it was written; DescribeConfigs tidies.
+			x.Value = &text // As written; DescribeConfigs normalizes it.
 		}
 	}
 }
@@ -117,11 +117,10 @@ type deletion struct {
 	id     model.TopicID
 	err    error
 	byName bool // The id was looked up.
-	merged bool // It is answered under its name.
+	merged bool // Its result is reported under its name.
 }
 
-// deleteTopics removes topics by name or, from version 6 on, by id. All that
-// may go goes in one change.
+// deleteTopics deletes topics by name or, from version 6 on, by ID. All valid deletions are one metadata change.
 func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Response {
 	var asked []deletion
 	for i := range q.TopicNames {
@@ -134,7 +133,7 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 		return s.deleted(c, asked, deletionDisabled(c.Version))
 	}
 	if q.TimeoutMs <= 0 {
-		return s.deleted(c, asked, wire.RequestTimedOut) // Kafka has looked for none by then.
+		return s.deleted(c, asked, wire.RequestTimedOut) // Kafka times out before it looks up any topic.
 	}
 	image, err := s.decidedImage(q.TimeoutMs)
 	if err != nil {
@@ -163,14 +162,14 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 	for i := range asked {
 		if d := &asked[i]; d.err == nil && err == nil {
 			if d.err = refused[d.id]; d.byName && errors.Is(d.err, controller.ErrUnknownTopicID) {
-				d.err = unknownTopic() // Another was quicker.
+				d.err = unknownTopic() // Another request deleted it first.
 			}
 		}
 	}
 	return s.deleted(c, asked, err)
 }
 
-// deletionDisabled is what clients are told that may know the code or not.
+// deletionDisabled returns TOPIC_DELETION_DISABLED, or INVALID_REQUEST for versions that predate it.
 func deletionDisabled(version int16) error {
 	if version < 3 {
 		return wire.InvalidRequest
@@ -178,7 +177,7 @@ func deletionDisabled(version int16) error {
 	return wire.TopicDeletionDisabled
 }
 
-// deleted answers; err is that of all topics that had none of their own.
+// deleted builds the response. err applies to all topics without their own error.
 func (s *session) deleted(c *call, asked []deletion, err error) wire.Response {
 	r := wire.NewDeleteTopicsResponse()
 	for i := range asked {
@@ -195,8 +194,7 @@ func (s *session) deleted(c *call, asked []deletion, err error) wire.Response {
 	return r
 }
 
-// resolveDeletions finds the topics, and refuses what is unknown or said twice:
-// then nothing of it is deleted.
+// resolveDeletions resolves the topics and rejects unknown and duplicate ones, which are not deleted.
 func (s *session) resolveDeletions(c *call, asked []deletion, image *metadata.Image) []deletion {
 	var (
 		refused, byID, byName []deletion
@@ -242,7 +240,7 @@ func (s *session) resolveDeletions(c *call, asked []deletion, image *metadata.Im
 	return slices.Concat(refused, byID, byName)
 }
 
-// findName finds a topic by its id. Who may not see it is not told its name.
+// findName resolves a topic ID. It withholds the name if the caller may not describe the topic.
 func (s *session) findName(c *call, d *deletion, image *metadata.Image) {
 	if d.err != nil {
 		return

@@ -12,12 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// txnQuestion is what the shard of a transactional id is asked.
+// txnQuestion builds the input for a transactional ID's shard.
 func txnQuestion(c *call, body wire.Request) txn.Request {
 	return txn.Request{Body: body, Version: c.Version, Bytes: readBytes * c.bytes}
 }
 
-// askProducer is askTxn for who may write with the transactional id.
+// askProducer is askTxn after checking WRITE on the transactional ID.
 func (s *session) askProducer(c *call, id string, in txn.Request, refused func(wire.ErrorCode) wire.Response) {
 	if !s.may(c, acl.Write, acl.TransactionalID, id) {
 		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
@@ -36,8 +36,8 @@ func (s *session) askTxn(c *call, id string, in txn.Request, refused func(wire.E
 	s.ask(c, s.opts.Transactions, shard, in, refused)
 }
 
-// initProducerID gives a producer its id: an idempotent one by itself, a
-// transactional one by its coordinator.
+// initProducerID assigns a producer ID: directly for an idempotent producer, through the coordinator for a
+// transactional one.
 func (s *session) initProducerID(c *call, q *wire.InitProducerIDRequest) {
 	refused := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewInitProducerIDResponse()
@@ -99,8 +99,8 @@ func (s *session) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest)
 	s.askTxn(c, q.V3AndBelowTransactionalID, txnQuestion(c, q), refused)
 }
 
-// unknownPartitions says what is wrong with the partitions of a transaction: nothing is attempted when
-// one does not exist, or one may not write to it. It is nil if all is well.
+// unknownPartitions returns per-partition errors if any partition is unknown or unauthorized, in which case none is
+// attempted. Otherwise it returns nil.
 func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) func(string, int32) wire.ErrorCode {
 	image := s.opts.Metadata.Image()
 	denied, missing := map[string]bool{}, false
@@ -132,7 +132,7 @@ func exists(image *metadata.Image, topic string, partition int32) bool {
 	return t != nil && partition >= 0 && int(partition) < len(t.Partitions)
 }
 
-// addResults answers for each partition.
+// addResults builds a result for each partition.
 func addResults(topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, code func(topic string, partition int32) wire.ErrorCode) (out []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult) {
 	for i := range topics {
 		x := wire.Extend(&out)
@@ -219,10 +219,10 @@ func (s *session) endTxn(c *call, q *wire.EndTxnRequest) {
 	})
 }
 
-// listTransactions asks all shards. The pattern of transactional ids is for us:
-// to match many long ones takes time, which shards do not have.
+// listTransactions queries all shards. It applies the transactional ID pattern itself, because matching many long
+// IDs would block a shard.
 func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
-	// A machine that knows no transaction judges the filters.
+	// An empty state machine validates the filters.
 	whole := txn.New(txn.Options{}).Handle(s.opts.Now(), 1, txnQuestion(c, q)).Replies[0].Answer.(*wire.ListTransactionsResponse)
 	matches, err := txn.Matcher(q)
 	if whole.ErrorCode != 0 || err != nil {

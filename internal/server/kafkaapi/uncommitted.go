@@ -7,8 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// leastCommitWait is how long the leader's own disk may take until it has what
-// was there when a request came.
+// leastCommitWait is how long a request waits for the leader's own disk to commit earlier records.
 const leastCommitWait = 5 * time.Second
 
 // followerGrace is how long a request waits for followers to replicate what the leader had when
@@ -16,9 +15,8 @@ const leastCommitWait = 5 * time.Second
 // is, which is what Kafka does at once.
 const followerGrace = 200 * time.Millisecond
 
-// uncommitted is a partition that has records below an offset, and not all of them
-// committed, when a request comes that asks about them. A producer with acks=1
-// has been answered by then, and who asks after that must find its records.
+// uncommitted is a partition with uncommitted records below an offset when a request about them arrives. An acks=1
+// producer may already have its acknowledgement, so the request must see those records.
 type uncommitted struct {
 	replica *partition.Partition
 	end     model.Offset
@@ -27,11 +25,11 @@ type uncommitted struct {
 	replicated bool
 }
 
-// everything stands for where a log ends.
+// everything stands for the log end offset.
 const everything = partition.ToCommitted
 
-// addUncommitted adds a partition to a list, if what it has below an offset is
-// not all committed and can be.
+// addUncommitted appends a partition to all if it has uncommitted records below an offset and is able to commit
+// them.
 func addUncommitted(all []uncommitted, replica *partition.Partition, below model.Offset) []uncommitted {
 	state, err := replica.State(model.NoEpoch)
 	if below == everything {
@@ -43,7 +41,7 @@ func addUncommitted(all []uncommitted, replica *partition.Partition, below model
 	return append(all, uncommitted{replica, below, state.Epoch, state.Replicated})
 }
 
-// bell is rung when a partition may have got as far as somebody waits for.
+// bell signals that a partition may have reached the awaited offset.
 type bell chan struct{}
 
 // Wake rings. See [partition.Waker].

@@ -13,13 +13,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// support is what a client knows of KIP-890.
+// support is a client's level of support for KIP-890.
 type support uint8
 
 const (
 	oldErrors     support = iota
-	knowsAbort            // It takes TRANSACTION_ABORTABLE.
-	addsByWriting         // It leaves it to its writes to add partitions.
+	knowsAbort            // It understands TRANSACTION_ABORTABLE.
+	addsByWriting         // Its writes add partitions implicitly.
 )
 
 func supportOf(version, abort, adds int16) support {
@@ -32,11 +32,10 @@ func supportOf(version, abort, adds int16) support {
 	return oldErrors
 }
 
-// brokersAdd is the version of AddPartitionsToTxn by which brokers ask.
+// brokersAdd is the AddPartitionsToTxn version that brokers send.
 const brokersAdd = 5
 
-// addQuestion asks a transaction's coordinator whether partitions are part of
-// it, or makes them so.
+// addQuestion builds the request that verifies that partitions are in a transaction, or adds them.
 func addQuestion(id string, producer int64, epoch int16, by support, partitions []model.Partition) txn.Request {
 	q := wire.NewAddPartitionsToTxnRequest()
 	t := wire.Extend(&q.Transactions)
@@ -76,7 +75,7 @@ func (s *session) submitAdded(shard int32, question txn.Request, done coordinato
 	return nil
 }
 
-// addedCode is what became of the only partition of an addQuestion.
+// addedCode returns the result of an addQuestion with one partition.
 func addedCode(answer any, err error, by support) wire.ErrorCode {
 	codes := addedCodes(answer, err, by)
 	if len(codes) != 1 {
@@ -85,8 +84,8 @@ func addedCode(answer any, err error, by support) wire.ErrorCode {
 	return codes[0]
 }
 
-// addedCodes is what became of the partitions of an addQuestion, in its order,
-// as the client may be told. An error of the shard is one code for all.
+// addedCodes returns the results of an addQuestion in request order, translated for the client. A shard error
+// yields one code for all partitions.
 func addedCodes(answer any, err error, by support) (codes []wire.ErrorCode) {
 	if err != nil {
 		return []wire.ErrorCode{code(err)}
@@ -101,7 +100,7 @@ func addedCodes(answer any, err error, by support) (codes []wire.ErrorCode) {
 	return codes
 }
 
-// clientCode is a coordinator's code for a producer, which knows other ones.
+// clientCode translates a coordinator's error code into one that the producer understands.
 func clientCode(e wire.ErrorCode, by support) wire.ErrorCode {
 	switch {
 	case e == wire.ProducerFenced:
@@ -112,17 +111,15 @@ func clientCode(e wire.ErrorCode, by support) wire.ErrorCode {
 	return e
 }
 
-// Versions of TxnOffsetCommit (KIP-890): from the first on clients know
-// TRANSACTION_ABORTABLE, from the second on a commit adds its group to the
-// transaction; before, AddOffsetsToTxn has.
+// TxnOffsetCommit versions of KIP-890. From the first, clients understand TRANSACTION_ABORTABLE. From the second, a
+// commit adds its group to the transaction without AddOffsetsToTxn.
 const (
 	firstAbortableOffsets = 4
 	firstImplicitOffsets  = 5
 )
 
-// txnOffsetCommit commits offsets in a transaction. The transaction's
-// coordinator is asked first whether it is open here, or to make it so: offsets
-// that come late must not begin a transaction that nobody ends.
+// txnOffsetCommit commits offsets in a transaction. It first has the transaction coordinator verify or add the
+// offsets partition, so that a late commit cannot start a hanging transaction.
 func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 	switch {
 	case !s.may(c, acl.Write, acl.TransactionalID, q.TransactionalID):
@@ -205,8 +202,7 @@ func (s *session) confirm(at model.Partition, q *wire.TxnOffsetCommitRequest, g 
 	return wire.None
 }
 
-// offsetsCode is a partition's code in a coordinator's words, as Kafka
-// translates.
+// offsetsCode translates a partition error into a coordinator error, as Kafka does.
 func offsetsCode(e wire.ErrorCode) wire.ErrorCode {
 	switch e {
 	case wire.NetworkException:
