@@ -1,6 +1,6 @@
-// Package coordinator runs machines over replicated logs: it is the driver of
-// the coordinators of groups and of transactions. It never knows groups,
-// transactions, requests or sockets.
+// Package coordinator runs state machines over replicated logs. It is the
+// runtime of the group and transaction coordinators, but knows nothing of
+// groups, transactions, requests or sockets.
 //
 // A coordinator's state is spread over the partitions of one topic. Each
 // partition that this node leads is a shard: one goroutine, one [Machine], one
@@ -20,15 +20,15 @@
 //	                     ▼                                    ▼
 //	                   ended ◀────────────────────────────────┘
 //
-// The epoch is the fence. A shard of epoch 5 that wakes up when this node leads
-// again at 7 is refused by the log and ends; epoch 7 has a shard of its own,
-// which replays what epochs 5 and 6 have written.
+// The leader epoch fences old shards. If a shard of epoch 5 wakes up when this
+// node leads again in epoch 7, the log rejects its writes and it ends. Epoch 7
+// has its own shard, which replays what epochs 5 and 6 wrote.
 //
-// # The law
+// # Invariants
 //
-// A machine's durable state changes in Apply only. What Handle changes may be
-// lost with the next failover: members that wait, timers. So replaying the log
-// gives the same durable state, and so does replaying the log after it was
-// compacted. No reply, and nothing that a machine sends to others, leaves before
-// all that the machine had seen is committed.
+// A machine's durable state changes only in Apply. Whatever Handle changes,
+// such as waiting members and timers, may be lost in a failover. Replaying the
+// log, compacted or not, therefore yields the same durable state. No reply or
+// send leaves the shard until every record that the machine had seen is
+// committed.
 package coordinator

@@ -8,39 +8,34 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Errors of [Runtime.Submit], and of inputs that were taken and then lost.
+// Errors returned by [Runtime.Submit], or passed to accepted inputs that could not be completed.
 var (
-	// ErrNotCoordinator says that another node has the shard, or had it taken
-	// away from this one (NOT_COORDINATOR).
+	// ErrNotCoordinator means that this node does not lead the shard, or no longer does (NOT_COORDINATOR).
 	ErrNotCoordinator = errors.New("coordinator: not the coordinator")
 	// ErrLoading says that the shard is replaying its log
 	// (COORDINATOR_LOAD_IN_PROGRESS).
 	ErrLoading = errors.New("coordinator: loading")
-	// ErrUnavailable says that the shard could not write, or has too much to do
-	// (COORDINATOR_NOT_AVAILABLE).
+	// ErrUnavailable means that the shard could not write or is overloaded (COORDINATOR_NOT_AVAILABLE).
 	ErrUnavailable = errors.New("coordinator: not available")
 )
 
-// Token names an input whose reply is owed. 0 is an input that wants none.
+// Token identifies an input that awaits a reply. 0 means that no reply is wanted.
 type Token uint64
 
-// Machine decides for one shard. It is pure: no goroutine, lock, clock, or
-// chance of its own. The shard's goroutine alone calls it.
+// Machine is the state machine of one shard. It is deterministic, with no goroutines, locks, clock or randomness of
+// its own. Only the shard's goroutine calls it.
 type Machine interface {
-	// Handle takes an input, or nil when its deadline has passed, and says what
-	// follows. It does not change durable state: Apply does, with the records
-	// that Handle returns, before Handle is called again.
+	// Handle processes an input, or nil if the deadline has passed, and returns the effects. It does not change
+	// durable state. Apply does that with the returned records, before the next call to Handle.
 	Handle(now time.Time, to Token, in any) Effects
-	// Apply takes in one record, new or replayed. key and value are valid until
-	// it returns. What it cannot read, because a newer version wrote it, it
-	// skips; an error ends the shard.
+	// Apply applies one record, new or replayed. key and value are valid until it returns. It skips records of a
+	// newer version that it cannot read. An error ends the shard.
 	Apply(o Origin, key, value []byte) error
 	// ApplyMarker ends a producer's transaction in this partition.
 	ApplyMarker(o Origin, committed bool) error
-	// Loaded is called once, when the log was replayed and before the first
-	// Handle: timers of what was found begin now.
+	// Loaded is called once, after replay and before the first Handle. It starts the timers for the loaded state.
 	Loaded(now time.Time)
-	// Deadline is when Handle wants to be called with nil; zero is never.
+	// Deadline returns when Handle should be called with nil; zero means never.
 	Deadline() time.Time
 }
 
@@ -57,21 +52,19 @@ type Origin struct {
 // Sized is an input that takes memory while it waits for its shard.
 type Sized interface{ HeldBytes() int }
 
-// Effects are what follows from an input.
+// Effects is the result of handling an input.
 type Effects struct {
-	// Batches are appended in this order, each whole or not at all. One must
-	// not be larger than [Options.MaxBatch]: the machine sees to it. They are
-	// done with when the machine is called again.
+	// Batches are appended in order, each atomically. The machine must keep each within [Options.MaxBatch]. Their
+	// memory may be reused at the next call to the machine.
 	Batches []Batch
-	// Replies are given once all that the machine has seen is committed.
+	// Replies are delivered once every record that the machine has seen is committed.
 	Replies []Reply
-	// Sends are for the world outside of the shard, like the markers that a
-	// transaction's end asks for. They wait as replies do: what was not
-	// committed may not change other logs.
+	// Sends are messages out of the shard, such as requests to write transaction markers. They are delayed like
+	// replies, because uncommitted state must not affect other logs.
 	Sends []any
 }
 
-// Batch are records that belong together, or a marker.
+// Batch is a group of records that are written atomically, or a transaction marker.
 type Batch struct {
 	Records []Record
 	// Producer makes the records part of its transaction.
@@ -93,7 +86,7 @@ type Marker struct {
 // Record is a record to write. A nil Value deletes the key.
 type Record struct{ Key, Value []byte }
 
-// Reply answers an input, maybe one of long ago.
+// Reply is the response to an input, possibly a much earlier one.
 type Reply struct {
 	To     Token
 	Answer any
@@ -101,33 +94,31 @@ type Reply struct {
 
 // Log is what a shard needs of its partition.
 type Log interface {
-	// Append writes a batch, and returns one past its last offset. It refuses
-	// with an error that is [ErrNotCoordinator] unless epoch is still that of
-	// the leader and this node leads.
+	// Append writes a batch and returns the offset after it. It fails with [ErrNotCoordinator] unless this node is
+	// still the leader in epoch.
 	Append(epoch model.Epoch, b record.Batch) (end model.Offset, err error)
 	// Acknowledged reports whether all below end is committed. It fails with
 	// ErrNotCoordinator when the epoch is over.
 	Acknowledged(end model.Offset, epoch model.Epoch) (bool, error)
-	// AwaitCommitted calls Wake once when end is committed, or the epoch is
-	// over; it reports false, and calls nothing, if that is so already.
+	// AwaitCommitted calls Wake once, when end is committed or the epoch ends. If that has already happened, it
+	// returns false and does not call Wake.
 	AwaitCommitted(end model.Offset, epoch model.Epoch, w Waker) bool
 	// Replay calls each with all batches from the log's start on, and returns
 	// the log's end.
 	Replay(each func(record.Batch) error) (end model.Offset, err error)
 }
 
-// Admitter is a [Log] that keeps an eye on producers, as Kafka's partitions do.
+// Admitter is a [Log] that validates producer state, as Kafka's partitions do.
 type Admitter interface {
-	// Admit says whether Append will refuse a batch, or a marker, because of
-	// its producer. If so, nothing of the [Effects] happens, and who is answered
-	// with them is answered with the error: it is theirs alone, and no reason to
-	// load the shard again.
+	// Admit returns the error with which Append would reject a batch or marker because of its producer. In that
+	// case none of the [Effects] apply and their replies get the error. It affects only those requests, so the
+	// shard is not reloaded.
 	Admit(b Batch) error
 }
 
-// Waker is told that there is something to look at; it does not block.
+// Waker receives a notification. Wake must not block.
 type Waker interface{ Wake() }
 
-// Done takes the answer of an input, or an error of this package. It is called
-// once, by the shard's goroutine, and must not block.
+// Done receives an input's result, or an error of this package. It is called once, on the shard's goroutine, and
+// must not block.
 type Done func(answer any, err error)

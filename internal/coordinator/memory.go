@@ -2,26 +2,24 @@ package coordinator
 
 import "sync/atomic"
 
-// Memory is what the coordinators of a node keep: groups and their members,
-// offsets, transactional ids. How much that is strangers decide, with requests
-// that are all valid, and so there is a limit for all shards together.
+// Memory is the budget for all coordinator state on a node: groups, members, offsets and transactional IDs. Clients
+// can grow that state with valid requests, so all shards share one limit.
 //
-// Machines say, roughly, what each change costs. At the limit they refuse what
-// would grow; what is there goes on: known members, commits to known partitions,
-// leaving, deleting, the end of transactions. A fifth is for the growth of what
-// is known, or a client that makes ever new groups would keep the members of
-// others from coming back. A log is loaded whatever it takes: it was let in once.
+// Machines report the approximate cost of each change. At the limit they reject growth, but existing work
+// continues: known members, commits to known partitions, leaving, deleting and ending transactions. A fifth is
+// reserved for the growth of existing entries, so that a client that keeps creating groups cannot stop other
+// groups' members from rejoining. Loading a log ignores the limit, because its contents were already accepted.
 type Memory struct {
 	limit   int64
 	held    atomic.Int64
 	refused atomic.Uint64
-	queued  atomic.Int64 // What inputs take that wait for shards.
+	queued  atomic.Int64 // The memory of inputs that are queued for shards.
 }
 
-// leastQueued is what inputs may take whatever the limit is: some large requests.
+// leastQueued is the minimum budget for queued inputs, enough for a few large requests.
 const leastQueued = 16 << 20
 
-// enqueue reports whether an input may wait. One may always, and what has no size.
+// enqueue reports whether an input may be queued. A sole input, or one of size zero, always may.
 func (m *Memory) enqueue(bytes int) bool {
 	n := int64(bytes)
 	if all := m.queued.Add(n); n > 0 && all > n && m.limit > 0 && all > max(m.limit/4, leastQueued) {
@@ -33,7 +31,7 @@ func (m *Memory) enqueue(bytes int) bool {
 
 func (m *Memory) dequeue(bytes int) { m.queued.Add(-int64(bytes)) }
 
-// NewMemory returns memory of which so many bytes may be used; 0 is no limit.
+// NewMemory returns a budget of limit bytes; 0 means no limit.
 func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
 
 // Limit is how many bytes may be held; 0 is no limit.
@@ -42,7 +40,7 @@ func (m *Memory) Limit() int64 { return m.limit }
 // Held is how many bytes are held, roughly.
 func (m *Memory) Held() int64 { return m.held.Load() }
 
-// Refused is how often there was no space.
+// Refused returns how often the limit has caused a rejection.
 func (m *Memory) Refused() uint64 { return m.refused.Load() }
 
 // Share returns a share for one shard.
@@ -55,7 +53,7 @@ type Share struct {
 	held int64
 }
 
-// Add counts bytes that are held from now on, or not any more.
+// Add charges bytes, or releases them if negative.
 func (s *Share) Add(bytes int) {
 	if s != nil && bytes != 0 {
 		s.held += int64(bytes)
@@ -63,9 +61,8 @@ func (s *Share) Add(bytes int) {
 	}
 }
 
-// Fits reports whether so many bytes more may be held, by something that is known
-// already or not. Other shards ask at the same time: all together they may be
-// above the limit by a request for each.
+// Fits reports whether bytes more fit the budget, for an existing (known) or a new entry. Shards check
+// concurrently, so the total may exceed the limit by one request per shard.
 func (s *Share) Fits(bytes int, known bool) bool {
 	if s == nil || bytes <= 0 || s.of.limit <= 0 {
 		return true
@@ -81,7 +78,7 @@ func (s *Share) Fits(bytes int, known bool) bool {
 	return false
 }
 
-// Release gives all back.
+// Release releases all of the share's bytes.
 func (s *Share) Release() {
 	if s != nil {
 		s.Add(-int(s.held))

@@ -2,9 +2,8 @@ package coordinator
 
 import "unicode/utf16"
 
-// Partition is the partition, of count, that holds what is kept under a key: a
-// group's or a transactional id. It is the true absolute value of Java's hash of
-// the string, over UTF-16 units.
+// Partition returns which of count partitions holds a group ID or transactional ID. Like Kafka, it uses the
+// absolute value of Java's string hash over UTF-16 code units.
 func Partition(key string, count int32) int32 {
 	var hash int32
 	for _, r := range key {
@@ -15,7 +14,7 @@ func Partition(key string, count int32) int32 {
 		hash = 31*hash + int32(r)
 	}
 	if hash < 0 {
-		hash = -hash // The least stays negative: Java's abs says 0.
+		hash = -hash // MinInt32 stays negative here and becomes 0 below, as in Kafka.
 	}
 	return max(hash, 0) % count
 }

@@ -7,23 +7,22 @@ import (
 )
 
 const (
-	// maxPattern is the most bytes that an expression may have. What it is to
-	// match, names of topics and transactional ids, usually has some dozens.
+	// maxPattern is the maximum length of an expression in bytes. The topic names and transactional IDs that it
+	// matches are usually a few dozen bytes.
 	maxPattern = 4096
-	// MaxProgram is the most instructions that it may be compiled to: real ones
-	// have some dozens. To match costs at most so many steps for each byte.
+	// MaxProgram is the maximum number of compiled instructions; real expressions have a few dozen. Matching costs
+	// at most this many steps per byte.
 	MaxProgram = 1000
 )
 
-// Pattern is a compiled regular expression of a stranger.
+// Pattern is a compiled regular expression from a client.
 type Pattern struct {
 	*regexp.Regexp
 	Cost int // About how many steps it takes for each byte.
 }
 
-// CompilePattern compiles an expression that has to match a whole name. It is
-// measured first: a few bytes may stand for millions of instructions. The error
-// is in the words of RE2, which Kafka's RE2/J uses, too.
+// CompilePattern compiles an expression that must match a whole name. It estimates the size first, because a few
+// bytes can expand to millions of instructions. Errors use the wording of RE2, as Kafka's RE2/J does.
 func CompilePattern(expression string) (*Pattern, error) {
 	if len(expression) > maxPattern {
 		return nil, errors.New("expression too long")
@@ -36,7 +35,7 @@ func CompilePattern(expression string) (*Pattern, error) {
 		}
 		return nil, err
 	}
-	if instructions(tree) > 2*MaxProgram { // It counts some that simplifying takes away.
+	if instructions(tree) > 2*MaxProgram { // The estimate includes instructions that Simplify removes.
 		return nil, errTooLarge
 	}
 	program, err := syntax.Compile(tree.Simplify())
@@ -55,8 +54,8 @@ func CompilePattern(expression string) (*Pattern, error) {
 
 var errTooLarge = errors.New("expression too large")
 
-// instructions is about how many instructions a tree is compiled to, or many
-// more than are allowed. The parser bounds how deep trees are.
+// instructions estimates the compiled size of a tree, saturating far above the limit. The parser bounds the depth
+// of trees.
 func instructions(tree *syntax.Regexp) int {
 	n := 0
 	for _, sub := range tree.Sub {

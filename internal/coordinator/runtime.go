@@ -16,18 +16,17 @@ import (
 type Options struct {
 	// Name is for the log: group or transaction.
 	Name string
-	// New makes the machine of a partition, with nothing in it. What it will keep
-	// it counts by the share.
+	// New creates an empty machine for a partition. The machine charges its memory to share.
 	New func(partition int32, share *Share) Machine
-	// Memory is that of all shards, of other runtimes, too; nil is no limit.
+	// Memory is the budget shared by all shards, including those of other runtimes. Nil means no limit.
 	Memory *Memory
 	// Send takes what a machine sends. It is called by the shard's goroutine and
 	// must not block.
 	Send func(partition int32, epoch model.Epoch, send any)
 	Now  func() time.Time
 	Log  *slog.Logger
-	// Patience is how long an answer waits for the log to be committed; then it is
-	// ErrUnavailable. 0 is without end.
+	// Patience is how long a reply waits for the log to be committed before it fails with ErrUnavailable. 0 means
+	// no timeout.
 	Patience time.Duration
 	// MaxBatch is the most bytes that a batch of the log may have.
 	MaxBatch int
@@ -35,7 +34,7 @@ type Options struct {
 	Codec record.Codec
 }
 
-// Runtime are the shards that this node leads.
+// Runtime runs the shards that this node leads.
 type Runtime struct {
 	opts    Options
 	ctx     context.Context
@@ -50,8 +49,7 @@ type Runtime struct {
 
 // Stats counts what the shards do.
 type Stats struct {
-	// Inputs that were taken, batches and records that were appended, shards
-	// that were loaded, and inputs that were lost or not taken.
+	// Counts of handled inputs, appended batches and records, shard loads, and rejected or failed inputs.
 	Inputs, Batches, Records, Loads, Failed atomic.Uint64
 	// LoadNanos is the time that all loads took.
 	LoadNanos atomic.Int64
@@ -98,8 +96,7 @@ func (r *Runtime) Resign(partition int32) {
 	}
 }
 
-// Submit gives an input to a partition's shard. Done is called with its
-// answer, unless Submit returns an error.
+// Submit passes an input to a partition's shard. Unless Submit returns an error, done is called with the result.
 func (r *Runtime) Submit(partition int32, in any, done Done) error {
 	s := r.shard(partition)
 	if s == nil {
@@ -108,8 +105,7 @@ func (r *Runtime) Submit(partition int32, in any, done Done) error {
 	return s.submit(in, done)
 }
 
-// Tell gives an input that wants no answer to all shards that are loaded, such
-// as news of the cluster.
+// Tell broadcasts an input that needs no reply, such as a metadata update, to all shards.
 func (r *Runtime) Tell(in any) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -129,8 +125,7 @@ func (r *Runtime) Shards() []int32 {
 	return list
 }
 
-// Close ends all shards and returns when they have ended. What they owe is
-// answered with ErrNotCoordinator.
+// Close stops all shards and waits for them. Outstanding inputs fail with ErrNotCoordinator.
 func (r *Runtime) Close() {
 	r.mu.Lock()
 	r.cancel()

@@ -11,13 +11,12 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// maxQueue bounds the inputs that wait for a shard. A shard handles some
-// hundred thousand a second: one that is this far behind would answer after
-// its clients have given up.
+// maxQueue limits the inputs queued for a shard. A shard handles a few hundred thousand a second; one that is this
+// far behind would respond after its clients have timed out.
 const maxQueue = 16 << 10
 
-// reloadPause is how long a shard whose log did not take a batch leaves it in
-// peace: a full disk must not make it replay the log for each request.
+// reloadPause is the delay before a shard reloads after a failure, so that a full disk does not cause a replay for
+// every request.
 const reloadPause = time.Second
 
 // shard is one partition's goroutine, machine and log.
@@ -36,18 +35,18 @@ type shard struct {
 		queue []input
 	}
 
-	// Of the goroutine alone.
+	// Used only by the shard's goroutine.
 	machine Machine
-	share   *Share // What the machine keeps.
+	share   *Share // The machine's memory.
 	batch   *record.Builder
 	built   []byte
-	end     model.Offset // What the machine has seen of the log.
+	end     model.Offset // The log end offset as seen by the machine.
 	tokens  Token
 	owed    map[Token]Done
 	parked  []parked
-	weary   int          // How many of parked have waited too long, and gave their replies up.
-	awaited model.Offset // Up to where a wake was ordered.
-	inputs  []input      // The queue's other memory.
+	weary   int          // How many entries of parked have timed out and failed their replies.
+	awaited model.Offset // The offset for which a wakeup is registered.
+	inputs  []input      // The queue's spare buffer.
 }
 
 type state uint8
@@ -60,11 +59,11 @@ const (
 
 type input struct {
 	in    any
-	done  Done // Nil if no answer is wanted.
-	bytes int  // What it takes while it waits.
+	done  Done // Nil if no reply is wanted.
+	bytes int  // Its memory while queued.
 }
 
-// parked waits until the log is committed up to end, since some time.
+// parked holds replies and sends until the log is committed up to end.
 type parked struct {
 	end     model.Offset
 	since   time.Time
@@ -81,7 +80,7 @@ func newShard(r *Runtime, partition int32, epoch model.Epoch, log Log) *shard {
 	return s
 }
 
-// Wake lets the goroutine look around.
+// Wake wakes the shard's goroutine.
 func (s *shard) Wake() {
 	select {
 	case s.wake <- struct{}{}:
@@ -120,8 +119,8 @@ func (s *shard) submit(in any, done Done) error {
 	return nil
 }
 
-// tell queues news. A shard that is loading learns of the world when it is
-// made and when it is loaded.
+// tell queues an input without a reply. A loading shard gets the cluster state when its machine is created, and
+// handles the queued input once it is loaded.
 func (s *shard) tell(in any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,8 +130,7 @@ func (s *shard) tell(in any) {
 	}
 }
 
-// run is the shard's life: load, serve, and load again when the log has
-// refused something.
+// run is the shard's main loop: load, serve, and reload after a log failure.
 func (s *shard) run() {
 	defer s.finish()
 	for {
@@ -153,7 +151,7 @@ func (s *shard) run() {
 	}
 }
 
-// finish ends the shard: what came last is refused, too.
+// finish ends the shard and rejects any remaining inputs.
 func (s *shard) finish() {
 	s.share.Release()
 	s.setState(over)
@@ -229,7 +227,7 @@ func (s *shard) replay(b record.Batch) error {
 
 func (s *shard) replayControl(b record.Batch, o Origin) error {
 	if b.Count() == 0 {
-		return nil // Compaction left the batch, for its producer's sake.
+		return nil // Compaction kept the empty batch to preserve producer state.
 	}
 	c, err := b.Control()
 	if err != nil {
@@ -242,7 +240,7 @@ func (s *shard) replayControl(b record.Batch, o Origin) error {
 	return s.machine.ApplyMarker(o, c.Type == record.Commit)
 }
 
-// serve handles inputs and deadlines until something is wrong.
+// serve handles inputs and deadlines until an error occurs.
 func (s *shard) serve() error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -275,8 +273,7 @@ func (s *shard) deadline() time.Time {
 	return at
 }
 
-// turn handles all that has come, appends what follows, and gives the replies
-// whose time has come.
+// turn handles all queued inputs, appends their records, and delivers the replies that are ready.
 func (s *shard) turn() error {
 	s.mu.Lock()
 	s.inputs, s.mu.queue = s.mu.queue, s.inputs[:0]
@@ -350,7 +347,7 @@ func (s *shard) obey(e Effects) error {
 
 const unknownEnd = model.Offset(-1)
 
-// admit asks the log about batches of producers before anything is applied.
+// admit validates transactional batches against the log before anything is applied.
 func (s *shard) admit(batches []Batch) error {
 	log, ok := s.log.(Admitter)
 	if !ok {
@@ -445,7 +442,7 @@ func (s *shard) append(o record.BuilderOptions) error {
 	return err
 }
 
-// keptMemory is how much memory for batches is used again.
+// keptMemory is the largest batch buffer that is reused.
 const keptMemory = 256 << 10
 
 func (s *shard) write(b record.Batch) error {
@@ -458,7 +455,7 @@ func (s *shard) write(b record.Batch) error {
 	return nil
 }
 
-// release gives the replies, and sends, that wait for nothing any more.
+// release delivers the replies and sends whose records are committed.
 func (s *shard) release() error {
 	for len(s.parked) > 0 {
 		p := s.parked[0]
@@ -467,14 +464,14 @@ func (s *shard) release() error {
 			return err
 		}
 		if !ok && p.end <= s.awaited {
-			return nil // The wake is ordered.
+			return nil // A wakeup is already registered.
 		}
 		if !ok && s.log.AwaitCommitted(p.end, s.epoch, s) {
 			s.awaited = p.end
 			return nil
 		}
 		if !ok {
-			continue // Committed, or over, between the two looks.
+			continue // The offset was committed, or the epoch ended, between the two calls.
 		}
 		s.parked[0] = parked{}
 		s.parked, s.weary = s.parked[1:], max(0, s.weary-1)
@@ -484,8 +481,8 @@ func (s *shard) release() error {
 	return nil
 }
 
-// giveUp refuses the replies that have waited too long. What they are about may
-// still be committed, as in Kafka: who asks again finds it.
+// giveUp fails the replies that have timed out. As in Kafka, their records may still be committed, and a retry then
+// sees them.
 func (s *shard) giveUp(now time.Time) {
 	patience := s.runtime.opts.Patience
 	for ; patience > 0 && s.weary < len(s.parked); s.weary++ {
@@ -515,8 +512,7 @@ func (s *shard) give(p parked) {
 	}
 }
 
-// fail tells all who wait that they wait in vain. They ask again, and find
-// what the log has of what they wanted.
+// fail fails all waiting inputs. Clients retry and see whatever reached the log.
 func (s *shard) fail(err error) {
 	s.mu.Lock()
 	if s.mu.state == serving {
@@ -531,7 +527,7 @@ func (s *shard) fail(err error) {
 	s.batch.Reset(record.BuilderOptions{})
 }
 
-// refuse answers all that is owed and all that is queued.
+// refuse fails all outstanding and queued inputs.
 func (s *shard) refuse(why error) {
 	s.mu.Lock()
 	queue := s.mu.queue

@@ -9,19 +9,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Epochs that members of consumer groups say instead of their own.
+// Special member epochs in ConsumerGroupHeartbeat.
 const (
 	joinEpoch        = 0
 	leaveEpoch       = -1
-	leaveStaticEpoch = -2 // It will come back.
+	leaveStaticEpoch = -2 // A static member leaves temporarily.
 )
 
 // ownIDVersion is the version of ConsumerGroupHeartbeat from which members bring
 // an id of their own (KIP-1082).
 const ownIDVersion = 1
 
-// TakesConsumers reports whether the protocol of KIP-848 is spoken by a broker
-// with these settings, in this cluster.
+// TakesConsumers reports whether the consumer group protocol (KIP-848) is enabled by a broker's settings and the
+// cluster's features.
 func TakesConsumers(settings *config.Groups, image *metadata.Image) bool {
 	p := settings.Protocols
 	return image.Feature("group.version") >= 1 && (len(p) == 0 || slices.Contains(p, consumerType))
@@ -29,7 +29,7 @@ func TakesConsumers(settings *config.Groups, image *metadata.Image) bool {
 
 func (m *Machine) consumersEnabled() bool { return TakesConsumers(&m.settings, m.image) }
 
-// consumerHeartbeat takes a ConsumerGroupHeartbeat.
+// consumerHeartbeat handles ConsumerGroupHeartbeat.
 func (m *Machine) consumerHeartbeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *wire.ConsumerGroupHeartbeatResponse {
 	r := wire.NewConsumerGroupHeartbeatResponse()
 	if !m.consumersEnabled() {
@@ -55,12 +55,12 @@ func (m *Machine) consumerHeartbeat(q *Request, body *wire.ConsumerGroupHeartbea
 	return r
 }
 
-// isBlank is Java's: a text that is there and has nothing but blanks.
+// isBlank reports whether a string is non-null and only whitespace, as Java defines it.
 func isBlank(p *string) bool {
 	return p != nil && strings.TrimFunc(*p, func(r rune) bool { return r <= ' ' }) == ""
 }
 
-// checkBeat checks a heartbeat by itself.
+// checkBeat validates a heartbeat without looking at the group.
 func (m *Machine) checkBeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *refusal {
 	bad := func(message string) *refusal { return &refusal{wire.InvalidRequest, message} }
 	switch known := q.Version >= ownIDVersion || body.MemberEpoch > 0 || body.MemberEpoch == leaveEpoch; {
@@ -91,25 +91,24 @@ func (m *Machine) checkBeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest
 	return nil
 }
 
-// step is what a member's request makes of its group, before any of it is
-// applied.
+// step is the pending change that a member's request makes to its group.
 type step struct {
 	id     string    // Of the group.
-	c      *consumer // As it is; for a group that is converted, as it will be.
-	member *member   // As it was.
-	next   *member   // As it will be.
+	c      *consumer // The current group, or the converted one during an upgrade.
+	member *member   // The member before the request.
+	next   *member   // The member after the request.
 	epoch  int32     // The group's.
-	grown  int       // By how much targets take more memory, in bytes.
-	// upgraded says that the group is a classic one, still.
+	grown  int       // The growth of the target assignments, in bytes.
+	// upgraded means that the group is being converted from a classic group.
 	upgraded bool
-	replaced string // The static member whose place next takes.
+	replaced string // The static member that next replaces.
 	// subscribers and wantRegex are those of the group with next in the place of
 	// member; nil while they are c's.
 	subscribers map[string]subscribers
 	wantRegex   map[string]int
 }
 
-// beat takes a heartbeat of one who is in the group, or joins it.
+// beat handles a heartbeat from a current or joining member.
 func (m *Machine) beat(q *Request, body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
 	joins := body.MemberEpoch == joinEpoch
 	g := m.group(body.GroupID)
@@ -162,8 +161,7 @@ func (m *Machine) beat(q *Request, body *wire.ConsumerGroupHeartbeatRequest, r *
 	return nil
 }
 
-// take takes over what a heartbeat says of its member. What it leaves out is as
-// it was.
+// take updates the member from a heartbeat. Omitted fields keep their values.
 func (m *member) take(q *Request, body *wire.ConsumerGroupHeartbeatRequest) {
 	if body.InstanceID != nil {
 		m.instance = body.InstanceID
@@ -198,8 +196,7 @@ func assignmentAnswer(h holding) *wire.ConsumerGroupHeartbeatResponseAssignment 
 	return a
 }
 
-// consumerFor finds the consumer group of a step. Who joins may make it of
-// nothing, or of a classic group.
+// consumerFor finds the consumer group of a step. A joining member may create it, or convert a classic group.
 func (m *Machine) consumerFor(g *group, s *step, joins bool) *refusal {
 	switch {
 	case g == nil && !joins:
@@ -225,7 +222,7 @@ func (m *Machine) consumerFor(g *group, s *step, joins bool) *refusal {
 	return nil
 }
 
-// mayEnter checks whether one may enter who is not a member yet.
+// mayEnter checks that the group has room for a new member.
 func (m *Machine) mayEnter(c *consumer, id string, instance *string) *refusal {
 	limit := min(m.settings.ConsumerMaxSize, maxMembers)
 	if c.staticMember(instance) != nil || len(c.members) < limit || id != "" && c.members[id] != nil {
@@ -278,7 +275,7 @@ func fencedBy(old *member, id, instance string) *refusal {
 	return refuse(wire.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, old.id)
 }
 
-// replaceMember writes that a static member has a new id, with all that it had.
+// replaceMember writes the records that move a static member's state to a new member ID.
 func (m *Machine) replaceMember(s *step, old *member, id string) *member {
 	next := *old
 	next.id, next.epoch, next.previous = id, 0, 0
@@ -290,9 +287,8 @@ func (m *Machine) replaceMember(s *step, old *member, id string) *member {
 	return &next
 }
 
-// checkEpoch fences a member that does not know what we know of it. It may be
-// one epoch behind, if an answer was lost, and has nothing that it should not
-// have.
+// checkEpoch fences a member whose epoch does not match. The previous epoch is accepted, in case a response was
+// lost, if the member owns only partitions assigned to it.
 func (m *member) checkEpoch(body *wire.ConsumerGroupHeartbeatRequest) *refusal {
 	switch e := body.MemberEpoch; {
 	case e == joinEpoch:
@@ -307,8 +303,8 @@ func (m *member) checkEpoch(body *wire.ConsumerGroupHeartbeatRequest) *refusal {
 	return nil
 }
 
-// covers reports whether what a member says it owns is part of the holding. A
-// member that does not say may own anything.
+// covers reports whether a member's owned partitions are a subset of h. It returns false if the member did not
+// report them.
 func (h holding) covers(owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) bool {
 	if owned == nil {
 		return false
@@ -327,8 +323,7 @@ func (h holding) covers(owned []wire.ConsumerGroupHeartbeatRequestTopicPartition
 	return true
 }
 
-// tell writes what the member says now, and finds out what it means for the
-// group's regular expressions.
+// tell records changed member metadata, and returns its effect on the group's regular expressions.
 func (m *Machine) tell(s *step, q *Request) (regexChange, *refusal) {
 	if s.c.members[s.next.id] == nil || !s.next.toldTheSame(s.member) {
 		m.script.told(s.id, s.next)
@@ -363,8 +358,7 @@ func (m *Machine) assignorOf(counts map[string]int) string {
 	return m.settings.Assignors[0]
 }
 
-// bump gives the group a new epoch if something has changed for it: because the
-// member said so, or the topics are not what they were.
+// bump increments the group epoch if the caller asks for it or the subscribed topics' metadata has changed.
 func (m *Machine) bump(s *step, g *group, bump bool) {
 	if !bump && g != nil && g.watch != nil && g.watch.fresh && g.consumer == s.c {
 		return
@@ -446,8 +440,7 @@ func (m *Machine) hashOf(topics map[string]subscribers) int64 {
 // computed again.
 const maxHashes = 10_000
 
-// enter makes the group what its records will say, as far as a failover may lose
-// that.
+// enter updates the group's volatile state to match the records being written.
 func (m *Machine) enter(g *group, s *step) *group {
 	if g == nil {
 		g = m.make(s.id)
@@ -463,7 +456,7 @@ func (m *Machine) enter(g *group, s *step) *group {
 	return g
 }
 
-// leaveBeat takes a heartbeat of one who leaves.
+// leaveBeat handles a heartbeat from a leaving member.
 func (m *Machine) leaveBeat(body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
 	g := m.group(body.GroupID)
 	switch {

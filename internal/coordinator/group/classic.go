@@ -21,7 +21,7 @@ const (
 	preparing
 	// completing groups wait for the leader's assignment.
 	completing
-	// classicStable groups have one. A member that is stable is another thing.
+	// classicStable groups have an assignment. The name stable belongs to a member state.
 	classicStable
 )
 
@@ -32,27 +32,27 @@ func (s classicState) String() string {
 // consumerProtocol is the protocol type of consumers.
 const consumerProtocol = "consumer"
 
-// classic is a classic group as it is now. What a failover leaves of it is the
-// record that was written with its last assignment.
+// classic is the live state of a classic group. Only the record written with its last assignment survives a
+// failover.
 type classic struct {
 	group        *group
 	state        classicState
 	before       classicState
-	since        int64 // When it came to its state, in milliseconds since 1970.
+	since        int64 // When it entered its state, in milliseconds since 1970.
 	protocolType string
 	protocol     *string
 	generation   int32
 	leader       string // "" if there is none.
 	members      map[string]*classicMember
-	static       map[string]string // The member of an instance.
-	pending      map[string]*timer // Those who were given an id and have not joined.
-	unsynced     map[string]bool   // Those who have not asked for their assignment.
+	static       map[string]string // Maps an instance ID to its member ID.
+	pending      map[string]*timer // Members that were given an ID and have not joined yet.
+	unsynced     map[string]bool   // Members that have not sent SyncGroup yet.
 	supported    map[string]int    // How many members support a protocol.
-	joining      int               // How many wait for the answer to JoinGroup.
-	bytes        int               // What the members take in the group's record,
-	held         int               // and what all of their protocols take here.
-	machine      *Machine          // Nil while it may not come to be, and when it is no more.
-	counted      int               // What all of it takes, in bytes: see memory.go.
+	joining      int               // How many members await a JoinGroup response.
+	bytes        int               // The members' size in the group's record.
+	held         int               // The memory of all their protocols.
+	machine      *Machine          // Nil while the group is tentative, and after it has ended.
+	counted      int               // Total memory in bytes: see memory.go.
 
 	// topics are those that the members subscribe to, if that is known: the
 	// protocol is that of consumers, and could be read.
@@ -60,8 +60,7 @@ type classic struct {
 	topicsKnown bool
 
 	joinTimer, syncTimer timer
-	// Before the first generation the group waits for more members: delay is how
-	// long this time, remaining how long after that.
+	// The initial rebalance delay. delay is the current wait, and remaining is the time left after it.
 	first            bool
 	delay, remaining time.Duration
 	newcomers        bool
@@ -82,7 +81,7 @@ type classicMember struct {
 	timer                timer
 }
 
-// parked is a JoinGroup that waits for its answer.
+// parked is a JoinGroup that awaits its response.
 type parked struct {
 	to      coordinator.Token
 	version int16
@@ -96,8 +95,8 @@ func newClassic(g *group, millis int64) *classic {
 	}
 }
 
-// live returns the classic group as it is now. One without members is made of
-// its record, or of nothing.
+// live returns the live state of a classic group. If there is none, it is built from the group's record, or created
+// empty.
 func (m *Machine) live(g *group) *classic {
 	if g.classic != nil {
 		return g.classic
@@ -131,18 +130,18 @@ func classicMemberFrom(group string, r *wire.GroupMetadataRecordValue, v *wire.G
 	return member
 }
 
-// reviveClassic lets the sessions of a group that was found in the log begin.
+// reviveClassic starts the session timers of a group loaded from the log.
 func (m *Machine) reviveClassic(g *group) {
 	c := m.live(g)
 	for _, id := range c.ids() {
 		m.alive(c.members[id])
 	}
 	if len(c.members) > m.settings.MaxSize {
-		m.prepare(c) // To give members a chance to commit before some have to go.
+		m.prepare(c) // Let members commit before the excess ones are removed.
 	}
 }
 
-// isIdle reports whether the group's record says all there is to say.
+// isIdle reports whether the group has no state beyond its record.
 func (c *classic) isIdle() bool {
 	return c.state == empty && len(c.members) == 0 && len(c.pending) == 0
 }
@@ -194,8 +193,7 @@ func (member *classicMember) size() int {
 	return 64 + len(member.id) + len(member.clientID) + len(member.clientHost) + len(textOf(member.instance)) + most
 }
 
-// remove takes a member out, or one who was given an id. Who leads now is up to
-// nobody: the first.
+// remove removes a member or a pending member. If that was the leader, the member with the lowest ID takes over.
 func (m *Machine) remove(c *classic, id string) {
 	if member := c.members[id]; member != nil {
 		delete(c.members, id)
@@ -222,7 +220,7 @@ func (m *Machine) remove(c *classic, id string) {
 	delete(c.unsynced, id)
 }
 
-// pend notes that somebody was given an id, unpend that it has come, or will not.
+// pend records that a member was given an ID. unpend records that it has joined or never will.
 func (m *Machine) pend(c *classic, id string, session int32) {
 	t := &timer{alarm: pendingAlarm, group: c.group.id, member: id}
 	c.pending[id] = t
@@ -238,14 +236,14 @@ func (m *Machine) unpend(c *classic, id string) {
 	}
 }
 
-// forgetPending forgets who was given an id.
+// forgetPending drops all pending members.
 func (m *Machine) forgetPending(c *classic) {
 	for id := range c.pending {
 		m.unpend(c, id)
 	}
 }
 
-// allJoined reports whether nobody is waited for.
+// allJoined reports whether every member has joined and none is pending.
 func (c *classic) allJoined() bool { return c.joining == len(c.members) && len(c.pending) == 0 }
 
 // rebalanceTimeout is the longest of the members', in milliseconds.
@@ -256,7 +254,7 @@ func (c *classic) rebalanceTimeout() (longest int32) {
 	return longest
 }
 
-// supports reports whether one with these protocols may join.
+// supports reports whether a member with these protocols may join.
 func (c *classic) supports(protocolType string, protocols []wire.JoinGroupRequestProtocol) bool {
 	if c.state == empty {
 		return protocolType != "" && len(protocols) > 0
@@ -266,7 +264,7 @@ func (c *classic) supports(protocolType string, protocols []wire.JoinGroupReques
 	})
 }
 
-// choose is the protocol that most members like best, of those that all support.
+// choose returns the protocol that most members prefer, among those that all support.
 func (c *classic) choose() string {
 	votes := map[string]int{}
 	for _, member := range c.members {
@@ -281,13 +279,13 @@ func (c *classic) choose() string {
 	if len(names) == 0 {
 		return ""
 	}
-	// Of equals, the one that Java's HashMap has first.
+	// Break ties in the iteration order of Java's HashMap.
 	return slices.MaxFunc(names, func(a, b string) int {
 		return cmp.Or(cmp.Compare(votes[a], votes[b]), cmp.Compare(javaBucket(b), javaBucket(a)))
 	})
 }
 
-// javaBucket is where a small HashMap of Java has a string.
+// javaBucket returns a string's bucket in a 16-bucket Java HashMap.
 func javaBucket(s string) uint32 {
 	var hash uint32
 	for _, u := range utf16.Encode([]rune(s)) {
@@ -296,7 +294,7 @@ func javaBucket(s string) uint32 {
 	return (hash ^ hash>>16) & 15
 }
 
-// metadata is what a member said under a protocol.
+// metadata returns a member's metadata for a protocol.
 func (member *classicMember) metadata(protocol string) []byte {
 	for _, p := range member.protocols {
 		if p.Name == protocol {
@@ -306,15 +304,15 @@ func (member *classicMember) metadata(protocol string) []byte {
 	return nil
 }
 
-// satisfied reports whether a member need not send heartbeats: it waits for us.
+// satisfied reports whether a member need not heartbeat, because it is waiting for the coordinator.
 func (member *classicMember) satisfied() bool {
 	return !member.fresh && (member.join != nil || member.syncing)
 }
 
-// alive begins a member's session anew.
+// alive restarts a member's session timer.
 func (m *Machine) alive(member *classicMember) { m.in(&member.timer, member.session) }
 
-// validate checks that one is a member.
+// validate checks a member ID and instance ID.
 func (c *classic) validate(id string, instance *string) wire.ErrorCode {
 	if instance != nil {
 		current, ok := c.static[*instance]
@@ -352,8 +350,8 @@ func (c *classic) findTopics() {
 	c.topicsKnown = c.setTopics(topics)
 }
 
-// setTopics takes topics over, if there is space for them: the members may name
-// many in few bytes. What is not known to be wanted by nobody does not expire.
+// setTopics stores the subscribed topics if memory allows, since members can name many in few bytes. While the
+// subscriptions are unknown, no offsets expire.
 func (c *classic) setTopics(topics map[string]bool) bool {
 	more := topicBytes * (len(topics) - len(c.topics))
 	if c.machine != nil && !c.machine.hasMemory(c.group, more) {
@@ -380,8 +378,8 @@ func subscribed(metadata []byte, topics map[string]bool) bool {
 	return true
 }
 
-// readSubscription reads a subscription in its own version. Those to come read
-// like the last that is known, as in Kafka.
+// readSubscription decodes a subscription in its own version. As in Kafka, future versions are read as the latest
+// known one.
 func readSubscription(metadata []byte) (*wire.ConsumerProtocolSubscription, bool) {
 	s := new(wire.ConsumerProtocolSubscription)
 	version, body, ok := consumerVersion(metadata)
@@ -412,8 +410,8 @@ func consumerVersion(b []byte) (version int16, body []byte, ok bool) {
 	return min(version, lastConsumerVersion), b[2:], version >= 0
 }
 
-// isSubscribed reports whether members subscribe to a topic. If that is not
-// known, consumers might.
+// isSubscribed reports whether members subscribe to a topic. If the subscriptions are unknown, it assumes that
+// consumers do.
 func (c *classic) isSubscribed(topic string) bool {
 	if c.topicsKnown {
 		return c.topics[topic]
@@ -421,7 +419,7 @@ func (c *classic) isSubscribed(topic string) bool {
 	return c.usesConsumerProtocol()
 }
 
-// recordOf is what is written of the group, with the assignments as they are.
+// recordOf returns the group's record, with the current assignments.
 func (c *classic) recordOf() *wire.GroupMetadataRecordValue {
 	v := &wire.GroupMetadataRecordValue{ProtocolType: c.protocolType, Generation: c.generation, Protocol: c.protocol, CurrentStateTimestamp: c.since}
 	if c.leader != "" {

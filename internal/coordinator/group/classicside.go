@@ -6,11 +6,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Classic members of a consumer group: each has a protocol of the embedded type
-// "consumer", its generation is its member epoch, nobody leads, and a rebalance
-// is its own affair.
+// This file handles classic members of a consumer group. Each uses the embedded "consumer" protocol, and its
+// generation is its member epoch. There is no leader, and each member rebalances on its own.
 
-// joinConsumer takes the JoinGroup of a classic member.
+// joinConsumer handles JoinGroup from a classic member.
 func (m *Machine) joinConsumer(g *group, p parked, q *Request, body *wire.JoinGroupRequest) {
 	r, no := m.joinsConsumer(g, p, q, body)
 	if no != nil {
@@ -53,8 +52,8 @@ func (m *Machine) joinsConsumer(g *group, p parked, q *Request, body *wire.JoinG
 	return m.joinStep(g, s, p, q, body, subscription)
 }
 
-// whoJoins finds the member that a JoinGroup comes from. A new one may have the
-// id that it was given, which nobody wrote down.
+// whoJoins finds the member that sent a JoinGroup. A new member may use an ID that it was given earlier, which was
+// not recorded.
 func (m *Machine) whoJoins(s *step, body *wire.JoinGroupRequest, unknown bool) (*member, *refusal) {
 	known := s.c.members[body.MemberID]
 	if body.GroupInstanceID == nil {
@@ -130,7 +129,7 @@ func (m *Machine) joinStep(g *group, s *step, p parked, q *Request, body *wire.J
 	return r, nil
 }
 
-// replacedOr is the member whose place is taken, or that is updated.
+// replacedOr returns the ID of the replaced member, or id if there is none.
 func (s *step) replacedOr(id string) string {
 	if s.replaced != "" {
 		return s.replaced
@@ -138,14 +137,14 @@ func (s *step) replacedOr(id string) string {
 	return id
 }
 
-// endsNew reports whether a static member that comes as a classic one is the
-// last that spoke the new protocol.
+// endsNew reports whether a static member that rejoins as a classic member was the last to use the consumer
+// protocol, so that the group can be downgraded.
 func (m *Machine) endsNew(c *consumer, instance *string) bool {
 	old := c.staticMember(instance)
 	return old != nil && old.classic == nil && c.classics == len(c.members)-1 && m.mayDowngrade() && len(c.members) <= m.settings.MaxSize
 }
 
-// ownedBy is what a classic member says that it has.
+// ownedBy returns the partitions that a classic member reports as owned.
 func (m *Machine) ownedBy(told *wire.ConsumerProtocolSubscription) []wire.ConsumerGroupHeartbeatRequestTopicPartitions {
 	owned := []wire.ConsumerGroupHeartbeatRequestTopicPartitions{}
 	for _, p := range told.OwnedPartitions {
@@ -173,7 +172,7 @@ func (c *consumer) classicMemberOf(id string, instance *string) (*member, wire.E
 	return member, wire.None
 }
 
-// syncConsumer takes the SyncGroup of a classic member.
+// syncConsumer handles SyncGroup from a classic member.
 func (m *Machine) syncConsumer(g *group, body *wire.SyncGroupRequest) *wire.SyncGroupResponse {
 	c := g.consumer
 	member, code := c.classicMemberOf(body.MemberID, body.GroupInstanceID)
@@ -208,7 +207,7 @@ func (c *classicSide) protocol() string {
 	return c.protocols[0].Name
 }
 
-// heartbeatConsumer takes the Heartbeat of a classic member.
+// heartbeatConsumer handles Heartbeat from a classic member.
 func (m *Machine) heartbeatConsumer(g *group, body *wire.HeartbeatRequest) wire.ErrorCode {
 	c := g.consumer
 	member, code := c.classicMemberOf(body.MemberID, body.GroupInstanceID)
@@ -226,8 +225,7 @@ func (m *Machine) heartbeatConsumer(g *group, body *wire.HeartbeatRequest) wire.
 	return wire.None
 }
 
-// leaveConsumer takes the LeaveGroup of members of a consumer group, of either
-// protocol.
+// leaveConsumer handles LeaveGroup for members of a consumer group, of either protocol.
 func (m *Machine) leaveConsumer(g *group, leavers []wire.LeaveGroupRequestMemberIdentity, answers []wire.LeaveGroupResponseMemberResponse) {
 	var gone []*member
 	for i, who := range leavers {
@@ -237,7 +235,7 @@ func (m *Machine) leaveConsumer(g *group, leavers []wire.LeaveGroupRequestMember
 		}
 		switch {
 		case member == nil:
-			continue // UNKNOWN_MEMBER_ID, as it says already.
+			continue // The result is already UNKNOWN_MEMBER_ID.
 		case who.GroupInstanceID != nil && who.MemberID != "" && member.id != who.MemberID:
 			answers[i].ErrorCode = int16(wire.FencedInstanceID)
 			continue

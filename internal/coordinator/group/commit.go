@@ -9,8 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Versions of requests about offsets from which topics are named by id
-// (KIP-848), and a member's epoch is known.
+// The first versions of the offset APIs that use topic IDs (KIP-848), and that carry a member epoch.
 const (
 	commitIDVersion    = 10
 	fetchIDVersion     = 10
@@ -18,7 +17,7 @@ const (
 	memberEpochVersion = 9 // Of OffsetCommit.
 )
 
-// committer is who commits, and how.
+// committer identifies the sender of an offset commit.
 type committer struct {
 	group, member string
 	instance      *string
@@ -28,20 +27,20 @@ type committer struct {
 	producer      model.ProducerID // Of txn.
 }
 
-// refusal is an answer of Kafka's that says no.
+// refusal is a Kafka error code with its message.
 type refusal struct {
 	code    wire.ErrorCode
 	message string
 }
 
-// refuse is a refusal in words. They may contain names of strangers, and must not
-// be longer than a string may be.
+// refuse returns a refusal with a formatted message. The message may contain client-supplied names, so it is
+// truncated to the maximum string length.
 func refuse(code wire.ErrorCode, format string, args ...any) *refusal {
 	message := fmt.Sprintf(format, args...)
 	return &refusal{code, message[:min(len(message), maxText)]}
 }
 
-// refuseAs is a refusal in Kafka's usual words.
+// refuseAs returns a refusal with Kafka's default message.
 func refuseAs(code wire.ErrorCode) *refusal { return &refusal{code, code.Message()} }
 
 // topicOf finds a topic that is named, from some version on, by its id.
@@ -60,14 +59,14 @@ func (m *Machine) topicOf(byID bool, name string, id model.TopicID) (*metadata.T
 
 func hasPartition(t *metadata.Topic, n int32) bool { return n >= 0 && int(n) < len(t.Partitions) }
 
-// metadataTooLarge is about what a client says beside its offset. Kafka counts
-// in UTF-16 units, of which there are no more than bytes.
+// metadataTooLarge reports whether offset metadata exceeds the limit. Kafka counts UTF-16 code units, of which
+// there are never more than bytes.
 func (m *Machine) metadataTooLarge(s *string) bool {
 	limit := m.settings.MetadataMaxBytes
 	return s != nil && len(*s) > limit && javaLength(*s) > limit
 }
 
-// want is an offset that somebody wants to commit, and where the answer to it is.
+// want is an offset to commit, with a pointer to its error code in the response.
 type want struct {
 	topic                  *metadata.Topic
 	partition, leaderEpoch int32
@@ -76,8 +75,8 @@ type want struct {
 	code                   *int16
 }
 
-// wish collects an offset to commit, if its partition exists: what does not is
-// not the group's business, and Kafka says so before it looks at the group.
+// wish queues an offset to commit if its partition exists. Like Kafka, it rejects unknown partitions before the
+// group is checked.
 func (m *Machine) wish(w want, unknown wire.ErrorCode) {
 	switch {
 	case w.topic == nil:
@@ -89,7 +88,7 @@ func (m *Machine) wish(w want, unknown wire.ErrorCode) {
 	}
 }
 
-// commit takes an OffsetCommit.
+// commit handles OffsetCommit.
 func (m *Machine) commit(q *Request, body *wire.OffsetCommitRequest) *wire.OffsetCommitResponse {
 	r := wire.NewOffsetCommitResponse()
 	m.wants = m.wants[:0]
@@ -112,8 +111,7 @@ func (m *Machine) commit(q *Request, body *wire.OffsetCommitRequest) *wire.Offse
 	return r
 }
 
-// txnCommit takes a TxnOffsetCommit. Its offsets count when the transaction is
-// committed.
+// txnCommit handles TxnOffsetCommit. The offsets take effect when the transaction commits.
 func (m *Machine) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest) *wire.TxnOffsetCommitResponse {
 	r := wire.NewTxnOffsetCommitResponse()
 	m.wants = m.wants[:0]
@@ -144,14 +142,14 @@ func (m *Machine) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest) *wire
 	return r
 }
 
-// grant answers all wishes alike.
+// grant sets the same error code on all queued offsets.
 func (m *Machine) grant(code wire.ErrorCode) {
 	for i := range m.wants {
 		*m.wants[i].code = int16(code)
 	}
 }
 
-// commitAll commits what is wished for, or nothing of it.
+// commitAll commits the queued offsets. A group-level error rejects all of them.
 func (m *Machine) commitAll(who *committer, expires int64) {
 	if len(m.wants) == 0 {
 		return
@@ -164,7 +162,7 @@ func (m *Machine) commitAll(who *committer, expires int64) {
 		m.script.reset()
 		m.grant(who.known(code))
 	}
-	clear(m.wants) // They hold the request.
+	clear(m.wants) // They reference the request.
 }
 
 func (m *Machine) commitEach(who *committer, early latecomer, expires int64) wire.ErrorCode {
@@ -188,7 +186,7 @@ func (m *Machine) commitEach(who *committer, early latecomer, expires int64) wir
 		m.script.offset(who.group, w.topic.Name, &c)
 	}
 	if !m.fits() {
-		return wire.UnknownServerError // As Kafka answers what is too large to write.
+		return wire.UnknownServerError // Kafka's error for a batch that is too large to write.
 	}
 	return wire.None
 }
@@ -211,7 +209,7 @@ func (l latecomer) check(id model.TopicID, partition, epoch int32) wire.ErrorCod
 	return l.member.stale()
 }
 
-// stale is how a member is told that its epoch is not the group's.
+// stale returns the error code for a member with a wrong epoch.
 func (m *member) stale() wire.ErrorCode {
 	if m.classic != nil {
 		return wire.IllegalGeneration
@@ -219,12 +217,12 @@ func (m *member) stale() wire.ErrorCode {
 	return wire.StaleMemberEpoch
 }
 
-// mayCommit checks whether one may commit to its group.
+// mayCommit checks that the committer may commit to its group.
 func (m *Machine) mayCommit(who *committer) (latecomer, wire.ErrorCode) {
 	g := m.group(who.group)
 	switch {
 	case g == nil && who.generation < 0:
-		return latecomer{}, wire.None // Who commits by hand makes a group of it.
+		return latecomer{}, wire.None // A commit without group membership creates a simple group.
 	case g == nil && (who.txn && who.version >= txnIDVersion || !who.txn && who.version >= memberEpochVersion):
 		return latecomer{}, wire.GroupIDNotFound
 	case g == nil:
@@ -282,8 +280,7 @@ func (c *consumer) mayCommit(who *committer) (latecomer, wire.ErrorCode) {
 	return latecomer{member}, wire.None
 }
 
-// known is a code as who commits can know it: clients of transactions learned of
-// epochs late.
+// known maps an error code to one that the client understands. Old TxnOffsetCommit versions predate member epochs.
 func (who *committer) known(code wire.ErrorCode) wire.ErrorCode {
 	if code == wire.StaleMemberEpoch && who.txn && who.version < txnIDVersion {
 		return wire.IllegalGeneration

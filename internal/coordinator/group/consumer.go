@@ -7,25 +7,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// consumer is a consumer group (KIP-848) as its records say it is. Its methods
-// that change it are Apply's, and those who think a step ahead in a copy of
-// their own.
+// consumer is the durable state of a consumer group (KIP-848). Only Apply mutates it, except for code that builds a
+// tentative group of its own.
 type consumer struct {
 	epoch           int32
 	hash            int64 // Of the topics that it is subscribed to.
 	assignmentEpoch int32
-	assignedAt      int64 // In milliseconds since 1970; 0 is never.
+	assignedAt      int64 // In milliseconds since 1970; 0 means never.
 	members         map[string]*member
 	targets         map[string]assign.Assignment
 	regexes         map[string]*resolved
-	// oldTopics is whether there is a record of a kind that Kafka wrote before
-	// 4.0 and has no use for any more.
+	// oldTopics means that the log has an obsolete record of a type that Kafka wrote before 4.0.
 	oldTopics bool
-	machine   *Machine // Nil while it may not come to be.
-	counted   int      // What it takes, in bytes.
+	machine   *Machine // Nil while the group is tentative.
+	counted   int      // Its memory in bytes.
 
-	// What follows from members and regexes, kept because it is asked for often.
-	static      map[string]string // The member of an instance.
+	// Indexes derived from members and regexes.
+	static      map[string]string // Maps an instance ID to its member ID.
 	subscribers map[string]subscribers
 	wantRegex   map[string]int // How many members want an expression.
 	assignors   map[string]int // How many members want an assignor.
@@ -34,8 +32,7 @@ type consumer struct {
 	holders     map[model.TopicID]map[int32]int32
 }
 
-// subscribers are how many members want a topic by name, and how many regular
-// expressions find it.
+// subscribers counts the members that subscribe to a topic by name, and the regular expressions that match it.
 type subscribers struct{ names, regexes int }
 
 // resolved are the topics that a regular expression matches.
@@ -56,7 +53,7 @@ func newConsumer() *consumer {
 	}
 }
 
-// setMember puts a member in the place of the one with its id.
+// setMember adds a member, or replaces the one with the same ID.
 func (c *consumer) setMember(m *member) {
 	if old := c.members[m.id]; old != nil {
 		c.countMember(old, -1)
@@ -72,7 +69,7 @@ func (c *consumer) removeMember(id string) {
 	}
 }
 
-// countMember lets m count, or not any more.
+// countMember adds m to the derived indexes (by = 1) or removes it (by = -1).
 func (c *consumer) countMember(m *member, by int) {
 	c.count(by * m.bytes())
 	c.countTopics(m, by)
@@ -139,7 +136,7 @@ func (c *consumer) countHeld(h holding, by int) {
 	}
 }
 
-// isHeld reports whether some member has a partition, or has not given it up.
+// isHeld reports whether a partition is assigned to some member or pending revocation.
 func (c *consumer) isHeld(id model.TopicID, partition int32) bool {
 	return c.holders[id][partition] > 0
 }
@@ -175,8 +172,7 @@ func (c *consumer) staticMember(instance *string) *member {
 	return c.members[id]
 }
 
-// target is what a member should have; that of a static member who was
-// replaced is that of its predecessor.
+// target returns a member's target assignment. A static member inherits that of the member it replaces.
 func (c *consumer) target(m *member) assign.Assignment {
 	if m.instance == nil {
 		return c.targets[m.id]
@@ -184,7 +180,7 @@ func (c *consumer) target(m *member) assign.Assignment {
 	return c.targets[c.static[*m.instance]]
 }
 
-// state is the group's, as Kafka names it. It takes a look at all members.
+// state returns the group's state by Kafka's name. It scans all members.
 func (c *consumer) state() string {
 	switch {
 	case len(c.members) == 0:
@@ -200,8 +196,7 @@ func (c *consumer) state() string {
 	return "Stable"
 }
 
-// preferred is the assignor that most members want, "" if none wants any. Of two that
-// are wanted by as many it is the one that Kafka would take.
+// preferred returns the assignor that most members request, or "" if none does. Ties are broken as in Kafka.
 func preferred(counts map[string]int) (name string) {
 	most := 0
 	for _, candidate := range []string{uniform, ranges} {
@@ -229,8 +224,7 @@ func (c *consumer) lookedAt() (at, version int64, ever bool) {
 	return at, version, ever
 }
 
-// waitsForOthers reports whether something that the member should have is still
-// with somebody else.
+// waitsForOthers reports whether another member still holds part of m's target assignment.
 func (c *consumer) waitsForOthers(m *member) bool {
 	if m.state != waiting {
 		return false

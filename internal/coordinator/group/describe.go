@@ -14,14 +14,14 @@ const (
 	consumerType = "consumer"
 )
 
-// dead is the state of what is not a classic group.
+// dead is the state reported for a group that is unknown or not classic.
 const dead = "Dead"
 
 // notFoundVersion is the version of DescribeGroups from which a group that is
 // not known is an error.
 const notFoundVersion = 6
 
-// list takes a ListGroups.
+// list handles ListGroups.
 func (m *Machine) list(body *wire.ListGroupsRequest) *wire.ListGroupsResponse {
 	r := wire.NewListGroupsResponse()
 	wanted := func(filter []string, value string) bool {
@@ -55,7 +55,7 @@ func (g *group) classicState() (classicState, string) {
 	return empty, ""
 }
 
-// describe takes a DescribeGroups.
+// describe handles DescribeGroups.
 func (m *Machine) describe(q *Request, body *wire.DescribeGroupsRequest) *wire.DescribeGroupsResponse {
 	r := wire.NewDescribeGroupsResponse()
 	r.Groups = make([]wire.DescribeGroupsResponseDescribedGroup, len(body.Groups))
@@ -104,13 +104,13 @@ func (g *group) describeClassic(out *wire.DescribeGroupsResponseDescribedGroup) 
 	}
 }
 
-// deleteGroups takes a DeleteGroups.
+// deleteGroups handles DeleteGroups.
 func (m *Machine) deleteGroups(body *wire.DeleteGroupsRequest) *wire.DeleteGroupsResponse {
 	r := wire.NewDeleteGroupsResponse()
 	seen := map[string]bool{}
 	for _, id := range body.GroupsNames {
 		if seen[id] {
-			continue // Kafka answers each once.
+			continue // Kafka returns one result per group.
 		}
 		seen[id] = true
 		r.Results = append(r.Results, wire.DeleteGroupsResponseDeletableGroupResult{GroupID: id, ErrorCode: int16(m.deleteGroup(id))})
@@ -131,7 +131,7 @@ func (m *Machine) deleteGroup(id string) wire.ErrorCode {
 	return wire.None
 }
 
-// consumerDescribe takes a ConsumerGroupDescribe.
+// consumerDescribe handles ConsumerGroupDescribe.
 func (m *Machine) consumerDescribe(body *wire.ConsumerGroupDescribeRequest) *wire.ConsumerGroupDescribeResponse {
 	r := wire.NewConsumerGroupDescribeResponse()
 	r.Groups = make([]wire.ConsumerGroupDescribeResponseDescribedGroup, len(body.GroupIDs))
@@ -182,7 +182,7 @@ func (m *Machine) describeConsumer(c *consumer, out *wire.ConsumerGroupDescribeR
 	}
 }
 
-// describeHeld is all that a member has, also what it has to give up.
+// describeHeld returns a member's partitions, including those pending revocation.
 func (m *Machine) describeHeld(member *member) []wire.ConsumerGroupDescribeResponseTopicPartitions {
 	var all assign.Assignment
 	for _, h := range []holding{member.assigned, member.revoking} {
@@ -203,8 +203,7 @@ func (m *Machine) describeHeld(member *member) []wire.ConsumerGroupDescribeRespo
 	return m.describeTarget(tidyAssignment(all))
 }
 
-// describeTarget names the topics of an assignment. Those that are gone have no
-// names.
+// describeTarget adds topic names to an assignment and omits deleted topics.
 func (m *Machine) describeTarget(a assign.Assignment) []wire.ConsumerGroupDescribeResponseTopicPartitions {
 	var list []wire.ConsumerGroupDescribeResponseTopicPartitions
 	for _, t := range a {

@@ -1,67 +1,70 @@
-// Package group is the machine of Kafka's group coordinator, for one partition
-// of __consumer_offsets: it decides who is in a group, who gets which
-// partitions, and how far each group has read. It never knows logs, sockets,
-// clocks, or who may do what.
+// Package group is the state machine of Kafka's group coordinator for one
+// partition of __consumer_offsets. It manages group membership, partition
+// assignments and committed offsets. It has no access to logs, sockets, clocks
+// or ACLs.
 //
-// A group is one of three kinds, and may become another. It has offsets in each.
+// A group has one of three types and may change type. All types have offsets.
 //
-// A simple one has nothing else: its consumers commit by hand. It is there as
-// long as an offset is.
+// A simple group has only offsets, committed by consumers without membership.
+// It exists as long as it has an offset.
 //
-// In a classic group (KIP-62, KIP-345, KIP-394, KIP-559, KIP-814) the members'
-// leader deals partitions out. One record says what the group is; it is written
-// when an assignment is known, or the last member has gone.
+// In a classic group (KIP-62, KIP-345, KIP-394, KIP-559, KIP-814) the group
+// leader assigns the partitions. One record holds the group's state. It is
+// written when an assignment is known or the last member has left.
 //
 //	        join                    all have joined,           the leader's assignment
 //	                                or their time is up        is in the log
 //	Empty ────────▶ PreparingRebalance ────────▶ CompletingRebalance ────────▶ Stable
 //	  ▲                 │       ▲                        │                       │
 //	  └─────────────────┘       └────────────────────────┴───────────────────────┘
-//	       nobody is left          somebody joins, leaves, or is silent for too long
+//	       no member is left       a member joins, leaves or times out
 //
-// In a consumer group (KIP-848) the coordinator deals them out. There are three
-// epochs. That of the group grows when what a dealing depends on changes: the
-// members, their subscriptions, the topics. The assignment's says for which group
-// epoch each member's target was computed. A member's says how far it has got
-// towards its target:
+// In a consumer group (KIP-848) the coordinator assigns them. There are three
+// epochs. The group epoch increases when members, subscriptions or topics
+// change. The assignment epoch is the group epoch for which the target
+// assignment was computed. The member epoch tracks a member's progress toward
+// its target:
 //
-//	                  has to give something up
+//	                  must revoke partitions
 //	Stable ────────────────────────────────────▶ UnrevokedPartitions
-//	  ▲ │                                                │ has given it up
+//	  ▲ │                                                │ has revoked them
 //	  │ └──────▶ UnreleasedPartitions ◀──────────────────┤
 //	  └────────────────┴─────────────────────────────────┘
-//	     others have given up what it is to get
+//	     other members have released its new partitions
 //
-// A partition has one owner at a time, because a member gets it only when it is
-// in no other member's records. All of that is in the log, a record for each
-// fact; members whose session or time for giving up is over are taken out.
+// A partition has one owner at a time, because it is assigned only when no
+// other member's records contain it. All of this state is in the log, one
+// record per fact. Members that exceed their session or rebalance timeout are
+// removed.
 //
-// A classic group becomes a consumer group when the first such member comes, and
-// the other way when the last goes, if group.consumer.migration.policy allows;
-// until then members of both protocols are in it, and the classic ones are told
-// their assignments by what they know: a rebalance.
+// If group.consumer.migration.policy allows, a classic group is upgraded when
+// the first consumer protocol member joins, and downgraded when the last one
+// leaves. In between it has members of both protocols, and classic members
+// learn their assignments through a rebalance.
 //
-// The rules, records, codes and messages are those of Apache Kafka 4.4.0. It
-// differs where strangers would fill memory or take time:
+// The behaviour, records, error codes and messages are those of Apache Kafka
+// 4.4.0, except where clients could exhaust memory or CPU:
 //
-//   - a group has at most 10,000 members, and as many who were given an id and
-//     have not joined; 10,000 groups exist in which nobody has joined yet. A
-//     classic group's members have to fit a record, and with all their protocols
-//     eight, or GROUP_MAX_SIZE_REACHED;
-//   - memory is bounded: beyond [Options.Memory] who comes, or wants more topics,
-//     gets GROUP_MAX_SIZE_REACHED, and a commit for a partition of which the group
-//     has no offset INVALID_COMMIT_OFFSET_SIZE. Who is there goes on;
-//   - regular expressions are Go's, which RE2/J's are but for details of Unicode
-//     classes; they have at most 4096 bytes and 1000 instructions, and those of a
-//     group 250 in number and 10,000 instructions: INVALID_REGULAR_EXPRESSION;
-//   - no record is written for a group in which nobody has joined yet: Kafka
-//     writes an empty one with the first MEMBER_ID_REQUIRED;
-//   - a JoinGroup or SyncGroup that waits is answered with REBALANCE_IN_PROGRESS
-//     when its member asks again: Kafka forgets the first one.
+//   - a group has at most 10,000 members and 10,000 pending members, and at
+//     most 10,000 groups exist that no member has joined yet. A classic group's
+//     members must fit one record, or eight with all their protocols; otherwise
+//     they get GROUP_MAX_SIZE_REACHED;
+//   - memory is bounded: beyond [Options.Memory], new members and larger
+//     subscriptions get GROUP_MAX_SIZE_REACHED, and a commit for a partition
+//     without an offset gets INVALID_COMMIT_OFFSET_SIZE. Existing members
+//     continue;
+//   - regular expressions use Go's syntax, which matches RE2/J's except for
+//     details of Unicode classes. Each is limited to 4096 bytes and 1000
+//     instructions, and a group to 250 expressions and 10,000 instructions;
+//     beyond that the error is INVALID_REGULAR_EXPRESSION;
+//   - no record is written for a group that no member has joined yet, where
+//     Kafka writes an empty one with the first MEMBER_ID_REQUIRED;
+//   - a waiting JoinGroup or SyncGroup gets REBALANCE_IN_PROGRESS when its
+//     member sends another, where Kafka drops the first.
 //
-// Files: input says what comes in; machine what happens to it; hard is Apply, and
-// soft what a failover may lose. memory says what all of it takes. offsets, commit, fetch and expire are about
-// offsets; classic, join and sync about classic groups; member, consumer, beat,
-// reconcile, regex and watch about consumer groups; migrate and classicside about
-// what is between them.
+// Files: input defines the inputs and machine dispatches them. hard holds Apply
+// and the durable state, soft the volatile state, and memory the accounting.
+// offsets, commit, fetch and expire handle offsets; classic, join and sync
+// classic groups; member, consumer, beat, reconcile, regex and watch consumer
+// groups; migrate and classicside the migration between them.
 package group

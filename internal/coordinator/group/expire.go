@@ -5,11 +5,11 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// maxSwept is how many offsets are looked at in one go: some milliseconds' work.
+// maxSwept is how many offsets one sweep step examines, a few milliseconds of work.
 const maxSwept = 50_000
 
-// sweep goes on with looking for offsets and groups that have expired. It begins
-// anew every offsets.retention.check.interval.ms.
+// sweep runs one step of the scan for expired offsets and groups. A new scan starts every
+// offsets.retention.check.interval.ms.
 func (m *Machine) sweep() {
 	if m.sweeping == nil {
 		m.sweeping = sortedKeys(m.groups)
@@ -27,7 +27,7 @@ func (m *Machine) sweep() {
 	m.timers.start(&m.sweepTimer, m.now+m.settings.OffsetsCheck)
 }
 
-// sweepGroup forgets what of a group has expired, and the group if that was all.
+// sweepGroup deletes a group's expired offsets, and the group itself if nothing is left.
 func (m *Machine) sweepGroup(g *group) (seen int) {
 	seen = 1
 	left := len(g.open) > 0
@@ -56,8 +56,8 @@ func (m *Machine) sweepGroup(g *group) (seen int) {
 	return seen
 }
 
-// expiresSince is from when on the offsets of a group grow old: 0 is from their
-// commit on. A group whose members may want its offsets keeps them.
+// expiresSince returns when the retention period of a group's offsets starts; 0 means at each commit. It returns
+// false if members may still need the offsets.
 func (g *group) expiresSince() (since int64, ok bool) {
 	if g.consumer != nil {
 		return 0, true
@@ -67,7 +67,7 @@ func (g *group) expiresSince() (since int64, ok bool) {
 	}
 	switch {
 	case g.record == nil || g.record.ProtocolType == "" || g.record.CurrentStateTimestamp == -1:
-		return 0, true // Offsets that were committed by hand, or before Kafka 2.1.
+		return 0, true // Offsets of a simple group, or written before Kafka 2.1.
 	}
 	return g.record.CurrentStateTimestamp, true // Since it became empty.
 }
@@ -90,7 +90,7 @@ func (g *group) isEmpty() bool {
 	return g.classic == nil || g.classic.state == empty
 }
 
-// forget writes that a group is no more; of its offsets others have written.
+// forget writes the tombstones for a group. The caller handles its offsets.
 func (m *Machine) forget(g *group) {
 	if c := g.classic; c != nil {
 		m.forgetPending(c)
@@ -103,12 +103,11 @@ func (m *Machine) forget(g *group) {
 	case g.record != nil:
 		m.script.forgetClassic(g.id)
 	default:
-		m.drop(g) // Nothing of it was written.
+		m.drop(g) // It has no records.
 	}
 }
 
-// forgetOffsets writes that a group has no offsets, those that transactions hold
-// included.
+// forgetOffsets writes tombstones for all of a group's offsets, including pending transactional ones.
 func (m *Machine) forgetOffsets(g *group) {
 	for _, name := range g.offsets.topics() {
 		for _, c := range g.offsets[name].sorted() {
@@ -124,7 +123,7 @@ func (m *Machine) forgetOffsets(g *group) {
 	}
 }
 
-// news takes over what the cluster is now.
+// news applies new cluster metadata and settings.
 func (m *Machine) news(in News) {
 	if in.Settings != nil {
 		m.settings = usable(*in.Settings)
@@ -192,8 +191,7 @@ func compareAll(old, image *metadata.Image, look func(was, is *metadata.Topic)) 
 	})
 }
 
-// topicsGone forgets the offsets in topics that were deleted. One that was made
-// again under the same name has another id.
+// topicsGone deletes the offsets of deleted topics. A topic recreated under the same name has a different ID.
 func (m *Machine) topicsGone(gone []*metadata.Topic) {
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
@@ -214,7 +212,7 @@ func (m *Machine) topicGone(g *group, t *metadata.Topic) {
 	}
 	for _, n := range sortedPartitions(g.open[t.Name]) {
 		if of(g.offsets.get(t.Name, n)) {
-			continue // It is written already.
+			continue // The tombstone is already written.
 		}
 		for _, p := range g.open[t.Name][n] {
 			if of(m.pending[p][g.id].get(t.Name, n)) {

@@ -15,7 +15,7 @@ const topErrorVersion = 2
 // noOffset is what a partition without a committed offset is said to have.
 const noOffset = -1
 
-// fetch takes an OffsetFetch, of one group or several.
+// fetch handles OffsetFetch for one or several groups.
 func (m *Machine) fetch(q *Request, body *wire.OffsetFetchRequest) *wire.OffsetFetchResponse {
 	r := wire.NewOffsetFetchResponse()
 	if q.Version >= groupsVersion {
@@ -85,7 +85,7 @@ func (m *Machine) fetchGroup(version int16, in *wire.OffsetFetchRequestGroup, st
 	out.Topics = append(out.Topics, refused...) // Kafka has them last.
 }
 
-// fetched answers each partition of a topic.
+// fetched builds a result for each partition of a topic.
 func fetched(in *wire.OffsetFetchRequestTopics, of func(partition int32) wire.OffsetFetchResponsePartitions) wire.OffsetFetchResponseTopics {
 	out := wire.OffsetFetchResponseTopics{Name: in.Name, TopicID: in.TopicID, Partitions: make([]wire.OffsetFetchResponsePartitions, len(in.PartitionIndexes))}
 	for i, n := range in.PartitionIndexes {
@@ -100,8 +100,8 @@ func unknownOffset(code wire.ErrorCode) wire.OffsetFetchResponsePartitions {
 	return wire.OffsetFetchResponsePartitions{CommittedOffset: noOffset, CommittedLeaderEpoch: -1, Metadata: &none, ErrorCode: int16(code)}
 }
 
-// offsetAnswer is what there is to say of one partition. Offsets of another topic
-// of that name are not this one's.
+// offsetAnswer returns the result for one partition. It ignores an offset that belongs to another topic of the same
+// name.
 func offsetAnswer(c *committed, held bool, id wire.UUID) wire.OffsetFetchResponsePartitions {
 	switch {
 	case held:
@@ -135,7 +135,7 @@ func (m *Machine) fetchAll(version int16, g *group, held open) (list []wire.Offs
 	return list
 }
 
-// mayFetch checks who asks, if that is said.
+// mayFetch validates the member ID and epoch, if the request has them.
 func (g *group) mayFetch(in *wire.OffsetFetchRequestGroup) wire.ErrorCode {
 	if g == nil || g.consumer == nil || in.MemberID == nil && in.MemberEpoch < 0 {
 		return wire.None
@@ -160,7 +160,7 @@ func (m *Machine) fetchError(version int16, in *wire.OffsetFetchRequestGroup, ou
 	}
 }
 
-// deleteOffsets takes an OffsetDelete.
+// deleteOffsets handles OffsetDelete.
 func (m *Machine) deleteOffsets(body *wire.OffsetDeleteRequest) *wire.OffsetDeleteResponse {
 	r := wire.NewOffsetDeleteResponse()
 	g := m.group(body.GroupID)
@@ -189,7 +189,7 @@ func (g *group) mayDeleteOffsets(id string) wire.ErrorCode {
 	case g == nil:
 		return wire.GroupIDNotFound
 	case g.consumer == nil && g.classic != nil && g.classic.state != empty && !g.classic.usesConsumerProtocol():
-		return wire.NonEmptyGroup // Nobody knows what its members subscribe to.
+		return wire.NonEmptyGroup // The members' subscriptions are unknown.
 	}
 	return wire.None
 }

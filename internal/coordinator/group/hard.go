@@ -14,20 +14,20 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Types of the records that are ours.
+// Types of the offset commit records.
 const (
 	legacyOffsetRecord = wire.LegacyOffsetCommitRecordType
 	offsetRecord       = wire.OffsetCommitRecordType
 )
 
-// keys are Apply's memory for what comes most often.
+// keys is Apply's scratch space for the most frequent record type.
 type keys struct {
 	offset      wire.OffsetCommitRecordKey
 	offsetValue wire.OffsetCommitRecordValue
 }
 
-// Apply implements [coordinator.Machine]. Records of share groups and streams
-// groups, and of kinds and versions to come, are not looked at.
+// Apply implements [coordinator.Machine]. It ignores records of share groups and streams groups, and unknown types
+// and versions.
 func (m *Machine) Apply(o coordinator.Origin, key, value []byte) error {
 	m.reader.Reset(key)
 	kind := m.reader.Int16()
@@ -68,14 +68,13 @@ func (m *Machine) apply(o coordinator.Origin, kind int16, value []byte) error {
 // readKey reads the rest of a key.
 func (m *Machine) readKey(key wire.CoordinatorKey) error { return wire.ReadExactly(&m.reader, key, 0) }
 
-// readValue reads a value that will be kept, from memory of its own.
+// readValue decodes a value from a copy of b, so that it can be retained.
 func readValue(b []byte, value wire.Message) error {
 	_, err := wire.ReadCoordinatorValue(bytes.Clone(b), value)
 	return err
 }
 
-// found returns the group that a record speaks of. If there is none, it is
-// made if the record says something.
+// found returns a record's group, creating it unless the record is a tombstone.
 func (m *Machine) found(id string, value []byte) *group {
 	g := m.groups[id]
 	if g == nil && value != nil {
@@ -91,13 +90,13 @@ func (m *Machine) make(id string) *group {
 	return g
 }
 
-// kept reports whether the log says something of the group.
+// kept reports whether the group has durable state.
 func (g *group) kept() bool {
 	return g.record != nil || g.consumer != nil || len(g.offsets) > 0 || len(g.open) > 0
 }
 
-// tidy forgets a group of which the log says nothing any more. As in Kafka one
-// that has merely lost its offsets is there until the next sweep.
+// tidy drops a group that has no durable state left. As in Kafka, a group that has only lost its offsets remains
+// until the next sweep.
 func (m *Machine) tidy(g *group) {
 	if g.doomed || m.clock.IsZero() {
 		m.drop(g)
@@ -216,8 +215,8 @@ func (m *Machine) ApplyMarker(o coordinator.Origin, commit bool) error {
 	return nil
 }
 
-// endPending ends the wait of one offset. If something was committed after it, that
-// counts: compaction would keep it alone.
+// endPending commits or discards one pending transactional offset. A later commit takes precedence, because
+// compaction would keep only that one.
 func (m *Machine) endPending(g *group, topic string, c *committed, id model.ProducerID, commit bool) {
 	g.open.remove(topic, c.partition, id)
 	if !commit {
@@ -247,14 +246,13 @@ func (m *Machine) applyClassic(value []byte) error {
 	m.count(recordBytes(v) - recordBytes(g.record))
 	g.record = v
 	if g.classic != nil && g.classic.isIdle() {
-		g.endClassic() // The record says it all.
+		g.endClassic() // The record holds all of its state.
 	}
 	m.tidy(g)
 	return nil
 }
 
-// consumerOf returns the consumer group that a record speaks of, nil if there
-// is none and the record is a tombstone.
+// consumerOf returns a record's consumer group, or nil if there is none and the record is a tombstone.
 func (m *Machine) consumerOf(id string, value []byte) (*group, *consumer) {
 	g := m.found(id, value)
 	if g == nil || g.consumer == nil && value == nil {
@@ -435,8 +433,8 @@ func (m *Machine) applyCurrent(value []byte) error {
 	return nil
 }
 
-// holdingFrom reads what a member has. Kafka before 4.4 did not say in which
-// epoch it got that: it is the member's then.
+// holdingFrom decodes a member's partitions. Kafka before 4.4 did not record assignment epochs, so they default to
+// the member epoch.
 func holdingFrom(topics []wire.ConsumerGroupCurrentMemberAssignmentRecordValueTopicPartitions, epoch int32) (h holding) {
 	for _, t := range topics {
 		list := make([]heldPartition, len(t.Partitions))

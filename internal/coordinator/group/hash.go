@@ -10,9 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// Kafka keeps, with the epoch of a consumer group, a hash of the topics that the
-// group is subscribed to: ids, partitions and racks. Ours is the same, so that a
-// group whose records Kafka wrote does not rebalance because we took over.
+// With a consumer group's epoch, Kafka stores a hash of the subscribed topics: IDs, partitions and racks. Barnabas
+// computes the same hash, so that a group does not rebalance when Barnabas takes over from Kafka.
 
 // topicHash is a topic's part of it, as Kafka's Utils.computeTopicHash.
 func topicHash(dst []byte, image *metadata.Image, t *metadata.Topic) ([]byte, uint64) {

@@ -10,28 +10,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Request is what a client asks of a group of this shard. It is answered with a
-// new [wire.Response] of the same API, whose fields the caller may keep.
+// Request is a client request for a group of this shard. The reply is a new [wire.Response] of the same API, which
+// the caller may keep.
 //
-// The APIs are JoinGroup, SyncGroup, Heartbeat, LeaveGroup, OffsetCommit,
-// OffsetFetch, OffsetDelete, ListGroups, DescribeGroups, DeleteGroups,
-// ConsumerGroupHeartbeat, ConsumerGroupDescribe and TxnOffsetCommit; a request
-// of another one is answered with UNKNOWN_SERVER_ERROR by [wire.ErrorCode].
+// The APIs are JoinGroup, SyncGroup, Heartbeat, LeaveGroup, OffsetCommit, OffsetFetch, OffsetDelete, ListGroups,
+// DescribeGroups, DeleteGroups, ConsumerGroupHeartbeat, ConsumerGroupDescribe and TxnOffsetCommit. For any other,
+// the reply is the [wire.ErrorCode] UNKNOWN_SERVER_ERROR.
 //
-// A request that names groups of several shards is one input to each of these,
-// with the groups of that shard; ListGroups goes to all shards. Answers have
-// the groups in the order in which the input names them.
+// A request for groups of several shards is split into one input per shard, and ListGroups goes to all shards.
+// Responses list the groups in input order.
 type Request struct {
-	// Body is the machine's from now on: its memory must be nobody else's.
+	// Body is owned by the machine and must not share memory with anything else.
 	Body wire.Request
-	// Version is the one the client spoke, and will be answered in.
+	// Version is the API version of the request and the response.
 	Version int16
 	// ClientID is the request header's, "" for null. ClientHost is as Kafka
 	// writes it: "/" and the address, without a port.
 	ClientID, ClientHost string
-	// Sees tells which topics the client may describe; nil is all. It decides
-	// what a regular expression subscribes to, and is kept as long as the group
-	// has that expression: it must answer for the cluster as it is then.
+	// Sees reports whether the client may describe a topic; nil allows all. It filters regular expression
+	// subscriptions and may be retained as long as the group has the expression, so it must always use the current
+	// ACLs.
 	Sees func(topic string) bool
 	// Bytes is what Body takes in memory, roughly.
 	Bytes int
@@ -40,10 +38,9 @@ type Request struct {
 // HeldBytes implements [coordinator.Sized].
 func (q Request) HeldBytes() int { return q.Bytes }
 
-// Marker ends a transaction of the offsets in this shard. It is answered with
-// [wire.None] once the marker is committed. A producer or coordinator whose
-// epoch is over is refused by the log, if that is a coordinator.Admitter, with
-// an error of the log's; so is a TxnOffsetCommit.
+// Marker ends a transaction's offset commits in this shard. The reply is [wire.None] once the marker is committed.
+// If the log is a coordinator.Admitter, it rejects a stale producer or coordinator epoch with its own error, as it
+// does for TxnOffsetCommit.
 type Marker struct {
 	Producer         record.Producer
 	Committed        bool
@@ -53,12 +50,11 @@ type Marker struct {
 	TransactionVersion int16
 }
 
-// News says that the cluster is no longer what it was: topics, brokers,
-// features, or the configuration of groups. It is not answered.
+// News is an input with changed topics, brokers, features or group configs. It has no reply.
 type News struct {
 	Image *metadata.Image
-	// Delta led to Image. Nil, or one that did not begin with the machine's
-	// image, makes the machine compare.
+	// Delta is the change that produced Image. If it is nil or does not start from the machine's image, the machine
+	// compares the images.
 	Delta *metadata.Delta
 	// Settings are the broker's, where they changed; else nil.
 	Settings *config.Groups
@@ -68,15 +64,13 @@ type News struct {
 type Options struct {
 	// Shard is the partition of __consumer_offsets.
 	Shard int32
-	// Settings are the broker's. Those of one group are in Image.
+	// Settings are the broker's. Per-group configs are in Image.
 	Settings config.Groups
 	Image    *metadata.Image
-	// Rand makes ids of members. It is the machine's alone.
+	// Rand generates member IDs. It must not be shared.
 	Rand *rand.Rand
-	// MaxBatch is the most bytes that one batch of records may have; it is that
-	// of the runtime.
+	// MaxBatch is the runtime's maximum batch size in bytes.
 	MaxBatch int
-	// Memory counts, roughly, what the machine keeps, and bounds what strangers
-	// may make it keep; nil is no bound.
+	// Memory tracks the machine's approximate memory and limits what clients can add. Nil means no limit.
 	Memory *coordinator.Share
 }

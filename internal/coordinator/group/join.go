@@ -17,24 +17,22 @@ const (
 	skipAssignmentVersion = 9
 )
 
-// newMemberTimeout is the session of a member that waits for its first
-// generation: however long that takes, it may have died in between. Kafka's
-// number, in milliseconds.
+// newMemberTimeout is the session timeout, in milliseconds, of a member that waits for its first generation and may
+// die meanwhile. The value is Kafka's.
 const newMemberTimeout = 5 * 60_000
 
-// maxProtocols is how many protocols the members of a group may have whose
-// metadata, together, would just fit its record: clients have one or two. A
-// record has only those of the protocol that is chosen, memory has all.
+// maxProtocols limits the total protocol metadata of a group to this many records' worth. Clients have one or two
+// protocols. The record stores only the chosen one, but memory holds all.
 const maxProtocols = 8
 
-// maxMembers and maxPending bound what a group takes whatever group.max.size
-// says: some hundred are usual, and a record of so many would not fit a batch.
+// maxMembers and maxPending limit a group regardless of group.max.size. A few hundred members are usual, and a
+// record with this many would not fit a batch.
 const (
 	maxMembers = 10_000
 	maxPending = 10_000
 )
 
-// joinAnswer is the answer to JoinGroup in a version.
+// joinAnswer returns an empty JoinGroup response for a version.
 func joinAnswer(version int16) *wire.JoinGroupResponse {
 	r := wire.NewJoinGroupResponse()
 	if version >= nullProtocolVersion {
@@ -49,8 +47,8 @@ func joinError(version int16, member string, code wire.ErrorCode) *wire.JoinGrou
 	return r
 }
 
-// joined is the answer to a member that is in a generation. The leader learns
-// who else is.
+// joined returns the JoinGroup response for a member of the current generation. The caller adds the member list for
+// the leader.
 func (c *classic) joined(version int16, member string) *wire.JoinGroupResponse {
 	r := joinAnswer(version)
 	r.MemberID, r.GenerationID, r.Leader = member, c.generation, c.leader
@@ -61,8 +59,7 @@ func (c *classic) joined(version int16, member string) *wire.JoinGroupResponse {
 	return r
 }
 
-// typeOf is the protocol type for an answer, which is read while the group goes
-// on.
+// typeOf returns a copy of the protocol type, because the response is read while the group keeps changing.
 func (c *classic) typeOf() *string {
 	if c.protocolType == "" {
 		return nil
@@ -71,7 +68,7 @@ func (c *classic) typeOf() *string {
 	return &t
 }
 
-// roll is the list that a leader gets.
+// roll returns the member list for the leader.
 func (c *classic) roll() []wire.JoinGroupResponseMember {
 	list := make([]wire.JoinGroupResponseMember, 0, len(c.members))
 	for _, id := range c.ids() {
@@ -83,7 +80,7 @@ func (c *classic) roll() []wire.JoinGroupResponseMember {
 	return list
 }
 
-// join takes a JoinGroup.
+// join handles JoinGroup.
 func (m *Machine) join(p parked, q *Request, body *wire.JoinGroupRequest) {
 	session := time.Duration(body.SessionTimeoutMs) * time.Millisecond
 	switch {
@@ -129,8 +126,8 @@ func (m *Machine) joinClassic(g *group, p parked, q *Request, body *wire.JoinGro
 	m.forgetUnused(g, c)
 }
 
-// forgetUnused forgets what was made for a request that came to nothing, and
-// converts an empty consumer group whose members now come as classic ones.
+// forgetUnused drops state that was created for a failed join, and converts an empty consumer group that classic
+// members are joining.
 func (m *Machine) forgetUnused(g *group, c *classic) {
 	switch {
 	case c.isIdle():
@@ -158,8 +155,8 @@ func (m *Machine) accepts(c *classic, id string) bool {
 	return member != nil || len(c.members) < m.settings.MaxSize
 }
 
-// hasSpace reports whether a member can be held, and written, beside the others
-// or in the place of one.
+// hasSpace reports whether a member fits the memory and record size limits, either as an addition or in place of
+// instead.
 func (m *Machine) hasSpace(c *classic, member, instead *classicMember) bool {
 	bytes, held, more, members := c.bytes+member.size(), c.held+member.held(), member.bytes(), len(c.members)
 	if instead != nil {
@@ -168,7 +165,7 @@ func (m *Machine) hasSpace(c *classic, member, instead *classicMember) bool {
 	return members < maxMembers && bytes < m.opts.MaxBatch && held < maxProtocols*m.opts.MaxBatch && m.hasMemory(c.group, more)
 }
 
-// saying is a member that says something else than before, for hasSpace.
+// saying returns a copy of the member with a new ID and protocols, for hasSpace.
 func (member *classicMember) saying(id string, body *wire.JoinGroupRequest) *classicMember {
 	next := *member
 	next.id, next.protocols = id, body.Protocols
@@ -201,7 +198,7 @@ func (m *Machine) joinNew(c *classic, p parked, q *Request, body *wire.JoinGroup
 	}
 }
 
-// joinAgain is for one who has an id.
+// joinAgain handles a JoinGroup that has a member ID.
 func (m *Machine) joinAgain(c *classic, p parked, q *Request, body *wire.JoinGroupRequest) {
 	if c.pending[body.MemberID] != nil {
 		if body.GroupInstanceID != nil {
@@ -223,7 +220,7 @@ func (m *Machine) joinAgain(c *classic, p parked, q *Request, body *wire.JoinGro
 	same := sameProtocols(member.protocols, body.Protocols)
 	switch {
 	case c.state == completing && same:
-		// It did not get the answer, or asks twice.
+		// The member lost the response, or is retrying.
 		r := c.joined(p.version, member.id)
 		if c.leader == member.id {
 			r.Members = c.roll()
@@ -261,8 +258,7 @@ func (m *Machine) addMember(c *classic, p parked, q *Request, body *wire.JoinGro
 	m.rebalanceOrComplete(c)
 }
 
-// kept is what a member says, for as long as it stays. What came with a request
-// aliases its frame, and would hold all else that was in there.
+// kept copies a member's protocols. The originals alias the request's frame and would keep all of it alive.
 func kept(protocols []wire.JoinGroupRequestProtocol) []wire.JoinGroupRequestProtocol {
 	out := make([]wire.JoinGroupRequestProtocol, len(protocols))
 	for i, p := range protocols {
@@ -278,8 +274,8 @@ func keptText(s *string) *string {
 	return new(strings.Clone(*s))
 }
 
-// updateMember takes over what a member says now. A JoinGroup of it that still
-// waits will have no other answer.
+// updateMember updates a member from a JoinGroup. An earlier JoinGroup that is still waiting gets
+// REBALANCE_IN_PROGRESS.
 func (m *Machine) updateMember(c *classic, member *classicMember, p *parked, body *wire.JoinGroupRequest) {
 	c.countProtocols(member, -1)
 	member.protocols = kept(body.Protocols)
@@ -293,7 +289,7 @@ func (m *Machine) updateMember(c *classic, member *classicMember, p *parked, bod
 	member.join = p
 }
 
-// answerJoin answers a member that waits.
+// answerJoin responds to a member's waiting JoinGroup.
 func (m *Machine) answerJoin(c *classic, member *classicMember, r *wire.JoinGroupResponse) {
 	if member.join != nil {
 		m.reply(member.join.to, r)
@@ -302,7 +298,7 @@ func (m *Machine) answerJoin(c *classic, member *classicMember, r *wire.JoinGrou
 	}
 }
 
-// answerSync answers a member that waits for its assignment with an error.
+// answerSync fails a member's waiting SyncGroup.
 func (m *Machine) answerSync(c *classic, member *classicMember, code wire.ErrorCode) {
 	if member.syncing {
 		m.reply(member.sync, syncError(code))
@@ -310,8 +306,8 @@ func (m *Machine) answerSync(c *classic, member *classicMember, code wire.ErrorC
 	}
 }
 
-// replaceStatic lets a new member take the place of the one that its instance
-// had. Nothing is rebalanced if that makes no difference (KIP-345, KIP-814).
+// replaceStatic replaces the member of a static instance. It avoids a rebalance if the chosen protocol is unchanged
+// (KIP-345, KIP-814).
 func (m *Machine) replaceStatic(c *classic, p parked, body *wire.JoinGroupRequest, old, id string) {
 	leader := c.leader
 	member := m.rename(c, old, id)
@@ -332,7 +328,7 @@ func (m *Machine) replaceStatic(c *classic, p parked, body *wire.JoinGroupReques
 		r := c.joined(p.version, id)
 		switch {
 		case p.version < skipAssignmentVersion:
-			// Whoever does not know how to skip must not think that it leads.
+			// A client that cannot skip the assignment must not believe that it is the leader.
 			r.Leader = leader
 		case c.leader == id:
 			r.Members, r.SkipAssignment = c.roll(), true
@@ -345,7 +341,7 @@ func (m *Machine) replaceStatic(c *classic, p parked, body *wire.JoinGroupReques
 	}
 }
 
-// rename gives a static member a new id. What waits under the old one is fenced.
+// rename gives a static member a new ID, and fences requests waiting under the old one.
 func (m *Machine) rename(c *classic, old, id string) *classicMember {
 	member := c.members[old]
 	m.timers.stop(&member.timer)
@@ -373,7 +369,7 @@ func (m *Machine) rename(c *classic, old, id string) *classicMember {
 	return next
 }
 
-// rebalanceOrComplete begins a rebalance, or goes on with the one that is.
+// rebalanceOrComplete starts a rebalance, or advances the current one.
 func (m *Machine) rebalanceOrComplete(c *classic) {
 	if c.state == preparing {
 		m.completeIfAll(c)
@@ -382,8 +378,8 @@ func (m *Machine) rebalanceOrComplete(c *classic) {
 	m.prepare(c)
 }
 
-// completeIfAll ends the wait for members, unless it is the delay before the
-// first generation, which is always waited for.
+// completeIfAll completes the join phase if all members have joined. The initial rebalance delay is never cut
+// short.
 func (m *Machine) completeIfAll(c *classic) {
 	if c.state == preparing && c.before != empty && c.allJoined() {
 		m.complete(c)
@@ -419,8 +415,7 @@ func (m *Machine) prepare(c *classic) {
 	}
 }
 
-// joinTimeout ends the wait for members, or begins another delay because some
-// came during the last.
+// joinTimeout completes the join phase, or extends the initial delay if new members arrived during it.
 func (m *Machine) joinTimeout(g *group) {
 	c := g.classic
 	if c == nil || c.state != preparing {
@@ -436,8 +431,7 @@ func (m *Machine) joinTimeout(g *group) {
 	m.timers.start(&c.joinTimer, m.now+delay)
 }
 
-// complete begins the next generation with those who have joined. Static
-// members may be late.
+// complete starts the next generation with the members that have joined. Static members stay even if they have not.
 func (m *Machine) complete(c *classic) {
 	m.timers.stop(&c.joinTimer)
 	c.first = false
@@ -447,7 +441,7 @@ func (m *Machine) complete(c *classic) {
 		}
 	}
 	if !c.electJoined() && len(c.members) > 0 {
-		// Nobody has come. They may yet.
+		// No member has rejoined yet, so keep waiting.
 		m.in(&c.joinTimer, c.rebalanceTimeout())
 		return
 	}
@@ -480,7 +474,7 @@ func (m *Machine) complete(c *classic) {
 	m.in(&c.syncTimer, c.rebalanceTimeout())
 }
 
-// electJoined makes sure that the leader is one who has joined, if anybody has.
+// electJoined makes a member that has joined the leader. It returns false if there is none.
 func (c *classic) electJoined() bool {
 	if leader := c.members[c.leader]; leader != nil && leader.join != nil {
 		return true
@@ -494,7 +488,7 @@ func (c *classic) electJoined() bool {
 	return false
 }
 
-// pendingTimeout forgets one who was given an id and did not come.
+// pendingTimeout removes a member that was given an ID and did not join.
 func (m *Machine) pendingTimeout(g *group, id string) {
 	c := g.classic
 	if c == nil || c.pending[id] == nil {
@@ -507,14 +501,14 @@ func (m *Machine) pendingTimeout(g *group, id string) {
 	m.forgetIdle(g)
 }
 
-// forgetIdle forgets what a record says as well.
+// forgetIdle drops live state that adds nothing to the group's record.
 func (m *Machine) forgetIdle(g *group) {
 	if c := g.classic; c != nil && c.isIdle() && (g.record != nil || g.kept()) && len(m.script.records) == 0 {
 		g.endClassic()
 	}
 }
 
-// sessionTimeout takes a member out that was not heard of.
+// sessionTimeout removes a member whose session has expired.
 func (m *Machine) sessionTimeout(g *group, id string) {
 	c := g.classic
 	if c == nil || c.members[id] == nil || c.members[id].satisfied() {
@@ -524,7 +518,7 @@ func (m *Machine) sessionTimeout(g *group, id string) {
 	m.afterRemoval(c)
 }
 
-// afterRemoval lets a group go on without some members.
+// afterRemoval starts or advances a rebalance after members were removed.
 func (m *Machine) afterRemoval(c *classic) {
 	switch {
 	case c.state == classicStable || c.state == completing:

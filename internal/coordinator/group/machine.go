@@ -19,11 +19,11 @@ type Machine struct {
 	settings config.Groups
 	image    *metadata.Image
 
-	// Hard: what Apply has made of the log. A group has a hard part, too.
+	// Durable state, built from the log by Apply. Groups have volatile parts too.
 	groups  map[string]*group
 	pending map[model.ProducerID]transaction
-	order   uint64 // Of the last record of an offset.
-	bytes   int    // What all of it takes, and what is soft: see memory.go.
+	order   uint64 // The sequence number of the last offset record.
+	bytes   int    // The memory of all durable and volatile state: see memory.go.
 
 	soft
 
@@ -39,29 +39,28 @@ type Machine struct {
 	wants    []want
 }
 
-// group is what is known of one group: what the log says, and what a failover
-// may lose.
+// group is the durable and volatile state of one group.
 type group struct {
 	id string
 
-	// Hard.
+	// Durable state.
 	offsets  offsets
 	open     open
 	record   *wire.GroupMetadataRecordValue // Of a classic group.
 	consumer *consumer
-	held     int // What transactions hold, in bytes,
-	mostHeld int // and have held at most.
+	held     int // The memory of pending transactional offsets, in bytes.
+	mostHeld int // The peak of held.
 
-	// Soft.
+	// Volatile state.
 	classic    *classic
 	watch      *watch // Of a consumer group.
 	unrecorded uint64 // Its number among the unrecorded groups, or 0.
-	doomed     bool   // It goes with its last record.
+	doomed     bool   // The group is dropped with its last record.
 }
 
 var _ coordinator.Machine = (*Machine)(nil)
 
-// New returns a machine that knows no group.
+// New returns a machine without groups.
 func New(o Options) *Machine {
 	if o.MaxBatch <= 0 {
 		o.MaxBatch = 1 << 20
@@ -77,8 +76,7 @@ func New(o Options) *Machine {
 	return m
 }
 
-// Handle implements [coordinator.Machine]. The batches it returns are the
-// machine's again with the next call.
+// Handle implements [coordinator.Machine]. The returned batches are valid until the next call.
 func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinator.Effects {
 	m.begin(now)
 	switch in := in.(type) {
@@ -104,9 +102,8 @@ func (m *Machine) begin(now time.Time) {
 	m.producer, m.marker, m.replies, m.sends = nil, nil, nil, nil
 }
 
-// finish turns what was written into batches. What is larger than a batch is
-// cut: offsets of one commit never are, and a group whose records are cut by a
-// crash is one whose members have to join again, or be assigned again.
+// finish turns the written records into batches, splitting them if needed. The offsets of one commit are never
+// split. If a crash leaves only part of a group's records, its members rejoin or are reassigned.
 func (m *Machine) finish() coordinator.Effects {
 	e := coordinator.Effects{Replies: m.replies, Sends: m.sends}
 	m.batches = m.batches[:0]
@@ -129,8 +126,8 @@ func (m *Machine) finish() coordinator.Effects {
 // fits reports whether what was written is small enough for one batch.
 func (m *Machine) fits() bool { return m.script.bytes+record.HeaderSize <= m.opts.MaxBatch }
 
-// eachFits reports whether each record of a group is small enough for a batch.
-// If not, the node is told: the client learns no reason.
+// eachFits reports whether each written record fits a batch. If not, it sends TooLarge to the node, because the
+// client's error gives no reason.
 func (m *Machine) eachFits(group string) bool {
 	if m.script.largest+record.HeaderSize <= m.opts.MaxBatch {
 		return true
@@ -139,9 +136,8 @@ func (m *Machine) eachFits(group string) bool {
 	return false
 }
 
-// TooLarge is sent when a record of a group would be larger than a batch may
-// be, and so is not written. What a member has is one record: some 35,000
-// partitions of as many topics fill it.
+// TooLarge is sent when a group's record exceeds the batch size and is not written. A member's assignment is one
+// record, which holds about 35,000 partitions of as many topics.
 type TooLarge struct {
 	Group        string
 	Bytes, Limit int
@@ -160,14 +156,14 @@ func (m *Machine) cut(records []coordinator.Record) {
 	m.batches = append(m.batches, coordinator.Batch{Records: records[first:]})
 }
 
-// reply answers an input, if it wants that.
+// reply queues the reply to an input, if it wants one.
 func (m *Machine) reply(to coordinator.Token, answer any) {
 	if to != 0 {
 		m.replies = append(m.replies, coordinator.Reply{To: to, Answer: answer})
 	}
 }
 
-// request finds out what is asked.
+// request dispatches a request by API.
 func (m *Machine) request(to coordinator.Token, q *Request) {
 	switch body := q.Body.(type) {
 	case *wire.OffsetCommitRequest:
@@ -217,9 +213,8 @@ func usable(s config.Groups) config.Groups {
 	return s
 }
 
-// version is the number of the cluster's state that is looked at: the offset of
-// the last record in it, as Kafka has it.
+// version returns the version of the current metadata image: the offset of its last record, as in Kafka.
 func (m *Machine) version() int64 { return int64(m.image.End()) - 1 }
 
-// group returns what is known of a group, nil if nothing is.
+// group returns a group, or nil if it is unknown.
 func (m *Machine) group(id string) *group { return m.groups[id] }

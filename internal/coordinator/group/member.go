@@ -9,16 +9,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// memberState is where a member of a consumer group is on its way to the target
-// assignment, by Kafka's numbers.
+// memberState is the reconciliation state of a consumer group member, numbered as in Kafka.
 type memberState int8
 
 const (
-	// stable members have what the target of their epoch gives them.
+	// stable members own the target assignment of their epoch.
 	stable memberState = 0
-	// revoking members have to give up partitions before they go on.
+	// revoking members must revoke partitions before they advance.
 	revoking memberState = 1
-	// waiting members get the rest when others have given it up.
+	// waiting members get their remaining partitions once other members release them.
 	waiting memberState = 2
 )
 
@@ -31,8 +30,7 @@ type held struct {
 // heldPartition is a partition, and the epoch in which the member got it.
 type heldPartition struct{ n, epoch int32 }
 
-// holding is what a member has, by topic id in ascending order. No topic is
-// without partitions. It is never changed, but replaced.
+// holding is a member's partitions, sorted by topic ID, without empty topics. It is immutable.
 type holding []held
 
 func (h holding) of(id model.TopicID) []heldPartition {
@@ -84,8 +82,7 @@ func holdingOf(a assign.Assignment, epoch int32) holding {
 	return h
 }
 
-// classicSide is what a member has told by JoinGroup, if it speaks the classic
-// protocol.
+// classicSide is the JoinGroup data of a member that uses the classic protocol.
 type classicSide struct {
 	session   int32 // In milliseconds.
 	protocols []wire.JoinGroupRequestProtocol
@@ -98,12 +95,11 @@ func (c *classicSide) equal(o *classicSide) bool {
 	return c.session == o.session && sameProtocols(c.protocols, o.protocols)
 }
 
-// member is a member of a consumer group: what its two records say. It is never
-// changed, but replaced.
+// member is a consumer group member, as described by its two records. It is immutable.
 type member struct {
 	id string
 
-	// What it told: the metadata record.
+	// From the member metadata record.
 	instance, rack, assignor *string
 	clientID, clientHost     string
 	topics                   []string // In order, each once.
@@ -111,7 +107,7 @@ type member struct {
 	rebalanceTimeout         int32 // In milliseconds; -1 is unknown.
 	classic                  *classicSide
 
-	// Where it is: the record of its current assignment.
+	// From the current assignment record.
 	epoch, previous int32
 	state           memberState
 	assigned        holding
@@ -121,14 +117,14 @@ type member struct {
 // newMember is a member of which nothing is known.
 func newMember(id string) *member { return &member{id: id, previous: -1, rebalanceTimeout: -1} }
 
-// toldTheSame reports whether two say the same of themselves.
+// toldTheSame reports whether two members have the same metadata.
 func (m *member) toldTheSame(o *member) bool {
 	return m.id == o.id && sameText(m.instance, o.instance) && sameText(m.rack, o.rack) && sameText(m.assignor, o.assignor) &&
 		m.clientID == o.clientID && m.clientHost == o.clientHost && slices.Equal(m.topics, o.topics) && m.regex == o.regex &&
 		m.rebalanceTimeout == o.rebalanceTimeout && m.classic.equal(o.classic)
 }
 
-// isWhere reports whether two are at the same place.
+// isWhere reports whether two members have the same epochs, state and assignment.
 func (m *member) isWhere(o *member) bool {
 	return m.epoch == o.epoch && m.previous == o.previous && m.state == o.state && m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
 }

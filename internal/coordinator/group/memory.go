@@ -5,15 +5,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What things take in memory, roughly, in bytes, beside names and all else that
-// has no certain length. They were measured, with what maps and lists keep in
-// reserve: see TestMemoryIsCounted.
+// Approximate memory sizes in bytes, excluding names and other variable-length data. They were measured, including
+// the spare capacity of maps and slices: see TestMemoryIsCounted.
 const (
 	groupBytes          = 400
 	classicBytes        = 700
 	classicMemberBytes  = 800
-	pendingBytes        = 300 // One who was given a member id.
-	topicBytes          = 60  // A topic that members want.
+	pendingBytes        = 300 // A pending member.
+	topicBytes          = 60  // A subscribed topic.
 	consumerBytes       = 1500
 	consumerMemberBytes = 1500
 	committedTopicBytes = 300 // A topic with committed offsets.
@@ -22,30 +21,29 @@ const (
 	nameBytes           = 100 // A topic in a subscription.
 	heldTopicBytes      = 250 // A topic of which a member has partitions.
 	heldBytes           = 40
-	targetBytes         = 150 // What a member should have,
+	targetBytes         = 150 // A member's target assignment.
 	targetTopicBytes    = 50
-	stepBytes           = 100 // A step of an expression while it is resolved,
-	foundBytes          = 32  // and a topic that it has found.
+	stepBytes           = 100 // One instruction of an expression during resolution.
+	foundBytes          = 32  // A topic that an expression has matched.
 )
 
-// usualMetadata is how much metadata is counted with each offset, so that those
-// who say something of usual length can say it when there is no space for more.
+// usualMetadata is the metadata allowance charged with each offset, so that commits with metadata of typical length
+// still succeed at the memory limit.
 const usualMetadata = 32
 
-// count says how much more, or less, is kept than before.
+// count adjusts the memory charge by bytes.
 func (m *Machine) count(bytes int) {
 	m.bytes += bytes
 	m.opts.Memory.Add(bytes)
 }
 
-// hasMemory reports whether there is space for so much more of a group, which is nil
-// if it is new.
+// hasMemory reports whether a group may grow by bytes. g is nil for a new group.
 func (m *Machine) hasMemory(g *group, bytes int) bool {
 	return m.opts.Memory.Fits(bytes, g != nil && g.kept())
 }
 
-// countHeld counts what transactions hold of a group. The most of it stays
-// counted: who could have a transaction can have another.
+// countHeld tracks a group's pending transactional offsets. The peak stays charged, so that a group that could run
+// a transaction can run another.
 func (m *Machine) countHeld(g *group, bytes int) {
 	g.held += bytes
 	if more := g.held - g.mostHeld; more > 0 {
@@ -58,15 +56,15 @@ func (g *group) bytes() int { return groupBytes + len(g.id) }
 
 func (c *committed) bytes() int { return offsetBytes + max(0, len(c.metadata)-usualMetadata) }
 
-// recordBytes is what the record of a classic group takes. Its members count it
-// for themselves, but for their assignments.
+// recordBytes returns the memory of a classic group's record. Members account for their own share, except for their
+// assignments.
 func recordBytes(r *wire.GroupMetadataRecordValue) int {
 	if r == nil {
 		return 0
 	}
 	n := len(r.ProtocolType) + len(textOf(r.Protocol)) + len(textOf(r.Leader))
 	for i := range r.Members {
-		n += 2 * len(r.Members[i].Assignment) // The member as it is now has it, too.
+		n += 2 * len(r.Members[i].Assignment) // The live member holds a copy too.
 	}
 	return n
 }
@@ -88,7 +86,7 @@ func protocolBytes(protocols []wire.JoinGroupRequestProtocol) (n int) {
 	return n
 }
 
-// count says how much more, or less, a classic group takes.
+// count adjusts a classic group's memory charge by bytes.
 func (c *classic) count(bytes int) {
 	c.counted += bytes
 	if c.machine != nil {
@@ -96,7 +94,7 @@ func (c *classic) count(bytes int) {
 	}
 }
 
-// begin lets a group count, end lets it count no more.
+// begin starts charging a group's memory to the machine; endClassic stops it.
 func (c *classic) begin(m *Machine) {
 	c.machine = m
 	m.count(c.counted)
@@ -150,8 +148,7 @@ func (r *resolved) bytesOf(regex string) int {
 	return n
 }
 
-// count says how much more, or less, a consumer group takes. One that may not
-// come to be has no machine.
+// count adjusts a consumer group's memory charge by bytes. A tentative group has no machine.
 func (c *consumer) count(bytes int) {
 	c.counted += bytes
 	if c.machine != nil {
@@ -159,7 +156,7 @@ func (c *consumer) count(bytes int) {
 	}
 }
 
-// setTarget says what a member should have; forgetTarget forgets it.
+// setTarget sets a member's target assignment; forgetTarget deletes it.
 func (c *consumer) setTarget(id string, a assign.Assignment) {
 	c.forgetTarget(id)
 	c.targets[id] = a
@@ -191,9 +188,8 @@ func (s *step) grownBy(g *group) int {
 	return n
 }
 
-// mayGrow checks whether there is space for what a step makes of its group. Who
-// comes, or wants something else than before, is turned away. Who is there has
-// what it has, and asks again.
+// mayGrow checks that a step fits the memory budget. If not, a new member or a metadata change is rejected. An
+// unchanged member keeps its assignment and gets a retriable error.
 func (m *Machine) mayGrow(g *group, s *step) *refusal {
 	if len(m.script.records) == 0 || m.hasMemory(g, s.grownBy(g)) {
 		return nil
@@ -211,8 +207,8 @@ type growth struct {
 	group   *group // Nil if it is new.
 	txn     bool
 	offsets offsets // Those that change.
-	base    int     // What it takes that there are any.
-	bytes   int     // What the offsets take that were let in.
+	base    int     // The fixed cost of having any offsets.
+	bytes   int     // The cost of the offsets accepted so far.
 }
 
 func (m *Machine) growthBy(who *committer) growth {
@@ -232,8 +228,7 @@ func (m *Machine) growthBy(who *committer) growth {
 	return x
 }
 
-// take lets an offset in if it takes no more than what it replaces, or there is
-// space for it.
+// take accepts an offset if it is no larger than the one it replaces, or fits the budget.
 func (x *growth) take(topic string, c *committed) bool {
 	more := x.offsets.more(topic, c)
 	if more > 0 && !x.machine.hasMemory(x.group, x.with(x.bytes+more)) {

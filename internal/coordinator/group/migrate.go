@@ -8,10 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A group changes its protocol while its members go on (KIP-848): a classic group
-// of consumers becomes a consumer group when the first member comes with the new
-// protocol, and goes back when the last of these leaves. In between the classic
-// members are served from the consumer group's state. See classicside.go.
+// A group migrates between protocols online (KIP-848). A classic group of consumers is upgraded when the first
+// member joins with the consumer protocol, and downgraded when the last such member leaves. In between, classic
+// members are served from the consumer group's state: see classicside.go.
 
 // mayUpgrade and mayDowngrade are the group.consumer.migration.policy.
 func (m *Machine) mayUpgrade() bool { return m.policyIs("bidirectional", "upgrade") }
@@ -22,7 +21,7 @@ func (m *Machine) policyIs(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, m.settings.MigrationPolicy) })
 }
 
-// upgrade makes a consumer group of a classic one with members, and writes it.
+// upgrade converts a non-empty classic group to a consumer group and writes its records.
 func (m *Machine) upgrade(g *group) (*consumer, *refusal) {
 	c := g.classic
 	no := func(why string) *refusal {
@@ -73,8 +72,7 @@ func (m *Machine) writeConsumer(id string, c *consumer) {
 	}
 }
 
-// upgradeMember is a classic member as a member of a consumer group. It keeps
-// what its leader gave it.
+// upgradeMember converts a classic member to a consumer group member, keeping its assignment.
 func (m *Machine) upgradeMember(c *classic, old *classicMember) (member *member, why string) {
 	const malformed = "the embedded consumer protocol is malformed"
 	member = newMember(old.id)
@@ -105,7 +103,7 @@ func (m *Machine) upgradeMember(c *classic, old *classicMember) (member *member,
 	return member, ""
 }
 
-// tellSubscription takes over what the embedded protocol says.
+// tellSubscription updates the member from an embedded protocol subscription.
 func (m *member) tellSubscription(s *wire.ConsumerProtocolSubscription) {
 	m.topics = unique(s.Topics)
 	if s.RackID != nil && *s.RackID != "" {
@@ -125,7 +123,7 @@ func assignmentOf(h holding) (a assign.Assignment) {
 	return a
 }
 
-// endClassic ends what waits in a classic group that is one no more.
+// endClassic fails the waiting requests and stops the timers of a group that is no longer classic.
 func (m *Machine) endClassic(g *group) {
 	c := g.classic
 	if c == nil {
@@ -145,8 +143,7 @@ func (m *Machine) endClassic(g *group) {
 	g.endClassic()
 }
 
-// expel takes members out of a consumer group. If only classic ones are left,
-// the group may be theirs again.
+// expel removes members from a consumer group. If only classic members remain, the group may be downgraded.
 func (m *Machine) expel(g *group, members ...*member) {
 	c := g.consumer
 	if m.classicsRemain(c, members) && m.downgrade(g, members, nil, "", true) {
@@ -184,8 +181,7 @@ func (m *Machine) expel(g *group, members ...*member) {
 	}
 }
 
-// classicsRemain reports whether a group without some members is one that
-// classic members could have for themselves.
+// classicsRemain reports whether a group can be downgraded once the given members are removed.
 func (m *Machine) classicsRemain(c *consumer, without []*member) bool {
 	classics, all := c.classics, len(c.members)-len(without)
 	for _, member := range without {
@@ -196,8 +192,8 @@ func (m *Machine) classicsRemain(c *consumer, without []*member) bool {
 	return classics == all && all > 0 && m.mayDowngrade() && all <= m.settings.MaxSize
 }
 
-// downgrade makes a classic group of a consumer group without some members, and
-// maybe with one in the place of another. It reports whether that could be done.
+// downgrade converts a consumer group to a classic group, omitting the members in without and optionally replacing
+// one with joins. It reports whether it succeeded.
 func (m *Machine) downgrade(g *group, without []*member, joins *member, replaced string, rebalance bool) bool {
 	c := g.consumer
 	next := newClassic(g, m.millis)

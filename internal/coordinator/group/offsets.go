@@ -14,9 +14,9 @@ type committed struct {
 	leaderEpoch int32 // -1 is none.
 	offset      int64
 	at          int64 // When it was committed, in milliseconds since 1970.
-	expires     int64 // When it expires, as clients of long ago may say; -1 is none.
-	// order numbers the records of offsets: the later record counts, also when the
-	// end of a transaction brings an earlier one to light.
+	expires     int64 // The expiry time, which only old clients set; -1 means none.
+	// order is the sequence number of the offset's record. The later record takes precedence, even if an earlier
+	// one's transaction commits afterwards.
 	order    uint64
 	metadata string
 	topicID  model.TopicID // Zero where it is not known.
@@ -30,7 +30,7 @@ type topicOffsets struct {
 	index map[int32]int32
 }
 
-// shortList is up to where looking at all is faster than a map, and takes less.
+// shortList is the length up to which a linear scan is faster and smaller than a map.
 const shortList = 8
 
 func (t *topicOffsets) place(partition int32) int {
@@ -63,7 +63,7 @@ func (t *topicOffsets) put(c committed) int {
 	if i := t.place(c.partition); i >= 0 {
 		before := t.list[i].bytes()
 		if t.list[i].metadata == c.metadata {
-			c.metadata = t.list[i].metadata // Whose memory is ours.
+			c.metadata = t.list[i].metadata // Reuse the copy that is already stored.
 		} else {
 			c.metadata = strings.Clone(c.metadata)
 		}
@@ -84,7 +84,7 @@ func (t *topicOffsets) put(c committed) int {
 	return c.bytes()
 }
 
-// remove returns how many bytes less are taken.
+// remove deletes a partition's offset and returns the bytes freed.
 func (t *topicOffsets) remove(partition int32) int {
 	i := t.place(partition)
 	if i < 0 {
@@ -115,8 +115,7 @@ type offsets map[string]*topicOffsets
 
 func (o offsets) get(topic string, partition int32) *committed { return o[topic].get(partition) }
 
-// put keeps c, and returns how many bytes more that takes. The topic's name may
-// be memory of somebody else.
+// put stores c and returns the additional bytes used. It does not retain the caller's topic string.
 func (o offsets) put(topic string, c committed) (bytes int) {
 	t := o[topic]
 	if t == nil {
@@ -131,7 +130,7 @@ func (o offsets) put(topic string, c committed) (bytes int) {
 // own is what a topic takes beside its offsets.
 func (t *topicOffsets) own() int { return committedTopicBytes + len(t.name) }
 
-// remove returns how many bytes less are taken.
+// remove deletes an offset and returns the bytes freed.
 func (o offsets) remove(topic string, partition int32) int {
 	t := o[topic]
 	if t == nil {

@@ -9,10 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// retarget finds out what the member should have. If the group has an epoch that
-// no assignment was made for, one is made now; not more often than every
-// group.consumer.assignment.interval.ms, so that members that come together are
-// dealt with together.
+// retarget returns the member's target assignment. If the group epoch is ahead of the assignment epoch, it computes
+// a new one, at most once per group.consumer.assignment.interval.ms so that members that join together are assigned
+// together.
 func (m *Machine) retarget(s *step) (epoch int32, target assign.Assignment) {
 	if s.c.assignmentEpoch >= s.epoch || !m.mayAssign(s) {
 		return s.c.assignmentEpoch, s.c.target(s.next)
@@ -42,7 +41,7 @@ func (m *Machine) retarget(s *step) (epoch int32, target assign.Assignment) {
 }
 
 func (m *Machine) mayAssign(s *step) bool {
-	at := s.c.assignedAt // A moment to come is of a clock that was set right since.
+	at := s.c.assignedAt // A future time means that the clock has been set back.
 	return at == 0 || m.millis < at || m.millis >= at+m.assignmentInterval(s.id)
 }
 
@@ -53,8 +52,7 @@ func (m *Machine) partitions(id model.TopicID) int {
 	return 0
 }
 
-// predecessor is the member whose target is that of id: itself, but for a static
-// member that takes another's place.
+// predecessor returns the member whose target applies to id: id itself, unless it replaces a static member.
 func (s *step) predecessor(id string) string {
 	if id == s.next.id && s.replaced != "" {
 		return s.replaced
@@ -62,7 +60,7 @@ func (s *step) predecessor(id string) string {
 	return id
 }
 
-// member is the group's member with that id, as it will be.
+// memberOf returns the member with that ID as it will be after the step.
 func (s *step) memberOf(id string) *member {
 	if id == s.next.id {
 		return s.next
@@ -70,8 +68,7 @@ func (s *step) memberOf(id string) *member {
 	return s.c.members[id]
 }
 
-// assignees are the members that get something, in the order of their ids, and
-// what they had.
+// assignees returns the members to assign, sorted by ID, with their previous targets.
 func (m *Machine) assignees(s *step) []assign.Member {
 	ids := make([]string, 0, len(s.c.members)+1)
 	for id := range s.c.members {
@@ -144,8 +141,8 @@ func (m *Machine) topicIDs(c *consumer, member *member) []model.TopicID {
 	return slices.Compact(ids)
 }
 
-// reconcile moves the member on towards its target: it gives up what it should
-// not have, and gets what nobody else has any more. That is written.
+// reconcile moves the member toward its target assignment and records the result. The member revokes partitions
+// outside its target and gains those that other members have released.
 func (m *Machine) reconcile(s *step, epoch int32, target assign.Assignment, owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) *refusal {
 	changed := !slices.Equal(s.member.topics, s.next.topics) || s.member.regex != s.next.regex
 	if !changed && s.next.reconciled(epoch) {
@@ -171,7 +168,7 @@ type reconciler struct {
 	epoch   int32 // Of the target.
 	target  assign.Assignment
 	owned   []wire.ConsumerGroupHeartbeatRequestTopicPartitions
-	changed bool // The member subscribes to something else.
+	changed bool // The member's subscription has changed.
 }
 
 func (r *reconciler) run() (*member, *refusal) {
@@ -202,8 +199,7 @@ func (r *reconciler) run() (*member, *refusal) {
 	return r.advance(r.epoch), nil
 }
 
-// owns reports whether the member still has some of h. If it does not say, it
-// has.
+// owns reports whether the member still owns any of h. If it did not report its partitions, it is assumed to.
 func (r *reconciler) owns(h holding) bool {
 	if r.owned == nil {
 		return true
@@ -219,8 +215,7 @@ func (r *reconciler) owns(h holding) bool {
 	return false
 }
 
-// shed takes away topics that the member does not subscribe to any more; its
-// target will follow.
+// shed revokes topics that the member no longer subscribes to, before its target is updated.
 func (r *reconciler) shed() *member {
 	ids := r.m.topicIDs(r.c, r.member)
 	var keep, drop holding
@@ -259,8 +254,7 @@ func merge(a, b holding) holding {
 	return out
 }
 
-// advance finds out what the member keeps, what it has to give up, and what it
-// can be given.
+// advance computes which partitions the member keeps, revokes and gains.
 func (r *reconciler) advance(from int32) *member {
 	ids := r.m.topicIDs(r.c, r.member)
 	var keep, drop, gain holding

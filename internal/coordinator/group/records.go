@@ -18,8 +18,8 @@ const (
 type script struct {
 	records []coordinator.Record
 	memory  []byte
-	bytes   int // Of keys and values, and what each record takes beyond.
-	largest int // Of these.
+	bytes   int // The total size of the records, including overhead.
+	largest int // The size of the largest record.
 }
 
 // recordOverhead is the most that a record takes in a batch beyond key and value.
@@ -27,10 +27,10 @@ const recordOverhead = 32
 
 func (s *script) reset() { *s = script{records: s.records[:0], memory: s.memory[:0]} }
 
-// keptMemory is how much memory for records is used again.
+// keptMemory is the largest record buffer that is reused.
 const keptMemory = 256 << 10
 
-// here is where the script is; rewind forgets what was written since.
+// here returns the script's position; rewind discards what was written since.
 func (s *script) here() script { return *s }
 
 func (s *script) rewind(to script) {
@@ -61,8 +61,7 @@ func (s *script) add(r coordinator.Record) {
 	s.bytes, s.largest = s.bytes+size, max(s.largest, size)
 }
 
-// offset records a committed offset. It is written by hand, because it is
-// written more often than all others.
+// offset records a committed offset. It is encoded by hand, because it is the most frequent record.
 func (s *script) offset(group, topic string, c *committed) {
 	key := s.offsetKey(group, topic, c.partition)
 	at := len(s.memory)
@@ -124,7 +123,7 @@ func (s *script) forgetOldTopics(group string) {
 	s.write(&wire.ConsumerGroupPartitionMetadataRecordKey{GroupID: group}, nil, 0)
 }
 
-// told records what a member said.
+// told records a member's metadata.
 func (s *script) told(group string, m *member) {
 	v := &wire.ConsumerGroupMemberMetadataRecordValue{
 		InstanceID: m.instance, RackID: m.rack, ClientID: m.clientID, ClientHost: m.clientHost, SubscribedTopicNames: m.topics,
@@ -144,7 +143,7 @@ func (s *script) forgetTold(group, id string) {
 	s.write(&wire.ConsumerGroupMemberMetadataRecordKey{GroupID: group, MemberID: id}, nil, 0)
 }
 
-// target records what a member should have.
+// target records a member's target assignment.
 func (s *script) target(group, id string, a assign.Assignment) {
 	v := &wire.ConsumerGroupTargetAssignmentMemberRecordValue{TopicPartitions: make([]wire.ConsumerGroupTargetAssignmentMemberRecordValueTopicPartition, len(a))}
 	for i, t := range a {
@@ -157,7 +156,7 @@ func (s *script) forgetTarget(group, id string) {
 	s.write(&wire.ConsumerGroupTargetAssignmentMemberRecordKey{GroupID: group, MemberID: id}, nil, 0)
 }
 
-// targetEpoch records of which epoch the targets are, and when they were made.
+// targetEpoch records the assignment epoch and when the assignment was computed.
 func (s *script) targetEpoch(group string, epoch int32, at int64) {
 	v := &wire.ConsumerGroupTargetAssignmentMetadataRecordValue{AssignmentEpoch: epoch, AssignmentTimestamp: at}
 	s.write(&wire.ConsumerGroupTargetAssignmentMetadataRecordKey{GroupID: group}, v, 0)
@@ -167,7 +166,7 @@ func (s *script) forgetTargetEpoch(group string) {
 	s.write(&wire.ConsumerGroupTargetAssignmentMetadataRecordKey{GroupID: group}, nil, 0)
 }
 
-// current records what a member has.
+// current records a member's current assignment.
 func (s *script) current(group string, m *member) {
 	v := &wire.ConsumerGroupCurrentMemberAssignmentRecordValue{
 		MemberEpoch: m.epoch, PreviousMemberEpoch: m.previous, State: int8(m.state),
@@ -210,8 +209,8 @@ func (s *script) forgetRegex(group, regex string) {
 	s.write(&wire.ConsumerGroupRegularExpressionRecordKey{GroupID: group, RegularExpression: regex}, nil, 0)
 }
 
-// forgetConsumer records that a consumer group is gone, members and all. One of
-// them may have been replaced by another, of whom the records before speak.
+// forgetConsumer writes tombstones for a consumer group and all its members. If the preceding records replaced a
+// member, replaced and by are its old and new IDs.
 func (s *script) forgetConsumer(group string, c *consumer, replaced, by string) {
 	ids := c.ids()
 	for i, id := range ids {

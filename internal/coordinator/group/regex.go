@@ -8,20 +8,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A member may subscribe to all topics that a regular expression matches
-// (KIP-848). The expressions of a group are resolved together, against one image
-// of the cluster, after the heartbeat that asked for it is answered, as in
-// Kafka. That is done in steps, so that no expression can hold the shard up.
+// A member may subscribe by regular expression (KIP-848). As in Kafka, a group's expressions are resolved together,
+// against one metadata image, after the response to the triggering heartbeat. Resolution runs in steps, so that no
+// expression can block the shard.
 
 const (
-	// maxRegexes and maxPrograms are the most expressions, and instructions that
-	// these are compiled to, for a group together.
+	// maxRegexes and maxPrograms limit a group's expressions and their total compiled instructions.
 	maxRegexes  = 250
 	maxPrograms = 10 * coordinator.MaxProgram
 	// maxWork is how many steps are done in one go, some milliseconds' work.
 	maxWork = 1 << 20
-	// refreshPause is how long a group leaves its expressions alone, in
-	// milliseconds, also if there are new topics. It is Kafka's number.
+	// refreshPause is the minimum interval in milliseconds between resolutions, even if there are new topics. The
+	// value is Kafka's.
 	refreshPause = 10_000
 )
 
@@ -32,7 +30,7 @@ const (
 	regexSame regexChange = iota
 	// regexChanged is an expression whose topics are not known yet.
 	regexChanged
-	// regexResolved is one whose topics are known, or none in the place of one.
+	// regexResolved is an expression whose topics are known, or the removal of an expression.
 	regexResolved
 )
 
@@ -63,7 +61,7 @@ func (m *Machine) changeRegex(s *step) (regexChange, *refusal) {
 	return regexChanged, nil
 }
 
-// hasSpaceFor checks a new expression, and whether it is one too many.
+// hasSpaceFor validates a new expression and checks the group's limits.
 func (w *watch) hasSpaceFor(c *consumer, regex string) error {
 	e, err := coordinator.CompilePattern(regex)
 	if err != nil {
@@ -103,13 +101,13 @@ type job struct {
 	names       []string               // The expressions, in order.
 	expressions []*coordinator.Pattern // Nil where one cannot be used.
 	found       [][]string
-	next        string // The topic to go on with.
+	next        string // The next topic to examine.
 	timer       timer
 	counted     int // What it takes, in bytes.
 }
 
-// lookForTopics begins to resolve the group's expressions, if it is time for
-// that. What the client may see decides what is found.
+// lookForTopics starts resolving the group's expressions if that is due. Only topics that the client may describe
+// can match.
 func (m *Machine) lookForTopics(g *group, s *step, q *Request) {
 	wanted := s.c.wantRegexWith(s.member, s.next)
 	if m.jobs[g.id] != nil || len(wanted) == 0 {
@@ -139,8 +137,8 @@ func (m *Machine) lookForTopics(g *group, s *step, q *Request) {
 	}
 }
 
-// grow counts what a job takes, if there is space for more of that beside what
-// will be applied.
+// grow updates a job's memory charge. It returns false if the increase, plus beside bytes about to be applied, does
+// not fit.
 func (m *Machine) grow(g *group, j *job, beside int) bool {
 	bytes := 0
 	for i, e := range j.expressions {
@@ -156,7 +154,7 @@ func (m *Machine) grow(g *group, j *job, beside int) bool {
 	return true
 }
 
-// endJob forgets what a group's expressions are resolved with.
+// endJob discards a group's resolution job.
 func (m *Machine) endJob(id string) {
 	if j := m.jobs[id]; j != nil {
 		m.count(-j.counted)
@@ -164,7 +162,7 @@ func (m *Machine) endJob(id string) {
 	}
 }
 
-// resolve goes on with a job.
+// resolve runs one step of a group's job.
 func (m *Machine) resolve(g *group) {
 	j := m.jobs[g.id]
 	if j == nil {
@@ -212,8 +210,7 @@ func (j *job) step() (done bool) {
 	return done
 }
 
-// resolved writes what was found. If it is something else than before, the group
-// gets a new epoch.
+// resolved records a job's matches, and bumps the group epoch if they changed.
 func (m *Machine) resolved(g *group, j *job) {
 	c, before := g.consumer, m.script.here()
 	counts := make(map[string]subscribers, len(c.subscribers))
@@ -245,8 +242,8 @@ func (m *Machine) resolved(g *group, j *job) {
 		m.script.groupEpoch(g.id, c.epoch+1, hash)
 	}
 	if !m.eachFits(g.id) || !m.hasMemory(g, grown) {
-		m.script.rewind(before) // More names than a record, or memory, can have. They are looked for again.
+		m.script.rewind(before) // The matches do not fit a record or the memory budget. Resolution is retried later.
 		return
 	}
-	m.watchOf(g).tried = 0 // The records say it, for as long as there are expressions.
+	m.watchOf(g).tried = 0 // The records hold the time for as long as there are expressions.
 }

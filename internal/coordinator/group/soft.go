@@ -12,15 +12,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// soft is what a failover may lose.
+// soft is the volatile state, which a failover loses.
 type soft struct {
 	wall   clockjump.Clock
-	clock  time.Time     // When it is, by the clock on the wall; zero while the log is replayed.
-	now    time.Duration // The same, as time that ran since the machine was loaded: all moments are such.
-	millis int64         // The same, in milliseconds since 1970.
-	aged   int64         // The clock by which offsets are old, likewise.
+	clock  time.Time     // The current wall-clock time; zero during replay.
+	now    time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
+	millis int64         // clock in milliseconds since 1970.
+	aged   int64         // The time used for offset expiry, in milliseconds since 1970.
 	timers timers
-	rang   map[string]bool // Groups that got records since the last call.
+	rang   map[string]bool // Groups for which the current ring has written records.
 
 	sweepTimer timer
 	sweeping   []string // Groups that are still to be swept.
@@ -29,7 +29,7 @@ type soft struct {
 	firstUnrecorded uint64   // The number of the first of these.
 	jobs            map[string]*job
 
-	// newTopics is the version of the cluster's metadata in which a topic was made.
+	// newTopics is the metadata version in which a topic was last created.
 	newTopics int64
 	hashes    map[string]hashed
 	hashing   []byte
@@ -53,7 +53,7 @@ func (m *Machine) look(now time.Time) {
 	m.clock, m.now, m.millis, m.aged = now, m.wall.Ran(), now.UnixMilli(), m.wall.Old(now).UnixMilli()
 }
 
-// in lets a timer ring after some milliseconds.
+// in starts a timer that fires after millis milliseconds.
 func (m *Machine) in(t *timer, millis int32) {
 	m.timers.start(t, m.now+time.Duration(millis)*time.Millisecond)
 }
@@ -89,8 +89,8 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// ring does what is due. Of each group it does one thing at most that needs
-// records: what comes next has to see them applied.
+// ring fires the timers that are due. It fires at most one that writes records per group, because the next must see
+// those records applied.
 func (m *Machine) ring() {
 	clear(m.rang)
 	for m.script.bytes < m.opts.MaxBatch {
@@ -108,7 +108,7 @@ func (m *Machine) ring() {
 		if len(m.script.records) > before {
 			m.rang[t.group] = true
 		}
-		// A sweep may go on, and work on expressions: others come in between.
+		// Sweeps and regex resolution run in steps, so yield to other inputs.
 		if alone || t.alarm == regexAlarm {
 			return
 		}
@@ -144,13 +144,11 @@ func (m *Machine) alarm(t *timer) {
 	}
 }
 
-// maxUnrecorded bounds the groups that strangers can make without a record. Who is
-// given a member id comes back with it within milliseconds; if it was forgotten
-// by then, it is given another.
+// maxUnrecorded limits the groups that clients can create without a record. A client that is given a member ID
+// rejoins within milliseconds; if the ID was evicted by then, it gets a new one.
 const maxUnrecorded = 10_000
 
-// noteUnrecorded notes a group of which nothing is recorded: it has a member id
-// that was given out, or members that join for the first time.
+// noteUnrecorded tracks a group that has no records, only pending members or members joining for the first time.
 func (m *Machine) noteUnrecorded(g *group) {
 	if g.kept() || g.unrecorded != 0 {
 		return
@@ -173,7 +171,7 @@ func (m *Machine) noteUnrecorded(g *group) {
 	}
 }
 
-// release ends what soft state points to a group.
+// release removes all volatile references to a group.
 func (m *Machine) release(g *group) {
 	if g.unrecorded >= m.firstUnrecorded {
 		m.unrecorded[g.unrecorded-m.firstUnrecorded] = nil
@@ -183,8 +181,8 @@ func (m *Machine) release(g *group) {
 	m.endJob(g.id)
 }
 
-// endTransaction ends a transaction. Whether its producer and coordinator may do that is
-// for the log to say: see [coordinator.Admitter].
+// endTransaction writes a transaction marker. The log validates the producer and coordinator epochs: see
+// [coordinator.Admitter].
 func (m *Machine) endTransaction(to coordinator.Token, in Marker) {
 	in.Producer.Sequence = record.NoSequence
 	m.producer = &in.Producer
@@ -203,9 +201,8 @@ func (m *Machine) randomBytes() (b [16]byte) {
 	return b
 }
 
-// newClassicID makes a member id as Kafka does: a prefix that says who it is, and
-// a random UUID. The prefix is a client's; it is cut if all would be longer than
-// a string may be.
+// newClassicID generates a member ID as Kafka does: an identifying prefix and a random UUID. The prefix comes from
+// the client and is truncated to keep the ID within the maximum string length.
 func (m *Machine) newClassicID(prefix string) string {
 	b := m.randomBytes()
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // RFC 4122, version 4.
@@ -217,9 +214,8 @@ func (m *Machine) newClassicID(prefix string) string {
 // maxText is the most bytes that a string may have on the wire.
 const maxText = 1<<15 - 1
 
-// newConsumerID makes a member id for who did not bring one (version 0 of
-// ConsumerGroupHeartbeat, and classic members of a consumer group): a UUID in
-// Kafka's writing, which never begins with a dash.
+// newConsumerID generates a member ID for a client that sent none (ConsumerGroupHeartbeat version 0, and classic
+// members of a consumer group). It is a UUID in Kafka's format, which never starts with a dash.
 func (m *Machine) newConsumerID() string {
 	for {
 		b := m.randomBytes()

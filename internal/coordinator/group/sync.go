@@ -7,8 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// protocolVersion is the version of SyncGroup from which members say which
-// protocol they think they speak (KIP-559).
+// protocolVersion is the first SyncGroup version with the protocol type and name (KIP-559).
 const protocolVersion = 5
 
 func syncError(code wire.ErrorCode) *wire.SyncGroupResponse {
@@ -17,7 +16,7 @@ func syncError(code wire.ErrorCode) *wire.SyncGroupResponse {
 	return r
 }
 
-// sync takes a SyncGroup.
+// sync handles SyncGroup.
 func (m *Machine) sync(to coordinator.Token, q *Request, body *wire.SyncGroupRequest) {
 	g := m.group(body.GroupID)
 	switch {
@@ -58,7 +57,7 @@ func (m *Machine) syncClassic(to coordinator.Token, c *classic, body *wire.SyncG
 		m.reply(to, c.synced(member))
 		return
 	}
-	m.answerSync(c, member, wire.RebalanceInProgress) // It asks twice.
+	m.answerSync(c, member, wire.RebalanceInProgress) // Fail an earlier SyncGroup that is still waiting.
 	member.sync, member.syncing = to, true
 	if c.leader == member.id {
 		m.storeAssignment(c, body.Assignments)
@@ -68,15 +67,14 @@ func (m *Machine) syncClassic(to coordinator.Token, c *classic, body *wire.SyncG
 // differs reports whether both are known and not the same.
 func differs(a, b *string) bool { return a != nil && b != nil && *a != *b }
 
-// synced is the answer to a member that has its assignment.
+// synced returns the SyncGroup response with a member's assignment.
 func (c *classic) synced(member *classicMember) *wire.SyncGroupResponse {
 	r := wire.NewSyncGroupResponse()
 	r.ProtocolType, r.ProtocolName, r.Assignment = c.typeOf(), c.protocol, member.assignment
 	return r
 }
 
-// storeAssignment takes the leader's assignment, records it and tells all who
-// wait for theirs.
+// storeAssignment records the leader's assignment and responds to all waiting members.
 func (m *Machine) storeAssignment(c *classic, assignments []wire.SyncGroupRequestAssignment) {
 	for _, member := range c.members {
 		member.assignment = nil
@@ -113,7 +111,7 @@ func (m *Machine) storeAssignment(c *classic, assignments []wire.SyncGroupReques
 	}
 }
 
-// syncTimeout takes out who has not asked for its assignment.
+// syncTimeout removes the members that have not sent SyncGroup.
 func (m *Machine) syncTimeout(g *group) {
 	c := g.classic
 	if c == nil || c.state != completing && c.state != classicStable || len(c.unsynced) == 0 {
@@ -125,7 +123,7 @@ func (m *Machine) syncTimeout(g *group) {
 	m.prepare(c)
 }
 
-// heartbeat takes a Heartbeat.
+// heartbeat handles Heartbeat.
 func (m *Machine) heartbeat(body *wire.HeartbeatRequest) *wire.HeartbeatResponse {
 	r := wire.NewHeartbeatResponse()
 	g := m.group(body.GroupID)
@@ -160,7 +158,7 @@ func (m *Machine) heartbeatClassic(c *classic, body *wire.HeartbeatRequest) wire
 // once (KIP-345).
 const membersVersion = 3
 
-// leave takes a LeaveGroup.
+// leave handles LeaveGroup.
 func (m *Machine) leave(q *Request, body *wire.LeaveGroupRequest) *wire.LeaveGroupResponse {
 	r := wire.NewLeaveGroupResponse()
 	if body.GroupID == "" {

@@ -14,11 +14,11 @@ const (
 	joinAlarm alarm = iota
 	// syncAlarm ends the time for SyncGroup of a classic group.
 	syncAlarm
-	// pendingAlarm ends the wait for one who was given a member id.
+	// pendingAlarm expires a pending member.
 	pendingAlarm
 	// sessionAlarm ends a member's session.
 	sessionAlarm
-	// revokeAlarm ends the time for giving up partitions (KIP-848).
+	// revokeAlarm ends the time for revoking partitions (KIP-848).
 	revokeAlarm
 	// rejoinAlarm and resyncAlarm end the time that a classic member of a
 	// consumer group has for JoinGroup and SyncGroup.
@@ -30,18 +30,18 @@ const (
 	sweepAlarm
 )
 
-// timer rings once. Putting it off costs nothing: the heap finds out when the
-// old moment comes. So a heartbeat does not depend on how many members there are.
-// All moments are durations since the machine was loaded.
+// timer is a one-shot timer. Postponing it is free, because the heap is only fixed when the old deadline arrives,
+// so a heartbeat's cost does not depend on the number of members. All times are durations since the machine was
+// loaded.
 type timer struct {
 	alarm  alarm
 	group  string
 	member string
 	set    bool
 	at     time.Duration
-	queued time.Duration // Where the heap has it; not after at while set.
-	place  int           // In the heap, plus one; 0 is nowhere.
-	order  uint64        // Of those that are due together, the one that was queued first.
+	queued time.Duration // Its key in the heap; never after at while set.
+	place  int           // Its heap index plus one; 0 if not queued.
+	order  uint64        // Breaks ties in queueing order.
 }
 
 // timers are those that are queued, the earliest first.
@@ -50,7 +50,7 @@ type timers struct {
 	count uint64
 }
 
-// start lets t ring at a moment, instead of any other.
+// start sets t to fire at the given time, replacing any earlier setting.
 func (s *timers) start(t *timer, at time.Duration) {
 	t.set, t.at = true, at
 	switch {
@@ -64,7 +64,7 @@ func (s *timers) start(t *timer, at time.Duration) {
 	}
 }
 
-// stop lets t not ring.
+// stop cancels t.
 func (s *timers) stop(t *timer) {
 	if t == nil {
 		return
@@ -79,7 +79,7 @@ func (s *timers) stop(t *timer) {
 func (s *timers) due(now time.Duration) *timer {
 	for len(s.heap) > 0 && s.heap[0].queued <= now {
 		t := s.heap[0]
-		if t.at > now { // It was put off.
+		if t.at > now { // It was postponed.
 			t.queued = t.at
 			heap.Fix(s, 0)
 			continue

@@ -8,19 +8,18 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// watch is what is known of a consumer group beside its records.
+// watch is the volatile state of a consumer group.
 type watch struct {
 	// fresh says that the hash of the group's topics is that of the cluster as it
 	// is now, or will be when the records are applied.
 	fresh bool
-	// tried is when regular expressions were looked at, in milliseconds since
-	// 1970, if nothing came of it; else 0.
+	// tried is the time of the last regex resolution that recorded no result, in milliseconds since 1970, or 0.
 	tried   int64
 	costs   map[string]int // Of regular expressions, as far as they are known.
 	members map[string]*memberWatch
 }
 
-// memberWatch are the timers of a member. Those that are nil never rang.
+// memberWatch holds a member's timers. Nil ones have never been started.
 type memberWatch struct {
 	session timer
 	revoke  *timer
@@ -67,7 +66,7 @@ func (m *Machine) unwatch(g *group) {
 	g.watch = nil
 }
 
-// watchLoaded lets the sessions of a group that was found in the log begin.
+// watchLoaded starts the timers of a group loaded from the log.
 func (m *Machine) watchLoaded(g *group) {
 	for _, id := range g.consumer.ids() {
 		m.beatsAgain(g, id)
@@ -77,15 +76,14 @@ func (m *Machine) watchLoaded(g *group) {
 	}
 }
 
-// watchClassics lets the sessions of classic members begin, whose group becomes
-// a consumer group.
+// watchClassics starts the session timers of classic members whose group is being upgraded.
 func (m *Machine) watchClassics(g *group, c *consumer) {
 	for _, id := range c.ids() {
 		m.in(&m.watchMember(g, id).session, c.members[id].classic.session)
 	}
 }
 
-// beatsAgain begins a member's session anew.
+// beatsAgain restarts a member's session timer.
 func (m *Machine) beatsAgain(g *group, id string) {
 	m.in(&m.watchMember(g, id).session, m.session(g.id))
 }
@@ -98,8 +96,7 @@ func (m *Machine) revokeTimer(g *group, id string) *timer {
 	return mw.revoke
 }
 
-// watchRevocation gives a member that has to give something up the time that it
-// asked for.
+// watchRevocation starts the rebalance timeout of a member that must revoke partitions, and stops it otherwise.
 func (m *Machine) watchRevocation(g *group, s *step) {
 	moved := !s.next.isWhere(s.member) || s.next.id != s.member.id
 	switch {
@@ -111,8 +108,7 @@ func (m *Machine) watchRevocation(g *group, s *step) {
 	}
 }
 
-// expectJoin gives a classic member of a consumer group the time to join again,
-// unless it is running already.
+// expectJoin starts a classic member's timeout for rejoining, unless it is already running.
 func (m *Machine) expectJoin(g *group, member *member) {
 	mw := m.watchMember(g, member.id)
 	if mw.rejoin == nil {
@@ -123,8 +119,7 @@ func (m *Machine) expectJoin(g *group, member *member) {
 	}
 }
 
-// expectSync gives a classic member that has joined the time to ask for what it
-// has.
+// expectSync starts a classic member's timeout for SyncGroup.
 func (m *Machine) expectSync(g *group, id string, millis int32) {
 	mw := m.watchMember(g, id)
 	m.timers.stop(mw.rejoin)
@@ -134,7 +129,7 @@ func (m *Machine) expectSync(g *group, id string, millis int32) {
 	m.in(mw.resync, millis)
 }
 
-// refresh lets groups that subscribe to some topics look at them again.
+// refresh marks the metadata hash as stale in groups that subscribe to any of topics.
 func (m *Machine) refresh(topics []string) {
 	for _, g := range m.groups {
 		if g.consumer == nil || g.watch == nil || !g.watch.fresh {
@@ -146,8 +141,7 @@ func (m *Machine) refresh(topics []string) {
 	}
 }
 
-// fence takes out a member that was not heard of, or did not do in time what it
-// had to.
+// fence removes a member whose session or rebalance timeout has expired.
 func (m *Machine) fence(g *group, id string) {
 	if g.consumer == nil {
 		return
@@ -157,7 +151,7 @@ func (m *Machine) fence(g *group, id string) {
 	}
 }
 
-// Settings that a group may have of its own, within the broker's bounds.
+// own returns a per-group config, clamped to the broker's bounds, or usual if it is not set.
 
 func (m *Machine) own(group, key string, usual, low, high time.Duration) time.Duration {
 	text, ok := m.image.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group})[key]
@@ -171,19 +165,19 @@ func (m *Machine) own(group, key string, usual, low, high time.Duration) time.Du
 	return min(max(time.Duration(millis)*time.Millisecond, low), high)
 }
 
-// session is how long members of a group may be silent, in milliseconds.
+// session returns a group's session timeout in milliseconds.
 func (m *Machine) session(group string) int32 {
 	s := &m.settings
 	return int32(m.own(group, "consumer.session.timeout.ms", s.ConsumerSession, s.MinConsumerSession, s.MaxConsumerSession).Milliseconds())
 }
 
-// heartbeatInterval is what members are told, in milliseconds.
+// heartbeatInterval returns a group's heartbeat interval in milliseconds.
 func (m *Machine) heartbeatInterval(group string) int32 {
 	s := &m.settings
 	return int32(m.own(group, "consumer.heartbeat.interval.ms", s.ConsumerHeartbeat, s.MinHeartbeat, s.MaxHeartbeat).Milliseconds())
 }
 
-// assignmentInterval is how long an assignment stands, in milliseconds.
+// assignmentInterval returns the minimum time between a group's assignments, in milliseconds.
 func (m *Machine) assignmentInterval(group string) int64 {
 	s := &m.settings
 	return m.own(group, "consumer.assignment.interval.ms", s.AssignmentInterval, s.MinAssignment, s.MaxAssignment).Milliseconds()

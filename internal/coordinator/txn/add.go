@@ -8,12 +8,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// adding is what clients and brokers want to put into a transaction.
+// adding is a request, from a client or a broker, to add partitions to a transaction.
 type adding struct {
 	id       string
 	producer identity
 	topics   []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic
-	// version is the transaction version that the request tells of.
+	// version is the transaction version that the request implies.
 	version int16
 }
 
@@ -55,7 +55,7 @@ func (m *Machine) addOffsets(now time.Time, body *wire.AddOffsetsToTxnRequest, q
 	return r
 }
 
-// results answers for each partition.
+// results builds a result for each partition.
 func results(asked []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, code func(topic string, partition int32) int16) []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult {
 	out := make([]wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult, len(asked))
 	for i, t := range asked {
@@ -70,8 +70,8 @@ func results(asked []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, code
 	return out
 }
 
-// verify tells which partitions are in the transaction that a producer says it
-// has open: a broker asks before it begins to take a transaction's records.
+// verify reports which partitions are in a producer's open transaction. A broker checks this before it accepts the
+// transaction's first records.
 func (m *Machine) verify(a *adding) []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult {
 	e, code := m.find(a.id)
 	if code == wire.None {
@@ -100,7 +100,7 @@ func (m *Machine) find(id string) (*entry, wire.ErrorCode) {
 	}
 }
 
-// admits tells whether a producer is the one that has the transactional id.
+// admits checks that a producer currently owns the transactional ID.
 func (e *entry) admits(p identity) wire.ErrorCode {
 	switch {
 	case e.producer != p.id:
@@ -129,7 +129,7 @@ func (m *Machine) add(now time.Time, a *adding) wire.ErrorCode {
 	}
 	switch {
 	case grown && !m.fits(e.id, merged):
-		return wire.UnknownServerError // Kafka's answer for a record that is too large for its log.
+		return wire.UnknownServerError // Kafka's error for a record that is too large for its log.
 	case grown && !m.opts.Memory.Fits(merged.cost()-e.most, true):
 		return wire.PolicyViolation
 	}
@@ -142,8 +142,7 @@ func (m *Machine) add(now time.Time, a *adding) wire.ErrorCode {
 	return wire.None
 }
 
-// with returns the topics with others among them, and whether any of these is
-// new. What it returns may share memory with both.
+// with returns t merged with more, and whether any partition is new. The result may share memory with both.
 func (t topics) with(more []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) (merged topics, grown bool) {
 	for _, x := range more {
 		for _, p := range x.Partitions {

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// endTxn commits or aborts, once that is in the log: the markers are written
-// after the answer, and the next transaction waits for them.
+// endTxn commits or aborts a transaction and responds once the decision is in the log. The markers are written
+// afterwards, and the next transaction waits for them.
 func (m *Machine) endTxn(now time.Time, q *wire.EndTxnRequest, version int16) wire.Response {
 	r := wire.NewEndTxnResponse()
 	r.ProducerID, r.ProducerEpoch = int64(model.NoProducer), noEpoch
@@ -26,12 +26,10 @@ func (m *Machine) endTxn(now time.Time, q *wire.EndTxnRequest, version int16) wi
 	return r
 }
 
-// endBumps is the first EndTxn of clients that learn a new epoch from its
-// answer (KIP-890 part 2).
+// endBumps is the first EndTxn version whose response carries a new producer epoch (KIP-890 part 2).
 const endBumps = 5
 
-// endV1 ends a transaction whose producer keeps its epoch. A repeat can not be
-// told from a second request, and succeeds.
+// endV1 ends a transaction without an epoch bump. A retry is indistinguishable from a second request, and succeeds.
 func (m *Machine) endV1(now time.Time, e *entry, q *wire.EndTxnRequest) wire.ErrorCode {
 	switch {
 	case int64(e.producer) != q.ProducerID:
@@ -49,17 +47,16 @@ func (m *Machine) endV1(now time.Time, e *entry, q *wire.EndTxnRequest) wire.Err
 	return wire.None
 }
 
-// commits says which way a transaction ends, or has ended.
+// commits reports whether the transaction is committing or has committed.
 func (s status) commits() bool { return s == prepareCommit || s == completeCommit }
 
-// endV2 ends a transaction and bumps the epoch with it, so that nothing that
-// comes late can be taken for part of the next. A repeat is known by its epoch,
-// which is one behind; but not behind an end of version 1, which bumps nothing:
-// who asks is a zombie then, and must not be told the epoch of who came after.
-// Aborting where nothing was begun bumps the epoch, too: the producer may not
-// know what has reached the brokers. While markers are missing nobody is told
-// more than that: a producer that goes on at once is right about its epoch, and
-// must not hear that it was fenced.
+// endV2 ends a transaction and bumps the epoch, so that late writes cannot become part of the next one.
+//
+// A retry is recognized by an epoch that is one behind, unless the last transaction ended with version 1, which
+// does not bump the epoch. The caller is then a zombie and must not learn its successor's epoch. Aborting with no
+// open transaction also bumps the epoch, because the producer may not know what reached the brokers. While markers
+// are outstanding, the only response is CONCURRENT_TRANSACTIONS: a producer that continues at once has the right
+// epoch and must not be told that it was fenced.
 func (m *Machine) endV2(now time.Time, e *entry, q *wire.EndTxnRequest) (identity, wire.ErrorCode) {
 	rotated := int64(e.previous) == q.ProducerID && q.ProducerEpoch == exhausted && e.epoch == 0
 	repeat := e.status.completed() && e.version >= epochTwo && (int(e.epoch) == int(q.ProducerEpoch)+1 || rotated)
@@ -87,9 +84,9 @@ func (m *Machine) endV2(now time.Time, e *entry, q *wire.EndTxnRequest) (identit
 	return who, wire.None
 }
 
-// end decides about a transaction, and returns who goes on after it. From
-// transaction version 2 on the epoch is bumped, and where epochs are used up
-// another producer id takes over; it reports false if there is none.
+// end prepares a commit or abort, and returns the producer ID and epoch to use next. From transaction version 2 on
+// it bumps the epoch, and switches to a new producer ID if the epochs are exhausted. It returns false if no ID is
+// available.
 func (m *Machine) end(now time.Time, e *entry, commit bool, version int16, started int64) (identity, bool) {
 	t := e.transaction
 	t.status, t.previous, t.next, t.version = prepareAbort, e.producer, model.NoProducer, version

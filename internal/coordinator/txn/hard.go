@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// status is the state of a transaction, by the numbers of the log.
+// status is the state of a transaction, numbered as in the log.
 type status int8
 
 const (
@@ -23,15 +23,15 @@ const (
 	completeAbort
 )
 
-// names are Kafka's. The last two are never in the log: a dead id has no record,
-// and fencing is one step with the abort. Clients may ask for them.
+// names are Kafka's state names. The last two never appear in the log, because a dead ID has no record and fencing
+// is part of the abort. Clients may still filter by them.
 var names = [...]string{
 	"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence",
 }
 
 func (s status) String() string { return names[s] }
 
-// prepared says that the end is decided, and markers are missing.
+// prepared reports whether the outcome is decided but markers are outstanding.
 func (s status) prepared() bool { return s == prepareCommit || s == prepareAbort }
 
 // completed says that a transaction has ended, and none has begun since.
@@ -44,8 +44,7 @@ func (s status) idle() bool { return s == empty || s.completed() }
 // bumps the epoch (KIP-890 part 2).
 const epochTwo = 2
 
-// exhausted is the first epoch after which a producer gets a new id: the one
-// above it is kept for the markers that fence it.
+// exhausted is the epoch at which a producer gets a new ID. The next one is reserved for the markers that fence it.
 const exhausted = math.MaxInt16 - 1
 
 // noTime stands for no timestamp, noEpoch for no epoch.
@@ -54,8 +53,8 @@ const (
 	noEpoch = -1
 )
 
-// forever is the timeout of transactions that another coordinator decides
-// about (KIP-939), in milliseconds.
+// forever is the timeout, in milliseconds, of transactions decided by an external two-phase commit coordinator
+// (KIP-939).
 const forever = math.MaxInt32
 
 // topics are partitions, sorted by topic and partition, none of them twice.
@@ -80,7 +79,7 @@ func (m *Machine) Apply(_ coordinator.Origin, key, value []byte) error {
 	r := &m.reader
 	r.Reset(key)
 	if kind := r.Int16(); r.Err() == nil && kind != wire.TransactionLogRecordType {
-		return nil // Of a newer version.
+		return nil // Written by a newer version.
 	}
 	id := r.Text(false)
 	if err := r.Err(); err != nil {
@@ -93,7 +92,7 @@ func (m *Machine) Apply(_ coordinator.Origin, key, value []byte) error {
 	r.Reset(value)
 	version := r.Int16()
 	if r.Err() == nil && (version < 0 || version > 1) {
-		return nil // Of a newer version.
+		return nil // Written by a newer version.
 	}
 	if err := m.value.ReadFrom(r, version); err != nil {
 		return fmt.Errorf("txn: record of %q: %w", id, err)
@@ -108,15 +107,13 @@ func (m *Machine) Apply(_ coordinator.Origin, key, value []byte) error {
 	return nil
 }
 
-// keptTopics is how much memory for records is used again.
+// keptTopics is the largest topic list whose memory is reused.
 const keptTopics = 1000
 
-// ApplyMarker implements [coordinator.Machine]. Nobody's transactions write to
-// this log.
+// ApplyMarker implements [coordinator.Machine]. No transaction writes to this log.
 func (m *Machine) ApplyMarker(coordinator.Origin, bool) error { return nil }
 
-// set makes a transactional id what a record says. The record's memory is not
-// kept.
+// set updates a transactional ID from a record, without retaining the record's memory.
 func (m *Machine) set(id string, v *wire.TransactionLogRecordValue) {
 	e := m.ids[id]
 	if e == nil {
@@ -150,8 +147,8 @@ func (m *Machine) forget(id string) {
 	delete(m.open, id)
 }
 
-// own returns from as topics with memory of their own. kept is what there was
-// before: most records change no topics at all, others mostly add some.
+// own returns a copy of from. It reuses memory from kept, the previous list, because most records change no topics
+// and the rest mostly add some.
 func own(kept, from topics) topics {
 	if slices.EqualFunc(kept, from, sameTopic) {
 		return kept
@@ -181,7 +178,7 @@ func (t topics) find(topic string) (int, bool) {
 	})
 }
 
-// sorted brings topics into order, in place. Kafka's records have none.
+// sorted sorts topics in place. Kafka's records are unordered.
 func (t topics) sorted() topics {
 	slices.SortStableFunc(t, func(a, b wire.TransactionLogRecordValuePartitionsSchema) int {
 		return strings.Compare(a.Topic, b.Topic)
@@ -226,16 +223,15 @@ func (t topics) all() []model.Partition {
 	return list
 }
 
-// What memory an entry and a topic take beside their names, roughly; a partition
-// with what it takes while it gets its marker.
+// Approximate memory of an entry and a topic, excluding names, and of a partition, including its marker in flight.
 const (
 	entryBytes     = 360
-	usualBytes     = 500 // What every transaction may take.
+	usualBytes     = 500 // The allowance for every transaction.
 	topicBytes     = 64
 	partitionBytes = 100
 )
 
-// count says how much more, or less, is kept than before.
+// count adjusts the memory charge by bytes.
 func (m *Machine) count(bytes int) {
 	m.bytes += bytes
 	m.opts.Memory.Add(bytes)
@@ -257,7 +253,7 @@ func appendKey(dst []byte, id string) []byte {
 	return wire.AppendString(wire.AppendInt16(dst, wire.TransactionLogRecordType), id)
 }
 
-// write makes the record that will make a transactional id be t.
+// write emits the record that sets a transactional ID's state to t.
 func (m *Machine) write(id string, t *transaction) {
 	v := &m.written
 	*v = wire.TransactionLogRecordValue{
@@ -270,8 +266,7 @@ func (m *Machine) write(id string, t *transaction) {
 	}
 	version := int16(1)
 	if m.version < 1 && t.version < epochTwo {
-		// As long as no version is finalised, brokers of before Kafka 4.0 must be
-		// able to read it.
+		// Until a transaction version is finalized, brokers older than Kafka 4.0 must be able to read the record.
 		version, v.PreviousProducerID, v.NextProducerID, v.ClientTransactionVersion = 0, -1, -1, 0
 	}
 	key := m.key(id)
@@ -284,7 +279,7 @@ func (m *Machine) write(id string, t *transaction) {
 	m.record(key, m.memory[at:len(m.memory):len(m.memory)])
 }
 
-// remove makes the record that forgets a transactional id.
+// remove emits a tombstone for a transactional ID.
 func (m *Machine) remove(id string) { m.record(m.key(id), nil) }
 
 func (m *Machine) key(id string) []byte {
@@ -299,9 +294,8 @@ func (m *Machine) record(key, value []byte) {
 	m.out.Batches = append(m.out.Batches, coordinator.Batch{Records: m.records[n-1 : n : n]})
 }
 
-// What a record takes in a batch beside id and topics, at most, with all that
-// may be added when the transaction ends; and what a topic takes beside its
-// name.
+// The maximum size of a record in a batch, excluding its ID and topics but including what ending the transaction
+// adds; and the size of a topic, excluding its name.
 const (
 	recordBytes   = 256
 	topicOverhead = 10

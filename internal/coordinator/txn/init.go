@@ -17,8 +17,7 @@ type identity struct {
 // nobody stands for no producer.
 var nobody = identity{model.NoProducer, noEpoch}
 
-// initProducerID gives a transactional id to a producer, and takes it from the
-// one that had it before.
+// initProducerID assigns a transactional ID to a producer and fences the previous one.
 func (m *Machine) initProducerID(now time.Time, q *wire.InitProducerIDRequest, version int16) wire.Response {
 	r := wire.NewInitProducerIDResponse()
 	got, code := m.initialise(now, q)
@@ -41,8 +40,8 @@ func (m *Machine) initialise(now time.Time, q *wire.InitProducerIDRequest) (iden
 	case was != nobody && !e.knew(was):
 		return nobody, wire.ProducerFenced
 	case e.status == ongoing:
-		// The producer that comes back finds the transaction aborted, and its
-		// epoch bumped once more: the one given here is never told to anybody.
+		// When the producer retries, the transaction is aborted and the epoch is bumped again. The epoch used here
+		// is never returned to a client.
 		if !m.fence(now, e) {
 			return nobody, wire.CoordinatorLoadInProgress
 		}
@@ -51,7 +50,7 @@ func (m *Machine) initialise(now time.Time, q *wire.InitProducerIDRequest) (iden
 	return m.renew(now, e, timeout, was)
 }
 
-// checkInit looks at a request alone, and returns the timeout.
+// checkInit validates a request and returns the transaction timeout.
 func (m *Machine) checkInit(q *wire.InitProducerIDRequest) (timeout int32, code wire.ErrorCode) {
 	limit := m.opts.Settings.MaxTimeout.Milliseconds()
 	switch {
@@ -62,7 +61,7 @@ func (m *Machine) checkInit(q *wire.InitProducerIDRequest) (timeout int32, code 
 	case q.Enable2Pc && !m.opts.Settings.TwoPhase:
 		return 0, wire.TransactionalIDAuthorizationFailed
 	case q.KeepPreparedTxn:
-		return 0, wire.UnsupportedVersion // Kafka 4.4 has the field, and nothing behind it.
+		return 0, wire.UnsupportedVersion // Kafka 4.4 has the field but does not implement it.
 	case q.Enable2Pc:
 		return forever, wire.None
 	case q.TransactionTimeoutMs <= 0 || int64(q.TransactionTimeoutMs) > limit:
@@ -71,7 +70,7 @@ func (m *Machine) checkInit(q *wire.InitProducerIDRequest) (timeout int32, code 
 	return q.TransactionTimeoutMs, wire.None
 }
 
-// create begins a transactional id.
+// create registers a new transactional ID.
 func (m *Machine) create(now time.Time, id string, timeout int32) (identity, wire.ErrorCode) {
 	switch {
 	case !m.fits(id, nil):
@@ -88,15 +87,14 @@ func (m *Machine) create(now time.Time, id string, timeout int32) (identity, wir
 	return identity{producer, 0}, wire.None
 }
 
-// knew reports whether a producer may speak of this transactional id: it has
-// it, or had it until its epochs were used up. The epoch is looked at later.
+// knew reports whether a producer owns this transactional ID, or did until its epochs were exhausted. The epoch is
+// checked later.
 func (e *entry) knew(p identity) bool {
 	return p.id == e.producer || p.id == e.previous && p.epoch >= exhausted
 }
 
-// renew gives an idle transactional id a new epoch, or a new producer id when
-// the epochs are used up. A producer that says who it is keeps its place if it
-// repeats the request (KIP-360).
+// renew gives an idle transactional ID a new epoch, or a new producer ID if the epochs are exhausted. A producer
+// that sends its current ID and epoch can safely retry (KIP-360).
 func (m *Machine) renew(now time.Time, e *entry, timeout int32, was identity) (identity, wire.ErrorCode) {
 	t := e.transaction
 	t.status, t.topics, t.previous, t.started, t.updated, t.timeout = empty, nil, e.producer, noTime, now.UnixMilli(), timeout
@@ -109,7 +107,7 @@ func (m *Machine) renew(now time.Time, e *entry, timeout int32, was identity) (i
 		if was.epoch != e.lastEpoch {
 			return nobody, wire.ProducerFenced
 		}
-		last = e.lastEpoch // The answer was lost.
+		last = e.lastEpoch // The previous response was lost.
 	case e.epoch >= exhausted:
 		id, ok := m.take(now)
 		if !ok {

@@ -9,21 +9,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Request is an input: what a client asks about a transactional id of this
-// shard, or a broker about one transaction. It is answered with a new
-// [wire.Response] of the same API, whose fields the caller may keep. A request
-// of another API is answered with UNKNOWN_SERVER_ERROR by [wire.ErrorCode].
+// Request is an input: a client request for a transactional ID of this shard,
+// or a broker request for one transaction. The reply is a new [wire.Response]
+// of the same API, which the caller may keep. For an API not listed below, the
+// reply is the [wire.ErrorCode] UNKNOWN_SERVER_ERROR.
 //
 //	InitProducerId        with a transactional id; idempotent producers need no coordinator
 //	AddPartitionsToTxn    up to version 3 the client's form; from 4 on with exactly one of Transactions
 //	AddOffsetsToTxn       with the group's partition in Partition
 //	EndTxn
 //	DescribeTransactions  with ids of this shard
-//	ListTransactions      what this shard has; the caller merges the shards' answers
+//	ListTransactions      what this shard has; the caller merges the shards' responses
 type Request struct {
-	// Body is the machine's from now on: its memory must be nobody else's.
+	// Body is owned by the machine and must not share memory with anything else.
 	Body wire.Request
-	// Version is the one the client spoke, and will be answered in.
+	// Version is the API version of the request and the response.
 	Version int16
 	// Partition is where AddOffsetsToTxn's group keeps its offsets.
 	Partition model.Partition
@@ -34,23 +34,20 @@ type Request struct {
 // HeldBytes implements [coordinator.Sized].
 func (q Request) HeldBytes() int { return q.Bytes }
 
-// MarkersWritten is an input: these partitions have their marker, or are gone
-// with their topic. It may come in parts, late, and more than once. If an answer
-// is wanted, it is nil.
+// MarkersWritten is an input that reports partitions whose marker is written or whose topic was deleted. It may
+// arrive in parts, late, or more than once. Its reply, if any, is nil.
 type MarkersWritten struct {
 	TransactionalID string
-	// Attempt is that of the [WriteMarkers] that was obeyed.
+	// Attempt identifies the [WriteMarkers] that was carried out.
 	Attempt    uint64
 	Partitions []model.Partition
 }
 
-// ProducerIDs is an input: fresh producer ids from First on, below End. It
-// answers [NeedProducerIDs], always: an empty block says that none can be had
-// now. If an answer is wanted, it is nil.
+// ProducerIDs is an input with unused producer IDs in [First, End). Every [NeedProducerIDs] gets one; an empty
+// block means that none are available now. Its reply, if any, is nil.
 type ProducerIDs struct{ First, End model.ProducerID }
 
-// News is an input: settings or features have changed. If an answer is wanted,
-// it is nil.
+// News is an input with changed settings or features. Its reply, if any, is nil.
 type News struct {
 	Settings config.Txn
 	// TransactionVersion is the finalised level of the feature
@@ -58,19 +55,18 @@ type News struct {
 	TransactionVersion int16
 }
 
-// WriteMarkers is sent when the end of a transaction is decided, and after each
-// load for those that have not got all markers. The sender writes a marker to
-// each partition, tries for ever, and says so with [MarkersWritten]. A newer
-// attempt for the same transactional id takes the place of an older one; to one
-// partition, the markers of one transactional id go in the order of the sends.
+// WriteMarkers is sent when a transaction is prepared, and after each load for prepared transactions. The receiver
+// writes a marker to each partition, retries forever, and reports with [MarkersWritten]. A newer attempt for a
+// transactional ID replaces an older one. For each partition, the markers of one transactional ID must be written
+// in send order.
 //
-// The markers' coordinator epoch is the shard's epoch, which comes beside this.
+// The markers' coordinator epoch is the shard's epoch, which is passed separately.
 type WriteMarkers struct {
 	TransactionalID string
 	Attempt         uint64
 	ProducerID      model.ProducerID
-	// Epoch is the markers': from transaction version 2 on it is above that of
-	// the transaction's records.
+	// Epoch is the markers' producer epoch. From transaction version 2 on it is above that of the transaction's
+	// records.
 	Epoch     int16
 	Committed bool
 	// TransactionVersion is that of the transaction that ends: partitions are
@@ -79,8 +75,7 @@ type WriteMarkers struct {
 	Partitions         []model.Partition
 }
 
-// NeedProducerIDs is sent when producer ids run low: some ten are wanted at
-// least, better a hundred.
+// NeedProducerIDs is sent when producer IDs run low. The machine needs at least about ten, preferably a hundred.
 type NeedProducerIDs struct{}
 
 // TimedOut is sent, for the log and the metrics, when a transaction was open for
@@ -96,11 +91,9 @@ type TimedOut struct {
 type Options struct {
 	Settings           config.Txn
 	TransactionVersion int16
-	// MaxBatch is the most bytes that one batch of records may have; it is that
-	// of the runtime. A transaction cannot have more partitions than the list of
-	// fits.
+	// MaxBatch is the runtime's maximum batch size in bytes. A transaction's partition list must fit in one batch.
 	MaxBatch int
-	// Memory counts, roughly, what the machine keeps; where there is no space, new
-	// ids and partitions are refused. Nil is no bound.
+	// Memory tracks the machine's approximate memory. At the limit, new IDs and partitions are rejected. Nil means
+	// no limit.
 	Memory *coordinator.Share
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// describe tells all about some transactional ids.
+// describe handles DescribeTransactions.
 func (m *Machine) describe(q *wire.DescribeTransactionsRequest) wire.Response {
 	r := wire.NewDescribeTransactionsResponse()
 	for _, id := range q.TransactionalIDs {
@@ -91,7 +91,7 @@ func newFilter(now time.Time, q *wire.ListTransactionsRequest) (f filter, err er
 	return f, err
 }
 
-// Matcher tells which transactional ids have the pattern that is asked for.
+// Matcher returns the predicate for a request's transactional ID pattern.
 func Matcher(q *wire.ListTransactionsRequest) (func(id string) bool, error) {
 	p := q.TransactionalIDPattern
 	if p == nil || *p == "" {

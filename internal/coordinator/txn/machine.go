@@ -15,47 +15,45 @@ type Machine struct {
 	opts    Options
 	version int16 // Finalised transaction.version.
 
-	// Hard: what Apply has made of the log.
+	// Durable state, built from the log by Apply.
 	ids   map[string]*entry
-	bytes int // What ids take.
+	bytes int // The memory of ids.
 
-	// Soft: see soft.go.
+	// Volatile state: see soft.go.
 	wall     clockjump.Clock
 	open     map[string]*entry // Those that are ongoing.
 	resend   []string          // Those whose markers must be sent again after a load.
 	attempts uint64            // The last attempt.
-	abortAt  time.Time         // When to look for what has timed out.
-	expireAt time.Time         // When to look for what has expired.
+	abortAt  time.Time         // The next check for timed-out transactions.
+	expireAt time.Time         // The next check for expired IDs.
 	soon     time.Time         // When there is something left to do, or zero.
-	fresh    ProducerIDs       // Not given to anybody yet.
+	fresh    ProducerIDs       // Unassigned producer IDs.
 	askedAt  time.Time         // When more were asked for, or zero.
 
 	// What Handle returns, and its memory.
 	out     coordinator.Effects
 	records []coordinator.Record
 	memory  []byte
-	// Memory of Apply and write.
+	// Scratch space for Apply and write.
 	reader         wire.Reader
 	value, written wire.TransactionLogRecordValue
 }
 
-// entry is one transactional id: what the log says, and what a failover may
-// lose.
+// entry is the durable and volatile state of one transactional ID.
 type entry struct {
 	id string
 	transaction
 	// lastEpoch is the one before the last bump that the producer asked for, or
 	// noEpoch: a repeated request names it.
 	lastEpoch int16
-	// most is what topics have taken at most, or may: it stays counted, so that
-	// who could have a transaction can have another.
+	// most is the peak memory of topics, or its allowance. It stays charged, so that a producer that could run a
+	// transaction can run another.
 	most int
-	// begun is when the transaction became ongoing, as wall runs: its timeout is
-	// about time that passed, not about what a clock is set to.
+	// begun is when the transaction became ongoing, in elapsed time, so that clock changes do not affect its
+	// timeout.
 	begun time.Duration
-	// sent are the partitions that attempt was told of, sorted, while the status
-	// is a prepared one; missing of them have not been reported, and has has a
-	// bit for each that was.
+	// While the transaction is prepared, sent holds the sorted partitions of the current attempt. has contains a
+	// bit for each one reported as written, and missing counts the rest.
 	attempt uint64
 	sent    []model.Partition
 	has     []uint64
@@ -64,7 +62,7 @@ type entry struct {
 
 var _ coordinator.Machine = (*Machine)(nil)
 
-// New returns a machine that knows no transactional id.
+// New returns a machine without transactional IDs.
 func New(o Options) *Machine {
 	if o.MaxBatch <= 0 {
 		o.MaxBatch = math.MaxInt32
@@ -72,8 +70,7 @@ func New(o Options) *Machine {
 	return &Machine{opts: o, version: o.TransactionVersion, ids: map[string]*entry{}, open: map[string]*entry{}}
 }
 
-// Handle implements [coordinator.Machine]. The batches it returns are the
-// machine's again with the next call.
+// Handle implements [coordinator.Machine]. The returned batches are valid until the next call.
 func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinator.Effects {
 	m.wall.Look(now)
 	m.out = coordinator.Effects{Batches: m.out.Batches[:0]}
@@ -100,7 +97,7 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 	return m.out
 }
 
-// keptMemory is how much memory for records is used again.
+// keptMemory is the largest record buffer that is reused.
 const keptMemory = 256 << 10
 
 func (m *Machine) answer(now time.Time, q *Request) any {
@@ -121,8 +118,7 @@ func (m *Machine) answer(now time.Time, q *Request) any {
 	return wire.UnknownServerError
 }
 
-// fencedAs is how clients of old versions learn that they are fenced: those
-// before first know only of an invalid epoch (KIP-588).
+// fencedAs maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for versions before first (KIP-588).
 func fencedAs(code wire.ErrorCode, version, first int16) int16 {
 	if code == wire.ProducerFenced && version < first {
 		code = wire.InvalidProducerEpoch

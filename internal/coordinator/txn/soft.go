@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// follow keeps soft state in step with an entry that Apply has changed.
+// follow updates volatile state after Apply has changed an entry.
 func (m *Machine) follow(e *entry, was status) {
 	if e.status == ongoing {
 		if was != ongoing {
@@ -24,8 +24,8 @@ func (m *Machine) follow(e *entry, was status) {
 	}
 }
 
-// Loaded implements [coordinator.Machine]. What was decided before is finished
-// now: nobody may remember who has written which markers.
+// Loaded implements [coordinator.Machine]. It schedules all prepared transactions for completion, because which
+// markers were written is not recorded.
 func (m *Machine) Loaded(now time.Time) {
 	m.wall.Look(now)
 	for _, e := range m.ids {
@@ -38,8 +38,7 @@ func (m *Machine) Loaded(now time.Time) {
 		age := time.Duration(now.UnixMilli()-e.started) * time.Millisecond
 		e.begun = m.wall.Ran() - max(age, 0)
 	}
-	// Attempts of an earlier load, in this process or in another, must not be
-	// taken for ours.
+	// Attempt numbers must differ from those of any earlier load, in any process.
 	m.attempts = uint64(now.UnixNano())
 	m.abortAt, m.expireAt, m.soon = now.Add(m.opts.Settings.AbortCheck), now.Add(m.opts.Settings.ExpireCheck), now
 }
@@ -64,14 +63,13 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// maxAtOnce and maxMemory bound what one call of Handle does about many
-// transactional ids, so that clients' requests come between.
+// maxAtOnce and maxMemory limit the background work of one call to Handle, so that client requests can interleave.
 const (
 	maxAtOnce = 1000
 	maxMemory = 4 << 20
 )
 
-// look does what time asks for.
+// look runs the periodic work that is due.
 func (m *Machine) look(now time.Time) {
 	m.soon = time.Time{}
 	m.askForIDs(now)
@@ -99,8 +97,7 @@ func (m *Machine) sendAgain(now time.Time) {
 	m.soon = now
 }
 
-// abortTimedOut aborts transactions that are open for too long, the oldest
-// first. The producer is fenced, as if another one had come.
+// abortTimedOut aborts timed-out transactions, oldest first, and fences their producers.
 func (m *Machine) abortTimedOut(now time.Time) {
 	var late []*entry
 	for _, e := range m.open {
@@ -118,7 +115,7 @@ func (m *Machine) abortTimedOut(now time.Time) {
 			return
 		}
 		send := TimedOut{e.id, e.producer, e.epoch, m.openFor(e)}
-		if m.fence(now, e) { // Else there are no producer ids: the next look may find some.
+		if m.fence(now, e) { // Otherwise no producer ID is available, and the next check retries.
 			m.out.Sends = append(m.out.Sends, send)
 		}
 	}
@@ -146,8 +143,8 @@ func (m *Machine) expire(now time.Time) {
 	}
 }
 
-// writeMarkers asks for the markers of a transaction that Apply makes, or has made, t.
-// One that touched nothing is complete.
+// writeMarkers requests the markers for a transaction whose state is, or is about to be, t. A transaction without
+// partitions completes at once.
 func (m *Machine) writeMarkers(now time.Time, e *entry, t transaction) {
 	partitions := t.topics.all()
 	if len(partitions) == 0 {
@@ -162,8 +159,7 @@ func (m *Machine) writeMarkers(now time.Time, e *entry, t transaction) {
 	})
 }
 
-// markersWritten takes in which markers are written, and completes a transaction that
-// lacks none any more.
+// markersWritten records written markers, and completes the transaction once all are written.
 func (m *Machine) markersWritten(now time.Time, in *MarkersWritten) {
 	e := m.ids[in.TransactionalID]
 	if e == nil || e.attempt == 0 || e.attempt != in.Attempt {
@@ -208,14 +204,14 @@ func (m *Machine) supply(in ProducerIDs) {
 	}
 }
 
-// fewIDs is when more are asked for: some may be wanted until they come.
-// askAgain is when nobody counts on the answer any more.
+// fewIDs is the threshold for requesting more producer IDs, which leaves some for the meantime. askAgain is the
+// timeout for that request.
 const (
 	fewIDs   = 10
 	askAgain = time.Second
 )
 
-// take hands out a producer id that nobody has, if there is one.
+// take returns an unused producer ID, if one is available.
 func (m *Machine) take(now time.Time) (model.ProducerID, bool) {
 	id, ok := m.fresh.First, m.fresh.First < m.fresh.End
 	if ok {

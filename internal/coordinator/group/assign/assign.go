@@ -1,7 +1,5 @@
-// Package assign deals out the partitions of topics to the members of a group:
-// the assignors of Kafka's group coordinator, uniform and range (KIP-848). As in
-// Kafka 4.4 neither of them looks at racks. It never knows what a member is
-// besides its id, or what becomes of an assignment.
+// Package assign implements the server-side assignors of Kafka's group coordinator, uniform and range (KIP-848). As
+// in Kafka 4.4, neither is rack-aware. The package knows nothing of group state or of how an assignment is applied.
 package assign
 
 import (
@@ -19,26 +17,24 @@ type Topic struct {
 	Partitions []int32
 }
 
-// Assignment is what a member has, by topic id in ascending order. No topic is
-// without partitions. It is never changed, but replaced.
+// Assignment is a member's partitions, sorted by topic ID, without empty topics. It is immutable.
 type Assignment []Topic
 
-// Member is a member of a group, and what it had.
+// Member is a group member and its previous assignment.
 type Member struct {
 	ID string
 	// Instance is the id of a static member, "" of a dynamic one.
 	Instance string
-	// Topics are those it wants, in ascending order, each once. Members that want
-	// the same may share them.
+	// Topics are the subscribed topics, sorted and unique. Members with the same subscription may share the slice.
 	Topics []model.TopicID
 	Had    Assignment
 }
 
-// Group is what an assignor is asked about.
+// Group is the input of an assignor.
 type Group struct {
 	// Members are in the order of their ids.
 	Members []Member
-	// Same says that all members want the same topics.
+	// Same means that all members subscribe to the same topics.
 	Same bool
 	// Partitions tells how many partitions a topic has.
 	Partitions func(model.TopicID) int
@@ -74,13 +70,13 @@ type partition struct {
 	n     int32
 }
 
-// table has the topics of a group, and who owns their partitions.
+// table maps each partition of a group's topics to its owner.
 type table struct {
 	group  *Group
 	ids    []model.TopicID
 	index  map[model.TopicID]int
 	owners [][]int32 // By topic and partition: the member's index, or nobody.
-	sizes  []int     // What each member owns.
+	sizes  []int     // How many partitions each member owns.
 }
 
 const nobody = -1
@@ -119,8 +115,8 @@ func (t *table) give(p partition, member int) {
 	t.sizes[member]++
 }
 
-// has calls each for what a member had and may keep: a partition that exists,
-// of a topic that it wants, and that no member before it had.
+// has calls each for the previous partitions that a member may keep: those that exist, are subscribed to, and have
+// no owner yet.
 func (t *table) has(member int, wants func(topic int) bool, each func(partition)) {
 	for _, topic := range t.group.Members[member].Had {
 		i, ok := t.index[topic.ID]
@@ -135,7 +131,7 @@ func (t *table) has(member int, wants func(topic int) bool, each func(partition)
 	}
 }
 
-// free are the partitions that nobody has, in order.
+// free returns the unassigned partitions in order.
 func (t *table) free() (list []partition) {
 	for i, owners := range t.owners {
 		for n, owner := range owners {
@@ -147,7 +143,7 @@ func (t *table) free() (list []partition) {
 	return list
 }
 
-// assignments turns the table around.
+// assignments converts the table to one assignment per member.
 func (t *table) assignments() []Assignment {
 	out := make([]Assignment, len(t.group.Members))
 	for i, id := range t.ids {
@@ -167,8 +163,7 @@ func (t *table) assignments() []Assignment {
 	return out
 }
 
-// inOrder are the indexes of members as range looks at them: static members
-// first, by instance, then the others.
+// inOrder returns member indexes in the range assignor's order: static members by instance ID, then the others.
 func inOrder(members []Member) []int {
 	list := make([]int, len(members))
 	for i := range list {

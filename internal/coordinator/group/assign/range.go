@@ -2,9 +2,8 @@ package assign
 
 import "github.com/barnabas-log/barnabas/model"
 
-// Range gives each member a range of each topic's partitions, so that
-// partitions of the same number meet in one member. The ranges of a topic differ
-// by at most one partition. Assignments are beside the members.
+// Range assigns each member a range of each topic's partitions, so that partitions with the same number go to the
+// same member. A topic's ranges differ in size by at most one. The result is indexed like g.Members.
 func Range(g Group) []Assignment {
 	order := inOrder(g.Members)
 	shares := map[model.TopicID]*share{}
@@ -32,8 +31,7 @@ func Range(g Group) []Assignment {
 // share is how a topic is cut into ranges.
 type share struct{ partitions, members, next, taken int }
 
-// take cuts the next range off: the first members get one more, until what
-// does not divide is spent.
+// take returns the next range. The first members each get one of the remainder.
 func (s *share) take() []int32 {
 	n := s.partitions / s.members
 	if s.taken < s.partitions%s.members {

@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// Uniform gives all members as many partitions as it can, and lets each keep
-// what it had where that does not stand in the way. Assignments are beside the
-// members.
+// Uniform balances partitions across members as evenly as possible, and keeps previous assignments where balance
+// allows. The result is indexed like g.Members.
 func Uniform(g Group) []Assignment {
 	if len(g.Members) == 0 {
 		return nil
@@ -21,8 +20,7 @@ func Uniform(g Group) []Assignment {
 	return t.assignments()
 }
 
-// level is for members that want the same topics: each gets its quota, which
-// is the same for all but for one partition.
+// level handles homogeneous subscriptions. Each member gets a quota, and quotas differ by at most one partition.
 func (t *table) level() {
 	total := 0
 	for _, owners := range t.owners {
@@ -30,7 +28,7 @@ func (t *table) level() {
 	}
 	members := len(t.group.Members)
 	quota, extra := total/members, total%members
-	var missing []int // Whom partitions are missing, once for each.
+	var missing []int // Members below their quota, once per missing partition.
 	for i := range t.group.Members {
 		most := quota
 		if extra > 0 {
@@ -41,8 +39,7 @@ func (t *table) level() {
 				t.give(p, i)
 			}
 		})
-		// One more is for those who have it already, as long as there are enough
-		// members left to take the rest.
+		// Extra partitions go to members that already have one, as long as enough members remain to take the rest.
 		if most > quota {
 			if t.sizes[i] < most && members-i > extra {
 				most--
@@ -62,9 +59,8 @@ func (t *table) level() {
 // maxRounds bounds how often mix goes over all topics. It is Kafka's number.
 const maxRounds = 16
 
-// mix is for members that want different topics. What is free goes to those who
-// have least; then, topic by topic, partitions move from those who have most to
-// those who have least, until nothing moves any more.
+// mix handles heterogeneous subscriptions. Unassigned partitions go to the least loaded members. Then, topic by
+// topic, partitions move from the most to the least loaded members until none moves.
 func (t *table) mix() {
 	takers := t.takers()
 	for i := range t.group.Members {
@@ -91,7 +87,7 @@ func (t *table) mix() {
 	}
 }
 
-// takers are the members that want each topic.
+// takers returns the subscribers of each topic.
 func (t *table) takers() [][]int {
 	takers := make([][]int, len(t.ids))
 	for i := range t.group.Members {
@@ -103,8 +99,7 @@ func (t *table) takers() [][]int {
 	return takers
 }
 
-// order are the topics, those with most partitions for each taker first, of
-// these those with fewest takers.
+// order sorts topics by most partitions per subscriber, then by fewest subscribers.
 func (t *table) order(takers [][]int) []int {
 	list := make([]int, len(t.ids))
 	for i := range list {
@@ -119,7 +114,7 @@ func (t *table) order(takers [][]int) []int {
 	return list
 }
 
-// fill gives the free partitions of a topic to those who have least.
+// fill assigns a topic's unassigned partitions to the least loaded members.
 func (t *table) fill(topic int, takers []int) {
 	least := newQueue(takers, t.sizes, func(a, b int) bool { return a < b })
 	for n, owner := range t.owners[topic] {
@@ -131,8 +126,8 @@ func (t *table) fill(topic int, takers []int) {
 	}
 }
 
-// even moves partitions of a topic from those who have most in all to those who
-// have least, while they differ by more than one. It returns how many moved.
+// even moves a topic's partitions from the most to the least loaded members while their totals differ by more than
+// one. It returns how many moved.
 func (t *table) even(topic int, takers []int) (moved int) {
 	owned := make(map[int][]int32, len(takers))
 	for n, owner := range t.owners[topic] {
@@ -162,11 +157,10 @@ func (t *table) even(topic int, takers []int) (moved int) {
 	return moved
 }
 
-// queue has members in the order of their sizes; of equals the first comes
-// first. It is a heap.
+// queue is a heap of members ordered by partition count, then by index.
 type queue struct {
 	members []int
-	places  []int // Of each member, plus one; 0 is nowhere.
+	places  []int // Each member's heap index plus one; 0 if absent.
 	sizes   []int
 	before  func(a, b int) bool
 }
@@ -182,7 +176,7 @@ func newQueue(members, sizes []int, before func(a, b int) bool) *queue {
 	return q
 }
 
-// moved finds the place of a member whose size has changed.
+// moved restores the heap order after a member's size has changed.
 func (q *queue) moved(member int) {
 	i := q.places[member] - 1
 	if i < 0 {
