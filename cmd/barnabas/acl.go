@@ -80,7 +80,7 @@ func newACLAddCmd(f *clientFlags, verb string) *cobra.Command {
 	return cmd
 }
 
-// operationsHelp lists what can be done to what.
+// operationsHelp lists the operations that apply to each resource type.
 func operationsHelp() string {
 	var b strings.Builder
 	b.WriteString("TYPE is one of the following. OPERATION is one of its operations, or all:\n")
@@ -98,7 +98,7 @@ func aclTypes() []acl.ResourceType {
 	return []acl.ResourceType{acl.Topic, acl.Group, acl.TransactionalID, acl.Cluster}
 }
 
-// typed is a name of Kafka's as one types it.
+// typed returns a Kafka enum name in its command-line spelling.
 func typed(name fmt.Stringer) string {
 	return strings.ReplaceAll(strings.ToLower(name.String()), "_", "-")
 }
@@ -118,7 +118,7 @@ func completeACL(_ *cobra.Command, have []string, _ string) (out []string, d cob
 	return out, noFiles
 }
 
-// rulesOf reads USER OPERATION TYPE [NAME]: a rule for each operation of a list.
+// rulesOf parses USER OPERATION TYPE [NAME] into one ACL per listed operation.
 func rulesOf(words []string, from string) (rules []acl.Rule, err error) {
 	r := acl.Rule{Pattern: acl.Literal, Principal: principalOf(words[0]), Host: acl.Wildcard, Permission: acl.Allow}
 	t, ok := acl.ParseResourceType(strings.TrimSuffix(words[2], "s"))
@@ -154,10 +154,10 @@ func rulesOf(words []string, from string) (rules []acl.Rule, err error) {
 	return rules, nil
 }
 
-// principalOf is what rules call a user, whichever way he is typed.
+// principalOf returns a user's principal. The "User:" prefix is optional.
 func principalOf(user string) string { return acl.Principal(strings.TrimPrefix(user, "User:")) }
 
-// changeRules adds or deletes rules, and shows them.
+// changeRules creates or deletes ACLs and prints them.
 func (f *clientFlags) changeRules(cmd *cobra.Command, rules []acl.Rule, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {
 	var all []admin.ACL
 	for i := range rules {
@@ -174,7 +174,7 @@ func (f *clientFlags) changeRules(cmd *cobra.Command, rules []acl.Rule, change f
 	return f.showRules(cmd.OutOrStdout(), rules, how)
 }
 
-// withoutAuthorizer says what to do where rules mean nothing.
+// withoutAuthorizer adds advice to the error from a cluster that has no authorizer.
 func withoutAuthorizer(err error) error {
 	if !errors.Is(err, wire.SecurityDisabled) {
 		return err
@@ -206,7 +206,7 @@ func (f *clientFlags) showRules(out io.Writer, rules []acl.Rule, how string) err
 	})
 }
 
-// named is the name in a rule as one types it.
+// named returns an ACL's resource name in its command-line spelling.
 func named(r *acl.Rule) string {
 	if r.Pattern == acl.Prefixed {
 		return r.Name + "*"
@@ -214,7 +214,7 @@ func named(r *acl.Rule) string {
 	return r.Name
 }
 
-// sentence says a rule.
+// sentence describes an ACL in words.
 func sentence(r *acl.Rule) string {
 	who, verb, what := shown(strings.TrimPrefix(r.Principal, "User:")), "may", typed(r.Type)+" "+shown(named(r))
 	switch {
@@ -260,7 +260,7 @@ func newACLListCmd(f *clientFlags) *cobra.Command {
 	}
 }
 
-// rules are those of the cluster.
+// rules returns the cluster's ACLs.
 func (f *clientFlags) rules(ctx context.Context) (rules []acl.Rule, err error) {
 	err = f.with(ctx, func(ctx context.Context, m *cluster.Map) error {
 		rules, err = rulesIn(ctx, admin.New(m))
@@ -379,7 +379,7 @@ func newACLTestCmd(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
-// judgeOf decides as the brokers do.
+// judgeOf returns an authorizer that makes the same decisions as the brokers.
 func judgeOf(ctx context.Context, c *admin.Client) (*acl.Judge, error) {
 	rules, err := rulesIn(ctx, c)
 	if err != nil {
@@ -405,7 +405,7 @@ func judgeOf(ctx context.Context, c *admin.Client) (*acl.Judge, error) {
 	return j, err
 }
 
-// reason says what decided.
+// reason explains an authorization decision.
 func reason(j *acl.Judge, user string, v *acl.Verdict) string {
 	switch {
 	case v.Rule != nil:

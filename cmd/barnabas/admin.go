@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ask sends a request and returns the answer in its own type.
+// ask sends a request and returns the typed response.
 func ask[R wire.Response](ctx context.Context, b cluster.Broker, req wire.Request) (R, error) {
 	var none R
 	r, err := b.Do(ctx, req)
@@ -31,10 +31,10 @@ func ask[R wire.Response](ctx context.Context, b cluster.Broker, req wire.Reques
 	return resp, nil
 }
 
-// anyBroker lets a whole cluster answer as a broker does.
+// anyBroker adapts a cluster client to the interface of a single broker.
 type anyBroker struct{ *cluster.Map }
 
-// with runs do with a client of the cluster and the time of one request.
+// with calls do with a cluster client and the request timeout.
 func (f *clientFlags) with(ctx context.Context, do func(ctx context.Context, m *cluster.Map) error) error {
 	ctx, cancel := f.bounded(ctx)
 	defer cancel()
@@ -43,14 +43,13 @@ func (f *clientFlags) with(ctx context.Context, do func(ctx context.Context, m *
 	return do(ctx, m)
 }
 
-// administer runs do with who changes and describes the cluster, within the time of one request. What is in the way is told
-// at once.
+// administer calls do with an admin client and the request timeout. Failures are reported at once.
 func (f *clientFlags) administer(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
 	return f.with(ctx, func(ctx context.Context, m *cluster.Map) error { return do(ctx, admin.New(m).Once()) })
 }
 
-// outcomes has why things were refused, by what admin says they are, such as "topic letters". Any other error of admin's is
-// one of all that was asked.
+// outcomes splits an admin error into per-resource errors, keyed by a description such as "topic letters", and an
+// error that applies to the whole request.
 func outcomes(err error) (refused map[string]error, all error) {
 	var several admin.Errors
 	if !errors.As(err, &several) {
@@ -63,7 +62,7 @@ func outcomes(err error) (refused map[string]error, all error) {
 	return refused, nil
 }
 
-// why is the first of admin's errors without what it is about, for commands that say that in their own words.
+// why returns the first admin error without its resource name, for commands that name the resource themselves.
 func why(err error) error {
 	if e := new(admin.Error); errors.As(err, &e) {
 		return e.Err
@@ -71,7 +70,7 @@ func why(err error) error {
 	return err
 }
 
-// refusedTo is why something was not done: what a broker refused is named, and that none answered speaks for itself.
+// refusedTo adds the failed operation to an error from a broker. Connection errors need no such context.
 func refusedTo(what string, err error) error {
 	if errors.As(err, new(wire.ErrorCode)) {
 		return fmt.Errorf("%s: %w", what, why(err))
@@ -79,7 +78,7 @@ func refusedTo(what string, err error) error {
 	return why(err)
 }
 
-// print writes v as JSON if the user wants that, else what show writes.
+// print writes v as JSON if that was requested, and otherwise calls show.
 func (f *clientFlags) print(out io.Writer, v any, show func(io.Writer) error) error {
 	if !f.json {
 		return show(out)
@@ -92,8 +91,8 @@ func (f *clientFlags) print(out io.Writer, v any, show func(io.Writer) error) er
 	return enc.Encode(v)
 }
 
-// shown is text of strangers, a group's id or a client's, as a terminal may have it: quoted where it has more than letters,
-// signs and spaces, which could move the cursor or change what else is shown.
+// shown makes untrusted text, such as a group id or client id, safe for a terminal. It quotes text with unprintable
+// characters, which could move the cursor or alter other output.
 func shown(text string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return text
@@ -104,7 +103,7 @@ func shown(text string) string {
 // keyValue is one key=value of a command line.
 type keyValue struct{ key, value string }
 
-// parsePairs reads key=value words; a value may hold further signs.
+// parsePairs parses key=value arguments. A value may contain further equals signs.
 func parsePairs(what string, list []string) ([]keyValue, error) {
 	var out []keyValue
 	for _, w := range list {

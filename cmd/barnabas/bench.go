@@ -171,7 +171,7 @@ func (r benchRow) print(out io.Writer, asJSON bool) error {
 	return err
 }
 
-// run makes the topic if need be, measures, prints, and cleans up.
+// run creates the topic if necessary, measures, prints the result and cleans up.
 func (f *benchFlags) run(cmd *cobra.Command, what string, measure func(*load, context.Context) (benchRow, error)) error {
 	ctx := cmd.Context()
 	l, err := newLoad(ctx, f, what)

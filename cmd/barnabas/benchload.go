@@ -19,21 +19,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Versions that the load speaks: any Kafka of the last years has them.
+// These are the API versions that the load generator uses. All recent Kafka releases support them.
 const (
 	benchProduceVersion = 9
 	benchFetchVersion   = 12
 )
 
-// load drives brokers through connections of its own, with requests made
-// beforehand: the client costs almost nothing, and the brokers are measured.
+// load is a load generator. It sends prebuilt requests over its own connections, so that client cost is negligible
+// and the result measures the brokers.
 type load struct {
 	*benchFlags
 	cluster    *cluster.Map
 	made       bool
-	shares     []share // Of the connections.
+	shares     []share // One per connection.
 	partitions int
-	ends       []int64 // Where each partition ended before.
+	ends       []int64 // Log end offsets before the run.
 	acksCode   int16
 	batchBytes []byte
 	perBatch   int
@@ -89,7 +89,7 @@ func (s *share) own() (own []int) {
 	return own
 }
 
-// prepare makes the topic and finds the brokers.
+// prepare creates the topic and finds the brokers.
 func (l *load) prepare(ctx context.Context) error {
 	ctx, cancel := l.bounded(ctx)
 	defer cancel()
@@ -140,8 +140,7 @@ func (l *load) share(ctx context.Context) error {
 	return nil
 }
 
-// answering asks whether a leader's partitions can be used: a topic may be shown
-// before that.
+// answering checks that a leader serves its partitions. A topic can appear in metadata before that.
 func (l *load) answering(ctx context.Context, leader cluster.Broker, partitions []int) error {
 	q := wire.NewListOffsetsRequest()
 	t := wire.Extend(&q.Topics)
@@ -187,7 +186,7 @@ func (l *load) makeTopic(ctx context.Context) error {
 	return refusal(r.ErrorCode, r.ErrorMessage)
 }
 
-// close deletes what was made. A topic that stays costs space, no more.
+// close deletes what the run created. A leftover topic only costs disk space.
 func (l *load) close() {
 	if l.made && !l.keep {
 		ctx, cancel := l.bounded(context.Background())
@@ -216,7 +215,7 @@ func makeBatch(size, bytes int) ([]byte, int, error) {
 	return out, int(b.Count()), err
 }
 
-// link is one connection, spoken to in frames.
+// link is a connection that exchanges raw protocol frames.
 type link struct {
 	net.Conn
 	in []byte
@@ -232,7 +231,7 @@ func (s *share) dial(ctx context.Context) (*link, error) {
 	return &link{Conn: c}, err
 }
 
-// receive reads one answer's body into memory that the next call uses again.
+// receive reads a response body into a buffer that the next call reuses.
 func (c *link) receive(key wire.Key, version int16) (*wire.Reader, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(c, size[:]); err != nil {
@@ -281,7 +280,7 @@ func (l *load) parallel(run func(*share) error) error {
 	return errors.Join(errs...)
 }
 
-// keptFrames is up to how many partitions their requests are kept ready.
+// keptFrames is the largest partition count for which requests are prebuilt.
 const keptFrames = 64
 
 func (l *load) produceOn(ctx context.Context, s *share, left *atomic.Int64) error {
@@ -317,7 +316,7 @@ func (l *load) produceOn(ctx context.Context, s *share, left *atomic.Int64) erro
 	return errors.Join(err, <-done)
 }
 
-// acknowledge reads an answer for every slot.
+// acknowledge reads one response per slot.
 func (l *load) acknowledge(c *link, slots <-chan struct{}) error {
 	r := wire.NewProduceResponse()
 	for range slots {
@@ -376,8 +375,8 @@ func (l *load) consumeOn(ctx context.Context, s *share, records, bytes *atomic.I
 	return nil
 }
 
-// fetch asks once for what follows next in some partitions, and reads the answer into
-// r. It returns out, the memory of the request.
+// fetch sends one Fetch request for the next offsets of some partitions and decodes the response into r. It returns
+// the request buffer out for reuse.
 func (l *load) fetch(c *link, q *wire.FetchRequest, r *wire.FetchResponse, partitions []int, next []int64, out []byte) ([]byte, error) {
 	l.fetchRequest(q, partitions, next)
 	out, err := wire.AppendRequest(out[:0], wire.RequestHeader{Version: benchFetchVersion, ClientID: new("barnabas-bench")}, q)
@@ -409,7 +408,7 @@ func (l *load) fetchRequest(q *wire.FetchRequest, partitions []int, next []int64
 	}
 }
 
-// count adds up the records of an answer and moves on.
+// count counts the records in a response and advances the fetch offsets.
 func (l *load) count(r *wire.FetchResponse, next []int64) (int64, error) {
 	var got int64
 	err := eachBatch(r, func(partition int32, b record.Batch) error {
@@ -420,7 +419,7 @@ func (l *load) count(r *wire.FetchResponse, next []int64) (int64, error) {
 	return got, err
 }
 
-// eachBatch goes over the whole batches of an answer.
+// eachBatch iterates over the complete batches in a response.
 func eachBatch(r *wire.FetchResponse, each func(partition int32, b record.Batch) error) error {
 	for i := range r.Responses {
 		for j := range r.Responses[i].Partitions {
@@ -431,7 +430,7 @@ func eachBatch(r *wire.FetchResponse, each func(partition int32, b record.Batch)
 			for rest := p.Records; len(rest) > 0; {
 				b, more, err := record.Next(rest)
 				if errors.Is(err, record.ErrShort) {
-					break // Kafka cuts the last batch.
+					break // Kafka may truncate the last batch.
 				}
 				if err != nil {
 					return err
@@ -467,8 +466,7 @@ func (l *load) latency(ctx context.Context) (benchRow, error) {
 	}, nil
 }
 
-// quantiles sorts delays, in the order in which they were seen, without the
-// first tenth, which warms up.
+// quantiles computes latency quantiles. The delays are in arrival order, and the first tenth is dropped as warm-up.
 func quantiles(delays []float64) map[string]float64 {
 	delays = delays[len(delays)/10:]
 	slices.Sort(delays)

@@ -15,8 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// raw measures what the machine does without a broker: the floors that a
-// broker's figures are held against.
+// raw measures the machine without a broker, to give baselines for the broker's results.
 type raw struct {
 	*benchFlags
 	out   io.Writer
@@ -189,7 +188,7 @@ func (r *raw) write() error {
 	})
 }
 
-// receiveAndWrite is the floor of a produce request: receive, checksum, write.
+// receiveAndWrite is the baseline for a produce request: receive, checksum, write.
 func (r *raw) receiveAndWrite() error {
 	table := crc32.MakeTable(crc32.Castagnoli)
 	return r.fed(func(c *net.TCPConn) error {

@@ -11,9 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relay is the floor of latency: one thread that writes what one socket
-// brings, syncs if asked to, and passes it on to another socket. What was due
-// while it synced goes together, as in a broker.
+// relay is the latency baseline. One thread writes the input of a socket to a file, optionally fsyncs, and forwards
+// it to another socket. Records that arrive during an fsync are batched, as in a broker.
 func (r *raw) relay() error {
 	total := int(r.rate * r.seconds)
 	if total < 10 || r.batch < 8 {

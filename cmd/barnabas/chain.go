@@ -47,20 +47,20 @@ func rangeText(c *config.Chain) string {
 	return fmt.Sprintf("topics from %q, before %q", c.From, c.To)
 }
 
-// chainEdit changes one chain of the cluster, and then brings topics where they belong.
+// chainEdit changes one chain and then reassigns the affected topics.
 type chainEdit struct {
 	*clientFlags
 	name  string
 	nodes []int32
 	rate  rate
 	yes   bool
-	// change makes the new chain of the one there is, nil if there is none.
+	// change derives the new chain from the current one, which is nil if it does not exist.
 	change func(was *config.Chain) (*config.Chain, error)
 }
 
 func (e *chainEdit) addNodes(cmd *cobra.Command, what string) {
 	cmd.Flags().Int32SliceVar(&e.nodes, "nodes", nil, what)
-	_ = cmd.MarkFlagRequired("nodes") // It is there.
+	_ = cmd.MarkFlagRequired("nodes") // The flag exists.
 }
 
 // command has cmd carry out the change to the chain that is its only argument.
@@ -219,7 +219,7 @@ type chainReport struct {
 	Nodes      []chainNode `json:"nodes"`
 	Topics     int         `json:"topics"`
 	Partitions int         `json:"partitions"`
-	// Elsewhere are partitions of its topics that have other replicas than its nodes.
+	// Elsewhere counts the partitions of the chain's topics whose replicas differ from its nodes.
 	Elsewhere int `json:"elsewhere"`
 	about     string
 }
@@ -323,8 +323,8 @@ func (f *clientFlags) chainReports(ctx context.Context) ([]*chainReport, error) 
 	return reports, err
 }
 
-// chainsOf asks a cluster for its chains. Kafka has none. Those that are not kept come from the configurations of
-// the nodes.
+// chainsOf returns a cluster's chains. Kafka has none. If kept is false, they come from the nodes' configuration
+// files and not from cluster metadata.
 func chainsOf(ctx context.Context, m *cluster.Map) (all []config.Chain, kept bool, err error) {
 	ask := func(node string) (*setting, error) {
 		found, err := describeConfig(ctx, m, resource{kindBroker, node}, describeOptions{keys: []string{config.ChainsKey}})

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// copyModeKey is how the copies of a topic get their records.
+// copyModeKey is the topic setting that selects the replication mode.
 const copyModeKey = "replication.mode"
 
 // chainChange is a validated change of one chain.
@@ -72,7 +72,7 @@ func (e *chainEdit) apply(ctx context.Context, m *cluster.Map, c *chainChange) e
 	return modes(ctx, m, c.layout, c.was, c.chains)
 }
 
-// run changes the chain, and returns when all topics are where they belong.
+// run changes the chain and waits for the reassignments to complete.
 func (e *chainEdit) run(cmd *cobra.Command) error {
 	var c *chainChange
 	prepare := func(ctx context.Context, m *cluster.Map) (err error) {
@@ -134,7 +134,7 @@ func replaceChain(all []config.Chain, at int, next *config.Chain) []config.Chain
 	return out
 }
 
-// check refuses chains that cannot be together.
+// check rejects conflicting chains.
 func check(all []config.Chain) error {
 	list := make([]string, len(all))
 	for i, c := range all {
@@ -144,7 +144,7 @@ func check(all []config.Chain) error {
 	return err
 }
 
-// keep has the cluster keep chains.
+// keep stores chains in the cluster metadata.
 func keep(ctx context.Context, m *cluster.Map, all []config.Chain) error {
 	if len(all) == 0 {
 		return nil
@@ -156,9 +156,8 @@ func keep(ctx context.Context, m *cluster.Map, all []config.Chain) error {
 	return alterConfig(ctx, m, resource{kindBroker, ""}, &alteration{add: []keyValue{{config.ChainsKey, strings.Join(list, ",")}}})
 }
 
-// store has the cluster keep a chain in the place of another, nil for none. From then on new
-// topics go to it. Each step adds or takes away one chain, so that two who change others at
-// the same time do not undo each other's work.
+// store replaces a chain in the cluster metadata; was or next may be nil. New topics use it from then on. Each step
+// adds or removes one chain, so that concurrent edits of different chains do not overwrite each other.
 func (e *chainEdit) store(ctx context.Context, m *cluster.Map, was, next *config.Chain) error {
 	alter := func(a alteration) error { return alterConfig(ctx, m, resource{kindBroker, ""}, &a) }
 	if was != nil {
@@ -176,8 +175,8 @@ func (e *chainEdit) store(ctx context.Context, m *cluster.Map, was, next *config
 	return err
 }
 
-// modes has topics copied as their place asks for: those of a chain from one node to the next,
-// and those that left the changed one as others are.
+// modes enables chain replication for topics in a chain, and restores the default mode for topics that left the
+// changed chain.
 func modes(ctx context.Context, m *cluster.Map, l *layout, was *config.Chain, all []config.Chain) error {
 	const together = 500 // Topics in a request.
 	c := config.Cluster{Chains: all}
@@ -228,8 +227,8 @@ func modes(ctx context.Context, m *cluster.Map, l *layout, was *config.Chain, al
 	return send()
 }
 
-// homeward plans the moves of partitions that are not on the nodes of their chain. Those that
-// move there already are waited for.
+// homeward plans reassignments for partitions that are not on their chain's nodes. Reassignments already in
+// progress are returned in begun.
 func homeward(l *layout, all []config.Chain) (plan []balance.Move, begun []model.Partition) {
 	c := config.Cluster{Chains: all}
 	for _, p := range l.parts {

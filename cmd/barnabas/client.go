@@ -25,12 +25,12 @@ type clientFlags struct {
 	brokers []string
 	timeout time.Duration
 	json    bool
-	quiet   bool // for who completes a word: it is no time to talk
-	// cluster and properties name where the login is, which the other flags add to.
+	quiet   bool // Suppresses notes during shell completion.
+	// cluster and properties name the source of the connection settings, which the other flags extend.
 	cluster, properties string
 	login               login
-	conn                conn.Options // what check has made of it
-	registry            string       // of schemas; "" if there is none
+	conn                conn.Options // Set by check.
+	registry            string       // The schema registry, or "" if there is none.
 	flags               *pflag.FlagSet
 }
 
@@ -57,7 +57,7 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { return f.check() }
 }
 
-// check looks at the flags before anything is done, and makes the brokers addresses.
+// check validates the flags and normalizes the broker addresses.
 func (f *clientFlags) check() error {
 	if f.timeout <= 0 {
 		return usage("--timeout %s: want more than 0", f.timeout)
@@ -70,9 +70,9 @@ func (f *clientFlags) check() error {
 	return err
 }
 
-// logIn finds out how to reach the cluster: flags come before what a file says of it.
+// logIn resolves the connection settings. Flags take precedence over files.
 func (f *clientFlags) logIn() error {
-	if f.flags == nil { // Nobody could say anything.
+	if f.flags == nil { // There are no flags to apply.
 		return nil
 	}
 	brokersGiven := f.flags.Changed("brokers") || os.Getenv("BARNABAS_BROKERS") != ""
@@ -95,7 +95,7 @@ func (f *clientFlags) logIn() error {
 	}
 	l := f.login
 	if found != nil {
-		if l.User != "" && l.User != found.User { // Somebody else's password is none.
+		if l.User != "" && l.User != found.User { // The stored credentials belong to a different user.
 			found.Password, found.Token, found.Delegated = "", "", false
 		}
 		if len(found.Brokers) > 0 && !brokersGiven {
@@ -116,8 +116,8 @@ func (f *clientFlags) logIn() error {
 	return l.options(&f.conn, ask)
 }
 
-// brokerAddresses are host:port of each of the brokers that somebody named: a host alone has Kafka's usual port, and Kafka's
-// own form, PLAINTEXT://host:port, will do.
+// brokerAddresses normalizes broker addresses to host:port. A bare host gets Kafka's default port, and the form
+// PLAINTEXT://host:port is accepted.
 func brokerAddresses(named []string) ([]string, error) {
 	var out []string
 	for _, text := range named {
@@ -160,7 +160,7 @@ func (f *clientFlags) open() *cluster.Map {
 	return cluster.New(f.brokers, func(address string) cluster.Conn { return conn.New(address, o) })
 }
 
-// softwareVersion is buildVersion in the letters that KIP-511 allows.
+// softwareVersion is buildVersion restricted to the characters that KIP-511 allows.
 func softwareVersion() string {
 	return strings.Trim(strings.Map(func(r rune) rune {
 		if r == '.' || r == '-' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
@@ -170,12 +170,12 @@ func softwareVersion() string {
 	}, buildVersion().Version), ".-")
 }
 
-// bounded returns f's context for one request.
+// bounded returns a context with the request timeout.
 func (f *clientFlags) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, f.timeout, fmt.Errorf("timed out after %s: %w", f.timeout, context.DeadlineExceeded))
 }
 
-// refusal is an error code with the broker's own words, if it has any.
+// refusal converts an error code and the broker's optional message to an error.
 func refusal(code int16, message *string) error {
 	c := wire.ErrorCode(code)
 	switch {

@@ -55,7 +55,7 @@ rolling restart.`,
 	return cmd
 }
 
-// lookAgain is how often --wait looks.
+// lookAgain is the polling interval of --wait.
 const lookAgain = 500 * time.Millisecond
 
 func (f *clientFlags) healthOf(cmd *cobra.Command, wait time.Duration) error {
@@ -85,7 +85,7 @@ func (f *clientFlags) healthOf(cmd *cobra.Command, wait time.Duration) error {
 	}
 }
 
-// stateOf says how a node is.
+// stateOf describes a node's state.
 func stateOf(n *health.Node) string {
 	state := "up"
 	if n.Fenced {

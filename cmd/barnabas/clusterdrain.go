@@ -67,10 +67,10 @@ unless --fewer-copies removes them. If the command is interrupted, run it again 
 // drain is what cluster drain did, and prints.
 type drain struct {
 	Node       model.NodeID `json:"node"`
-	Partitions int          `json:"partitions"` // That it had when this began.
-	Moved      int          `json:"moved"`      // Of those.
-	Stay       int          `json:"stay"`       // There is nowhere to go.
-	Leaderless int          `json:"leaderless"` // Nobody has what could be copied.
+	Partitions int          `json:"partitions"` // Hosted by the node at the start.
+	Moved      int          `json:"moved"`      // Reassigned to other nodes.
+	Stay       int          `json:"stay"`       // No target node is available.
+	Leaderless int          `json:"leaderless"` // No leader to replicate from.
 	fewer, yes bool
 	rate       rate
 }
@@ -84,8 +84,8 @@ func (d *drain) show(out io.Writer) error {
 	return err
 }
 
-// left says why a node still has copies, nil if it has none. anyway is the flag that gives
-// them up.
+// left returns an error that explains why the node still has replicas, or nil if it has none. anyway names the flag
+// that drops them.
 func (d *drain) left(anyway string) error {
 	switch {
 	case d.Leaderless > 0:
@@ -129,8 +129,8 @@ func (f *clientFlags) drain(cmd *cobra.Command, d *drain) error {
 	return d.left("--fewer-copies")
 }
 
-// empty takes from a node what can go. Partitions that are made meanwhile are looked for,
-// too. If nothing can go, nothing changes.
+// empty reassigns all movable replicas off a node, including those of partitions created meanwhile. If none can
+// move, nothing changes.
 func (f *clientFlags) empty(cmd *cobra.Command, d *drain) error {
 	for first := true; ; first = false {
 		var plan []balance.Move
@@ -173,7 +173,7 @@ func (f *clientFlags) empty(cmd *cobra.Command, d *drain) error {
 	}
 }
 
-// plan finds new places for what a node has, and counts that.
+// plan picks new nodes for the node's replicas, and counts the replicas.
 func (d *drain) plan(l *layout) (plan []balance.Move, had int) {
 	holds := func(p balance.Partition) bool { return slices.Contains(p.Replicas, d.Node) }
 	d.Leaderless = 0
@@ -192,8 +192,8 @@ func (d *drain) plan(l *layout) (plan []balance.Move, had int) {
 	return plan, had
 }
 
-// changeList puts a node into a list of the cluster's, or takes it out. Kafka has no such
-// lists: there, a drained node may get new partitions.
+// changeList adds a node to a cluster-wide list or removes it. Kafka has no such lists, so a drained Kafka broker
+// may get new partitions.
 func (f *clientFlags) changeList(ctx context.Context, m *cluster.Map, key string, id model.NodeID, in bool) error {
 	change := []keyValue{{key, strconv.Itoa(int(id))}}
 	a := &alteration{subtract: change}

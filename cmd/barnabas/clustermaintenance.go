@@ -35,7 +35,7 @@ happens after replica.replacement.delay.ms. cluster status shows nodes in mainte
 	return cmd
 }
 
-// maintain begins a node's maintenance, or ends it if it is to last no time.
+// maintain puts a node in maintenance mode, or takes it out if the duration is zero.
 func (f *clientFlags) maintain(cmd *cobra.Command, id model.NodeID, last time.Duration) error {
 	report := struct {
 		Node  model.NodeID `json:"node"`
@@ -58,7 +58,7 @@ func (f *clientFlags) maintain(cmd *cobra.Command, id model.NodeID, last time.Du
 				n.Maintenance = nil
 			}
 			known = known || n.ID == id
-			if n.Maintenance != nil { // What is over is forgotten.
+			if n.Maintenance != nil { // Expired entries are dropped.
 				list = append(list, fmt.Sprintf("%d:%d", n.ID, n.Maintenance.UnixMilli()))
 			}
 		}
@@ -84,7 +84,7 @@ func (f *clientFlags) maintain(cmd *cobra.Command, id model.NodeID, last time.Du
 	})
 }
 
-// span is a time in hours and minutes, as short as it can be said.
+// span formats a duration compactly in hours and minutes.
 func span(d time.Duration) string {
 	text := strings.TrimSuffix(max(d, time.Minute).Round(time.Minute).String(), "0s")
 	if hours, ok := strings.CutSuffix(text, "h0m"); ok {
@@ -93,7 +93,7 @@ func span(d time.Duration) string {
 	return text
 }
 
-// noNode says which nodes there are, to who named another.
+// noNode returns an error for an unknown node id that lists the existing nodes.
 func noNode(id model.NodeID, nodes []*health.Node) error {
 	var names []string
 	for _, n := range nodes {

@@ -18,25 +18,25 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// layout is where a cluster has its copies, and where it could have them.
+// layout is a cluster's replica placement and the nodes available for replicas.
 type layout struct {
 	all    []*health.Node
 	nodes  []balance.Node
 	parts  []balance.Partition
-	fenced map[model.NodeID]bool // Of each node whether it is away.
-	// leader is who leads each partition, model.NoNode where nobody does: then it cannot
-	// move, as there is nobody to copy from.
+	fenced map[model.NodeID]bool // Whether each node is fenced.
+	// leader maps each partition to its leader, or to model.NoNode. A leaderless partition cannot be reassigned
+	// because there is no source to replicate from.
 	leader map[model.Partition]model.NodeID
-	moving map[model.Partition][]int32 // And the nodes that lose their copies then.
-	chains config.Cluster              // Its chains alone: their topics have a place.
-	// chainsKept says that the cluster keeps them, and not the configurations of its nodes.
+	moving map[model.Partition][]int32 // Ongoing reassignments and their removing replicas.
+	chains config.Cluster              // Only the chains are set. They pin their topics to nodes.
+	// chainsKept is true if the chains come from cluster metadata and not from configuration files.
 	chainsKept bool
 }
 
-// survey asks for all that a plan needs.
+// survey fetches everything that a reassignment plan needs.
 func survey(ctx context.Context, m *cluster.Map) (*layout, error) {
 	l := &layout{fenced: map[model.NodeID]bool{}, leader: map[model.Partition]model.NodeID{}}
-	// First: a move that ends in between must not look like one that never was.
+	// List reassignments first, so that one that completes in between is not missed.
 	moving, err := reassignments(ctx, m)
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func unwritableNodes(ctx context.Context, b cluster.Broker, nodes []*health.Node
 	return unwritable
 }
 
-// reassignments are the partitions that move, and the nodes that lose their copies then.
+// reassignments returns the partitions being reassigned and their removing replicas.
 func reassignments(ctx context.Context, m *cluster.Map) (map[model.Partition][]int32, error) {
 	r, err := ask[*wire.ListPartitionReassignmentsResponse](ctx, anyBroker{m}, wire.NewListPartitionReassignmentsRequest())
 	if err == nil {
@@ -111,12 +111,11 @@ func reassignments(ctx context.Context, m *cluster.Map) (map[model.Partition][]i
 	return out, nil
 }
 
-// sizePatience is how long a node may take to say how large its copies are: one that
-// hangs holds up nobody.
+// sizePatience is the timeout for a node to report replica sizes, so that a hung node does not block the plan.
 const sizePatience = 5 * time.Second
 
-// sizes are the bytes of one copy of each partition, the largest. A node that does not
-// answer gets no copies.
+// sizes returns the size in bytes of each partition's largest replica. A node that does not respond gets no new
+// replicas.
 func (l *layout) sizes(ctx context.Context, m *cluster.Map) map[model.Partition]int64 {
 	out := map[model.Partition]int64{}
 	for i := range l.nodes {
@@ -174,7 +173,7 @@ func (l *layout) takeLeaderless() (taken []balance.Partition) {
 	return taken
 }
 
-// mover carries out a plan: some partitions at a time, so that an interrupted one ends soon.
+// mover executes a plan a few partitions at a time, so that an interrupted run settles quickly.
 type mover struct {
 	flags   *clientFlags
 	plan    []balance.Move
@@ -183,14 +182,13 @@ type mover struct {
 }
 
 const (
-	// maxMoving is how many partitions are copied at the same time.
+	// maxMoving is the maximum number of concurrent reassignments.
 	maxMoving = 50
-	// progressEvery is how often a long run says how far it is.
+	// progressEvery is the interval between progress reports.
 	progressEvery = 5 * time.Second
 )
 
-// move carries out a plan, and returns when all copies are where they belong, those of
-// partitions that move already, too.
+// move executes a plan and waits for its reassignments, and those in begun, to complete.
 func (f *clientFlags) move(cmd *cobra.Command, plan []balance.Move, begun []model.Partition, at rate) error {
 	if at == 0 {
 		return f.moveAll(cmd, plan, begun)
@@ -205,7 +203,7 @@ func (f *clientFlags) move(cmd *cobra.Command, plan []balance.Move, begun []mode
 	}
 	err := f.moveAll(cmd, plan, begun)
 	if cmd.Context().Err() != nil {
-		return err // What goes on is still throttled.
+		return err // Ongoing reassignments stay throttled.
 	}
 	return errors.Join(err, f.throttle(cmd.Context(), held, 0))
 }
@@ -224,7 +222,7 @@ func (f *clientFlags) moveAll(cmd *cobra.Command, plan []balance.Move, begun []m
 		r.begun[id] = true
 	}
 	total, said := len(plan)+len(begun), time.Now()
-	slices.SortStableFunc(r.plan, func(a, b balance.Move) int { return min(len(a.New()), 1) - min(len(b.New()), 1) }) // What costs nothing first.
+	slices.SortStableFunc(r.plan, func(a, b balance.Move) int { return min(len(a.New()), 1) - min(len(b.New()), 1) }) // Moves that add no replica go first.
 	for {
 		err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 			return cluster.Retry(ctx, func() error { return r.step(ctx, m) })
@@ -247,7 +245,7 @@ func (f *clientFlags) moveAll(cmd *cobra.Command, plan []balance.Move, begun []m
 	}
 }
 
-// step sees what has ended, and begins the next moves.
+// step collects completed reassignments and starts the next ones.
 func (r *mover) step(ctx context.Context, m *cluster.Map) error {
 	going, err := reassignments(ctx, m)
 	if err != nil {
@@ -293,7 +291,7 @@ func requestOf(moves []balance.Move) *wire.AlterPartitionReassignmentsRequest {
 	return q
 }
 
-// numbers are nodes as requests have them. None is null, which cancels a move.
+// numbers converts node ids for a request. An empty list becomes null, which cancels a reassignment.
 func numbers(ids []model.NodeID) []int32 {
 	if ids == nil {
 		return nil
@@ -305,7 +303,7 @@ func numbers(ids []model.NodeID) []int32 {
 	return out
 }
 
-// prefer has the first replicas of partitions lead.
+// prefer runs a preferred leader election for the partitions.
 func (f *clientFlags) prefer(ctx context.Context, parts []model.Partition) error {
 	if len(parts) == 0 {
 		return nil
@@ -327,7 +325,7 @@ func (f *clientFlags) prefer(ctx context.Context, parts []model.Partition) error
 		if err != nil {
 			return err
 		}
-		// What one of them answers changes nothing: the cluster looks after its leaders, too.
+		// Per-partition errors are ignored because the cluster also rebalances leaders itself.
 		return refusal(r.(*wire.ElectLeadersResponse).ErrorCode, nil)
 	})
 }

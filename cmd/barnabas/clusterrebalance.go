@@ -63,16 +63,16 @@ type rebalancing struct {
 	Nodes   []*nodeShare `json:"nodes"`
 	Moves   []shownMove  `json:"moves"`
 	Copies  int          `json:"newCopies"`
-	Bytes   int64        `json:"bytes"`      // To be copied.
-	Leaders int          `json:"newLeaders"` // Of partitions.
+	Bytes   int64        `json:"bytes"`      // To be replicated.
+	Leaders int          `json:"newLeaders"` // Partitions that change leader.
 	Done    bool         `json:"done"`
-	Moving  int          `json:"moving"` // Partitions that do already.
+	Moving  int          `json:"moving"` // Reassignments already in progress.
 	plan    []balance.Move
 	begun   []model.Partition
-	misled  []model.Partition // Their first replicas do not lead.
+	misled  []model.Partition // Not led by their preferred replica.
 }
 
-// nodeShare is what a node has, and will have.
+// nodeShare is a node's load before and after the rebalance.
 type nodeShare struct {
 	Node model.NodeID `json:"node"`
 	Rack string       `json:"rack,omitempty"`
@@ -84,7 +84,7 @@ type holding struct {
 	Copies int   `json:"copies"`
 	Leads  int   `json:"leads"`
 	Bytes  int64 `json:"bytes"`
-	// Bytes a second that are written to its copies, and to those of them that lead.
+	// Traffic is in bytes per second, written to all of the node's replicas and to its leader replicas.
 	Traffic    int64 `json:"traffic"`
 	LedTraffic int64 `json:"ledTraffic"`
 }
@@ -94,10 +94,10 @@ type shownMove struct {
 	Partition int32          `json:"partition"`
 	From      []model.NodeID `json:"from"`
 	To        []model.NodeID `json:"to"`
-	Bytes     int64          `json:"bytes"` // Of one copy.
+	Bytes     int64          `json:"bytes"` // Size of one replica.
 }
 
-// planOf finds out what would make a cluster even.
+// planOf plans the moves that balance a cluster.
 func planOf(l *layout) *rebalancing {
 	l.takeLeaderless()
 	free := slices.DeleteFunc(slices.Clone(l.parts), func(p balance.Partition) bool { return l.chains.ChainOf(p.Topic) != nil })
@@ -171,7 +171,7 @@ func (r *rebalancing) show(out io.Writer) error {
 	return err
 }
 
-// showTraffic is a table of its own, where there is any: one of all would be too wide.
+// showTraffic prints traffic, if there is any, in a separate table. A combined table would be too wide.
 func (r *rebalancing) showTraffic(out io.Writer) error {
 	if !slices.ContainsFunc(r.Nodes, func(n *nodeShare) bool { return n.Has.Traffic > 0 }) {
 		return nil
@@ -237,7 +237,7 @@ func (f *rebalanceFlags) carryOut(cmd *cobra.Command, r *rebalancing) error {
 	return err
 }
 
-// cancelMoves has all partitions that move go back to where they were.
+// cancelMoves cancels all reassignments in progress.
 func (f *clientFlags) cancelMoves(cmd *cobra.Command) error {
 	report := struct {
 		Cancelled int `json:"cancelled"`
@@ -259,7 +259,7 @@ func (f *clientFlags) cancelMoves(cmd *cobra.Command) error {
 			moves = append(moves, balance.Move{Partition: balance.Partition{Partition: id}})
 		}
 		refused, err := f.reassign(ctx, m, requestOf(moves))
-		// Some may have arrived meanwhile.
+		// Some may have completed meanwhile.
 		refused = slices.DeleteFunc(refused, func(err error) bool { return errors.Is(err, wire.NoReassignmentInProgress) })
 		report.Cancelled = len(moves) - len(refused)
 		return errors.Join(append(refused, err)...)

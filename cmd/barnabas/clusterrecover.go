@@ -83,7 +83,7 @@ func (f *clientFlags) recover(cmd *cobra.Command, r *recovery) (err error) {
 	return f.print(cmd.OutOrStdout(), r, r.show)
 }
 
-// openStopped takes the directories of a node that does not run.
+// openStopped opens the data directories of a stopped node.
 func openStopped(paths []string) (dirs []*datadir.Dir, err error) {
 	for _, path := range paths {
 		d, err := datadir.OpenAsIs(vfs.OS{}, path)
@@ -127,7 +127,7 @@ func (r *recovery) beginAnew(cmd *cobra.Command, dirs []*datadir.Dir) error {
 	return r.adopt(dirs, id.String())
 }
 
-// adopt comes last, that of the metadata at the very end: until then the node is one of the old cluster.
+// adopt is the last step, and updates the metadata directory last. Until then the node belongs to the old cluster.
 func (r *recovery) adopt(dirs []*datadir.Dir, cluster string) error {
 	r.Cluster = cluster
 	for i := len(dirs) - 1; i >= 0; i-- {
@@ -138,7 +138,7 @@ func (r *recovery) adopt(dirs []*datadir.Dir, cluster string) error {
 	return nil
 }
 
-// rejoin makes a node one of the cluster that began anew.
+// rejoin makes a node a member of the recovered cluster.
 func (f *clientFlags) rejoin(cmd *cobra.Command, r *recovery, dirs []*datadir.Dir) error {
 	id := ""
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {

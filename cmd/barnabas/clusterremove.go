@@ -119,7 +119,7 @@ func removalEffects(l *layout, d *drain) []string {
 	return effects
 }
 
-// forget takes a node out of all that the cluster keeps of it.
+// forget removes a node from all cluster metadata.
 func forget(ctx context.Context, f *clientFlags, m *cluster.Map, id model.NodeID, isBroker bool) error {
 	list, err := voters(ctx, m)
 	if err != nil {

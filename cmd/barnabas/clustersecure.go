@@ -60,7 +60,7 @@ func (f *clientFlags) secure(cmd *cobra.Command, on bool) error {
 	})
 }
 
-// isSecured reports whether the node of a directory refuses others without the key.
+// isSecured reports whether the directory's node rejects peers without the cluster key.
 func isSecured(dir string) bool {
 	s, err := clustertls.Read(vfs.OS{}, dir)
 	return err == nil && s.Step == clustertls.RefusePlain
@@ -83,7 +83,7 @@ Pass it to the new node's first start as cluster.key or BARNABAS_CLUSTER_KEY. Ke
 			if err != nil {
 				return err
 			}
-			if s.Step < clustertls.DialTLS { // Until then it may become another one.
+			if s.Step < clustertls.DialTLS { // Before this step the key may still change.
 				return fmt.Errorf("%s has no cluster key: run barnabas cluster secure first, and name the directory that holds a node's metadata log", dir)
 			}
 			key := base64.StdEncoding.EncodeToString(s.Key)

@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// minISRKey is how many copies have to have a record before it is acknowledged.
+// minISRKey is the setting for the minimum ISR size that acks=all writes require.
 const minISRKey = "min.insync.replicas"
 
 func newClusterSpreadCmd(f *clientFlags) *cobra.Command {
@@ -56,7 +56,7 @@ A partition without a leader cannot get new replicas. The command names it, and 
 // spreadReport is what cluster spread prints.
 type spreadReport struct {
 	Topics     []string `json:"topics"`
-	Partitions int      `json:"partitions"` // That got more copies.
+	Partitions int      `json:"partitions"` // Partitions that gained replicas.
 	Copies     int      `json:"copies"`
 }
 
@@ -261,7 +261,7 @@ func (r *spreadRun) finish(ctx context.Context, m *cluster.Map, topic string) er
 	return err
 }
 
-// spreader knows how many copies each node has.
+// spreader tracks the replica count of each node.
 type spreader struct {
 	nodes []int32
 	rack  map[int32]string
@@ -307,8 +307,8 @@ func (s *spreader) plan(meta *wire.MetadataResponse, copies int, selected func(s
 	return q
 }
 
-// more adds nodes until there are enough: of racks without a copy first, then those that
-// have least.
+// more adds nodes until the replication factor is reached. It prefers racks without a replica, then the nodes with
+// the fewest replicas.
 func (s *spreader) more(have []int32, copies int) []int32 {
 	for len(have) < copies {
 		near := func(n int32) int {

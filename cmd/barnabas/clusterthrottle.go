@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// rate is the value of --throttle: most bytes per second that each node copies to catch up,
-// and sends to others for it; 0 is any number.
+// rate is the value of --throttle: the bytes per second that each node may fetch, and send, for replicas that are
+// catching up. Zero means unlimited.
 type rate int64
 
 func (r *rate) add(cmd *cobra.Command) {
@@ -42,8 +42,8 @@ func (r *rate) Set(text string) error {
 	return err
 }
 
-// throttle sets Kafka's throttles for topics, as kafka-reassign-partitions does, or takes them
-// away. They hold only who is not in sync yet.
+// throttle sets or removes replication throttles for topics, as kafka-reassign-partitions does. They apply only to
+// replicas outside the ISR.
 func (f *clientFlags) throttle(ctx context.Context, topics []string, at rate) error {
 	rates, replicas := &alteration{}, &alteration{}
 	for _, side := range []string{"leader", "follower"} {
@@ -65,10 +65,10 @@ func (f *clientFlags) throttle(ctx context.Context, topics []string, at rate) er
 	})
 }
 
-// topicsAtOnce is how many topics one request changes: Kafka takes 10,000 changes.
+// topicsAtOnce is the number of topics altered per request. Kafka accepts up to 10,000 changes.
 const topicsAtOnce = 1000
 
-// alterTopics changes topics in the same way. One that was deleted meanwhile does no harm.
+// alterTopics applies the same change to several topics, ignoring those deleted meanwhile.
 func alterTopics(ctx context.Context, m *cluster.Map, topics []string, a *alteration) error {
 	q := wire.NewIncrementalAlterConfigsRequest()
 	for _, t := range topics {

@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 )
 
-// weigh finds out how much was written to each partition in the last while: its bytes, by the share of
-// its offsets that is so young. Any broker can tell that at once. With an error, some count as quiet.
+// weigh estimates the recent write traffic of each partition as its size times the fraction of its offsets written
+// in that period. Any broker can report this immediately. On error, some partitions count as idle.
 func (l *layout) weigh(ctx context.Context, a *admin.Client, last time.Duration) error {
 	used := map[string]bool{}
 	for _, p := range l.parts {

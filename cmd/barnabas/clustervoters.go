@@ -51,17 +51,17 @@ possible only if more nodes are eligible than the quorum has voters.`,
 	return cmd
 }
 
-// voter is a node that has the metadata log.
+// voter is a node that replicates the metadata log, as a voter or an observer.
 type voter struct {
 	Node      model.NodeID `json:"node"`
 	Rack      string       `json:"rack,omitempty"`
 	Directory model.UUID   `json:"directory"`
 	Votes     bool         `json:"votes"`
 	Leads     bool         `json:"leads"`
-	Lag       *int64       `json:"lag"` // nil if nobody knows
+	Lag       *int64       `json:"lag"` // nil if unknown
 }
 
-// quorumOf asks for the nodes, those that only keep the metadata, too, and for who has how much of it.
+// quorumOf returns the nodes, including controller-only ones, and the replication state of the metadata log.
 func quorumOf(ctx context.Context, m *cluster.Map) (h *health.Cluster, p *wire.DescribeQuorumResponsePartitionData, err error) {
 	h = &health.Cluster{}
 	if h.Nodes, err = health.Nodes(ctx, m, time.Now()); err != nil {
@@ -71,7 +71,7 @@ func quorumOf(ctx context.Context, m *cluster.Map) (h *health.Cluster, p *wire.D
 	return h, p, err
 }
 
-// voters are all nodes that have the metadata log, by their numbers.
+// voters returns all replicas of the metadata log, ordered by node id.
 func voters(ctx context.Context, m *cluster.Map) (list []voter, err error) {
 	h, p, err := quorumOf(ctx, m)
 	if err != nil {
@@ -116,7 +116,7 @@ func (f *clientFlags) showVoters(cmd *cobra.Command) error {
 			if v.Lag != nil {
 				lag = fmt.Sprint(*v.Lag)
 			}
-			if !v.Directory.IsZero() { // A node that is alone has none in the log.
+			if !v.Directory.IsZero() { // A standalone node has no directory id in the log.
 				directory = v.Directory.String()
 			}
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", v.Node, cmp.Or(v.Rack, "-"), vote, lag, directory)
@@ -143,7 +143,7 @@ func (f *clientFlags) confirmVoterRemoval(cmd *cobra.Command, id model.NodeID, y
 	return confirmDestructive(cmd, yes, effects...)
 }
 
-// changeVoter gives a node a vote, or takes it away. Another one loses it, or gets it.
+// changeVoter adds a voter to the quorum or removes one. Another node is demoted or promoted in exchange.
 func (f *clientFlags) changeVoter(cmd *cobra.Command, id model.NodeID, add bool) error {
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 		list, err := voters(ctx, m)
@@ -155,7 +155,7 @@ func (f *clientFlags) changeVoter(cmd *cobra.Command, id model.NodeID, add bool)
 		case at < 0:
 			return fmt.Errorf("node %d does not replicate the metadata log: cluster voters lists the nodes that do", id)
 		case add == list[at].Votes:
-			return nil // As it shall be.
+			return nil // The node is already in the requested state.
 		case len(slices.DeleteFunc(slices.Clone(list), func(v voter) bool { return !v.Votes })) == 1:
 			return errors.New("the quorum has a single voter: more are added automatically once the cluster has three nodes")
 		case !add:
@@ -172,8 +172,8 @@ func (f *clientFlags) changeVoter(cmd *cobra.Command, id model.NodeID, add bool)
 	return f.showVoters(cmd)
 }
 
-// dispensable is the voter, of several, whose place another one takes, of some rack: it is of
-// the racks with most votes, and not the controller.
+// dispensable picks the voter to be replaced by a node in the given rack. It is in a rack with the most voters and
+// is not the active controller.
 func dispensable(list []voter, rack string) voter {
 	votes := map[string]int{rack: 1}
 	for _, v := range list {
@@ -185,21 +185,21 @@ func dispensable(list []voter, rack string) voter {
 	return slices.MaxFunc(of, func(a, b voter) int { return cmp.Compare(votes[a.Rack], votes[b.Rack]) })
 }
 
-// preferVoter has a node be the next to vote.
+// preferVoter makes a node the next candidate for promotion to voter.
 func preferVoter(ctx context.Context, m *cluster.Map, v voter) error {
 	q := wire.NewAddRaftVoterRequest()
 	q.ClusterID, q.VoterID, q.VoterDirectoryID = nil, int32(v.Node), v.Directory
-	wire.Extend(&q.Listeners).Name = "CONTROLLER" // Kafka wants one; where it is, a node says itself.
+	wire.Extend(&q.Listeners).Name = "CONTROLLER" // Kafka requires a listener. The node registers its own address.
 	return cluster.Retry(ctx, func() error {
 		r, err := ask[*wire.AddRaftVoterResponse](ctx, anyBroker{m}, q)
-		if err != nil || wire.ErrorCode(r.ErrorCode) == wire.RequestTimedOut { // Not yet: there has to be a place.
+		if err != nil || wire.ErrorCode(r.ErrorCode) == wire.RequestTimedOut { // The promotion waits for a vacancy.
 			return err
 		}
 		return refusal(r.ErrorCode, r.ErrorMessage)
 	})
 }
 
-// removeVoter takes a vote away.
+// removeVoter removes a voter from the metadata quorum.
 func removeVoter(ctx context.Context, m *cluster.Map, v voter) error {
 	q := wire.NewRemoveRaftVoterRequest()
 	q.ClusterID, q.VoterID, q.VoterDirectoryID = nil, int32(v.Node), v.Directory

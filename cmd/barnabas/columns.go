@@ -9,12 +9,12 @@ import (
 	"unicode/utf8"
 )
 
-// columns lays out a table: rows whose cells end with tabs, the first of them its head. Where a terminal is too narrow, each row
-// becomes a few lines, one for each cell.
+// columns formats a table from rows of tab-terminated cells. The first row is the header. On a narrow terminal each
+// cell gets its own line.
 type columns struct {
 	out   io.Writer
-	width int  // Letters of a line; 0 is any number.
-	bold  bool // The head.
+	width int  // Line width; 0 means unlimited.
+	bold  bool // Print the header in bold.
 	rows  bytes.Buffer
 }
 

@@ -15,8 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// completer offers words to the shell; each may have a tab and what it means
-// behind it.
+// completer returns shell completions. Each may be followed by a tab and a description.
 type completer = cobra.CompletionFunc
 
 // noFiles is what every completer here ends with: none is about files.
@@ -34,10 +33,10 @@ func words(w ...string) completer {
 	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) { return w, noFiles }
 }
 
-// completionPatience is how long the shell may hang when no broker answers.
+// completionPatience bounds how long completion blocks the shell if no broker responds.
 const completionPatience = 2 * time.Second
 
-// asking completes with what a cluster says, nothing if it says nothing.
+// asking returns completions from the cluster, or none if it does not respond.
 func (f *clientFlags) asking(ask func(ctx context.Context, m *cluster.Map) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionPatience)
 	defer cancel()
@@ -54,7 +53,8 @@ func (f *clientFlags) asking(ask func(ctx context.Context, m *cluster.Map) ([]st
 	return slices.DeleteFunc(w, untypable), noFiles
 }
 
-// untypable reports a word that no shell should be offered: names of strangers may have ends of lines in them, and worse.
+// untypable reports whether a word is unsafe as a completion. Untrusted names may contain newlines and other
+// control characters.
 func untypable(word string) bool {
 	name, _, _ := strings.Cut(word, "\t")
 	return shown(name) != name
@@ -133,7 +133,7 @@ func (f *configFlags) completeKeys(_ *cobra.Command, have []string, _ string) ([
 	return f.completeKeysOf(r, "")
 }
 
-// completeQuotas completes NAME and then the quotas, behind a TYPE that has those.
+// completeQuotas completes NAME and then quota keys, after a TYPE that has quotas.
 func (f *configFlags) completeQuotas(have, quotas []string) (w []string, d cobra.ShellCompDirective, ok bool) {
 	if len(have) == 0 {
 		return nil, noFiles, false

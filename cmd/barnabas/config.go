@@ -47,8 +47,7 @@ func (f *configFlags) addDefault(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.defaults, "default", false, "instead of a NAME: the cluster-wide broker defaults, or the default quotas for clients, users or IP addresses")
 }
 
-// target reads TYPE and NAME, and returns what comes behind them. The name is
-// empty if it is left out.
+// target parses TYPE and NAME and returns the remaining arguments. The name is empty if omitted.
 func (f *configFlags) target(a []string) (r resource, named bool, rest []string, err error) {
 	if r.configKind, err = parseKind(a[0]); err != nil {
 		return r, false, nil, err
@@ -60,7 +59,7 @@ func (f *configFlags) target(a []string) (r resource, named bool, rest []string,
 		return r, true, a, nil
 	case len(a) == 0:
 		return r, false, nil, nil
-	case a[0] == "" && r.configKind == kindBroker: // A variable of a script that is not set must not change all brokers.
+	case a[0] == "" && r.configKind == kindBroker: // An unset script variable must not change all brokers.
 		return r, false, nil, usage("the broker's NAME is empty; --default means the defaults of all brokers")
 	case a[0] == "":
 		return r, false, nil, usage("the NAME of the %s is empty", r.word)
@@ -279,8 +278,8 @@ func (f *changeFlags) set(cmd *cobra.Command, a []string) error {
 	return f.alter(cmd, r, change, f.yes)
 }
 
-// noteUnknown tells of keys that a broker takes, for some plugin of Kafka's may
-// know them, and that are typos as often as not.
+// noteUnknown warns about unknown keys. A broker accepts them because a Kafka plugin may use them, but they are
+// often typos.
 func (f *changeFlags) noteUnknown(cmd *cobra.Command, r resource, a *alteration) {
 	if r.configKind != kindBroker {
 		return
@@ -403,8 +402,8 @@ func (f *changeFlags) unset(cmd *cobra.Command, a []string) error {
 	return f.alter(cmd, r, change, f.yes)
 }
 
-// withoutMinISR leaves out what cannot be unset: a cluster with eligible leader replicas (KIP-966) always has its
-// min.insync.replicas, and would refuse all of the change.
+// withoutMinISR drops min.insync.replicas from the keys to unset. A cluster with eligible leader replicas (KIP-966)
+// requires it and would reject the whole change.
 func withoutMinISR(r resource, keys []string, notes io.Writer) []string {
 	const key = "min.insync.replicas"
 	if r != (resource{kindBroker, ""}) || !slices.Contains(keys, key) {
@@ -414,7 +413,7 @@ func withoutMinISR(r resource, keys []string, notes io.Writer) []string {
 	return slices.DeleteFunc(keys, func(k string) bool { return k == key })
 }
 
-// nothingSet answers who wants to unset all where there is nothing.
+// nothingSet reports that there are no settings to unset.
 func nothingSet(out io.Writer, of string) error {
 	_, err := fmt.Fprintf(out, "nothing is set for %s\n", of)
 	return err

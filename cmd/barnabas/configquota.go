@@ -11,14 +11,13 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 )
 
-// What is set for users, clients and addresses are quotas. Kafka's tools set
-// them by the same command as all other settings, and so config takes them.
+// The settings of users, clients and IP addresses are quotas. Kafka's tools set them with the same command as other
+// settings, so config accepts them too.
 
 // quotaWords are the TYPEs that have quotas.
 func quotaWords() []string { return []string{"client", "user", "ip"} }
 
-// quotaTarget is whose quotas a config command is about: one, the default, or,
-// without a NAME, all of a kind.
+// quotaTarget is the quota entity of a config command: a named one, the default, or, without a NAME, all of a type.
 type quotaTarget struct {
 	word, kind string
 	name       *string
@@ -27,8 +26,7 @@ type quotaTarget struct {
 
 func (q *quotaTarget) entity() admin.Entity { return admin.Entity{q.kind: q.name} }
 
-// quotaTarget reads TYPE and NAME, and returns what comes behind them; ok is
-// false for a TYPE that has no quotas.
+// quotaTarget parses TYPE and NAME and returns the remaining arguments. ok is false if TYPE has no quotas.
 func (f *configFlags) quotaTarget(a []string) (q quotaTarget, rest []string, ok bool) {
 	for _, word := range quotaWords() {
 		if a[0] == word || a[0] == word+"s" {
@@ -71,7 +69,7 @@ func (f *describeFlags) describeQuotas(cmd *cobra.Command, q quotaTarget, keys [
 	return f.print(cmd.OutOrStdout(), list, func(out io.Writer) error { return showQuotas(out, list) })
 }
 
-// setQuotas changes quotas of one.
+// setQuotas sets quotas of one entity.
 func (f *changeFlags) setQuotas(cmd *cobra.Command, q quotaTarget, pairs []string) error {
 	switch {
 	case !q.named:
@@ -88,7 +86,7 @@ func (f *changeFlags) setQuotas(cmd *cobra.Command, q quotaTarget, pairs []strin
 	return (&quotaFlags{clientFlags: f.clientFlags}).alter(cmd, q.entity(), &quotaChange{set: limits, dryRun: f.dryRun})
 }
 
-// unsetQuotas takes quotas of one away.
+// unsetQuotas removes quotas of one entity.
 func (f *changeFlags) unsetQuotas(cmd *cobra.Command, q quotaTarget, keys []string) error {
 	switch {
 	case !q.named:

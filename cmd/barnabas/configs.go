@@ -16,8 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// configKind is a kind of things that have settings: the word for it on the
-// command line and its number in requests.
+// configKind is a configuration resource type, with its command-line name and protocol code.
 type configKind struct {
 	word string
 	code int8
@@ -48,8 +47,7 @@ func parseKind(word string) (configKind, error) {
 	return configKind{}, usage("%q has no settings: want %s", word, strings.Join(list, ", "))
 }
 
-// resource is one thing with settings. A broker without a name stands for the
-// defaults of all brokers.
+// resource is a configuration resource. A broker without a name means the cluster-wide defaults.
 type resource struct {
 	configKind
 	name string
@@ -62,7 +60,7 @@ func (r resource) String() string {
 	return r.word + " " + shown(r.name)
 }
 
-// broker is who has to be asked about r: a broker about itself, else anybody.
+// broker returns the broker to query about r: the broker itself for a broker resource, and otherwise any.
 func (r resource) broker(ctx context.Context, m *cluster.Map) (cluster.Broker, error) {
 	if r.name == "" || r.configKind != kindBroker && r.configKind != kindLogger {
 		return anyBroker{m}, nil
@@ -86,7 +84,7 @@ type setting struct {
 	Doc       string    `json:"documentation,omitempty"`
 }
 
-// synonym is a place that gives a setting its value; the first counts.
+// synonym is one source of a setting's value. The first takes precedence.
 type synonym struct {
 	Key    string  `json:"key"`
 	Value  *string `json:"value"`
@@ -120,8 +118,8 @@ func (r resource) own(s setting) bool {
 	return s.Source == r.word
 }
 
-// lacks reports a key that r cannot have, given those that the cluster shows of it. Of brokers it shows only what is set, of
-// their defaults and of single listeners.
+// lacks reports whether key is invalid for r, given the keys that the cluster describes for it. For broker defaults
+// and individual listeners, the cluster describes only keys that are set.
 func (r resource) lacks(key string, shown map[string]bool) bool {
 	return !shown[key] && (r.configKind != kindBroker || config.UnknownKey(key) != "")
 }
@@ -265,7 +263,8 @@ func (a *alteration) configs() []wire.IncrementalAlterConfigsRequestAlterableCon
 	return out
 }
 
-// checkUnset refuses to unset what r cannot have, which Kafka takes for done: it is a typo. Of what is not set it tells.
+// checkUnset rejects keys that are invalid for r. They are typos, which Kafka would silently accept. It also prints
+// a note for keys that are not set.
 func checkUnset(ctx context.Context, m *cluster.Map, r resource, keys []string, notes io.Writer) error {
 	if len(keys) == 0 {
 		return nil
@@ -275,7 +274,7 @@ func checkUnset(ctx context.Context, m *cluster.Map, r resource, keys []string, 
 	for {
 		list, err := describeConfig(ctx, m, r, describeOptions{})
 		if err != nil {
-			return nil // Who is to change it says better what is wrong.
+			return nil // The alter request gives a better error.
 		}
 		shown, set := map[string]bool{}, map[string]bool{}
 		for _, s := range list {
@@ -305,10 +304,10 @@ func noteNotSet(r resource, keys []string, set map[string]bool, notes io.Writer)
 	return nil
 }
 
-// showPatience is how long a broker of Kafka's may take to show what was set.
+// showPatience is how long a Kafka broker may take to reflect a change.
 const showPatience = time.Second
 
-// alterConfig changes the settings of one thing: all of them or none.
+// alterConfig atomically changes the settings of one resource.
 func alterConfig(ctx context.Context, m *cluster.Map, r resource, a *alteration) error {
 	b, err := r.broker(ctx, m)
 	if err != nil {
