@@ -57,7 +57,7 @@ type attempt struct {
 const stallTimeout = 20 * time.Second
 
 // supervise repeats run until it succeeds. After broker failures, a librdkafka consumer occasionally hangs in
-// Commit despite socket.timeout.ms, or never fetches its partitions, so a stalled one is replaced. A cluster that
+// Commit (confluent-kafka-python issue 1801) or never fetches, so a stalled one is replaced. A cluster that
 // serves no new consumer either still fails the test, and the other clients are never replaced for stalling.
 func supervise(name string, run func(*attempt) error) {
 	for {
