@@ -11,32 +11,31 @@ import (
 )
 
 const (
-	// maxRefused is how many refused producers are remembered: about as many as
-	// there are in a large mesh. Who is forgotten is asked about again.
+	// maxRefused is the number of rejected producers remembered, about the size of a large mesh. A forgotten
+	// producer is evaluated again.
 	maxRefused = 4096
-	// refusedFor is how long a refused producer is not heard: a topic may be
-	// deleted, or a limit be raised.
+	// refusedFor is how long a rejected producer is ignored. After that, a topic may have been deleted or a limit
+	// raised.
 	refusedFor = 30 * time.Second
-	// toldEvery is how often the log tells of refusals.
+	// toldEvery is the minimum interval between logged rejections.
 	toldEvery = 10 * time.Second
 )
 
-// admits gives producers their partitions. Who has heard of some that are new
-// waits until it is decided, and reads nothing meanwhile: were their first records
-// dropped and asked for again, C's producers would answer with wrong contents.
+// admits assigns partitions to producers. An inlet that sees new producers stops reading until the assignment is
+// decided. If their first records were dropped and refetched, C producers would respond with wrong contents.
 type admits struct {
 	b    *Bridge
 	asks chan ask
-	over chan struct{} // Closed when nothing is decided any more.
+	over chan struct{} // Closed when run returns.
 
 	mu struct {
 		sync.Mutex
-		refused map[rfc46.Partition]time.Time // Until when.
+		refused map[rfc46.Partition]time.Time // Expiry of each rejection.
 	}
-	told time.Time // Run's.
+	told time.Time // Time of the last log message; owned by run.
 }
 
-// ask is a question about producers.
+// ask is a request to admit producers.
 type ask struct {
 	fresh []rfc46.Partition
 	done  chan struct{}
@@ -48,7 +47,7 @@ func newAdmits(b *Bridge) *admits {
 	return a
 }
 
-// isRefused reports whether a producer is not heard just now.
+// isRefused reports whether a producer is currently rejected.
 func (a *admits) isRefused(p rfc46.Partition) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -56,8 +55,7 @@ func (a *admits) isRefused(p rfc46.Partition) bool {
 	return refused && time.Now().Before(until)
 }
 
-// wait returns when it is decided about producers, or when nothing is decided any
-// more.
+// wait blocks until the producers' admission is decided or run has returned.
 func (a *admits) wait(fresh []rfc46.Partition) {
 	q := ask{fresh, make(chan struct{})}
 	select {
@@ -68,7 +66,7 @@ func (a *admits) wait(fresh []rfc46.Partition) {
 	<-q.done
 }
 
-// run decides until ctx ends.
+// run serves admission requests until ctx ends.
 func (a *admits) run(ctx context.Context) {
 	defer close(a.over)
 	for {
@@ -82,8 +80,8 @@ func (a *admits) run(ctx context.Context) {
 	}
 }
 
-// admit has the cluster decide. Producers of one topic stand together; if they
-// are refused, each is tried alone, lest one is refused for another.
+// admit proposes the producers to the controller, grouped by topic. If a group is rejected, each producer is
+// retried alone, so that one does not cause another's rejection.
 func (a *admits) admit(ctx context.Context, fresh []rfc46.Partition) {
 	at := map[string]int{}
 	var all, alone []controller.DafkaTopic
@@ -111,8 +109,8 @@ func (a *admits) admit(ctx context.Context, fresh []rfc46.Partition) {
 	}
 }
 
-// propose returns the errors beside the topics: none at all if the cluster
-// cannot decide just now. Then they will be heard of again.
+// propose returns one error per topic, or nil if the controller cannot decide now. In that case the producers' next
+// messages trigger a retry.
 func (a *admits) propose(ctx context.Context, topics []controller.DafkaTopic) (errs []error) {
 	err := a.b.o.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, err error) {
 		records, errs = a.b.o.Rules.DafkaProducers(image, topics, a.b.o.MaxPartitions)

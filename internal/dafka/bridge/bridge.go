@@ -17,25 +17,25 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Options are what a bridge stands on.
+// Options holds a bridge's configuration and dependencies.
 type Options struct {
-	Config *dafka.Config // Where the mesh is; of store/… only high_watermark counts.
+	Config *dafka.Config // Mesh settings; of store/… only high_watermark applies.
 	Self   model.NodeID
-	// Address is the writer's in the mesh: the same after a restart, so that
-	// producers which want several acknowledgements do not count this store twice.
+	// Address is the writer's mesh address. It must be stable across restarts, so that producers that require
+	// several acknowledgements do not count this store twice.
 	Address string
-	// Partition gives this node's replicas, as of the image that the node follows.
+	// Partition returns this node's replica, as of the node's current metadata image.
 	Partition func(model.TopicID, model.Partition) (*partition.Partition, error)
-	// Propose changes the cluster: see [quorum.Quorum.Propose]. When it returns,
-	// Publish was called with the change.
+	// Propose commits a metadata change; see [quorum.Quorum.Propose]. Publish has been called with the change by
+	// the time it returns.
 	Propose       func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error
 	Rules         controller.Rules
-	MaxPartitions int // That Dafka producers are given.
+	MaxPartitions int // Limit on partitions assigned to Dafka producers.
 	Now           func() time.Time
 	Log           *slog.Logger
 }
 
-// Bridge is a broker's part in a mesh.
+// Bridge connects a broker to a Dafka mesh.
 type Bridge struct {
 	o      Options
 	writer *writer
@@ -45,19 +45,19 @@ type Bridge struct {
 
 	mu struct {
 		sync.Mutex
-		image *metadata.Image // The newest that concerns the mesh.
+		image *metadata.Image // The latest image that affects the mesh.
 		table *table
 	}
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	// What was counted.
+	// Counters for Stats.
 	records, bytes, refused, published atomic.Uint64
 }
 
-// Start joins the mesh, of which nobody need be there yet, with what an image has.
-// Publish tells of later ones.
+// Start joins the mesh with the partitions in image. No other node needs to be up yet. Pass later images to
+// Publish.
 func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	security, err := mesh.ParseSecurity(o.Config.Public, o.Config.Secret)
 	if err != nil {
@@ -93,15 +93,14 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 }
 
 const (
-	// linger is how long the last messages may take when the broker stops.
+	// linger is how long queued messages may take to be sent when the broker stops.
 	linger = time.Second
-	// queued is how many bytes may wait for one peer, besides the messages of
-	// store/high_watermark: there may be many who read slowly.
+	// queued limits each peer's send queue in bytes, in addition to the store/high_watermark message limit, because
+	// there may be many slow subscribers.
 	queued = 8 << 20
 )
 
-// Publish makes the bridge follow an image, which the replicas of this node
-// follow already.
+// Publish applies a metadata image, which this node's replicas must already have applied.
 func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
 	if d != nil && !concerns(d) {
 		return
@@ -114,7 +113,7 @@ func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
 	b.lookLocked()
 }
 
-// look finds what could not be served, and can be by now.
+// look retries partitions whose replicas were unavailable.
 func (b *Bridge) look() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -134,7 +133,7 @@ func (b *Bridge) lookLocked() {
 	b.live.follow(t)
 }
 
-// concerns reports whether a change can be one of partitions for the mesh.
+// concerns reports whether a metadata delta can affect the mesh's partitions.
 func concerns(d *metadata.Delta) bool {
 	if len(d.Topics) > 0 {
 		return true
@@ -147,28 +146,28 @@ func concerns(d *metadata.Delta) bool {
 	return false
 }
 
-// Close leaves the mesh. What is not committed by then was not acknowledged. ctx
-// bounds how long the last messages may take.
+// Close leaves the mesh. Uncommitted records have not been acknowledged. ctx limits the time spent sending queued
+// messages.
 func (b *Bridge) Close(ctx context.Context) {
 	b.writer.close()
 	b.stop()
 	b.running.Wait()
 	b.live.forget()
-	_ = b.writer.node.Close(ctx) // Who missed the last messages asks again.
+	_ = b.writer.node.Close(ctx) // Peers refetch any messages they miss.
 	_ = b.reader.Node.Close(ctx)
 }
 
-// Stats are what a bridge has counted since it began.
+// Stats holds a bridge's counters since it started.
 type Stats struct {
 	Writer, Reader mesh.Stats
-	Partitions     int    // That are stored or published.
-	Records, Bytes uint64 // Of Dafka producers, stored; bytes of contents.
-	Refused        uint64 // Messages of producers that get no partition, and records that could not be stored.
-	Served         uint64 // Records that were sent to who asked.
+	Partitions     int    // Partitions stored or published.
+	Records, Bytes uint64 // Stored records of Dafka producers, and their content bytes.
+	Refused        uint64 // Messages from producers without a partition, plus records that could not be stored.
+	Served         uint64 // Records sent in response to fetches.
 	Published      uint64 // Records of Kafka producers that were published.
 }
 
-// Stats returns what was counted.
+// Stats returns the counters.
 func (b *Bridge) Stats() Stats {
 	b.mu.Lock()
 	parts := len(b.mu.table.parts)

@@ -1,7 +1,6 @@
-// Package bridge makes a broker a node of a Dafka mesh: a store, whose partitions
-// are those of topics, and a publisher of topics. It knows which partition of a
-// topic is which producer's, and hands records over between the mesh and the
-// partitions. It must never know requests of Kafka's clients, or files.
+// Package bridge makes a broker a node of a Dafka mesh. The broker acts as a store backed by topic partitions, and
+// as a publisher of topics. The package maps producers to partitions and moves records between the mesh and those
+// partitions. It must not depend on Kafka client requests or files.
 //
 //	producers ──RECORD, HEAD──▶ ┌ writer ┐ ──batches──▶ partitions of topics ──▶ Kafka consumers
 //	          ◀──FETCH, ACK──── └────────┘              that Dafka producers made
@@ -9,32 +8,27 @@
 //	          ──FETCH─────────▶ │        │ ◀── partitions of topics with dafka.publish ◀── Kafka producers
 //	          ◀──RECORD, HEAD── └────────┘
 //
-// # Dafka's records for Kafka
+// # Dafka records for Kafka consumers
 //
-// A producer on a topic is a partition of the topic of that name. Which one, the
-// topic's configuration says (dafka.producers): the first producer's partition is
-// 0, and so on; numbers are never used again while the topic exists. The list and
-// the partition are made together, in one change of the metadata, before the first
-// record is asked for. A record has the offset that is its sequence, no key, and
-// the time of its arrival. It is acknowledged when it is committed, as the topic's
-// durability says. Nobody else can write to such a topic.
+// Each producer on a topic maps to one partition of the Kafka topic of the same name. The topic setting
+// dafka.producers lists the producers in partition order, starting at 0. Partition numbers are never reused while
+// the topic exists. One metadata change extends the list and creates the partition, before the first record is
+// fetched. A record's offset is its sequence number. It has no key, and its timestamp is its arrival time. It is
+// acknowledged once it is committed according to the topic's durability. No other client can write to such a topic.
 //
-// What strangers can make is bounded: partitions by dafka.max.partitions and by
-// the length of a topic's list, topics by what Kafka takes for a name. Who is
-// refused is counted, and told in the log; its records are not acknowledged.
+// Unauthenticated producers can create only bounded resources. Partitions are limited by dafka.max.partitions and
+// by the length of a topic's producer list, and topic names must be valid in Kafka. Rejected producers are counted
+// and logged, and their records are not acknowledged.
 //
-// # Kafka's records for Dafka
+// # Kafka records for Dafka consumers
 //
-// A partition of a topic with dafka.publish is published as that of a producer
-// whose address is made of the topic's id and the partition's number
-// ([Address]). Values become contents, offsets sequences. Consumers of Dafka want
-// numbers without holes, so what is no record that a Kafka consumer would see (the
-// ends of transactions, what they aborted, what compaction removed) comes as an
-// empty record. Only what is stable is published: nothing of open transactions.
+// A partition of a topic with dafka.publish is published under a producer address derived from the topic ID and
+// partition number ([Address]). Values become contents, and offsets become sequence numbers. Dafka consumers need
+// gapless sequences, so offsets that a Kafka consumer would not see (transaction markers, aborted records and
+// compacted records) are sent as empty records. Only records below the last stable offset are published.
 //
-// # What changes
+// # Metadata changes
 //
-// Each image of the cluster makes a new table of partitions. While it only grows,
-// everything goes on. When a partition is gone, or is another one now, the
-// machines are made anew from the table, and ask the mesh for what they lack.
+// Each metadata image yields a new partition table. If the table only grows, the state machines continue. If a
+// partition is removed or replaced, they are rebuilt from the table and fetch what they lack from the mesh.
 package bridge

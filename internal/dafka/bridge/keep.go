@@ -12,25 +12,23 @@ import (
 )
 
 const (
-	// batchBytes and batchRecords are how much a batch has, unless one record has
-	// more.
+	// batchBytes and batchRecords limit a batch, unless a single record is larger.
 	batchBytes   = 128 << 10
 	batchRecords = 1 << 14
-	// keptBytes is how much memory is kept for the next batch.
+	// keptBytes is the largest buffer retained between batches.
 	keptBytes = 1 << 20
 )
 
-// errNoPart says that a run is of a partition that is not here any more.
+// errNoPart reports a run for a partition that this node no longer serves.
 var errNoPart = errors.New("bridge: the partition is gone")
 
-// outcome is what became of a run.
+// outcome is the result of appending a run.
 type outcome struct {
-	number int // The writer's.
+	number int // The writer's partition number.
 	part   *part
-	// end is one past the last record of the log, committed of those that are
-	// committed.
+	// end is the log end offset, and committed the high watermark.
 	end, committed uint64
-	err            error // Why the run, or its end, was refused.
+	err            error // Why the run, or its tail, was rejected.
 }
 
 // keeper appends runs to partitions. One goroutine uses it.
@@ -45,13 +43,13 @@ type keeper struct {
 	told    time.Time
 }
 
-// commit is what a run waits for: nothing if the epoch is NoEpoch.
+// commit is the offset and leader epoch that a run waits for. With NoEpoch there is nothing to wait for.
 type commit struct {
 	end   model.Offset
 	epoch model.Epoch
 }
 
-// bell is rung by partitions whose commit point has risen.
+// bell is signaled when a partition's high watermark advances.
 type bell chan struct{}
 
 // Wake implements [partition.Waker].
@@ -66,9 +64,9 @@ func newKeeper(b *Bridge) keeper {
 	return keeper{b: b, builder: record.NewBuilder(record.BuilderOptions{}), bell: make(bell, 1), bad: map[*part]error{}}
 }
 
-// keep appends runs and waits until they are committed: they are synced together.
-// Runs of one partition are in order; when one is refused, so are those behind
-// it. The outcomes, one for each run, are valid until the next call.
+// keep appends all runs and then waits for them to commit, so that they are synced together. Runs of one partition
+// must be in order; if one is rejected, so are the later ones. The outcomes, one per run, are valid until the next
+// call.
 func (k *keeper) keep(ctx context.Context, t *table, runs []rfc46.Run) []outcome {
 	k.out, k.waits = k.out[:0], k.waits[:0]
 	clear(k.bad)
@@ -90,8 +88,8 @@ func (k *keeper) keep(ctx context.Context, t *table, runs []rfc46.Run) []outcome
 	return k.out
 }
 
-// append appends a run in batches. What the log has already is left out: before a
-// restart it was not committed any more.
+// append appends a run in batches. It skips records already in the log, which were appended but not committed
+// before a restart.
 func (k *keeper) append(p *part, r *rfc46.Run) (w commit, err error) {
 	next, rest := model.Offset(r.First), r.Contents
 	w.epoch, _ = p.replica.Epoch()
@@ -116,7 +114,7 @@ func (k *keeper) append(p *part, r *rfc46.Run) (w commit, err error) {
 	return w, nil
 }
 
-// cut is how many of contents make a batch.
+// cut returns how many of contents go into the next batch.
 func cut(contents [][]byte) int {
 	size := 0
 	for i, c := range contents {
@@ -127,7 +125,7 @@ func cut(contents [][]byte) int {
 	return len(contents)
 }
 
-// batch is valid until the next one.
+// batch builds a record batch, which is valid until the next call.
 func (k *keeper) batch(base model.Offset, contents [][]byte) (record.Batch, error) {
 	k.builder.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
 	now := k.b.o.Now().UnixMilli()
@@ -146,7 +144,7 @@ func (k *keeper) batch(base model.Offset, contents [][]byte) (record.Batch, erro
 	return b, err
 }
 
-// finish waits for a run to be committed, and says how far the log is.
+// finish waits for a run to commit and fills in its outcome.
 func (k *keeper) finish(ctx context.Context, o *outcome, w commit, r *rfc46.Run) {
 	if o.err == nil {
 		o.err = k.await(ctx, o.part, w)
@@ -175,7 +173,7 @@ func (k *keeper) refused(o *outcome, r *rfc46.Run) {
 	}
 }
 
-// await waits until what was appended is committed, or never will be.
+// await blocks until the appended records are committed or can no longer be.
 func (k *keeper) await(ctx context.Context, p *part, w commit) error {
 	for {
 		done, err := p.replica.Acknowledged(w.end, w.epoch)
@@ -183,7 +181,7 @@ func (k *keeper) await(ctx context.Context, p *part, w commit) error {
 			return err
 		}
 		if !p.replica.AwaitCommitted(w.end, w.epoch, k.bell) {
-			continue // It is done by now.
+			continue // Resolved in the meantime.
 		}
 		select {
 		case <-k.bell:

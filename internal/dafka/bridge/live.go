@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// live publishes topics with dafka.publish: records as they become stable, and
-// heads. Who misses one asks the reader.
+// live publishes topics with dafka.publish. It sends records as they become stable, and periodic heads. Consumers
+// fetch missed records from the reader.
 type live struct {
 	b     *Bridge
 	wake  mesh.Bell
@@ -22,25 +22,25 @@ type live struct {
 
 	mu    sync.Mutex
 	feeds map[*part]*feed
-	due   []*feed // Those to look at.
+	due   []*feed // Feeds that need a check.
 }
 
 // feed is a partition that is published.
 type feed struct {
 	l    *live
 	part *part
-	next uint64          // Run's: the sequence that is published next.
-	need *partition.Need // Run's, and forget's: at which it waits, or nil.
+	next uint64          // Next sequence to publish; owned by run.
+	need *partition.Need // The registered wait for data, or nil; used by run and forget.
 	due  bool            // It is in live.due.
-	over bool            // It is published no more.
+	over bool            // No longer published.
 }
 
 func newLive(b *Bridge) *live {
 	return &live{b: b, wake: mesh.NewBell(), feeds: map[*part]*feed{}}
 }
 
-// follow takes a new table. A partition that is new is published from its end on:
-// what it has, its head tells.
+// follow applies a new table. A new partition is published from its current end; its head announces the earlier
+// records.
 func (l *live) follow(t *table) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,17 +127,16 @@ func (l *live) take() []*feed {
 	return due
 }
 
-// publish publishes some of what a partition has, and sees to it that it is
-// looked at again when there is more.
+// publish publishes some of a partition's records and arranges to be called again when there are more.
 func (l *live) publish(f *feed) {
 	seen, err := f.part.replica.State(model.NoEpoch)
 	if err != nil || l.isOver(f) {
-		return // Heads look at it again, if it is not over.
+		return // heads retries the feed unless it has ended.
 	}
 	end := uint64(seen.Stable)
 	f.next = max(f.next, uint64(seen.Start))
 	if l.b.reader.Node.Stats().Peers == 0 {
-		f.next = end // Nobody hears it; heads tell who comes.
+		f.next = end // There are no peers; later ones catch up through heads.
 	}
 	if f.next < end {
 		l.records(f, end)
@@ -153,8 +152,8 @@ func (l *live) publish(f *feed) {
 	}
 }
 
-// isOver reports whether a feed is published no more. It is asked after it was
-// seen how far the partition goes: what came when that was said is not published.
+// isOver reports whether a feed has ended. It is called after the partition's end is read, so that records appended
+// after publishing was turned off are not published.
 func (l *live) isOver(f *feed) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -185,7 +184,7 @@ func (l *live) records(f *feed, end uint64) {
 	f.next += uint64(len(l.sends))
 	clear(l.sends)
 	if len(l.sends) == 0 {
-		f.next = end // It cannot be read, or is deleted by now: who wants it asks.
+		f.next = end // Unreadable or deleted; consumers must fetch these records.
 	}
 	if err != nil && !errors.Is(err, partition.ErrOutOfRange) {
 		l.b.o.Log.Error("cannot publish partition to dafka consumers", "topic", p.Subject, "partition", p.index, "err", err)
@@ -195,8 +194,7 @@ func (l *live) records(f *feed, end uint64) {
 // headsAtATime is how many heads are handed to the socket at once.
 const headsAtATime = 1024
 
-// heads tells of the last record of each partition, as producers do, and looks at
-// all.
+// heads announces the last record of each partition, as a producer does, and schedules a check of every feed.
 func (l *live) heads() {
 	l.mu.Lock()
 	feeds := make([]*feed, 0, len(l.feeds))

@@ -16,24 +16,22 @@ const readBytes = 512 << 10
 // pages reads partitions as the mesh sees them. One goroutine uses it.
 type pages struct{ buf []byte }
 
-// page is a piece of a log that is being read.
+// page is the state of one log read.
 type page struct {
 	p         *part
 	next, end model.Offset
 	aborted   []commitlog.AbortedTxn
 	each      func(sequence uint64, content []byte) bool
 	large     bool
-	// hole is where the log goes on, of a Dafka producer who left something out.
+	// hole is the offset at which a Dafka producer's log resumes after a gap.
 	hole model.Offset
 }
 
-// read gives records from one sequence on and before another to each, in order
-// and without holes, until it returns false; not all that there are. Contents are
-// valid until the next read, or for ever if one is so long that
-// the socket does not copy it. If
-// there is nothing at first, and never will be, hole is where the log goes on.
+// read passes records in [first, end) to each, in order and without gaps, until each returns false. It may stop
+// before end. Contents are valid until the next read, or indefinitely if one is too long for the socket to copy. If
+// the log has a permanent gap at first, hole is the offset at which it resumes.
 //
-// [partition.ErrOutOfRange] says that the log begins later.
+// It returns [partition.ErrOutOfRange] if first is below the log start offset.
 func (s *pages) read(p *part, first, end uint64, each func(uint64, []byte) bool) (hole uint64, err error) {
 	g := page{p: p, next: model.Offset(first), end: model.Offset(end), each: each}
 	r, err := p.replica.Read(partition.Want{
@@ -64,7 +62,7 @@ func (s *pages) read(p *part, first, end uint64, each func(uint64, []byte) bool)
 	return uint64(g.hole), err
 }
 
-// keep keeps memory for the next read, unless it was uncommonly much.
+// keep retains b for the next read unless it is unusually large.
 func (s *pages) keep(b []byte) {
 	s.buf = nil
 	if cap(b) <= 2*readBytes {
@@ -118,8 +116,8 @@ func (g *page) records(b record.Batch) (more bool, err error) {
 	return true, nil
 }
 
-// fill gives empty records up to where the log goes on, in a partition that we
-// publish. In one that we store there is a hole.
+// fill emits empty records up to offset to in a published partition. In a stored partition it records a gap
+// instead.
 func (g *page) fill(to model.Offset) (more bool) {
 	if !g.p.published {
 		if to > g.next && g.hole == 0 {

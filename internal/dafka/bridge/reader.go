@@ -10,21 +10,20 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 )
 
-// lookEvery is how often it is looked where logs begin: retention moves that.
+// lookEvery is the interval between refreshes of log start offsets, which retention advances.
 const lookEvery = 5 * time.Second
 
-// reader is the node that answers, and by which topics are published: see
-// [mesh.Desk].
+// reader is the node that serves fetches and publishes topics; see [mesh.Desk].
 type reader struct {
 	*mesh.Desk
 	b *Bridge
 	o rfc46.ReaderOptions
 
-	// With the lock.
+	// Guarded by the Desk's lock.
 	table  *table
-	places map[*part]int // In the table: the machine's numbers.
+	places map[*part]int // Index in table, which is the state machine's partition number.
 
-	pages pages // Those of run.
+	pages pages // Owned by run.
 }
 
 func newReader(b *Bridge, address, writer string) *reader {
@@ -32,8 +31,8 @@ func newReader(b *Bridge, address, writer string) *reader {
 	return &reader{Desk: mesh.NewDesk(rfc46.NewReader(o)), b: b, o: o, table: &table{}, places: map[*part]int{}}
 }
 
-// follow takes a new table. Where partitions are others now, the machine begins
-// anew; who waits for an answer asks again.
+// follow applies a new table. If partitions were removed or replaced, the state machine is rebuilt, and pending
+// requesters retry.
 func (r *reader) follow(t *table) {
 	r.Lock()
 	defer r.Unlock()
@@ -48,15 +47,15 @@ func (r *reader) follow(t *table) {
 	}
 }
 
-// holds looks what a log has.
+// holds refreshes a partition's offset range.
 func (r *reader) holds(p *part) {
 	r.Lock()
 	defer r.Unlock()
 	r.holdsLocked(p)
 }
 
-// holdsLocked tells the machine. What does not begin at 0 has lost its beginning,
-// here or at all other stores: who asks for it is told so.
+// holdsLocked passes a partition's offset range to the state machine. A log that starts above 0 has lost its first
+// records, here or at all other stores, and requesters of those records are told so.
 func (r *reader) holdsLocked(p *part) {
 	place, known := r.places[p]
 	if !known || p.replica == nil {
@@ -67,7 +66,7 @@ func (r *reader) holdsLocked(p *part) {
 	}
 }
 
-// look looks what all logs have.
+// look refreshes the offset ranges of all partitions.
 func (r *reader) look() {
 	r.Lock()
 	parts := r.table.parts
@@ -77,7 +76,7 @@ func (r *reader) look() {
 	}
 }
 
-// run answers until ctx ends.
+// run serves requests until ctx ends.
 func (r *reader) run(ctx context.Context) {
 	looks := time.NewTicker(lookEvery)
 	defer looks.Stop()
@@ -95,7 +94,7 @@ func (r *reader) run(ctx context.Context) {
 	}
 }
 
-// source is the partition with the machine's number.
+// source returns the function that serves the partition with the given state machine number.
 func (r *reader) source(number int) func(*mesh.Answer) {
 	p := r.table.parts[number]
 	return func(a *mesh.Answer) { r.answer(p, a) }

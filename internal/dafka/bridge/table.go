@@ -12,25 +12,25 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// part is a partition of the mesh that is a partition here.
+// part maps a mesh partition to a local topic partition.
 type part struct {
 	rfc46.Partition
 	replica *partition.Partition // Nil while it cannot be served.
 	topic   model.TopicID
 	index   int32
-	// published says that Kafka's producers write it, and we publish it. Else a
-	// Dafka producer does.
+	// published is set if Kafka producers write the partition and the bridge publishes it. Otherwise a Dafka
+	// producer writes it.
 	published bool
 
 	subject, address []byte // The names, for messages.
 }
 
-// same reports whether q is what p was.
+// same reports whether p and q are the same mapping.
 func (p *part) same(q *part) bool {
 	return p.Partition == q.Partition && p.replica == q.replica && p.topic == q.topic && p.index == q.index && p.published == q.published
 }
 
-// isolation is how far the mesh may see: nothing of open transactions.
+// isolation returns the isolation level for mesh reads, which never see open transactions.
 func (p *part) isolation() partition.Isolation {
 	if p.published {
 		return partition.Committed
@@ -38,7 +38,7 @@ func (p *part) isolation() partition.Isolation {
 	return partition.Uncommitted
 }
 
-// holds is what the mesh can have of the partition.
+// holds returns the offset range that the mesh can read.
 func (p *part) holds() (start, end uint64) {
 	s, err := p.replica.State(model.NoEpoch)
 	if err != nil {
@@ -47,15 +47,15 @@ func (p *part) holds() (start, end uint64) {
 	return uint64(s.Start), uint64(s.Readable(p.isolation()))
 }
 
-// table is what an image has for the mesh. It is never changed.
+// table is the immutable set of mesh partitions in a metadata image.
 type table struct {
-	parts []*part // A part keeps its place from one table to the next, unless that is anew.
+	parts []*part // Indexes are stable across tables unless anew is set.
 	by    map[rfc46.Partition]*part
-	// anew says that parts of the table before are gone, or are others.
+	// anew is set if parts of the previous table were removed or replaced.
 	anew bool
 }
 
-// newTable makes the table of an image. find gives this node's replicas.
+// newTable builds the table for an image. find returns this node's replicas.
 func newTable(was *table, image *metadata.Image, self model.NodeID, find func(model.TopicID, model.Partition) (*partition.Partition, error)) *table {
 	wanted := map[rfc46.Partition]*part{}
 	var order []*part
@@ -70,7 +70,7 @@ func newTable(was *table, image *metadata.Image, self model.NodeID, find func(mo
 				x.Address = producers[i]
 			}
 			x.subject, x.address = []byte(x.Subject), []byte(x.Address)
-			x.replica, _ = find(t.ID, model.Partition{Topic: t.Name, Index: int32(i)}) // What is offline is not served.
+			x.replica, _ = find(t.ID, model.Partition{Topic: t.Name, Index: int32(i)}) // Offline replicas are not served.
 			wanted[x.Partition] = x
 			order = append(order, x)
 		}
@@ -78,7 +78,7 @@ func newTable(was *table, image *metadata.Image, self model.NodeID, find func(mo
 	return was.next(wanted, order)
 }
 
-// next is the table of what is wanted now.
+// next returns t's successor, which holds the wanted parts.
 func (t *table) next(wanted map[rfc46.Partition]*part, order []*part) *table {
 	n := &table{by: wanted}
 	for _, p := range t.parts {
@@ -104,9 +104,9 @@ func (t *table) next(wanted map[rfc46.Partition]*part, order []*part) *table {
 	return n
 }
 
-// Address is that of the producer as which a partition of a topic is published:
-// the topic's id with the number in its last bytes, as C writes addresses. It is
-// the same for as long as the topic exists, on whatever node.
+// Address returns the producer address under which a topic partition is published: the topic ID with the partition
+// number XORed into its last bytes, in the C implementation's format. It is the same on every node for the topic's
+// lifetime.
 func Address(topic model.TopicID, index int32) string {
 	last := topic[len(topic)-4:]
 	binary.BigEndian.PutUint32(last, binary.BigEndian.Uint32(last)^uint32(index))

@@ -12,12 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// maxHeld bounds the messages whose records wait to be stored, in bytes. As much
-// again is being stored meanwhile.
+// maxHeld limits the bytes of messages waiting to be stored. The same amount again may be in the process of being
+// stored.
 const maxHeld = 32 << 20
 
-// writer is the node that gathers records. Its inlets put them into the machine,
-// run has them stored and sends what the machine has to say.
+// writer is the node that collects records. Its inlets feed them to the state machine; run stores them and sends
+// the state machine's messages.
 type writer struct {
 	b    *Bridge
 	node *mesh.Node
@@ -25,18 +25,18 @@ type writer struct {
 
 	mu      sync.Mutex
 	table   *table
-	age     int // How often the machine was made anew.
+	age     int // Number of times the state machine was rebuilt.
 	machine *rfc46.Writer
-	last    *part // That of the last message.
+	last    *part // Partition of the last message.
 	backlog *mesh.Backlog
 
 	wake mesh.Bell
 
-	// Those of run.
+	// Owned by run.
 	work    rfc46.Work
 	storing []*zmtp.Batch
-	from    *table // That runs are of,
-	fromAge int    // and the machine.
+	from    *table // The table that work.Runs belong to.
+	fromAge int    // The value of age when they were drained.
 	keeper  keeper
 }
 
@@ -54,18 +54,18 @@ func (w *writer) join(o mesh.Options) (err error) {
 		{Prefixes: rfc46.WriterPrefixes(o.Address), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, true) }},
 		{Prefixes: rfc46.PublishedPrefixes(), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, false) }},
 	}
-	w.mu.Lock() // What is received first waits for node.
+	w.mu.Lock() // The first received batch must wait until node is set.
 	defer w.mu.Unlock()
 	w.node, err = mesh.Join(o)
 	return err
 }
 
-// follow takes a new table. Where partitions are others now, the machine begins
-// anew with what the logs have, and what it had gathered is asked for again.
+// follow applies a new table. If partitions were removed or replaced, the state machine is rebuilt from the logs,
+// and the records it had buffered are fetched again.
 func (w *writer) follow(t *table) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	begins := len(w.table.parts) == 0 // The first table has partitions with records.
+	begins := len(w.table.parts) == 0 // The first table's partitions may already have records.
 	w.table, w.last = t, nil
 	if !t.anew && !begins {
 		return
@@ -88,8 +88,8 @@ func (w *writer) follow(t *table) {
 // takes reports whether records of a partition of the mesh are stored.
 func (w *writer) takes(p *part) bool { return !p.published && p.replica != nil }
 
-// receive is told of records, of heads, and of other stores. It waits while too
-// much is held, and until it is decided about producers that are new.
+// receive handles records, heads and messages from other stores. It blocks while the backlog is full and until the
+// admission of new producers is decided.
 func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	if fresh := w.fresh(b); len(fresh) > 0 {
 		w.b.admits.wait(fresh)
@@ -120,9 +120,8 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	w.wake.Ring()
 }
 
-// fresh are the producers that a batch tells of and about whom nothing is
-// decided. Messages that differ in their sequences only, as most neighbours do,
-// are looked at once.
+// fresh returns the producers in a batch that are neither admitted nor rejected. Adjacent messages usually differ
+// only in their sequence numbers, and are then examined once.
 func (w *writer) fresh(b *zmtp.Batch) (all []rfc46.Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,7 +148,7 @@ func (w *writer) fresh(b *zmtp.Batch) (all []rfc46.Partition) {
 	return all
 }
 
-// concernsPart reports whether messages of a kind tell of a partition.
+// concernsPart reports whether messages of kind k refer to a partition.
 func concernsPart(k rfc46.Kind) bool {
 	switch k {
 	case rfc46.Record, rfc46.Head, rfc46.DirectRecord, rfc46.DirectHead:
@@ -170,7 +169,7 @@ func (w *writer) knownLocked(m *rfc46.Message) *part {
 	return p
 }
 
-// admittedLocked keeps from the machine what producers say that have no partition
+// admittedLocked reports whether the state machine should see m. It filters out producers that have no partition
 // here.
 func (w *writer) admittedLocked(m *rfc46.Message) bool {
 	if !concernsPart(m.Kind) {
@@ -191,14 +190,14 @@ func (w *writer) subscribed(prefix []byte) {
 	w.wake.Ring()
 }
 
-// close lets those go who wait.
+// close unblocks waiting inlets.
 func (w *writer) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.backlog.Close()
 }
 
-// run has stored what comes, until ctx ends.
+// run stores incoming records until ctx ends.
 func (w *writer) run(ctx context.Context) {
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
@@ -218,9 +217,8 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// turn sends what the machine has to say, has stored what it has gathered, and
-// tells it the outcome. It reports whether there was any: then there is more to
-// say.
+// turn sends the state machine's messages, stores its runs and reports the outcomes to it. It returns true if there
+// were any runs, since there are then more messages to send.
 func (w *writer) turn(ctx context.Context) bool {
 	w.take()
 	w.node.Publish(w.work.Sends)
@@ -231,7 +229,7 @@ func (w *writer) turn(ctx context.Context) bool {
 	return len(outcomes) > 0
 }
 
-// take copies what the machine wants done, for it goes on while that is done.
+// take copies the state machine's effects, because it keeps running while they are carried out.
 func (w *writer) take() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -245,8 +243,7 @@ func (w *writer) take() {
 	w.from, w.fromAge = w.table, w.age
 }
 
-// told tells the machine what was stored, if it is still the one that asked,
-// and the reader.
+// told reports outcomes to the reader, and to the state machine unless it has been rebuilt since.
 func (w *writer) told(outcomes []outcome) {
 	w.mu.Lock()
 	if w.age == w.fromAge {

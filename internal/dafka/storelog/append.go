@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	// batchBytes and batchRecords are how much a batch has, unless one record
-	// has more. Who asks for one record reads that much.
+	// batchBytes and batchRecords limit a batch, unless a single record is larger. A fetch of one record reads its
+	// whole batch.
 	batchBytes   = 128 << 10
 	batchRecords = 1 << 14
-	// writeBytes is how much is written at once, if a segment holds that much.
+	// writeBytes is the target size of one write, capped by the segment size.
 	writeBytes = 2 << 20
-	// keptBytes is how much memory is kept for the next write.
+	// keptBytes is the largest buffer retained between writes.
 	keptBytes = 2*writeBytes + batchBytes
 )
 
-// appender is what Append needs from one call to the next.
+// appender is the state that Append keeps between calls.
 type appender struct {
 	builder *record.Builder
 	buf     []byte
 	out     []Outcome
 	touched []*Partition
-	bad     map[rfc46.Partition]bool // Refused in this call.
+	bad     map[rfc46.Partition]bool // Partitions that failed in this call.
 	madeDir bool
 	choice  datadir.SyncChoice
 	refusal refusal
@@ -41,25 +41,23 @@ func (a *appender) init() {
 	a.bad = map[rfc46.Partition]bool{}
 }
 
-// Outcome is what became of a run.
+// Outcome is the result of appending a run.
 type Outcome struct {
-	Number int // That of the run, which the caller gave it.
-	// Partition is where it is, and nil if it never got a number.
+	Number int // The caller's partition number, copied from the run.
+	// Partition is the run's partition, or nil if it could not be assigned a number.
 	Partition *Partition
-	// Stored is one past the last record that is stored, End one past the last that
-	// the log has: what comes next. If Err is not nil they may lie before, in or
-	// behind the run.
+	// Stored is one past the last stored record, and End is the log end offset. If Err is set, either may be
+	// before, within or after the run.
 	Stored, End uint64
-	// Err says why the run, or its end, was refused.
+	// Err is why the run, or its tail, was rejected.
 	Err error
 }
 
 var errFull = fmt.Errorf("storelog: no space is left but the reserve: %w", syscall.ENOSPC)
 
-// Append appends runs to their partitions, and makes them durable if that is
-// what stored means. Runs of one partition are in order; when one is refused,
-// so are those behind it. Numbers of runs are the caller's own. The outcomes, one
-// for each run, are valid until the next call.
+// Append appends runs to their partitions and, with Options.Sync, makes them durable. Runs of one partition must be
+// in order; if one is rejected, so are the later ones. Run numbers are only passed through. The outcomes, one per
+// run, are valid until the next call.
 func (l *Logs) Append(runs []rfc46.Run) []Outcome {
 	a := &l.a
 	a.out, a.touched, a.madeDir = a.out[:0], a.touched[:0], false
@@ -76,7 +74,7 @@ func (l *Logs) Append(runs []rfc46.Run) []Outcome {
 	return a.out
 }
 
-// numberAll sees to it that each run's partition has a number.
+// numberAll assigns a number to each run's partition if it has none.
 func (l *Logs) numberAll(runs []rfc46.Run) error {
 	var fresh []rfc46.Partition
 	l.mu.RLock()
@@ -150,8 +148,7 @@ func (l *Logs) write(p *Partition, r *rfc46.Run) error {
 	return nil
 }
 
-// ready is the log of a partition, to which a record of this sequence can be
-// appended.
+// ready returns the partition's log, prepared for an append at offset first.
 func (l *Logs) ready(p *Partition, first model.Offset) (log *commitlog.Log, err error) {
 	if log = p.log.Load(); log == nil {
 		if log, err = l.make(p); err != nil {
@@ -166,12 +163,12 @@ func (l *Logs) ready(p *Partition, first model.Offset) (log *commitlog.Log, err 
 		return nil, fmt.Errorf("%w: %d, end %d", commitlog.ErrNotNext, first, log.End())
 	}
 	if log.Size() == 0 && first > log.End() {
-		return log, log.TruncateFullyAndStartAt(first) // It begins there.
+		return log, log.TruncateFullyAndStartAt(first) // An empty log starts at first.
 	}
 	return log, nil
 }
 
-// cut is how many of contents make a batch.
+// cut returns how many of contents go into the next batch.
 func cut(contents [][]byte) int {
 	size := 0
 	for i, c := range contents {
@@ -203,8 +200,7 @@ func (l *Logs) encode(buf []byte, base model.Offset, now int64, contents [][]byt
 	return out, nil
 }
 
-// put appends batches. A record that is larger than a segment gets one for
-// itself.
+// put appends batches. A record larger than a segment gets a segment of its own.
 func (l *Logs) put(log *commitlog.Log, batches []byte) error {
 	l.makeSpace(int64(len(batches)))
 	_, err := log.AppendAt(batches)
@@ -219,7 +215,7 @@ func (l *Logs) put(log *commitlog.Log, batches []byte) error {
 	return err
 }
 
-// finish makes what was written durable, and tells how far each is stored.
+// finish syncs the written logs if required and completes each run's outcome.
 func (l *Logs) finish(runs []rfc46.Run) {
 	a := &l.a
 	var lost error
@@ -227,7 +223,7 @@ func (l *Logs) finish(runs []rfc46.Run) {
 		lost = l.dir.SyncNames()
 	}
 	if l.o.Sync && lost == nil {
-		l.sync(a.touched) // An error takes the log offline, and it keeps its stored end.
+		l.sync(a.touched) // An error takes the log offline and leaves its stored end unchanged.
 	}
 	for _, p := range a.touched {
 		l.publish(p, lost)
@@ -252,7 +248,7 @@ func (l *Logs) finish(runs []rfc46.Run) {
 	}
 }
 
-// next is where the log of a partition ends, stored or not.
+// next returns the log end offset, including records that do not count as stored yet.
 func (p *Partition) next() uint64 {
 	if log := p.log.Load(); log != nil {
 		return uint64(log.End())
@@ -284,8 +280,7 @@ func (l *Logs) publish(p *Partition, lost error) {
 	l.changed(p)
 }
 
-// sync makes partitions durable, together if they are many. Each that fails is
-// offline from then on.
+// sync makes partitions durable, with one file system sync if there are many. A partition that fails goes offline.
 func (l *Logs) sync(parts []*Partition) (failed []error) {
 	type syncing struct {
 		log *commitlog.Log
@@ -324,14 +319,14 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 	return failed
 }
 
-// refusal is when something was refused, for the log.
+// refusal tracks append failures for logging.
 type refusal struct {
 	err   error
 	since time.Time
 	told  bool
 }
 
-// judge says once that records are refused, and once that it is over.
+// judge logs once when appends start to fail and once when they recover.
 func (l *Logs) judge() {
 	r := &l.a.refusal
 	switch now := l.o.Now(); {
@@ -348,5 +343,5 @@ func (l *Logs) judge() {
 	r.err = nil
 }
 
-// quietAfter is for how long nothing must have been refused until that is said.
+// quietAfter is the time without failures after which recovery is logged.
 const quietAfter = 10 * time.Second

@@ -1,7 +1,6 @@
-// Package storelog keeps the partitions of Dafka's producers on disk: a data
-// directory in which each has a log of its own, in Kafka's format. It knows
-// numbers, appends, syncs, marks and retention; it must never know meshes,
-// messages or who asks.
+// Package storelog stores the partitions of Dafka producers in a data directory, with one log in Kafka's format per
+// partition. It handles numbering, appends, syncs, recovery points and retention, and must not depend on meshes,
+// messages or requesters.
 //
 //	meta.properties, .lock, barnabas-marks …   as in every data directory
 //	dafka-partitions                           the manifest: a log
@@ -9,21 +8,19 @@
 //
 // # Numbers
 //
-// A partition gets a number with its first record: the offset of its record in
-// the manifest, whose key is the topic and whose value is the producer's address.
-// Nothing is ever taken out of there, so that no number is used twice, whatever
-// retention deletes. The record is durable before the directory is made. Bytes
-// of a topic that cannot be in Kafka's names are replaced in the directory's; what
-// counts is the manifest.
+// A partition is assigned a number when its first record arrives. The number is the offset of its manifest record,
+// whose key is the topic and whose value is the producer's address. Manifest records are never removed, so no
+// number is reused, whatever retention deletes. The record is durable before the directory is created. Bytes that
+// Kafka does not allow in topic names are replaced in the directory name; the manifest is authoritative.
 //
 // # Records
 //
-// Offsets are sequences. A batch has many records, which have no keys; their time
-// is when the store got them. A log begins above 0, or has a gap, where records
-// were gone for good before this store could get them.
+// Offsets are Dafka sequence numbers. A batch holds many records. They have no keys, and their timestamp is the
+// time at which the store received them. A log starts above 0, or has a gap, if records were permanently lost
+// before this store could fetch them.
 //
-// # Who calls
+// # Concurrency
 //
-// One goroutine appends; one keeps (marks, retention, idle files). Readers are as
-// many as like. The lock of the directory keeps other processes out.
+// One goroutine appends and one does maintenance (recovery points, retention, idle files). Any number may read. The
+// directory lock excludes other processes.
 package storelog

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// tickInterval is how often the keeper looks at the disk, and at what is due.
+	// tickInterval is how often the keeper checks disk usage and runs due work.
 	tickInterval = time.Second
-	// markInterval bounds what a recovery has to read, in time; it is as much again
-	// for each markedAtOnce partitions, for all marks are in one file.
+	// markInterval is the interval between recovery point checkpoints, which bounds what recovery must read. It is
+	// added again for every markedAtOnce partitions, because all recovery points share one file.
 	markInterval = 5 * time.Second
 	markedAtOnce = 20_000
-	// maxOpen is about how many partitions may have open files.
+	// maxOpen is the approximate limit on partitions with open files.
 	maxOpen = 2048
-	// complainInterval is how often it is said that something does not work.
+	// complainInterval is the minimum interval between repeated error logs.
 	complainInterval = time.Minute
 )
 
-// keeper is what Keep knows.
+// keeper is the state of Keep.
 type keeper struct {
-	// These are its own.
+	// Used only by Keep's goroutine.
 	marks                datadir.Marks
 	nextMark, complained time.Time
 
@@ -36,8 +36,8 @@ type keeper struct {
 	wake   chan struct{}
 	mu     struct {
 		lockorder.Mutex[lockorder.StoreKeeper]
-		// unmarked are those that may have changed since the marks were written, open
-		// those that may have open files.
+		// unmarked holds partitions that may have changed since the last checkpoint; open holds those that may have
+		// open files.
 		unmarked, open map[*Partition]struct{}
 	}
 }
@@ -61,11 +61,11 @@ func (l *Logs) touch(p *Partition) {
 func (l *Logs) closeMany() {
 	if l.keep.opened.Load() > maxOpen {
 		l.sweep()
-		l.sweep() // Twice: the first one only notes who is idle.
+		l.sweep() // The first sweep only identifies the idle partitions.
 	}
 }
 
-// Keep takes marks, lets retention delete, and closes idle files, until ctx ends.
+// Keep checkpoints recovery points, enforces retention and closes idle files until ctx ends.
 func (l *Logs) Keep(ctx context.Context) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
@@ -98,7 +98,7 @@ func (l *Logs) Tick() {
 	}
 }
 
-// sweep closes the files of those that were not used since the last one.
+// sweep closes the files of partitions unused since the previous sweep.
 func (l *Logs) sweep() {
 	k := &l.keep
 	k.mu.Lock()
@@ -118,8 +118,7 @@ func (l *Logs) sweep() {
 	}
 }
 
-// mark notes how far each log is durable, so that the next start need not read
-// what lies below.
+// mark checkpoints each log's recovery point, so that the next start need not read below it.
 func (l *Logs) mark() error {
 	k := &l.keep
 	k.mu.Lock()

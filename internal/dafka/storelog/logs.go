@@ -21,8 +21,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Options say how partitions are kept. The zero value keeps everything, and
-// calls stored what survives the end of the process.
+// Options configures storage. With the zero value, everything is retained, and a record counts as stored once it
+// would survive a process crash.
 type Options struct {
 	FS vfs.FS // Nil: the operating system's.
 	// Sync makes records durable before they count as stored: then they survive a
@@ -30,11 +30,11 @@ type Options struct {
 	Sync bool
 	// SegmentBytes is the size of a segment; 0 means 64 MiB.
 	SegmentBytes int64
-	// Age and Bytes, if not 0, are what a partition keeps.
+	// Age and Bytes, if nonzero, are the retention time and size per partition.
 	Age   time.Duration
 	Bytes int64
-	// DiskPercent, if not 0, is how full the file system may be: then the oldest
-	// segments of all partitions go.
+	// DiskPercent, if nonzero, limits file system usage. Above it, the oldest segments across all partitions are
+	// deleted.
 	DiskPercent int
 	Now         func() time.Time // Nil: time.Now.
 	Log         *slog.Logger     // Nil: nothing is logged.
@@ -55,8 +55,8 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Logs is a directory of partitions. Its methods may be called concurrently, but
-// for Append and Keep, which have one goroutine each.
+// Logs is a directory of partitions. Its methods are safe for concurrent use, except that Append and Keep each
+// allow only one goroutine.
 type Logs struct {
 	o        Options
 	dir      *datadir.Dir
@@ -76,17 +76,17 @@ type Logs struct {
 // Partition is the log of what one producer published on one topic.
 type Partition struct {
 	rfc46.Partition
-	// Number is its own for ever, in this directory.
+	// Number permanently identifies the partition in this directory.
 	Number int
 
 	name   model.Partition
 	log    atomic.Pointer[commitlog.Log] // Nil before the first record.
 	stored atomic.Int64                  // Records below it are stored.
-	used   atomic.Bool                   // Since the keeper's last sweep.
-	due    time.Time                     // The keeper's: when retention may have something to do.
+	used   atomic.Bool                   // Set if used since the keeper's last sweep.
+	due    time.Time                     // Next retention check; owned by the keeper.
 }
 
-// Start is the first sequence that is there.
+// Start returns the log start offset.
 func (p *Partition) Start() uint64 {
 	if l := p.log.Load(); l != nil {
 		return uint64(l.Start())
@@ -97,7 +97,7 @@ func (p *Partition) Start() uint64 {
 // End is one past the last sequence that is stored.
 func (p *Partition) End() uint64 { return uint64(p.stored.Load()) }
 
-// Bytes is what its segments take.
+// Bytes returns the total size of the partition's segments.
 func (p *Partition) Bytes() int64 {
 	if l := p.log.Load(); l != nil {
 		return l.Size()
@@ -105,11 +105,11 @@ func (p *Partition) Bytes() int64 {
 	return 0
 }
 
-// ErrManifest says that the manifest does not go with the directories beside it.
+// ErrManifest reports a manifest that is corrupt or does not match the log directories.
 var ErrManifest = errors.New("storelog: the list of partitions is damaged")
 
-// Open takes a directory into possession, making it if need be, and recovers its
-// logs. What it then calls stored is as durable as Sync says.
+// Open locks a directory, creating it if needed, and recovers its logs. Recovered records are as durable as
+// Options.Sync requires.
 func Open(path string, o Options) (*Logs, error) {
 	o.setDefaults()
 	dir, err := datadir.Open(o.FS, path, datadir.Identity{Node: model.NoNode, Store: true}, rand.Reader)
@@ -176,8 +176,8 @@ func (l *Logs) openAll(r *datadir.Recovery) error {
 	return nil
 }
 
-// reopen opens the log of a partition, if there is one. It may have been lost
-// with its records before they counted, or never been made.
+// reopen opens a partition's log if it exists. It may never have been created, or have been lost before any of its
+// records counted as stored.
 func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 	dir := l.dir.LogPath(p.name.String())
 	if _, err := l.o.FS.Stat(dir); isMissing(err) {
@@ -190,7 +190,7 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 		return err
 	}
 	log.Idle()
-	log.Idle() // Twice: what was used since the last one stays open.
+	log.Idle() // Files used since the previous call stay open, so call twice.
 	p.log.Store(log)
 	p.stored.Store(int64(log.End()))
 	return nil
@@ -199,13 +199,13 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 func (l *Logs) options() commitlog.Options {
 	o := commitlog.Options{SegmentBytes: l.o.SegmentBytes, Events: l.tell}
 	if l.o.Age > 0 {
-		// Else a partition with little in it would keep that for a week.
+		// Otherwise a low-volume partition would keep its records for a week.
 		o.SegmentAge = max(l.o.Age/8, time.Minute)
 	}
 	return o
 }
 
-// tell logs what happens to logs.
+// tell logs commit log events.
 func (l *Logs) tell(e commitlog.Event) {
 	level := slog.LevelDebug
 	switch e.Kind {
@@ -237,32 +237,32 @@ func (l *Logs) syncRecovered() error {
 	return errors.Join(l.sync(dirty)...)
 }
 
-// Directory is the id of the directory, which it keeps for life.
+// Directory returns the directory's permanent ID.
 func (l *Logs) Directory() model.UUID { return l.dir.Meta().Directory }
 
-// Partitions are all there are, by number. The slice only grows.
+// Partitions returns all partitions, indexed by number. The slice only grows.
 func (l *Logs) Partitions() []*Partition {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.mu.parts[:len(l.mu.parts):len(l.mu.parts)]
 }
 
-// Partition is the one of a number, which must be one.
+// Partition returns the partition with the given number, which must exist.
 func (l *Logs) Partition(number int) *Partition {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.mu.parts[number]
 }
 
-// Log is where the records of a partition are, or nil if there never were any. It
-// is for reading, up to the partition's End.
+// Log returns the partition's log, or nil if it never had records. Callers may only read it, up to the partition's
+// End.
 func (l *Logs) Log(p *Partition) *commitlog.Log {
 	l.touch(p)
 	return p.log.Load()
 }
 
-// Watch has f called whenever a partition has got records or its start has moved,
-// without any lock, by the goroutine that did it.
+// Watch registers f to be called when a partition gains records or its log start offset moves. The goroutine that
+// made the change calls f without holding the Logs lock.
 func (l *Logs) Watch(f func(*Partition)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -278,8 +278,8 @@ func (l *Logs) changed(p *Partition) {
 	}
 }
 
-// Close makes everything durable, marks it and gives the directory back. Append
-// and Keep have returned.
+// Close syncs the logs, checkpoints their recovery points and releases the directory. Append and Keep must have
+// returned.
 func (l *Logs) Close() error {
 	l.sweep()
 	err := l.mark()
@@ -306,13 +306,13 @@ func (l *Logs) closeLogs() error {
 // Stats are counts since Open.
 type Stats struct {
 	Records, Bytes uint64 // Appended; bytes of contents.
-	Syncs          uint64 // Groups that were made durable.
+	Syncs          uint64 // Group syncs.
 	Refused        uint64 // Records that could not be appended.
 	Dropped        uint64 // Segments that retention deleted.
-	Full           bool   // The disk is full, or nearly: records are refused.
+	Full           bool   // The disk is full or nearly full, so records are rejected.
 }
 
-// Stats returns what was counted.
+// Stats returns the counters.
 func (l *Logs) Stats() Stats {
 	s := &l.stat
 	return Stats{s.records.Load(), s.bytes.Load(), s.syncs.Load(), s.refused.Load(), s.dropped.Load(), l.dir.Full()}

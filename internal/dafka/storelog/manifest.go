@@ -13,12 +13,12 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// manifestName is the manifest's in the marks. No topic is named so: see legalName.
+// manifestName is the manifest's key among the recovery points. No topic can have this name; see legalName.
 var manifestName = model.Partition{Topic: "__dafka_partitions"}
 
 func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-// openManifest reads which partitions there are.
+// openManifest opens the manifest and loads the list of partitions.
 func (l *Logs) openManifest(r *datadir.Recovery) error {
 	dir := l.dir.LogPath(datadir.StoreLog)
 	o := r.Options(manifestName, l.options())
@@ -55,8 +55,8 @@ func (l *Logs) readManifest(b record.Batch) error {
 	return nil
 }
 
-// checkDirectories refuses logs whose numbers the manifest has not given: it has
-// lost something, and would give them again.
+// checkDirectories fails if a log has a number that is not in the manifest. The manifest has then lost records and
+// would assign that number again.
 func (l *Logs) checkDirectories() error {
 	logs, err := l.dir.Logs()
 	if err != nil {
@@ -78,12 +78,11 @@ func (l *Logs) addLocked(p rfc46.Partition) *Partition {
 	return it
 }
 
-// maxLegal is how many bytes of a topic are in the name of a directory: Kafka
-// allows 249, and a number follows.
+// maxLegal is the number of topic bytes used in a directory name. Kafka allows 249, and a number follows.
 const maxLegal = 200
 
-// legalName is a topic as a directory can be named: what Kafka does not allow in
-// a topic's name becomes an underscore. Numbers tell apart what becomes the same.
+// legalName converts a topic for use in a directory name, replacing characters that Kafka does not allow with
+// underscores. Partition numbers disambiguate collisions.
 func legalName(topic string) string {
 	var b strings.Builder
 	for i := 0; i < len(topic) && i < maxLegal; i++ {
@@ -95,14 +94,14 @@ func legalName(topic string) string {
 		}
 	}
 	switch name := b.String(); {
-	case name == "" || strings.HasPrefix(name, "__"): // Those are Kafka's own, and ours.
+	case name == "" || strings.HasPrefix(name, "__"): // Reserved for internal topics.
 		return "dafka" + name
 	default:
 		return name
 	}
 }
 
-// number gives numbers to partitions that have none, durably.
+// number durably assigns numbers to new partitions.
 func (l *Logs) number(fresh []rfc46.Partition) error {
 	if len(fresh) == 0 {
 		return nil
@@ -121,8 +120,8 @@ func (l *Logs) number(fresh []rfc46.Partition) error {
 	if _, err := l.manifest.AppendAt(batch); err != nil {
 		return err
 	}
-	// An error takes the manifest offline: what was appended is given by the next
-	// process or not, and by this one nothing is.
+	// An error takes the manifest offline, so this process assigns no more numbers. The next process may or may not
+	// find the appended ones.
 	if err := l.manifest.Sync(); err != nil {
 		return err
 	}
@@ -134,7 +133,7 @@ func (l *Logs) number(fresh []rfc46.Partition) error {
 	return nil
 }
 
-// make makes the directory of a partition, and its log.
+// make creates a partition's directory and log.
 func (l *Logs) make(p *Partition) (*commitlog.Log, error) {
 	dir := l.dir.LogPath(p.name.String())
 	if err := l.o.FS.MkdirAll(dir); err != nil {

@@ -11,11 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// lookInterval is how long a partition of which nothing could be deleted, though
-// it was due, is left alone.
+// lookInterval is the delay before a partition is checked again if retention was due but could delete nothing.
 const lookInterval = 10 * time.Second
 
-// retain deletes what is too old or too much.
+// retain enforces time and size retention.
 func (l *Logs) retain(now time.Time) {
 	if l.o.Age == 0 && l.o.Bytes == 0 {
 		return
@@ -37,8 +36,8 @@ func (l *Logs) retainOne(now time.Time, p *Partition, log *commitlog.Log) {
 	l.failed(err)
 }
 
-// dueAgain is when to look at a log: when its first segment is too old, or soon
-// if it may be too large.
+// dueAgain returns the time of a log's next retention check: when its first segment expires, or soon if there is a
+// size limit.
 func (l *Logs) dueAgain(now time.Time, log *commitlog.Log) time.Time {
 	soon := now.Add(lookInterval)
 	if l.o.Bytes > 0 {
@@ -52,7 +51,7 @@ func (l *Logs) dueAgain(now time.Time, log *commitlog.Log) time.Time {
 	return soon
 }
 
-// delete deletes segments, and tells who has to know where the log starts now.
+// delete deletes segments and notifies watchers of the new log start offset.
 func (l *Logs) delete(now time.Time, p *Partition, log *commitlog.Log, r commitlog.Retention) error {
 	gone := 0
 	err := l.dir.Spend(func() (err error) { gone, err = log.Retain(now, r); return err })
@@ -66,8 +65,7 @@ func (l *Logs) delete(now time.Time, p *Partition, log *commitlog.Log, r commitl
 	return errors.Join(err, err2)
 }
 
-// failed says that retention could not do its work. A log that is offline has
-// been told of.
+// failed logs a retention error, with rate limiting. Offline logs have already been reported.
 func (l *Logs) failed(err error) {
 	if err == nil || errors.Is(err, commitlog.ErrOffline) || errors.Is(err, commitlog.ErrClosed) {
 		return
@@ -78,34 +76,31 @@ func (l *Logs) failed(err error) {
 	}
 }
 
-// brim keeps the file system at DiskPercent: when it is fuller, the oldest sealed
-// segments of all partitions go; when no sealed one is left, the largest active
-// one is sealed. The keeper looks every second, and whoever appends when as much
-// was written as was left, so that fast producers cannot run away from it.
+// brim enforces DiskPercent. Above the limit it deletes the oldest sealed segments across all partitions, and if
+// none is left, it rolls the largest active segment. The keeper checks every second. The appender also checks once
+// it has used up the headroom, so that fast producers cannot outrun retention.
 type brim struct {
 	mu   lockorder.Mutex[lockorder.StoreBrim]
-	left int64 // Bytes until it has to look again.
-	// holders are those of which segments were removed: somebody may read them
-	// still, and then the space is not free yet.
+	left int64 // Bytes that may be written before the next check.
+	// holders are partitions with deleted segments that readers may still hold open, so that their space is not yet
+	// free.
 	holders map[*Partition]struct{}
 	said    time.Time
 	stuck   bool
-	// complained is when it was last said that deletion does not work, in
-	// nanoseconds since 1970.
+	// complained is the time of the last logged deletion error, in Unix nanoseconds.
 	complained atomic.Int64
 }
 
 const (
-	// brimStuck is how many bytes may be written before the next look when there
-	// was nothing to delete.
+	// brimStuck is the number of bytes that may be written before the next check if nothing could be deleted.
 	brimStuck = 16 << 20
-	// brimHeld is how long a removed file that somebody reads counts as free.
+	// brimHeld is how long a deleted file that is still open counts as free space.
 	brimHeld = 10 * time.Second
-	// brimSays is how often it is said that segments go.
+	// brimSays is the minimum interval between warnings about deleted segments.
 	brimSays = time.Minute
 )
 
-// makeSpace is told of every write before it.
+// makeSpace must be called before every write.
 func (l *Logs) makeSpace(bytes int64) {
 	if l.o.DiskPercent == 0 {
 		return
@@ -118,7 +113,7 @@ func (l *Logs) makeSpace(bytes int64) {
 	}
 }
 
-// relieve deletes until the file system is not fuller than it may be.
+// relieve deletes segments until file system usage is within the limit.
 func (l *Logs) relieve() {
 	if l.o.DiskPercent == 0 {
 		return
@@ -154,7 +149,7 @@ func (l *Logs) relieveLocked() {
 	}
 }
 
-// over is how many bytes are above the limit; below it they are negative.
+// over returns the usage above the limit in bytes, which is negative below the limit.
 func (l *Logs) over(now time.Time) (int64, error) {
 	u, err := l.dir.Usage()
 	if err != nil {
@@ -170,8 +165,8 @@ func (l *Logs) over(now time.Time) (int64, error) {
 	return u.Above(int64(l.o.DiskPercent)) - held, nil
 }
 
-// dropOldest deletes segments, the oldest first, until so many bytes are free or
-// there are none, and returns how many are free.
+// dropOldest deletes segments, oldest first, until wanted bytes are freed or none remain. It returns the bytes
+// freed.
 func (l *Logs) dropOldest(now time.Time, wanted int64) (freed int64) {
 	for freed < wanted {
 		queue := l.sealed()
@@ -215,8 +210,7 @@ func (l *Logs) drop(now time.Time, p *Partition, bytes int64) int64 {
 	return bytes
 }
 
-// droppable describes the first segment of a partition if it may go: if it is
-// sealed, and stored.
+// droppable returns a partition's first segment if it can be deleted, that is, if it is sealed and stored.
 func droppable(p *Partition) (o commitlog.Oldest, ok bool) {
 	log := p.log.Load()
 	if log == nil || log.Err() != nil || log.Segments() < 2 {
@@ -244,7 +238,7 @@ func (s *segments) Pop() any {
 	return last
 }
 
-// sealed are the first segments that may go.
+// sealed returns each partition's first segment, if it can be deleted.
 func (l *Logs) sealed() segments {
 	var s segments
 	for _, p := range l.Partitions() {
