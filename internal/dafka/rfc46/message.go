@@ -53,12 +53,12 @@ var (
 //
 //	               Topic             Address    Subject  Sequence       further
 //	Record         subject           producer   subject  its own
-//	DirectRecord   who asked         producer   subject  its own
-//	Fetch          producer          who asks   subject  first wanted   Count
+//	DirectRecord   requester         producer   subject  its own
+//	Fetch          producer          requester  subject  first wanted   Count
 //	Ack            producer                     subject  last stored
 //	Head           subject           producer   subject  last published
-//	DirectHead     who asked         producer   subject  last stored    First
-//	GetHeads       start of subject  who asks
+//	DirectHead     requester         producer   subject  last stored    First
+//	GetHeads       start of subject  requester
 //	ConsumerHello  store's reader    consumer                           Topics
 //	StoreHello     consumer          reader
 //

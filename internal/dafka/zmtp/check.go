@@ -1,7 +1,6 @@
 package zmtp
 
-// CheckEndpoint says what is wrong with an endpoint, before it is used:
-// [ErrEndpoint].
+// CheckEndpoint validates an endpoint without using it. Its errors wrap [ErrEndpoint].
 func CheckEndpoint(endpoint string) error {
 	_, _, err := splitEndpoint(endpoint)
 	return err

@@ -16,8 +16,8 @@ const (
 	commandReady     = "READY"
 )
 
-// Messages that subscribe and cancel, as peers of ZMTP 3.0 and every libzmq XSUB
-// send them: this byte, then the prefix.
+// First byte of a subscribe or cancel message, followed by the prefix. ZMTP 3.0 peers and every libzmq XSUB use
+// this form.
 const (
 	messageCancel    = 0
 	messageSubscribe = 1
@@ -35,7 +35,7 @@ func parseCommand(body []byte) (name string, rest []byte, err error) {
 	return commandName(body[1:n]), body[n:], nil
 }
 
-// commandName spares an allocation for the names that come often.
+// commandName avoids an allocation for common names.
 func commandName(b []byte) string {
 	switch string(b) {
 	case commandSubscribe:

@@ -15,16 +15,14 @@ import (
 // written in Z85 (RFC 32); see [Key.String] and [ParseKey].
 type Key [32]byte
 
-// Curve makes a socket speak CURVE, and nothing else. Who is server does not
-// depend on who binds.
+// Curve makes a socket require the CURVE mechanism. The server role is independent of which side binds.
 type Curve struct {
 	Server    bool
-	Secret    Key // Of this socket; GenerateKey makes one.
-	ServerKey Key // Client: the server's public key. Nobody else can answer.
+	Secret    Key // This socket's secret key; see GenerateKey.
+	ServerKey Key // For a client, the public key that authenticates the server.
 
-	// Authenticate is asked by a server whether a client may come; an error
-	// refuses it. Nil admits every client that knows the server's public key. It is
-	// called by the connection's goroutine.
+	// Authenticate is called by a server, on the connection's goroutine, to authorize a client. An error rejects
+	// the client. If it is nil, any client that knows the server's public key is accepted.
 	Authenticate func(client Key, remote net.Addr) error
 }
 
@@ -43,8 +41,8 @@ func (k Key) Public() (public Key) {
 	return public
 }
 
-// Names and sizes of RFC 26. A short nonce is a counter behind a prefix of 16
-// bytes, a long one is random behind a prefix of 8.
+// Names and sizes from RFC 26. A short nonce is a counter after a 16-byte prefix; a long nonce is random bytes
+// after an 8-byte prefix.
 const (
 	curveHello    = "HELLO"
 	curveWelcome  = "WELCOME"
@@ -79,7 +77,7 @@ func counted(prefix string, n uint64) *[24]byte {
 	return &nonce
 }
 
-// random returns a nonce that ends in 16 bytes of chance; they are also sent.
+// random returns a nonce that ends in 16 random bytes, which are sent to the peer.
 func random(prefix string) *[24]byte {
 	var nonce [24]byte
 	copy(nonce[:8], prefix)
@@ -103,23 +101,22 @@ func (c *Curve) mechanism(metadata []byte, remote net.Addr) mechanism {
 	return &curveClient{curve: c, metadata: metadata, public: public, secret: secret}
 }
 
-// errBox is a box that does not open: a wrong key, or tampering.
+// errBox reports a decryption failure, caused by a wrong key or tampering.
 func errBox(command string) error {
 	return fmt.Errorf("%w: the box of %s does not open", ErrMalformed, command)
 }
 
-// errStep is a command that is not due, or has a wrong size.
+// errStep reports a command that is out of order or has the wrong size.
 func errStep(command string, size int) error {
 	return fmt.Errorf("%w: %.20q of %d bytes in a CURVE handshake", ErrMalformed, command, size)
 }
 
-// curveClient is the client's side: HELLO, then INITIATE. Its keys are those of
-// one connection.
+// curveClient is the client side of the handshake, which sends HELLO and then INITIATE. Its keys are ephemeral.
 type curveClient struct {
 	curve          *Curve
 	metadata       []byte
 	public, secret Key
-	shared         *[32]byte // Of both connection keys, after WELCOME.
+	shared         *[32]byte // Derived from both ephemeral keys after WELCOME.
 }
 
 func (c *curveClient) first() []byte {
@@ -179,17 +176,17 @@ func (c *curveClient) ready(rest []byte) (*agreement, error) {
 	return &agreement{socketType: socketType, key: &c.curve.ServerKey, cipher: session}, nil
 }
 
-// curveServer is the server's side: WELCOME, then READY. Between the two it would
-// need to keep nothing but the cookie's key; we keep what we have, since the
-// connection is there anyhow and bounded in time.
+// curveServer is the server side of the handshake, which sends WELCOME and then READY. The protocol only requires
+// it to keep the cookie key between the two. It keeps all state, because the connection exists anyway and the
+// handshake has a timeout.
 type curveServer struct {
 	curve          *Curve
 	metadata       []byte
 	remote         net.Addr
 	public, secret Key
-	client         Key // Of this connection, from HELLO.
+	client         Key // The client's ephemeral key, from HELLO.
 	cookie         []byte
-	hello          uint64 // Its nonce; INITIATE's has to be larger.
+	hello          uint64 // HELLO's nonce; INITIATE's must be larger.
 }
 
 func (s *curveServer) first() []byte { return nil }
@@ -223,8 +220,7 @@ func (s *curveServer) welcome(hello []byte) ([]byte, error) {
 	return box.Seal(reply, content, n, (*[32]byte)(&s.client), (*[32]byte)(&s.curve.Secret)), nil
 }
 
-// bake makes the cookie. Its key is forgotten at once: the cookie comes back as
-// it was, or not at all.
+// bake creates the cookie. Its key is discarded, because the returned cookie is only compared with the original.
 func (s *curveServer) bake() []byte {
 	var key [32]byte
 	_, _ = rand.Read(key[:])
@@ -233,7 +229,7 @@ func (s *curveServer) bake() []byte {
 	return secretbox.Seal(n[8:], secrets, n, &key)
 }
 
-// admit opens an INITIATE, checks the vouch and asks whether the client may come.
+// admit decrypts an INITIATE, verifies the vouch and authorizes the client.
 func (s *curveServer) admit(initiate []byte) ([]byte, *agreement, error) {
 	if string(initiate[:cookieSize]) != string(s.cookie) {
 		return nil, nil, fmt.Errorf("%w: another cookie in INITIATE", ErrMalformed)
@@ -266,7 +262,7 @@ func (s *curveServer) admit(initiate []byte) ([]byte, *agreement, error) {
 	return reply, &agreement{socketType: socketType, key: &client, cipher: session}, nil
 }
 
-// checkVouch makes sure that who holds the permanent key opened this connection.
+// checkVouch verifies that the holder of the permanent key opened this connection.
 func (s *curveServer) checkVouch(client Key, vouch []byte) error {
 	plain, ok := box.Open(nil, vouch[longNonce:], received(nonceVouch, vouch[:longNonce]), (*[32]byte)(&client), (*[32]byte)(&s.secret))
 	public := s.curve.Secret.Public()
@@ -283,8 +279,8 @@ type curveSession struct {
 	shared       [32]byte
 	sent, got    uint64   // Counters of the last nonces.
 	ours, theirs [24]byte // The nonces: a prefix, and space for the counter.
-	plain        []byte   // What was sealed last, to be used again.
-	opened       []byte   // What was opened last.
+	plain        []byte   // Reusable buffer for encryption.
+	opened       []byte   // Reusable buffer for decryption.
 }
 
 func newCurveSession(shared *[32]byte, ours, theirs string) *curveSession {

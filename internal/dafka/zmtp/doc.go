@@ -1,34 +1,29 @@
-// Package zmtp speaks ZMTP 3.1, the protocol of ZeroMQ (RFC 23 and 37), over
-// TCP: the sockets PUB, SUB, XPUB and XSUB with the mechanisms NULL and CURVE
-// (RFC 26). It knows frames, subscriptions and connections, and behaves as
-// libzmq 4.3 does where the RFC leaves a choice. It must never know what is in
-// a message.
+// Package zmtp implements ZMTP 3.1, the ZeroMQ protocol (RFC 23 and 37), over TCP. It provides PUB, SUB, XPUB and
+// XSUB sockets with the NULL and CURVE (RFC 26) mechanisms. It handles frames, subscriptions and connections, and
+// follows libzmq 4.3 where the RFC leaves a choice. It must not interpret message contents.
 //
-// # What is promised
+// # Guarantees
 //
-//   - Messages from one connection come in their order. Publish and subscribe
-//     promise no more: a message for a peer whose queue is full is dropped whole,
-//     for that peer, and counted.
-//   - A socket that has connected dials for ever, and sends all subscriptions anew
-//     on each connection.
-//   - One bad peer never disturbs others: what it costs is its own connection, its
-//     own bounded queue, and its turn in the socket's bounded inbox.
-//   - Memory grows with what has arrived, never with what a length claims.
+//   - Messages from one connection arrive in order. Delivery is not guaranteed: if a peer's queue is full, the
+//     whole message is dropped for that peer and counted.
+//   - A connecting socket redials indefinitely and resends all subscriptions on each connection.
+//   - A misbehaving peer does not affect others. It consumes only its own connection, its own bounded queue, and
+//     its turn in the socket's bounded inbox.
+//   - Memory grows with the bytes received, never with a claimed length.
 //
-// # Who runs what
+// # Goroutines
 //
-// A listener has one goroutine that accepts, a connected endpoint one that dials.
-// Each connection has two: the reader (accepted connections have one of their own,
-// dialled ones use the dialler's) shakes hands, cuts frames and hands [Batch]es to
-// the socket's inbox; the writer sends what its queue holds, as much as there is
-// with one system call. [Socket.Send] finds the peers and copies small frames to
-// their queues; it never waits. All of them have ended when [Socket.Close] returns.
+// Each listener has an accepting goroutine, and each connected endpoint a dialing one. Each connection has a reader
+// and a writer. The reader performs the handshake, parses frames and passes [Batch]es to the socket's inbox; on a
+// dialed connection it runs on the dialing goroutine. The writer sends queued data, as much as possible per system
+// call. [Socket.Send] finds the subscribers and copies small frames to their queues without blocking. All
+// goroutines have exited when [Socket.Close] returns.
 //
 //	Send ─→ subscriptions ─→ queue of each peer ─→ writer ─→ TCP
 //	TCP ─→ reader ─→ batch ─→ filter ─→ inbox ─→ Receive
 //
 // # Locks
 //
-// Socket.mu first, then the lock of one or more queues, or of the filter, or of
-// the inbox. Nobody holds one while waiting for a socket or for another goroutine.
+// Socket.mu is taken first, then the locks of one or more queues, or the filter's, or the inbox's. No lock is held
+// while waiting for the network or for another goroutine.
 package zmtp

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// ErrEndpoint is the answer to an endpoint that is not understood or not known.
+// ErrEndpoint reports an invalid or unknown endpoint.
 var ErrEndpoint = errors.New("bad endpoint")
 
-// splitEndpoint cuts tcp://HOST:PORT; IPv6 addresses stand in brackets.
+// splitEndpoint parses tcp://HOST:PORT. IPv6 addresses must be in brackets.
 func splitEndpoint(endpoint string) (host, port string, err error) {
 	address, ok := strings.CutPrefix(endpoint, "tcp://")
 	if !ok {
@@ -33,9 +33,9 @@ func splitEndpoint(endpoint string) (host, port string, err error) {
 	return host, port, nil
 }
 
-// Bind listens on an endpoint: tcp://127.0.0.1:5556, tcp://[::1]:5556, tcp://*:5556
-// for all addresses of the machine, IPv6 included. Port 0 or * is any that is
-// free. It returns the endpoint with the port in use, which Unbind wants.
+// Bind listens on an endpoint such as tcp://127.0.0.1:5556, tcp://[::1]:5556, or tcp://*:5556 for all addresses
+// including IPv6. Port 0 or * picks a free port. It returns the endpoint with the actual port, which is the
+// argument for Unbind.
 func (s *Socket) Bind(endpoint string) (actual string, err error) {
 	host, port, err := splitEndpoint(endpoint)
 	if err != nil {
@@ -77,8 +77,8 @@ func (s *Socket) Unbind(actual string) error {
 	return l.Close()
 }
 
-// accept runs until the listener is closed. Other errors, such as too many open
-// files, pass: it waits a little and goes on.
+// accept runs until the listener is closed. It treats other errors, such as too many open files, as transient and
+// retries after a pause.
 func (s *Socket) accept(l net.Listener) {
 	const pause = 50 * time.Millisecond
 	for {
@@ -107,13 +107,12 @@ func (s *Socket) isClosed() bool {
 // connector is one endpoint that the socket is to be connected to.
 type connector struct {
 	cancel context.CancelFunc
-	again  chan struct{} // Has something when it is to be dialled at once.
+	again  chan struct{} // Signaled to redial immediately.
 }
 
-// Connect makes the socket dial endpoint in the background, again and again until
-// Disconnect: also when there is nobody yet, and when a connection ends. An
-// endpoint that is connected already stays as it is; one that waits to be dialled
-// again does not wait any longer.
+// Connect dials endpoint in the background and redials after every failure or disconnection until Disconnect. If
+// the endpoint is already connected, Connect does nothing. If it is in reconnect backoff, it is redialed
+// immediately.
 func (s *Socket) Connect(endpoint string) error {
 	host, port, err := splitEndpoint(endpoint)
 	if err != nil {
@@ -145,9 +144,8 @@ func (c *connector) hurry() {
 	}
 }
 
-// Disconnect takes back a Connect. A publisher sends what is queued first, for up
-// to Linger, in the background; a subscriber receives nothing more from there but
-// what is received already.
+// Disconnect undoes Connect. A publisher first sends its queue in the background, for up to Linger. A subscriber
+// delivers only the messages it has already received.
 func (s *Socket) Disconnect(endpoint string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,12 +6,12 @@ import (
 	"fmt"
 )
 
-// ErrMalformed is what a peer gets its connection closed for.
+// ErrMalformed reports a protocol violation, which closes the peer's connection.
 var ErrMalformed = errors.New("malformed")
 
 // Flags of a frame (RFC 37, "Framing").
 const (
-	flagMore    = 1 << 0 // The message goes on with the next frame.
+	flagMore    = 1 << 0 // Another frame of the message follows.
 	flagLong    = 1 << 1 // The size takes eight bytes, not one.
 	flagCommand = 1 << 2
 
@@ -19,8 +19,7 @@ const (
 	maxHeader  = 1 + 8
 )
 
-// frame is one frame as it came. Its body lasts until the reader's next frame,
-// unless it is owned.
+// frame is a received frame. Unless it is owned, its body is valid only until the reader's next frame.
 type frame struct {
 	flags byte
 	body  []byte
@@ -43,8 +42,7 @@ func appendFrame(dst []byte, flags byte, body []byte) []byte {
 	return append(appendHeader(dst, flags, len(body)), body...)
 }
 
-// parseHeader reads a frame's header. n is its length, 0 if it is not yet here
-// as a whole.
+// parseHeader parses a frame header. n is the header's length, or 0 if it is incomplete.
 func parseHeader(b []byte, limit int) (flags byte, size, n int, err error) {
 	if len(b) == 0 {
 		return 0, 0, 0, nil

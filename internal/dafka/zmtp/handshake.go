@@ -21,11 +21,10 @@ const (
 	versionMinor = 1
 )
 
-// errNotAllowed is why a connection is refused that broke no rule.
+// errNotAllowed rejects a connection that did not violate the protocol.
 var errNotAllowed = errors.New("not allowed")
 
-// refusal is an errNotAllowed that the peer is told: its reason goes out in an
-// ERROR.
+// refusal is an errNotAllowed whose reason is sent to the peer in an ERROR command.
 type refusal struct {
 	reason string
 	error
@@ -35,9 +34,9 @@ func (r *refusal) Unwrap() error { return r.error }
 
 const (
 	reasonSocketType = "Incompatible socket type"
-	reasonNotAllowed = "400" // As libzmq's authenticators (RFC 27) say it.
+	reasonNotAllowed = "400" // The status that libzmq's authenticators use (RFC 27).
 
-	// farewell is how long a refused peer may take to read why.
+	// farewell is how long a rejected peer has to read the reason.
 	farewell = time.Second
 )
 
@@ -54,8 +53,7 @@ func appendGreeting(dst []byte, mechanism string, server bool) []byte {
 	return dst
 }
 
-// checkSignature finds peers that speak something else, ZMTP 1 and 2 among them,
-// before a whole greeting is waited for.
+// checkSignature detects other protocols, including ZMTP 1 and 2, without waiting for a whole greeting.
 func checkSignature(b []byte) error {
 	if b[0] != 0xff || b[signatureSize-1] != 0x7f {
 		return fmt.Errorf("%w: a greeting that begins with % x", ErrMalformed, b)
@@ -70,7 +68,7 @@ func parseGreeting(b []byte) (minor byte, mechanism string, err error) {
 		return 0, "", fmt.Errorf("%w: ZMTP %d.%d, at least 3.0 is spoken here", ErrMalformed, major, minor)
 	}
 	if major > versionMajor {
-		minor = versionMinor // It has to speak our version.
+		minor = versionMinor // A newer peer must downgrade to this version.
 	}
 	name := b[mechanismOffset-signatureSize:][:mechanismSize]
 	return minor, string(bytes.TrimRight(name, "\x00")), nil
@@ -78,17 +76,17 @@ func parseGreeting(b []byte) (minor byte, mechanism string, err error) {
 
 // mechanism is one side of a handshake. Commands are those of its RFC.
 type mechanism interface {
-	// first is the command that this side begins with, nil if it waits.
+	// first returns this side's opening command, or nil if the peer starts.
 	first() []byte
-	// handle takes the peer's next command. The reply, if any, is sent before
-	// the handshake's end, which comes with a result.
+	// handle processes the peer's next command. A non-nil end completes the handshake; the reply, if any, is sent
+	// first.
 	handle(name string, rest []byte) (reply []byte, end *agreement, err error)
 }
 
-// agreement is what a handshake has found out.
+// agreement is the result of a handshake.
 type agreement struct {
 	socketType string
-	key        *Key   // The peer's, if CURVE proved it.
+	key        *Key   // The peer's key, if authenticated by CURVE.
 	cipher     cipher // Nil: none.
 }
 
@@ -99,7 +97,7 @@ type cipher interface {
 	open(body []byte) (frame, error)
 }
 
-// null is the mechanism NULL: both sides say READY.
+// null is the NULL mechanism, in which both sides send READY.
 type null struct{ metadata []byte }
 
 func (n null) first() []byte { return appendCommand(nil, commandReady, n.metadata) }
@@ -116,8 +114,7 @@ func (n null) handle(name string, rest []byte) ([]byte, *agreement, error) {
 // 257 bytes and metadata.
 const maxHandshakeCommand = 8 << 10
 
-// greet is what the peer's queue begins with. All 64 bytes go out at once: some
-// peers send theirs only after they have seen ours.
+// greet queues the greeting. All 64 bytes are sent at once, because some peers send theirs only after receiving it.
 func (p *Peer) greet() {
 	name, server := "NULL", false
 	if c := p.socket.options.Curve; c != nil {
@@ -126,7 +123,7 @@ func (p *Peer) greet() {
 	p.queue.raw(appendGreeting(nil, name, server))
 }
 
-// shakeHands takes a connection to where messages may pass.
+// shakeHands performs the handshake.
 func (p *Peer) shakeHands() error {
 	end := time.Now().Add(p.socket.options.HandshakeTimeout)
 	if err := p.conn.SetReadDeadline(end); err != nil {
@@ -213,8 +210,7 @@ func (p *Peer) agree(m mechanism) (*agreement, error) {
 	}
 }
 
-// refuse tells the peer why it is not let in, if err says so, and waits until it
-// has hung up, for a moment.
+// refuse sends the peer the reason for its rejection, if err has one, and waits briefly for it to disconnect.
 func (p *Peer) refuse(err error) {
 	var r *refusal
 	if !errors.As(err, &r) {
@@ -227,7 +223,7 @@ func (p *Peer) refuse(err error) {
 	}
 }
 
-// peerError is what an ERROR command says: a reason with its length.
+// peerError converts an ERROR command, a length-prefixed reason, to an error.
 func peerError(rest []byte) error {
 	if len(rest) == 0 || len(rest) < 1+int(rest[0]) {
 		return fmt.Errorf("%w: the peer ended it without a reason", errNotAllowed)

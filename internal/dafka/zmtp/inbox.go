@@ -6,9 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// inbox is the socket's queue of received batches. Readers wait while it is
-// full, and with them TCP. Whoever waits longest goes first, so that a peer that
-// sends much does not shut others out.
+// inbox is the socket's queue of received batches. Readers block while it is full, which applies TCP backpressure.
+// They are woken in FIFO order, so that a busy peer cannot starve the others.
 type inbox struct {
 	mu       sync.Mutex
 	filled   sync.Cond // For receivers.
@@ -29,7 +28,7 @@ func newInbox(maxMessages, maxBytes int) *inbox {
 	return i
 }
 
-// weigh is what a batch counts for. Every message costs its descriptors, too.
+// weigh returns a batch's cost against the limits, including per-message overhead.
 func weigh(b *Batch) (messages, bytes int) {
 	n := len(b.Messages) + len(b.Subscriptions)
 	return n, b.bytes + 64*n
@@ -45,7 +44,7 @@ func (i *inbox) put(b *Batch, cut *atomic.Bool) bool {
 		i.emptied.Wait()
 	}
 	if i.closed || cut.Load() {
-		i.emptied.Signal() // The call may have been for somebody who can still use it.
+		i.emptied.Signal() // Pass on a wakeup that another reader may need.
 		return false
 	}
 	i.batches = append(i.batches, b)
@@ -95,7 +94,7 @@ func (i *inbox) get(ctx context.Context) (*Batch, error) {
 
 func (i *inbox) empty() bool { return i.first == len(i.batches) }
 
-// wake makes all who wait look again.
+// wake wakes all waiters to recheck their conditions.
 func (i *inbox) wake() {
 	i.mu.Lock()
 	defer i.mu.Unlock()

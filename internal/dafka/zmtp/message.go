@@ -9,16 +9,15 @@ import (
 // is what prefixes are compared with.
 type Message [][]byte
 
-// Subscription is what a subscriber asked an XPUB for. Every SUBSCRIBE and CANCEL
-// of every connection is told, in their order; when a connection ends each prefix
-// that it still had is told once, as cancelled.
+// Subscription is a subscription event on an XPUB. Every SUBSCRIBE and CANCEL of every connection is reported, in
+// order. When a connection ends, each of its remaining prefixes is reported once as cancelled.
 type Subscription struct {
 	Prefix    []byte
-	Subscribe bool // Or cancel.
-	Count     int  // How often this connection now subscribes to Prefix: 1 the first time, 0 when nothing is left.
+	Subscribe bool // False for a cancel.
+	Count     int  // This connection's reference count for Prefix after the event.
 }
 
-// A batch is handed over once it has this much, or nothing more is there to read.
+// A batch is delivered when it reaches these limits or there is nothing more to read.
 const (
 	maxBatchMessages = 256
 	maxBatchBytes    = 64 << 10
@@ -28,21 +27,19 @@ const (
 // of its own, into which it is read.
 const ownFrame = 8 << 10
 
-// Batch is what was received from one peer in one go: up to 256 messages, or the
-// subscriptions of an XPUB. It belongs to the receiver, who calls Release when
-// nothing of it is in use any more; a batch that is not released is left to the
-// garbage collector. Small frames of a batch share memory: who keeps one for long
-// should copy it.
+// Batch holds up to 256 messages, or XPUB subscriptions, received together from one peer. The receiver owns it and
+// calls Release when done; an unreleased batch is garbage collected. Small frames share memory, so copy a frame to
+// keep it for long.
 type Batch struct {
 	From          *Peer
 	Messages      []Message
 	Subscriptions []Subscription
 
-	arena  []byte   // What small frames and prefixes point into; older arrays where it had to grow.
-	frames [][]byte // Frames of Messages, then those of the message that is not yet complete.
-	open   int      // Index in frames of the latter.
-	bytes  int      // Of all frames.
-	ahead  int      // Bytes that are read and not looked at yet.
+	arena  []byte   // Backs small frames and prefixes; replaced when it must grow.
+	frames [][]byte // Frames of Messages, then those of the incomplete message.
+	open   int      // Index in frames of the incomplete message.
+	bytes  int      // Total size of frames.
+	ahead  int      // Bytes read but not yet parsed.
 }
 
 var batches = sync.Pool{New: func() any { return new(Batch) }}
@@ -73,12 +70,12 @@ func (b *Batch) add(f frame) {
 	}
 }
 
-// keep copies p to where it lives as long as the batch.
+// keep returns a copy of p that lives as long as the batch.
 func (b *Batch) keep(p []byte) []byte {
 	if len(p) > ownFrame {
 		return bytes.Clone(p)
 	}
-	if cap(b.arena)-len(b.arena) < len(p) { // What points into the old one keeps it.
+	if cap(b.arena)-len(b.arena) < len(p) { // Earlier frames keep the old arena alive.
 		b.arena = make([]byte, 0, max(len(p), min(max(len(p)+b.ahead, 2*cap(b.arena)), maxBatchBytes)))
 	}
 	start := len(b.arena)
@@ -122,7 +119,7 @@ func newBatch(from *Peer) *Batch {
 	return b
 }
 
-// expect makes space for so many messages in a batch that never had one.
+// expect preallocates space for messages in a batch that has never been used.
 func (b *Batch) expect(messages int) {
 	if b.Messages == nil && messages > 0 {
 		b.Messages = make([]Message, 0, messages)

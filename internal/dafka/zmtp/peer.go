@@ -9,34 +9,33 @@ import (
 	"time"
 )
 
-// Peer is one connection. Another connection, also one of the same endpoint, is
-// another Peer.
+// Peer is one connection. A reconnection to the same endpoint is a new Peer.
 type Peer struct {
 	socket   *Socket
 	endpoint string
 	remote   net.Addr
 	conn     net.Conn
 	queue    *queue
-	cut      atomic.Bool // Nothing more of it is delivered.
+	cut      atomic.Bool // Set to stop delivery from this peer.
 
-	// Of the reader's goroutine.
+	// Owned by the reader goroutine.
 	in      reader
-	minor   byte // Of the peer's ZMTP version 3.
+	minor   byte // The peer's ZMTP 3 minor version.
 	cipher  cipher
-	batch   *Batch // Nil if nothing has come since the last one.
-	usual   int    // Messages of the last batch.
-	size    int    // Of the message that is not yet complete.
-	pending bool   // The message goes on.
+	batch   *Batch // Nil if nothing has arrived since the last delivery.
+	usual   int    // Message count of the last batch.
+	size    int    // Size of the incomplete message.
+	pending bool   // More frames of the message follow.
 
 	key *Key // Set before ready.
 
 	// Guarded by Socket.mu.
 	ready     bool           // The handshake is over.
-	sent      uint64         // Number of the last message that found this peer.
+	sent      uint64         // Number of the last message that matched this peer.
 	touched   bool           // Its queue is locked; see Socket.touched.
-	wants     map[string]int // How often it subscribes to each prefix.
+	wants     map[string]int // Subscription count per prefix.
 	wantsSize int
-	deadline  *time.Timer // Ends it after Disconnect.
+	deadline  *time.Timer // Closes the connection after Disconnect.
 }
 
 // Endpoint is what Connect was called with, or empty for an accepted connection.
@@ -45,7 +44,7 @@ func (p *Peer) Endpoint() string { return p.endpoint }
 // Remote is the address at the other end.
 func (p *Peer) Remote() net.Addr { return p.remote }
 
-// Key is the peer's public key that CURVE has proved, and nil without CURVE.
+// Key returns the peer's CURVE-authenticated public key, or nil without CURVE.
 func (p *Peer) Key() *Key { return p.key }
 
 // Queued is how many messages wait for this peer, or are being written.
@@ -84,7 +83,8 @@ func (s *Socket) serve(conn net.Conn, endpoint string) bool {
 	return ready
 }
 
-// admit makes a peer of a connection, nil if there is no place for it.
+// admit registers a connection as a peer. It returns nil if the connection is no longer wanted or MaxPeers is
+// reached.
 func (s *Socket) admit(conn net.Conn, endpoint string) *Peer {
 	p := &Peer{
 		socket: s, endpoint: endpoint, remote: conn.RemoteAddr(), conn: conn,
@@ -131,15 +131,13 @@ func (p *Peer) write() {
 		_ = p.conn.Close()
 		return
 	}
-	// All is written. The peer is told so, and reads on to that place; its own end
-	// of the connection ends the reader.
+	// Everything is written. Half-close so that the peer reads to the end; its own close then stops the reader.
 	if half, ok := p.conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		_ = p.conn.Close()
 	}
 }
 
-// finishLocked ends a connection: a publisher's when its queue is sent.
-// Socket.mu is held.
+// finishLocked closes a connection. A publisher sends its queue first. Socket.mu must be held.
 func (p *Peer) finishLocked() {
 	if p.ready && p.socket.options.Kind.publishes() {
 		p.queue.end()
@@ -222,11 +220,11 @@ func (p *Peer) handleCommand(body []byte) error {
 	case commandError:
 		return peerError(rest)
 	}
-	return nil // PONG, and what we do not know.
+	return nil // Ignore PONG and unknown commands.
 }
 
-// pong answers a PING, of which rest follows the name: a time to live in tenths
-// of a second, after which we are to give up on a silent peer, and a context.
+// pong responds to a PING. rest holds a TTL in tenths of a second, after which a silent peer is disconnected,
+// followed by a context.
 func (p *Peer) pong(rest []byte) error {
 	if len(rest) < 2 {
 		return fmt.Errorf("%w: a PING of %d bytes", ErrMalformed, len(rest))

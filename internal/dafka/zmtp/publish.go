@@ -11,27 +11,24 @@ const (
 	// maxRequest is the longest SUBSCRIBE or CANCEL, and any frame, that a
 	// publisher reads.
 	maxRequest = 64 << 10
-	// One connection may subscribe to prefixes of so many bytes, each of which
-	// costs its entries, too: some fifty thousand of usual length. All together
-	// may have more.
+	// Limits on subscription bytes per connection and per socket. Each prefix also costs subscriptionEntries, so a
+	// connection can have about fifty thousand of typical length.
 	maxSubscriptions    = 16 << 20
 	maxAllSubscriptions = 512 << 20
 	subscriptionEntries = 256
 
-	// sentAtOnce is how many messages are queued before writers and others who send
-	// get their turn.
+	// sentAtOnce is the number of messages queued before the locks are released for writers and other senders.
 	sentAtOnce = 256
 
-	// forgotten is how many of a connection's prefixes are cancelled under the
-	// lock at a time when it ends, so that senders need not wait for all.
+	// forgotten is the number of a closed connection's prefixes cancelled per lock acquisition, so that senders do
+	// not wait for all of them.
 	forgotten = 512
 )
 
-// Send queues a message for every peer that subscribes to a prefix of its first
-// frame, and returns for how many, and for how many not because their queues are
-// full. It never waits. Frames of more than MaxCopied bytes are not copied: nobody
-// may change them afterwards. A message without frames, and one of a subscriber,
-// is for nobody.
+// Send queues a message for every peer subscribed to a prefix of its first frame. It returns the number of peers it
+// was queued for and the number skipped because their queues were full. It never blocks. Frames longer than
+// MaxCopied are not copied and must not be modified afterwards. An empty message, or one sent on a subscriber
+// socket, goes to no peer.
 func (s *Socket) Send(frames ...[]byte) (peers, dropped int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -40,8 +37,8 @@ func (s *Socket) Send(frames ...[]byte) (peers, dropped int) {
 	return peers, dropped
 }
 
-// SendBatch sends messages as Send does, for less than a Send of each. The slice
-// may be used again, and its frames up to MaxCopied bytes. The counts are sums.
+// SendBatch is like Send for each message, but cheaper. The caller may reuse the slice and any frames of up to
+// MaxCopied bytes. The counts are totals.
 func (s *Socket) SendBatch(messages []Message) (peers, dropped int) {
 	for some := range slices.Chunk(messages, sentAtOnce) {
 		p, d := s.sendSome(some)
@@ -63,10 +60,9 @@ func (s *Socket) sendSome(messages []Message) (peers, dropped int) {
 	return peers, dropped
 }
 
-// SendWait sends messages as SendBatch does, but where that would drop one it
-// waits until every peer that wants it has space. It returns how many messages it
-// has sent; the rest for the context's cause, or because the socket is closed.
-// One peer that does not read holds up the caller, and nobody else.
+// SendWait is like SendBatch, but instead of dropping a message it blocks until every matching peer has space. It
+// returns the number of messages sent and, if it stopped early, the context's cause or [ErrClosed]. A peer that
+// does not read blocks only the caller.
 func (s *Socket) SendWait(ctx context.Context, messages []Message) (done int, err error) {
 	for done < len(messages) {
 		n, full, err := s.sendFitting(messages[done:min(len(messages), done+sentAtOnce)])
@@ -126,7 +122,7 @@ func (s *Socket) sendLocked(m Message) (peers, dropped int) {
 	return peers, dropped
 }
 
-// sizeOf is at least what a message takes in a queue without encryption.
+// sizeOf returns an upper bound on a message's unencrypted size in a queue.
 func sizeOf(m Message) (size int) {
 	for _, f := range m {
 		size += maxHeader + len(f)
@@ -174,7 +170,7 @@ func (s *Socket) finishSendLocked(peers, dropped int) {
 	}
 }
 
-// attach makes a connection that has shaken hands one of the socket's peers.
+// attach activates a connection after its handshake.
 func (s *Socket) attach(p *Peer) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,8 +189,8 @@ func (s *Socket) attach(p *Peer) error {
 	return nil
 }
 
-// handleRequest takes a frame of a message that came to a publisher: old and some
-// new peers subscribe so. Other messages are for nobody.
+// handleRequest handles a message frame received by a publisher. Older peers, and some newer ones, subscribe with
+// messages. Other messages are ignored.
 func (p *Peer) handleRequest(f frame) error {
 	whole := !p.pending && !f.more()
 	p.pending = f.more()
@@ -204,7 +200,7 @@ func (p *Peer) handleRequest(f frame) error {
 	return p.subscribe(f.body[1:], f.body[0] == messageSubscribe)
 }
 
-// subscribe notes what the peer wants, or no longer wants.
+// subscribe applies a peer's subscribe or cancel request.
 func (p *Peer) subscribe(prefix []byte, on bool) error {
 	s := p.socket
 	s.mu.Lock()
@@ -217,8 +213,8 @@ func (p *Peer) subscribe(prefix []byte, on bool) error {
 	return nil
 }
 
-// countLocked returns how often p now subscribes to prefix, -1 if it cancelled
-// what it never asked for.
+// countLocked updates and returns p's subscription count for prefix. It returns -1 for a cancel without a
+// subscription.
 func (s *Socket) countLocked(p *Peer, prefix string, on bool) (count int, err error) {
 	count = p.wants[prefix]
 	switch {
@@ -264,8 +260,7 @@ func (s *Socket) removeLocked(p *Peer, prefix string) {
 	s.wantsSize -= len(prefix) + subscriptionEntries
 }
 
-// forget cancels all that a connection, which has ended, subscribed to. The owner
-// of an XPUB is told.
+// forget cancels all subscriptions of a closed connection. An XPUB reports them to its owner.
 func (s *Socket) forget(p *Peer) {
 	s.mu.Lock()
 	prefixes := slices.Sorted(maps.Keys(p.wants))

@@ -13,10 +13,10 @@ const MaxCopied = 4 << 10
 const (
 	// Small frames are gathered in chunks: one write takes many messages.
 	chunkBytes = 32 << 10
-	// One write takes up to that many bytes. What is being written still counts
-	// as queued, so less would keep senders from space that is nearly there.
+	// maxWrite is the target size of one write. Bytes being written still count as queued, so a larger write would
+	// keep senders from space that is about to be free.
 	maxWrite = 256 << 10
-	// Subscriptions are queued whatever the high-water mark, up to so many bytes.
+	// Subscriptions bypass the high-water mark, by up to maxControl bytes.
 	maxControl = 16 << 20
 )
 
@@ -25,7 +25,7 @@ var chunks = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
 // piece is a run of bytes in the order of the wire: a chunk, or one large frame.
 type piece struct {
 	data     []byte
-	messages int // That end in it.
+	messages int // Number of messages that end in this piece.
 	chunk    bool
 }
 
@@ -37,9 +37,9 @@ type queue struct {
 	first    int // Index of the oldest one.
 	messages int // Queued or being written.
 	bytes    int
-	ending   bool          // Takes nothing more; the writer ends when it is empty.
+	ending   bool          // Accepts no more data; the writer exits once it is empty.
 	aborted  bool          // The writer ends at once.
-	progress chan struct{} // Closed by the next change for the better, if anybody waits.
+	progress chan struct{} // If non-nil, closed when space is freed or the queue is aborted.
 
 	maxMessages int
 	maxBytes    int
@@ -73,16 +73,16 @@ func (q *queue) pushLocked(m Message, size int) bool {
 	return true
 }
 
-// fitsLocked reports whether there is space for a message. One always fits.
+// fitsLocked reports whether there is space for a message. An empty queue accepts any size.
 func (q *queue) fitsLocked(size int) bool {
 	return q.messages == 0 || q.messages < q.maxMessages && q.bytes+size <= q.maxBytes
 }
 
-// command queues a command, before the handshake's end in the clear. It returns
-// false if the peer lets too many of them wait.
+// command queues a command, unencrypted until the handshake ends. It returns false if too much is queued for the
+// peer.
 func (q *queue) command(body []byte) bool { return q.control(flagCommand, body) }
 
-// control queues what the high-water mark does not concern.
+// control queues a frame that is exempt from the high-water mark.
 func (q *queue) control(flags byte, body []byte) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -97,8 +97,8 @@ func (q *queue) control(flags byte, body []byte) bool {
 	return true
 }
 
-// lifeSign queues a PING or PONG, unless so much waits that the peer gets another
-// sign of life as soon as it reads; who does not read costs nothing more.
+// lifeSign queues a PING or PONG unless enough is already queued to show liveness once the peer reads. A peer that
+// does not read therefore costs no more memory.
 func (q *queue) lifeSign(body []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -115,7 +115,7 @@ func (q *queue) encrypt(s sealer) {
 	q.seal = s
 }
 
-// raw queues bytes that are no frame.
+// raw queues unframed bytes.
 func (q *queue) raw(b []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -186,7 +186,7 @@ func (q *queue) take(dst []piece) []piece {
 	return dst
 }
 
-// done takes back pieces that were written.
+// done releases pieces that were written.
 func (q *queue) done(pieces []piece) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -210,7 +210,7 @@ func (q *queue) advanceLocked() {
 	}
 }
 
-// end lets the writer finish what is there; abort does not.
+// end lets the writer drain the queue and exit; abort discards the queue.
 func (q *queue) end() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -227,8 +227,7 @@ func (q *queue) abort() {
 	q.advanceLocked()
 }
 
-// await waits until ready is true, which is asked with the lock held, or nothing
-// will ever be written.
+// await blocks until ready returns true or the queue is aborted. It calls ready with the lock held.
 func (q *queue) await(ctx context.Context, ready func() bool) error {
 	for {
 		q.mu.Lock()
@@ -269,7 +268,7 @@ func (q *queue) write(conn net.Conn) error {
 		for _, p := range pieces {
 			vector = append(vector, p.data)
 		}
-		unsent := vector // WriteTo moves its receiver along.
+		unsent := vector // WriteTo consumes its receiver.
 		if _, err := unsent.WriteTo(conn); err != nil {
 			return err
 		}

@@ -6,20 +6,19 @@ import (
 	"time"
 )
 
-// A connection's read buffer starts small, for the many that are quiet, and grows
-// when a read fills it.
+// A read buffer starts small, because most connections are quiet, and grows when a read fills it.
 const (
 	minBuffer = 4 << 10
 	maxBuffer = 64 << 10
 )
 
-// reader cuts frames out of a connection.
+// reader parses frames from a connection.
 type reader struct {
 	conn   net.Conn
 	buf    []byte
-	r, w   int           // What is in buf and not cut yet.
-	limit  int           // Of a frame's size.
-	idle   time.Duration // How long a read may take; 0: for ever.
+	r, w   int           // buf[r:w] is not parsed yet.
+	limit  int           // Maximum frame size.
+	idle   time.Duration // Read timeout; 0 means none.
 	before func()        // Called before a read, which may take long.
 }
 
@@ -45,7 +44,7 @@ func (r *reader) next() (frame, error) {
 	}
 }
 
-// full reads n bytes that are no frame. They last until the next call.
+// full reads n unframed bytes, which are valid until the next call.
 func (r *reader) full(n int) ([]byte, error) {
 	for r.w-r.r < n {
 		if err := r.fill(); err != nil {
@@ -74,8 +73,7 @@ func (r *reader) fill() error {
 	return err
 }
 
-// large reads a body of size bytes to memory of its own, which grows with what
-// has come.
+// large reads a body of size bytes into its own buffer, which grows as data arrives.
 func (r *reader) large(size int) ([]byte, error) {
 	body := append(make([]byte, 0, min(size, maxBuffer)), r.buf[r.r:r.w]...)
 	r.r = r.w
@@ -104,7 +102,7 @@ func (r *reader) read(p []byte) (int, error) {
 	}
 	n, err := r.conn.Read(p)
 	if n > 0 {
-		return n, nil // An error will come again.
+		return n, nil // The next read returns any error again.
 	}
 	return 0, err
 }

@@ -11,18 +11,17 @@ import (
 	"time"
 )
 
-// ErrClosed is the answer of a socket that is closed.
+// ErrClosed is returned by operations on a closed socket.
 var ErrClosed = errors.New("zmtp: the socket is closed")
 
-// ErrUnsent says that a peer did not read all that was for it before the end.
+// ErrUnsent reports messages that were still queued for a peer when the socket closed.
 var ErrUnsent = errors.New("not sent to all peers")
 
-// Kind is a socket type. Publishers send to who has subscribed; PUB and XPUB
-// connect to, and accept, SUB and XSUB.
+// Kind is a socket type. PUB and XPUB send to subscribers, and pair only with SUB and XSUB.
 type Kind int
 
-// The socket types. XPUB tells its owner what was subscribed to; an owner who does
-// not Receive that stops its readers in the end. XSUB differs from SUB in name only.
+// The socket types. XPUB reports subscriptions to its owner, who must Receive them or the socket's readers
+// eventually block. XSUB differs from SUB only in name.
 const (
 	Pub Kind = iota
 	Sub
@@ -46,7 +45,7 @@ func (k Kind) String() string {
 
 func (k Kind) publishes() bool { return k == Pub || k == XPub }
 
-// speaksTo reports whether a peer of that Socket-Type is the right company.
+// speaksTo reports whether a peer's Socket-Type is compatible with k.
 func (k Kind) speaksTo(socketType string) bool {
 	if k.publishes() {
 		return socketType == "SUB" || socketType == "XSUB"
@@ -54,19 +53,19 @@ func (k Kind) speaksTo(socketType string) bool {
 	return socketType == "PUB" || socketType == "XPUB"
 }
 
-// Options are what a socket is made with. The zero value of each has a default.
+// Options configures a socket. Zero values select the defaults.
 type Options struct {
 	Kind Kind
 
-	// SendHighWater is how many messages may wait for one peer, those that are
-	// being written included (1000), SendHighWaterBytes how many bytes of them
-	// (64 MiB; one message always fits). What comes then is dropped for that peer.
+	// SendHighWater limits each peer's queue in messages, including those being written (default 1000).
+	// SendHighWaterBytes limits it in bytes (default 64 MiB; one message always fits). Further messages are dropped
+	// for that peer.
 	SendHighWater      int
 	SendHighWaterBytes int
 
-	// ReceiveHighWater is how many messages wait for Receive (1000; one batch
-	// always fits), ReceiveHighWaterBytes how many bytes of them (64 MiB). Then
-	// reading stops, and TCP passes the pressure on.
+	// ReceiveHighWater limits the messages waiting for Receive (default 1000; one batch always fits).
+	// ReceiveHighWaterBytes limits their size (default 64 MiB). At either limit reading stops, which applies TCP
+	// backpressure.
 	ReceiveHighWater      int
 	ReceiveHighWaterBytes int
 
@@ -75,12 +74,12 @@ type Options struct {
 	Welcome    []byte // XPub: a message of one frame that every subscriber gets first, whatever it subscribes to.
 
 	HandshakeTimeout time.Duration // 30 s.
-	ReconnectMin     time.Duration // First pause before dialling again (100 ms). It doubles with each failure,
-	ReconnectMax     time.Duration // up to this one (5 s). Chance adds up to half of it.
+	ReconnectMin     time.Duration // Initial reconnect backoff (100 ms), doubled after each failure.
+	ReconnectMax     time.Duration // Maximum backoff (5 s). Jitter adds up to half.
 	Linger           time.Duration // How long Close and Disconnect let queues be sent (1 s; negative: not at all).
 	Heartbeat        Heartbeat
 
-	Curve *Curve // Nil: mechanism NULL, anybody may connect and read along.
+	Curve *Curve // Nil selects NULL: no authentication or encryption.
 
 	// Dial and Listen stand in for the network in tests.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
@@ -89,11 +88,11 @@ type Options struct {
 	Log *slog.Logger // Nil: nothing is logged. What peers can provoke is logged at Debug.
 }
 
-// Heartbeat asks silent peers whether they are there (RFC 37, PING).
+// Heartbeat configures PINGs that detect dead peers (RFC 37).
 type Heartbeat struct {
 	Interval time.Duration // Between two PINGs; 0: none are sent.
-	Timeout  time.Duration // A peer that is silent for an interval and this is cut off (Interval).
-	TTL      time.Duration // After what silence the peer should give up on us; 0: never. At most 6553.5 s.
+	Timeout  time.Duration // A peer silent for Interval plus Timeout is disconnected (default Interval).
+	TTL      time.Duration // Silence after which the peer should disconnect; 0: never. At most 6553.5 s.
 }
 
 const (
@@ -121,7 +120,7 @@ func (o *Options) setDefaults() {
 	or(&o.Linger, defaultLinger)
 	or(&o.Heartbeat.Timeout, o.Heartbeat.Interval)
 	if o.Dial == nil {
-		// An address that does not answer is tried anew before the kernel would.
+		// Retry an unresponsive address before the kernel's connect timeout.
 		o.Dial = (&net.Dialer{Timeout: dialTimeout}).DialContext
 	}
 	if o.Listen == nil {
@@ -151,14 +150,14 @@ type Socket struct {
 	closed        bool
 	listeners     map[string]net.Listener
 	connectors    map[string]*connector
-	peers         map[*Peer]struct{} // All connections, those that still shake hands included.
+	peers         map[*Peer]struct{} // All connections, including those still in the handshake.
 	accepted      int                // How many of them were accepted.
-	subscriptions trie[[]*Peer]      // Publishers: who wants what.
+	subscriptions trie[[]*Peer]      // Publishers: subscribed peers by prefix.
 	wantsSize     int                // Bytes of subscriptions, of all peers.
 	send          uint64             // Number of the message that is being sent; see Peer.sent.
-	matched       []*Peer            // Who wants it.
-	touched       []*Peer            // Whose queues are locked while it is sent.
-	wanted        map[string]int     // Subscribers: how often each prefix was asked for.
+	matched       []*Peer            // Peers that match that message.
+	touched       []*Peer            // Peers whose queues are locked during the send.
+	wanted        map[string]int     // Subscribers: subscription count per prefix.
 
 	filter struct {
 		sync.RWMutex
@@ -175,13 +174,12 @@ type Stats struct {
 	Sent      uint64 // Messages queued, once for each peer.
 	Dropped   uint64 // Messages not queued because a peer's queue was full, once for each peer.
 	Received  uint64 // Messages that passed the filter.
-	Filtered  uint64 // Messages that nobody here subscribes to (any more).
-	Malformed uint64 // Connections closed because their peer broke the protocol, or has none in common.
-	Refused   uint64 // Connections closed because there were MaxPeers.
+	Filtered  uint64 // Messages that matched no current subscription.
+	Malformed uint64 // Connections closed for a protocol violation or an incompatible peer.
+	Refused   uint64 // Connections closed because MaxPeers was reached.
 }
 
-// New makes a socket that is neither bound nor connected. Options are not
-// looked at again after it.
+// New returns a socket that is neither bound nor connected. It copies options.
 func New(options Options) *Socket {
 	options.setDefaults()
 	return &Socket{
@@ -195,7 +193,7 @@ func New(options Options) *Socket {
 	}
 }
 
-// Stats returns what the socket has counted.
+// Stats returns the socket's counters.
 func (s *Socket) Stats() Stats {
 	c := &s.counts
 	return Stats{
@@ -204,7 +202,7 @@ func (s *Socket) Stats() Stats {
 	}
 }
 
-// Peers returns the connections that have shaken hands, in no order.
+// Peers returns the connections that have completed the handshake, in no particular order.
 func (s *Socket) Peers() []*Peer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -235,10 +233,9 @@ func (s *Socket) Flush(ctx context.Context) error {
 	return nil
 }
 
-// Close ends the socket: nothing is accepted, dialled or received any more.
-// Queues are sent for as long as Linger and the context allow, and publishers wait
-// that long for their peers to have read everything. An error tells what was lost.
-// All goroutines have ended when it returns.
+// Close stops accepting, dialing and receiving. It sends queued messages for as long as Linger and the context
+// allow, and a publisher waits that long for its peers to read everything. It returns an error if messages were
+// lost. All goroutines have exited when it returns.
 func (s *Socket) Close(ctx context.Context) error {
 	s.shut()
 	s.inbox.close()
@@ -263,7 +260,7 @@ func (s *Socket) Close(ctx context.Context) error {
 	return nil
 }
 
-// shut closes what makes new connections, and lets those that are there end.
+// shut closes the listeners and connectors, and starts closing the connections.
 func (s *Socket) shut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

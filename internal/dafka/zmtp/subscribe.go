@@ -6,9 +6,8 @@ import "fmt"
 // descriptor, also an empty one.
 const maxFrames = 4096
 
-// Subscribe asks all publishers, those of today and tomorrow, for the messages
-// whose first frame begins with prefix; the empty prefix is all. It counts: as many
-// Unsubscribe take it back.
+// Subscribe requests messages whose first frame starts with prefix from all current and future publishers. The
+// empty prefix matches everything. Subscriptions are reference-counted, so each needs its own Unsubscribe.
 func (s *Socket) Subscribe(prefix []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -32,8 +31,7 @@ func (s *Socket) Subscribe(prefix []byte) error {
 // maxPrefix leaves space for the command's name in a frame that publishers take.
 const maxPrefix = maxRequest - 64
 
-// Unsubscribe takes back one Subscribe; what was never asked for is an error.
-// Messages that are received already still come.
+// Unsubscribe undoes one Subscribe, and fails if there is none. Messages already received are still delivered.
 func (s *Socket) Unsubscribe(prefix []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,12 +50,12 @@ func (s *Socket) Unsubscribe(prefix []byte) error {
 	return nil
 }
 
-// requestLocked tells all publishers. One that lets too much wait is cut off, and
-// hears everything anew if it was connected to.
+// requestLocked sends a subscribe or cancel to all publishers. One with too much queued is disconnected; if it was
+// dialed, it gets all subscriptions again on reconnect.
 func (s *Socket) requestLocked(prefix string, on bool) {
 	for p := range s.peers {
 		if !p.ready {
-			continue // Will hear everything when it is.
+			continue // attach sends all subscriptions after the handshake.
 		}
 		if err := p.request(prefix, on); err != nil {
 			s.log.Debug("cannot send subscription to publisher, closing the connection", "peer", p.String(), "err", err)
@@ -107,8 +105,7 @@ func (p *Peer) handleMessage(f frame) error {
 	return nil
 }
 
-// deliver hands over what has come, but for a message that is not yet complete,
-// and waits until there is space for it.
+// deliver passes the complete messages received so far to the inbox, blocking until it has space.
 func (p *Peer) deliver() {
 	b := p.batch
 	if b == nil || b.empty() {
@@ -132,8 +129,8 @@ func (p *Peer) deliver() {
 	s.counts.received.Add(uint64(n))
 }
 
-// sift takes out of a batch what nobody subscribes to. Publishers may send it:
-// while a CANCEL is on its way, and the welcome message in any case.
+// sift removes messages that match no subscription. Publishers can send these while a CANCEL is in flight, and
+// always send the welcome message.
 func (s *Socket) sift(b *Batch) {
 	s.filter.RLock()
 	defer s.filter.RUnlock()

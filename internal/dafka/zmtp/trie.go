@@ -6,17 +6,15 @@ import (
 	"strings"
 )
 
-// trie maps prefixes to values, and finds the values of all prefixes of a topic
-// in time that grows with the topic, however many prefixes there are and however
-// cleverly a stranger chose them. Runs of bytes without a branch are one node.
-// The zero trie is empty.
+// trie is a radix tree that maps prefixes to values. Finding all prefixes of a topic takes time proportional to the
+// topic's length, regardless of how many prefixes there are or how an attacker chose them. The zero trie is empty.
 type trie[T any] struct{ root node[T] }
 
 type node[T any] struct {
 	label    string // The bytes between the parent and here; empty for the root.
 	firsts   []byte // The first byte of each child's label.
 	children []*node[T]
-	used     bool // Somebody asked for exactly this prefix.
+	used     bool // This exact prefix is in the trie.
 	value    T
 }
 
@@ -52,7 +50,7 @@ func (t *trie[T]) matches(topic []byte) bool {
 	return false
 }
 
-// at returns the place of prefix, which is in use from then on.
+// at returns a pointer to the value for prefix, inserting it if needed.
 func (t *trie[T]) at(prefix string) *T {
 	n := &t.root
 	for prefix != "" {
@@ -74,15 +72,14 @@ func (t *trie[T]) at(prefix string) *T {
 	return &n.value
 }
 
-// split puts a node in the place of n that has the first size bytes of its
-// label, and n's old self below it.
+// split cuts n's label after size bytes and moves the rest of n into a new child.
 func (n *node[T]) split(size int) {
 	lower := *n
 	lower.label = n.label[size:]
 	*n = node[T]{label: n.label[:size], firsts: []byte{lower.label[0]}, children: []*node[T]{&lower}}
 }
 
-// common is how many bytes a and b begin with alike.
+// common returns the length of the common prefix of a and b.
 func common(a, b string) int {
 	i := 0
 	for i < len(a) && i < len(b) && a[i] == b[i] {
@@ -91,7 +88,7 @@ func common(a, b string) int {
 	return i
 }
 
-// get returns the place of prefix, nil if it is not in use.
+// get returns a pointer to the value for prefix, or nil if it is absent.
 func (t *trie[T]) get(prefix string) *T {
 	n := &t.root
 	for prefix != "" {
@@ -107,10 +104,10 @@ func (t *trie[T]) get(prefix string) *T {
 	return &n.value
 }
 
-// remove takes prefix out of use. Nodes that nothing needs any more go.
+// remove deletes prefix and prunes unused nodes.
 func (t *trie[T]) remove(prefix string) { t.root.remove(prefix) }
 
-// remove works below n, and reports whether n itself has become useless.
+// remove deletes prefix below n and reports whether n can be pruned.
 func (n *node[T]) remove(prefix string) bool {
 	if prefix == "" {
 		var zero T
@@ -127,7 +124,7 @@ func (n *node[T]) remove(prefix string) bool {
 	return !n.used && len(n.children) == 0
 }
 
-// join makes one node of n and its only child, if n is not in use itself.
+// join merges n with its only child if n holds no value.
 func (n *node[T]) join() {
 	if n.used || len(n.children) != 1 {
 		return

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// z85 are the digits of RFC 32: five of them are four bytes.
+// z85 is the alphabet of RFC 32. Five digits encode four bytes.
 const z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#"
 
 const keyText = 40 // Characters of a key.
