@@ -3,7 +3,7 @@
 // send and handles what is received. [Backlog] and [Desk] are shared by all kinds of store and do not depend on
 // where records are kept.
 //
-//	owner ──Publish──▶ publisher ─ ─ ─▶ whoever subscribes
+//	owner ──Publish──▶ publisher ─ ─ ─▶ subscribers
 //	owner ◀──Receive── inlets ◀─ ─ ─ ─ publishers of all peers
 //	                     ▲ connect, disconnect
 //	            Peers ───┘◀──beacons──▶ towers

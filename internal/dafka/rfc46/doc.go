@@ -9,7 +9,7 @@
 //	    │   ▼          FETCH     │ │ DIRECT-RECORD
 //	  Writer ◀─ ─ ─ ┐   ┌────────┘ │ DIRECT-HEAD
 //	   (store)     FETCH▼          │
-//	                Reader ────────┘            Peers: who is there, by beacons
+//	                Reader ────────┘            Peers: discovery by beacons
 //
 // A node that detects a missing record, from a sequence gap or a HEAD, sends a FETCH to the producer and to all
 // stores. Any node that has the record responds. Any message can be lost, because full queues drop messages.

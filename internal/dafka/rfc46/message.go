@@ -71,9 +71,8 @@ type Message struct {
 	Sequence uint64
 	// Count is how many records are wanted.
 	Count uint32
-	// First, if it is not 0, says that of the records asked for none before this
-	// one can be had any more. It is ours: eight bytes behind the last field,
-	// which C does not look at.
+	// First, if nonzero, reports that the requested records before it are no longer available. It is a Barnabas
+	// extension: eight bytes after the last field, which the C implementation ignores.
 	First  uint64
 	Topics Topics
 }

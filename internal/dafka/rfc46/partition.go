@@ -27,11 +27,11 @@ type Send struct {
 
 // cursor tracks a node's position in a partition and its fetch of missing records.
 //
-//	         something is missing           due: asked in vain, ask again
+//	         something is missing           due: no response, retry
 //	idle ─────────────────────────▶ fetching ───┐
-//	  ▲                              │  ▲       │ later and later
+//	  ▲                              │  ▲       │ with backoff
 //	  └──────────────────────────────┘  └───────┘
-//	   next has reached end, or maxTries in vain
+//	   next has reached end, or maxTries were unanswered
 type cursor struct {
 	Partition
 	subject, address []byte // Partition's fields as bytes, for messages.

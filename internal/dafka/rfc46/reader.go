@@ -36,8 +36,8 @@ func (r *Read) Message(sequence uint64) Message {
 
 // Reader is the half of a store that serves head requests and fetches.
 //
-//	GET-HEADS, CONSUMER-HELLO ──▶ questions for heads ──ServeHeads──▶ DIRECT-HEADs
-//	FETCH ──▶ questions for records ──Next──▶ Read ──Served──▶ … ──▶ DIRECT-HEAD, if there are more
+//	GET-HEADS, CONSUMER-HELLO ──▶ head requests ──ServeHeads──▶ DIRECT-HEADs
+//	FETCH ──▶ fetch requests ──Next──▶ Read ──Served──▶ … ──▶ DIRECT-HEAD, if there are more
 //
 // Outgoing messages accumulate until [Reader.Drain].
 type Reader struct {

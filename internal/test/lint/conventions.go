@@ -12,16 +12,16 @@ import (
 
 //lint:file-ignore SA1019 ast.Object is deprecated because composite literals deceive it; keys of literals are not written to, and go/types would cost seconds.
 
-// maxLines is where a file is asked for its second noun.
+// maxLines is the length above which a file must be split.
 const maxLines = 800
 
-// Names that say nothing about what a package knows.
+// emptyNames are package names that do not describe their contents.
 var emptyNames = []string{"util", "utils", "common", "helper", "helpers", "types", "base", "misc", "shared"}
 
-// Modules that belong to tests/go.mod: foreign clients and oracles.
+// foreign lists modules that belong in tests/go.mod: third-party clients and test oracles.
 var foreign = []string{"github.com/twmb/", "github.com/IBM/sarama", "github.com/stretchr/", "github.com/golang/mock", "go.uber.org/mock"}
 
-// todo is a promise; it has to name its issue.
+// A to-do comment must reference an issue.
 var (
 	todo      = regexp.MustCompile(`\b(TODO|FIXME|XXX)\b`)
 	todoIssue = regexp.MustCompile(`\bTODO\(#\d+\)`)
@@ -45,7 +45,7 @@ func checkPackages(t *Tree) (found []Finding) {
 	return found
 }
 
-// checkFiles checks what one file shows by itself.
+// checkFiles applies the rules that need only one file.
 func checkFiles(t *Tree) (found []Finding) {
 	for _, p := range t.Packages {
 		for _, f := range p.Files {
@@ -90,8 +90,7 @@ func checkTodo(f *File) (found []Finding) {
 // Methods whose meaning the standard library's interfaces define.
 var wellKnown = []string{"Error", "String", "Unwrap", "Is", "As"}
 
-// checkDeclarations asks exported names for a docstring and functions not to
-// be init.
+// checkDeclarations requires doc comments on exported names and forbids init functions.
 func checkDeclarations(f *File) (found []Finding) {
 	undocumented := func(id *ast.Ident) {
 		if id.IsExported() && f.AST.Name.Name != "main" {
@@ -143,11 +142,10 @@ func exportedReceiver(d *ast.FuncDecl) bool {
 	}
 }
 
-// checkVariables refuses package variables that change. What may stand at
-// package level is what is never written after its declaration (sentinels,
-// tables, compiled patterns), and sync.Pool, whose contents mean nothing.
-// Without types the rule sees assignments, increments, clear, delete, copy and
-// addresses taken, but not methods that change their receiver.
+// checkVariables rejects mutable package variables. It allows variables that are never written after their
+// declaration (sentinels, tables, compiled patterns), and sync.Pool, whose contents carry no state. Without type
+// information it detects assignments, increments, clear, delete, copy and address-taking, but not methods that
+// modify their receiver.
 func checkVariables(t *Tree) (found []Finding) {
 	for _, p := range t.Packages {
 		found = append(found, checkPackageVariables(p)...)
@@ -246,7 +244,7 @@ func written(n ast.Node) []ast.Expr {
 	return nil
 }
 
-// root is the variable that x.f[i].g begins with.
+// root returns the variable x of an expression such as x.f[i].g.
 func root(e ast.Expr) *ast.Ident {
 	for {
 		switch x := e.(type) {

@@ -1,8 +1,6 @@
-// Package lint holds the rules of the house that a program can check: which
-// package may import which, what machines must not touch, what has to be
-// documented. Its test reads every Go file of the root module and fails with a
-// line per finding.
+// Package lint enforces the project conventions that a program can check: import layering, determinism of state
+// machines, and required documentation. Its test reads every Go file of the root module and fails with one line per
+// finding.
 //
-// It knows syntax only, no types: a rule that needs more belongs in a vet
-// analyzer. It must never be imported.
+// It uses syntax only; a rule that needs types belongs in a vet analyzer. No other package may import it.
 package lint

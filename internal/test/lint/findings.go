@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Finding is one breach of one rule.
+// Finding is one violation of one rule.
 type Finding struct {
 	Rule  string
 	Place string // A directory, a file, or file:identifier.
-	Line  int    // 0: the whole; for the rule "long": its lines.
+	Line  int    // 0 for a whole file or package; the line count for rule "long".
 	What  string
 }
 
-// String gives the finding on one line, the way compilers do.
+// String formats the finding on one line, like a compiler error.
 func (f Finding) String() string {
 	file, id, _ := strings.Cut(f.Place, ":")
 	if f.Line > 0 {
@@ -37,8 +37,7 @@ func Check(t *Tree, floors Floors) []Finding {
 	return slices.Compact(found)
 }
 
-// Excuse takes out what exceptions.txt lets pass, and adds a finding for each
-// of its lines that excuses nothing.
+// Excuse removes the findings that exceptions.txt allows, and adds a finding for each exception that matches none.
 func Excuse(found []Finding, exceptions string) ([]Finding, error) {
 	for line := range strings.Lines(exceptions) {
 		words := strings.Fields(line)

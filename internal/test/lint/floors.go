@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// Floors says where each package lives.
+// Floors maps each package to its import layer.
 type Floors map[string]Place
 
 // Place is a package's line in floors.txt.
 type Place struct {
-	Height   int    // The number of lines below.
-	Name     string // The floor's name.
+	Height   int    // The number of layers below.
+	Name     string // The layer's name.
 	Machine  bool
 	TestOnly bool
 }
@@ -38,10 +38,9 @@ func ParseFloors(text string) (Floors, error) {
 	return floors, nil
 }
 
-// checkFloors refuses packages without a floor and imports of the same or a
-// higher floor. Tests may import their own floor too: the package they test,
-// and its neighbours as fixtures. Those in a package of their own (x_test) use x
-// as programs do, and may have a broker for it.
+// checkFloors rejects packages without a layer, and imports from the same or a higher layer. Tests may also import
+// their own layer: the package under test, and its siblings as fixtures. External tests (package x_test) use x as
+// applications do, and may start a broker.
 func checkFloors(t *Tree, floors Floors) (found []Finding) {
 	for dir, p := range t.Packages {
 		self, ok := floors[dir]
@@ -63,7 +62,7 @@ func checkImport(f *File, self Place, imported string, floors Floors) []Finding 
 	if !ok {
 		return nil
 	}
-	place := floors[to] // A package without a floor has been reported as such.
+	place := floors[to] // A package without a layer is reported separately.
 	switch {
 	case place.TestOnly && !f.Test && !self.TestOnly:
 		return []Finding{{"floors", f.Path, 0, "imports " + to + ", which only tests may"}}

@@ -7,8 +7,8 @@ import (
 
 const ranked = Module + "/internal/lib/lockorder"
 
-// checkLocks asks packages whose locks have ranks for the rank of each: a lock without one
-// could be taken in any order, and no test would see it.
+// checkLocks requires every lock to be ranked in packages that use lock ranks. An unranked lock could be taken in
+// any order without a test noticing.
 func checkLocks(t *Tree) (found []Finding) {
 	for _, p := range t.Packages {
 		var files []*File

@@ -8,24 +8,23 @@ import (
 	"strings"
 )
 
-// Packages that a machine may not import, with all below them but net/netip,
-// which only computes.
+// impure lists packages that a state machine must not import, including their subpackages. net/netip is exempt
+// because it does no I/O.
 var impure = []string{
 	"context", "crypto/rand", "io/ioutil", "log", "net", "os", "sync", "syscall", "testing", "golang.org/x/sys", "golang.org/x/term",
 }
 
-// Of these packages a machine may use only what is not listed; of math/rand
-// only what randomTypes has.
+// impureNames lists, by package, the names that a state machine must not use. For math/rand, see randomTypes.
 var impureNames = map[string][]string{
 	"time":    {"After", "AfterFunc", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until"},
 	"runtime": {"GC", "Gosched", "NumCPU", "NumGoroutine", "SetFinalizer"},
 }
 
-// What a machine may use of math/rand: a generator is an argument.
+// randomTypes lists what a state machine may use from math/rand. Its generator must be passed in.
 var randomTypes = []string{"Rand", "Source", "New", "NewPCG", "NewChaCha8", "NewZipf"}
 
-// checkMachines looks for clocks, goroutines, locks, devices and chance in
-// packages that must not have any. Tests of machines are free.
+// checkMachines looks for clocks, goroutines, locks, I/O and global randomness in state machine packages. Their
+// tests are exempt.
 func checkMachines(t *Tree, floors Floors) (found []Finding) {
 	for dir, p := range t.Packages {
 		if !floors[dir].Machine {
@@ -44,7 +43,7 @@ func checkMachine(f *File) (found []Finding) {
 	say := func(n ast.Node, format string, args ...any) {
 		found = append(found, Finding{"machine", f.Path, f.line(n), fmt.Sprintf(format, args...)})
 	}
-	names := map[string]string{} // What this file calls a package: its path.
+	names := map[string]string{} // Import paths by local package name.
 	for _, s := range f.AST.Imports {
 		p := strings.Trim(s.Path.Value, `"`)
 		for _, bad := range impure {
@@ -68,7 +67,7 @@ func checkMachine(f *File) (found []Finding) {
 			say(n, "selects")
 		case *ast.SelectorExpr:
 			x, ok := n.X.(*ast.Ident)
-			if !ok || x.Obj != nil { // An Obj: a local thing hides the package.
+			if !ok || x.Obj != nil { // A non-nil Obj is a local name that shadows the package.
 				return true
 			}
 			if p := names[x.Name]; banned(p, n.Sel.Name) {

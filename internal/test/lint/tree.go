@@ -63,7 +63,7 @@ func Load(root string) (*Tree, error) {
 	return t, err
 }
 
-// enter says whether a directory belongs to the module.
+// enter returns fs.SkipDir for a directory that is not part of the module.
 func enter(root, name string, d fs.DirEntry) error {
 	if name == root {
 		return nil

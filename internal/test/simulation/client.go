@@ -13,12 +13,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// promises are what clients were told, and what they still ask for.
+// promises is the model of what the broker has acknowledged and what clients still have in flight.
 type promises struct {
-	topics  map[model.TopicID]*topic // Made, and answered.
-	deleted map[model.TopicID]bool   // Deleted, and answered; or asked for.
+	topics  map[model.TopicID]*topic // Topics whose creation was acknowledged.
+	deleted map[model.TopicID]bool   // True if the deletion was acknowledged, false if only requested.
 	records map[place]string         // Acknowledged by acks=all.
-	values  int                      // Every value is another one.
+	values  int                      // Counter that makes each value unique.
 }
 
 type place struct {
@@ -32,14 +32,14 @@ type topic struct {
 	name      string
 	id        model.TopicID
 	owner     int
-	os        bool // durability=os: a power cut may take what was acknowledged.
-	retention bool // Its beginning may go.
+	os        bool // durability=os: a power cut may lose acknowledged records.
+	retention bool // Retention may delete its oldest records.
 	pid       int64
 	parts     []part
 }
 
-// part is what an idempotent producer knows of a partition. A batch that has no
-// answer yet is sent again, after a restart too, until it has one.
+// part is an idempotent producer's state for a partition. An unacknowledged batch is resent, across restarts too,
+// until it is acknowledged.
 type part struct {
 	sequence int32
 	pending  []string
@@ -61,8 +61,8 @@ func (p promises) clone() promises {
 	return c
 }
 
-// powerCut forgets what a power cut may take. A producer of such a topic cannot
-// go on where it was.
+// powerCut removes from the model the records that a power cut may lose. Producers of those topics cannot resume
+// their sequences.
 func (p promises) powerCut() {
 	for _, t := range p.topics {
 		if t.os {
@@ -75,14 +75,14 @@ func (p promises) powerCut() {
 	maps.DeleteFunc(p.records, func(at place, _ string) bool { return p.topics[at.topic] != nil && p.topics[at.topic].os })
 }
 
-// user is a client and the topics that are its own.
+// user is a client that works on its own topics.
 type user struct {
 	world  *World
 	conn   *conn.Conn
 	number int
 }
 
-// client makes topics, produces and deletes, and fills the disk for a while.
+// client creates and deletes topics, produces and deletes records, and temporarily fills the disk.
 func (w *World) client(n *host, number int) {
 	c := conn.New(only, conn.Options{Dial: n.dial})
 	defer c.Close()
@@ -108,7 +108,7 @@ func (w *World) client(n *host, number int) {
 	w.disk.SetCapacity(0)
 }
 
-// fill leaves the disk next to no space, and gives it back after a while.
+// fill leaves the disk almost full for a while.
 func (w *World) fill() {
 	u, err := w.disk.DiskUsage("/")
 	if err != nil {
@@ -119,7 +119,7 @@ func (w *World) fill() {
 	w.disk.SetCapacity(0)
 }
 
-// topics are those of this client that are not being deleted, in a fixed order.
+// topics returns this client's topics that are not being deleted, in a deterministic order.
 func (u *user) topics() []*topic {
 	w := u.world
 	w.mu.Lock()
@@ -140,7 +140,7 @@ func (u *user) create(ctx context.Context) {
 	q := wire.NewCreateTopicsRequest()
 	t := wire.Extend(&q.Topics)
 	x.parts = make([]part, 1+w.intN(6))
-	// Few names: a topic that is deleted is made again under its name.
+	// Use few names, so that deleted topics are recreated under the same name.
 	t.Name, t.NumPartitions, t.ReplicationFactor = fmt.Sprintf("t-%d-%d", u.number, w.intN(6)), int32(len(x.parts)), 1
 	set := func(key, value string) {
 		c := wire.Extend(&t.Configs)
@@ -179,7 +179,7 @@ func (u *user) create(ctx context.Context) {
 func (u *user) delete(ctx context.Context, x *topic) {
 	w := u.world
 	w.mu.Lock()
-	w.mu.promises.deleted[x.id] = false // Asked for: it may be there or not.
+	w.mu.promises.deleted[x.id] = false // Requested: the topic may or may not exist.
 	w.mu.Unlock()
 	q := wire.NewDeleteTopicsRequest()
 	wire.Extend(&q.Topics).TopicID = x.id
@@ -192,7 +192,7 @@ func (u *user) delete(ctx context.Context, x *topic) {
 	w.mu.Unlock()
 }
 
-// trim deletes the first records of each partition, as far as they are acknowledged.
+// trim sends DeleteRecords for a prefix of each partition's acknowledged records.
 func (u *user) trim(ctx context.Context, x *topic) {
 	q := wire.NewDeleteRecordsRequest()
 	q.TimeoutMs = 30_000
@@ -216,7 +216,7 @@ func (u *user) trim(ctx context.Context, x *topic) {
 	}
 }
 
-// trims draws up to where the records of each partition are to go.
+// trims picks a random DeleteRecords offset for each partition.
 func (w *World) trims(x *topic) []model.Offset {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -233,8 +233,8 @@ func (w *World) trims(x *topic) []model.Offset {
 	return to
 }
 
-// values returns what to send to a partition: again what has no answer, or
-// something new.
+// values returns the values to send to a partition: the unacknowledged batch if it can be resent, and otherwise new
+// ones.
 func (w *World) values(x *topic, index int) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -283,7 +283,7 @@ func (u *user) produce(ctx context.Context, x *topic) {
 	switch wire.ErrorCode(r.ErrorCode) {
 	case wire.None:
 	case wire.KafkaStorageError:
-		return // A full disk: it is sent again.
+		return // The disk is full; the batch will be resent.
 	default:
 		w.failLocked(fmt.Errorf("produce to %s-%d: %w", x.name, index, wire.ErrorCode(r.ErrorCode)))
 		return

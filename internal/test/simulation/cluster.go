@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Cluster is several brokers, a network between them, and clients. What clients were
-// told holds whatever happens to one node at a time, and to the network.
+// Cluster simulates several brokers, their network and clients. Everything acknowledged to clients must survive
+// network faults and the failure of one node at a time.
 type Cluster struct {
 	seed    uint64
 	rng     *rand.Rand
@@ -22,10 +22,10 @@ type Cluster struct {
 	nodes   []*node
 	writers []*writer
 	seeds   []string // Addresses of the brokers, which are the first of nodes.
-	voters  int      // How many nodes are to vote; 0 is all.
+	voters  int      // Expected number of voters; 0 means all nodes.
 }
 
-// NewCluster starts so many nodes that know each other.
+// NewCluster starts a cluster of size nodes.
 func NewCluster(seed uint64, size int, log slog.Handler) (*Cluster, error) {
 	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}
 	c.net.delay(time.Millisecond)
@@ -45,7 +45,7 @@ func NewCluster(seed uint64, size int, log slog.Handler) (*Cluster, error) {
 	return c, nil
 }
 
-// AddWriter makes a topic with three copies, for a client of its own.
+// AddWriter adds a client with its own topic, which has replication factor 3.
 func (c *Cluster) AddWriter(partitions int) error {
 	w := newWriter(c.net, len(c.writers), rand.New(rand.NewPCG(c.rng.Uint64(), 12)), c.seeds)
 	c.writers = append(c.writers, w)
@@ -59,7 +59,7 @@ func (c *Cluster) AddWriter(partitions int) error {
 	return w.create(partitions, configs)
 }
 
-// Work lets each client send and read until done is closed, and once more.
+// Work runs each client's workload until done is closed, for at least one iteration.
 func (c *Cluster) Work(done <-chan struct{}) error {
 	var working sync.WaitGroup
 	errs := make([]error, len(c.writers))
@@ -97,12 +97,11 @@ func (w *writer) work(done <-chan struct{}) error {
 	}
 }
 
-// healing is how long a cluster may take, once the faults are over, until all is in
-// sync again: sessions end, elections are held, logs are copied.
+// healing is how long a cluster may take to get back in sync after the faults end, allowing for session timeouts,
+// elections and replication.
 const healing = 2 * time.Minute
 
-// Settle returns when every node votes that is to, and says that all copies of all topics are in
-// sync.
+// Settle waits until the quorum has the expected voters and every broker reports a full ISR for every partition.
 func (c *Cluster) Settle() error {
 	began := time.Now()
 	for {
@@ -156,8 +155,8 @@ func isWhole(m *wire.MetadataResponse, nodes, partitions int) error {
 	return nil
 }
 
-// Finish holds a cluster without faults against what was promised, stops it, and
-// compares the disks.
+// Finish verifies a fault-free cluster against everything it acknowledged, stops it, and compares the replicas on
+// disk.
 func (c *Cluster) Finish() error {
 	for _, w := range c.writers {
 		for i := range w.parts {
@@ -175,7 +174,7 @@ func (c *Cluster) Finish() error {
 	return c.compare()
 }
 
-// readAll reads all that is owed.
+// readAll reads all acknowledged records.
 func (w *writer) readAll(index int) error {
 	s := &w.parts[index]
 	owed := s.owed
@@ -191,7 +190,7 @@ func (w *writer) readAll(index int) error {
 	return nil
 }
 
-// Stop ends everything.
+// Stop stops all clients and nodes.
 func (c *Cluster) Stop() error {
 	for _, w := range c.writers {
 		w.close()
@@ -207,7 +206,7 @@ func (c *Cluster) Stop() error {
 	return errors.Join(errs...)
 }
 
-// compare looks whether all copies hold the same bytes.
+// compare checks that all replicas of a partition hold the same bytes.
 func (c *Cluster) compare() error {
 	type copied struct{ at, log string }
 	first := map[string]copied{}

@@ -1,4 +1,3 @@
-// Package simulation runs whole brokers in virtual time, over in-memory
-// connections and a memory disk, crashes them, and holds what comes back
-// against a model of what was promised. It is for tests; nothing imports it.
+// Package simulation runs whole brokers in virtual time, with in-memory connections and disks. It crashes them and
+// checks the recovered state against a model of what was acknowledged. It is only for tests; nothing imports it.
 package simulation

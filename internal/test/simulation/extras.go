@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// commit has the writer's group keep how far it is with a partition.
+// commit commits the writer's offset in a partition for its consumer group.
 func (w *writer) commit(index int) error {
 	offset := w.parts[index].owed
 	err := w.askCoordinator(ofGroup, func(at string) error {
@@ -33,7 +33,7 @@ func (w *writer) commit(index int) error {
 	return nil
 }
 
-// checkCommitted looks whether the group knows the newest offset that was acknowledged.
+// checkCommitted checks that the group has the last acknowledged offset commit.
 func (w *writer) checkCommitted(index int) error {
 	if err := w.askCoordinator(ofGroup, func(at string) error { return w.checkCommittedAt(at, index) }); err != nil {
 		return fmt.Errorf("offset of %s-%d: %w", w.topic, index, err)
@@ -41,7 +41,7 @@ func (w *writer) checkCommitted(index int) error {
 	return nil
 }
 
-// checkCommittedAt asks one node for that, once.
+// checkCommittedAt makes that check against one node, without retries.
 func (w *writer) checkCommittedAt(at string, index int) error {
 	want := w.parts[index].committed
 	q := wire.NewOffsetFetchRequest()
@@ -70,7 +70,7 @@ const (
 	ofTransactions
 )
 
-// askCoordinator asks who coordinates the writer's group, or its transactions, wherever that is.
+// askCoordinator finds the writer's group or transaction coordinator and calls ask with its address, with retries.
 func (w *writer) askCoordinator(kind int8, ask func(at string) error) error {
 	return w.retry(func() error {
 		q := wire.NewFindCoordinatorRequest()
@@ -87,7 +87,7 @@ func (w *writer) askCoordinator(kind int8, ask func(at string) error) error {
 	})
 }
 
-// change makes another topic, or deletes one of those.
+// change creates an extra topic, deletes one, or changes the replication mode.
 func (w *writer) change() error {
 	if w.rng.IntN(4) == 0 {
 		return w.copyBy([]string{"isr", "chain"}[w.rng.IntN(2)])
@@ -119,13 +119,13 @@ func (w *writer) change() error {
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
-	if tries == 1 && time.Since(began) < time.Second { // Else a request that came late might make it once more: the writer's, or that of a node which sent it on.
+	if tries == 1 && time.Since(began) < time.Second { // Otherwise a delayed request, the writer's or a forwarded one, could recreate the topic.
 		w.removable = append(w.removable, name)
 	}
 	return nil
 }
 
-// copyBy has the copies of the topic get their records in another way.
+// copyBy sets the topic's replication.mode.
 func (w *writer) copyBy(mode string) error {
 	err := w.retry(func() error {
 		q := wire.NewIncrementalAlterConfigsRequest()
@@ -168,7 +168,8 @@ func (w *writer) remove(name string) error {
 	return nil
 }
 
-// checkOthers looks whether a node has those topics that are there, and no other.
+// checkOthers checks that a node's metadata has exactly the extra topics that should exist, and that every ISR is
+// full.
 func (w *writer) checkOthers(at string) error {
 	q := wire.NewMetadataRequest()
 	q.Topics, q.AllowAutoTopicCreation = nil, false

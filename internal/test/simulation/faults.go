@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Storm lets clients work while nodes end, one at a time, and ways are cut. All is
-// mended when it returns.
+// Storm runs the clients while nodes fail and the network is partitioned. Nodes fail one at a time, except for
+// occasional cluster-wide power cuts. All faults are healed when it returns.
 func (c *Cluster) Storm(ends int) error {
 	done := make(chan struct{})
 	var work, ended error
@@ -36,14 +36,14 @@ func (c *Cluster) Storm(ends int) error {
 	return errors.Join(ended, work)
 }
 
-// wait lets some time pass: often little.
+// wait sleeps for a random time, biased towards short ones.
 func (c *Cluster) wait(most time.Duration) { time.Sleep(draw(c.rng, most)) }
 
 func draw(rng *rand.Rand, most time.Duration) time.Duration {
 	return time.Duration(rng.Int64N(int64(most)>>rng.IntN(6)) + 1)
 }
 
-// end ends a node, and starts it again after a while.
+// end stops or crashes a node and restarts it after a while.
 func (c *Cluster) end(n *node, how ending) error {
 	if how == stop {
 		if err := n.stop(); err != nil {
@@ -53,7 +53,7 @@ func (c *Cluster) end(n *node, how ending) error {
 		n.crash(how, 1+c.rng.IntN(30))
 	}
 	c.wait(20 * time.Second)
-	for c.rng.IntN(4) == 0 { // While it starts.
+	for c.rng.IntN(4) == 0 { // Crash again during startup.
 		n.start(c.rng.Uint64())
 		n.crash(ending(c.rng.IntN(int(stop))), 1+c.rng.IntN(60))
 	}
@@ -61,7 +61,7 @@ func (c *Cluster) end(n *node, how ending) error {
 	return n.await()
 }
 
-// blackout ends all nodes at the same moment. What was acknowledged is synced.
+// blackout cuts the power to all nodes at once. Acknowledged records have been synced, so they must survive.
 func (c *Cluster) blackout() error {
 	for _, n := range c.nodes {
 		n.crash(powerCut, 0)
@@ -77,8 +77,7 @@ func (c *Cluster) blackout() error {
 	return errors.Join(errs...)
 }
 
-// disturb cuts ways between nodes, or slows all down, and mends it after a while, until
-// done is closed.
+// disturb injects temporary network partitions and latency until done is closed.
 func (c *Cluster) disturb(done <-chan struct{}) {
 	rng := rand.New(rand.NewPCG(c.seed, 13))
 	for {
@@ -105,7 +104,7 @@ func (c *Cluster) disturb(done <-chan struct{}) {
 	}
 }
 
-// cuts are ways that one cause cuts. Clients reach all nodes.
+// cuts returns the links that one random fault cuts. Clients can still reach all nodes.
 func (c *Cluster) cuts(rng *rand.Rand) (cuts []way) {
 	n, other := c.nodes[rng.IntN(len(c.nodes))].name, c.nodes[rng.IntN(len(c.nodes))].name
 	switch rng.IntN(6) {
@@ -128,7 +127,7 @@ func (c *Cluster) cuts(rng *rand.Rand) (cuts []way) {
 	return cuts
 }
 
-// leader is the node that leads a client's partition.
+// leader returns the leader of a client's partition.
 func (c *Cluster) leader(w *writer, index int) (n *node, err error) {
 	err = w.retry(func() error {
 		at, err := w.leader(index)
@@ -140,7 +139,7 @@ func (c *Cluster) leader(w *writer, index int) (n *node, err error) {
 	return n, err
 }
 
-// controller is the node that leads the quorum.
+// controller returns the active controller.
 func (c *Cluster) controller(w *writer) (n *node, err error) {
 	err = w.retry(func() error {
 		q, err := w.quorum()

@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// network connects hosts by address. A way that is cut holds bytes back until it is
-// mended, as TCP does; nobody is told.
+// network connects hosts by address. Like TCP, a cut link holds bytes back until it heals, without notifying either
+// side.
 type network struct {
 	mu struct {
 		sync.Mutex
 		rng   *rand.Rand
 		doors map[string]*door
-		cuts  map[way]chan struct{} // Closed when mended.
-		slow  time.Duration         // Bytes take up to so long.
+		cuts  map[way]chan struct{} // Closed when the link heals.
+		slow  time.Duration         // Maximum latency.
 	}
-	// tap, if it is there before the first host, sees all bytes.
+	// tap sees all bytes. It must be set before the first host is created.
 	tap func(way, []byte)
 }
 
-// way is from one host to another. One without a name is all hosts.
+// way is a one-directional link between hosts. An empty name matches all hosts.
 type way struct{ from, to string }
 
 func newNetwork(seed uint64) *network {
@@ -34,7 +34,7 @@ func newNetwork(seed uint64) *network {
 	return n
 }
 
-// cut lets nothing through, one way.
+// cut blocks a link in one direction.
 func (n *network) cut(w way) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -52,14 +52,14 @@ func (n *network) mend(w way) {
 	}
 }
 
-// delay makes all bytes take up to so long.
+// delay sets the maximum latency of all links.
 func (n *network) delay(most time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.slow = most
 }
 
-// pass returns when bytes have got through, or false when given up.
+// pass blocks until bytes have crossed a link. It returns false if givenUp is closed while the link is cut.
 func (n *network) pass(w way, givenUp <-chan struct{}) bool {
 	for {
 		cut, late := n.look(w)
@@ -75,7 +75,7 @@ func (n *network) pass(w way, givenUp <-chan struct{}) bool {
 	}
 }
 
-// look returns what is closed when a cut on the way is mended, or how long the way takes.
+// look returns a channel that is closed when the link heals or, if the link is not cut, its latency.
 func (n *network) look(w way) (cut chan struct{}, late time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -87,7 +87,7 @@ func (n *network) look(w way) (cut chan struct{}, late time.Duration) {
 	return nil, time.Duration(n.mu.rng.Int64N(int64(n.mu.slow) + 1))
 }
 
-// host is one life of a machine: it listens, and dials others.
+// host is the network stack of one incarnation of a machine.
 type host struct {
 	net  *network
 	name string
@@ -101,8 +101,8 @@ type host struct {
 
 func (n *network) host(name string) *host { return &host{net: n, name: name} }
 
-// end closes all that the host has open. A silent end is told to nobody until the next
-// life of the machine: call mend then.
+// end closes the host's listeners and connections. If silent is set, peers notice nothing until the machine's next
+// incarnation calls mend.
 func (h *host) end(silent bool) {
 	if silent {
 		h.net.cut(way{h.name, ""})
@@ -117,13 +117,13 @@ func (h *host) end(silent bool) {
 	}
 }
 
-// mend ends the silence after a silent end.
+// mend restores the links that a silent end cut.
 func (h *host) mend() {
 	h.net.mend(way{h.name, ""})
 	h.net.mend(way{"", h.name})
 }
 
-// own notes what the host has open. A host that has ended gets nothing more.
+// own registers c to be closed when the host ends. It returns false if the host has already ended.
 func (h *host) own(c interface{ Close() error }) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,7 +140,7 @@ func (h *host) isSilent() bool {
 	return h.mu.silent
 }
 
-// listen is what a broker listens with.
+// listen is the brokers' Listen function.
 func (h *host) listen(_, address string) (net.Listener, error) {
 	d := &door{host: h, address: address, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	if !h.own(d) {
@@ -155,7 +155,7 @@ func (h *host) listen(_, address string) (net.Listener, error) {
 	return d, nil
 }
 
-// dial is what brokers and clients dial with.
+// dial is the Dial function of brokers and clients.
 func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	to, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -188,7 +188,7 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	return near, nil
 }
 
-// carry brings what a host sends to another, its end too.
+// carry forwards one direction of a connection, including its close.
 func (h *host) carry(w way, from, to net.Conn) {
 	defer to.Close()
 	defer from.Close()

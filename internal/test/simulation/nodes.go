@@ -16,45 +16,46 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// node is a machine with a disk. It lives again and again, on what its last life left.
+// node is a machine with a disk. Each incarnation starts from the disk that the previous one left.
 type node struct {
 	name string
-	join string // Whom it joins; "" for the first, which founds the cluster.
+	join string // The cluster.join address; "" for the node that bootstraps the cluster.
 	net  *network
 	log  *slog.Logger
 	disk *vfs.Mem
 	life *life // Nil while it is down.
 	// options are further settings, key=value.
 	options []string
-	names   discovery.Resolver // Nil is the system's.
-	ahead   time.Duration      // What its clock is ahead by, from the next start on.
+	names   discovery.Resolver // Nil uses the system resolver.
+	ahead   time.Duration      // Clock skew, applied from the next start.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
 	fault atomic.Pointer[func(vfs.Op) error]
-	// ghosts are lives that ended by force, and go on into nowhere for a while.
+	// ghosts tracks crashed incarnations, which keep running for a while, cut off from the network and the node's
+	// disk.
 	ghosts sync.WaitGroup
 }
 
-// life is a broker from its start to its end.
+// life is one incarnation of a broker.
 type life struct {
 	host    *host
 	giveUp  chan struct{}
-	started chan struct{} // Closed when there is a broker, or err.
+	started chan struct{} // Closed when broker or err is set.
 	broker  *broker.Broker
 	err     error
 
 	mu struct {
 		sync.Mutex
 		rng   *rand.Rand
-		left  int // Durable operations until the end; 0 is none.
+		left  int // Durable operations until the crash; 0 means none is scheduled.
 		how   ending
-		ended chan struct{} // Closed when next is there.
+		ended chan struct{} // Closed when next is set.
 		next  *vfs.Mem
 	}
 }
 
 func (n *node) address() string { return n.name + ":9092" }
 
-// start begins a life, and does not wait until it serves.
+// start begins a new incarnation without waiting for it to serve.
 func (n *node) start(seed uint64) {
 	l := &life{host: n.net.host(n.name), giveUp: make(chan struct{}), started: make(chan struct{})}
 	l.mu.rng, l.mu.ended = rand.New(rand.NewPCG(seed, 10)), make(chan struct{})
@@ -105,7 +106,7 @@ func (n *node) await() error {
 	return nil
 }
 
-// count ends the life at the chosen operation.
+// count counts a durable operation and crashes the incarnation at the chosen one.
 func (l *life) count(disk *vfs.Mem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,8 +117,8 @@ func (l *life) count(disk *vfs.Mem) {
 	}
 }
 
-// endLocked takes the node off the network, and then keeps what is on its disk: all
-// that others were told is there.
+// endLocked takes the node off the network and then snapshots its disk, so that the snapshot reflects everything
+// the node has acknowledged.
 func (l *life) endLocked(disk *vfs.Mem) {
 	if l.mu.next != nil {
 		return
@@ -131,8 +132,7 @@ func (l *life) endLocked(disk *vfs.Mem) {
 	close(l.mu.ended)
 }
 
-// crash ends the life by force at one of its next durable operations, or after a while;
-// at once for 0.
+// crash crashes the node after the given number of durable operations or a timeout. For 0 it crashes immediately.
 func (n *node) crash(how ending, operations int) {
 	l := n.life
 	l.mu.Lock()
@@ -151,12 +151,12 @@ func (n *node) crash(how ending, operations int) {
 	close(l.giveUp)
 	n.ghosts.Go(func() {
 		if <-l.started; l.err == nil {
-			_ = l.broker.Stop() // Nobody hears it, and its disk is not looked at again.
+			_ = l.broker.Stop() // It is off the network, and its disk is discarded.
 		}
 	})
 }
 
-// stop ends the life as an administrator does.
+// stop shuts the node down cleanly.
 func (n *node) stop() error {
 	l := n.life
 	if l == nil {
@@ -179,7 +179,7 @@ func (n *node) stop() error {
 	return nil
 }
 
-// logs are the bytes of all logs of a node, by directory.
+// logs returns the bytes of each of the node's partition logs, by directory.
 func (n *node) logs() (map[string]string, error) {
 	all := map[string]string{}
 	dirs, err := n.disk.ReadDir("/data")

@@ -20,32 +20,32 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// World is one broker at a time, a few clients, and a disk. In each of its
-// lives the broker ends at a moment that the seed decides: by a power cut, by
-// kill -9, or by a clean stop. The next life begins on what that left.
+// World is a seeded simulation of one broker, a few clients and a disk. Each incarnation of the broker ends at a
+// point that the seed decides, by a power cut, kill -9 or a clean shutdown. The next one starts from the resulting
+// disk.
 type World struct {
-	// Log is told what the brokers find after the first end; nil is nobody.
+	// Log receives the broker's logs after the first incarnation; nil discards them.
 	Log slog.Handler
 
 	rng  *rand.Rand
 	disk *vfs.Mem
 	life int
-	// dirs are the data directories, snapshot how much metadata log is followed by a snapshot.
+	// dirs is log.dirs, and snapshot the metadata log bytes between snapshots.
 	dirs     string
 	snapshot int
 
 	mu struct {
 		sync.Mutex
-		rng      *rand.Rand // The clients'.
+		rng      *rand.Rand // The clients' random source.
 		promises promises
 		left     int64 // Durable operations until the end.
 		next     *vfs.Mem
-		owed     promises // What was promised when the end came.
-		wrong    error    // An answer that no client should get.
+		owed     promises // The model at the time of the crash.
+		wrong    error    // The first invalid response.
 	}
 }
 
-// ending is how a life ends.
+// ending is how an incarnation ends.
 type ending int
 
 const (
@@ -55,14 +55,13 @@ const (
 	endings
 )
 
-// Lives is how many lives a world has.
+// Lives is the number of incarnations in a simulation.
 const Lives = 5
 
-// long and short are how many durable operations a life has at most: a short one
-// ends while the broker starts, or soon after.
+// long and short are limits on an incarnation's durable operations. A short one ends during startup or soon after.
 const long, short = 500, 25
 
-// NewWorld returns the world of a seed.
+// NewWorld returns the simulation for a seed.
 func NewWorld(seed uint64) *World {
 	w := &World{disk: vfs.NewMem(), rng: rand.New(rand.NewPCG(seed, 7))}
 	w.mu.rng = rand.New(rand.NewPCG(seed, 8))
@@ -82,9 +81,8 @@ func (w *World) intN(n int) int {
 	return w.mu.rng.IntN(n)
 }
 
-// watch counts what makes things durable, and at the chosen one keeps what the
-// end would leave, with what had been promised. The broker itself goes on, into
-// nowhere.
+// watch counts durable operations. At the chosen one it snapshots the disk as a crash would leave it, along with
+// the model. The broker keeps running, but its later work is discarded.
 func (w *World) watch(how ending) func(vfs.Op) error {
 	return func(op vfs.Op) error {
 		if !op.Durable() {
@@ -132,8 +130,8 @@ func (w *World) boot(fs vfs.FS, n *host, log slog.Handler) (*broker.Broker, erro
 	return broker.Start(broker.Options{Config: cfg, FS: fs, Log: slog.New(log), Now: time.Now, Listen: n.listen})
 }
 
-// Run lets clients work, ends the broker, starts the next one on what is left,
-// and so on. It returns the first broken promise.
+// Run repeatedly runs the clients, ends the broker and restarts it on the resulting disk. It returns the first
+// violated guarantee.
 func (w *World) Run() error {
 	for w.life = range Lives {
 		how := ending(w.rng.IntN(int(endings)))
@@ -144,7 +142,7 @@ func (w *World) Run() error {
 	return w.verify(w.disk, w.mu.promises)
 }
 
-// live is one life, in which promises of the earlier ones are checked, too.
+// live runs one incarnation, which first verifies what earlier ones acknowledged.
 func (w *World) live(how ending) error {
 	w.mu.left, w.mu.next = 1+w.rng.Int64N([...]int64{long, short}[w.rng.IntN(2)]), nil
 	n := newNetwork(0).host(onlyHost)
@@ -177,13 +175,13 @@ func (w *World) live(how ending) error {
 	return nil
 }
 
-// loseSnapshots takes the newest snapshot of the producers of each partition away,
-// or its content: what people delete, or a disk has lost, must only cost time.
+// loseSnapshots deletes or empties each partition's newest producer snapshot. Losing one, to an operator or a disk
+// fault, must only cost recovery time.
 func (w *World) loseSnapshots() error {
 	for _, dir := range strings.Split(w.dirs, ",") {
 		logs, err := w.disk.ReadDir(dir)
 		if err != nil {
-			continue // The end came before there was one.
+			continue // The crash came before the directory was created.
 		}
 		for _, log := range logs {
 			if err := w.loseSnapshot(filepath.Join(dir, log.Name)); err != nil {
@@ -214,14 +212,14 @@ func (w *World) loseSnapshot(log string) error {
 	return vfs.WriteFile(w.disk, newest, nil)
 }
 
-// failLocked notes an answer that no client should get.
+// failLocked records the first invalid response.
 func (w *World) failLocked(err error) {
 	if w.mu.wrong == nil {
 		w.mu.wrong = err
 	}
 }
 
-// work lets the clients of this life do something.
+// work runs the clients of this incarnation.
 func (w *World) work(n *host) {
 	var clients sync.WaitGroup
 	for i := range 3 {
@@ -230,8 +228,7 @@ func (w *World) work(n *host) {
 	clients.Wait()
 }
 
-// verify starts a broker on a disk and asks it for everything that was
-// promised.
+// verify starts a broker on a disk and checks everything that was acknowledged.
 func (w *World) verify(disk *vfs.Mem, owed promises) error {
 	n := newNetwork(0).host(onlyHost)
 	log := w.Log
@@ -307,7 +304,7 @@ func checkRecords(ctx context.Context, c *conn.Conn, owed promises, there map[mo
 	return nil
 }
 
-// checkStart compares where a partition starts with what was deleted.
+// checkStart checks a partition's log start offset against the requested deletions.
 func checkStart(x *topic, index int32, start model.Offset) error {
 	switch {
 	case x == nil && start > 0:
@@ -336,7 +333,7 @@ func readAll(ctx context.Context, c *conn.Conn, id model.TopicID, index int32) (
 			return nil, 0, err
 		}
 		r := answer.(*wire.FetchResponse).Responses[0].Partitions[0]
-		if wire.ErrorCode(r.ErrorCode) == wire.OffsetOutOfRange { // Retention took its beginning.
+		if wire.ErrorCode(r.ErrorCode) == wire.OffsetOutOfRange { // The log start offset has advanced.
 			if start, err = earliest(ctx, c, id, index); err != nil || start <= next {
 				return nil, 0, errors.Join(err, wire.OffsetOutOfRange)
 			}
@@ -370,7 +367,7 @@ func readAll(ctx context.Context, c *conn.Conn, id model.TopicID, index int32) (
 	}
 }
 
-// earliest is where a partition starts.
+// earliest returns a partition's log start offset.
 func earliest(ctx context.Context, c *conn.Conn, id model.TopicID, index int32) (model.Offset, error) {
 	names := wire.NewMetadataRequest()
 	wire.Extend(&names.Topics).TopicID = id

@@ -28,25 +28,25 @@ type writer struct {
 	pid   int64
 	parts []stream
 	trims bool // Whether its work includes DeleteRecords.
-	// others are further topics, and whether they are there.
+	// others maps each extra topic to whether it should exist.
 	others    map[string]bool
-	removable []string // Those of them that nobody else may make again.
+	removable []string // Extra topics that no delayed request can recreate.
 }
 
-// stream is what a writer has sent to one partition, one batch after the other: an
-// unanswered one is sent again until it is answered. So the log holds just that.
+// stream is what a writer has sent to one partition. Batches are sent one at a time and retried until acknowledged,
+// so the log holds exactly these records.
 type stream struct {
 	sent []string
-	owed int // So many of them are acknowledged, or were read.
+	owed int // Number of records acknowledged or read.
 	// start is the highest offset before which the writer has asked to delete records, and deleted
 	// the highest before which they must never be served again.
 	start, deleted int
-	// committed is the offset that the writer's group was told last.
+	// committed is the last offset committed for the writer's group.
 	committed int
-	epoch     int32 // Of the newest leader that was heard of.
+	epoch     int32 // The highest leader epoch seen.
 }
 
-// patience is how long a client waits for one answer.
+// patience is the client's request timeout.
 const patience = 4 * time.Second
 
 func newWriter(n *network, number int, rng *rand.Rand, seeds []string) *writer {
@@ -61,7 +61,7 @@ func (w *writer) close() {
 	w.host.end(false)
 }
 
-// ask asks one node.
+// ask sends a request to one node.
 func (w *writer) ask(address string, q wire.Request) (wire.Response, error) {
 	c := w.conns[address]
 	if c == nil {
@@ -73,10 +73,10 @@ func (w *writer) ask(address string, q wire.Request) (wire.Response, error) {
 	return c.Do(ctx, q)
 }
 
-// anybody is the address of some node.
+// anybody returns the address of a random broker.
 func (w *writer) anybody() string { return w.seeds[w.rng.IntN(len(w.seeds))] }
 
-// create makes the topic, and gets a producer id.
+// create creates the topic and obtains a producer ID.
 func (w *writer) create(partitions int, configs map[string]string) error {
 	q := wire.NewCreateTopicsRequest()
 	q.TimeoutMs = 3000
@@ -124,10 +124,10 @@ func errorOf(code int16) error {
 	return nil
 }
 
-// wrong is an answer that no client should get.
+// wrong is an invalid response, which is never retried.
 type wrong struct{ error }
 
-// mayPass reports answers after which a client tries again.
+// mayPass reports whether err is retriable.
 func mayPass(err error) bool {
 	e, ok := errors.AsType[wire.ErrorCode](err)
 	if !ok {
@@ -141,7 +141,7 @@ func mayPass(err error) bool {
 	}, e)
 }
 
-// retries is how often a client tries before it has waited too long: no fault lasts so long.
+// retries is the client's retry limit, which outlasts any injected fault.
 const retries = 600
 
 func (w *writer) retry(try func() error) error {
@@ -157,7 +157,7 @@ func (w *writer) retry(try func() error) error {
 	}
 }
 
-// describe asks a node for the topic.
+// describe requests the topic's metadata from a node.
 func (w *writer) describe(address string) (*wire.MetadataResponse, error) {
 	q := wire.NewMetadataRequest()
 	q.AllowAutoTopicCreation = false
@@ -170,7 +170,7 @@ func (w *writer) describe(address string) (*wire.MetadataResponse, error) {
 	return m, errorOf(m.Topics[0].ErrorCode)
 }
 
-// quorum asks who keeps the metadata log.
+// quorum describes the metadata quorum.
 func (w *writer) quorum() (*wire.DescribeQuorumResponsePartitionData, error) {
 	q := wire.NewDescribeQuorumRequest()
 	t := wire.Extend(&q.Topics)
@@ -188,8 +188,8 @@ func (w *writer) quorum() (*wire.DescribeQuorumResponsePartitionData, error) {
 	return p, errorOf(p.ErrorCode)
 }
 
-// leader is where a partition is led, as some node has heard. Who has not heard of a
-// newer leader that this client knows is not believed, as Kafka's clients do it.
+// leader returns the address of a partition's leader according to a random broker. Like Kafka clients, it ignores
+// metadata with a stale leader epoch.
 func (w *writer) leader(index int) (string, error) {
 	m, err := w.describe(w.anybody())
 	if err != nil {
@@ -242,7 +242,7 @@ func (w *writer) produce(index int) error {
 	return nil
 }
 
-// send asks the leader of a partition once to take a batch.
+// send sends a batch to the partition's leader, without retries.
 func (w *writer) send(index int, batch []byte, transaction *string) (r wire.ProduceResponsePartitionProduceResponse, err error) {
 	at, err := w.leader(index)
 	if err != nil {
@@ -261,7 +261,7 @@ func (w *writer) send(index int, batch []byte, transaction *string) (r wire.Prod
 	return answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0], nil
 }
 
-// read reads a partition from some offset on. What was read once must stay.
+// read fetches a partition from an offset. Records that were read once must never be lost.
 func (w *writer) read(index, from int) error {
 	s := &w.parts[index]
 	err := w.retry(func() error {
@@ -280,13 +280,13 @@ func (w *writer) read(index, from int) error {
 	return nil
 }
 
-// Levels of isolation.
+// Isolation levels.
 const (
 	readUncommitted int8 = iota
 	readCommitted
 )
 
-// poll asks the leader of a partition once for records.
+// poll fetches from the partition's leader, without retries.
 func (w *writer) poll(index, from int, isolation int8) (r wire.FetchResponsePartitionData, err error) {
 	at, err := w.leader(index)
 	if err != nil {
@@ -306,7 +306,7 @@ func (w *writer) poll(index, from int, isolation int8) (r wire.FetchResponsePart
 	return r, errorOf(r.ErrorCode)
 }
 
-// compare holds records that were read from an offset on against what was sent.
+// compare checks the records fetched from an offset against those that were sent.
 func (s *stream) compare(records []byte, from int) error {
 	for len(records) > 0 {
 		b, rest, err := record.Next(records)
