@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 )
 
-// consumeFlags say what to read and how to show it.
+// consumeFlags select the records to read and their output format.
 type consumeFlags struct {
 	clientFlags
 	fromBeginning bool
@@ -77,7 +77,7 @@ JSON values are embedded as JSON.`,
 	return cmd
 }
 
-// add makes the flags of every command that prints records.
+// add registers the flags shared by all commands that print records.
 func (f *consumeFlags) add(cmd *cobra.Command, number int, numberHelp string) {
 	f.clientFlags.add(cmd)
 	flags := cmd.Flags()

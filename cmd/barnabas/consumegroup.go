@@ -16,21 +16,21 @@ type member struct {
 	*reading
 	reader *reader
 	group  string
-	unread error // Why what was printed last did not arrive.
-	// The consumer tells of partitions without an offset one by one. Their starts are looked up
-	// together, for the first of them, and kept until it tells of something else.
+	unread error // The error from the last write of output.
+	// The consumer reports partitions without a committed offset one at a time. Their start offsets are looked up
+	// together on the first report and cached until it reports something else.
 	lookedUp map[model.Partition]bool
 	choose   startChooser
 }
 
-// runGroup reads as a member until ctx ends, enough was read, or, without
-// --follow, all that there was is read.
+// runGroup consumes as a group member until ctx ends, the record limit is reached or, without --follow, all
+// existing records are read.
 func (f *consumeFlags) runGroup(d *reading) error {
-	end := leaveBeforePipe() // Who just dies keeps its partitions from the others.
+	end := leaveBeforePipe() // A member that dies without leaving blocks its partitions.
 	o := consume.Options{Group: f.group, Topics: d.topics, Isolation: consume.Isolation(f.level), Start: consume.Fail, CommitEvery: -1}
 	g := &member{reading: d, group: f.group, reader: &reader{Consumer: consume.New(d.m, o)}}
 	err := g.read()
-	// Who is interrupted still leaves.
+	// Leave the group even after an interrupt.
 	ctx, cancel := f.bounded(context.WithoutCancel(d.ctx))
 	defer cancel()
 	err = errors.Join(err, g.reader.Close(ctx))
@@ -38,7 +38,7 @@ func (f *consumeFlags) runGroup(d *reading) error {
 	return err
 }
 
-// read prints records until there is a reason to end. What was printed is committed.
+// read prints records until a stop condition is met, and commits the offsets of printed records.
 func (g *member) read() error {
 	left, waiting := g.flags.number, false
 	for {
@@ -69,12 +69,12 @@ func (g *member) read() error {
 			return g.reader.CommitRecords(g.ctx, records...)
 		}
 		left -= len(records)
-		if err := g.reader.Commit(g.ctx); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // Who has it now reads it again.
+		if err := g.reader.Commit(g.ctx); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // The new owner reads them again.
 			return err
 		}
 		_, _, belongs := g.reader.Membership()
 		switch mine := g.reader.Assignment(); {
-		case len(records) > 0 || !belongs: // Something may come at once.
+		case len(records) > 0 || !belongs: // More records may arrive immediately.
 		case len(mine) == 0:
 			if !waiting {
 				g.note("all partitions are assigned to other members of group %s: waiting for one", shown(g.group))
@@ -87,7 +87,7 @@ func (g *member) read() error {
 	}
 }
 
-// start finds where to begin a partition of which the group has no offset.
+// start finds the start offset of a partition without a committed offset.
 func (g *member) start(p model.Partition) error {
 	if !g.lookedUp[p] {
 		d := *g.reading
@@ -103,21 +103,21 @@ func (g *member) start(p model.Partition) error {
 		return err
 	}
 	err = g.reader.Seek(p, starts[p])
-	if errors.Is(err, consume.ErrNotAssigned) { // It went to somebody else meanwhile.
+	if errors.Is(err, consume.ErrNotAssigned) { // The partition was reassigned to another member.
 		return nil
 	}
 	return err
 }
 
-// unplaced are our partitions that have no position yet. Those without a leader are left out, or
-// the others would wait for them.
+// unplaced returns the assigned partitions that have no position yet. Leaderless ones are omitted so that they do
+// not delay the others.
 func (g *member) unplaced() (parts []model.Partition) {
 	ctx, cancel := g.flags.bounded(g.ctx)
 	defer cancel()
 	placed := g.reader.Positions()
 	for topic, indexes := range indexesByTopic(g.reader.Assignment()) {
 		t, err := g.m.Topic(ctx, topic)
-		if err != nil { // The consumer tells of it if it lasts.
+		if err != nil { // The consumer reports the error if it persists.
 			continue
 		}
 		for _, q := range t.Partitions {
@@ -146,8 +146,7 @@ func (g *member) atEnd(mine []model.Partition) bool {
 	})
 }
 
-// noteOthers says of which partitions nothing was printed because they are not
-// ours.
+// noteOthers reports the partitions that were not printed because they are assigned to other members.
 func (g *member) noteOthers(mine []model.Partition) {
 	var others []string
 	ours := setOf(mine)

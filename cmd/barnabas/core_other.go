@@ -2,5 +2,5 @@
 
 package main
 
-// forbidCore is for systems that write core files.
+// forbidCore does nothing on systems without core files.
 func forbidCore() {}

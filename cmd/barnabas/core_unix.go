@@ -8,12 +8,12 @@ import (
 	"syscall"
 )
 
-// forbidCore keeps keys, passwords and records out of core files. Linux does not heed the limit where cores go to a
-// program, so it is also told to leave all memory out. PR_SET_DUMPABLE would do both, but takes /proc/PID/fd and
-// /proc/PID/io from those who watch the broker.
+// forbidCore keeps keys, passwords and records out of core files. Linux ignores the limit when cores are piped to a
+// program, so the coredump filter also excludes all memory. PR_SET_DUMPABLE would do both, but hides /proc/PID/fd
+// and /proc/PID/io from monitoring tools.
 func forbidCore() {
-	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // Everybody may lower a limit.
+	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // Lowering a limit needs no privilege.
 	if runtime.GOOS == "linux" {
-		_ = os.WriteFile("/proc/self/coredump_filter", []byte("0"), 0) // Kernels without core files have none.
+		_ = os.WriteFile("/proc/self/coredump_filter", []byte("0"), 0) // Kernels without core dumps lack this file.
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/dafka"
 )
 
-// dafkaFlags are what all nodes of a mesh have: C's tools have the first four.
+// dafkaFlags are common to all nodes of a mesh. The C tools have the first four.
 type dafkaFlags struct {
 	configFile, pub, sub string
 	verbose              bool
@@ -40,7 +40,7 @@ between them (Dafka, ZeroMQ's RFC 46). It interoperates with unmodified nodes of
 	return cmd
 }
 
-// add adds the flags. what is whom --pub and --sub are about.
+// add registers the flags. pub and sub describe --pub and --sub.
 func (f *dafkaFlags) add(cmd *cobra.Command, pub, sub string) {
 	flags := cmd.Flags()
 	flags.StringVarP(&f.configFile, "config", "c", "", "configuration file in ZPL, as in the C implementation")
@@ -50,13 +50,13 @@ func (f *dafkaFlags) add(cmd *cobra.Command, pub, sub string) {
 	flags.StringArrayVarP(&f.options, "option", "o", nil, "a setting as key=value, such as producer/min_acks=2; may be repeated")
 }
 
-// addNode adds the flags of a node that is no tower.
+// addNode registers the flags of nodes other than towers.
 func (f *dafkaFlags) addNode(cmd *cobra.Command) {
 	f.add(cmd, "publish endpoints of the towers (their --pub), comma-separated (default tcp://127.0.0.1:5557)",
 		"subscribe endpoints of the towers (their --sub), comma-separated (default tcp://127.0.0.1:5556)")
 }
 
-// load reads the file and the flags, which win.
+// load reads the configuration file and the flags, which take precedence.
 func (f *dafkaFlags) load(cmd *cobra.Command, pub, sub string) (*dafka.Config, error) {
 	c := dafka.DefaultConfig()
 	if f.configFile != "" {
@@ -95,7 +95,7 @@ func (f *dafkaFlags) loadNode(cmd *cobra.Command) (*dafka.Config, error) {
 	return f.load(cmd, "beacon/pub_address", "beacon/sub_address")
 }
 
-// log says everything with --verbose, and otherwise what should not happen.
+// log returns a logger that logs everything with --verbose, and otherwise only problems.
 func (f *dafkaFlags) log(cmd *cobra.Command, verbose bool) *slog.Logger {
 	level := slog.LevelWarn
 	if f.verbose || verbose {
@@ -119,7 +119,7 @@ the keys can neither read nor write. The C implementation does not support encry
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]string{"public_key": public, "secret_key": secret})
 			}
-			// Z85 has quotes of neither kind.
+			// Z85 contains no quote characters.
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "curve\n    public_key = \"%s\"\n    secret_key = \"%s\"\n", public, secret)
 			return err
 		},
@@ -128,8 +128,7 @@ the keys can neither read nor write. The C implementation does not support encry
 	return cmd
 }
 
-// untilStopped is a context that ends when the user, or the system, says so.
-// That is how a node ends: it is no error.
+// untilStopped waits for a stop signal and then calls close. That is a normal shutdown, not an error.
 func untilStopped(cmd *cobra.Command, close func(context.Context) error) error {
 	<-cmd.Context().Done()
 	return close(context.Background())
@@ -143,8 +142,7 @@ func openInput(cmd *cobra.Command, name string) (io.ReadCloser, error) {
 	return os.Open(name)
 }
 
-// interruptible reads in until ctx ends, also where nothing comes: from somebody
-// who types, and now wants to leave.
+// interruptible wraps in so that a blocked read, for example from a terminal, returns when ctx ends.
 func interruptible(ctx context.Context, in io.Reader) io.Reader {
 	read, write := io.Pipe()
 	go func() {
@@ -155,8 +153,7 @@ func interruptible(ctx context.Context, in io.Reader) io.Reader {
 	return read
 }
 
-// whyEnded is the first of the errors that says more than that the user has
-// ended it.
+// whyEnded returns err unless it only reports that the user canceled the command.
 func whyEnded(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return context.Canceled

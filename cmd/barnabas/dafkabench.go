@@ -86,7 +86,7 @@ func (f *dafkaBenchFlags) run(cmd *cobra.Command, kind string) error {
 	return err
 }
 
-// startAlone starts a tower and a store, which c leads to.
+// startAlone starts a tower and a store, and points c at them.
 func (f *dafkaBenchFlags) startAlone(cmd *cobra.Command, c *dafka.Config) (end func() error, err error) {
 	dir, err := os.MkdirTemp(f.dir, "barnabas-dafka-bench-*")
 	if err != nil {
@@ -112,7 +112,7 @@ const benchTopic = "$BENCH"
 
 // publish publishes all records, once the mesh is there.
 func (f *dafkaBenchFlags) publish(ctx context.Context, p *dafka.Producer) error {
-	content := make([]byte, f.size) // Shared: nobody changes it.
+	content := make([]byte, f.size) // Shared and never modified.
 	for i := range content {
 		content[i] = byte(i * 7919 >> 3)
 	}

@@ -85,13 +85,12 @@ func (f *dafkaConsumeFlags) run(cmd *cobra.Command, topics []string) error {
 	}
 	err = f.print(cmd.Context(), consumer, cmd.OutOrStdout())
 	if err != nil && cmd.Context().Err() == nil {
-		return err // Close would keep a position behind what could not be printed.
+		return err // Close would save a position past the records that were not printed.
 	}
 	return whyEnded(cmd.Context(), errors.Join(err, consumer.Close(context.Background())))
 }
 
-// print prints records until there were enough. What is printed is flushed
-// before it waits for more.
+// print prints records up to the limit. It flushes the output before it waits for more.
 func (f *dafkaConsumeFlags) print(ctx context.Context, c *dafka.Consumer, to io.Writer) error {
 	out := bufio.NewWriter(to)
 	for printed := 0; f.number == 0 || printed < f.number; {

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// figure is a metric of a node without brokers.
+// figure is a metric of a brokerless node.
 type figure struct {
-	name, kind, help string // Without dafka_ before it.
+	name, kind, help string // The name omits the dafka_ prefix.
 	value            float64
 }
 
@@ -21,11 +21,11 @@ func (f *dafkaFlags) addHTTP(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.http, "http", "", "HOST:PORT for /metrics, /live and /ready")
 }
 
-// pages are the running pages; nil are none.
+// pages is the HTTP server. A nil value means that none is running.
 type pages struct{ server *http.Server }
 
-// serveHTTP serves metrics, if that is asked for. Whoever answers is live; missing
-// says what it is not ready for want of, or nothing.
+// serveHTTP serves metrics if configured. Any response means that the node is live. missing returns what the node
+// needs to become ready, or "".
 func (f *dafkaFlags) serveHTTP(missing func() string, figures func() []figure) (*pages, error) {
 	if f.http == "" {
 		return nil, nil
@@ -60,12 +60,12 @@ func (p *pages) close() {
 	}
 }
 
-// isOpen reports an endpoint that other machines reach, too.
+// isOpen reports whether other machines can reach an endpoint.
 func isOpen(endpoint string) bool {
 	host, _, err := net.SplitHostPort(strings.TrimPrefix(endpoint, "tcp://"))
 	ip := net.ParseIP(host)
 	return err == nil && host != "localhost" && (ip == nil || !ip.IsLoopback())
 }
 
-// reachable is an endpoint by which this machine reaches what listens on it.
+// reachable converts a bind endpoint to one that this machine can connect to.
 func reachable(endpoint string) string { return strings.Replace(endpoint, "*", "127.0.0.1", 1) }

@@ -73,7 +73,7 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 	if err != nil {
 		return err
 	}
-	if c.Producer.MinAcks < 0 { // Nobody keeps what those miss who have yet to hear of us.
+	if c.Producer.MinAcks < 0 { // No store keeps the records for consumers that have not discovered this producer yet.
 		pause(cmd.Context(), c.Beacon.Interval)
 	}
 	defer time.AfterFunc(2*c.Beacon.Interval, func() {
@@ -89,7 +89,7 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 	defer cancel()
 	closed := p.Close(ctx)
 	if errors.Is(closed, dafka.ErrUnacked) {
-		return closed // Also if it was interrupted: something is lost.
+		return closed // Also after an interrupt, because records were lost.
 	}
 	if err = errors.Join(err, closed); err != nil {
 		return whyEnded(cmd.Context(), err)
@@ -100,8 +100,7 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 	return nil
 }
 
-// awaited is what a producer needs before a store can have its records, or
-// nothing.
+// awaited returns what the producer needs before a store can receive its records, or "".
 func awaited(p *dafka.Producer, c *dafka.Config) string {
 	switch s := p.Stats(); {
 	case c.Producer.MinAcks <= 0 || s.Peers > 0:
@@ -122,7 +121,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// publishLines publishes a record for each line, without its end.
+// publishLines publishes each line as a record, without the line terminator.
 func publishLines(ctx context.Context, p *dafka.Producer, in io.Reader) (records int, err error) {
 	s := bufio.NewScanner(bom.NewReader(in))
 	s.Buffer(nil, maxLine)

@@ -61,7 +61,7 @@ func (f *dafkaStoreFlags) run(cmd *cobra.Command) error {
 	return untilStopped(cmd, s.Close)
 }
 
-// storeLacks is why a store cannot do its work now.
+// storeLacks returns the reason why a store is not ready.
 func storeLacks(s store.Stats) string {
 	switch {
 	case s.Full:

@@ -61,7 +61,7 @@ The cluster stops with this command, and keeps its data for the next run.`,
 	return cmd
 }
 
-// maxDevNodes is more than a machine is of use for.
+// maxDevNodes is more nodes than one machine can usefully run.
 const maxDevNodes = 50
 
 func (f *devFlags) run(cmd *cobra.Command) error {
@@ -95,7 +95,7 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 	return d.await(cmd.Context(), f.nodes, address(0))
 }
 
-// devCluster are the processes of a cluster.
+// devCluster holds the processes of a development cluster.
 type devCluster struct {
 	mu    sync.Mutex // Guards out.
 	out   io.Writer
@@ -106,7 +106,7 @@ type devCluster struct {
 }
 
 func (d *devCluster) start(node *exec.Cmd, name string) error {
-	node.SysProcAttr = apart() // Told twice to end, a node ends at once.
+	node.SysProcAttr = apart() // A second signal would skip the node's clean shutdown.
 	out, in, err := os.Pipe()
 	if err != nil {
 		return err
@@ -143,8 +143,8 @@ func (d *devCluster) say(format string, args ...any) {
 	fmt.Fprintf(d.out, format+"\n", args...)
 }
 
-// await returns when the user ends the cluster, or all nodes have ended. One that ends is
-// what people try.
+// await returns when the user stops the cluster or all nodes have exited. A single exit is expected, because users
+// kill nodes to try failover.
 func (d *devCluster) await(ctx context.Context, nodes int, first string) error {
 	for left, up := nodes, 0; left > 0; {
 		select {

@@ -14,13 +14,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// dialPatience is how long an address may not answer until the user is told.
+// dialPatience is how long an address may be unreachable before the user is notified.
 const dialPatience = time.Second
 
-// dialler connects to brokers, and tells the user, once for each address, what to
-// do about one that does not answer.
+// dialler connects to brokers and prints advice, once per address, about unreachable ones.
 type dialler struct {
-	named []string // by the user; other addresses are from brokers
+	named []string // Given by the user; other addresses are advertised by brokers.
 	notes io.Writer
 	mu    struct {
 		sync.Mutex
@@ -54,7 +53,7 @@ func (d *dialler) dial(ctx context.Context, address string) (net.Conn, error) {
 	return c, nil
 }
 
-// tell says what to do about an address, if it was not said before.
+// tell prints advice about an address, at most once.
 func (d *dialler) tell(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -77,8 +76,7 @@ type unreachable struct {
 
 func (u *unreachable) Unwrap() error { return u.error }
 
-// advise tells what to do about an error that ends the command, if there is
-// something.
+// advise prints advice, if there is any, about the error that ends the command.
 func advise(err error) {
 	if u := new(unreachable); errors.As(err, &u) {
 		u.advise()

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
-// level is how much a finding matters.
+// level is the severity of a finding.
 type level string
 
 const (
@@ -32,7 +32,7 @@ type finding struct {
 	Advice string `json:"advice,omitempty"` // what to change
 }
 
-// doctor looks at a machine and a broker.
+// doctor checks a machine and a broker.
 type doctor struct {
 	flags    *doctorFlags
 	findings []finding
@@ -102,7 +102,7 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	return d.report(cmd)
 }
 
-// showProgress tells on a terminal what is going on; nothing ends that.
+// showProgress returns a function that shows the current step on a terminal. An empty string clears it.
 func showProgress(out io.Writer) func(string) {
 	if !isTerminal(out) {
 		return func(string) {}
@@ -130,8 +130,8 @@ func (d *doctor) report(cmd *cobra.Command) error {
 	return err
 }
 
-// show prints a line for each finding, and its advice below. Where a terminal is too narrow, what was found stands below what was
-// looked at.
+// show prints each finding on a line, with its advice below. On a narrow terminal the result goes below the name of
+// the check.
 func (d *doctor) show(coloured bool) func(io.Writer) error {
 	word := map[level]string{levelOK: "ok    ", levelNote: "note  ", levelChange: "CHANGE"}
 	if coloured {
@@ -157,11 +157,10 @@ func (d *doctor) show(coloured bool) func(io.Writer) error {
 	}
 }
 
-// leastFound is how many letters of a line what was found wants beside what was looked at.
+// leastFound is the minimum width for a result printed beside the name of its check.
 const leastFound = 40
 
-// clockStart is a moment by two clocks: the one people set, and the one that
-// only runs.
+// clockStart is an instant on both the wall clock and the monotonic clock.
 type clockStart struct {
 	wall time.Time
 	runs time.Time
@@ -172,19 +171,18 @@ func startClock() clockStart {
 	return clockStart{wall: now.Round(0), runs: now}
 }
 
-// jump is by how much the wall clock was set since then.
+// jump returns how far the wall clock has been adjusted since c.
 func (c clockStart) jump(now time.Time) time.Duration {
 	return now.Round(0).Sub(c.wall) - now.Sub(c.runs)
 }
 
-// Clocks that are further off than this make retention by time and
-// message.timestamp.after.max.ms do strange things.
+// maxJump is the clock error beyond which time-based retention and message.timestamp.after.max.ms misbehave.
 const maxJump = 100 * time.Millisecond
 
 func (d *doctor) checkClock(began clockStart) {
 	const check = "clock"
 	now := time.Now()
-	// The year in which this is written, and one in which nobody runs it.
+	// The bounds are the year of writing and an implausibly late one.
 	if now.Year() < 2026 || now.Year() > 2100 {
 		d.change(check, "set the clock: it supplies the timestamp of records that have none, and retention depends on it", "it is %s", now.UTC().Format(time.RFC3339))
 		return
@@ -204,8 +202,8 @@ func (d *doctor) checkClock(began clockStart) {
 	}
 }
 
-// Limits of open files. An idle partition needs none; one that is written needs
-// its segment, two indexes and now and then one more.
+// These are thresholds for the open file limit. An idle partition needs no descriptors. An active one needs its
+// segment, two indexes and occasionally one more.
 const (
 	filesPerPartition = 4
 	filesBeside       = 10_000 // connections, readers of old segments
@@ -243,8 +241,8 @@ func (d *doctor) checkFiles(here []*seenNode) {
 	}
 }
 
-// Memory that a broker wants: below the first it hardly runs, below the second
-// there is little page cache, and readers go to the disk.
+// These are memory thresholds. Below the first a broker barely runs. Below the second the page cache is small and
+// consumers read from disk.
 const (
 	leastMemory = 256 << 20
 	smallMemory = 1 << 30
@@ -264,7 +262,7 @@ func (d *doctor) checkMemory() {
 	}
 }
 
-// directories are those to look at: as told, else those of brokers here.
+// directories returns the directories to check: those given, or else those of local brokers.
 func (d *doctor) directories(here []*seenNode) []string {
 	if len(d.flags.dataDirs) > 0 {
 		return d.flags.dataDirs

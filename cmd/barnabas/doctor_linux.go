@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openFilesLimit is the hard limit: a broker takes all of it at its start.
+// openFilesLimit returns the hard limit, to which a broker raises its soft limit at startup.
 func openFilesLimit() (uint64, bool) {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {
@@ -20,7 +20,7 @@ func openFilesLimit() (uint64, bool) {
 	return r.Max, true
 }
 
-// clockSynchronised asks the kernel, which NTP daemons tell.
+// clockSynchronised reads the kernel's synchronization status, which NTP daemons set.
 func clockSynchronised() (synchronised, known bool) {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
@@ -32,7 +32,7 @@ func clockSynchronised() (synchronised, known bool) {
 
 func inodesUsed(dir string) (percent float64, ok bool) {
 	var s unix.Statfs_t
-	if err := unix.Statfs(dir, &s); err != nil || s.Files == 0 { // btrfs and others have no number of them.
+	if err := unix.Statfs(dir, &s); err != nil || s.Files == 0 { // btrfs and others have no fixed inode count.
 		return 0, false
 	}
 	return 100 * float64(s.Files-s.Ffree) / float64(s.Files), true
@@ -56,8 +56,8 @@ func diskOf(dir string) diskInfo {
 	return i
 }
 
-// mountOf finds a directory's mount in /proc/self/mountinfo: of several of one
-// device the one with the longest path to it.
+// mountOf finds a directory's mount in /proc/self/mountinfo. Among mounts of one device, the longest matching path
+// wins.
 func mountOf(mounts []byte, number, dir string) (best diskInfo) {
 	for s := bufio.NewScanner(bytes.NewReader(mounts)); s.Scan(); {
 		before, after, ok := strings.Cut(s.Text(), " - ")

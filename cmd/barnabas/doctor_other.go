@@ -2,7 +2,7 @@
 
 package main
 
-// What follows is known on Linux only.
+// The following facts are only available on Linux.
 
 func clockSynchronised() (synchronised, known bool) { return false, false }
 

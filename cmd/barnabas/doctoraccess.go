@@ -16,7 +16,7 @@ import (
 // settingsAndSecrets is brokerSettings, and "" for each secret that is set.
 func settingsAndSecrets(ctx context.Context, m *cluster.Map, id model.NodeID) map[string]string {
 	out := map[string]string{}
-	list, _ := describeConfig(ctx, m, resource{kindBroker, strconv.Itoa(int(id))}, describeOptions{}) // checkAccess says that there are none.
+	list, _ := describeConfig(ctx, m, resource{kindBroker, strconv.Itoa(int(id))}, describeOptions{}) // checkAccess reports missing settings.
 	for _, c := range list {
 		if c.Value != nil {
 			out[c.Key] = *c.Value
@@ -27,8 +27,8 @@ func settingsAndSecrets(ctx context.Context, m *cluster.Map, id model.NodeID) ma
 	return out
 }
 
-// checkAccess names what a node leaves open beyond its machine. It goes by the node's settings, so it also knows of
-// listeners by which the doctor did not come.
+// checkAccess reports what a node exposes to other machines. It uses the node's settings, so it also covers
+// listeners that the doctor did not connect to.
 func (d *doctor) checkAccess(check string, settings map[string]string, secured bool) {
 	if settings["listeners"] == "" {
 		d.note(check, "run doctor as a user with describe-configs permission on the cluster", "cannot read the broker's settings, so its security was not checked")
@@ -57,7 +57,7 @@ func (d *doctor) checkAccess(check string, settings map[string]string, secured b
 	}
 }
 
-// ownOfNodes is the name of the listener by which nodes meet, if they have one of their own.
+// ownOfNodes returns the name of the dedicated inter-broker listener, if there is one.
 func ownOfNodes(settings map[string]string) string {
 	listeners := commaParts(settings["listeners"])
 	for _, l := range listeners {
@@ -118,7 +118,7 @@ func protocolOf(name, protocols string) (protocol string) {
 // commaParts are the parts of a setting between commas.
 func commaParts(value string) []string { return strings.Split(strings.ReplaceAll(value, " ", ""), ",") }
 
-// isBeyond reports whether other machines may reach who listens on an address.
+// isBeyond reports whether other machines can reach a listen address.
 func isBeyond(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	return err == nil && !isLoopback(host)

@@ -25,8 +25,7 @@ type seenNode struct {
 	metrics *metrics // nil if they cannot be read from here
 }
 
-// checkBroker looks at the cluster as a client would. Without an answer nothing
-// else can be asked.
+// checkBroker checks the cluster as a client. If no broker responds, the remaining checks are skipped.
 func (d *doctor) checkBroker(ctx context.Context, given bool) []*seenNode {
 	const check = "broker"
 	m := d.flags.open()
@@ -56,8 +55,7 @@ func (d *doctor) checkBroker(ctx context.Context, given bool) []*seenNode {
 	return seen
 }
 
-// within bounds one question by --timeout, but by no more than ten seconds: a
-// doctor who waits for long has seen enough.
+// within bounds one request by --timeout, capped at ten seconds, because a longer wait is a finding in itself.
 func (d *doctor) within(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, min(d.flags.timeout, 10*time.Second), errors.New("request timed out"))
 	defer cancel()
@@ -83,10 +81,10 @@ func (d *doctor) checkNode(ctx context.Context, s *statusRun, n *seenNode) {
 	}
 	_ = d.within(ctx, func(ctx context.Context) (err error) {
 		settings := settingsAndSecrets(ctx, s.m, n.ID)
-		features, _ := admin.New(s.m).Features(ctx) // Without them nothing is known to be secured.
+		features, _ := admin.New(s.m).Features(ctx) // Without features, the cluster counts as unsecured.
 		d.checkAccess(check, settings, features[clustertls.Feature].Level == int16(clustertls.RefusePlain))
 		n.metrics, err = nodeMetrics(ctx, &n.nodeStatus, settings)
-		return err // Not having them is no finding: many hide them on purpose.
+		return err // Missing metrics are not a finding, because many operators hide them.
 	})
 }
 
@@ -104,8 +102,7 @@ func (d *doctor) checkNodeDir(check string, x dirStatus) {
 	}
 }
 
-// checkAddress follows the address that a broker tells its clients, as a client
-// on this machine would.
+// checkAddress tests a broker's advertised address, as a client on this machine would use it.
 func (d *doctor) checkAddress(ctx context.Context, n *seenNode) bool {
 	check := fmt.Sprintf("address of node %d", n.ID)
 	host, _, err := net.SplitHostPort(n.Address)
@@ -134,7 +131,7 @@ func (d *doctor) checkAddress(ctx context.Context, n *seenNode) bool {
 	return d.tryAddresses(ctx, n, check, addresses)
 }
 
-// tryAddresses asks at every address that the name stands for who is there.
+// tryAddresses checks which broker responds at each address that the name resolves to.
 func (d *doctor) tryAddresses(ctx context.Context, n *seenNode, check string, addresses []string) bool {
 	host, port, _ := net.SplitHostPort(n.Address)
 	o := d.flags.conn
@@ -165,8 +162,7 @@ func (d *doctor) tryAddresses(ctx context.Context, n *seenNode, check string, ad
 
 var errAnother = errors.New("another broker answers")
 
-// whoIsAt asks the broker at an address whether it is that node of that
-// cluster.
+// whoIsAt checks that the broker at an address has the expected node id and cluster id.
 func whoIsAt(ctx context.Context, o conn.Options, address string, n *seenNode) error {
 	o.ClientID, o.SoftwareVersion = "barnabas-doctor", softwareVersion()
 	c := conn.New(address, o)
@@ -196,7 +192,7 @@ func whoIsAt(ctx context.Context, o conn.Options, address string, n *seenNode) e
 	return nil
 }
 
-// seedsLocal reports that the brokers were looked for on this machine.
+// seedsLocal reports whether the bootstrap servers are on this machine.
 func (d *doctor) seedsLocal() bool {
 	return slices.ContainsFunc(d.flags.brokers, func(b string) bool {
 		host, _, err := net.SplitHostPort(b)
@@ -215,7 +211,7 @@ func needed() []wire.Key {
 	}
 }
 
-// checkAPIs compares what the broker speaks with what this binary speaks.
+// checkAPIs compares the broker's API versions with those of this binary.
 func (d *doctor) checkAPIs(ctx context.Context, m *cluster.Map, id model.NodeID) {
 	check := fmt.Sprintf("protocol of node %d", id)
 	var resp *wire.ApiVersionsResponse

@@ -15,8 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// isDirOf reports that a path of this machine is the data directory of that
-// node: its name alone would not say so.
+// isDirOf reports whether a local path is the data directory of the given node. The path alone does not prove that.
 func isDirOf(path, cluster string, id model.NodeID) bool {
 	b, err := vfs.ReadFile(vfs.OS{}, filepath.Join(path, datadir.MetaFile), 1<<20)
 	if err != nil {
@@ -40,8 +39,7 @@ func countLogs(dir string) (n int) {
 	return n
 }
 
-// checkDir looks at a data directory: may it be written, how full is its disk,
-// how fast, and does it keep what it says it keeps.
+// checkDir checks a data directory's permissions, disk usage, speed and fsync durability.
 func (d *doctor) checkDir(dir string) {
 	at, err := existing(dir)
 	if err != nil {
@@ -63,7 +61,7 @@ func (d *doctor) checkDir(dir string) {
 	d.checkHonesty(dir, disk, measured)
 }
 
-// existing is the directory, or the nearest above it that is there.
+// existing returns dir or its nearest existing ancestor.
 func existing(dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -84,7 +82,7 @@ func existing(dir string) (string, error) {
 	}
 }
 
-// checkIdentity says whose a directory is.
+// checkIdentity reports which node a directory belongs to.
 func (d *doctor) checkIdentity(dir string) {
 	check := "directory " + dir
 	b, err := vfs.ReadFile(vfs.OS{}, filepath.Join(dir, datadir.MetaFile), 1<<20)
@@ -141,10 +139,10 @@ type measurement struct {
 	syncs          int
 	median, p99    time.Duration // of a write of 4 KiB and its sync
 	bytesPerSecond float64       // written in one go and synced, 0 if not measured
-	noReserve      bool          // space cannot be set aside there
+	noReserve      bool          // space cannot be preallocated
 }
 
-// What a disk is measured with. Together a slow disk takes some five seconds.
+// These are the parameters of the disk measurement. It takes about five seconds on a slow disk.
 const (
 	syncBytes   = 4 << 10
 	mostSyncs   = 500
@@ -154,8 +152,7 @@ const (
 	streamSpace = 1 << 30 // left free on the disk, or the stream is not measured
 )
 
-// measureDisk writes to a file without a name, which goes when this process
-// does, however that ends.
+// measureDisk writes to an unlinked file, which disappears however the process exits.
 func measureDisk(dir string) (m measurement, err error) {
 	f, err := os.CreateTemp(dir, ".barnabas-doctor-*")
 	if err != nil {
@@ -178,11 +175,11 @@ func measureDisk(dir string) (m measurement, err error) {
 	return m, nil
 }
 
-// canReserve tries with a file what a broker does for the day on which the disk is full.
+// canReserve tests the preallocation that a broker uses as its reserve for a full disk.
 func canReserve(file string) bool {
 	f, err := vfs.OS{}.OpenWrite(file)
 	if err != nil {
-		return true // Not known; what follows says more.
+		return true // Unknown; later checks report the problem.
 	}
 	defer f.Close()
 	return !errors.Is(f.Allocate(1), errors.ErrUnsupported)
@@ -209,7 +206,7 @@ func (m *measurement) measureSyncs(f *os.File) error {
 
 func (m *measurement) measureStream(f *os.File) error {
 	block := make([]byte, 1<<20)
-	for i := range block { // Not zeros: some disks are fast at nothing.
+	for i := range block { // Avoid zeros, which some disks optimize.
 		block[i] = byte(i * i >> 3)
 	}
 	began := time.Now()
@@ -228,7 +225,7 @@ func (m *measurement) measureStream(f *os.File) error {
 	return nil
 }
 
-// A disk that takes longer for a sync makes every acks=all wait that long.
+// These are fsync latency thresholds. A slow fsync delays every acks=all request by as much.
 const (
 	slowSync     = 20 * time.Millisecond
 	verySlowSync = 200 * time.Millisecond
@@ -263,7 +260,7 @@ type diskInfo struct {
 	cache      string // "write back" or "write through", empty if unknown
 }
 
-// Syncs that are faster than a disk of that kind can be.
+// These are the shortest plausible fsync times for each kind of disk.
 const (
 	// rotatingSync: a platter turns at most 250 times a second, and a block comes
 	// by once a turn.
@@ -272,8 +269,7 @@ const (
 	anySync = 10 * time.Microsecond
 )
 
-// checkHonesty says where a sync may come back before the data is safe. That
-// cannot be proved from here; these are the signs.
+// checkHonesty reports signs that fsync returns before the data is durable. It cannot prove that.
 func (d *doctor) checkHonesty(dir string, disk diskInfo, m measurement) {
 	check := "disk honesty " + dir
 	on := fmt.Sprintf("%s on %s", orUnknown(disk.fileSystem), orUnknown(disk.device))

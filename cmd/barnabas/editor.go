@@ -10,17 +10,17 @@ import (
 	"golang.org/x/term"
 )
 
-// editor reads lines from a terminal, with history and completion. Between two lines the
-// terminal is as it was, so that Ctrl-C works.
+// editor reads lines from a terminal, with history and completion. It restores the terminal mode between lines so
+// that Ctrl-C works.
 type editor struct {
 	s *shell
 	t *term.Terminal
 }
 
-// screen is where the user types, and sees it.
+// screen is the terminal's input and output.
 type screen struct{}
 
-// Read has Ctrl-C clear the line, as Ctrl-U does: the terminal would end at it.
+// Read translates Ctrl-C to Ctrl-U, which clears the line. The terminal would otherwise end the session.
 func (screen) Read(b []byte) (int, error) {
 	n, err := os.Stdin.Read(b)
 	const ctrlC, ctrlU = 3, 21
@@ -54,8 +54,8 @@ func (e *editor) read(prompt string) (string, error) {
 	return e.t.ReadLine()
 }
 
-// complete is called for each key. Tab adds what all words that fit have in common, and lists
-// them if there is nothing to add.
+// complete is called for each key. Tab inserts the common prefix of the candidates, or lists them if there is
+// nothing to insert.
 func (e *editor) complete(line string, pos int, key rune) (string, int, bool) {
 	if key != '\t' {
 		return "", 0, false
@@ -76,7 +76,7 @@ func (e *editor) complete(line string, pos int, key rune) (string, int, bool) {
 	return before + added + line[pos:], pos + len(added), true
 }
 
-// common is how all words begin.
+// common returns the common prefix of words.
 func common(words []string) string {
 	prefix := words[0]
 	for _, w := range words[1:] {
@@ -87,7 +87,7 @@ func common(words []string) string {
 	return prefix
 }
 
-// fitting lists the words that may come behind a part of a line.
+// fitting returns the completions for a partial line.
 func (s *shell) fitting(before, begun string) []string {
 	ctx, cancel := context.WithTimeout(context.Background(), completionPatience)
 	defer cancel()
@@ -104,7 +104,7 @@ func (s *shell) fitting(before, begun string) []string {
 			if w.complete == nil {
 				return nil
 			}
-			names, _ = w.complete(s, ctx) // Nothing is offered if nobody answers.
+			names, _ = w.complete(s, ctx) // There are no completions if no broker responds.
 			return names
 		}
 	}

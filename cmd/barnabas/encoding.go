@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 )
 
-// encoding is what values are written in. People read and type JSON, or text, for all of them.
+// encoding is the serialization format of record values. Users read and type JSON or text for all of them.
 type encoding string
 
 // The encodings that --encoding names; none leaves values as they are.
@@ -29,17 +29,17 @@ const (
 	msgPack    encoding = "msgpack"
 	plainText  encoding = "string"
 	hexNumbers encoding = "hex"
-	bySchema   encoding = "schema" // Of a registry.
+	bySchema   encoding = "schema" // Uses a schema registry.
 )
 
 var encodings = []string{string(jsonText), string(urlQuery), string(msgPack), string(plainText), string(hexNumbers), string(bySchema)}
 
 func (e *encoding) String() string { return string(*e) }
 
-// Type is what --help calls the value.
+// Type implements pflag.Value.
 func (*encoding) Type() string { return "name" }
 
-// Set makes an encoding a flag.
+// Set implements pflag.Value.
 func (e *encoding) Set(s string) error {
 	if s != string(autoText) && !slices.Contains(encodings, s) {
 		return fmt.Errorf("want %s or auto", strings.Join(encodings, ", "))
@@ -53,7 +53,7 @@ func (e *encoding) add(cmd *cobra.Command, help string, more ...string) {
 	complete(cmd, "encoding", words(slices.Concat(encodings, more)...))
 }
 
-// detect is the encoding of a value, as far as that can be seen.
+// detect guesses the encoding of a value.
 func detect(value []byte) encoding {
 	switch {
 	case json.Valid(value) && strings.ContainsRune("{[", rune(bytes.TrimSpace(value)[0])): // A number or null alone may as well be text.
@@ -68,8 +68,8 @@ func detect(value []byte) encoding {
 	return hexNumbers
 }
 
-// isQuery reports whether text is nothing but names and values as a browser sends them. Addresses,
-// paths and Base64 are not, though = may be in them.
+// isQuery reports whether a value is a URL-encoded form. URLs, paths and Base64 are not, although they may contain
+// "=".
 func isQuery(value []byte) bool {
 	if bytes.ContainsFunc(value, func(r rune) bool {
 		return r >= utf8.RuneSelf || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("&=%+*-._~!'()", r)
@@ -87,7 +87,7 @@ func isQuery(value []byte) bool {
 	return err == nil
 }
 
-// parseQuery refuses names and values that JSON cannot say.
+// parseQuery rejects names and values that JSON cannot represent.
 func parseQuery(text string) (url.Values, error) {
 	values, err := url.ParseQuery(text)
 	for name, v := range values {
@@ -98,7 +98,7 @@ func parseQuery(text string) (url.Values, error) {
 	return values, err
 }
 
-// decode returns a value as people read it, and whether that is JSON.
+// decode returns a value in readable form, and whether that is JSON.
 func (e encoding) decode(value []byte) (text []byte, isJSON bool, err error) {
 	if value == nil || e == asIs {
 		return value, false, nil
@@ -128,7 +128,7 @@ func (e encoding) decode(value []byte) (text []byte, isJSON bool, err error) {
 	return value, false, nil
 }
 
-// encode returns the value for what people type.
+// encode converts user input to a record value.
 func (e encoding) encode(text []byte) ([]byte, error) {
 	switch e {
 	case jsonText:
@@ -151,7 +151,7 @@ func (e encoding) encode(text []byte) ([]byte, error) {
 	return text, nil
 }
 
-// of returns the value of a record as people read it. Errors say which record it is.
+// of returns a record's value in readable form. Errors identify the record.
 func (e encoding) of(r cluster.Record) (text []byte, isJSON bool, err error) {
 	if text, isJSON, err = e.decode(r.Value); err != nil {
 		err = fmt.Errorf("%s-%d at %d is not --encoding %s: %w; auto looks at each value", r.Topic, r.Partition, r.Offset, e, err)

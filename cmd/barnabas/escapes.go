@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// unescape reads \t, \n, \r, \0, \\ and \xNN, which shells pass on as they are typed. What else follows a backslash stands for itself.
+// unescape expands \t,
+// , \r, \0, \\ and \xNN, which shells pass through literally. Anything else after a backslash stands for itself.
 func unescape(s string) string {
 	var out strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -16,7 +17,7 @@ func unescape(s string) string {
 	return out.String()
 }
 
-// escaped is the first byte that s stands for, and how many bytes say so.
+// escaped returns the first byte that s encodes and the length of its encoding.
 func escaped(s string) (b byte, length int) {
 	if s[0] != '\\' || len(s) == 1 {
 		return s[0], 1

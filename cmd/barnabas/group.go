@@ -130,7 +130,7 @@ type memberView struct {
 	Instance   string             `json:"instance,omitempty"`
 	Client     string             `json:"client"`
 	Host       string             `json:"host"`
-	Partitions map[string][]int32 `json:"partitions,omitempty"` // By topic; unknown for protocols of others.
+	Partitions map[string][]int32 `json:"partitions,omitempty"` // By topic; unknown for non-consumer protocols.
 }
 
 type offsetView struct {
@@ -171,7 +171,7 @@ func describeGroup(ctx context.Context, m *cluster.Map, group string) (groupView
 	return v, nil
 }
 
-// groupOffsets are what a group has committed, with the ends of the partitions.
+// groupOffsets returns a group's committed offsets with the log end offsets.
 func groupOffsets(ctx context.Context, m *cluster.Map, group string) ([]offsetView, error) {
 	views, err := committedOffsets(ctx, m, group)
 	if err != nil {
@@ -185,7 +185,7 @@ func committedOffsets(ctx context.Context, m *cluster.Map, group string) ([]offs
 	return viewsOf(found), first(err)
 }
 
-// viewsOf are a group's commits in the order of their partitions, without the ends.
+// viewsOf returns a group's committed offsets in partition order, without log end offsets.
 func viewsOf(found map[model.Partition]admin.GroupOffset) []offsetView {
 	views := make([]offsetView, 0, len(found))
 	for p, x := range found {
@@ -197,7 +197,7 @@ func viewsOf(found map[model.Partition]admin.GroupOffset) []offsetView {
 	return views
 }
 
-// withEnds fills in where the partitions end.
+// withEnds fills in the log end offsets.
 func withEnds(ctx context.Context, m *cluster.Map, views []offsetView) error {
 	ends, err := offsetsAt(ctx, m, partitionsOfViews(views), timeLatest, readUncommitted)
 	if err != nil {

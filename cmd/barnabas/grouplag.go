@@ -52,7 +52,7 @@ func (f *clientFlags) groupLag(cmd *cobra.Command, group string) error {
 	})
 }
 
-// topicLag is how far a group is behind in a topic.
+// topicLag is a group's consumer lag in one topic.
 type topicLag struct {
 	Group      string `json:"group"`
 	Topic      string `json:"topic"`
@@ -97,7 +97,7 @@ func (f *clientFlags) allLags(cmd *cobra.Command) error {
 	})
 }
 
-// addUp makes one lag of the offsets that a group has in a topic. They come together.
+// addUp sums the lag per group and topic. The offsets of each pair must be adjacent.
 func addUp(of []string, offsets []offsetView) []topicLag {
 	lags := []topicLag{}
 	for i, o := range offsets {

@@ -22,7 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// resetFlags say where a group is to go on.
+// resetFlags select a group's new offsets.
 type resetFlags struct {
 	*clientFlags
 	topics             []string
@@ -67,7 +67,7 @@ of the partition.`,
 	})
 }
 
-// check wants exactly one way to say where.
+// check requires exactly one reset target.
 func (f *resetFlags) check() error {
 	n := 0
 	for _, set := range []bool{f.earliest, f.latest, f.offsetSet, f.shifted, f.time != "", f.file != ""} {
@@ -120,8 +120,7 @@ func (f *resetFlags) targets(ctx context.Context, m *cluster.Map, group string, 
 	return now, f.move(ctx, m, now)
 }
 
-// current is where the group stands, and -1 for partitions of --topic in which
-// it does not stand yet.
+// current returns the committed offsets, with -1 for partitions of --topic that have none.
 func (f *resetFlags) current(ctx context.Context, m *cluster.Map, group string) ([]offsetView, error) {
 	has, err := groupOffsets(ctx, m, group)
 	if err != nil || len(f.topics) == 0 {
@@ -149,7 +148,7 @@ func (f *resetFlags) current(ctx context.Context, m *cluster.Map, group string) 
 	return out, withEnds(ctx, m, out)
 }
 
-// move sets the offsets, within what there is.
+// move sets the offsets, clamped to each partition's range.
 func (f *resetFlags) move(ctx context.Context, m *cluster.Map, views []offsetView) error {
 	parts := partitionsOfViews(views)
 	starts, err := offsetsAt(ctx, m, parts, timeEarliest, readUncommitted)
@@ -180,7 +179,7 @@ func (f *resetFlags) move(ctx context.Context, m *cluster.Map, views []offsetVie
 			want = max(o.Offset, start) + f.shift
 		case f.time != "":
 			if want = int64(since[p]); want < 0 {
-				want = o.End // Nothing is as young.
+				want = o.End // No record is that recent.
 			}
 		}
 		o.moveTo(want, start)
@@ -235,10 +234,9 @@ func (f *resetFlags) fromFile(ctx context.Context, m *cluster.Map, group string,
 	return out, withinPartitions(ctx, m, out)
 }
 
-// separator is what parts the fields. Where the comma is that of decimals, programs
-// save tables with semicolons.
+// separator detects the field separator. In locales with a decimal comma, spreadsheets export with semicolons.
 func separator(text *bufio.Reader) rune {
-	begin, _ := text.Peek(text.Size()) // Or what there is.
+	begin, _ := text.Peek(text.Size()) // A shorter input is fine.
 	for line := range bytes.Lines(begin) {
 		if i := bytes.IndexAny(line, ",;\t"); i >= 0 && line[0] != '#' { // No topic's name has any of these.
 			return rune(line[i])
@@ -266,7 +264,7 @@ func withinPartitions(ctx context.Context, m *cluster.Map, offsets []offsetView)
 	of := indexesByTopic(parts)
 	topics := slices.Sorted(maps.Keys(of))
 	learnTopics(ctx, m, topics)
-	for _, topic := range topics { // Else one would be waited for that may never come.
+	for _, topic := range topics { // Otherwise the lookup would wait for a topic that may never exist.
 		t, err := m.Topic(ctx, topic)
 		if err == nil {
 			_, err = choosePartitions(t, of[topic])
@@ -288,7 +286,7 @@ func withinPartitions(ctx context.Context, m *cluster.Map, offsets []offsetView)
 	return nil
 }
 
-// moveTo sets the offset, within what there is.
+// moveTo sets the offset, clamped to the partition's range.
 func (o *offsetView) moveTo(want, start int64) {
 	o.Offset = min(max(want, start), o.End)
 	o.Lag, o.Metadata = o.End-o.Offset, ""

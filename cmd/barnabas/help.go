@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// fitHelp lays help out for the terminal that it is read on. Programs get it as it is.
+// fitHelp wraps help to the terminal width. Piped output is unchanged.
 func fitHelp(root *cobra.Command) {
 	show := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, a []string) {
@@ -24,27 +24,27 @@ func fitHelp(root *cobra.Command) {
 		cmd.SetOut(&text)
 		show(cmd, a)
 		cmd.SetOut(out)
-		_, _ = io.WriteString(out, fold(text.String(), width)) // As cobra does: who would be told?
+		_, _ = io.WriteString(out, fold(text.String(), width)) // Like cobra, ignore the error: there is nowhere to report it.
 	})
 }
 
-// explained is a flag, a command or another word, with what it means behind it; or the dash before a point.
+// explained matches a flag, command or other word that is followed by its description, or a list bullet.
 var explained = regexp.MustCompile(`^( *(-\w, )?--[\w-]+( \S+)?| {0,2}[\w-]+) {2,}|^- `)
 
-// listed is a command in the list of those below another: the longest has one space behind it.
+// listed matches an entry in a list of subcommands. The longest name is followed by a single space.
 var listed = regexp.MustCompile(`^  [\w-]+ +`)
 
 const (
-	// leastBroken is how long a line of help is that goes on in the next one.
+	// leastBroken is the minimum length of a help line that continues on the next line.
 	leastBroken = 100
-	// leastBeside is how many letters of a line a meaning wants beside its word.
+	// leastBeside is the minimum width for a description printed beside its word.
 	leastBeside = 25
 )
 
 // fold breaks help into lines of a width. Examples stay as they are, to be copied.
 func fold(text string, width int) string {
 	var lines []string
-	goesOn := false // The last line does, in this one.
+	goesOn := false // Whether this line continues the previous one.
 	for line := range strings.SplitSeq(text, "\n") {
 		sentence := line != "" && line[0] != ' ' && !explained.MatchString(line)
 		if goesOn && sentence {

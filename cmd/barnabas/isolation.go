@@ -8,23 +8,22 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// isolation says which records of transactions are read, as Fetch and
-// ListOffsets have it.
+// isolation is the isolation level of Fetch and ListOffsets.
 type isolation int8
 
 const (
-	readUncommitted isolation = iota // all there are
-	readCommitted                    // those of committed transactions, up to the oldest that is open
+	readUncommitted isolation = iota // all records
+	readCommitted                    // committed records up to the last stable offset
 )
 
 var isolations = []string{readUncommitted: "read_uncommitted", readCommitted: "read_committed"}
 
 func (l *isolation) String() string { return isolations[*l] }
 
-// Type is what --help calls the value.
+// Type implements pflag.Value.
 func (*isolation) Type() string { return "level" }
 
-// Set makes an isolation a flag.
+// Set implements pflag.Value.
 func (l *isolation) Set(s string) error {
 	at := slices.Index(isolations, s)
 	if at < 0 {
@@ -34,8 +33,7 @@ func (l *isolation) Set(s string) error {
 	return nil
 }
 
-// add makes the flag, which also answers to the name that Kafka's console
-// consumer has for it.
+// add registers the flag, with an alias for its name in Kafka's console consumer.
 func (l *isolation) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.Var(l, "isolation", "read_committed hides records of aborted and open transactions; read_uncommitted shows all")

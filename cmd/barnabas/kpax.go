@@ -118,7 +118,7 @@ func newCoordCmd() *cobra.Command {
 	}, func(cmd *cobra.Command, group string) error {
 		return f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 			req := wire.NewFindCoordinatorRequest()
-			req.KeyType, req.CoordinatorKey = int8(cluster.OfGroup), group // One key, as all brokers take it.
+			req.KeyType, req.CoordinatorKey = int8(cluster.OfGroup), group // The single-key form works with all brokers.
 			return cluster.Retry(ctx, func() error {
 				c, err := ask[*wire.FindCoordinatorResponse](ctx, m, wire.UpTo{Request: req, Version: 3})
 				if err != nil {

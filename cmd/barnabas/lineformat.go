@@ -9,7 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// lineFormat says what a line holds, in kcat's letters: text, and fields that each end where the text behind them begins.
+// lineFormat describes an input line with kcat's format specifiers: literal text, and fields that each end where
+// the following text begins.
 type lineFormat struct {
 	before []byte // the text before the first field
 	fields []lineField
@@ -54,7 +55,7 @@ func parseLineFormat(s string) (lineFormat, error) {
 	return f, nil
 }
 
-// read puts what a line holds into a record, which keeps parts of it.
+// read parses a line into a record, which aliases parts of the line.
 func (f lineFormat) read(line []byte, r *record.Record) error {
 	rest, ok := bytes.CutPrefix(line, f.before)
 	if !ok {

@@ -68,7 +68,7 @@ func newLogDumpCmd() *cobra.Command {
 	return cmd
 }
 
-// dumper prints files, a line for each thing in them.
+// dumper prints files, one line per item.
 type dumper struct {
 	fs              vfs.FS
 	out             io.Writer
@@ -77,7 +77,7 @@ type dumper struct {
 	at              string // the file that is dumped
 	files           int    // dumped so far
 	damaged         int    // places where something is wrong
-	outErr          error  // why out takes nothing
+	outErr          error  // the first error from writing to out
 }
 
 // errNoLog says that a directory is neither a log nor holds any.
@@ -107,7 +107,7 @@ func (d *dumper) line(kind string, fields ...any) error {
 	return d.outErr
 }
 
-// shownText is text of users, quoted where it might be mistaken.
+// shownText is user data, quoted where it would be ambiguous.
 type shownText string
 
 func object(kind string, fields []any) map[string]any {
@@ -182,7 +182,7 @@ func (d *dumper) kind(name string) func(path string) error {
 		return d.offsets
 	}
 	if strings.HasSuffix(name, ".checkpoint") {
-		return d.log // A snapshot of the metadata log is batches, too.
+		return d.log // A metadata snapshot also consists of batches.
 	}
 	base, suffix, ok := commitlog.ParseFileName(name)
 	if !ok {
@@ -452,8 +452,8 @@ func (v *verifyRun) dir(dir string) error {
 	return v.report(verified{Dir: dir, Problems: v.checkpoints(dir)})
 }
 
-// logsIn are the logs of a data directory. Where meta.properties does not say that it is one, a name like that of a log
-// does not make a log.
+// logsIn returns the logs of a data directory. Without meta.properties, a log-like name is not enough to identify a
+// log.
 func (v *verifyRun) logsIn(dir string, infos []vfs.Info) (logs []string, err error) {
 	sure := slices.ContainsFunc(infos, isMeta)
 	for _, info := range infos {
@@ -477,7 +477,7 @@ func (v *verifyRun) logsIn(dir string, infos []vfs.Info) (logs []string, err err
 
 func isMeta(info vfs.Info) bool { return info.Name == datadir.MetaFile }
 
-// ofLog reports a file that only a log directory has.
+// ofLog reports whether a file occurs only in log directories.
 func ofLog(info vfs.Info) bool {
 	_, _, isSegment := commitlog.ParseFileName(info.Name)
 	return !info.Dir && (isSegment || info.Name == commitlog.EpochFile || info.Name == datadir.PartitionMetaFile)

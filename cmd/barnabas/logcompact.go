@@ -24,7 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// mender works on log directories that no broker has.
+// mender operates on log directories that no broker has open.
 type mender struct {
 	asJSON    bool
 	retention time.Duration
@@ -94,7 +94,7 @@ You do not need this for a missing index, which a broker rebuilds at startup.`,
 	return cmd
 }
 
-// each opens one log after the other and does something to it.
+// each opens the logs in turn and calls do for each.
 func (m *mender) each(cmd *cobra.Command, dirs []string, do func(context.Context, *replicas.Offline, *meter) error) error {
 	m.out, m.err = cmd.OutOrStdout(), cmd.ErrOrStderr()
 	for _, dir := range dirs {
@@ -109,7 +109,7 @@ func (m *mender) each(cmd *cobra.Command, dirs []string, do func(context.Context
 	return nil
 }
 
-// topic is how the topic of a log is kept.
+// topic returns the topic configuration for a log.
 func (m *mender) topic(dir string) (*config.Topic, error) {
 	segment, err := units.Bytes(m.segment)
 	if err != nil || segment < 1<<20 {
@@ -159,10 +159,10 @@ func (m *mender) one(ctx context.Context, dir string, c *config.Topic, do func(c
 	return errors.Join(explain(err), o.Close())
 }
 
-// hasLog refuses a directory that is called like a log and has no file of one: opening it would make a log there.
+// hasLog rejects a directory that is named like a log but has no log files, because opening it would create a log.
 func hasLog(dir string) error {
 	if _, ok := datadir.ParseLogDir(filepath.Base(dir)); !ok {
-		return nil // That is for others to say.
+		return nil // Later steps report this.
 	}
 	infos, err := vfs.OS{}.ReadDir(dir)
 	if err == nil && !slices.ContainsFunc(infos, ofLog) {
@@ -171,7 +171,7 @@ func hasLog(dir string) error {
 	return err
 }
 
-// explain says what to do about a log that cannot be mended.
+// explain adds advice to an error from an offline log operation.
 func explain(err error) error {
 	var damage *commitlog.Damage
 	switch {
@@ -180,7 +180,7 @@ func explain(err error) error {
 			damage.File, damage.Position)
 	case damage != nil:
 		return fmt.Errorf("%w; barnabas log verify lists all damage", damage)
-	case errors.Is(err, record.ErrShort) || errors.Is(err, record.ErrCorrupt): // Found by whom did not know where.
+	case errors.Is(err, record.ErrShort) || errors.Is(err, record.ErrCorrupt): // The error does not say where the damage is.
 		return fmt.Errorf("%w; barnabas log verify lists all damage", err)
 	}
 	return err
@@ -256,7 +256,7 @@ func (m *mender) reindex(ctx context.Context, o *replicas.Offline, show *meter) 
 	return err
 }
 
-// meter shows on a terminal how far it is.
+// meter shows progress on a terminal.
 type meter struct {
 	name  string
 	say   func(string)

@@ -22,36 +22,35 @@ import (
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
-// login is how to reach a cluster that wants TLS, or to know who asks. The names in YAML are
-// those of a cluster in the file of clusters.
+// login holds a cluster's TLS and SASL settings. The YAML names are those of an entry in the clusters file.
 type login struct {
 	Brokers []string `yaml:"brokers"`
 	TLS     bool     `yaml:"tls"`
-	// CA, Cert and Key are files in PEM, PKCS12 or JKS. Each of them asks for TLS.
+	// CA, Cert and Key are PEM, PKCS12 or JKS files. Each implies TLS.
 	CA   string `yaml:"ca"`
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
 	// The passwords of those files come from properties.
 	CAPassword, StorePassword, KeyPassword string `yaml:"-"`
-	// CAText and KeyText are what properties have in PEM in place of those files: KeyText the key and its certificates.
+	// CAText and KeyText are inline PEM from properties, used in place of those files. KeyText holds the key and
+	// its certificates.
 	CAText, KeyText string `yaml:"-"`
-	// AnyHost takes certificates that are for other names.
+	// AnyHost disables hostname verification.
 	AnyHost  bool   `yaml:"any-host"`
 	SASL     string `yaml:"sasl"`
 	User     string `yaml:"user"`
 	Password string `yaml:"password"`
 	Token    string `yaml:"token"`
-	// Delegated has SCRAM take User and Password for the id and the secret of a delegation token.
+	// Delegated makes SCRAM use User and Password as the id and secret of a delegation token.
 	Delegated bool `yaml:"-"`
 	// Registry is the address of the cluster's schema registry, with its own user and password.
 	Registry string `yaml:"registry"`
 }
 
-// errPassword says that a password is wanted and nobody gave one.
+// errPassword is returned when a required password is missing.
 var errPassword = errors.New("no password: set BARNABAS_PASSWORD, or add it to the clusters file")
 
-// options has connections use the login. Ask is how to ask a person for the password, nil if
-// there is none.
+// options applies the settings to o. ask prompts for the password, and is nil if prompting is impossible.
 func (l *login) options(o *conn.Options, ask func(user string) (string, error)) error {
 	if l.TLS || l.CA != "" || l.Cert != "" || l.Key != "" {
 		var err error
@@ -66,7 +65,7 @@ func (l *login) options(o *conn.Options, ask func(user string) (string, error)) 
 	if mechanism == "" && l.Token != "" {
 		mechanism = "OAUTHBEARER"
 	}
-	if mechanism == "GSSAPI" { // Before a password is asked for, which it has not.
+	if mechanism == "GSSAPI" { // Check before prompting, because Kerberos uses no password.
 		return usage("Kerberos (GSSAPI, Kafka's default) is not supported yet: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
 	}
 	password := l.Password
@@ -170,7 +169,7 @@ func (l *login) keys() ([]tls.Certificate, error) {
 	return keystore.ReadKeys(text, l.StorePassword, l.KeyPassword)
 }
 
-// verifyChain is what TLS checks by itself, but for the name.
+// verifyChain performs the standard TLS verification except for the hostname.
 func verifyChain(s tls.ConnectionState, roots *x509.CertPool) error {
 	others := x509.NewCertPool()
 	for _, c := range s.PeerCertificates[1:] {
@@ -192,7 +191,7 @@ func askPassword(user string) (string, error) {
 	return string(password), err
 }
 
-// readLogin reads the settings of a client as Kafka's tools or kcat have them.
+// readLogin reads a client properties file of Kafka's tools or kcat.
 func readLogin(file string) (*login, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -213,8 +212,8 @@ func readLogin(file string) (*login, error) {
 	return l, nil
 }
 
-// loginOf takes what is about the connection from a client's settings. Kafka's names and those of
-// librdkafka, which kcat has, differ; all others are for what a client does afterwards.
+// loginOf extracts the connection settings from client properties. It accepts both Kafka's names and those of
+// librdkafka, which kcat uses, and ignores other properties.
 func loginOf(values map[string]string) (*login, error) {
 	first := func(keys ...string) string {
 		for _, k := range keys {
@@ -241,8 +240,8 @@ func loginOf(values map[string]string) (*login, error) {
 	default:
 		return nil, fmt.Errorf("security.protocol %s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
 	}
-	if strings.HasPrefix(protocol, "SASL") { // Without it there may be names that nobody asks for.
-		l.SASL = cmp.Or(first("sasl.mechanism", "sasl.mechanisms"), "GSSAPI") // Kafka's default, which is refused by name.
+	if strings.HasPrefix(protocol, "SASL") { // Otherwise any SASL properties are unused.
+		l.SASL = cmp.Or(first("sasl.mechanism", "sasl.mechanisms"), "GSSAPI") // Kafka's default, which is rejected explicitly.
 		l.User, l.Password = first("sasl.username"), first("sasl.password")
 		if jaas := values["sasl.jaas.config"]; jaas != "" {
 			options := config.JAASOptions(jaas)
@@ -263,7 +262,7 @@ func loginOf(values map[string]string) (*login, error) {
 	return l, nil
 }
 
-// relativeTo makes files of a login those of the directory in which it was found.
+// relativeTo resolves relative file names against dir.
 func (l *login) relativeTo(dir string) {
 	for _, f := range []*string{&l.CA, &l.Cert, &l.Key} {
 		if *f != "" && !filepath.IsAbs(*f) {

@@ -1,5 +1,5 @@
-// Command barnabas is a streaming log that speaks Kafka: a broker, the client
-// commands for any Kafka cluster, and tools for log directories, in one binary.
+// Command barnabas is a Kafka-compatible streaming log. One binary contains the broker, client commands for any
+// Kafka cluster, and tools for log directories.
 package main
 
 import (
@@ -16,8 +16,8 @@ import (
 
 // Exit codes.
 const (
-	exitFailure     = 1   // asked for and not done: unreachable, refused, not found
-	exitUsage       = 2   // asked for in a way that has no meaning
+	exitFailure     = 1   // the operation failed: unreachable, rejected, not found
+	exitUsage       = 2   // the command line is invalid
 	exitInterrupted = 130 // ended by the user
 )
 
@@ -45,7 +45,7 @@ func run(args []string) int {
 	return exitFailure
 }
 
-// shownError is an error in lines, each of them as a terminal may have it.
+// shownError formats an error with each line made safe for a terminal.
 func shownError(err error) string {
 	lines := strings.Split(err.Error(), "\n")
 	for i, l := range lines {
@@ -134,8 +134,8 @@ func usage(format string, args ...any) error { return &usageError{fmt.Errorf(for
 
 func isUsage(err error) bool { return errors.As(err, new(*usageError)) }
 
-// args wraps a check of positional arguments so that its errors are usage
-// errors, and say what is wanted where arguments are too few or too many.
+// args wraps a validator of positional arguments so that it returns usage errors, which name the expected arguments
+// if the count is wrong.
 func args(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, a []string) error {
 		err := check(cmd, a)

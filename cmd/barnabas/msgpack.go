@@ -21,7 +21,7 @@ import (
 // maxNesting is how deep maps and arrays may be in each other, as in encoding/json.
 const maxNesting = 10_000
 
-// isMsgPack reports whether a value is one map or list of MessagePack that JSON can say, and nothing else.
+// isMsgPack reports whether a value is exactly one MessagePack map or array that JSON can represent.
 func isMsgPack(value []byte) bool {
 	if t := msgp.NextType(value); t != msgp.MapType && t != msgp.ArrayType {
 		return false
@@ -96,9 +96,9 @@ func appendName(out, in []byte) (_, rest []byte, err error) {
 	return append(append(out, name...), ':'), in, err
 }
 
-// readScalar returns what is neither a map nor a list, as something that JSON can say.
+// readScalar reads a scalar as a value that JSON can represent.
 func readScalar(in []byte) (_ any, rest []byte, err error) {
-	if kind, ok := extensionOf(in); ok { // msgp has types of its own for some, and reads not each form of a time.
+	if kind, ok := extensionOf(in); ok { // msgp has its own types for some extensions and does not read every timestamp form.
 		raw := msgp.RawExtension{Type: kind, Data: []byte{}}
 		if rest, err = msgp.ReadExtensionBytes(in, &raw); err != nil {
 			return nil, nil, err
@@ -130,7 +130,7 @@ func timeOf(e msgp.RawExtension) (at time.Time, ok bool) {
 	return at, false
 }
 
-// extensionOf returns the type of an extension, which stands behind its length.
+// extensionOf returns the type of an extension, which follows its length.
 func extensionOf(in []byte) (kind int8, ok bool) {
 	if len(in) == 0 {
 		return 0, false
@@ -175,12 +175,12 @@ func readable(scalar any) any {
 	return scalar
 }
 
-// msgPackFromJSON writes keys in the order of the alphabet.
+// msgPackFromJSON writes keys in sorted order.
 func msgPackFromJSON(text []byte) ([]byte, error) {
 	var value any
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil { // The decoder takes more after the end.
+	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil { // The decoder would accept trailing data.
 		return nil, err
 	}
 	if err := d.Decode(&value); err != nil {

@@ -18,14 +18,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
 
-// namedClusters is the file in which people name their clusters.
+// namedClusters is the content of the clusters file.
 type namedClusters struct {
-	// Default is the cluster to take if nobody names one, or a broker.
+	// Default is the cluster to use if neither a cluster nor a broker is given.
 	Default  string            `yaml:"default"`
 	Clusters map[string]*login `yaml:"clusters"`
 }
 
-// clustersFile is where it is.
+// clustersFile returns the path of the clusters file.
 func clustersFile() string {
 	if file := os.Getenv("BARNABAS_CLUSTERS"); file != "" {
 		return file
@@ -41,7 +41,7 @@ func clustersFile() string {
 	return filepath.Join(dir, "barnabas", "config.yaml")
 }
 
-// readClusters reads the file. There need not be one.
+// readClusters reads the clusters file, which may be absent.
 func readClusters(file string) (*namedClusters, error) {
 	text, err := os.ReadFile(file)
 	if file == "" || errors.Is(err, fs.ErrNotExist) {
@@ -68,7 +68,7 @@ func readClusters(file string) (*namedClusters, error) {
 	return n, nil
 }
 
-// named is the login of a cluster; "" is the default one, nil if there is none.
+// named returns a cluster's connection settings. The name "" selects the default cluster, or nil if there is none.
 func (n *namedClusters) named(name, file string) (*login, error) {
 	if name == "" {
 		if name = n.Default; name == "" {

@@ -93,19 +93,18 @@ type dirStatus struct {
 	Path       string `json:"path"`
 	Partitions int    `json:"partitions"`
 	Bytes      int64  `json:"bytes"`
-	// Disk sizes are of the file system, -1 where the broker does not tell.
+	// Disk sizes refer to the file system, and are -1 if the broker does not report them.
 	DiskBytes        int64    `json:"diskBytes"`
 	DiskFreeBytes    int64    `json:"diskFreeBytes"`
 	UsedPercent      *float64 `json:"diskUsedPercent"`      // as df has it; nil if unknown
 	RetentionPercent *int     `json:"retentionDiskPercent"` // nil if off or unknown
 	Cordoned         bool     `json:"cordoned,omitempty"`
-	Full             bool     `json:"full,omitempty"` // It refuses records for want of space, as far as is known.
+	Full             bool     `json:"full,omitempty"` // Known to reject writes for lack of space.
 	Err              string   `json:"error,omitempty"`
 }
 
-// used is how full the disk is in percent: what df says if the broker tells
-// that, else what is not free of the whole, which counts what is kept for the
-// superuser, too.
+// used returns the disk usage in percent. It is df's figure if the broker reports that, and otherwise the non-free
+// fraction, which includes blocks reserved for root.
 func (d *dirStatus) used() (percent float64, ok bool) {
 	if d.UsedPercent != nil {
 		return *d.UsedPercent, true
@@ -122,7 +121,7 @@ type topicSize struct {
 	Bytes    int64  `json:"bytes"` // of all replicas
 }
 
-// statusRun gathers the answers of all brokers.
+// statusRun collects the responses of all brokers.
 type statusRun struct {
 	m     *cluster.Map
 	nodes map[model.NodeID]*nodeStatus
@@ -184,7 +183,7 @@ func (s *statusRun) gather(ctx context.Context, only *model.NodeID) (clusterStat
 	return c, nil
 }
 
-// count gives the partitions of a topic to the nodes that have them.
+// count attributes a topic's partitions to the nodes that host them.
 func (s *statusRun) count(t *wire.MetadataResponseTopic) {
 	for _, p := range t.Partitions {
 		for _, id := range p.ReplicaNodes {
@@ -233,7 +232,7 @@ func (s *statusRun) askNode(ctx context.Context, n *nodeStatus) error {
 	return nil
 }
 
-// measured takes from metrics what the protocol does not tell.
+// measured fills in values from metrics that the protocol does not provide.
 func (n *nodeStatus) measured(m *metrics) {
 	if v, ok := m.sums["barnabas_listener_connections"]; ok {
 		open := int(v)
@@ -274,11 +273,11 @@ func (s *statusRun) dir(n *nodeStatus, r *wire.DescribeLogDirsResponseDescribeLo
 	return d
 }
 
-// diskPercentKey is one of Barnabas' own.
+// diskPercentKey is a Barnabas-specific setting.
 const diskPercentKey = "log.retention.disk.percent"
 
-// brokerSettings are the values of a broker's settings, of all or those of the named keys. Kafka does not have all that ours
-// has, and without them there is less to show.
+// brokerSettings returns a broker's settings, either all or the named keys. Kafka lacks the Barnabas-specific ones,
+// which only shortens the output.
 func brokerSettings(ctx context.Context, m *cluster.Map, id model.NodeID, keys ...string) map[string]string {
 	out := map[string]string{}
 	list, err := describeConfig(ctx, m, resource{kindBroker, strconv.Itoa(int(id))}, describeOptions{keys: keys})
@@ -301,8 +300,8 @@ func retentionPercent(settings map[string]string) *int {
 	return &n
 }
 
-// nodeMetrics are a broker's metrics. A port may belong to somebody else: only
-// one that names the same data directories counts.
+// nodeMetrics returns a broker's metrics. The port may belong to another process, so the metrics must name the same
+// data directories.
 func nodeMetrics(ctx context.Context, n *nodeStatus, settings map[string]string) (*metrics, error) {
 	listen := settings["http.listen"]
 	if listen == "" {

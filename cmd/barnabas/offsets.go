@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Times with a meaning of their own in ListOffsets.
+// These are the special timestamps of ListOffsets.
 const (
 	timeLatest   = -1
 	timeEarliest = -2
@@ -35,7 +35,7 @@ func partitionsIn(topic string, indexes []int32) []model.Partition {
 	return parts
 }
 
-// indexesByTopic has each of the partitions once: brokers refuse a request that names one twice.
+// indexesByTopic groups partitions by topic and removes duplicates, which brokers reject.
 func indexesByTopic(parts []model.Partition) map[string][]int32 {
 	of := map[string][]int32{}
 	for _, p := range parts {
@@ -51,14 +51,13 @@ func indexesByTopic(parts []model.Partition) map[string][]int32 {
 // learnTopics looks up several topics with one request, so that the map need not ask for each.
 func learnTopics(ctx context.Context, m *cluster.Map, topics []string) {
 	if len(topics) > 1 {
-		_, _ = m.Metadata(ctx, topics, false) // Who needs a topic is told what is wrong with it.
+		_, _ = m.Metadata(ctx, topics, false) // Errors surface when the topic is used.
 	}
 }
 
-// offsetsAt asks each partition's leader for the offset of the first record at
-// or after a time (milliseconds since 1970, or one of the above). A partition
-// without such a record has model.NoOffset. For readCommitted a partition ends
-// where its oldest open transaction begins.
+// offsetsAt asks each partition's leader for the offset of the first record at or after a timestamp (Unix
+// milliseconds or a special timestamp). A partition without such a record gets model.NoOffset. With readCommitted,
+// a partition ends at its last stable offset.
 func offsetsAt(ctx context.Context, m *cluster.Map, parts []model.Partition, timestamp int64, level isolation) (offsets, error) {
 	out := make(offsets, len(parts))
 	err := cluster.Retry(ctx, func() error {
@@ -70,7 +69,7 @@ func offsetsAt(ctx context.Context, m *cluster.Map, parts []model.Partition, tim
 			case a.err == nil:
 				out[left[i]] = a.offset
 				continue
-			case failed == nil || !cluster.Retriable(a.err): // Of several the one that does not pass.
+			case failed == nil || !cluster.Retriable(a.err): // Prefer a non-retriable error.
 				failed = a.err
 			}
 			parts = append(parts, left[i])
@@ -84,9 +83,9 @@ func offsetsAt(ctx context.Context, m *cluster.Map, parts []model.Partition, tim
 	return out, nil
 }
 
-// offsetsOrEnd is offsetsAt with the end where no record is that late.
+// offsetsOrEnd is offsetsAt, but returns the end offset where no record is that recent.
 func offsetsOrEnd(ctx context.Context, m *cluster.Map, parts []model.Partition, timestamp int64, level isolation) (offsets, error) {
-	// The ends are asked for first: what comes in between is later than both.
+	// Fetch the end offsets first, so that records appended in between are not skipped.
 	ends, err := offsetsAt(ctx, m, parts, timeLatest, level)
 	if err != nil {
 		return nil, err
@@ -103,13 +102,13 @@ func offsetsOrEnd(ctx context.Context, m *cluster.Map, parts []model.Partition, 
 	return at, nil
 }
 
-// partitionOffset is the answer of one partition's leader.
+// partitionOffset is the ListOffsets result for one partition.
 type partitionOffset struct {
 	offset model.Offset
 	err    error
 }
 
-// listOffsets asks each leader once, for all its partitions of all topics, and answers in the order of the partitions.
+// listOffsets sends one request per leader and returns the results in partition order.
 func listOffsets(ctx context.Context, m *cluster.Map, parts []model.Partition, timestamp int64, level isolation) []partitionOffset {
 	requests := make(map[cluster.Broker]*wire.ListOffsetsRequest)
 	answers := make(map[model.Partition]partitionOffset, len(parts))
@@ -117,7 +116,7 @@ func listOffsets(ctx context.Context, m *cluster.Map, parts []model.Partition, t
 	topics := slices.Sorted(maps.Keys(of))
 	learnTopics(ctx, m, topics)
 	for _, topic := range topics {
-		_, unknown := m.Topic(ctx, topic) // The map keeps no failure, and would ask again for each partition.
+		_, unknown := m.Topic(ctx, topic) // The map does not cache failures and would ask again for each partition.
 		for _, p := range partitionsIn(topic, of[topic]) {
 			b, err := cluster.Broker(nil), unknown
 			if err == nil {
@@ -150,7 +149,7 @@ func listOffsets(ctx context.Context, m *cluster.Map, parts []model.Partition, t
 	return out
 }
 
-// askOffsets asks one leader and notes what it says of each partition.
+// askOffsets queries one leader and records the result for each partition.
 func askOffsets(ctx context.Context, b cluster.Broker, req *wire.ListOffsetsRequest, answers map[model.Partition]partitionOffset) {
 	note := func(topic string, index int32, offset int64, err error) {
 		p := model.Partition{Topic: topic, Index: index}
@@ -165,7 +164,7 @@ func askOffsets(ctx context.Context, b cluster.Broker, req *wire.ListOffsetsRequ
 	}
 	for _, t := range req.Topics {
 		for _, q := range t.Partitions {
-			note(t.Name, q.PartitionIndex, 0, err) // Until the answer says better.
+			note(t.Name, q.PartitionIndex, 0, err) // The response overwrites this.
 		}
 	}
 	if resp == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
-// payloadTimes chooses records by a time that is in their values, of which brokers know nothing.
+// payloadTimes filters records by a timestamp inside their values, which brokers do not index.
 type payloadTimes struct {
 	field, start, end string
 	count             bool
@@ -78,7 +78,8 @@ func (p *payloadTimes) chooses(r cluster.Record) (bool, error) {
 	return true, nil
 }
 
-// timeIn is a time in JSON: text as parseTime has it, or a number of seconds, or of milli-, micro- or nanoseconds.
+// timeIn extracts a time from JSON: a string that parseTime accepts, or a number of seconds, milliseconds,
+// microseconds or nanoseconds.
 func timeIn(value []byte, path []string) (millis int64, ok bool) {
 	for _, name := range path {
 		var object map[string]json.RawMessage
@@ -105,14 +106,14 @@ func timeIn(value []byte, path []string) (millis int64, ok bool) {
 		}
 		return int64(number), true
 	}
-	if strings.HasPrefix(text, "-") { // So long ago, on a command line.
+	if strings.HasPrefix(text, "-") { // This would be parsed as a relative time.
 		return 0, false
 	}
 	at, err := parseTime(text, time.Time{})
 	return at, err == nil
 }
 
-// report says what --count wants to know, and what could not be judged.
+// report prints the result of --count and the number of records without a time.
 func (p *payloadTimes) report(d *reading) error {
 	if p.field == "" {
 		return nil

@@ -16,8 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// newPrinter returns what shows one record: its value as a line, or by a
-// template, or as JSON.
+// newPrinter returns a function that prints a record as its value, through a template, or as JSON.
 func newPrinter(out io.Writer, format string, asJSON bool, valueOf valueReader) (func(cluster.Record) error, error) {
 	switch {
 	case asJSON && format != "":
@@ -70,13 +69,12 @@ func templatePrinter(out io.Writer, format string, valueOf valueReader) (func(cl
 	if err != nil {
 		return nil, usage("--format: %w", err)
 	}
-	// A wrong name shows only when the template is carried out: better here than
-	// after the first records.
-	sample := strings.Repeat("0", 1<<10) // Long enough for what cuts a piece out of a value.
+	// An unknown field name only fails on execution, so try the template before reading records.
+	sample := strings.Repeat("0", 1<<10) // Long enough for templates that slice a value.
 	if err := t.Execute(io.Discard, shownRecord{Topic: sample, Time: time.UnixMilli(0), Key: sample, Value: sample, Headers: map[string]string{}}); err != nil {
 		return nil, usage("--format: %w", err)
 	}
-	var line bytes.Buffer // So that none is printed in half.
+	var line bytes.Buffer // Avoids printing a partial line.
 	return func(r cluster.Record) (err error) {
 		if r.Value, _, err = valueOf(r); err != nil {
 			return err

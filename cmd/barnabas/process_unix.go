@@ -4,5 +4,5 @@ package main
 
 import "syscall"
 
-// apart keeps Ctrl-C, which everybody at a terminal hears, from a process.
+// apart starts a process in its own process group, so that Ctrl-C at the terminal does not reach it.
 func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

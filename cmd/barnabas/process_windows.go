@@ -6,5 +6,5 @@ func apart() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 }
 
-// openFilesLimit: there is none.
+// openFilesLimit reports that Windows has no such limit.
 func openFilesLimit() (uint64, bool) { return 0, false }

@@ -22,8 +22,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxLine bounds one record read from a stream, in bytes: a file without line
-// ends must not become one record of all memory.
+// maxLine is the maximum size in bytes of a record read from a stream, so that a file without newlines cannot
+// exhaust memory.
 const maxLine = 64 << 20
 
 type produceFlags struct {
@@ -162,8 +162,8 @@ func (f *produceFlags) report(cmd *cobra.Command, topic string, w *writer) error
 func (f *produceFlags) topic(ctx context.Context, m *cluster.Map, name string) (cluster.Topic, error) {
 	ctx, cancel := f.bounded(ctx)
 	defer cancel()
-	// A broker that creates topics says "unknown" once or twice before the new
-	// one is there; one that does not would say so for ever.
+	// A broker that auto-creates topics reports an unknown topic once or twice first. One that does not would
+	// report it forever.
 	patience, done := context.WithTimeout(ctx, 5*time.Second)
 	defer done()
 	var t cluster.Topic
@@ -177,7 +177,7 @@ func (f *produceFlags) topic(ctx context.Context, m *cluster.Map, name string) (
 	return t, err
 }
 
-// reader returns what makes a record of a line.
+// reader returns a function that converts a line to a record.
 func (f *produceFlags) reader(encode func(text []byte) ([]byte, error)) (func(line []byte) (record.Record, error), error) {
 	headers, err := parseHeaders(f.headers)
 	if err != nil {
@@ -230,7 +230,7 @@ func parseHeaders(words []string) ([]record.Header, error) {
 	return out, nil
 }
 
-// lines writes a record for each line of in, without its line end, as long as writing goes on.
+// lines produces each line of in as a record, without the line terminator, until the writer fails.
 func (w *writer) lines(in io.Reader, read func(line []byte) (record.Record, error)) error {
 	s := bufio.NewScanner(bom.NewReader(in))
 	s.Buffer(nil, maxLine)
@@ -249,8 +249,7 @@ func (w *writer) lines(in io.Reader, read func(line []byte) (record.Record, erro
 	return s.Err()
 }
 
-// progress shows on a terminal how far a long input is, unless it is typed
-// there. The function returned ends that.
+// progress shows progress on a terminal, unless the input is typed there. The returned function stops it.
 func progress(out io.Writer, in io.Reader, w *writer) func() {
 	if !isTerminal(out) || isTerminal(in) {
 		return func() {}

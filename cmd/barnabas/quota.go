@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Kafka's names for whom a quota is for, in the order in which they are shown.
+// These are Kafka's quota entity types, in display order.
 const (
 	entityUser   = "user"
 	entityClient = "client-id"
@@ -37,7 +37,7 @@ func quotaKeys() []string {
 	}
 }
 
-// quotaFlags say whose quotas.
+// quotaFlags select a quota entity.
 type quotaFlags struct {
 	*clientFlags
 	user, client, ip string
@@ -75,9 +75,9 @@ func (f *quotaFlags) add(cmd *cobra.Command) {
 	complete(cmd, "default", words("user", "client", "ip"))
 }
 
-// entity reads whom the flags mean.
+// entity returns the quota entity that the flags select.
 func (f *quotaFlags) entity() (admin.Entity, error) {
-	for _, flag := range quotaWords() { // A variable of a script that is not set must not make the limit one of more clients.
+	for _, flag := range quotaWords() { // An unset script variable must not widen the quota to more clients.
 		if f.given.Changed(flag) && f.given.Lookup(flag).Value.String() == "" {
 			return nil, usage("--%s is empty; --default %s selects the default quota", flag, flag)
 		}
@@ -156,7 +156,7 @@ func newQuotaSetCmd(client *clientFlags) *cobra.Command {
 	return cmd
 }
 
-// quotaChange is what becomes of the quotas of one entity.
+// quotaChange is a change to the quotas of one entity.
 type quotaChange struct {
 	set    []limit
 	unset  []string
@@ -184,7 +184,7 @@ func parseQuotas(list []string) ([]limit, error) {
 	return limits, nil
 }
 
-// parseQuota reads a value in the unit of its quota: what counts no bytes takes none of their units.
+// parseQuota parses a value in the unit of its quota. Only byte quotas accept size suffixes.
 func parseQuota(key, text string) (float64, error) {
 	if strings.HasSuffix(key, "byte_rate") {
 		return units.Bytes(strings.TrimSuffix(text, "/s"))
@@ -246,7 +246,7 @@ func (f *quotaFlags) unset(cmd *cobra.Command, e admin.Entity, keys []string, dr
 	for _, k := range keys {
 		_, isSet := set[k]
 		switch {
-		case !isSet && !isQuota(k): // Kafka takes it for done.
+		case !isSet && !isQuota(k): // Kafka would silently accept it.
 			return usage("there is no quota %q: want %s", k, strings.Join(quotaNames(), ", "))
 		case !isSet:
 			fmt.Fprintf(cmd.ErrOrStderr(), "note: %s was not set for %s\n", k, shownEntity(e))
@@ -255,7 +255,7 @@ func (f *quotaFlags) unset(cmd *cobra.Command, e admin.Entity, keys []string, dr
 	return f.alter(cmd, e, change)
 }
 
-// quotaPairs are quotaKeys with the sign that a value follows.
+// quotaPairs returns quotaKeys with "=" appended to each key.
 func quotaPairs() (pairs []string) {
 	for _, k := range quotaKeys() {
 		pairs = append(pairs, strings.Replace(k, "\t", "=\t", 1))
@@ -273,7 +273,7 @@ func quotaNames() (names []string) {
 
 func isQuota(key string) bool { return slices.Contains(quotaNames(), key) }
 
-// alter changes quotas and tells of it.
+// alter changes quotas and prints the change.
 func (f *quotaFlags) alter(cmd *cobra.Command, e admin.Entity, c *quotaChange) error {
 	err := f.administer(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
 		return refusedTo("quota of "+shownEntity(e), c.make(ctx, a, e))
@@ -371,7 +371,7 @@ type quotaLine struct {
 	Quotas map[string]float64 `json:"quotas"`
 }
 
-// quotasWith are the quotas of all who have these parts, in the order in which they are shown.
+// quotasWith returns the quotas of all entities with these components, in display order.
 func quotasWith(ctx context.Context, a *admin.Client, parts admin.Entity) ([]quotaLine, error) {
 	found, err := a.QuotasWith(ctx, parts)
 	if err != nil {

@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	// readPause is how long nothing may come until that means something.
+	// readPause is how long without records counts as a pause.
 	readPause = 500 * time.Millisecond
-	// gonePatience is how long nobody may know a topic: brokers that start or elect may say so
-	// for a moment, but then it was deleted.
+	// gonePatience is how long a topic may be unknown before it counts as deleted. Brokers briefly report that
+	// during startup or an election.
 	gonePatience = 5 * time.Second
 )
 
-// errGone says that a topic which was being read is no more.
+// errGone is returned when a topic is deleted while it is being read.
 var errGone = errors.New("deleted while it was read")
 
-// offsets are places in partitions.
+// offsets maps partitions to offsets.
 type offsets map[model.Partition]model.Offset
 
 // reader reads partitions from the offsets next up to ends, nil for no end.
 type reader struct {
 	*consume.Consumer
-	unknown time.Time // since when nobody knows a topic, zero if all are known
+	unknown time.Time // when a topic became unknown; zero if all are known
 }
 
 func newReader(m *cluster.Map, level consume.Isolation, next, ends offsets) (*reader, error) {
@@ -49,8 +49,8 @@ func newReader(m *cluster.Map, level consume.Isolation, next, ends offsets) (*re
 	return r, err
 }
 
-// run gives each record to each, in the order of its partition, until all ends are reached, each
-// returns an error or ctx ends. Pause is called before each wait for more.
+// run calls each for every record, in partition order, until all end offsets are reached, each fails or ctx ends.
+// It calls pause before waiting for more records.
 func (r *reader) run(ctx context.Context, each func(cluster.Record) error, pause func() error) error {
 	defer r.Close(context.WithoutCancel(ctx)) //nolint:errcheck // It has nothing to commit.
 	for {
@@ -72,7 +72,7 @@ func (r *reader) run(ctx context.Context, each func(cluster.Record) error, pause
 	}
 }
 
-// next returns the next records, none if nothing comes for a while. Errors are worth an end.
+// next returns the next records, or none after a pause. Any error is fatal.
 func (r *reader) next(ctx context.Context) ([]cluster.Record, error) {
 	short, cancel := context.WithTimeout(ctx, readPause)
 	defer cancel()

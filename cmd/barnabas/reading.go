@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// reading is one command at work that prints records.
+// reading is the state of a command that prints records.
 type reading struct {
 	flags *consumeFlags
 	ctx   context.Context
@@ -28,10 +28,10 @@ type reading struct {
 	// topics are those that are read, parts their partitions, both in their order.
 	topics []string
 	parts  []model.Partition
-	// awaited are topics that were made while we waited for them: all their records are new.
+	// awaited holds topics created during the wait, all of whose records are new.
 	awaited map[string]bool
 	out     *bufio.Writer
-	notes   io.Writer // what is no record and no error
+	notes   io.Writer // for messages other than records and errors
 	show    func(cluster.Record) error
 }
 
@@ -66,7 +66,7 @@ func (f *consumeFlags) begin(cmd *cobra.Command, topics []string) (*reading, err
 
 func (d *reading) close() { d.m.Close() }
 
-// note says something beside the records.
+// note prints a message separately from the records.
 func (d *reading) note(format string, args ...any) {
 	fmt.Fprintf(d.notes, "barnabas: "+format+"\n", args...)
 }
@@ -105,7 +105,7 @@ func (d *reading) find(named []string) error {
 	return nil
 }
 
-// await looks a topic up. Who waits for new records waits for a new topic, too.
+// await looks up a topic. A command that waits for new records also waits for the topic to be created.
 func (d *reading) await(name string) (cluster.Topic, error) {
 	for {
 		ctx, cancel := d.flags.bounded(d.ctx)
@@ -141,7 +141,7 @@ func choosePartitions(t cluster.Topic, wanted []int32) ([]int32, error) {
 	return slices.Compact(all), nil
 }
 
-// offsetsAt are the offsets at a time, of records that are to be seen.
+// offsetsAt returns the offsets for a timestamp at the selected isolation level.
 func (d *reading) offsetsAt(ctx context.Context, timestamp int64) (offsets, error) {
 	return offsetsAt(ctx, d.m, d.parts, timestamp, d.flags.level)
 }
@@ -155,8 +155,8 @@ func (d *reading) starts() (offsets, error) {
 	return choose(d.parts)
 }
 
-// startChooser tells where some of the partitions begin that were looked up, and asks nobody. It
-// complains only about those, which matters in a group: the others may have offsets.
+// startChooser returns the start offsets for a subset of the looked-up partitions, without further requests. It
+// reports errors only for that subset, because in a group the others may have committed offsets.
 type startChooser func([]model.Partition) (offsets, error)
 
 // lookForStarts asks the brokers about all partitions together.
@@ -194,9 +194,8 @@ func (d *reading) lookForStarts() (startChooser, error) {
 	}, nil
 }
 
-// startsAt are the offsets to begin with for --offset: the same in each
-// partition, or that far from its end. Where it was deleted, the oldest record
-// is next; where it is past the end, that is said.
+// startsAt returns the start offsets for --offset, either absolute or relative to each partition's end. An offset
+// below the log start offset becomes the log start offset. One past the end is reported.
 func (d *reading) startsAt(parts []model.Partition, firsts, ends offsets, offset model.Offset, fromEnd bool) (offsets, error) {
 	starts := make(offsets, len(parts))
 	var past []string
@@ -219,14 +218,14 @@ func (d *reading) startsAt(parts []model.Partition, firsts, ends offsets, offset
 		return starts, nil
 	}
 	why := fmt.Errorf("offset %d is past the end: %s: %w", offset, strings.Join(past, ", "), wire.OffsetOutOfRange)
-	if len(starts) == 0 || d.flags.follow { // A broker takes no fetch from there.
+	if len(starts) == 0 || d.flags.follow { // A broker would reject the fetch as out of range.
 		return nil, why
 	}
 	d.note("%v", why)
 	return starts, nil
 }
 
-// ends are the offsets to stop at; none to go on for ever.
+// ends returns the offsets to stop at, or none to read indefinitely.
 func (d *reading) ends() (offsets, error) {
 	ctx, cancel := d.flags.bounded(d.ctx)
 	defer cancel()

@@ -12,10 +12,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
-// errNoRegistry says that a schema is wanted and nobody said where it is.
+// errNoRegistry is returned when a schema is needed and no registry is configured.
 var errNoRegistry = usage("--encoding schema requires --registry URL, or a registry in the clusters file")
 
-// valueReader returns the value of a record as people read it, and whether that is JSON.
+// valueReader returns a record's value in readable form, and whether that is JSON.
 type valueReader func(cluster.Record) (text []byte, isJSON bool, err error)
 
 func (f *clientFlags) addRegistry(cmd *cobra.Command) {
@@ -48,7 +48,7 @@ func (f *clientFlags) valueReader(ctx context.Context, e encoding) (valueReader,
 			return e.of(r)
 		}
 		text, err := registry.Decode(ctx, r.Value)
-		if errors.Is(err, serde.ErrUnknown) && (e == autoText || e == asIs && f.login.Registry == "") { // Nobody said that all values have one.
+		if errors.Is(err, serde.ErrUnknown) && (e == autoText || e == asIs && f.login.Registry == "") { // The user did not say that all values have a schema.
 			return e.of(r)
 		}
 		if err != nil {
@@ -58,7 +58,7 @@ func (f *clientFlags) valueReader(ctx context.Context, e encoding) (valueReader,
 	}, nil
 }
 
-// valueWriter returns what makes a value for a topic of what people type.
+// valueWriter returns a function that encodes user input as a value for the topic.
 func (f *clientFlags) valueWriter(ctx context.Context, topic string, e encoding) (func(text []byte) ([]byte, error), error) {
 	if e == asIs && f.login.Registry != "" { // On this command line, not in a file.
 		e = bySchema

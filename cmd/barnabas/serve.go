@@ -82,8 +82,8 @@ that order of precedence.`,
 	return cmd
 }
 
-// refuseEmpty refuses flags that are given without a value: a variable of a script that is not set must not make a broker
-// of another directory, or of other settings. Only --http may be empty, which is off.
+// refuseEmpty rejects flags with empty values, so that an unset script variable cannot start a broker with the
+// wrong directory or settings. Only --http may be empty, which disables it.
 func refuseEmpty(cmd *cobra.Command) error {
 	var errs []error
 	cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -94,7 +94,7 @@ func refuseEmpty(cmd *cobra.Command) error {
 	return errors.Join(errs...)
 }
 
-// allOptions are those of --dev, and then those that were given, which win.
+// allOptions returns the options of --dev followed by the explicit ones, which take precedence.
 func (f *serveFlags) allOptions() []string {
 	if !f.dev {
 		return f.options
@@ -138,8 +138,7 @@ func (f *serveFlags) sources() config.Sources {
 	return s
 }
 
-// logHandler writes in the form that is configured. Levels are the broker's
-// affair.
+// logHandler returns a handler for the configured log format. The broker filters by level.
 func logHandler(w io.Writer, cfg *config.Broker) slog.Handler {
 	o := &slog.HandlerOptions{Level: broker.LowestLevel}
 	if cfg.LogFormat == "json" {
@@ -197,11 +196,11 @@ func serve(cmd *cobra.Command, f *serveFlags) error {
 	case <-told:
 		return b.Stop()
 	case err := <-b.Fatal():
-		return err // Without a clean stop: what is on disk decides.
+		return err // Skip the clean shutdown; recovery uses what is on disk.
 	}
 }
 
-// announce says in one line that the broker is ready, and in another what to try.
+// announce prints one line saying that the broker is ready, and one with a command to try.
 func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Duration) {
 	var addrs []string
 	for _, l := range b.Bound() {
@@ -218,7 +217,7 @@ func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Durat
 		strings.Join(addrs, ","), b.NodeID(), b.ClusterID(), took.Milliseconds(), styled(w, bold, try))
 }
 
-// reaching are the flags with which a client on this machine gets to a broker that listens on address.
+// reaching returns the flags that a local client needs to reach a broker listening on address.
 func reaching(address string) string {
 	if host, port, err := net.SplitHostPort(address); err == nil && net.ParseIP(host).IsUnspecified() {
 		address = net.JoinHostPort("127.0.0.1", port)
@@ -229,7 +228,7 @@ func reaching(address string) string {
 	return " -b " + address
 }
 
-// settings is what differs from the defaults, for the log.
+// settings returns the non-default settings, for the log.
 func settings(cfg *config.Broker) string {
 	var s []string
 	for _, e := range cfg.Effective() {
@@ -238,10 +237,9 @@ func settings(cfg *config.Broker) string {
 	return strings.Join(s, " ")
 }
 
-// limitMemory tells the garbage collector how much this broker may take, unless
-// GOMEMLIMIT already does: requests in flight, and as much again for the rest. A
-// fifth of what there is stays for what the kernel keeps for it, sockets above all:
-// whoever comes to the limit of a control group is killed.
+// limitMemory sets the garbage collector's memory limit unless GOMEMLIMIT is set. It allows for in-flight requests
+// and as much again for everything else. A fifth of the available memory is left for kernel use, mainly sockets,
+// because a process that reaches its cgroup limit is killed.
 func limitMemory(log *slog.Logger, cfg *config.Broker) {
 	usable, known := config.SystemMemory()
 	if os.Getenv("GOMEMLIMIT") == "" {

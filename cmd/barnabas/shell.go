@@ -56,15 +56,15 @@ type shell struct {
 	flags    *clientFlags
 	m        *cluster.Map
 	out      io.Writer
-	talks    bool     // with a person
-	topic    string   // that is written to
-	topics   []string // that are read
+	talks    bool     // interactive
+	topic    string   // to produce to
+	topics   []string // to consume from
 	group    string   // "" for none
 	producer *produce.Producer
 	reader   *consume.Consumer // nil until the first poll, and after a change
 }
 
-// word is one that only the shell knows.
+// word is a built-in command of the shell.
 type word struct {
 	name, args, help string
 	// run gets the rest of the line.
@@ -90,7 +90,7 @@ func shellWords() []word {
 	}
 }
 
-// errExit ends the shell as its user wants.
+// errExit is returned when the user exits the shell.
 var errExit = errors.New("exit")
 
 // script runs lines until one fails.
@@ -107,7 +107,7 @@ func (s *shell) script(ctx context.Context, in io.Reader) error {
 	return lines.Err()
 }
 
-// talk reads lines from a person. What fails is said, and it goes on.
+// talk runs the interactive loop. It prints errors and continues.
 func (s *shell) talk(cmd *cobra.Command) error {
 	lines := newEditor(s)
 	s.talks = true
@@ -164,8 +164,8 @@ func (s *shell) line(ctx context.Context, text string) error {
 	return s.command(ctx, words)
 }
 
-// command runs another command of ours, at the cluster of the shell. It has a process of its own,
-// so that nothing of it goes on reading what is typed.
+// command runs another barnabas command against the shell's cluster. It uses a separate process, so that no
+// leftover goroutine keeps reading the terminal.
 func (s *shell) command(ctx context.Context, words []string) error {
 	if words[0] == "barnabas" {
 		words = words[1:]
@@ -190,7 +190,7 @@ func (s *shell) command(ctx context.Context, words []string) error {
 	process := exec.CommandContext(ctx, path, append(args, rest...)...)
 	process.Cancel = func() error { return process.Process.Signal(os.Interrupt) }
 	process.Stdout, process.Stderr = s.out, os.Stderr
-	if s.talks { // A script is not for the command to read.
+	if s.talks { // The command must not consume a script's lines.
 		process.Stdin = os.Stdin
 	}
 	if err := process.Run(); errors.As(err, new(*exec.ExitError)) {
@@ -201,7 +201,7 @@ func (s *shell) command(ctx context.Context, words []string) error {
 	return nil
 }
 
-// errSaid is the failure of a command that has said why.
+// errSaid is the failure of a command that has already printed its error.
 var errSaid = errors.New("it failed")
 
 func (s *shell) close() {
@@ -254,7 +254,7 @@ func (s *shell) use(ctx context.Context, topic string) error {
 	if topic == "" {
 		return usage("which topic?")
 	}
-	if _, err := s.m.CreateTopic(ctx, topic); err != nil && !cluster.Retriable(err) { // A new one is not there at once.
+	if _, err := s.m.CreateTopic(ctx, topic); err != nil && !cluster.Retriable(err) { // A new topic takes a moment to appear.
 		return err
 	}
 	s.topic = topic
@@ -295,7 +295,7 @@ func (s *shell) send(ctx context.Context, key []byte, value string) error {
 	}
 }
 
-// forgetReader ends reading as it was; the next poll begins anew.
+// forgetReader closes the consumer. The next poll creates a new one.
 func (s *shell) forgetReader(ctx context.Context) error {
 	if s.reader == nil {
 		return nil
@@ -384,7 +384,7 @@ func (s *shell) poll(ctx context.Context, rest string) error {
 	return s.reader.Commit(ctx)
 }
 
-// behind reports that records are still to come, because the group or a broker takes its time.
+// behind reports whether records are still expected because the group or a broker is slow.
 func (s *shell) behind(ctx context.Context) bool {
 	ours := s.reader.Assignment()
 	if s.group != "" && len(ours) == 0 {
@@ -392,7 +392,7 @@ func (s *shell) behind(ctx context.Context) bool {
 	}
 	ctx, cancel := s.flags.bounded(ctx)
 	defer cancel()
-	ends, _ := admin.New(s.m).Once().Ends(ctx, s.topics...) // What has no end is not waited for.
+	ends, _ := admin.New(s.m).Once().Ends(ctx, s.topics...) // Partitions without a known end offset are not waited for.
 	if len(ours) == 0 {
 		return len(ends) > 0
 	}
@@ -423,8 +423,7 @@ func (s *shell) lag(ctx context.Context, group string) error {
 	return s.command(ctx, []string{"group", "lag", group})
 }
 
-// splitWords parts a line as a shell does: quotes keep spaces, and a backslash keeps what is
-// behind it.
+// splitWords splits a line as a shell does: quotes preserve spaces, and a backslash escapes the next character.
 func splitWords(line string) ([]string, error) {
 	var words []string
 	var b strings.Builder

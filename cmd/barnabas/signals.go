@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// stopSignals ask a process to end in good order: Ctrl-C, a supervisor, and a
-// terminal that goes away, unless nohup says that this is no reason.
+// stopSignals returns the signals that request a clean shutdown: SIGINT, SIGTERM and, unless run under nohup,
+// SIGHUP.
 func stopSignals() []os.Signal {
 	s := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -17,13 +17,12 @@ func stopSignals() []os.Signal {
 	return s
 }
 
-// outliveReaders is for commands that serve others: without it the process ends
-// when who reads its log goes away, and a supervisor takes that for a clean end.
+// outliveReaders ignores SIGPIPE for server commands. Otherwise the process would exit when its log reader goes
+// away, which a supervisor treats as a clean exit.
 func outliveReaders() { signal.Ignore(syscall.SIGPIPE) }
 
-// leaveBeforePipe is for commands that have something to put in order when who
-// reads their output goes away: writes fail then. The function returned is given
-// such a failure, or nil, and ends the process as the signal would have.
+// leaveBeforePipe makes writes to a closed pipe fail instead of killing the process, for commands that must clean
+// up first. The returned function takes such an error, or nil, and ends the process as SIGPIPE would have.
 func leaveBeforePipe() func(error) {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGPIPE)

@@ -23,7 +23,7 @@ func didYouMean(near []string) string {
 func commandsLike(cmd *cobra.Command, word string) []string {
 	cmd.SuggestionsMinimumDistance = typos(word)
 	near := cmd.SuggestionsFor(word)
-	for i := 1; i < len(word); i++ { // Two letters that changed places are one mistake.
+	for i := 1; i < len(word); i++ { // A transposition counts as one typo.
 		swapped := word[:i-1] + word[i:i+1] + word[i-1:i] + word[i+1:]
 		for _, c := range cmd.Commands() {
 			if c.Name() == swapped && c.IsAvailableCommand() && !slices.Contains(near, swapped) {
@@ -36,7 +36,7 @@ func commandsLike(cmd *cobra.Command, word string) []string {
 
 // flagsLike are the flags of cmd that a name may have been.
 func flagsLike(cmd *cobra.Command, name string) []string {
-	flags := &cobra.Command{} // Cobra knows what is near, but only of commands.
+	flags := &cobra.Command{} // Cobra only computes suggestions for commands.
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		word := &cobra.Command{Use: "--" + f.Name, Hidden: f.Hidden, Run: func(*cobra.Command, []string) {}}
 		if f.Name == "brokers" {
@@ -47,7 +47,7 @@ func flagsLike(cmd *cobra.Command, name string) []string {
 	return commandsLike(flags, "--"+name)
 }
 
-// typos is how many letters of a word may be wrong: of a short one two would make it any other.
+// typos returns the edit distance allowed for a word. For a short word, two would match almost anything.
 func typos(word string) int {
 	if len(strings.TrimLeft(word, "-")) < 5 {
 		return 1
@@ -55,10 +55,11 @@ func typos(word string) int {
 	return 2
 }
 
-// parserNoise is what Go's parsers of numbers say beside what is wrong.
+// parserNoise matches the boilerplate in strconv errors.
 var parserNoise = regexp.MustCompile(`strconv\.\w+: parsing ".*": `)
 
-// flagError makes a usage error of what is wrong with a flag. Behind a command that is none, flags are no mistake.
+// flagError converts a flag error to a usage error. After an unknown command, the command is the error, not the
+// flag.
 func flagError(cmd *cobra.Command, err error) error {
 	if mistyped := cmd.ValidateArgs(cmd.Flags().Args()); cmd.HasSubCommands() && mistyped != nil {
 		return mistyped

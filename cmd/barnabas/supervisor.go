@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// tellSupervisor returns what tells systemd that the broker gets on (sd_notify(3),
-// WatchdogSec= of a unit), or nil where nobody wants to know.
+// tellSupervisor returns a function that pings the systemd watchdog (sd_notify(3), WatchdogSec=), or nil if there
+// is no watchdog.
 func tellSupervisor() func() {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" || os.Getenv("WATCHDOG_USEC") == "" {
@@ -15,7 +15,7 @@ func tellSupervisor() func() {
 	return func() {
 		c, err := net.Dial("unixgram", socket)
 		if err != nil {
-			return // Systemd will say what it misses.
+			return // Systemd reports the missing ping.
 		}
 		defer c.Close()
 		c.Write([]byte("WATCHDOG=1"))

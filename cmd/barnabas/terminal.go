@@ -8,7 +8,7 @@ import (
 	"golang.org/x/term"
 )
 
-// style is a way to write on a terminal, as its number in ANSI's escapes.
+// style is an ANSI text attribute code.
 type style string
 
 const (
@@ -16,7 +16,7 @@ const (
 	red  style = "31"
 )
 
-// isTerminal reports whether a reader or writer is one at which somebody sits.
+// isTerminal reports whether a reader or writer is a terminal.
 func isTerminal(f any) bool {
 	file, ok := f.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
@@ -27,7 +27,7 @@ func isColoured(out any) bool {
 	return isTerminal(out) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }
 
-// styled is text as out may have it.
+// styled applies a style to text if out supports it.
 func styled(out any, s style, text string) string {
 	if !isColoured(out) {
 		return text
@@ -35,17 +35,16 @@ func styled(out any, s style, text string) string {
 	return "\x1b[" + string(s) + "m" + text + "\x1b[0m"
 }
 
-// widthOf is how many letters a line of out has; 0 is any number.
+// widthOf returns the line width of out; 0 means unlimited.
 func widthOf(out any) int {
 	if !isTerminal(out) {
 		return 0
 	}
-	width, _, _ := term.GetSize(int(out.(*os.File).Fd())) // 0 if it does not say.
+	width, _, _ := term.GetSize(int(out.(*os.File).Fd())) // 0 if unknown.
 	return width
 }
 
-// wrap breaks a text between words where a line of width letters ends; 0 is any number. The text begins behind indent, and so do its
-// other lines.
+// wrap word-wraps text to width, where 0 means unlimited. All lines start after indent.
 func wrap(text, indent string, width int) string {
 	if width <= 0 {
 		return text

@@ -9,8 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
-// Numbers that say which unit they are in: what is between the first two, taken for seconds, and between the last two, taken for
-// milliseconds, is a time from 1973 to 5138. Any other number may be a slip: an age, or nanoseconds.
+// These bounds identify the unit of a numeric time. A number between the first two is in seconds and one between
+// the last two is in milliseconds; both cover 1973 to 5138. Any other number may be a mistake, such as an age or
+// nanoseconds.
 const (
 	leastSeconds = 1e8
 	leastMillis  = 1e11

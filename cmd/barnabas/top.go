@@ -76,13 +76,13 @@ type top struct {
 	a       *admin.Client
 	every   time.Duration
 	view    *topView
-	before  *sample // the look before, nil at first
+	before  *sample // the previous sample, nil at first
 	now     *sample
 	sort    int // column
 	reverse bool
 }
 
-// sample is what one look has found.
+// sample is the result of one poll of the cluster.
 type sample struct {
 	at        time.Time
 	topics    []cluster.Topic
@@ -101,7 +101,7 @@ type topView struct {
 	head []string
 	// fields are the names of the columns in JSON.
 	fields []string
-	// look fills a sample, as far as there are answers.
+	// look fills a sample from the responses that it gets.
 	look func(ctx context.Context, a *admin.Client, s *sample) error
 	rows func(now, before *sample) [][]any
 }
@@ -138,7 +138,7 @@ func lookAtTopics(ctx context.Context, a *admin.Client, s *sample) (err error) {
 	for i := range names {
 		names[i] = s.topics[i].Name
 	}
-	// Side by side: a partition without a leader takes all the time there is, and the ends will say so.
+	// Run concurrently, because a leaderless partition uses up the whole timeout. The end offset lookup reports it.
 	var both sync.WaitGroup
 	both.Go(func() { s.starts, _ = a.Starts(ctx, names...) })
 	s.ends, err = a.Ends(ctx, names...)
@@ -238,7 +238,7 @@ func nodeRows(now, _ *sample) [][]any {
 	return rows
 }
 
-// nameCell is a name that strangers chose. JSON has it as it is, a table as a terminal may have it.
+// nameCell is an untrusted name. It is verbatim in JSON and made terminal-safe in a table.
 type nameCell string
 
 func (n nameCell) String() string { return orDash(string(n)) }
@@ -256,17 +256,17 @@ func perSecond(n int64, now, before *sample) int64 {
 	return int64(float64(n)/seconds + 0.5)
 }
 
-// found is what a look has brought.
+// found is the outcome of taking a sample.
 type found struct {
 	view *topView
 	*sample
 	trouble error
 }
 
-// lookPatience is how long a look may take: a partition without a leader must not hide the others.
+// lookPatience is the timeout for a sample, so that a leaderless partition does not hide the others.
 const lookPatience = 3 * time.Second
 
-// look takes a sample. What is missing in it is the trouble.
+// look takes a sample. The result's error explains any missing data.
 func look(ctx context.Context, a *admin.Client, view *topView) found {
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()
@@ -275,7 +275,7 @@ func look(ctx context.Context, a *admin.Client, view *topView) found {
 	return f
 }
 
-// take makes a sample the present one, if it is of the view.
+// take makes a sample the current one if it belongs to the current view.
 func (t *top) take(f found) {
 	if f.view != t.view {
 		return
@@ -314,7 +314,7 @@ func (t *top) table() (string, error) {
 	return b.String(), err
 }
 
-// compareCells has text from a to z, and the largest number first.
+// compareCells sorts text ascending and numbers descending.
 func compareCells(a, b any) int {
 	switch x := a.(type) {
 	case string:
@@ -361,20 +361,20 @@ func (t *top) object() map[string]any {
 	return map[string]any{"time": t.now.at.UTC().Truncate(time.Millisecond), t.view.name: rows}
 }
 
-// live shows the table until the user has seen enough.
+// live refreshes the table until the user quits.
 func (t *top) live(ctx context.Context, out io.Writer) error {
 	in := int(os.Stdin.Fd())
 	before, err := term.MakeRaw(in)
 	if err != nil {
 		return err
 	}
-	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // Another screen, no cursor.
+	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // Switch to the alternate screen and hide the cursor.
 	defer func() {
 		fmt.Fprint(out, "\x1b[?25h\x1b[?1049l")
 		_ = term.Restore(in, before) // Nothing can be done about it.
 	}()
 	keys := make(chan byte)
-	go func() { // Ends with the program: a read of a terminal cannot be ended.
+	go func() { // Runs until exit, because a terminal read cannot be canceled.
 		var b [1]byte
 		for {
 			if _, err := os.Stdin.Read(b[:]); err != nil {
@@ -388,14 +388,14 @@ func (t *top) live(ctx context.Context, out io.Writer) error {
 		}
 	}()
 	looks := make(chan found, 1)
-	next := time.After(0) // nil while somebody looks
+	next := time.After(0) // nil while a sample is being taken
 	var trouble error
 	for {
 		if err := t.draw(out, trouble); err != nil {
 			return err
 		}
 		pressed := keys
-		if t.now == nil && trouble == nil { // Keys are about what is seen.
+		if t.now == nil && trouble == nil { // Ignore keys until something is displayed.
 			pressed = nil
 		}
 		select {
@@ -407,7 +407,7 @@ func (t *top) live(ctx context.Context, out io.Writer) error {
 		case f := <-looks:
 			t.take(f)
 			trouble, next = f.trouble, time.After(t.every)
-			if f.view != t.view { // The user has gone on.
+			if f.view != t.view { // The user switched views.
 				next = time.After(0)
 			}
 		case k := <-pressed:
@@ -426,7 +426,7 @@ func (t *top) live(ctx context.Context, out io.Writer) error {
 	}
 }
 
-// press does what a key says.
+// press handles a key press.
 func (t *top) press(k byte) {
 	switch k {
 	case 's':
@@ -441,7 +441,7 @@ func (t *top) press(k byte) {
 	}
 }
 
-// draw fills the screen, and no more of it than there is.
+// draw redraws the screen, clipped to its size.
 func (t *top) draw(out io.Writer, trouble error) error {
 	width, height, err := term.GetSize(int(os.Stdout.Fd()))
 	if err != nil || width <= 0 || height <= 0 {

@@ -78,7 +78,7 @@ type topicLine struct {
 	Internal   bool   `json:"internal"`
 }
 
-// allTopics has those too of which a broker tells only the name, as while they are being made.
+// allTopics returns all topics, including those for which a broker reports only the name, such as during creation.
 func allTopics(ctx context.Context, a *admin.Client) ([]cluster.Topic, error) {
 	topics, err := a.Topics(ctx)
 	refused, err := outcomes(err)
@@ -136,7 +136,8 @@ type topicDescription struct {
 	ID       string            `json:"id"`
 	Internal bool              `json:"internal"`
 	Configs  map[string]string `json:"configs"`
-	// RetentionPercents are log.retention.disk.percent of the nodes that have replicas, where it is on and takes from this topic.
+	// RetentionPercents holds log.retention.disk.percent for each node with replicas, where it is enabled and
+	// applies to this topic.
 	RetentionPercents map[model.NodeID]int `json:"retentionDiskPercent,omitempty"`
 	Partitions        []partitionLine      `json:"partitions"`
 }
@@ -149,7 +150,8 @@ type partitionLine struct {
 	InSync    []model.NodeID `json:"inSync"`
 	Start     model.Offset   `json:"startOffset"`
 	End       model.Offset   `json:"endOffset"`
-	// Producer is the address in a Dafka mesh of who writes, or as whom it is published.
+	// Producer is the Dafka address of the producer that writes the partition, or under which the partition is
+	// published.
 	Producer string `json:"dafkaProducer,omitempty"`
 	Err      string `json:"error,omitempty"`
 }
@@ -199,7 +201,7 @@ func (d *topicDescription) print(out io.Writer) error {
 	}
 	slices.Sort(keys)
 	for _, k := range keys {
-		if k != dafkaProducersKey { // It is beside the partitions.
+		if k != dafkaProducersKey { // It is shown with the partitions.
 			fmt.Fprintf(out, "config %s=%s\n", k, d.Configs[k])
 		}
 	}
@@ -243,15 +245,15 @@ func ownConfigs(r resource, all []setting) map[string]string {
 	return out
 }
 
-// deletes reports a topic whose old segments may be deleted.
+// deletes reports whether a topic's old segments may be deleted.
 func deletes(all []setting) bool {
 	return slices.ContainsFunc(all, func(s setting) bool {
 		return s.Key == "cleanup.policy" && s.Value != nil && strings.Contains(*s.Value, "delete")
 	})
 }
 
-// retentionPercents asks the nodes that have a topic for log.retention.disk.percent. Kafka's have no such key, and one that does not
-// answer has its partitions' errors to show.
+// retentionPercents queries log.retention.disk.percent on the nodes that host a topic. Kafka brokers lack the
+// setting, and an unresponsive node already shows in the partition errors.
 func retentionPercents(ctx context.Context, m *cluster.Map, partitions []cluster.Partition) map[model.NodeID]int {
 	percents := map[model.NodeID]int{}
 	asked := map[model.NodeID]bool{}

@@ -118,7 +118,7 @@ immediately; disk space is freed when whole segments are deleted. On a terminal 
 	return cmd
 }
 
-// trimmed is what became of one partition.
+// trimmed is the result of trimming one partition.
 type trimmed struct {
 	Partition int32        `json:"partition"`
 	Start     model.Offset `json:"startOffset"`
@@ -175,7 +175,7 @@ func (f *trimFlags) limits(ctx context.Context, m *cluster.Map, topic string) (m
 		return nil, err
 	}
 	switch {
-	case f.all: // Not "up to the end" at the broker: what comes while we ask the user stays.
+	case f.all: // Resolve the end offsets now, so that records appended during the prompt are kept.
 		return byIndex(offsetsAt(ctx, m, partitionsIn(topic, parts), timeLatest, readUncommitted))
 	case f.time != "":
 		at, err := parseTime(f.time, time.Now())
@@ -191,7 +191,7 @@ func (f *trimFlags) limits(ctx context.Context, m *cluster.Map, topic string) (m
 	return out, nil
 }
 
-// byIndex is for what was found out about one topic.
+// byIndex keys the offsets of one topic by partition index.
 func byIndex(found offsets, err error) (map[int32]model.Offset, error) {
 	out := make(map[int32]model.Offset, len(found))
 	for p, o := range found {
@@ -209,7 +209,7 @@ func trimEffect(topic string, before map[int32]model.Offset) string {
 	return fmt.Sprintf("this deletes records of topic %s: partition %s", topic, abbreviate(where))
 }
 
-// deleteRecords deletes what lies before the offsets, and says of each partition what became of it.
+// deleteRecords deletes the records before the offsets and returns a result per partition.
 func deleteRecords(ctx context.Context, a *admin.Client, topic string, before map[int32]model.Offset) ([]trimmed, error) {
 	limits := make(map[model.Partition]model.Offset, len(before))
 	for p, o := range before {

@@ -39,7 +39,7 @@ func newTopicCreateCmd(f *clientFlags) *cobra.Command {
 				settings[c.key] = c.value
 			}
 			topics := make([]admin.NewTopic, len(names))
-			for i, name := range names { // Admin takes 0 for the broker's choice; -2 is refused as 0 is.
+			for i, name := range names { // Admin treats 0 as the broker default, so an explicit 0 is sent as -2, which is rejected likewise.
 				topics[i] = admin.NewTopic{Name: name, Partitions: cmp.Or(partitions, -2), Replicas: cmp.Or(replicas, -2), Config: settings}
 			}
 			return f.createTopics(cmd, topics, ifNotExists)
@@ -53,7 +53,7 @@ func newTopicCreateCmd(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
-// createTopics creates what can be created, and says of each topic what became of it.
+// createTopics creates the topics and reports the result for each.
 func (f *clientFlags) createTopics(cmd *cobra.Command, topics []admin.NewTopic, ifNotExists bool) error {
 	var made []admin.Created
 	var refused map[string]error
@@ -66,7 +66,7 @@ func (f *clientFlags) createTopics(cmd *cobra.Command, topics []admin.NewTopic, 
 		return err
 	}
 	var errs []error
-	said := map[string]bool{} // Who names a topic twice is answered once.
+	said := map[string]bool{} // A topic named twice is reported once.
 	for _, t := range topics {
 		if said[t.Name] {
 			continue

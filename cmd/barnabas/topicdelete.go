@@ -42,7 +42,7 @@ expand them. Patterns never match internal topics.`,
 	return cmd
 }
 
-// topicsLike puts the topics that are like them in the place of patterns. Names stay, whether there is such a topic or not.
+// topicsLike expands patterns to the matching topics. Plain names are kept even if the topic does not exist.
 func (f *clientFlags) topicsLike(ctx context.Context, words []string) (names []string, err error) {
 	var topics []string
 	if slices.ContainsFunc(words, isPattern) {
@@ -82,10 +82,10 @@ func (f *clientFlags) topicsLike(ctx context.Context, words []string) (names []s
 	return slices.Compact(names), nil
 }
 
-// isPattern tells a pattern from a name, which has none of these letters.
+// isPattern reports whether word contains glob characters, which topic names cannot.
 func isPattern(word string) bool { return strings.ContainsAny(word, `*?[`) }
 
-// deleteTopics deletes what can be deleted, and says of each topic what became of it.
+// deleteTopics deletes the topics and reports the result for each.
 func (f *clientFlags) deleteTopics(cmd *cobra.Command, names []string) error {
 	var refused map[string]error
 	err := f.administer(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {

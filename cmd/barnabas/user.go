@@ -50,7 +50,7 @@ func newUserAddCmd(f *clientFlags) *cobra.Command {
 			}
 			err = f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 				a := admin.New(m)
-				for _, how := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} { // Kafka takes one at a time.
+				for _, how := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} { // Kafka accepts one mechanism per request.
 					if err := a.SetPassword(ctx, names[0], password, how); err != nil {
 						return err
 					}

@@ -24,18 +24,18 @@ type writerOptions struct {
 	notes     io.Writer
 }
 
-// troublePatience is how long a record is tried again until the user is told why.
+// troublePatience is how long a record is retried before the user is told why.
 const troublePatience = 500 * time.Millisecond
 
-// writer writes the records of one command to a topic, and ends with the first that fails.
+// writer produces the records of one command to a topic, and stops at the first failure.
 type writer struct {
 	ctx      context.Context
-	sending  context.Context // ends with the first failure: what is not sent then is not written
+	sending  context.Context // canceled at the first failure; unsent records are dropped
 	stop     context.CancelFunc
 	topic    string
 	opts     writerOptions
 	producer *produce.Producer
-	began    time.Time // the first trouble, zero if there was none
+	began    time.Time // time of the first retriable error, or zero
 	told     bool
 	// records and bytes are those acknowledged; bytes are of keys and values.
 	records, bytes atomic.Int64
@@ -56,8 +56,8 @@ func newWriter(ctx context.Context, m *cluster.Map, topic string, o writerOption
 	return w
 }
 
-// write hands a record over; its bytes are copied. It reports whether writing goes on; if not,
-// close says why.
+// write enqueues a copy of a record. It returns false if the writer has failed, in which case close returns the
+// error.
 func (w *writer) write(r record.Record) bool {
 	size := int64(len(r.Key) + len(r.Value))
 	out := cluster.Record{Topic: w.topic, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: time.UnixMilli(r.Timestamp)}
@@ -75,7 +75,7 @@ func (w *writer) write(r record.Record) bool {
 	return w.failure() == nil
 }
 
-// fail notes why writing ends. The first reason counts.
+// fail stops the writer. The first error is kept.
 func (w *writer) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -91,7 +91,7 @@ func (w *writer) failure() error {
 	return w.mu.failed
 }
 
-// close sends what is left and waits for all answers.
+// close flushes the remaining records and waits for all responses.
 func (w *writer) close() error {
 	defer w.stop()
 	err := w.producer.Close(w.ctx)
@@ -101,7 +101,7 @@ func (w *writer) close() error {
 	return err
 }
 
-// tell says why records are not written yet, once.
+// tell reports, once, why records are delayed.
 func (w *writer) tell(at model.Partition, err error) {
 	if w.began.IsZero() {
 		w.began = time.Now()
