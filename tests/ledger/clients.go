@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// options are for clients that try for ever, and find out soon that a broker does not answer, or that another leads: one that hears
-// nobody cannot say so.
+// options returns options for clients that retry forever and quickly detect an unresponsive broker or a leader
+// change. An isolated broker cannot report the change itself.
 func (l *Ledger) options(further ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(l.seeds...), kgo.AlwaysRetryEOF(), kgo.Dialer((&wary{until: map[string]time.Time{}}).dial), kgo.RetryTimeout(patience), kgo.RequestRetries(10_000),
@@ -32,35 +32,35 @@ func (l *Ledger) client(further ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// create makes a topic.
+// create creates a topic.
 func (l *Ledger) create(name string) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
 	defer cancel()
 	var configs map[string]*string
-	if l.copies > 2 { // As many as can be missed, half of them, have to be missed by what is acknowledged, too.
+	if l.copies > 2 { // Require a majority, so that acknowledged records survive the loss of any minority.
 		configs = map[string]*string{"min.insync.replicas": new(strconv.Itoa(int(l.copies)/2 + 1))}
 	}
-	if _, err := l.admin.CreateTopic(ctx, Partitions, l.copies, configs, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // An answer may be lost.
+	if _, err := l.admin.CreateTopic(ctx, Partitions, l.copies, configs, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // An earlier response may have been lost.
 		l.t.Fatal(err)
 	}
 	l.topics = append(l.topics, name)
 }
 
-// waits is how long a broker may keep a fetch that finds nothing.
+// waits is the maximum wait time of a fetch.
 const waits = 500 * time.Millisecond
 
-// rack is nobody's: who names one may be sent to the tail of a chain.
+// rack matches no broker. A consumer that sets a rack may be directed to the tail of a chain.
 const rack = "reader"
 
-// reader reads what is committed, and the ends of transactions.
+// reader returns a read_committed consumer that also sees transaction markers.
 func (l *Ledger) reader(of string) *kgo.Client {
 	l.t.Helper()
 	return l.client(kgo.ConsumeTopics(of), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(waits), kgo.Rack(rack),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 }
 
-// poll reads some records, and compares them with what comes next. It returns the offsets behind them.
+// poll reads some records, checks them against the expected sequence, and returns the offsets after them.
 func (l *Ledger) poll(ctx context.Context, c *kgo.Client, next *[Partitions]int64) map[int32]int64 {
 	ends := map[int32]int64{}
 	c.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
@@ -75,7 +75,7 @@ func (l *Ledger) poll(ctx context.Context, c *kgo.Client, next *[Partitions]int6
 	return ends
 }
 
-// audit reads a topic from its beginning to its end: it has so many records in each partition, and no more.
+// audit reads a whole topic and checks that each partition has exactly the given number of records.
 func (l *Ledger) audit(of string, total [Partitions]int64) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)

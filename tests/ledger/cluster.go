@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Leader is who leads a partition.
+// Leader returns the leader of a partition.
 func (l *Ledger) Leader(partition int32) int32 {
 	l.t.Helper()
 	d := l.describe()
@@ -31,14 +31,14 @@ func (l *Ledger) describe() kadm.TopicDetail {
 	return d.Topics[topic]
 }
 
-// AwaitInSync waits until all copies of all partitions are in sync: then one node can be harmed without harm.
+// AwaitInSync waits until no partition is under-replicated, so that one node can safely fail.
 func (l *Ledger) AwaitInSync(when string) {
 	l.t.Helper()
 	l.AwaitCopies(1, when)
 }
 
-// AwaitCopies waits until each partition of the ledger has as many copies at least, and all of all topics are in sync. All nodes have to say so, and to be there: one
-// that was away may know only how it was before.
+// AwaitCopies waits until each ledger partition has at least the given number of replicas and no partition of any
+// topic is under-replicated. All nodes must be up and agree, because one that was down may have stale metadata.
 func (l *Ledger) AwaitCopies(least int, when string) {
 	l.t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
@@ -55,7 +55,8 @@ func (l *Ledger) AwaitCopies(least int, when string) {
 	}
 }
 
-// Chain has every other topic copied in a chain (replication.mode), from the ledger on or from the one after it, while they are used.
+// Chain enables chain replication (replication.mode) for every other topic while the topics are in use, starting
+// with the ledger or the topic after it.
 func (l *Ledger) Chain(from int) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
@@ -66,13 +67,13 @@ func (l *Ledger) Chain(from int) {
 		if err == nil {
 			err = set[0].Err
 		}
-		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // Of the internal ones not all have to be there.
+		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // Some internal topics may not exist.
 			l.t.Fatalf("%s: %v", all[from], err)
 		}
 	}
 }
 
-// behind is what a node says of partitions whose copies are too few, or not in sync.
+// behind describes the partitions that a node reports with too few replicas or as under-replicated.
 func (l *Ledger) behind(b *kgo.Broker, least int) (all string) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
@@ -99,7 +100,7 @@ func (l *Ledger) behind(b *kgo.Broker, least int) (all string) {
 	return all
 }
 
-// Quorum is what a node says of those who keep the metadata log.
+// Quorum returns a node's description of the metadata quorum.
 func (l *Ledger) Quorum() kmsg.DescribeQuorumResponseTopicPartition {
 	l.t.Helper()
 	q := kmsg.NewPtrDescribeQuorumRequest()

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// copied is where records are copied to.
+// copied is the destination topic of Copy.
 const copied = topic + copySuffix
 
-// Copy begins to copy the ledger to another topic: a member of a group reads some records, writes them, and commits that in one
-// transaction with how far it has read. In the end there is exactly one copy of each.
+// Copy starts copying the ledger to another topic. A group member consumes records, produces them, and commits its
+// offsets in the same transaction. Each record must be copied exactly once.
 func (l *Ledger) Copy() {
 	l.t.Helper()
 	l.create(copied)
@@ -41,7 +41,7 @@ func (l *Ledger) Copy() {
 	})
 }
 
-// copy goes on until its transactions are refused: then whoever comes next begins where the last one ended that was committed.
+// copy runs until a transaction fails. The next run resumes after the last committed transaction.
 func (l *Ledger) copy(ctx context.Context) error {
 	s, err := kgo.NewGroupTransactSession(l.options(
 		kgo.TransactionalID("copier"), kgo.TransactionTimeout(20*time.Second), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
@@ -63,15 +63,15 @@ func (l *Ledger) copy(ctx context.Context) error {
 		for _, r := range records {
 			s.Produce(ctx, &kgo.Record{Topic: copied, Partition: r.Partition, Value: r.Value}, nil)
 		}
-		if _, err := s.End(ctx, kgo.TryCommit); err != nil { // One that was aborted is done again.
+		if _, err := s.End(ctx, kgo.TryCommit); err != nil { // An aborted transaction is repeated.
 			return err
 		}
-		time.Sleep(5 * pace) // There are many all the same.
+		time.Sleep(5 * pace) // This still gives many transactions.
 	}
 	return nil
 }
 
-// reached reports whether all partitions are so far.
+// reached reports whether all partitions have reached their totals.
 func reached(at *[Partitions]atomic.Int64, total *[Partitions]int64) bool {
 	for p := range at {
 		if at[p].Load() < total[p] {

@@ -11,17 +11,18 @@ import (
 	"time"
 )
 
-// wary dials for one client, and takes an address that does not answer for one that refuses, for a while: the client has everything that
-// it asks of a broker wait in one queue, where else one second after the other would be lost, and has it ask that broker who leads by now.
+// wary is a dialer for one client that fails fast, for a while, on an address that timed out. The client queues all
+// requests for a broker, so each would otherwise time out in turn, including the metadata request that would find
+// the new leader.
 type wary struct {
 	mu    sync.Mutex
 	until map[string]time.Time
 }
 
 const (
-	// connecting takes the kernels' time, not the brokers'.
+	// connecting is the dial timeout. It depends on the kernels, not on the brokers.
 	connecting = 300 * time.Millisecond
-	// rest is for how long an address is left alone.
+	// rest is how long dials to an unresponsive address fail fast.
 	rest = time.Second
 )
 
@@ -48,12 +49,12 @@ func (w *wary) note(address string, err error) {
 	}
 }
 
-// heard is a connection that tells when it waits in vain.
+// heard is a connection that reports read timeouts.
 type heard struct {
 	net.Conn
 	by       *wary
 	address  string
-	canceled atomic.Bool // The client has given up by itself.
+	canceled atomic.Bool // The client canceled the read itself.
 }
 
 func (c *heard) SetReadDeadline(t time.Time) error {

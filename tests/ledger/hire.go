@@ -12,23 +12,24 @@ import (
 	"time"
 )
 
-// hired is a client of another kind: a process with a topic of its own.
+// hired is an external client: a process with its own topic.
 //
-// It is told the brokers, its topic, which is its group, too, and how many partitions that has. It writes numbers to each partition, from 0
-// on, as an idempotent producer, reads them as a member of the group, and says line by line what was done:
+// Its arguments are the brokers, the topic, which is also its group id, and the partition count. It writes numbers
+// from 0 to each partition as an idempotent producer, reads them as a group member, and prints one line per event:
 //
 //	acked PARTITION NUMBER
 //	read PARTITION OFFSET NUMBER
 //	committed PARTITION OFFSET
 //
-// Meanwhile it copies its topic to one that is named TOPIC-copy: what it copies and how far it has read, as another group, is one
+// It also copies its topic to TOPIC-copy, committing the records and the offsets of a second group in one
 // transaction.
 //
-// When its input ends it writes no more, says "written COUNT", and ends when it has read and copied all of them.
+// At the end of its input it stops writing, prints "written COUNT", and exits once it has read and copied all
+// records.
 type hired struct {
 	l     *Ledger
 	topic string
-	// The next of each partition: what is acknowledged and read, and where the group would go on.
+	// These hold, per partition, the next record to be acknowledged, the next to be read, and the committed offset.
 	acked, read, committed [Partitions]int64
 	written                int64
 	begun                  chan struct{} // Closed when it has read what it wrote.
@@ -37,7 +38,7 @@ type hired struct {
 // copySuffix ends the name of a topic that is a copy.
 const copySuffix = "-copy"
 
-// Hire starts such a client.
+// Hire starts an external client.
 func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 	l.t.Helper()
 	h := &hired{l: l, topic: name, written: -1, begun: make(chan struct{})}
@@ -76,7 +77,7 @@ func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 		select {
 		case <-ended:
 		case <-time.After(patience):
-			_ = cmd.Process.Signal(syscall.SIGQUIT) // It says where it waits.
+			_ = cmd.Process.Signal(syscall.SIGQUIT) // Make it dump its stacks.
 			select {
 			case <-ended:
 			case <-time.After(5 * time.Second):
@@ -94,7 +95,7 @@ func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 	})
 }
 
-// AwaitHired waits until all who were hired write and read.
+// AwaitHired waits until all external clients are producing and consuming.
 func (l *Ledger) AwaitHired() {
 	l.t.Helper()
 	for _, h := range l.hired {
@@ -106,7 +107,7 @@ func (l *Ledger) AwaitHired() {
 	}
 }
 
-// hear takes what the client says, and compares it with what comes next.
+// hear parses the client's output and checks it against the expected sequence.
 func (h *hired) hear(out io.Reader) {
 	wrong := func(format string, args ...any) { h.l.t.Errorf(h.topic+": "+format, args...) }
 	begun := false
@@ -123,7 +124,7 @@ func (h *hired) hear(out io.Reader) {
 				wrong("partition %d: %d is acknowledged in the place of %d", p, a, h.acked[p])
 			}
 			h.acked[p]++
-		case what == "read" && n == 4: // In a group that changes its coordinator some may come again, but none that was committed.
+		case what == "read" && n == 4: // After a coordinator change, records may be redelivered, but not committed ones.
 			if a != b || a > h.read[p] || a < h.committed[p] {
 				wrong("partition %d, offset %d: %d is there, %d comes next, or what is not committed from %d on", p, a, b, h.read[p], h.committed[p])
 			}

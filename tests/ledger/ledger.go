@@ -1,7 +1,7 @@
-// Package ledger writes numbered records while brokers are harmed, and reads them at the same time: each one that was
-// acknowledged has to be there, once, in order.
+// Package ledger produces and consumes numbered records while faults are injected into brokers. Every acknowledged
+// record must be present exactly once and in order.
 //
-// It must never know what happens to the brokers.
+// The package must not depend on which faults are injected.
 package ledger
 
 import (
@@ -19,22 +19,23 @@ import (
 )
 
 const (
-	// Partitions is how many a ledger has.
+	// Partitions is the partition count of a ledger.
 	Partitions = 6
 	topic      = "ledger"
-	// patience is how long anything may take on a busy machine: it is waited for, not measured.
+	// patience is the timeout for any step on a busy machine. It is not a performance target.
 	patience = 2 * time.Minute
-	// pace is some hundred records a second: what is tested is their order, not their number.
+	// pace gives a few hundred records per second. The tests check ordering, not throughput.
 	pace = 10 * time.Millisecond
-	// backlog is how many wait for brokers that are slow or away: what comes next is not to wait for thousands.
+	// backlog bounds the records buffered for slow or failed brokers, so that later records do not queue behind
+	// thousands.
 	backlog = 100 * Partitions
 )
 
-// Ledger is a topic with a producer that never gives up, and a consumer.
+// Ledger is a topic with a consumer and a producer that retries forever.
 type Ledger struct {
 	t       *testing.T
 	seeds   []string
-	sent    atomic.Int64             // How many records each partition was given: their values count from 0.
+	sent    atomic.Int64             // Records sent to each partition. Their values count from 0.
 	acked   [Partitions]atomic.Int64 // How many of them are acknowledged.
 	read    [Partitions]atomic.Int64
 	stop    context.CancelFunc
@@ -42,12 +43,12 @@ type Ledger struct {
 	copies  int16
 	topics  []string
 	hired   []*hired
-	finish  []func(total [Partitions]int64) // What others do in the end, when each partition has so many records.
+	finish  []func(total [Partitions]int64) // Final steps of other clients, given each partition's record count.
 	asks    *kgo.Client
 	admin   *kadm.Client
 }
 
-// Open makes the topic, with some copies of each partition, and begins to write and read.
+// Open creates the topic with the given replication factor and starts producing and consuming.
 func Open(t *testing.T, copies int16, seeds ...string) *Ledger {
 	t.Helper()
 	l := &Ledger{t: t, seeds: seeds, copies: copies}
@@ -75,11 +76,11 @@ func (l *Ledger) watch(ctx context.Context, of string, read *[Partitions]atomic.
 	}
 }
 
-// write gives each partition the next number in turn, until it is stopped, and waits for what is on the way.
+// write sends the next number to each partition in turn until it is stopped, and then waits for in-flight records.
 func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 	acknowledged := func(r *kgo.Record, err error) {
 		if errors.Is(err, kgo.ErrClientClosed) {
-			return // The test has ended, with what it has to say.
+			return // The test has already ended.
 		}
 		if err != nil {
 			l.t.Errorf("partition %d: %s was refused for good: %v", r.Partition, r.Value, err)
@@ -103,10 +104,10 @@ func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 	}
 }
 
-// GoesOn waits until every partition has taken a record that was sent after the call, and given it to the consumer.
+// GoesOn waits until every partition has accepted a record sent after the call and delivered it to the consumer.
 func (l *Ledger) GoesOn(when string) {
 	l.t.Helper()
-	want := l.sent.Load() + 2 // One may be on its way.
+	want := l.sent.Load() + 2 // One may be in flight.
 	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		waits := ""
 		for p := range l.acked {
@@ -125,7 +126,7 @@ func (l *Ledger) GoesOn(when string) {
 	}
 }
 
-// Close stops writing, waits until those who copy and those who were hired have done all, and reads everything once more.
+// Close stops producing, waits for the copiers and external clients to finish, and then rereads everything.
 func (l *Ledger) Close() {
 	l.t.Helper()
 	l.stop()

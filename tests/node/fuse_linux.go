@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// KeepFuse keeps the connections of file systems that a test serves from the
-// programs that it starts: the kernel would wait for answers after the test is over.
+// KeepFuse prevents child processes from inheriting the connections of FUSE file systems that a test serves.
+// Otherwise the kernel would wait for responses after the test ends.
 func KeepFuse(t *testing.T) {
 	t.Helper()
 	open, err := os.ReadDir("/proc/self/fd")

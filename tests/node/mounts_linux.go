@@ -12,15 +12,14 @@ import (
 // inside is set in the process that has a mount namespace.
 const inside = "BARNABAS_TEST_NAMESPACE"
 
-// OwnMounts runs a test once more in a process with namespaces of its own, for
-// mounts and for processes, and returns true there only. What is mounted and
-// started there ends with that process, and that with this one, however they end.
+// OwnMounts reruns a test in a process with its own mount and PID namespaces, and returns true only in that
+// process. Its mounts and children end with it, and it ends with this process, however either exits.
 func OwnMounts(t *testing.T) bool {
 	t.Helper()
 	return own(t, 0)
 }
 
-// OwnNetwork is OwnMounts with a network of its own, too, which has no interfaces yet.
+// OwnNetwork is OwnMounts with a new network namespace, which has no interfaces yet.
 func OwnNetwork(t *testing.T) bool {
 	t.Helper()
 	return own(t, syscall.CLONE_NEWNET)
@@ -34,8 +33,8 @@ func own(t *testing.T, further uintptr) bool {
 			err = syscall.Mount("proc", "/proc", "proc", 0, "")
 		}
 		if err == nil {
-			// Mounts end with the last process that has them. That must not be this one: the
-			// kernel would have it wait for a FUSE file system that it serves itself.
+			// Mounts are released by the last process in the namespace. That must not be this one, because it would
+			// wait for a FUSE file system that it serves itself.
 			err = exec.Command("sleep", "infinity").Start()
 		}
 		if err != nil {
@@ -43,7 +42,7 @@ func own(t *testing.T, further uintptr) bool {
 		}
 		return true
 	}
-	runtime.LockOSThread() // Pdeathsig is about the thread.
+	runtime.LockOSThread() // Pdeathsig is tied to the parent thread.
 	defer runtime.UnlockOSThread()
 	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
 	again.Env = append(os.Environ(), inside+"=1", "BARNABAS_TEST_BINARY="+Binary(t))

@@ -1,10 +1,8 @@
-// Package node runs the broker under test as its users do: the built binary,
-// as a process of its own, on a port of 127.0.0.1. With
-// BARNABAS_TEST_PEER=kafka it runs a real Apache Kafka in its place, which is
-// how the tests themselves are tested; BARNABAS_TEST_BINARY names a binary to
-// run instead of the one built from the tree.
+// Package node runs the broker under test as users do: the built binary in its own process, on a port of 127.0.0.1.
+// With BARNABAS_TEST_PEER=kafka it runs Apache Kafka instead, which validates the tests themselves.
+// BARNABAS_TEST_BINARY names a binary to run instead of the one built from the tree.
 //
-// It must never know what the tests ask of the broker.
+// The package must not depend on what the tests request from the broker.
 package node
 
 import (
@@ -27,13 +25,13 @@ import (
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
 
-// patience is how long a broker may take to start or stop on a busy machine.
+// patience is the timeout for a broker to start or stop on a busy machine.
 const patience = time.Minute
 
-// Node is one broker, started again after it has ended.
+// Node is a broker that can be restarted.
 type Node struct {
 	Addr  string   // host:port, the same after each start.
-	Addrs []string // Of all listeners, in their order. Not of Apache Kafka.
+	Addrs []string // All listeners, in order. Not set for Apache Kafka.
 	Data  string   // Its data directory: one directory per partition in it.
 	// Program is the binary that the next start runs; "" is the one under test.
 	Program string
@@ -58,13 +56,13 @@ func Start(t *testing.T, options ...string) *Node {
 	return n
 }
 
-// New is Start for a broker that Again starts for the first time.
+// New is like Start but does not start the broker. Call Again to start it.
 func New(t *testing.T, options ...string) *Node {
 	t.Helper()
 	dir := t.TempDir()
 	n := &Node{t: t, dir: dir, Data: filepath.Join(dir, "data"), options: options, log: &log{}}
 	t.Cleanup(func() {
-		if t.Failed() && n.process != nil { // What is it doing? Goroutines go to its log.
+		if t.Failed() && n.process != nil { // Dump the goroutines to the broker's log.
 			_ = n.process.Process.Signal(syscall.SIGQUIT)
 			_ = n.process.Wait()
 			n.process = nil
@@ -77,7 +75,7 @@ func New(t *testing.T, options ...string) *Node {
 	return n
 }
 
-// Set gives the broker other options, from its next start on.
+// Set replaces the broker's options, effective at its next start.
 func (n *Node) Set(options ...string) { n.options = options }
 
 // Again starts the broker on its old directory and port, after Stop or Kill.
@@ -141,7 +139,7 @@ func (n *Node) launch() io.Reader {
 	return out
 }
 
-// ready is what serve prints once it takes connections.
+// ready matches the line that serve prints once it accepts connections.
 var ready = regexp.MustCompile(`ready on (\S+:\d+)`)
 
 func (n *Node) awaitReady(out io.Reader) {
@@ -187,7 +185,7 @@ func (n *Node) startPeer() {
 	n.Addr = n.peer.Addr
 }
 
-// Log is the end of what the broker has said: 64 KiB.
+// Log returns the last 64 KiB of the broker's log.
 func (n *Node) Log() string { return n.log.tail() }
 
 // PID is the broker's process id, or 0 where Apache Kafka runs.
@@ -206,11 +204,11 @@ func (n *Node) CPU() time.Duration {
 		n.t.Error(err)
 		return 0
 	}
-	_, rest, _ := strings.Cut(string(stat), ") ") // The name may hold anything.
+	_, rest, _ := strings.Cut(string(stat), ") ") // The process name may contain any character.
 	f := strings.Fields(rest)
 	user, _ := strconv.ParseInt(f[11], 10, 64)
 	system, _ := strconv.ParseInt(f[12], 10, 64)
-	const tick = time.Second / 100 // Linux shows hundredths of a second, whatever it counts by.
+	const tick = time.Second / 100 // USER_HZ, regardless of the kernel's tick rate.
 	return time.Duration(user+system) * tick
 }
 
@@ -227,7 +225,7 @@ func (n *Node) Stop() {
 		_ = n.process.Process.Signal(syscall.SIGTERM)
 		late := time.AfterFunc(patience, func() {
 			n.t.Errorf("the broker did not stop within %v of SIGTERM", patience)
-			_ = n.process.Process.Signal(syscall.SIGQUIT) // For its goroutines.
+			_ = n.process.Process.Signal(syscall.SIGQUIT) // Dump its goroutines.
 		})
 		if err := n.process.Wait(); err != nil {
 			n.t.Errorf("the broker ended badly: %v", err)
@@ -248,7 +246,7 @@ func (n *Node) Kill() {
 		n.peer = nil
 	case n.process != nil:
 		_ = n.process.Process.Kill()
-		_ = n.process.Wait() // Says that it was killed.
+		_ = n.process.Wait() // The error only reports the kill.
 		n.process = nil
 	}
 }
@@ -262,8 +260,8 @@ var binary struct {
 	err      error
 }
 
-// AsReleased makes the tests of a package run the binary that users have, without
-// the checks of locks: those that measure memory or CPU need it. TestMain calls it.
+// AsReleased makes a package's tests run the release build, without lock checks. Tests that measure memory or CPU
+// need it. Call it from TestMain.
 func AsReleased() { binary.released = true }
 
 func built() (string, error) {
@@ -282,8 +280,9 @@ func built() (string, error) {
 		if binary.released {
 			tags = ""
 		}
-		// What make has linked saves each package some seconds. The go command replaces it unless it is what it would build.
-		// A file that this process wrote itself could be open in a child of another test, and so refuse to run.
+		// Starting from the binary that make linked saves each package a few seconds. The go command replaces it if
+		// it is stale. Use cp, because a file written by this process could be open in another test's child, and
+		// would then fail to execute.
 		_ = exec.Command("cp", "../../bin/barnabas-ranked", binary.file).Run()
 		build := exec.Command("go", "build", "-tags", tags, "-o", binary.file, "./cmd/barnabas")
 		build.Dir = "../.." // Tests run in their package's directory.
@@ -294,7 +293,7 @@ func built() (string, error) {
 	return binary.file, binary.err
 }
 
-// Binary is the program, for tests that start other commands than serve.
+// Binary returns the path of the binary, for tests that run commands other than serve.
 func Binary(t *testing.T) string {
 	t.Helper()
 	file, err := built()
@@ -313,7 +312,8 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// Missing fails a test for want of a tool. Build tags select the tests, so none is skipped because of the machine.
+// Missing fails a test because a tool is missing. Build tags select the tests, so none is skipped because of the
+// machine.
 func Missing(t *testing.T, what string) {
 	t.Helper()
 	t.Fatalf("%s is missing; .ci/run installs what the integration tests need", what)
@@ -329,7 +329,7 @@ func Tool(t *testing.T, name string) string {
 	return file
 }
 
-// log keeps the end of what a broker said.
+// log keeps the tail of a broker's output.
 type log struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
