@@ -153,7 +153,7 @@ func interruptible(ctx context.Context, in io.Reader) io.Reader {
 	return read
 }
 
-// whyEnded returns err unless it only reports that the user canceled the command.
+// whyEnded returns plain context.Canceled if err results from the user canceling the command, and err otherwise.
 func whyEnded(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return context.Canceled

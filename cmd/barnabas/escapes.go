@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// unescape expands \t,
-// , \r, \0, \\ and \xNN, which shells pass through literally. Anything else after a backslash stands for itself.
+// unescape expands \t, \n, \r, \0, \\ and \xNN, which shells pass through literally. Anything else after a
+// backslash stands for itself.
 func unescape(s string) string {
 	var out strings.Builder
 	for i := 0; i < len(s); i++ {
