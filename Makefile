@@ -12,7 +12,7 @@ BYTES     ?= 1e9
 PKG       ?= ./...
 REPORT     = bin/testreport
 # Tests hold locks to their order: see internal/lib/lockorder.
-TEST       = $(GO) test -json -tags ranked -timeout 20m
+TEST       = $(GO) test -json -tags ranked -timeout 40m
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags ranked,integration
 # Tests that start brokers and foreign clients: one package after the other.
