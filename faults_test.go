@@ -420,8 +420,10 @@ func TestCloseFlushesProducers(t *testing.T) {
 			t.Errorf("%d of 100 records are stored", n)
 		}
 
-		must(t, cl.Producer(produce.Options{Linger: time.Hour}).Send(t.Context(), barnabas.Record{Topic: "letters"}, nil))
+		p = cl.Producer(produce.Options{})
+		must(t, p.Produce(t.Context(), barnabas.Record{Topic: "letters"})) // Send then needs no metadata.
 		must(t, b.Close())
+		must(t, p.Send(t.Context(), barnabas.Record{Topic: "letters"}, nil))
 		if err := cl.Close(); err == nil {
 			t.Error("Close returned nil although it could not deliver a record")
 		}
