@@ -66,8 +66,13 @@ func send[R wire.Response](ctx context.Context, c *Client, find func(context.Con
 	case c.once:
 		return cluster.Ask[R](attempt, b, req)
 	}
-	if _, err := b.Do(attempt, wire.UpTo{Request: wire.NewApiVersionsRequest()}); cluster.Retriable(err) {
+	if _, err := b.Do(untraced{attempt}, wire.UpTo{Request: wire.NewApiVersionsRequest()}); cluster.Retriable(err) {
 		return none, err
 	}
 	return cluster.Ask[R](ctx, b, req)
 }
+
+// untraced hides a context's values, so that a probe does not appear in the caller's trace.
+type untraced struct{ context.Context }
+
+func (untraced) Value(any) any { return nil }
