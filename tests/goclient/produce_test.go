@@ -83,6 +83,7 @@ func produceNowhere(t *testing.T, s *site) {
 }
 
 func produceTransactions(t *testing.T, s *site) {
+	s.create(t, admin.NewTopic{Name: "whole"})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	p := producer(t, s, produce.Options{TransactionalID: "castle"})
@@ -130,6 +131,7 @@ func produceTransactions(t *testing.T, s *site) {
 
 // produceAborts gives transactions up at any moment. What is committed after that is there.
 func produceAborts(t *testing.T, s *site) {
+	s.create(t, admin.NewTopic{Name: "hasty"})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	p := producer(t, s, produce.Options{TransactionalID: "hasty"})
@@ -178,6 +180,7 @@ func produceAborts(t *testing.T, s *site) {
 }
 
 func produceFenced(t *testing.T, s *site) {
+	s.create(t, admin.NewTopic{Name: "fenced"})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	older, newer := producer(t, s, produce.Options{TransactionalID: "one"}), producer(t, s, produce.Options{TransactionalID: "one"})
