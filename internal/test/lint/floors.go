@@ -8,7 +8,7 @@ import (
 // Floors maps each package to its import layer.
 type Floors map[string]Place
 
-// Place is a package's line in floors.txt.
+// Place is a package's line in layers.txt.
 type Place struct {
 	Height   int    // The number of layers below.
 	Name     string // The layer's name.
@@ -16,7 +16,7 @@ type Place struct {
 	TestOnly bool
 }
 
-// ParseFloors reads floors.txt.
+// ParseFloors reads layers.txt.
 func ParseFloors(text string) (Floors, error) {
 	floors := Floors{}
 	height := 0
@@ -45,7 +45,7 @@ func checkFloors(t *Tree, floors Floors) (found []Finding) {
 	for dir, p := range t.Packages {
 		self, ok := floors[dir]
 		if !ok {
-			found = append(found, Finding{"floors", dir, 0, "has no line in internal/test/lint/floors.txt"})
+			found = append(found, Finding{"floors", dir, 0, "has no line in internal/test/lint/layers.txt"})
 			continue
 		}
 		for _, f := range p.Files {

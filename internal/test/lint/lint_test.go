@@ -46,7 +46,7 @@ func TestRules(t *testing.T) {
 	}
 
 	f("model/x.go", doc)
-	f("unknown/x.go", doc, "unknown has no line in internal/test/lint/floors.txt (floors)")
+	f("unknown/x.go", doc, "unknown has no line in internal/test/lint/layers.txt (floors)")
 	f("model/x.go", doc+`import "`+Module+`/record"`, "model/x.go is on floor 0 and imports record of floor 1 (floors)")
 	f("record/x.go", doc+`import "`+Module+`/model"`)
 	f("record/x.go", doc+`import "`+Module+`/wire"`, "record/x.go is on floor 1 and imports wire of floor 1 (floors)")
@@ -90,7 +90,7 @@ func TestRules(t *testing.T) {
 	f("model/x.go", doc+"func init() {}", "model/x.go:3 has an init function (init)")
 	f("model/x.go", doc+"// TO"+"DO: later.", "model/x.go:3 has a promise without an issue: TODO(#number) (todo)")
 	f("model/x.go", doc+"// TO"+"DO(#12): later.")
-	f("internal/util/x.go", doc, "internal/util has no line in internal/test/lint/floors.txt (floors)", "internal/util has a name that says nothing (name)")
+	f("internal/util/x.go", doc, "internal/util has no line in internal/test/lint/layers.txt (floors)", "internal/util has a name that says nothing (name)")
 	f("conn/x.go", doc+"import _ \"github.com/twmb/franz-go/pkg/kmsg\"", "conn/x.go imports github.com/twmb/franz-go/pkg/kmsg, which belongs to tests/go.mod (foreign)")
 
 	f("model/x.go", doc+"var n int", "model/x.go:3: n is a package variable that starts empty: it can only change (variable)")
@@ -143,7 +143,7 @@ func TestFloorsTwice(t *testing.T) {
 
 func readFloors(t *testing.T) Floors {
 	t.Helper()
-	floors, err := ParseFloors(read(t, "floors.txt"))
+	floors, err := ParseFloors(read(t, "layers.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
