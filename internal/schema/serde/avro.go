@@ -5,183 +5,149 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
-	"sync"
-	"unicode/utf16"
-	"unicode/utf8"
 
-	"github.com/linkedin/goavro/v2"
+	"github.com/twmb/avro"
 )
 
-// avro uses the JSON encoding of the Avro specification, in which a union value names its type. Fields are sorted
-// alphabetically.
-//
-// goavro needs all types in one schema. The codec is therefore for a wrapper record: an empty array for each
-// referenced schema, followed by the value.
-type avro struct {
-	*goavro.Codec
-	needed int
+// avroCodec uses the JSON encoding of the Avro specification, in which a union value names its type. Fields are
+// sorted alphabetically.
+type avroCodec struct{ schema *avro.Schema }
+
+// newAvro compiles a schema. Each of its references must come after the references that it uses itself.
+func newAvro(text string, references []string) (codec, error) {
+	schema, err := compileAvro(text, references, true)
+	if err != nil { // Some serializers register invalid defaults, and decoding needs none.
+		schema, err = compileAvro(text, references, false)
+	}
+	return avroCodec{schema}, err
 }
 
-// theValue is the name of the field with the value.
-const theValue = "value"
-
-// boundItems guards against corrupt values that claim billions of items, for which goavro would allocate up front.
-var boundItems = sync.OnceFunc(func() { goavro.MaxBlockCount = 1 << 20 })
-
-func newAvro(text string, needed []string) (codec, error) {
-	boundItems()
-	fields := make([]any, 0, len(needed)+1)
-	for i, other := range needed {
-		def, err := parse(other)
+func compileAvro(text string, references []string, keepDefaults bool) (schema *avro.Schema, err error) {
+	var named avro.SchemaCache
+	for _, source := range append(references[:len(references):len(references)], text) {
+		tree, err := parseJSON([]byte(source))
 		if err != nil {
 			return nil, err
 		}
-		fields = append(fields, map[string]any{"name": fmt.Sprintf("needed%d", i), "type": map[string]any{"type": "array", "items": def}, "default": []any{}})
+		stripLogicalTypes(tree, keepDefaults)
+		plain, err := json.Marshal(tree)
+		if err != nil {
+			return nil, err
+		}
+		// Connectors derive names from tables and columns, which need not be valid Avro names.
+		if schema, err = named.Parse(string(plain), avro.WithLaxNames(nil)); err != nil {
+			return nil, err
+		}
 	}
-	main, err := parse(text)
-	if err != nil {
-		return nil, err
-	}
-	fields = append(fields, map[string]any{"name": theValue, "type": main})
-	record := map[string]any{"type": "record", "name": "barnabas_value", "fields": fields}
-	c, err := compile(record, true)
-	if err != nil { // Other libraries accept defaults that goavro rejects, and decoding needs none.
-		c, err = compile(record, false)
-	}
-	return avro{c, len(needed)}, err
+	return schema, nil
 }
 
-func compile(schema any, defaults bool) (*goavro.Codec, error) {
-	whole, err := json.Marshal(physical(schema, defaults))
-	if err != nil {
-		return nil, err
-	}
-	return goavro.NewCodec(string(whole))
-}
-
-// physical removes the logical types from a schema. They do not affect the specification's JSON encoding, but
-// goavro gives them its own names in unions and rounds some. It also removes the defaults that goavro would alter,
-// or all of them if defaults is false.
-func physical(schema any, defaults bool) any {
+// stripLogicalTypes removes the logical types from a schema, because the specification's JSON encoding shows the
+// underlying value. It also removes the defaults unless keepDefaults is set.
+func stripLogicalTypes(schema any, keepDefaults bool) {
 	switch s := schema.(type) {
 	case []any:
-		for i := range s {
-			s[i] = physical(s[i], defaults)
+		for _, inner := range s {
+			stripLogicalTypes(inner, keepDefaults)
 		}
 	case map[string]any:
 		delete(s, "logicalType")
-		if !defaults || !exact(s["default"], s["type"]) {
+		if !keepDefaults {
 			delete(s, "default")
 		}
 		for name, inner := range s {
 			if name != "default" {
-				s[name] = physical(inner, defaults)
+				stripLogicalTypes(inner, keepDefaults)
 			}
 		}
 	}
-	return schema
 }
 
-// exact reports whether goavro preserves a default value. It holds numbers as float64 and bytes as UTF-8.
-func exact(value, kind any) bool {
-	if union, ok := kind.([]any); ok && len(union) > 0 {
-		kind = union[0]
-	}
-	if long, ok := kind.(map[string]any); ok {
-		kind = long["type"]
-	}
-	switch v := value.(type) {
-	case json.Number:
-		i, err := v.Int64()
-		return err != nil || i >= -1<<53 && i <= 1<<53
-	case string:
-		return kind != "bytes" || !strings.ContainsFunc(v, func(r rune) bool { return r >= utf8.RuneSelf })
-	}
-	return true
-}
-
-func (a avro) toJSON(data []byte) ([]byte, error) {
-	native, rest, err := a.NativeFromBinary(append(make([]byte, a.needed, a.needed+len(data)), data...))
+func (a avroCodec) toJSON(data []byte) ([]byte, error) {
+	var value any
+	rest, err := a.schema.Decode(data, &value, avro.TaggedUnions())
 	if err != nil {
 		return nil, err
 	}
 	if len(rest) > 0 {
-		return nil, fmt.Errorf("%d bytes follow", len(rest))
+		return nil, fmt.Errorf("%d bytes follow the value", len(rest))
 	}
-	text, err := a.TextualFromNative(nil, native)
-	if err != nil {
-		return nil, err
-	}
-	object, err := parse(string(text)) // goavro's field order is not deterministic.
+	tree, err := a.jsonTree(value)
 	if err != nil {
 		return nil, err
 	}
 	var line bytes.Buffer
-	enc := json.NewEncoder(&line)
+	enc := json.NewEncoder(&line) // It sorts the fields.
 	enc.SetEscapeHTML(false)
-	err = enc.Encode(object.(map[string]any)[theValue])
+	err = enc.Encode(tree)
 	return bytes.TrimSuffix(line.Bytes(), []byte("\n")), err
 }
 
-func (a avro) fromJSON(text []byte) ([]byte, error) {
-	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil { // goavro accepts some invalid JSON.
+func (a avroCodec) fromJSON(text []byte) ([]byte, error) {
+	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil {
 		return nil, err
 	}
-	ascii := inASCII(text)
-	native, _, err := a.NativeFromTextual(fmt.Appendf(nil, `{"%s":%s}`, theValue, ascii))
-	if err != nil {
+	var value any
+	if err := a.schema.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
 		return nil, err
 	}
-	data, err := a.BinaryFromNative(nil, native)
-	if err != nil {
-		return nil, err
-	}
-	data = data[a.needed:] // An empty list is one byte.
-	if bytes.Contains(ascii, []byte(`\u`)) {
-		back, err := a.toJSON(data)
+	if bytes.Contains(text, []byte("null")) {
+		given, _ := parseJSON(text) // The text is known to be valid JSON.
+		stored, err := a.jsonTree(value)
 		if err != nil {
 			return nil, err
 		}
-		if wide(back) < wide(text) { // goavro truncates such characters in bytes values.
-			return nil, errors.New(`a letter beyond \u00ff is no byte`)
+		if nullBecameNaN(given, stored) {
+			return nil, errors.New(`null is not a float or double; write "NaN" for not-a-number`)
 		}
 	}
-	return data, nil
+	return a.schema.Encode(value)
 }
 
-// wide counts the characters above U+00FF in a JSON value.
-func wide(text []byte) (n int) {
-	value, _ := parse(string(text)) // The text is known to be valid JSON.
-	for _, r := range fmt.Sprint(value) {
-		if r > 0xff {
-			n++
+// jsonTree converts a decoded value to the generic form of its JSON encoding.
+func (a avroCodec) jsonTree(value any) (any, error) {
+	text, err := a.schema.EncodeJSON(value, avro.TaggedUnions())
+	if err != nil {
+		return nil, err
+	}
+	return parseJSON(text)
+}
+
+// nullBecameNaN reports whether the library read a null as NaN, which it does for floats and doubles.
+func nullBecameNaN(given, stored any) bool {
+	fields, isObject := stored.(map[string]any)
+	switch given := given.(type) {
+	case nil:
+		return stored == "NaN"
+	case []any:
+		if items, ok := stored.([]any); ok {
+			for i := range min(len(given), len(items)) {
+				if nullBecameNaN(given[i], items[i]) {
+					return true
+				}
+			}
+		}
+	case map[string]any:
+		for name, inner := range given {
+			if field, ok := fields[name]; ok && nullBecameNaN(inner, field) {
+				return true
+			}
 		}
 	}
-	return n
-}
-
-// inASCII replaces non-ASCII characters with \u escapes. In bytes values each character stands for one byte, but
-// goavro would read unescaped ones as UTF-8.
-func inASCII(text []byte) []byte {
-	out := make([]byte, 0, len(text))
-	for _, r := range string(text) {
-		switch {
-		case r < utf8.RuneSelf:
-			out = append(out, byte(r))
-		case r > 0xffff:
-			high, low := utf16.EncodeRune(r)
-			out = fmt.Appendf(out, `\u%04x\u%04x`, high, low)
-		default:
-			out = fmt.Appendf(out, `\u%04x`, r)
+	if isObject && len(fields) == 1 { // The given value may be a union's branch without its type name.
+		object, _ := given.(map[string]any)
+		for name, branch := range fields {
+			if _, tagged := object[name]; !tagged {
+				return nullBecameNaN(given, branch)
+			}
 		}
 	}
-	return out
+	return false
 }
 
-func parse(text string) (any, error) {
+func parseJSON(text []byte) (any, error) {
 	var v any
-	d := json.NewDecoder(bytes.NewReader([]byte(text)))
+	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	return v, d.Decode(&v)
 }

@@ -83,6 +83,8 @@ func registry(t testing.TB) *Registry {
 		{subject: "bytes", Schema: `{"type":"record","name":"Bytes","fields":[{"name":"b","type":"bytes","default":"\u00ff"}]}`},
 		{subject: "money", Schema: `syntax = "proto3"; import "google/type/money.proto"; import "confluent/meta.proto"; import "confluent/type/decimal.proto"; import "google/protobuf/any.proto";
 			message Bill { google.type.Money sum = 1 [(confluent.field_meta).doc = "in all"]; confluent.type.Decimal rate = 2; google.protobuf.Any more = 3; } message Tip { int64 units = 1; }`, SchemaType: "PROTOBUF"},
+		{subject: "connector", Schema: `{"type":"record","name":"Value","namespace":"my-db","fields":[{"name":"1st","type":"int"},
+			{"name":"größe","type":["null",{"type":"record","name":"Size","fields":[{"name":"cm","type":"int"}]}]}]}`},
 		{subject: "extended", Schema: `syntax = "proto2"; message A { optional int32 a = 1; extensions 100 to 200; } extend A { optional int64 b = 100; }`, SchemaType: "PROTOBUF"},
 	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -158,7 +160,7 @@ func TestEncoder(t *testing.T) {
 		}
 	}
 	f("letters-value", fromPython[0].text, "")
-	f("letters-value", `{"to":"K."}`, "2 of 5 fields")
+	f("letters-value", `{"to":"K."}`, "missing required field")
 	f("letters-value", fromPython[0].text+" x", "after top-level value")
 	f("json", `{"to":"K."}`, "")
 	f("json", `{"from":"K."}`, "to")
@@ -174,9 +176,13 @@ func TestEncoder(t *testing.T) {
 	f("named.json", `{"wax":"red"}`, "wax")
 	f("parcel", `{"a":{"seal":{"wax":1},"wax":"RED"},"b":"RED"}`, "")
 	f("kinds", `{"at":{"long":-11676092338876544},"price":{"bytes":"ÏÇ"},"raw":"\u0000ÿ","text":"Замок 🏰"}`, "")
-	f("kinds", `{"at":null,"price":null,"raw":"Замок"}`, "no byte")
+	f("kinds", `{"at":null,"price":null,"raw":"Замок"}`, "exceeds byte range")
 	f("defaults", `{"f":"ÿ","x":1}`, "")
-	f("bytes", `{}`, "0 of 1 fields")
+	f("bytes", `{"b":"ÿ","c":1}`, `"c"`)
+	f("defaults", `{"f":"ÿ","x":"NaN"}`, "")
+	f("defaults", `{"f":"ÿ","x":null}`, "null is not a float")
+	f("letters-value", strings.Replace(fromPython[0].text, "1.5", "null", 1), "null is not a float")
+	f("connector", `{"1st":1,"größe":{"my-db.Size":{"cm":2}}}`, "")
 	f("money", `{"sum":{"currency_code":"EUR","units":"9007199254740993","nanos":0},"rate":{"value":"AQ==","precision":1,"scale":0},"more":{"@type":"type.googleapis.com/Tip","units":"1"}}`, "")
 	f("extended", `{"a":1,"[b]":"2"}`, "")
 	f("file", `{}`, "no reference")

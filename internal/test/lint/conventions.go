@@ -19,7 +19,7 @@ const maxLines = 800
 var emptyNames = []string{"util", "utils", "common", "helper", "helpers", "types", "base", "misc", "shared"}
 
 // foreign lists modules that belong in tests/go.mod: third-party clients and test oracles.
-var foreign = []string{"github.com/twmb/", "github.com/IBM/sarama", "github.com/stretchr/", "github.com/golang/mock", "go.uber.org/mock"}
+var foreign = []string{"github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/stretchr/", "github.com/golang/mock", "go.uber.org/mock"}
 
 // A to-do comment must reference an issue.
 var (
