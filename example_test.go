@@ -5,18 +5,11 @@ import (
 	"fmt"
 
 	"github.com/barnabas-log/barnabas"
-	"github.com/barnabas-log/barnabas/broker"
 )
 
 func Example() {
 	ctx := context.Background()
-	b, err := broker.Start(ctx, broker.Options{}) // In memory; any other broker will do.
-	if err != nil {
-		panic(err)
-	}
-	defer b.Close()
-
-	cl, err := barnabas.Dial(ctx, b.Address())
+	cl, err := barnabas.Dial(ctx, "localhost:9092")
 	if err != nil {
 		panic(err)
 	}
@@ -31,5 +24,5 @@ func Example() {
 		fmt.Printf("%s: %s\n", rec.Key, rec.Value)
 		break
 	}
-	// Output: Olga: Where is the castle?
+	// Prints: Olga: Where is the castle?
 }

@@ -8,11 +8,10 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// lags is a page for Prometheus: how many records each group has still to read.
+// lags serves every group's consumer lag in Prometheus's text format.
 func lags(a *admin.Client) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		groups, err := a.Groups(r.Context())
@@ -33,15 +32,10 @@ func lags(a *admin.Client) http.HandlerFunc {
 	}
 }
 
-// A lag exporter.
+// This example is a consumer lag exporter.
 func ExampleClient_Admin() {
 	ctx := context.Background()
-	b, err := broker.Start(ctx, broker.Options{})
-	if err != nil {
-		panic(err)
-	}
-	defer b.Close()
-	cl, err := barnabas.Dial(ctx, b.Address())
+	cl, err := barnabas.Dial(ctx, "localhost:9092")
 	if err != nil {
 		panic(err)
 	}
@@ -56,5 +50,5 @@ func ExampleClient_Admin() {
 	page := httptest.NewRecorder()
 	lags(cl.Admin())(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	fmt.Print(page.Body)
-	// Output: lag{group="castle",topic="letters",partition="0"} 1
+	// Prints: lag{group="castle",topic="letters",partition="0"} 1
 }

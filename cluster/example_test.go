@@ -4,28 +4,23 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A request that no package makes goes to the broker that has the answer.
+// This example sends a request that no other package wraps to a partition's leader.
 func Example() {
 	ctx := context.Background()
-	b, err := broker.Start(ctx, broker.Options{})
-	if err != nil {
-		panic(err)
-	}
-	defer b.Close()
-	brokers := cluster.New([]string{b.Address()}, func(address string) cluster.Conn { return conn.New(address, conn.Options{}) })
+	brokers := cluster.New([]string{"localhost:9092"}, func(address string) cluster.Conn { return conn.New(address, conn.Options{}) })
 	defer brokers.Close()
 
 	var leader cluster.Broker
-	err = cluster.Retry(ctx, func() error { // It is made first.
+	err := cluster.Retry(ctx, func() error { // The topic is created on first use.
 		if _, err := brokers.CreateTopic(ctx, "letters"); err != nil {
 			return err
 		}
+		var err error
 		leader, err = brokers.Leader(ctx, "letters", 0)
 		return err
 	})
@@ -40,6 +35,6 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println("the first leader's records end at", resp.Topics[0].Partitions[0].EndOffset)
-	// Output: the first leader's records end at 0
+	fmt.Println("leader epoch 0 ends at offset", resp.Topics[0].Partitions[0].EndOffset)
+	// Prints: leader epoch 0 ends at offset 0
 }

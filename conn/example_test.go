@@ -6,19 +6,13 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A proxy for any Kafka client shows who deletes topics. Each side speaks its own versions.
+// This proxy for any Kafka client prints which client deletes topics. Each side negotiates its own API versions.
 func Example_proxy() {
 	ctx := context.Background()
-	b, err := broker.Start(ctx, broker.Options{})
-	if err != nil {
-		panic(err)
-	}
-	defer b.Close()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		panic(err)
@@ -30,7 +24,7 @@ func Example_proxy() {
 			if err != nil {
 				return
 			}
-			go proxy(ctx, client, b.Address())
+			go proxy(ctx, client, "localhost:9092")
 		}
 	}()
 
@@ -43,7 +37,7 @@ func Example_proxy() {
 		panic(err)
 	}
 	fmt.Println(wire.ErrorCode(resp.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode))
-	// Output:
+	// Prints:
 	// olga deletes [letters]
 	// UNKNOWN_TOPIC_OR_PARTITION
 }
@@ -53,7 +47,7 @@ func proxy(ctx context.Context, client net.Conn, address string) {
 	server := conn.New(address, conn.Options{})
 	defer server.Close()
 	for {
-		header, req, err := readRequest(client) // A frame, wire.ReadRequestHeader and wire.ReadRequest.
+		header, req, err := readRequest(client) // It reads a frame, and calls wire.ReadRequestHeader and wire.ReadRequest.
 		if err != nil {
 			return
 		}
@@ -64,7 +58,7 @@ func proxy(ctx context.Context, client net.Conn, address string) {
 		if err != nil {
 			return
 		}
-		if m, ok := resp.(*wire.MetadataResponse); ok { // Clients go where it says.
+		if m, ok := resp.(*wire.MetadataResponse); ok { // Advertise the proxy, so that clients do not bypass it.
 			here, port, _ := net.SplitHostPort(client.LocalAddr().String())
 			n, _ := strconv.Atoi(port)
 			for i := range m.Brokers {

@@ -6,7 +6,6 @@ import (
 	"log"
 	"time"
 
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
@@ -14,16 +13,11 @@ import (
 	"github.com/barnabas-log/barnabas/produce"
 )
 
-// A member of a group reads a topic and commits each record when it is done with it.
+// A group member consumes a topic and commits each record after processing it.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	b, err := broker.Start(ctx, broker.Options{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer b.Close()
-	brokers := cluster.New([]string{b.Address()}, func(address string) cluster.Conn { return conn.New(address, conn.Options{}) })
+	brokers := cluster.New([]string{"localhost:9092"}, func(address string) cluster.Conn { return conn.New(address, conn.Options{}) })
 	defer brokers.Close()
 	p := produce.New(brokers, produce.Options{})
 	if err := p.Produce(ctx, cluster.Record{Topic: "letters", Value: []byte("Dear Nicholas")}, cluster.Record{Topic: "letters", Value: []byte("Dear Anna")}); err != nil {
@@ -49,7 +43,7 @@ func Example() {
 	at := model.Partition{Topic: "letters"}
 	committed, err := c.Committed(ctx, at)
 	fmt.Println(committed[at].Offset, err)
-	// Output:
+	// Prints:
 	// Dear Nicholas
 	// Dear Anna
 	// 2 <nil>

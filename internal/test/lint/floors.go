@@ -39,8 +39,9 @@ func ParseFloors(text string) (Floors, error) {
 }
 
 // checkFloors rejects packages without a layer, and imports from the same or a higher layer. Tests may also import
-// their own layer: the package under test, and its siblings as fixtures. External tests (package x_test) use x as
-// applications do, and may start a broker.
+// their own layer: the package under test, and its siblings as fixtures. Client tests that need a broker belong in
+// internal/test/client: go mod tidy downloads the test dependencies of every package that a program imports, so in
+// the client's own packages they would make each user download the broker's modules.
 func checkFloors(t *Tree, floors Floors) (found []Finding) {
 	for dir, p := range t.Packages {
 		self, ok := floors[dir]
@@ -66,8 +67,7 @@ func checkImport(f *File, self Place, imported string, floors Floors) []Finding 
 	switch {
 	case place.TestOnly && !f.Test && !self.TestOnly:
 		return []Finding{{"floors", f.Path, 0, "imports " + to + ", which only tests may"}}
-	case place.Height < self.Height, f.Test && (place.Height == self.Height || place.TestOnly),
-		strings.HasSuffix(f.AST.Name.Name, "_test") && (to == "barnabastest" || to == "broker"):
+	case place.Height < self.Height, f.Test && (place.Height == self.Height || place.TestOnly):
 		return nil
 	}
 	return []Finding{{"floors", f.Path, 0, fmt.Sprintf("is on floor %s and imports %s of floor %s", self.Name, to, place.Name)}}

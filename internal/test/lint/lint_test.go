@@ -53,7 +53,8 @@ func TestRules(t *testing.T) {
 	f("record/x_test.go", doc+`import "`+Module+`/wire"`)
 	f("record/x_test.go", doc+`import "`+Module+`/conn"`, "record/x_test.go is on floor 1 and imports conn of floor 2 (floors)")
 	f("record/x_test.go", doc+`import "`+Module+`/barnabastest"`, "record/x_test.go is on floor 1 and imports barnabastest of floor 8 (floors)")
-	f("record/x_test.go", strings.Replace(doc, "package x", "package x_test", 1)+`import "`+Module+`/barnabastest"`)
+	f("record/x_test.go", strings.Replace(doc, "package x", "package x_test", 1)+`import "`+Module+`/barnabastest"`,
+		"record/x_test.go is on floor 1 and imports barnabastest of floor 8 (floors)")
 	f("internal/server/kafkaapi/x.go", doc+`import "`+Module+`/wire/wiretest"`, "internal/server/kafkaapi/x.go imports wire/wiretest, which only tests may (floors)")
 	f("internal/server/kafkaapi/x_test.go", doc+`import "`+Module+`/wire/wiretest"`)
 

@@ -1,4 +1,4 @@
-package barnabas_test
+package client_test
 
 import (
 	"context"
