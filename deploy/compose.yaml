@@ -1,12 +1,12 @@
 # A broker for the programs of this machine and for other containers. In a clone of the repository:
-#   docker compose -f docs/operating/compose.yaml up -d --wait      (or podman compose)
+#   docker compose -f deploy/compose.yaml up -d --wait      (or podman compose)
 # Programs on this machine find it at localhost:9092, services of this file at barnabas:19092.
 services:
   barnabas:
     image: barnabas
     build:
-      context: ../..
-      dockerfile: docs/operating/Containerfile
+      context: ..
+      dockerfile: deploy/Containerfile
     command:
       - serve
       - --data-dir

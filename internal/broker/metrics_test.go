@@ -321,7 +321,7 @@ func TestMetricsPage(t *testing.T) {
 ` + "`http.listen`" + ` (127.0.0.1:9644) serves them at ` + "`/metrics`" + ` in Prometheus' text format, beside ` + "`/live`" + ` (the broker is not stalled) and ` + "`/ready`" + ` (it
 serves, and no partition is offline). ` + "`/cluster`" + ` is what ` + "`barnabas cluster status --json`" + ` says. Besides those below there are Go's own (` + "`go_*`" + `) and those of the process (` + "`process_*`" + `). No
 client id, user or address is in a label, and groups are only with their lag, the 1000 that are furthest behind. Series of single partitions are there with
-` + "`metrics.partitions=true`" + `. [dashboard.json](dashboard.json) is a Grafana dashboard, [alerts.yml](alerts.yml) has rules for Prometheus.
+` + "`metrics.partitions=true`" + `. [dashboard.json](../../deploy/dashboard.json) is a Grafana dashboard, [alerts.yml](../../deploy/alerts.yml) has rules for Prometheus.
 
 Times are histograms in seconds with the bounds 50 µs to 30 s. What Kafka's operators know by other names: request times are
 ` + "`api_request_seconds`" + ` (TotalTimeMs), ` + "`api_request_work_seconds`" + ` (LocalTimeMs), ` + "`api_request_wait_seconds`" + ` (RemoteTimeMs) and

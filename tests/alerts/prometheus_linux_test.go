@@ -34,7 +34,7 @@ type prometheus struct {
 
 // startPrometheus runs Prometheus with the shipped rules. Only durations are changed: expressions and thresholds stay.
 func startPrometheus(t *testing.T, targets []string) *prometheus {
-	shipped, err := os.ReadFile("../../docs/operating/alerts.yml")
+	shipped, err := os.ReadFile("../../deploy/alerts.yml")
 	must(t, err)
 	rules := regexp.MustCompile(`(?m)^(\s+for:) \w+$`).ReplaceAllString(string(shipped), "$1 1s")
 	rules = regexp.MustCompile(`\[\d+[mhd]\]`).ReplaceAllString(rules, "[4s]")

@@ -28,7 +28,7 @@ type service struct {
 func readCompose(t *testing.T) service {
 	t.Helper()
 	var file struct{ Services map[string]service }
-	if err := yaml.Unmarshal([]byte(read(t, "docs/operating/compose.yaml")), &file); err != nil {
+	if err := yaml.Unmarshal([]byte(read(t, "deploy/compose.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
 	s, ok := file.Services["barnabas"]

@@ -129,7 +129,7 @@ func imageCommand(t *testing.T) []string {
 	t.Helper()
 	var all []string
 	for _, instruction := range []string{"ENTRYPOINT", "CMD"} {
-		m := regexp.MustCompile(`(?m)^` + instruction + ` (\[.*\])$`).FindStringSubmatch(read(t, "docs/operating/Containerfile"))
+		m := regexp.MustCompile(`(?m)^` + instruction + ` (\[.*\])$`).FindStringSubmatch(read(t, "deploy/Containerfile"))
 		if m == nil {
 			t.Fatalf("the image has no %s", instruction)
 		}
@@ -151,7 +151,7 @@ func TestFlags(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	start := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(read(t, "docs/operating/barnabas.service"))
+	start := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(read(t, "deploy/barnabas.service"))
 	if start == nil {
 		t.Fatal("the unit starts nothing")
 	}
@@ -171,7 +171,7 @@ func TestFlags(t *testing.T) {
 // which Go's runtime ends as it ends a process that gets SIGQUIT, it does not.
 func TestUnitRestarts(t *testing.T) {
 	t.Parallel()
-	unit := read(t, "docs/operating/barnabas.service")
+	unit := read(t, "deploy/barnabas.service")
 	staysDown := regexp.MustCompile(`(?m)^RestartPreventExitStatus=(\d+)$`).FindStringSubmatch(unit)
 	environment := regexp.MustCompile(`(?m)^Environment=(\S+)$`).FindStringSubmatch(unit)
 	if staysDown == nil || environment == nil {

@@ -62,7 +62,7 @@ func (p *panel) unit(legend string) string {
 
 func readDashboard(t *testing.T) (d dashboard) {
 	t.Helper()
-	b, err := os.ReadFile(operating + "dashboard.json")
+	b, err := os.ReadFile("../../deploy/dashboard.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ type rules struct {
 
 func alertQueries(t *testing.T) (all []named) {
 	t.Helper()
-	b, err := os.ReadFile(operating + "alerts.yml")
+	b, err := os.ReadFile("../../deploy/alerts.yml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 // nobody runs the broker in a container.
 const nobody = 65532
 
-// image makes the image of docs/operating/Containerfile without a daemon. "podman
+// image makes the image of deploy/Containerfile without a daemon. "podman
 // load -i" and "docker load -i" take it.
 func (r *release) image(t target, program file) error {
 	var b bytes.Buffer

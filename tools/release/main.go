@@ -120,7 +120,7 @@ func (r *release) learn(binary string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"LICENSE", "NOTICE", "README.md", "docs/operating/barnabas.service"} {
+	for _, name := range []string{"LICENSE", "NOTICE", "README.md", "deploy/barnabas.service"} {
 		data, err := os.ReadFile(filepath.Join(r.top, name))
 		if err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 //go:embed server.properties
 var settings []byte
 
-// packages makes the packages of Debian and Red Hat: the unit of docs/operating,
+// packages makes the packages of Debian and Red Hat: the unit in deploy/,
 // which starts with /etc/barnabas/server.properties and keeps data in
 // /var/lib/barnabas.
 func (r *release) packages(t target, program file) error {
