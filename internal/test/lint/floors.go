@@ -39,7 +39,8 @@ func ParseFloors(text string) (Floors, error) {
 }
 
 // checkFloors rejects packages without a layer, and imports from the same or a higher layer. Tests may also import
-// their own layer: the package under test, and its siblings as fixtures. Client tests that need a broker belong in
+// their own layer: the package under test, and its siblings as fixtures. External tests under cmd and internal
+// may start a broker. Client tests that need one belong in
 // internal/test/client: go mod tidy downloads the test dependencies of every package that a program imports, so in
 // the client's own packages they would make each user download the broker's modules.
 func checkFloors(t *Tree, floors Floors) (found []Finding) {
@@ -68,6 +69,9 @@ func checkImport(f *File, self Place, imported string, floors Floors) []Finding 
 	case place.TestOnly && !f.Test && !self.TestOnly:
 		return []Finding{{"floors", f.Path, 0, "imports " + to + ", which only tests may"}}
 	case place.Height < self.Height, f.Test && (place.Height == self.Height || place.TestOnly):
+		return nil
+	case strings.HasSuffix(f.AST.Name.Name, "_test") && (to == "barnabastest" || to == "broker") &&
+		(strings.HasPrefix(f.Path, "cmd/") || strings.HasPrefix(f.Path, "internal/")):
 		return nil
 	}
 	return []Finding{{"floors", f.Path, 0, fmt.Sprintf("is on floor %s and imports %s of floor %s", self.Name, to, place.Name)}}
