@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// alter changes configurations and returns what became of each.
+// alter applies config changes and returns the error of each.
 func (c *cluster) alter(changes ...ConfigChange) []error {
 	c.t.Helper()
 	records, errs, err := c.rules.AlterConfigs(c.track.Image(), changes)
@@ -32,7 +32,8 @@ func brokerNamed(name string) metadata.Resource {
 	return metadata.Resource{Type: metadata.ResourceBroker, Name: name}
 }
 
-// configChange is a change of keys as in "retention.ms=5", "+cleanup.policy=compact", "-cleanup.policy=compact" or "!retention.ms".
+// configChange builds a change from entries such as "retention.ms=5" (set), "+cleanup.policy=compact" (append),
+// "-cleanup.policy=compact" (subtract) and "!retention.ms" (delete).
 func configChange(of metadata.Resource, keys ...string) ConfigChange {
 	c := ConfigChange{Resource: of}
 	for _, k := range keys {
@@ -54,7 +55,7 @@ func configChange(of metadata.Resource, keys ...string) ConfigChange {
 	return c
 }
 
-// What single keys become, and that a resource changes whole or not at all.
+// Each operation has the expected effect on a topic config, and a resource changes atomically.
 func TestAlterTopic(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(named("t"))
@@ -87,17 +88,17 @@ func TestAlterTopic(t *testing.T) {
 	replace.Replace = true
 	c.alter(configChange(topicNamed("t"), "segment.ms=7"), replace)
 	if d := cmp.Diff(map[string]string{"segment.ms": "7", "retention.ms": "7"}, c.track.Image().Config(topicNamed("t"))); d != "" {
-		t.Errorf("both were decided against the same image: %s", d)
+		t.Errorf("both changes should be evaluated against the same image: %s", d)
 	}
 	if c.alter(replace); len(c.track.Image().Config(topicNamed("t"))) != 1 {
-		t.Error("what was not named stayed")
+		t.Error("a replacement kept a setting that it did not list")
 	}
 	if err := c.alter(configChange(topicNamed("nothing"), "retention.ms=7"))[0]; !errors.Is(err, ErrUnknownTopic) {
 		t.Error(err)
 	}
 }
 
-// A value that is set anew to what it is makes a record for brokers only.
+// Setting a config to its current value produces a record only for broker resources.
 func TestRecordsOfUnchangedConfigs(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(named("t"))
@@ -116,7 +117,7 @@ func TestRecordsOfUnchangedConfigs(t *testing.T) {
 	f(brokerNamed(""), "log.roll.ms=5000", 1)
 }
 
-// What a broker refuses of its own configuration, and of that of others.
+// A broker rejects invalid changes to its own config, and any change to another broker's.
 func TestAlterBroker(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	f := func(name, want string, keys ...string) {
@@ -142,8 +143,7 @@ func TestAlterBroker(t *testing.T) {
 	f("", "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.", "!min.insync.replicas")
 }
 
-// Eligible leaders are forgotten where the least number of replicas in sync
-// changes, and nowhere else.
+// A change of min.insync.replicas clears the ELR of the affected topics only.
 func TestAlteredMinISRForgetsELR(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(named("t"), named("u"))
@@ -161,7 +161,7 @@ func TestAlteredMinISRForgetsELR(t *testing.T) {
 		}
 		image := c.track.Image()
 		if gotT, gotU := len(image.Topic("t").Partitions[0].ELR), len(image.Topic("u").Partitions[0].ELR); gotT != wantT || gotU != wantU {
-			t.Errorf("%v %s: %d and %d eligible, want %d and %d", of, key, gotT, gotU, wantT, wantU)
+			t.Errorf("%v %s: ELR sizes are %d and %d, want %d and %d", of, key, gotT, gotU, wantT, wantU)
 		}
 	}
 	f(topicNamed("t"), "retention.ms=5", 1, 1)
@@ -169,10 +169,10 @@ func TestAlteredMinISRForgetsELR(t *testing.T) {
 	f(brokerNamed(""), "min.insync.replicas=2", 0, 0)
 }
 
-// One request may not make more records than fit one batch.
+// A request may not produce more records than fit in one batch.
 func TestTooManyConfigs(t *testing.T) {
 	c := newCluster(t, 1)
-	c.rules.Effective = func(*metadata.Image) *config.Broker { return c.rules.Config } // As the broker remembers it.
+	c.rules.Effective = func(*metadata.Image) *config.Broker { return c.rules.Config } // The broker caches this too.
 	var changes []ConfigChange
 	for i := range maxRecords + 1 {
 		name := "g" + strings.Repeat("x", i%200) + string(rune('a'+i/200))
@@ -184,7 +184,7 @@ func TestTooManyConfigs(t *testing.T) {
 	bad := configChange(topicNamed("t"), "retention.ms=5")
 	bad.Keys[0].Op = 9
 	if _, _, err := c.rules.AlterConfigs(c.track.Image(), []ConfigChange{bad}); !errors.Is(err, wire.UnknownServerError) {
-		t.Errorf("an operation nobody knows: %v", err)
+		t.Errorf("unknown operation: %v", err)
 	}
 }
 
@@ -226,24 +226,24 @@ func TestUpdateFeatures(t *testing.T) {
 		t.Errorf("%s: %v, %v, want no record", kraftVersion, records, err)
 	}
 
-	// All brokers that are registered must be able to.
+	// Every registered broker must support the level.
 	old := broker(2)
 	old.Features[2].MaxSupportedVersion = 0
 	c.apply([]metadata.Record{{Message: registered(old), Version: metadata.RegisterBrokerVersion}})
 	f(GroupVersion, 1, Upgrade, "Broker 2 only supports versions 0-0")
 	f("share.version", 1, Upgrade, "Broker 2 does not support this feature.")
 
-	// With eligible leaders, min.insync.replicas is the same for all brokers.
+	// With ELR enabled, min.insync.replicas is the same on all brokers.
 	c.alter(configChange(brokerNamed("1"), "min.insync.replicas=2"), configChange(brokerNamed(""), "!min.insync.replicas"))
 	f(ELRVersion, 1, Upgrade, "")
 	if got := c.track.Image().Config(allBrokers)[minISR]; got != "1" {
-		t.Errorf("all brokers have %q", got)
+		t.Errorf("the cluster-wide value is %q", got)
 	}
 	if own := c.track.Image().Config(brokerNamed("1")); len(own) > 0 {
-		t.Errorf("one broker has %v", own)
+		t.Errorf("a per-broker value remains: %v", own)
 	}
 	if _, err := c.rules.UpdateFeatures(c.track.Image(), []FeatureUpdate{{ELRVersion, 0, SafeDowngrade}, {"x", 1, Upgrade}}); err == nil {
-		t.Error("some of several were changed")
+		t.Error("a rejected update changed some of its features")
 	}
 }
 
@@ -278,12 +278,12 @@ func TestCreatePartitions(t *testing.T) {
 	f(MorePartitions{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{1, 9}}}, ErrInvalidAssignment, three...)
 	f(MorePartitions{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{3, 2}}}, nil, append(three, []model.NodeID{3, 2})...)
 	if _, _, err := c.rules.CreatePartitions(c.track.Image(), []MorePartitions{{Topic: "t", Count: 1<<31 - 1}}); !errors.Is(err, ErrPolicy) {
-		t.Errorf("two thousand million partitions: %v", err)
+		t.Errorf("two billion partitions: %v", err)
 	}
 }
 
-// What another node has let pass is looked at again, as far as it is the same for all nodes: a
-// node of an older release does not look.
+// The controller revalidates the node-independent parts of a forwarded change, because a node of an older release
+// does not validate them.
 func TestForwardedBrokerConfigs(t *testing.T) {
 	c := newCluster(t, 1)
 	f := func(want string, broker, key string) {

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A topic in the range of a chain is given to its nodes, with the head as leader, and so are
-// partitions that it gets later. Others, and internal ones, go where they would.
+// A topic whose name is in a chain's range is assigned to the chain's nodes, with the head as leader, and so are
+// partitions added later. Other topics and internal topics are placed as usual.
 func TestChainsSetting(t *testing.T) {
 	l := newLives(t, 1, 2, 3, 4, 5)
 	l.set("cluster.chains", "letters:3-1-5:a:m,gone:8-9:x:")
@@ -19,7 +19,7 @@ func TestChainsSetting(t *testing.T) {
 		topic := l.track.Image().Topic(name)
 		for _, p := range topic.Partitions {
 			if in := slices.Equal(p.Replicas, []model.NodeID{3, 1, 5}); in != chained || chained && p.Leader != 3 {
-				t.Errorf("%s: copies on %v, led by %d", name, p.Replicas, p.Leader)
+				t.Errorf("%s: replicas %v, leader %d", name, p.Replicas, p.Leader)
 			}
 		}
 		mode := l.track.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})[replicationMode]

@@ -24,7 +24,8 @@ func (c *cluster) registerController(id byte, more ...string) wire.ErrorCode {
 	return wire.ErrorCode(answer.ErrorCode)
 }
 
-// A controller of ours is no broker any more, unless copies would be lost. One of Kafka's may be both.
+// A dedicated Barnabas controller is unregistered as a broker, unless that would lose replicas. A Kafka controller
+// may have both roles.
 func TestControllerRegistration(t *testing.T) {
 	c := newCluster(t)
 	for id := range byte(3) {
@@ -52,7 +53,8 @@ func TestControllerRegistration(t *testing.T) {
 	f(2, wire.UnsupportedVersion, true, metadata.ControllerVersion)
 }
 
-// Only the sole broker of a release that does not know of controllers is let in without a heartbeat.
+// A broker is unfenced without a heartbeat only if it is the sole broker and its release predates dedicated
+// controllers.
 func TestLetInSilent(t *testing.T) {
 	f := func(want bool, brokers byte, features ...string) {
 		t.Helper()
@@ -69,7 +71,7 @@ func TestLetInSilent(t *testing.T) {
 		}
 		c.apply(c.rules.LetInSilent(c.track.Image()))
 		if got := !c.track.Image().Broker(2).Fenced; got != want {
-			t.Errorf("%d brokers with %q: let in %t", brokers, features, got)
+			t.Errorf("%d brokers with %q: unfenced is %t", brokers, features, got)
 		}
 	}
 	f(true, 1, SyncedVersion)

@@ -16,7 +16,7 @@ type DafkaTopic struct {
 
 // DafkaProducers permanently assigns each new producer the next partition of its topic, creating the topic if
 // needed. It also completes work that an earlier incarnation left unfinished. It rejects topics of Kafka producers,
-// and producers beyond a total of most Dafka partitions. Each topic changes atomically, and the errors are parallel
+// and producers beyond a total of limit Dafka partitions. Each topic changes atomically, and the errors are parallel
 // to topics.
 func (r Rules) DafkaProducers(image *metadata.Image, topics []DafkaTopic, most int) ([]metadata.Record, []error) {
 	space := most - dafkaPartitions(image)

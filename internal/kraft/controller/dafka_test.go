@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// producers tells the cluster of Dafka producers.
+// addProducers registers Dafka producers for a topic.
 func (c *cluster) producers(most int, topic string, addresses ...string) error {
 	c.t.Helper()
 	records, errs := c.rules.DafkaProducers(c.track.Image(), []DafkaTopic{{topic, addresses}}, most)
@@ -31,11 +31,11 @@ func (c *cluster) expectProducers(topic, want string, partitions int) {
 		c.t.Errorf("%s has the producers %q, want %q", topic, got, want)
 	}
 	if t := c.track.Image().Topic(topic); t == nil || len(t.Partitions) != partitions {
-		c.t.Errorf("%s has other partitions than %d", topic, partitions)
+		c.t.Errorf("%s does not have %d partitions", topic, partitions)
 	}
 }
 
-// TestDafkaProducers: each producer gets the next partition, once and for ever.
+// Each producer is permanently assigned the next partition.
 func TestDafkaProducers(t *testing.T) {
 	c := newCluster(t, 1)
 	ok := func(err error) {
@@ -51,7 +51,7 @@ func TestDafkaProducers(t *testing.T) {
 	ok(c.producers(9, "letters", "B"))
 	c.expectProducers("letters", "A,B,C", 3)
 
-	// Somebody adds a partition: it is the next producer's.
+	// A partition that an administrator adds goes to the next producer.
 	more, errs, err := c.rules.CreatePartitions(c.track.Image(), []MorePartitions{{Topic: "letters", Count: 5}})
 	if errs[0] != nil || err != nil {
 		t.Fatal(errs, err)
@@ -60,7 +60,7 @@ func TestDafkaProducers(t *testing.T) {
 	ok(c.producers(9, "letters", "D"))
 	c.expectProducers("letters", "A,B,C,D", 5)
 
-	// A new topic of the name begins anew.
+	// A recreated topic starts over.
 	gone, errs := c.rules.DeleteTopics(c.track.Image(), []model.TopicID{c.track.Image().Topic("letters").ID})
 	ok(errs[0])
 	c.apply(gone)
@@ -68,8 +68,7 @@ func TestDafkaProducers(t *testing.T) {
 	c.expectProducers("letters", "D", 1)
 }
 
-// TestDafkaProducersRefused: what strangers name cannot take other topics, nor
-// more than there is.
+// Unauthenticated producers can neither take over other topics nor exceed the partition limits.
 func TestDafkaProducersRefused(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(named("kafkas"))
@@ -99,12 +98,11 @@ func TestDafkaProducersRefused(t *testing.T) {
 	f(c.producers(10_000, "many", many[:900]...), nil)
 	c.expectProducers("many", strings.Join(many[:900], ","), 900)
 	if c.track.Image().Topic("odd") != nil || c.track.Image().Topic("parcels") != nil {
-		t.Error("a topic was made for nobody")
+		t.Error("a topic was created without a producer")
 	}
 }
 
-// TestDafkaProducersAreKept: who alters configs does not alter whose partition
-// is whose.
+// AlterConfigs cannot change which producer owns which partition.
 func TestDafkaProducersAreKept(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(named("kafkas"))
@@ -140,7 +138,7 @@ func TestDafkaProducersAreKept(t *testing.T) {
 		{Name: "mine", Partitions: 1, Replication: 1, Configs: []config.Override{{Name: config.DafkaProducers, Value: new("A")}}},
 	})
 	if created[0].Err == nil {
-		t.Error("a topic can be made with producers")
+		t.Error("CreateTopics accepted a list of Dafka producers")
 	}
 	var names []string
 	DafkaTopics(c.track.Image(), func(t *metadata.Topic, p []string) { names = append(names, t.Name+" "+strings.Join(p, "+")) })

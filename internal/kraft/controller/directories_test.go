@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// seen is what the cluster says of a partition whose directory comes and goes.
+// directoryState is the metadata of a partition whose log directory fails and returns.
 type seen struct {
 	Leader             model.NodeID
 	Epoch              model.Epoch
@@ -26,7 +26,7 @@ func (c *cluster) see(topic string) seen {
 	return seen{p.Leader, p.LeaderEpoch, p.ISR, p.ELR, p.LastKnownELR, p.Directories[0]}
 }
 
-// enroll registers a broker that is alone, with the directories that are online.
+// registerStandalone registers a standalone broker with its online directories.
 func (c *cluster) enroll(id model.NodeID, online ...model.UUID) {
 	c.t.Helper()
 	records, err := Register(c.track.Image(), metadata.Broker{ID: id, Directories: online}, c.rules.Random)
@@ -36,14 +36,14 @@ func (c *cluster) enroll(id model.NodeID, online ...model.UUID) {
 	c.apply(records)
 }
 
-// start is what such a broker does when it starts.
+// start performs the startup steps of a standalone broker.
 func (c *cluster) start(id model.NodeID, online ...model.UUID) {
 	c.t.Helper()
 	c.enroll(id, online...)
 	c.apply(Restart(c.track.Image(), id, online))
 }
 
-// lose is a broker's heartbeat which says that a directory has failed.
+// failDirectory sends a heartbeat that reports an offline directory.
 func (c *cluster) lose(id model.NodeID, dir model.UUID) []metadata.Record {
 	image, now := c.track.Image(), time.Unix(1e9, 0)
 	q := wire.NewBrokerHeartbeatRequest()
@@ -52,7 +52,7 @@ func (c *cluster) lose(id model.NodeID, dir model.UUID) []metadata.Record {
 	return records
 }
 
-// place is what a broker says of where its replicas lie, one partition in a request.
+// assignDirectories reports the directories of a broker's replicas, one partition per request.
 func (c *cluster) place(id model.NodeID, where []Placement) (records []metadata.Record) {
 	image := c.track.Image()
 	for _, w := range where {
@@ -69,8 +69,8 @@ func (c *cluster) place(id model.NodeID, where []Placement) (records []metadata.
 	return records
 }
 
-// What Kafka 4.4.0 tells of partitions whose directory fails, at run time and
-// at the start, and comes back: testdata of tests/differential has its answers.
+// The metadata of partitions whose directory fails, at run time or at startup, and then returns matches Kafka 4.4.0.
+// Its responses are recorded in the testdata of tests/differential.
 func TestDirectories(t *testing.T) {
 	a, b := model.UUID{1}, model.UUID{2}
 	me := []model.NodeID{1}
@@ -95,7 +95,7 @@ func TestDirectories(t *testing.T) {
 		t.Error(got)
 	}
 	if again := c.lose(1, b); len(again) != 0 {
-		t.Errorf("told twice: %v", again)
+		t.Errorf("reporting the failure again produced records: %v", again)
 	}
 
 	c.start(1, a)
@@ -104,14 +104,14 @@ func TestDirectories(t *testing.T) {
 	c.start(1, a, b)
 	f("back", "bad", seen{1, 2, me, nil, nil, b})
 	c.start(1, a)
-	f("missing at the start", "bad", seen{model.NoNode, 3, nil, nil, me, b})
+	f("missing at startup", "bad", seen{model.NoNode, 3, nil, nil, me, b})
 
 	c.enroll(1, a, b)
 	topic := c.track.Image().Topic("good")
 	moved := []Placement{{topic.ID, 0, b}, {topic.ID, 7, b}, {model.TopicID{9}, 0, b}, {c.track.Image().Topic("others").ID, 0, a}}
 	c.apply(c.place(1, moved))
 	f("moved", "good", seen{1, 3, me, nil, nil, b})
-	f("not ours", "others", seen{2, 0, []model.NodeID{2}, nil, nil, model.UUID{7}})
+	f("on another broker", "others", seen{2, 0, []model.NodeID{2}, nil, nil, model.UUID{7}})
 	if again := c.place(1, moved); len(again) != 0 {
 		t.Errorf("assigned twice: %v", again)
 	}
@@ -126,8 +126,8 @@ func TestDirectories(t *testing.T) {
 	}
 }
 
-// The only replica of a partition is led again where its log is found in a directory that
-// has another id than before, also in clusters that remember no eligible replicas.
+// The only replica of a partition becomes leader again if its log is found in a directory with a new id, with or
+// without ELR.
 func TestFoundInRenamedDirectory(t *testing.T) {
 	for _, elr := range []int16{0, 1} {
 		l := newLives(t, 1)
@@ -141,17 +141,16 @@ func TestFoundInRenamedDirectory(t *testing.T) {
 		l.apply(l.place(1, []Placement{{l.track.Image().Topic("t").ID, 0, model.UUID{101}}}))
 		l.start(1, model.UUID{102})
 		if p := l.partition(); p.Leader != model.NoNode {
-			t.Fatalf("ELR %d: led by %d, whose directory is gone", elr, p.Leader)
+			t.Fatalf("ELR %d: the leader is %d, whose directory is gone", elr, p.Leader)
 		}
 		l.apply(l.place(1, []Placement{{l.track.Image().Topic("t").ID, 0, model.UUID{102}}}))
 		if p := l.partition(); p.Leader != 1 || len(p.ISR) != 1 {
-			t.Errorf("ELR %d: found again, and led by %d with %v in sync", elr, p.Leader, p.ISR)
+			t.Errorf("ELR %d: after the log was found again, the leader is %d and the ISR is %v", elr, p.Leader, p.ISR)
 		}
 	}
 }
 
-// A replica whose log has failed has others lead, and is not remembered as one that has all
-// records; the last one that is in sync stays what it is.
+// A replica whose log has failed loses leadership and does not enter the ELR. The last ISR member is left unchanged.
 func TestLostReplica(t *testing.T) {
 	l := newLives(t, 1, 2)
 	feature := wire.NewFeatureLevelRecord()
@@ -168,8 +167,8 @@ func TestLostReplica(t *testing.T) {
 	}
 }
 
-// The last node of a former cluster takes a new epoch where it leads, as one does that was
-// always alone: see decision 0005.
+// The last remaining node of a cluster bumps the epoch of the partitions that it leads, as a standalone broker does:
+// see decision 0005.
 func TestRestartOfTheLastNode(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	c.create(on(1, 2))

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// state makes one partition what a test needs.
+// setPartition puts a partition into the state that a test needs.
 func (c *cluster) state(topic string, change func(*wire.PartitionChangeRecord)) {
 	c.t.Helper()
 	m := wire.NewPartitionChangeRecord()
@@ -50,21 +50,21 @@ func TestElectLeaders(t *testing.T) {
 			c.state("t", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr = leader, isr })
 		}
 	}
-	f("the preferred leads", Preferred, func(*cluster) {}, never, wire.ElectionNotNeeded, 1, 1, 2, 3)
-	f("somebody leads", Unclean, led(2, 2, 3), never, wire.ElectionNotNeeded, 2, 2, 3)
-	f("the preferred is in sync", Preferred, led(2, 1, 2), never, nil, 1, 1, 2)
-	f("the preferred is not in sync", Preferred, led(2, 2, 3), never, wire.PreferredLeaderNotAvailable, 2, 2, 3)
-	f("the preferred is gone", Preferred, func(c *cluster) { led(2, 1, 2)(c); c.fence(1) }, never, wire.PreferredLeaderNotAvailable, 2, 1, 2)
-	f("the preferred is broken here", Preferred, led(2, 1, 2), func(model.Partition) bool { return true }, wire.PreferredLeaderNotAvailable, 2, 1, 2)
-	f("nobody leads, one is in sync", Unclean, led(-1, 3), never, nil, 3, 3)
-	f("nobody leads, nobody in sync is there", Unclean, func(c *cluster) { led(-1, 3)(c); c.fence(3) }, never, nil, 1, 1)
-	f("nobody is there", Unclean, func(c *cluster) { led(-1, 3)(c); c.fence(1); c.fence(2); c.fence(3) }, never, wire.EligibleLeadersNotAvailable, -1, 3)
+	f("the preferred replica already leads", Preferred, func(*cluster) {}, never, wire.ElectionNotNeeded, 1, 1, 2, 3)
+	f("the partition has a leader", Unclean, led(2, 2, 3), never, wire.ElectionNotNeeded, 2, 2, 3)
+	f("the preferred replica is in sync", Preferred, led(2, 1, 2), never, nil, 1, 1, 2)
+	f("the preferred replica is not in sync", Preferred, led(2, 2, 3), never, wire.PreferredLeaderNotAvailable, 2, 2, 3)
+	f("the preferred replica is down", Preferred, func(c *cluster) { led(2, 1, 2)(c); c.fence(1) }, never, wire.PreferredLeaderNotAvailable, 2, 1, 2)
+	f("the preferred replica has failed on this node", Preferred, led(2, 1, 2), func(model.Partition) bool { return true }, wire.PreferredLeaderNotAvailable, 2, 1, 2)
+	f("offline, with a live ISR member", Unclean, led(-1, 3), never, nil, 3, 3)
+	f("offline, without a live ISR member", Unclean, func(c *cluster) { led(-1, 3)(c); c.fence(3) }, never, nil, 1, 1)
+	f("all replicas are down", Unclean, func(c *cluster) { led(-1, 3)(c); c.fence(1); c.fence(2); c.fence(3) }, never, wire.EligibleLeadersNotAvailable, -1, 3)
 	eligible := func(c *cluster) {
 		c.state("t", func(m *wire.PartitionChangeRecord) {
 			m.Leader, m.Isr, m.EligibleLeaderReplicas = -1, []int32{}, []int32{3}
 		})
 	}
-	f("one lost nothing", Preferred, eligible, never, nil, 3, 3)
+	f("an ELR member is live", Preferred, eligible, never, nil, 3, 3)
 	c := newCluster(t, 1)
 	_, errs := c.rules.ElectLeaders(c.track.Image(), Preferred, []model.Partition{{Topic: "x"}}, never)
 	if !errors.Is(errs[0], ErrUnknownTopic) || errs[0].Error() != "No such topic as x" {
@@ -95,22 +95,22 @@ func TestReassign(t *testing.T) {
 		}
 	}
 	alone := partitionState{ids(1), ids(1), nil, nil, 1}
-	f("where it is", ids(1), true, nil, alone)
+	f("unchanged assignment", ids(1), true, nil, alone)
 	f("nobody", []model.NodeID{}, false, ErrInvalidAssignment, alone)
 	f("twice", ids(1, 1), false, ErrInvalidAssignment, alone)
 	f("unknown", ids(9), false, ErrInvalidAssignment, alone)
-	f("another number", ids(1, 2), true, ErrInvalidReplication, alone)
+	f("different replication factor", ids(1, 2), true, ErrInvalidReplication, alone)
 	f("nothing to cancel", nil, false, wire.NoReassignmentInProgress, alone)
-	f("one more", ids(1, 2), false, nil, partitionState{ids(1, 2), ids(1), ids(2), nil, 1})
+	f("add a replica", ids(1, 2), false, nil, partitionState{ids(1, 2), ids(1), ids(2), nil, 1})
 	f("back", nil, false, nil, alone)
 	f("elsewhere", ids(2, 3), false, nil, partitionState{ids(2, 3, 1), ids(1), ids(2, 3), ids(1), 1})
 	c.state("t", func(m *wire.PartitionChangeRecord) { m.Isr = []int32{1, 2, 3} })
-	f("elsewhere, when all are there", ids(2, 3), false, nil, partitionState{ids(2, 3), ids(2, 3), nil, nil, 2})
+	f("move, with all target replicas in sync", ids(2, 3), false, nil, partitionState{ids(2, 3), ids(2, 3), nil, nil, 2})
 	f("fewer", ids(3), false, nil, partitionState{ids(3), ids(3), nil, nil, 3})
 }
 
-// A broker that is gone leaves the replicas in sync, and the cluster; where it was
-// the last one, it is remembered that it has all there is. This one stays.
+// An unregistered broker leaves the cluster and its ISRs. Where it was the last ISR member, it moves to the ELR.
+// This node cannot unregister itself.
 func TestUnregister(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	c.create(

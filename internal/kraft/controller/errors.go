@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The reasons for rejecting a command. Clients see the message of the wrapping Refusal.
+// The reasons for rejecting a command. Clients see the message of the wrapping Rejection.
 var (
 	ErrTopicExists        = errors.New("controller: topic exists")
 	ErrInvalidName        = errors.New("controller: invalid topic name")

@@ -36,7 +36,7 @@ type Feature struct {
 }
 
 // Features returns the supported features, which are advertised, finalised in new clusters and can be updated. The
-// [unserved] features are omitted so that clients do not rely on them.
+// [unimplementedFeatures] are omitted so that clients do not rely on them.
 func Features() []Feature {
 	return []Feature{
 		{metadata.MetadataVersion, minLevel, Level, Level},

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// standing is who leads a partition, and who could.
+// leadership is a partition's leader and the replicas that could become leader.
 type standing struct {
 	Leader   model.NodeID
 	ISR, ELR []model.NodeID
@@ -22,7 +22,7 @@ type standing struct {
 
 func ids(list ...model.NodeID) []model.NodeID { return list }
 
-// threeCopies is a partition of three brokers, two of which must be in sync.
+// threeReplicas returns a cluster with one partition on three brokers and min.insync.replicas=2.
 func threeCopies(t *testing.T, configs ...string) *lives {
 	t.Helper()
 	l := newLives(t, 1, 2, 3)
@@ -52,7 +52,7 @@ func (l *lives) fence(id model.NodeID) {
 	l.apply(l.cluster.rules.amend(l.track.Image(), &b))
 }
 
-// restart registers a broker anew. It stopped in order if clean.
+// restart registers a new incarnation of a broker. If clean is set, the last one shut down cleanly.
 func (l *lives) restart(id byte, clean bool, change ...func(*wire.BrokerRegistrationRequest)) {
 	l.t.Helper()
 	old, q := l.track.Image().Broker(model.NodeID(id)), broker(id)
@@ -67,7 +67,7 @@ func (l *lives) restart(id byte, clean bool, change ...func(*wire.BrokerRegistra
 	}
 }
 
-// join has the leader say who is in sync.
+// setISR sends the leader's AlterPartition request for an ISR.
 func (l *lives) join(isr ...model.NodeID) {
 	l.t.Helper()
 	p := l.partition()
@@ -91,24 +91,24 @@ func (l *lives) alter(leader model.NodeID, p *metadata.Partition, isr ...model.N
 	return answer.Topics[0].Partitions[0]
 }
 
-// Below the minimum nothing is committed, so who leaves then is as good as who
-// stays (KIP-966), unless it may have lost something.
+// Nothing is committed below min.insync.replicas, so a replica that leaves the ISR then stays eligible (KIP-966),
+// unless it may have lost records.
 func TestEligibleLeaders(t *testing.T) {
 	l := threeCopies(t)
 	l.stand("new", standing{Leader: 2, ISR: ids(2, 3, 1)})
 	l.fence(2)
-	l.stand("one is gone", standing{Leader: 3, ISR: ids(3, 1)})
+	l.stand("one broker is down", standing{Leader: 3, ISR: ids(3, 1)})
 	l.fence(3)
-	l.stand("two are gone", standing{Leader: 1, ISR: ids(1), ELR: ids(3)})
+	l.stand("two brokers are down", standing{Leader: 1, ISR: ids(1), ELR: ids(3)})
 	l.fence(1)
-	l.stand("all are gone", standing{Leader: -1, ELR: ids(3, 1), Last: ids(1)})
+	l.stand("all brokers are down", standing{Leader: -1, ELR: ids(3, 1), Last: ids(1)})
 	l.beat(2)
-	l.stand("who lacks records is back", standing{Leader: -1, ELR: ids(3, 1), Last: ids(1)})
+	l.stand("a replica that lacks records is back", standing{Leader: -1, ELR: ids(3, 1), Last: ids(1)})
 	l.restart(3, false)
-	l.stand("3 may have lost some", standing{Leader: -1, ELR: ids(1), Last: ids(1)})
+	l.stand("3 may have lost records", standing{Leader: -1, ELR: ids(1), Last: ids(1)})
 	l.beat(3)
 	l.restart(1, true)
-	l.stand("1 has not, and is not ready", standing{Leader: -1, ELR: ids(1), Last: ids(1)})
+	l.stand("1 lost nothing but is still fenced", standing{Leader: -1, ELR: ids(1), Last: ids(1)})
 	l.beat(1)
 	l.stand("1 is back", standing{Leader: 1, ISR: ids(1)})
 	l.join(1, 3)
@@ -116,8 +116,8 @@ func TestEligibleLeaders(t *testing.T) {
 	l.stand("healed", standing{Leader: 1, ISR: ids(1, 3, 2)})
 }
 
-// What three nodes of Kafka 4.4.0 say when one is killed, comes back, and stops in
-// order: of a partition that wants all three, and of one that only he has.
+// The partition state matches that of a three-node Kafka 4.4.0 cluster when a broker is killed, returns and shuts
+// down cleanly. One partition has min.insync.replicas=3, and the other has its only replica on that broker.
 func TestAsKafka(t *testing.T) {
 	three := func(l *lives) { l.cluster.alter(configChange(topicNamed("t"), "min.insync.replicas=3")) }
 	f := func(copies []model.NodeID, prepare func(*lives), killed, registered, back, stopped standing) {
@@ -149,8 +149,8 @@ func TestAsKafka(t *testing.T) {
 		standing{Leader: -1, ELR: ids(2), Last: ids(2), Recovery: recovering})
 }
 
-// When nobody is left that has all records, who led last returns; any other only
-// if the topic allows it. Both are marked.
+// If no replica with all committed records is left, the last known leader is elected. Another replica is elected
+// only if the topic allows unclean elections. Both are marked as recovering.
 func TestUncleanElection(t *testing.T) {
 	l := threeCopies(t, "unclean.leader.election.enable", "true")
 	l.fence(2)
@@ -164,15 +164,15 @@ func TestUncleanElection(t *testing.T) {
 		l.fence(model.NodeID(id))
 		l.restart(id, false)
 	}
-	l.stand("all have lost some", standing{Leader: -1, Last: ids(1)})
+	l.stand("all replicas have lost records", standing{Leader: -1, Last: ids(1)})
 	l.beat(2)
 	l.stand("not allowed", standing{Leader: -1, Last: ids(1)})
 	l.beat(1)
-	l.stand("who led last", standing{Leader: 1, ISR: ids(1), Recovery: recovering})
+	l.stand("the last known leader", standing{Leader: 1, ISR: ids(1), Recovery: recovering})
 }
 
-// A broker that synced what it answered for loses nothing when it crashes; one
-// whose disk was replaced loses all, however it stopped.
+// A broker that syncs before it acknowledges loses nothing in a crash. A broker whose disk was replaced loses
+// everything, however it stopped.
 func TestCrash(t *testing.T) {
 	synced := func(q *wire.BrokerRegistrationRequest) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: SyncedVersion, MaxSupportedVersion: 1})
@@ -188,14 +188,14 @@ func TestCrash(t *testing.T) {
 	}
 	same := func(*wire.BrokerRegistrationRequest) {}
 	wiped := func(q *wire.BrokerRegistrationRequest) { q.LogDirs = []model.UUID{{33}} }
-	f("stopped in order", true, same, same, ids(3))
+	f("clean shutdown", true, same, same, ids(3))
 	f("crashed", false, same, same, nil)
 	f("crashed, had synced", false, synced, synced, ids(3))
 	f("restored from a backup, had synced", false, synced, same, nil)
 	f("crashed, syncs from now on", false, same, synced, nil)
 	f("crashed, had synced all but this topic", false, synced, synced, nil, "durability", "os")
 	f("wiped", true, synced, wiped, nil)
-	f("restored from when it had stopped before", false, synced, func(q *wire.BrokerRegistrationRequest) { synced(q); q.PreviousBrokerEpoch = 1 }, nil)
+	f("restored from a backup of an earlier clean shutdown", false, synced, func(q *wire.BrokerRegistrationRequest) { synced(q); q.PreviousBrokerEpoch = 1 }, nil)
 
 	stopped := func(what string, clean bool, elr []model.NodeID, more ...model.UUID) {
 		t.Helper()
@@ -208,9 +208,9 @@ func TestCrash(t *testing.T) {
 		l.restart(3, clean, synced, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = append(q.LogDirs, more...) })
 		l.stand(what, standing{Leader: 1, ISR: ids(1), ELR: elr})
 	}
-	stopped("handed over, and stopped", true, ids(3))
-	stopped("handed over, and was restored from when it ran", false, nil)
-	stopped("handed over, and got another disk", false, ids(3), model.UUID{33})
+	stopped("controlled shutdown completed", true, ids(3))
+	stopped("controlled shutdown, then restored from a live backup", false, nil)
+	stopped("controlled shutdown, then a disk was added", false, ids(3), model.UUID{33})
 }
 
 func TestAlterPartition(t *testing.T) {
@@ -244,32 +244,31 @@ func TestAlterPartition(t *testing.T) {
 		member  = wire.AlterPartitionRequestBrokerState
 	)
 	f("alone", wire.None, func(*request, *wish) {})
-	f("as version 2 says it", wire.None, func(_ *request, w *wish) { w.NewIsr, w.NewIsrWithEpochs = []int32{2}, nil })
+	f("request version 2", wire.None, func(_ *request, w *wish) { w.NewIsr, w.NewIsrWithEpochs = []int32{2}, nil })
 	f("an old incarnation", wire.StaleBrokerEpoch, func(q *request, _ *wish) { q.BrokerEpoch-- })
 	f("no such broker", wire.StaleBrokerEpoch, func(q *request, _ *wish) { q.BrokerID = 9 })
 	f("no such topic", wire.UnknownTopicID, func(q *request, _ *wish) { q.Topics[0].TopicID = model.UUID{9} })
 	f("no such partition", wire.UnknownTopicOrPartition, func(_ *request, w *wish) { w.PartitionIndex = 1 })
-	f("from an old epoch", wire.FencedLeaderEpoch, func(_ *request, w *wish) { w.LeaderEpoch-- })
-	f("has seen a newer controller", wire.NotController, func(_ *request, w *wish) { w.LeaderEpoch++ })
-	f("has seen more", wire.NotController, func(_ *request, w *wish) { w.PartitionEpoch++ })
-	f("has not seen the last change", wire.InvalidUpdateVersion, func(_ *request, w *wish) { w.PartitionEpoch-- })
-	f("without itself", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = []member{{BrokerID: 1, BrokerEpoch: -1}} })
+	f("stale leader epoch", wire.FencedLeaderEpoch, func(_ *request, w *wish) { w.LeaderEpoch-- })
+	f("newer leader epoch", wire.NotController, func(_ *request, w *wish) { w.LeaderEpoch++ })
+	f("newer partition epoch", wire.NotController, func(_ *request, w *wish) { w.PartitionEpoch++ })
+	f("stale partition epoch", wire.InvalidUpdateVersion, func(_ *request, w *wish) { w.PartitionEpoch-- })
+	f("ISR without the leader", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = []member{{BrokerID: 1, BrokerEpoch: -1}} })
 	f("nobody", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = nil })
-	f("twice the same", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, w.NewIsrWithEpochs...) })
-	f("no replica", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 9}) })
+	f("duplicate ISR member", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, w.NewIsrWithEpochs...) })
+	f("member is not a replica", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 9}) })
 	f("fenced", wire.IneligibleReplica, func(_ *request, w *wish) {
 		w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 3, BrokerEpoch: -1})
 	})
 	f("restarted meanwhile", wire.IneligibleReplica, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 1}) })
-	f("recovers from nothing", wire.InvalidRequest, func(_ *request, w *wish) { w.LeaderRecoveryState = recovering })
-	f("a state unknown", wire.InvalidRequest, func(_ *request, w *wish) { w.LeaderRecoveryState = 2 })
+	f("recovering without an unclean election", wire.InvalidRequest, func(_ *request, w *wish) { w.LeaderRecoveryState = recovering })
+	f("unknown recovery state", wire.InvalidRequest, func(_ *request, w *wish) { w.LeaderRecoveryState = 2 })
 	f("one partition twice", wire.InvalidRequest, func(q *request, w *wish) { q.Topics[0].Partitions = append(q.Topics[0].Partitions, *w) })
-	first := threeCopies(t).track.Image().Broker(1).Epoch // The same in all.
+	first := threeCopies(t).track.Image().Broker(1).Epoch // It is the same in every case.
 	f("not the leader", wire.InvalidRequest, func(q *request, _ *wish) { q.BrokerID, q.BrokerEpoch = 1, first })
 }
 
-// The death of a broker that leads a third of 10,000 partitions: until this is
-// decided nobody can write to them.
+// BenchmarkFence measures fencing a broker that leads a third of 10,000 partitions, which are unavailable meanwhile.
 func BenchmarkFence(b *testing.B) {
 	c := newCluster(b, 1, 2, 3)
 	for i := range 100 {
@@ -285,8 +284,8 @@ func BenchmarkFence(b *testing.B) {
 	}
 }
 
-// A client that reads from a follower may go on asking it when it is dead. A new epoch sends
-// the client to the leader; where clients read from leaders, a death disturbs nobody.
+// A client may keep fetching from a dead follower, so with follower fetching the leader epoch is bumped to send it
+// back to the leader. Without follower fetching, the epoch stays.
 func TestReadersOfTheDead(t *testing.T) {
 	f := func(more model.Epoch, configs ...string) {
 		t.Helper()
@@ -303,8 +302,8 @@ func TestReadersOfTheDead(t *testing.T) {
 	f(1, "replication.mode", "chain")
 }
 
-// Who was sent to the tail of a chain goes back to the leader when it is none any more: it
-// would not see the tail die.
+// Disabling chain replication bumps the leader epoch, so that consumers return from the tail to the leader. They
+// would not notice a later failure of the tail.
 func TestReadersAfterChain(t *testing.T) {
 	l := threeCopies(t, "replication.mode", "chain")
 	all := metadata.Resource{Type: metadata.ResourceBroker}
@@ -315,7 +314,7 @@ func TestReadersAfterChain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p := l.partition(); p.Leader != was.Leader || p.LeaderEpoch != was.LeaderEpoch+more || len(p.ISR) != 3 {
-			t.Errorf("%v: node %d leads in epoch %d, after %d, with %v in sync", keys, p.Leader, p.LeaderEpoch, was.LeaderEpoch, p.ISR)
+			t.Errorf("%v: node %d leads in epoch %d, after %d, with ISR %v", keys, p.Leader, p.LeaderEpoch, was.LeaderEpoch, p.ISR)
 		}
 	}
 	f(0, topicNamed("t"), "retention.ms=5")
@@ -323,7 +322,7 @@ func TestReadersAfterChain(t *testing.T) {
 	f(0, topicNamed("t"), "replication.mode=chain")
 	f(1, topicNamed("t"), "!replication.mode")
 	f(0, all, "replication.mode=chain")
-	f(0, topicNamed("t"), "replication.mode=chain") // As before, in other words.
+	f(0, topicNamed("t"), "replication.mode=chain") // The value does not change.
 	f(0, all, "replication.mode=isr")
 	f(1, topicNamed("t"), "!replication.mode")
 }

@@ -14,8 +14,7 @@ import (
 
 const sessionTimeout = 9 * time.Second
 
-// lives is a cluster whose brokers register and send heartbeats; 1 is the
-// controller's own node.
+// sessionCluster is a cluster whose brokers register and send heartbeats. Node 1 is the controller.
 type lives struct {
 	*cluster
 	now time.Time
@@ -34,8 +33,7 @@ func newLives(t *testing.T, brokers ...byte) *lives {
 	return l
 }
 
-// beat sends a heartbeat of a broker that has seen all metadata and wants to
-// serve, unless change says otherwise.
+// heartbeat sends the heartbeat of a broker that is caught up and wants to be unfenced, unless change modifies it.
 func (l *lives) beat(id model.NodeID, change ...func(*wire.BrokerHeartbeatRequest)) *wire.BrokerHeartbeatResponse {
 	l.t.Helper()
 	image := l.track.Image()
@@ -55,7 +53,7 @@ func (l *lives) pass(d time.Duration) {
 	l.apply(l.Expire(l.track.Image(), l.now))
 }
 
-// live are the brokers that may be given work.
+// liveBrokers returns the brokers that are neither fenced nor shutting down.
 func (l *lives) live() (ids []model.NodeID) {
 	for _, b := range l.track.Image().Live() {
 		ids = append(ids, b.ID)
@@ -77,19 +75,19 @@ func TestHeartbeat(t *testing.T) {
 	f := func(what string, got, want *wire.BrokerHeartbeatResponse, live ...model.NodeID) {
 		t.Helper()
 		if d := cmp.Diff(want, got); d != "" || !cmp.Equal(l.live(), live) {
-			t.Errorf("%s: %s; live are %v", what, d, l.live())
+			t.Errorf("%s: %s; live brokers: %v", what, d, l.live())
 		}
 	}
 	f("has not seen its registration", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.CurrentMetadataOffset = q.BrokerEpoch - 1 }),
 		&wire.BrokerHeartbeatResponse{IsFenced: true})
-	f("not yet", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true }), &wire.BrokerHeartbeatResponse{IsFenced: true, IsCaughtUp: true})
+	f("wants to stay fenced", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true }), &wire.BrokerHeartbeatResponse{IsFenced: true, IsCaughtUp: true})
 	f("serves", l.beat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
 	f("an old incarnation", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerEpoch-- }),
 		&wire.BrokerHeartbeatResponse{ErrorCode: int16(wire.StaleBrokerEpoch), IsFenced: true}, 1)
 	f("unknown", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerID = 7 }),
 		&wire.BrokerHeartbeatResponse{ErrorCode: int16(wire.StaleBrokerEpoch), IsFenced: true}, 1)
 	end := l.track.Image().End()
-	f("serves on", l.beat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
+	f("stays unfenced", l.beat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
 	if l.track.Image().End() != end {
 		t.Error("a heartbeat that changes nothing was written")
 	}
@@ -97,8 +95,7 @@ func TestHeartbeat(t *testing.T) {
 		&wire.BrokerHeartbeatResponse{IsCaughtUp: true, IsFenced: true})
 }
 
-// Who is silent for a session is fenced, at the deadline and not before; not
-// the controller's own node.
+// A broker without heartbeats is fenced exactly when its session expires. The controller's own node never is.
 func TestSessions(t *testing.T) {
 	l := newLives(t, 1, 2, 3)
 	l.create(on(2, 3, 1))
@@ -113,7 +110,7 @@ func TestSessions(t *testing.T) {
 	}
 	l.pass(1)
 	if !cmp.Equal(l.live(), []model.NodeID{1, 3}) {
-		t.Errorf("live are %v", l.live())
+		t.Errorf("live brokers: %v", l.live())
 	}
 	if p := l.partition(); p.Leader != 3 || p.LeaderEpoch != 1 || !cmp.Equal(p.ISR, []model.NodeID{3, 1}) {
 		t.Errorf("%+v", p)
@@ -124,7 +121,7 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-// A fence that could not be written is tried again, soon but not at once.
+// If the fencing records could not be written, fencing is retried after a short delay.
 func TestFenceAgain(t *testing.T) {
 	l := newLives(t, 1, 2)
 	l.now = l.now.Add(sessionTimeout)
@@ -136,8 +133,8 @@ func TestFenceAgain(t *testing.T) {
 	}
 }
 
-// A new controller has heard nobody, and neither has one that slept: both
-// wait for a whole session.
+// A new controller has received no heartbeats, and neither has one that was paused. Both wait for a full session
+// timeout.
 func TestWholeSession(t *testing.T) {
 	l := newLives(t, 1, 2)
 	l.now = l.now.Add(time.Hour)
@@ -145,7 +142,7 @@ func TestWholeSession(t *testing.T) {
 	f := func(what string, after time.Duration, live ...model.NodeID) {
 		t.Helper()
 		if l.pass(after); !cmp.Equal(l.live(), live) {
-			t.Errorf("%s: live are %v", what, l.live())
+			t.Errorf("%s: live brokers: %v", what, l.live())
 		}
 	}
 	f("new", sessionTimeout-1, 1, 2)
@@ -154,8 +151,7 @@ func TestWholeSession(t *testing.T) {
 	f("silence", 1, 1)
 }
 
-// A broker that wants to stop gives its leaders away, and may go when all
-// others know.
+// A broker in controlled shutdown hands off its leadership, and may stop once all other brokers have seen that.
 func TestControlledShutdown(t *testing.T) {
 	l := newLives(t, 1, 2, 3)
 	l.create(on(2, 3, 1))
@@ -166,19 +162,18 @@ func TestControlledShutdown(t *testing.T) {
 		}
 	}
 	f("leads", false, 3)
-	f("nobody knows", false, 3)
+	f("no broker has seen the handoff", false, 3)
 	l.beat(1)
-	f("3 does not know", false, 3)
+	f("3 has not seen the handoff", false, 3)
 	l.beat(3)
-	f("all know", true, 3)
+	f("all brokers have seen the handoff", true, 3)
 	if p := l.partition(); !cmp.Equal(p.ISR, []model.NodeID{3, 1}) || !cmp.Equal(l.live(), []model.NodeID{1, 3}) {
-		t.Errorf("%+v; live are %v", p, l.live())
+		t.Errorf("%+v; live brokers: %v", p, l.live())
 	}
-	f("asks again", true, 3)
+	f("repeated request", true, 3)
 }
 
-// Nodes that are restarted one by one wait for each other; nodes that all stop do
-// not.
+// In a rolling restart, each broker's shutdown waits for the previous broker. If all brokers stop, none waits.
 func TestRollingRestart(t *testing.T) {
 	l := threeCopies(t)
 	stop := func(id model.NodeID) bool {
@@ -189,23 +184,23 @@ func TestRollingRestart(t *testing.T) {
 		return l.beat(id, wantShutDown).ShouldShutDown
 	}
 	if !stop(2) {
-		t.Error("the first one waits")
+		t.Error("the first broker has to wait")
 	}
 	l.restart(2, true)
 	l.beat(2)
 	if stop(3) || !slices.Equal(l.partition().ISR, ids(3, 1)) {
-		t.Errorf("the second one does not wait for the first: %+v", l.partition())
+		t.Errorf("the second broker does not wait for the first: %+v", l.partition())
 	}
 	l.join(3, 1, 2)
 	if !stop(3) {
-		t.Error("the second one waits, though the first is back")
+		t.Error("the second broker has to wait although the first is back")
 	}
 	if !stop(2) || !stop(1) {
-		t.Error("who stops last waits")
+		t.Error("the last broker to stop has to wait")
 	}
 }
 
-// direct restarts a broker as one that others reach at its own address.
+// restartDirect restarts a broker as one that other nodes reach without a proxy.
 func (l *lives) direct(id model.NodeID) {
 	l.t.Helper()
 	q := broker(byte(id))
@@ -215,7 +210,7 @@ func (l *lives) direct(id model.NodeID) {
 	l.beat(id)
 }
 
-// A broker is taken for dead before its session is over only if all say so.
+// A broker is declared dead before its session expires only if the evidence is complete.
 func TestCrashedProcess(t *testing.T) {
 	type event func(l *lives)
 	hangup := func(l *lives) { l.HungUp(2, l.track.Image().Broker(2).Epoch, l.now) }
@@ -244,21 +239,21 @@ func TestCrashedProcess(t *testing.T) {
 		l.register(broker(2), nobody)
 		l.beat(2)
 	}, hangup, refused(1), refused(3), refused(1))
-	f("it took a connection in between", false, hangup, refused(1), refused(3), func(l *lives) {
+	f("it accepted a connection in between", false, hangup, refused(1), refused(3), func(l *lives) {
 		l.Reached(2, l.track.Image().Broker(2).Epoch, l.now)
 	}, refused(1), refused(3))
 	f("still connected", false, refused(1), refused(3), refused(1))
 	f("refused once", false, hangup, refused(1), refused(3))
-	f("nobody else sees it", false, hangup, refused(1), refused(1), refused(1))
-	f("it is no witness of its own death", false, hangup, refused(1), refused(2), refused(1))
-	f("only others see it", false, hangup, refused(3), refused(4), refused(3))
+	f("no other node was refused", false, hangup, refused(1), refused(1), refused(1))
+	f("a probe by the broker itself does not count", false, hangup, refused(1), refused(2), refused(1))
+	f("only other nodes were refused", false, hangup, refused(3), refused(4), refused(3))
 	f("a heartbeat came since", false, hangup, refused(1), refused(3), func(l *lives) { l.beat(2) }, refused(1))
-	f("it stops", false, func(l *lives) {
+	f("it is shutting down", false, func(l *lives) {
 		l.create(on(2, 3, 1))
 		l.beat(2, wantShutDown)
 	}, hangup, refused(1), refused(3), refused(1))
 	f("an old incarnation", false, hangup, refused(1), refused(3), func(l *lives) { l.Refused(2, 0, 1, l.now) })
-	f("the second one in a short time", false, func(l *lives) {
+	f("the second crash within a session timeout", false, func(l *lives) {
 		epoch := l.track.Image().Broker(4).Epoch
 		l.HungUp(4, epoch, l.now)
 		for _, by := range ids(1, 1, 3) {

@@ -62,7 +62,7 @@ func (p *placer) shuffle(round int) {
 	}
 }
 
-// next places one partition. copies must not exceed the number of brokers.
+// next places one partition. replicationFactor must not exceed the number of brokers.
 func (p *placer) next(copies int) []model.NodeID {
 	turn := p.ordinal % p.live
 	if round := p.ordinal / p.live; round != p.round {

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// racked returns brokers 1, 2, … in racks that are named by letters; those in
-// capitals are fenced.
+// brokersInRacks returns brokers 1, 2, … with one letter per broker naming its rack. A capital letter means that the
+// broker is fenced.
 func racked(racks string) (list []*metadata.Broker) {
 	for i, c := range racks {
 		list = append(list, &metadata.Broker{ID: model.NodeID(i + 1), Fenced: c < 'a', Rack: new(strings.ToLower(string(c)))})
@@ -22,8 +22,8 @@ func racked(racks string) (list []*metadata.Broker) {
 	return list
 }
 
-// Whatever the racks: no broker twice, a leader that lives, no rack twice while
-// there are others, and nobody has much more than his share.
+// For any rack layout, replicas are on distinct brokers, the leader is live, no rack repeats while another is
+// unused, and no broker gets much more than its share.
 func TestPlacement(t *testing.T) {
 	f := func(racks string, copies, mostLeaders, mostReplicas int) {
 		t.Helper()
@@ -46,7 +46,7 @@ func TestPlacement(t *testing.T) {
 		}
 		for _, b := range brokers {
 			if leaders[b.ID] > mostLeaders || replicas[b.ID] > mostReplicas {
-				t.Errorf("%s: %d leads %d and has %d", racks, b.ID, leaders[b.ID], replicas[b.ID])
+				t.Errorf("%s: broker %d has %d leaders and %d replicas", racks, b.ID, leaders[b.ID], replicas[b.ID])
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func TestPlacement(t *testing.T) {
 	f("aBC", 3, 60, 60)
 }
 
-// After the death of a broker its leaders are spread over the others.
+// The partitions that a failed broker led fail over evenly to the other brokers.
 func TestPlacementAfterDeath(t *testing.T) {
 	p := newPlacer(racked("aaaa"), 0)
 	next := map[model.NodeID]int{}
@@ -73,14 +73,13 @@ func TestPlacementAfterDeath(t *testing.T) {
 	}
 	for n := model.NodeID(2); n <= 4; n++ {
 		if next[n] < 5 || next[n] > 15 {
-			t.Errorf("of the 30 leaders of broker 1, %v", next)
+			t.Errorf("the 30 partitions led by broker 1 fail over as %v", next)
 			break
 		}
 	}
 }
 
-// From three nodes on, a topic of which nobody says it has three copies, two of
-// which must have a record.
+// With three or more brokers, topics default to replication factor 3 and min.insync.replicas=2.
 func TestSafeWithoutSettings(t *testing.T) {
 	f := func(what string, brokers int, options []string, s TopicSpec, copies int, min string) {
 		t.Helper()
@@ -101,15 +100,15 @@ func TestSafeWithoutSettings(t *testing.T) {
 	f("two nodes", 2, nil, unsaid, 1, "")
 	f("three nodes", 3, nil, unsaid, 3, "2")
 	f("five nodes", 5, nil, unsaid, 3, "2")
-	f("one copy is wanted", 3, nil, TopicSpec{Replication: 1}, 1, "")
-	f("two copies are wanted", 3, nil, TopicSpec{Replication: 2}, 2, "")
-	f("three copies are wanted", 3, nil, TopicSpec{Replication: 3}, 3, "2")
-	f("a minimum is wanted", 3, nil, TopicSpec{Replication: -1, Configs: []config.Override{{Name: minISR, Value: new("1")}}}, 3, "1")
-	f("the broker says one copy", 3, []string{"default.replication.factor=1"}, unsaid, 1, "")
-	f("the broker says a minimum", 3, []string{"min.insync.replicas=1"}, unsaid, 3, "")
+	f("replication factor 1 requested", 3, nil, TopicSpec{Replication: 1}, 1, "")
+	f("replication factor 2 requested", 3, nil, TopicSpec{Replication: 2}, 2, "")
+	f("replication factor 3 requested", 3, nil, TopicSpec{Replication: 3}, 3, "2")
+	f("min.insync.replicas requested", 3, nil, TopicSpec{Replication: -1, Configs: []config.Override{{Name: minISR, Value: new("1")}}}, 3, "1")
+	f("default.replication.factor configured", 3, []string{"default.replication.factor=1"}, unsaid, 1, "")
+	f("min.insync.replicas configured", 3, []string{"min.insync.replicas=1"}, unsaid, 3, "")
 }
 
-// Fenced brokers get replicas, which are not in sync yet; leaders they are not.
+// Fenced brokers get replicas, but are neither in the ISR nor leaders.
 func TestPlacementOnFenced(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	c.fence(1)
@@ -127,8 +126,8 @@ func TestPlacementOnFenced(t *testing.T) {
 	}
 }
 
-// What one node made for coordinators grows to three copies, some partitions at a
-// time, and then insists on two.
+// A coordinator topic that was created on a single node grows to three replicas, a few partitions at a time, and
+// then gets min.insync.replicas=2.
 func TestGrowStateTopics(t *testing.T) {
 	c := newCluster(t, 1)
 	records, err := c.rules.StateTopic(c.track.Image(), OffsetsTopic)
@@ -162,7 +161,7 @@ func TestGrowStateTopics(t *testing.T) {
 			}
 		}
 		if steps++; growing > maxGrowing || steps > 100 {
-			t.Fatalf("%d grow at the same time, in step %d", growing, steps)
+			t.Fatalf("%d partitions are being reassigned at once, in step %d", growing, steps)
 		}
 	}
 	image := c.track.Image()

@@ -23,7 +23,7 @@ func set(key string, v float64) QuotaOp { return QuotaOp{key, &v} }
 
 func isHost(name string) bool { return name == "::1" || name == "localhost" }
 
-// alter decides and applies.
+// alter runs AlterQuotas and applies the records.
 func alter(t *testing.T, image *metadata.Image, changes ...QuotaChange) (*metadata.Image, []error) {
 	t.Helper()
 	records, errs, err := AlterQuotas(image, changes, isHost)
@@ -51,7 +51,7 @@ func TestQuotaRefusals(t *testing.T) {
 			t.Errorf("%v %v: %q, want %q", entity, ops, got, want)
 		}
 		if want != "" && image.End() != 0 {
-			t.Errorf("%v: refused and done", entity)
+			t.Errorf("%v: the change was rejected but applied", entity)
 		}
 	}
 	empty := ""
@@ -81,7 +81,7 @@ func TestQuotaRefusals(t *testing.T) {
 	f("Ignoring duplicate entity ClientQuotaEntity(entries={client-id=null, user=u})", append(rate, rate...), side("user", "u"), side("client-id", ""))
 }
 
-// Each change stands for itself; of the same entity the first is done.
+// Changes are independent of each other. If an entity is repeated, its first change is applied.
 func TestQuotaChanges(t *testing.T) {
 	u, c := side("user", "u"), side("client-id", "c")
 	entity := quota.Entity{User: quota.Named("u"), Client: quota.Named("c")}
@@ -98,7 +98,7 @@ func TestQuotaChanges(t *testing.T) {
 		t.Error(d)
 	}
 	if image.Quota(quota.Entity{User: quota.Named("u")}) != nil {
-		t.Error("half of a change was done")
+		t.Error("a change was applied in part")
 	}
 	end := image.End()
 	image, errs = alter(t, image, QuotaChange{[]QuotaName{u, c}, []QuotaOp{
@@ -192,7 +192,7 @@ func TestQuotaFilter(t *testing.T) {
 		part{"user", matchAny, nil}, part{"ip", matchAny, nil})
 }
 
-// TestEntitiesApart: entities whose text is the same are not the same entity.
+// Entities that print the same are still distinct.
 func TestEntitiesApart(t *testing.T) {
 	name := func(s string) *string { return &s }
 	op := []QuotaOp{{Key: "producer_byte_rate", Value: new(1.0)}}
@@ -209,6 +209,6 @@ func TestEntitiesApart(t *testing.T) {
 	}
 	changes = []QuotaChange{changes[3], {[]QuotaName{{"client-id", name("b")}, {"user", name("a")}}, op}}
 	if _, errs, _ = AlterQuotas(image, changes, nil); errs[1] == nil {
-		t.Error("one entity in two orders was taken twice")
+		t.Error("an entity with reordered components was not detected as a duplicate")
 	}
 }

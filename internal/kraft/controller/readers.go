@@ -9,8 +9,8 @@ import (
 )
 
 // Some clients keep fetching from a follower, even a dead one, until the leader epoch changes. With follower
-// fetching enabled, a follower failure therefore bumps the epoch: see revision.lead. Disabling follower fetching
-// must bump it too, so that no client is stranded.
+// fetching enabled, a follower failure therefore bumps the epoch: see revision.updateLeader. Disabling follower
+// fetching must bump it too, so that no client is stranded.
 
 // sendHome bumps the leader epoch of partitions for which the config changes disable follower fetching.
 func (r Rules) sendHome(image *metadata.Image, changes []metadata.Record) ([]metadata.Record, error) {

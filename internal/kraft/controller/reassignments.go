@@ -14,7 +14,7 @@ type Reassignment struct {
 	Replicas  []model.NodeID
 }
 
-// Reassign reassigns several partitions independently. The errors are parallel to wishes. sameCount rejects a
+// Reassign reassigns several partitions independently. The errors are parallel to reassignments. sameCount rejects a
 // change of replication factor.
 func (r Rules) Reassign(image *metadata.Image, wishes []Reassignment, sameCount bool) ([]metadata.Record, []error) {
 	var records []metadata.Record

@@ -43,9 +43,9 @@ func featuresOf(list []Feature) []metadata.Feature {
 	return out
 }
 
-// BrokerRegistration registers a new or returning broker. heard reports whether the registered incarnation's
-// session is unexpired ([Liveness.Heard]). The broker stays fenced until its heartbeats show that it has applied
-// its registration.
+// BrokerRegistration registers a new or returning broker. hasSession reports whether the registered incarnation's
+// session is unexpired ([Liveness.HasSession]). The broker stays fenced until its heartbeats show that it has
+// applied its registration.
 //
 // An incarnation with the same directories replaces the old one immediately, because two processes cannot lock one
 // directory. Kafka waits for the session to expire.

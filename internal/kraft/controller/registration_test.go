@@ -12,8 +12,7 @@ import (
 
 const clusterID = "here"
 
-// broker is the request by which a broker of these tests registers: its
-// directory and its incarnation are its number.
+// registrationRequest returns a broker's registration, with directory and incarnation ids derived from its id.
 func broker(id byte) *wire.BrokerRegistrationRequest {
 	q := wire.NewBrokerRegistrationRequest()
 	q.BrokerID, q.ClusterID, q.IncarnationID, q.LogDirs = int32(id), clusterID, model.UUID{id}, []model.UUID{{id}}
@@ -51,11 +50,11 @@ func TestBrokerRegistration(t *testing.T) {
 			t.Errorf("%s: epoch %d at %d; %+v", what, answer.BrokerEpoch, end, b)
 		}
 		if want != wire.None && c.track.Image().End() != end {
-			t.Errorf("%s: refused, and written", what)
+			t.Errorf("%s: the registration was rejected but written", what)
 		}
 	}
 	f("restarted", wire.None, func(*wire.BrokerRegistrationRequest) {})
-	f("another with this id", wire.DuplicateBrokerRegistration, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = []model.UUID{{9}} })
+	f("another broker with this id", wire.DuplicateBrokerRegistration, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = []model.UUID{{9}} })
 	f("another cluster", wire.InconsistentClusterID, func(q *wire.BrokerRegistrationRequest) { q.ClusterID = "there" })
 	f("no directory", wire.InvalidRegistration, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = nil })
 	f("one directory twice", wire.InvalidRegistration, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = []model.UUID{{2}, {2}} })
@@ -65,7 +64,7 @@ func TestBrokerRegistration(t *testing.T) {
 	f("older still", wire.UnsupportedVersion, func(q *wire.BrokerRegistrationRequest) { q.Features = nil })
 }
 
-// The same incarnation may tell its addresses anew: it stays what it is.
+// An incarnation may register again with new endpoints, and keeps its epoch and state.
 func TestBrokerAmends(t *testing.T) {
 	c := newCluster(t)
 	epoch := c.register(broker(1), nobody).BrokerEpoch

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Missing returns the broker that has been fenced for longer than delay, if it is the only one down. Several
+// BrokerToReplace returns the broker that has been fenced for longer than delay, if it is the only one down. Several
 // failures suggest a rack or network outage, where rebuilding would cause a replication storm. Brokers without
-// replicas are ignored: they were replaced or drained and may stay registered forever. Missing must be called
+// replicas are ignored: they were replaced or drained and may stay registered forever. It must be called
 // periodically.
 func (l *Liveness) Missing(image *metadata.Image, delay time.Duration, now time.Time) model.NodeID {
 	away := map[model.NodeID]time.Time{}

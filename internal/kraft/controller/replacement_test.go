@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// The copies of a broker that does not return are made elsewhere: in other racks,
-// evenly, some at a time. Until they are there, nothing is taken away.
+// The replicas of a broker that stays down are rebuilt in other racks, evenly and a few at a time. No replica is
+// removed before its replacement is in sync.
 func TestReplace(t *testing.T) {
 	l := newLives(t)
 	for id, rack := range []string{"a", "b", "c", "c", "c"} {
@@ -31,7 +31,7 @@ func TestReplace(t *testing.T) {
 	steps := 0
 	for records := l.cluster.rules.Replace(l.track.Image(), 3, l.now); len(records) > 0; records = l.cluster.rules.Replace(l.track.Image(), 3, l.now) {
 		if steps++; len(records) > maxMoving || steps > 10 {
-			t.Fatalf("%d at once, in step %d", len(records), steps)
+			t.Fatalf("%d reassignments at once, in step %d", len(records), steps)
 		}
 		l.apply(records)
 		topic := l.track.Image().Topic("t")
@@ -40,7 +40,7 @@ func TestReplace(t *testing.T) {
 				continue
 			}
 			if !slices.Contains(p.Replicas, 3) || len(p.ISR) != 2 {
-				t.Fatalf("on the way: %+v", p)
+				t.Fatalf("during the reassignment: %+v", p)
 			}
 			v := revise(l.track.Image(), policy{minISR: 2, elr: true}, topic, int32(i))
 			v.ISR = slices.Concat(v.ISR, v.Adding)
@@ -55,17 +55,16 @@ func TestReplace(t *testing.T) {
 		}
 	}
 	if has[4] != 20 || has[5] != 20 {
-		t.Errorf("new copies: %v", has)
+		t.Errorf("new replicas: %v", has)
 	}
 	l.fence(4)
 	l.fence(5)
 	if records := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(records) > 0 {
-		t.Errorf("nowhere to go: %v", records)
+		t.Errorf("replicas were moved although there is no target: %v", records)
 	}
 }
 
-// Only one broker that is away for long is replaced; not several, and not who
-// comes back in time.
+// A broker is replaced only if it is the only one down and stays down for the whole delay.
 func TestMissing(t *testing.T) {
 	const delay = 10 * time.Minute
 	l := newLives(t, 1, 2, 3, 4)
@@ -77,24 +76,23 @@ func TestMissing(t *testing.T) {
 			t.Errorf("%s: %d", what, got)
 		}
 	}
-	f("all are here", time.Hour, model.NoNode)
+	f("all brokers are up", time.Hour, model.NoNode)
 	l.fence(2)
-	f("just gone", 0, model.NoNode)
-	f("not long", delay-1, model.NoNode)
+	f("just fenced", 0, model.NoNode)
+	f("just before the delay", delay-1, model.NoNode)
 	l.beat(2)
 	f("back", 1, model.NoNode)
 	l.beat(2, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true })
-	f("gone again", 0, model.NoNode)
-	f("for long", delay, 2)
+	f("fenced again", 0, model.NoNode)
+	f("after the delay", delay, 2)
 	l.fence(4)
-	f("and one without copies", delay, 2)
+	f("a broker without replicas is down too", delay, 2)
 	l.fence(3)
-	f("two are gone", delay, model.NoNode)
-	f("for long", delay, model.NoNode)
+	f("two brokers are down", delay, model.NoNode)
+	f("after another delay", delay, model.NoNode)
 }
 
-// Copies that were on their way to a broker that dies go to another, also if they are
-// as many as may move at a time.
+// Reassignments to a broker that fails are retargeted, even if the limit of concurrent reassignments is reached.
 func TestReplaceGoal(t *testing.T) {
 	l := newLives(t, 1, 2, 3, 4, 5)
 	var parts []Replicas
@@ -112,19 +110,20 @@ func TestReplaceGoal(t *testing.T) {
 	l.fence(4)
 	l.apply(l.cluster.rules.Replace(l.track.Image(), l.Missing(l.track.Image(), 0, l.now), l.now))
 	if again := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(again) > 0 {
-		t.Errorf("once more: %v", again)
+		t.Errorf("a second call produced records: %v", again)
 	}
 	topic := l.track.Image().Topic("t")
 	for i, p := range topic.Partitions {
 		v := revise(l.track.Image(), policy{minISR: 2, elr: true}, topic, int32(i))
 		v.ISR = slices.Concat(v.ISR, ids(5))
 		if v.conclude(); !slices.Equal(p.Replicas, ids(1, 2, 5, 3)) || !slices.Equal(v.Replicas, ids(1, 2, 5)) {
-			t.Fatalf("on the way %+v, and then %v", p, v.Replicas)
+			t.Fatalf("during the reassignment %+v, afterwards %v", p, v.Replicas)
 		}
 	}
 }
 
-// A new copy that is in sync while its move waits for another stays a replica until the move is over.
+// An adding replica that is in sync while its reassignment waits for another one stays a replica until the
+// reassignment completes.
 func TestReplaceGoalInSync(t *testing.T) {
 	l := newLives(t, 1, 2, 3, 4, 5)
 	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, ids(1, 2)}}})
@@ -137,7 +136,7 @@ func TestReplaceGoalInSync(t *testing.T) {
 	}
 }
 
-// set sets a default of all brokers.
+// setClusterConfig sets a cluster-wide broker default.
 func (l *lives) set(key, value string) {
 	l.t.Helper()
 	all := metadata.Resource{Type: metadata.ResourceBroker}
@@ -148,7 +147,7 @@ func (l *lives) set(key, value string) {
 	l.apply(records)
 }
 
-// A node that is drained gets neither new partitions nor those of others.
+// A drained node gets neither new partitions nor replacement replicas.
 func TestDrainedSetting(t *testing.T) {
 	l := newLives(t, 1, 2, 3, 4)
 	l.set("cluster.drained", "3")
@@ -168,7 +167,7 @@ func TestDrainedSetting(t *testing.T) {
 	}
 }
 
-// During its maintenance nobody gets the copies of a node.
+// A node in maintenance mode is not replaced.
 func TestMaintenanceSetting(t *testing.T) {
 	l := newLives(t, 1, 2, 3, 4)
 	l.create(TopicSpec{Name: "t", Partitions: 4, Replication: 3})

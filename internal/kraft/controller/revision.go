@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// revision is a partition change in progress. The caller modifies the embedded copy, and conclude derives the rest:
+// revision is a partition change in progress. The caller modifies the embedded copy, and build derives the rest:
 // reassignment completion, the ELR (KIP-966) and the leader.
 type revision struct {
 	metadata.Partition

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// The answers are those of Apache Kafka 4.4.0.
+// The expected errors were recorded from Apache Kafka 4.4.0.
 func TestAlterScram(t *testing.T) {
 	tracker := newCluster(t).track
 	type change struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Two copies would be worse than one: the loss of either stops the groups.
+// The replication factor is 1 or 3. Two replicas would be worse than one, because losing either stops the groups.
 func TestStateTopicsTakeTheReplicasThereAre(t *testing.T) {
 	for brokers, want := range map[int]int{1: 1, 2: 1, 3: 3, 5: 3} {
 		c := newCluster(t, nodes(brokers)...)
@@ -23,7 +23,7 @@ func TestStateTopicsTakeTheReplicasThereAre(t *testing.T) {
 				t.Errorf("%s with %d brokers: %+v", name, brokers, topic)
 			}
 			if again, err := c.rules.StateTopic(c.track.Image(), name); err != nil || len(again) > 0 {
-				t.Errorf("made again: %v, %v", again, err)
+				t.Errorf("created again: %v, %v", again, err)
 			}
 		}
 	}
@@ -36,7 +36,7 @@ func nodes(n int) (ids []model.NodeID) {
 	return ids
 }
 
-// TestStateTopicSettings: the topics of coordinators are made as their keys say.
+// The coordinator topics are created according to their broker settings.
 func TestStateTopicSettings(t *testing.T) {
 	c := newCluster(t, nodes(5)...)
 	b, _, err := config.Load(config.Sources{Options: []string{

@@ -26,7 +26,7 @@ type Rules struct {
 	Storage func(model.NodeID) Storage
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
-	// Silent, if not nil, reports an unfenced broker that is probably down. See [Rules.follow].
+	// Silent, if not nil, reports an unfenced broker that is probably down. See [Rules.partitionChanges].
 	Silent func(model.NodeID) bool
 	// Random is where topic ids come from.
 	Random io.Reader
@@ -43,8 +43,8 @@ func (r Rules) charge(partitions int) error {
 	return r.Charge(partitions)
 }
 
-// maxPartitionsPerCreate bounds what one request may make: Kafka refuses more
-// records than fit one atomic batch of 10,000.
+// maxPartitionsPerCreate bounds the partitions that one request may create, because Kafka rejects more records than
+// fit one atomic batch of 10,000.
 const maxPartitionsPerCreate = 10_000
 
 // TopicSpec describes a topic to create.
@@ -60,7 +60,7 @@ type TopicSpec struct {
 	before int // Partitions created earlier in the same request.
 }
 
-// Replicas are the nodes of one partition, as a client wants them.
+// ReplicaAssignment is the replica list that a client requests for one partition.
 type Replicas struct {
 	Partition int32
 	Nodes     []model.NodeID
@@ -222,7 +222,7 @@ func (r Rules) assignment(image *metadata.Image, s TopicSpec) ([][]model.NodeID,
 	return r.place(image, image.PartitionCount()+s.before, int(partitions), int(replication))
 }
 
-// explicit checks an assignment that the client made.
+// manualAssignment validates an assignment that the client specified.
 func explicit(image *metadata.Image, s TopicSpec) ([][]model.NodeID, error) {
 	if s.Replication != -1 {
 		return nil, refuse(ErrInvalidRequest, "A manual partition assignment was specified, but replication factor was not set to -1.")
@@ -303,8 +303,8 @@ func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metad
 	return records, errs
 }
 
-// maxNameLength is what a file name leaves for the topic, after the partition
-// and what is appended to the names of directories that are being deleted.
+// maxNameLength is the longest topic name that fits in a file name with the partition number and the suffix of a
+// directory that is being deleted.
 const maxNameLength = 249
 
 // CheckName validates a topic name as Kafka does.

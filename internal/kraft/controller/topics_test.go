@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// cluster is an image that changes by what the rules decide.
+// testCluster is a metadata image to which the controller's records are applied.
 type cluster struct {
 	t     testing.TB
 	track *metadata.Tracker
@@ -48,7 +48,7 @@ func (c *cluster) apply(records []metadata.Record) {
 	}
 }
 
-// create makes topics and returns what became of them.
+// create creates topics and returns the results.
 func (c *cluster) create(specs ...TopicSpec) []TopicCreated {
 	c.t.Helper()
 	records, created, err := c.rules.CreateTopics(c.track.Image(), specs)
@@ -83,8 +83,8 @@ func TestNames(t *testing.T) {
 	f(strings.Repeat("x", 250), false)
 }
 
-// Names that differ in '.' and '_' only cannot live together, whichever came
-// first. Those of one request may: Kafka looks at what is there before it.
+// Names that differ only in '.' and '_' collide, whichever came first. Names in one request do not, because Kafka
+// checks against the state before the request.
 func TestCollisions(t *testing.T) {
 	f := func(there, name, want string) {
 		t.Helper()
@@ -136,7 +136,7 @@ func TestExistsAndTwice(t *testing.T) {
 	}
 }
 
-// What is wrong with counts and assignments, and in which order it is said.
+// Invalid counts and assignments are rejected, with Kafka's order of checks.
 func TestRefusedTopics(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	f := func(what string, s TopicSpec, want error) {
@@ -151,7 +151,7 @@ func TestRefusedTopics(t *testing.T) {
 	}
 	on := func(p int32, nodes ...model.NodeID) Replicas { return Replicas{p, nodes} }
 	f("no partitions", TopicSpec{Partitions: 0, Replication: 1}, ErrInvalidPartitions)
-	f("fewer than none", TopicSpec{Partitions: -2, Replication: 1}, ErrInvalidPartitions)
+	f("negative partition count", TopicSpec{Partitions: -2, Replication: 1}, ErrInvalidPartitions)
 	f("no replicas", TopicSpec{Partitions: 1, Replication: 0}, ErrInvalidReplication)
 	f("more replicas than brokers", TopicSpec{Partitions: 1, Replication: 3}, ErrInvalidReplication)
 	f("assignment and replicas", TopicSpec{Partitions: -1, Replication: 1, Assignment: []Replicas{on(0, 1)}}, ErrInvalidRequest)
@@ -165,15 +165,14 @@ func TestRefusedTopics(t *testing.T) {
 	f("unequal", assigned(on(0, 1), on(1, 1, 2)), ErrInvalidAssignment)
 	var invalid *config.InvalidError
 	if err := c.create(TopicSpec{Name: "x", Configs: []config.Override{{Name: "nobody.knows", Value: new("1")}}})[0].Err; !errors.As(err, &invalid) {
-		t.Errorf("configs are looked at before counts: %v", err)
+		t.Errorf("configs should be validated before counts: %v", err)
 	}
 	if _, _, err := c.rules.CreateTopics(c.track.Image(), []TopicSpec{{Name: "a", Partitions: 6000}, {Name: "b", Partitions: 6000}}); !errors.Is(err, ErrPolicy) {
 		t.Errorf("12,000 partitions: %v", err)
 	}
 }
 
-// A topic that is made is in the image as asked, with leaders spread evenly
-// and the brokers' directories.
+// A created topic is in the image as requested, with evenly spread leaders and the brokers' directories.
 func TestAssignments(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	f := func(name string, s TopicSpec, want ...[]model.NodeID) {
@@ -196,15 +195,14 @@ func TestAssignments(t *testing.T) {
 			t.Errorf("%s: %s", name, d)
 		}
 		if x.ID != topic.ID || int(x.Partitions) != len(want) || int(x.Replication) != len(want[0]) {
-			t.Errorf("%s: said %+v", name, x)
+			t.Errorf("%s: result %+v", name, x)
 		}
 	}
 	f("spread", TopicSpec{Partitions: -1, Replication: 2}, []model.NodeID{1, 2}, []model.NodeID{2, 3}, []model.NodeID{3, 1})
 	f("own", TopicSpec{Partitions: -1, Replication: -1, Assignment: []Replicas{{1, []model.NodeID{2}}, {0, []model.NodeID{3}}}}, []model.NodeID{3}, []model.NodeID{2})
 }
 
-// What a new cluster begins with, and that dynamic configs win over static ones
-// until they go.
+// A new cluster has the expected features, and dynamic configs override static ones until they are deleted.
 func TestFormatAndConfigs(t *testing.T) {
 	c := newCluster(t, 1)
 	image := c.track.Image()
@@ -232,22 +230,22 @@ func TestFormatAndConfigs(t *testing.T) {
 	}
 	own := metadata.Resource{Type: metadata.ResourceBroker, Name: "1"}
 	f("formatted", metadata.Resource{}, nil, 1, config.DynamicDefaultBroker)
-	f("for all", allBrokers, new("2"), 2, config.DynamicDefaultBroker)
-	f("for this one", own, new("3"), 3, config.DynamicBroker)
-	f("unreadable: as if it were not there", own, new("x"), 2, config.DynamicDefaultBroker)
+	f("cluster-wide", allBrokers, new("2"), 2, config.DynamicDefaultBroker)
+	f("per-broker", own, new("3"), 3, config.DynamicBroker)
+	f("an unparsable value is ignored", own, new("x"), 2, config.DynamicDefaultBroker)
 	f("gone", own, nil, 2, config.DynamicDefaultBroker)
-	f("gone for all", allBrokers, nil, 1, config.Default)
+	f("cluster-wide value deleted", allBrokers, nil, 1, config.Default)
 }
 
 func TestNewerClusterIsRefused(t *testing.T) {
 	c := newCluster(t, 1)
 	c.apply([]metadata.Record{{Message: metadata.FeatureRecord(metadata.MetadataVersion, Level+1)}})
 	if err := CheckLevel(c.track.Image()); err == nil {
-		t.Error("a newer metadata.version is taken")
+		t.Error("a newer metadata.version was accepted")
 	}
 }
 
-// Blocks of producer ids do not overlap, whoever takes them.
+// Producer id blocks do not overlap, whichever broker allocates them.
 func TestProducerIDs(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	end := model.ProducerID(0)
@@ -261,8 +259,7 @@ func TestProducerIDs(t *testing.T) {
 	}
 }
 
-// A broker that restarts is elected anew where it has the only replica, and
-// nowhere else; deleting a topic that is gone changes nothing.
+// A restarted broker is re-elected only where it has the only replica. Deleting a deleted topic changes nothing.
 func TestRestartAndDelete(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	c.create(TopicSpec{Name: "alone", Partitions: 2, Replication: 1}, TopicSpec{Name: "shared", Partitions: 1, Replication: 2})
@@ -281,16 +278,15 @@ func TestRestartAndDelete(t *testing.T) {
 	records, errs := c.rules.DeleteTopics(c.track.Image(), ids)
 	c.apply(records)
 	if c.track.Image().Topic("alone") != nil || errs[0] != nil || !errors.Is(errs[1], ErrUnknownTopicID) {
-		t.Errorf("deleted badly: %v", errs)
+		t.Errorf("DeleteTopics: %v", errs)
 	}
 	if records, errs = c.rules.DeleteTopics(c.track.Image(), ids); len(records) != 0 || !errors.Is(errs[0], ErrUnknownTopicID) {
 		t.Errorf("deleted again with %d records: %v", len(records), errs)
 	}
 }
 
-// Partitions are charged once for each topic that would be made or deleted;
-// what is refused for another reason is not charged, and what is over the
-// quota is not done.
+// The mutation quota is charged once per topic to be created or deleted. A topic that is rejected for another reason
+// is not charged, and one that exceeds the quota is not changed.
 func TestCharge(t *testing.T) {
 	c := newCluster(t, 1)
 	var charged []int

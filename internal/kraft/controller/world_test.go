@@ -17,12 +17,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var usual = flag.Int("controller.worlds", 1500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var usual = flag.Int("controller.worlds", 1500, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
 
-// Brokers that die, return, lose what they had not synced or all they had, that
-// are cut off and lead on, whose requests come late; min.insync.replicas changes,
-// replicas move. What was committed is there whenever a leader is elected by the
-// rules, and once all are back, everything heals.
+// Brokers crash and return, lose unsynced data or whole disks, keep leading while partitioned, and have their
+// requests delayed. Meanwhile min.insync.replicas changes and replicas are reassigned. Every cleanly elected leader
+// must have all committed records, and the partition must recover once all brokers are back.
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(*usual)
 	c := newCluster(t)
@@ -47,7 +46,7 @@ func TestWorlds(t *testing.T) {
 	}
 }
 
-// Each rule is needed: without it some world loses records, or never heals.
+// Each safety rule is needed: without it, some simulation loses records or never recovers.
 func TestWorldsNeedTheirRules(t *testing.T) {
 	c := newCluster(t)
 	for without := none + 1; without < rules; without++ {
@@ -61,66 +60,67 @@ func TestWorldsNeedTheirRules(t *testing.T) {
 					return
 				}
 			}
-			t.Error("no world misses it")
+			t.Error("no simulation fails without the rule")
 		})
 	}
 }
 
-// rule is a rule that a world goes without.
+// safetyRule is a rule that a simulation can disable.
 type rule int
 
 const (
 	none rule = iota
-	// crashesCount: a replica that may have lost records is no longer eligible.
+	// ruleCrashClearsELR: a replica that may have lost records is no longer eligible.
 	crashesCount
-	// disksCount: neither is one whose directory is gone.
+	// ruleLostDiskClearsELR: a replica whose directory is gone is no longer eligible.
 	disksCount
-	// membersHaveEpochs: who restarted does not join by what it had before (KIP-903).
+	// ruleBrokerEpochsInISR: a restarted broker does not join the ISR with the progress of its last incarnation
+	// (KIP-903).
 	membersHaveEpochs
-	// stateIsCompared: an in-sync set is changed by who knows the one there is.
+	// rulePartitionEpochChecked: only a leader that knows the current ISR may change it.
 	stateIsCompared
-	// eligibleEnds: who was eligible is not once records are committed again.
+	// ruleCommitClearsELR: the ELR is cleared once records can be committed again.
 	eligibleEnds
-	// minimumClears: nor when fewer replicas are needed.
+	// ruleMinISRChangeClearsELR: the ELR is cleared when min.insync.replicas is lowered.
 	minimumClears
-	// eligibleAreKept: who has all records is known as long as nobody leads.
+	// ruleELRKeptWhileOffline: the ELR is kept as long as the partition has no leader.
 	eligibleAreKept
-	// metadataIsAwaited: a leader counts without those who left only once its own
-	// metadata says so. Else it may not know yet that more replicas are needed.
+	// ruleShrinkAwaitsMetadata: a leader commits without removed ISR members only once its own metadata shows the
+	// removal. Otherwise it might not know yet that min.insync.replicas was raised.
 	metadataIsAwaited
-	// registrationIsAwaited: a broker that starts looks at no partition before its
-	// metadata has its registration. Else it goes on leading, with what is left.
+	// ruleStartAwaitsRegistration: a starting broker ignores all partitions until its metadata has its registration.
+	// Otherwise it would continue to lead with a truncated log.
 	registrationIsAwaited
 	rules
 )
 
-// shownBy is a rule's name, and a world that shows what each is for. After a
-// change of the worlds it may be another one: then the search takes longer.
+// knownCounterexample returns a rule's name and a seed that fails without the rule. If the simulation changes, the
+// search for such a seed starts there and takes longer.
 func shownBy(r rule) (name string, seed uint64) {
 	switch r {
 	case crashesCount:
-		return "crashes count", 74
+		return "crash clears ELR", 74
 	case disksCount:
-		return "disks count", 38
+		return "lost disk clears ELR", 38
 	case membersHaveEpochs:
-		return "members have epochs", 7978
+		return "broker epochs in ISR", 7978
 	case stateIsCompared:
-		return "state is compared", 242
+		return "partition epoch checked", 242
 	case eligibleEnds:
-		return "eligible ends", 38
+		return "commit clears ELR", 38
 	case minimumClears:
-		return "minimum clears", 711
+		return "min ISR change clears ELR", 711
 	case eligibleAreKept:
-		return "eligible are kept", 7
+		return "ELR kept while offline", 7
 	case metadataIsAwaited:
-		return "metadata is awaited", 2776
+		return "shrink awaits metadata", 2776
 	case registrationIsAwaited:
-		return "registration is awaited", 392
+		return "start awaits registration", 392
 	}
 	return "none", 0
 }
 
-// tally counts what happened, lest a world in which nothing happens passes.
+// eventCounts counts what happened, so that a simulation in which nothing happens cannot pass.
 type tally struct {
 	Committed, Elections, FromELR, Unclean, Leaderless, Crashes, Wiped, Shutdowns, Refused, Moves, Minimums int
 }
@@ -132,7 +132,7 @@ func (a *tally) add(b tally) {
 	}
 }
 
-// world is one partition on some brokers, and their controller.
+// simulation models one partition, its brokers and their controller.
 type world struct {
 	tally
 	rng     *rand.Rand
@@ -140,19 +140,19 @@ type world struct {
 	rules   Rules
 	track   *metadata.Tracker
 	live    *Liveness
-	images  []*metadata.Image // All there were: brokers see them late.
+	images  []*metadata.Image // Every image so far, because brokers see them late.
 	nodes   []*member
-	mail    []func() // Requests on their way.
+	mail    []func() // Requests in flight.
 	without rule
-	synced  bool // The topic has durability=fsync, and the brokers keep to it.
-	quiet   bool // No more disasters.
+	synced  bool // The topic has durability=fsync, and the brokers honour it.
+	quiet   bool // No more faults are injected.
 
 	value int
-	truth []int // What is committed.
-	// joining are those that a leader vouches for just now.
+	truth []int // The committed values.
+	// joining holds the replicas that the current AlterPartition request adds to the ISR.
 	joining []model.NodeID
-	// lossy is the epoch of the last unclean election. Who leads from then on says
-	// what is left, if he has not yet.
+	// uncleanEpoch is the epoch of the last unclean election. The first leader from then on determines which records
+	// survive.
 	lossy model.Epoch
 	left  bool
 	wrong error
@@ -163,25 +163,25 @@ type entry struct {
 	value int
 }
 
-// member is a broker: what is on its disk, and what it knows while it runs.
+// simBroker is a broker's disk contents and in-memory state.
 type member struct {
 	id      model.NodeID
 	dir     model.UUID
 	log     []entry
 	synced  int
-	stopped int64 // The epoch in which it last stopped in order, or -1.
+	stopped int64 // The broker epoch of its last clean shutdown, or -1.
 
 	up      bool
-	cut     bool // From the controller.
+	cut     bool // Partitioned from the controller.
 	epoch   int64
-	seen    int // How many images.
+	seen    int // The number of images that it has seen.
 	leading *office
 }
 
-// office is what a leader knows.
+// leaderState is the in-memory state of a partition leader.
 type office struct {
 	epoch          model.Epoch
-	from           int // Where its log ended when it began.
+	from           int // The log end offset at the start of its epoch.
 	partitionEpoch int32
 	isr, wish      []model.NodeID
 	asking         bool
@@ -239,7 +239,7 @@ func partitionOf(image *metadata.Image) *metadata.Partition {
 	return nil
 }
 
-// apply commits records, and looks whether the partition may become that.
+// apply commits records and checks the partition's transition.
 func (w *world) apply(records []metadata.Record) {
 	if len(records) == 0 {
 		return
@@ -252,13 +252,13 @@ func (w *world) apply(records []metadata.Record) {
 	w.images = append(w.images, w.image())
 	if now := partitionOf(w.image()); was != nil && now != was {
 		if len(without(now.ISR, now.Replicas)) > 0 {
-			w.fail("in sync, and no replica: %+v", now)
+			w.fail("an ISR member is not a replica: %+v", now)
 		}
 		w.judge(was, now)
 	}
 }
 
-// forget leaves out what a rule would have written.
+// dropDisabledRecords omits what the disabled rule would have written.
 func (w *world) forget(records []metadata.Record) []metadata.Record {
 	var out []metadata.Record
 	for _, r := range records {
@@ -291,9 +291,9 @@ func (w *world) judge(was, now *metadata.Partition) {
 	case now.Leader != model.NoNode && !slices.Contains(now.ISR, now.Leader):
 		w.fail("the leader is not in sync: %+v", now)
 	case w.without == none && slices.ContainsFunc(now.ELR, func(n model.NodeID) bool { return slices.Contains(now.ISR, n) }):
-		w.fail("in sync, and beside it: %+v", now)
+		w.fail("a replica is in both the ISR and the ELR: %+v", now)
 	case now.Leader == model.NoNode && slices.ContainsFunc(slices.Concat(now.ISR, now.ELR), able):
-		w.fail("nobody leads, though somebody could: %+v", now)
+		w.fail("no leader although a replica is electable: %+v", now)
 	case unclean && (len(was.LastKnownELR) != 1 || was.LastKnownELR[0] != now.Leader || now.Recovery != recovering):
 		w.fail("elected uncleanly: from %+v to %+v", was, now)
 	}
@@ -307,7 +307,7 @@ func (w *world) judge(was, now *metadata.Partition) {
 		w.Unclean++
 		w.lossy, w.left = now.LeaderEpoch, false
 		if w.synced && w.Wiped == 0 {
-			w.fail("unclean, though nobody lost anything: from %+v to %+v", was, now)
+			w.fail("unclean election although no replica lost records: from %+v to %+v", was, now)
 		}
 	}
 	if now.Leader == model.NoNode {
@@ -325,7 +325,7 @@ func (w *world) run() {
 	w.heal()
 }
 
-// step lets something happen.
+// step performs one random action.
 func (w *world) step() {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	switch p := w.rng.IntN(1000); {
@@ -360,7 +360,7 @@ func (w *world) disaster(n *member) {
 	switch p := w.rng.IntN(20); {
 	case p < 5 && n.up:
 		w.crash(n)
-		if w.rng.IntN(2) == 0 { // Somebody starts it at once.
+		if w.rng.IntN(2) == 0 { // It is restarted immediately.
 			w.start(n)
 			w.see(n, len(w.images))
 			w.beat(n)
@@ -372,7 +372,7 @@ func (w *world) disaster(n *member) {
 		n.cut = !n.cut
 	case p < 11:
 		w.stop(n)
-	case p < 12 && n.up: // Wrongly.
+	case p < 12 && n.up: // The broker is in fact alive.
 		b := *w.image().Broker(n.id)
 		b.Fenced = true
 		w.apply(w.rules.amend(w.image(), &b))
@@ -392,7 +392,7 @@ func (w *world) pass(d time.Duration) {
 	w.apply(w.live.Expire(w.image(), w.now))
 }
 
-// start registers a broker. It knows nothing until it has seen that.
+// start registers a broker, which knows no partition until it has seen its registration.
 func (w *world) start(n *member) {
 	q := broker(byte(n.id))
 	q.IncarnationID, q.LogDirs, q.PreviousBrokerEpoch = model.UUID{byte(n.id), byte(len(w.images)), byte(len(w.images) >> 8)}, []model.UUID{n.dir}, n.stopped
@@ -414,20 +414,20 @@ func (w *world) start(n *member) {
 	}
 	w.apply(records)
 	n.up, n.cut, n.epoch, n.stopped, n.leading = true, false, answer.BrokerEpoch, -1, nil
-	w.see(n, n.seen) // What its own copy of the metadata says.
+	w.see(n, n.seen) // The state of its local metadata log.
 }
 
-// crash ends a process, with or without what the system had not written.
+// crash kills a broker, with or without the loss of its unsynced records.
 func (w *world) crash(n *member) {
 	w.Crashes++
 	n.up, n.leading = false, nil
 	if w.rng.IntN(2) == 0 {
 		n.log = n.log[:n.synced+w.rng.IntN(len(n.log)-n.synced+1)]
 	}
-	n.synced = len(n.log) // Recovery reads it, and syncs it.
+	n.synced = len(n.log) // Log recovery reads and syncs the log.
 }
 
-// stop ends a process in order: when it may, or when it has waited long enough.
+// stop shuts a broker down cleanly, once the controller permits it or the wait has timed out.
 func (w *world) stop(n *member) {
 	if !n.up || n.cut {
 		return
@@ -476,7 +476,7 @@ func (w *world) view(n *member) *metadata.Partition {
 	return partitionOf(w.images[n.seen-1])
 }
 
-// see shows a broker newer metadata.
+// showMetadata advances the metadata that a broker sees.
 func (w *world) see(n *member, images int) {
 	n.seen = images
 	p := w.view(n)
@@ -499,7 +499,7 @@ func (w *world) see(n *member, images int) {
 	w.adopt(n, p.PartitionEpoch, p.ISR)
 }
 
-// assign tells that a replica begins anew in another directory.
+// assignDirectory reports that a replica starts empty in another directory.
 func (w *world) assign(n *member) {
 	q := wire.NewAssignReplicasToDirsRequest()
 	q.BrokerID, q.BrokerEpoch = int32(n.id), n.epoch
@@ -512,7 +512,7 @@ func (w *world) assign(n *member) {
 	}
 }
 
-// takeOffice makes a broker the leader, who must have all that is committed.
+// becomeLeader makes a broker the leader and checks that it has all committed records.
 func (w *world) takeOffice(n *member, p *metadata.Partition) {
 	n.leading = &office{epoch: p.LeaderEpoch, from: len(n.log), partitionEpoch: -1, ends: map[model.NodeID]reported{}}
 	has := 0
@@ -527,14 +527,14 @@ func (w *world) takeOffice(n *member, p *metadata.Partition) {
 	}
 }
 
-// adopt takes a newer in-sync set.
+// adoptISR updates the leader's ISR if the partition epoch is newer.
 func (w *world) adopt(n *member, epoch int32, isr []model.NodeID) {
 	if o := n.leading; epoch > o.partitionEpoch {
 		o.partitionEpoch, o.isr, o.wish = epoch, isr, nil
 	}
 }
 
-// end is how much of a log counts.
+// ackableEnd returns the offset up to which a broker may acknowledge its log.
 func (w *world) end(n *member) int {
 	if w.synced {
 		return n.synced
@@ -550,7 +550,7 @@ func (w *world) produce(n *member) {
 	}
 }
 
-// fetch copies from a leader. The two must agree who he is.
+// fetch replicates from a leader, if both brokers agree that it is the leader.
 func (w *world) fetch(n, leader *member) {
 	o, p := leader.leading, w.view(n)
 	if o == nil || p == nil || n == leader || p.Leader != leader.id || p.LeaderEpoch != o.epoch {
@@ -569,7 +569,7 @@ func (w *world) fetch(n, leader *member) {
 	n.log = append(n.log, leader.log[same:min(len(leader.log), same+1+w.rng.IntN(8))]...)
 }
 
-// commit counts what all have that are in sync, or are about to be.
+// commit advances the high watermark to the minimum over the ISR and the proposed ISR.
 func (w *world) commit(n *member) {
 	o, p := n.leading, w.view(n)
 	needed, _ := strconv.Atoi(w.images[n.seen-1].Config(metadata.Resource{Type: metadata.ResourceTopic, Name: "t"})[minISR])
@@ -584,7 +584,7 @@ func (w *world) commit(n *member) {
 	}
 	o.committed = max(o.committed, end)
 	if w.lossy > o.epoch {
-		return // Somebody else says what counts.
+		return // A later leader determines what is committed.
 	}
 	for i, e := range n.log[:o.committed] {
 		switch {
@@ -598,7 +598,7 @@ func (w *world) commit(n *member) {
 	}
 }
 
-// propose asks for another in-sync set: one more who has caught up, or one less.
+// proposeISR requests an ISR change that adds a caught-up replica or removes a member.
 func (w *world) propose(n *member) {
 	o := n.leading
 	if o == nil || n.cut || o.asking {
@@ -631,7 +631,7 @@ func (w *world) propose(n *member) {
 	w.mail = append(w.mail, func() { w.alter(n, o, q) })
 }
 
-// deliver brings a request to the controller, not in the order of their sending.
+// deliver delivers a random in-flight request to the controller.
 func (w *world) deliver() {
 	if len(w.mail) > 0 {
 		i := w.rng.IntN(len(w.mail))
@@ -651,7 +651,7 @@ func (w *world) alter(n *member, o *office, q *wire.AlterPartitionRequest) {
 	w.apply(records)
 	o.asking, w.joining = false, nil
 	if n.leading != o || !w.quiet && w.rng.IntN(4) == 0 {
-		return // Nobody hears the answer.
+		return // The response is lost.
 	}
 	if answer.ErrorCode != 0 {
 		w.Refused++
@@ -710,7 +710,7 @@ func (w *world) minimum() {
 	}
 }
 
-// heal ends all disasters. Then all replicas have the same, and are in sync.
+// heal stops all faults and checks that the replicas converge and rejoin the ISR.
 func (w *world) heal() {
 	w.quiet = true
 	for range 40 {
@@ -730,7 +730,7 @@ func (w *world) heal() {
 			return
 		}
 	}
-	w.fail("does not heal: %+v", partitionOf(w.image()))
+	w.fail("the partition does not recover: %+v", partitionOf(w.image()))
 }
 
 func (w *world) healed() bool {

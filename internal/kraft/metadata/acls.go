@@ -26,8 +26,8 @@ func rule(m *wire.AccessControlEntryRecord) acl.Rule {
 	}
 }
 
-// addRule and removeRule queue changes for settleRules, so that adding ten thousand ACLs does not rebuild the list
-// ten thousand times.
+// addACL and removeACL queue changes for flushACLs, so that adding ten thousand ACLs does not rebuild the list ten
+// thousand times.
 func (b *builder) addRule(r acl.Rule) {
 	if len(b.gone) > 0 {
 		b.settleRules()

@@ -7,8 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What one image has and the other lacks, or has otherwise, is in the difference,
-// and nothing that both share.
+// The difference lists what only one image has or what differs between them, and nothing that they share.
 func TestDifference(t *testing.T) {
 	topic := func(name string) Record {
 		m := wire.NewTopicRecord()
@@ -38,6 +37,6 @@ func TestDifference(t *testing.T) {
 		t.Errorf("configs %v", d.Configs)
 	}
 	if d := Difference(to, to); len(d.Topics)+len(d.Configs) != 0 {
-		t.Errorf("of itself: %v", d)
+		t.Errorf("difference between an image and itself: %v", d)
 	}
 }

@@ -15,9 +15,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite testdata/kafka-4.4.0.txt")
 
-// The metadata log of an Apache Kafka 4.4.0 with one topic, made with its
-// tools: every record is understood, none is left over, and it is read as
-// testdata/kafka-4.4.0.txt says.
+// The log was written by Apache Kafka 4.4.0, with one topic created by its tools. Every record must be understood,
+// and the image must match testdata/kafka-4.4.0.txt.
 func TestKafkasOwnLog(t *testing.T) {
 	b, err := os.ReadFile("testdata/kafka-4.4.0.log")
 	if err != nil {

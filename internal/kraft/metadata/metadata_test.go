@@ -57,7 +57,7 @@ func begin() Record { return Record{Message: wire.NewBeginTransactionRecord()} }
 func end() Record   { return Record{Message: wire.NewEndTransactionRecord()} }
 func abort() Record { return Record{Message: wire.NewAbortTransactionRecord()} }
 
-// tell describes an image in one line for each thing in it.
+// describeImage returns one line for each entity in an image.
 func tell(i *Image) (out []string) {
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	say("count %d pid %d features %v", i.PartitionCount(), i.NextProducerID(), i.Features())
@@ -101,7 +101,7 @@ func apply(t *testing.T, records ...Record) *Image {
 	return k.Image()
 }
 
-// Each record changes what it should.
+// Each record type has the expected effect on the image.
 func TestRecords(t *testing.T) {
 	f := func(name string, want any, get func(*Image) any, records ...Record) {
 		t.Helper()
@@ -120,7 +120,7 @@ func TestRecords(t *testing.T) {
 	}, topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Isr = []int32{1} }))
 	f("no leader", []any{model.NoNode, model.Epoch(1)}, func(i *Image) any { return []any{first(i).Leader, first(i).LeaderEpoch} },
 		topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = -1 }))
-	f("same leader anew", model.Epoch(1), func(i *Image) any { return first(i).LeaderEpoch },
+	f("same leader re-elected", model.Epoch(1), func(i *Image) any { return first(i).LeaderEpoch },
 		topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = 1 }))
 	f("replicas move", []model.UUID{{15: 2}, {}}, func(i *Image) any { return first(i).Directories },
 		topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Replicas = []int32{2, 3} }))
@@ -159,7 +159,7 @@ func TestRecords(t *testing.T) {
 		topic("a", 1), elr, Record{Message: clear})
 }
 
-// A record that does not fit is refused, with its offset, and changes nothing.
+// An inconsistent record is rejected with its offset, and changes nothing.
 func TestRefused(t *testing.T) {
 	f := func(name string, records ...Record) {
 		t.Helper()
@@ -173,17 +173,17 @@ func TestRefused(t *testing.T) {
 		}
 	}
 	f("topic twice", topic("b", 2), topic("a", 3))
-	f("partition of no topic", part(9, 0))
+	f("partition of an unknown topic", part(9, 0))
 	f("partition out of order", part(1, 2))
-	f("change of no partition", changed(1, 1, func(*wire.PartitionChangeRecord) {}))
-	f("removal of no topic", removed(9))
-	f("fence of no broker", Record{Message: wire.NewFenceBrokerRecord()})
-	f("transaction within", begin(), begin())
-	f("end of none", end())
-	f("abort of none", abort())
+	f("change of an unknown partition", changed(1, 1, func(*wire.PartitionChangeRecord) {}))
+	f("removal of an unknown topic", removed(9))
+	f("fencing of an unknown broker", Record{Message: wire.NewFenceBrokerRecord()})
+	f("nested transaction", begin(), begin())
+	f("end without a transaction", end())
+	f("abort without a transaction", abort())
 }
 
-// Between begin and end nobody sees a change, in however many batches it comes.
+// The changes of a transaction are invisible until it ends, however many batches it spans.
 func TestTransactions(t *testing.T) {
 	k := NewTracker(Empty())
 	f := func(name string, topics int, published, open bool, records ...Record) {
@@ -194,7 +194,7 @@ func TestTransactions(t *testing.T) {
 			t.Errorf("%s: %v; published %v, open %v, %d topics", name, err, d != nil, k.Open(), k.Image().TopicCount())
 		}
 		if d != nil && d.From != before {
-			t.Errorf("%s: the delta is not from the image before", name)
+			t.Errorf("%s: the delta does not start at the previous image", name)
 		}
 	}
 	f("begin", 0, false, true, begin(), topic("a", 1))
@@ -205,7 +205,7 @@ func TestTransactions(t *testing.T) {
 	f("abort", 2, true, false, abort())
 	f("void", 2, false, true, begin(), topic("d", 4))
 	k.Abort()
-	f("after a void one", 3, true, false, topic("d", 4))
+	f("after an aborted transaction", 3, true, false, topic("d", 4))
 }
 
 func TestConfigsOfAType(t *testing.T) {
@@ -252,12 +252,11 @@ func TestDelta(t *testing.T) {
 		t.Error(d.Configs)
 	}
 	if d.From.TopicByID(id(1)).Partitions[0].Leader != 1 || k.Image().TopicByID(id(1)).Partitions[0].Leader != 2 {
-		t.Error("the image before changed")
+		t.Error("the previous image was modified")
 	}
 }
 
-// A snapshot of any image gives the same image, and what is not understood is
-// carried on.
+// A snapshot of any image restores the same image, including uninterpreted records.
 func TestSnapshotRoundTrip(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -305,7 +304,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	}
 }
 
-// One more topic costs the same, however many there are.
+// The cost of adding a topic should not depend on the number of topics.
 func BenchmarkApply(b *testing.B) {
 	for _, topics := range []int{10, 10_000} {
 		b.Run(fmt.Sprintf("topics=%d", topics), func(b *testing.B) {

@@ -42,11 +42,10 @@ func TestQuotas(t *testing.T) {
 	f("two", map[string]float64{"x": 3, "y": 2}, user, set(user, "x", 1), set(user, "y", 2), set(user, "x", 3))
 	f("removed", map[string]float64{"y": 2}, pair, set(pair, "x", 1), set(pair, "y", 2), unset(pair, "x"), unset(pair, "z"))
 	f("all removed", nil, user, set(user, "x", 1), unset(user, "x"))
-	f("what was not there", nil, user, unset(user, "x"))
+	f("removal of an unset quota", nil, user, unset(user, "x"))
 }
 
-// Each kind has its limits; an entity of an address is none of users and
-// clients.
+// Each quota kind has its own limits, and IP entities are not among those of users and clients.
 func TestLimits(t *testing.T) {
 	user := quota.Entity{User: quota.Named("u")}
 	i := apply(
@@ -62,7 +61,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// An entity of a kind that we do not know is kept for whoever does.
+// A quota record with an unknown entity type is retained for readers that know the type.
 func TestUnknownEntityIsCarried(t *testing.T) {
 	m := wire.NewClientQuotaRecord()
 	m.Key, m.Value = "x", 1
@@ -70,7 +69,7 @@ func TestUnknownEntityIsCarried(t *testing.T) {
 	x.EntityType = "planet"
 	i := apply(t, Record{Message: m})
 	if len(i.others) != 1 {
-		t.Errorf("%d carried", len(i.others))
+		t.Errorf("%d records retained", len(i.others))
 	}
 	i.Quotas(func(q *Quota) bool {
 		t.Errorf("%+v", q)
@@ -78,7 +77,7 @@ func TestUnknownEntityIsCarried(t *testing.T) {
 	})
 }
 
-// The delta tells that quotas changed, and the image before stays as it was.
+// The delta reports a quota change, and the previous image is not modified.
 func TestQuotaDelta(t *testing.T) {
 	e := quota.Entity{Client: quota.Named("c")}
 	k := NewTracker(apply(t, Record{Message: QuotaRecord(e, "x", new(1.0))}))

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Credentials of a directory that Kafka wrote are told of, as they stand.
+// ScramUsers lists the current credentials, including those that Kafka wrote.
 func TestScramUsers(t *testing.T) {
 	tracker := NewTracker(Empty())
 	add := func(name string, mechanism int8, iterations int32) Record {

@@ -49,8 +49,8 @@ func (q *Quorum) skip(b record.Batch) {
 	q.pending = append(q.pending, q.step(&metadata.Delta{From: from}))
 }
 
-// errFull stops the log scan at the high watermark, or until the publisher has space.
-var errFull = errors.New("no space")
+// errStopScan stops the log scan at the high watermark, or until the publisher has space.
+var errFull = errors.New("stop scanning")
 
 // apply hands committed changes to the publisher, whether this node proposed or replicated them.
 func (q *Quorum) apply() error {

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// BenchmarkPropose is what a change costs a node alone, beside the disk.
+// BenchmarkPropose measures the cost of a change on a single node, excluding the disk.
 func BenchmarkPropose(b *testing.B) {
 	for _, many := range []int{1, 64} {
 		b.Run(fmt.Sprint(many), func(b *testing.B) {
@@ -40,7 +40,7 @@ func BenchmarkPropose(b *testing.B) {
 	}
 }
 
-// BenchmarkOpen is a start with a log of ten thousand changes.
+// BenchmarkOpen measures startup with a log of ten thousand changes.
 func BenchmarkOpen(b *testing.B) {
 	disk := vfs.NewMem()
 	n, err := start(disk, func(o *Options) { o.SnapshotBytes = 1 << 40 })

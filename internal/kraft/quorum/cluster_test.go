@@ -25,26 +25,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster is some nodes and the network between them. Node n is at "node-n:9092", unless it moves.
+// testCluster is a set of nodes and the network between them. Node n is at "node-n:9092", unless it moves.
 type cluster struct {
 	t     *testing.T
 	rng   *rand.Rand
 	set   setting
 	nodes []*member
 
-	mu  sync.Mutex // Guards what follows.
+	mu  sync.Mutex // Guards the fields below.
 	cut map[model.NodeID]bool
 }
 
-// member is a node of a cluster, and its disk.
+// clusterNode is a node of a testCluster, and its disk.
 type member struct {
 	c    *cluster
 	id   model.NodeID
 	at   int // The number in its address.
 	disk *vfs.Mem
-	// disks counts those that were lost.
+	// lostDisks counts how often the disk was replaced.
 	disks int
-	fs    vfs.FS // Before disk; nil if there is nothing.
+	fs    vfs.FS // Wraps disk to inject faults, or is nil.
 	*Quorum
 	dir   *datadir.Dir
 	stop  func()
@@ -53,15 +53,15 @@ type member struct {
 
 var (
 	errCut  = errors.New("no route")
-	errDead = errors.New("the node that asks is no more")
+	errDead = errors.New("the sending node has stopped")
 )
 
-// versions are the newest of what nodes ask each other.
+// latestVersion returns the newest version of a quorum API.
 func version(k wire.Key) int16 {
 	return map[wire.Key]int16{wire.VoteKey: 2, wire.BeginQuorumEpochKey: 1, wire.EndQuorumEpochKey: 1, wire.FetchKey: 18, wire.FetchSnapshotKey: 1, wire.AddRaftVoterKey: 1}[k]
 }
 
-// carry sends a message over the wire.
+// transmit encodes a message and decodes it into another, as the network would.
 func carry(from, to wire.Message, k wire.Key) error {
 	b, err := from.AppendTo(nil, version(k))
 	if err != nil {
@@ -115,7 +115,7 @@ func (m *member) Ask(ctx context.Context, address string, r wire.Request) (wire.
 	return here, carry(answer, here, r.Key())
 }
 
-// newCluster starts nodes: the first founds the cluster, the others join it.
+// newCluster starts n nodes. The first bootstraps the cluster, and the others join it.
 func newCluster(t *testing.T, n int, set setting) *cluster {
 	c := &cluster{t: t, rng: rand.New(rand.NewPCG(1, 1)), cut: map[model.NodeID]bool{}, set: set}
 	for i := range n {
@@ -183,12 +183,12 @@ func (m *member) open() error {
 	return nil
 }
 
-// seeds are where the first two nodes are, without their names.
+// seeds returns the addresses of the first two nodes.
 func (c *cluster) seeds() []string {
 	return []string{fmt.Sprintf("node-%d:9092", c.nodes[0].at), fmt.Sprintf("node-%d:9092", c.nodes[1].at)}
 }
 
-// halt stops a node in order.
+// shutDown stops a node cleanly.
 func (m *member) halt() {
 	if m.Quorum == nil {
 		return
@@ -198,7 +198,7 @@ func (m *member) halt() {
 	m.dir.Close()
 }
 
-// leave takes the node from the network: its port refuses.
+// disconnect removes the node from the network, so that its port refuses connections.
 func (m *member) leave() *Quorum {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
@@ -207,7 +207,7 @@ func (m *member) leave() *Quorum {
 	return q
 }
 
-// crash takes the node away, and what it has not synced.
+// crash kills the node and discards its unsynced writes.
 func (m *member) crash() {
 	if m.Quorum == nil {
 		return
@@ -226,7 +226,7 @@ func (c *cluster) isolate(m *member, cut bool) {
 	c.cut[m.id] = cut
 }
 
-// await waits until something is so, for a minute of the world's time.
+// await waits up to a minute of virtual time for a condition.
 func (c *cluster) await(what string, so func() bool) {
 	c.t.Helper()
 	for range 600 {
@@ -243,7 +243,7 @@ func (c *cluster) await(what string, so func() bool) {
 	c.t.Fatalf("%s: not within a minute", what)
 }
 
-// leader is who leads, other than those that are cut off.
+// leader waits for a leader that is not isolated, and returns it.
 func (c *cluster) leader() (leader *member) {
 	c.t.Helper()
 	c.await("a leader", func() bool {
@@ -275,7 +275,7 @@ func (c *cluster) create(name string) {
 	}
 }
 
-// same waits until all nodes have the topics.
+// awaitTopics waits until all nodes have the topics and the same image.
 func (c *cluster) same(topics ...string) {
 	c.t.Helper()
 	for i := range topics {
@@ -292,7 +292,7 @@ func (c *cluster) same(topics ...string) {
 	}
 }
 
-// Nodes join, vote when there are three and five, and have one image.
+// Nodes join, become voters once there are three or five, and converge on one image.
 func TestClusterGrows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
@@ -300,7 +300,7 @@ func TestClusterGrows(t *testing.T) {
 		c.same("a")
 		time.Sleep(20 * time.Second)
 		if n := len(c.leader().Status().Voters); n != 1 {
-			t.Errorf("%d voters of two nodes", n)
+			t.Errorf("%d voters in a cluster of two nodes", n)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -308,14 +308,14 @@ func TestClusterGrows(t *testing.T) {
 		c.voters(5)
 		c.create("a")
 		c.same("a")
-		c.await("all to be told of", func() bool {
+		c.await("all nodes in the leader's status", func() bool {
 			s := c.leader().Status()
 			return len(s.Observers) == 0 && !slices.ContainsFunc(s.Voters, func(m Member) bool { return m.End != s.Committed })
 		})
 	})
 }
 
-// A leader that dies is followed by another, and finds its place when it is back.
+// A failed leader is replaced, and rejoins as a follower when it is back.
 func TestLeaderDies(t *testing.T) {
 	f := func(n int, die func(*member), away time.Duration) {
 		t.Helper()
@@ -347,8 +347,7 @@ func TestLeaderDies(t *testing.T) {
 	f(3, (*member).halt, time.Second)
 }
 
-// A leader that is cut off decides nothing, and says so; what it had begun is gone
-// when it is back.
+// An isolated leader commits nothing and returns ErrLost. Its uncommitted change is gone when it rejoins.
 func TestLeaderCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -370,7 +369,7 @@ func TestLeaderCutOff(t *testing.T) {
 	})
 }
 
-// Who waits for an answer of a leader that the network has lost is told when there is another.
+// A request to an isolated leader fails as soon as another leader is elected.
 func TestAskOfLostLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -389,7 +388,7 @@ func TestAskOfLostLeader(t *testing.T) {
 	})
 }
 
-// A majority that loses its power at once has all that was answered.
+// Every acknowledged change survives a simultaneous power failure of the majority.
 func TestPowerCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(o *Options) { o.SnapshotBytes = 2000 })
@@ -411,12 +410,12 @@ func TestPowerCut(t *testing.T) {
 	})
 }
 
-// Nodes that all come back with other addresses, even with each other's, find each other where DNS says that nodes are. It does not say
-// which.
+// Nodes that all restart with new addresses, even each other's, find each other through the seeds, which do not say
+// which node has which address.
 func TestAllMove(t *testing.T) {
 	for _, n := range []int{3, 5} {
 		for name, to := range map[string]func(at int) int{
-			"elsewhere": func(at int) int { return at + n }, "in each other's place": func(at int) int { return at%n + 1 },
+			"elsewhere": func(at int) int { return at + n }, "swapped addresses": func(at int) int { return at%n + 1 },
 		} {
 			t.Run(fmt.Sprint(n, " ", name), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -443,7 +442,7 @@ func TestAllMove(t *testing.T) {
 	}
 }
 
-// Who is behind the start of the leader's log gets its snapshot.
+// A follower whose log ends before the start of the leader's log receives a snapshot.
 func TestSnapshotForWhoIsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, func(o *Options) { o.SnapshotBytes = 2000 })
@@ -463,7 +462,7 @@ func TestSnapshotForWhoIsBehind(t *testing.T) {
 	})
 }
 
-// A follower whose disk fails ends, while others ask it and are asked by it.
+// A follower whose disk fails stops, even with requests in flight in both directions.
 func TestFollowerWithoutDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -488,12 +487,12 @@ func TestFollowerWithoutDisk(t *testing.T) {
 		if err := <-m.ended; !errors.Is(err, syscall.EIO) {
 			t.Error(err)
 		}
-		m.ended <- nil // For halt.
+		m.ended <- nil // For shutDown.
 	})
 }
 
-// Elections begin when a leader has not answered for controller.quorum.fetch.timeout.ms,
-// or when nobody was heard of for controller.quorum.election.timeout.ms.
+// An election starts if the leader has not responded for controller.quorum.fetch.timeout.ms, or if no leader is
+// known for controller.quorum.election.timeout.ms.
 func TestTimeouts(t *testing.T) {
 	f := func(election, fetch time.Duration, lose func(*cluster), least, most time.Duration) {
 		t.Helper()
@@ -522,8 +521,7 @@ func TestTimeouts(t *testing.T) {
 	f(10*time.Second, 2*time.Second, restart, 10*time.Second, 40*time.Second)
 }
 
-// A node that lost its disk gets its vote back, for the new one, and the old one has
-// none any more.
+// A node that lost its disk becomes a voter again with the new directory id, and the old id is removed.
 func TestLostDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -535,7 +533,7 @@ func TestLostDisk(t *testing.T) {
 		m.disk.SetCapacity(8 << 20)
 		m.disks++
 		m.start()
-		c.await("a vote for the new disk", func() bool {
+		c.await("the new directory to become a voter", func() bool {
 			voters := c.leader().Status().Voters
 			return len(voters) == 3 && slices.ContainsFunc(voters, func(v Member) bool { return v.ID == m.id && v.Directory == m.dir.Meta().Directory })
 		})

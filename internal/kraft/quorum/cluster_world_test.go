@@ -17,17 +17,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-var clusterSeeds = flag.Int("cluster.seeds", 15, "worlds of TestClusterWorlds, times $BARNABAS_WORLDS")
+var clusterSeeds = flag.Int("cluster.seeds", 15, "number of seeds for TestClusterSimulation, multiplied by $BARNABAS_WORLDS")
 
-// Nodes crash, stop, are cut off and come back: what was answered is there on all,
-// whole, and what was refused is not.
+// Nodes crash, stop, are isolated and return. Every acknowledged change must be complete on all nodes, and no
+// rejected change may be present.
 func TestClusterWorlds(t *testing.T) {
 	for seed := range seeds.Each(t, *clusterSeeds) {
 		synctest.Test(t, func(t *testing.T) { storm(t, seed) })
 	}
 }
 
-// outcome is what a client was told.
+// proposalResult is the result that a client received.
 type outcome struct {
 	name string
 	err  error
@@ -38,7 +38,7 @@ func storm(t *testing.T, seed uint64) {
 	size := 3 + 2*int(seed%2)
 	c := newCluster(t, size, func(o *Options) { o.SnapshotBytes = 1000 << rng.IntN(4) })
 	c.rng = rng
-	if rng.IntN(2) == 0 { // Else the faults come while it grows.
+	if rng.IntN(2) == 0 { // Otherwise the faults start while the quorum grows.
 		c.voters(size)
 	}
 	leaders := map[model.Epoch]model.NodeID{}
@@ -90,7 +90,7 @@ func storm(t *testing.T, seed uint64) {
 			m.start()
 		}
 	}
-	time.Sleep(10 * time.Second) // A leader that was cut off has found out.
+	time.Sleep(10 * time.Second) // By now an isolated leader has resigned.
 	c.create("last")
 	at := c.leader()
 	for _, m := range c.nodes {
@@ -108,20 +108,20 @@ func storm(t *testing.T, seed uint64) {
 			t.Errorf("%s has %d partitions", o.name, len(topic.Partitions))
 		case o.err == nil:
 			if good++; topic == nil {
-				t.Errorf("%s was answered and is not there", o.name)
+				t.Errorf("%s was acknowledged but does not exist", o.name)
 			}
 		case errors.Is(o.err, ErrNotLeader) && topic != nil:
-			t.Errorf("%s was refused and is there", o.name)
+			t.Errorf("%s was rejected but exists", o.name)
 		case !errors.Is(o.err, ErrNotLeader) && !errors.Is(o.err, ErrLost) && !errors.Is(o.err, ErrStopped) && !errors.Is(o.err, context.DeadlineExceeded):
 			t.Errorf("%s: %v", o.name, o.err)
 		}
 	}
 	if good < 3 {
-		t.Errorf("%d of %d were answered", good, asked)
+		t.Errorf("only %d of %d proposals were acknowledged", good, asked)
 	}
 }
 
-// A voter that does not know whom it voted for does not vote.
+// A voter that has lost its quorum-state file fails to start, because it could vote twice.
 func TestVoterWithoutState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

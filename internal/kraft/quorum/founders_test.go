@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// directoryOf is the id that the first disk of a member gets.
+// directoryOf returns the directory id of a node's first disk.
 func directoryOf(t *testing.T, id model.NodeID) model.UUID {
 	t.Helper()
 	dir, err := datadir.Open(vfs.NewMem(), "/data", datadir.Identity{Node: id, Cluster: "AAAAAAAAAAAAAAAAAAAAAQ"}, rand.NewChaCha8([32]byte{byte(id)}))
@@ -24,8 +24,8 @@ func directoryOf(t *testing.T, id model.NodeID) model.UUID {
 	return dir.Meta().Directory
 }
 
-// Several nodes that found a cluster vote from the beginning, and one that joins later
-// learns of them. One alone decides nothing.
+// Nodes that bootstrap a cluster together are voters from the start, and a node that joins later learns of them. One
+// of them alone cannot become leader.
 func TestFounders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var founders []raft.Voter
@@ -46,7 +46,7 @@ func TestFounders(t *testing.T) {
 		c.nodes[0].start()
 		time.Sleep(time.Minute)
 		if _, leads := c.nodes[0].Leads(); leads {
-			t.Fatal("one of three leads")
+			t.Fatal("one of three voters became leader alone")
 		}
 		c.nodes[0].crash()
 		for _, m := range c.nodes[:3] {
@@ -60,7 +60,7 @@ func TestFounders(t *testing.T) {
 				t.Errorf("node %d knows %d voters", m.id, n)
 			}
 		}
-		c.leader().crash() // Two of three go on.
+		c.leader().crash() // Two of three voters are a majority.
 		c.create("b")
 		for _, m := range c.nodes {
 			m.crash()

@@ -14,8 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// running runs a node until the test ends. It publishes only while open can be
-// received from.
+// startRunning runs a node until the test ends. Each publication waits to receive from open.
 func running(t *testing.T, open <-chan struct{}) *node {
 	n := mustStart(t, vfs.NewMem(), func(o *Options) {
 		act := o.Publish
@@ -36,8 +35,8 @@ func running(t *testing.T, open <-chan struct{}) *node {
 	return n
 }
 
-// Who acts on an image holds nobody up who decides. Answers come when the image
-// can be seen, also to who is refused because of it.
+// A slow publisher does not block proposals from being evaluated. Propose returns only when the image is visible,
+// even for a rejection that depends on it.
 func TestDecidingGoesOnWhilePublishing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
@@ -56,12 +55,12 @@ func TestDecidingGoesOnWhilePublishing(t *testing.T) {
 		go func() { refused <- n.Propose(t.Context(), creating("b", 1)) }()
 		synctest.Wait()
 		if !decided {
-			t.Fatal("not decided on top of a change that is being published")
+			t.Fatal("the proposal was not evaluated while an earlier change was being published")
 		}
 		if len(first)+len(second)+len(refused) > 0 || n.Image().Topic("a") != nil {
-			t.Fatal("answered before it was published")
+			t.Fatal("Propose returned before the image was published")
 		}
-		if err := n.Decide(t.Context(), creating("c", 1)); err != nil { // Who does not look at the image does not wait.
+		if err := n.Decide(t.Context(), creating("c", 1)); err != nil { // Decide does not wait for the publisher.
 			t.Error(err)
 		}
 		open <- struct{}{}
@@ -70,7 +69,7 @@ func TestDecidingGoesOnWhilePublishing(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(second)+len(refused) > 0 {
-			t.Error("refused for a topic that nobody sees")
+			t.Error("rejected because of a topic that is not visible yet")
 		}
 		close(open)
 		if err := <-refused; !errors.Is(err, errExists) || n.Image().Topic("b") == nil {
@@ -82,8 +81,7 @@ func TestDecidingGoesOnWhilePublishing(t *testing.T) {
 	})
 }
 
-// While too many images wait to be acted on nothing more is decided, and all is
-// when they have been.
+// Proposals wait while too many images are unpublished, and all complete once the publisher catches up.
 func TestImagesThatWaitAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
@@ -94,7 +92,7 @@ func TestImagesThatWaitAreBounded(t *testing.T) {
 			go func() { answers <- n.Propose(t.Context(), creating(fmt.Sprint("t", i), 0)) }()
 		}
 		synctest.Wait()
-		// One more may be with who publishes.
+		// The publisher may hold one more.
 		if held := len(n.steps); held < maxSteps-1 || held > maxSteps || len(n.queue) != maxProposals {
 			t.Errorf("%d images and %d proposals wait", held, len(n.queue))
 		}
@@ -133,7 +131,7 @@ func TestReached(t *testing.T) {
 	})
 }
 
-// Nobody talks a node alone out of its leadership.
+// A Vote request from an unknown node does not depose a sole voter.
 func TestVotesOfStrangers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
@@ -149,7 +147,7 @@ func TestVotesOfStrangers(t *testing.T) {
 	})
 }
 
-// A node alone leads itself, and has nobody to ask.
+// A sole voter is the leader, and has no other leader to send requests to.
 func TestSoleVoter(t *testing.T) {
 	n := mustStart(t, vfs.NewMem())
 	if leader, epoch := n.Leader(); leader != 1 || epoch != 1 {

@@ -139,7 +139,7 @@ type Quorum struct {
 	strays    map[model.NodeID]*stray
 	goal      model.Offset    // The first high watermark received from a leader.
 	seed      int             // Index of the next seed to try.
-	hints     *metadata.Image // See hint; nil if this node became leader at startup.
+	hints     *metadata.Image // See loadHints; nil if this node became leader at startup.
 	wishes    []wish
 	dismissed raft.Replica // The voter to remove, if any.
 	preferred raft.Replica // The preferred next voter, if any.

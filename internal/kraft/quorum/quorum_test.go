@@ -28,9 +28,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var crashSeeds = flag.Int("crash.seeds", 200, "worlds of TestCrash, times $BARNABAS_WORLDS")
+var crashSeeds = flag.Int("crash.seeds", 200, "number of seeds for TestCrashRecovery, multiplied by $BARNABAS_WORLDS")
 
-// node is a quorum on a disk, with what it published.
+// node is a Quorum on a test disk, with a record of what it published.
 type node struct {
 	*Quorum
 	dir       *datadir.Dir
@@ -89,7 +89,7 @@ func (n *node) stop() {
 	n.dir.Close()
 }
 
-// propose carries one proposal out, without a goroutine.
+// propose processes one proposal on the calling goroutine.
 func (n *node) propose(decide func(*metadata.Image) ([]metadata.Record, error)) (result, fatal error) {
 	p := &proposal{decide: decide, decided: make(chan struct{}), done: make(chan error, 1)}
 	if err := n.group(p); err != nil {
@@ -117,7 +117,7 @@ func topicID(name string) (id model.TopicID) {
 
 var errExists = errors.New("exists")
 
-// creating decides to make a topic.
+// createTopic returns a proposal that creates a topic.
 func creating(name string, partitions int) func(*metadata.Image) ([]metadata.Record, error) {
 	return func(i *metadata.Image) ([]metadata.Record, error) {
 		if i.Topic(name) != nil {
@@ -186,8 +186,7 @@ func TestEpochSurvivesALostState(t *testing.T) {
 	}
 }
 
-// Snapshots are written, the log before them goes, and what is read back is the
-// same image.
+// Snapshots are written, the log before them is deleted, and a restart restores the same image.
 func TestSnapshots(t *testing.T) {
 	mem := vfs.NewMem()
 	small := func(o *Options) { o.SnapshotBytes = 4000 }
@@ -218,7 +217,7 @@ func TestSnapshots(t *testing.T) {
 	}
 }
 
-// A torn tail is cut: what was answered lies before it.
+// A torn tail is truncated, and the acknowledged changes before it survive.
 func TestTornTail(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetCapacity(8 << 20) // No space for a reserve, which costs time to clone.
@@ -246,7 +245,7 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// raw appends a batch to a metadata log that nobody has open.
+// appendRaw appends a batch to a closed metadata log.
 func raw(t *testing.T, fs vfs.FS, values ...[]byte) {
 	t.Helper()
 	l, err := commitlog.Open(fs, "/data/__cluster_metadata-0", commitlog.Options{})
@@ -281,8 +280,7 @@ func encoded(t *testing.T, m wire.MetadataRecord) []byte {
 	return b
 }
 
-// A transaction that an earlier leader left open is void, and ended for every
-// reader of the log.
+// A transaction that an earlier leader left open is aborted, with a marker that every reader of the log sees.
 func TestOpenTransactionOfAnEarlierLeader(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
@@ -305,8 +303,8 @@ func TestOpenTransactionOfAnEarlierLeader(t *testing.T) {
 	}
 }
 
-// A record of a newer Kafka is refused by name and place, in the log and in a
-// snapshot, and nothing is changed.
+// A record from a newer Kafka is rejected with its type and offset, in the log and in a snapshot, and nothing is
+// modified.
 func TestUnknownRecords(t *testing.T) {
 	unknown := []byte{1, 0xa8, 0x7f, 0, 0} // Frame 1, an API key far above all.
 	mem := vfs.NewMem()
@@ -345,7 +343,7 @@ func TestUnknownRecords(t *testing.T) {
 	}
 }
 
-// A snapshot that is not whole is as if it were not there.
+// An incomplete snapshot is ignored.
 func TestTornSnapshot(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
@@ -371,8 +369,7 @@ func TestTornSnapshot(t *testing.T) {
 	}
 }
 
-// Nobody is answered before the sync: not who is refused because of a change
-// that the sync makes durable either.
+// No proposal returns before the sync, not even one that is rejected because of an unsynced change.
 func TestRefusalsWaitForTheSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -392,7 +389,7 @@ func TestRefusalsWaitForTheSync(t *testing.T) {
 		hold = make(chan struct{})
 		mu.Unlock()
 		answers := make(chan error, 2)
-		// Both are there before Run looks: one group.
+		// Both proposals are queued before Run starts, so they share one sync.
 		for range 2 {
 			go func() { answers <- n.Propose(t.Context(), creating("a", 1)) }()
 		}
@@ -403,7 +400,7 @@ func TestRefusalsWaitForTheSync(t *testing.T) {
 		synctest.Wait()
 		select {
 		case err := <-answers:
-			t.Fatalf("answered before the sync: %v", err)
+			t.Fatalf("Propose returned before the sync: %v", err)
 		default:
 		}
 		if n.Image().Topic("a") != nil {
@@ -421,8 +418,8 @@ func TestRefusalsWaitForTheSync(t *testing.T) {
 	})
 }
 
-// A proposer who gives up in the queue is not asked any more, so that nobody
-// writes into what he has left; who gives up later may have been.
+// If a proposer gives up while queued, its callback is never called, so it cannot write to the proposer's memory. If
+// it gives up later, the callback may have run.
 func TestGivingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := mustStart(t, vfs.NewMem())
@@ -452,12 +449,11 @@ func TestGivingUp(t *testing.T) {
 	})
 }
 
-// Without space the reserve is spent; with that spent too a change is refused,
-// and the node goes on.
+// On a full disk the reserve is released. Once that is used up too, changes are rejected but the node keeps running.
 func TestDiskFull(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
-	mem.SetCapacity(16<<20 + 1<<20) // The reserve and what there is beside it.
+	mem.SetCapacity(16<<20 + 1<<20) // The reserve plus 1 MiB.
 	full := 0
 	for i := range 1000 {
 		err, fatal := n.propose(creating(fmt.Sprintf("topic-%d", i), 4000))
@@ -487,7 +483,7 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// A log that cannot be written ends the node.
+// A failed write or sync of the log stops the node.
 func TestFailedDiskIsFatal(t *testing.T) {
 	f := func(kind vfs.OpKind) {
 		t.Helper()
@@ -511,8 +507,7 @@ func TestFailedDiskIsFatal(t *testing.T) {
 	f(vfs.OpSync)
 }
 
-// What a disk forgets of a log that was synced is not taken for a torn end: the
-// log stays as it is.
+// Lost data below the synced offset is not mistaken for a torn tail, and the log is left unmodified.
 func TestDamagedLog(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
@@ -544,7 +539,7 @@ func TestDamagedLog(t *testing.T) {
 	flipped := bytes.Clone(whole)
 	flipped[len(whole)-5] ^= 1
 	f(flipped, end, false)
-	f(flipped, end-4, true) // Torn behind what is known.
+	f(flipped, end-4, true) // Torn after the known synced offset.
 	flipped[len(whole)/4] ^= 1
 	f(flipped, end, false)
 	f(flipped, 2, false)
@@ -554,7 +549,7 @@ func TestDamagedLog(t *testing.T) {
 	f(flipped, 0, true)
 	copied = true
 	f(flipped, 0, false)
-	f(whole[:len(whole)-5], 0, true) // Copied while it was written.
+	f(whole[:len(whole)-5], 0, true) // Backed up during a write.
 }
 
 func TestForeignVoters(t *testing.T) {
@@ -576,9 +571,8 @@ func TestForeignVoters(t *testing.T) {
 	}
 }
 
-// TestCrash crashes at a durable operation, several times in a row, also while
-// starting: what Propose answered survives, and topics are there whole or not
-// at all.
+// The node crashes at a random disk operation, several times in a row and also during startup. Every acknowledged
+// change must survive, and a topic must be complete or absent.
 func TestCrash(t *testing.T) {
 	for seed := range seeds.Each(t, *crashSeeds) {
 		if err := crash(seed); err != nil {
@@ -587,8 +581,8 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// answered is what clients were told: partitions of each topic, 0 if it was
-// removed. asked are changes without an answer.
+// expectedTopics holds the partition count of each acknowledged topic, or 0 if it was removed. pending has the
+// changes whose outcome is unknown.
 type answered struct{ topics, asked map[string]int }
 
 var errPower = errors.New("power cut")
@@ -641,7 +635,7 @@ func crash(seed uint64) error {
 	return told.check(n.Image())
 }
 
-// change proposes something and notes the answer.
+// change proposes a random change and records the result.
 func (a *answered) change(n *node, rng *rand.Rand, made *int) {
 	name, partitions := "", 0
 	var decide func(*metadata.Image) ([]metadata.Record, error)
@@ -678,10 +672,10 @@ func (a *answered) check(i *metadata.Image) error {
 		}
 		other, asked := a.asked[name]
 		if got != want && !(asked && got == other) {
-			return fmt.Errorf("topic %s has %d partitions, %d were answered", name, got, want)
+			return fmt.Errorf("topic %s has %d partitions, but %d were acknowledged", name, got, want)
 		}
 		if asked {
-			a.topics[name] = got // It is decided now.
+			a.topics[name] = got // The outcome is known now.
 			delete(a.asked, name)
 		}
 	}
@@ -697,13 +691,13 @@ func (a *answered) check(i *metadata.Image) error {
 	for _, s := range names(i) {
 		name, _, _ := strings.Cut(s, "/")
 		if a.topics[name] == 0 {
-			return fmt.Errorf("topic %s is there", s)
+			return fmt.Errorf("topic %s should not exist", s)
 		}
 	}
 	return nil
 }
 
-// A snapshot of ours begins and ends as Kafka's readers want it.
+// A snapshot has the header and footer that Kafka's readers expect.
 func TestSnapshotFrame(t *testing.T) {
 	n := mustStart(t, vfs.NewMem())
 	n.mustCreate(t, "a", 1)

@@ -233,7 +233,7 @@ func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorC
 		}
 		ok, err := q.wants(v)
 		if !ok {
-			code = wire.RequestTimedOut // It may become a voter later: see next.
+			code = wire.RequestTimedOut // It may become a voter later: see nextVoters.
 		}
 		return err
 	})

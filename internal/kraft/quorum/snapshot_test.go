@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A small log is worth a snapshot when it is old, if something changed since.
+// A snapshot is written once the interval has passed, however small the log, if anything has changed.
 func TestSnapshotInterval(t *testing.T) {
 	at := time.Unix(1_700_000_000, 0)
 	n := mustStart(t, vfs.NewMem(), func(o *Options) {
@@ -41,15 +41,15 @@ func TestSnapshotInterval(t *testing.T) {
 	end := n.snapshotted
 	f(59*time.Minute, 1)
 	if n.snapshotted != end {
-		t.Error("another one within the hour")
+		t.Error("a second snapshot was written within the hour")
 	}
 	f(time.Minute, 1)
 	if n.snapshotted == end {
-		t.Error("no other one after an hour")
+		t.Error("no second snapshot after an hour")
 	}
 }
 
-// Segments of the metadata log close at the size and age that are set.
+// The metadata log rolls its segments at the configured size and age.
 func TestSegmentsOfMetadataLog(t *testing.T) {
 	f := func(what string, set setting, wait time.Duration) {
 		t.Helper()
@@ -77,8 +77,7 @@ func TestSegmentsOfMetadataLog(t *testing.T) {
 	f("age", func(o *Options) { o.SegmentAge = time.Hour }, 20*time.Minute)
 }
 
-// A partition that is still to be made keeps the offset at which it was decided:
-// no snapshot forgets it.
+// No snapshot is written while a partition's log is still to be created, so that its creation offset is not lost.
 func TestNoSnapshotBeforeAllMade(t *testing.T) {
 	allMade := false
 	mem := vfs.NewMem()
@@ -89,17 +88,17 @@ func TestNoSnapshotBeforeAllMade(t *testing.T) {
 	n = mustStart(t, mem, set)
 	n.mustCreate(t, "other", 1)
 	if at := n.Image().Topic("unmade").Partitions[0].Created; at == model.NoOffset || n.snapshotted != 0 {
-		t.Errorf("decided at %d, snapshot at %d", at, n.snapshotted)
+		t.Errorf("created at %d, snapshot at %d", at, n.snapshotted)
 	}
 	allMade = true
 	n.mustCreate(t, "more", 1)
 	if n.snapshotted != n.Image().End() {
-		t.Errorf("all is made, and the snapshot is at %d", n.snapshotted)
+		t.Errorf("all logs are created, but the snapshot is at %d", n.snapshotted)
 	}
 }
 
-// A node that starts with a long log, and has nothing to decide, writes a snapshot as well: else
-// each start would have more to read than the one before.
+// An idle node that starts with a long log writes a snapshot too. Otherwise each start would have more to read than
+// the last.
 func TestSnapshotWithoutChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()

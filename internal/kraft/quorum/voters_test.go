@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// One, three or five vote; others do for a moment, on the way.
+// The quorum has one, three or five voters. Other sizes are only transitional.
 func TestNextVoters(t *testing.T) {
 	f := func(voters, candidates, want string) {
 		t.Helper()
@@ -23,7 +23,7 @@ func TestNextVoters(t *testing.T) {
 			}
 			return out
 		}
-		alive := func(v raft.Voter) bool { return !strings.ContainsRune(voters, rune('A'+v.ID)) } // Capitals are dead.
+		alive := func(v raft.Voter) bool { return !strings.ContainsRune(voters, rune('A'+v.ID)) } // A capital letter marks a dead voter.
 		got := ""
 		for _, v := range next(list(voters), list(candidates), alive) {
 			got += fmt.Sprintf("%c", 'a'+v.ID)
@@ -49,7 +49,7 @@ func TestNextVoters(t *testing.T) {
 	f("ab", "c", "abc")
 }
 
-// dismissed asks a leader to take a vote away.
+// requestVoterRemoval sends RemoveRaftVoter for a node to the leader.
 func dismissed(t *testing.T, leader, m *member) wire.ErrorCode {
 	r := wire.NewRemoveRaftVoterRequest()
 	r.ClusterID, r.VoterID, r.VoterDirectoryID = nil, int32(m.id), m.dir.Meta().Directory
@@ -60,7 +60,7 @@ func votes(leader, m *member) bool {
 	return slices.ContainsFunc(leader.Status().Voters, func(v Member) bool { return v.ID == m.id })
 }
 
-// Who is dismissed goes when another can take his place, or if he is gone.
+// A voter is removed if another node can replace it, or if it is gone.
 func TestDismiss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, nil)
@@ -77,21 +77,21 @@ func TestDismiss(t *testing.T) {
 			}
 		}
 		if code := ask(in); code != wire.VoterNotFound {
-			t.Errorf("who does not vote: %v", code)
+			t.Errorf("removing an observer: %v", code)
 		}
 		if code := ask(out); code != wire.None || votes(out) || !votes(in) {
-			t.Errorf("%v; votes: %v, and who comes: %v", code, votes(out), votes(in))
+			t.Errorf("%v; the removed node is a voter: %v, its replacement is a voter: %v", code, votes(out), votes(in))
 		}
 		out.halt()
-		time.Sleep(5 * time.Second) // It is missed.
+		time.Sleep(5 * time.Second) // The leader notices that it is down.
 		if code := ask(in); code != wire.InvalidRequest || !votes(in) {
-			t.Errorf("nobody to take the place: %v", code)
+			t.Errorf("without a replacement: %v", code)
 		}
 		c.voters(3)
 		in.halt()
 		time.Sleep(5 * time.Second)
 		if code := ask(in); code != wire.None {
-			t.Errorf("who is gone for good: %v", code)
+			t.Errorf("removing a voter that is permanently gone: %v", code)
 		}
 		c.voters(1)
 		c.create("a")
@@ -99,7 +99,7 @@ func TestDismiss(t *testing.T) {
 	})
 }
 
-// Of those who could vote, the one does that an operator wants.
+// Among the candidates, the one that an operator asked for becomes a voter.
 func TestPreferredVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 7, nil)
@@ -115,7 +115,7 @@ func TestPreferredVoter(t *testing.T) {
 			}
 		}
 		for _, in := range others {
-			time.Sleep(wishFor / 2) // All have said that they would.
+			time.Sleep(wishFor / 2) // All observers have asked to become voters.
 			r := wire.NewAddRaftVoterRequest()
 			r.ClusterID, r.VoterID, r.VoterDirectoryID = nil, int32(in.id), in.dir.Meta().Directory
 			if code := leader.Serve(t.Context(), r).(*wire.AddRaftVoterResponse).ErrorCode; wire.ErrorCode(code) != wire.RequestTimedOut {
@@ -130,8 +130,8 @@ func TestPreferredVoter(t *testing.T) {
 	})
 }
 
-// A snapshot that ends where the voters change names the new ones: who starts from it
-// would else found a cluster of the old ones.
+// A snapshot that ends at a voter change holds the new voter set. Otherwise a node that starts from it would form a
+// quorum of the old voters.
 func TestSnapshotHasVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(o *Options) { o.SnapshotBytes = 1 })

@@ -23,7 +23,7 @@ const (
 // Request is a request from one replica to another.
 type Request struct {
 	Kind     Kind
-	From, To Replica // To is Nobody if any node will do.
+	From, To Replica // To is NoReplica if any node will do.
 	Epoch    model.Epoch
 	// Last is the sender's log end, in vote and fetch requests.
 	Last Position
@@ -128,11 +128,11 @@ type Do uint8
 // The log operations.
 const (
 	Nothing Do = iota
-	// Append the records of the answer, sync them, and then call Learn.
+	// Append the records of the response, sync them, and then call UpdateHighWatermark.
 	Append
 	// Truncate the log to the offset of the position.
 	Truncate
-	// Restore replaces the log with the snapshot at the position. Fetching pauses until Restored or Failed is
+	// Restore replaces the log with the snapshot at the position. Fetching pauses until Restored or RequestFailed is
 	// called.
 	Restore
 )

@@ -45,7 +45,7 @@ func (p Position) before(q Position) bool {
 type Hard struct {
 	Epoch  model.Epoch
 	Leader model.NodeID // model.NoNode if unknown.
-	Voted  Replica      // The vote in this epoch, or Nobody.
+	Voted  Replica      // The vote in this epoch, or NoReplica.
 }
 
 // Options configures a Machine.
@@ -204,7 +204,7 @@ func (m *Machine) Members(each func(Replica, Member)) {
 	}
 }
 
-// Tick runs the timers. Call it at the time that Due returns; extra calls are harmless.
+// Tick runs the timers. Call it at the time that NextDeadline returns; extra calls are harmless.
 func (m *Machine) Tick(now time.Time) {
 	late := !now.Before(m.until)
 	switch m.role {

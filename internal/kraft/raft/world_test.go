@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var worldSeeds = flag.Int("world.seeds", 60, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var worldSeeds = flag.Int("world.seeds", 60, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
 
 // entry is one record of the log.
 type entry struct {
@@ -24,13 +24,13 @@ type entry struct {
 	voters []Voter
 }
 
-// disk is what survives a crash: of the log at least what is synced.
+// disk is the state that survives a crash, including at least the synced part of the log.
 type disk struct {
 	directory model.UUID
 	hard      Hard
 	snapshot  Position
 	voters    []Voter // Of the snapshot.
-	log       []entry // Behind the snapshot.
+	log       []entry // The entries after the snapshot.
 	synced    model.Offset
 }
 
@@ -43,39 +43,39 @@ func (d *disk) epochAt(o model.Offset) Position {
 	return Position{d.from(o - 1)[0].epoch, o}
 }
 
-// node is the owner of a machine.
+// node drives a Machine.
 type node struct {
 	w  *world
 	id model.NodeID
 	disk
 	m       *Machine // Nil while it is down.
-	run     int      // Counts its lives.
+	run     int      // Incremented at each start and crash.
 	tick    time.Time
 	syncing bool
 	learned model.Offset
-	was     Hard // Before the newest change.
+	was     Hard // The state before the latest change.
 }
 
 func (n *node) self() Replica { return Replica{n.id, n.directory} }
 
-// world is some nodes, a network that loses, delays and reorders, and what is
-// true whatever happens.
+// simulation is a set of nodes, a network that drops, delays and reorders messages, and the state needed to check
+// Raft's invariants.
 type world struct {
 	rng    *rand.Rand
 	now    time.Time
 	events events
 	nodes  []*node
-	calm   bool         // Nothing fails any more.
-	cut    model.NodeID // Neither hears nor is heard; model.NoNode if none.
-	// patience is the time of an election: where it is short many begin at once.
+	calm   bool         // No more faults are injected.
+	cut    model.NodeID // The node that is partitioned from all others, or model.NoNode.
+	// A short electionTimeout makes many elections start at once.
 	patience time.Duration
-	piece    model.Offset // Of the log, that is copied at once.
-	loss     int          // One message in so many is lost.
+	piece    model.Offset // The maximum number of entries per fetch.
+	loss     int          // One in this many messages is dropped.
 
 	without rule
-	forget  bool // Votes are not on disk when they are told.
+	forget  bool // Votes are sent before they are durable.
 
-	truth   []entry // What was ever committed anywhere.
+	truth   []entry // Every entry that any node has committed.
 	leaders map[model.Epoch]string
 	values  int
 	wrong   error
@@ -112,7 +112,7 @@ func (w *world) after(d time.Duration, do func()) {
 	heap.Push(&w.events, event{w.now.Add(d), w.events.count, do})
 }
 
-// later is up to d from now.
+// randomDelay returns a random duration below d.
 func (w *world) later(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d))) }
 
 func (w *world) fail(format string, args ...any) {
@@ -121,7 +121,7 @@ func (w *world) fail(format string, args ...any) {
 	}
 }
 
-// runUntil lets time pass.
+// runUntil processes events until end, or until done reports true.
 func (w *world) runUntil(end time.Time, done func() bool) bool {
 	for w.wrong == nil && len(w.events.list) > 0 {
 		if done() {
@@ -139,7 +139,7 @@ func (w *world) runUntil(end time.Time, done func() bool) bool {
 	return done()
 }
 
-// newWorld has nodes of which the first few vote from the beginning.
+// newSimulation creates the nodes. The first few are the initial voters.
 func newWorld(seed uint64, nodes, voters int) *world {
 	w := &world{cut: model.NoNode, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_700_000_000, 0), patience: time.Second >> (seed % 4), piece: 1 + model.Offset(seed/4%4), loss: 10, leaders: map[model.Epoch]string{}}
 	for i := range nodes {
@@ -178,7 +178,7 @@ func (n *node) start() {
 	n.obey()
 }
 
-// crash takes what is not synced, or some of it.
+// crash stops the node and discards some or all of its unsynced entries.
 func (n *node) crash() {
 	keep := n.synced + model.Offset(n.w.rng.Int64N(int64(n.end()-n.synced)+1))
 	n.log = n.log[:keep-n.snapshot.Offset]
@@ -190,7 +190,7 @@ func (n *node) crash() {
 	n.run++
 }
 
-// live does something in the node's present life only.
+// schedule runs do after a delay, unless the node has crashed meanwhile.
 func (n *node) live(after time.Duration, do func()) {
 	run := n.run
 	n.w.after(after, func() {
@@ -206,7 +206,7 @@ func (n *node) append(e entry) {
 	n.m.Appended(e.epoch, n.end(), e.voters)
 }
 
-// obey keeps the law of the package comment.
+// processEffects performs the caller's duties from the package comment.
 func (n *node) obey() {
 	w := n.w
 	if n.m.Hard() != n.hard {
@@ -214,7 +214,7 @@ func (n *node) obey() {
 	}
 	if _, elected := n.m.Elected(); elected {
 		n.append(entry{epoch: n.hard.Epoch, value: w.value()})
-		if voters := w.voters(n); voters != nil { // Too early.
+		if voters := w.voters(n); voters != nil { // Try a voter change before the epoch has a commit.
 			n.append(entry{epoch: n.hard.Epoch, value: w.value(), voters: voters})
 		}
 	}
@@ -248,7 +248,7 @@ func (w *world) value() int {
 	return w.values
 }
 
-// ask sends a request, and the answer, unless one of them gets lost.
+// send delivers a request and its response, unless one of them is dropped.
 func (w *world) ask(n *node, r Request) {
 	to := r.To.ID
 	if r.To == Nobody() {
@@ -313,7 +313,7 @@ func (n *node) answered(r Request, a Answer, records []entry, snapshot Position,
 		n.m.Truncated(at.Offset)
 	case Restore:
 		if at != snapshot {
-			n.m.Failed(n.w.now, r) // There is a newer one by now.
+			n.m.Failed(n.w.now, r) // The leader has a newer snapshot by now.
 			return
 		}
 		n.snapshot, n.voters, n.log, n.synced = at, voters, nil, at.Offset
@@ -321,7 +321,7 @@ func (n *node) answered(r Request, a Answer, records []entry, snapshot Position,
 	}
 }
 
-// check holds the world to Raft's promises.
+// check verifies Raft's safety properties for a node.
 func (w *world) check(n *node) {
 	who := fmt.Sprint(n.id, "/", n.run)
 	if n.m.Role() == Leader {
@@ -341,7 +341,7 @@ func (w *world) check(n *node) {
 			w.truth = append(w.truth, e)
 		}
 		if w.truth[o].value != e.value {
-			w.fail("%s: value %d of epoch %d committed at %d, but %d was", who, e.value, e.epoch, o, w.truth[o].value)
+			w.fail("%s: value %d of epoch %d committed at %d, but value %d was committed there before", who, e.value, e.epoch, o, w.truth[o].value)
 			return
 		}
 	}
@@ -350,7 +350,7 @@ func (w *world) check(n *node) {
 	}
 }
 
-// sound reports whether most of the voters exist; a wiped disk does not.
+// hasMajority reports whether a majority of the voters still exists. A voter whose disk was wiped does not.
 func (w *world) sound(voters []Voter) bool {
 	there := 0
 	for _, n := range w.nodes {
@@ -361,7 +361,7 @@ func (w *world) sound(voters []Voter) bool {
 	return there > len(voters)/2
 }
 
-// sets are all voters that anybody may believe in.
+// voterSets returns every voter set in any node's snapshot or log.
 func (w *world) sets() (sets [][]Voter) {
 	for _, n := range w.nodes {
 		sets = append(sets, n.voters)
@@ -372,7 +372,7 @@ func (w *world) sets() (sets [][]Voter) {
 	return slices.DeleteFunc(sets, func(s []Voter) bool { return len(s) == 0 })
 }
 
-// mischief does one thing that happens to clusters.
+// injectFault restarts, crashes, wipes, snapshots or deposes a random node.
 func (w *world) mischief() {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	if leader := w.leader(); leader != nil && w.rng.IntN(2) == 0 {
@@ -402,13 +402,13 @@ func (w *world) mischief() {
 	}
 }
 
-// propose lets whoever leads write something.
+// propose makes every leader append some entries.
 func (w *world) propose(change bool) {
 	for _, n := range w.nodes {
 		if n.m == nil || !n.m.Leads() {
 			continue
 		}
-		for range w.rng.IntN(6) { // More than are copied at once.
+		for range w.rng.IntN(6) { // Sometimes more than one fetch returns.
 			n.append(entry{epoch: n.hard.Epoch, value: w.value()})
 		}
 		e := entry{epoch: n.hard.Epoch, value: w.value()}
@@ -420,7 +420,7 @@ func (w *world) propose(change bool) {
 	}
 }
 
-// voters are others than now, or nil.
+// randomVoterChange returns a permitted new voter set, or nil.
 func (w *world) voters(n *node) []Voter {
 	to := slices.Clone(n.m.Voters())
 	for range 1 + w.rng.IntN(2) {
@@ -441,8 +441,7 @@ func (w *world) voters(n *node) []Voter {
 
 var errStuck = errors.New("no progress after all faults have stopped")
 
-// live is the life of a world: a stormy minute, and then a calm in which a change
-// must come through.
+// run injects faults for a minute, and then checks that a change is committed on all nodes once the faults stop.
 func (w *world) live() error {
 	for _, n := range w.nodes {
 		n.start()
@@ -476,13 +475,13 @@ func (w *world) live() error {
 	return w.wrong
 }
 
-// sizes are the nodes of a world, and how many of them vote at first.
+// clusterSize returns the number of nodes and initial voters for a seed.
 func sizes(seed uint64) (nodes, voters int) {
 	return [...]int{3, 5, 6}[seed%3], [...]int{1, 3, 5}[seed/3%3]
 }
 
-// Whatever is lost, late, torn or wiped: one leader in an epoch, one history, and
-// it goes on when the faults stop.
+// Under message loss, delays, torn writes and wiped disks, each epoch has at most one leader, all nodes commit the
+// same entries, and the quorum makes progress once the faults stop.
 func TestWorlds(t *testing.T) {
 	for seed := range seeds.Each(t, *worldSeeds) {
 		nodes, voters := sizes(seed)
@@ -492,8 +491,8 @@ func TestWorlds(t *testing.T) {
 	}
 }
 
-// where is a world that breaks: of a seed, or of a size of its own and with a worse
-// network.
+// counterexample identifies a simulation that fails without a rule: by seed alone, or with an explicit size and a
+// lossier network.
 type where struct {
 	seed          uint64
 	nodes, voters int
@@ -509,8 +508,8 @@ func (x where) world(seed uint64) *world {
 	return newWorld(seed, max(nodes, voters), voters)
 }
 
-// Each rule is needed: without it a world breaks that is safe with it. If the
-// machine has changed, such a world is sought anew.
+// Each safety rule is needed: some simulation fails without it and passes with it. If the machine has changed, the
+// test searches for a new seed.
 func TestWithoutARule(t *testing.T) {
 	f := func(name string, at where, set func(*world)) {
 		t.Helper()
@@ -525,7 +524,7 @@ func TestWithoutARule(t *testing.T) {
 				return
 			}
 		}
-		t.Errorf("%s: all is well without it", name)
+		t.Errorf("%s: no simulation fails without it", name)
 	}
 	broken := [...]where{
 		ruleOneVote: {seed: 135}, ruleUpToDate: {seed: 5}, ruleOwnEpoch: {seed: 267}, ruleSyncedLeader: {seed: 0}, ruleSyncedFollower: {seed: 15},
@@ -538,7 +537,7 @@ func TestWithoutARule(t *testing.T) {
 	f("votes on disk", where{seed: 164}, func(w *world) { w.forget = true })
 }
 
-// leader is who leads the newest epoch, nil if nobody does.
+// leader returns the leader of the newest epoch, or nil.
 func (w *world) leader() (leader *node) {
 	for _, n := range w.nodes {
 		if n.m != nil && n.m.Role() == Leader && (leader == nil || n.hard.Epoch > leader.hard.Epoch) {
@@ -548,7 +547,7 @@ func (w *world) leader() (leader *node) {
 	return leader
 }
 
-// A leader that dies is followed by another at once.
+// A crashed leader is replaced without waiting for the fetch timeout.
 func TestLeaderDies(t *testing.T) {
 	var slowest time.Duration
 	for seed := range uint64(300) {
@@ -569,8 +568,7 @@ func TestLeaderDies(t *testing.T) {
 	}
 }
 
-// A leader that is cut off gives up, and a voter that was cut off disturbs nobody
-// when it comes back.
+// An isolated leader resigns, and does not disrupt the quorum when it rejoins.
 func TestCutOff(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newWorld(4*seed, 3, 3)
@@ -584,7 +582,7 @@ func TestCutOff(t *testing.T) {
 		w.cut = old.id
 		wait(3*time.Second + 100*time.Millisecond)
 		if old.m.Role() == Leader {
-			t.Errorf("seed %d: still leads", seed)
+			t.Errorf("seed %d: the isolated node is still the leader", seed)
 		}
 		wait(10 * time.Second)
 		next := w.leader()

@@ -49,7 +49,7 @@ type Options struct {
 	Look func(ctx context.Context, by, at model.NodeID) error
 	// TakesPlain reports whether a node accepts this one as a cluster member without the cluster key.
 	TakesPlain func(ctx context.Context, id model.NodeID) (bool, error)
-	// AskTrust is a [clustertls.Line] to a node, this one included. NewKey makes a key for the cluster.
+	// RequestTrust is a [clustertls.Line] to a node, this one included. NewKey generates a cluster key.
 	AskTrust func(ctx context.Context, of model.NodeID, question []byte) ([]byte, error)
 	NewKey   func() []byte
 	Now      func() time.Time
@@ -61,7 +61,7 @@ type Controller struct {
 	opts     Options
 	news     chan struct{} // The cluster has changed.
 	doubts   chan struct{} // A broker may have crashed.
-	securing chan struct{} // Holds a token while Secure is under way.
+	securing chan struct{} // Holds a token while Secure is running.
 	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
 	deadline atomic.Int64
 
@@ -117,7 +117,8 @@ func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 	return answer
 }
 
-// seeAgain is the polling interval of Everywhere. Nodes send a heartbeat as soon as they apply new ACLs.
+// propagationPollInterval is the polling interval of AwaitPropagation. Nodes send a heartbeat as soon as they apply
+// new ACLs.
 const seeAgain = 10 * time.Millisecond
 
 // Everywhere waits until all live brokers have applied the current metadata.
@@ -157,7 +158,7 @@ func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationR
 	return records, answer
 }
 
-// decide proposes the records that follow returns for the latest image. It first initializes the state for a new
+// decide proposes the records that compute returns for the latest image. It first initializes the state for a new
 // term.
 func (c *Controller) decide(ctx context.Context, follow func(*metadata.Image) []metadata.Record) error {
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {

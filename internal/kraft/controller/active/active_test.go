@@ -22,12 +22,12 @@ import (
 
 const (
 	session  = 9 * time.Second
-	interval = 2 * time.Second // Between heartbeats.
+	interval = 2 * time.Second // The heartbeat interval.
 	self     = model.NodeID(1)
 	nodes    = 4
 )
 
-// cluster is a quorum that this node leads, brokers, and what is between them.
+// testCluster simulates a quorum that this node leads, the brokers, and the network between them.
 type cluster struct {
 	t      *testing.T
 	active *active.Controller
@@ -39,20 +39,20 @@ type cluster struct {
 	term    model.Epoch
 	track   *metadata.Tracker
 	brokers [nodes + 1]*broker
-	rejects map[[2]model.NodeID]bool // A firewall, one way.
+	rejects map[[2]model.NodeID]bool // One-way firewall rules.
 }
 
-// broker is one process.
+// broker is a simulated broker process.
 type broker struct {
 	id     model.NodeID
 	epoch  int64
-	closed bool // Nobody listens.
+	closed bool // Its listener is closed.
 	dead   bool
-	line   context.Context // Brings its heartbeats.
+	line   context.Context // The connection that carries its heartbeats.
 	hangUp context.CancelFunc
 }
 
-// play lets a cluster live in virtual time.
+// runCluster runs a test against a cluster in virtual time.
 func play(t *testing.T, rules controller.Rules, do func(*testing.T, *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -79,7 +79,7 @@ func newCluster(ctx context.Context, t *testing.T, rules controller.Rules) *clus
 	return c
 }
 
-// start begins a life of a broker.
+// start starts a new incarnation of a broker.
 func (c *cluster) start(id model.NodeID) {
 	c.t.Helper()
 	q := wire.NewBrokerRegistrationRequest()
@@ -104,7 +104,7 @@ func (c *cluster) start(id model.NodeID) {
 	})
 }
 
-// beat sends a heartbeat, by another connection if the last one has ended.
+// heartbeat sends a heartbeat, on a new connection if the last one has closed.
 func (c *cluster) beat(b *broker) bool {
 	c.mu.Lock()
 	if b.line == nil || b.line.Err() != nil {
@@ -120,7 +120,7 @@ func (c *cluster) beat(b *broker) bool {
 	return !dead && c.run.Err() == nil
 }
 
-// with changes a broker.
+// updateBroker modifies a broker under the lock.
 func (c *cluster) with(id model.NodeID, change func(*broker)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,10 +165,10 @@ func (c *cluster) Image() *metadata.Image {
 	return c.track.Image()
 }
 
-// deciding is held while somebody decides: it asks who leads.
+// decideMu serializes Decide calls. It is separate from the cluster's lock because the callback calls Leads.
 var deciding sync.Mutex
 
-// Decide implements [active.Quorum]. It holds that nobody who lives is fenced.
+// Decide implements [active.Quorum]. It fails the test if a live broker is fenced.
 func (c *cluster) Decide(_ context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	deciding.Lock()
 	defer deciding.Unlock()
@@ -184,13 +184,13 @@ func (c *cluster) Decide(_ context.Context, decide func(*metadata.Image) ([]meta
 	}
 	for _, b := range before.Live() {
 		if now := c.track.Image().Broker(b.ID); now.Epoch == b.Epoch && now.Fenced && !c.brokers[b.ID].dead {
-			c.t.Errorf("node %d is fenced, and lives", b.ID)
+			c.t.Errorf("node %d was fenced although it is alive", b.ID)
 		}
 	}
 	return nil
 }
 
-// fenced returns when a broker is fenced, and how long that took.
+// awaitFenced waits until a broker is fenced, and returns how long that took.
 func (c *cluster) fenced(id model.NodeID) time.Duration {
 	c.t.Helper()
 	began := time.Now()
@@ -212,8 +212,8 @@ func rules(t *testing.T) controller.Rules {
 	return controller.Rules{Config: cfg, Random: rand.Reader}
 }
 
-// Connections end, listeners are opened anew, a firewall rejects one side: nobody who
-// lives is taken for dead. Who crashes is, at once.
+// Closed connections, reopened listeners and a one-way firewall never get a live broker fenced. A crashed broker is
+// fenced immediately.
 func TestOnlyTheDeadAreFenced(t *testing.T) {
 	rules := rules(t)
 	for seed := range seeds.Each(t, 60) {
@@ -236,11 +236,11 @@ func TestOnlyTheDeadAreFenced(t *testing.T) {
 				c.reject(by, id, false)
 				time.Sleep(time.Duration(rng.IntN(4000)) * time.Millisecond)
 			}
-			time.Sleep(interval) // All have a connection.
+			time.Sleep(interval) // Every broker has reconnected.
 			id := some()
 			c.crash(id)
 			if took := c.fenced(id); took > 200*time.Millisecond {
-				t.Errorf("seed %d: noticed after %v", seed, took)
+				t.Errorf("seed %d: the crash was detected only after %v", seed, took)
 			}
 		})
 		if t.Failed() {
@@ -249,7 +249,7 @@ func TestOnlyTheDeadAreFenced(t *testing.T) {
 	}
 }
 
-// Where not all is clear, the session decides.
+// If the evidence of a crash is incomplete, the broker is fenced only when its session expires.
 func TestSessionDecides(t *testing.T) {
 	rules := rules(t)
 	f := func(name string, do func(c *cluster)) {
@@ -263,14 +263,14 @@ func TestSessionDecides(t *testing.T) {
 			})
 		})
 	}
-	f("nobody hears that it has gone", func(c *cluster) { c.with(2, func(b *broker) { b.dead = true }) })
-	f("it takes connections", func(c *cluster) { c.with(2, func(b *broker) { b.dead = true; b.hangUp() }) })
-	f("another one has just crashed", func(c *cluster) {
+	f("the heartbeat connection stays open", func(c *cluster) { c.with(2, func(b *broker) { b.dead = true }) })
+	f("the broker accepts connections", func(c *cluster) { c.with(2, func(b *broker) { b.dead = true; b.hangUp() }) })
+	f("another broker has just crashed", func(c *cluster) {
 		c.crash(3)
 		c.fenced(3)
 		c.crash(2)
 	})
-	f("nobody else can tell", func(c *cluster) {
+	f("no other node can confirm the crash", func(c *cluster) {
 		for _, id := range []model.NodeID{3, 4} {
 			c.with(id, func(b *broker) { b.dead = true })
 		}

@@ -16,8 +16,8 @@ import (
 // probe and evaluates the results: see [controller.Liveness.Refused].
 
 const (
-	// lookAgain is the minimum interval between probes, longer than a listener takes to reopen. The interval backs
-	// off to lookSeldom.
+	// minProbeInterval is the minimum interval between probes, longer than a listener takes to reopen. The interval
+	// backs off to maxProbeInterval.
 	lookAgain  = 50 * time.Millisecond
 	lookSeldom = time.Second
 	// lookPatience is the probe timeout. A refusal is immediate.
@@ -53,7 +53,7 @@ func (c *Controller) doubt() {
 // findCrashed probes brokers that may have crashed, until ctx ends.
 func (c *Controller) findCrashed(ctx context.Context) {
 	timer := time.NewTimer(lookSeldom)
-	timer.Stop() // Idle until doubt is called.
+	timer.Stop() // Idle until triggerProbe is called.
 	defer timer.Stop()
 	rest := time.Duration(0)
 	for {
@@ -135,7 +135,7 @@ func (c *Controller) askOthers(ctx context.Context, at model.NodeID) (by model.N
 	return model.NoNode, err
 }
 
-var errNobody = errors.New("active: no other node can tell")
+var errNobody = errors.New("active: no other node could probe the broker")
 
 func (c *Controller) look(ctx context.Context, by, at model.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)

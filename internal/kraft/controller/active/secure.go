@@ -32,7 +32,7 @@ type walk struct {
 }
 
 // Secure moves the cluster to a step, through all intermediate steps, and returns once every node has confirmed it.
-// If it is interrupted, the cluster stays available and the next call resumes. With dry it only checks that all
+// If it is interrupted, the cluster stays available and the next call resumes. With dryRun it only checks that all
 // nodes are ready.
 func (c *Controller) Secure(ctx context.Context, to clustertls.Step, dry bool) error {
 	ctx, cancel := context.WithTimeout(ctx, securePatience)
