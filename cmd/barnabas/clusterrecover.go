@@ -113,7 +113,7 @@ func (r *recovery) beginAnew(cmd *cobra.Command, dirs []*datadir.Dir) error {
 		return err
 	}
 	image, err := quorum.Recover(dirs[0], lost, time.Now())
-	if errors.Is(err, quorum.ErrMajority) {
+	if errors.Is(err, quorum.ErrMajoritySurvives) {
 		return errors.New("a majority of voters has survived: start them, there is nothing to recover")
 	}
 	if err != nil {
@@ -163,7 +163,7 @@ func (f *clientFlags) rejoin(cmd *cobra.Command, r *recovery, dirs []*datadir.Di
 			return err
 		}
 	}
-	if err := quorum.Forget(dirs[0]); err != nil {
+	if err := quorum.ClearLog(dirs[0]); err != nil {
 		return err
 	}
 	return r.adopt(dirs, id)

@@ -163,10 +163,10 @@ func (b *Broker) start(ctx context.Context) error {
 	b.logs = controller.NewLogReports(b.config.Cluster.SessionTimeout)
 	b.doors.init(b)
 	b.monitorDisks(ctx)
-	if err := b.checkTwin(ctx, b.quorum.Hinted()); err != nil { // Check before this node votes, and before it could respond to its own inquiry.
+	if err := b.checkTwin(ctx, b.quorum.HintImage()); err != nil { // Check before this node votes, and before it could respond to its own inquiry.
 		return err
 	}
-	if err := b.checkCluster(ctx, b.quorum.Hinted()); err != nil {
+	if err := b.checkCluster(ctx, b.quorum.HintImage()); err != nil {
 		return err
 	}
 	if err := b.doors.openAll(b.configIn(b.quorum.Image())); err != nil {
@@ -198,7 +198,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if b.config.Cluster.Key != nil {
 		b.running.Go(func() { b.staySecured(ctx) })
 	}
-	b.running.Go(func() { b.quorum.AskToVote(ctx) })
+	b.running.Go(func() { b.quorum.RequestToBecomeVoter(ctx) })
 	b.opened.Store(true)
 	steps := append(r.Steps(), replicas.Beat("metadata log", b.quorum.Beat()), replicas.Beat("metadata images", b.quorum.PublishBeat()))
 	b.running.Go(func() { b.watch.walk(ctx, steps) })
@@ -219,9 +219,9 @@ func (b *Broker) openQuorum() error {
 	}
 	q, err := quorum.Open(quorum.Options{
 		Dir: b.metadata, Self: b.self(), Now: b.opts.Now, Log: b.log("quorum"),
-		Publish: b.publish, AllMade: b.allMade, SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval,
-		SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge, Synced: b.applied(), Copied: replicas.Copied(b.metadata),
-		Peers: b.cluster.nodes, Seeds: b.seeds, Founders: founders, Moved: b.moved, Join: cluster.Joins() || founders != nil, Observer: cluster.Observer, MayVote: b.mayVote, Endpoint: b.endpoint,
+		Publish: b.publish, AllLogsCreated: b.allMade, SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval,
+		SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge, Synced: b.applied(), FromBackup: replicas.Copied(b.metadata),
+		Peers: b.cluster.nodes, Seeds: b.seeds, InitialVoters: founders, CurrentAddress: b.moved, Join: cluster.Joins() || founders != nil, Observer: cluster.Observer, MayVote: b.mayVote, Endpoint: b.endpoint,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
 	}, controller.Bootstrap(b.config.Topic.MinISR))
 	if err != nil {
@@ -238,8 +238,8 @@ func (b *Broker) openQuorum() error {
 func (b *Broker) runCluster(ctx context.Context) {
 	b.cluster.active = active.New(active.Options{
 		Quorum: b.quorum, Rules: b.rules(), Disks: &b.disks.reported, Self: b.self(), ClusterID: b.ClusterID(), SessionTimeout: b.config.Cluster.SessionTimeout,
-		Rebalance: b.config.Cluster.Rebalance, UncleanInterval: b.config.Cluster.UncleanInterval, Replacement: b.config.Cluster.Replacement, Look: b.cluster.look,
-		TakesPlain: b.cluster.takesPlain, AskTrust: b.cluster.askTrust, NewKey: b.trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
+		RebalanceInterval: b.config.Cluster.Rebalance, UncleanInterval: b.config.Cluster.UncleanInterval, ReplacementDelay: b.config.Cluster.Replacement, Probe: b.cluster.look,
+		AcceptsPlaintext: b.cluster.takesPlain, RequestTrust: b.cluster.askTrust, NewKey: b.trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 	})
 	b.running.Go(func() {
 		if err := b.quorum.Run(ctx); err != nil {

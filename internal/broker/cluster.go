@@ -79,7 +79,7 @@ func (c *cluster) Everywhere(ctx context.Context) error {
 	if !hasOthers(c.b.quorum.Image()) {
 		return nil
 	}
-	return c.active.Everywhere(ctx)
+	return c.active.AwaitPropagation(ctx)
 }
 
 // Status implements [kafkaapi.Cluster].
@@ -234,7 +234,7 @@ func (c *cluster) CatchUp(ctx context.Context) error {
 	if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
 		return errors.New("broker: the controller did not describe the quorum")
 	}
-	return c.b.quorum.Reached(ctx, model.Offset(r.Topics[0].Partitions[0].HighWatermark))
+	return c.b.quorum.AwaitOffset(ctx, model.Offset(r.Topics[0].Partitions[0].HighWatermark))
 }
 
 // isSevered reports whether this node is isolated: no controller has responded within the session timeout, so

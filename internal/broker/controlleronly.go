@@ -32,7 +32,7 @@ func (b *Broker) registerController(ctx context.Context) error {
 		x := wire.Extend(&q.Listeners)
 		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
 	}
-	for _, f := range controller.Supported(b.config) {
+	for _, f := range controller.SupportedFeatures(b.config) {
 		x := wire.Extend(&q.Features)
 		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
 	}
@@ -66,7 +66,7 @@ func (b *Broker) checkController(ctx context.Context, image *metadata.Image) err
 	case was != nil && !slices.ContainsFunc(was.Directories, isMine):
 		return fmt.Errorf("%w: node.id %d belongs to a broker: start with another id and an empty data directory, or remove that broker first (barnabas cluster remove %[2]d)",
 			errRefused, b.self())
-	case was != nil && controller.Copies(image, b.self()) > 0:
+	case was != nil && controller.ReplicaCount(image, b.self()) > 0:
 		return hasCopies(b.self())
 	}
 	if was := image.Controller(b.self()); was != nil {
@@ -85,7 +85,7 @@ func (b *Broker) checkController(ctx context.Context, image *metadata.Image) err
 		voters = append(voters, v.ID)
 	}
 	for _, id := range voters {
-		if id != b.self() && controller.CountsBrokersOnly(image.Broker(id)) {
+		if id != b.self() && controller.PredatesDedicatedControllers(image.Broker(id)) {
 			return fmt.Errorf("%w: voter %d runs a release that does not support process.roles=controller: upgrade it first", errRefused, id)
 		}
 	}
@@ -119,7 +119,7 @@ func (b *Broker) mayVote(id model.NodeID) bool {
 		return !b.config.Cluster.ControllerOnly || b.cluster.BrokerEpoch() >= 0
 	}
 	image := b.quorum.Image()
-	return !image.HasControllers() || !controller.CountsBrokersOnly(image.Broker(id))
+	return !image.HasControllers() || !controller.PredatesDedicatedControllers(image.Broker(id))
 }
 
 // controllerAddresses returns the addresses of all listeners of the dedicated controllers. A broker need not have a

@@ -60,7 +60,7 @@ func (b *Broker) enter(ctx context.Context) error {
 func (b *Broker) awaitQuorum(ctx context.Context) error {
 	soon, cancel := context.WithTimeout(ctx, registerPatience/2)
 	defer cancel()
-	err := b.quorum.Current(soon)
+	err := b.quorum.AwaitCaughtUp(soon)
 	if err == nil {
 		return nil
 	}
@@ -89,12 +89,12 @@ func (b *Broker) whatKeeps(ctx context.Context, voter model.NodeID, at string) e
 
 // isAlone reports whether this node is the only one in its cluster.
 func (b *Broker) isAlone() bool {
-	return b.cluster.Leads() && b.quorum.IsAlone() && !hasOthers(b.quorum.Image())
+	return b.cluster.Leads() && b.quorum.IsSoleVoter() && !hasOthers(b.quorum.Image())
 }
 
 // registerAlone registers a single node and re-elects it for its partitions.
 func (b *Broker) registerAlone(ctx context.Context) error {
-	me := metadata.Broker{ID: b.self(), Rack: b.config.Rack, Endpoints: b.endpoints(), Features: controller.Supported(b.config)}
+	me := metadata.Broker{ID: b.self(), Rack: b.config.Rack, Endpoints: b.endpoints(), Features: controller.SupportedFeatures(b.config)}
 	if b.isDirect(ctx) {
 		me.Features = append(me.Features, direct)
 	}
@@ -180,7 +180,7 @@ func (b *Broker) registration(ctx context.Context, incarnation model.UUID) *wire
 
 // addFeatures adds this node's supported features to a registration.
 func (b *Broker) addFeatures(q *wire.BrokerRegistrationRequest) {
-	for _, f := range controller.Supported(b.config) {
+	for _, f := range controller.SupportedFeatures(b.config) {
 		if f.Name == controller.SyncedVersion && slices.ContainsFunc(b.dirs, replicas.Copied) {
 			continue // A backup is synced but may be incomplete.
 		}
@@ -209,7 +209,7 @@ func (b *Broker) register(ctx context.Context) error {
 		return err
 	}
 	b.cluster.epoch.Store(answer.BrokerEpoch)
-	return b.quorum.Reached(ctx, model.Offset(answer.BrokerEpoch)+1)
+	return b.quorum.AwaitOffset(ctx, model.Offset(answer.BrokerEpoch)+1)
 }
 
 // errRefused is a permanent rejection of a registration.
@@ -385,7 +385,7 @@ func (b *Broker) rest(ctx context.Context, d time.Duration, heard model.Epoch) {
 		select {
 		case <-b.company:
 		case end := <-b.awaited:
-			_ = b.quorum.Reached(ctx, end)
+			_ = b.quorum.AwaitOffset(ctx, end)
 			return
 		case <-t.C:
 			return

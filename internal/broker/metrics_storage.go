@@ -233,7 +233,7 @@ func (h *condition) look(p *metadata.Partition, self model.NodeID, minISR int) {
 		return
 	}
 	h.leaders++
-	replicationFactor := p.Copies() // Replicas that a reassignment is still adding do not count as missing, as in Kafka.
+	replicationFactor := p.ReplicationFactor() // Replicas that a reassignment is still adding do not count as missing, as in Kafka.
 	minISR = min(minISR, replicationFactor)
 	switch n := len(p.ISR); {
 	case n < minISR:

@@ -18,10 +18,10 @@ const (
 )
 
 // LocalImage implements [kafkaapi.Cluster].
-func (c *cluster) LocalImage() *metadata.Image { return c.b.quorum.Hinted() }
+func (c *cluster) LocalImage() *metadata.Image { return c.b.quorum.HintImage() }
 
 // MetadataLoaded implements [kafkaapi.Cluster].
-func (c *cluster) MetadataLoaded() bool { return c.b.quorum.HasBeenCurrent() || c.b.serves() }
+func (c *cluster) MetadataLoaded() bool { return c.b.quorum.HasCaughtUp() || c.b.serves() }
 
 // CertificatePrincipal implements [kafkaapi.Cluster].
 func (c *cluster) CertificatePrincipal(listener string) string {

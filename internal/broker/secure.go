@@ -72,7 +72,7 @@ func (b *Broker) answerTrust(question []byte) []byte {
 	return b.trust.Answer(question, b.quorum.Epoch())
 }
 
-// askTrust implements [active.Options.AskTrust].
+// askTrust implements [active.Options.RequestTrust].
 func (c *cluster) askTrust(ctx context.Context, id model.NodeID, question []byte) ([]byte, error) {
 	if id == c.b.self() {
 		return c.b.answerTrust(question), nil
@@ -80,7 +80,7 @@ func (c *cluster) askTrust(ctx context.Context, id model.NodeID, question []byte
 	return opened(c.AskNode(ctx, id, envelope(question)))
 }
 
-// takesPlain implements [active.Options.TakesPlain].
+// takesPlain implements [active.Options.AcceptsPlaintext].
 func (c *cluster) takesPlain(ctx context.Context, id model.NodeID) (bool, error) {
 	at, err := addressOf(c.b.quorum.Image(), id, c.b.config.Cluster.Ways())
 	if err != nil {

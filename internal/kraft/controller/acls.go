@@ -13,41 +13,41 @@ import (
 )
 
 // CreateACLs adds ACLs and returns an error or nil for each. An existing ACL is left unchanged.
-func CreateACLs(image *metadata.Image, rules []acl.Rule, random io.Reader) (records []metadata.Record, refused []error, err error) {
-	refused = make([]error, len(rules))
-	made := map[acl.Rule]bool{}
+func CreateACLs(image *metadata.Image, rules []acl.Rule, random io.Reader) (records []metadata.Record, rejected []error, err error) {
+	rejected = make([]error, len(rules))
+	produced := map[acl.Rule]bool{}
 	for i, r := range rules {
-		if refused[i] = checkRule(&r); refused[i] == nil && strings.Contains(r.Host, "/") {
-			refused[i] = requireLevel(image, cidrACLLevel, "CIDR-based ACL host patterns require metadata version 4.4-IV1 or later.")
+		if rejected[i] = checkACL(&r); rejected[i] == nil && strings.Contains(r.Host, "/") {
+			rejected[i] = requireLevel(image, cidrACLLevel, "CIDR-based ACL host patterns require metadata version 4.4-IV1 or later.")
 		}
-		if refused[i] != nil || made[r] || image.ACLs().Has(&r) {
+		if rejected[i] != nil || produced[r] || image.ACLs().Has(&r) {
 			continue
 		}
-		made[r] = true
+		produced[r] = true
 		if r.ID, err = model.NewUUID(random); err != nil {
 			return nil, nil, err
 		}
 		records = append(records, metadata.Record{Message: metadata.ACLRecord(&r)})
 	}
-	return records, refused, nil
+	return records, rejected, nil
 }
 
-// checkRule validates an ACL as Kafka does, with the same messages.
-func checkRule(r *acl.Rule) error {
+// checkACL validates an ACL as Kafka does, with the same messages.
+func checkACL(r *acl.Rule) error {
 	switch {
 	case r.Type < acl.AnyResource || r.Type > acl.User:
-		return refuse(ErrInvalidRequest, "Invalid resourceType UNKNOWN")
+		return reject(ErrInvalidRequest, "Invalid resourceType UNKNOWN")
 	case r.Type == acl.Cluster && r.Name != acl.ClusterName:
-		return refuse(ErrInvalidRequest, "The only valid name for the CLUSTER resource is %s", acl.ClusterName)
+		return reject(ErrInvalidRequest, "The only valid name for the CLUSTER resource is %s", acl.ClusterName)
 	case r.Name == "":
-		return refuse(ErrInvalidRequest, "Invalid empty resource name")
+		return reject(ErrInvalidRequest, "Invalid empty resource name")
 	case r.Type == acl.AnyResource || r.Pattern != acl.Literal && r.Pattern != acl.Prefixed || r.Operation <= acl.AnyOperation ||
 		r.Operation > acl.TwoPhaseCommit || r.Permission != acl.Deny && r.Permission != acl.Allow:
-		return refuse(wire.UnknownServerError, "")
+		return reject(wire.UnknownServerError, "")
 	case !strings.Contains(r.Principal, ":"):
-		return refuse(ErrInvalidRequest, "Could not parse principal from `%s` (no colon is present separating the principal type from the principal name)", r.Principal)
+		return reject(ErrInvalidRequest, "Could not parse principal from `%s` (no colon is present separating the principal type from the principal name)", r.Principal)
 	case r.Host == "":
-		return refuse(ErrInvalidRequest, "Host pattern cannot be null or empty")
+		return reject(ErrInvalidRequest, "Host pattern cannot be null or empty")
 	}
 	if !strings.Contains(r.Host, "/") {
 		return nil
@@ -59,19 +59,19 @@ func checkRule(r *acl.Rule) error {
 	a, errAddress := netip.ParseAddr(address)
 	n, errBits := strconv.Atoi(bits)
 	if errAddress == nil && errBits == nil {
-		return refuse(ErrInvalidRequest, "Invalid CIDR notation '%s': Value [%d] not in range [0,%d]", r.Host, n, a.BitLen())
+		return reject(ErrInvalidRequest, "Invalid CIDR notation '%s': Value [%d] not in range [0,%d]", r.Host, n, a.BitLen())
 	}
-	return refuse(ErrInvalidRequest, "Invalid CIDR notation '%s'", r.Host)
+	return reject(ErrInvalidRequest, "Invalid CIDR notation '%s'", r.Host)
 }
 
 // DeleteACLs removes the ACLs that match the filters. For each filter it returns the matches or an error.
-func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata.Record, gone [][]*acl.Rule, refused []error) {
-	gone, refused = make([][]*acl.Rule, len(filters)), make([]error, len(filters))
+func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata.Record, gone [][]*acl.Rule, rejected []error) {
+	gone, rejected = make([][]*acl.Rule, len(filters)), make([]error, len(filters))
 	removed := map[model.UUID]bool{}
 	for i := range filters {
 		f := &filters[i]
 		if f.Type < acl.AnyResource || f.Type > acl.User || f.Pattern < acl.AnyPattern || f.Pattern > acl.Prefixed {
-			refused[i] = refuse(ErrInvalidRequest, "Unknown patternFilter.")
+			rejected[i] = reject(ErrInvalidRequest, "Unknown patternFilter.")
 			continue
 		}
 		for r := range image.ACLs().All() {
@@ -88,5 +88,5 @@ func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata
 			records = append(records, metadata.Record{Message: m})
 		}
 	}
-	return records, gone, refused
+	return records, gone, rejected
 }

@@ -55,29 +55,29 @@ func (r Rules) AlterConfigs(image *metadata.Image, changes []ConfigChange) ([]me
 	var records []metadata.Record
 	errs := make([]error, len(changes))
 	for i := range changes {
-		made, err := r.alterConfig(image, &changes[i])
+		produced, err := r.alterConfig(image, &changes[i])
 		if errors.Is(err, wire.UnknownServerError) {
 			return nil, nil, err
 		}
 		if errs[i] = err; err == nil {
-			records = append(records, made...)
+			records = append(records, produced...)
 		}
 	}
 	if IsExplicitMinISROne(records) {
 		records = append(records, MinISRMarker())
 	}
-	if elr(image) {
+	if isELREnabled(image) {
 		records = append(records, clearELR(image, records)...)
 	}
 	if len(records) > maxRecords {
-		return nil, nil, refuse(ErrPolicy, "Unable to perform excessively large batch operation.")
+		return nil, nil, reject(ErrPolicy, "Unable to perform excessively large batch operation.")
 	}
-	home, err := r.sendHome(image, records)
-	return append(records, home...), errs, err
+	epochBumps, err := r.redirectConsumersToLeader(image, records)
+	return append(records, epochBumps...), errs, err
 }
 
 func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.Record, error) {
-	was := image.Config(c.Resource)
+	before := image.Config(c.Resource)
 	check := r.CheckNode
 	if c.Forwarded {
 		check = r.checkForwarded
@@ -85,17 +85,17 @@ func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.R
 	if err := check(image, c); err != nil {
 		return nil, err
 	}
-	will, altered, err := c.apply(was)
+	after, altered, err := c.apply(before)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkConfig(image, c.Resource, was, will, altered); err != nil {
+	if err := r.checkConfig(image, c.Resource, before, after, altered); err != nil {
 		return nil, err
 	}
 	records := make([]metadata.Record, 0, len(altered))
 	for _, key := range altered {
 		var value *string
-		if text, ok := will[key]; ok {
+		if text, ok := after[key]; ok {
 			value = &text
 		}
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(c.Resource, key, value)})
@@ -105,42 +105,42 @@ func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.R
 
 // apply returns the resulting configuration and the altered settings, in request order. Broker settings count as
 // altered even if their value is unchanged, which makes brokers reload them (KAFKA-14136).
-func (c *ConfigChange) apply(was map[string]string) (will map[string]string, altered []string, err error) {
-	will = maps.Clone(was)
-	if will == nil || c.Replace {
-		will = map[string]string{}
+func (c *ConfigChange) apply(before map[string]string) (after map[string]string, altered []string, err error) {
+	after = maps.Clone(before)
+	if after == nil || c.Replace {
+		after = map[string]string{}
 	}
 	named := make(map[string]bool, len(c.Keys))
 	for _, k := range c.Keys {
 		named[k.Name] = true
-		value, err := k.newValue(c.Resource.Type, was)
+		value, err := k.newValue(c.Resource.Type, before)
 		if err != nil {
 			return nil, nil, err
 		}
 		if value == nil {
-			delete(will, k.Name)
+			delete(after, k.Name)
 		} else {
-			will[k.Name] = *value
+			after[k.Name] = *value
 		}
-		old, had := was[k.Name]
+		old, had := before[k.Name]
 		if c.Resource.Type == metadata.ResourceBroker || had != (value != nil) || had && old != *value {
 			altered = append(altered, k.Name)
 		}
 	}
 	if !c.Replace {
-		return will, altered, nil
+		return after, altered, nil
 	}
-	for _, key := range slices.Sorted(maps.Keys(was)) {
+	for _, key := range slices.Sorted(maps.Keys(before)) {
 		if !named[key] {
 			altered = append(altered, key)
 		}
 	}
-	return will, altered, nil
+	return after, altered, nil
 }
 
 // newValue returns a setting's new value, or nil to delete it. As in Kafka's controller, lists are split and joined
 // at commas without trimming.
-func (k *KeyChange) newValue(of metadata.ResourceType, was map[string]string) (*string, error) {
+func (k *KeyChange) newValue(of metadata.ResourceType, before map[string]string) (*string, error) {
 	switch k.Op {
 	case SetConfig:
 		return &k.Value, nil
@@ -150,20 +150,20 @@ func (k *KeyChange) newValue(of metadata.ResourceType, was map[string]string) (*
 	default: // Kafka's controller fails the whole request here.
 		return nil, wire.UnknownServerError
 	}
-	key, ok := lookup(of, k.Name)
+	key, ok := lookupSetting(of, k.Name)
 	if !ok || key.Type != config.List {
 		return nil, &config.InvalidError{Message: "Can't " + k.Op.String() + " to key " + k.Name + " because its type is not LIST."}
 	}
-	old, ok := was[k.Name]
+	old, ok := before[k.Name]
 	if !ok {
 		old = key.Default
 	}
-	value := k.Op.onList(old, k.Value)
+	value := k.Op.applyToList(old, k.Value)
 	return &value, nil
 }
 
-// onList appends missing elements to a list, or subtracts present ones.
-func (op ConfigOp) onList(old, change string) string {
+// applyToList appends missing elements to a list, or subtracts present ones.
+func (op ConfigOp) applyToList(old, change string) string {
 	list := slices.DeleteFunc(strings.Split(old, ","), func(e string) bool { return e == "" })
 	for _, e := range strings.Split(change, ",") {
 		i := slices.Index(list, e)
@@ -192,8 +192,8 @@ func (op ConfigOp) String() string {
 	return "ConfigOp(" + strconv.Itoa(int(op)) + ")"
 }
 
-// lookup finds a topic or broker setting. Only those support APPEND and SUBTRACT.
-func lookup(of metadata.ResourceType, name string) (config.Key, bool) {
+// lookupSetting finds a topic or broker setting. Only those support APPEND and SUBTRACT.
+func lookupSetting(of metadata.ResourceType, name string) (config.Key, bool) {
 	switch of {
 	case metadata.ResourceTopic:
 		return config.LookupTopicKey(name)
@@ -215,23 +215,23 @@ func (r Rules) CheckNode(image *metadata.Image, c *ConfigChange) error {
 		case err != nil:
 			return err
 		case id != model.NodeID(r.Config.NodeID):
-			return refuse(ErrInvalidRequest, "Unexpected broker id, expected %d, but received %s", r.Config.NodeID, c.Resource.Name)
+			return reject(ErrInvalidRequest, "Unexpected broker id, expected %d, but received %s", r.Config.NodeID, c.Resource.Name)
 		}
 	}
-	want, err := c.onNode(image)
+	want, err := c.resultingBrokerConfig(image)
 	if err != nil {
 		return err
 	}
 	return r.effective(image).CheckDynamic(want, named)
 }
 
-// After returns this node's configuration after a change to its own settings. It returns nil for other changes and
+// ConfigAfter returns this node's configuration after a change to its own settings. It returns nil for other changes and
 // for those that CheckNode rejects.
-func (r Rules) After(image *metadata.Image, c *ConfigChange) *config.Broker {
+func (r Rules) ConfigAfter(image *metadata.Image, c *ConfigChange) *config.Broker {
 	if c.Resource.Type != metadata.ResourceBroker || c.Resource.Name == "" || r.CheckNode(image, c) != nil {
 		return nil
 	}
-	own, _ := c.onNode(image)
+	own, _ := c.resultingBrokerConfig(image)
 	return Effective(r.Config, own, image.Config(allBrokers))
 }
 
@@ -247,10 +247,10 @@ func (Rules) checkForwarded(image *metadata.Image, c *ConfigChange) error {
 		case err != nil:
 			return err
 		case image.Node(id) == nil:
-			return refuse(wire.BrokerIDNotRegistered, "No node with id %d found.", id)
+			return reject(wire.BrokerIDNotRegistered, "No node with id %d found.", id)
 		}
 	}
-	want, err := c.onNode(image)
+	want, err := c.resultingBrokerConfig(image)
 	if err != nil {
 		return err
 	}
@@ -261,27 +261,27 @@ func (Rules) checkForwarded(image *metadata.Image, c *ConfigChange) error {
 func (c *ConfigChange) node() (model.NodeID, error) {
 	id, err := strconv.ParseInt(c.Resource.Name, 10, 32)
 	if err != nil {
-		return model.NoNode, refuse(ErrInvalidRequest, "Node id must be an integer, but it is: %s", c.Resource.Name)
+		return model.NoNode, reject(ErrInvalidRequest, "Node id must be an integer, but it is: %s", c.Resource.Name)
 	}
 	return model.NodeID(id), nil
 }
 
-// onNode returns a broker's resulting configuration, with the error messages of Kafka's broker-side validation.
-func (c *ConfigChange) onNode(image *metadata.Image) (map[string]string, error) {
+// resultingBrokerConfig returns a broker's resulting configuration, with the error messages of Kafka's broker-side validation.
+func (c *ConfigChange) resultingBrokerConfig(image *metadata.Image) (map[string]string, error) {
 	want := map[string]string{}
 	if !c.Replace {
 		want = config.Readable(image.Config(c.Resource), c.Resource.Name != "")
 	}
 	for _, k := range c.Keys {
-		if err := k.onNode(want); err != nil {
+		if err := k.applyToBrokerConfig(want); err != nil {
 			return nil, err
 		}
 	}
 	return want, nil
 }
 
-// onNode applies one change to want, with the error messages of Kafka's broker-side validation.
-func (k *KeyChange) onNode(want map[string]string) error {
+// applyToBrokerConfig applies one change to want, with the error messages of Kafka's broker-side validation.
+func (k *KeyChange) applyToBrokerConfig(want map[string]string) error {
 	switch k.Op {
 	case SetConfig:
 		want[k.Name] = k.Value
@@ -291,7 +291,7 @@ func (k *KeyChange) onNode(want map[string]string) error {
 		return nil
 	case AppendConfig, SubtractConfig:
 	default:
-		return refuse(ErrInvalidRequest, "Unknown operations type %d", k.Op)
+		return reject(ErrInvalidRequest, "Unknown operations type %d", k.Op)
 	}
 	key, known := config.LookupBrokerKey(k.Name)
 	switch {
@@ -306,59 +306,59 @@ func (k *KeyChange) onNode(want map[string]string) error {
 	if !ok {
 		old = key.Default
 	}
-	want[k.Name] = k.Op.onList(old, k.Value)
+	want[k.Name] = k.Op.applyToList(old, k.Value)
 	return nil
 }
 
 // checkConfig runs the checks of Kafka's controller, in the same order.
-func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, was, will map[string]string, altered []string) error {
+func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, after map[string]string, altered []string) error {
 	for _, key := range altered {
-		value, set := will[key]
+		value, set := after[key]
 		switch {
-		case key == minISR && of.Type == metadata.ResourceBroker && elr(image) && of.Name != "":
+		case key == minISR && of.Type == metadata.ResourceBroker && isELREnabled(image) && of.Name != "":
 			return &config.InvalidError{Message: "Broker-level min.insync.replicas cannot be altered while ELR is enabled."}
-		case key == minISR && of.Type == metadata.ResourceBroker && elr(image) && !set:
+		case key == minISR && of.Type == metadata.ResourceBroker && isELREnabled(image) && !set:
 			return &config.InvalidError{Message: "Cluster-level min.insync.replicas cannot be removed while ELR is enabled."}
 		case set && len(value) > maxValueLength:
 			return &config.InvalidError{Message: "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes."}
 		}
 	}
-	return r.checkResource(image, of, was, will)
+	return r.checkResource(image, of, before, after)
 }
 
-func (r Rules) checkResource(image *metadata.Image, of metadata.Resource, was, will map[string]string) error {
+func (r Rules) checkResource(image *metadata.Image, of metadata.Resource, before, after map[string]string) error {
 	switch of.Type {
 	case metadata.ResourceTopic:
 		if of.Name == "" {
-			return refuse(ErrInvalidRequest, "Default topic resources are not allowed.")
+			return reject(ErrInvalidRequest, "Default topic resources are not allowed.")
 		}
 		if err := CheckName(of.Name); err != nil {
 			return err
 		}
-		if err := config.CheckTopicChange(r.effective(image), was, will); err != nil {
+		if err := config.CheckTopicChange(r.effective(image), before, after); err != nil {
 			return err
 		}
 		if image.Topic(of.Name) == nil {
-			return refuse(ErrUnknownTopic, "The topic '%s' does not exist.", of.Name)
+			return reject(ErrUnknownTopic, "The topic '%s' does not exist.", of.Name)
 		}
 	case metadata.ResourceClientMetrics:
 		if of.Name == "" {
-			return refuse(ErrInvalidRequest, "Subscription name can't be empty")
+			return reject(ErrInvalidRequest, "Subscription name can't be empty")
 		}
-		return config.CheckClientMetrics(will)
+		return config.CheckClientMetrics(after)
 	case metadata.ResourceGroup:
 		if of.Name == "" {
-			return refuse(ErrInvalidRequest, "Default group resources are not allowed.")
+			return reject(ErrInvalidRequest, "Default group resources are not allowed.")
 		}
-		return config.CheckGroup(r.effective(image), will)
+		return config.CheckGroup(r.effective(image), after)
 	}
 	return nil
 }
 
 const minISR = "min.insync.replicas"
 
-// elr reports whether eligible leader replicas are on (KIP-966).
-func elr(image *metadata.Image) bool { return image.Feature(ELRVersion) > 0 }
+// isELREnabled reports whether eligible leader replicas are on (KIP-966).
+func isELREnabled(image *metadata.Image) bool { return image.Feature(ELRVersion) > 0 }
 
 // clearELR clears the ELR of partitions whose min.insync.replicas changes. Offline partitions keep theirs: they
 // commit nothing meanwhile, and could not elect a leader without it.
@@ -369,13 +369,13 @@ func clearELR(image *metadata.Image, changes []metadata.Record) []metadata.Recor
 		if !ok || m.Name != minISR {
 			continue
 		}
-		forget := wire.NewClearElrRecord()
+		clearRecord := wire.NewClearElrRecord()
 		if metadata.ResourceType(m.ResourceType) == metadata.ResourceTopic {
-			forget.TopicName = m.ResourceName
+			clearRecord.TopicName = m.ResourceName
 		}
-		records = append(records, metadata.Record{Message: forget})
-		image.Topics(forget.TopicName, func(t *metadata.Topic) bool {
-			if forget.TopicName != "" && t.Name != forget.TopicName {
+		records = append(records, metadata.Record{Message: clearRecord})
+		image.Topics(clearRecord.TopicName, func(t *metadata.Topic) bool {
+			if clearRecord.TopicName != "" && t.Name != clearRecord.TopicName {
 				return false
 			}
 			records = append(records, keepELR(t)...)
@@ -390,8 +390,8 @@ func keepELR(t *metadata.Topic) []metadata.Record {
 	var records []metadata.Record
 	for i, p := range t.Partitions {
 		if p.Leader == model.NoNode && len(p.ELR)+len(p.LastKnownELR) > 0 {
-			m := change(t, int32(i))
-			m.EligibleLeaderReplicas, m.LastKnownElr = ints(p.ELR), ints(p.LastKnownELR)
+			m := newPartitionChange(t, int32(i))
+			m.EligibleLeaderReplicas, m.LastKnownElr = toInt32s(p.ELR), toInt32s(p.LastKnownELR)
 			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 		}
 	}

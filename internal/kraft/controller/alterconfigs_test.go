@@ -14,9 +14,9 @@ import (
 )
 
 // alter applies config changes and returns the error of each.
-func (c *cluster) alter(changes ...ConfigChange) []error {
+func (c *testCluster) alter(changes ...ConfigChange) []error {
 	c.t.Helper()
-	records, errs, err := c.rules.AlterConfigs(c.track.Image(), changes)
+	records, errs, err := c.rules.AlterConfigs(c.tracker.Image(), changes)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -58,14 +58,14 @@ func configChange(of metadata.Resource, keys ...string) ConfigChange {
 // Each operation has the expected effect on a topic config, and a resource changes atomically.
 func TestAlterTopic(t *testing.T) {
 	c := newCluster(t, 1)
-	c.create(named("t"))
+	c.create(topicSpec("t"))
 	f := func(message string, want map[string]string, keys ...string) {
 		t.Helper()
 		err := c.alter(configChange(topicNamed("t"), keys...))[0]
 		if got := errorText(err); got != message {
 			t.Errorf("%q: %q, want %q", keys, got, message)
 		}
-		if d := cmp.Diff(want, c.track.Image().Config(topicNamed("t"))); d != "" {
+		if d := cmp.Diff(want, c.tracker.Image().Config(topicNamed("t"))); d != "" {
 			t.Errorf("%q: %s", keys, d)
 		}
 	}
@@ -87,10 +87,10 @@ func TestAlterTopic(t *testing.T) {
 	replace := configChange(topicNamed("t"), "retention.ms=7")
 	replace.Replace = true
 	c.alter(configChange(topicNamed("t"), "segment.ms=7"), replace)
-	if d := cmp.Diff(map[string]string{"segment.ms": "7", "retention.ms": "7"}, c.track.Image().Config(topicNamed("t"))); d != "" {
+	if d := cmp.Diff(map[string]string{"segment.ms": "7", "retention.ms": "7"}, c.tracker.Image().Config(topicNamed("t"))); d != "" {
 		t.Errorf("both changes should be evaluated against the same image: %s", d)
 	}
-	if c.alter(replace); len(c.track.Image().Config(topicNamed("t"))) != 1 {
+	if c.alter(replace); len(c.tracker.Image().Config(topicNamed("t"))) != 1 {
 		t.Error("a replacement kept a setting that it did not list")
 	}
 	if err := c.alter(configChange(topicNamed("nothing"), "retention.ms=7"))[0]; !errors.Is(err, ErrUnknownTopic) {
@@ -101,11 +101,11 @@ func TestAlterTopic(t *testing.T) {
 // Setting a config to its current value produces a record only for broker resources.
 func TestRecordsOfUnchangedConfigs(t *testing.T) {
 	c := newCluster(t, 1)
-	c.create(named("t"))
+	c.create(topicSpec("t"))
 	f := func(of metadata.Resource, key string, want int) {
 		t.Helper()
 		c.alter(configChange(of, key))
-		records, _, err := c.rules.AlterConfigs(c.track.Image(), []ConfigChange{configChange(of, key)})
+		records, _, err := c.rules.AlterConfigs(c.tracker.Image(), []ConfigChange{configChange(of, key)})
 		if err != nil || len(records) != want {
 			t.Errorf("%v %s: %d records, want %d; %v", of, key, len(records), want, err)
 		}
@@ -133,9 +133,9 @@ func TestAlterBroker(t *testing.T) {
 	f("x", "Node id must be an integer, but it is: x")
 	f("1", "Cannot update these configs dynamically: [num.partitions]", "num.partitions=2")
 	f("1", "requirement failed: log.roll.ms must be", "log.roll.ms=0")
-	odd := configChange(brokerNamed("1"), "log.retention.ms=5")
-	odd.Keys[0].Op = 7
-	if err := c.alter(odd)[0]; errorText(err) != "Unknown operations type 7" {
+	invalid := configChange(brokerNamed("1"), "log.retention.ms=5")
+	invalid.Keys[0].Op = 7
+	if err := c.alter(invalid)[0]; errorText(err) != "Unknown operations type 7" {
 		t.Error(err)
 	}
 	f("", "", "min.insync.replicas=2")
@@ -144,11 +144,11 @@ func TestAlterBroker(t *testing.T) {
 }
 
 // A change of min.insync.replicas clears the ELR of the affected topics only.
-func TestAlteredMinISRForgetsELR(t *testing.T) {
+func TestMinISRChangeClearsELR(t *testing.T) {
 	c := newCluster(t, 1)
-	c.create(named("t"), named("u"))
+	c.create(topicSpec("t"), topicSpec("u"))
 	withELR := func(topic string) {
-		m := change(c.track.Image().Topic(topic), 0)
+		m := newPartitionChange(c.tracker.Image().Topic(topic), 0)
 		m.EligibleLeaderReplicas = []int32{1}
 		c.apply([]metadata.Record{{Message: m, Version: partitionChangeVersion}})
 	}
@@ -159,7 +159,7 @@ func TestAlteredMinISRForgetsELR(t *testing.T) {
 		if err := c.alter(configChange(of, key))[0]; err != nil {
 			t.Fatal(err)
 		}
-		image := c.track.Image()
+		image := c.tracker.Image()
 		if gotT, gotU := len(image.Topic("t").Partitions[0].ELR), len(image.Topic("u").Partitions[0].ELR); gotT != wantT || gotU != wantU {
 			t.Errorf("%v %s: ELR sizes are %d and %d, want %d and %d", of, key, gotT, gotU, wantT, wantU)
 		}
@@ -178,12 +178,12 @@ func TestTooManyConfigs(t *testing.T) {
 		name := "g" + strings.Repeat("x", i%200) + string(rune('a'+i/200))
 		changes = append(changes, configChange(metadata.Resource{Type: metadata.ResourceGroup, Name: name}, "share.isolation.level=read_committed"))
 	}
-	if _, _, err := c.rules.AlterConfigs(c.track.Image(), changes); !errors.Is(err, ErrPolicy) {
+	if _, _, err := c.rules.AlterConfigs(c.tracker.Image(), changes); !errors.Is(err, ErrPolicy) {
 		t.Error(err)
 	}
 	bad := configChange(topicNamed("t"), "retention.ms=5")
 	bad.Keys[0].Op = 9
-	if _, _, err := c.rules.AlterConfigs(c.track.Image(), []ConfigChange{bad}); !errors.Is(err, wire.UnknownServerError) {
+	if _, _, err := c.rules.AlterConfigs(c.tracker.Image(), []ConfigChange{bad}); !errors.Is(err, wire.UnknownServerError) {
 		t.Errorf("unknown operation: %v", err)
 	}
 }
@@ -192,13 +192,13 @@ func TestUpdateFeatures(t *testing.T) {
 	c := newCluster(t, 1)
 	f := func(name string, level int16, how UpgradeType, want string) {
 		t.Helper()
-		records, err := c.rules.UpdateFeatures(c.track.Image(), []FeatureUpdate{{name, level, how}})
+		records, err := c.rules.UpdateFeatures(c.tracker.Image(), []FeatureUpdate{{name, level, how}})
 		if got := errorText(err); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s %d: %q, want %q", name, level, got, want)
 		}
 		if err == nil {
 			c.apply(records)
-			if got := c.track.Image().Feature(name); got != level {
+			if got := c.tracker.Image().Feature(name); got != level {
 				t.Errorf("%s is %d, want %d", name, got, level)
 			}
 		} else if !errors.Is(err, wire.InvalidUpdateVersion) {
@@ -222,27 +222,27 @@ func TestUpdateFeatures(t *testing.T) {
 	f(metadata.MetadataVersion, Level, Upgrade, "")
 	f(metadata.MetadataVersion, Level-1, SafeDowngrade, "Refusing to perform the requested downgrade")
 
-	if records, err := c.rules.UpdateFeatures(c.track.Image(), []FeatureUpdate{{kraftVersion, 1, Upgrade}}); err != nil || len(records) > 0 {
+	if records, err := c.rules.UpdateFeatures(c.tracker.Image(), []FeatureUpdate{{kraftVersion, 1, Upgrade}}); err != nil || len(records) > 0 {
 		t.Errorf("%s: %v, %v, want no record", kraftVersion, records, err)
 	}
 
 	// Every registered broker must support the level.
-	old := broker(2)
+	old := registrationRequest(2)
 	old.Features[2].MaxSupportedVersion = 0
-	c.apply([]metadata.Record{{Message: registered(old), Version: metadata.RegisterBrokerVersion}})
+	c.apply([]metadata.Record{{Message: registrationRecord(old), Version: metadata.RegisterBrokerVersion}})
 	f(GroupVersion, 1, Upgrade, "Broker 2 only supports versions 0-0")
 	f("share.version", 1, Upgrade, "Broker 2 does not support this feature.")
 
 	// With ELR enabled, min.insync.replicas is the same on all brokers.
 	c.alter(configChange(brokerNamed("1"), "min.insync.replicas=2"), configChange(brokerNamed(""), "!min.insync.replicas"))
 	f(ELRVersion, 1, Upgrade, "")
-	if got := c.track.Image().Config(allBrokers)[minISR]; got != "1" {
+	if got := c.tracker.Image().Config(allBrokers)[minISR]; got != "1" {
 		t.Errorf("the cluster-wide value is %q", got)
 	}
-	if own := c.track.Image().Config(brokerNamed("1")); len(own) > 0 {
+	if own := c.tracker.Image().Config(brokerNamed("1")); len(own) > 0 {
 		t.Errorf("a per-broker value remains: %v", own)
 	}
-	if _, err := c.rules.UpdateFeatures(c.track.Image(), []FeatureUpdate{{ELRVersion, 0, SafeDowngrade}, {"x", 1, Upgrade}}); err == nil {
+	if _, err := c.rules.UpdateFeatures(c.tracker.Image(), []FeatureUpdate{{ELRVersion, 0, SafeDowngrade}, {"x", 1, Upgrade}}); err == nil {
 		t.Error("a rejected update changed some of its features")
 	}
 }
@@ -250,9 +250,9 @@ func TestUpdateFeatures(t *testing.T) {
 func TestCreatePartitions(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	c.create(TopicSpec{Name: "t", Partitions: 1, Replication: 2})
-	f := func(m MorePartitions, want error, replicas ...[]model.NodeID) {
+	f := func(m PartitionIncrease, want error, replicas ...[]model.NodeID) {
 		t.Helper()
-		records, errs, err := c.rules.CreatePartitions(c.track.Image(), []MorePartitions{m})
+		records, errs, err := c.rules.CreatePartitions(c.tracker.Image(), []PartitionIncrease{m})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -261,7 +261,7 @@ func TestCreatePartitions(t *testing.T) {
 		}
 		c.apply(records)
 		var got [][]model.NodeID
-		for _, p := range c.track.Image().Topic("t").Partitions {
+		for _, p := range c.tracker.Image().Topic("t").Partitions {
 			got = append(got, p.Replicas)
 		}
 		if d := cmp.Diff(replicas, got); d != "" {
@@ -269,15 +269,15 @@ func TestCreatePartitions(t *testing.T) {
 		}
 	}
 	three := [][]model.NodeID{{1, 2}, {2, 3}, {3, 1}}
-	f(MorePartitions{Topic: "t", Count: 3}, nil, three...)
-	f(MorePartitions{Topic: "t", Count: 3}, ErrInvalidPartitions, three...)
-	f(MorePartitions{Topic: "t", Count: 2}, ErrInvalidPartitions, three...)
-	f(MorePartitions{Topic: "u", Count: 2}, ErrUnknownTopic, three...)
-	f(MorePartitions{Topic: "t", Count: 4, Assignment: [][]model.NodeID{}}, ErrInvalidAssignment, three...)
-	f(MorePartitions{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{1}}}, ErrInvalidAssignment, three...)
-	f(MorePartitions{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{1, 9}}}, ErrInvalidAssignment, three...)
-	f(MorePartitions{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{3, 2}}}, nil, append(three, []model.NodeID{3, 2})...)
-	if _, _, err := c.rules.CreatePartitions(c.track.Image(), []MorePartitions{{Topic: "t", Count: 1<<31 - 1}}); !errors.Is(err, ErrPolicy) {
+	f(PartitionIncrease{Topic: "t", Count: 3}, nil, three...)
+	f(PartitionIncrease{Topic: "t", Count: 3}, ErrInvalidPartitions, three...)
+	f(PartitionIncrease{Topic: "t", Count: 2}, ErrInvalidPartitions, three...)
+	f(PartitionIncrease{Topic: "u", Count: 2}, ErrUnknownTopic, three...)
+	f(PartitionIncrease{Topic: "t", Count: 4, Assignment: [][]model.NodeID{}}, ErrInvalidAssignment, three...)
+	f(PartitionIncrease{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{1}}}, ErrInvalidAssignment, three...)
+	f(PartitionIncrease{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{1, 9}}}, ErrInvalidAssignment, three...)
+	f(PartitionIncrease{Topic: "t", Count: 4, Assignment: [][]model.NodeID{{3, 2}}}, nil, append(three, []model.NodeID{3, 2})...)
+	if _, _, err := c.rules.CreatePartitions(c.tracker.Image(), []PartitionIncrease{{Topic: "t", Count: 1<<31 - 1}}); !errors.Is(err, ErrPolicy) {
 		t.Errorf("two billion partitions: %v", err)
 	}
 }

@@ -8,68 +8,68 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxAltered bounds the partitions that one request changes, to Kafka's atomic batch limit. The rest get
+// maxAlteredPartitions bounds the partitions that one request changes, to Kafka's atomic batch limit. The rest get
 // OPERATION_NOT_ATTEMPTED and are retried.
-const maxAltered = 10_000
+const maxAlteredPartitions = 10_000
 
 // AlterPartition handles a leader's ISR changes. Each partition is handled independently, and its partition epoch
 // identifies the state that the leader saw.
 func (r Rules) AlterPartition(image *metadata.Image, q *wire.AlterPartitionRequest) ([]metadata.Record, *wire.AlterPartitionResponse) {
-	answer := wire.NewAlterPartitionResponse()
-	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
-		return nil, answer
+	resp := wire.NewAlterPartitionResponse()
+	if resp.ErrorCode = int16(checkBrokerEpoch(image, q.BrokerID, q.BrokerEpoch)); resp.ErrorCode != 0 {
+		return nil, resp
 	}
 	var records []metadata.Record
-	policies, seen := r.policies(image), once{}
+	policies, seen := r.policies(image), partitionSet{}
 	for i := range q.Topics {
-		asked := &q.Topics[i]
-		t := image.TopicByID(asked.TopicID)
-		out := wire.AlterPartitionResponseTopicData{TopicID: asked.TopicID}
-		for j := range asked.Partitions {
+		requested := &q.Topics[i]
+		t := image.TopicByID(requested.TopicID)
+		out := wire.AlterPartitionResponseTopicData{TopicID: requested.TopicID}
+		for j := range requested.Partitions {
 			var a wire.AlterPartitionResponsePartitionData
 			switch {
-			case !seen.first(asked.TopicID, asked.Partitions[j].PartitionIndex):
+			case !seen.addIfAbsent(requested.TopicID, requested.Partitions[j].PartitionIndex):
 				a.ErrorCode = int16(wire.InvalidRequest)
-			case len(records) >= maxAltered:
+			case len(records) >= maxAlteredPartitions:
 				a.ErrorCode = int16(wire.OperationNotAttempted)
 			default:
-				var made []metadata.Record
-				made, a = r.alterPartition(image, policies, t, model.NodeID(q.BrokerID), &asked.Partitions[j])
-				records = append(records, made...)
+				var produced []metadata.Record
+				produced, a = r.alterPartition(image, policies, t, model.NodeID(q.BrokerID), &requested.Partitions[j])
+				records = append(records, produced...)
 			}
-			a.PartitionIndex = asked.Partitions[j].PartitionIndex
+			a.PartitionIndex = requested.Partitions[j].PartitionIndex
 			out.Partitions = append(out.Partitions, a)
 		}
-		answer.Topics = append(answer.Topics, out)
+		resp.Topics = append(resp.Topics, out)
 	}
-	return records, answer
+	return records, resp
 }
 
 func (r Rules) alterPartition(
-	image *metadata.Image, policies func(*metadata.Topic) policy, t *metadata.Topic, from model.NodeID, q *wire.AlterPartitionRequestPartitionData,
-) (records []metadata.Record, answer wire.AlterPartitionResponsePartitionData) {
-	isr := wanted(q)
-	if refused := r.refuseISR(image, t, from, q, isr); refused != wire.None {
-		answer.ErrorCode = int16(refused)
-		return nil, answer
+	image *metadata.Image, policies func(*metadata.Topic) electionPolicy, t *metadata.Topic, from model.NodeID, q *wire.AlterPartitionRequestPartitionData,
+) (records []metadata.Record, resp wire.AlterPartitionResponsePartitionData) {
+	isr := requestedISR(q)
+	if rejected := r.validateISRChange(image, t, from, q, isr); rejected != wire.None {
+		resp.ErrorCode = int16(rejected)
+		return nil, resp
 	}
-	v := revise(image, policies(t), t, q.PartitionIndex)
+	v := newPartitionUpdate(image, policies(t), t, q.PartitionIndex)
 	v.ISR, v.Recovery = make([]model.NodeID, len(isr)), q.LeaderRecoveryState
 	for i, m := range isr {
 		v.ISR[i] = model.NodeID(m.BrokerID)
 	}
-	records = v.conclude()
+	records = v.build()
 	if v.Leader != from { // A completed reassignment removed the leader.
-		answer.ErrorCode = int16(wire.NewLeaderElected)
-		return records, answer
+		resp.ErrorCode = int16(wire.NewLeaderElected)
+		return records, resp
 	}
-	answer.LeaderID, answer.LeaderEpoch, answer.Isr = int32(v.Leader), int32(v.LeaderEpoch), ints(v.ISR)
-	answer.LeaderRecoveryState, answer.PartitionEpoch = v.Recovery, v.PartitionEpoch
-	return records, answer
+	resp.LeaderID, resp.LeaderEpoch, resp.Isr = int32(v.Leader), int32(v.LeaderEpoch), toInt32s(v.ISR)
+	resp.LeaderRecoveryState, resp.PartitionEpoch = v.Recovery, v.PartitionEpoch
+	return records, resp
 }
 
-// wanted returns the requested ISR. Before version 3 its members have no broker epochs.
-func wanted(q *wire.AlterPartitionRequestPartitionData) []wire.AlterPartitionRequestBrokerState {
+// requestedISR returns the requested ISR. Before version 3 its members have no broker epochs.
+func requestedISR(q *wire.AlterPartitionRequestPartitionData) []wire.AlterPartitionRequestBrokerState {
 	if len(q.NewIsr) == 0 {
 		return q.NewIsrWithEpochs
 	}
@@ -83,8 +83,8 @@ func wanted(q *wire.AlterPartitionRequestPartitionData) []wire.AlterPartitionReq
 // anyEpoch means that the leader does not know a member's broker epoch.
 const anyEpoch = -1
 
-// refuseISR returns the error that rejects an ISR change, or None.
-func (r Rules) refuseISR(
+// validateISRChange returns the error that rejects an ISR change, or None.
+func (r Rules) validateISRChange(
 	image *metadata.Image, t *metadata.Topic, from model.NodeID, q *wire.AlterPartitionRequestPartitionData, isr []wire.AlterPartitionRequestBrokerState,
 ) wire.ErrorCode {
 	if t == nil {
@@ -110,10 +110,10 @@ func (r Rules) refuseISR(
 	}
 	for _, m := range isr {
 		b := image.Broker(model.NodeID(m.BrokerID))
-		if !serves(b, p) || m.BrokerEpoch != anyEpoch && m.BrokerEpoch != b.Epoch {
+		if !hasOnlineReplica(b, p) || m.BrokerEpoch != anyEpoch && m.BrokerEpoch != b.Epoch {
 			return wire.IneligibleReplica
 		}
-		if !slices.Contains(p.ISR, b.ID) && r.outranked(image, p, b.ID) {
+		if !slices.Contains(p.ISR, b.ID) && r.hasHealthierISRMember(image, p, b.ID) {
 			return wire.IneligibleReplica // It may have caught up, but it cannot append the next record.
 		}
 	}
@@ -133,8 +133,8 @@ func areReplicas(p *metadata.Partition, isr []wire.AlterPartitionRequestBrokerSt
 	return true
 }
 
-// checkEpoch rejects a request with a stale broker epoch.
-func checkEpoch(image *metadata.Image, id int32, epoch int64) wire.ErrorCode {
+// checkBrokerEpoch rejects a request with a stale broker epoch.
+func checkBrokerEpoch(image *metadata.Image, id int32, epoch int64) wire.ErrorCode {
 	if b := image.Broker(model.NodeID(id)); b == nil || b.Epoch != epoch {
 		return wire.StaleBrokerEpoch
 	}

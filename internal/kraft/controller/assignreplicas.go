@@ -11,49 +11,49 @@ import (
 // AssignReplicasToDirs records the log directories of a broker's replicas (KIP-858). A replica in an offline
 // directory cannot lead.
 func (r Rules) AssignReplicasToDirs(image *metadata.Image, q *wire.AssignReplicasToDirsRequest) ([]metadata.Record, *wire.AssignReplicasToDirsResponse) {
-	answer := wire.NewAssignReplicasToDirsResponse()
-	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
-		return nil, answer
+	resp := wire.NewAssignReplicasToDirsResponse()
+	if resp.ErrorCode = int16(checkBrokerEpoch(image, q.BrokerID, q.BrokerEpoch)); resp.ErrorCode != 0 {
+		return nil, resp
 	}
 	var records []metadata.Record
-	a := assigner{image, r.policies(image), once{}}
+	a := directoryAssigner{image, r.policies(image), partitionSet{}}
 	for i := range q.Directories {
 		dir := &q.Directories[i]
 		inDir := wire.AssignReplicasToDirsResponseDirectoryData{ID: dir.ID}
 		for j := range dir.Topics {
 			topic := wire.AssignReplicasToDirsResponseTopicData{TopicID: dir.Topics[j].TopicID}
 			for _, p := range dir.Topics[j].Partitions {
-				made, refused := a.assign(model.NodeID(q.BrokerID), topic.TopicID, p.PartitionIndex, dir.ID)
-				records = append(records, made...)
+				produced, rejected := a.assign(model.NodeID(q.BrokerID), topic.TopicID, p.PartitionIndex, dir.ID)
+				records = append(records, produced...)
 				topic.Partitions = append(topic.Partitions, wire.AssignReplicasToDirsResponsePartitionData{
-					PartitionIndex: p.PartitionIndex, ErrorCode: int16(refused),
+					PartitionIndex: p.PartitionIndex, ErrorCode: int16(rejected),
 				})
 			}
 			inDir.Topics = append(inDir.Topics, topic)
 		}
-		answer.Directories = append(answer.Directories, inDir)
+		resp.Directories = append(resp.Directories, inDir)
 	}
-	return records, answer
+	return records, resp
 }
 
-// assigner handles the replicas of one request.
-type assigner struct {
+// directoryAssigner handles the replicas of one request.
+type directoryAssigner struct {
 	image    *metadata.Image
-	policies func(*metadata.Topic) policy
-	seen     once
+	policies func(*metadata.Topic) electionPolicy
+	seen     partitionSet
 }
 
-func (a assigner) assign(self model.NodeID, topic model.TopicID, index int32, dir model.UUID) ([]metadata.Record, wire.ErrorCode) {
+func (a directoryAssigner) assign(self model.NodeID, topic model.TopicID, index int32, dir model.UUID) ([]metadata.Record, wire.ErrorCode) {
 	t := a.image.TopicByID(topic)
 	switch {
 	case t == nil:
 		return nil, wire.UnknownTopicID
 	case index < 0 || int(index) >= len(t.Partitions):
 		return nil, wire.UnknownTopicOrPartition
-	case !a.seen.first(topic, index):
+	case !a.seen.addIfAbsent(topic, index):
 		return nil, wire.InvalidRequest
 	}
-	v := revise(a.image, a.policies(t), t, index)
+	v := newPartitionUpdate(a.image, a.policies(t), t, index)
 	i := slices.Index(v.Replicas, self)
 	if i < 0 {
 		return nil, wire.NotLeaderOrFollower
@@ -73,25 +73,25 @@ func (a assigner) assign(self model.NodeID, topic model.TopicID, index int32, di
 	if v.Leader == model.NoNode && len(v.Replicas) == 1 {
 		v.ISR = []model.NodeID{self} // No other replica exists.
 	}
-	if !v.able(self) {
+	if !v.canLead(self) {
 		v.ISR = without(v.ISR, []model.NodeID{self})
 	}
-	return v.conclude(), wire.None
+	return v.build(), wire.None
 }
 
-// once is the set of partitions seen in a request. Each is evaluated against the image from before the request, so
+// partitionSet is the set of partitions seen in a request. Each is evaluated against the image from before the request, so
 // none may appear twice.
-type once map[onceKey]struct{}
+type partitionSet map[partitionKey]struct{}
 
-type onceKey struct {
+type partitionKey struct {
 	topic model.TopicID
 	index int32
 }
 
-// first reports whether a partition is named for the first time.
-func (o once) first(topic model.TopicID, index int32) bool {
-	k := onceKey{topic, index}
-	_, again := o[k]
+// addIfAbsent reports whether a partition is named for the first time.
+func (o partitionSet) addIfAbsent(topic model.TopicID, index int32) bool {
+	k := partitionKey{topic, index}
+	_, exists := o[k]
 	o[k] = struct{}{}
-	return !again
+	return !exists
 }

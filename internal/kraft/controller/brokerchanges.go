@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// amend returns the records that move registered brokers to the states in next, with the resulting partition
+// changeBrokers returns the records that move registered brokers to the states in next, with the resulting partition
 // changes.
-func (r Rules) amend(image *metadata.Image, next ...*metadata.Broker) []metadata.Record {
+func (r Rules) changeBrokers(image *metadata.Image, next ...*metadata.Broker) []metadata.Record {
 	var records []metadata.Record
 	for _, n := range next {
 		b := image.Broker(n.ID)
@@ -35,33 +35,33 @@ func (r Rules) amend(image *metadata.Image, next ...*metadata.Broker) []metadata
 	if len(records) == 0 {
 		return nil
 	}
-	return append(records, r.follow(image, nil, next...)...)
+	return append(records, r.partitionChanges(image, nil, next...)...)
 }
 
-// follow returns the partition changes for broker states that are not in the image yet. An unavailable broker
+// partitionChanges returns the partition changes for broker states that are not in the image yet. An unavailable broker
 // leaves its ISRs and loses leadership; a returning one is elected for offline partitions where possible. lost, if
 // not nil, reports the partitions in which the brokers may have lost records.
-func (r Rules) follow(image *metadata.Image, lost func(*metadata.Topic, *metadata.Partition) bool, next ...*metadata.Broker) []metadata.Record {
+func (r Rules) partitionChanges(image *metadata.Image, lost func(*metadata.Topic, *metadata.Partition) bool, next ...*metadata.Broker) []metadata.Record {
 	var records []metadata.Record
 	policies := r.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
-		var of policy
+		var of electionPolicy
 		for i, p := range t.Partitions {
 			if !slices.ContainsFunc(next, func(b *metadata.Broker) bool { return slices.Contains(p.Replicas, b.ID) }) {
 				continue
 			}
-			if of == (policy{}) {
+			if of == (electionPolicy{}) {
 				of = policies(t)
 			}
-			v := revise(image, of, t, int32(i))
-			v.able = func(n model.NodeID) bool {
+			v := newPartitionUpdate(image, of, t, int32(i))
+			v.canLead = func(n model.NodeID) bool {
 				if i := slices.IndexFunc(next, func(b *metadata.Broker) bool { return b.ID == n }); i >= 0 {
-					return serves(next[i], &v.Partition)
+					return hasOnlineReplica(next[i], &v.Partition)
 				}
-				return serves(image.Broker(n), &v.Partition)
+				return hasOnlineReplica(image.Broker(n), &v.Partition)
 			}
 			for _, b := range next {
-				if !v.able(b.ID) {
+				if !v.canLead(b.ID) {
 					v.ISR = without(v.ISR, []model.NodeID{b.ID})
 				}
 				if lost != nil && lost(t, p) {
@@ -69,7 +69,7 @@ func (r Rules) follow(image *metadata.Image, lost func(*metadata.Topic, *metadat
 				}
 			}
 			r.dropSilentISR(v)
-			records = append(records, v.conclude()...)
+			records = append(records, v.build()...)
 		}
 		return true
 	})
@@ -80,7 +80,7 @@ func (r Rules) follow(image *metadata.Image, lost func(*metadata.Topic, *metadat
 // power failure. If they left one at a time, the first would not become eligible, although the others
 // never committed a record without it. Leaving together puts every member into the ELR. A member that
 // is up after all is elected again with its next heartbeat.
-func (r Rules) dropSilentISR(v *revision) {
+func (r Rules) dropSilentISR(v *partitionUpdate) {
 	if r.Silent == nil || !v.elr || len(v.ISR) == len(v.from.ISR) || !v.allReportLogs() {
 		return
 	}

@@ -13,20 +13,20 @@ import (
 )
 
 // leadership is a partition's leader and the replicas that could become leader.
-type standing struct {
-	Leader   model.NodeID
-	ISR, ELR []model.NodeID
-	Last     []model.NodeID
-	Recovery int8
+type leadership struct {
+	Leader       model.NodeID
+	ISR, ELR     []model.NodeID
+	LastKnownELR []model.NodeID
+	Recovery     int8
 }
 
 func ids(list ...model.NodeID) []model.NodeID { return list }
 
 // threeReplicas returns a cluster with one partition on three brokers and min.insync.replicas=2.
-func threeCopies(t *testing.T, configs ...string) *lives {
+func threeReplicas(t *testing.T, configs ...string) *sessionCluster {
 	t.Helper()
-	l := newLives(t, 1, 2, 3)
-	spec := on(2, 3, 1)
+	l := newSessionCluster(t, 1, 2, 3)
+	spec := topicOn(2, 3, 1)
 	spec.Configs = []config.Override{{Name: minISR, Value: new("2")}}
 	for i := 0; i < len(configs); i += 2 {
 		spec.Configs = append(spec.Configs, config.Override{Name: configs[i], Value: &configs[i+1]})
@@ -37,38 +37,38 @@ func threeCopies(t *testing.T, configs ...string) *lives {
 	return l
 }
 
-func (l *lives) stand(what string, want standing) {
+func (l *sessionCluster) expectLeadership(what string, want leadership) {
 	l.t.Helper()
 	p := l.partition()
-	if d := cmp.Diff(want, standing{p.Leader, p.ISR, p.ELR, p.LastKnownELR, p.Recovery}); d != "" {
+	if d := cmp.Diff(want, leadership{p.Leader, p.ISR, p.ELR, p.LastKnownELR, p.Recovery}); d != "" {
 		l.t.Errorf("%s: %s", what, d)
 	}
 }
 
-func (l *lives) fence(id model.NodeID) {
+func (l *sessionCluster) fence(id model.NodeID) {
 	l.t.Helper()
-	b := *l.track.Image().Broker(id)
+	b := *l.tracker.Image().Broker(id)
 	b.Fenced = true
-	l.apply(l.cluster.rules.amend(l.track.Image(), &b))
+	l.apply(l.testCluster.rules.changeBrokers(l.tracker.Image(), &b))
 }
 
 // restart registers a new incarnation of a broker. If clean is set, the last one shut down cleanly.
-func (l *lives) restart(id byte, clean bool, change ...func(*wire.BrokerRegistrationRequest)) {
+func (l *sessionCluster) restart(id byte, clean bool, change ...func(*wire.BrokerRegistrationRequest)) {
 	l.t.Helper()
-	old, q := l.track.Image().Broker(model.NodeID(id)), broker(id)
+	old, q := l.tracker.Image().Broker(model.NodeID(id)), registrationRequest(id)
 	if q.IncarnationID = (model.UUID{id, byte(old.Epoch)}); clean {
 		q.PreviousBrokerEpoch = old.Epoch
 	}
 	for _, c := range change {
 		c(q)
 	}
-	if a := l.register(q, nobody); a.ErrorCode != 0 {
+	if a := l.register(q, noSession); a.ErrorCode != 0 {
 		l.t.Fatal(wire.ErrorCode(a.ErrorCode))
 	}
 }
 
 // setISR sends the leader's AlterPartition request for an ISR.
-func (l *lives) join(isr ...model.NodeID) {
+func (l *sessionCluster) setISR(isr ...model.NodeID) {
 	l.t.Helper()
 	p := l.partition()
 	if a := l.alter(p.Leader, p, isr...); a.ErrorCode != 0 {
@@ -76,115 +76,115 @@ func (l *lives) join(isr ...model.NodeID) {
 	}
 }
 
-func (l *lives) alter(leader model.NodeID, p *metadata.Partition, isr ...model.NodeID) wire.AlterPartitionResponsePartitionData {
+func (l *sessionCluster) alter(leader model.NodeID, p *metadata.Partition, isr ...model.NodeID) wire.AlterPartitionResponsePartitionData {
 	l.t.Helper()
-	image := l.track.Image()
+	image := l.tracker.Image()
 	q := wire.NewAlterPartitionRequest()
 	q.BrokerID, q.BrokerEpoch = int32(leader), image.Broker(leader).Epoch
-	wish := wire.AlterPartitionRequestPartitionData{LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: p.PartitionEpoch}
+	isrChange := wire.AlterPartitionRequestPartitionData{LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: p.PartitionEpoch}
 	for _, n := range isr {
-		wish.NewIsrWithEpochs = append(wish.NewIsrWithEpochs, wire.AlterPartitionRequestBrokerState{BrokerID: int32(n), BrokerEpoch: image.Broker(n).Epoch})
+		isrChange.NewIsrWithEpochs = append(isrChange.NewIsrWithEpochs, wire.AlterPartitionRequestBrokerState{BrokerID: int32(n), BrokerEpoch: image.Broker(n).Epoch})
 	}
-	q.Topics = []wire.AlterPartitionRequestTopicData{{TopicID: image.Topic("t").ID, Partitions: []wire.AlterPartitionRequestPartitionData{wish}}}
-	records, answer := l.cluster.rules.AlterPartition(image, q)
+	q.Topics = []wire.AlterPartitionRequestTopicData{{TopicID: image.Topic("t").ID, Partitions: []wire.AlterPartitionRequestPartitionData{isrChange}}}
+	records, resp := l.testCluster.rules.AlterPartition(image, q)
 	l.apply(records)
-	return answer.Topics[0].Partitions[0]
+	return resp.Topics[0].Partitions[0]
 }
 
 // Nothing is committed below min.insync.replicas, so a replica that leaves the ISR then stays eligible (KIP-966),
 // unless it may have lost records.
 func TestEligibleLeaders(t *testing.T) {
-	l := threeCopies(t)
-	l.stand("new", standing{Leader: 2, ISR: ids(2, 3, 1)})
+	l := threeReplicas(t)
+	l.expectLeadership("new", leadership{Leader: 2, ISR: ids(2, 3, 1)})
 	l.fence(2)
-	l.stand("one broker is down", standing{Leader: 3, ISR: ids(3, 1)})
+	l.expectLeadership("one broker is down", leadership{Leader: 3, ISR: ids(3, 1)})
 	l.fence(3)
-	l.stand("two brokers are down", standing{Leader: 1, ISR: ids(1), ELR: ids(3)})
+	l.expectLeadership("two brokers are down", leadership{Leader: 1, ISR: ids(1), ELR: ids(3)})
 	l.fence(1)
-	l.stand("all brokers are down", standing{Leader: -1, ELR: ids(3, 1), Last: ids(1)})
-	l.beat(2)
-	l.stand("a replica that lacks records is back", standing{Leader: -1, ELR: ids(3, 1), Last: ids(1)})
+	l.expectLeadership("all brokers are down", leadership{Leader: -1, ELR: ids(3, 1), LastKnownELR: ids(1)})
+	l.heartbeat(2)
+	l.expectLeadership("a replica that lacks records is back", leadership{Leader: -1, ELR: ids(3, 1), LastKnownELR: ids(1)})
 	l.restart(3, false)
-	l.stand("3 may have lost records", standing{Leader: -1, ELR: ids(1), Last: ids(1)})
-	l.beat(3)
+	l.expectLeadership("3 may have lost records", leadership{Leader: -1, ELR: ids(1), LastKnownELR: ids(1)})
+	l.heartbeat(3)
 	l.restart(1, true)
-	l.stand("1 lost nothing but is still fenced", standing{Leader: -1, ELR: ids(1), Last: ids(1)})
-	l.beat(1)
-	l.stand("1 is back", standing{Leader: 1, ISR: ids(1)})
-	l.join(1, 3)
-	l.join(1, 3, 2)
-	l.stand("healed", standing{Leader: 1, ISR: ids(1, 3, 2)})
+	l.expectLeadership("1 lost nothing but is still fenced", leadership{Leader: -1, ELR: ids(1), LastKnownELR: ids(1)})
+	l.heartbeat(1)
+	l.expectLeadership("1 is back", leadership{Leader: 1, ISR: ids(1)})
+	l.setISR(1, 3)
+	l.setISR(1, 3, 2)
+	l.expectLeadership("healed", leadership{Leader: 1, ISR: ids(1, 3, 2)})
 }
 
 // The partition state matches that of a three-node Kafka 4.4.0 cluster when a broker is killed, returns and shuts
 // down cleanly. One partition has min.insync.replicas=3, and the other has its only replica on that broker.
-func TestAsKafka(t *testing.T) {
-	three := func(l *lives) { l.cluster.alter(configChange(topicNamed("t"), "min.insync.replicas=3")) }
-	f := func(copies []model.NodeID, prepare func(*lives), killed, registered, back, stopped standing) {
+func TestBrokerFailureMatchesKafka(t *testing.T) {
+	three := func(l *sessionCluster) { l.testCluster.alter(configChange(topicNamed("t"), "min.insync.replicas=3")) }
+	f := func(replicationFactor []model.NodeID, prepare func(*sessionCluster), killed, registered, back, stopped leadership) {
 		t.Helper()
-		l := newLives(t, 1, 2, 3)
-		l.create(on(copies...))
+		l := newSessionCluster(t, 1, 2, 3)
+		l.create(topicOn(replicationFactor...))
 		prepare(l)
 		l.fence(2)
-		l.stand("killed", killed)
+		l.expectLeadership("killed", killed)
 		l.restart(2, false)
-		l.stand("registered", registered)
-		l.beat(2)
+		l.expectLeadership("registered", registered)
+		l.heartbeat(2)
 		if l.partition().Leader != 2 {
-			l.join(1, 2, 3)
+			l.setISR(1, 2, 3)
 		}
-		l.stand("back", back)
-		l.beat(2, wantShutDown)
-		l.stand("stopped", stopped)
+		l.expectLeadership("back", back)
+		l.heartbeat(2, wantShutDown)
+		l.expectLeadership("stopped", stopped)
 	}
 	f(ids(2, 3, 1), three,
-		standing{Leader: 3, ISR: ids(3, 1), ELR: ids(2)},
-		standing{Leader: 3, ISR: ids(3, 1)},
-		standing{Leader: 3, ISR: ids(1, 2, 3)},
-		standing{Leader: 3, ISR: ids(1, 3), ELR: ids(2)})
-	f(ids(2), func(*lives) {},
-		standing{Leader: -1, ELR: ids(2), Last: ids(2)},
-		standing{Leader: -1, Last: ids(2)},
-		standing{Leader: 2, ISR: ids(2), Recovery: recovering},
-		standing{Leader: -1, ELR: ids(2), Last: ids(2), Recovery: recovering})
+		leadership{Leader: 3, ISR: ids(3, 1), ELR: ids(2)},
+		leadership{Leader: 3, ISR: ids(3, 1)},
+		leadership{Leader: 3, ISR: ids(1, 2, 3)},
+		leadership{Leader: 3, ISR: ids(1, 3), ELR: ids(2)})
+	f(ids(2), func(*sessionCluster) {},
+		leadership{Leader: -1, ELR: ids(2), LastKnownELR: ids(2)},
+		leadership{Leader: -1, LastKnownELR: ids(2)},
+		leadership{Leader: 2, ISR: ids(2), Recovery: recovering},
+		leadership{Leader: -1, ELR: ids(2), LastKnownELR: ids(2), Recovery: recovering})
 }
 
 // If no replica with all committed records is left, the last known leader is elected. Another replica is elected
 // only if the topic allows unclean elections. Both are marked as recovering.
 func TestUncleanElection(t *testing.T) {
-	l := threeCopies(t, "unclean.leader.election.enable", "true")
+	l := threeReplicas(t, "unclean.leader.election.enable", "true")
 	l.fence(2)
 	l.fence(3)
 	l.fence(1)
-	l.beat(2)
-	l.stand("allowed", standing{Leader: 2, ISR: ids(2), Recovery: recovering})
+	l.heartbeat(2)
+	l.expectLeadership("allowed", leadership{Leader: 2, ISR: ids(2), Recovery: recovering})
 
-	l = threeCopies(t)
+	l = threeReplicas(t)
 	for _, id := range []byte{2, 3, 1} {
 		l.fence(model.NodeID(id))
 		l.restart(id, false)
 	}
-	l.stand("all replicas have lost records", standing{Leader: -1, Last: ids(1)})
-	l.beat(2)
-	l.stand("not allowed", standing{Leader: -1, Last: ids(1)})
-	l.beat(1)
-	l.stand("the last known leader", standing{Leader: 1, ISR: ids(1), Recovery: recovering})
+	l.expectLeadership("all replicas have lost records", leadership{Leader: -1, LastKnownELR: ids(1)})
+	l.heartbeat(2)
+	l.expectLeadership("not allowed", leadership{Leader: -1, LastKnownELR: ids(1)})
+	l.heartbeat(1)
+	l.expectLeadership("the last known leader", leadership{Leader: 1, ISR: ids(1), Recovery: recovering})
 }
 
 // A broker that syncs before it acknowledges loses nothing in a crash. A broker whose disk was replaced loses
 // everything, however it stopped.
-func TestCrash(t *testing.T) {
+func TestELRAfterBrokerRestart(t *testing.T) {
 	synced := func(q *wire.BrokerRegistrationRequest) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: SyncedVersion, MaxSupportedVersion: 1})
 	}
 	f := func(what string, clean bool, before, after func(*wire.BrokerRegistrationRequest), elr []model.NodeID, configs ...string) {
 		t.Helper()
-		l := threeCopies(t, configs...)
+		l := threeReplicas(t, configs...)
 		l.fence(2)
 		l.restart(3, true, before)
-		l.stand(what, standing{Leader: 1, ISR: ids(1), ELR: ids(3)})
+		l.expectLeadership(what, leadership{Leader: 1, ISR: ids(1), ELR: ids(3)})
 		l.restart(3, clean, after)
-		l.stand(what, standing{Leader: 1, ISR: ids(1), ELR: elr})
+		l.expectLeadership(what, leadership{Leader: 1, ISR: ids(1), ELR: elr})
 	}
 	same := func(*wire.BrokerRegistrationRequest) {}
 	wiped := func(q *wire.BrokerRegistrationRequest) { q.LogDirs = []model.UUID{{33}} }
@@ -199,14 +199,14 @@ func TestCrash(t *testing.T) {
 
 	stopped := func(what string, clean bool, elr []model.NodeID, more ...model.UUID) {
 		t.Helper()
-		l := threeCopies(t)
+		l := threeReplicas(t)
 		l.restart(3, true, synced)
-		l.beat(3)
-		l.join(2, 3, 1)
+		l.heartbeat(3)
+		l.setISR(2, 3, 1)
 		l.fence(2)
-		l.beat(3, wantShutDown)
+		l.heartbeat(3, wantShutDown)
 		l.restart(3, clean, synced, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = append(q.LogDirs, more...) })
-		l.stand(what, standing{Leader: 1, ISR: ids(1), ELR: elr})
+		l.expectLeadership(what, leadership{Leader: 1, ISR: ids(1), ELR: elr})
 	}
 	stopped("controlled shutdown completed", true, ids(3))
 	stopped("controlled shutdown, then restored from a live backup", false, nil)
@@ -216,56 +216,56 @@ func TestCrash(t *testing.T) {
 func TestAlterPartition(t *testing.T) {
 	f := func(what string, want wire.ErrorCode, change func(*wire.AlterPartitionRequest, *wire.AlterPartitionRequestPartitionData)) {
 		t.Helper()
-		l := threeCopies(t)
+		l := threeReplicas(t)
 		l.fence(3)
-		p, image := l.partition(), l.track.Image()
+		p, image := l.partition(), l.tracker.Image()
 		member := func(n model.NodeID) wire.AlterPartitionRequestBrokerState {
 			return wire.AlterPartitionRequestBrokerState{BrokerID: int32(n), BrokerEpoch: image.Broker(n).Epoch}
 		}
 		q := wire.NewAlterPartitionRequest()
 		q.BrokerID, q.BrokerEpoch = 2, image.Broker(2).Epoch
-		wish := wire.AlterPartitionRequestPartitionData{
+		isrChange := wire.AlterPartitionRequestPartitionData{
 			LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: p.PartitionEpoch, NewIsrWithEpochs: []wire.AlterPartitionRequestBrokerState{member(2)},
 		}
-		q.Topics = []wire.AlterPartitionRequestTopicData{{TopicID: image.Topic("t").ID, Partitions: []wire.AlterPartitionRequestPartitionData{wish}}}
+		q.Topics = []wire.AlterPartitionRequestTopicData{{TopicID: image.Topic("t").ID, Partitions: []wire.AlterPartitionRequestPartitionData{isrChange}}}
 		change(q, &q.Topics[0].Partitions[0])
-		records, answer := l.cluster.rules.AlterPartition(image, q)
-		got := wire.ErrorCode(answer.ErrorCode)
+		records, resp := l.testCluster.rules.AlterPartition(image, q)
+		got := wire.ErrorCode(resp.ErrorCode)
 		if got == wire.None {
-			got = wire.ErrorCode(answer.Topics[0].Partitions[len(answer.Topics[0].Partitions)-1].ErrorCode)
+			got = wire.ErrorCode(resp.Topics[0].Partitions[len(resp.Topics[0].Partitions)-1].ErrorCode)
 		}
 		if got != want || (want == wire.None) != (len(records) > 0) && len(q.Topics[0].Partitions) == 1 {
 			t.Errorf("%s: %v, want %v; %d records", what, got, want, len(records))
 		}
 	}
 	type (
-		request = wire.AlterPartitionRequest
-		wish    = wire.AlterPartitionRequestPartitionData
-		member  = wire.AlterPartitionRequestBrokerState
+		request   = wire.AlterPartitionRequest
+		isrChange = wire.AlterPartitionRequestPartitionData
+		member    = wire.AlterPartitionRequestBrokerState
 	)
-	f("alone", wire.None, func(*request, *wish) {})
-	f("request version 2", wire.None, func(_ *request, w *wish) { w.NewIsr, w.NewIsrWithEpochs = []int32{2}, nil })
-	f("an old incarnation", wire.StaleBrokerEpoch, func(q *request, _ *wish) { q.BrokerEpoch-- })
-	f("no such broker", wire.StaleBrokerEpoch, func(q *request, _ *wish) { q.BrokerID = 9 })
-	f("no such topic", wire.UnknownTopicID, func(q *request, _ *wish) { q.Topics[0].TopicID = model.UUID{9} })
-	f("no such partition", wire.UnknownTopicOrPartition, func(_ *request, w *wish) { w.PartitionIndex = 1 })
-	f("stale leader epoch", wire.FencedLeaderEpoch, func(_ *request, w *wish) { w.LeaderEpoch-- })
-	f("newer leader epoch", wire.NotController, func(_ *request, w *wish) { w.LeaderEpoch++ })
-	f("newer partition epoch", wire.NotController, func(_ *request, w *wish) { w.PartitionEpoch++ })
-	f("stale partition epoch", wire.InvalidUpdateVersion, func(_ *request, w *wish) { w.PartitionEpoch-- })
-	f("ISR without the leader", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = []member{{BrokerID: 1, BrokerEpoch: -1}} })
-	f("nobody", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = nil })
-	f("duplicate ISR member", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, w.NewIsrWithEpochs...) })
-	f("member is not a replica", wire.InvalidRequest, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 9}) })
-	f("fenced", wire.IneligibleReplica, func(_ *request, w *wish) {
+	f("alone", wire.None, func(*request, *isrChange) {})
+	f("request version 2", wire.None, func(_ *request, w *isrChange) { w.NewIsr, w.NewIsrWithEpochs = []int32{2}, nil })
+	f("an old incarnation", wire.StaleBrokerEpoch, func(q *request, _ *isrChange) { q.BrokerEpoch-- })
+	f("no such broker", wire.StaleBrokerEpoch, func(q *request, _ *isrChange) { q.BrokerID = 9 })
+	f("no such topic", wire.UnknownTopicID, func(q *request, _ *isrChange) { q.Topics[0].TopicID = model.UUID{9} })
+	f("no such partition", wire.UnknownTopicOrPartition, func(_ *request, w *isrChange) { w.PartitionIndex = 1 })
+	f("stale leader epoch", wire.FencedLeaderEpoch, func(_ *request, w *isrChange) { w.LeaderEpoch-- })
+	f("newer leader epoch", wire.NotController, func(_ *request, w *isrChange) { w.LeaderEpoch++ })
+	f("newer partition epoch", wire.NotController, func(_ *request, w *isrChange) { w.PartitionEpoch++ })
+	f("stale partition epoch", wire.InvalidUpdateVersion, func(_ *request, w *isrChange) { w.PartitionEpoch-- })
+	f("ISR without the leader", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = []member{{BrokerID: 1, BrokerEpoch: -1}} })
+	f("nobody", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = nil })
+	f("duplicate ISR member", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, w.NewIsrWithEpochs...) })
+	f("member is not a replica", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 9}) })
+	f("fenced", wire.IneligibleReplica, func(_ *request, w *isrChange) {
 		w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 3, BrokerEpoch: -1})
 	})
-	f("restarted meanwhile", wire.IneligibleReplica, func(_ *request, w *wish) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 1}) })
-	f("recovering without an unclean election", wire.InvalidRequest, func(_ *request, w *wish) { w.LeaderRecoveryState = recovering })
-	f("unknown recovery state", wire.InvalidRequest, func(_ *request, w *wish) { w.LeaderRecoveryState = 2 })
-	f("one partition twice", wire.InvalidRequest, func(q *request, w *wish) { q.Topics[0].Partitions = append(q.Topics[0].Partitions, *w) })
-	first := threeCopies(t).track.Image().Broker(1).Epoch // It is the same in every case.
-	f("not the leader", wire.InvalidRequest, func(q *request, _ *wish) { q.BrokerID, q.BrokerEpoch = 1, first })
+	f("restarted meanwhile", wire.IneligibleReplica, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 1}) })
+	f("recovering without an unclean election", wire.InvalidRequest, func(_ *request, w *isrChange) { w.LeaderRecoveryState = recovering })
+	f("unknown recovery state", wire.InvalidRequest, func(_ *request, w *isrChange) { w.LeaderRecoveryState = 2 })
+	f("one partition twice", wire.InvalidRequest, func(q *request, w *isrChange) { q.Topics[0].Partitions = append(q.Topics[0].Partitions, *w) })
+	first := threeReplicas(t).tracker.Image().Broker(1).Epoch // It is the same in every case.
+	f("not the leader", wire.InvalidRequest, func(q *request, _ *isrChange) { q.BrokerID, q.BrokerEpoch = 1, first })
 }
 
 // BenchmarkFence measures fencing a broker that leads a third of 10,000 partitions, which are unavailable meanwhile.
@@ -274,11 +274,11 @@ func BenchmarkFence(b *testing.B) {
 	for i := range 100 {
 		c.create(TopicSpec{Name: fmt.Sprint("t", i), Partitions: 100, Replication: 3})
 	}
-	image := c.track.Image()
+	image := c.tracker.Image()
 	next := *image.Broker(2)
 	next.Fenced = true
 	for b.Loop() {
-		if n := len(c.rules.amend(image, &next)); n != 10_001 {
+		if n := len(c.rules.changeBrokers(image, &next)); n != 10_001 {
 			b.Fatal(n)
 		}
 	}
@@ -286,15 +286,15 @@ func BenchmarkFence(b *testing.B) {
 
 // A client may keep fetching from a dead follower, so with follower fetching the leader epoch is bumped to send it
 // back to the leader. Without follower fetching, the epoch stays.
-func TestReadersOfTheDead(t *testing.T) {
+func TestFollowerFailureBumpsEpochWithFollowerFetching(t *testing.T) {
 	f := func(more model.Epoch, configs ...string) {
 		t.Helper()
-		l := threeCopies(t, configs...)
-		was := l.partition().LeaderEpoch
+		l := threeReplicas(t, configs...)
+		before := l.partition().LeaderEpoch
 		l.fence(1)
 		p := l.partition()
-		if p.Leader != 2 || p.LeaderEpoch != was+more {
-			t.Errorf("%v: node %d leads in epoch %d, after %d", configs, p.Leader, p.LeaderEpoch, was)
+		if p.Leader != 2 || p.LeaderEpoch != before+more {
+			t.Errorf("%v: node %d leads in epoch %d, after %d", configs, p.Leader, p.LeaderEpoch, before)
 		}
 	}
 	f(0)
@@ -304,17 +304,17 @@ func TestReadersOfTheDead(t *testing.T) {
 
 // Disabling chain replication bumps the leader epoch, so that consumers return from the tail to the leader. They
 // would not notice a later failure of the tail.
-func TestReadersAfterChain(t *testing.T) {
-	l := threeCopies(t, "replication.mode", "chain")
+func TestDisablingChainModeBumpsEpoch(t *testing.T) {
+	l := threeReplicas(t, "replication.mode", "chain")
 	all := metadata.Resource{Type: metadata.ResourceBroker}
 	f := func(more model.Epoch, of metadata.Resource, keys ...string) {
 		t.Helper()
-		was := l.partition()
-		if err := l.cluster.alter(configChange(of, keys...))[0]; err != nil {
+		before := l.partition()
+		if err := l.testCluster.alter(configChange(of, keys...))[0]; err != nil {
 			t.Fatal(err)
 		}
-		if p := l.partition(); p.Leader != was.Leader || p.LeaderEpoch != was.LeaderEpoch+more || len(p.ISR) != 3 {
-			t.Errorf("%v: node %d leads in epoch %d, after %d, with ISR %v", keys, p.Leader, p.LeaderEpoch, was.LeaderEpoch, p.ISR)
+		if p := l.partition(); p.Leader != before.Leader || p.LeaderEpoch != before.LeaderEpoch+more || len(p.ISR) != 3 {
+			t.Errorf("%v: node %d leads in epoch %d, after %d, with ISR %v", keys, p.Leader, p.LeaderEpoch, before.LeaderEpoch, p.ISR)
 		}
 	}
 	f(0, topicNamed("t"), "retention.ms=5")

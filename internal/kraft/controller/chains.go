@@ -10,9 +10,9 @@ import (
 // replicationMode is the topic setting that selects how replicas receive records.
 const replicationMode = "replication.mode"
 
-// chained assigns new partitions to the nodes of the chain that matches the topic name, or returns nil if none
+// chainAssignment assigns new partitions to the nodes of the chain that matches the topic name, or returns nil if none
 // matches. The chain overrides a requested replication factor.
-func (r Rules) chained(image *metadata.Image, topic string, partitions int) ([][]model.NodeID, error) {
+func (r Rules) chainAssignment(image *metadata.Image, topic string, partitions int) ([][]model.NodeID, error) {
 	chain := r.effective(image).Cluster.ChainOf(topic)
 	if chain == nil {
 		return nil, nil
@@ -24,7 +24,7 @@ func (r Rules) chained(image *metadata.Image, topic string, partitions int) ([][
 		}
 	}
 	if !anyLive(image, nodes) {
-		return nil, refuse(ErrInvalidReplication, "The topic belongs to the chain %s, none of whose nodes is up.", chain.Name)
+		return nil, reject(ErrInvalidReplication, "The topic belongs to the chain %s, none of whose nodes is up.", chain.Name)
 	}
 	out := make([][]model.NodeID, partitions)
 	for i := range out {
@@ -33,10 +33,10 @@ func (r Rules) chained(image *metadata.Image, topic string, partitions int) ([][
 	return out, nil
 }
 
-// inChain sets replication.mode=chain on a new topic that belongs to a chain, unless the request sets the mode or
+// withChainMode sets replication.mode=chain on a new topic that belongs to a chain, unless the request sets the mode or
 // an assignment.
-func (r Rules) inChain(image *metadata.Image, s *TopicSpec, configs map[string]string) map[string]string {
-	if _, said := configs[replicationMode]; said || len(s.Assignment) > 0 || r.effective(image).Cluster.ChainOf(s.Name) == nil {
+func (r Rules) withChainMode(image *metadata.Image, s *TopicSpec, configs map[string]string) map[string]string {
+	if _, isSet := configs[replicationMode]; isSet || len(s.Assignment) > 0 || r.effective(image).Cluster.ChainOf(s.Name) == nil {
 		return configs
 	}
 	chained := maps.Clone(configs)

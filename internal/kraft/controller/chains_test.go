@@ -12,17 +12,17 @@ import (
 // A topic whose name is in a chain's range is assigned to the chain's nodes, with the head as leader, and so are
 // partitions added later. Other topics and internal topics are placed as usual.
 func TestChainsSetting(t *testing.T) {
-	l := newLives(t, 1, 2, 3, 4, 5)
-	l.set("cluster.chains", "letters:3-1-5:a:m,gone:8-9:x:")
+	l := newSessionCluster(t, 1, 2, 3, 4, 5)
+	l.setClusterConfig("cluster.chains", "letters:3-1-5:a:m,gone:8-9:x:")
 	check := func(name string, chained bool) {
 		t.Helper()
-		topic := l.track.Image().Topic(name)
+		topic := l.tracker.Image().Topic(name)
 		for _, p := range topic.Partitions {
 			if in := slices.Equal(p.Replicas, []model.NodeID{3, 1, 5}); in != chained || chained && p.Leader != 3 {
 				t.Errorf("%s: replicas %v, leader %d", name, p.Replicas, p.Leader)
 			}
 		}
-		mode := l.track.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})[replicationMode]
+		mode := l.tracker.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})[replicationMode]
 		if (mode == "chain") != chained {
 			t.Errorf("%s: replication.mode is %q", name, mode)
 		}
@@ -31,17 +31,17 @@ func TestChainsSetting(t *testing.T) {
 	l.create(TopicSpec{Name: "m", Partitions: 4, Replication: 3})
 	check("hello", true)
 	check("m", false)
-	more, errs, err := l.cluster.rules.CreatePartitions(l.track.Image(), []MorePartitions{{Topic: "hello", Count: 6}})
+	more, errs, err := l.testCluster.rules.CreatePartitions(l.tracker.Image(), []PartitionIncrease{{Topic: "hello", Count: 6}})
 	if err := errors.Join(append(errs, err)...); err != nil {
 		t.Fatal(err)
 	}
 	l.apply(more)
 	check("hello", true)
-	if _, err := l.cluster.rules.StateTopic(l.track.Image(), OffsetsTopic); err != nil {
+	if _, err := l.testCluster.rules.StateTopic(l.tracker.Image(), OffsetsTopic); err != nil {
 		t.Error(err)
 	}
-	_, made, err := l.cluster.rules.CreateTopics(l.track.Image(), []TopicSpec{{Name: "xylophone", Partitions: 1, Replication: 1}})
-	if err != nil || !errors.Is(made[0].Err, ErrInvalidReplication) {
-		t.Errorf("a chain whose nodes are gone: %v, %v", err, made[0].Err)
+	_, produced, err := l.testCluster.rules.CreateTopics(l.tracker.Image(), []TopicSpec{{Name: "xylophone", Partitions: 1, Replication: 1}})
+	if err != nil || !errors.Is(produced[0].Err, ErrInvalidReplication) {
+		t.Errorf("a chain whose nodes are gone: %v, %v", err, produced[0].Err)
 	}
 }

@@ -23,27 +23,27 @@ func (r Rules) ControllerRegistration(image *metadata.Image, q *wire.ControllerR
 		m.Features = append(m.Features, wire.RegisterControllerRecordControllerFeature(f))
 		features = append(features, metadata.Feature{Name: f.Name, Min: f.MinSupportedVersion, Max: f.MaxSupportedVersion})
 	}
-	records, answer := []metadata.Record{{Message: m}}, wire.NewControllerRegistrationResponse()
+	records, resp := []metadata.Record{{Message: m}}, wire.NewControllerRegistrationResponse()
 	if !slices.ContainsFunc(features, func(f metadata.Feature) bool { return f.Name == metadata.ControllerVersion }) {
-		return records, answer
+		return records, resp
 	}
-	switch was := image.Broker(model.NodeID(q.ControllerID)); {
-	case !servesAll(image, features):
-		answer.ErrorCode = int16(wire.UnsupportedVersion)
-		return nil, answer
-	case was != nil && Copies(image, was.ID) > 0:
-		answer.ErrorCode = int16(wire.InvalidRegistration)
-		return nil, answer
-	case was != nil:
-		gone := wire.NewUnregisterBrokerRecord()
-		gone.BrokerID, gone.BrokerEpoch = q.ControllerID, was.Epoch
-		records = append(records, metadata.Record{Message: gone})
+	switch before := image.Broker(model.NodeID(q.ControllerID)); {
+	case !supportsAllFeatures(image, features):
+		resp.ErrorCode = int16(wire.UnsupportedVersion)
+		return nil, resp
+	case before != nil && ReplicaCount(image, before.ID) > 0:
+		resp.ErrorCode = int16(wire.InvalidRegistration)
+		return nil, resp
+	case before != nil:
+		removed := wire.NewUnregisterBrokerRecord()
+		removed.BrokerID, removed.BrokerEpoch = q.ControllerID, before.Epoch
+		records = append(records, metadata.Record{Message: removed})
 	}
-	return records, answer
+	return records, resp
 }
 
-// servesAll reports whether features covers all of the cluster's finalised feature levels.
-func servesAll(image *metadata.Image, features []metadata.Feature) bool {
+// supportsAllFeatures reports whether features covers all of the cluster's finalised feature levels.
+func supportsAllFeatures(image *metadata.Image, features []metadata.Feature) bool {
 	for name, level := range image.Features() {
 		if !slices.ContainsFunc(features, func(f metadata.Feature) bool { return f.Name == name && f.Min <= level && level <= f.Max }) {
 			return false
@@ -52,8 +52,8 @@ func servesAll(image *metadata.Image, features []metadata.Feature) bool {
 	return true
 }
 
-// Copies returns the number of replicas assigned to a node, including adding replicas.
-func Copies(image *metadata.Image, id model.NodeID) (n int) {
+// ReplicaCount returns the number of replicas assigned to a node, including adding replicas.
+func ReplicaCount(image *metadata.Image, id model.NodeID) (n int) {
 	image.Topics("", func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
 			if slices.Contains(p.Replicas, id) {
@@ -72,9 +72,9 @@ func (r Rules) UnregisterController(image *metadata.Image, id model.NodeID) ([]m
 	}
 	switch {
 	case id == model.NodeID(r.Config.NodeID):
-		return nil, refuse(ErrInvalidRequest, "Controller cannot unregister itself while it is active.")
+		return nil, reject(ErrInvalidRequest, "Controller cannot unregister itself while it is active.")
 	case image.Controller(id) == nil:
-		return nil, refuse(wire.ControllerIDNotRegistered, "Controller ID %d is not currently registered.", id)
+		return nil, reject(wire.ControllerIDNotRegistered, "Controller ID %d is not currently registered.", id)
 	}
 	return []metadata.Record{unregisteredController(id)}, nil
 }
@@ -85,22 +85,22 @@ func unregisteredController(id model.NodeID) metadata.Record {
 	return metadata.Record{Message: m}
 }
 
-// LetInSilent unfences a cluster's only broker if it sends no heartbeats because it believes it is alone: see
-// [CountsBrokersOnly]. No other broker could lead in its place.
-func (r Rules) LetInSilent(image *metadata.Image) []metadata.Record {
+// UnfenceLegacySoleBroker unfences a cluster's only broker if it sends no heartbeats because it believes it is alone: see
+// [PredatesDedicatedControllers]. No other broker could lead in its place.
+func (r Rules) UnfenceLegacySoleBroker(image *metadata.Image) []metadata.Record {
 	all := image.Brokers()
-	if len(all) != 1 || !CountsBrokersOnly(all[0]) {
+	if len(all) != 1 || !PredatesDedicatedControllers(all[0]) {
 		return nil
 	}
 	next := *all[0]
 	next.Fenced = false
-	return r.amend(image, &next)
+	return r.changeBrokers(image, &next)
 }
 
-// CountsBrokersOnly reports whether a broker runs a Barnabas release that is unaware of dedicated controllers. As
+// PredatesDedicatedControllers reports whether a broker runs a Barnabas release that is unaware of dedicated controllers. As
 // the only broker it sends no heartbeats. As the active controller it would secure the cluster without giving
 // dedicated controllers the key.
-func CountsBrokersOnly(b *metadata.Broker) bool {
+func PredatesDedicatedControllers(b *metadata.Broker) bool {
 	return b != nil && !b.Supports(metadata.ControllerVersion) &&
 		slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
 }

@@ -9,19 +9,19 @@ import (
 )
 
 // registerController registers a controller with the features of new clusters, and more.
-func (c *cluster) registerController(id byte, more ...string) wire.ErrorCode {
+func (c *testCluster) registerController(id byte, more ...string) wire.ErrorCode {
 	c.t.Helper()
 	q := wire.NewControllerRegistrationRequest()
 	q.ControllerID, q.IncarnationID = int32(id), model.UUID{id}
-	for _, f := range broker(id).Features {
+	for _, f := range registrationRequest(id).Features {
 		q.Features = append(q.Features, wire.ControllerRegistrationRequestFeature(f))
 	}
 	for _, name := range more {
 		q.Features = append(q.Features, wire.ControllerRegistrationRequestFeature{Name: name, MaxSupportedVersion: 1})
 	}
-	records, answer := c.rules.ControllerRegistration(c.track.Image(), q)
+	records, resp := c.rules.ControllerRegistration(c.tracker.Image(), q)
 	c.apply(records)
-	return wire.ErrorCode(answer.ErrorCode)
+	return wire.ErrorCode(resp.ErrorCode)
 }
 
 // A dedicated Barnabas controller is unregistered as a broker, unless that would lose replicas. A Kafka controller
@@ -29,7 +29,7 @@ func (c *cluster) registerController(id byte, more ...string) wire.ErrorCode {
 func TestControllerRegistration(t *testing.T) {
 	c := newCluster(t)
 	for id := range byte(3) {
-		c.register(broker(2+id), nobody)
+		c.register(registrationRequest(2+id), noSession)
 	}
 	id := model.TopicID{7}
 	p := wire.NewPartitionRecord()
@@ -38,7 +38,7 @@ func TestControllerRegistration(t *testing.T) {
 	f := func(id byte, want wire.ErrorCode, isBroker bool, features ...string) {
 		t.Helper()
 		got, n := c.registerController(id, features...), model.NodeID(id)
-		image, err := metadata.FromSnapshot(c.track.Image().End(), c.track.Image().Snapshot())
+		image, err := metadata.FromSnapshot(c.tracker.Image().End(), c.tracker.Image().Snapshot())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,22 +55,22 @@ func TestControllerRegistration(t *testing.T) {
 
 // A broker is unfenced without a heartbeat only if it is the sole broker and its release predates dedicated
 // controllers.
-func TestLetInSilent(t *testing.T) {
+func TestUnfenceLegacySoleBroker(t *testing.T) {
 	f := func(want bool, brokers byte, features ...string) {
 		t.Helper()
 		c := newCluster(t)
-		for _, b := range c.track.Image().Brokers() {
+		for _, b := range c.tracker.Image().Brokers() {
 			c.apply([]metadata.Record{{Message: &wire.UnregisterBrokerRecord{BrokerID: int32(b.ID)}}})
 		}
 		for id := range brokers {
-			q := broker(2 + id)
+			q := registrationRequest(2 + id)
 			for _, name := range features {
 				q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: name, MaxSupportedVersion: 1})
 			}
-			c.register(q, nobody)
+			c.register(q, noSession)
 		}
-		c.apply(c.rules.LetInSilent(c.track.Image()))
-		if got := !c.track.Image().Broker(2).Fenced; got != want {
+		c.apply(c.rules.UnfenceLegacySoleBroker(c.tracker.Image()))
+		if got := !c.tracker.Image().Broker(2).Fenced; got != want {
 			t.Errorf("%d brokers with %q: unfenced is %t", brokers, features, got)
 		}
 	}

@@ -18,15 +18,15 @@ type DafkaTopic struct {
 // needed. It also completes work that an earlier incarnation left unfinished. It rejects topics of Kafka producers,
 // and producers beyond a total of limit Dafka partitions. Each topic changes atomically, and the errors are parallel
 // to topics.
-func (r Rules) DafkaProducers(image *metadata.Image, topics []DafkaTopic, most int) ([]metadata.Record, []error) {
-	space := most - dafkaPartitions(image)
+func (r Rules) DafkaProducers(image *metadata.Image, topics []DafkaTopic, limit int) ([]metadata.Record, []error) {
+	remaining := limit - dafkaPartitions(image)
 	var records []metadata.Record
 	errs := make([]error, len(topics))
 	for i := range topics {
-		made, more, err := r.dafkaTopic(image, &topics[i], space)
+		produced, more, err := r.dafkaTopic(image, &topics[i], remaining)
 		if errs[i] = err; err == nil {
-			space -= more
-			records = append(records, made...)
+			remaining -= more
+			records = append(records, produced...)
 		}
 	}
 	return records, errs
@@ -41,7 +41,7 @@ func dafkaPartitions(image *metadata.Image) (n int) {
 	return n
 }
 
-func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, space int) (records []metadata.Record, more int, err error) {
+func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, remaining int) (records []metadata.Record, more int, err error) {
 	resource := metadata.Resource{Type: metadata.ResourceTopic, Name: d.Name}
 	t, has := image.Topic(d.Name), config.ProducersOf(image.Config(resource))
 	if err := checkDafkaTopic(d.Name, t, has); err != nil {
@@ -58,10 +58,10 @@ func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, space int) (reco
 	}
 	value := strings.Join(all, ",")
 	switch more = len(all) - len(has); {
-	case more > space:
-		return nil, 0, refuse(ErrPolicy, "Dafka producers have reached the limit of dafka.max.partitions.")
+	case more > remaining:
+		return nil, 0, reject(ErrPolicy, "Dafka producers have reached the limit of dafka.max.partitions.")
 	case len(value) > maxValueLength:
-		return nil, 0, refuse(ErrPolicy, "The topic '%s' has reached the maximum number of Dafka producers.", d.Name)
+		return nil, 0, reject(ErrPolicy, "The topic '%s' has reached the maximum number of Dafka producers.", d.Name)
 	}
 	if records, err = r.dafkaPartitionsUpTo(image, t, d.Name, len(all)); err == nil && more > 0 {
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(resource, config.DafkaProducers, &value)})
@@ -73,10 +73,10 @@ func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, space int) (reco
 func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, name string, count int) ([]metadata.Record, error) {
 	switch {
 	case t == nil:
-		replication := min(r.copies(image), int16(max(1, len(r.open(image)))))
+		replication := min(r.defaultReplicationFactor(image), int16(max(1, len(r.unfencedBrokers(image)))))
 		return r.create(image, TopicSpec{Name: name, Partitions: int32(count), Replication: replication}, &TopicCreated{})
 	case len(t.Partitions) < count:
-		return r.morePartitions(image, MorePartitions{Topic: name, Count: int32(count)})
+		return r.addPartitions(image, PartitionIncrease{Topic: name, Count: int32(count)})
 	}
 	return nil, nil
 }
@@ -85,18 +85,18 @@ func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, nam
 func checkDafkaTopic(name string, t *metadata.Topic, producers []string) error {
 	switch {
 	case strings.HasPrefix(name, "__"):
-		return refuse(ErrInvalidName, "Topic '%s' may be internal, so Dafka producers cannot write to it.", name)
+		return reject(ErrInvalidName, "Topic '%s' may be internal, so Dafka producers cannot write to it.", name)
 	case t != nil && len(producers) == 0:
-		return refuse(ErrTopicExists, "Topic '%s' belongs to Kafka producers; if a consumer auto-created it, delete it.", name)
+		return reject(ErrTopicExists, "Topic '%s' belongs to Kafka producers; if a consumer auto-created it, delete it.", name)
 	}
 	return nil
 }
 
 // checkProducer rejects an address that cannot be stored in a comma-separated list.
 func checkProducer(address string) error {
-	odd := func(c rune) bool { return c <= ' ' || c > '~' || c == ',' || c == '"' || c == '\\' }
-	if address == "" || strings.ContainsFunc(address, odd) {
-		return refuse(ErrInvalidName, "The address %q of a Dafka producer cannot be stored.", address)
+	invalid := func(c rune) bool { return c <= ' ' || c > '~' || c == ',' || c == '"' || c == '\\' }
+	if address == "" || strings.ContainsFunc(address, invalid) {
+		return reject(ErrInvalidName, "The address %q of a Dafka producer cannot be stored.", address)
 	}
 	return nil
 }

@@ -14,23 +14,23 @@ import (
 )
 
 // addProducers registers Dafka producers for a topic.
-func (c *cluster) producers(most int, topic string, addresses ...string) error {
+func (c *testCluster) addProducers(limit int, topic string, addresses ...string) error {
 	c.t.Helper()
-	records, errs := c.rules.DafkaProducers(c.track.Image(), []DafkaTopic{{topic, addresses}}, most)
+	records, errs := c.rules.DafkaProducers(c.tracker.Image(), []DafkaTopic{{topic, addresses}}, limit)
 	c.apply(records)
 	return errs[0]
 }
 
-func (c *cluster) list(topic string) string {
-	return c.track.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})[config.DafkaProducers]
+func (c *testCluster) producerList(topic string) string {
+	return c.tracker.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})[config.DafkaProducers]
 }
 
-func (c *cluster) expectProducers(topic, want string, partitions int) {
+func (c *testCluster) expectProducers(topic, want string, partitions int) {
 	c.t.Helper()
-	if got := c.list(topic); got != want {
+	if got := c.producerList(topic); got != want {
 		c.t.Errorf("%s has the producers %q, want %q", topic, got, want)
 	}
-	if t := c.track.Image().Topic(topic); t == nil || len(t.Partitions) != partitions {
+	if t := c.tracker.Image().Topic(topic); t == nil || len(t.Partitions) != partitions {
 		c.t.Errorf("%s does not have %d partitions", topic, partitions)
 	}
 }
@@ -44,74 +44,74 @@ func TestDafkaProducers(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	ok(c.producers(9, "letters", "A", "B"))
+	ok(c.addProducers(9, "letters", "A", "B"))
 	c.expectProducers("letters", "A,B", 2)
-	ok(c.producers(9, "letters", "C", "A", "C"))
+	ok(c.addProducers(9, "letters", "C", "A", "C"))
 	c.expectProducers("letters", "A,B,C", 3)
-	ok(c.producers(9, "letters", "B"))
+	ok(c.addProducers(9, "letters", "B"))
 	c.expectProducers("letters", "A,B,C", 3)
 
 	// A partition that an administrator adds goes to the next producer.
-	more, errs, err := c.rules.CreatePartitions(c.track.Image(), []MorePartitions{{Topic: "letters", Count: 5}})
+	more, errs, err := c.rules.CreatePartitions(c.tracker.Image(), []PartitionIncrease{{Topic: "letters", Count: 5}})
 	if errs[0] != nil || err != nil {
 		t.Fatal(errs, err)
 	}
 	c.apply(more)
-	ok(c.producers(9, "letters", "D"))
+	ok(c.addProducers(9, "letters", "D"))
 	c.expectProducers("letters", "A,B,C,D", 5)
 
 	// A recreated topic starts over.
-	gone, errs := c.rules.DeleteTopics(c.track.Image(), []model.TopicID{c.track.Image().Topic("letters").ID})
+	removed, errs := c.rules.DeleteTopics(c.tracker.Image(), []model.TopicID{c.tracker.Image().Topic("letters").ID})
 	ok(errs[0])
-	c.apply(gone)
-	ok(c.producers(9, "letters", "D"))
+	c.apply(removed)
+	ok(c.addProducers(9, "letters", "D"))
 	c.expectProducers("letters", "D", 1)
 }
 
 // Unauthenticated producers can neither take over other topics nor exceed the partition limits.
-func TestDafkaProducersRefused(t *testing.T) {
+func TestDafkaProducersRejected(t *testing.T) {
 	c := newCluster(t, 1)
-	c.create(named("kafkas"))
+	c.create(topicSpec("kafkas"))
 	f := func(err, want error) {
 		t.Helper()
 		if !errors.Is(err, want) {
 			t.Errorf("%v, want %v", err, want)
 		}
 	}
-	f(c.producers(9, "kafkas", "A"), ErrTopicExists)
-	f(c.producers(9, "__consumer_offsets", "A"), ErrInvalidName)
-	f(c.producers(9, "a b", "A"), ErrInvalidName)
-	f(c.producers(9, "", "A"), ErrInvalidName)
-	for _, odd := range []string{"", "A,B", "A B", "A\n", "Ä", `"`, "A\x00"} {
-		f(c.producers(9, "odd", odd), ErrInvalidName)
+	f(c.addProducers(9, "kafkas", "A"), ErrTopicExists)
+	f(c.addProducers(9, "__consumer_offsets", "A"), ErrInvalidName)
+	f(c.addProducers(9, "a b", "A"), ErrInvalidName)
+	f(c.addProducers(9, "", "A"), ErrInvalidName)
+	for _, invalid := range []string{"", "A,B", "A B", "A\n", "Ä", `"`, "A\x00"} {
+		f(c.addProducers(9, "odd", invalid), ErrInvalidName)
 	}
-	f(c.producers(2, "letters", "A", "B", "C"), ErrPolicy)
-	f(c.producers(2, "letters", "A", "B"), nil)
-	f(c.producers(2, "parcels", "C"), ErrPolicy)
-	f(c.producers(2, "letters", "A"), nil)
+	f(c.addProducers(2, "letters", "A", "B", "C"), ErrPolicy)
+	f(c.addProducers(2, "letters", "A", "B"), nil)
+	f(c.addProducers(2, "parcels", "C"), ErrPolicy)
+	f(c.addProducers(2, "letters", "A"), nil)
 
 	var many []string
 	for i := range 2000 {
 		many = append(many, fmt.Sprintf("%032X", i))
 	}
-	f(c.producers(10_000, "many", many...), ErrPolicy)
-	f(c.producers(10_000, "many", many[:900]...), nil)
+	f(c.addProducers(10_000, "many", many...), ErrPolicy)
+	f(c.addProducers(10_000, "many", many[:900]...), nil)
 	c.expectProducers("many", strings.Join(many[:900], ","), 900)
-	if c.track.Image().Topic("odd") != nil || c.track.Image().Topic("parcels") != nil {
+	if c.tracker.Image().Topic("odd") != nil || c.tracker.Image().Topic("parcels") != nil {
 		t.Error("a topic was created without a producer")
 	}
 }
 
 // AlterConfigs cannot change which producer owns which partition.
-func TestDafkaProducersAreKept(t *testing.T) {
+func TestAlterConfigsKeepsDafkaProducers(t *testing.T) {
 	c := newCluster(t, 1)
-	c.create(named("kafkas"))
-	if err := c.producers(9, "letters", "A", "B"); err != nil {
+	c.create(topicSpec("kafkas"))
+	if err := c.addProducers(9, "letters", "A", "B"); err != nil {
 		t.Fatal(err)
 	}
 	alter := func(topic string, replace, ok bool, keys ...KeyChange) {
 		t.Helper()
-		records, errs, err := c.rules.AlterConfigs(c.track.Image(), []ConfigChange{
+		records, errs, err := c.rules.AlterConfigs(c.tracker.Image(), []ConfigChange{
 			{Resource: metadata.Resource{Type: metadata.ResourceTopic, Name: topic}, Keys: keys, Replace: replace},
 		})
 		if err != nil {
@@ -134,14 +134,14 @@ func TestDafkaProducersAreKept(t *testing.T) {
 	alter("kafkas", false, false, set(config.DafkaProducers, "A"))
 	alter("kafkas", false, true, set("dafka.publish", "true"))
 	c.expectProducers("letters", "A,B", 2)
-	_, created, _ := c.rules.CreateTopics(c.track.Image(), []TopicSpec{
+	_, created, _ := c.rules.CreateTopics(c.tracker.Image(), []TopicSpec{
 		{Name: "mine", Partitions: 1, Replication: 1, Configs: []config.Override{{Name: config.DafkaProducers, Value: new("A")}}},
 	})
 	if created[0].Err == nil {
 		t.Error("CreateTopics accepted a list of Dafka producers")
 	}
 	var names []string
-	DafkaTopics(c.track.Image(), func(t *metadata.Topic, p []string) { names = append(names, t.Name+" "+strings.Join(p, "+")) })
+	DafkaTopics(c.tracker.Image(), func(t *metadata.Topic, p []string) { names = append(names, t.Name+" "+strings.Join(p, "+")) })
 	if d := cmp.Diff([]string{"kafkas ", "letters A+B"}, names); d != "" {
 		t.Error(d)
 	}

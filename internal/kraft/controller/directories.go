@@ -24,14 +24,14 @@ var LostDirectory = model.UUID{15: 1}
 // Partitions in an offline directory get no leader.
 func Restart(image *metadata.Image, self model.NodeID, online []model.UUID) []metadata.Record {
 	var records []metadata.Record
-	eachAlone(image, self, func(t *metadata.Topic, index int32, p *metadata.Partition) {
+	forEachSoleReplica(image, self, func(t *metadata.Topic, index int32, p *metadata.Partition) {
 		switch {
 		case isOnline(p, self, online):
-			m := change(t, index)
-			lead(m, p, self)
+			m := newPartitionChange(t, index)
+			setSoleLeader(m, p, self)
 			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 		case p.Leader != model.NoNode:
-			m := leaderless(t, index, self)
+			m := leaderlessChange(t, index, self)
 			m.EligibleLeaderReplicas = []int32{} // The log's contents are unknown, so it is not eligible.
 			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 		}
@@ -46,9 +46,9 @@ type Placement struct {
 	Directory model.UUID
 }
 
-// eachAlone visits the partitions where a broker has the only replica, or is the leader and the only registered
+// forEachSoleReplica visits the partitions where a broker has the only replica, or is the leader and the only registered
 // replica.
-func eachAlone(image *metadata.Image, self model.NodeID, visit func(t *metadata.Topic, index int32, p *metadata.Partition)) {
+func forEachSoleReplica(image *metadata.Image, self model.NodeID, visit func(t *metadata.Topic, index int32, p *metadata.Partition)) {
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
 			mayLead := p.Leader == self || len(p.Replicas) == 1 && p.Replicas[0] == self
@@ -66,23 +66,23 @@ func isOnline(p *metadata.Partition, of model.NodeID, online []model.UUID) bool 
 	return i < 0 || i >= len(p.Directories) || p.Directories[i].IsZero() || slices.Contains(online, p.Directories[i])
 }
 
-func change(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
+func newPartitionChange(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
 	m := wire.NewPartitionChangeRecord()
 	m.TopicID, m.PartitionID = t.ID, index
 	return m
 }
 
-// lead makes a partition's only replica its leader.
-func lead(m *wire.PartitionChangeRecord, p *metadata.Partition, self model.NodeID) {
+// setSoleLeader makes a partition's only replica its leader.
+func setSoleLeader(m *wire.PartitionChangeRecord, p *metadata.Partition, self model.NodeID) {
 	m.Leader, m.Isr = int32(self), []int32{int32(self)}
 	if len(p.ELR)+len(p.LastKnownELR) > 0 {
 		m.EligibleLeaderReplicas, m.LastKnownElr = []int32{}, []int32{}
 	}
 }
 
-// leaderless takes the leader from a partition that has no other replica.
-func leaderless(t *metadata.Topic, index int32, self model.NodeID) *wire.PartitionChangeRecord {
-	m := change(t, index)
+// leaderlessChange takes the leader from a partition that has no other replica.
+func leaderlessChange(t *metadata.Topic, index int32, self model.NodeID) *wire.PartitionChangeRecord {
+	m := newPartitionChange(t, index)
 	m.Leader, m.Isr = int32(model.NoNode), []int32{}
 	m.EligibleLeaderReplicas, m.LastKnownElr = []int32{int32(self)}, []int32{int32(self)}
 	return m

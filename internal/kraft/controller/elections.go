@@ -24,36 +24,38 @@ func (r Rules) ElectLeaders(image *metadata.Image, e Election, parts []model.Par
 	errs := make([]error, len(parts))
 	policies := r.policies(image)
 	for i, p := range parts {
-		made, err := r.electLeader(image, policies, e, p, broken)
-		records, errs[i] = append(records, made...), err
+		produced, err := r.electLeader(image, policies, e, p, broken)
+		records, errs[i] = append(records, produced...), err
 	}
 	return records, errs
 }
 
 func (r Rules) electLeader(
-	image *metadata.Image, policies func(*metadata.Topic) policy, e Election, id model.Partition, broken func(model.Partition) bool,
+	image *metadata.Image, policies func(*metadata.Topic) electionPolicy, e Election, id model.Partition, broken func(model.Partition) bool,
 ) ([]metadata.Record, error) {
 	t := image.Topic(id.Topic)
 	switch {
 	case t == nil:
-		return nil, refuse(ErrUnknownTopic, "No such topic as %s", id.Topic)
+		return nil, reject(ErrUnknownTopic, "No such topic as %s", id.Topic)
 	case id.Index < 0 || int(id.Index) >= len(t.Partitions):
-		return nil, refuse(ErrUnknownTopic, "No such partition as %s", id)
+		return nil, reject(ErrUnknownTopic, "No such partition as %s", id)
 	}
-	v := revise(image, policies(t), t, id.Index)
+	v := newPartitionUpdate(image, policies(t), t, id.Index)
 	v.preferred, v.unclean, v.requested = e == Preferred, e == Unclean, true
-	able := v.able
-	v.able = func(n model.NodeID) bool { return able(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id)) }
-	if v.Leader != model.NoNode && v.able(v.Leader) && (e == Unclean || v.Leader == v.Replicas[0]) {
-		return nil, refuse(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
+	eligibleToLead := v.canLead
+	v.canLead = func(n model.NodeID) bool {
+		return eligibleToLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))
 	}
-	records := v.conclude()
+	if v.Leader != model.NoNode && v.canLead(v.Leader) && (e == Unclean || v.Leader == v.Replicas[0]) {
+		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
+	}
+	records := v.build()
 	if v.Leader == model.NoNode || v.Leader == v.from.Leader {
-		why := wire.PreferredLeaderNotAvailable
+		reason := wire.PreferredLeaderNotAvailable
 		if e == Unclean {
-			why = wire.EligibleLeadersNotAvailable
+			reason = wire.EligibleLeadersNotAvailable
 		}
-		return nil, refuse(why, "%s", why.Message())
+		return nil, reject(reason, "%s", reason.Message())
 	}
 	return records, nil
 }
@@ -72,9 +74,9 @@ func (r Rules) PreferLeaders(image *metadata.Image) []metadata.Record {
 			if p.Leader == p.Replicas[0] || len(records) == maxElections {
 				continue
 			}
-			v := revise(image, of, t, int32(i))
+			v := newPartitionUpdate(image, of, t, int32(i))
 			v.preferred = true
-			records = append(records, v.conclude()...)
+			records = append(records, v.build()...)
 		}
 		return len(records) < maxElections
 	})
@@ -88,11 +90,11 @@ func (r Rules) ElectOffline(image *metadata.Image) []metadata.Record {
 	policies := r.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
-			if p.Leader == model.NoNode && len(records) < maxAltered {
-				records = append(records, revise(image, policies(t), t, int32(i)).conclude()...)
+			if p.Leader == model.NoNode && len(records) < maxAlteredPartitions {
+				records = append(records, newPartitionUpdate(image, policies(t), t, int32(i)).build()...)
 			}
 		}
-		return len(records) < maxAltered
+		return len(records) < maxAlteredPartitions
 	})
 	return records
 }

@@ -19,18 +19,18 @@ var (
 	ErrUnsupported        = errors.New("controller: not supported")
 )
 
-// Refusal is the error for a rejected command.
-type Refusal struct {
-	Why     error // One of the errors above.
+// Rejection is the error for a rejected command.
+type Rejection struct {
+	Cause   error // One of the errors above.
 	Message string
 }
 
 // Error returns only the message, which is sent to the client verbatim.
-func (r *Refusal) Error() string { return r.Message }
+func (r *Rejection) Error() string { return r.Message }
 
-// Unwrap returns Why.
-func (r *Refusal) Unwrap() error { return r.Why }
+// Unwrap returns Cause.
+func (r *Rejection) Unwrap() error { return r.Cause }
 
-func refuse(why error, format string, args ...any) *Refusal {
-	return &Refusal{why, fmt.Sprintf(format, args...)}
+func reject(reason error, format string, args ...any) *Rejection {
+	return &Rejection{reason, fmt.Sprintf(format, args...)}
 }

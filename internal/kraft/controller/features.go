@@ -53,16 +53,16 @@ const kraftVersion = "kraft.version"
 // KRaft returns that feature as quorum voters advertise it.
 func KRaft() Feature { return Feature{kraftVersion, 0, 1, 0} }
 
-// unserved returns the features whose level may be set although Barnabas does not implement them. An upgrade to a
+// unimplementedFeatures returns the features whose level may be set although Barnabas does not implement them. An upgrade to a
 // Kafka release version sets all of its features atomically. The share and streams group levels are stored for a
 // future release; kraft.version stays 0 with a single voter.
-func unserved() []Feature {
+func unimplementedFeatures() []Feature {
 	return []Feature{KRaft(), {"share.version", 0, 2, 0}, {"streams.version", 0, 1, 0}}
 }
 
-// known finds a feature whose level may be set.
-func known(name string) (f Feature, ok bool) {
-	all := append(Features(), unserved()...)
+// lookupFeature finds a feature whose level may be set.
+func lookupFeature(name string) (f Feature, ok bool) {
+	all := append(Features(), unimplementedFeatures()...)
 	i := slices.IndexFunc(all, func(f Feature) bool { return f.Name == name })
 	if i < 0 {
 		return f, false
@@ -113,13 +113,13 @@ type FeatureUpdate struct {
 // UpdateFeatures updates several features atomically.
 func (r Rules) UpdateFeatures(image *metadata.Image, updates []FeatureUpdate) ([]metadata.Record, error) {
 	var records []metadata.Record
-	updates = lastOfEach(updates)
+	updates = lastUpdatePerFeature(updates)
 	for _, u := range updates {
 		if err := r.updateFeature(image, u); err != nil {
 			return nil, err
 		}
 		if u.Name == ELRVersion && u.Level > 0 {
-			records = append(records, r.safeForELR(image)...)
+			records = append(records, r.unifyMinISR(image)...)
 		}
 		if u.Name != kraftVersion {
 			records = append(records, metadata.Record{Message: metadata.FeatureRecord(u.Name, u.Level)})
@@ -131,8 +131,8 @@ func (r Rules) UpdateFeatures(image *metadata.Image, updates []FeatureUpdate) ([
 	return records, nil
 }
 
-// lastOfEach keeps only the last update for each feature.
-func lastOfEach(updates []FeatureUpdate) []FeatureUpdate {
+// lastUpdatePerFeature keeps only the last update for each feature.
+func lastUpdatePerFeature(updates []FeatureUpdate) []FeatureUpdate {
 	var out []FeatureUpdate
 	for _, u := range updates {
 		if i := slices.IndexFunc(out, func(o FeatureUpdate) bool { return o.Name == u.Name }); i >= 0 {
@@ -145,11 +145,11 @@ func lastOfEach(updates []FeatureUpdate) []FeatureUpdate {
 }
 
 func (r Rules) updateFeature(image *metadata.Image, u FeatureUpdate) error {
-	bad := func(why string) error {
-		return refuse(wire.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", u.Level, u.Name, why)
+	bad := func(reason string) error {
+		return reject(wire.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", u.Level, u.Name, reason)
 	}
 	now := image.Feature(u.Name)
-	f, ok := known(u.Name)
+	f, ok := lookupFeature(u.Name)
 	switch {
 	case u.Type < Upgrade || u.Type > UnsafeDowngrade:
 		return bad("The controller does not support the given upgrade type.")
@@ -161,21 +161,21 @@ func (r Rules) updateFeature(image *metadata.Image, u FeatureUpdate) error {
 		return bad(fmt.Sprintf("Feature %s not found.", u.Name))
 	case u.Level < f.Min || u.Level > f.Max:
 		return bad(fmt.Sprintf("Local controller %d only supports versions %d-%d", r.Config.NodeID, f.Min, f.Max))
-	case r.unable(image, u) != "":
-		return bad(r.unable(image, u))
+	case r.unsupportedByNode(image, u) != "":
+		return bad(r.unsupportedByNode(image, u))
 	case u.Level < now && u.Type == Upgrade:
 		return bad("Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.")
 	case u.Level > now && u.Type != Upgrade:
 		return bad("Can't downgrade to a newer version.")
 	case u.Name == metadata.MetadataVersion && !isLosslessDowngrade(now, u.Level):
-		return noOlderRecords(u, now)
+		return lossyDowngradeError(u, now)
 	}
 	return nil
 }
 
-// unable returns a message naming another node that does not support a level, or "". Nodes that registered no
+// unsupportedByNode returns a message naming another node that does not support a level, or "". Nodes that registered no
 // features are skipped.
-func (r Rules) unable(image *metadata.Image, u FeatureUpdate) string {
+func (r Rules) unsupportedByNode(image *metadata.Image, u FeatureUpdate) string {
 	for _, b := range image.Nodes() {
 		if u.Level == 0 || b.ID == model.NodeID(r.Config.NodeID) || len(b.Features) == 0 {
 			continue
@@ -191,17 +191,17 @@ func (r Rules) unable(image *metadata.Image, u FeatureUpdate) string {
 	return ""
 }
 
-// noOlderRecords returns the error for a metadata.version downgrade that could lose metadata.
-func noOlderRecords(u FeatureUpdate, now int16) error {
-	why := "Refusing to perform the requested downgrade because it might delete metadata information."
+// lossyDowngradeError returns the error for a metadata.version downgrade that could lose metadata.
+func lossyDowngradeError(u FeatureUpdate, now int16) error {
+	reason := "Refusing to perform the requested downgrade because it might delete metadata information."
 	if u.Type == UnsafeDowngrade {
-		why = "Unsafe metadata downgrade is not supported in this version."
+		reason = "Unsafe metadata downgrade is not supported in this version."
 	}
-	return refuse(wire.InvalidUpdateVersion, "Unsupported metadata.version downgrade from %d to %d. %s", now, u.Level, why)
+	return reject(wire.InvalidUpdateVersion, "Unsupported metadata.version downgrade from %d to %d. %s", now, u.Level, reason)
 }
 
-// safeForELR makes min.insync.replicas the same on all brokers, as ELR requires.
-func (r Rules) safeForELR(image *metadata.Image) []metadata.Record {
+// unifyMinISR makes min.insync.replicas the same on all brokers, as ELR requires.
+func (r Rules) unifyMinISR(image *metadata.Image) []metadata.Record {
 	var records []metadata.Record
 	if _, ok := image.Config(allBrokers)[minISR]; !ok {
 		value := strconv.Itoa(r.Config.Topic.MinISR)

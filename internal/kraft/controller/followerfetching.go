@@ -9,11 +9,11 @@ import (
 )
 
 // Some clients keep fetching from a follower, even a dead one, until the leader epoch changes. With follower
-// fetching enabled, a follower failure therefore bumps the epoch: see revision.updateLeader. Disabling follower
+// fetching enabled, a follower failure therefore bumps the epoch: see partitionUpdate.updateLeader. Disabling follower
 // fetching must bump it too, so that no client is stranded.
 
-// sendHome bumps the leader epoch of partitions for which the config changes disable follower fetching.
-func (r Rules) sendHome(image *metadata.Image, changes []metadata.Record) ([]metadata.Record, error) {
+// redirectConsumersToLeader bumps the leader epoch of partitions for which the config changes disable follower fetching.
+func (r Rules) redirectConsumersToLeader(image *metadata.Image, changes []metadata.Record) ([]metadata.Record, error) {
 	isMode := func(c metadata.Record) bool {
 		m, ok := c.Message.(*wire.ConfigRecord)
 		return ok && m.Name == replicationMode
@@ -28,12 +28,12 @@ func (r Rules) sendHome(image *metadata.Image, changes []metadata.Record) ([]met
 	before, after := r.policies(image), r.policies(next.Image())
 	var records []metadata.Record
 	image.Topics("", func(t *metadata.Topic) bool {
-		if !before(t).nearby || after(t).nearby {
+		if !before(t).followerFetching || after(t).followerFetching {
 			return true
 		}
 		for i, p := range t.Partitions {
 			if p.Leader != model.NoNode && len(p.Replicas) > 1 {
-				m := change(t, int32(i))
+				m := newPartitionChange(t, int32(i))
 				m.Leader = int32(p.Leader)
 				records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 			}

@@ -23,21 +23,21 @@ type Liveness struct {
 	self     model.NodeID
 	timeout  time.Duration
 	sessions map[model.NodeID]*session // Of registered brokers only.
-	// lastDeath is when a broker was last declared dead before its session expired.
-	lastDeath time.Time
-	away      map[model.NodeID]time.Time // When [Liveness.Missing] first saw each broker fenced.
+	// lastCrash is when a broker was last declared dead before its session expired.
+	lastCrash   time.Time
+	fencedSince map[model.NodeID]time.Time // When [Liveness.BrokerToReplace] first saw each broker fenced.
 }
 
 // session is a broker's heartbeat session.
 type session struct {
-	epoch int64     // Of the broker.
-	until time.Time // Expiry time.
-	seen  model.Offset
-	// led is the metadata log end offset when a broker in controlled shutdown first led no partitions, or 0.
-	led    model.Offset
-	beaten bool // A heartbeat has arrived in this term.
-	direct bool // See [DirectVersion].
-	death
+	epoch          int64     // Of the broker.
+	expiresAt      time.Time // Expiry time.
+	metadataOffset model.Offset
+	// handoffOffset is the metadata log end offset when a broker in controlled shutdown first led no partitions, or 0.
+	handoffOffset model.Offset
+	hasHeartbeat  bool // A heartbeat has arrived in this term.
+	direct        bool // See [DirectVersion].
+	crashEvidence
 }
 
 // NewLiveness starts a controller term. No heartbeat has arrived yet, so every unfenced broker gets a full session.
@@ -45,47 +45,47 @@ func NewLiveness(r Rules, image *metadata.Image, self model.NodeID, timeout time
 	l := &Liveness{rules: r, self: self, timeout: timeout, sessions: map[model.NodeID]*session{}}
 	for _, b := range image.Brokers() {
 		if !b.Fenced {
-			l.of(b, now)
+			l.sessionOf(b, now)
 		}
 	}
 	return l
 }
 
-// of returns the session of a broker, a new one for a new incarnation.
-func (l *Liveness) of(b *metadata.Broker, now time.Time) *session {
+// sessionOf returns the session of a broker, a new one for a new incarnation.
+func (l *Liveness) sessionOf(b *metadata.Broker, now time.Time) *session {
 	s := l.sessions[b.ID]
 	if s == nil || s.epoch != b.Epoch {
-		s = &session{epoch: b.Epoch, until: now.Add(l.timeout), direct: b.Supports(DirectVersion), death: death{hungUp: true, stopping: b.Stopping}}
+		s = &session{epoch: b.Epoch, expiresAt: now.Add(l.timeout), direct: b.Supports(DirectVersion), crashEvidence: crashEvidence{disconnected: true, stopping: b.Stopping}}
 		l.sessions[b.ID] = s
 	}
 	return s
 }
 
-// Heard reports whether a broker's session is unexpired.
-func (l *Liveness) Heard(id model.NodeID, now time.Time) bool {
+// HasSession reports whether a broker's session is unexpired.
+func (l *Liveness) HasSession(id model.NodeID, now time.Time) bool {
 	s := l.sessions[id]
-	return s != nil && now.Before(s.until)
+	return s != nil && now.Before(s.expiresAt)
 }
 
-// Behind reports whether any live broker has yet to apply the metadata up to an offset.
-func (l *Liveness) Behind(image *metadata.Image, end model.Offset, now time.Time) bool {
+// AnyBrokerBehind reports whether any live broker has yet to apply the metadata up to an offset.
+func (l *Liveness) AnyBrokerBehind(image *metadata.Image, end model.Offset, now time.Time) bool {
 	return slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool {
-		return !b.Fenced && l.Heard(b.ID, now) && l.sessions[b.ID].seen < end
+		return !b.Fenced && l.HasSession(b.ID, now) && l.sessions[b.ID].metadataOffset < end
 	})
 }
 
 // Heartbeat renews a broker's session and handles its fencing and shutdown requests.
 func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, now time.Time) ([]metadata.Record, *wire.BrokerHeartbeatResponse) {
-	answer := wire.NewBrokerHeartbeatResponse()
-	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
-		return nil, answer
+	resp := wire.NewBrokerHeartbeatResponse()
+	if resp.ErrorCode = int16(checkBrokerEpoch(image, q.BrokerID, q.BrokerEpoch)); resp.ErrorCode != 0 {
+		return nil, resp
 	}
 	b := image.Broker(model.NodeID(q.BrokerID))
-	s := l.of(b, now)
-	s.until, s.seen = now.Add(l.timeout), model.Offset(q.CurrentMetadataOffset)+1
-	s.beaten, s.death = true, death{stopping: q.WantShutDown}
-	l.rules.Logs.note(q, now)
-	answer.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
+	s := l.sessionOf(b, now)
+	s.expiresAt, s.metadataOffset = now.Add(l.timeout), model.Offset(q.CurrentMetadataOffset)+1
+	s.hasHeartbeat, s.crashEvidence = true, crashEvidence{stopping: q.WantShutDown}
+	l.rules.Logs.update(q, now)
+	resp.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
 
 	next := *b
 	online := slices.DeleteFunc(slices.Clone(b.Directories), func(d model.UUID) bool { return slices.Contains(q.OfflineLogDirs, d) })
@@ -93,32 +93,32 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 		next.Directories = online
 	}
 	switch {
-	case q.WantShutDown && !q.WantFence && !b.Fenced && !b.Stopping && l.isNeeded(image, b):
+	case q.WantShutDown && !q.WantFence && !b.Fenced && !b.Stopping && l.isNeededForMinISR(image, b):
 		// Defer the controlled shutdown.
 	case q.WantShutDown:
-		answer.ShouldShutDown = b.Fenced || q.WantFence || l.mayStop(image, b, s)
-		next.Fenced, next.Stopping = answer.ShouldShutDown, !answer.ShouldShutDown
+		resp.ShouldShutDown = b.Fenced || q.WantFence || l.mayStop(image, b, s)
+		next.Fenced, next.Stopping = resp.ShouldShutDown, !resp.ShouldShutDown
 	case q.WantFence, len(online) == 0 && len(b.Directories) > 0:
 		next.Fenced = true
 	default:
-		next.Fenced = b.Fenced && !answer.IsCaughtUp
+		next.Fenced = b.Fenced && !resp.IsCaughtUp
 	}
-	answer.IsFenced = next.Fenced
-	return l.rules.amend(image, &next), answer
+	resp.IsFenced = next.Fenced
+	return l.rules.changeBrokers(image, &next), resp
 }
 
-// isNeeded reports whether a partition would drop below min.insync.replicas without a broker while another replica
+// isNeededForMinISR reports whether a partition would drop below min.insync.replicas without a broker while another replica
 // is back and catching up. Deferring the shutdown makes a rolling restart safe without manual pacing. If all
 // brokers stop together, none waits.
-func (l *Liveness) isNeeded(image *metadata.Image, b *metadata.Broker) (needed bool) {
+func (l *Liveness) isNeededForMinISR(image *metadata.Image, b *metadata.Broker) (needed bool) {
 	policies := l.rules.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
-			if !slices.Contains(p.ISR, b.ID) || len(p.ISR) != min(policies(t).minISR, p.Copies()) {
+			if !slices.Contains(p.ISR, b.ID) || len(p.ISR) != min(policies(t).minISR, p.ReplicationFactor()) {
 				continue
 			}
 			needed = needed || slices.ContainsFunc(without(p.Replicas, slices.Concat(p.ISR, p.Adding)), func(n model.NodeID) bool {
-				return serves(image.Broker(n), p) && !l.rules.outranked(image, p, n)
+				return hasOnlineReplica(image.Broker(n), p) && !l.rules.hasHealthierISRMember(image, p, n)
 			})
 		}
 		return !needed
@@ -129,35 +129,35 @@ func (l *Liveness) isNeeded(image *metadata.Image, b *metadata.Broker) (needed b
 // mayStop reports whether a broker leads no partitions and all other brokers have seen that, so that they no longer
 // direct clients to it.
 func (l *Liveness) mayStop(image *metadata.Image, b *metadata.Broker, s *session) bool {
-	if leads(image, b.ID) {
+	if leadsAnyPartition(image, b.ID) {
 		return false
 	}
 	if !b.Stopping {
 		return true
 	}
-	if s.led == 0 {
-		s.led = image.End()
+	if s.handoffOffset == 0 {
+		s.handoffOffset = image.End()
 	}
 	return !slices.ContainsFunc(image.Brokers(), func(other *metadata.Broker) bool {
-		behind := l.sessions[other.ID] == nil || l.sessions[other.ID].seen < s.led
+		behind := l.sessions[other.ID] == nil || l.sessions[other.ID].metadataOffset < s.handoffOffset
 		return behind && !other.Fenced && other.ID != b.ID && !l.rules.storage(other.ID).Stalled
 	})
 }
 
-// leads reports whether a broker leads any partition.
-func leads(image *metadata.Image, id model.NodeID) (any bool) {
+// leadsAnyPartition reports whether a broker leads any partition.
+func leadsAnyPartition(image *metadata.Image, id model.NodeID) (found bool) {
 	image.Topics("", func(t *metadata.Topic) bool {
-		any = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == id })
-		return !any
+		found = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == id })
+		return !found
 	})
-	return any
+	return found
 }
 
 // Expire fences all brokers with expired sessions in one batch, so that none of them is elected leader. It never
 // fences this node.
 func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Record {
 	for id, s := range l.sessions {
-		if b := image.Broker(id); b == nil || b.Fenced && !now.Before(s.until) {
+		if b := image.Broker(id); b == nil || b.Fenced && !now.Before(s.expiresAt) {
 			delete(l.sessions, id)
 		}
 	}
@@ -166,14 +166,14 @@ func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Recor
 		if b.Fenced || b.ID == l.self {
 			continue
 		}
-		s := l.of(b, now)
-		late := now.Sub(s.until)
+		s := l.sessionOf(b, now)
+		late := now.Sub(s.expiresAt)
 		switch {
 		case late < 0:
 		case late > l.timeout/2: // The check is late: this node was paused.
-			s.until = now.Add(l.timeout)
+			s.expiresAt = now.Add(l.timeout)
 		default:
-			s.until = now.Add(l.timeout / 8) // Check again then, unless it has been fenced.
+			s.expiresAt = now.Add(l.timeout / 8) // Check again then, unless it has been fenced.
 			next := *b
 			next.Fenced = true
 			silent = append(silent, &next)
@@ -183,24 +183,26 @@ func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Recor
 	// Right after a controller failover, healthy brokers have not been heard either.
 	rules.Silent = func(id model.NodeID) bool {
 		s := l.sessions[id]
-		return s != nil && (s.beaten && s.hungUp || l.isOverdue(s, now))
+		return s != nil && (s.hasHeartbeat && s.disconnected || l.isOverdue(s, now))
 	}
-	return rules.amend(image, silent...)
+	return rules.changeBrokers(image, silent...)
 }
 
 // Silent reports whether a broker has no connection to this controller or has missed heartbeats.
 func (l *Liveness) Silent(id model.NodeID, now time.Time) bool {
 	s := l.sessions[id]
-	return s != nil && (s.hungUp || l.isOverdue(s, now))
+	return s != nil && (s.disconnected || l.isOverdue(s, now))
 }
 
-func (l *Liveness) isOverdue(s *session, now time.Time) bool { return s.until.Sub(now) < l.timeout/2 }
+func (l *Liveness) isOverdue(s *session, now time.Time) bool {
+	return s.expiresAt.Sub(now) < l.timeout/2
+}
 
 // Deadline is when to call Expire; the zero time is never.
 func (l *Liveness) Deadline() (first time.Time) {
 	for id, s := range l.sessions {
-		if id != l.self && (first.IsZero() || s.until.Before(first)) {
-			first = s.until
+		if id != l.self && (first.IsZero() || s.expiresAt.Before(first)) {
+			first = s.expiresAt
 		}
 	}
 	return first

@@ -15,47 +15,47 @@ import (
 const sessionTimeout = 9 * time.Second
 
 // sessionCluster is a cluster whose brokers register and send heartbeats. Node 1 is the controller.
-type lives struct {
-	*cluster
+type sessionCluster struct {
+	*testCluster
 	now time.Time
 	*Liveness
 }
 
-func newLives(t *testing.T, brokers ...byte) *lives {
+func newSessionCluster(t *testing.T, brokers ...byte) *sessionCluster {
 	t.Helper()
-	l := &lives{cluster: newCluster(t), now: time.Unix(1e9, 0)}
-	l.cluster.rules.Place = func(model.Partition) model.UUID { return model.UUID{1} }
-	l.Liveness = NewLiveness(l.cluster.rules, l.track.Image(), 1, sessionTimeout, l.now)
+	l := &sessionCluster{testCluster: newCluster(t), now: time.Unix(1e9, 0)}
+	l.testCluster.rules.Place = func(model.Partition) model.UUID { return model.UUID{1} }
+	l.Liveness = NewLiveness(l.testCluster.rules, l.tracker.Image(), 1, sessionTimeout, l.now)
 	for _, id := range brokers {
-		l.register(broker(id), nobody)
-		l.beat(model.NodeID(id))
+		l.register(registrationRequest(id), noSession)
+		l.heartbeat(model.NodeID(id))
 	}
 	return l
 }
 
 // heartbeat sends the heartbeat of a broker that is caught up and wants to be unfenced, unless change modifies it.
-func (l *lives) beat(id model.NodeID, change ...func(*wire.BrokerHeartbeatRequest)) *wire.BrokerHeartbeatResponse {
+func (l *sessionCluster) heartbeat(id model.NodeID, change ...func(*wire.BrokerHeartbeatRequest)) *wire.BrokerHeartbeatResponse {
 	l.t.Helper()
-	image := l.track.Image()
+	image := l.tracker.Image()
 	q := wire.NewBrokerHeartbeatRequest()
 	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(id), image.Broker(id).Epoch, int64(image.End())-1
 	for _, c := range change {
 		c(q)
 	}
-	records, answer := l.Heartbeat(image, q, l.now)
+	records, resp := l.Heartbeat(image, q, l.now)
 	l.apply(records)
-	return answer
+	return resp
 }
 
-func (l *lives) pass(d time.Duration) {
+func (l *sessionCluster) advance(d time.Duration) {
 	l.t.Helper()
 	l.now = l.now.Add(d)
-	l.apply(l.Expire(l.track.Image(), l.now))
+	l.apply(l.Expire(l.tracker.Image(), l.now))
 }
 
 // liveBrokers returns the brokers that are neither fenced nor shutting down.
-func (l *lives) live() (ids []model.NodeID) {
-	for _, b := range l.track.Image().Live() {
+func (l *sessionCluster) liveBrokers() (ids []model.NodeID) {
+	for _, b := range l.tracker.Image().Live() {
 		ids = append(ids, b.ID)
 	}
 	return ids
@@ -63,70 +63,72 @@ func (l *lives) live() (ids []model.NodeID) {
 
 func wantShutDown(q *wire.BrokerHeartbeatRequest) { q.WantShutDown = true }
 
-func on(nodes ...model.NodeID) TopicSpec {
-	return TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, nodes}}}
+func topicOn(nodes ...model.NodeID) TopicSpec {
+	return TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, nodes}}}
 }
 
-func (c *cluster) partition() *metadata.Partition { return c.track.Image().Topic("t").Partitions[0] }
+func (c *testCluster) partition() *metadata.Partition {
+	return c.tracker.Image().Topic("t").Partitions[0]
+}
 
 func TestHeartbeat(t *testing.T) {
-	l := newLives(t)
-	l.register(broker(1), nobody)
+	l := newSessionCluster(t)
+	l.register(registrationRequest(1), noSession)
 	f := func(what string, got, want *wire.BrokerHeartbeatResponse, live ...model.NodeID) {
 		t.Helper()
-		if d := cmp.Diff(want, got); d != "" || !cmp.Equal(l.live(), live) {
-			t.Errorf("%s: %s; live brokers: %v", what, d, l.live())
+		if d := cmp.Diff(want, got); d != "" || !cmp.Equal(l.liveBrokers(), live) {
+			t.Errorf("%s: %s; live brokers: %v", what, d, l.liveBrokers())
 		}
 	}
-	f("has not seen its registration", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.CurrentMetadataOffset = q.BrokerEpoch - 1 }),
+	f("has not seen its registration", l.heartbeat(1, func(q *wire.BrokerHeartbeatRequest) { q.CurrentMetadataOffset = q.BrokerEpoch - 1 }),
 		&wire.BrokerHeartbeatResponse{IsFenced: true})
-	f("wants to stay fenced", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true }), &wire.BrokerHeartbeatResponse{IsFenced: true, IsCaughtUp: true})
-	f("serves", l.beat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
-	f("an old incarnation", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerEpoch-- }),
+	f("wants to stay fenced", l.heartbeat(1, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true }), &wire.BrokerHeartbeatResponse{IsFenced: true, IsCaughtUp: true})
+	f("serves", l.heartbeat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
+	f("an old incarnation", l.heartbeat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerEpoch-- }),
 		&wire.BrokerHeartbeatResponse{ErrorCode: int16(wire.StaleBrokerEpoch), IsFenced: true}, 1)
-	f("unknown", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerID = 7 }),
+	f("unknown", l.heartbeat(1, func(q *wire.BrokerHeartbeatRequest) { q.BrokerID = 7 }),
 		&wire.BrokerHeartbeatResponse{ErrorCode: int16(wire.StaleBrokerEpoch), IsFenced: true}, 1)
-	end := l.track.Image().End()
-	f("stays unfenced", l.beat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
-	if l.track.Image().End() != end {
+	end := l.tracker.Image().End()
+	f("stays unfenced", l.heartbeat(1), &wire.BrokerHeartbeatResponse{IsCaughtUp: true}, 1)
+	if l.tracker.Image().End() != end {
 		t.Error("a heartbeat that changes nothing was written")
 	}
-	f("lost all directories", l.beat(1, func(q *wire.BrokerHeartbeatRequest) { q.OfflineLogDirs = []model.UUID{{1}} }),
+	f("lost all directories", l.heartbeat(1, func(q *wire.BrokerHeartbeatRequest) { q.OfflineLogDirs = []model.UUID{{1}} }),
 		&wire.BrokerHeartbeatResponse{IsCaughtUp: true, IsFenced: true})
 }
 
 // A broker without heartbeats is fenced exactly when its session expires. The controller's own node never is.
-func TestSessions(t *testing.T) {
-	l := newLives(t, 1, 2, 3)
-	l.create(on(2, 3, 1))
+func TestSessionExpiryFencesBroker(t *testing.T) {
+	l := newSessionCluster(t, 1, 2, 3)
+	l.create(topicOn(2, 3, 1))
 	if got := l.Deadline(); !got.Equal(l.now.Add(sessionTimeout)) {
 		t.Errorf("deadline %v", got.Sub(l.now))
 	}
-	l.pass(sessionTimeout / 2)
-	l.beat(3)
-	l.pass(sessionTimeout/2 - 1)
-	if !cmp.Equal(l.live(), []model.NodeID{1, 2, 3}) || !l.Heard(2, l.now) {
-		t.Errorf("too early: %v", l.live())
+	l.advance(sessionTimeout / 2)
+	l.heartbeat(3)
+	l.advance(sessionTimeout/2 - 1)
+	if !cmp.Equal(l.liveBrokers(), []model.NodeID{1, 2, 3}) || !l.HasSession(2, l.now) {
+		t.Errorf("too early: %v", l.liveBrokers())
 	}
-	l.pass(1)
-	if !cmp.Equal(l.live(), []model.NodeID{1, 3}) {
-		t.Errorf("live brokers: %v", l.live())
+	l.advance(1)
+	if !cmp.Equal(l.liveBrokers(), []model.NodeID{1, 3}) {
+		t.Errorf("live brokers: %v", l.liveBrokers())
 	}
 	if p := l.partition(); p.Leader != 3 || p.LeaderEpoch != 1 || !cmp.Equal(p.ISR, []model.NodeID{3, 1}) {
 		t.Errorf("%+v", p)
 	}
-	l.beat(2)
-	if !cmp.Equal(l.live(), []model.NodeID{1, 2, 3}) {
-		t.Errorf("back: %v", l.live())
+	l.heartbeat(2)
+	if !cmp.Equal(l.liveBrokers(), []model.NodeID{1, 2, 3}) {
+		t.Errorf("back: %v", l.liveBrokers())
 	}
 }
 
 // If the fencing records could not be written, fencing is retried after a short delay.
-func TestFenceAgain(t *testing.T) {
-	l := newLives(t, 1, 2)
+func TestFencingIsRetried(t *testing.T) {
+	l := newSessionCluster(t, 1, 2)
 	l.now = l.now.Add(sessionTimeout)
 	for range 2 {
-		if len(l.Expire(l.track.Image(), l.now)) != 1 || !l.Deadline().After(l.now) {
+		if len(l.Expire(l.tracker.Image(), l.now)) != 1 || !l.Deadline().After(l.now) {
 			t.Fatalf("deadline %v", l.Deadline().Sub(l.now))
 		}
 		l.now = l.Deadline()
@@ -135,14 +137,14 @@ func TestFenceAgain(t *testing.T) {
 
 // A new controller has received no heartbeats, and neither has one that was paused. Both wait for a full session
 // timeout.
-func TestWholeSession(t *testing.T) {
-	l := newLives(t, 1, 2)
+func TestNewControllerWaitsFullSession(t *testing.T) {
+	l := newSessionCluster(t, 1, 2)
 	l.now = l.now.Add(time.Hour)
-	l.Liveness = NewLiveness(l.cluster.rules, l.track.Image(), 1, sessionTimeout, l.now)
+	l.Liveness = NewLiveness(l.testCluster.rules, l.tracker.Image(), 1, sessionTimeout, l.now)
 	f := func(what string, after time.Duration, live ...model.NodeID) {
 		t.Helper()
-		if l.pass(after); !cmp.Equal(l.live(), live) {
-			t.Errorf("%s: live brokers: %v", what, l.live())
+		if l.advance(after); !cmp.Equal(l.liveBrokers(), live) {
+			t.Errorf("%s: live brokers: %v", what, l.liveBrokers())
 		}
 	}
 	f("new", sessionTimeout-1, 1, 2)
@@ -153,45 +155,45 @@ func TestWholeSession(t *testing.T) {
 
 // A broker in controlled shutdown hands off its leadership, and may stop once all other brokers have seen that.
 func TestControlledShutdown(t *testing.T) {
-	l := newLives(t, 1, 2, 3)
-	l.create(on(2, 3, 1))
+	l := newSessionCluster(t, 1, 2, 3)
+	l.create(topicOn(2, 3, 1))
 	f := func(what string, stop bool, leader model.NodeID) {
 		t.Helper()
-		if a := l.beat(2, wantShutDown); a.ShouldShutDown != stop || a.IsFenced != stop || l.partition().Leader != leader {
+		if a := l.heartbeat(2, wantShutDown); a.ShouldShutDown != stop || a.IsFenced != stop || l.partition().Leader != leader {
 			t.Errorf("%s: %+v, leader %d", what, a, l.partition().Leader)
 		}
 	}
 	f("leads", false, 3)
 	f("no broker has seen the handoff", false, 3)
-	l.beat(1)
+	l.heartbeat(1)
 	f("3 has not seen the handoff", false, 3)
-	l.beat(3)
+	l.heartbeat(3)
 	f("all brokers have seen the handoff", true, 3)
-	if p := l.partition(); !cmp.Equal(p.ISR, []model.NodeID{3, 1}) || !cmp.Equal(l.live(), []model.NodeID{1, 3}) {
-		t.Errorf("%+v; live brokers: %v", p, l.live())
+	if p := l.partition(); !cmp.Equal(p.ISR, []model.NodeID{3, 1}) || !cmp.Equal(l.liveBrokers(), []model.NodeID{1, 3}) {
+		t.Errorf("%+v; live brokers: %v", p, l.liveBrokers())
 	}
 	f("repeated request", true, 3)
 }
 
 // In a rolling restart, each broker's shutdown waits for the previous broker. If all brokers stop, none waits.
 func TestRollingRestart(t *testing.T) {
-	l := threeCopies(t)
+	l := threeReplicas(t)
 	stop := func(id model.NodeID) bool {
-		l.beat(id, wantShutDown)
-		for _, b := range l.track.Image().Live() {
-			l.beat(b.ID)
+		l.heartbeat(id, wantShutDown)
+		for _, b := range l.tracker.Image().Live() {
+			l.heartbeat(b.ID)
 		}
-		return l.beat(id, wantShutDown).ShouldShutDown
+		return l.heartbeat(id, wantShutDown).ShouldShutDown
 	}
 	if !stop(2) {
 		t.Error("the first broker has to wait")
 	}
 	l.restart(2, true)
-	l.beat(2)
+	l.heartbeat(2)
 	if stop(3) || !slices.Equal(l.partition().ISR, ids(3, 1)) {
 		t.Errorf("the second broker does not wait for the first: %+v", l.partition())
 	}
-	l.join(3, 1, 2)
+	l.setISR(3, 1, 2)
 	if !stop(3) {
 		t.Error("the second broker has to wait although the first is back")
 	}
@@ -201,27 +203,27 @@ func TestRollingRestart(t *testing.T) {
 }
 
 // restartDirect restarts a broker as one that other nodes reach without a proxy.
-func (l *lives) direct(id model.NodeID) {
+func (l *sessionCluster) restartDirect(id model.NodeID) {
 	l.t.Helper()
-	q := broker(byte(id))
+	q := registrationRequest(byte(id))
 	q.IncarnationID[1]++
 	q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: DirectVersion, MaxSupportedVersion: 1})
-	l.register(q, nobody)
-	l.beat(id)
+	l.register(q, noSession)
+	l.heartbeat(id)
 }
 
 // A broker is declared dead before its session expires only if the evidence is complete.
-func TestCrashedProcess(t *testing.T) {
-	type event func(l *lives)
-	hangup := func(l *lives) { l.HungUp(2, l.track.Image().Broker(2).Epoch, l.now) }
-	refused := func(by model.NodeID) event {
-		return func(l *lives) { l.Refused(2, l.track.Image().Broker(2).Epoch, by, l.now) }
+func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
+	type event func(l *sessionCluster)
+	hangup := func(l *sessionCluster) { l.Disconnected(2, l.tracker.Image().Broker(2).Epoch, l.now) }
+	rejected := func(by model.NodeID) event {
+		return func(l *sessionCluster) { l.ProbeRefused(2, l.tracker.Image().Broker(2).Epoch, by, l.now) }
 	}
 	f := func(what string, dead bool, events ...event) {
 		t.Helper()
-		l := newLives(t, 1, 2, 3, 4)
+		l := newSessionCluster(t, 1, 2, 3, 4)
 		for _, id := range ids(2, 4) {
-			l.direct(id)
+			l.restartDirect(id)
 		}
 		for _, e := range events {
 			e(l)
@@ -229,36 +231,36 @@ func TestCrashedProcess(t *testing.T) {
 		if dead != l.Deadline().Equal(l.now) {
 			t.Errorf("%s: deadline in %v", what, l.Deadline().Sub(l.now))
 		}
-		l.pass(0)
-		if got := l.track.Image().Broker(2).Fenced; got != dead {
+		l.advance(0)
+		if got := l.tracker.Image().Broker(2).Fenced; got != dead {
 			t.Errorf("%s: fenced %v", what, got)
 		}
 	}
-	f("crashed", true, hangup, refused(1), refused(3), refused(1))
-	f("there may be a proxy", false, func(l *lives) {
-		l.register(broker(2), nobody)
-		l.beat(2)
-	}, hangup, refused(1), refused(3), refused(1))
-	f("it accepted a connection in between", false, hangup, refused(1), refused(3), func(l *lives) {
-		l.Reached(2, l.track.Image().Broker(2).Epoch, l.now)
-	}, refused(1), refused(3))
-	f("still connected", false, refused(1), refused(3), refused(1))
-	f("refused once", false, hangup, refused(1), refused(3))
-	f("no other node was refused", false, hangup, refused(1), refused(1), refused(1))
-	f("a probe by the broker itself does not count", false, hangup, refused(1), refused(2), refused(1))
-	f("only other nodes were refused", false, hangup, refused(3), refused(4), refused(3))
-	f("a heartbeat came since", false, hangup, refused(1), refused(3), func(l *lives) { l.beat(2) }, refused(1))
-	f("it is shutting down", false, func(l *lives) {
-		l.create(on(2, 3, 1))
-		l.beat(2, wantShutDown)
-	}, hangup, refused(1), refused(3), refused(1))
-	f("an old incarnation", false, hangup, refused(1), refused(3), func(l *lives) { l.Refused(2, 0, 1, l.now) })
-	f("the second crash within a session timeout", false, func(l *lives) {
-		epoch := l.track.Image().Broker(4).Epoch
-		l.HungUp(4, epoch, l.now)
+	f("crashed", true, hangup, rejected(1), rejected(3), rejected(1))
+	f("there may be a proxy", false, func(l *sessionCluster) {
+		l.register(registrationRequest(2), noSession)
+		l.heartbeat(2)
+	}, hangup, rejected(1), rejected(3), rejected(1))
+	f("it accepted a connection in between", false, hangup, rejected(1), rejected(3), func(l *sessionCluster) {
+		l.ProbeSucceeded(2, l.tracker.Image().Broker(2).Epoch, l.now)
+	}, rejected(1), rejected(3))
+	f("still connected", false, rejected(1), rejected(3), rejected(1))
+	f("refused once", false, hangup, rejected(1), rejected(3))
+	f("no other node was refused", false, hangup, rejected(1), rejected(1), rejected(1))
+	f("a probe by the broker itself does not count", false, hangup, rejected(1), rejected(2), rejected(1))
+	f("only other nodes were refused", false, hangup, rejected(3), rejected(4), rejected(3))
+	f("a heartbeat came since", false, hangup, rejected(1), rejected(3), func(l *sessionCluster) { l.heartbeat(2) }, rejected(1))
+	f("it is shutting down", false, func(l *sessionCluster) {
+		l.create(topicOn(2, 3, 1))
+		l.heartbeat(2, wantShutDown)
+	}, hangup, rejected(1), rejected(3), rejected(1))
+	f("an old incarnation", false, hangup, rejected(1), rejected(3), func(l *sessionCluster) { l.ProbeRefused(2, 0, 1, l.now) })
+	f("the second crash within a session timeout", false, func(l *sessionCluster) {
+		epoch := l.tracker.Image().Broker(4).Epoch
+		l.Disconnected(4, epoch, l.now)
 		for _, by := range ids(1, 1, 3) {
-			l.Refused(4, epoch, by, l.now)
+			l.ProbeRefused(4, epoch, by, l.now)
 		}
-		l.pass(0)
-	}, hangup, refused(1), refused(3), refused(1))
+		l.advance(0)
+	}, hangup, rejected(1), rejected(3), rejected(1))
 }

@@ -12,8 +12,8 @@ import (
 // docs/decisions/0009-elections-compare-logs.md has the reasoning.
 
 // readLogReports takes replicas that are known to lack committed records out of the ISR and ELR.
-func (v *revision) readLogReports() {
-	v.logs = v.reports.current(v.image, onceKey{v.topic.ID, v.index}, v.from)
+func (v *partitionUpdate) readLogReports() {
+	v.logs = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.from)
 	if v.from.Leader != model.NoNode {
 		// A report is outdated if the follower has caught up since, and has joined the ISR or is joining it now.
 		joining := without(v.ISR, v.from.ISR)
@@ -35,44 +35,44 @@ func (v *revision) readLogReports() {
 }
 
 // reportsLoss reports whether a replica reports lost records.
-func (v *revision) reportsLoss(n model.NodeID) bool {
+func (v *partitionUpdate) reportsLoss(n model.NodeID) bool {
 	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n && l.LostRecords })
 }
 
 // lacksCommitted reports whether another replica has committed records that a log lacks. If each lacks
 // committed records of the other, neither is preferred, and the ELR decides.
-func (v *revision) lacksCommitted(l replicaLog) bool {
+func (v *partitionUpdate) lacksCommitted(l replicaLog) bool {
 	return slices.ContainsFunc(v.logs, func(other replicaLog) bool {
-		return !l.holds(&other, other.HighWatermark) && other.holds(&l, l.HighWatermark)
+		return !l.containsPrefix(&other, other.HighWatermark) && other.containsPrefix(&l, l.HighWatermark)
 	})
 }
 
 // registeredReplicas returns the replicas whose brokers are still in the cluster.
-func (v *revision) registeredReplicas() []model.NodeID {
+func (v *partitionUpdate) registeredReplicas() []model.NodeID {
 	return slices.DeleteFunc(slices.Clone(v.Replicas), func(n model.NodeID) bool { return v.image.Broker(n) == nil })
 }
 
 // allReportLogs reports whether there are logs to compare. Kafka's brokers and earlier releases send none.
-func (v *revision) allReportLogs() bool {
+func (v *partitionUpdate) allReportLogs() bool {
 	replicas := v.registeredReplicas()
 	return v.reports != nil && len(replicas) > 1 &&
 		!slices.ContainsFunc(replicas, func(n model.NodeID) bool { return !v.image.Broker(n).Supports(LogReportsVersion) })
 }
 
 // comparesLogs reports whether the next leader is chosen by the replicas' logs.
-func (v *revision) comparesLogs() bool {
+func (v *partitionUpdate) comparesLogs() bool {
 	return (v.from.Leader == model.NoNode || len(v.ISR) == 0) && v.allReportLogs()
 }
 
 // electByLogs chooses the leader of an offline partition, or NoNode to keep waiting.
-func (v *revision) electByLogs() (leader model.NodeID, clean bool) {
+func (v *partitionUpdate) electByLogs() (leader model.NodeID, clean bool) {
 	// A report is final only while there is no leader to append to the log.
 	if v.from.Leader != model.NoNode || len(v.logs) == 0 || slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.lastEpoch() > v.LeaderEpoch }) {
 		return model.NoNode, true
 	}
 	eligible := without(slices.Concat(v.ISR, v.ELR), v.lost)
 	absent := slices.DeleteFunc(v.registeredReplicas(), v.hasReported)
-	liveReported := !slices.ContainsFunc(absent, v.able)
+	liveReported := !slices.ContainsFunc(absent, v.canLead)
 	waited := v.requested || len(absent) == 0 || v.unclean && liveReported ||
 		slices.ContainsFunc(v.logs, func(l replicaLog) bool { return v.reports.now.Sub(l.since) >= v.reports.wait })
 
@@ -91,10 +91,10 @@ func (v *revision) electByLogs() (leader model.NodeID, clean bool) {
 	switch {
 	case !ok || !waited:
 	case v.unclean:
-		if best, ok = v.bestLog(func(l replicaLog) bool { return v.able(l.broker) }); ok {
+		if best, ok = v.bestLog(func(l replicaLog) bool { return v.canLead(l.broker) }); ok {
 			return best.broker, false
 		}
-	case len(eligible) > 0 || !v.able(best.broker):
+	case len(eligible) > 0 || !v.canLead(best.broker):
 	case len(absent) == 0, // No better log exists anywhere.
 		!v.synced && slices.ContainsFunc(v.LastKnownELR, v.hasReported): // The last leader is back, which is all that Kafka waits for.
 		return best.broker, false
@@ -102,12 +102,12 @@ func (v *revision) electByLogs() (leader model.NodeID, clean bool) {
 	return model.NoNode, true
 }
 
-func (v *revision) hasReported(n model.NodeID) bool {
+func (v *partitionUpdate) hasReported(n model.NodeID) bool {
 	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n })
 }
 
 // bestLog returns the most complete of the logs that pass a test. The first replica wins a tie.
-func (v *revision) bestLog(test func(replicaLog) bool) (replicaLog, bool) {
+func (v *partitionUpdate) bestLog(test func(replicaLog) bool) (replicaLog, bool) {
 	logs := slices.DeleteFunc(slices.Clone(v.logs), func(l replicaLog) bool { return l.isMissing() || !test(l) })
 	if len(logs) == 0 {
 		return replicaLog{}, false
@@ -120,13 +120,13 @@ func (v *revision) bestLog(test func(replicaLog) bool) (replicaLog, bool) {
 
 // longestExtension returns the live replica with the longest log that contains an eligible replica's log.
 // Such a replica has every committed record, even if it is not in the ELR.
-func (v *revision) longestExtension(base replicaLog, eligible []model.NodeID) model.NodeID {
+func (v *partitionUpdate) longestExtension(base replicaLog, eligible []model.NodeID) model.NodeID {
 	best, ok := v.bestLog(func(l replicaLog) bool {
 		// An equal log outside the ELR is no better, unless the eligible replica cannot lead. One that starts
 		// earlier may have missed a DeleteRecords request.
 		gains := slices.Contains(eligible, l.broker) ||
-			l.LogStartOffset >= base.LogStartOffset && (l.LogEndOffset > base.LogEndOffset || !v.able(base.broker))
-		return gains && v.able(l.broker) && !l.LostRecords && l.holds(&base, base.LogEndOffset)
+			l.LogStartOffset >= base.LogStartOffset && (l.LogEndOffset > base.LogEndOffset || !v.canLead(base.broker))
+		return gains && v.canLead(l.broker) && !l.LostRecords && l.containsPrefix(&base, base.LogEndOffset)
 	})
 	if !ok {
 		return model.NoNode

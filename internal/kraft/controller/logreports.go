@@ -27,7 +27,7 @@ type LogReports struct {
 
 type brokerLogs struct {
 	epoch int64
-	logs  map[onceKey]replicaLog
+	logs  map[partitionKey]replicaLog
 }
 
 // NewLogReports returns an empty set. An election waits at most wait for replicas that are down.
@@ -35,8 +35,8 @@ func NewLogReports(wait time.Duration) *LogReports {
 	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}}
 }
 
-// note replaces a broker's reports with those in its heartbeat.
-func (r *LogReports) note(q *wire.BrokerHeartbeatRequest, now time.Time) {
+// update replaces a broker's reports with those in its heartbeat.
+func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, now time.Time) {
 	if r == nil {
 		return
 	}
@@ -47,9 +47,9 @@ func (r *LogReports) note(q *wire.BrokerHeartbeatRequest, now time.Time) {
 		delete(r.brokers, id)
 		return
 	}
-	logs := make(map[onceKey]replicaLog, len(q.ReplicaLogs))
+	logs := make(map[partitionKey]replicaLog, len(q.ReplicaLogs))
 	for _, reported := range q.ReplicaLogs {
-		key, log := onceKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reported, id, now}
+		key, log := partitionKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reported, id, now}
 		if old, ok := before[key]; ok && old.LeaderEpoch == log.LeaderEpoch {
 			log.since = old.since
 		}
@@ -59,7 +59,7 @@ func (r *LogReports) note(q *wire.BrokerHeartbeatRequest, now time.Time) {
 }
 
 // current returns the reports about a partition that were made in its present leader epoch.
-func (r *LogReports) current(image *metadata.Image, key onceKey, p *metadata.Partition) (logs []replicaLog) {
+func (r *LogReports) current(image *metadata.Image, key partitionKey, p *metadata.Partition) (logs []replicaLog) {
 	if r == nil || len(r.brokers) == 0 {
 		return nil
 	}
@@ -73,14 +73,14 @@ func (r *LogReports) current(image *metadata.Image, key onceKey, p *metadata.Par
 }
 
 // partitions returns every partition that has a report, in a fixed order.
-func (r *LogReports) partitions() []onceKey {
-	all := once{}
+func (r *LogReports) partitions() []partitionKey {
+	all := partitionSet{}
 	for _, of := range r.brokers {
 		for key := range of.logs {
 			all[key] = struct{}{}
 		}
 	}
-	return slices.SortedFunc(maps.Keys(all), func(a, b onceKey) int {
+	return slices.SortedFunc(maps.Keys(all), func(a, b partitionKey) int {
 		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.index, b.index))
 	})
 }
@@ -95,15 +95,15 @@ func (r Rules) ActOnLogReports(image *metadata.Image, now time.Time) (records []
 	policies := r.policies(image)
 	for _, key := range r.Logs.partitions() {
 		t := image.TopicByID(key.topic)
-		if t == nil || key.index < 0 || int(key.index) >= len(t.Partitions) || len(records) >= maxAltered {
+		if t == nil || key.index < 0 || int(key.index) >= len(t.Partitions) || len(records) >= maxAlteredPartitions {
 			continue
 		}
-		v := revise(image, policies(t), t, key.index)
-		if skipped := v.skipUsedEpochs(maxAltered - len(records)); len(skipped) > 0 {
+		v := newPartitionUpdate(image, policies(t), t, key.index)
+		if skipped := v.skipUsedEpochs(maxAlteredPartitions - len(records)); len(skipped) > 0 {
 			records = append(records, skipped...)
 			continue
 		}
-		records = append(records, v.conclude()...)
+		records = append(records, v.build()...)
 	}
 	return records
 }
@@ -111,16 +111,16 @@ func (r Rules) ActOnLogReports(image *metadata.Image, now time.Time) (records []
 // skipUsedEpochs raises the leader epoch of an offline partition to the newest epoch in its logs. A log
 // is ahead of the metadata if the metadata was restored from an older backup, and two leaders must never
 // write under one epoch. A change record can add only one to the epoch.
-func (v *revision) skipUsedEpochs(limit int) (records []metadata.Record) {
+func (v *partitionUpdate) skipUsedEpochs(limit int) (records []metadata.Record) {
 	if v.Leader != model.NoNode {
 		return nil
 	}
 	newest := v.LeaderEpoch
-	for _, log := range v.reports.current(v.image, onceKey{v.topic.ID, v.index}, v.from) {
+	for _, log := range v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.from) {
 		newest = max(newest, log.lastEpoch())
 	}
 	for range min(int(newest-v.LeaderEpoch), limit) {
-		m := change(v.topic, v.index)
+		m := newPartitionChange(v.topic, v.index)
 		m.Leader = int32(model.NoNode)
 		records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 	}
@@ -148,10 +148,10 @@ func (l *replicaLog) epochAt(offset int64) model.Epoch {
 
 func (l *replicaLog) lastEpoch() model.Epoch { return l.epochAt(l.LogEndOffset - 1) }
 
-// holds reports whether this log has the other log's records below an offset. Only one leader writes in an
+// containsPrefix reports whether this log has the other log's records below an offset. Only one leader writes in an
 // epoch, so two logs that have the same epoch at an offset are equal up to there. If either epoch is unknown,
 // the record is older than what the replicas could disagree about.
-func (l *replicaLog) holds(other *replicaLog, end int64) bool {
+func (l *replicaLog) containsPrefix(other *replicaLog, end int64) bool {
 	if l.LogEndOffset < end {
 		return false
 	}

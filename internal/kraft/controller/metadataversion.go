@@ -19,7 +19,7 @@ const (
 // requireLevel returns UNSUPPORTED_VERSION with a message if the cluster's metadata.version is below a level.
 func requireLevel(image *metadata.Image, level int16, message string) error {
 	if image.Feature(metadata.MetadataVersion) < level {
-		return refuse(wire.UnsupportedVersion, "%s", message)
+		return reject(wire.UnsupportedVersion, "%s", message)
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func checkDependencies(image *metadata.Image, updates []FeatureUpdate) error {
 		enablesELR = enablesELR || u.Name == ELRVersion && u.Level == 1
 	}
 	if enablesELR && level < elrLevel {
-		return refuse(wire.InvalidUpdateVersion, "Invalid update version 1 for feature %s. %[1]s could not be set to 1 because it depends on metadata.version level %d",
+		return reject(wire.InvalidUpdateVersion, "Invalid update version 1 for feature %s. %[1]s could not be set to 1 because it depends on metadata.version level %d",
 			ELRVersion, elrLevel)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func clusterAtLevel(t *testing.T, level int16) *cluster {
+func clusterAtLevel(t *testing.T, level int16) *testCluster {
 	c := newCluster(t, 1)
 	c.apply([]metadata.Record{{Message: metadata.FeatureRecord(ELRVersion, 0)}, {Message: metadata.FeatureRecord(metadata.MetadataVersion, level)}})
 	return c
@@ -32,7 +32,7 @@ func TestMetadataVersionDowngrades(t *testing.T) {
 		{33, 27, SafeDowngrade, false},
 	} {
 		c := clusterAtLevel(t, x.from)
-		if _, err := c.rules.UpdateFeatures(c.track.Image(), []FeatureUpdate{{metadata.MetadataVersion, x.to, x.how}}); (err == nil) != x.lossless {
+		if _, err := c.rules.UpdateFeatures(c.tracker.Image(), []FeatureUpdate{{metadata.MetadataVersion, x.to, x.how}}); (err == nil) != x.lossless {
 			t.Errorf("from %d to %d: %v", x.from, x.to, err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestMetadataVersionGates(t *testing.T) {
 			return results[0].Err
 		},
 		14: func(r Rules, image *metadata.Image) error {
-			_, _, err := CreateToken(image, "User:a", "User:a", nil, 0, TokenLife{time.Hour, time.Hour}, time.Unix(1, 0), r.Random)
+			_, _, err := CreateToken(image, "User:a", "User:a", nil, 0, TokenLifetime{time.Hour, time.Hour}, time.Unix(1, 0), r.Random)
 			return err
 		},
 		23: func(r Rules, image *metadata.Image) error {
@@ -69,15 +69,15 @@ func TestMetadataVersionGates(t *testing.T) {
 		},
 	} {
 		below, at := clusterAtLevel(t, level-1), clusterAtLevel(t, level)
-		if try(below.rules, below.track.Image()) == nil {
+		if try(below.rules, below.tracker.Image()) == nil {
 			t.Errorf("the operation of level %d is accepted below it", level)
 		}
-		if err := try(at.rules, at.track.Image()); err != nil {
+		if err := try(at.rules, at.tracker.Image()); err != nil {
 			t.Errorf("level %d: %v", level, err)
 		}
 	}
 	c := clusterAtLevel(t, 22)
-	if _, err := c.rules.UpdateFeatures(c.track.Image(), []FeatureUpdate{{ELRVersion, 1, Upgrade}, {metadata.MetadataVersion, 23, Upgrade}}); err != nil {
+	if _, err := c.rules.UpdateFeatures(c.tracker.Image(), []FeatureUpdate{{ELRVersion, 1, Upgrade}, {metadata.MetadataVersion, 23, Upgrade}}); err != nil {
 		t.Errorf("a feature together with the level that it depends on: %v", err)
 	}
 }

@@ -38,7 +38,7 @@ func (r Rules) MinISRNeedsRepair(image *metadata.Image) bool {
 // RepairMinISR returns the records that make the configured min.insync.replicas the cluster-wide one.
 func (r Rules) RepairMinISR(image *metadata.Image) []metadata.Record {
 	records := []metadata.Record{{Message: metadata.ConfigRecord(allBrokers, minISR, new(strconv.Itoa(r.Config.Topic.MinISR)))}}
-	if elr(image) {
+	if isELREnabled(image) {
 		records = append(records, clearELR(image, records)...)
 	}
 	return records

@@ -14,16 +14,16 @@ func TestExplicitMinISRIsNotRepaired(t *testing.T) {
 	if c.rules.Config, _, err = config.Load(config.Sources{Options: []string{"node.id=1", minISR + "=2"}, MemoryBytes: 1 << 30}); err != nil {
 		t.Fatal(err)
 	}
-	if IsExplicitMinISROne(Format()) || !c.rules.MinISRNeedsRepair(c.track.Image()) {
+	if IsExplicitMinISROne(Format()) || !c.rules.MinISRNeedsRepair(c.tracker.Image()) {
 		t.Fatal("the bootstrap value counts as an administrator's")
 	}
-	records, errs, err := c.rules.AlterConfigs(c.track.Image(), []ConfigChange{{Resource: allBrokers, Keys: []KeyChange{{Name: minISR, Value: "1"}}}})
+	records, errs, err := c.rules.AlterConfigs(c.tracker.Image(), []ConfigChange{{Resource: allBrokers, Keys: []KeyChange{{Name: minISR, Value: "1"}}}})
 	if err != nil || errs[0] != nil || !IsExplicitMinISROne(records) {
 		t.Fatalf("the administrator's change is not recognized: %v, %v", errs, err)
 	}
 	c.apply(records)
 	restored := metadata.NewTracker(metadata.Empty())
-	if _, err := restored.Apply(0, c.track.Image().Snapshot()); err != nil {
+	if _, err := restored.Apply(0, c.tracker.Image().Snapshot()); err != nil {
 		t.Fatal(err)
 	}
 	if c.rules.MinISRNeedsRepair(restored.Image()) {

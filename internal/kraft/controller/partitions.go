@@ -5,9 +5,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// MorePartitions is a requested partition count for a topic. Assignment, if not nil, lists the replicas of each new
+// PartitionIncrease is a requested partition count for a topic. Assignment, if not nil, lists the replicas of each new
 // partition.
-type MorePartitions struct {
+type PartitionIncrease struct {
 	Topic      string
 	Count      int32
 	Assignment [][]model.NodeID
@@ -15,7 +15,7 @@ type MorePartitions struct {
 
 // CreatePartitions expands several distinct topics independently. The error slice is parallel to topics; the final
 // error fails the whole request.
-func (r Rules) CreatePartitions(image *metadata.Image, topics []MorePartitions) ([]metadata.Record, []error, error) {
+func (r Rules) CreatePartitions(image *metadata.Image, topics []PartitionIncrease) ([]metadata.Record, []error, error) {
 	total := int64(0)
 	for _, m := range topics {
 		if t := image.Topic(m.Topic); t != nil && int(m.Count) > len(t.Partitions) {
@@ -23,39 +23,39 @@ func (r Rules) CreatePartitions(image *metadata.Image, topics []MorePartitions) 
 		}
 	}
 	if total > maxPartitionsPerCreate {
-		return nil, nil, refuse(ErrPolicy, "Excessively large number of additional partitions per request.")
+		return nil, nil, reject(ErrPolicy, "Excessively large number of additional partitions per request.")
 	}
 	var records []metadata.Record
 	errs := make([]error, len(topics))
 	for i, m := range topics {
-		made, err := r.morePartitions(image, m)
+		produced, err := r.addPartitions(image, m)
 		if errs[i] = err; err == nil {
-			records = append(records, made...)
+			records = append(records, produced...)
 		}
 	}
 	return records, errs, nil
 }
 
-func (r Rules) morePartitions(image *metadata.Image, m MorePartitions) ([]metadata.Record, error) {
+func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease) ([]metadata.Record, error) {
 	t := image.Topic(m.Topic)
 	if t == nil {
-		return nil, refuse(ErrUnknownTopic, "")
+		return nil, reject(ErrUnknownTopic, "")
 	}
 	have := len(t.Partitions)
 	more := int(m.Count) - have
 	switch {
 	case more == 0:
-		return nil, refuse(ErrInvalidPartitions, "Topic already has %d partition(s).", have)
+		return nil, reject(ErrInvalidPartitions, "Topic already has %d partition(s).", have)
 	case more < 0:
-		return nil, refuse(ErrInvalidPartitions, "The topic %s currently has %d partition(s); %d would not be an increase.", m.Topic, have, m.Count)
+		return nil, reject(ErrInvalidPartitions, "The topic %s currently has %d partition(s); %d would not be an increase.", m.Topic, have, m.Count)
 	case m.Assignment != nil && len(m.Assignment) != more:
-		return nil, refuse(ErrInvalidAssignment,
+		return nil, reject(ErrInvalidAssignment,
 			"Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", more, len(m.Assignment))
 	}
-	if err := r.charge(more); err != nil {
+	if err := r.chargeQuota(more); err != nil {
 		return nil, err
 	}
-	assignment, err := r.additional(image, t, m, more)
+	assignment, err := r.assignNewPartitions(image, t, m, more)
 	if err != nil {
 		return nil, err
 	}
@@ -66,22 +66,22 @@ func (r Rules) morePartitions(image *metadata.Image, m MorePartitions) ([]metada
 	return records, nil
 }
 
-// additional chooses or validates the replicas of new partitions, with the replication factor of the first
+// assignNewPartitions chooses or validates the replicas of new partitions, with the replication factor of the first
 // partition.
-func (r Rules) additional(image *metadata.Image, t *metadata.Topic, m MorePartitions, more int) ([][]model.NodeID, error) {
+func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m PartitionIncrease, more int) ([][]model.NodeID, error) {
 	want := len(t.Partitions[0].Replicas)
 	for i, nodes := range m.Assignment {
 		if err := checkReplicas(image, nodes, want); err != nil {
 			return nil, err
 		}
 		if !anyLive(image, nodes) {
-			return nil, allFenced(len(t.Partitions) + i)
+			return nil, allFencedError(len(t.Partitions) + i)
 		}
 	}
 	if m.Assignment != nil {
 		return m.Assignment, nil
 	}
-	if nodes, err := r.chained(image, t.Name, more); nodes != nil || err != nil {
+	if nodes, err := r.chainAssignment(image, t.Name, more); nodes != nil || err != nil {
 		return nodes, err
 	}
 	return r.place(image, image.PartitionCount(), more, want)

@@ -63,7 +63,7 @@ func (p *placer) shuffle(round int) {
 }
 
 // next places one partition. replicationFactor must not exceed the number of brokers.
-func (p *placer) next(copies int) []model.NodeID {
+func (p *placer) next(replicationFactor int) []model.NodeID {
 	turn := p.ordinal % p.live
 	if round := p.ordinal / p.live; round != p.round {
 		p.shuffle(round)
@@ -73,14 +73,14 @@ func (p *placer) next(copies int) []model.NodeID {
 	for i := range queues {
 		r := p.racks[(turn+i)%len(p.racks)]
 		from := turn/len(p.racks) + i
-		queues[i] = append(turned(r.live, from), turned(r.fenced, from)...)
+		queues[i] = append(rotated(r.live, from), rotated(r.fenced, from)...)
 		if first < 0 && len(r.live) > 0 {
 			first = i
 		}
 	}
 	queues = slices.Concat(queues[first:], queues[:first])
-	out := make([]model.NodeID, 0, copies)
-	for i := 0; len(out) < copies; i = (i + 1) % len(queues) {
+	out := make([]model.NodeID, 0, replicationFactor)
+	for i := 0; len(out) < replicationFactor; i = (i + 1) % len(queues) {
 		if q := queues[i]; len(q) > 0 {
 			out, queues[i] = append(out, q[0]), q[1:]
 		}
@@ -88,8 +88,8 @@ func (p *placer) next(copies int) []model.NodeID {
 	return out
 }
 
-// turned returns list rotated left by the given count.
-func turned(list []model.NodeID, by int) []model.NodeID {
+// rotated returns list rotated left by the given count.
+func rotated(list []model.NodeID, by int) []model.NodeID {
 	if len(list) == 0 {
 		return nil
 	}
@@ -98,65 +98,65 @@ func turned(list []model.NodeID, by int) []model.NodeID {
 }
 
 // place chooses the replicas of new partitions. ordinal is the cluster's partition count.
-func (r Rules) place(image *metadata.Image, ordinal, partitions, copies int) ([][]model.NodeID, error) {
-	brokers := slices.DeleteFunc(r.usable(image), func(b *metadata.Broker) bool { return r.isCordoned(image, b) })
+func (r Rules) place(image *metadata.Image, ordinal, partitions, replicationFactor int) ([][]model.NodeID, error) {
+	brokers := slices.DeleteFunc(r.usableBrokers(image), func(b *metadata.Broker) bool { return r.isCordoned(image, b) })
 	switch {
 	case !slices.ContainsFunc(brokers, func(b *metadata.Broker) bool { return !b.Fenced }):
-		return nil, refuse(ErrInvalidReplication,
-			"Unable to replicate the partition %d time(s): All brokers are currently fenced, or have all their log directories cordoned.", copies)
-	case copies > len(brokers):
-		return nil, refuse(ErrInvalidReplication,
+		return nil, reject(ErrInvalidReplication,
+			"Unable to replicate the partition %d time(s): All brokers are currently fenced, or have all their log directories cordoned.", replicationFactor)
+	case replicationFactor > len(brokers):
+		return nil, reject(ErrInvalidReplication,
 			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached because only %d broker(s) are registered or some brokers have all their log directories cordoned.",
-			copies, copies, len(brokers))
+			replicationFactor, replicationFactor, len(brokers))
 	}
-	p := newPlacer(r.preferWritable(brokers, copies), ordinal)
+	p := newPlacer(r.preferWritable(brokers, replicationFactor), ordinal)
 	out := make([][]model.NodeID, partitions)
 	for i := range out {
-		out[i] = p.next(copies)
+		out[i] = p.next(replicationFactor)
 	}
 	return out, nil
 }
 
-// usable returns the brokers that may get replicas: all except those in controlled shutdown or being drained.
-func (r Rules) usable(image *metadata.Image) []*metadata.Broker {
+// usableBrokers returns the brokers that may get replicas: all except those in controlled shutdown or being drained.
+func (r Rules) usableBrokers(image *metadata.Image) []*metadata.Broker {
 	drained := r.effective(image).Cluster.Drained
 	return slices.DeleteFunc(image.Brokers(), func(b *metadata.Broker) bool {
 		return b.Stopping && !b.Fenced || slices.Contains(drained, int32(b.ID))
 	})
 }
 
-// open returns the usable brokers that are unfenced.
-func (r Rules) open(image *metadata.Image) []*metadata.Broker {
-	return slices.DeleteFunc(r.usable(image), func(b *metadata.Broker) bool { return b.Fenced })
+// unfencedBrokers returns the usable brokers that are unfenced.
+func (r Rules) unfencedBrokers(image *metadata.Image) []*metadata.Broker {
+	return slices.DeleteFunc(r.usableBrokers(image), func(b *metadata.Broker) bool { return b.Fenced })
 }
 
-// manyNodes is the cluster size from which the default replication factor is 3, so that one broker can fail without
+// minBrokersForReplication is the cluster size from which the default replication factor is 3, so that one broker can fail without
 // data loss or downtime.
-const manyNodes = 3
+const minBrokersForReplication = 3
 
-// copies returns the default replication factor. Kafka's default of 1 applies while only one broker is live,
+// defaultReplicationFactor returns the default replication factor. Kafka's default of 1 applies while only one broker is live,
 // however many are registered.
-func (r Rules) copies(image *metadata.Image) int16 {
-	if r.Config.ReplicationGiven || !r.isMany(image) {
+func (r Rules) defaultReplicationFactor(image *metadata.Image) int16 {
+	if r.Config.ReplicationGiven || !r.canReplicateByDefault(image) {
 		return r.Config.ReplicationFactor
 	}
-	return manyNodes
+	return minBrokersForReplication
 }
 
-func (r Rules) isMany(image *metadata.Image) bool {
-	return len(r.usable(image)) >= manyNodes && len(r.open(image)) >= manyNodes-1
+func (r Rules) canReplicateByDefault(image *metadata.Image) bool {
+	return len(r.usableBrokers(image)) >= minBrokersForReplication && len(r.unfencedBrokers(image)) >= minBrokersForReplication-1
 }
 
-// safe adds min.insync.replicas=2 to a topic's settings if its replication factor is at least 3 and the setting is
+// withDefaultMinISR adds min.insync.replicas=2 to a topic's settings if its replication factor is at least 3 and the setting is
 // not configured anywhere.
-func (r Rules) safe(image *metadata.Image, configs map[string]string, copies int) map[string]string {
-	if _, said := configs[minISR]; said || r.Config.MinISRGiven || copies < manyNodes || r.effective(image).Topic.MinISR > 1 {
+func (r Rules) withDefaultMinISR(image *metadata.Image, configs map[string]string, replicationFactor int) map[string]string {
+	if _, isSet := configs[minISR]; isSet || r.Config.MinISRGiven || replicationFactor < minBrokersForReplication || r.effective(image).Topic.MinISR > 1 {
 		return configs
 	}
-	safe := maps.Clone(configs)
-	if safe == nil {
-		safe = map[string]string{}
+	updated := maps.Clone(configs)
+	if updated == nil {
+		updated = map[string]string{}
 	}
-	safe[minISR] = "2"
-	return safe
+	updated[minISR] = "2"
+	return updated
 }

@@ -15,7 +15,7 @@ import (
 
 // brokersInRacks returns brokers 1, 2, … with one letter per broker naming its rack. A capital letter means that the
 // broker is fenced.
-func racked(racks string) (list []*metadata.Broker) {
+func brokersInRacks(racks string) (list []*metadata.Broker) {
 	for i, c := range racks {
 		list = append(list, &metadata.Broker{ID: model.NodeID(i + 1), Fenced: c < 'a', Rack: new(strings.ToLower(string(c)))})
 	}
@@ -25,14 +25,14 @@ func racked(racks string) (list []*metadata.Broker) {
 // For any rack layout, replicas are on distinct brokers, the leader is live, no rack repeats while another is
 // unused, and no broker gets much more than its share.
 func TestPlacement(t *testing.T) {
-	f := func(racks string, copies, mostLeaders, mostReplicas int) {
+	f := func(racks string, replicationFactor, maxLeaders, maxReplicas int) {
 		t.Helper()
-		brokers := racked(racks)
+		brokers := brokersInRacks(racks)
 		const partitions = 60
 		leaders, replicas := map[model.NodeID]int{}, map[model.NodeID]int{}
 		p := newPlacer(brokers, 0)
 		for range partitions {
-			nodes := p.next(copies)
+			nodes := p.next(replicationFactor)
 			inRack := map[string]int{}
 			for _, n := range nodes {
 				replicas[n]++
@@ -40,12 +40,12 @@ func TestPlacement(t *testing.T) {
 			}
 			leaders[nodes[0]]++
 			unique := slices.Compact(slices.Sorted(slices.Values(nodes)))
-			if len(nodes) != copies || len(unique) != copies || brokers[nodes[0]-1].Fenced || len(inRack) < min(copies, len(p.racks)) {
+			if len(nodes) != replicationFactor || len(unique) != replicationFactor || brokers[nodes[0]-1].Fenced || len(inRack) < min(replicationFactor, len(p.racks)) {
 				t.Fatalf("%s: %v", racks, nodes)
 			}
 		}
 		for _, b := range brokers {
-			if leaders[b.ID] > mostLeaders || replicas[b.ID] > mostReplicas {
+			if leaders[b.ID] > maxLeaders || replicas[b.ID] > maxReplicas {
 				t.Errorf("%s: broker %d has %d leaders and %d replicas", racks, b.ID, leaders[b.ID], replicas[b.ID])
 			}
 		}
@@ -63,8 +63,8 @@ func TestPlacement(t *testing.T) {
 }
 
 // The partitions that a failed broker led fail over evenly to the other brokers.
-func TestPlacementAfterDeath(t *testing.T) {
-	p := newPlacer(racked("aaaa"), 0)
+func TestPlacementSpreadsFailover(t *testing.T) {
+	p := newPlacer(brokersInRacks("aaaa"), 0)
 	next := map[model.NodeID]int{}
 	for range 120 {
 		if nodes := p.next(3); nodes[0] == 1 {
@@ -80,8 +80,8 @@ func TestPlacementAfterDeath(t *testing.T) {
 }
 
 // With three or more brokers, topics default to replication factor 3 and min.insync.replicas=2.
-func TestSafeWithoutSettings(t *testing.T) {
-	f := func(what string, brokers int, options []string, s TopicSpec, copies int, min string) {
+func TestDefaultReplicationFactorAndMinISR(t *testing.T) {
+	f := func(what string, brokers int, options []string, s TopicSpec, replicationFactor int, min string) {
 		t.Helper()
 		c := newCluster(t, nodes(brokers)...)
 		b, _, err := config.Load(config.Sources{Options: options, MemoryBytes: 1 << 30})
@@ -90,22 +90,22 @@ func TestSafeWithoutSettings(t *testing.T) {
 		}
 		c.rules.Config, s.Name, s.Partitions = b, "t", 1
 		x := c.create(s)[0]
-		set := c.track.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: "t"})[minISR]
-		if x.Err != nil || int(x.Replication) != copies || set != min || x.Configs[minISR] != min {
+		set := c.tracker.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: "t"})[minISR]
+		if x.Err != nil || int(x.Replication) != replicationFactor || set != min || x.Configs[minISR] != min {
 			t.Errorf("%s: %+v, and %q is set", what, x, set)
 		}
 	}
-	unsaid := TopicSpec{Replication: -1}
-	f("one node", 1, nil, unsaid, 1, "")
-	f("two nodes", 2, nil, unsaid, 1, "")
-	f("three nodes", 3, nil, unsaid, 3, "2")
-	f("five nodes", 5, nil, unsaid, 3, "2")
+	defaults := TopicSpec{Replication: -1}
+	f("one node", 1, nil, defaults, 1, "")
+	f("two nodes", 2, nil, defaults, 1, "")
+	f("three nodes", 3, nil, defaults, 3, "2")
+	f("five nodes", 5, nil, defaults, 3, "2")
 	f("replication factor 1 requested", 3, nil, TopicSpec{Replication: 1}, 1, "")
 	f("replication factor 2 requested", 3, nil, TopicSpec{Replication: 2}, 2, "")
 	f("replication factor 3 requested", 3, nil, TopicSpec{Replication: 3}, 3, "2")
 	f("min.insync.replicas requested", 3, nil, TopicSpec{Replication: -1, Configs: []config.Override{{Name: minISR, Value: new("1")}}}, 3, "1")
-	f("default.replication.factor configured", 3, []string{"default.replication.factor=1"}, unsaid, 1, "")
-	f("min.insync.replicas configured", 3, []string{"min.insync.replicas=1"}, unsaid, 3, "")
+	f("default.replication.factor configured", 3, []string{"default.replication.factor=1"}, defaults, 1, "")
+	f("min.insync.replicas configured", 3, []string{"min.insync.replicas=1"}, defaults, 3, "")
 }
 
 // Fenced brokers get replicas, but are neither in the ISR nor leaders.
@@ -115,12 +115,12 @@ func TestPlacementOnFenced(t *testing.T) {
 	if x := c.create(TopicSpec{Name: "t", Partitions: 3, Replication: 3})[0]; x.Err != nil {
 		t.Fatal(x.Err)
 	}
-	for i, p := range c.track.Image().Topic("t").Partitions {
+	for i, p := range c.tracker.Image().Topic("t").Partitions {
 		if len(p.Replicas) != 3 || len(p.ISR) != 2 || slices.Contains(p.ISR, 1) || p.Leader != p.ISR[0] {
 			t.Errorf("t-%d: %+v", i, p)
 		}
 	}
-	alone := TopicSpec{Name: "u", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, ids(1)}}}
+	alone := TopicSpec{Name: "u", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, ids(1)}}}
 	if x := c.create(alone)[0]; !errors.Is(x.Err, ErrInvalidAssignment) {
 		t.Error(x.Err)
 	}
@@ -130,41 +130,41 @@ func TestPlacementOnFenced(t *testing.T) {
 // then gets min.insync.replicas=2.
 func TestGrowStateTopics(t *testing.T) {
 	c := newCluster(t, 1)
-	records, err := c.rules.StateTopic(c.track.Image(), OffsetsTopic)
+	records, err := c.rules.StateTopic(c.tracker.Image(), OffsetsTopic)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.apply(records)
 	join := func(id model.NodeID) {
-		records, err := Register(c.track.Image(), metadata.Broker{ID: id, Directories: []model.UUID{{7}}}, c.rules.Random)
+		records, err := Register(c.tracker.Image(), metadata.Broker{ID: id, Directories: []model.UUID{{7}}}, c.rules.Random)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.apply(records)
 	}
 	join(2)
-	if records := c.rules.GrowStateTopics(c.track.Image()); len(records) > 0 {
+	if records := c.rules.GrowStateTopics(c.tracker.Image()); len(records) > 0 {
 		t.Fatalf("two nodes: %v", records)
 	}
 	join(3)
 	steps := 0
-	for records := c.rules.GrowStateTopics(c.track.Image()); len(records) > 0; records = c.rules.GrowStateTopics(c.track.Image()) {
+	for records := c.rules.GrowStateTopics(c.tracker.Image()); len(records) > 0; records = c.rules.GrowStateTopics(c.tracker.Image()) {
 		c.apply(records)
-		topic := c.track.Image().Topic(OffsetsTopic)
+		topic := c.tracker.Image().Topic(OffsetsTopic)
 		growing := 0
 		for i, p := range topic.Partitions {
 			if len(p.Adding) > 0 {
 				growing++
-				v := revise(c.track.Image(), c.rules.policies(c.track.Image())(topic), topic, int32(i))
+				v := newPartitionUpdate(c.tracker.Image(), c.rules.policies(c.tracker.Image())(topic), topic, int32(i))
 				v.ISR = v.Replicas
-				c.apply(v.conclude())
+				c.apply(v.build())
 			}
 		}
-		if steps++; growing > maxGrowing || steps > 100 {
+		if steps++; growing > maxStateTopicReassignments || steps > 100 {
 			t.Fatalf("%d partitions are being reassigned at once, in step %d", growing, steps)
 		}
 	}
-	image := c.track.Image()
+	image := c.tracker.Image()
 	leaders := map[model.NodeID]int{}
 	for _, p := range image.Topic(OffsetsTopic).Partitions {
 		if leaders[p.Replicas[0]]++; len(p.Replicas) != 3 || len(p.ISR) != 3 {
@@ -175,12 +175,12 @@ func TestGrowStateTopics(t *testing.T) {
 		t.Errorf("%s=%q, first replicas %v", minISR, got, leaders)
 	}
 	c.apply(c.rules.PreferLeaders(image))
-	for i, p := range c.track.Image().Topic(OffsetsTopic).Partitions {
+	for i, p := range c.tracker.Image().Topic(OffsetsTopic).Partitions {
 		if p.Leader != p.Replicas[0] {
 			t.Errorf("%d is led by %d of %v", i, p.Leader, p.Replicas)
 		}
 	}
-	if again := c.rules.PreferLeaders(c.track.Image()); len(again) > 0 {
-		t.Error(cmp.Diff(nil, again))
+	if exists := c.rules.PreferLeaders(c.tracker.Image()); len(exists) > 0 {
+		t.Error(cmp.Diff(nil, exists))
 	}
 }

@@ -9,7 +9,7 @@ import (
 // producerIDBlock is how many producer ids a broker is given at once.
 const producerIDBlock = 1000
 
-// ProducerIDs gives a broker a block of producer ids, [first, end).
+// ProducerIDs gives a broker a block of producer ids, [addIfAbsent, end).
 func (r Rules) ProducerIDs(image *metadata.Image, self model.NodeID) (records []metadata.Record, first, end model.ProducerID) {
 	first = image.NextProducerID()
 	end = first + producerIDBlock
@@ -23,11 +23,11 @@ func (r Rules) ProducerIDs(image *metadata.Image, self model.NodeID) (records []
 
 // AllocateProducerIDs gives a broker a block of producer ids.
 func (r Rules) AllocateProducerIDs(image *metadata.Image, q *wire.AllocateProducerIDsRequest) ([]metadata.Record, *wire.AllocateProducerIDsResponse) {
-	answer := wire.NewAllocateProducerIDsResponse()
-	if answer.ErrorCode = int16(checkEpoch(image, q.BrokerID, q.BrokerEpoch)); answer.ErrorCode != 0 {
-		return nil, answer
+	resp := wire.NewAllocateProducerIDsResponse()
+	if resp.ErrorCode = int16(checkBrokerEpoch(image, q.BrokerID, q.BrokerEpoch)); resp.ErrorCode != 0 {
+		return nil, resp
 	}
 	records, first, end := r.ProducerIDs(image, model.NodeID(q.BrokerID))
-	answer.ProducerIDStart, answer.ProducerIDLen = int64(first), int32(end-first)
-	return records, answer
+	resp.ProducerIDStart, resp.ProducerIDLen = int64(first), int32(end-first)
+	return records, resp
 }

@@ -39,16 +39,16 @@ func AlterQuotas(image *metadata.Image, changes []QuotaChange, isHost func(strin
 	result := map[string]error{} // By entity.
 	for _, c := range changes {
 		key := c.Key()
-		if _, again := result[key]; again || namesKeyTwice(c.Ops) {
-			result[key] = refuse(ErrInvalidRequest, "Ignoring duplicate entity %s", c)
+		if _, exists := result[key]; exists || hasDuplicateKey(c.Ops) {
+			result[key] = reject(ErrInvalidRequest, "Ignoring duplicate entity %s", c)
 			continue
 		}
-		made, err := alterQuota(image, c, isHost)
+		produced, err := alterQuota(image, c, isHost)
 		result[key] = err
-		records = append(records, made...)
+		records = append(records, produced...)
 	}
 	if len(records) > maxQuotaRecords {
-		return nil, nil, refuse(ErrPolicy, "Excessively large number of records per request.")
+		return nil, nil, reject(ErrPolicy, "Excessively large number of records per request.")
 	}
 	errs := make([]error, len(changes))
 	for i, c := range changes {
@@ -57,7 +57,7 @@ func AlterQuotas(image *metadata.Image, changes []QuotaChange, isHost func(strin
 	return records, errs, nil
 }
 
-func namesKeyTwice(ops []QuotaOp) bool {
+func hasDuplicateKey(ops []QuotaOp) bool {
 	seen := make(map[string]bool, len(ops))
 	for _, o := range ops {
 		if seen[o.Key] {
@@ -111,7 +111,7 @@ func alterQuota(image *metadata.Image, c QuotaChange, isHost func(string) bool) 
 	var records []metadata.Record
 	current := image.Quota(e)
 	for _, o := range c.Ops {
-		was, set := current[o.Key]
+		before, set := current[o.Key]
 		if o.Value == nil {
 			if set {
 				records = append(records, metadata.Record{Message: metadata.QuotaRecord(e, o.Key, nil)})
@@ -121,7 +121,7 @@ func alterQuota(image *metadata.Image, c QuotaChange, isHost func(string) bool) 
 		if err := checkQuota(e, o.Key, *o.Value); err != nil {
 			return nil, err
 		}
-		if !set || was != *o.Value {
+		if !set || before != *o.Value {
 			records = append(records, metadata.Record{Message: metadata.QuotaRecord(e, o.Key, o.Value)})
 		}
 	}
@@ -131,17 +131,17 @@ func alterQuota(image *metadata.Image, c QuotaChange, isHost func(string) bool) 
 func quotaEntity(names []QuotaName) (quota.Entity, error) {
 	var e quota.Entity
 	if len(names) == 0 {
-		return e, refuse(ErrInvalidRequest, "Invalid empty client quota entity")
+		return e, reject(ErrInvalidRequest, "Invalid empty client quota entity")
 	}
 	for _, n := range names {
-		side := metadata.QuotaSide(&e, n.Type)
-		if side == nil {
-			return e, refuse(ErrInvalidRequest, "Unhandled client quota entity type: %s", n.Type)
+		component := metadata.QuotaComponent(&e, n.Type)
+		if component == nil {
+			return e, reject(ErrInvalidRequest, "Unhandled client quota entity type: %s", n.Type)
 		}
 		if n.Name != nil && *n.Name == "" {
-			return e, refuse(ErrInvalidRequest, "Empty %s not supported", n.Type)
+			return e, reject(ErrInvalidRequest, "Empty %s not supported", n.Type)
 		}
-		*side = metadata.QuotaPart(n.Name)
+		*component = metadata.QuotaPart(n.Name)
 	}
 	return e, nil
 }
@@ -151,10 +151,10 @@ func checkEntity(e quota.Entity, isHost func(string) bool) error {
 		return nil
 	}
 	if !e.User.Absent() || !e.Client.Absent() {
-		return refuse(ErrInvalidRequest, "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
+		return reject(ErrInvalidRequest, "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
 	}
 	if name, ok := e.IP.Name(); ok && !isHost(name) {
-		return refuse(ErrInvalidRequest, "%s is not a valid IP or resolvable host.", name)
+		return reject(ErrInvalidRequest, "%s is not a valid IP or resolvable host.", name)
 	}
 	return nil
 }
@@ -163,29 +163,29 @@ func checkEntity(e quota.Entity, isHost func(string) bool) error {
 func checkQuota(e quota.Entity, key string, v float64) error {
 	kind, ok := quota.KindOf(key)
 	if !ok || (kind == quota.Connection) == e.IP.Absent() {
-		return refuse(ErrInvalidRequest, "Invalid configuration key %s", key)
+		return reject(ErrInvalidRequest, "Invalid configuration key %s", key)
 	}
 	if math.IsNaN(v) || math.IsInf(v, 0) {
-		return refuse(ErrInvalidRequest, "Quota %s must be a finite number", key)
+		return reject(ErrInvalidRequest, "Quota %s must be a finite number", key)
 	}
 	if v <= 0 {
-		return refuse(ErrInvalidRequest, "Quota %s must be greater than 0", key)
+		return reject(ErrInvalidRequest, "Quota %s must be greater than 0", key)
 	}
 	switch kind {
 	case quota.Produce, quota.Fetch:
-		return checkWhole(key, v, math.MaxInt64, "a LONG")
+		return checkInteger(key, v, math.MaxInt64, "a LONG")
 	case quota.Connection:
-		return checkWhole(key, v, math.MaxInt32, "an INT")
+		return checkInteger(key, v, math.MaxInt32, "an INT")
 	}
 	return nil
 }
 
-func checkWhole(key string, v, most float64, typ string) error {
-	if v > most {
-		return refuse(ErrInvalidRequest, "Proposed value for %s is too large for %s.", key, typ)
+func checkInteger(key string, v, limit float64, typ string) error {
+	if v > limit {
+		return reject(ErrInvalidRequest, "Proposed value for %s is too large for %s.", key, typ)
 	}
 	if math.Mod(v, 1) > 1e-6 {
-		return refuse(ErrInvalidRequest, "%s cannot be a fractional value.", key)
+		return reject(ErrInvalidRequest, "%s cannot be a fractional value.", key)
 	}
 	return nil
 }
@@ -207,14 +207,14 @@ const (
 // Add adds a filter component.
 func (f *QuotaFilter) Add(entityType string, match int8, name *string) error {
 	var e quota.Entity
-	_, again := f.parts[entityType]
+	_, exists := f.parts[entityType]
 	switch {
 	case entityType == "":
-		return refuse(ErrInvalidRequest, "Invalid empty entity type.")
-	case again:
-		return refuse(ErrInvalidRequest, "Entity type %s cannot appear more than once in the filter.", entityType)
-	case metadata.QuotaSide(&e, entityType) == nil:
-		return refuse(ErrUnsupported, "Unsupported entity type %s", entityType)
+		return reject(ErrInvalidRequest, "Invalid empty entity type.")
+	case exists:
+		return reject(ErrInvalidRequest, "Entity type %s cannot appear more than once in the filter.", entityType)
+	case metadata.QuotaComponent(&e, entityType) == nil:
+		return reject(ErrUnsupported, "Unsupported entity type %s", entityType)
 	}
 	part, err := filterPart(match, name)
 	if err != nil {
@@ -231,13 +231,13 @@ func filterPart(match int8, name *string) (*quota.Part, error) {
 	word := map[int8]string{matchDefault: "MATCH_TYPE_DEFAULT", matchAny: "MATCH_TYPE_SPECIFIED"}[match]
 	switch {
 	case match == matchExact && name == nil:
-		return nil, refuse(ErrInvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.")
+		return nil, reject(ErrInvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.")
 	case match == matchExact:
 		return new(quota.Named(*name)), nil
 	case word == "":
-		return nil, refuse(ErrInvalidRequest, "Unknown match type %d", match)
+		return nil, reject(ErrInvalidRequest, "Unknown match type %d", match)
 	case name != nil:
-		return nil, refuse(ErrInvalidRequest, "Request specified %s, but also specified a match string.", word)
+		return nil, reject(ErrInvalidRequest, "Request specified %s, but also specified a match string.", word)
 	case match == matchDefault:
 		return new(quota.Everybody()), nil
 	}
@@ -247,7 +247,7 @@ func filterPart(match int8, name *string) (*quota.Part, error) {
 // Check rejects a filter that no entity can match.
 func (f *QuotaFilter) Check() error {
 	if _, ip := f.parts[metadata.QuotaIP]; ip && len(f.parts) > 1 {
-		return refuse(ErrInvalidRequest,
+		return reject(ErrInvalidRequest,
 			"Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.")
 	}
 	return nil
@@ -256,13 +256,13 @@ func (f *QuotaFilter) Check() error {
 // Matches reports whether an entity matches the filter.
 func (f *QuotaFilter) Matches(e quota.Entity) bool {
 	for _, t := range metadata.QuotaTypes() {
-		side := *metadata.QuotaSide(&e, t)
-		want, asked := f.parts[t]
+		component := *metadata.QuotaComponent(&e, t)
+		want, requested := f.parts[t]
 		switch {
-		case !asked && (side.Absent() || !f.Strict):
-		case !asked || side.Absent():
+		case !requested && (component.Absent() || !f.Strict):
+		case !requested || component.Absent():
 			return false
-		case want != nil && *want != side:
+		case want != nil && *want != component:
 			return false
 		}
 	}

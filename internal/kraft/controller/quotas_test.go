@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/quota"
 )
 
-func side(t, name string) QuotaName {
+func quotaName(t, name string) QuotaName {
 	if name == "" {
 		return QuotaName{Type: t}
 	}
@@ -39,7 +39,7 @@ func alter(t *testing.T, image *metadata.Image, changes ...QuotaChange) (*metada
 	return k.Image(), errs
 }
 
-func TestQuotaRefusals(t *testing.T) {
+func TestInvalidQuotasAreRejected(t *testing.T) {
 	f := func(want string, ops []QuotaOp, entity ...QuotaName) {
 		t.Helper()
 		image, errs := alter(t, metadata.Empty(), QuotaChange{entity, ops})
@@ -56,34 +56,34 @@ func TestQuotaRefusals(t *testing.T) {
 	}
 	empty := ""
 	rate := []QuotaOp{set("producer_byte_rate", 5)}
-	f("", rate, side("user", "u"))
-	f("", rate, side("user", ""), side("client-id", ""))
-	f("", []QuotaOp{set("connection_creation_rate", 5)}, side("ip", "::1"))
-	f("", []QuotaOp{set("connection_creation_rate", 5)}, side("ip", ""))
-	f("", []QuotaOp{set("request_percentage", 0.5), set("controller_mutation_rate", math.MaxFloat64)}, side("user", "u"))
-	f("", []QuotaOp{{Key: "what there is not"}}, side("user", "u"))
+	f("", rate, quotaName("user", "u"))
+	f("", rate, quotaName("user", ""), quotaName("client-id", ""))
+	f("", []QuotaOp{set("connection_creation_rate", 5)}, quotaName("ip", "::1"))
+	f("", []QuotaOp{set("connection_creation_rate", 5)}, quotaName("ip", ""))
+	f("", []QuotaOp{set("request_percentage", 0.5), set("controller_mutation_rate", math.MaxFloat64)}, quotaName("user", "u"))
+	f("", []QuotaOp{{Key: "what there is not"}}, quotaName("user", "u"))
 	f("Invalid empty client quota entity", rate)
-	f("Unhandled client quota entity type: planet", rate, side("planet", "x"))
+	f("Unhandled client quota entity type: planet", rate, quotaName("planet", "x"))
 	f("Empty user not supported", rate, QuotaName{"user", &empty})
-	f("Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId", rate, side("ip", "::1"), side("user", "u"))
-	f("nowhere is not a valid IP or resolvable host.", []QuotaOp{set("connection_creation_rate", 5)}, side("ip", "nowhere"))
-	f("Invalid configuration key connection_creation_rate", []QuotaOp{set("connection_creation_rate", 5)}, side("user", "u"))
-	f("Invalid configuration key producer_byte_rate", rate, side("ip", "::1"))
-	f("Invalid configuration key x", []QuotaOp{set("x", 5)}, side("user", "u"))
-	f("Quota producer_byte_rate must be greater than 0", []QuotaOp{set("producer_byte_rate", 0)}, side("user", "u"))
-	f("Quota request_percentage must be greater than 0", []QuotaOp{set("request_percentage", -1)}, side("user", "u"))
-	f("Quota request_percentage must be a finite number", []QuotaOp{set("request_percentage", math.NaN())}, side("user", "u"))
-	f("Quota producer_byte_rate must be a finite number", []QuotaOp{set("producer_byte_rate", math.Inf(1))}, side("user", "u"))
-	f("Quota controller_mutation_rate must be a finite number", []QuotaOp{set("controller_mutation_rate", math.Inf(-1))}, side("user", "u"))
-	f("producer_byte_rate cannot be a fractional value.", []QuotaOp{set("producer_byte_rate", 1.5)}, side("user", "u"))
-	f("Proposed value for producer_byte_rate is too large for a LONG.", []QuotaOp{set("producer_byte_rate", 1e30)}, side("user", "u"))
-	f("Proposed value for connection_creation_rate is too large for an INT.", []QuotaOp{set("connection_creation_rate", 1e10)}, side("ip", "::1"))
-	f("Ignoring duplicate entity ClientQuotaEntity(entries={client-id=null, user=u})", append(rate, rate...), side("user", "u"), side("client-id", ""))
+	f("Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId", rate, quotaName("ip", "::1"), quotaName("user", "u"))
+	f("nowhere is not a valid IP or resolvable host.", []QuotaOp{set("connection_creation_rate", 5)}, quotaName("ip", "nowhere"))
+	f("Invalid configuration key connection_creation_rate", []QuotaOp{set("connection_creation_rate", 5)}, quotaName("user", "u"))
+	f("Invalid configuration key producer_byte_rate", rate, quotaName("ip", "::1"))
+	f("Invalid configuration key x", []QuotaOp{set("x", 5)}, quotaName("user", "u"))
+	f("Quota producer_byte_rate must be greater than 0", []QuotaOp{set("producer_byte_rate", 0)}, quotaName("user", "u"))
+	f("Quota request_percentage must be greater than 0", []QuotaOp{set("request_percentage", -1)}, quotaName("user", "u"))
+	f("Quota request_percentage must be a finite number", []QuotaOp{set("request_percentage", math.NaN())}, quotaName("user", "u"))
+	f("Quota producer_byte_rate must be a finite number", []QuotaOp{set("producer_byte_rate", math.Inf(1))}, quotaName("user", "u"))
+	f("Quota controller_mutation_rate must be a finite number", []QuotaOp{set("controller_mutation_rate", math.Inf(-1))}, quotaName("user", "u"))
+	f("producer_byte_rate cannot be a fractional value.", []QuotaOp{set("producer_byte_rate", 1.5)}, quotaName("user", "u"))
+	f("Proposed value for producer_byte_rate is too large for a LONG.", []QuotaOp{set("producer_byte_rate", 1e30)}, quotaName("user", "u"))
+	f("Proposed value for connection_creation_rate is too large for an INT.", []QuotaOp{set("connection_creation_rate", 1e10)}, quotaName("ip", "::1"))
+	f("Ignoring duplicate entity ClientQuotaEntity(entries={client-id=null, user=u})", append(rate, rate...), quotaName("user", "u"), quotaName("client-id", ""))
 }
 
 // Changes are independent of each other. If an entity is repeated, its first change is applied.
 func TestQuotaChanges(t *testing.T) {
-	u, c := side("user", "u"), side("client-id", "c")
+	u, c := quotaName("user", "u"), quotaName("client-id", "c")
 	entity := quota.Entity{User: quota.Named("u"), Client: quota.Named("c")}
 	image, errs := alter(
 		t, metadata.Empty(),
@@ -116,7 +116,7 @@ func TestTooManyQuotas(t *testing.T) {
 	changes := make([]QuotaChange, maxQuotaRecords+1)
 	for i := range changes {
 		name := strings.Repeat("x", i%100) + string(rune('a'+i/100))
-		changes[i] = QuotaChange{[]QuotaName{side("user", name)}, []QuotaOp{set("producer_byte_rate", 1)}}
+		changes[i] = QuotaChange{[]QuotaName{quotaName("user", name)}, []QuotaOp{set("producer_byte_rate", 1)}}
 	}
 	if _, _, err := AlterQuotas(metadata.Empty(), changes, isHost); !errors.Is(err, ErrPolicy) {
 		t.Errorf("%v", err)
@@ -165,7 +165,7 @@ func TestQuotaFilter(t *testing.T) {
 	f(false, []int{4}, part{"ip", matchAny, nil})
 	f(false, nil, part{"user", matchExact, new("nobody")})
 
-	refused := func(why error, message string, parts ...part) {
+	rejected := func(reason error, message string, parts ...part) {
 		t.Helper()
 		var q QuotaFilter
 		var err error
@@ -177,23 +177,23 @@ func TestQuotaFilter(t *testing.T) {
 		if err == nil {
 			err = q.Check()
 		}
-		if !errors.Is(err, why) || err.Error() != message {
+		if !errors.Is(err, reason) || err.Error() != message {
 			t.Errorf("%v: %v", parts, err)
 		}
 	}
-	refused(ErrInvalidRequest, "Invalid empty entity type.", part{"", matchAny, nil})
-	refused(ErrInvalidRequest, "Entity type user cannot appear more than once in the filter.", part{"user", matchAny, nil}, part{"user", matchAny, nil})
-	refused(ErrUnsupported, "Unsupported entity type planet", part{"planet", matchAny, nil})
-	refused(ErrInvalidRequest, "Unknown match type 7", part{"user", 7, nil})
-	refused(ErrInvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.", part{"user", matchExact, nil})
-	refused(ErrInvalidRequest, "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.", part{"user", matchDefault, new("x")})
-	refused(ErrInvalidRequest, "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.", part{"user", matchAny, new("x")})
-	refused(ErrInvalidRequest, "Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.",
+	rejected(ErrInvalidRequest, "Invalid empty entity type.", part{"", matchAny, nil})
+	rejected(ErrInvalidRequest, "Entity type user cannot appear more than once in the filter.", part{"user", matchAny, nil}, part{"user", matchAny, nil})
+	rejected(ErrUnsupported, "Unsupported entity type planet", part{"planet", matchAny, nil})
+	rejected(ErrInvalidRequest, "Unknown match type 7", part{"user", 7, nil})
+	rejected(ErrInvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.", part{"user", matchExact, nil})
+	rejected(ErrInvalidRequest, "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.", part{"user", matchDefault, new("x")})
+	rejected(ErrInvalidRequest, "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.", part{"user", matchAny, new("x")})
+	rejected(ErrInvalidRequest, "Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.",
 		part{"user", matchAny, nil}, part{"ip", matchAny, nil})
 }
 
 // Entities that print the same are still distinct.
-func TestEntitiesApart(t *testing.T) {
+func TestQuotaEntitiesWithSameTextAreDistinct(t *testing.T) {
 	name := func(s string) *string { return &s }
 	op := []QuotaOp{{Key: "producer_byte_rate", Value: new(1.0)}}
 	image := metadata.Empty()

@@ -16,66 +16,66 @@ type Reassignment struct {
 
 // Reassign reassigns several partitions independently. The errors are parallel to reassignments. sameCount rejects a
 // change of replication factor.
-func (r Rules) Reassign(image *metadata.Image, wishes []Reassignment, sameCount bool) ([]metadata.Record, []error) {
+func (r Rules) Reassign(image *metadata.Image, reassignments []Reassignment, sameCount bool) ([]metadata.Record, []error) {
 	var records []metadata.Record
-	errs := make([]error, len(wishes))
+	errs := make([]error, len(reassignments))
 	policies := r.policies(image)
-	for i, w := range wishes {
-		made, err := reassign(image, policies, w, sameCount)
-		records, errs[i] = append(records, made...), err
+	for i, w := range reassignments {
+		produced, err := reassign(image, policies, w, sameCount)
+		records, errs[i] = append(records, produced...), err
 	}
 	return records, errs
 }
 
-func reassign(image *metadata.Image, policies func(*metadata.Topic) policy, w Reassignment, sameCount bool) ([]metadata.Record, error) {
+func reassign(image *metadata.Image, policies func(*metadata.Topic) electionPolicy, w Reassignment, sameCount bool) ([]metadata.Record, error) {
 	t := image.Topic(w.Partition.Topic)
 	switch {
 	case t == nil:
-		return nil, refuse(ErrUnknownTopic, "Unable to find a topic named %s.", w.Partition.Topic)
+		return nil, reject(ErrUnknownTopic, "Unable to find a topic named %s.", w.Partition.Topic)
 	case w.Partition.Index < 0 || int(w.Partition.Index) >= len(t.Partitions):
-		return nil, refuse(ErrUnknownTopic, "Unable to find partition %s:%d.", w.Partition.Topic, w.Partition.Index)
+		return nil, reject(ErrUnknownTopic, "Unable to find partition %s:%d.", w.Partition.Topic, w.Partition.Index)
 	}
-	v := revise(image, policies(t), t, w.Partition.Index)
+	v := newPartitionUpdate(image, policies(t), t, w.Partition.Index)
 	if w.Replicas == nil {
-		return v.cancel(w.Partition)
+		return v.cancelReassignment(w.Partition)
 	}
 	if err := checkReplicas(image, w.Replicas, len(w.Replicas)); err != nil {
 		return nil, err
 	}
 	if have := len(without(v.Replicas, v.Removing)); sameCount && have != len(w.Replicas) {
-		return nil, refuse(ErrInvalidReplication, "The replication factor is changed from %d to %d", have, len(w.Replicas))
+		return nil, reject(ErrInvalidReplication, "The replication factor is changed from %d to %d", have, len(w.Replicas))
 	}
-	v.move(w.Replicas)
-	return v.conclude(), nil
+	v.startReassignment(w.Replicas)
+	return v.build(), nil
 }
 
-// move starts a reassignment. The old replicas stay until the new ones are in sync.
-func (v *revision) move(to []model.NodeID) {
+// startReassignment starts a reassignment. The old replicas stay until the new ones are in sync.
+func (v *partitionUpdate) startReassignment(to []model.NodeID) {
 	old := without(v.Replicas, v.Adding)
 	v.Adding, v.Removing = sorted(without(to, old)), sorted(without(v.Replicas, to))
 	v.Replicas = slices.Concat(to, v.Removing)
 }
 
-// cancel reverts an ongoing reassignment.
-func (v *revision) cancel(id model.Partition) ([]metadata.Record, error) {
+// cancelReassignment reverts an ongoing reassignment.
+func (v *partitionUpdate) cancelReassignment(id model.Partition) ([]metadata.Record, error) {
 	if len(v.Removing)+len(v.Adding) == 0 {
-		return nil, refuse(wire.NoReassignmentInProgress, "")
+		return nil, reject(wire.NoReassignmentInProgress, "")
 	}
 	v.Replicas, v.ISR = without(v.Replicas, v.Adding), without(v.ISR, v.Adding)
 	switch {
 	case len(v.Replicas) == 0:
-		return nil, refuse(ErrInvalidAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
+		return nil, reject(ErrInvalidAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
 	case len(v.ISR) == 0 && !v.unclean:
-		return nil, refuse(ErrInvalidAssignment,
+		return nil, reject(ErrInvalidAssignment,
 			"Unable to revert partition assignment for %s:%d because it would require an unclean leader election.", id.Topic, id.Index)
 	}
 	v.Removing, v.Adding = nil, nil
-	return v.conclude(), nil
+	return v.build(), nil
 }
 
 // without returns a list without the elements of another, in its order.
-func without(list, those []model.NodeID) []model.NodeID {
-	return slices.DeleteFunc(slices.Clone(list), func(n model.NodeID) bool { return slices.Contains(those, n) })
+func without(list, excluded []model.NodeID) []model.NodeID {
+	return slices.DeleteFunc(slices.Clone(list), func(n model.NodeID) bool { return slices.Contains(excluded, n) })
 }
 
 func sorted(list []model.NodeID) []model.NodeID {
@@ -83,7 +83,7 @@ func sorted(list []model.NodeID) []model.NodeID {
 	return list
 }
 
-func ints(list []model.NodeID) []int32 {
+func toInt32s(list []model.NodeID) []int32 {
 	out := make([]int32, len(list))
 	for i, n := range list {
 		out[i] = int32(n)
@@ -97,12 +97,12 @@ func (r Rules) Unregister(image *metadata.Image, id model.NodeID) ([]metadata.Re
 	b := image.Broker(id)
 	switch {
 	case b == nil:
-		return nil, refuse(wire.BrokerIDNotRegistered, "Broker ID %d is not currently registered", id)
+		return nil, reject(wire.BrokerIDNotRegistered, "Broker ID %d is not currently registered", id)
 	case id == model.NodeID(r.Config.NodeID):
-		return nil, refuse(ErrInvalidRequest, "Broker ID %d is this broker, and it is running: stop it before it is unregistered", id)
+		return nil, reject(ErrInvalidRequest, "Broker ID %d is this broker, and it is running: stop it before it is unregistered", id)
 	}
 	m := wire.NewUnregisterBrokerRecord()
 	m.BrokerID, m.BrokerEpoch = int32(id), b.Epoch
-	gone := &metadata.Broker{ID: id, Fenced: true}
-	return append(r.follow(image, nil, gone), metadata.Record{Message: m}), nil
+	removed := &metadata.Broker{ID: id, Fenced: true}
+	return append(r.partitionChanges(image, nil, removed), metadata.Record{Message: m}), nil
 }

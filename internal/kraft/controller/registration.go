@@ -16,12 +16,12 @@ import (
 const SyncedVersion = "barnabas.synced.version"
 
 // DirectVersion is a Barnabas feature that a broker registers if other nodes reach it without a proxy. A refused
-// connection then means that the broker is not listening. See [Liveness.Refused].
+// connection then means that the broker is not listening. See [Liveness.ProbeRefused].
 const DirectVersion = "barnabas.direct.version"
 
-// Supported are the features that a broker registers with.
-func Supported(b *config.Broker) []metadata.Feature {
-	out := append(featuresOf(append(Features(), unserved()...)), metadata.Feature{Name: metadata.ControllerVersion, Max: 1},
+// SupportedFeatures are the features that a broker registers with.
+func SupportedFeatures(b *config.Broker) []metadata.Feature {
+	out := append(featuresOf(append(Features(), unimplementedFeatures()...)), metadata.Feature{Name: metadata.ControllerVersion, Max: 1},
 		metadata.Feature{Name: LogReportsVersion, Max: 1})
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
@@ -50,34 +50,34 @@ func featuresOf(list []Feature) []metadata.Feature {
 // An incarnation with the same directories replaces the old one immediately, because two processes cannot lock one
 // directory. Kafka waits for the session to expire.
 func (r Rules) BrokerRegistration(
-	image *metadata.Image, cluster string, q *wire.BrokerRegistrationRequest, heard func(model.NodeID) bool,
+	image *metadata.Image, cluster string, q *wire.BrokerRegistrationRequest, hasSession func(model.NodeID) bool,
 ) ([]metadata.Record, *wire.BrokerRegistrationResponse) {
-	answer := wire.NewBrokerRegistrationResponse()
+	resp := wire.NewBrokerRegistrationResponse()
 	old := image.Broker(model.NodeID(q.BrokerID))
-	if refused := refuseBroker(image, cluster, q, old, heard); refused != wire.None {
-		answer.ErrorCode = int16(refused)
-		return nil, answer
+	if rejected := validateRegistration(image, cluster, q, old, hasSession); rejected != wire.None {
+		resp.ErrorCode = int16(rejected)
+		return nil, resp
 	}
-	m := registered(q)
+	m := registrationRecord(q)
 	if old != nil && old.Incarnation == q.IncarnationID {
 		m.BrokerEpoch, m.Fenced, m.InControlledShutdown = old.Epoch, old.Fenced, old.Stopping
-		answer.BrokerEpoch = old.Epoch
-		return []metadata.Record{{Message: m, Version: metadata.RegisterBrokerVersion}}, answer
+		resp.BrokerEpoch = old.Epoch
+		return []metadata.Record{{Message: m, Version: metadata.RegisterBrokerVersion}}, resp
 	}
 	m.BrokerEpoch = int64(image.End())
-	answer.BrokerEpoch = m.BrokerEpoch
+	resp.BrokerEpoch = m.BrokerEpoch
 	records := []metadata.Record{{Message: m, Version: metadata.RegisterBrokerVersion}}
 	next := &metadata.Broker{ID: model.NodeID(q.BrokerID), Fenced: true}
 	if image.Controller(next.ID) != nil { // A dedicated controller has gained the broker role.
 		records = append(records, unregisteredController(next.ID))
 	}
-	lost := func(t *metadata.Topic, p *metadata.Partition) bool { return !kept(image, q, old, t, p) }
-	return append(records, r.follow(image, lost, next)...), answer
+	lost := func(t *metadata.Topic, p *metadata.Partition) bool { return !keptAckedRecords(image, q, old, t, p) }
+	return append(records, r.partitionChanges(image, lost, next)...), resp
 }
 
-// kept reports whether a returning broker still has every record of a partition that it acknowledged: the directory
+// keptAckedRecords reports whether a returning broker still has every record of a partition that it acknowledged: the directory
 // is present, and the broker shut down cleanly or had synced the records.
-func kept(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic, p *metadata.Partition) bool {
+func keptAckedRecords(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic, p *metadata.Partition) bool {
 	if old == nil {
 		return false
 	}
@@ -108,16 +108,16 @@ func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 		!slices.ContainsFunc(q.LogDirs, func(d model.UUID) bool { return !slices.Contains(old.Directories, d) })
 }
 
-// refuseBroker returns why a broker may not register, or None.
-func refuseBroker(
-	image *metadata.Image, cluster string, q *wire.BrokerRegistrationRequest, old *metadata.Broker, heard func(model.NodeID) bool,
+// validateRegistration returns why a broker may not register, or None.
+func validateRegistration(
+	image *metadata.Image, cluster string, q *wire.BrokerRegistrationRequest, old *metadata.Broker, hasSession func(model.NodeID) bool,
 ) wire.ErrorCode {
 	switch {
 	case q.ClusterID != cluster:
 		return wire.InconsistentClusterID
-	case q.BrokerID < 0 || len(q.LogDirs) == 0 || hasTwice(q.LogDirs) || slices.ContainsFunc(q.LogDirs, reserved):
+	case q.BrokerID < 0 || len(q.LogDirs) == 0 || hasDuplicates(q.LogDirs) || slices.ContainsFunc(q.LogDirs, isReservedDirectory):
 		return wire.InvalidRegistration
-	case old != nil && old.Incarnation != q.IncarnationID && !sameDirectories(old.Directories, q.LogDirs) && heard(old.ID):
+	case old != nil && old.Incarnation != q.IncarnationID && !shareDirectory(old.Directories, q.LogDirs) && hasSession(old.ID):
 		return wire.DuplicateBrokerRegistration
 	}
 	if c := image.Controller(model.NodeID(q.BrokerID)); c != nil && !slices.Contains(q.LogDirs, c.Incarnation) {
@@ -128,7 +128,7 @@ func refuseBroker(
 			return wire.InvalidRegistration // A copied disk.
 		}
 	}
-	if !servesAll(image, featuresIn(q)) {
+	if !supportsAllFeatures(image, featuresIn(q)) {
 		return wire.UnsupportedVersion
 	}
 	return wire.None
@@ -141,14 +141,14 @@ func featuresIn(q *wire.BrokerRegistrationRequest) (out []metadata.Feature) {
 	return out
 }
 
-// reserved reports whether d is one of the reserved directory ids 0 to 99 (KIP-858).
-func reserved(d model.UUID) bool {
+// isReservedDirectory reports whether d is one of the reserved directory ids 0 to 99 (KIP-858).
+func isReservedDirectory(d model.UUID) bool {
 	last := d[15]
 	d[15] = 0
 	return d.IsZero() && last < 100
 }
 
-func hasTwice(list []model.UUID) bool {
+func hasDuplicates(list []model.UUID) bool {
 	for i, d := range list {
 		if slices.Contains(list[:i], d) {
 			return true
@@ -157,13 +157,13 @@ func hasTwice(list []model.UUID) bool {
 	return false
 }
 
-// sameDirectories reports whether the lists share a directory. One is enough, because a process locks its
+// shareDirectory reports whether the lists share a directory. One is enough, because a process locks its
 // directories.
-func sameDirectories(a, b []model.UUID) bool {
+func shareDirectory(a, b []model.UUID) bool {
 	return slices.ContainsFunc(a, func(d model.UUID) bool { return slices.Contains(b, d) })
 }
 
-func registered(q *wire.BrokerRegistrationRequest) *wire.RegisterBrokerRecord {
+func registrationRecord(q *wire.BrokerRegistrationRequest) *wire.RegisterBrokerRecord {
 	m := wire.NewRegisterBrokerRecord()
 	m.BrokerID, m.IncarnationID, m.LogDirs = q.BrokerID, q.IncarnationID, slices.Clone(q.LogDirs)
 	if m.Rack = nil; q.Rack != nil {

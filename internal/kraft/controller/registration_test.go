@@ -13,7 +13,7 @@ import (
 const clusterID = "here"
 
 // registrationRequest returns a broker's registration, with directory and incarnation ids derived from its id.
-func broker(id byte) *wire.BrokerRegistrationRequest {
+func registrationRequest(id byte) *wire.BrokerRegistrationRequest {
 	q := wire.NewBrokerRegistrationRequest()
 	q.BrokerID, q.ClusterID, q.IncarnationID, q.LogDirs = int32(id), clusterID, model.UUID{id}, []model.UUID{{id}}
 	for _, f := range Features() {
@@ -22,34 +22,34 @@ func broker(id byte) *wire.BrokerRegistrationRequest {
 	return q
 }
 
-func nobody(model.NodeID) bool    { return false }
-func everybody(model.NodeID) bool { return true }
+func noSession(model.NodeID) bool       { return false }
+func allHaveSessions(model.NodeID) bool { return true }
 
-func (c *cluster) register(q *wire.BrokerRegistrationRequest, heard func(model.NodeID) bool) *wire.BrokerRegistrationResponse {
+func (c *testCluster) register(q *wire.BrokerRegistrationRequest, hasSession func(model.NodeID) bool) *wire.BrokerRegistrationResponse {
 	c.t.Helper()
-	records, answer := c.rules.BrokerRegistration(c.track.Image(), clusterID, q, heard)
+	records, resp := c.rules.BrokerRegistration(c.tracker.Image(), clusterID, q, hasSession)
 	c.apply(records)
-	return answer
+	return resp
 }
 
 func TestBrokerRegistration(t *testing.T) {
 	f := func(what string, want wire.ErrorCode, change func(*wire.BrokerRegistrationRequest)) {
 		t.Helper()
 		c := newCluster(t)
-		c.register(broker(1), nobody)
-		c.register(broker(2), nobody)
-		q := broker(2)
+		c.register(registrationRequest(1), noSession)
+		c.register(registrationRequest(2), noSession)
+		q := registrationRequest(2)
 		q.IncarnationID = model.UUID{22}
 		change(q)
-		end := c.track.Image().End()
-		answer := c.register(q, everybody)
-		if wire.ErrorCode(answer.ErrorCode) != want {
-			t.Errorf("%s: %v, want %v", what, wire.ErrorCode(answer.ErrorCode), want)
+		end := c.tracker.Image().End()
+		resp := c.register(q, allHaveSessions)
+		if wire.ErrorCode(resp.ErrorCode) != want {
+			t.Errorf("%s: %v, want %v", what, wire.ErrorCode(resp.ErrorCode), want)
 		}
-		if b := c.track.Image().Broker(2); want == wire.None && (answer.BrokerEpoch != int64(end) || b.Epoch != answer.BrokerEpoch || !b.Fenced) {
-			t.Errorf("%s: epoch %d at %d; %+v", what, answer.BrokerEpoch, end, b)
+		if b := c.tracker.Image().Broker(2); want == wire.None && (resp.BrokerEpoch != int64(end) || b.Epoch != resp.BrokerEpoch || !b.Fenced) {
+			t.Errorf("%s: epoch %d at %d; %+v", what, resp.BrokerEpoch, end, b)
 		}
-		if want != wire.None && c.track.Image().End() != end {
+		if want != wire.None && c.tracker.Image().End() != end {
 			t.Errorf("%s: the registration was rejected but written", what)
 		}
 	}
@@ -65,16 +65,16 @@ func TestBrokerRegistration(t *testing.T) {
 }
 
 // An incarnation may register again with new endpoints, and keeps its epoch and state.
-func TestBrokerAmends(t *testing.T) {
+func TestReregistrationKeepsEpoch(t *testing.T) {
 	c := newCluster(t)
-	epoch := c.register(broker(1), nobody).BrokerEpoch
+	epoch := c.register(registrationRequest(1), noSession).BrokerEpoch
 	c.apply([]metadata.Record{{Message: &wire.UnfenceBrokerRecord{ID: 1, Epoch: epoch}}})
-	q := broker(1)
+	q := registrationRequest(1)
 	q.Listeners = []wire.BrokerRegistrationRequestListener{{Name: "PLAINTEXT", Host: "b", Port: 9}}
-	if got := c.register(q, everybody).BrokerEpoch; got != epoch {
+	if got := c.register(q, allHaveSessions).BrokerEpoch; got != epoch {
 		t.Errorf("epoch %d, was %d", got, epoch)
 	}
-	b := c.track.Image().Broker(1)
+	b := c.tracker.Image().Broker(1)
 	if b.Fenced || !cmp.Equal(b.Endpoints, []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "b", Port: 9}}) {
 		t.Errorf("%+v", b)
 	}

@@ -14,27 +14,27 @@ import (
 
 // The replicas of a broker that stays down are rebuilt in other racks, evenly and a few at a time. No replica is
 // removed before its replacement is in sync.
-func TestReplace(t *testing.T) {
-	l := newLives(t)
+func TestReplaceBroker(t *testing.T) {
+	l := newSessionCluster(t)
 	for id, rack := range []string{"a", "b", "c", "c", "c"} {
-		q := broker(byte(id + 1))
+		q := registrationRequest(byte(id + 1))
 		q.Rack = &rack
-		l.register(q, nobody)
-		l.beat(model.NodeID(id + 1))
+		l.register(q, noSession)
+		l.heartbeat(model.NodeID(id + 1))
 	}
-	var parts []Replicas
+	var parts []ReplicaAssignment
 	for i := range 40 {
-		parts = append(parts, Replicas{int32(i), ids(3, 1, 2)})
+		parts = append(parts, ReplicaAssignment{int32(i), ids(3, 1, 2)})
 	}
 	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: parts})
 	l.fence(3)
 	steps := 0
-	for records := l.cluster.rules.Replace(l.track.Image(), 3, l.now); len(records) > 0; records = l.cluster.rules.Replace(l.track.Image(), 3, l.now) {
-		if steps++; len(records) > maxMoving || steps > 10 {
+	for records := l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 3, l.now); len(records) > 0; records = l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 3, l.now) {
+		if steps++; len(records) > maxConcurrentReplacements || steps > 10 {
 			t.Fatalf("%d reassignments at once, in step %d", len(records), steps)
 		}
 		l.apply(records)
-		topic := l.track.Image().Topic("t")
+		topic := l.tracker.Image().Topic("t")
 		for i, p := range topic.Partitions {
 			if len(p.Adding) == 0 {
 				continue
@@ -42,13 +42,13 @@ func TestReplace(t *testing.T) {
 			if !slices.Contains(p.Replicas, 3) || len(p.ISR) != 2 {
 				t.Fatalf("during the reassignment: %+v", p)
 			}
-			v := revise(l.track.Image(), policy{minISR: 2, elr: true}, topic, int32(i))
+			v := newPartitionUpdate(l.tracker.Image(), electionPolicy{minISR: 2, elr: true}, topic, int32(i))
 			v.ISR = slices.Concat(v.ISR, v.Adding)
-			l.apply(v.conclude())
+			l.apply(v.build())
 		}
 	}
 	has := map[model.NodeID]int{}
-	for _, p := range l.track.Image().Topic("t").Partitions {
+	for _, p := range l.tracker.Image().Topic("t").Partitions {
 		has[p.Replicas[0]]++
 		if !slices.Equal(p.Replicas[1:], ids(1, 2)) || len(p.ISR) != 3 {
 			t.Errorf("%+v", p)
@@ -59,20 +59,20 @@ func TestReplace(t *testing.T) {
 	}
 	l.fence(4)
 	l.fence(5)
-	if records := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(records) > 0 {
+	if records := l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 4, l.now); len(records) > 0 {
 		t.Errorf("replicas were moved although there is no target: %v", records)
 	}
 }
 
 // A broker is replaced only if it is the only one down and stays down for the whole delay.
-func TestMissing(t *testing.T) {
+func TestBrokerToReplace(t *testing.T) {
 	const delay = 10 * time.Minute
-	l := newLives(t, 1, 2, 3, 4)
-	l.create(on(1, 2, 3))
+	l := newSessionCluster(t, 1, 2, 3, 4)
+	l.create(topicOn(1, 2, 3))
 	f := func(what string, after time.Duration, want model.NodeID) {
 		t.Helper()
 		l.now = l.now.Add(after)
-		if got := l.Missing(l.track.Image(), delay, l.now); got != want {
+		if got := l.BrokerToReplace(l.tracker.Image(), delay, l.now); got != want {
 			t.Errorf("%s: %d", what, got)
 		}
 	}
@@ -80,9 +80,9 @@ func TestMissing(t *testing.T) {
 	l.fence(2)
 	f("just fenced", 0, model.NoNode)
 	f("just before the delay", delay-1, model.NoNode)
-	l.beat(2)
+	l.heartbeat(2)
 	f("back", 1, model.NoNode)
-	l.beat(2, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true })
+	l.heartbeat(2, func(q *wire.BrokerHeartbeatRequest) { q.WantFence = true })
 	f("fenced again", 0, model.NoNode)
 	f("after the delay", delay, 2)
 	l.fence(4)
@@ -93,30 +93,30 @@ func TestMissing(t *testing.T) {
 }
 
 // Reassignments to a broker that fails are retargeted, even if the limit of concurrent reassignments is reached.
-func TestReplaceGoal(t *testing.T) {
-	l := newLives(t, 1, 2, 3, 4, 5)
-	var parts []Replicas
+func TestReplaceFailedReassignmentTarget(t *testing.T) {
+	l := newSessionCluster(t, 1, 2, 3, 4, 5)
+	var parts []ReplicaAssignment
 	var moves []Reassignment
-	for i := range int32(maxMoving) {
-		parts = append(parts, Replicas{i, ids(1, 2, 3)})
+	for i := range int32(maxConcurrentReplacements) {
+		parts = append(parts, ReplicaAssignment{i, ids(1, 2, 3)})
 		moves = append(moves, Reassignment{model.Partition{Topic: "t", Index: i}, ids(1, 2, 4)})
 	}
 	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: parts})
-	records, errs := l.cluster.rules.Reassign(l.track.Image(), moves, true)
+	records, errs := l.testCluster.rules.Reassign(l.tracker.Image(), moves, true)
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
 	}
 	l.apply(records)
 	l.fence(4)
-	l.apply(l.cluster.rules.Replace(l.track.Image(), l.Missing(l.track.Image(), 0, l.now), l.now))
-	if again := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(again) > 0 {
-		t.Errorf("a second call produced records: %v", again)
+	l.apply(l.testCluster.rules.ReplaceBroker(l.tracker.Image(), l.BrokerToReplace(l.tracker.Image(), 0, l.now), l.now))
+	if exists := l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 4, l.now); len(exists) > 0 {
+		t.Errorf("a second call produced records: %v", exists)
 	}
-	topic := l.track.Image().Topic("t")
+	topic := l.tracker.Image().Topic("t")
 	for i, p := range topic.Partitions {
-		v := revise(l.track.Image(), policy{minISR: 2, elr: true}, topic, int32(i))
+		v := newPartitionUpdate(l.tracker.Image(), electionPolicy{minISR: 2, elr: true}, topic, int32(i))
 		v.ISR = slices.Concat(v.ISR, ids(5))
-		if v.conclude(); !slices.Equal(p.Replicas, ids(1, 2, 5, 3)) || !slices.Equal(v.Replicas, ids(1, 2, 5)) {
+		if v.build(); !slices.Equal(p.Replicas, ids(1, 2, 5, 3)) || !slices.Equal(v.Replicas, ids(1, 2, 5)) {
 			t.Fatalf("during the reassignment %+v, afterwards %v", p, v.Replicas)
 		}
 	}
@@ -124,23 +124,23 @@ func TestReplaceGoal(t *testing.T) {
 
 // An adding replica that is in sync while its reassignment waits for another one stays a replica until the
 // reassignment completes.
-func TestReplaceGoalInSync(t *testing.T) {
-	l := newLives(t, 1, 2, 3, 4, 5)
-	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []Replicas{{0, ids(1, 2)}}})
-	l.state("t", func(m *wire.PartitionChangeRecord) {
+func TestReplaceInSyncReassignmentTarget(t *testing.T) {
+	l := newSessionCluster(t, 1, 2, 3, 4, 5)
+	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, ids(1, 2)}}})
+	l.setPartition("t", func(m *wire.PartitionChangeRecord) {
 		m.Replicas, m.AddingReplicas, m.Isr, m.Directories = []int32{1, 2, 3, 4}, []int32{3, 4}, []int32{1, 2, 3}, make([]model.UUID, 4)
 	})
-	l.apply(l.cluster.rules.Replace(l.track.Image(), 3, l.now))
+	l.apply(l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 3, l.now))
 	if p := l.partition(); !slices.Equal(p.Replicas, ids(1, 2, 5, 4, 3)) || !slices.Equal(p.Removing, ids(3)) {
 		t.Errorf("%+v", p)
 	}
 }
 
 // setClusterConfig sets a cluster-wide broker default.
-func (l *lives) set(key, value string) {
+func (l *sessionCluster) setClusterConfig(key, value string) {
 	l.t.Helper()
 	all := metadata.Resource{Type: metadata.ResourceBroker}
-	records, errs, err := l.cluster.rules.AlterConfigs(l.track.Image(), []ConfigChange{{Resource: all, Keys: []KeyChange{{Name: key, Value: value}}}})
+	records, errs, err := l.testCluster.rules.AlterConfigs(l.tracker.Image(), []ConfigChange{{Resource: all, Keys: []KeyChange{{Name: key, Value: value}}}})
 	if err := errors.Join(append(errs, err)...); err != nil {
 		l.t.Fatal(err)
 	}
@@ -149,35 +149,35 @@ func (l *lives) set(key, value string) {
 
 // A drained node gets neither new partitions nor replacement replicas.
 func TestDrainedSetting(t *testing.T) {
-	l := newLives(t, 1, 2, 3, 4)
-	l.set("cluster.drained", "3")
+	l := newSessionCluster(t, 1, 2, 3, 4)
+	l.setClusterConfig("cluster.drained", "3")
 	l.create(TopicSpec{Name: "t", Partitions: 20, Replication: 3})
-	for i, p := range l.track.Image().Topic("t").Partitions {
+	for i, p := range l.tracker.Image().Topic("t").Partitions {
 		if slices.Contains(p.Replicas, 3) {
 			t.Errorf("partition %d: %v", i, p.Replicas)
 		}
 	}
 	l.fence(4)
-	if records := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(records) > 0 {
+	if records := l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 4, l.now); len(records) > 0 {
 		t.Errorf("replaced: %v", records)
 	}
-	l.set("cluster.drained", "")
-	if records := l.cluster.rules.Replace(l.track.Image(), 4, l.now); len(records) == 0 {
+	l.setClusterConfig("cluster.drained", "")
+	if records := l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 4, l.now); len(records) == 0 {
 		t.Error("nothing is replaced")
 	}
 }
 
 // A node in maintenance mode is not replaced.
 func TestMaintenanceSetting(t *testing.T) {
-	l := newLives(t, 1, 2, 3, 4)
+	l := newSessionCluster(t, 1, 2, 3, 4)
 	l.create(TopicSpec{Name: "t", Partitions: 4, Replication: 3})
 	end := l.now.Add(time.Hour)
-	l.set("cluster.maintenance", fmt.Sprintf("9:1,2:%d", end.UnixMilli()))
+	l.setClusterConfig("cluster.maintenance", fmt.Sprintf("9:1,2:%d", end.UnixMilli()))
 	l.fence(2)
-	if records := l.cluster.rules.Replace(l.track.Image(), 2, end.Add(-time.Millisecond)); len(records) > 0 {
+	if records := l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 2, end.Add(-time.Millisecond)); len(records) > 0 {
 		t.Errorf("replaced: %v", records)
 	}
-	if records := l.cluster.rules.Replace(l.track.Image(), 2, end); len(records) == 0 {
+	if records := l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 2, end); len(records) == 0 {
 		t.Error("nothing is replaced")
 	}
 }

@@ -10,19 +10,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// revision is a partition change in progress. The caller modifies the embedded copy, and build derives the rest:
+// partitionUpdate is a partition change in progress. The caller modifies the embedded copy, and build derives the rest:
 // reassignment completion, the ELR (KIP-966) and the leader.
-type revision struct {
+type partitionUpdate struct {
 	metadata.Partition
 	from  *metadata.Partition
 	topic *metadata.Topic
 	index int32
 	image *metadata.Image
 
-	policy
-	// able reports whether a replica may lead: its broker is live, its directory
+	electionPolicy
+	// canLead reports whether a replica may lead: its broker is live, its directory
 	// online.
-	able func(model.NodeID) bool
+	canLead func(model.NodeID) bool
 	// lost are brokers that may lack records which they once had.
 	lost []model.NodeID
 	// logs are the replicas' current reports, in the order of Replicas.
@@ -33,31 +33,31 @@ type revision struct {
 	preferred bool
 }
 
-// policy holds the topic settings that affect leader election.
-type policy struct {
-	minISR  int
-	unclean bool // Unclean leader election is enabled.
-	elr     bool // The feature of eligible leader replicas is on.
-	nearby  bool // Clients may fetch from followers.
-	synced  bool // Records are committed only after they are synced (durability=fsync).
-	reports *LogReports
+// electionPolicy holds the topic settings that affect leader election.
+type electionPolicy struct {
+	minISR           int
+	unclean          bool // Unclean leader election is enabled.
+	elr              bool // The feature of eligible leader replicas is on.
+	followerFetching bool // Clients may fetch from followers.
+	synced           bool // Records are committed only after they are synced (durability=fsync).
+	reports          *LogReports
 }
 
 // policies returns a function that resolves a topic's policy. Resolving the broker defaults is the expensive part,
 // so it is done once per command.
-func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) policy {
-	b, elr := r.effective(image), elr(image)
+func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionPolicy {
+	b, elr := r.effective(image), isELREnabled(image)
 	base, nearest := b.Topic, b.Cluster.Nearest
-	return func(t *metadata.Topic) policy {
+	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
-		of := policy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, nearby: base.Chain, synced: base.FsyncAcks, reports: r.Logs}
+		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs}
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
 		if mode, set := own[replicationMode]; set {
-			of.nearby = mode == "chain"
+			of.followerFetching = mode == "chain"
 		}
-		of.nearby = (of.nearby || nearest) && !strings.HasPrefix(t.Name, "__") // Internal topics are read from the leader.
+		of.followerFetching = (of.followerFetching || nearest) && !strings.HasPrefix(t.Name, "__") // Internal topics are read from the leader.
 		if n, err := strconv.Atoi(strings.TrimSpace(own[minISR])); err == nil {
 			of.minISR = n
 		}
@@ -68,17 +68,17 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) policy {
 	}
 }
 
-// revise begins to change a partition.
-func revise(image *metadata.Image, of policy, t *metadata.Topic, index int32) *revision {
+// newPartitionUpdate starts a change to a partition.
+func newPartitionUpdate(image *metadata.Image, of electionPolicy, t *metadata.Topic, index int32) *partitionUpdate {
 	p := t.Partitions[index]
-	v := &revision{Partition: *p, from: p, topic: t, index: index, image: image, policy: of}
-	v.able = func(n model.NodeID) bool { return serves(image.Broker(n), &v.Partition) }
+	v := &partitionUpdate{Partition: *p, from: p, topic: t, index: index, image: image, electionPolicy: of}
+	v.canLead = func(n model.NodeID) bool { return hasOnlineReplica(image.Broker(n), &v.Partition) }
 	return v
 }
 
-// serves reports whether a broker is live and has its replica of a partition
+// hasOnlineReplica reports whether a broker is live and has its replica of a partition
 // online. One whose directory is not known yet counts as online.
-func serves(b *metadata.Broker, p *metadata.Partition) bool {
+func hasOnlineReplica(b *metadata.Broker, p *metadata.Partition) bool {
 	return b != nil && !b.Fenced && !b.Stopping && isOnline(p, b.ID, b.Directories)
 }
 
@@ -91,13 +91,13 @@ func directoryOf(b *metadata.Broker) (d model.UUID) {
 	return d
 }
 
-// conclude derives the remaining changes and returns the change record, or nil if nothing changes.
-func (v *revision) conclude() []metadata.Record {
-	v.finishMove()
-	v.house()
+// build derives the remaining changes and returns the change record, or nil if nothing changes.
+func (v *partitionUpdate) build() []metadata.Record {
+	v.completeReassignment()
+	v.realignDirectories()
 	v.readLogReports()
-	v.keepEligible()
-	v.lead()
+	v.updateELR()
+	v.updateLeader()
 	m, changed := v.record()
 	if !changed {
 		return nil
@@ -106,9 +106,9 @@ func (v *revision) conclude() []metadata.Record {
 	return []metadata.Record{{Message: m, Version: partitionChangeVersion}}
 }
 
-// finishMove completes a reassignment once all adding replicas are in sync. If the replication factor shrinks, it
+// completeReassignment completes a reassignment once all adding replicas are in sync. If the replication factor shrinks, it
 // waits for all remaining replicas, so that the ISR shrinks no more than necessary.
-func (v *revision) finishMove() {
+func (v *partitionUpdate) completeReassignment() {
 	if len(v.Removing)+len(v.Adding) == 0 {
 		return
 	}
@@ -122,16 +122,16 @@ func (v *revision) finishMove() {
 	}
 }
 
-// keepEligible maintains the ELR: the replicas that left an ISR below min.insync.replicas. Nothing is committed
+// updateELR maintains the ELR: the replicas that left an ISR below min.insync.replicas. Nothing is committed
 // from then on, so they have every committed record.
-func (v *revision) keepEligible() {
+func (v *partitionUpdate) updateELR() {
 	switch {
 	case !v.elr:
 		v.ELR, v.LastKnownELR = nil, nil
 		if len(v.ISR) == 0 {
 			v.ISR = v.from.ISR // Without ELR, the last ISR records who has every committed record.
 		}
-	case len(v.ISR) >= min(v.minISR, v.Copies()):
+	case len(v.ISR) >= min(v.minISR, v.ReplicationFactor()):
 		v.ELR = nil
 	default:
 		had := slices.Concat(v.from.ELR, without(v.from.ISR, v.from.ELR))
@@ -141,8 +141,8 @@ func (v *revision) keepEligible() {
 	}
 }
 
-// lead elects the leader and updates the ISR, ELR and leader epoch.
-func (v *revision) lead() {
+// updateLeader elects the leader and updates the ISR, ELR and leader epoch.
+func (v *partitionUpdate) updateLeader() {
 	leader, clean := v.elect()
 	switch {
 	case leader == model.NoNode:
@@ -153,7 +153,7 @@ func (v *revision) lead() {
 		v.ISR, v.ELR, v.LastKnownELR, v.Recovery = []model.NodeID{leader}, nil, nil, recovering
 	case !slices.Contains(v.ISR, leader):
 		v.ISR, v.ELR, v.LastKnownELR = []model.NodeID{leader}, without(v.ELR, []model.NodeID{leader}), nil
-		if min(v.minISR, v.Copies()) <= 1 {
+		if min(v.minISR, v.ReplicationFactor()) <= 1 {
 			v.ELR = nil // The leader commits alone, so the others fall behind.
 		}
 	default:
@@ -161,14 +161,14 @@ func (v *revision) lead() {
 	}
 	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep
 	// fetching from a failed follower back to the leader.
-	if v.Leader = leader; leader != v.from.Leader || len(without(v.from.Replicas, v.Replicas)) > 0 || v.nearby && len(without(v.from.ISR, v.ISR)) > 0 {
+	if v.Leader = leader; leader != v.from.Leader || len(without(v.from.Replicas, v.Replicas)) > 0 || v.followerFetching && len(without(v.from.ISR, v.ISR)) > 0 {
 		v.LeaderEpoch++
 	}
 }
 
 // elect chooses the leader. In order, it tries the current leader, the first replica with every committed record,
 // the last known leader if the ISR and ELR are empty (KIP-966), and any replica if unclean election is enabled.
-func (v *revision) elect() (leader model.NodeID, clean bool) {
+func (v *partitionUpdate) elect() (leader model.NodeID, clean bool) {
 	if v.comparesLogs() {
 		return v.electByLogs()
 	}
@@ -176,43 +176,43 @@ func (v *revision) elect() (leader model.NodeID, clean bool) {
 	if len(complete) == 0 {
 		complete = v.ELR
 	}
-	fit := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.able(n) && !v.reportsLoss(n) }
-	if !(v.preferred && fit(v.Replicas[0])) && fit(v.from.Leader) {
+	electable := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.canLead(n) && !v.reportsLoss(n) }
+	if !(v.preferred && electable(v.Replicas[0])) && electable(v.from.Leader) {
 		return v.from.Leader, true
 	}
-	if i := slices.IndexFunc(v.Replicas, fit); i >= 0 {
+	if i := slices.IndexFunc(v.Replicas, electable); i >= 0 {
 		return v.Replicas[i], true
 	}
-	if last := v.LastKnownELR; len(complete) == 0 && len(last) == 1 && slices.Contains(v.Replicas, last[0]) && v.able(last[0]) {
+	if last := v.LastKnownELR; len(complete) == 0 && len(last) == 1 && slices.Contains(v.Replicas, last[0]) && v.canLead(last[0]) {
 		return last[0], false
 	}
-	if i := slices.IndexFunc(v.Replicas, v.able); v.unclean && i >= 0 {
+	if i := slices.IndexFunc(v.Replicas, v.canLead); v.unclean && i >= 0 {
 		return v.Replicas[i], false
 	}
 	return model.NoNode, true
 }
 
-// house keeps Directories parallel to Replicas.
-func (v *revision) house() {
+// realignDirectories keeps Directories parallel to Replicas.
+func (v *partitionUpdate) realignDirectories() {
 	if len(v.from.Directories) == 0 || slices.Equal(v.Replicas, v.from.Replicas) {
 		return
 	}
 	v.Directories = make([]model.UUID, len(v.Replicas))
 	for i, n := range v.Replicas {
-		if was := slices.Index(v.from.Replicas, n); was >= 0 && was < len(v.from.Directories) {
-			v.Directories[i] = v.from.Directories[was]
+		if before := slices.Index(v.from.Replicas, n); before >= 0 && before < len(v.from.Directories) {
+			v.Directories[i] = v.from.Directories[before]
 		} else {
 			v.Directories[i] = directoryOf(v.image.Broker(n))
 		}
 	}
 }
 
-// record returns the change record for the revision.
-func (v *revision) record() (m *wire.PartitionChangeRecord, changed bool) {
-	m = change(v.topic, v.index)
-	differ := func(to *[]int32, now, was []model.NodeID) {
-		if !slices.Equal(now, was) {
-			*to, changed = ints(now), true
+// record returns the change record for the update.
+func (v *partitionUpdate) record() (m *wire.PartitionChangeRecord, changed bool) {
+	m = newPartitionChange(v.topic, v.index)
+	differ := func(to *[]int32, now, before []model.NodeID) {
+		if !slices.Equal(now, before) {
+			*to, changed = toInt32s(now), true
 		}
 	}
 	differ(&m.Replicas, v.Replicas, v.from.Replicas)

@@ -25,25 +25,25 @@ type ScramResult struct {
 // AlterScram alters SCRAM credentials, with at most one change per user (KIP-554).
 func AlterScram(image *metadata.Image, q *wire.AlterUserScramCredentialsRequest) (records []metadata.Record, results []ScramResult) {
 	decided := map[string]int{} // Index of a user's result.
-	made := map[string]metadata.Record{}
+	produced := map[string]metadata.Record{}
 	decide := func(user string, err error, r wire.MetadataRecord) {
 		err = cmp.Or(requireLevel(image, scramLevel, "The current metadata.version does not support SCRAM"), err)
-		if i, again := decided[user]; again {
+		if i, exists := decided[user]; exists {
 			if results[i].Err == nil {
-				results[i].Err = refuse(wire.DuplicateResource, "A user credential cannot be altered twice in the same request")
+				results[i].Err = reject(wire.DuplicateResource, "A user credential cannot be altered twice in the same request")
 			}
 			return
 		}
 		decided[user] = len(results)
 		results = append(results, ScramResult{user, err})
-		made[user] = metadata.Record{Message: r}
+		produced[user] = metadata.Record{Message: r}
 	}
 	for _, d := range q.Deletions {
 		r := wire.NewRemoveUserScramCredentialRecord()
 		r.Name, r.Mechanism = d.Name, d.Mechanism
 		err := checkScram(d.Name, d.Mechanism)
 		if err == nil && image.ScramKeys(d.Name, d.Mechanism) == nil {
-			err = refuse(wire.ResourceNotFound, "Attempt to delete a user credential that does not exist")
+			err = reject(wire.ResourceNotFound, "Attempt to delete a user credential that does not exist")
 		}
 		decide(d.Name, err, r)
 	}
@@ -52,15 +52,15 @@ func AlterScram(image *metadata.Image, q *wire.AlterUserScramCredentialsRequest)
 		switch {
 		case err != nil:
 		case u.Iterations < minScramIterations:
-			err = refuse(wire.UnacceptableCredential, "Too few iterations")
+			err = reject(wire.UnacceptableCredential, "Too few iterations")
 		case u.Iterations > maxScramIterations:
-			err = refuse(wire.UnacceptableCredential, "Too many iterations")
+			err = reject(wire.UnacceptableCredential, "Too many iterations")
 		}
 		decide(u.Name, err, scramRecord(&u))
 	}
 	for _, r := range results {
 		if r.Err == nil {
-			records = append(records, made[r.User])
+			records = append(records, produced[r.User])
 		}
 	}
 	return records, results
@@ -69,9 +69,9 @@ func AlterScram(image *metadata.Image, q *wire.AlterUserScramCredentialsRequest)
 func checkScram(user string, mechanism int8) error {
 	switch {
 	case user == "":
-		return refuse(wire.UnacceptableCredential, "Username must not be empty")
+		return reject(wire.UnacceptableCredential, "Username must not be empty")
 	case mechanism != metadata.ScramSHA256 && mechanism != metadata.ScramSHA512:
-		return refuse(wire.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+		return reject(wire.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 
 // The expected errors were recorded from Apache Kafka 4.4.0.
 func TestAlterScram(t *testing.T) {
-	tracker := newCluster(t).track
+	tracker := newCluster(t).tracker
 	type change struct {
 		user       string
 		mechanism  int8
@@ -53,17 +53,17 @@ func TestAlterScram(t *testing.T) {
 		}
 	}
 	const (
-		twice   = "DUPLICATE_RESOURCE A user credential cannot be altered twice in the same request"
-		few     = "UNACCEPTABLE_CREDENTIAL Too few iterations"
-		unknown = "UNSUPPORTED_SASL_MECHANISM Unknown SCRAM mechanism"
-		missing = "RESOURCE_NOT_FOUND Attempt to delete a user credential that does not exist"
+		duplicate = "DUPLICATE_RESOURCE A user credential cannot be altered twice in the same request"
+		few       = "UNACCEPTABLE_CREDENTIAL Too few iterations"
+		unknown   = "UNSUPPORTED_SASL_MECHANISM Unknown SCRAM mechanism"
+		missing   = "RESOURCE_NOT_FOUND Attempt to delete a user credential that does not exist"
 	)
-	f(map[string]string{"pepi": twice}, change{"pepi", 1, 4096}, change{"pepi", 2, 16384})
+	f(map[string]string{"pepi": duplicate}, change{"pepi", 1, 4096}, change{"pepi", 2, 16384})
 	f(map[string]string{"few": few}, change{"few", 1, 4095})
 	f(map[string]string{"many": "UNACCEPTABLE_CREDENTIAL Too many iterations"}, change{"many", 1, 16385})
 	f(map[string]string{"mech": unknown, "zero": unknown, "gone": unknown}, change{"mech", 3, 4096}, change{"zero", 0, 4096}, change{"gone", 7, 0})
 	f(map[string]string{"": "UNACCEPTABLE_CREDENTIAL Username must not be empty"}, change{"", 1, 4096}, change{"", 1, 0})
-	f(map[string]string{"tw": twice, "other": ""}, change{"tw", 1, 4096}, change{"tw", 1, 4096}, change{"other", 1, 4096})
+	f(map[string]string{"tw": duplicate, "other": ""}, change{"tw", 1, 4096}, change{"tw", 1, 4096}, change{"other", 1, 4096})
 	f(map[string]string{"pepi": missing}, change{"pepi", 1, 4096}, change{"pepi", 1, 0})
 	f(map[string]string{"half": few}, change{"half", 1, 1}, change{"half", 2, 4096})
 	f(map[string]string{"other": ""}, change{"other", 1, 5000})

@@ -30,7 +30,7 @@ func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record
 // StateTopicSpec describes a coordinator's topic as this node's configuration and the current brokers allow it.
 func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
 	spec := r.stateTopic(name)
-	spec.Replication = r.stateCopies(image, spec.Replication)
+	spec.Replication = r.stateReplicationFactor(image, spec.Replication)
 	return spec
 }
 
@@ -52,36 +52,36 @@ func (r Rules) stateTopic(name string) TopicSpec {
 	return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: configs}
 }
 
-// stateCopies returns the achievable replication factor. With fewer than three brokers it falls back to 1, which
+// stateReplicationFactor returns the achievable replication factor. With fewer than three brokers it falls back to 1, which
 // can later grow to 3. With 2, losing either replica would stop the groups.
-func (r Rules) stateCopies(image *metadata.Image, configured int16) int16 {
-	have := int16(len(r.open(image)))
-	if r.isMany(image) {
-		have = int16(len(r.usable(image)))
+func (r Rules) stateReplicationFactor(image *metadata.Image, configured int16) int16 {
+	have := int16(len(r.unfencedBrokers(image)))
+	if r.canReplicateByDefault(image) {
+		have = int16(len(r.usableBrokers(image)))
 	}
 	switch {
 	case configured <= have:
 		return configured
-	case have >= manyNodes:
-		return manyNodes
+	case have >= minBrokersForReplication:
+		return minBrokersForReplication
 	}
 	return 1
 }
 
-// maxGrowing bounds the concurrent reassignments of a coordinator's topic, so that group clients are not affected.
-const maxGrowing = 8
+// maxStateTopicReassignments bounds the concurrent reassignments of a coordinator's topic, so that group clients are not affected.
+const maxStateTopicReassignments = 8
 
 // GrowStateTopics raises the replication factor of the coordinators' topics from 1 to 3, a few partitions at a
 // time. It is called until nothing is left to do.
 func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
-	live := r.open(image)
-	if len(live) < manyNodes {
+	live := r.unfencedBrokers(image)
+	if len(live) < minBrokersForReplication {
 		return nil
 	}
 	placer := newPlacer(live, 0)
 	var records []metadata.Record
 	for _, name := range []string{OffsetsTopic, TransactionsTopic} {
-		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= manyNodes {
+		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication {
 			records = append(records, r.grow(image, t, placer)...)
 		}
 	}
@@ -95,22 +95,22 @@ func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *placer) []
 		if len(p.Adding) > 0 {
 			growing++
 		}
-		if len(p.ISR) >= manyNodes {
+		if len(p.ISR) >= minBrokersForReplication {
 			grown++
 		}
 	}
 	for i, p := range t.Partitions {
-		if len(p.Replicas) == 1 && p.Leader != model.NoNode && growing < maxGrowing {
-			v := revise(image, of, t, int32(i))
-			v.move(placer.next(manyNodes))
-			records = append(records, v.conclude()...)
+		if len(p.Replicas) == 1 && p.Leader != model.NoNode && growing < maxStateTopicReassignments {
+			v := newPartitionUpdate(image, of, t, int32(i))
+			v.startReassignment(placer.next(minBrokersForReplication))
+			records = append(records, v.build()...)
 			growing++
 		}
 	}
 	topic := metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}
 	own := image.Config(topic)
-	if safe := r.safe(image, own, manyNodes); grown == len(t.Partitions) && len(safe) > len(own) {
-		value := safe[minISR]
+	if updated := r.withDefaultMinISR(image, own, minBrokersForReplication); grown == len(t.Partitions) && len(updated) > len(own) {
+		value := updated[minISR]
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(topic, minISR, &value)})
 	}
 	return records

@@ -9,21 +9,21 @@ import (
 )
 
 // The replication factor is 1 or 3. Two replicas would be worse than one, because losing either stops the groups.
-func TestStateTopicsTakeTheReplicasThereAre(t *testing.T) {
+func TestStateTopicReplicationFollowsBrokerCount(t *testing.T) {
 	for brokers, want := range map[int]int{1: 1, 2: 1, 3: 3, 5: 3} {
 		c := newCluster(t, nodes(brokers)...)
 		for _, name := range []string{OffsetsTopic, TransactionsTopic} {
-			records, err := c.rules.StateTopic(c.track.Image(), name)
+			records, err := c.rules.StateTopic(c.tracker.Image(), name)
 			if err != nil {
 				t.Fatal(err)
 			}
 			c.apply(records)
-			topic := c.track.Image().Topic(name)
+			topic := c.tracker.Image().Topic(name)
 			if topic == nil || len(topic.Partitions) != 50 || len(topic.Partitions[7].Replicas) != want {
 				t.Errorf("%s with %d brokers: %+v", name, brokers, topic)
 			}
-			if again, err := c.rules.StateTopic(c.track.Image(), name); err != nil || len(again) > 0 {
-				t.Errorf("created again: %v, %v", again, err)
+			if exists, err := c.rules.StateTopic(c.tracker.Image(), name); err != nil || len(exists) > 0 {
+				t.Errorf("created again: %v, %v", exists, err)
 			}
 		}
 	}
@@ -50,17 +50,17 @@ func TestStateTopicSettings(t *testing.T) {
 	c.rules.Config = b
 	f := func(name string, partitions, replicas int, configs map[string]string) {
 		t.Helper()
-		records, err := c.rules.StateTopic(c.track.Image(), name)
+		records, err := c.rules.StateTopic(c.tracker.Image(), name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.apply(records)
-		topic := c.track.Image().Topic(name)
+		topic := c.tracker.Image().Topic(name)
 		if len(topic.Partitions) != partitions || len(topic.Partitions[0].Replicas) != replicas {
 			t.Errorf("%s: %d partitions, %d replicas", name, len(topic.Partitions), len(topic.Partitions[0].Replicas))
 		}
 		for key, want := range configs {
-			if got := c.track.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})[key]; got != want {
+			if got := c.tracker.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})[key]; got != want {
 				t.Errorf("%s: %s is %q, want %q", name, key, got, want)
 			}
 		}

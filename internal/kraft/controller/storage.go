@@ -71,13 +71,13 @@ func (r Rules) impairmentOf(image *metadata.Image, p *metadata.Partition, id mod
 	return r.impairmentIn(image.Broker(id), dir)
 }
 
-// outranked reports whether a live ISR member has a healthier disk than the replica on a broker.
+// hasHealthierISRMember reports whether a live ISR member has a healthier disk than the replica on a broker.
 // Only then does the replica stay out of the ISR: if every disk is full, or there is no other
 // replica, the partition keeps its leader and consumers can still read.
-func (r Rules) outranked(image *metadata.Image, p *metadata.Partition, id model.NodeID) bool {
+func (r Rules) hasHealthierISRMember(image *metadata.Image, p *metadata.Partition, id model.NodeID) bool {
 	own := r.impairmentOf(image, p, id)
 	return own != writable && slices.ContainsFunc(p.ISR, func(other model.NodeID) bool {
-		return serves(image.Broker(other), p) && r.impairmentOf(image, p, other) < own
+		return hasOnlineReplica(image.Broker(other), p) && r.impairmentOf(image, p, other) < own
 	})
 }
 
@@ -91,13 +91,13 @@ func (r Rules) RemoveImpaired(image *metadata.Image, id model.NodeID) []metadata
 	policies := r.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
-			if len(records) < maxAltered && slices.Contains(p.ISR, id) && r.outranked(image, p, id) {
-				v := revise(image, policies(t), t, int32(i))
+			if len(records) < maxAlteredPartitions && slices.Contains(p.ISR, id) && r.hasHealthierISRMember(image, p, id) {
+				v := newPartitionUpdate(image, policies(t), t, int32(i))
 				v.ISR = without(v.ISR, []model.NodeID{id})
-				records = append(records, v.conclude()...)
+				records = append(records, v.build()...)
 			}
 		}
-		return len(records) < maxAltered
+		return len(records) < maxAlteredPartitions
 	})
 	return records
 }
@@ -126,7 +126,7 @@ func (r Rules) preferWritable(brokers []*metadata.Broker, replicationFactor int)
 // initialISR is the ISR of a new partition: the live replicas with the healthiest disks.
 func (r Rules) initialISR(image *metadata.Image, replicas []model.NodeID) []int32 {
 	p := &metadata.Partition{Replicas: replicas, ISR: replicas}
-	return ints(slices.DeleteFunc(slices.Clone(replicas), func(id model.NodeID) bool {
-		return !isLive(image, id) || r.outranked(image, p, id)
+	return toInt32s(slices.DeleteFunc(slices.Clone(replicas), func(id model.NodeID) bool {
+		return !isLive(image, id) || r.hasHealthierISRMember(image, p, id)
 	}))
 }

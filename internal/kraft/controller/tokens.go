@@ -14,11 +14,11 @@ import (
 // A delegation token is a temporary credential that a user can hand to others (KIP-48). Principals are written as
 // User:NAME.
 
-// TokenLife holds the renewal interval and the maximum lifetime of tokens.
-type TokenLife struct{ Renewal, Most time.Duration }
+// TokenLifetime holds the renewal interval and the maximum lifetime of tokens.
+type TokenLifetime struct{ Renewal, Max time.Duration }
 
 // CreateToken creates a token and removes expired ones.
-func CreateToken(image *metadata.Image, owner, requester string, renewers []string, life time.Duration, l TokenLife, now time.Time, random io.Reader) (records []metadata.Record, t *wire.DelegationTokenRecord, err error) {
+func CreateToken(image *metadata.Image, owner, requester string, renewers []string, lifetime time.Duration, l TokenLifetime, now time.Time, random io.Reader) (records []metadata.Record, t *wire.DelegationTokenRecord, err error) {
 	if err := requireLevel(image, tokenLevel, "Delegation tokens need metadata.version 3.6-IV2 or later."); err != nil {
 		return nil, nil, err
 	}
@@ -31,12 +31,12 @@ func CreateToken(image *metadata.Image, owner, requester string, renewers []stri
 	if err != nil {
 		return nil, nil, err
 	}
-	if life <= 0 || life > l.Most {
-		life = l.Most
+	if lifetime <= 0 || lifetime > l.Max {
+		lifetime = l.Max
 	}
 	t = wire.NewDelegationTokenRecord()
 	t.TokenID, t.Owner, t.Requester, t.Renewers = id.String(), owner, requester, renewers
-	t.IssueTimestamp, t.MaxTimestamp = now.UnixMilli(), now.Add(life).UnixMilli()
+	t.IssueTimestamp, t.MaxTimestamp = now.UnixMilli(), now.Add(lifetime).UnixMilli()
 	t.ExpirationTimestamp = min(t.MaxTimestamp, now.Add(l.Renewal).UnixMilli())
 	return append(ExpiredTokens(image, now), metadata.Record{Message: t}), t, nil
 }
@@ -60,7 +60,7 @@ func removedToken(id string) metadata.Record {
 
 // ChangeToken renews a token for d, or expires it after d, and returns the new expiry time. A negative d means the
 // default renewal interval or immediate expiry, respectively.
-func ChangeToken(image *metadata.Image, id, by string, renew bool, d time.Duration, l TokenLife, now time.Time) ([]metadata.Record, int64, error) {
+func ChangeToken(image *metadata.Image, id, by string, renew bool, d time.Duration, l TokenLifetime, now time.Time) ([]metadata.Record, int64, error) {
 	old := image.Token(id)
 	switch {
 	case old == nil:

@@ -30,17 +30,17 @@ type Rules struct {
 	Silent func(model.NodeID) bool
 	// Random is where topic ids come from.
 	Random io.Reader
-	// Charge is called once per topic with the number of partitions to be created or deleted. An error rejects the
+	// ChargeQuota is called once per topic with the number of partitions to be created or deleted. An error rejects the
 	// change (KIP-599). It may be nil.
-	Charge func(partitions int) error
+	ChargeQuota func(partitions int) error
 }
 
-// charge applies the controller mutation quota.
-func (r Rules) charge(partitions int) error {
-	if r.Charge == nil {
+// chargeQuota applies the controller mutation quota.
+func (r Rules) chargeQuota(partitions int) error {
+	if r.ChargeQuota == nil {
 		return nil
 	}
-	return r.Charge(partitions)
+	return r.ChargeQuota(partitions)
 }
 
 // maxPartitionsPerCreate bounds the partitions that one request may create, because Kafka rejects more records than
@@ -54,14 +54,14 @@ type TopicSpec struct {
 	Partitions  int32
 	Replication int16
 	// Assignment, if any, names the replicas of each partition.
-	Assignment []Replicas
+	Assignment []ReplicaAssignment
 	Configs    []config.Override
 
-	before int // Partitions created earlier in the same request.
+	earlierPartitions int // Partitions created earlier in the same request.
 }
 
 // ReplicaAssignment is the replica list that a client requests for one partition.
-type Replicas struct {
+type ReplicaAssignment struct {
 	Partition int32
 	Nodes     []model.NodeID
 }
@@ -79,8 +79,8 @@ type TopicCreated struct {
 // CreateTopics creates several topics independently, so two names in one request may collide, as in Kafka.
 // Duplicate names are rejected.
 func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadata.Record, []TopicCreated, error) {
-	if len(specs) > maxPartitionsPerCreate || r.partitions(specs) > maxPartitionsPerCreate {
-		return nil, nil, refuse(ErrPolicy, "Excessively large number of partitions per request.")
+	if len(specs) > maxPartitionsPerCreate || r.countPartitions(specs) > maxPartitionsPerCreate {
+		return nil, nil, reject(ErrPolicy, "Excessively large number of partitions per request.")
 	}
 	count := map[string]int{}
 	for _, s := range specs {
@@ -94,10 +94,10 @@ func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadat
 			continue
 		}
 		c := TopicCreated{Name: s.Name}
-		s.before = before
-		made, err := r.create(image, s, &c)
+		s.earlierPartitions = before
+		produced, err := r.create(image, s, &c)
 		if err == nil {
-			records = append(records, made...)
+			records = append(records, produced...)
 		}
 		c.Err = err
 		created = append(created, c)
@@ -105,18 +105,18 @@ func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadat
 	}
 	for _, s := range specs {
 		if count[s.Name] > 1 {
-			created = append(created, TopicCreated{Name: s.Name, Err: refuse(ErrInvalidRequest, "Duplicate topic name.")})
+			created = append(created, TopicCreated{Name: s.Name, Err: reject(ErrInvalidRequest, "Duplicate topic name.")})
 			count[s.Name] = 0 // Report it once.
 		}
 	}
 	if count[metadata.LogTopic] == 1 {
-		created = append(created, TopicCreated{Name: metadata.LogTopic, Err: prohibited()})
+		created = append(created, TopicCreated{Name: metadata.LogTopic, Err: metadataTopicError()})
 	}
 	return records, created, nil
 }
 
-// partitions returns the number of partitions requested, including those that will be rejected.
-func (r Rules) partitions(specs []TopicSpec) int64 {
+// countPartitions returns the number of partitions requested, including those that will be rejected.
+func (r Rules) countPartitions(specs []TopicSpec) int64 {
 	total := int64(0)
 	for _, s := range specs {
 		switch {
@@ -131,8 +131,8 @@ func (r Rules) partitions(specs []TopicSpec) int64 {
 	return total
 }
 
-func prohibited() error {
-	return refuse(ErrInvalidRequest, "Creation of internal topic %s is prohibited.", metadata.LogTopic)
+func metadataTopicError() error {
+	return reject(ErrInvalidRequest, "Creation of internal topic %s is prohibited.", metadata.LogTopic)
 }
 
 func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]metadata.Record, error) {
@@ -140,13 +140,13 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]me
 		return nil, err
 	}
 	if s.Name == metadata.LogTopic {
-		return nil, prohibited()
+		return nil, metadataTopicError()
 	}
 	if image.Topic(s.Name) != nil {
-		return nil, refuse(ErrTopicExists, "Topic '%s' already exists.", s.Name)
+		return nil, reject(ErrTopicExists, "Topic '%s' already exists.", s.Name)
 	}
-	if other, ok := collision(image, s.Name); ok {
-		return nil, refuse(ErrInvalidName, "Topic '%s' collides with existing topic: %s", s.Name, other)
+	if other, ok := findCollision(image, s.Name); ok {
+		return nil, reject(ErrInvalidName, "Topic '%s' collides with existing topic: %s", s.Name, other)
 	}
 	configs, err := config.CheckTopic(r.effective(image), s.Configs)
 	if err != nil {
@@ -156,13 +156,13 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]me
 	if err != nil {
 		return nil, err
 	}
-	if err := r.charge(len(assignment)); err != nil {
+	if err := r.chargeQuota(len(assignment)); err != nil {
 		return nil, err
 	}
 	if c.ID, err = model.NewUUID(r.Random); err != nil {
 		return nil, err
 	}
-	configs = r.inChain(image, &s, r.safe(image, configs, len(assignment[0])))
+	configs = r.withChainMode(image, &s, r.withDefaultMinISR(image, configs, len(assignment[0])))
 	c.Partitions, c.Replication, c.Configs = int32(len(assignment)), int16(len(assignment[0])), configs
 	return r.topicRecords(image, s.Name, c.ID, assignment, configs), nil
 }
@@ -201,39 +201,39 @@ func (r Rules) partitionRecord(image *metadata.Image, topic string, id model.Top
 // assignment chooses, or checks, the replicas of every partition.
 func (r Rules) assignment(image *metadata.Image, s TopicSpec) ([][]model.NodeID, error) {
 	if len(s.Assignment) > 0 {
-		return explicit(image, s)
+		return manualAssignment(image, s)
 	}
 	partitions, replication := s.Partitions, s.Replication
 	switch {
 	case replication < -1 || replication == 0:
-		return nil, refuse(ErrInvalidReplication, "Replication factor must be larger than 0, or -1 to use the default value.")
+		return nil, reject(ErrInvalidReplication, "Replication factor must be larger than 0, or -1 to use the default value.")
 	case partitions < -1 || partitions == 0:
-		return nil, refuse(ErrInvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
+		return nil, reject(ErrInvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
 	}
 	if partitions == -1 {
 		partitions = r.Config.NumPartitions
 	}
-	if nodes, err := r.chained(image, s.Name, int(partitions)); nodes != nil || err != nil {
+	if nodes, err := r.chainAssignment(image, s.Name, int(partitions)); nodes != nil || err != nil {
 		return nodes, err
 	}
 	if replication == -1 {
-		replication = r.copies(image)
+		replication = r.defaultReplicationFactor(image)
 	}
-	return r.place(image, image.PartitionCount()+s.before, int(partitions), int(replication))
+	return r.place(image, image.PartitionCount()+s.earlierPartitions, int(partitions), int(replication))
 }
 
 // manualAssignment validates an assignment that the client specified.
-func explicit(image *metadata.Image, s TopicSpec) ([][]model.NodeID, error) {
+func manualAssignment(image *metadata.Image, s TopicSpec) ([][]model.NodeID, error) {
 	if s.Replication != -1 {
-		return nil, refuse(ErrInvalidRequest, "A manual partition assignment was specified, but replication factor was not set to -1.")
+		return nil, reject(ErrInvalidRequest, "A manual partition assignment was specified, but replication factor was not set to -1.")
 	}
 	if s.Partitions != -1 {
-		return nil, refuse(ErrInvalidRequest, "A manual partition assignment was specified, but numPartitions was not set to -1.")
+		return nil, reject(ErrInvalidRequest, "A manual partition assignment was specified, but numPartitions was not set to -1.")
 	}
 	byPartition := make(map[int32][]model.NodeID, len(s.Assignment))
 	for _, a := range s.Assignment {
-		if _, twice := byPartition[a.Partition]; twice {
-			return nil, refuse(ErrInvalidAssignment, "Found multiple manual partition assignments for partition %d", a.Partition)
+		if _, duplicate := byPartition[a.Partition]; duplicate {
+			return nil, reject(ErrInvalidAssignment, "Found multiple manual partition assignments for partition %d", a.Partition)
 		}
 		if err := checkReplicas(image, a.Nodes, len(s.Assignment[0].Nodes)); err != nil {
 			return nil, err
@@ -244,10 +244,10 @@ func explicit(image *metadata.Image, s TopicSpec) ([][]model.NodeID, error) {
 	for i := range out {
 		nodes, ok := byPartition[int32(i)]
 		if !ok {
-			return nil, refuse(ErrInvalidAssignment, "partitions should be a consecutive 0-based integer sequence")
+			return nil, reject(ErrInvalidAssignment, "partitions should be a consecutive 0-based integer sequence")
 		}
 		if out[i] = nodes; !anyLive(image, nodes) {
-			return nil, allFenced(i)
+			return nil, allFencedError(i)
 		}
 	}
 	return out, nil
@@ -257,26 +257,26 @@ func anyLive(image *metadata.Image, nodes []model.NodeID) bool {
 	return slices.ContainsFunc(nodes, func(n model.NodeID) bool { return isLive(image, n) })
 }
 
-func allFenced(partition int) error {
-	return refuse(ErrInvalidAssignment,
+func allFencedError(partition int) error {
+	return reject(ErrInvalidAssignment,
 		"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.", partition)
 }
 
 func checkReplicas(image *metadata.Image, replicas []model.NodeID, want int) error {
 	if len(replicas) == 0 {
-		return refuse(ErrInvalidAssignment, "The manual partition assignment includes an empty replica list.")
+		return reject(ErrInvalidAssignment, "The manual partition assignment includes an empty replica list.")
 	}
 	sorted := slices.Sorted(slices.Values(replicas))
 	for i, n := range sorted {
 		if i > 0 && sorted[i-1] == n {
-			return refuse(ErrInvalidAssignment, "The manual partition assignment includes the broker %d more than once.", n)
+			return reject(ErrInvalidAssignment, "The manual partition assignment includes the broker %d more than once.", n)
 		}
 		if image.Broker(n) == nil {
-			return refuse(ErrInvalidAssignment, "The manual partition assignment includes broker %d, but no such broker is registered.", n)
+			return reject(ErrInvalidAssignment, "The manual partition assignment includes broker %d, but no such broker is registered.", n)
 		}
 	}
 	if len(replicas) != want {
-		return refuse(ErrInvalidAssignment,
+		return reject(ErrInvalidAssignment,
 			"The manual partition assignment includes a partition with %d replica(s), but this is not consistent with previous partitions, which have %d replica(s).",
 			len(replicas), want)
 	}
@@ -290,10 +290,10 @@ func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metad
 	for i, id := range ids {
 		t := image.TopicByID(id)
 		if t == nil {
-			errs[i] = refuse(ErrUnknownTopicID, "%s", wire.UnknownTopicID.Message())
+			errs[i] = reject(ErrUnknownTopicID, "%s", wire.UnknownTopicID.Message())
 			continue
 		}
-		if errs[i] = r.charge(len(t.Partitions)); errs[i] != nil {
+		if errs[i] = r.chargeQuota(len(t.Partitions)); errs[i] != nil {
 			continue
 		}
 		m := wire.NewRemoveTopicRecord()
@@ -311,47 +311,47 @@ const maxNameLength = 249
 func CheckName(name string) error {
 	switch {
 	case name == "":
-		return refuse(ErrInvalidName, "Topic name is invalid: the empty string is not allowed")
+		return reject(ErrInvalidName, "Topic name is invalid: the empty string is not allowed")
 	case name == "." || name == "..":
-		return refuse(ErrInvalidName, "Topic name is invalid: '%s' is not allowed", name)
+		return reject(ErrInvalidName, "Topic name is invalid: '%s' is not allowed", name)
 	case len(name) > maxNameLength:
-		return refuse(ErrInvalidName, "Topic name is invalid: the length of '%s' is longer than the max allowed length %d", name, maxNameLength)
+		return reject(ErrInvalidName, "Topic name is invalid: the length of '%s' is longer than the max allowed length %d", name, maxNameLength)
 	}
 	for _, c := range []byte(name) {
 		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-') {
-			return refuse(ErrInvalidName,
+			return reject(ErrInvalidName,
 				"Topic name is invalid: '%s' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'", name)
 		}
 	}
 	return nil
 }
 
-// collision finds a topic whose name differs only in '.' and '_', which metrics systems cannot distinguish. It
+// findCollision finds a topic whose name differs only in '.' and '_', which metrics systems cannot distinguish. It
 // walks the names like a trie, to avoid scanning all topics.
-func collision(image *metadata.Image, name string) (string, bool) {
-	return collisionBelow(image, "", name)
+func findCollision(image *metadata.Image, name string) (string, bool) {
+	return findCollisionWithPrefix(image, "", name)
 }
 
-// collisionBelow finds a topic whose name is head followed by a string that collides with tail.
-func collisionBelow(image *metadata.Image, head, tail string) (string, bool) {
+// findCollisionWithPrefix finds a topic whose name is head followed by a string that collides with tail.
+func findCollisionWithPrefix(image *metadata.Image, head, tail string) (string, bool) {
 	i := strings.IndexAny(tail, "._")
 	if i < 0 {
 		return head + tail, image.Topic(head+tail) != nil
 	}
 	for _, c := range []string{".", "_"} {
 		next := head + tail[:i] + c
-		if !anyTopic(image, next) {
+		if !hasTopicWithPrefix(image, next) {
 			continue
 		}
-		if found, ok := collisionBelow(image, next, tail[i+1:]); ok {
+		if found, ok := findCollisionWithPrefix(image, next, tail[i+1:]); ok {
 			return found, true
 		}
 	}
 	return "", false
 }
 
-// anyTopic reports whether a topic's name begins with prefix.
-func anyTopic(image *metadata.Image, prefix string) (found bool) {
+// hasTopicWithPrefix reports whether a topic's name begins with prefix.
+func hasTopicWithPrefix(image *metadata.Image, prefix string) (found bool) {
 	image.Topics(prefix, func(t *metadata.Topic) bool {
 		found = strings.HasPrefix(t.Name, prefix)
 		return false

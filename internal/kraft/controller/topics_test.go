@@ -15,24 +15,24 @@ import (
 )
 
 // testCluster is a metadata image to which the controller's records are applied.
-type cluster struct {
-	t     testing.TB
-	track *metadata.Tracker
-	rules Rules
+type testCluster struct {
+	t       testing.TB
+	tracker *metadata.Tracker
+	rules   Rules
 }
 
-func newCluster(t testing.TB, brokers ...model.NodeID) *cluster {
+func newCluster(t testing.TB, brokers ...model.NodeID) *testCluster {
 	t.Helper()
 	b, _, err := config.Load(config.Sources{Options: []string{"node.id=1", "num.partitions=3"}, MemoryBytes: 1 << 30})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{t: t, track: metadata.NewTracker(metadata.Empty()), rules: Rules{
+	c := &testCluster{t: t, tracker: metadata.NewTracker(metadata.Empty()), rules: Rules{
 		Config: b, Random: rand.NewChaCha8([32]byte{}), Place: func(model.Partition) model.UUID { return model.UUID{7} },
 	}}
 	c.apply(Format())
 	for _, id := range brokers {
-		records, err := Register(c.track.Image(), metadata.Broker{ID: id, Directories: []model.UUID{{7}}}, c.rules.Random)
+		records, err := Register(c.tracker.Image(), metadata.Broker{ID: id, Directories: []model.UUID{{7}}}, c.rules.Random)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,17 +41,17 @@ func newCluster(t testing.TB, brokers ...model.NodeID) *cluster {
 	return c
 }
 
-func (c *cluster) apply(records []metadata.Record) {
+func (c *testCluster) apply(records []metadata.Record) {
 	c.t.Helper()
-	if _, err := c.track.Apply(c.track.Image().End(), records); err != nil {
+	if _, err := c.tracker.Apply(c.tracker.Image().End(), records); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
 // create creates topics and returns the results.
-func (c *cluster) create(specs ...TopicSpec) []TopicCreated {
+func (c *testCluster) create(specs ...TopicSpec) []TopicCreated {
 	c.t.Helper()
-	records, created, err := c.rules.CreateTopics(c.track.Image(), specs)
+	records, created, err := c.rules.CreateTopics(c.tracker.Image(), specs)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -59,9 +59,9 @@ func (c *cluster) create(specs ...TopicSpec) []TopicCreated {
 	return created
 }
 
-func named(name string) TopicSpec { return TopicSpec{Name: name, Partitions: 1, Replication: 1} }
+func topicSpec(name string) TopicSpec { return TopicSpec{Name: name, Partitions: 1, Replication: 1} }
 
-func TestNames(t *testing.T) {
+func TestTopicNameValidation(t *testing.T) {
 	f := func(name string, ok bool) {
 		t.Helper()
 		err := CheckName(name)
@@ -85,16 +85,16 @@ func TestNames(t *testing.T) {
 
 // Names that differ only in '.' and '_' collide, whichever came first. Names in one request do not, because Kafka
 // checks against the state before the request.
-func TestCollisions(t *testing.T) {
-	f := func(there, name, want string) {
+func TestTopicNameCollisions(t *testing.T) {
+	f := func(existing, name, want string) {
 		t.Helper()
 		c := newCluster(t, 1)
-		if err := c.create(named(there))[0].Err; err != nil {
+		if err := c.create(topicSpec(existing))[0].Err; err != nil {
 			t.Fatal(err)
 		}
-		err := c.create(named(name))[0].Err
+		err := c.create(topicSpec(name))[0].Err
 		if got := errorText(err); got != want || err != nil && !errors.Is(err, ErrInvalidName) {
-			t.Errorf("%s beside %s: %q, want %q", name, there, got, want)
+			t.Errorf("%s beside %s: %q, want %q", name, existing, got, want)
 		}
 	}
 	f("a.b", "a_b", "Topic 'a_b' collides with existing topic: a.b")
@@ -106,9 +106,9 @@ func TestCollisions(t *testing.T) {
 	f("a.bc", "a_b", "")
 
 	c := newCluster(t, 1)
-	for _, made := range c.create(named("p.q"), named("p_q")) {
-		if made.Err != nil {
-			t.Error(made.Err)
+	for _, produced := range c.create(topicSpec("p.q"), topicSpec("p_q")) {
+		if produced.Err != nil {
+			t.Error(produced.Err)
 		}
 	}
 }
@@ -120,9 +120,9 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-func TestExistsAndTwice(t *testing.T) {
+func TestExistingAndDuplicateTopics(t *testing.T) {
 	c := newCluster(t, 1)
-	created := c.create(named("twice"), named("once"), named("twice"), named("__cluster_metadata"))
+	created := c.create(topicSpec("twice"), topicSpec("once"), topicSpec("twice"), topicSpec("__cluster_metadata"))
 	var got []string
 	for _, x := range created {
 		got = append(got, x.Name+": "+errorText(x.Err))
@@ -131,13 +131,13 @@ func TestExistsAndTwice(t *testing.T) {
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}
-	if err := c.create(named("once"))[0].Err; !errors.Is(err, ErrTopicExists) || err.Error() != "Topic 'once' already exists." {
+	if err := c.create(topicSpec("once"))[0].Err; !errors.Is(err, ErrTopicExists) || err.Error() != "Topic 'once' already exists." {
 		t.Error(err)
 	}
 }
 
 // Invalid counts and assignments are rejected, with Kafka's order of checks.
-func TestRefusedTopics(t *testing.T) {
+func TestInvalidTopicsAreRejected(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	f := func(what string, s TopicSpec, want error) {
 		t.Helper()
@@ -146,16 +146,16 @@ func TestRefusedTopics(t *testing.T) {
 			t.Errorf("%s: %v, want %v", what, err, want)
 		}
 	}
-	assigned := func(parts ...Replicas) TopicSpec {
+	assigned := func(parts ...ReplicaAssignment) TopicSpec {
 		return TopicSpec{Partitions: -1, Replication: -1, Assignment: parts}
 	}
-	on := func(p int32, nodes ...model.NodeID) Replicas { return Replicas{p, nodes} }
+	on := func(p int32, nodes ...model.NodeID) ReplicaAssignment { return ReplicaAssignment{p, nodes} }
 	f("no partitions", TopicSpec{Partitions: 0, Replication: 1}, ErrInvalidPartitions)
 	f("negative partition count", TopicSpec{Partitions: -2, Replication: 1}, ErrInvalidPartitions)
 	f("no replicas", TopicSpec{Partitions: 1, Replication: 0}, ErrInvalidReplication)
 	f("more replicas than brokers", TopicSpec{Partitions: 1, Replication: 3}, ErrInvalidReplication)
-	f("assignment and replicas", TopicSpec{Partitions: -1, Replication: 1, Assignment: []Replicas{on(0, 1)}}, ErrInvalidRequest)
-	f("assignment and partitions", TopicSpec{Partitions: 1, Replication: -1, Assignment: []Replicas{on(0, 1)}}, ErrInvalidRequest)
+	f("assignment and replicas", TopicSpec{Partitions: -1, Replication: 1, Assignment: []ReplicaAssignment{on(0, 1)}}, ErrInvalidRequest)
+	f("assignment and partitions", TopicSpec{Partitions: 1, Replication: -1, Assignment: []ReplicaAssignment{on(0, 1)}}, ErrInvalidRequest)
 	f("a gap", assigned(on(0, 1), on(2, 1)), ErrInvalidAssignment)
 	f("below zero", assigned(on(-1, 1)), ErrInvalidAssignment)
 	f("twice", assigned(on(0, 1), on(0, 2)), ErrInvalidAssignment)
@@ -167,7 +167,7 @@ func TestRefusedTopics(t *testing.T) {
 	if err := c.create(TopicSpec{Name: "x", Configs: []config.Override{{Name: "nobody.knows", Value: new("1")}}})[0].Err; !errors.As(err, &invalid) {
 		t.Errorf("configs should be validated before counts: %v", err)
 	}
-	if _, _, err := c.rules.CreateTopics(c.track.Image(), []TopicSpec{{Name: "a", Partitions: 6000}, {Name: "b", Partitions: 6000}}); !errors.Is(err, ErrPolicy) {
+	if _, _, err := c.rules.CreateTopics(c.tracker.Image(), []TopicSpec{{Name: "a", Partitions: 6000}, {Name: "b", Partitions: 6000}}); !errors.Is(err, ErrPolicy) {
 		t.Errorf("12,000 partitions: %v", err)
 	}
 }
@@ -183,7 +183,7 @@ func TestAssignments(t *testing.T) {
 			t.Errorf("%s: %v", name, x.Err)
 			return
 		}
-		topic := c.track.Image().Topic(name)
+		topic := c.tracker.Image().Topic(name)
 		var got [][]model.NodeID
 		for _, p := range topic.Partitions {
 			got = append(got, p.Replicas)
@@ -199,13 +199,13 @@ func TestAssignments(t *testing.T) {
 		}
 	}
 	f("spread", TopicSpec{Partitions: -1, Replication: 2}, []model.NodeID{1, 2}, []model.NodeID{2, 3}, []model.NodeID{3, 1})
-	f("own", TopicSpec{Partitions: -1, Replication: -1, Assignment: []Replicas{{1, []model.NodeID{2}}, {0, []model.NodeID{3}}}}, []model.NodeID{3}, []model.NodeID{2})
+	f("own", TopicSpec{Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{1, []model.NodeID{2}}, {0, []model.NodeID{3}}}}, []model.NodeID{3}, []model.NodeID{2})
 }
 
 // A new cluster has the expected features, and dynamic configs override static ones until they are deleted.
 func TestFormatAndConfigs(t *testing.T) {
 	c := newCluster(t, 1)
-	image := c.track.Image()
+	image := c.tracker.Image()
 	if got := image.Feature(metadata.MetadataVersion); got != Level {
 		t.Errorf("metadata.version %d", got)
 	}
@@ -217,7 +217,7 @@ func TestFormatAndConfigs(t *testing.T) {
 		if r.Type != 0 {
 			c.apply([]metadata.Record{{Message: metadata.ConfigRecord(r, "min.insync.replicas", value)}})
 		}
-		own, all := Dynamic(c.track.Image(), 1)
+		own, all := Dynamic(c.tracker.Image(), 1)
 		b := Effective(c.rules.Config, own, all)
 		for _, e := range config.DescribeBroker(b) {
 			if e.Name == "min.insync.replicas" && e.Source != wantSource {
@@ -237,10 +237,10 @@ func TestFormatAndConfigs(t *testing.T) {
 	f("cluster-wide value deleted", allBrokers, nil, 1, config.Default)
 }
 
-func TestNewerClusterIsRefused(t *testing.T) {
+func TestNewerMetadataVersionIsRejected(t *testing.T) {
 	c := newCluster(t, 1)
 	c.apply([]metadata.Record{{Message: metadata.FeatureRecord(metadata.MetadataVersion, Level+1)}})
-	if err := CheckLevel(c.track.Image()); err == nil {
+	if err := CheckLevel(c.tracker.Image()); err == nil {
 		t.Error("a newer metadata.version was accepted")
 	}
 }
@@ -250,7 +250,7 @@ func TestProducerIDs(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	end := model.ProducerID(0)
 	for i := range 5 {
-		records, first, last := c.rules.ProducerIDs(c.track.Image(), model.NodeID(1+i%2))
+		records, first, last := c.rules.ProducerIDs(c.tracker.Image(), model.NodeID(1+i%2))
 		if first != end || last != first+producerIDBlock {
 			t.Errorf("block [%d, %d) after %d", first, last, end)
 		}
@@ -263,10 +263,10 @@ func TestProducerIDs(t *testing.T) {
 func TestRestartAndDelete(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	c.create(TopicSpec{Name: "alone", Partitions: 2, Replication: 1}, TopicSpec{Name: "shared", Partitions: 1, Replication: 2})
-	c.apply(Restart(c.track.Image(), 1, []model.UUID{{7}}))
+	c.apply(Restart(c.tracker.Image(), 1, []model.UUID{{7}}))
 	f := func(topic string, partition int, want model.Epoch) {
 		t.Helper()
-		if got := c.track.Image().Topic(topic).Partitions[partition].LeaderEpoch; got != want {
+		if got := c.tracker.Image().Topic(topic).Partitions[partition].LeaderEpoch; got != want {
 			t.Errorf("%s-%d: epoch %d, want %d", topic, partition, got, want)
 		}
 	}
@@ -274,54 +274,54 @@ func TestRestartAndDelete(t *testing.T) {
 	f("alone", 1, 0) // On broker 2.
 	f("shared", 0, 0)
 
-	ids := []model.TopicID{c.track.Image().Topic("alone").ID, {9}}
-	records, errs := c.rules.DeleteTopics(c.track.Image(), ids)
+	ids := []model.TopicID{c.tracker.Image().Topic("alone").ID, {9}}
+	records, errs := c.rules.DeleteTopics(c.tracker.Image(), ids)
 	c.apply(records)
-	if c.track.Image().Topic("alone") != nil || errs[0] != nil || !errors.Is(errs[1], ErrUnknownTopicID) {
+	if c.tracker.Image().Topic("alone") != nil || errs[0] != nil || !errors.Is(errs[1], ErrUnknownTopicID) {
 		t.Errorf("DeleteTopics: %v", errs)
 	}
-	if records, errs = c.rules.DeleteTopics(c.track.Image(), ids); len(records) != 0 || !errors.Is(errs[0], ErrUnknownTopicID) {
+	if records, errs = c.rules.DeleteTopics(c.tracker.Image(), ids); len(records) != 0 || !errors.Is(errs[0], ErrUnknownTopicID) {
 		t.Errorf("deleted again with %d records: %v", len(records), errs)
 	}
 }
 
 // The mutation quota is charged once per topic to be created or deleted. A topic that is rejected for another reason
 // is not charged, and one that exceeds the quota is not changed.
-func TestCharge(t *testing.T) {
+func TestMutationQuotaIsCharged(t *testing.T) {
 	c := newCluster(t, 1)
 	var charged []int
 	tooMuch := errors.New("too much")
-	c.rules.Charge = func(n int) error {
+	c.rules.ChargeQuota = func(n int) error {
 		charged = append(charged, n)
 		if n > 5 {
 			return tooMuch
 		}
 		return nil
 	}
-	image := c.track.Image()
+	image := c.tracker.Image()
 	records, created, err := c.rules.CreateTopics(image, []TopicSpec{
 		{Name: "three", Partitions: 3, Replication: 1},
 		{Name: "many", Partitions: 6, Replication: 1},
 		{Name: "bad name", Partitions: 1, Replication: 1},
-		{Name: "two", Assignment: []Replicas{{0, []model.NodeID{1}}, {1, []model.NodeID{1}}}, Partitions: -1, Replication: -1},
+		{Name: "two", Assignment: []ReplicaAssignment{{0, []model.NodeID{1}}, {1, []model.NodeID{1}}}, Partitions: -1, Replication: -1},
 	})
 	if err != nil || !slices.Equal(charged, []int{3, 6, 2}) || created[1].Err != tooMuch || created[0].Err != nil {
 		t.Errorf("%v, charged %v: %+v", err, charged, created)
 	}
 	c.apply(records)
 	charged = nil
-	records, errs, err := c.rules.CreatePartitions(c.track.Image(), []MorePartitions{{Topic: "three", Count: 4}, {Topic: "two", Count: 8}, {Topic: "two", Count: 1}})
+	records, errs, err := c.rules.CreatePartitions(c.tracker.Image(), []PartitionIncrease{{Topic: "three", Count: 4}, {Topic: "two", Count: 8}, {Topic: "two", Count: 1}})
 	if err != nil || !slices.Equal(charged, []int{1, 6}) || errs[0] != nil || errs[1] != tooMuch || len(records) != 1 {
 		t.Errorf("%v, charged %v: %v", err, charged, errs)
 	}
-	ids := []model.TopicID{c.track.Image().Topic("three").ID, c.track.Image().Topic("two").ID}
-	c.rules.Charge = func(n int) error {
+	ids := []model.TopicID{c.tracker.Image().Topic("three").ID, c.tracker.Image().Topic("two").ID}
+	c.rules.ChargeQuota = func(n int) error {
 		if n == 3 {
 			return tooMuch
 		}
 		return nil
 	}
-	records, errs = c.rules.DeleteTopics(c.track.Image(), ids)
+	records, errs = c.rules.DeleteTopics(c.tracker.Image(), ids)
 	if len(records) != 1 || errs[0] != tooMuch || errs[1] != nil {
 		t.Errorf("%d records, %v", len(records), errs)
 	}

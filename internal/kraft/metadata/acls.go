@@ -19,7 +19,7 @@ func ACLRecord(r *acl.Rule) *wire.AccessControlEntryRecord {
 	return m
 }
 
-func rule(m *wire.AccessControlEntryRecord) acl.Rule {
+func aclFromRecord(m *wire.AccessControlEntryRecord) acl.Rule {
 	return acl.Rule{
 		ID: m.ID, Type: acl.ResourceType(m.ResourceType), Pattern: acl.Pattern(m.PatternType), Name: strings.Clone(m.ResourceName),
 		Principal: strings.Clone(m.Principal), Host: strings.Clone(m.Host), Operation: acl.Operation(m.Operation), Permission: acl.Permission(m.PermissionType),
@@ -28,33 +28,33 @@ func rule(m *wire.AccessControlEntryRecord) acl.Rule {
 
 // addACL and removeACL queue changes for flushACLs, so that adding ten thousand ACLs does not rebuild the list ten
 // thousand times.
-func (b *builder) addRule(r acl.Rule) {
-	if len(b.gone) > 0 {
-		b.settleRules()
+func (b *builder) addACL(r acl.Rule) {
+	if len(b.removedACLs) > 0 {
+		b.flushACLs()
 	}
-	b.rules = append(b.rules, r)
+	b.addedACLs = append(b.addedACLs, r)
 }
 
-func (b *builder) removeRule(id model.UUID) {
-	if len(b.rules) > 0 {
-		b.settleRules()
+func (b *builder) removeACL(id model.UUID) {
+	if len(b.addedACLs) > 0 {
+		b.flushACLs()
 	}
-	if b.gone == nil {
-		b.gone = map[model.UUID]bool{}
+	if b.removedACLs == nil {
+		b.removedACLs = map[model.UUID]bool{}
 	}
-	b.gone[id] = true
+	b.removedACLs[id] = true
 }
 
-// settleRules applies the queued ACL changes. It must be called before the image is published.
-func (b *builder) settleRules() {
-	if len(b.rules) == 0 && len(b.gone) == 0 {
+// flushACLs applies the queued ACL changes. It must be called before the image is published.
+func (b *builder) flushACLs() {
+	if len(b.addedACLs) == 0 && len(b.removedACLs) == 0 {
 		return
 	}
-	if len(b.gone) > 0 {
-		b.acls = b.acls.Without(b.gone)
+	if len(b.removedACLs) > 0 {
+		b.acls = b.acls.Without(b.removedACLs)
 	}
-	if len(b.rules) > 0 {
-		b.acls = b.acls.With(b.rules...)
+	if len(b.addedACLs) > 0 {
+		b.acls = b.acls.With(b.addedACLs...)
 	}
-	b.rules, b.gone, b.delta.ACLs = nil, nil, true
+	b.addedACLs, b.removedACLs, b.delta.ACLs = nil, nil, true
 }

@@ -24,22 +24,22 @@ var ErrRecord = errors.New("metadata: record is inconsistent with the current st
 // builder is an image under construction. It owns its trees, and the maps and topics that it has already cloned.
 type builder struct {
 	*Image
-	delta      Delta
-	maker      *maker
-	ownBrokers bool
-	ownOthers  bool
-	configured map[Resource]bool // In delta already.
-	rules      []acl.Rule        // See settleRules.
-	gone       map[model.UUID]bool
+	delta       Delta
+	owner       *ownerToken
+	ownBrokers  bool
+	ownOthers   bool
+	configured  map[Resource]bool // In delta already.
+	addedACLs   []acl.Rule        // See flushACLs.
+	removedACLs map[model.UUID]bool
 }
 
-func build(from *Image) *builder {
-	return &builder{Image: from.clone(), delta: Delta{From: from}, maker: new(maker)}
+func newBuilder(from *Image) *builder {
+	return &builder{Image: from.clone(), delta: Delta{From: from}, owner: new(ownerToken)}
 }
 
-// maker marks the topics that a builder owns and may mutate until the image is published. It outlives the builder,
+// ownerToken marks the topics that a builder owns and may mutate until the image is published. It outlives the builder,
 // so it must not reference it.
-type maker struct{ _ byte }
+type ownerToken struct{ _ byte }
 
 // apply applies one record to the image. Message strings alias their frame, so retained strings are cloned.
 func (b *builder) apply(offset model.Offset, r Record, created model.Offset) error {
@@ -57,7 +57,7 @@ func (b *builder) apply(offset model.Offset, r Record, created model.Offset) err
 		b.setConfig(m)
 	case *wire.ClientQuotaRecord:
 		if !b.setQuota(m) {
-			b.carry(r)
+			b.retainRecord(r)
 		}
 	case *wire.ProducerIDsRecord:
 		b.nextPID = model.ProducerID(m.NextProducerID)
@@ -78,25 +78,25 @@ func (b *builder) apply(offset model.Offset, r Record, created model.Offset) err
 		return b.clearELR(m)
 	case *wire.NoOpRecord:
 	case *wire.UserScramCredentialRecord:
-		b.forgetScram(m.Name, m.Mechanism)
-		b.carry(r)
+		b.removeScram(m.Name, m.Mechanism)
+		b.retainRecord(r)
 	case *wire.RemoveUserScramCredentialRecord:
-		b.forgetScram(m.Name, m.Mechanism)
+		b.removeScram(m.Name, m.Mechanism)
 	case *wire.AccessControlEntryRecord:
-		b.addRule(rule(m))
+		b.addACL(aclFromRecord(m))
 	case *wire.RemoveAccessControlEntryRecord:
-		b.removeRule(m.ID)
+		b.removeACL(m.ID)
 	case *wire.DelegationTokenRecord:
-		b.forgetToken(m.TokenID)
-		b.carry(r)
+		b.removeToken(m.TokenID)
+		b.retainRecord(r)
 	case *wire.RemoveDelegationTokenRecord:
-		b.forgetToken(m.TokenID)
+		b.removeToken(m.TokenID)
 	case *wire.RegisterControllerRecord:
 		b.registerController(offset, r, m)
 	case *wire.UnregisterControllerRecord:
-		b.forgetController(m.ControllerID)
+		b.removeController(m.ControllerID)
 	default:
-		b.carry(r)
+		b.retainRecord(r)
 	}
 	return nil
 }
@@ -105,38 +105,38 @@ func (b *builder) addTopic(m *wire.TopicRecord) error {
 	if b.Topic(m.Name) != nil {
 		return fmt.Errorf("%w: topic %q exists", ErrRecord, m.Name)
 	}
-	t := &Topic{Name: strings.Clone(m.Name), ID: m.TopicID, maker: b.maker}
+	t := &Topic{Name: strings.Clone(m.Name), ID: m.TopicID, owner: b.owner}
 	b.byName.ReplaceOrInsert(t)
 	b.byID.ReplaceOrInsert(t)
-	b.delta.touch(t.ID)
+	b.delta.addTopic(t.ID)
 	return nil
 }
 
-// edit returns the builder's own copy of a topic, made when it is first needed.
-func (b *builder) edit(id model.TopicID) (*Topic, error) {
+// editTopic returns the builder's own copy of a topic, made when it is first needed.
+func (b *builder) editTopic(id model.TopicID) (*Topic, error) {
 	old := b.TopicByID(id)
 	if old == nil {
 		return nil, fmt.Errorf("%w: no topic %s", ErrRecord, id)
 	}
-	if old.maker == b.maker {
+	if old.owner == b.owner {
 		return old, nil
 	}
-	t := &Topic{Name: old.Name, ID: old.ID, Partitions: slices.Clone(old.Partitions), maker: b.maker}
+	t := &Topic{Name: old.Name, ID: old.ID, Partitions: slices.Clone(old.Partitions), owner: b.owner}
 	b.byName.ReplaceOrInsert(t)
 	b.byID.ReplaceOrInsert(t)
-	b.delta.touch(id)
+	b.delta.addTopic(id)
 	return t, nil
 }
 
 func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) error {
-	t, err := b.edit(m.TopicID)
+	t, err := b.editTopic(m.TopicID)
 	if err != nil {
 		return err
 	}
 	p := &Partition{
 		Leader: model.NodeID(m.Leader), LeaderEpoch: model.Epoch(m.LeaderEpoch), PartitionEpoch: m.PartitionEpoch,
-		Replicas: nodes(m.Replicas), ISR: nodes(m.Isr), Removing: nodes(m.RemovingReplicas), Adding: nodes(m.AddingReplicas),
-		ELR: nodes(m.EligibleLeaderReplicas), LastKnownELR: nodes(m.LastKnownElr),
+		Replicas: toNodeIDs(m.Replicas), ISR: toNodeIDs(m.Isr), Removing: toNodeIDs(m.RemovingReplicas), Adding: toNodeIDs(m.AddingReplicas),
+		ELR: toNodeIDs(m.EligibleLeaderReplicas), LastKnownELR: toNodeIDs(m.LastKnownElr),
 		Recovery: m.LeaderRecoveryState, Directories: slices.Clone(m.Directories), Created: created,
 		UncleanEpoch: model.Epoch(m.UncleanEpoch),
 	}
@@ -144,7 +144,7 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 	switch n := int(m.PartitionID); {
 	case n == len(t.Partitions):
 		t.Partitions = append(t.Partitions, p)
-		b.count++
+		b.partitionCount++
 	case n >= 0 && n < len(t.Partitions):
 		t.Partitions[n] = p
 	default:
@@ -154,7 +154,7 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 }
 
 func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
-	t, err := b.edit(m.TopicID)
+	t, err := b.editTopic(m.TopicID)
 	if err != nil {
 		return err
 	}
@@ -164,12 +164,12 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 	p := *t.Partitions[m.PartitionID]
 	set := func(to *[]model.NodeID, from []int32) {
 		if from != nil {
-			*to = nodes(from)
+			*to = toNodeIDs(from)
 		}
 	}
 	set(&p.ISR, m.Isr)
 	if m.Replicas != nil {
-		p.Directories = movedDirectories(p.Replicas, p.Directories, nodes(m.Replicas))
+		p.Directories = movedDirectories(p.Replicas, p.Directories, toNodeIDs(m.Replicas))
 	}
 	set(&p.Replicas, m.Replicas)
 	set(&p.Removing, m.RemovingReplicas)
@@ -227,9 +227,9 @@ func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
 	b.byName.Delete(t)
 	b.byID.Delete(t)
 	b.configs.Delete(&configs{resource: Resource{ResourceTopic, t.Name}})
-	b.count -= len(t.Partitions)
+	b.partitionCount -= len(t.Partitions)
 	b.delta.Removed = true
-	b.delta.touch(t.ID)
+	b.delta.addTopic(t.ID)
 	return nil
 }
 
@@ -285,7 +285,7 @@ func (b *builder) clearTopicELR(id model.TopicID) error {
 	if !slices.ContainsFunc(b.TopicByID(id).Partitions, has) {
 		return nil
 	}
-	t, err := b.edit(id)
+	t, err := b.editTopic(id)
 	if err != nil {
 		return err
 	}
@@ -365,22 +365,22 @@ func (b *builder) editBroker(id model.NodeID, edit func(*Broker)) error {
 	return nil
 }
 
-// carry retains an uninterpreted record for the next snapshot. The message is re-encoded and decoded so that it
+// retainRecord retains an uninterpreted record for the next snapshot. The message is re-encoded and decoded so that it
 // does not pin its frame.
-func (b *builder) carry(r Record) {
+func (b *builder) retainRecord(r Record) {
 	raw, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)
 	if err != nil {
 		return // Cannot happen: the record was just decoded.
 	}
 	if !b.ownOthers {
-		b.others, b.ownOthers = slices.Clone(b.others), true
+		b.otherRecords, b.ownOthers = slices.Clone(b.otherRecords), true
 	}
 	if m, v, err := wire.ReadMetadataRecord(raw); err == nil {
-		b.others = append(b.others, Record{m, v})
+		b.otherRecords = append(b.otherRecords, Record{m, v})
 	}
 }
 
-func nodes(ids []int32) []model.NodeID {
+func toNodeIDs(ids []int32) []model.NodeID {
 	if len(ids) == 0 {
 		return nil
 	}

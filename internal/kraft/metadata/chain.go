@@ -21,9 +21,9 @@ func (p *Partition) Chain() []model.NodeID {
 	return chain
 }
 
-// Before returns the replica that self fetches from in a chain, or model.NoNode if self is the leader or not a
+// Predecessor returns the replica that self fetches from in a chain, or model.NoNode if self is the leader or not a
 // replica, or there is no leader. Replicas outside the ISR fetch from the tail.
-func (p *Partition) Before(self model.NodeID) model.NodeID {
+func (p *Partition) Predecessor(self model.NodeID) model.NodeID {
 	chain := p.Chain()
 	if p.Leader == model.NoNode || p.Leader == self || !slices.Contains(p.Replicas, self) {
 		return model.NoNode

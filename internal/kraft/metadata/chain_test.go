@@ -14,12 +14,12 @@ func TestChainOrder(t *testing.T) {
 		t.Error(got)
 	}
 	for self, want := range map[model.NodeID]model.NodeID{3: model.NoNode, 1: 3, 5: 1, 2: 5, 4: 5, 9: model.NoNode} {
-		if got := p.Before(self); got != want {
+		if got := p.Predecessor(self); got != want {
 			t.Errorf("%d fetches from %d, want %d", self, got, want)
 		}
 	}
 	p.Leader = model.NoNode
-	if got := p.Before(1); got != model.NoNode {
+	if got := p.Predecessor(1); got != model.NoNode {
 		t.Error(got)
 	}
 }

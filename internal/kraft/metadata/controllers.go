@@ -35,8 +35,8 @@ func (i *Image) Nodes() []*Broker {
 
 // registerController records the registration of a Barnabas or Kafka controller.
 func (b *builder) registerController(offset model.Offset, r Record, m *wire.RegisterControllerRecord) {
-	b.forgetController(m.ControllerID)
-	b.carry(r)
+	b.removeController(m.ControllerID)
+	b.retainRecord(r)
 	n := &Broker{ID: model.NodeID(m.ControllerID), Epoch: int64(offset), Incarnation: m.IncarnationID}
 	for _, e := range m.EndPoints {
 		n.Endpoints = append(n.Endpoints, Endpoint{strings.Clone(e.Name), strings.Clone(e.Host), e.Port, e.SecurityProtocol})
@@ -49,9 +49,9 @@ func (b *builder) registerController(offset model.Offset, r Record, m *wire.Regi
 	}
 }
 
-// forgetController drops a controller's previous registration and gives the builder its own controllers map.
-func (b *builder) forgetController(id int32) {
-	b.others = slices.DeleteFunc(slices.Clone(b.others), func(r Record) bool {
+// removeController drops a controller's previous registration and gives the builder its own controllers map.
+func (b *builder) removeController(id int32) {
+	b.otherRecords = slices.DeleteFunc(slices.Clone(b.otherRecords), func(r Record) bool {
 		m, ok := r.Message.(*wire.RegisterControllerRecord)
 		return ok && m.ControllerID == id
 	})

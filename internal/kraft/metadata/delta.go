@@ -17,7 +17,7 @@ type Delta struct {
 	ACLs bool
 }
 
-func (d *Delta) touch(id model.TopicID) {
+func (d *Delta) addTopic(id model.TopicID) {
 	// This runs once when a topic is created, first edited or removed, so only a topic that is created or edited
 	// and then removed can be listed twice.
 	if n := len(d.Topics); n == 0 || d.Topics[n-1] != id {

@@ -9,13 +9,13 @@ func Difference(from, to *Image) *Delta {
 	d := &Delta{From: from, Removed: true, Quotas: true, Brokers: true, ACLs: from.acls != to.acls}
 	from.byID.Ascend(func(t *Topic) bool {
 		if to.TopicByID(t.ID) != t {
-			d.touch(t.ID)
+			d.addTopic(t.ID)
 		}
 		return true
 	})
 	to.byID.Ascend(func(t *Topic) bool {
 		if from.TopicByID(t.ID) == nil {
-			d.touch(t.ID)
+			d.addTopic(t.ID)
 		}
 		return true
 	})

@@ -59,9 +59,9 @@ type Partition struct {
 	Created model.Offset
 }
 
-// Copies returns the replication factor, excluding adding replicas, so that a reassignment does not raise the
+// ReplicationFactor returns the replication factor, excluding adding replicas, so that a reassignment does not raise the
 // required ISR size.
-func (p *Partition) Copies() int { return len(p.Replicas) - len(p.Adding) }
+func (p *Partition) ReplicationFactor() int { return len(p.Replicas) - len(p.Adding) }
 
 // Topic is one topic. Partitions is indexed by partition.
 type Topic struct {
@@ -69,7 +69,7 @@ type Topic struct {
 	ID         model.TopicID
 	Partitions []*Partition
 
-	maker *maker
+	owner *ownerToken
 }
 
 // SecuritySSL is the Endpoint.Security value for TLS without SASL.
@@ -114,25 +114,25 @@ type configs struct {
 
 // Image is one state of the cluster.
 type Image struct {
-	end      model.Offset
-	byName   *btree.BTreeG[*Topic]
-	byID     *btree.BTreeG[*Topic]
-	configs  *btree.BTreeG[*configs]
-	quotas   *btree.BTreeG[*Quota]
-	brokers  map[model.NodeID]*Broker
-	features map[string]int16
-	nextPID  model.ProducerID
-	acls     *acl.List
-	count    int // Partitions of all topics.
-	// others holds records that are scanned linearly (such as SCRAM credentials) or not interpreted. They are
+	end            model.Offset
+	byName         *btree.BTreeG[*Topic]
+	byID           *btree.BTreeG[*Topic]
+	configs        *btree.BTreeG[*configs]
+	quotas         *btree.BTreeG[*Quota]
+	brokers        map[model.NodeID]*Broker
+	features       map[string]int16
+	nextPID        model.ProducerID
+	acls           *acl.List
+	partitionCount int // Partitions of all topics.
+	// otherRecords holds records that are scanned linearly (such as SCRAM credentials) or not interpreted. They are
 	// retained in order so that snapshots preserve them.
-	others []Record
+	otherRecords []Record
 	// controllers holds the dedicated Barnabas controllers. Their records are in others.
 	controllers map[model.NodeID]*Broker
 }
 
-// degree is the B-tree degree. It keeps cloning a large image cheap.
-const degree = 16
+// btreeDegree is the B-tree degree. It keeps cloning a large image cheap.
+const btreeDegree = 16
 
 func lessName(a, b *Topic) bool { return a.Name < b.Name }
 func lessID(a, b *Topic) bool   { return bytes.Compare(a.ID[:], b.ID[:]) < 0 }
@@ -143,10 +143,10 @@ func lessConfigs(a, b *configs) bool {
 // Empty returns the image of a cluster that holds nothing.
 func Empty() *Image {
 	return &Image{
-		byName:   btree.NewG(degree, lessName),
-		byID:     btree.NewG(degree, lessID),
-		configs:  btree.NewG(degree, lessConfigs),
-		quotas:   btree.NewG(degree, lessQuota),
+		byName:   btree.NewG(btreeDegree, lessName),
+		byID:     btree.NewG(btreeDegree, lessID),
+		configs:  btree.NewG(btreeDegree, lessConfigs),
+		quotas:   btree.NewG(btreeDegree, lessQuota),
 		brokers:  map[model.NodeID]*Broker{},
 		features: map[string]int16{},
 
@@ -179,7 +179,7 @@ func (i *Image) Topics(from string, each func(*Topic) bool) {
 func (i *Image) TopicCount() int { return i.byName.Len() }
 
 // PartitionCount is the number of partitions of all topics.
-func (i *Image) PartitionCount() int { return i.count }
+func (i *Image) PartitionCount() int { return i.partitionCount }
 
 // Config returns what was set for r, by key. The map must not be changed.
 func (i *Image) Config(r Resource) map[string]string {

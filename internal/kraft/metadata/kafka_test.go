@@ -17,7 +17,7 @@ var rewrite = flag.Bool("rewrite", false, "rewrite testdata/kafka-4.4.0.txt")
 
 // The log was written by Apache Kafka 4.4.0, with one topic created by its tools. Every record must be understood,
 // and the image must match testdata/kafka-4.4.0.txt.
-func TestKafkasOwnLog(t *testing.T) {
+func TestReadLogWrittenByKafka(t *testing.T) {
 	b, err := os.ReadFile("testdata/kafka-4.4.0.log")
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestKafkasOwnLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	out = append(append(out, fmt.Sprintf("end %d", k.Image().End())), tell(k.Image())...)
+	out = append(append(out, fmt.Sprintf("end %d", k.Image().End())), describeImage(k.Image())...)
 	got := strings.Join(out, "\n") + "\n"
 	if *rewrite {
 		if err := os.WriteFile("testdata/kafka-4.4.0.txt", []byte(got), 0o644); err != nil {
@@ -71,7 +71,7 @@ func TestKafkasOwnLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(tell(k.Image()), tell(copied)); diff != "" {
+	if diff := cmp.Diff(describeImage(k.Image()), describeImage(copied)); diff != "" {
 		t.Error(diff)
 	}
 }

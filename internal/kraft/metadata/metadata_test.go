@@ -21,7 +21,7 @@ func topic(name string, n byte) Record {
 	return Record{Message: m}
 }
 
-func part(n byte, index int32, change ...func(*wire.PartitionRecord)) Record {
+func partitionRecord(n byte, index int32, change ...func(*wire.PartitionRecord)) Record {
 	m := wire.NewPartitionRecord()
 	m.TopicID, m.PartitionID, m.Leader, m.LeaderEpoch, m.PartitionEpoch = id(n), index, 1, 0, 0
 	m.Replicas, m.Isr, m.Directories = []int32{1, 2}, []int32{1, 2}, []model.UUID{{15: 1}, {15: 2}}
@@ -31,14 +31,14 @@ func part(n byte, index int32, change ...func(*wire.PartitionRecord)) Record {
 	return Record{Message: m, Version: PartitionRecordVersion}
 }
 
-func changed(n byte, index int32, change func(*wire.PartitionChangeRecord)) Record {
+func partitionChange(n byte, index int32, change func(*wire.PartitionChangeRecord)) Record {
 	m := wire.NewPartitionChangeRecord()
 	m.TopicID, m.PartitionID = id(n), index
 	change(m)
 	return Record{Message: m, Version: 2}
 }
 
-func removed(n byte) Record {
+func removeTopicRecord(n byte) Record {
 	m := wire.NewRemoveTopicRecord()
 	m.TopicID = id(n)
 	return Record{Message: m}
@@ -58,36 +58,36 @@ func end() Record   { return Record{Message: wire.NewEndTransactionRecord()} }
 func abort() Record { return Record{Message: wire.NewAbortTransactionRecord()} }
 
 // describeImage returns one line for each entity in an image.
-func tell(i *Image) (out []string) {
-	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
-	say("count %d pid %d features %v", i.PartitionCount(), i.NextProducerID(), i.Features())
+func describeImage(i *Image) (out []string) {
+	addLine := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	addLine("count %d pid %d features %v", i.PartitionCount(), i.NextProducerID(), i.Features())
 	for _, b := range i.Brokers() {
 		rack := ""
 		if b.Rack != nil {
 			rack = *b.Rack
 		}
-		say("broker %d epoch %d %v rack %q fenced %v stopping %v dirs %v features %v",
+		addLine("broker %d epoch %d %v rack %q fenced %v stopping %v dirs %v features %v",
 			b.ID, b.Epoch, b.Endpoints, rack, b.Fenced, b.Stopping, b.Directories, b.Features)
 	}
 	i.Topics("", func(t *Topic) bool {
-		say("topic %s %s", t.Name, t.ID)
+		addLine("topic %s %s", t.Name, t.ID)
 		for n, p := range t.Partitions {
 			c := *p
 			c.Created = 0
-			say("%s-%d %+v", t.Name, n, c)
+			addLine("%s-%d %+v", t.Name, n, c)
 		}
 		return true
 	})
 	i.configs.Ascend(func(c *configs) bool {
-		say("config %v %v", c.resource, c.values)
+		addLine("config %v %v", c.resource, c.values)
 		return true
 	})
 	i.Quotas(func(q *Quota) bool {
-		say("quota %+v %v", q.Entity, q.Values)
+		addLine("quota %+v %v", q.Entity, q.Values)
 		return true
 	})
-	for _, r := range i.others {
-		say("other %T %+v", r.Message, r.Message)
+	for _, r := range i.otherRecords {
+		addLine("other %T %+v", r.Message, r.Message)
 	}
 	return out
 }
@@ -102,7 +102,7 @@ func apply(t *testing.T, records ...Record) *Image {
 }
 
 // Each record type has the expected effect on the image.
-func TestRecords(t *testing.T) {
+func TestApplyRecords(t *testing.T) {
 	f := func(name string, want any, get func(*Image) any, records ...Record) {
 		t.Helper()
 		if diff := cmp.Diff(want, get(apply(t, records...))); diff != "" {
@@ -111,27 +111,27 @@ func TestRecords(t *testing.T) {
 	}
 	first := func(i *Image) *Partition { return i.TopicByID(id(1)).Partitions[0] }
 	f("topic", "a", func(i *Image) any { return i.TopicByID(id(1)).Name }, topic("a", 1))
-	f("partition count", 2, func(i *Image) any { return i.PartitionCount() }, topic("a", 1), part(1, 0), part(1, 1))
-	f("partition replaced", 1, func(i *Image) any { return i.PartitionCount() }, topic("a", 1), part(1, 0), part(1, 0))
-	f("removed", 0, func(i *Image) any { return i.TopicCount() + i.PartitionCount() }, topic("a", 1), part(1, 0), removed(1))
+	f("partition count", 2, func(i *Image) any { return i.PartitionCount() }, topic("a", 1), partitionRecord(1, 0), partitionRecord(1, 1))
+	f("partition replaced", 1, func(i *Image) any { return i.PartitionCount() }, topic("a", 1), partitionRecord(1, 0), partitionRecord(1, 0))
+	f("removed", 0, func(i *Image) any { return i.TopicCount() + i.PartitionCount() }, topic("a", 1), partitionRecord(1, 0), removeTopicRecord(1))
 	f("leader stays", []any{model.NodeID(1), model.Epoch(0), int32(1)}, func(i *Image) any {
 		p := first(i)
 		return []any{p.Leader, p.LeaderEpoch, p.PartitionEpoch}
-	}, topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Isr = []int32{1} }))
+	}, topic("a", 1), partitionRecord(1, 0), partitionChange(1, 0, func(m *wire.PartitionChangeRecord) { m.Isr = []int32{1} }))
 	f("no leader", []any{model.NoNode, model.Epoch(1)}, func(i *Image) any { return []any{first(i).Leader, first(i).LeaderEpoch} },
-		topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = -1 }))
+		topic("a", 1), partitionRecord(1, 0), partitionChange(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = -1 }))
 	f("same leader re-elected", model.Epoch(1), func(i *Image) any { return first(i).LeaderEpoch },
-		topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = 1 }))
+		topic("a", 1), partitionRecord(1, 0), partitionChange(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = 1 }))
 	f("replicas move", []model.UUID{{15: 2}, {}}, func(i *Image) any { return first(i).Directories },
-		topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Replicas = []int32{2, 3} }))
+		topic("a", 1), partitionRecord(1, 0), partitionChange(1, 0, func(m *wire.PartitionChangeRecord) { m.Replicas = []int32{2, 3} }))
 	f("directories", []model.UUID{{15: 5}, {15: 6}}, func(i *Image) any { return first(i).Directories },
-		topic("a", 1), part(1, 0), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Directories = []model.UUID{{15: 5}, {15: 6}} }))
+		topic("a", 1), partitionRecord(1, 0), partitionChange(1, 0, func(m *wire.PartitionChangeRecord) { m.Directories = []model.UUID{{15: 5}, {15: 6}} }))
 	a := Resource{ResourceTopic, "a"}
 	f("config set", map[string]string{"k": "v"}, func(i *Image) any { return i.Config(a) }, Record{Message: ConfigRecord(a, "k", new("v"))})
 	f("config removed", map[string]string(nil), func(i *Image) any { return i.Config(a) },
 		Record{Message: ConfigRecord(a, "k", new("v"))}, Record{Message: ConfigRecord(a, "k", nil)})
 	f("config of a removed topic", map[string]string(nil), func(i *Image) any { return i.Config(a) },
-		topic("a", 1), Record{Message: ConfigRecord(a, "k", new("v"))}, removed(1))
+		topic("a", 1), Record{Message: ConfigRecord(a, "k", new("v"))}, removeTopicRecord(1))
 	f("feature", int16(3), func(i *Image) any { return i.Feature("f") }, Record{Message: FeatureRecord("f", 3)})
 	f("feature off", 0, func(i *Image) any { return len(i.Features()) },
 		Record{Message: FeatureRecord("f", 3)}, Record{Message: FeatureRecord("f", 0)})
@@ -152,7 +152,7 @@ func TestRecords(t *testing.T) {
 	gone := wire.NewUnregisterBrokerRecord()
 	gone.BrokerID = 1
 	f("unregistered", 0, func(i *Image) any { return len(i.Brokers()) }, broker(1), Record{Message: gone})
-	elr := part(1, 0, func(m *wire.PartitionRecord) { m.EligibleLeaderReplicas, m.LastKnownElr = []int32{2}, []int32{1} })
+	elr := partitionRecord(1, 0, func(m *wire.PartitionRecord) { m.EligibleLeaderReplicas, m.LastKnownElr = []int32{2}, []int32{1} })
 	clear := wire.NewClearElrRecord()
 	f("elr", []model.NodeID{2}, func(i *Image) any { return first(i).ELR }, topic("a", 1), elr)
 	f("elr of all cleared", []model.NodeID(nil), func(i *Image) any { return append(first(i).ELR, first(i).LastKnownELR...) },
@@ -160,23 +160,23 @@ func TestRecords(t *testing.T) {
 }
 
 // An inconsistent record is rejected with its offset, and changes nothing.
-func TestRefused(t *testing.T) {
+func TestInconsistentRecordsAreRejected(t *testing.T) {
 	f := func(name string, records ...Record) {
 		t.Helper()
-		k := NewTracker(apply(t, topic("a", 1), part(1, 0)))
-		before := tell(k.Image())
+		k := NewTracker(apply(t, topic("a", 1), partitionRecord(1, 0)))
+		before := describeImage(k.Image())
 		if _, err := k.Apply(2, records); !errors.Is(err, ErrRecord) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if diff := cmp.Diff(before, tell(k.Image())); diff != "" {
+		if diff := cmp.Diff(before, describeImage(k.Image())); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
 	f("topic twice", topic("b", 2), topic("a", 3))
-	f("partition of an unknown topic", part(9, 0))
-	f("partition out of order", part(1, 2))
-	f("change of an unknown partition", changed(1, 1, func(*wire.PartitionChangeRecord) {}))
-	f("removal of an unknown topic", removed(9))
+	f("partition of an unknown topic", partitionRecord(9, 0))
+	f("partition out of order", partitionRecord(1, 2))
+	f("change of an unknown partition", partitionChange(1, 1, func(*wire.PartitionChangeRecord) {}))
+	f("removal of an unknown topic", removeTopicRecord(9))
 	f("fencing of an unknown broker", Record{Message: wire.NewFenceBrokerRecord()})
 	f("nested transaction", begin(), begin())
 	f("end without a transaction", end())
@@ -198,8 +198,8 @@ func TestTransactions(t *testing.T) {
 		}
 	}
 	f("begin", 0, false, true, begin(), topic("a", 1))
-	f("more", 0, false, true, part(1, 0))
-	f("end", 1, true, false, part(1, 1), end())
+	f("more", 0, false, true, partitionRecord(1, 0))
+	f("end", 1, true, false, partitionRecord(1, 1), end())
 	f("whole", 2, true, false, begin(), topic("b", 2), end())
 	f("begin again", 2, false, true, begin(), topic("c", 3))
 	f("abort", 2, true, false, abort())
@@ -215,12 +215,12 @@ func TestConfigsOfAType(t *testing.T) {
 		Record{Message: ConfigRecord(Resource{ResourceTopic, "a"}, "x", new("2"))},
 		Record{Message: ConfigRecord(Resource{ResourceBroker, ""}, "x", new("3"))},
 	)
-	f := func(of ResourceType, most int, want ...string) {
+	f := func(of ResourceType, limit int, want ...string) {
 		t.Helper()
 		var got []string
 		i.Configs(of, func(name string, values map[string]string) bool {
 			got = append(got, name+"="+values["x"])
-			return len(got) < most
+			return len(got) < limit
 		})
 		if !slices.Equal(got, want) {
 			t.Errorf("%d: %v, want %v", of, got, want)
@@ -234,10 +234,10 @@ func TestConfigsOfAType(t *testing.T) {
 
 // The delta names what changed.
 func TestDelta(t *testing.T) {
-	k := NewTracker(apply(t, topic("a", 1), part(1, 0), topic("b", 2), part(2, 0)))
+	k := NewTracker(apply(t, topic("a", 1), partitionRecord(1, 0), topic("b", 2), partitionRecord(2, 0)))
 	a := Resource{ResourceTopic, "a"}
 	d, err := k.Apply(10, []Record{
-		begin(), removed(2), changed(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = 2 }), topic("c", 3), part(3, 0), part(3, 1),
+		begin(), removeTopicRecord(2), partitionChange(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader = 2 }), topic("c", 3), partitionRecord(3, 0), partitionRecord(3, 1),
 		{Message: ConfigRecord(a, "x", new("1"))},
 		{Message: ConfigRecord(a, "y", new("1"))},
 		end(),
@@ -276,18 +276,18 @@ func TestSnapshotRoundTrip(t *testing.T) {
 			case 3:
 				records = []Record{{Message: FeatureRecord(fmt.Sprintf("f%d", n), int16(rng.IntN(3)))}}
 			case 4:
-				records = []Record{anyQuota(rng)}
+				records = []Record{randomQuotaRecord(rng)}
 			default:
 				switch {
 				case t == nil:
 				case rng.IntN(4) == 0:
-					records = []Record{removed(n)}
+					records = []Record{removeTopicRecord(n)}
 				case len(t.Partitions) > 0 && rng.IntN(2) == 0:
-					records = []Record{changed(n, 0, func(m *wire.PartitionChangeRecord) {
+					records = []Record{partitionChange(n, 0, func(m *wire.PartitionChangeRecord) {
 						m.Leader, m.LastKnownElr = int32(rng.IntN(3)-1), []int32{int32(rng.IntN(3))}
 					})}
 				default:
-					records = []Record{part(n, int32(len(t.Partitions)))}
+					records = []Record{partitionRecord(n, int32(len(t.Partitions)))}
 				}
 			}
 			if _, err := k.Apply(k.Image().End(), records); err != nil {
@@ -298,7 +298,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if diff := cmp.Diff(tell(k.Image()), tell(got)); diff != "" || got.End() != k.Image().End() {
+		if diff := cmp.Diff(describeImage(k.Image()), describeImage(got)); diff != "" || got.End() != k.Image().End() {
 			t.Fatalf("seed %d: %s", seed, diff)
 		}
 	}

@@ -50,8 +50,8 @@ const (
 	QuotaIP       = "ip"
 )
 
-// QuotaSide returns the component of e for an entity type, or nil if the type is unknown.
-func QuotaSide(e *quota.Entity, entityType string) *quota.Part {
+// QuotaComponent returns the component of e for an entity type, or nil if the type is unknown.
+func QuotaComponent(e *quota.Entity, entityType string) *quota.Part {
 	switch entityType {
 	case QuotaUser:
 		return &e.User
@@ -82,7 +82,7 @@ func QuotaRecord(e quota.Entity, key string, value *float64) *wire.ClientQuotaRe
 		m.Value = *value
 	}
 	for _, t := range QuotaTypes() {
-		p := QuotaSide(&e, t)
+		p := QuotaComponent(&e, t)
 		if p.Absent() {
 			continue
 		}
@@ -99,11 +99,11 @@ func QuotaRecord(e quota.Entity, key string, value *float64) *wire.ClientQuotaRe
 func (b *builder) setQuota(m *wire.ClientQuotaRecord) bool {
 	var e quota.Entity
 	for i := range m.Entity {
-		side := QuotaSide(&e, m.Entity[i].EntityType)
-		if side == nil {
+		component := QuotaComponent(&e, m.Entity[i].EntityType)
+		if component == nil {
 			return false
 		}
-		*side = QuotaPart(m.Entity[i].EntityName)
+		*component = QuotaPart(m.Entity[i].EntityName)
 	}
 	values := maps.Clone(b.Quota(e))
 	if m.Remove {

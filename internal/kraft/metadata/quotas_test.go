@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// anyQuota sets or removes a quota of one of a few entities.
-func anyQuota(rng *rand.Rand) Record {
+// randomQuotaRecord sets or removes a quota of one of a few entities.
+func randomQuotaRecord(rng *rand.Rand) Record {
 	part := func() quota.Part {
 		return []quota.Part{{}, quota.Everybody(), quota.Named("a"), quota.Named("b")}[rng.IntN(4)]
 	}
@@ -46,7 +46,7 @@ func TestQuotas(t *testing.T) {
 }
 
 // Each quota kind has its own limits, and IP entities are not among those of users and clients.
-func TestLimits(t *testing.T) {
+func TestQuotaLimits(t *testing.T) {
 	user := quota.Entity{User: quota.Named("u")}
 	i := apply(
 		t,
@@ -62,14 +62,14 @@ func TestLimits(t *testing.T) {
 }
 
 // A quota record with an unknown entity type is retained for readers that know the type.
-func TestUnknownEntityIsCarried(t *testing.T) {
+func TestUnknownQuotaEntityIsRetained(t *testing.T) {
 	m := wire.NewClientQuotaRecord()
 	m.Key, m.Value = "x", 1
 	x := wire.Extend(&m.Entity)
 	x.EntityType = "planet"
 	i := apply(t, Record{Message: m})
-	if len(i.others) != 1 {
-		t.Errorf("%d records retained", len(i.others))
+	if len(i.otherRecords) != 1 {
+		t.Errorf("%d records retained", len(i.otherRecords))
 	}
 	i.Quotas(func(q *Quota) bool {
 		t.Errorf("%+v", q)

@@ -16,7 +16,7 @@ const (
 
 // ScramKeys returns a user's SCRAM credential for a mechanism, or nil.
 func (i *Image) ScramKeys(user string, mechanism int8) *wire.UserScramCredentialRecord {
-	for _, r := range i.others {
+	for _, r := range i.otherRecords {
 		if m, ok := r.Message.(*wire.UserScramCredentialRecord); ok && m.Name == user && m.Mechanism == mechanism {
 			return m
 		}
@@ -26,16 +26,16 @@ func (i *Image) ScramKeys(user string, mechanism int8) *wire.UserScramCredential
 
 // ScramCredentials calls each for every credential of a mechanism.
 func (i *Image) ScramCredentials(mechanism int8, each func(*wire.UserScramCredentialRecord)) {
-	for _, r := range i.others {
+	for _, r := range i.otherRecords {
 		if m, ok := r.Message.(*wire.UserScramCredentialRecord); ok && m.Mechanism == mechanism {
 			each(m)
 		}
 	}
 }
 
-// forgetScram drops a credential that is replaced or removed.
-func (b *builder) forgetScram(user string, mechanism int8) {
-	b.others = slices.DeleteFunc(slices.Clone(b.others), func(r Record) bool {
+// removeScram drops a credential that is replaced or removed.
+func (b *builder) removeScram(user string, mechanism int8) {
+	b.otherRecords = slices.DeleteFunc(slices.Clone(b.otherRecords), func(r Record) bool {
 		m, ok := r.Message.(*wire.UserScramCredentialRecord)
 		return ok && m.Name == user && m.Mechanism == mechanism
 	})
@@ -51,7 +51,7 @@ type ScramCredential struct {
 // ScramUsers returns the SCRAM credentials by user, and the sorted user names.
 func (i *Image) ScramUsers() (users map[string][]ScramCredential, names []string) {
 	users = map[string][]ScramCredential{}
-	for _, r := range i.others {
+	for _, r := range i.otherRecords {
 		if m, ok := r.Message.(*wire.UserScramCredentialRecord); ok {
 			users[m.Name] = append(users[m.Name], ScramCredential{m.Mechanism, m.Iterations})
 		}

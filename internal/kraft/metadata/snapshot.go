@@ -20,7 +20,7 @@ func (i *Image) Snapshot() []Record {
 	for _, n := range i.Brokers() {
 		add(n.record())
 	}
-	out = append(out, i.others...)
+	out = append(out, i.otherRecords...)
 	i.byName.Ascend(func(t *Topic) bool {
 		topic := wire.NewTopicRecord()
 		topic.Name, topic.TopicID = t.Name, t.ID
@@ -72,15 +72,15 @@ func (p *Partition) record(topic model.TopicID, index int32) *wire.PartitionReco
 	m := wire.NewPartitionRecord()
 	m.TopicID, m.PartitionID = topic, index
 	m.Leader, m.LeaderEpoch, m.PartitionEpoch = int32(p.Leader), int32(p.LeaderEpoch), p.PartitionEpoch
-	m.Replicas, m.Isr = ints(p.Replicas), ints(p.ISR)
-	m.RemovingReplicas, m.AddingReplicas = ints(p.Removing), ints(p.Adding)
+	m.Replicas, m.Isr = toInt32s(p.Replicas), toInt32s(p.ISR)
+	m.RemovingReplicas, m.AddingReplicas = toInt32s(p.Removing), toInt32s(p.Adding)
 	m.LeaderRecoveryState, m.Directories = p.Recovery, p.Directories
 	m.UncleanEpoch = int32(p.UncleanEpoch)
 	if len(p.ELR) > 0 {
-		m.EligibleLeaderReplicas = ints(p.ELR)
+		m.EligibleLeaderReplicas = toInt32s(p.ELR)
 	}
 	if len(p.LastKnownELR) > 0 {
-		m.LastKnownElr = ints(p.LastKnownELR)
+		m.LastKnownElr = toInt32s(p.LastKnownELR)
 	}
 	return m
 }
@@ -116,7 +116,7 @@ func ConfigRecord(r Resource, key string, value *string) *wire.ConfigRecord {
 	return m
 }
 
-func ints(ids []model.NodeID) []int32 {
+func toInt32s(ids []model.NodeID) []int32 {
 	out := make([]int32, len(ids))
 	for i, id := range ids {
 		out[i] = int32(id)

@@ -8,7 +8,7 @@ import (
 
 // Tokens calls each for every delegation token until it returns false.
 func (i *Image) Tokens(each func(*wire.DelegationTokenRecord) bool) {
-	for _, r := range i.others {
+	for _, r := range i.otherRecords {
 		if t, ok := r.Message.(*wire.DelegationTokenRecord); ok && !each(t) {
 			return
 		}
@@ -26,12 +26,12 @@ func (i *Image) Token(id string) (found *wire.DelegationTokenRecord) {
 	return found
 }
 
-// forgetToken drops a token that is replaced or removed.
-func (b *builder) forgetToken(id string) {
+// removeToken drops a token that is replaced or removed.
+func (b *builder) removeToken(id string) {
 	if b.Token(id) == nil {
 		return
 	}
-	b.others = slices.DeleteFunc(slices.Clone(b.others), func(r Record) bool {
+	b.otherRecords = slices.DeleteFunc(slices.Clone(b.otherRecords), func(r Record) bool {
 		t, ok := r.Message.(*wire.DelegationTokenRecord)
 		return ok && t.TokenID == id
 	})

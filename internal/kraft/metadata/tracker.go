@@ -31,7 +31,7 @@ func (t *Tracker) Abort() { t.open = nil }
 func (t *Tracker) Apply(base model.Offset, records []Record) (*Delta, error) {
 	b := t.open
 	if b == nil {
-		b = build(t.image)
+		b = newBuilder(t.image)
 	}
 	for i, r := range records {
 		offset := base + model.Offset(i)
@@ -50,7 +50,7 @@ func (t *Tracker) Apply(base model.Offset, records []Record) (*Delta, error) {
 			if t.open == nil {
 				return nil, fmt.Errorf("%w: abort marker without an open transaction at offset %d", ErrRecord, offset)
 			}
-			t.open, b = nil, build(t.image)
+			t.open, b = nil, newBuilder(t.image)
 		default:
 			if err := b.apply(offset, r, offset); err != nil {
 				return nil, fmt.Errorf("%w, at offset %d", err, offset)
@@ -62,7 +62,7 @@ func (t *Tracker) Apply(base model.Offset, records []Record) (*Delta, error) {
 	if t.open != nil {
 		return nil, nil
 	}
-	b.settleRules()
+	b.flushACLs()
 	t.image = b.Image
 	return &b.delta, nil
 }
@@ -82,13 +82,13 @@ func (t *Tracker) Skip(end model.Offset) {
 // FromSnapshot builds the image that a snapshot's records describe; end is one
 // past the last offset that the snapshot contains.
 func FromSnapshot(end model.Offset, records []Record) (*Image, error) {
-	b := build(Empty())
+	b := newBuilder(Empty())
 	for _, r := range records {
 		if err := b.apply(end-1, r, model.NoOffset); err != nil {
 			return nil, fmt.Errorf("metadata: snapshot %d: %w", end, err)
 		}
 	}
-	b.settleRules()
+	b.flushACLs()
 	b.end = end
 	return b.Image, nil
 }

@@ -12,66 +12,66 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// step is the result of one change, or of a proposal that changes nothing. It is held until everything before end
+// pendingChange is the result of one change, or of a proposal that changes nothing. It is held until everything before end
 // is committed.
-type step struct {
-	end      model.Offset
-	delta    *metadata.Delta
-	image    *metadata.Image // Nil if nothing changes.
-	read     int64           // Bytes of the log that led to the image, since Open.
-	time     int64           // Timestamp of the newest batch in it.
-	epoch    model.Epoch     // Its epoch.
-	voters   []raft.Voter    // The voter set at end, if the log stores one.
-	proposal *proposal       // The waiting proposal, or nil.
+type pendingChange struct {
+	end       model.Offset
+	delta     *metadata.Delta
+	image     *metadata.Image // Nil if nothing changes.
+	bytesRead int64           // Bytes of the log that led to the image, since Open.
+	time      int64           // Timestamp of the newest batch in it.
+	epoch     model.Epoch     // Its epoch.
+	voters    []raft.Voter    // The voter set at end, if the log stores one.
+	proposal  *proposal       // The waiting proposal, or nil.
 }
 
-// step returns a step for the tracker's current position, reached through delta.
-func (q *Quorum) step(delta *metadata.Delta) step {
-	s := step{end: q.next, delta: delta, image: q.tracker.Image(), read: q.read, time: q.time, epoch: q.epoch}
-	if !q.static {
+// newChange returns a step for the tracker's current position, reached through delta.
+func (q *Quorum) newChange(delta *metadata.Delta) pendingChange {
+	s := pendingChange{end: q.next, delta: delta, image: q.tracker.Image(), bytesRead: q.bytesRead, time: q.time, epoch: q.epoch}
+	if !q.staticQuorum {
 		s.voters = q.raft.VotersBefore(q.next)
 	}
 	return s
 }
 
-// note accounts for a batch that the tracker has applied.
-func (q *Quorum) note(b record.Batch) {
+// trackBatch accounts for a batch that the tracker has applied.
+func (q *Quorum) trackBatch(b record.Batch) {
 	q.next = b.End()
-	q.read += int64(len(b))
+	q.bytesRead += int64(len(b))
 	q.time, q.epoch = b.MaxTimestamp(), b.LeaderEpoch()
 }
 
-// skip moves the tracker over a batch that holds no metadata records.
-func (q *Quorum) skip(b record.Batch) {
+// skipBatch moves the tracker over a batch that holds no metadata records.
+func (q *Quorum) skipBatch(b record.Batch) {
 	from := q.tracker.Image()
 	q.tracker.Skip(b.End())
-	q.note(b)
-	q.pending = append(q.pending, q.step(&metadata.Delta{From: from}))
+	q.trackBatch(b)
+	q.pending = append(q.pending, q.newChange(&metadata.Delta{From: from}))
 }
 
 // errStopScan stops the log scan at the high watermark, or until the publisher has space.
-var errFull = errors.New("stop scanning")
+var errStopScan = errors.New("stop scanning")
 
 // apply hands committed changes to the publisher, whether this node proposed or replicated them.
 func (q *Quorum) apply() error {
-	q.give()
-	committed := q.raft.Committed()
-	if q.leads || q.next >= committed {
+	q.queueCommitted()
+	committed := q.raft.HighWatermark()
+	if q.isActive || q.next >= committed {
 		return nil
 	}
 	err := q.log.Scan(q.next, func(b record.Batch) error {
 		if b.End() > committed || len(q.pending) > 0 {
-			return errFull
+			return errStopScan
 		}
 		if b.IsControl() {
-			q.skip(b)
+			q.skipBatch(b)
 		} else if err := q.readBatch(b); err != nil {
 			return err
 		}
-		q.give()
+		q.queueCommitted()
 		return nil
 	})
-	if errors.Is(err, errFull) {
+	if errors.Is(err, errStopScan) {
 		return nil
 	}
 	return err
@@ -79,7 +79,7 @@ func (q *Quorum) apply() error {
 
 // readBatch applies a batch of records.
 func (q *Quorum) readBatch(b record.Batch) error {
-	records, err := decode(b)
+	records, err := decodeRecords(b)
 	if err != nil {
 		return err
 	}
@@ -87,37 +87,37 @@ func (q *Quorum) readBatch(b record.Batch) error {
 	if err != nil {
 		return err
 	}
-	q.note(b)
+	q.trackBatch(b)
 	if delta != nil {
-		q.pending = append(q.pending, q.step(delta))
+		q.pending = append(q.pending, q.newChange(delta))
 	}
 	return nil
 }
 
-// give queues committed steps for the publisher while there is space.
-func (q *Quorum) give() {
-	committed, n := q.raft.Committed(), 0
+// queueCommitted queues committed steps for the publisher while there is space.
+func (q *Quorum) queueCommitted() {
+	committed, n := q.raft.HighWatermark(), 0
 	for _, s := range q.pending {
-		if s.end > committed || len(q.steps) == cap(q.steps) {
+		if s.end > committed || len(q.publishQueue) == cap(q.publishQueue) {
 			break
 		}
 		n++
 		if s.image != nil {
-			q.given = s.image
+			q.lastQueued = s.image
 			q.noteRemoved(s)
 		}
-		if p := s.proposal; p != nil && p.early {
+		if p := s.proposal; p != nil && p.skipPublishWait {
 			p.done <- p.err
 			s.proposal = nil
 		}
 		if q.image.Load() != nil && (s.image != nil || s.proposal != nil) { // The publisher does not run until there is an image: see Open.
-			q.steps <- s
+			q.publishQueue <- s
 		}
 	}
 	q.pending = slices.Delete(q.pending, 0, n)
 }
 
-func decode(b record.Batch) ([]metadata.Record, error) {
+func decodeRecords(b record.Batch) ([]metadata.Record, error) {
 	var out []metadata.Record
 	for r, err := range b.Records(0) {
 		if err != nil {

@@ -21,12 +21,12 @@ func BenchmarkPropose(b *testing.B) {
 			ctx, cancel := context.WithCancel(b.Context())
 			ended := make(chan error, 1)
 			go func() { ended <- n.Run(ctx) }()
-			var made atomic.Int64
+			var created atomic.Int64
 			b.SetParallelism(many)
 			b.ReportAllocs()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					if err := n.Propose(ctx, creating(fmt.Sprint("t", made.Add(1)), 1)); err != nil {
+					if err := n.Propose(ctx, createTopic(fmt.Sprint("t", created.Add(1)), 1)); err != nil {
 						b.Error(err)
 						return
 					}
@@ -48,7 +48,7 @@ func BenchmarkOpen(b *testing.B) {
 		b.Fatal(err)
 	}
 	for i := range 10_000 {
-		if err, fatal := n.propose(creating(fmt.Sprint("t", i), 3)); err != nil || fatal != nil {
+		if err, fatal := n.propose(createTopic(fmt.Sprint("t", i), 3)); err != nil || fatal != nil {
 			b.Fatal(err, fatal)
 		}
 	}

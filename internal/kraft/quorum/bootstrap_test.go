@@ -26,22 +26,22 @@ func directoryOf(t *testing.T, id model.NodeID) model.UUID {
 
 // Nodes that bootstrap a cluster together are voters from the start, and a node that joins later learns of them. One
 // of them alone cannot become leader.
-func TestFounders(t *testing.T) {
+func TestBootstrapWithSeveralVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var founders []raft.Voter
+		var initialVoters []raft.Voter
 		for id := model.NodeID(1); id <= 3; id++ {
-			founders = append(founders, raft.Voter{
+			initialVoters = append(initialVoters, raft.Voter{
 				Replica:   raft.Replica{ID: id, Directory: directoryOf(t, id)},
 				Endpoints: []raft.Endpoint{{Listener: "PLAINTEXT", Host: fmt.Sprint("node-", id), Port: 9092}},
 			})
 		}
 		c := newCluster(t, 0, func(o *Options) {
 			if o.Join = true; o.Self <= 3 {
-				o.Founders = founders
+				o.InitialVoters = initialVoters
 			}
 		})
 		for id := model.NodeID(1); id <= 4; id++ {
-			c.nodes = append(c.nodes, &member{c: c, id: id, at: int(id), disk: vfs.NewMem()})
+			c.nodes = append(c.nodes, &clusterNode{c: c, id: id, addressIndex: int(id), disk: vfs.NewMem()})
 		}
 		c.nodes[0].start()
 		time.Sleep(time.Minute)
@@ -54,7 +54,7 @@ func TestFounders(t *testing.T) {
 		}
 		c.create("a")
 		c.nodes[3].start()
-		c.same("a")
+		c.awaitTopics("a")
 		for _, m := range c.nodes {
 			if n := len(m.Status().Voters); n != 3 {
 				t.Errorf("node %d knows %d voters", m.id, n)
@@ -68,6 +68,6 @@ func TestFounders(t *testing.T) {
 		for _, m := range c.nodes {
 			m.start()
 		}
-		c.same("a", "b")
+		c.awaitTopics("a", "b")
 	})
 }

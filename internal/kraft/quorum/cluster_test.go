@@ -26,25 +26,25 @@ import (
 )
 
 // testCluster is a set of nodes and the network between them. Node n is at "node-n:9092", unless it moves.
-type cluster struct {
+type testCluster struct {
 	t     *testing.T
 	rng   *rand.Rand
-	set   setting
-	nodes []*member
+	set   option
+	nodes []*clusterNode
 
-	mu  sync.Mutex // Guards the fields below.
-	cut map[model.NodeID]bool
+	mu       sync.Mutex // Guards the fields below.
+	isolated map[model.NodeID]bool
 }
 
 // clusterNode is a node of a testCluster, and its disk.
-type member struct {
-	c    *cluster
-	id   model.NodeID
-	at   int // The number in its address.
-	disk *vfs.Mem
+type clusterNode struct {
+	c            *testCluster
+	id           model.NodeID
+	addressIndex int // The number in its address.
+	disk         *vfs.Mem
 	// lostDisks counts how often the disk was replaced.
-	disks int
-	fs    vfs.FS // Wraps disk to inject faults, or is nil.
+	lostDisks int
+	fs        vfs.FS // Wraps disk to inject faults, or is nil.
 	*Quorum
 	dir   *datadir.Dir
 	stop  func()
@@ -52,26 +52,26 @@ type member struct {
 }
 
 var (
-	errCut  = errors.New("no route")
-	errDead = errors.New("the sending node has stopped")
+	errIsolated      = errors.New("no route")
+	errSenderStopped = errors.New("the sending node has stopped")
 )
 
 // latestVersion returns the newest version of a quorum API.
-func version(k wire.Key) int16 {
+func latestVersion(k wire.Key) int16 {
 	return map[wire.Key]int16{wire.VoteKey: 2, wire.BeginQuorumEpochKey: 1, wire.EndQuorumEpochKey: 1, wire.FetchKey: 18, wire.FetchSnapshotKey: 1, wire.AddRaftVoterKey: 1}[k]
 }
 
 // transmit encodes a message and decodes it into another, as the network would.
-func carry(from, to wire.Message, k wire.Key) error {
-	b, err := from.AppendTo(nil, version(k))
+func transmit(from, to wire.Message, k wire.Key) error {
+	b, err := from.AppendTo(nil, latestVersion(k))
 	if err != nil {
 		return err
 	}
-	return wire.ReadExactly(wire.NewReader(b), to, version(k))
+	return wire.ReadExactly(wire.NewReader(b), to, latestVersion(k))
 }
 
 // Ask implements Peers for one node.
-func (m *member) Ask(ctx context.Context, address string, r wire.Request) (wire.Response, error) {
+func (m *clusterNode) Ask(ctx context.Context, address string, r wire.Request) (wire.Response, error) {
 	var at int
 	if _, err := fmt.Sscanf(address, "node-%d:9092", &at); err != nil {
 		return nil, err
@@ -79,12 +79,12 @@ func (m *member) Ask(ctx context.Context, address string, r wire.Request) (wire.
 	reach := func() (*Quorum, error) {
 		m.c.mu.Lock()
 		defer m.c.mu.Unlock()
-		i := slices.IndexFunc(m.c.nodes, func(x *member) bool { return x.at == at })
+		i := slices.IndexFunc(m.c.nodes, func(x *clusterNode) bool { return x.addressIndex == at })
 		switch {
 		case m.Quorum == nil:
-			return nil, errDead
-		case i < 0 || m.c.cut[m.id] || m.c.cut[m.c.nodes[i].id]:
-			return nil, errCut
+			return nil, errSenderStopped
+		case i < 0 || m.c.isolated[m.id] || m.c.isolated[m.c.nodes[i].id]:
+			return nil, errIsolated
 		case m.c.nodes[i].Quorum == nil:
 			return nil, syscall.ECONNREFUSED
 		}
@@ -96,57 +96,57 @@ func (m *member) Ask(ctx context.Context, address string, r wire.Request) (wire.
 		return nil, ctx.Err()
 	}
 	q, err := reach()
-	if errors.Is(err, errCut) {
+	if errors.Is(err, errIsolated) {
 		<-ctx.Done()
 	}
 	if err != nil {
 		return nil, err
 	}
-	there := reflect.New(reflect.TypeOf(r).Elem()).Interface().(wire.Request)
-	there.Reset()
-	if err := carry(r, there, r.Key()); err != nil {
+	received := reflect.New(reflect.TypeOf(r).Elem()).Interface().(wire.Request)
+	received.Reset()
+	if err := transmit(r, received, r.Key()); err != nil {
 		return nil, err
 	}
-	answer := q.Serve(ctx, there)
+	resp := q.Serve(ctx, received)
 	if _, err := reach(); err != nil {
 		return nil, err
 	}
-	here := r.NewResponse()
-	return here, carry(answer, here, r.Key())
+	decoded := r.NewResponse()
+	return decoded, transmit(resp, decoded, r.Key())
 }
 
 // newCluster starts n nodes. The first bootstraps the cluster, and the others join it.
-func newCluster(t *testing.T, n int, set setting) *cluster {
-	c := &cluster{t: t, rng: rand.New(rand.NewPCG(1, 1)), cut: map[model.NodeID]bool{}, set: set}
+func newCluster(t *testing.T, n int, set option) *testCluster {
+	c := &testCluster{t: t, rng: rand.New(rand.NewPCG(1, 1)), isolated: map[model.NodeID]bool{}, set: set}
 	for i := range n {
 		disk := vfs.NewMem()
 		disk.SetCapacity(8 << 20)
-		c.nodes = append(c.nodes, &member{c: c, id: model.NodeID(i + 1), at: i + 1, disk: disk})
+		c.nodes = append(c.nodes, &clusterNode{c: c, id: model.NodeID(i + 1), addressIndex: i + 1, disk: disk})
 	}
 	for _, m := range c.nodes {
 		m.start()
 	}
 	t.Cleanup(func() {
 		for _, m := range c.nodes {
-			m.halt()
+			m.shutDown()
 		}
 	})
 	return c
 }
 
-func (m *member) start() {
+func (m *clusterNode) start() {
 	m.c.t.Helper()
 	if err := m.open(); err != nil {
 		m.c.t.Fatal(err)
 	}
 }
 
-func (m *member) open() error {
+func (m *clusterNode) open() error {
 	var disk vfs.FS = m.disk
 	if m.fs != nil {
 		disk = m.fs
 	}
-	dir, err := datadir.Open(disk, "/data", datadir.Identity{Node: m.id, Cluster: "AAAAAAAAAAAAAAAAAAAAAQ"}, rand.NewChaCha8([32]byte{byte(m.id), byte(m.disks)}))
+	dir, err := datadir.Open(disk, "/data", datadir.Identity{Node: m.id, Cluster: "AAAAAAAAAAAAAAAAAAAAAQ"}, rand.NewChaCha8([32]byte{byte(m.id), byte(m.lostDisks)}))
 	if err != nil {
 		return err
 	}
@@ -157,12 +157,12 @@ func (m *member) open() error {
 	o := Options{
 		Dir: dir, Self: m.id, Now: time.Now, Log: log, SnapshotBytes: 1 << 20, Publish: func(*metadata.Delta, *metadata.Image) {},
 		Peers: m, Seeds: m.c.seeds, Join: m.id > 1, Random: rand.NewPCG(uint64(m.id), 1),
-		Endpoint: func() (string, string, uint16) { return "PLAINTEXT", fmt.Sprint("node-", m.at), 9092 },
+		Endpoint: func() (string, string, uint16) { return "PLAINTEXT", fmt.Sprint("node-", m.addressIndex), 9092 },
 	}
 	if m.c.set != nil {
 		m.c.set(&o)
 	}
-	q, err := Open(o, format())
+	q, err := Open(o, bootstrapRecords())
 	if err != nil {
 		dir.Close()
 		return err
@@ -184,22 +184,22 @@ func (m *member) open() error {
 }
 
 // seeds returns the addresses of the first two nodes.
-func (c *cluster) seeds() []string {
-	return []string{fmt.Sprintf("node-%d:9092", c.nodes[0].at), fmt.Sprintf("node-%d:9092", c.nodes[1].at)}
+func (c *testCluster) seeds() []string {
+	return []string{fmt.Sprintf("node-%d:9092", c.nodes[0].addressIndex), fmt.Sprintf("node-%d:9092", c.nodes[1].addressIndex)}
 }
 
 // shutDown stops a node cleanly.
-func (m *member) halt() {
+func (m *clusterNode) shutDown() {
 	if m.Quorum == nil {
 		return
 	}
 	m.stop()
-	m.leave().Close()
+	m.disconnect().Close()
 	m.dir.Close()
 }
 
 // disconnect removes the node from the network, so that its port refuses connections.
-func (m *member) leave() *Quorum {
+func (m *clusterNode) disconnect() *Quorum {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	q := m.Quorum
@@ -208,11 +208,11 @@ func (m *member) leave() *Quorum {
 }
 
 // crash kills the node and discards its unsynced writes.
-func (m *member) crash() {
+func (m *clusterNode) crash() {
 	if m.Quorum == nil {
 		return
 	}
-	q := m.leave()
+	q := m.disconnect()
 	disk := m.disk.CrashClone(m.c.rng)
 	m.stop()
 	q.Close()
@@ -220,17 +220,17 @@ func (m *member) crash() {
 	m.disk = disk
 }
 
-func (c *cluster) isolate(m *member, cut bool) {
+func (c *testCluster) isolate(m *clusterNode, cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.cut[m.id] = cut
+	c.isolated[m.id] = cut
 }
 
 // await waits up to a minute of virtual time for a condition.
-func (c *cluster) await(what string, so func() bool) {
+func (c *testCluster) await(what string, condition func() bool) {
 	c.t.Helper()
 	for range 600 {
-		if so() {
+		if condition() {
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -244,14 +244,14 @@ func (c *cluster) await(what string, so func() bool) {
 }
 
 // leader waits for a leader that is not isolated, and returns it.
-func (c *cluster) leader() (leader *member) {
+func (c *testCluster) leader() (leader *clusterNode) {
 	c.t.Helper()
 	c.await("a leader", func() bool {
 		for _, m := range c.nodes {
 			c.mu.Lock()
-			away := m.Quorum == nil || c.cut[m.id]
+			isDown := m.Quorum == nil || c.isolated[m.id]
 			c.mu.Unlock()
-			if away {
+			if isDown {
 				continue
 			}
 			if _, leads := m.Leads(); leads {
@@ -263,20 +263,20 @@ func (c *cluster) leader() (leader *member) {
 	return leader
 }
 
-func (c *cluster) voters(n int) {
+func (c *testCluster) awaitVoters(n int) {
 	c.t.Helper()
 	c.await(fmt.Sprint(n, " voters"), func() bool { return len(c.leader().Status().Voters) == n })
 }
 
-func (c *cluster) create(name string) {
+func (c *testCluster) create(name string) {
 	c.t.Helper()
-	if err := c.leader().Propose(c.t.Context(), creating(name, 2)); err != nil {
+	if err := c.leader().Propose(c.t.Context(), createTopic(name, 2)); err != nil {
 		c.t.Fatalf("%s: %v", name, err)
 	}
 }
 
 // awaitTopics waits until all nodes have the topics and the same image.
-func (c *cluster) same(topics ...string) {
+func (c *testCluster) awaitTopics(topics ...string) {
 	c.t.Helper()
 	for i := range topics {
 		topics[i] += "/2"
@@ -285,7 +285,7 @@ func (c *cluster) same(topics ...string) {
 		if m.Quorum == nil {
 			continue
 		}
-		c.await(fmt.Sprint("topics on node ", m.id), func() bool { return slices.Equal(names(m.Image()), topics) })
+		c.await(fmt.Sprint("topics on node ", m.id), func() bool { return slices.Equal(topicNames(m.Image()), topics) })
 		if diff := cmp.Diff(c.leader().Image().Snapshot(), m.Image().Snapshot()); diff != "" {
 			c.t.Errorf("node %d: %s", m.id, diff)
 		}
@@ -293,11 +293,11 @@ func (c *cluster) same(topics ...string) {
 }
 
 // Nodes join, become voters once there are three or five, and converge on one image.
-func TestClusterGrows(t *testing.T) {
+func TestQuorumGrowsToThreeAndFiveVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
 		c.create("a")
-		c.same("a")
+		c.awaitTopics("a")
 		time.Sleep(20 * time.Second)
 		if n := len(c.leader().Status().Voters); n != 1 {
 			t.Errorf("%d voters in a cluster of two nodes", n)
@@ -305,64 +305,64 @@ func TestClusterGrows(t *testing.T) {
 	})
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5, nil)
-		c.voters(5)
+		c.awaitVoters(5)
 		c.create("a")
-		c.same("a")
+		c.awaitTopics("a")
 		c.await("all nodes in the leader's status", func() bool {
 			s := c.leader().Status()
-			return len(s.Observers) == 0 && !slices.ContainsFunc(s.Voters, func(m Member) bool { return m.End != s.Committed })
+			return len(s.Observers) == 0 && !slices.ContainsFunc(s.Voters, func(m Member) bool { return m.End != s.HighWatermark })
 		})
 	})
 }
 
 // A failed leader is replaced, and rejoins as a follower when it is back.
-func TestLeaderDies(t *testing.T) {
-	f := func(n int, die func(*member), away time.Duration) {
+func TestLeaderFailover(t *testing.T) {
+	f := func(n int, die func(*clusterNode), isDown time.Duration) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, n, nil)
-			c.voters(n)
+			c.awaitVoters(n)
 			c.create("a")
 			old := c.leader()
 			die(old)
 			began := time.Now()
 			c.create("b")
-			if took := time.Since(began); took > away {
+			if took := time.Since(began); took > isDown {
 				t.Errorf("no leader for %v", took)
 			}
 			old.start()
 			c.create("c")
-			c.same("a", "b", "c")
+			c.awaitTopics("a", "b", "c")
 		})
 	}
-	cutOff := func(m *member) {
+	cutOff := func(m *clusterNode) {
 		m.c.isolate(m, true)
 		m.c.leader()
-		m.halt()
+		m.shutDown()
 		m.c.isolate(m, false)
 	}
 	f(3, cutOff, 8*time.Second)
-	f(3, (*member).crash, time.Second)
-	f(5, (*member).crash, time.Second)
-	f(3, (*member).halt, time.Second)
+	f(3, (*clusterNode).crash, time.Second)
+	f(5, (*clusterNode).crash, time.Second)
+	f(3, (*clusterNode).shutDown, time.Second)
 }
 
-// An isolated leader commits nothing and returns ErrLost. Its uncommitted change is gone when it rejoins.
-func TestLeaderCutOff(t *testing.T) {
+// An isolated leader commits nothing and returns ErrLeadershipLost. Its uncommitted change is gone when it rejoins.
+func TestIsolatedLeaderCommitsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.voters(3)
+		c.awaitVoters(3)
 		old := c.leader()
 		c.isolate(old, true)
-		if err := old.Propose(t.Context(), creating("lost", 1)); !errors.Is(err, ErrLost) {
+		if err := old.Propose(t.Context(), createTopic("lost", 1)); !errors.Is(err, ErrLeadershipLost) {
 			t.Error(err)
 		}
-		if err := old.Propose(t.Context(), creating("lost", 1)); !errors.Is(err, ErrNotLeader) {
+		if err := old.Propose(t.Context(), createTopic("lost", 1)); !errors.Is(err, ErrNotLeader) {
 			t.Error(err)
 		}
 		c.create("a")
 		c.isolate(old, false)
-		c.same("a")
+		c.awaitTopics("a")
 		if id, _ := old.Leader(); id != c.leader().id {
 			t.Errorf("follows %d", id)
 		}
@@ -370,18 +370,18 @@ func TestLeaderCutOff(t *testing.T) {
 }
 
 // A request to an isolated leader fails as soon as another leader is elected.
-func TestAskOfLostLeader(t *testing.T) {
+func TestRequestToIsolatedLeaderFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.voters(3)
+		c.awaitVoters(3)
 		leader := c.leader()
-		asks := c.nodes[leader.id%3]
+		sender := c.nodes[leader.id%3]
 		c.isolate(leader, true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()
-		_, err := asks.Quorum.Ask(ctx, wire.NewDescribeQuorumRequest())
-		if took := time.Since(began); !errors.Is(err, ErrLost) || took > 10*time.Second {
+		_, err := sender.Quorum.Ask(ctx, wire.NewDescribeQuorumRequest())
+		if took := time.Since(began); !errors.Is(err, ErrLeadershipLost) || took > 10*time.Second {
 			t.Errorf("after %v: %v", took, err)
 		}
 		c.isolate(leader, false)
@@ -389,14 +389,14 @@ func TestAskOfLostLeader(t *testing.T) {
 }
 
 // Every acknowledged change survives a simultaneous power failure of the majority.
-func TestPowerCut(t *testing.T) {
+func TestAcknowledgedChangesSurvivePowerFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(o *Options) { o.SnapshotBytes = 2000 })
-		c.voters(3)
-		var made []string
+		c.awaitVoters(3)
+		var created []string
 		for i := range 40 {
-			made = append(made, fmt.Sprintf("t%02d", i))
-			c.create(made[i])
+			created = append(created, fmt.Sprintf("t%02d", i))
+			c.create(created[i])
 			if i%8 == 7 {
 				for _, m := range c.nodes {
 					m.crash()
@@ -406,13 +406,13 @@ func TestPowerCut(t *testing.T) {
 				}
 			}
 		}
-		c.same(made...)
+		c.awaitTopics(created...)
 	})
 }
 
 // Nodes that all restart with new addresses, even each other's, find each other through the seeds, which do not say
 // which node has which address.
-func TestAllMove(t *testing.T) {
+func TestAllNodesChangeAddress(t *testing.T) {
 	for _, n := range []int{3, 5} {
 		for name, to := range map[string]func(at int) int{
 			"elsewhere": func(at int) int { return at + n }, "swapped addresses": func(at int) int { return at%n + 1 },
@@ -420,22 +420,22 @@ func TestAllMove(t *testing.T) {
 			t.Run(fmt.Sprint(n, " ", name), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := newCluster(t, n, nil)
-					c.voters(n)
-					var made []string
+					c.awaitVoters(n)
+					var created []string
 					for i := range 4 {
-						made = append(made, fmt.Sprint("t", i))
-						c.create(made[i])
+						created = append(created, fmt.Sprint("t", i))
+						c.create(created[i])
 						for _, m := range c.nodes {
 							m.crash()
 						}
 						for _, m := range c.nodes {
-							m.at = to(m.at)
+							m.addressIndex = to(m.addressIndex)
 						}
 						for _, m := range c.nodes {
 							m.start()
 						}
 					}
-					c.same(made...)
+					c.awaitTopics(created...)
 				})
 			})
 		}
@@ -443,35 +443,35 @@ func TestAllMove(t *testing.T) {
 }
 
 // A follower whose log ends before the start of the leader's log receives a snapshot.
-func TestSnapshotForWhoIsBehind(t *testing.T) {
+func TestLaggingFollowerFetchesSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, func(o *Options) { o.SnapshotBytes = 2000 })
-		c.voters(3)
+		c.awaitVoters(3)
 		c.create("a")
-		c.same("a")
-		i := slices.IndexFunc(c.nodes, func(m *member) bool { return m != c.leader() })
-		late := c.nodes[i]
-		late.halt()
-		made := []string{"a"}
+		c.awaitTopics("a")
+		i := slices.IndexFunc(c.nodes, func(m *clusterNode) bool { return m != c.leader() })
+		timeout := c.nodes[i]
+		timeout.shutDown()
+		created := []string{"a"}
 		for i := range 30 {
-			made = append(made, fmt.Sprintf("t%02d", i))
-			c.create(made[i+1])
+			created = append(created, fmt.Sprintf("t%02d", i))
+			c.create(created[i+1])
 		}
-		late.start()
-		c.same(made...)
+		timeout.start()
+		c.awaitTopics(created...)
 	})
 }
 
 // A follower whose disk fails stops, even with requests in flight in both directions.
-func TestFollowerWithoutDisk(t *testing.T) {
+func TestFollowerStopsOnDiskFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.voters(3)
+		c.awaitVoters(3)
 		m := c.nodes[2]
 		if m == c.leader() {
 			m = c.nodes[1]
 		}
-		m.halt()
+		m.shutDown()
 		var broken atomic.Bool
 		m.fs = vfs.NewFaulty(m.disk, func(o vfs.Op) error {
 			if broken.Load() && o.Matches(vfs.OpSync, "*.log") {
@@ -481,7 +481,7 @@ func TestFollowerWithoutDisk(t *testing.T) {
 		})
 		m.start()
 		c.create("a")
-		c.same("a")
+		c.awaitTopics("a")
 		broken.Store(true)
 		c.create("b")
 		if err := <-m.ended; !errors.Is(err, syscall.EIO) {
@@ -493,23 +493,23 @@ func TestFollowerWithoutDisk(t *testing.T) {
 
 // An election starts if the leader has not responded for controller.quorum.fetch.timeout.ms, or if no leader is
 // known for controller.quorum.election.timeout.ms.
-func TestTimeouts(t *testing.T) {
-	f := func(election, fetch time.Duration, lose func(*cluster), least, most time.Duration) {
+func TestElectionAndFetchTimeouts(t *testing.T) {
+	f := func(election, fetch time.Duration, lose func(*testCluster), least, limit time.Duration) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3, func(o *Options) { o.ElectionTimeout, o.FetchTimeout = election, fetch })
-			c.voters(3)
+			c.awaitVoters(3)
 			lose(c)
 			began := time.Now()
-			if c.leader(); time.Since(began) < least || time.Since(began) > most {
+			if c.leader(); time.Since(began) < least || time.Since(began) > limit {
 				t.Errorf("election %v, fetch %v: a leader after %v", election, fetch, time.Since(began))
 			}
 		})
 	}
-	cutOff := func(c *cluster) { c.isolate(c.leader(), true) }
+	cutOff := func(c *testCluster) { c.isolate(c.leader(), true) }
 	f(time.Second, 2*time.Second, cutOff, time.Second, 8*time.Second)
 	f(time.Second, 20*time.Second, cutOff, 15*time.Second, 50*time.Second)
-	restart := func(c *cluster) {
+	restart := func(c *testCluster) {
 		for _, m := range c.nodes {
 			m.crash()
 		}
@@ -522,22 +522,22 @@ func TestTimeouts(t *testing.T) {
 }
 
 // A node that lost its disk becomes a voter again with the new directory id, and the old id is removed.
-func TestLostDisk(t *testing.T) {
+func TestVoterRejoinsWithNewDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.voters(3)
+		c.awaitVoters(3)
 		c.create("a")
 		m := c.nodes[2]
-		m.halt()
+		m.shutDown()
 		m.disk = vfs.NewMem()
 		m.disk.SetCapacity(8 << 20)
-		m.disks++
+		m.lostDisks++
 		m.start()
 		c.await("the new directory to become a voter", func() bool {
 			voters := c.leader().Status().Voters
 			return len(voters) == 3 && slices.ContainsFunc(voters, func(v Member) bool { return v.ID == m.id && v.Directory == m.dir.Meta().Directory })
 		})
 		c.create("b")
-		c.same("a", "b")
+		c.awaitTopics("a", "b")
 	})
 }

@@ -14,13 +14,13 @@ import (
 // partitions created while this node was down, so the node stores the creation offsets of its recent partitions
 // next to it.
 
-// createdFile is the checkpoint file with those offsets. Its entry for the metadata log is the snapshot's end
+// creationOffsetsFile is the checkpoint file with those offsets. Its entry for the metadata log is the snapshot's end
 // offset.
-const createdFile = "barnabas-created"
+const creationOffsetsFile = "barnabas-created"
 
-// keepCreated sets and persists the creation offsets of this node's partitions in a snapshot from the leader that
+// saveCreationOffsets sets and persists the creation offsets of this node's partitions in a snapshot from the leader that
 // is not published yet.
-func (q *Quorum) keepCreated(s snapshot) error {
+func (q *Quorum) saveCreationOffsets(s snapshot) error {
 	created := datadir.Offsets{{Topic: metadata.LogTopic}: s.Offset}
 	s.image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
@@ -33,7 +33,7 @@ func (q *Quorum) keepCreated(s snapshot) error {
 		}
 		return true
 	})
-	return q.opts.Dir.WriteCheckpoint(createdFile, created)
+	return q.opts.Dir.WriteCheckpoint(creationOffsetsFile, created)
 }
 
 // createdAt returns a partition's creation offset if this or an earlier incarnation saw it, and latest otherwise.
@@ -49,10 +49,10 @@ func (q *Quorum) createdAt(topic model.TopicID, index int, latest model.Offset) 
 	return latest
 }
 
-// recallCreated restores the creation offsets in the snapshot loaded at startup. After a crash between the two
+// loadCreationOffsets restores the creation offsets in the snapshot loaded at startup. After a crash between the two
 // writes, the snapshot may be older than the file. A newer snapshot is a local one.
-func (q *Quorum) recallCreated(s snapshot) error {
-	created, err := q.opts.Dir.Checkpoint(createdFile)
+func (q *Quorum) loadCreationOffsets(s snapshot) error {
+	created, err := q.opts.Dir.Checkpoint(creationOffsetsFile)
 	if errors.Is(err, datadir.ErrDamaged) {
 		return nil // Missing partitions then stay offline.
 	}

@@ -13,7 +13,7 @@ func isExhausted(epoch model.Epoch) bool { return epoch >= raft.LastEpoch-1 || e
 // usableState replaces a stored epoch after which no election is possible. Earlier releases stored any epoch that a
 // Vote request named. If the log has no record of that epoch, nothing depends on it, and the node continues far enough
 // past its last record that it cannot have voted there before.
-func (q *Quorum) usableState(stored raft.Hard, s snapshot) (raft.Hard, error) {
+func (q *Quorum) usableState(stored raft.PersistentState, s snapshot) (raft.PersistentState, error) {
 	if !isExhausted(stored.Epoch) {
 		return stored, nil
 	}
@@ -21,12 +21,12 @@ func (q *Quorum) usableState(stored raft.Hard, s snapshot) (raft.Hard, error) {
 	if err != nil {
 		return stored, err
 	}
-	if last = max(last, s.Epoch); last >= raft.LastEpoch-2*ahead {
+	if last = max(last, s.Epoch); last >= raft.LastEpoch-2*recoveryGap {
 		return stored, fmt.Errorf("%s: the metadata log has reached epoch %d and no further controller can be elected: %s", q.dir, last, exhaustedAdvice)
 	}
 	q.opts.Log.Warn("discarding the stored metadata quorum epoch, after which no controller could be elected",
-		"stored", stored.Epoch, "epoch", last+ahead)
-	return raft.Hard{Epoch: last + ahead, Leader: model.NoNode, Voted: raft.Nobody()}, nil
+		"stored", stored.Epoch, "epoch", last+recoveryGap)
+	return raft.PersistentState{Epoch: last + recoveryGap, Leader: model.NoNode, Voted: raft.NoReplica()}, nil
 }
 
 const exhaustedAdvice = "stop all nodes, run `barnabas cluster recover --lost` with an unused node id on the last active controller, " +
@@ -34,8 +34,8 @@ const exhaustedAdvice = "stop all nodes, run `barnabas cluster recover --lost` w
 
 // recoveredEpoch is the first epoch of a recovered cluster. It has a new cluster id, so it may start over.
 func recoveredEpoch(last model.Epoch) (epoch model.Epoch, startsOver bool) {
-	if last >= raft.LastEpoch-2*ahead {
-		return ahead, true
+	if last >= raft.LastEpoch-2*recoveryGap {
+		return recoveryGap, true
 	}
-	return last + ahead, false
+	return last + recoveryGap, false
 }

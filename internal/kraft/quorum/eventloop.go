@@ -21,12 +21,12 @@ const maxProposals = 256
 // proposal is a pending change. Run and a proposer that gives up race to claim it, and decide is called only if Run
 // wins.
 type proposal struct {
-	decide  func(*metadata.Image) ([]metadata.Record, error)
-	early   bool // See Decide.
-	claimed atomic.Bool
-	decided chan struct{} // Closed when decide has been called.
-	done    chan error
-	err     error
+	decide          func(*metadata.Image) ([]metadata.Record, error)
+	skipPublishWait bool // See Decide.
+	claimed         atomic.Bool
+	decided         chan struct{} // Closed when decide has been called.
+	done            chan error
+	err             error
 }
 
 // Propose calls decide with the latest image and returns once the resulting records are committed and published. A
@@ -34,7 +34,7 @@ type proposal struct {
 //
 // decide runs on another goroutine, at most once, and never after Propose has returned. If ctx ends after decide
 // was called, the change may still take effect. Propose returns ErrNotLeader if this node is not the active
-// controller, and ErrLost if it lost leadership and the outcome is unknown.
+// controller, and ErrLeadershipLost if it lost leadership and the outcome is unknown.
 func (q *Quorum) Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	return q.propose(ctx, &proposal{decide: decide})
 }
@@ -42,7 +42,7 @@ func (q *Quorum) Propose(ctx context.Context, decide func(*metadata.Image) ([]me
 // Decide is like Propose, but returns as soon as the records are committed. It is for callers that do not read this
 // node's image and should not wait while the node creates thousands of logs.
 func (q *Quorum) Decide(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	return q.propose(ctx, &proposal{decide: decide, early: true})
+	return q.propose(ctx, &proposal{decide: decide, skipPublishWait: true})
 }
 
 func (q *Quorum) propose(ctx context.Context, p *proposal) error {
@@ -61,15 +61,15 @@ func (q *Quorum) propose(ctx context.Context, p *proposal) error {
 	case err := <-p.done:
 		return err
 	case <-ctx.Done():
-		return p.giveUp(ctx.Err())
+		return p.abandon(ctx.Err())
 	case <-q.stopped:
-		return p.giveUp(ErrStopped)
+		return p.abandon(ErrStopped)
 	}
 }
 
-// giveUp ends the wait for a proposal. It either prevents the call to decide or waits for it, and returns the
+// abandon ends the wait for a proposal. It either prevents the call to decide or waits for it, and returns the
 // result if that is already available.
-func (p *proposal) giveUp(why error) error {
+func (p *proposal) abandon(why error) error {
 	if p.claimed.CompareAndSwap(false, true) {
 		return why
 	}
@@ -88,33 +88,33 @@ func (q *Quorum) Run(ctx context.Context) error {
 	defer close(q.stopped)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	q.ending = ctx.Done()
+	q.stopping = ctx.Done()
 	var publishing sync.WaitGroup
 	var failed error
 	publishing.Go(func() {
 		defer cancel()
 		failed = q.publish()
 	})
-	err := q.decide(ctx)
+	err := q.eventLoop(ctx)
 	cancel()
-	close(q.steps)
+	close(q.publishQueue)
 	publishing.Wait()
-	q.asking.Wait()
+	q.inFlight.Wait()
 	if err = errors.Join(err, failed); err != nil {
 		return fmt.Errorf("quorum: %w", err)
 	}
 	return nil
 }
 
-// call is a function that the event loop runs for another goroutine.
-type call struct {
+// loopCall is a function that the event loop runs for another goroutine.
+type loopCall struct {
 	do   func() error // An error is a disk failure.
 	done chan bool    // Receives whether the call succeeded.
 }
 
-// do runs a function on the event loop and returns once its effects are on disk. It reports whether that succeeded.
-func (q *Quorum) do(ctx context.Context, do func() error) bool {
-	c := call{do, make(chan bool, 1)}
+// runOnLoop runs a function on the event loop and returns once its effects are on disk. It reports whether that succeeded.
+func (q *Quorum) runOnLoop(ctx context.Context, do func() error) bool {
+	c := loopCall{do, make(chan bool, 1)}
 	select {
 	case q.calls <- c:
 	case <-ctx.Done():
@@ -125,15 +125,15 @@ func (q *Quorum) do(ctx context.Context, do func() error) bool {
 	return <-c.done
 }
 
-// decide is the event loop.
-func (q *Quorum) decide(ctx context.Context) error {
+// eventLoop is the event loop.
+func (q *Quorum) eventLoop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		for _, r := range q.raft.Take() {
+		for _, r := range q.raft.TakeRequests() {
 			q.send(ctx, r)
 		}
-		if due := q.due(); !due.IsZero() {
+		if due := q.nextDeadline(); !due.IsZero() {
 			timer.Reset(due.Sub(q.opts.Now()))
 		}
 		var err error
@@ -141,20 +141,20 @@ func (q *Quorum) decide(ctx context.Context) error {
 		case <-ctx.Done():
 			return q.resign()
 		case q.beat <- struct{}{}:
-		case <-q.space:
-			err = q.obey()
+		case <-q.publishQueueSpace:
+			err = q.processEffects()
 		case <-timer.C:
 			q.raft.Tick(q.opts.Now())
-			if err = q.tend(ctx); err == nil {
-				err = q.obey()
+			if err = q.maintainVoters(ctx); err == nil {
+				err = q.processEffects()
 			}
 		case c := <-q.calls:
 			if err = c.do(); err == nil {
-				err = q.obey()
+				err = q.processEffects()
 			}
 			c.done <- err == nil
 		case p := <-q.proposals():
-			err = q.group(p)
+			err = q.groupCommit(p)
 		}
 		if err != nil {
 			return err
@@ -162,10 +162,10 @@ func (q *Quorum) decide(ctx context.Context) error {
 	}
 }
 
-// due returns the next timer deadline, or the zero time if there is none.
-func (q *Quorum) due() time.Time {
-	due := q.raft.Due()
-	if at := q.tended.Add(tendEvery); !due.IsZero() && at.Before(due) {
+// nextDeadline returns the next timer deadline, or the zero time if there is none.
+func (q *Quorum) nextDeadline() time.Time {
+	due := q.raft.NextDeadline()
+	if at := q.votersCheckedAt.Add(voterCheckInterval); !due.IsZero() && at.Before(due) {
 		return at
 	}
 	return due
@@ -174,16 +174,16 @@ func (q *Quorum) due() time.Time {
 // proposals returns the proposal queue, or nil while the publisher is backed up or this node is a leader that is
 // not active yet.
 func (q *Quorum) proposals() <-chan *proposal {
-	if len(q.steps)+len(q.pending) >= cap(q.steps) || q.raft.Role() == raft.Leader && !q.leads {
+	if len(q.publishQueue)+len(q.pending) >= cap(q.publishQueue) || q.raft.Role() == raft.Leader && !q.isActive {
 		return nil
 	}
 	return q.queue
 }
 
-// obey carries out the effects of the state machine's latest input. Once it returns, requests may be sent.
-func (q *Quorum) obey() error {
+// processEffects carries out the effects of the state machine's latest input. Once it returns, requests may be sent.
+func (q *Quorum) processEffects() error {
 	for {
-		if err := q.keepState(); err != nil {
+		if err := q.persistState(); err != nil {
 			return err
 		}
 		if at := q.trimmed.Swap(nil); at != nil {
@@ -195,22 +195,22 @@ func (q *Quorum) obey() error {
 			}
 			continue
 		}
-		if q.leads && !q.raft.Leads() {
-			q.drop()
+		if q.isActive && !q.raft.IsActiveLeader() {
+			q.discardUncommitted()
 		}
 		if err := q.apply(); err != nil {
 			return err
 		}
-		if q.leads || !q.raft.Leads() || q.next < q.log.End() {
+		if q.isActive || !q.raft.IsActiveLeader() || q.next < q.log.End() {
 			break
 		}
-		if wrote, err := q.takeOver(); err != nil {
+		if wrote, err := q.activate(); err != nil {
 			return err
 		} else if !wrote {
 			break
 		}
 	}
-	q.report()
+	q.publishView()
 	return nil
 }
 
@@ -227,19 +227,19 @@ func (q *Quorum) beginEpoch(granting []model.NodeID) error {
 	return q.sync()
 }
 
-// takeOver makes this node the active controller once all committed records are applied. It aborts a transaction
+// activate makes this node the active controller once all committed records are applied. It aborts a transaction
 // that an earlier leader left open, and formats a new cluster. It reports whether it wrote anything.
-func (q *Quorum) takeOver() (bool, error) {
-	q.leads = true
+func (q *Quorum) activate() (bool, error) {
+	q.isActive = true
 	end := q.log.End()
 	if q.tracker.Open() {
 		// Abort explicitly, so that no reader of the log waits for the end marker.
-		if err := q.change([]metadata.Record{{Message: wire.NewAbortTransactionRecord()}}, nil); err != nil {
+		if err := q.appendChange([]metadata.Record{{Message: wire.NewAbortTransactionRecord()}}, nil); err != nil {
 			return false, err
 		}
 	}
 	if q.tracker.Image().Feature(metadata.MetadataVersion) == 0 {
-		if err := q.change(q.format, nil); err != nil {
+		if err := q.appendChange(q.bootstrapRecords, nil); err != nil {
 			return false, err
 		}
 		// Observers read the log, and have no snapshot that names the voters.
@@ -255,8 +255,8 @@ func (q *Quorum) takeOver() (bool, error) {
 	return true, q.sync()
 }
 
-// drop discards uncommitted changes after leadership is lost.
-func (q *Quorum) drop() {
+// discardUncommitted discards uncommitted changes after leadership is lost.
+func (q *Quorum) discardUncommitted() {
 	for _, s := range q.pending {
 		if s.proposal == nil {
 			continue
@@ -264,11 +264,11 @@ func (q *Quorum) drop() {
 		if s.image == nil {
 			s.proposal.done <- ErrNotLeader // The proposal changed nothing.
 		} else {
-			s.proposal.done <- ErrLost
+			s.proposal.done <- ErrLeadershipLost
 		}
 	}
-	q.pending, q.leads = nil, false
-	q.tracker, q.next = metadata.NewTracker(q.given), q.given.End()
+	q.pending, q.isActive = nil, false
+	q.tracker, q.next = metadata.NewTracker(q.lastQueued), q.lastQueued.End()
 }
 
 // sync makes the log durable, which is this voter's part of committing it.
@@ -281,28 +281,28 @@ func (q *Quorum) sync() error {
 	return nil
 }
 
-// group processes a proposal and those queued after it with a single sync. Even rejections wait for the sync,
+// groupCommit processes a proposal and those queued after it with a single sync. Even rejections wait for the sync,
 // because they may depend on a change that a crash would undo.
-func (q *Quorum) group(first *proposal) error {
-	q.carryOut(first)
-	for n := 1; n < maxProposals && len(q.queue) > 0 && len(q.steps)+len(q.pending) < cap(q.steps); n++ {
-		q.carryOut(<-q.queue) // This is the only receiver.
+func (q *Quorum) groupCommit(first *proposal) error {
+	q.evaluateProposal(first)
+	for n := 1; n < maxProposals && len(q.queue) > 0 && len(q.publishQueue)+len(q.pending) < cap(q.publishQueue); n++ {
+		q.evaluateProposal(<-q.queue) // This is the only receiver.
 	}
-	if !q.leads {
+	if !q.isActive {
 		return nil
 	}
 	if err := q.sync(); err != nil {
 		return err
 	}
-	return q.obey()
+	return q.processEffects()
 }
 
-// carryOut calls decide and appends its records, unless the proposer has given up.
-func (q *Quorum) carryOut(p *proposal) {
+// evaluateProposal calls decide and appends its records, unless the proposer has given up.
+func (q *Quorum) evaluateProposal(p *proposal) {
 	if !p.claimed.CompareAndSwap(false, true) {
 		return
 	}
-	if !q.leads {
+	if !q.isActive {
 		close(p.decided)
 		p.done <- ErrNotLeader
 		return
@@ -311,17 +311,17 @@ func (q *Quorum) carryOut(p *proposal) {
 	records, p.err = p.decide(q.tracker.Image())
 	close(p.decided)
 	if p.err == nil && len(records) > 0 {
-		if p.err = q.change(records, p); p.err == nil {
+		if p.err = q.appendChange(records, p); p.err == nil {
 			return
 		}
 	}
-	q.pending = append(q.pending, step{end: q.log.End(), proposal: p})
+	q.pending = append(q.pending, pendingChange{end: q.log.End(), proposal: p})
 }
 
-// change appends records to the log and applies them to the image, without syncing. On error nothing has changed.
-func (q *Quorum) change(records []metadata.Record, p *proposal) error {
+// appendChange appends records to the log and applies them to the image, without syncing. On error nothing has changed.
+func (q *Quorum) appendChange(records []metadata.Record, p *proposal) error {
 	if len(records) > 1 {
-		records = transaction(records)
+		records = wrapInTransaction(records)
 	}
 	before := *q.tracker
 	delta, err := q.tracker.Apply(q.log.End(), records)
@@ -336,14 +336,14 @@ func (q *Quorum) change(records []metadata.Record, p *proposal) error {
 		*q.tracker = before
 		return err
 	}
-	q.note(batch)
-	s := q.step(delta)
+	q.trackBatch(batch)
+	s := q.newChange(delta)
 	s.proposal = p
 	q.pending = append(q.pending, s)
 	return nil
 }
 
-func transaction(records []metadata.Record) []metadata.Record {
+func wrapInTransaction(records []metadata.Record) []metadata.Record {
 	out := append(make([]metadata.Record, 0, len(records)+2), metadata.Record{Message: wire.NewBeginTransactionRecord()})
 	return append(append(out, records...), metadata.Record{Message: wire.NewEndTransactionRecord()})
 }
@@ -366,20 +366,20 @@ func (q *Quorum) encode(records []metadata.Record) (record.Batch, error) {
 
 // append writes a batch as leader, using the disk reserve if the disk is full.
 func (q *Quorum) append(b record.Batch) error {
-	err := q.write(func() error {
+	err := q.writeWithSpaceRetry(func() error {
 		_, _, err := q.log.Append(b, q.stored.Epoch, q.opts.Now())
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return q.tell(b)
+	return q.reportAppended(b)
 }
 
-// tell reports an appended batch to the state machine.
-func (q *Quorum) tell(b record.Batch) error {
-	voters, err := votersIn(b)
-	q.static = q.static && voters == nil
+// reportAppended reports an appended batch to the state machine.
+func (q *Quorum) reportAppended(b record.Batch) error {
+	voters, err := decodeVoters(b)
+	q.staticQuorum = q.staticQuorum && voters == nil
 	q.raft.Appended(b.LeaderEpoch(), b.End(), voters)
 	return err
 }

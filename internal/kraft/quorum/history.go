@@ -15,7 +15,7 @@ func (q *Quorum) History(each func([]metadata.Record)) (complete bool, err error
 		if b.IsControl() {
 			return nil
 		}
-		records, err := decode(b)
+		records, err := decodeRecords(b)
 		if err == nil {
 			each(records)
 		}

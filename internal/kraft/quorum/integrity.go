@@ -15,70 +15,70 @@ import (
 // synced data, that would drop the topics created after that point and rename their logs to -stray. The log is
 // therefore checked before it is modified.
 
-// checkSound rejects a log that is corrupt below the known synced offset. A restored backup has no such offset, so
+// checkIntegrity rejects a log that is corrupt below the known synced offset. A restored backup has no such offset, so
 // there valid batches after an invalid one indicate corruption.
-func (q *Quorum) checkSound(snapshot model.Offset) error {
-	if !q.opts.Copied && q.opts.Synced <= snapshot {
+func (q *Quorum) checkIntegrity(snapshot model.Offset) error {
+	if !q.opts.FromBackup && q.opts.Synced <= snapshot {
 		return nil
 	}
-	s, err := q.look(snapshot)
-	if err != nil || q.opts.Copied && !s.more || !q.opts.Copied && s.end >= q.opts.Synced {
+	s, err := q.scanSegments(snapshot)
+	if err != nil || q.opts.FromBackup && !s.validAfterGap || !q.opts.FromBackup && s.end >= q.opts.Synced {
 		return err
 	}
 	what := "damaged"
-	if !q.opts.Copied {
+	if !q.opts.FromBackup {
 		what = fmt.Sprintf("damaged: it was synced up to offset %d, and is whole up to %d", q.opts.Synced, max(s.end, snapshot))
 	}
-	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.at)
+	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.location)
 }
 
-// soundness is the result of a log scan.
-type soundness struct {
-	end  model.Offset // All earlier batches are present, valid and in order.
-	at   string       // The file position of end.
-	more bool         // In a backup: valid batches that the snapshot does not cover follow an invalid one.
+// scanResult is the result of a log scan.
+type scanResult struct {
+	end           model.Offset // All earlier batches are present, valid and in order.
+	location      string       // The file position of end.
+	validAfterGap bool         // In a backup: valid batches that the snapshot does not cover follow an invalid one.
 }
 
-// errSeen ends a scan early.
-var errSeen = errors.New("seen enough")
+// errScanDone ends a scan early.
+var errScanDone = errors.New("seen enough")
 
-func (q *Quorum) look(snapshot model.Offset) (s soundness, err error) {
+func (q *Quorum) scanSegments(snapshot model.Offset) (s scanResult, err error) {
 	segments, err := q.segments()
 	if err != nil || len(segments) == 0 {
-		return soundness{at: "there is no segment"}, err
+		return scanResult{location: "there is no segment"}, err
 	}
 	s.end = segments[0]
 	broken := false
 	for _, base := range segments {
 		name := commitlog.FileName(base, ".log")
 		err := commitlog.EachBatch(q.fs, q.path(name), func(pos, _ int64, b record.Batch) error {
-			switch whole := b.CRC() == b.ComputeCRC(); {
-			case !whole || !q.opts.Copied && b.BaseOffset() != s.end:
-				broken, s.at = true, fmt.Sprintf("%s, byte %d", name, pos)
+			switch complete := b.CRC() == b.ComputeCRC(); {
+			case !complete || !q.opts.FromBackup && b.BaseOffset() != s.end:
+				broken, s.location = true, fmt.Sprintf("%s, byte %d", name, pos)
 			case !broken:
 				s.end = b.End()
 			case b.BaseOffset() >= snapshot:
-				s.more = true
+				s.validAfterGap = true
 			}
-			if s.more || broken && !q.opts.Copied {
-				return errSeen
+			if s.validAfterGap || broken && !q.opts.FromBackup {
+				return errScanDone
 			}
 			return nil
 		})
 		var damage *commitlog.Damage
 		switch {
-		case errors.Is(err, errSeen):
+		case errors.Is(err, errScanDone):
 			return s, nil
 		case errors.As(err, &damage):
-			broken, s.at = true, fmt.Sprintf("%s, byte %d", name, damage.Position)
-			if !q.opts.Copied {
+			broken, s.location = true, fmt.Sprintf("%s, byte %d", name, damage.Position)
+			if !q.opts.FromBackup {
 				return s, nil
 			}
 		case err != nil:
 			return s, err
 		}
 		if !broken {
-			s.at = name
+			s.location = name
 		}
 	}
 	return s, nil
@@ -101,7 +101,7 @@ const restoreWindow = time.Minute
 
 // unanimousUntil returns [raft.Options.UnanimousUntil].
 func (q *Quorum) unanimousUntil(now time.Time) time.Time {
-	if !q.opts.Copied {
+	if !q.opts.FromBackup {
 		return time.Time{}
 	}
 	return now.Add(restoreWindow)

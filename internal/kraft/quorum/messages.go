@@ -11,20 +11,20 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster returns the cluster id for requests, or nil if this node has none yet.
-func (q *Quorum) cluster() *string {
+// clusterID returns the cluster id for requests, or nil if this node has none yet.
+func (q *Quorum) clusterID() *string {
 	if id := q.opts.Dir.Meta().Cluster; id != "" {
 		return &id
 	}
 	return nil
 }
 
-// request converts a state machine request to a Kafka request.
-func (q *Quorum) request(r raft.Request) wire.Request {
+// encodeRequest converts a state machine request to a Kafka request.
+func (q *Quorum) encodeRequest(r raft.Request) wire.Request {
 	switch r.Kind {
 	case raft.BeginEpoch:
 		m := wire.NewBeginQuorumEpochRequest()
-		m.ClusterID, m.VoterID = q.cluster(), int32(r.To.ID)
+		m.ClusterID, m.VoterID = q.clusterID(), int32(r.To.ID)
 		t := wire.Extend(&m.Topics)
 		t.TopicName = metadata.LogTopic
 		p := wire.Extend(&t.Partitions)
@@ -35,7 +35,7 @@ func (q *Quorum) request(r raft.Request) wire.Request {
 		return m
 	case raft.EndEpoch:
 		m := wire.NewEndQuorumEpochRequest()
-		m.ClusterID = q.cluster()
+		m.ClusterID = q.clusterID()
 		t := wire.Extend(&m.Topics)
 		t.TopicName = metadata.LogTopic
 		p := wire.Extend(&t.Partitions)
@@ -50,17 +50,17 @@ func (q *Quorum) request(r raft.Request) wire.Request {
 		return m
 	case raft.Fetch:
 		m := wire.NewFetchRequest()
-		m.ClusterID, m.MaxWaitMs, m.MaxBytes = q.cluster(), int32(fetchWait.Milliseconds()), fetchBytes
+		m.ClusterID, m.MaxWaitMs, m.MaxBytes = q.clusterID(), int32(fetchMaxWait.Milliseconds()), fetchMaxBytes
 		m.ReplicaState.ReplicaID = int32(r.From.ID)
 		t := wire.Extend(&m.Topics)
 		t.Topic, t.TopicID = metadata.LogTopic, model.UUID(metadata.LogTopicID())
 		p := wire.Extend(&t.Partitions)
 		p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(r.Epoch), int64(r.Last.Offset), int32(r.Last.Epoch)
-		p.PartitionMaxBytes, p.ReplicaDirectoryID, p.HighWatermark = fetchBytes, r.From.Directory, int64(r.Committed)
+		p.PartitionMaxBytes, p.ReplicaDirectoryID, p.HighWatermark = fetchMaxBytes, r.From.Directory, int64(r.HighWatermark)
 		return m
 	}
 	m := wire.NewVoteRequest()
-	m.ClusterID, m.VoterID = q.cluster(), int32(r.To.ID)
+	m.ClusterID, m.VoterID = q.clusterID(), int32(r.To.ID)
 	t := wire.Extend(&m.Topics)
 	t.TopicName = metadata.LogTopic
 	p := wire.Extend(&t.Partitions)
@@ -69,21 +69,21 @@ func (q *Quorum) request(r raft.Request) wire.Request {
 	return m
 }
 
-// answer is a decoded response from another node.
-type answer struct {
-	raft.Answer
+// peerResponse is a decoded response from another node.
+type peerResponse struct {
+	raft.Response
 	at      address // The leader's address, if the responder knows it.
 	records []byte
 }
 
-// answerIn decodes a Kafka response. A response that does not cover the metadata log becomes an error with an epoch
+// decodeResponse decodes a Kafka response. A response that does not cover the metadata log becomes an error with an epoch
 // that has no effect.
-func (q *Quorum) answerIn(response wire.Response) answer {
-	a := answer{Answer: raft.Answer{Error: wire.UnknownServerError, Epoch: model.NoEpoch, Leader: model.NoNode}}
-	say := func(code int16, leader, epoch int32) {
+func (q *Quorum) decodeResponse(response wire.Response) peerResponse {
+	a := peerResponse{Response: raft.Response{Error: wire.UnknownServerError, Epoch: model.NoEpoch, Leader: model.NoNode}}
+	setResult := func(code int16, leader, epoch int32) {
 		a.Error, a.Leader, a.Epoch = wire.ErrorCode(code), model.NodeID(leader), model.Epoch(epoch)
 	}
-	know := func(id int32, host string, port uint16) {
+	known := func(id int32, host string, port uint16) {
 		if model.NodeID(id) == a.Leader {
 			a.at = address{a.Leader, strings.Clone(host), port}
 		}
@@ -92,30 +92,30 @@ func (q *Quorum) answerIn(response wire.Response) answer {
 	case *wire.VoteResponse:
 		if m.ErrorCode == 0 && len(m.Topics) == 1 && len(m.Topics[0].Partitions) == 1 {
 			p := &m.Topics[0].Partitions[0]
-			say(p.ErrorCode, p.LeaderID, p.LeaderEpoch)
+			setResult(p.ErrorCode, p.LeaderID, p.LeaderEpoch)
 			a.Granted = p.VoteGranted
 		}
 		for _, e := range m.NodeEndpoints {
-			know(e.NodeID, e.Host, e.Port)
+			known(e.NodeID, e.Host, e.Port)
 		}
 	case *wire.BeginQuorumEpochResponse:
 		if m.ErrorCode == 0 && len(m.Topics) == 1 && len(m.Topics[0].Partitions) == 1 {
 			p := &m.Topics[0].Partitions[0]
-			say(p.ErrorCode, p.LeaderID, p.LeaderEpoch)
+			setResult(p.ErrorCode, p.LeaderID, p.LeaderEpoch)
 		}
 		for _, e := range m.NodeEndpoints {
-			know(e.NodeID, e.Host, e.Port)
+			known(e.NodeID, e.Host, e.Port)
 		}
 	case *wire.EndQuorumEpochResponse:
 		if m.ErrorCode == 0 && len(m.Topics) == 1 && len(m.Topics[0].Partitions) == 1 {
 			p := &m.Topics[0].Partitions[0]
-			say(p.ErrorCode, p.LeaderID, p.LeaderEpoch)
+			setResult(p.ErrorCode, p.LeaderID, p.LeaderEpoch)
 		}
 	case *wire.FetchResponse:
 		if m.ErrorCode == 0 && len(m.Responses) == 1 && len(m.Responses[0].Partitions) == 1 {
 			p := &m.Responses[0].Partitions[0]
-			say(p.ErrorCode, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch)
-			a.Committed, a.records = model.Offset(p.HighWatermark), p.Records
+			setResult(p.ErrorCode, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch)
+			a.HighWatermark, a.records = model.Offset(p.HighWatermark), p.Records
 			if d := p.DivergingEpoch; d.EndOffset >= 0 {
 				a.Diverging = &raft.Position{Epoch: model.Epoch(d.Epoch), Offset: model.Offset(d.EndOffset)}
 			}
@@ -124,7 +124,7 @@ func (q *Quorum) answerIn(response wire.Response) answer {
 			}
 		}
 		for _, e := range m.NodeEndpoints {
-			know(e.NodeID, e.Host, uint16(e.Port))
+			known(e.NodeID, e.Host, uint16(e.Port))
 		}
 	}
 	return a
@@ -132,7 +132,7 @@ func (q *Quorum) answerIn(response wire.Response) answer {
 
 func (q *Quorum) snapshotRequest(r raft.Request, at raft.Position, position int64) wire.Request {
 	m := wire.NewFetchSnapshotRequest()
-	m.ClusterID, m.ReplicaID, m.MaxBytes = q.cluster(), int32(r.From.ID), fetchBytes
+	m.ClusterID, m.ReplicaID, m.MaxBytes = q.clusterID(), int32(r.From.ID), fetchMaxBytes
 	t := wire.Extend(&m.Topics)
 	t.Name = metadata.LogTopic
 	p := wire.Extend(&t.Partitions)
@@ -141,11 +141,11 @@ func (q *Quorum) snapshotRequest(r raft.Request, at raft.Position, position int6
 	return m
 }
 
-// snapshotIn returns the snapshot chunk in a response.
-func snapshotIn(response wire.Response) (*wire.FetchSnapshotResponsePartitionSnapshot, error) {
+// snapshotChunk returns the snapshot chunk in a response.
+func snapshotChunk(response wire.Response) (*wire.FetchSnapshotResponsePartitionSnapshot, error) {
 	m, ok := response.(*wire.FetchSnapshotResponse)
 	if !ok || m.ErrorCode != 0 || len(m.Topics) != 1 || len(m.Topics[0].Partitions) != 1 {
-		return nil, fmt.Errorf("%w: no snapshot", errForeign)
+		return nil, fmt.Errorf("%w: no snapshot", errInvalidLogData)
 	}
 	p := &m.Topics[0].Partitions[0]
 	if p.ErrorCode != 0 {
@@ -154,18 +154,18 @@ func snapshotIn(response wire.Response) (*wire.FetchSnapshotResponsePartitionSna
 	return p, nil
 }
 
-func (q *Quorum) addRequest(v raft.Voter) wire.Request {
+func (q *Quorum) addVoterRequest(v raft.Voter) wire.Request {
 	m := wire.NewAddRaftVoterRequest()
-	m.ClusterID, m.TimeoutMs, m.VoterID, m.VoterDirectoryID = q.cluster(), int32(tendEvery.Milliseconds()), int32(v.ID), v.Directory
+	m.ClusterID, m.TimeoutMs, m.VoterID, m.VoterDirectoryID = q.clusterID(), int32(voterCheckInterval.Milliseconds()), int32(v.ID), v.Directory
 	for _, e := range v.Endpoints {
 		m.Listeners = append(m.Listeners, wire.AddRaftVoterRequestListener{Name: e.Listener, Host: e.Host, Port: e.Port})
 	}
 	return m
 }
 
-func (q *Quorum) updateRequest(v raft.Voter) wire.Request {
+func (q *Quorum) updateVoterRequest(v raft.Voter) wire.Request {
 	m := wire.NewUpdateRaftVoterRequest()
-	m.ClusterID, m.CurrentLeaderEpoch, m.VoterID, m.VoterDirectoryID = q.cluster(), int32(q.stored.Epoch), int32(v.ID), v.Directory
+	m.ClusterID, m.CurrentLeaderEpoch, m.VoterID, m.VoterDirectoryID = q.clusterID(), int32(q.stored.Epoch), int32(v.ID), v.Directory
 	m.KRaftVersionFeature.MaxSupportedVersion = 1
 	for _, e := range v.Endpoints {
 		m.Listeners = append(m.Listeners, wire.UpdateRaftVoterRequestListener{Name: e.Listener, Host: e.Host, Port: e.Port})
@@ -173,19 +173,19 @@ func (q *Quorum) updateRequest(v raft.Voter) wire.Request {
 	return m
 }
 
-// asked is a decoded incoming request, with its Fetch parameters.
-type asked struct {
+// peerRequest is a decoded incoming request, with its Fetch parameters.
+type peerRequest struct {
 	raft.Request
 	at       address // The leader's address, in a BeginQuorumEpoch.
 	maxBytes int
 	waitMs   int32
 }
 
-// requestIn decodes a Kafka request. It returns false if the request is invalid or not for the metadata log.
-func (q *Quorum) requestIn(r wire.Request) (a asked, ok bool) {
+// decodeRequest decodes a Kafka request. It returns false if the request is invalid or not for the metadata log.
+func (q *Quorum) decodeRequest(r wire.Request) (a peerRequest, ok bool) {
 	me := func(id int32, directory model.UUID) raft.Replica {
 		if id < 0 { // Versions before directories had ids.
-			return q.me
+			return q.self
 		}
 		return raft.Replica{ID: model.NodeID(id), Directory: directory}
 	}
@@ -219,7 +219,7 @@ func (q *Quorum) requestIn(r wire.Request) (a asked, ok bool) {
 			return a, false
 		}
 		p := &m.Topics[0].Partitions[0]
-		a.Request = raft.Request{Kind: raft.EndEpoch, From: raft.Replica{ID: model.NodeID(p.LeaderID)}, To: q.me, Epoch: model.Epoch(p.LeaderEpoch)}
+		a.Request = raft.Request{Kind: raft.EndEpoch, From: raft.Replica{ID: model.NodeID(p.LeaderID)}, To: q.self, Epoch: model.Epoch(p.LeaderEpoch)}
 		for _, c := range p.PreferredCandidates {
 			a.Successors = append(a.Successors, raft.Replica{ID: model.NodeID(c.CandidateID), Directory: c.CandidateDirectoryID})
 		}
@@ -231,18 +231,18 @@ func (q *Quorum) requestIn(r wire.Request) (a asked, ok bool) {
 		p := &m.Topics[0].Partitions[0]
 		a.Request = raft.Request{
 			Kind: raft.Fetch, From: raft.Replica{ID: model.NodeID(max(m.ReplicaID, m.ReplicaState.ReplicaID)), Directory: p.ReplicaDirectoryID},
-			Epoch: model.Epoch(p.CurrentLeaderEpoch), Committed: model.Offset(p.HighWatermark),
+			Epoch: model.Epoch(p.CurrentLeaderEpoch), HighWatermark: model.Offset(p.HighWatermark),
 			Last: raft.Position{Epoch: model.Epoch(p.LastFetchedEpoch), Offset: model.Offset(p.FetchOffset)},
 		}
 		// Kafka's followers leave PartitionMaxBytes at 0, and its leaders ignore it.
-		a.maxBytes, a.waitMs = int(min(m.MaxBytes, fetchBytes)), m.MaxWaitMs
+		a.maxBytes, a.waitMs = int(min(m.MaxBytes, fetchMaxBytes)), m.MaxWaitMs
 		return a, a.From.ID >= 0 && p.FetchOffset >= 0
 	}
 	return a, false
 }
 
-// foreignCluster reports whether a request comes from another cluster.
-func (q *Quorum) foreignCluster(r wire.Request) bool {
+// isFromOtherCluster reports whether a request comes from another cluster.
+func (q *Quorum) isFromOtherCluster(r wire.Request) bool {
 	var id *string
 	switch m := r.(type) {
 	case *wire.VoteRequest:
@@ -265,8 +265,8 @@ func (q *Quorum) foreignCluster(r wire.Request) bool {
 	return id != nil && *id != q.opts.Dir.Meta().Cluster
 }
 
-// endpointsIn copies the listeners from a request.
-func endpointsIn[T any](list []T, each func(*T) (name, host string, port uint16)) (out []raft.Endpoint) {
+// decodeEndpoints copies the listeners from a request.
+func decodeEndpoints[T any](list []T, each func(*T) (name, host string, port uint16)) (out []raft.Endpoint) {
 	for i := range list {
 		name, host, port := each(&list[i])
 		out = append(out, raft.Endpoint{Listener: strings.Clone(name), Host: strings.Clone(host), Port: port})

@@ -8,20 +8,20 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// spaceRetry is how often a write is retried while the disk is full and the reserve is used up.
-const spaceRetry = 500 * time.Millisecond
+// noSpaceRetryInterval is how often a write is retried while the disk is full and the reserve is used up.
+const noSpaceRetryInterval = 500 * time.Millisecond
 
-// write runs a write of the metadata log or the quorum state, which must be safe to repeat.
+// writeWithSpaceRetry runs a write of the metadata log or the quorum state, which must be safe to repeat.
 //
 // If there is no space even in the reserve and other nodes vote, write blocks until there is, and
 // the node drops out of the quorum as if its disk hung. A leader that kept answering fetches would
 // stay the active controller without being able to decide anything, and a follower that cannot
 // store a new epoch would have to exit. A sole voter gets the error, because nobody can take over.
-func (q *Quorum) write(f func() error) error {
+func (q *Quorum) writeWithSpaceRetry(f func() error) error {
 	isOther := func(v raft.Voter) bool { return v.ID != q.opts.Self }
 	for {
 		err := q.opts.Dir.Spend(f)
-		if !vfs.IsNoSpace(err) || q.ending == nil || !slices.ContainsFunc(q.raft.Voters(), isOther) {
+		if !vfs.IsNoSpace(err) || q.stopping == nil || !slices.ContainsFunc(q.raft.Voters(), isOther) {
 			if q.noSpace.Swap(false) && err == nil {
 				q.opts.Log.Info("the metadata log has space again", "dir", q.dir)
 			}
@@ -31,8 +31,8 @@ func (q *Quorum) write(f func() error) error {
 			q.opts.Log.Error("no space for the metadata log: this node leaves the quorum until space is freed", "dir", q.dir, "err", err)
 		}
 		select {
-		case <-time.After(spaceRetry):
-		case <-q.ending:
+		case <-time.After(noSpaceRetryInterval):
+		case <-q.stopping:
 			return err
 		}
 	}

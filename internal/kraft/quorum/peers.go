@@ -15,8 +15,8 @@ import (
 // ErrNotLeader means that this node is not the active controller.
 var ErrNotLeader = errors.New("quorum: not the active controller")
 
-// ErrLost means that leadership was lost while a change was in flight, so its outcome is unknown.
-var ErrLost = errors.New("quorum: leadership was lost, the outcome is not known")
+// ErrLeadershipLost means that leadership was lost while a change was in flight, so its outcome is unknown.
+var ErrLeadershipLost = errors.New("quorum: leadership was lost, the outcome is not known")
 
 // ErrNoLeader means that no quorum leader is known.
 var ErrNoLeader = errors.New("quorum: no leader is known")
@@ -44,16 +44,16 @@ func (a address) String() string {
 
 // view is the event loop's state as seen by other goroutines.
 type view struct {
-	leader    model.NodeID
-	at        address // Of the leader, as far as it is known.
-	epoch     model.Epoch
-	leads     bool // This node is the active controller.
-	committed model.Offset
-	readable  model.Offset // The fetch limit, if this node is the leader.
-	voters    []raft.Voter
-	goal      model.Offset  // See Current; model.NoOffset while not known.
-	changed   chan struct{} // Closed when the view is replaced.
-	reign     chan struct{} // Closed when the leader or its address changes.
+	leader        model.NodeID
+	leaderAddress address // Of the leader, as far as it is known.
+	epoch         model.Epoch
+	isActive      bool // This node is the active controller.
+	highWatermark model.Offset
+	readableEnd   model.Offset // The fetch limit, if this node is the leader.
+	voters        []raft.Voter
+	catchUpOffset model.Offset  // See AwaitCaughtUp; model.NoOffset while not known.
+	changed       chan struct{} // Closed when the view is replaced.
+	leaderChanged chan struct{} // Closed when the leader or its address changes.
 }
 
 // sameVoter reports whether two voters have the same identity and endpoints.
@@ -61,20 +61,20 @@ func sameVoter(a, b raft.Voter) bool {
 	return a.Replica == b.Replica && slices.Equal(a.Endpoints, b.Endpoints)
 }
 
-// report publishes a new view if anything has changed.
-func (q *Quorum) report() {
-	h := q.raft.Hard()
-	v := view{leader: h.Leader, epoch: h.Epoch, leads: q.leads, committed: q.raft.Committed(), voters: q.raft.Voters(), goal: q.goal, changed: make(chan struct{})}
+// publishView publishes a new view if anything has changed.
+func (q *Quorum) publishView() {
+	h := q.raft.PersistentState()
+	v := view{leader: h.Leader, epoch: h.Epoch, isActive: q.isActive, highWatermark: q.raft.HighWatermark(), voters: q.raft.Voters(), catchUpOffset: q.catchUpOffset, changed: make(chan struct{})}
 	if v.leader != model.NoNode {
-		v.at = q.addressOf(raft.Replica{ID: v.leader})
+		v.leaderAddress = q.addressOf(raft.Replica{ID: v.leader})
 	}
 	if q.raft.Role() == raft.Leader {
-		v.readable = q.raft.Readable()
+		v.readableEnd = q.raft.ReadableEnd()
 		q.reportMembers()
 	}
 	old := q.view.Load()
-	if old != nil && old.leader == v.leader && old.at == v.at && old.epoch == v.epoch && old.leads == v.leads &&
-		old.committed == v.committed && old.readable == v.readable && old.goal == v.goal && slices.EqualFunc(old.voters, v.voters, sameVoter) {
+	if old != nil && old.leader == v.leader && old.leaderAddress == v.leaderAddress && old.epoch == v.epoch && old.isActive == v.isActive &&
+		old.highWatermark == v.highWatermark && old.readableEnd == v.readableEnd && old.catchUpOffset == v.catchUpOffset && slices.EqualFunc(old.voters, v.voters, sameVoter) {
 		return
 	}
 	if old != nil && len(v.voters) > 1 && (old.leader != v.leader || old.epoch != v.epoch) {
@@ -87,16 +87,16 @@ func (q *Quorum) report() {
 	if old != nil && old.epoch != v.epoch && q.raft.OutOfEpochs() {
 		q.opts.Log.Error("the metadata quorum has reached its last epoch, and no further controller can be elected", "epoch", v.epoch, "action", exhaustedAdvice)
 	}
-	isNew := old == nil || old.leader != v.leader || old.at != v.at
-	if v.reign = make(chan struct{}); !isNew {
-		v.reign = old.reign
+	isNew := old == nil || old.leader != v.leader || old.leaderAddress != v.leaderAddress
+	if v.leaderChanged = make(chan struct{}); !isNew {
+		v.leaderChanged = old.leaderChanged
 	}
 	q.view.Store(&v)
 	if old != nil {
 		close(old.changed)
 	}
 	if old != nil && isNew {
-		close(old.reign)
+		close(old.leaderChanged)
 	}
 }
 
@@ -108,14 +108,14 @@ func (q *Quorum) addressOf(r raft.Replica) address {
 		}
 		return address{id: r.ID}
 	}
-	if at := q.moved(r.ID); at.host != "" {
+	if at := q.currentAddress(r.ID); at.host != "" {
 		return at
 	}
-	if s := q.strays[r.ID]; s != nil && s.met.host != "" {
-		return s.met
+	if s := q.unreachable[r.ID]; s != nil && s.foundAt.host != "" {
+		return s.foundAt
 	}
-	if r.ID == q.found.id && q.found.host != "" {
-		return q.found
+	if r.ID == q.leaderAddress.id && q.leaderAddress.host != "" {
+		return q.leaderAddress
 	}
 	for _, v := range q.raft.Voters() {
 		if v.ID == r.ID && len(v.Endpoints) > 0 {
@@ -125,16 +125,16 @@ func (q *Quorum) addressOf(r raft.Replica) address {
 	return address{id: r.ID}
 }
 
-// moved returns a node's current address according to Options.Moved, if known.
-func (q *Quorum) moved(id model.NodeID) address {
-	if q.opts.Moved == nil {
+// currentAddress returns a node's current address according to Options.CurrentAddress, if known.
+func (q *Quorum) currentAddress(id model.NodeID) address {
+	if q.opts.CurrentAddress == nil {
 		return address{}
 	}
-	return placeOf(id, q.opts.Moved(id))
+	return parseAddress(id, q.opts.CurrentAddress(id))
 }
 
-// placeOf parses HOST:PORT. It returns the zero address if that fails.
-func placeOf(id model.NodeID, at string) address {
+// parseAddress parses HOST:PORT. It returns the zero address if that fails.
+func parseAddress(id model.NodeID, at string) address {
 	host, port, err := net.SplitHostPort(at)
 	n, err2 := strconv.ParseUint(port, 10, 16)
 	if err != nil || err2 != nil {
@@ -153,45 +153,45 @@ func (q *Quorum) Leader() (model.NodeID, model.Epoch) {
 // applied.
 func (q *Quorum) Leads() (model.Epoch, bool) {
 	v := q.view.Load()
-	return v.epoch, v.leads
+	return v.epoch, v.isActive
 }
 
 // Voters returns the known voter set. The caller must not modify it.
 func (q *Quorum) Voters() []raft.Voter { return q.view.Load().voters }
 
-// IsAlone reports whether no other node has a vote.
-func (q *Quorum) IsAlone() bool { return len(q.view.Load().voters) == 1 }
+// IsSoleVoter reports whether no other node has a vote.
+func (q *Quorum) IsSoleVoter() bool { return len(q.view.Load().voters) == 1 }
 
 // Ask sends a request to the quorum leader, but never to this node, so callers check Leads first. It returns
-// ErrNoLeader if there is no leader. It returns ErrLost if the leader changes before responding, because a
+// ErrNoLeader if there is no leader. It returns ErrLeadershipLost if the leader changes before responding, because a
 // partitioned leader would never respond.
 func (q *Quorum) Ask(ctx context.Context, r wire.Request) (wire.Response, error) {
 	v := q.view.Load()
-	at := v.at.String()
+	at := v.leaderAddress.String()
 	if at == "" || v.leader == q.opts.Self || q.opts.Peers == nil {
 		return nil, ErrNoLeader
 	}
-	asking, cancel := context.WithCancelCause(ctx)
+	requestCtx, cancel := context.WithCancelCause(ctx)
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
 		select {
-		case <-v.reign:
-			cancel(ErrLost)
-		case <-asking.Done():
+		case <-v.leaderChanged:
+			cancel(ErrLeadershipLost)
+		case <-requestCtx.Done():
 		}
 	}()
-	answer, err := q.opts.Peers.Ask(asking, at, r)
-	if err != nil && context.Cause(asking) == ErrLost {
-		err = ErrLost
+	resp, err := q.opts.Peers.Ask(requestCtx, at, r)
+	if err != nil && context.Cause(requestCtx) == ErrLeadershipLost {
+		err = ErrLeadershipLost
 	}
 	cancel(nil)
 	<-watched
-	return answer, err
+	return resp, err
 }
 
-// Reached waits until Image has everything before end.
-func (q *Quorum) Reached(ctx context.Context, end model.Offset) error {
+// AwaitOffset waits until Image has everything before end.
+func (q *Quorum) AwaitOffset(ctx context.Context, end model.Offset) error {
 	for {
 		changed := *q.changed.Load()
 		if q.Image().End() >= end {
@@ -207,27 +207,27 @@ func (q *Quorum) Reached(ctx context.Context, end model.Offset) error {
 	}
 }
 
-// Current waits until Image includes everything that was committed when this node first reached a leader. A node
+// AwaitCaughtUp waits until Image includes everything that was committed when this node first reached a leader. A node
 // should catch up that far before it acts. A sole voter is always current.
-func (q *Quorum) Current(ctx context.Context) error {
-	err := q.awaitCurrent(ctx)
+func (q *Quorum) AwaitCaughtUp(ctx context.Context) error {
+	err := q.awaitCaughtUp(ctx)
 	if err == nil {
-		q.wasCurrent.Store(true)
+		q.caughtUp.Store(true)
 	}
 	return err
 }
 
-// HasBeenCurrent reports whether Current has succeeded since Open.
-func (q *Quorum) HasBeenCurrent() bool { return q.wasCurrent.Load() }
+// HasCaughtUp reports whether Current has succeeded since Open.
+func (q *Quorum) HasCaughtUp() bool { return q.caughtUp.Load() }
 
-func (q *Quorum) awaitCurrent(ctx context.Context) error {
+func (q *Quorum) awaitCaughtUp(ctx context.Context) error {
 	for {
 		v := q.view.Load()
-		if v.leads {
-			return q.Reached(ctx, v.committed)
+		if v.isActive {
+			return q.AwaitOffset(ctx, v.highWatermark)
 		}
-		if v.goal != model.NoOffset {
-			return q.Reached(ctx, v.goal)
+		if v.catchUpOffset != model.NoOffset {
+			return q.AwaitOffset(ctx, v.catchUpOffset)
 		}
 		select {
 		case <-v.changed:

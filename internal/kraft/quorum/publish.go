@@ -6,47 +6,47 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// snapshotLook is how often an idle node checks whether a snapshot is due, either for the log read at startup or
+// snapshotCheckInterval is how often an idle node checks whether a snapshot is due, either for the log read at startup or
 // because the snapshot interval has passed.
-const snapshotLook = 10 * time.Second
+const snapshotCheckInterval = 10 * time.Second
 
-// maxSteps bounds the images waiting to be published. Proposals wait while it is reached.
-const maxSteps = 2 * maxProposals
+// maxUnpublished bounds the images waiting to be published. Proposals wait while it is reached.
+const maxUnpublished = 2 * maxProposals
 
 // publish applies images in order until steps is closed. It creates directories and opens logs, so it runs apart
 // from the event loop. A proposal completes only after its image and all earlier ones are visible, because a
 // rejection may depend on them.
 func (q *Quorum) publish() error {
-	look := time.NewTicker(snapshotLook)
-	defer look.Stop()
+	ticker := time.NewTicker(snapshotCheckInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case q.publishBeat <- struct{}{}:
-		case <-look.C:
+		case <-ticker.C:
 			if err := q.maybeSnapshot(); err != nil {
 				return err
 			}
-		case s, ok := <-q.steps:
+		case s, ok := <-q.publishQueue:
 			if !ok {
 				return nil
 			}
-			if err := q.take(s); err != nil {
+			if err := q.publishChange(s); err != nil {
 				return err
 			}
 			select {
-			case q.space <- struct{}{}:
+			case q.publishQueueSpace <- struct{}{}:
 			default:
 			}
 		}
 	}
 }
 
-// take publishes one step.
-func (q *Quorum) take(s step) error {
+// publishChange publishes one step.
+func (q *Quorum) publishChange(s pendingChange) error {
 	if s.image != nil {
 		q.opts.Publish(s.delta, s.image)
-		q.acted = s
-		q.show(s.image)
+		q.lastPublished = s
+		q.setImage(s.image)
 	}
 	if s.proposal != nil {
 		s.proposal.done <- s.proposal.err
@@ -54,8 +54,8 @@ func (q *Quorum) take(s step) error {
 	return q.maybeSnapshot()
 }
 
-// show makes an image current and wakes its waiters.
-func (q *Quorum) show(image *metadata.Image) {
+// setImage makes an image current and wakes its waiters.
+func (q *Quorum) setImage(image *metadata.Image) {
 	q.image.Store(image)
 	next := make(chan struct{})
 	close(*q.changed.Swap(&next))

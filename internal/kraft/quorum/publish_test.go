@@ -15,7 +15,7 @@ import (
 )
 
 // startRunning runs a node until the test ends. Each publication waits to receive from open.
-func running(t *testing.T, open <-chan struct{}) *node {
+func startRunning(t *testing.T, open <-chan struct{}) *node {
 	n := mustStart(t, vfs.NewMem(), func(o *Options) {
 		act := o.Publish
 		o.Publish = func(d *metadata.Delta, i *metadata.Image) {
@@ -37,43 +37,43 @@ func running(t *testing.T, open <-chan struct{}) *node {
 
 // A slow publisher does not block proposals from being evaluated. Propose returns only when the image is visible,
 // even for a rejection that depends on it.
-func TestDecidingGoesOnWhilePublishing(t *testing.T) {
+func TestSlowPublisherDoesNotBlockProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
-		n := running(t, open)
-		first, second, refused := make(chan error, 1), make(chan error, 1), make(chan error, 1)
-		go func() { first <- n.Propose(t.Context(), creating("a", 1)) }()
+		n := startRunning(t, open)
+		first, second, rejected := make(chan error, 1), make(chan error, 1), make(chan error, 1)
+		go func() { first <- n.Propose(t.Context(), createTopic("a", 1)) }()
 		synctest.Wait()
 		decided := false
 		go func() {
 			second <- n.Propose(t.Context(), func(i *metadata.Image) ([]metadata.Record, error) {
 				decided = i.Topic("a") != nil
-				return creating("b", 1)(i)
+				return createTopic("b", 1)(i)
 			})
 		}()
 		synctest.Wait()
-		go func() { refused <- n.Propose(t.Context(), creating("b", 1)) }()
+		go func() { rejected <- n.Propose(t.Context(), createTopic("b", 1)) }()
 		synctest.Wait()
 		if !decided {
 			t.Fatal("the proposal was not evaluated while an earlier change was being published")
 		}
-		if len(first)+len(second)+len(refused) > 0 || n.Image().Topic("a") != nil {
+		if len(first)+len(second)+len(rejected) > 0 || n.Image().Topic("a") != nil {
 			t.Fatal("Propose returned before the image was published")
 		}
-		if err := n.Decide(t.Context(), creating("c", 1)); err != nil { // Decide does not wait for the publisher.
+		if err := n.Decide(t.Context(), createTopic("c", 1)); err != nil { // Decide does not wait for the publisher.
 			t.Error(err)
 		}
 		open <- struct{}{}
 		if err := <-first; err != nil || n.Image().Topic("a") == nil {
-			t.Error(err, names(n.Image()))
+			t.Error(err, topicNames(n.Image()))
 		}
 		synctest.Wait()
-		if len(second)+len(refused) > 0 {
+		if len(second)+len(rejected) > 0 {
 			t.Error("rejected because of a topic that is not visible yet")
 		}
 		close(open)
-		if err := <-refused; !errors.Is(err, errExists) || n.Image().Topic("b") == nil {
-			t.Error(err, names(n.Image()))
+		if err := <-rejected; !errors.Is(err, errExists) || n.Image().Topic("b") == nil {
+			t.Error(err, topicNames(n.Image()))
 		}
 		if err := <-second; err != nil {
 			t.Error(err)
@@ -82,47 +82,47 @@ func TestDecidingGoesOnWhilePublishing(t *testing.T) {
 }
 
 // Proposals wait while too many images are unpublished, and all complete once the publisher catches up.
-func TestImagesThatWaitAreBounded(t *testing.T) {
+func TestUnpublishedImagesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
-		n := running(t, open)
-		const all = 2 * (maxSteps + maxProposals)
-		answers := make(chan error, all)
+		n := startRunning(t, open)
+		const all = 2 * (maxUnpublished + maxProposals)
+		results := make(chan error, all)
 		for i := range all {
-			go func() { answers <- n.Propose(t.Context(), creating(fmt.Sprint("t", i), 0)) }()
+			go func() { results <- n.Propose(t.Context(), createTopic(fmt.Sprint("t", i), 0)) }()
 		}
 		synctest.Wait()
 		// The publisher may hold one more.
-		if held := len(n.steps); held < maxSteps-1 || held > maxSteps || len(n.queue) != maxProposals {
+		if held := len(n.publishQueue); held < maxUnpublished-1 || held > maxUnpublished || len(n.queue) != maxProposals {
 			t.Errorf("%d images and %d proposals wait", held, len(n.queue))
 		}
 		close(open)
 		for range all {
-			if err := <-answers; err != nil {
+			if err := <-results; err != nil {
 				t.Fatal(err)
 			}
 		}
 	})
 }
 
-func TestReached(t *testing.T) {
+func TestAwaitOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
 		close(open)
-		n := running(t, open)
+		n := startRunning(t, open)
 		end := n.Image().End()
-		if err := n.Reached(t.Context(), end); err != nil {
+		if err := n.AwaitOffset(t.Context(), end); err != nil {
 			t.Error(err)
 		}
-		late, cancel := context.WithTimeout(t.Context(), time.Second)
+		timeout, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := n.Reached(late, end+1); !errors.Is(err, context.DeadlineExceeded) {
+		if err := n.AwaitOffset(timeout, end+1); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 		reached := make(chan error)
-		go func() { reached <- n.Reached(t.Context(), end+1) }()
+		go func() { reached <- n.AwaitOffset(t.Context(), end+1) }()
 		synctest.Wait()
-		if err := n.Propose(t.Context(), creating("a", 1)); err != nil {
+		if err := n.Propose(t.Context(), createTopic("a", 1)); err != nil {
 			t.Error(err)
 		}
 		if err := <-reached; err != nil {
@@ -132,12 +132,12 @@ func TestReached(t *testing.T) {
 }
 
 // A Vote request from an unknown node does not depose a sole voter.
-func TestVotesOfStrangers(t *testing.T) {
+func TestSoleVoterRejectsUnknownCandidate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
 		close(open)
-		n := running(t, open)
-		r := n.request(raft.Request{Kind: raft.Vote, From: raft.Replica{ID: 9}, To: n.me, Epoch: 1000, Last: raft.Position{Epoch: 999, Offset: 1 << 40}})
+		n := startRunning(t, open)
+		r := n.encodeRequest(raft.Request{Kind: raft.Vote, From: raft.Replica{ID: 9}, To: n.self, Epoch: 1000, Last: raft.Position{Epoch: 999, Offset: 1 << 40}})
 		if a := n.Serve(t.Context(), r).(*wire.VoteResponse); wire.ErrorCode(a.ErrorCode) != wire.InconsistentVoterSet {
 			t.Errorf("%+v", a)
 		}
@@ -160,7 +160,7 @@ func TestSoleVoter(t *testing.T) {
 		t.Error(err)
 	}
 	s := n.Status()
-	if s.Leader != 1 || s.Epoch != 1 || s.Committed != n.Image().End() || len(s.Voters) != 1 || s.Voters[0].End != s.Committed || len(s.Observers) != 0 {
+	if s.Leader != 1 || s.Epoch != 1 || s.HighWatermark != n.Image().End() || len(s.Voters) != 1 || s.Voters[0].End != s.HighWatermark || len(s.Observers) != 0 {
 		t.Errorf("%+v", s)
 	}
 }

@@ -32,10 +32,10 @@ type Options struct {
 	// Publish applies a new image to the node before requests see it. One goroutine calls it, in order. It may be
 	// slow: proposals continue meanwhile.
 	Publish func(*metadata.Delta, *metadata.Image)
-	// AllMade reports whether the data directories match the published images; nil means always. Snapshots wait for
+	// AllLogsCreated reports whether the data directories match the published images; nil means always. Snapshots wait for
 	// it, because only the log records when a partition was created and which topics were deleted. A startup from
 	// the snapshot would treat a log that was never created as lost.
-	AllMade func() bool
+	AllLogsCreated func() bool
 	// SnapshotBytes is the amount of log that triggers a snapshot
 	// (metadata.log.max.record.bytes.between.snapshots). SnapshotInterval is the time after which any new record
 	// does (metadata.log.max.snapshot.interval.ms), or 0 for never. Both are checked after each change and
@@ -48,22 +48,22 @@ type Options struct {
 	// Synced is an offset up to which the log is known to have been synced, or 0. Open rejects a log that is
 	// corrupt or incomplete below it.
 	Synced model.Offset
-	// Copied means that the log was restored from a backup, so no synced offset is known. It may end mid-batch, but
+	// FromBackup means that the log was restored from a backup, so no synced offset is known. It may end mid-batch, but
 	// valid batches after an invalid one indicate corruption.
-	Copied bool
+	FromBackup bool
 
 	// Peers reaches other nodes; nil if there are none.
 	Peers Peers
 	// Seeds returns the HOST:PORT addresses of possible peers. It must not block, and may be nil.
 	Seeds func() []string
-	// Moved returns a node's current HOST:PORT, or "" if unknown. It may be nil.
-	Moved func(model.NodeID) string
+	// CurrentAddress returns a node's current HOST:PORT, or "" if unknown. It may be nil.
+	CurrentAddress func(model.NodeID) string
 	// Join prevents this node from bootstrapping a cluster. With an empty log it waits to join one through the
 	// seeds.
 	Join bool
-	// Founders are the initial voters, including this node, if it bootstraps a cluster with several voters.
+	// InitialVoters are the initial voters, including this node, if it bootstraps a cluster with several voters.
 	// Otherwise it is nil.
-	Founders []raft.Voter
+	InitialVoters []raft.Voter
 	// Observer prevents this node from becoming a voter.
 	Observer bool
 	// MayVote reports whether a non-voter, this node or another, may become a voter; nil allows all. It must not
@@ -78,7 +78,7 @@ type Options struct {
 	Random rand.Source
 }
 
-func (o *Options) fill() {
+func (o *Options) setDefaults() {
 	if o.ElectionTimeout <= 0 {
 		o.ElectionTimeout = time.Second
 	}
@@ -95,25 +95,25 @@ func (o *Options) fill() {
 
 // Quorum is the metadata log of a node.
 type Quorum struct {
-	opts    Options
-	fs      vfs.FS
-	dir     string
-	me      raft.Replica
-	log     *commitlog.Log
-	image   atomic.Pointer[metadata.Image]
-	changed atomic.Pointer[chan struct{}] // Closed when image changes.
-	view    atomic.Pointer[view]
-	members atomic.Pointer[[]Member] // Of a leader.
-	queue   chan *proposal
-	calls   chan call
-	steps   chan step
-	space   chan struct{} // Signalled when steps has shrunk.
-	stopped chan struct{}
-	ending  <-chan struct{} // Closed when Run is to return; nil before Run.
-	noSpace atomic.Bool     // See OutOfSpace.
+	opts              Options
+	fs                vfs.FS
+	dir               string
+	self              raft.Replica
+	log               *commitlog.Log
+	image             atomic.Pointer[metadata.Image]
+	changed           atomic.Pointer[chan struct{}] // Closed when image changes.
+	view              atomic.Pointer[view]
+	members           atomic.Pointer[[]Member] // Of a leader.
+	queue             chan *proposal
+	calls             chan loopCall
+	publishQueue      chan pendingChange
+	publishQueueSpace chan struct{} // Signalled when steps has shrunk.
+	stopped           chan struct{}
+	stopping          <-chan struct{} // Closed when Run is to return; nil before Run.
+	noSpace           atomic.Bool     // See OutOfSpace.
 
 	beat, publishBeat chan struct{}
-	wasCurrent        atomic.Bool
+	caughtUp          atomic.Bool
 
 	// removed holds the topics whose deletion was seen in the log. The map is nil after TakeRemoved.
 	removed struct {
@@ -122,49 +122,49 @@ type Quorum struct {
 	}
 
 	// Owned by the event loop.
-	raft      *raft.Machine
-	stored    raft.Hard // On disk.
-	static    bool      // The log has no voter set, so this node is the sole voter.
-	format    []metadata.Record
-	leads     bool              // Active controller: tracker has the whole log.
-	tracker   *metadata.Tracker // Ahead of given while it leads.
-	next      model.Offset      // The next offset for tracker to apply.
-	given     *metadata.Image   // The latest committed image handed to the publisher.
-	pending   []step            // Not yet committed or handed to the publisher.
-	read      int64             // Bytes of the log that tracker has seen since Open.
-	time      int64             // Timestamp of the newest batch in it.
-	epoch     model.Epoch       // Its epoch.
-	builder   *record.Builder
-	found     address // Of the leader.
-	strays    map[model.NodeID]*stray
-	goal      model.Offset    // The first high watermark received from a leader.
-	seed      int             // Index of the next seed to try.
-	hints     *metadata.Image // See loadHints; nil if this node became leader at startup.
-	wishes    []wish
-	dismissed raft.Replica // The voter to remove, if any.
-	preferred raft.Replica // The preferred next voter, if any.
-	told      time.Time    // When members was last updated.
-	tended    time.Time    // See tend.
-	asking    sync.WaitGroup
+	raft              *raft.Machine
+	stored            raft.PersistentState // On disk.
+	staticQuorum      bool                 // The log has no voter set, so this node is the sole voter.
+	bootstrapRecords  []metadata.Record
+	isActive          bool              // Active controller: tracker has the whole log.
+	tracker           *metadata.Tracker // Ahead of given while it leads.
+	next              model.Offset      // The next offset for tracker to apply.
+	lastQueued        *metadata.Image   // The latest committed image handed to the publisher.
+	pending           []pendingChange   // Not yet committed or handed to the publisher.
+	bytesRead         int64             // Bytes of the log that tracker has seen since Open.
+	time              int64             // Timestamp of the newest batch in it.
+	epoch             model.Epoch       // Its epoch.
+	builder           *record.Builder
+	leaderAddress     address // Of the leader.
+	unreachable       map[model.NodeID]*unreachableVoter
+	catchUpOffset     model.Offset    // The first high watermark received from a leader.
+	nextSeed          int             // Index of the next seed to try.
+	hints             *metadata.Image // See loadHints; nil if this node became leader at startup.
+	voterRequests     []voterRequest
+	voterToRemove     raft.Replica // The voter to remove, if any.
+	preferred         raft.Replica // The preferred next voter, if any.
+	membersReportedAt time.Time    // When members was last updated.
+	votersCheckedAt   time.Time    // See maintainVoters.
+	inFlight          sync.WaitGroup
 
 	// Owned by the publisher.
-	acted       step         // The latest step with an image.
-	snapshotted model.Offset // End of the newest snapshot.
-	snapshotAt  time.Time    // When it was written, or this node started.
-	readThen    int64        // The value of acted.read at that time.
-	trimmed     atomic.Pointer[raft.Position]
+	lastPublished       pendingChange // The latest step with an image.
+	snapshotted         model.Offset  // End of the newest snapshot.
+	snapshotAt          time.Time     // When it was written, or this node started.
+	bytesReadAtSnapshot int64         // The value of acted.read at that time.
+	trimmed             atomic.Pointer[raft.Position]
 }
 
 // Open opens the metadata log. A sole voter starts a new epoch as leader. format holds the bootstrap records for a
 // new cluster.
 func Open(o Options, format []metadata.Record) (*Quorum, error) {
-	o.fill()
+	o.setDefaults()
 	q := &Quorum{
-		opts: o, fs: o.Dir.FS(), dir: o.Dir.LogPath(datadir.MetadataLog), me: raft.Replica{ID: o.Self, Directory: o.Dir.Meta().Directory},
-		queue: make(chan *proposal, maxProposals), calls: make(chan call), steps: make(chan step, maxSteps), space: make(chan struct{}, 1),
+		opts: o, fs: o.Dir.FS(), dir: o.Dir.LogPath(datadir.MetadataLog), self: raft.Replica{ID: o.Self, Directory: o.Dir.Meta().Directory},
+		queue: make(chan *proposal, maxProposals), calls: make(chan loopCall), publishQueue: make(chan pendingChange, maxUnpublished), publishQueueSpace: make(chan struct{}, 1),
 		stopped: make(chan struct{}), beat: make(chan struct{}), publishBeat: make(chan struct{}),
-		strays: map[model.NodeID]*stray{},
-		goal:   model.NoOffset, dismissed: raft.Nobody(), preferred: raft.Nobody(), format: format, builder: record.NewBuilder(record.BuilderOptions{}),
+		unreachable:   map[model.NodeID]*unreachableVoter{},
+		catchUpOffset: model.NoOffset, voterToRemove: raft.NoReplica(), preferred: raft.NoReplica(), bootstrapRecords: format, builder: record.NewBuilder(record.BuilderOptions{}),
 	}
 	q.changed.Store(new(make(chan struct{})))
 	q.removed.topics = map[model.TopicID]struct{}{}
@@ -181,8 +181,8 @@ func (q *Quorum) open() error {
 	if err := q.prepareDir(); err != nil {
 		return err
 	}
-	if q.opts.Founders != nil {
-		if err := q.establish(); err != nil {
+	if q.opts.InitialVoters != nil {
+		if err := q.bootstrapVoters(); err != nil {
 			return err
 		}
 	}
@@ -190,10 +190,10 @@ func (q *Quorum) open() error {
 	if err != nil {
 		return err
 	}
-	if err := q.recallCreated(s); err != nil {
+	if err := q.loadCreationOffsets(s); err != nil {
 		return err
 	}
-	if err := q.checkSound(s.Offset); err != nil {
+	if err := q.checkIntegrity(s.Offset); err != nil {
 		return err
 	}
 	// Recovery writes indexes: a full disk must not keep the node down.
@@ -222,21 +222,21 @@ func (q *Quorum) open() error {
 	}
 	q.snapshotted, q.snapshotAt = s.Offset, q.opts.Now()
 	q.startFrom(s)
-	q.given = s.image
+	q.lastQueued = s.image
 	if err := q.startMachine(s); err != nil {
 		return err
 	}
-	if err := q.obey(); err != nil {
+	if err := q.processEffects(); err != nil {
 		return err
 	}
-	if !q.leads {
-		if err := q.hint(s); err != nil {
+	if !q.isActive {
+		if err := q.loadHints(s); err != nil {
 			return err
 		}
 	}
-	q.acted = q.step(nil)
-	q.acted.image = q.given
-	q.image.Store(q.given)
+	q.lastPublished = q.newChange(nil)
+	q.lastPublished.image = q.lastQueued
+	q.image.Store(q.lastQueued)
 	return nil
 }
 
@@ -255,17 +255,17 @@ func (q *Quorum) startMachine(s snapshot) error {
 		return err
 	}
 	voters := s.voters
-	if q.static = alone && voters == nil; q.static {
-		voters = []raft.Voter{{Replica: q.me}}
+	if q.staticQuorum = alone && voters == nil; q.staticQuorum {
+		voters = []raft.Voter{{Replica: q.self}}
 	}
 	now := q.opts.Now()
 	q.raft = raft.New(raft.Options{
-		Self: q.me, Random: rand.New(q.opts.Random), ElectionTimeout: q.opts.ElectionTimeout, FetchTimeout: q.opts.FetchTimeout, Retry: retry,
+		Self: q.self, Random: rand.New(q.opts.Random), ElectionTimeout: q.opts.ElectionTimeout, FetchTimeout: q.opts.FetchTimeout, RetryBackoff: retryBackoff,
 		UnanimousUntil: q.unanimousUntil(now),
 	}, state, s.Position, voters, now)
 	err = q.log.Scan(s.Offset, func(b record.Batch) error {
-		voters, err := votersIn(b)
-		q.static = q.static && voters == nil
+		voters, err := decodeVoters(b)
+		q.staticQuorum = q.staticQuorum && voters == nil
 		q.raft.Appended(b.LeaderEpoch(), b.End(), voters)
 		return err
 	})
@@ -273,8 +273,8 @@ func (q *Quorum) startMachine(s snapshot) error {
 		return err
 	}
 	voters = q.raft.Voters()
-	if len(voters) == 1 && voters[0].ID == q.opts.Self && voters[0].Replica != q.me {
-		q.me = voters[0].Replica // The log was moved to another directory, and no other replica can have it.
+	if len(voters) == 1 && voters[0].ID == q.opts.Self && voters[0].Replica != q.self {
+		q.self = voters[0].Replica // The log was moved to another directory, and no other replica can have it.
 		return q.startMachine(s)
 	}
 	if err := q.checkVoters(state); err != nil {
@@ -296,7 +296,7 @@ func (q *Quorum) TakeRemoved() map[model.TopicID]struct{} {
 	return removed
 }
 
-func (q *Quorum) noteRemoved(s step) {
+func (q *Quorum) noteRemoved(s pendingChange) {
 	q.removed.Lock()
 	defer q.removed.Unlock()
 	if q.removed.topics == nil || s.delta == nil || !s.delta.Removed {

@@ -37,16 +37,16 @@ type node struct {
 	published []string
 }
 
-type setting func(*Options)
+type option func(*Options)
 
-func format() []metadata.Record {
+func bootstrapRecords() []metadata.Record {
 	return []metadata.Record{
 		{Message: metadata.FeatureRecord(metadata.MetadataVersion, 33)},
 		{Message: metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceBroker}, "min.insync.replicas", new("1"))},
 	}
 }
 
-func start(fs vfs.FS, settings ...setting) (*node, error) {
+func start(fs vfs.FS, settings ...option) (*node, error) {
 	seed := rand.NewChaCha8([32]byte{1})
 	dir, err := datadir.Open(fs, "/data", datadir.Identity{Node: 1}, seed)
 	if err != nil {
@@ -66,7 +66,7 @@ func start(fs vfs.FS, settings ...setting) (*node, error) {
 	for _, set := range settings {
 		set(&o)
 	}
-	n.Quorum, err = Open(o, format())
+	n.Quorum, err = Open(o, bootstrapRecords())
 	if err != nil {
 		dir.Close()
 		return nil, err
@@ -74,7 +74,7 @@ func start(fs vfs.FS, settings ...setting) (*node, error) {
 	return n, nil
 }
 
-func mustStart(t *testing.T, fs vfs.FS, settings ...setting) *node {
+func mustStart(t *testing.T, fs vfs.FS, settings ...option) *node {
 	t.Helper()
 	n, err := start(fs, settings...)
 	if err != nil {
@@ -92,11 +92,11 @@ func (n *node) stop() {
 // propose processes one proposal on the calling goroutine.
 func (n *node) propose(decide func(*metadata.Image) ([]metadata.Record, error)) (result, fatal error) {
 	p := &proposal{decide: decide, decided: make(chan struct{}), done: make(chan error, 1)}
-	if err := n.group(p); err != nil {
+	if err := n.groupCommit(p); err != nil {
 		return nil, err
 	}
-	for len(n.steps) > 0 {
-		if err := n.take(<-n.steps); err != nil {
+	for len(n.publishQueue) > 0 {
+		if err := n.publishChange(<-n.publishQueue); err != nil {
 			return nil, err
 		}
 	}
@@ -105,7 +105,7 @@ func (n *node) propose(decide func(*metadata.Image) ([]metadata.Record, error)) 
 
 func (n *node) mustCreate(t *testing.T, name string, partitions int) {
 	t.Helper()
-	if err, fatal := n.propose(creating(name, partitions)); err != nil || fatal != nil {
+	if err, fatal := n.propose(createTopic(name, partitions)); err != nil || fatal != nil {
 		t.Fatal(err, fatal)
 	}
 }
@@ -118,7 +118,7 @@ func topicID(name string) (id model.TopicID) {
 var errExists = errors.New("exists")
 
 // createTopic returns a proposal that creates a topic.
-func creating(name string, partitions int) func(*metadata.Image) ([]metadata.Record, error) {
+func createTopic(name string, partitions int) func(*metadata.Image) ([]metadata.Record, error) {
 	return func(i *metadata.Image) ([]metadata.Record, error) {
 		if i.Topic(name) != nil {
 			return nil, errExists
@@ -136,7 +136,7 @@ func creating(name string, partitions int) func(*metadata.Image) ([]metadata.Rec
 	}
 }
 
-func removing(name string) func(*metadata.Image) ([]metadata.Record, error) {
+func removeTopic(name string) func(*metadata.Image) ([]metadata.Record, error) {
 	return func(i *metadata.Image) ([]metadata.Record, error) {
 		if i.Topic(name) == nil {
 			return nil, nil
@@ -147,7 +147,7 @@ func removing(name string) func(*metadata.Image) ([]metadata.Record, error) {
 	}
 }
 
-func names(i *metadata.Image) (out []string) {
+func topicNames(i *metadata.Image) (out []string) {
 	i.Topics("", func(t *metadata.Topic) bool {
 		out = append(out, fmt.Sprintf("%s/%d", t.Name, len(t.Partitions)))
 		return true
@@ -182,7 +182,7 @@ func TestEpochSurvivesALostState(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := mustStart(t, mem); n.Epoch() != 2 || n.Image().Topic("a") == nil {
-		t.Error(n.Epoch(), names(n.Image()))
+		t.Error(n.Epoch(), topicNames(n.Image()))
 	}
 }
 
@@ -194,7 +194,7 @@ func TestSnapshots(t *testing.T) {
 	for i := range 200 {
 		n.mustCreate(t, fmt.Sprintf("topic-%03d", i), 1+i%3)
 		if i%4 == 3 {
-			if err, fatal := n.propose(removing(fmt.Sprintf("topic-%03d", i-1))); err != nil || fatal != nil {
+			if err, fatal := n.propose(removeTopic(fmt.Sprintf("topic-%03d", i-1))); err != nil || fatal != nil {
 				t.Fatal(err, fatal)
 			}
 		}
@@ -209,7 +209,7 @@ func TestSnapshots(t *testing.T) {
 	want := n.Image()
 	n.stop()
 	n = mustStart(t, mem, small)
-	if diff := cmp.Diff(names(want), names(n.Image())); diff != "" {
+	if diff := cmp.Diff(topicNames(want), topicNames(n.Image())); diff != "" {
 		t.Error(diff)
 	}
 	if got, want := n.Image().PartitionCount(), want.PartitionCount(); got != want {
@@ -237,7 +237,7 @@ func TestTornTail(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := mustStart(t, disk)
-		if got := names(n.Image()); !slices.Equal(got, []string{"a/3"}) {
+		if got := topicNames(n.Image()); !slices.Equal(got, []string{"a/3"}) {
 			t.Errorf("cut at %d: %v", cut, got)
 		}
 		n.mustCreate(t, "b", 1)
@@ -246,7 +246,7 @@ func TestTornTail(t *testing.T) {
 }
 
 // appendRaw appends a batch to a closed metadata log.
-func raw(t *testing.T, fs vfs.FS, values ...[]byte) {
+func appendRaw(t *testing.T, fs vfs.FS, values ...[]byte) {
 	t.Helper()
 	l, err := commitlog.Open(fs, "/data/__cluster_metadata-0", commitlog.Options{})
 	if err != nil {
@@ -288,29 +288,29 @@ func TestOpenTransactionOfAnEarlierLeader(t *testing.T) {
 	n.stop()
 	topic := wire.NewTopicRecord()
 	topic.Name, topic.TopicID = "half", topicID("half")
-	raw(t, mem, encoded(t, wire.NewBeginTransactionRecord()), encoded(t, topic))
+	appendRaw(t, mem, encoded(t, wire.NewBeginTransactionRecord()), encoded(t, topic))
 	for range 2 {
 		n = mustStart(t, mem)
-		if got := names(n.Image()); !slices.Equal(got, []string{"a/1"}) {
+		if got := topicNames(n.Image()); !slices.Equal(got, []string{"a/1"}) {
 			t.Fatal(got)
 		}
 		n.stop()
 	}
 	n = mustStart(t, mem)
 	n.mustCreate(t, "half", 2)
-	if got := names(n.Image()); !slices.Equal(got, []string{"a/1", "half/2"}) {
+	if got := topicNames(n.Image()); !slices.Equal(got, []string{"a/1", "half/2"}) {
 		t.Fatal(got)
 	}
 }
 
 // A record from a newer Kafka is rejected with its type and offset, in the log and in a snapshot, and nothing is
 // modified.
-func TestUnknownRecords(t *testing.T) {
+func TestUnknownRecordsAreRejected(t *testing.T) {
 	unknown := []byte{1, 0xa8, 0x7f, 0, 0} // Frame 1, an API key far above all.
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
 	n.stop()
-	raw(t, mem, unknown)
+	appendRaw(t, mem, unknown)
 	if _, err := start(mem); err == nil || !strings.Contains(err.Error(), "offset 5") {
 		t.Errorf("log: %v", err)
 	}
@@ -353,16 +353,16 @@ func TestTornSnapshot(t *testing.T) {
 	}
 	path := "/data/__cluster_metadata-0/" + snapshotName(n.Image().End(), n.Epoch())
 	n.stop()
-	whole, err := vfs.ReadFile(mem, path, 1<<20)
+	complete, err := vfs.ReadFile(mem, path, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for size := 0; size < len(whole); size += 11 {
-		if err := vfs.WriteFile(mem, path, whole[:size]); err != nil {
+	for size := 0; size < len(complete); size += 11 {
+		if err := vfs.WriteFile(mem, path, complete[:size]); err != nil {
 			t.Fatal(err)
 		}
 		n := mustStart(t, mem)
-		if got := names(n.Image()); !slices.Equal(got, []string{"a/1"}) {
+		if got := topicNames(n.Image()); !slices.Equal(got, []string{"a/1"}) {
 			t.Errorf("%d bytes: %v", size, got)
 		}
 		n.stop()
@@ -370,7 +370,7 @@ func TestTornSnapshot(t *testing.T) {
 }
 
 // No proposal returns before the sync, not even one that is rejected because of an unsynced change.
-func TestRefusalsWaitForTheSync(t *testing.T) {
+func TestRejectionsWaitForSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		var hold chan struct{}
@@ -388,10 +388,10 @@ func TestRefusalsWaitForTheSync(t *testing.T) {
 		mu.Lock()
 		hold = make(chan struct{})
 		mu.Unlock()
-		answers := make(chan error, 2)
+		results := make(chan error, 2)
 		// Both proposals are queued before Run starts, so they share one sync.
 		for range 2 {
-			go func() { answers <- n.Propose(t.Context(), creating("a", 1)) }()
+			go func() { results <- n.Propose(t.Context(), createTopic("a", 1)) }()
 		}
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -399,7 +399,7 @@ func TestRefusalsWaitForTheSync(t *testing.T) {
 		go func() { ended <- n.Run(ctx) }()
 		synctest.Wait()
 		select {
-		case err := <-answers:
+		case err := <-results:
 			t.Fatalf("Propose returned before the sync: %v", err)
 		default:
 		}
@@ -407,7 +407,7 @@ func TestRefusalsWaitForTheSync(t *testing.T) {
 			t.Error("published before the sync")
 		}
 		close(hold)
-		got := []error{<-answers, <-answers}
+		got := []error{<-results, <-results}
 		if !slices.Contains(got, nil) || !slices.Contains(got, errExists) {
 			t.Error(got)
 		}
@@ -420,7 +420,7 @@ func TestRefusalsWaitForTheSync(t *testing.T) {
 
 // If a proposer gives up while queued, its callback is never called, so it cannot write to the proposer's memory. If
 // it gives up later, the callback may have run.
-func TestGivingUp(t *testing.T) {
+func TestCancelledProposalIsNotEvaluated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := mustStart(t, vfs.NewMem())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -436,14 +436,14 @@ func TestGivingUp(t *testing.T) {
 		running, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- n.Run(running) }()
-		if err := n.Propose(t.Context(), creating("a", 1)); err != nil {
+		if err := n.Propose(t.Context(), createTopic("a", 1)); err != nil {
 			t.Fatal(err)
 		}
 		stop()
 		if err := <-ended; err != nil || called {
 			t.Error(err, called)
 		}
-		if err := n.Propose(t.Context(), creating("b", 1)); !errors.Is(err, ErrStopped) {
+		if err := n.Propose(t.Context(), createTopic("b", 1)); !errors.Is(err, ErrStopped) {
 			t.Error(err)
 		}
 	})
@@ -456,7 +456,7 @@ func TestDiskFull(t *testing.T) {
 	mem.SetCapacity(16<<20 + 1<<20) // The reserve plus 1 MiB.
 	full := 0
 	for i := range 1000 {
-		err, fatal := n.propose(creating(fmt.Sprintf("topic-%d", i), 4000))
+		err, fatal := n.propose(createTopic(fmt.Sprintf("topic-%d", i), 4000))
 		if fatal != nil {
 			t.Fatal(fatal)
 		}
@@ -475,10 +475,10 @@ func TestDiskFull(t *testing.T) {
 	}
 	mem.SetCapacity(0)
 	n.mustCreate(t, "after", 1)
-	want := names(n.Image())
+	want := topicNames(n.Image())
 	n.stop()
 	n = mustStart(t, mem)
-	if diff := cmp.Diff(want, names(n.Image())); diff != "" {
+	if diff := cmp.Diff(want, topicNames(n.Image())); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -496,7 +496,7 @@ func TestFailedDiskIsFatal(t *testing.T) {
 		})
 		n := mustStart(t, fs)
 		fail = true
-		if _, fatal := n.propose(creating("a", 1)); !errors.Is(fatal, syscall.EIO) {
+		if _, fatal := n.propose(createTopic("a", 1)); !errors.Is(fatal, syscall.EIO) {
 			t.Errorf("%s: %v", kind, fatal)
 		}
 		if n.Image().Topic("a") != nil {
@@ -516,7 +516,7 @@ func TestDamagedLog(t *testing.T) {
 	end := n.Image().End()
 	n.stop()
 	const log = "/data/__cluster_metadata-0/00000000000000000000.log"
-	whole, err := vfs.ReadFile(mem, log, 1<<20)
+	complete, err := vfs.ReadFile(mem, log, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -526,7 +526,7 @@ func TestDamagedLog(t *testing.T) {
 		if err := vfs.WriteFile(mem, log, content); err != nil {
 			t.Fatal(err)
 		}
-		n, err := start(mem, func(o *Options) { o.Synced, o.Copied = synced, copied })
+		n, err := start(mem, func(o *Options) { o.Synced, o.FromBackup = synced, copied })
 		if ok != (err == nil) || !ok && !strings.Contains(err.Error(), "restore the directory from a backup") {
 			t.Fatalf("%d bytes, synced %d: %v", len(content), synced, err)
 		}
@@ -536,23 +536,23 @@ func TestDamagedLog(t *testing.T) {
 			t.Error("the log was changed")
 		}
 	}
-	flipped := bytes.Clone(whole)
-	flipped[len(whole)-5] ^= 1
+	flipped := bytes.Clone(complete)
+	flipped[len(complete)-5] ^= 1
 	f(flipped, end, false)
 	f(flipped, end-4, true) // Torn after the known synced offset.
-	flipped[len(whole)/4] ^= 1
+	flipped[len(complete)/4] ^= 1
 	f(flipped, end, false)
 	f(flipped, 2, false)
-	f(whole[:len(whole)-5], end, false)
+	f(complete[:len(complete)-5], end, false)
 	f(nil, 1, false)
-	f(whole, end, true)
+	f(complete, end, true)
 	f(flipped, 0, true)
 	copied = true
 	f(flipped, 0, false)
-	f(whole[:len(whole)-5], 0, true) // Backed up during a write.
+	f(complete[:len(complete)-5], 0, true) // Backed up during a write.
 }
 
-func TestForeignVoters(t *testing.T) {
+func TestStateWithOtherVotersIsRejected(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
 	n.stop()
@@ -573,9 +573,9 @@ func TestForeignVoters(t *testing.T) {
 
 // The node crashes at a random disk operation, several times in a row and also during startup. Every acknowledged
 // change must survive, and a topic must be complete or absent.
-func TestCrash(t *testing.T) {
+func TestCrashRecovery(t *testing.T) {
 	for seed := range seeds.Each(t, *crashSeeds) {
-		if err := crash(seed); err != nil {
+		if err := runCrashSimulation(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -583,41 +583,41 @@ func TestCrash(t *testing.T) {
 
 // expectedTopics holds the partition count of each acknowledged topic, or 0 if it was removed. pending has the
 // changes whose outcome is unknown.
-type answered struct{ topics, asked map[string]int }
+type expectedTopics struct{ topics, pending map[string]int }
 
-var errPower = errors.New("power cut")
+var errPowerFailure = errors.New("power cut")
 
-func crash(seed uint64) error {
+func runCrashSimulation(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	disk := vfs.NewMem()
 	disk.SetCapacity(8 << 20) // No space for a reserve, which costs time to clone.
-	told := answered{map[string]int{}, map[string]int{}}
-	made := 0
+	results := expectedTopics{map[string]int{}, map[string]int{}}
+	created := 0
 	for range 4 {
 		left := 1 + rng.IntN(60)
 		var after *vfs.Mem
 		fs := vfs.NewFaulty(disk, func(o vfs.Op) error {
 			if after != nil {
-				return errPower
+				return errPowerFailure
 			}
 			if o.Durable() {
 				if left--; left == 0 {
 					after = disk.CrashClone(rng)
-					return errPower
+					return errPowerFailure
 				}
 			}
 			return nil
 		})
 		n, err := start(fs, func(o *Options) { o.SnapshotBytes = 2500 })
 		if err == nil {
-			if err := told.check(n.Image()); err != nil {
+			if err := results.check(n.Image()); err != nil {
 				return err
 			}
 			for range 40 {
 				if after != nil {
 					break
 				}
-				told.change(n, rng, &made)
+				results.change(n, rng, &created)
 			}
 			n.stop()
 		} else if after == nil {
@@ -632,31 +632,31 @@ func crash(seed uint64) error {
 		return err
 	}
 	defer n.stop()
-	return told.check(n.Image())
+	return results.check(n.Image())
 }
 
 // change proposes a random change and records the result.
-func (a *answered) change(n *node, rng *rand.Rand, made *int) {
+func (a *expectedTopics) change(n *node, rng *rand.Rand, created *int) {
 	name, partitions := "", 0
 	var decide func(*metadata.Image) ([]metadata.Record, error)
 	if live := a.live(); len(live) > 0 && rng.IntN(3) == 0 {
 		name = live[rng.IntN(len(live))]
-		decide = removing(name)
+		decide = removeTopic(name)
 	} else {
-		*made++
-		name, partitions = fmt.Sprintf("t%d", *made), 1+rng.IntN(20)
-		decide = creating(name, partitions)
+		*created++
+		name, partitions = fmt.Sprintf("t%d", *created), 1+rng.IntN(20)
+		decide = createTopic(name, partitions)
 	}
-	a.asked[name] = partitions
+	a.pending[name] = partitions
 	if err, fatal := n.propose(decide); err == nil && fatal == nil {
 		a.topics[name] = partitions
-		delete(a.asked, name)
+		delete(a.pending, name)
 	}
 }
 
-func (a *answered) live() (out []string) {
+func (a *expectedTopics) live() (out []string) {
 	for name, n := range a.topics {
-		if _, asked := a.asked[name]; n > 0 && !asked {
+		if _, proposed := a.pending[name]; n > 0 && !proposed {
 			out = append(out, name)
 		}
 	}
@@ -664,31 +664,31 @@ func (a *answered) live() (out []string) {
 	return out
 }
 
-func (a *answered) check(i *metadata.Image) error {
+func (a *expectedTopics) check(i *metadata.Image) error {
 	for name, want := range a.topics {
 		got := 0
 		if t := i.Topic(name); t != nil {
 			got = len(t.Partitions)
 		}
-		other, asked := a.asked[name]
-		if got != want && !(asked && got == other) {
+		other, proposed := a.pending[name]
+		if got != want && !(proposed && got == other) {
 			return fmt.Errorf("topic %s has %d partitions, but %d were acknowledged", name, got, want)
 		}
-		if asked {
+		if proposed {
 			a.topics[name] = got // The outcome is known now.
-			delete(a.asked, name)
+			delete(a.pending, name)
 		}
 	}
-	for name, want := range a.asked {
+	for name, want := range a.pending {
 		if t := i.Topic(name); t != nil {
 			if len(t.Partitions) != want {
 				return fmt.Errorf("topic %s has %d of %d partitions", name, len(t.Partitions), want)
 			}
 			a.topics[name] = want
 		}
-		delete(a.asked, name)
+		delete(a.pending, name)
 	}
-	for _, s := range names(i) {
+	for _, s := range topicNames(i) {
 		name, _, _ := strings.Cut(s, "/")
 		if a.topics[name] == 0 {
 			return fmt.Errorf("topic %s should not exist", s)
@@ -698,7 +698,7 @@ func (a *answered) check(i *metadata.Image) error {
 }
 
 // A snapshot has the header and footer that Kafka's readers expect.
-func TestSnapshotFrame(t *testing.T) {
+func TestSnapshotHeaderAndFooter(t *testing.T) {
 	n := mustStart(t, vfs.NewMem())
 	n.mustCreate(t, "a", 1)
 	if err := n.writeSnapshot(); err != nil {

@@ -15,12 +15,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ahead is how far recovery advances epochs and offsets. Lost nodes, and nodes that join later, may have seen newer
+// recoveryGap is how far recovery advances epochs and offsets. Lost nodes, and nodes that join later, may have seen newer
 // ones than this node, and theirs must compare as stale.
-const ahead = 1_000_000
+const recoveryGap = 1_000_000
 
-// ErrMajority means that a majority of voters survives, so starting them restores the quorum.
-var ErrMajority = errors.New("quorum: a majority of voters has survived")
+// ErrMajoritySurvives means that a majority of voters survives, so starting them restores the quorum.
+var ErrMajoritySurvives = errors.New("quorum: a majority of voters has survived")
 
 // Recover makes a stopped node the only voter of its cluster after the permanent loss of a majority of voters, and
 // removes the lost nodes. Changes that this node has not replicated are lost. The result is a snapshot past the end
@@ -28,38 +28,38 @@ var ErrMajority = errors.New("quorum: a majority of voters has survived")
 func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Image, error) {
 	q := &Quorum{
 		opts: Options{Dir: dir, Self: dir.Meta().Node, Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler)},
-		fs:   dir.FS(), dir: dir.LogPath(datadir.MetadataLog), me: raft.Replica{ID: dir.Meta().Node, Directory: dir.Meta().Directory},
+		fs:   dir.FS(), dir: dir.LogPath(datadir.MetadataLog), self: raft.Replica{ID: dir.Meta().Node, Directory: dir.Meta().Directory},
 	}
-	image, voters, err := q.remembered()
+	image, voters, err := q.replayWholeLog()
 	if err != nil {
 		return nil, err
 	}
 	left := slices.DeleteFunc(slices.Clone(voters), func(v raft.Voter) bool { return slices.Contains(lost, v.ID) })
 	epoch, startsOver := recoveredEpoch(q.epoch)
 	if len(left) > len(voters)/2 && !startsOver || len(voters) == 0 {
-		return nil, ErrMajority
+		return nil, ErrMajoritySurvives
 	}
-	me := raft.Voter{Replica: q.me}
-	if b := image.Node(q.me.ID); b != nil {
+	me := raft.Voter{Replica: q.self}
+	if b := image.Node(q.self.ID); b != nil {
 		for _, e := range b.Endpoints {
 			me.Endpoints = append(me.Endpoints, raft.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
 		}
 	}
-	image, err = metadata.FromSnapshot(image.End()+ahead, renewed(image.Snapshot(), int32(q.me.ID), lost))
+	image, err = metadata.FromSnapshot(image.End()+recoveryGap, recoveredRecords(image.Snapshot(), int32(q.self.ID), lost))
 	if err != nil {
 		return nil, err
 	}
-	q.acted = step{image: image, epoch: epoch, time: now.UnixMilli(), voters: []raft.Voter{me}}
-	nobody := int32(model.NoNode)
-	if err := q.writeState(dynamic{nobody, int32(q.acted.epoch), nobody, model.UUID{}.String(), 1}); err != nil {
+	q.lastPublished = pendingChange{image: image, epoch: epoch, time: now.UnixMilli(), voters: []raft.Voter{me}}
+	noNode := int32(model.NoNode)
+	if err := q.writeState(dynamicQuorumState{noNode, int32(q.lastPublished.epoch), noNode, model.UUID{}.String(), 1}); err != nil {
 		return nil, err
 	}
 	return image, q.writeSnapshot()
 }
 
-// renewed returns a snapshot's records with epochs and producer ids that were never used. This node leads the
+// recoveredRecords returns a snapshot's records with epochs and producer ids that were never used. This node leads the
 // partitions for which it is in the ISR or ELR. The others stay offline until such a replica returns.
-func renewed(records []metadata.Record, self int32, lost []model.NodeID) (out []metadata.Record) {
+func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID) (out []metadata.Record) {
 	isLost := func(id int32) bool { return slices.Contains(lost, model.NodeID(id)) }
 	for _, r := range records {
 		switch m := r.Message.(type) {
@@ -73,25 +73,25 @@ func renewed(records []metadata.Record, self int32, lost []model.NodeID) (out []
 				continue
 			}
 		case *wire.PartitionRecord:
-			m.LeaderEpoch += ahead
+			m.LeaderEpoch += recoveryGap
 			m.UncleanEpoch = m.LeaderEpoch // The ISR may be outdated, and nodes that join later have to follow.
-			m.PartitionEpoch += ahead
+			m.PartitionEpoch += recoveryGap
 			m.Leader = int32(model.NoNode)
-			giveUp(m, isLost)
+			removeLostReplicas(m, isLost)
 			if slices.Contains(m.Isr, self) || slices.Contains(m.EligibleLeaderReplicas, self) {
 				m.Leader, m.Isr, m.EligibleLeaderReplicas, m.LastKnownElr = self, []int32{self}, nil, nil
 			}
 		case *wire.ProducerIDsRecord:
-			m.NextProducerID += ahead
+			m.NextProducerID += recoveryGap
 		}
 		out = append(out, r)
 	}
 	return out
 }
 
-// giveUp removes the replicas on lost nodes from a partition. If no replica would remain, the partition is left
+// removeLostReplicas removes the replicas on lost nodes from a partition. If no replica would remain, the partition is left
 // visibly leaderless instead.
-func giveUp(m *wire.PartitionRecord, isLost func(int32) bool) {
+func removeLostReplicas(m *wire.PartitionRecord, isLost func(int32) bool) {
 	if !slices.ContainsFunc(m.Replicas, func(id int32) bool { return !isLost(id) }) {
 		return
 	}
@@ -115,8 +115,8 @@ func giveUp(m *wire.PartitionRecord, isLost func(int32) bool) {
 	}
 }
 
-// remembered returns the image and voter set from the directory's whole log, committed or not.
-func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
+// replayWholeLog returns the image and voter set from the directory's whole log, committed or not.
+func (q *Quorum) replayWholeLog() (*metadata.Image, []raft.Voter, error) {
 	s, err := q.loadSnapshot()
 	if err != nil {
 		return nil, nil, err
@@ -133,9 +133,9 @@ func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
 				return nil
 			}
 			if b.BaseOffset() > q.next || b.CRC() != b.ComputeCRC() {
-				return errSeen
+				return errScanDone
 			}
-			more, err := votersIn(b)
+			more, err := decodeVoters(b)
 			if err != nil {
 				return err
 			}
@@ -143,10 +143,10 @@ func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
 				voters = more
 			}
 			q.next, q.epoch = b.End(), b.LeaderEpoch()
-			return remember(q.tracker, b)
+			return applyUncommitted(q.tracker, b)
 		})
 		var damage *commitlog.Damage
-		if errors.Is(err, errSeen) || errors.As(err, &damage) {
+		if errors.Is(err, errScanDone) || errors.As(err, &damage) {
 			break // A torn write from a crash.
 		}
 		if err != nil {
@@ -156,8 +156,8 @@ func (q *Quorum) remembered() (*metadata.Image, []raft.Voter, error) {
 	return q.tracker.Image(), voters, nil
 }
 
-// Forget empties the metadata log of a stopped node, which then replicates the log of the cluster that it joins.
-func Forget(dir *datadir.Dir) error {
+// ClearLog empties the metadata log of a stopped node, which then replicates the log of the cluster that it joins.
+func ClearLog(dir *datadir.Dir) error {
 	q := &Quorum{opts: Options{Dir: dir, Log: slog.New(slog.DiscardHandler)}, fs: dir.FS(), dir: dir.LogPath(datadir.MetadataLog)}
 	if err := q.fs.RemoveAll(q.dir); err != nil {
 		return err

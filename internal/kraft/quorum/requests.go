@@ -17,41 +17,41 @@ import (
 )
 
 const (
-	// retry is the pause before a fetch that failed is tried again
+	// retryBackoff is the pause before a fetch that failed is tried again
 	// (controller.quorum.retry.backoff.ms is 20).
-	retry = 50 * time.Millisecond
-	// fetchWait is how long the leader may hold a fetch, and fetchBytes is the maximum fetch size, as in Kafka.
-	fetchWait  = 500 * time.Millisecond
-	fetchBytes = 1 << 20
-	// tendEvery is how often a node checks the voter set.
-	tendEvery = 3 * time.Second
+	retryBackoff = 50 * time.Millisecond
+	// fetchMaxWait is how long the leader may hold a fetch, and fetchMaxBytes is the maximum fetch size, as in Kafka.
+	fetchMaxWait  = 500 * time.Millisecond
+	fetchMaxBytes = 1 << 20
+	// voterCheckInterval is how often a node checks the voter set.
+	voterCheckInterval = 3 * time.Second
 )
 
 // send sends a request on its own goroutine. The number is bounded: there is one fetch at a time, and vote and
 // epoch requests to each voter expire after ElectionTimeout.
 func (q *Quorum) send(ctx context.Context, r raft.Request) {
-	places := slices.DeleteFunc(q.places(r), func(at string) bool { return at == "" })
-	if len(places) == 0 || q.opts.Peers == nil {
-		q.raft.Failed(q.opts.Now(), r)
+	addresses := slices.DeleteFunc(q.destinations(r), func(at string) bool { return at == "" })
+	if len(addresses) == 0 || q.opts.Peers == nil {
+		q.raft.RequestFailed(q.opts.Now(), r)
 		return
 	}
-	patience := q.opts.ElectionTimeout
+	timeout := q.opts.ElectionTimeout
 	if r.Kind == raft.Fetch {
-		patience = q.opts.FetchTimeout
+		timeout = q.opts.FetchTimeout
 	}
-	for _, at := range places {
-		message := q.request(r)
-		q.asking.Go(func() {
-			asking, cancel := context.WithTimeout(ctx, patience)
+	for _, at := range addresses {
+		message := q.encodeRequest(r)
+		q.inFlight.Go(func() {
+			requestCtx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			answer, err := q.opts.Peers.Ask(asking, at, message)
-			q.do(ctx, func() error { return q.answered(ctx, r, at, answer, err) })
+			resp, err := q.opts.Peers.Ask(requestCtx, at, message)
+			q.runOnLoop(ctx, func() error { return q.handleResponse(ctx, r, at, resp, err) })
 		})
 	}
 }
 
-// anybody returns the address of a seed or known node that may know the leader.
-func (q *Quorum) anybody() string {
+// nextPeerAddress returns the address of a seed or known node that may know the leader.
+func (q *Quorum) nextPeerAddress() string {
 	listener := ""
 	if e := q.endpoints(); len(e) > 0 {
 		listener = e[0].Listener
@@ -60,7 +60,7 @@ func (q *Quorum) anybody() string {
 	if q.opts.Seeds != nil {
 		known = slices.Clone(q.opts.Seeds())
 	}
-	for _, b := range q.orHints(q.given).Nodes() {
+	for _, b := range q.orHints(q.lastQueued).Nodes() {
 		if len(b.Endpoints) == 0 || b.ID == q.opts.Self {
 			continue
 		}
@@ -70,13 +70,13 @@ func (q *Quorum) anybody() string {
 	if len(known) == 0 {
 		return ""
 	}
-	q.seed++
-	return known[q.seed%len(known)]
+	q.nextSeed++
+	return known[q.nextSeed%len(known)]
 }
 
-// Hinted returns the newest image available, which may include records that were in the log at startup and are not
+// HintImage returns the newest image available, which may include records that were in the log at startup and are not
 // known to be committed. Use it only to locate nodes.
-func (q *Quorum) Hinted() *metadata.Image { return q.orHints(q.Image()) }
+func (q *Quorum) HintImage() *metadata.Image { return q.orHints(q.Image()) }
 
 func (q *Quorum) orHints(image *metadata.Image) *metadata.Image {
 	if q.hints != nil && q.hints.End() > image.End() {
@@ -85,22 +85,22 @@ func (q *Quorum) orHints(image *metadata.Image) *metadata.Image {
 	return image
 }
 
-// hint reads node addresses from the part of the log that is not known to be committed. A node without seeds finds
+// loadHints reads node addresses from the part of the log that is not known to be committed. A node without seeds finds
 // its peers this way.
-func (q *Quorum) hint(s snapshot) error {
+func (q *Quorum) loadHints(s snapshot) error {
 	tracker := metadata.NewTracker(s.image)
-	err := q.log.Scan(s.Offset, func(b record.Batch) error { return remember(tracker, b) })
+	err := q.log.Scan(s.Offset, func(b record.Batch) error { return applyUncommitted(tracker, b) })
 	q.hints = tracker.Image()
 	return err
 }
 
-// remember applies a batch, committed or not.
-func remember(tracker *metadata.Tracker, b record.Batch) error {
+// applyUncommitted applies a batch, committed or not.
+func applyUncommitted(tracker *metadata.Tracker, b record.Batch) error {
 	if b.IsControl() {
 		tracker.Skip(b.End())
 		return nil
 	}
-	records, err := decode(b)
+	records, err := decodeRecords(b)
 	if err == nil {
 		_, err = tracker.Apply(b.BaseOffset(), records)
 	}
@@ -113,49 +113,49 @@ func (q *Quorum) resign() error {
 		return nil
 	}
 	q.raft.Resign(q.opts.Now())
-	if err := q.obey(); err != nil {
+	if err := q.processEffects(); err != nil {
 		return err
 	}
-	for _, r := range q.raft.Take() {
+	for _, r := range q.raft.TakeRequests() {
 		if at := q.addressOf(r.To).String(); at != "" {
-			q.asking.Go(func() {
+			q.inFlight.Go(func() {
 				ctx, cancel := context.WithTimeout(context.Background(), q.opts.ElectionTimeout/2)
 				defer cancel()
-				_, _ = q.opts.Peers.Ask(ctx, at, q.request(r)) // A voter that misses this times out instead.
+				_, _ = q.opts.Peers.Ask(ctx, at, q.encodeRequest(r)) // A voter that misses this times out instead.
 			})
 		}
 	}
 	return nil
 }
 
-// answered handles a response and performs the log operation that it requires.
-func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, response wire.Response, err error) error {
+// handleResponse handles a response and performs the log operation that it requires.
+func (q *Quorum) handleResponse(ctx context.Context, r raft.Request, from string, response wire.Response, err error) error {
 	now := q.opts.Now()
-	if h := q.raft.Hard(); r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch && isGone(response, err) {
-		q.raft.Gone(now)
+	if h := q.raft.PersistentState(); r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch && isGone(response, err) {
+		q.raft.LeaderGone(now)
 	}
 	if err != nil {
-		q.sought(r, from, answer{}, err)
-		q.raft.Failed(now, r)
+		q.recordReachability(r, from, peerResponse{}, err)
+		q.raft.RequestFailed(now, r)
 		return nil
 	}
-	a := q.answerIn(response)
-	q.sought(r, from, a, nil)
+	a := q.decodeResponse(response)
+	q.recordReachability(r, from, a, nil)
 	if a.at.host != "" {
-		q.found = a.at
+		q.leaderAddress = a.at
 	}
-	switch do, at := q.raft.Answered(now, r, a.Answer); do {
+	switch do, at := q.raft.HandleResponse(now, r, a.Response); do {
 	case raft.Append:
-		if err := q.copy(a.records); errors.Is(err, errForeign) || vfs.IsNoSpace(err) {
+		if err := q.appendFetched(a.records); errors.Is(err, errInvalidLogData) || vfs.IsNoSpace(err) {
 			q.opts.Log.Error("cannot replicate the metadata log", "node", r.To.ID, "err", err)
-			q.raft.Failed(now, r)
+			q.raft.RequestFailed(now, r)
 			return nil
 		} else if err != nil {
 			return err
 		}
-		q.raft.Learn(a.Committed)
-		if q.goal == model.NoOffset {
-			q.goal = a.Committed
+		q.raft.UpdateHighWatermark(a.HighWatermark)
+		if q.catchUpOffset == model.NoOffset {
+			q.catchUpOffset = a.HighWatermark
 		}
 	case raft.Truncate:
 		q.opts.Log.Info("truncating the metadata log, which diverges from the leader's", "offset", at.Offset, "epoch", at.Epoch)
@@ -164,7 +164,7 @@ func (q *Quorum) answered(ctx context.Context, r raft.Request, from string, resp
 		}
 		q.raft.Truncated(at.Offset)
 	case raft.Restore:
-		q.asking.Go(func() { q.download(ctx, r, at, from) })
+		q.inFlight.Go(func() { q.downloadSnapshot(ctx, r, at, from) })
 	}
 	return nil
 }
@@ -178,11 +178,11 @@ func isGone(response wire.Response, err error) bool {
 	return ok && r.ErrorCode == int16(wire.InconsistentClusterID)
 }
 
-// errForeign means that another node sent data that does not belong in this log.
-var errForeign = errors.New("batches do not continue the log")
+// errInvalidLogData means that another node sent data that does not belong in this log.
+var errInvalidLogData = errors.New("batches do not continue the log")
 
-// copy appends the leader's batches unchanged and syncs them.
-func (q *Quorum) copy(b []byte) error {
+// appendFetched appends the leader's batches unchanged and syncs them.
+func (q *Quorum) appendFetched(b []byte) error {
 	var batches []record.Batch
 	end, size := q.log.End(), 0
 	for rest := b; len(rest) > 0; {
@@ -191,10 +191,10 @@ func (q *Quorum) copy(b []byte) error {
 			break // The rest comes with the next fetch.
 		}
 		if batch.CRC() != batch.ComputeCRC() || batch.BaseOffset() != end || batch.LastOffsetDelta() < 0 || batch.LeaderEpoch() > q.stored.Epoch {
-			return fmt.Errorf("%w: a batch at %d of epoch %d, where the log ends at %d", errForeign, batch.BaseOffset(), batch.LeaderEpoch(), end)
+			return fmt.Errorf("%w: a batch at %d of epoch %d, where the log ends at %d", errInvalidLogData, batch.BaseOffset(), batch.LeaderEpoch(), end)
 		}
-		if _, err := votersIn(batch); err != nil {
-			return fmt.Errorf("%w: %w", errForeign, err)
+		if _, err := decodeVoters(batch); err != nil {
+			return fmt.Errorf("%w: %w", errInvalidLogData, err)
 		}
 		batches = append(batches, batch)
 		end, size, rest = batch.End(), size+len(batch), tail
@@ -202,7 +202,7 @@ func (q *Quorum) copy(b []byte) error {
 	if size == 0 {
 		return nil
 	}
-	err := q.write(func() error {
+	err := q.writeWithSpaceRetry(func() error {
 		_, err := q.log.AppendAt(b[:size])
 		return err
 	})
@@ -210,26 +210,26 @@ func (q *Quorum) copy(b []byte) error {
 		return err
 	}
 	for _, batch := range batches {
-		if err := q.tell(batch); err != nil {
+		if err := q.reportAppended(batch); err != nil {
 			return err
 		}
 	}
 	return q.sync()
 }
 
-// download fetches a snapshot from the leader and replaces the log with it.
-func (q *Quorum) download(ctx context.Context, r raft.Request, at raft.Position, from string) {
+// downloadSnapshot fetches a snapshot from the leader and replaces the log with it.
+func (q *Quorum) downloadSnapshot(ctx context.Context, r raft.Request, at raft.Position, from string) {
 	b, err := q.fetchSnapshot(ctx, r, at, from)
-	q.do(ctx, func() error {
-		if err == nil && at.Offset > q.raft.Committed() {
-			if err = q.restore(at, b); err == nil || q.log.Err() != nil {
+	q.runOnLoop(ctx, func() error {
+		if err == nil && at.Offset > q.raft.HighWatermark() {
+			if err = q.installSnapshot(at, b); err == nil || q.log.Err() != nil {
 				return err
 			}
 		}
 		if err != nil {
 			q.opts.Log.Warn("cannot fetch metadata snapshot", "offset", at.Offset, "err", err)
 		}
-		q.raft.Failed(q.opts.Now(), r)
+		q.raft.RequestFailed(q.opts.Now(), r)
 		return nil
 	})
 }
@@ -237,37 +237,37 @@ func (q *Quorum) download(ctx context.Context, r raft.Request, at raft.Position,
 func (q *Quorum) fetchSnapshot(ctx context.Context, r raft.Request, at raft.Position, from string) ([]byte, error) {
 	var b []byte
 	for {
-		asking, cancel := context.WithTimeout(ctx, q.opts.FetchTimeout)
-		answer, err := q.opts.Peers.Ask(asking, from, q.snapshotRequest(r, at, int64(len(b))))
+		requestCtx, cancel := context.WithTimeout(ctx, q.opts.FetchTimeout)
+		resp, err := q.opts.Peers.Ask(requestCtx, from, q.snapshotRequest(r, at, int64(len(b))))
 		cancel()
 		if err != nil {
 			return nil, err
 		}
-		x, err := snapshotIn(answer)
+		x, err := snapshotChunk(resp)
 		if err != nil {
 			return nil, err
 		}
-		if x.Position != int64(len(b)) || x.Size > maxSnapshot || len(x.UnalignedRecords) == 0 {
-			return nil, fmt.Errorf("%w: %d bytes at %d of a snapshot of %d", errForeign, len(x.UnalignedRecords), x.Position, x.Size)
+		if x.Position != int64(len(b)) || x.Size > maxSnapshotBytes || len(x.UnalignedRecords) == 0 {
+			return nil, fmt.Errorf("%w: %d bytes at %d of a snapshot of %d", errInvalidLogData, len(x.UnalignedRecords), x.Position, x.Size)
 		}
 		if b = append(b, x.UnalignedRecords...); int64(len(b)) >= x.Size {
 			return b, nil
 		}
-		q.do(ctx, func() error {
-			q.raft.Heard(q.opts.Now())
+		q.runOnLoop(ctx, func() error {
+			q.raft.ResetFetchTimeout(q.opts.Now())
 			return nil
 		})
 	}
 }
 
-// restore replaces the log with a snapshot from the leader.
-func (q *Quorum) restore(at raft.Position, b []byte) error {
+// installSnapshot replaces the log with a snapshot from the leader.
+func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	name := snapshotName(at.Offset, at.Epoch)
 	s, err := parseSnapshot(name, b)
 	if err != nil {
 		return err
 	}
-	if err := q.keepCreated(s); err != nil {
+	if err := q.saveCreationOffsets(s); err != nil {
 		return err
 	}
 	if err := q.opts.Dir.Spend(func() error { return vfs.WriteFile(q.fs, q.path(name), b) }); err != nil {
@@ -278,43 +278,43 @@ func (q *Quorum) restore(at raft.Position, b []byte) error {
 	}
 	q.opts.Log.Info("replacing the metadata log with a snapshot from the leader", "offset", at.Offset, "epoch", at.Epoch)
 	q.raft.Restored(at, s.voters)
-	q.static = false
+	q.staticQuorum = false
 	q.startFrom(s)
-	q.pending = []step{q.step(metadata.Difference(q.given, s.image))} // The snapshot covers all pending steps.
+	q.pending = []pendingChange{q.newChange(metadata.Difference(q.lastQueued, s.image))} // The snapshot covers all pending steps.
 	return nil
 }
 
-// tend maintains the voter set. The leader changes it, and followers ask the leader to add or update them.
-func (q *Quorum) tend(ctx context.Context) error {
+// maintainVoters maintains the voter set. The leader changes it, and followers ask the leader to add or update them.
+func (q *Quorum) maintainVoters(ctx context.Context) error {
 	now := q.opts.Now()
-	if now.Sub(q.tended) < tendEvery {
+	if now.Sub(q.votersCheckedAt) < voterCheckInterval {
 		return nil
 	}
-	q.tended = now
-	me := raft.Voter{Replica: q.me, Endpoints: q.endpoints()}
-	if q.leads {
-		if len(q.raft.Voters()) > 1 && q.raft.IsVoter(q.me) {
-			if _, err := q.wants(me); err != nil {
+	q.votersCheckedAt = now
+	me := raft.Voter{Replica: q.self, Endpoints: q.endpoints()}
+	if q.isActive {
+		if len(q.raft.Voters()) > 1 && q.raft.IsVoter(q.self) {
+			if _, err := q.recordVoterRequest(me); err != nil {
 				return err
 			}
-			return q.steer()
+			return q.adjustVoters()
 		}
 		return nil
 	}
-	at := q.addressOf(raft.Replica{ID: q.raft.Hard().Leader}).String()
+	at := q.addressOf(raft.Replica{ID: q.raft.PersistentState().Leader}).String()
 	if q.opts.Observer || q.raft.Role() != raft.Follower || at == "" || len(me.Endpoints) == 0 || slices.ContainsFunc(q.raft.Voters(), func(v raft.Voter) bool { return sameVoter(v, me) }) {
 		return nil
 	}
-	var message wire.Request = q.addRequest(me)
-	if q.raft.IsVoter(q.me) {
-		message = q.updateRequest(me)
-	} else if !q.opts.MayVote(q.me.ID) {
+	var message wire.Request = q.addVoterRequest(me)
+	if q.raft.IsVoter(q.self) {
+		message = q.updateVoterRequest(me)
+	} else if !q.opts.MayVote(q.self.ID) {
 		return nil
 	}
-	q.asking.Go(func() {
-		asking, cancel := context.WithTimeout(ctx, tendEvery)
+	q.inFlight.Go(func() {
+		requestCtx, cancel := context.WithTimeout(ctx, voterCheckInterval)
 		defer cancel()
-		if _, err := q.opts.Peers.Ask(asking, at, message); err != nil {
+		if _, err := q.opts.Peers.Ask(requestCtx, at, message); err != nil {
 			q.opts.Log.Debug("cannot send AddRaftVoter or UpdateRaftVoter to the quorum leader", "err", err)
 		}
 	})

@@ -15,8 +15,8 @@ import (
 // Serve handles quorum requests: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch for the metadata log, FetchSnapshot,
 // AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter. It may block until ctx ends, as for a Fetch.
 func (q *Quorum) Serve(ctx context.Context, r wire.Request) wire.Response {
-	if q.foreignCluster(r) {
-		return refuse(r, wire.InconsistentClusterID)
+	if q.isFromOtherCluster(r) {
+		return errorResponse(r, wire.InconsistentClusterID)
 	}
 	switch m := r.(type) {
 	case *wire.FetchSnapshotRequest:
@@ -24,64 +24,64 @@ func (q *Quorum) Serve(ctx context.Context, r wire.Request) wire.Response {
 	case *wire.AddRaftVoterRequest:
 		code := q.serveVoter(ctx, raft.Voter{
 			Replica: raft.Replica{ID: model.NodeID(m.VoterID), Directory: m.VoterDirectoryID},
-			Endpoints: endpointsIn(m.Listeners, func(e *wire.AddRaftVoterRequestListener) (string, string, uint16) {
+			Endpoints: decodeEndpoints(m.Listeners, func(e *wire.AddRaftVoterRequestListener) (string, string, uint16) {
 				return e.Name, e.Host, e.Port
 			}),
 		})
-		answer := wire.NewAddRaftVoterResponse()
-		answer.ErrorCode = int16(code)
+		resp := wire.NewAddRaftVoterResponse()
+		resp.ErrorCode = int16(code)
 		if code == wire.RequestTimedOut {
-			answer.ErrorMessage = new("cannot add the voter yet: the quorum has 1, 3 or 5 voters, and a new voter must have caught up with the metadata log")
+			resp.ErrorMessage = new("cannot add the voter yet: the quorum has 1, 3 or 5 voters, and a new voter must have caught up with the metadata log")
 		}
-		return answer
+		return resp
 	case *wire.RemoveRaftVoterRequest:
-		answer := wire.NewRemoveRaftVoterResponse()
-		code, why := q.dismiss(ctx, raft.Replica{ID: model.NodeID(m.VoterID), Directory: m.VoterDirectoryID})
-		if answer.ErrorCode = int16(code); why != "" {
-			answer.ErrorMessage = &why
+		resp := wire.NewRemoveRaftVoterResponse()
+		code, why := q.removeVoter(ctx, raft.Replica{ID: model.NodeID(m.VoterID), Directory: m.VoterDirectoryID})
+		if resp.ErrorCode = int16(code); why != "" {
+			resp.ErrorMessage = &why
 		}
-		return answer
+		return resp
 	case *wire.UpdateRaftVoterRequest:
-		return refuse(r, q.serveVoter(ctx, raft.Voter{
+		return errorResponse(r, q.serveVoter(ctx, raft.Voter{
 			Replica: raft.Replica{ID: model.NodeID(m.VoterID), Directory: m.VoterDirectoryID},
-			Endpoints: endpointsIn(m.Listeners, func(e *wire.UpdateRaftVoterRequestListener) (string, string, uint16) {
+			Endpoints: decodeEndpoints(m.Listeners, func(e *wire.UpdateRaftVoterRequestListener) (string, string, uint16) {
 				return e.Name, e.Host, e.Port
 			}),
 		}))
 	}
-	a, ok := q.requestIn(r)
+	a, ok := q.decodeRequest(r)
 	if !ok {
-		return refuse(r, wire.InvalidRequest)
+		return errorResponse(r, wire.InvalidRequest)
 	}
-	var answer raft.Answer
-	stranger := false
-	done := q.do(ctx, func() error {
-		if stranger = q.static && a.Kind != raft.Fetch; stranger {
+	var resp raft.Response
+	unknownVoter := false
+	done := q.runOnLoop(ctx, func() error {
+		if unknownVoter = q.staticQuorum && a.Kind != raft.Fetch; unknownVoter {
 			return nil
 		}
-		if a.at.host != "" && a.Epoch >= q.raft.Hard().Epoch {
-			q.found = a.at
-			delete(q.strays, a.at.id) // The leader has announced its address.
+		if a.at.host != "" && a.Epoch >= q.raft.PersistentState().Epoch {
+			q.leaderAddress = a.at
+			delete(q.unreachable, a.at.id) // The leader has announced its address.
 		}
-		answer = q.raft.Serve(q.opts.Now(), a.Request)
+		resp = q.raft.Serve(q.opts.Now(), a.Request)
 		return nil
 	})
 	if !done {
-		return refuse(r, wire.NotLeaderOrFollower)
+		return errorResponse(r, wire.NotLeaderOrFollower)
 	}
-	if stranger { // This quorum has never had another voter.
-		return refuse(r, wire.InconsistentVoterSet)
+	if unknownVoter { // This quorum has never had another voter.
+		return errorResponse(r, wire.InconsistentVoterSet)
 	}
 	if a.Kind == raft.Fetch {
-		return q.serveFetch(ctx, a, answer)
+		return q.serveFetch(ctx, a, resp)
 	}
-	return q.respond(r, answer)
+	return q.encodeResponse(r, resp)
 }
 
-// respond converts a state machine response to a Kafka response.
-func (q *Quorum) respond(r wire.Request, a raft.Answer) wire.Response {
-	at := q.view.Load().at
-	know := at.host != "" && at.id == a.Leader
+// encodeResponse converts a state machine response to a Kafka response.
+func (q *Quorum) encodeResponse(r wire.Request, a raft.Response) wire.Response {
+	at := q.view.Load().leaderAddress
+	known := at.host != "" && at.id == a.Leader
 	switch r.(type) {
 	case *wire.VoteRequest:
 		m := wire.NewVoteResponse()
@@ -89,7 +89,7 @@ func (q *Quorum) respond(r wire.Request, a raft.Answer) wire.Response {
 		t.TopicName = metadata.LogTopic
 		p := wire.Extend(&t.Partitions)
 		p.ErrorCode, p.LeaderID, p.LeaderEpoch, p.VoteGranted = int16(a.Error), int32(a.Leader), int32(a.Epoch), a.Granted
-		if know {
+		if known {
 			m.NodeEndpoints = append(m.NodeEndpoints, wire.VoteResponseNodeEndpoint{NodeID: int32(at.id), Host: at.host, Port: at.port})
 		}
 		return m
@@ -99,7 +99,7 @@ func (q *Quorum) respond(r wire.Request, a raft.Answer) wire.Response {
 		t.TopicName = metadata.LogTopic
 		p := wire.Extend(&t.Partitions)
 		p.ErrorCode, p.LeaderID, p.LeaderEpoch = int16(a.Error), int32(a.Leader), int32(a.Epoch)
-		if know {
+		if known {
 			m.NodeEndpoints = append(m.NodeEndpoints, wire.BeginQuorumEpochResponseNodeEndpoint{NodeID: int32(at.id), Host: at.host, Port: at.port})
 		}
 		return m
@@ -113,47 +113,47 @@ func (q *Quorum) respond(r wire.Request, a raft.Answer) wire.Response {
 }
 
 // serveFetch returns the available records, or waits for the log or the high watermark to advance.
-func (q *Quorum) serveFetch(ctx context.Context, a asked, answer raft.Answer) wire.Response {
+func (q *Quorum) serveFetch(ctx context.Context, a peerRequest, resp raft.Response) wire.Response {
 	m := wire.NewFetchResponse()
 	t := wire.Extend(&m.Responses)
 	t.Topic, t.TopicID = metadata.LogTopic, model.UUID(metadata.LogTopicID())
 	p := wire.Extend(&t.Partitions)
 	v := q.view.Load()
-	if answer.Error == wire.None && answer.Diverging == nil && answer.Snapshot == nil {
+	if resp.Error == wire.None && resp.Diverging == nil && resp.Snapshot == nil {
 		v = q.awaitMore(ctx, a)
 		if v.epoch != a.Epoch || v.leader != q.opts.Self {
-			answer = raft.Answer{Error: wire.NotLeaderOrFollower, Epoch: v.epoch, Leader: v.leader}
-		} else if err := q.readInto(p, a, v.readable); err != nil {
-			answer.Error = wire.OffsetOutOfRange // A snapshot was taken meanwhile; the next fetch is redirected to it.
+			resp = raft.Response{Error: wire.NotLeaderOrFollower, Epoch: v.epoch, Leader: v.leader}
+		} else if err := q.readInto(p, a, v.readableEnd); err != nil {
+			resp.Error = wire.OffsetOutOfRange // A snapshot was taken meanwhile; the next fetch is redirected to it.
 		}
 	}
-	p.ErrorCode, p.HighWatermark, p.LastStableOffset, p.LogStartOffset = int16(answer.Error), int64(v.committed), int64(v.committed), int64(q.log.Start())
-	p.CurrentLeader = wire.FetchResponseLeaderIDAndEpoch{LeaderID: int32(answer.Leader), LeaderEpoch: int32(answer.Epoch)}
-	if d := answer.Diverging; d != nil {
+	p.ErrorCode, p.HighWatermark, p.LastStableOffset, p.LogStartOffset = int16(resp.Error), int64(v.highWatermark), int64(v.highWatermark), int64(q.log.Start())
+	p.CurrentLeader = wire.FetchResponseLeaderIDAndEpoch{LeaderID: int32(resp.Leader), LeaderEpoch: int32(resp.Epoch)}
+	if d := resp.Diverging; d != nil {
 		p.DivergingEpoch = wire.FetchResponseEpochEndOffset{Epoch: int32(d.Epoch), EndOffset: int64(d.Offset)}
 	}
-	if s := answer.Snapshot; s != nil {
+	if s := resp.Snapshot; s != nil {
 		p.SnapshotID = wire.FetchResponseSnapshotID{EndOffset: int64(s.Offset), Epoch: int32(s.Epoch)}
 	}
-	if v.at.host != "" && v.at.id == answer.Leader {
-		m.NodeEndpoints = append(m.NodeEndpoints, wire.FetchResponseNodeEndpoint{NodeID: int32(v.at.id), Host: v.at.host, Port: int32(v.at.port)})
+	if v.leaderAddress.host != "" && v.leaderAddress.id == resp.Leader {
+		m.NodeEndpoints = append(m.NodeEndpoints, wire.FetchResponseNodeEndpoint{NodeID: int32(v.leaderAddress.id), Host: v.leaderAddress.host, Port: int32(v.leaderAddress.port)})
 	}
 	return m
 }
 
 // awaitMore waits until there is something to send, leadership is lost, or the fetch wait expires.
-func (q *Quorum) awaitMore(ctx context.Context, a asked) *view {
-	late := time.NewTimer(min(time.Duration(a.waitMs)*time.Millisecond, fetchWait))
-	defer late.Stop()
+func (q *Quorum) awaitMore(ctx context.Context, a peerRequest) *view {
+	timeout := time.NewTimer(min(time.Duration(a.waitMs)*time.Millisecond, fetchMaxWait))
+	defer timeout.Stop()
 	for {
 		v := q.view.Load()
-		if v.epoch != a.Epoch || v.leader != q.opts.Self || v.readable > a.Last.Offset || v.committed > a.Committed {
+		if v.epoch != a.Epoch || v.leader != q.opts.Self || v.readableEnd > a.Last.Offset || v.highWatermark > a.HighWatermark {
 			return v
 		}
 		select {
 		case <-v.changed:
 			continue
-		case <-late.C:
+		case <-timeout.C:
 		case <-ctx.Done():
 		case <-q.stopped:
 		}
@@ -161,49 +161,49 @@ func (q *Quorum) awaitMore(ctx context.Context, a asked) *view {
 	}
 }
 
-func (q *Quorum) readInto(p *wire.FetchResponsePartitionData, a asked, limit model.Offset) error {
+func (q *Quorum) readInto(p *wire.FetchResponsePartitionData, a peerRequest, limit model.Offset) error {
 	p.Records = []byte{}
 	if limit <= a.Last.Offset {
 		return nil
 	}
-	piece, err := q.log.Read(a.Last.Offset, limit, a.maxBytes, true)
+	chunk, err := q.log.Read(a.Last.Offset, limit, a.maxBytes, true)
 	if err != nil {
 		return err
 	}
-	defer piece.Close()
-	p.Records, err = piece.Bytes(nil)
+	defer chunk.Close()
+	p.Records, err = chunk.Bytes(nil)
 	return err
 }
 
 // serveSnapshot sends a piece of a snapshot.
 func (q *Quorum) serveSnapshot(ctx context.Context, r *wire.FetchSnapshotRequest) wire.Response {
 	if len(r.Topics) != 1 || r.Topics[0].Name != metadata.LogTopic || len(r.Topics[0].Partitions) != 1 {
-		return refuse(r, wire.InvalidRequest)
+		return errorResponse(r, wire.InvalidRequest)
 	}
-	asked := &r.Topics[0].Partitions[0]
-	from := raft.Replica{ID: model.NodeID(r.ReplicaID), Directory: asked.ReplicaDirectoryID}
-	var answer raft.Answer
-	done := q.do(ctx, func() error {
-		answer = q.raft.Serve(q.opts.Now(), raft.Request{Kind: raft.FetchSnapshot, From: from, Epoch: model.Epoch(asked.CurrentLeaderEpoch)})
+	proposed := &r.Topics[0].Partitions[0]
+	from := raft.Replica{ID: model.NodeID(r.ReplicaID), Directory: proposed.ReplicaDirectoryID}
+	var resp raft.Response
+	done := q.runOnLoop(ctx, func() error {
+		resp = q.raft.Serve(q.opts.Now(), raft.Request{Kind: raft.FetchSnapshot, From: from, Epoch: model.Epoch(proposed.CurrentLeaderEpoch)})
 		return nil
 	})
 	if !done {
-		return refuse(r, wire.NotLeaderOrFollower)
+		return errorResponse(r, wire.NotLeaderOrFollower)
 	}
 	m := wire.NewFetchSnapshotResponse()
 	t := wire.Extend(&m.Topics)
 	t.Name = metadata.LogTopic
 	p := wire.Extend(&t.Partitions)
-	p.ErrorCode, p.Position = int16(answer.Error), asked.Position
-	p.CurrentLeader = wire.FetchSnapshotResponseLeaderIDAndEpoch{LeaderID: int32(answer.Leader), LeaderEpoch: int32(answer.Epoch)}
-	p.SnapshotID = wire.FetchSnapshotResponseSnapshotID(asked.SnapshotID)
-	if answer.Error == wire.None {
-		p.ErrorCode = int16(q.readSnapshotInto(p, min(r.MaxBytes, fetchBytes)))
+	p.ErrorCode, p.Position = int16(resp.Error), proposed.Position
+	p.CurrentLeader = wire.FetchSnapshotResponseLeaderIDAndEpoch{LeaderID: int32(resp.Leader), LeaderEpoch: int32(resp.Epoch)}
+	p.SnapshotID = wire.FetchSnapshotResponseSnapshotID(proposed.SnapshotID)
+	if resp.Error == wire.None {
+		p.ErrorCode = int16(q.readSnapshotInto(p, min(r.MaxBytes, fetchMaxBytes)))
 	}
 	return m
 }
 
-func (q *Quorum) readSnapshotInto(p *wire.FetchSnapshotResponsePartitionSnapshot, most int32) wire.ErrorCode {
+func (q *Quorum) readSnapshotInto(p *wire.FetchSnapshotResponsePartitionSnapshot, limit int32) wire.ErrorCode {
 	f, err := q.fs.Open(q.path(snapshotName(model.Offset(p.SnapshotID.EndOffset), model.Epoch(p.SnapshotID.Epoch))))
 	if errors.Is(err, fs.ErrNotExist) {
 		return wire.SnapshotNotFound
@@ -214,10 +214,10 @@ func (q *Quorum) readSnapshotInto(p *wire.FetchSnapshotResponsePartitionSnapshot
 	if p.Size, err = f.Size(); err != nil {
 		return wire.KafkaStorageError
 	}
-	if p.Position < 0 || p.Position >= p.Size || most <= 0 {
+	if p.Position < 0 || p.Position >= p.Size || limit <= 0 {
 		return wire.PositionOutOfRange
 	}
-	p.UnalignedRecords = make([]byte, min(int64(most), p.Size-p.Position))
+	p.UnalignedRecords = make([]byte, min(int64(limit), p.Size-p.Position))
 	if _, err := f.ReadAt(p.UnalignedRecords, p.Position); err != nil {
 		return wire.KafkaStorageError
 	}
@@ -226,12 +226,12 @@ func (q *Quorum) readSnapshotInto(p *wire.FetchSnapshotResponsePartitionSnapshot
 
 // serveVoter handles a replica's request to become a voter or to update its endpoints.
 func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorCode) {
-	done := q.do(ctx, func() error {
-		if !q.leads {
+	done := q.runOnLoop(ctx, func() error {
+		if !q.isActive {
 			code = wire.NotLeaderOrFollower
 			return nil
 		}
-		ok, err := q.wants(v)
+		ok, err := q.recordVoterRequest(v)
 		if !ok {
 			code = wire.RequestTimedOut // It may become a voter later: see nextVoters.
 		}
@@ -244,42 +244,42 @@ func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorC
 }
 
 const (
-	// dismissFor is the timeout for replacing a removed voter, and dismissLook is the polling interval.
-	dismissFor  = 15 * time.Second
-	dismissLook = 100 * time.Millisecond
+	// removeVoterTimeout is the timeout for replacing a removed voter, and removeVoterPollInterval is the polling interval.
+	removeVoterTimeout      = 15 * time.Second
+	removeVoterPollInterval = 100 * time.Millisecond
 )
 
-// dismiss replaces a voter with another node. That takes two voter changes, each of which must be committed.
-func (q *Quorum) dismiss(ctx context.Context, r raft.Replica) (wire.ErrorCode, string) {
-	ctx, cancel := context.WithTimeout(ctx, dismissFor)
+// removeVoter replaces a voter with another node. That takes two voter changes, each of which must be committed.
+func (q *Quorum) removeVoter(ctx context.Context, r raft.Replica) (wire.ErrorCode, string) {
+	ctx, cancel := context.WithTimeout(ctx, removeVoterTimeout)
 	defer cancel()
 	for first := true; ; first = false {
 		code := wire.RequestTimedOut
-		done := q.do(ctx, func() error {
+		done := q.runOnLoop(ctx, func() error {
 			switch {
-			case !q.leads:
+			case !q.isActive:
 				code = wire.NotLeaderOrFollower
 			case !q.raft.IsVoter(r) && first:
 				code = wire.VoterNotFound
 			case !q.raft.IsVoter(r):
 				code = wire.None
 			default:
-				if q.dismissed = r; q.preferred == r {
-					q.preferred = raft.Nobody()
+				if q.voterToRemove = r; q.preferred == r {
+					q.preferred = raft.NoReplica()
 				}
-				return q.steer()
+				return q.adjustVoters()
 			}
-			q.dismissed = raft.Nobody()
+			q.voterToRemove = raft.NoReplica()
 			return nil
 		})
 		if done && code != wire.RequestTimedOut {
 			return code, ""
 		}
 		select {
-		case <-time.After(dismissLook):
+		case <-time.After(removeVoterPollInterval):
 		case <-ctx.Done():
-			q.do(context.Background(), func() error {
-				q.dismissed = raft.Nobody()
+			q.runOnLoop(context.Background(), func() error {
+				q.voterToRemove = raft.NoReplica()
 				return nil
 			})
 			return wire.InvalidRequest, "no other node can replace it: the quorum must have 1, 3 or 5 voters"
@@ -287,10 +287,10 @@ func (q *Quorum) dismiss(ctx context.Context, r raft.Replica) (wire.ErrorCode, s
 	}
 }
 
-// refuse returns a response with a top-level error code.
-func refuse(r wire.Request, code wire.ErrorCode) wire.Response {
-	answer := r.NewResponse()
-	switch a := answer.(type) {
+// errorResponse returns a response with a top-level error code.
+func errorResponse(r wire.Request, code wire.ErrorCode) wire.Response {
+	resp := r.NewResponse()
+	switch a := resp.(type) {
 	case *wire.VoteResponse:
 		a.ErrorCode = int16(code)
 	case *wire.BeginQuorumEpochResponse:
@@ -308,5 +308,5 @@ func refuse(r wire.Request, code wire.ErrorCode) wire.Response {
 	case *wire.UpdateRaftVoterResponse:
 		a.ErrorCode = int16(code)
 	}
-	return answer
+	return resp
 }

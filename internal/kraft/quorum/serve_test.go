@@ -15,7 +15,7 @@ import (
 func TestFetchWithoutPartitionMaxBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.voters(3)
+		c.awaitVoters(3)
 		c.create("a")
 		leader := c.leader()
 		q := wire.NewFetchRequest()

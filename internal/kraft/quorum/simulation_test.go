@@ -21,29 +21,29 @@ var clusterSeeds = flag.Int("cluster.seeds", 15, "number of seeds for TestCluste
 
 // Nodes crash, stop, are isolated and return. Every acknowledged change must be complete on all nodes, and no
 // rejected change may be present.
-func TestClusterWorlds(t *testing.T) {
+func TestClusterSimulation(t *testing.T) {
 	for seed := range seeds.Each(t, *clusterSeeds) {
-		synctest.Test(t, func(t *testing.T) { storm(t, seed) })
+		synctest.Test(t, func(t *testing.T) { runSimulation(t, seed) })
 	}
 }
 
 // proposalResult is the result that a client received.
-type outcome struct {
+type proposalResult struct {
 	name string
 	err  error
 }
 
-func storm(t *testing.T, seed uint64) {
+func runSimulation(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	size := 3 + 2*int(seed%2)
 	c := newCluster(t, size, func(o *Options) { o.SnapshotBytes = 1000 << rng.IntN(4) })
 	c.rng = rng
 	if rng.IntN(2) == 0 { // Otherwise the faults start while the quorum grows.
-		c.voters(size)
+		c.awaitVoters(size)
 	}
 	leaders := map[model.Epoch]model.NodeID{}
-	told := make(chan outcome, 1000)
-	asked := 0
+	results := make(chan proposalResult, 1000)
+	proposed := 0
 	for range 60 {
 		time.Sleep(time.Duration(rng.Int64N(int64(2 * time.Second))))
 		for _, m := range c.nodes {
@@ -60,12 +60,12 @@ func storm(t *testing.T, seed uint64) {
 			}
 			q := m.Quorum
 			for range 1 + rng.IntN(3) {
-				name := fmt.Sprintf("t%03d", asked)
-				asked++
+				name := fmt.Sprintf("t%03d", proposed)
+				proposed++
 				go func() {
 					ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 					defer cancel()
-					told <- outcome{name, q.Propose(ctx, creating(name, 2))}
+					results <- proposalResult{name, q.Propose(ctx, createTopic(name, 2))}
 				}()
 			}
 		}
@@ -77,10 +77,10 @@ func storm(t *testing.T, seed uint64) {
 		case k < 2:
 			m.crash()
 		case k == 2:
-			m.halt()
+			m.shutDown()
 		case k < 5:
 			c.mu.Lock()
-			c.cut[m.id] = !c.cut[m.id]
+			c.isolated[m.id] = !c.isolated[m.id]
 			c.mu.Unlock()
 		}
 	}
@@ -100,8 +100,8 @@ func storm(t *testing.T, seed uint64) {
 		}
 	}
 	good := 0
-	for range asked {
-		o := <-told
+	for range proposed {
+		o := <-results
 		topic := at.Image().Topic(o.name)
 		switch {
 		case topic != nil && len(topic.Partitions) != 2:
@@ -112,24 +112,24 @@ func storm(t *testing.T, seed uint64) {
 			}
 		case errors.Is(o.err, ErrNotLeader) && topic != nil:
 			t.Errorf("%s was rejected but exists", o.name)
-		case !errors.Is(o.err, ErrNotLeader) && !errors.Is(o.err, ErrLost) && !errors.Is(o.err, ErrStopped) && !errors.Is(o.err, context.DeadlineExceeded):
+		case !errors.Is(o.err, ErrNotLeader) && !errors.Is(o.err, ErrLeadershipLost) && !errors.Is(o.err, ErrStopped) && !errors.Is(o.err, context.DeadlineExceeded):
 			t.Errorf("%s: %v", o.name, o.err)
 		}
 	}
 	if good < 3 {
-		t.Errorf("only %d of %d proposals were acknowledged", good, asked)
+		t.Errorf("only %d of %d proposals were acknowledged", good, proposed)
 	}
 }
 
 // A voter that has lost its quorum-state file fails to start, because it could vote twice.
-func TestVoterWithoutState(t *testing.T) {
+func TestVoterWithoutQuorumStateFailsToStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.voters(3)
+		c.awaitVoters(3)
 		c.create("a")
-		c.same("a")
+		c.awaitTopics("a")
 		m := c.nodes[2]
-		m.halt()
+		m.shutDown()
 		if err := m.disk.Remove("/data/__cluster_metadata-0/quorum-state"); err != nil {
 			t.Fatal(err)
 		}

@@ -20,10 +20,10 @@ import (
 
 const (
 	snapshotSuffix = ".checkpoint"
-	// maxSnapshot bounds what is read of one snapshot into memory.
-	maxSnapshot = 4 << 30
-	// snapshotBatch is how many records share a batch of a snapshot.
-	snapshotBatch = 1024
+	// maxSnapshotBytes bounds what is read of one snapshot into memory.
+	maxSnapshotBytes = 4 << 30
+	// snapshotBatchRecords is how many records share a batch of a snapshot.
+	snapshotBatchRecords = 1024
 )
 
 // prepareDir creates the metadata log directory.
@@ -46,12 +46,12 @@ func (q *Quorum) prepareDir() error {
 	return q.fs.SyncDir(q.opts.Dir.Path())
 }
 
-// establish bootstraps the log of a new cluster with several voters. As in Kafka's storage format command, an empty
+// bootstrapVoters bootstraps the log of a new cluster with several voters. As in Kafka's storage format command, an empty
 // snapshot lists the voters. It also writes a quorum-state with no vote cast.
-func (q *Quorum) establish() error {
+func (q *Quorum) bootstrapVoters() error {
 	_, err := q.fs.Stat(q.path(stateFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = q.writeState(dynamic{int32(model.NoNode), 0, int32(model.NoNode), model.UUID{}.String(), 1})
+		err = q.writeState(dynamicQuorumState{int32(model.NoNode), 0, int32(model.NoNode), model.UUID{}.String(), 1})
 	}
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (q *Quorum) establish() error {
 	if err != nil || len(names) > 0 {
 		return err
 	}
-	q.acted = step{image: metadata.Empty(), voters: q.opts.Founders}
+	q.lastPublished = pendingChange{image: metadata.Empty(), voters: q.opts.InitialVoters}
 	defer q.trimmed.Store(nil)
 	return q.opts.Dir.Spend(q.writeSnapshot)
 }
@@ -116,12 +116,12 @@ func (q *Quorum) loadSnapshot() (snapshot, error) {
 		return snapshot{}, err
 	}
 	for _, name := range names {
-		b, err := vfs.ReadFile(q.fs, q.path(name), maxSnapshot)
+		b, err := vfs.ReadFile(q.fs, q.path(name), maxSnapshotBytes)
 		if err != nil {
 			return snapshot{}, err
 		}
 		s, err := parseSnapshot(name, b)
-		if err != nil && !errors.Is(err, errTorn) {
+		if err != nil && !errors.Is(err, errIncompleteSnapshot) {
 			return s, fmt.Errorf("%s: %w", q.path(name), err)
 		}
 		if err == nil {
@@ -132,20 +132,20 @@ func (q *Quorum) loadSnapshot() (snapshot, error) {
 	return snapshot{image: metadata.Empty()}, nil
 }
 
-// errTorn means that a snapshot is incomplete.
-var errTorn = errors.New("incomplete snapshot")
+// errIncompleteSnapshot means that a snapshot is incomplete.
+var errIncompleteSnapshot = errors.New("incomplete snapshot")
 
 func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 	s.Position, _ = parseSnapshotName(name)
 	var records []metadata.Record
-	whole := false
+	complete := false
 	for len(b) > 0 {
 		batch, rest, err := record.Next(b)
 		if err != nil {
-			return s, fmt.Errorf("%w: %w", errTorn, err)
+			return s, fmt.Errorf("%w: %w", errIncompleteSnapshot, err)
 		}
 		if batch.CRC() != batch.ComputeCRC() {
-			return s, fmt.Errorf("%w: %w", errTorn, record.ErrCorrupt)
+			return s, fmt.Errorf("%w: %w", errIncompleteSnapshot, record.ErrCorrupt)
 		}
 		b = rest
 		if batch.IsControl() {
@@ -153,8 +153,8 @@ func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 			if err != nil {
 				return s, err
 			}
-			whole = c.Type == record.SnapshotFooter
-			voters, err := votersIn(batch)
+			complete = c.Type == record.SnapshotFooter
+			voters, err := decodeVoters(batch)
 			if err != nil {
 				return s, err
 			}
@@ -163,14 +163,14 @@ func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 			}
 			continue
 		}
-		some, err := decode(batch)
+		some, err := decodeRecords(batch)
 		if err != nil {
 			return s, err
 		}
 		records = append(records, some...)
 	}
-	if !whole {
-		return s, fmt.Errorf("%w: no footer", errTorn)
+	if !complete {
+		return s, fmt.Errorf("%w: no footer", errIncompleteSnapshot)
 	}
 	s.image, err = metadata.FromSnapshot(s.Offset, records)
 	return s, err
@@ -180,15 +180,15 @@ func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 // nothing and is retried when the next snapshot is due. It returns an error only if the log itself has failed.
 func (q *Quorum) maybeSnapshot() error {
 	now := q.opts.Now()
-	since := q.acted.read - q.readThen
+	since := q.lastPublished.bytesRead - q.bytesReadAtSnapshot
 	old := q.opts.SnapshotInterval > 0 && since > 0 && now.Sub(q.snapshotAt) >= q.opts.SnapshotInterval
-	if since < q.opts.SnapshotBytes && !old || q.opts.AllMade != nil && !q.opts.AllMade() {
+	if since < q.opts.SnapshotBytes && !old || q.opts.AllLogsCreated != nil && !q.opts.AllLogsCreated() {
 		return nil
 	}
-	q.readThen, q.snapshotAt = q.acted.read, now
+	q.bytesReadAtSnapshot, q.snapshotAt = q.lastPublished.bytesRead, now
 	err := q.opts.Dir.Spend(q.writeSnapshot)
 	if err == nil {
-		q.snapshotted = q.acted.image.End()
+		q.snapshotted = q.lastPublished.image.End()
 		err = q.opts.Dir.Spend(q.trim)
 	}
 	if err != nil {
@@ -201,10 +201,10 @@ func (q *Quorum) maybeSnapshot() error {
 
 // writeSnapshot writes a snapshot of the latest published image.
 func (q *Quorum) writeSnapshot() error {
-	image, epoch, now := q.acted.image, q.acted.epoch, q.opts.Now().UnixMilli()
-	head := []record.Record{record.SnapshotHeaderRecord(now, q.acted.time)}
-	if len(q.acted.voters) > 0 {
-		more, err := votersRecords(q.acted.voters, now)
+	image, epoch, now := q.lastPublished.image, q.lastPublished.epoch, q.opts.Now().UnixMilli()
+	head := []record.Record{record.SnapshotHeaderRecord(now, q.lastPublished.time)}
+	if len(q.lastPublished.voters) > 0 {
+		more, err := votersRecords(q.lastPublished.voters, now)
 		if err != nil {
 			return err
 		}
@@ -227,7 +227,7 @@ func (q *Quorum) writeSnapshot() error {
 	if err := batch(true, head); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(image.Snapshot(), snapshotBatch) {
+	for some := range slices.Chunk(image.Snapshot(), snapshotBatchRecords) {
 		records := make([]record.Record, 0, len(some))
 		for _, r := range some {
 			value, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)

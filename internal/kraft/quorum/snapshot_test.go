@@ -27,11 +27,11 @@ func TestSnapshotInterval(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		made := 0
+		created := 0
 		if len(files) > 0 {
-			made = 1
+			created = 1
 		}
-		if made != want {
+		if created != want {
 			t.Errorf("after %v: snapshots %v", after, files)
 		}
 	}
@@ -51,7 +51,7 @@ func TestSnapshotInterval(t *testing.T) {
 
 // The metadata log rolls its segments at the configured size and age.
 func TestSegmentsOfMetadataLog(t *testing.T) {
-	f := func(what string, set setting, wait time.Duration) {
+	f := func(what string, set option, wait time.Duration) {
 		t.Helper()
 		mem, at := vfs.NewMem(), time.Unix(1_700_000_000, 0)
 		n := mustStart(t, mem, func(o *Options) { o.Now = func() time.Time { return at } }, set)
@@ -78,10 +78,10 @@ func TestSegmentsOfMetadataLog(t *testing.T) {
 }
 
 // No snapshot is written while a partition's log is still to be created, so that its creation offset is not lost.
-func TestNoSnapshotBeforeAllMade(t *testing.T) {
-	allMade := false
+func TestNoSnapshotBeforeAllLogsCreated(t *testing.T) {
+	allCreated := false
 	mem := vfs.NewMem()
-	set := func(o *Options) { o.SnapshotBytes, o.AllMade = 1, func() bool { return allMade } }
+	set := func(o *Options) { o.SnapshotBytes, o.AllLogsCreated = 1, func() bool { return allCreated } }
 	n := mustStart(t, mem, set)
 	n.mustCreate(t, "unmade", 1)
 	n.stop()
@@ -90,7 +90,7 @@ func TestNoSnapshotBeforeAllMade(t *testing.T) {
 	if at := n.Image().Topic("unmade").Partitions[0].Created; at == model.NoOffset || n.snapshotted != 0 {
 		t.Errorf("created at %d, snapshot at %d", at, n.snapshotted)
 	}
-	allMade = true
+	allCreated = true
 	n.mustCreate(t, "more", 1)
 	if n.snapshotted != n.Image().End() {
 		t.Errorf("all logs are created, but the snapshot is at %d", n.snapshotted)
@@ -103,7 +103,7 @@ func TestSnapshotWithoutChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		var ready atomic.Bool
-		set := func(o *Options) { o.AllMade = ready.Load }
+		set := func(o *Options) { o.AllLogsCreated = ready.Load }
 		n := mustStart(t, mem, set)
 		n.mustCreate(t, "t", 1)
 		n.stop()
@@ -113,7 +113,7 @@ func TestSnapshotWithoutChange(t *testing.T) {
 		go func() { ended <- n.Run(ctx) }()
 		f := func(want int) {
 			t.Helper()
-			time.Sleep(2 * snapshotLook)
+			time.Sleep(2 * snapshotCheckInterval)
 			synctest.Wait()
 			if files, err := n.Quorum.snapshots(); err != nil || len(files) != want {
 				t.Errorf("snapshots %v, want %d: %v", files, want, err)

@@ -14,13 +14,13 @@ import (
 
 const (
 	stateFile = "quorum-state"
-	// maxState is far above what a quorum-state of many voters takes.
-	maxState = 1 << 20
+	// maxStateBytes is far above what a quorum-state of many voters takes.
+	maxStateBytes = 1 << 20
 )
 
-// static is Kafka's quorum-state at data version 0, for a quorum whose voter set is not in the log. In Barnabas
+// staticQuorumState is Kafka's quorum-state at data version 0, for a quorum whose voter set is not in the log. In Barnabas
 // that means a sole voter.
-type static struct {
+type staticQuorumState struct {
 	ClusterID     string  `json:"clusterId"`
 	LeaderID      int32   `json:"leaderId"`
 	LeaderEpoch   int32   `json:"leaderEpoch"`
@@ -34,8 +34,8 @@ type voter struct {
 	VoterID int32 `json:"voterId"`
 }
 
-// dynamic is data version 1 (KIP-853).
-type dynamic struct {
+// dynamicQuorumState is data version 1 (KIP-853).
+type dynamicQuorumState struct {
 	LeaderID         int32  `json:"leaderId"`
 	LeaderEpoch      int32  `json:"leaderEpoch"`
 	VotedID          int32  `json:"votedId"`
@@ -43,15 +43,15 @@ type dynamic struct {
 	DataVersion      int    `json:"data_version"`
 }
 
-// noState returns the state of a node without a quorum-state file.
-func noState() raft.Hard {
-	return raft.Hard{Epoch: model.NoEpoch, Leader: model.NoNode, Voted: raft.Nobody()}
+// initialState returns the state of a node without a quorum-state file.
+func initialState() raft.PersistentState {
+	return raft.PersistentState{Epoch: model.NoEpoch, Leader: model.NoNode, Voted: raft.NoReplica()}
 }
 
 // readState returns the persisted quorum state, and whether this node was or will be a sole voter.
-func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
-	h = noState()
-	b, err := vfs.ReadFile(q.fs, q.path(stateFile), maxState)
+func (q *Quorum) readState() (h raft.PersistentState, alone bool, err error) {
+	h = initialState()
+	b, err := vfs.ReadFile(q.fs, q.path(stateFile), maxStateBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return h, !q.opts.Join, nil
 	}
@@ -59,7 +59,7 @@ func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
 		return h, false, err
 	}
 	var s struct {
-		static
+		staticQuorumState
 		VotedDirectoryID string `json:"votedDirectoryId"`
 	}
 	if err := json.Unmarshal(b, &s); err != nil {
@@ -67,7 +67,7 @@ func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
 	}
 	for _, v := range s.CurrentVoters {
 		if v.VoterID != int32(q.opts.Self) {
-			return h, false, foreign(q.path(stateFile), model.NodeID(v.VoterID))
+			return h, false, otherVoterError(q.path(stateFile), model.NodeID(v.VoterID))
 		}
 	}
 	h.Epoch, h.Leader = model.Epoch(s.LeaderEpoch), model.NodeID(s.LeaderID)
@@ -77,31 +77,31 @@ func (q *Quorum) readState() (h raft.Hard, alone bool, err error) {
 			return h, false, fmt.Errorf("%s: damaged: %w", q.path(stateFile), err)
 		}
 	} else if h.Leader == q.opts.Self {
-		h.Voted = q.me // A leader has voted for itself.
+		h.Voted = q.self // A leader has voted for itself.
 	}
 	return h, s.DataVersion == 0 && !q.opts.Join || len(s.CurrentVoters) > 0, nil
 }
 
-func foreign(what string, id model.NodeID) error {
+func otherVoterError(what string, id model.NodeID) error {
 	return fmt.Errorf("%s: node %d is a voter too; a directory of a larger quorum cannot be taken over by one node", what, id)
 }
 
-// keepState makes the machine's state durable if it has changed.
-func (q *Quorum) keepState() error {
-	h := q.raft.Hard()
+// persistState makes the machine's state durable if it has changed.
+func (q *Quorum) persistState() error {
+	h := q.raft.PersistentState()
 	if h == q.stored {
 		return nil
 	}
 	if h.Leader == q.opts.Self {
-		h.Voted = raft.Nobody() // As Kafka writes it.
+		h.Voted = raft.NoReplica() // As Kafka writes it.
 	}
-	var s any = dynamic{int32(h.Leader), int32(h.Epoch), int32(h.Voted.ID), h.Voted.Directory.String(), 1}
-	if q.static {
-		s = static{LeaderID: int32(h.Leader), LeaderEpoch: int32(h.Epoch), VotedID: int32(h.Voted.ID), CurrentVoters: []voter{{int32(q.opts.Self)}}}
+	var s any = dynamicQuorumState{int32(h.Leader), int32(h.Epoch), int32(h.Voted.ID), h.Voted.Directory.String(), 1}
+	if q.staticQuorum {
+		s = staticQuorumState{LeaderID: int32(h.Leader), LeaderEpoch: int32(h.Epoch), VotedID: int32(h.Voted.ID), CurrentVoters: []voter{{int32(q.opts.Self)}}}
 	}
 	err := q.writeState(s)
 	if err == nil {
-		q.stored = q.raft.Hard()
+		q.stored = q.raft.PersistentState()
 	}
 	return err
 }
@@ -111,20 +111,20 @@ func (q *Quorum) writeState(s any) error {
 	if err != nil {
 		return err
 	}
-	return q.write(func() error { return vfs.WriteFile(q.fs, q.path(stateFile), b) })
+	return q.writeWithSpaceRetry(func() error { return vfs.WriteFile(q.fs, q.path(stateFile), b) })
 }
 
 // checkVoters rejects a log with other voters if this node cannot contact peers, or if it has lost its quorum-state
 // and could vote twice in an epoch.
-func (q *Quorum) checkVoters(state raft.Hard) error {
+func (q *Quorum) checkVoters(state raft.PersistentState) error {
 	voters := q.raft.Voters()
 	i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.ID != q.opts.Self })
 	switch {
 	case i < 0:
 		return nil
 	case q.opts.Peers == nil:
-		return foreign(q.dir, voters[i].ID)
-	case state == noState() && q.raft.IsVoter(q.me):
+		return otherVoterError(q.dir, voters[i].ID)
+	case state == initialState() && q.raft.IsVoter(q.self):
 		return fmt.Errorf("%s: missing, so this node does not know whom it voted for: restore it, or rejoin the cluster with an empty data directory", q.path(stateFile))
 	}
 	return nil

@@ -12,11 +12,11 @@ import (
 // Status is this node's view of the quorum. Only the leader tracks the progress of other replicas; on other nodes
 // their times are zero and their End is model.NoOffset.
 type Status struct {
-	Leader    model.NodeID // model.NoNode if unknown.
-	Epoch     model.Epoch
-	Committed model.Offset // Kafka's high watermark.
-	Voters    []Member
-	Observers []Member
+	Leader        model.NodeID // model.NoNode if unknown.
+	Epoch         model.Epoch
+	HighWatermark model.Offset // Kafka's high watermark.
+	Voters        []Member
+	Observers     []Member
 }
 
 // Member is a replica of the metadata log.
@@ -33,10 +33,10 @@ type Member struct {
 // Status returns the state of the quorum and its members.
 func (q *Quorum) Status() Status {
 	v := q.view.Load()
-	s := Status{Leader: v.leader, Epoch: v.epoch, Committed: v.committed}
+	s := Status{Leader: v.leader, Epoch: v.epoch, HighWatermark: v.highWatermark}
 	var known []Member
 	if m := q.members.Load(); v.leader == q.opts.Self && m != nil {
-		known = slices.DeleteFunc(slices.Clone(*m), func(k Member) bool { return q.opts.Now().Sub(k.LastFetch) > raft.ObserverSession })
+		known = slices.DeleteFunc(slices.Clone(*m), func(k Member) bool { return q.opts.Now().Sub(k.LastFetch) > raft.ObserverSessionTimeout })
 	}
 	for _, x := range v.voters {
 		m := Member{ID: x.ID, Directory: x.Directory, End: model.NoOffset, Endpoints: x.Endpoints}
@@ -59,16 +59,16 @@ func (q *Quorum) Status() Status {
 	return s
 }
 
-// reportEvery is the minimum interval between updates of the replica progress in Status.
-const reportEvery = 500 * time.Millisecond
+// memberReportInterval is the minimum interval between updates of the replica progress in Status.
+const memberReportInterval = 500 * time.Millisecond
 
 // reportMembers publishes the progress of the other replicas.
 func (q *Quorum) reportMembers() {
 	now := q.opts.Now()
-	if now.Sub(q.told) < reportEvery {
+	if now.Sub(q.membersReportedAt) < memberReportInterval {
 		return
 	}
-	q.told = now
+	q.membersReportedAt = now
 	var list []Member
 	q.raft.Members(func(r raft.Replica, m raft.Member) {
 		list = append(list, Member{ID: r.ID, Directory: r.Directory, End: m.End, LastFetch: m.LastFetch, LastCaughtUp: m.LastCaughtUp})

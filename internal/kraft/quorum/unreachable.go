@@ -11,27 +11,27 @@ import (
 // and it does not say which voter has which. Vote requests for an unreachable voter are therefore also sent to the
 // seeds. This is safe because only the addressed voter accepts them.
 
-// maxPlaces is how many seeds are tried at once. It equals the maximum number of voters.
-const maxPlaces = 5
+// maxSeedAttempts is how many seeds are tried at once. It equals the maximum number of voters.
+const maxSeedAttempts = 5
 
-// stray is a voter that does not respond at the address in the log.
-type stray struct {
-	tried int
-	met   address // The address at which it has since responded, if any.
+// unreachableVoter is a voter that does not respond at the address in the log.
+type unreachableVoter struct {
+	tried   int
+	foundAt address // The address at which it has since responded, if any.
 }
 
-// places returns the addresses to send a request to.
-func (q *Quorum) places(r raft.Request) []string {
-	if r.To == raft.Nobody() {
-		return []string{q.anybody()}
+// destinations returns the addresses to send a request to.
+func (q *Quorum) destinations(r raft.Request) []string {
+	if r.To == raft.NoReplica() {
+		return []string{q.nextPeerAddress()}
 	}
 	all := []string{q.addressOf(r.To).String()}
-	s := q.strays[r.To.ID]
-	if s == nil || s.met.host != "" || !isForVoter(r) || q.opts.Seeds == nil {
+	s := q.unreachable[r.To.ID]
+	if s == nil || s.foundAt.host != "" || !isForVoter(r) || q.opts.Seeds == nil {
 		return all
 	}
 	seeds := q.opts.Seeds()
-	for range min(len(seeds), maxPlaces) {
+	for range min(len(seeds), maxSeedAttempts) {
 		s.tried++
 		if at := seeds[s.tried%len(seeds)]; !slices.Contains(all, at) {
 			all = append(all, at)
@@ -45,18 +45,18 @@ func isForVoter(r raft.Request) bool {
 	return r.Kind == raft.PreVote || r.Kind == raft.Vote || r.Kind == raft.BeginEpoch
 }
 
-// sought records whether a voter responded at the address that was tried.
-func (q *Quorum) sought(r raft.Request, at string, a answer, err error) {
+// recordReachability records whether a voter responded at the address that was tried.
+func (q *Quorum) recordReachability(r raft.Request, at string, a peerResponse, err error) {
 	if !isForVoter(r) {
 		return
 	}
-	id, known, s := r.To.ID, q.addressOf(r.To).String(), q.strays[r.To.ID]
+	id, known, s := r.To.ID, q.addressOf(r.To).String(), q.unreachable[r.To.ID]
 	switch {
 	case err == nil && a.Error == wire.None && at != known:
-		q.strays[id] = &stray{met: placeOf(id, at)}
-	case err == nil && a.Error == wire.None && s != nil && s.met.host == "":
-		delete(q.strays, id) // It is back.
-	case at == known && (err != nil || a.Error == wire.InvalidVoterKey) && (s == nil || s.met.host != ""):
-		q.strays[id] = &stray{}
+		q.unreachable[id] = &unreachableVoter{foundAt: parseAddress(id, at)}
+	case err == nil && a.Error == wire.None && s != nil && s.foundAt.host == "":
+		delete(q.unreachable, id) // It is back.
+	case at == known && (err != nil || a.Error == wire.InvalidVoterKey) && (s == nil || s.foundAt.host != ""):
+		q.unreachable[id] = &unreachableVoter{}
 	}
 }

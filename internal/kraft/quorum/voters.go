@@ -11,15 +11,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxControl bounds the decompressed size of a control batch, which is normally uncompressed.
-const maxControl = 1 << 20
+// maxControlBatchBytes bounds the decompressed size of a control batch, which is normally uncompressed.
+const maxControlBatchBytes = 1 << 20
 
-// votersIn returns the voter set in a control batch, or nil if it has none.
-func votersIn(b record.Batch) (voters []raft.Voter, err error) {
+// decodeVoters returns the voter set in a control batch, or nil if it has none.
+func decodeVoters(b record.Batch) (voters []raft.Voter, err error) {
 	if !b.IsControl() {
 		return nil, nil
 	}
-	for r, err := range b.Records(maxControl) {
+	for r, err := range b.Records(maxControlBatchBytes) {
 		if err != nil {
 			return nil, err
 		}
@@ -86,39 +86,39 @@ func (q *Quorum) changeVoters(to []raft.Voter) error {
 	if err := q.append(batch); err != nil {
 		return err
 	}
-	q.skip(batch)
+	q.skipBatch(batch)
 	return q.sync()
 }
 
 const (
-	// wishFor is how long a request to become a voter stays valid.
-	wishFor = time.Minute
-	// maxWishes bounds those requests. It is ample for choosing a few voters.
-	maxWishes = 100
-	// deadAfter is how long a voter must stop fetching before it may be replaced.
-	deadAfter = time.Minute
+	// voterRequestTTL is how long a request to become a voter stays valid.
+	voterRequestTTL = time.Minute
+	// maxVoterRequests bounds those requests. It is ample for choosing a few voters.
+	maxVoterRequests = 100
+	// voterDeadTimeout is how long a voter must stop fetching before it may be replaced.
+	voterDeadTimeout = time.Minute
 )
 
-// wish is a replica's request to become a voter.
-type wish struct {
+// voterRequest is a replica's request to become a voter.
+type voterRequest struct {
 	voter raft.Voter
 	at    time.Time
 }
 
-// wants records a replica's request to become a voter or to update its endpoints, and reports whether the request
+// recordVoterRequest records a replica's request to become a voter or to update its endpoints, and reports whether the request
 // is satisfied.
-func (q *Quorum) wants(v raft.Voter) (bool, error) {
+func (q *Quorum) recordVoterRequest(v raft.Voter) (bool, error) {
 	now := q.opts.Now()
 	if len(v.Endpoints) == 0 { // An operator's request, which has only the replica's identity.
 		q.preferred = v.Replica
-		return q.raft.IsVoter(v.Replica), q.steer()
+		return q.raft.IsVoter(v.Replica), q.adjustVoters()
 	}
 	if !q.raft.IsVoter(v.Replica) && !q.opts.MayVote(v.ID) {
 		return false, nil
 	}
-	q.wishes = slices.DeleteFunc(q.wishes, func(w wish) bool { return w.voter.ID == v.ID || now.Sub(w.at) > wishFor })
-	if len(q.wishes) < maxWishes || v.Replica == q.preferred {
-		q.wishes = append(q.wishes, wish{v, now})
+	q.voterRequests = slices.DeleteFunc(q.voterRequests, func(w voterRequest) bool { return w.voter.ID == v.ID || now.Sub(w.at) > voterRequestTTL })
+	if len(q.voterRequests) < maxVoterRequests || v.Replica == q.preferred {
+		q.voterRequests = append(q.voterRequests, voterRequest{v, now})
 	}
 	voters := slices.Clone(q.raft.Voters())
 	if i := slices.IndexFunc(voters, func(x raft.Voter) bool { return x.Replica == v.Replica }); i >= 0 {
@@ -126,51 +126,51 @@ func (q *Quorum) wants(v raft.Voter) (bool, error) {
 			return true, nil
 		}
 		voters[i] = v
-		if q.raft.MayChange(voters) != nil {
+		if q.raft.CheckVoterChange(voters) != nil {
 			return false, nil
 		}
 		return true, q.changeVoters(voters)
 	}
-	if err := q.steer(); err != nil {
+	if err := q.adjustVoters(); err != nil {
 		return false, err
 	}
 	return q.raft.IsVoter(v.Replica), nil
 }
 
-// steer moves the number of voters towards 1, 3 or 5, and replaces failed voters with live nodes.
-func (q *Quorum) steer() error {
+// adjustVoters moves the number of voters towards 1, 3 or 5, and replaces failed voters with live nodes.
+func (q *Quorum) adjustVoters() error {
 	now := q.opts.Now()
-	heard, ready := map[raft.Replica]time.Time{q.me: now}, map[raft.Replica]bool{}
-	newest := map[model.NodeID]time.Time{q.me.ID: now}
+	lastFetch, ready := map[raft.Replica]time.Time{q.self: now}, map[raft.Replica]bool{}
+	newest := map[model.NodeID]time.Time{q.self.ID: now}
 	q.raft.Members(func(r raft.Replica, m raft.Member) {
-		heard[r], ready[r] = m.LastFetch, now.Sub(m.LastCaughtUp) < q.opts.FetchTimeout
+		lastFetch[r], ready[r] = m.LastFetch, now.Sub(m.LastCaughtUp) < q.opts.FetchTimeout
 		if m.LastFetch.After(newest[r.ID]) {
 			newest[r.ID] = m.LastFetch
 		}
 	})
 	// A node that fetches with a new directory id has lost the voter's disk.
 	alive := func(v raft.Voter) bool {
-		at := heard[v.Replica]
-		return now.Sub(at) < deadAfter && !at.Before(newest[v.ID]) && v.Replica != q.dismissed
+		at := lastFetch[v.Replica]
+		return now.Sub(at) < voterDeadTimeout && !at.Before(newest[v.ID]) && v.Replica != q.voterToRemove
 	}
-	away := func(r raft.Replica) bool { return now.Sub(heard[r]) > q.opts.FetchTimeout }
+	isDown := func(r raft.Replica) bool { return now.Sub(lastFetch[r]) > q.opts.FetchTimeout }
 	// The preferred replica replaces the removed voter, even if others asked earlier.
-	only := q.dismissed != raft.Nobody() && !q.raft.IsVoter(q.preferred) && !away(q.preferred)
+	only := q.voterToRemove != raft.NoReplica() && !q.raft.IsVoter(q.preferred) && !isDown(q.preferred)
 	var candidates []raft.Voter
-	for _, w := range q.wishes {
-		if ready[w.voter.Replica] && !q.raft.IsVoter(w.voter.Replica) && w.voter.Replica != q.dismissed && (!only || w.voter.Replica == q.preferred) {
+	for _, w := range q.voterRequests {
+		if ready[w.voter.Replica] && !q.raft.IsVoter(w.voter.Replica) && w.voter.Replica != q.voterToRemove && (!only || w.voter.Replica == q.preferred) {
 			candidates = append(candidates, w.voter)
 		}
 	}
 	voters := slices.Clone(q.raft.Voters())
-	if i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica == q.me }); i >= 0 {
+	if i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica == q.self }); i >= 0 {
 		voters[i].Endpoints = q.endpoints()
 	}
-	to := next(voters, candidates, alive)
-	if to == nil && !slices.ContainsFunc(q.wishes, func(w wish) bool { return !q.raft.IsVoter(w.voter.Replica) && !away(w.voter.Replica) }) {
-		to = fewer(voters, func(v raft.Voter) bool { return v.Replica == q.dismissed && away(v.Replica) }, q.me)
+	to := nextVoters(voters, candidates, alive)
+	if to == nil && !slices.ContainsFunc(q.voterRequests, func(w voterRequest) bool { return !q.raft.IsVoter(w.voter.Replica) && !isDown(w.voter.Replica) }) {
+		to = shrinkVoters(voters, func(v raft.Voter) bool { return v.Replica == q.voterToRemove && isDown(v.Replica) }, q.self)
 	}
-	if to == nil || q.raft.MayChange(to) != nil {
+	if to == nil || q.raft.CheckVoterChange(to) != nil {
 		return nil
 	}
 	return q.changeVoters(to)
@@ -179,10 +179,10 @@ func (q *Quorum) steer() error {
 // maxVoters is the largest quorum. More voters would add latency for little safety.
 const maxVoters = 5
 
-// next returns the voter set after the next change, or nil if none is due. An even-sized quorum tolerates no more
+// nextVoters returns the voter set after the next change, or nil if none is due. An even-sized quorum tolerates no more
 // failures than one with a voter less, so it is only transitional. A sole voter gains two voters at once, because a
 // quorum of two tolerates no failure.
-func next(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.Voter {
+func nextVoters(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.Voter {
 	dead := slices.IndexFunc(voters, func(v raft.Voter) bool { return !alive(v) })
 	odd := len(voters)%2 == 1
 	switch {
@@ -198,10 +198,10 @@ func next(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.V
 	return nil
 }
 
-// fewer returns the next voter set of a shrinking cluster, or nil if no change is due. A departing voter is removed
+// shrinkVoters returns the next voter set of a shrinking cluster, or nil if no change is due. A departing voter is removed
 // without a replacement, and then one more, because an even-sized quorum tolerates no more failures than one with a
 // voter less.
-func fewer(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica) []raft.Voter {
+func shrinkVoters(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica) []raft.Voter {
 	at := slices.IndexFunc(voters, leaves)
 	if at < 0 && len(voters)%2 == 0 {
 		at = slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica != leader })

@@ -25,7 +25,7 @@ func TestNextVoters(t *testing.T) {
 		}
 		alive := func(v raft.Voter) bool { return !strings.ContainsRune(voters, rune('A'+v.ID)) } // A capital letter marks a dead voter.
 		got := ""
-		for _, v := range next(list(voters), list(candidates), alive) {
+		for _, v := range nextVoters(list(voters), list(candidates), alive) {
 			got += fmt.Sprintf("%c", 'a'+v.ID)
 		}
 		if got != want {
@@ -50,25 +50,25 @@ func TestNextVoters(t *testing.T) {
 }
 
 // requestVoterRemoval sends RemoveRaftVoter for a node to the leader.
-func dismissed(t *testing.T, leader, m *member) wire.ErrorCode {
+func requestVoterRemoval(t *testing.T, leader, m *clusterNode) wire.ErrorCode {
 	r := wire.NewRemoveRaftVoterRequest()
 	r.ClusterID, r.VoterID, r.VoterDirectoryID = nil, int32(m.id), m.dir.Meta().Directory
 	return wire.ErrorCode(leader.Serve(t.Context(), r).(*wire.RemoveRaftVoterResponse).ErrorCode)
 }
 
-func votes(leader, m *member) bool {
+func isVoter(leader, m *clusterNode) bool {
 	return slices.ContainsFunc(leader.Status().Voters, func(v Member) bool { return v.ID == m.id })
 }
 
 // A voter is removed if another node can replace it, or if it is gone.
-func TestDismiss(t *testing.T) {
+func TestRemoveVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, nil)
-		c.voters(3)
+		c.awaitVoters(3)
 		leader := c.leader()
-		ask := func(m *member) wire.ErrorCode { return dismissed(t, leader, m) }
-		votes := func(m *member) bool { return votes(leader, m) }
-		var out, in *member
+		ask := func(m *clusterNode) wire.ErrorCode { return requestVoterRemoval(t, leader, m) }
+		votes := func(m *clusterNode) bool { return isVoter(leader, m) }
+		var out, in *clusterNode
 		for _, m := range c.nodes {
 			if !votes(m) {
 				in = m
@@ -82,20 +82,20 @@ func TestDismiss(t *testing.T) {
 		if code := ask(out); code != wire.None || votes(out) || !votes(in) {
 			t.Errorf("%v; the removed node is a voter: %v, its replacement is a voter: %v", code, votes(out), votes(in))
 		}
-		out.halt()
+		out.shutDown()
 		time.Sleep(5 * time.Second) // The leader notices that it is down.
 		if code := ask(in); code != wire.InvalidRequest || !votes(in) {
 			t.Errorf("without a replacement: %v", code)
 		}
-		c.voters(3)
-		in.halt()
+		c.awaitVoters(3)
+		in.shutDown()
 		time.Sleep(5 * time.Second)
 		if code := ask(in); code != wire.None {
 			t.Errorf("removing a voter that is permanently gone: %v", code)
 		}
-		c.voters(1)
+		c.awaitVoters(1)
 		c.create("a")
-		c.same("a")
+		c.awaitTopics("a")
 	})
 }
 
@@ -103,26 +103,26 @@ func TestDismiss(t *testing.T) {
 func TestPreferredVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 7, nil)
-		c.voters(5)
+		c.awaitVoters(5)
 		leader := c.leader()
-		var others []*member
+		var others []*clusterNode
 		out := c.nodes[0]
 		for _, m := range c.nodes {
-			if !votes(leader, m) {
+			if !isVoter(leader, m) {
 				others = append(others, m)
 			} else if m != leader {
 				out = m
 			}
 		}
 		for _, in := range others {
-			time.Sleep(wishFor / 2) // All observers have asked to become voters.
+			time.Sleep(voterRequestTTL / 2) // All observers have asked to become voters.
 			r := wire.NewAddRaftVoterRequest()
 			r.ClusterID, r.VoterID, r.VoterDirectoryID = nil, int32(in.id), in.dir.Meta().Directory
 			if code := leader.Serve(t.Context(), r).(*wire.AddRaftVoterResponse).ErrorCode; wire.ErrorCode(code) != wire.RequestTimedOut {
 				t.Errorf("a sixth voter: %v", wire.ErrorCode(code))
 			}
-			time.Sleep(wishFor / 2)
-			if code := dismissed(t, leader, out); code != wire.None || !votes(leader, in) {
+			time.Sleep(voterRequestTTL / 2)
+			if code := requestVoterRemoval(t, leader, out); code != wire.None || !isVoter(leader, in) {
 				t.Errorf("%v, and node %d does not vote", code, in.id)
 			}
 			out = in
@@ -135,7 +135,7 @@ func TestPreferredVoter(t *testing.T) {
 func TestSnapshotHasVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(o *Options) { o.SnapshotBytes = 1 })
-		c.voters(3)
+		c.awaitVoters(3)
 		time.Sleep(time.Second)
 		for _, m := range c.nodes {
 			if s, err := m.loadSnapshot(); err != nil || len(s.voters) != 3 {

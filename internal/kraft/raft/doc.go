@@ -18,5 +18,5 @@
 // only ever Unattached or Follower, and searches for the leader instead.
 //
 // After each call, the caller must persist [Machine.PersistentState] before it sends anything. It must also perform and report
-// the write that [Machine.Answered] requests before the next call.
+// the write that [Machine.HandleResponse] requests before the next call.
 package raft

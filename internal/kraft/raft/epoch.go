@@ -18,8 +18,8 @@ const (
 
 // acceptsEpoch reports whether a request may move this replica to an epoch that is not below its own.
 func (m *Machine) acceptsEpoch(epoch model.Epoch) bool {
-	return epoch <= reservedEpochs || epoch < LastEpoch && epoch-1 <= m.hard.Epoch
+	return epoch <= reservedEpochs || epoch < LastEpoch && epoch-1 <= m.state.Epoch
 }
 
 // OutOfEpochs reports whether this replica can no longer start an election.
-func (m *Machine) OutOfEpochs() bool { return m.hard.Epoch >= LastEpoch-1 }
+func (m *Machine) OutOfEpochs() bool { return m.state.Epoch >= LastEpoch-1 }

@@ -16,7 +16,7 @@ func machineAt(epoch model.Epoch, voters int) *Machine {
 		all = append(all, Voter{Replica: Replica{ID: model.NodeID(i + 1)}})
 	}
 	o := Options{Self: all[0].Replica, Random: rand.New(rand.NewPCG(1, 1)), ElectionTimeout: time.Second, FetchTimeout: time.Second}
-	return New(o, Hard{Epoch: epoch, Voted: Nobody()}, Position{}, all, time.Unix(0, 0))
+	return New(o, PersistentState{Epoch: epoch, Voted: NoReplica()}, Position{}, all, time.Unix(0, 0))
 }
 
 func TestRequestsCannotExhaustEpochs(t *testing.T) {
@@ -34,8 +34,8 @@ func TestRequestsCannotExhaustEpochs(t *testing.T) {
 		for _, kind := range []Kind{PreVote, Vote, BeginEpoch, EndEpoch} {
 			m := machineAt(c.own, 3)
 			a := m.Serve(time.Unix(0, 0), Request{Kind: kind, From: Replica{ID: 2}, To: Replica{ID: 1}, Epoch: c.requested})
-			if adopted := m.Hard().Epoch == c.requested; adopted != c.accepted || (a.Error == wire.None) != c.accepted {
-				t.Errorf("request %d with epoch %d at epoch %d: %v, now at epoch %d", kind, c.requested, c.own, a.Error, m.Hard().Epoch)
+			if adopted := m.PersistentState().Epoch == c.requested; adopted != c.accepted || (a.Error == wire.None) != c.accepted {
+				t.Errorf("request %d with epoch %d at epoch %d: %v, now at epoch %d", kind, c.requested, c.own, a.Error, m.PersistentState().Epoch)
 			}
 		}
 	}
@@ -44,8 +44,8 @@ func TestRequestsCannotExhaustEpochs(t *testing.T) {
 // A node of an earlier release may still report the last epoch.
 func TestResponsesCannotExhaustEpochs(t *testing.T) {
 	m := machineAt(5, 3)
-	m.Answered(time.Unix(0, 0), Request{Kind: PreVote, Epoch: 5}, Answer{Error: wire.FencedLeaderEpoch, Epoch: math.MaxInt32, Leader: model.NoNode})
-	if got := m.Hard().Epoch; got != 5 {
+	m.HandleResponse(time.Unix(0, 0), Request{Kind: PreVote, Epoch: 5}, Response{Error: wire.FencedLeaderEpoch, Epoch: math.MaxInt32, Leader: model.NoNode})
+	if got := m.PersistentState().Epoch; got != 5 {
 		t.Errorf("epoch %d, want 5", got)
 	}
 }
@@ -53,7 +53,7 @@ func TestResponsesCannotExhaustEpochs(t *testing.T) {
 func TestElectionsDoNotOverflow(t *testing.T) {
 	m := machineAt(math.MaxInt32, 1)
 	m.Tick(time.Unix(60, 0))
-	if got := m.Hard().Epoch; got != math.MaxInt32 || m.Role() == Leader {
+	if got := m.PersistentState().Epoch; got != math.MaxInt32 || m.Role() == Leader {
 		t.Errorf("epoch %d, role %d", got, m.Role())
 	}
 }

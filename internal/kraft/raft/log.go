@@ -8,16 +8,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// last is the end of the log.
-func (m *Machine) last() Position {
+// logEnd is the end of the log.
+func (m *Machine) logEnd() Position {
 	if len(m.epochs) == 0 {
 		return m.snapshot
 	}
 	return Position{m.epochs[len(m.epochs)-1].epoch, m.end}
 }
 
-// endOf is the end of the newest epoch in the log that is not after e.
-func (m *Machine) endOf(e model.Epoch) Position {
+// endOfEpoch is the end of the newest epoch in the log that is not after e.
+func (m *Machine) endOfEpoch(e model.Epoch) Position {
 	end := m.end
 	for _, x := range slices.Backward(m.epochs) {
 		if x.epoch <= e {
@@ -35,36 +35,36 @@ func (m *Machine) Appended(epoch model.Epoch, end model.Offset, voters []Voter) 
 	}
 	m.end = end
 	if voters != nil {
-		m.changes = append(m.changes, change{end, voters})
+		m.voterSets = append(m.voterSets, voterSet{end, voters})
 	}
-	if epoch > m.hard.Epoch {
-		m.hard = Hard{Epoch: epoch, Leader: model.NoNode, Voted: Nobody()}
+	if epoch > m.state.Epoch {
+		m.state = PersistentState{Epoch: epoch, Leader: model.NoNode, Voted: NoReplica()}
 	}
 }
 
 // Synced reports that the log is durable up to end.
 func (m *Machine) Synced(now time.Time, end model.Offset) {
 	m.synced = end
-	m.advance(now)
+	m.advanceHighWatermark(now)
 }
 
-// Learn advances the high watermark to the leader's, capped at the local synced offset.
-func (m *Machine) Learn(committed model.Offset) { m.commit(min(committed, m.synced)) }
+// UpdateHighWatermark advances the high watermark to the leader's, capped at the local synced offset.
+func (m *Machine) UpdateHighWatermark(committed model.Offset) { m.commit(min(committed, m.synced)) }
 
 // Truncated reports that the log was truncated to end.
 func (m *Machine) Truncated(end model.Offset) {
 	m.end, m.synced = end, min(m.synced, end)
 	m.epochs = slices.DeleteFunc(m.epochs, func(x epochStart) bool { return x.start >= end })
-	for last := len(m.changes) - 1; last > 0 && m.changes[last].end > end; last-- {
-		m.changes = m.changes[:last]
+	for last := len(m.voterSets) - 1; last > 0 && m.voterSets[last].end > end; last-- {
+		m.voterSets = m.voterSets[:last]
 	}
 }
 
 // Restored reports that a snapshot from the leader has replaced the log.
 func (m *Machine) Restored(snapshot Position, voters []Voter) {
 	m.snapshot, m.epochs = snapshot, nil
-	m.end, m.synced, m.committed = snapshot.Offset, snapshot.Offset, snapshot.Offset
-	m.changes, m.fetching = []change{{snapshot.Offset, voters}}, false
+	m.end, m.synced, m.highWatermark = snapshot.Offset, snapshot.Offset, snapshot.Offset
+	m.voterSets, m.fetching = []voterSet{{snapshot.Offset, voters}}, false
 }
 
 // Trimmed reports that the log now starts at a local snapshot.
@@ -73,14 +73,14 @@ func (m *Machine) Trimmed(snapshot Position) {
 		return // A newer snapshot from the leader was installed meanwhile.
 	}
 	m.snapshot = snapshot
-	for len(m.epochs) > 0 && m.endOf(m.epochs[0].epoch).Offset <= snapshot.Offset {
+	for len(m.epochs) > 0 && m.endOfEpoch(m.epochs[0].epoch).Offset <= snapshot.Offset {
 		m.epochs = m.epochs[1:]
 	}
 }
 
-// advance moves the high watermark to the offset that a majority of voters has synced, provided that this covers a
+// advanceHighWatermark moves the high watermark to the offset that a majority of voters has synced, provided that this covers a
 // record of the leader's own epoch (Raft, 5.4.2).
-func (m *Machine) advance(now time.Time) {
+func (m *Machine) advanceHighWatermark(now time.Time) {
 	if m.role != Leader || len(m.Voters()) == 0 {
 		return
 	}
@@ -89,40 +89,40 @@ func (m *Machine) advance(now time.Time) {
 		switch {
 		case v.Replica != m.opts.Self:
 			ends = append(ends, m.member(v.Replica).End)
-		case m.without == ruleSyncedLeader:
+		case m.disabledRule == ruleSyncedLeader:
 			ends = append(ends, m.end)
 		default:
 			ends = append(ends, m.synced)
 		}
 	}
 	slices.Sort(ends)
-	if at := ends[(len(ends)-1)/2]; at > m.began || m.without == ruleOwnEpoch {
+	if at := ends[(len(ends)-1)/2]; at > m.epochStartOffset || m.disabledRule == ruleOwnEpoch {
 		m.commit(at)
 	}
-	if newest := m.changes[len(m.changes)-1]; newest.end <= m.committed && !m.IsVoter(m.opts.Self) {
+	if newest := m.voterSets[len(m.voterSets)-1]; newest.end <= m.highWatermark && !m.IsVoter(m.opts.Self) {
 		m.Resign(now) // The leader's own removal is committed.
 	}
 }
 
 func (m *Machine) commit(at model.Offset) {
-	m.committed = max(m.committed, at)
-	for len(m.changes) > 1 && m.changes[1].end <= m.committed {
-		m.changes = m.changes[1:]
+	m.highWatermark = max(m.highWatermark, at)
+	for len(m.voterSets) > 1 && m.voterSets[1].end <= m.highWatermark {
+		m.voterSets = m.voterSets[1:]
 	}
 }
 
-// ErrBusy means that the voter set cannot change yet: another change is uncommitted, or the leader is new.
-var ErrBusy = errors.New("raft: the voters cannot change now")
+// ErrVoterChangePending means that the voter set cannot change yet: another change is uncommitted, or the leader is new.
+var ErrVoterChangePending = errors.New("raft: the voters cannot change now")
 
-// ErrTooMany means that more than one voter would change.
-var ErrTooMany = errors.New("raft: voters must change one at a time")
+// ErrTooManyVoterChanges means that more than one voter would change.
+var ErrTooManyVoterChanges = errors.New("raft: voters must change one at a time")
 
-// MayChange checks whether the leader may append a new voter set, which takes effect as soon as it is appended. Old
+// CheckVoterChange checks whether the leader may append a new voter set, which takes effect as soon as it is appended. Old
 // and new majorities overlap if the sets differ by one voter. A sole voter may add several, because it is its own
 // majority and has the record first.
-func (m *Machine) MayChange(to []Voter) error {
-	if !m.Leads() && m.without != ruleChangeEpoch || m.changes[len(m.changes)-1].end > m.committed && m.without != ruleOneChange {
-		return ErrBusy
+func (m *Machine) CheckVoterChange(to []Voter) error {
+	if !m.IsActiveLeader() && m.disabledRule != ruleChangeEpoch || m.voterSets[len(m.voterSets)-1].end > m.highWatermark && m.disabledRule != ruleOneChange {
+		return ErrVoterChangePending
 	}
 	missing := func(a, b []Voter) (n int) {
 		for _, v := range a {
@@ -133,8 +133,8 @@ func (m *Machine) MayChange(to []Voter) error {
 		return n
 	}
 	gone, added := missing(m.Voters(), to), missing(to, m.Voters())
-	if len(to) == 0 || gone+added > 1 && !(m.alone() && gone == 0) && m.without != ruleOneVoter {
-		return ErrTooMany
+	if len(to) == 0 || gone+added > 1 && !(m.isSoleVoter() && gone == 0) && m.disabledRule != ruleOneVoter {
+		return ErrTooManyVoterChanges
 	}
 	return nil
 }

@@ -15,8 +15,8 @@ type Replica struct {
 	Directory model.UUID
 }
 
-// Nobody returns the value that stands for no replica.
-func Nobody() Replica { return Replica{ID: model.NoNode} }
+// NoReplica returns the value that stands for no replica.
+func NoReplica() Replica { return Replica{ID: model.NoNode} }
 
 // Voter is a voting replica and its endpoints.
 type Voter struct {
@@ -41,8 +41,8 @@ func (p Position) before(q Position) bool {
 	return p.Epoch < q.Epoch || p.Epoch == q.Epoch && p.Offset < q.Offset
 }
 
-// Hard is the state that must be persisted before any message reveals it: Kafka's quorum-state.
-type Hard struct {
+// PersistentState is the state that must be persisted before any message reveals it: Kafka's quorum-state.
+type PersistentState struct {
 	Epoch  model.Epoch
 	Leader model.NodeID // model.NoNode if unknown.
 	Voted  Replica      // The vote in this epoch, or NoReplica.
@@ -55,8 +55,8 @@ type Options struct {
 	// An election times out after one to two times ElectionTimeout. A follower abandons its leader after
 	// FetchTimeout. A leader resigns if a majority of voters has not fetched for 1.5 times FetchTimeout.
 	ElectionTimeout, FetchTimeout time.Duration
-	// Retry is the backoff before a failed request is retried.
-	Retry time.Duration
+	// RetryBackoff is the backoff before a failed request is retried.
+	RetryBackoff time.Duration
 	// UnanimousUntil is set if the log was restored from a backup: see restored.go.
 	UnanimousUntil time.Time
 }
@@ -75,31 +75,31 @@ const (
 
 // Machine is the KRaft state machine of one replica.
 type Machine struct {
-	opts  Options
-	hard  Hard
-	role  Role
-	until time.Time // When the role times out.
-	retry time.Time // When to retry a request.
-	out   []Request
+	opts     Options
+	state    PersistentState
+	role     Role
+	deadline time.Time // When the role times out.
+	retryAt  time.Time // When to retry a request.
+	outbox   []Request
 
-	votes     map[Replica]bool    // Vote responses, while Prospective or Candidate.
-	canvassed map[Replica]Request // The last pre-vote request of each voter, while this replica counts as restored.
-	granting  []model.NodeID      // The voters that elected this leader.
-	sequence  int                 // Of the newest fetch.
-	fetching  bool
-	fetched   bool // A fetch from the current leader has succeeded.
+	votes           map[Replica]bool    // Vote responses, while Prospective or Candidate.
+	preVoteRequests map[Replica]Request // The last pre-vote request of each voter, while this replica counts as restored.
+	grantingVoters  []model.NodeID      // The voters that elected this leader.
+	fetchSequence   int                 // Of the newest fetch.
+	fetching        bool
+	fetched         bool // A fetch from the current leader has succeeded.
 
-	began   model.Offset // Where the leader's epoch begins.
-	members map[Replica]*Member
+	epochStartOffset model.Offset // Where the leader's epoch begins.
+	members          map[Replica]*Member
 
-	snapshot  Position     // Where the log begins.
-	epochs    []epochStart // Epochs in the log after the snapshot.
-	end       model.Offset
-	synced    model.Offset
-	committed model.Offset // Kafka's high watermark.
-	changes   []change     // Voter sets, oldest first.
+	snapshot      Position     // Where the log begins.
+	epochs        []epochStart // Epochs in the log after the snapshot.
+	end           model.Offset
+	synced        model.Offset
+	highWatermark model.Offset // Kafka's high watermark.
+	voterSets     []voterSet   // Voter sets, oldest first.
 
-	without rule // For tests.
+	disabledRule safetyRule // For tests.
 }
 
 type epochStart struct {
@@ -107,8 +107,8 @@ type epochStart struct {
 	start model.Offset
 }
 
-// change is a voter set and the end offset of its record.
-type change struct {
+// voterSet is a voter set and the end offset of its record.
+type voterSet struct {
 	end    model.Offset
 	voters []Voter
 }
@@ -117,27 +117,27 @@ type change struct {
 type Member struct {
 	End                     model.Offset // The replica has synced everything before this offset.
 	LastFetch, LastCaughtUp time.Time
-	begun                   time.Time // When BeginEpoch was last sent.
+	lastBeginEpoch          time.Time // When BeginEpoch was last sent.
 }
 
 // maxObservers bounds the observers that a leader tracks. Further observers are still served.
 const maxObservers = 1000
 
-// ObserverSession is how long an observer is tracked after its last fetch, as in Kafka.
-const ObserverSession = 5 * time.Minute
+// ObserverSessionTimeout is how long an observer is tracked after its last fetch, as in Kafka.
+const ObserverSessionTimeout = 5 * time.Minute
 
 // New returns a machine that starts from a snapshot's position and voters, both of which may be empty. The caller
 // reports the log after the snapshot with Appended and Synced.
-func New(o Options, hard Hard, snapshot Position, voters []Voter, now time.Time) *Machine {
-	m := &Machine{opts: o, hard: hard, snapshot: snapshot, end: snapshot.Offset, synced: snapshot.Offset, committed: snapshot.Offset}
-	m.changes = []change{{end: snapshot.Offset, voters: voters}}
-	m.hard.Leader = model.NoNode
-	m.unattach(now, max(hard.Epoch, snapshot.Epoch))
+func New(o Options, state PersistentState, snapshot Position, voters []Voter, now time.Time) *Machine {
+	m := &Machine{opts: o, state: state, snapshot: snapshot, end: snapshot.Offset, synced: snapshot.Offset, highWatermark: snapshot.Offset}
+	m.voterSets = []voterSet{{end: snapshot.Offset, voters: voters}}
+	m.state.Leader = model.NoNode
+	m.becomeUnattached(now, max(state.Epoch, snapshot.Epoch))
 	return m
 }
 
-// Hard returns the state that must be persisted.
-func (m *Machine) Hard() Hard { return m.hard }
+// PersistentState returns the state that must be persisted.
+func (m *Machine) PersistentState() PersistentState { return m.state }
 
 // Role returns the replica's current role.
 func (m *Machine) Role() Role { return m.role }
@@ -145,51 +145,53 @@ func (m *Machine) Role() Role { return m.role }
 // End is the end of the log.
 func (m *Machine) End() model.Offset { return m.end }
 
-// Committed returns the high watermark.
-func (m *Machine) Committed() model.Offset { return m.committed }
+// HighWatermark returns the high watermark.
+func (m *Machine) HighWatermark() model.Offset { return m.highWatermark }
 
-// Leads reports whether the replica is the leader and has committed a record in its epoch, so that it may accept
+// IsActiveLeader reports whether the replica is the leader and has committed a record in its epoch, so that it may accept
 // writes.
-func (m *Machine) Leads() bool { return m.role == Leader && m.committed > m.began }
+func (m *Machine) IsActiveLeader() bool {
+	return m.role == Leader && m.highWatermark > m.epochStartOffset
+}
 
 // Elected reports whether a new leader has yet to append its epoch's first record, and returns the voters that
 // elected it.
 func (m *Machine) Elected() (granting []model.NodeID, ok bool) {
-	return m.granting, m.role == Leader && m.end == m.began
+	return m.grantingVoters, m.role == Leader && m.end == m.epochStartOffset
 }
 
 // VotersBefore returns the voter set in effect at an offset, or a newer one if that is committed.
 func (m *Machine) VotersBefore(end model.Offset) []Voter {
-	i := len(m.changes) - 1
-	for i > 0 && m.changes[i].end > end {
+	i := len(m.voterSets) - 1
+	for i > 0 && m.voterSets[i].end > end {
 		i--
 	}
-	return m.changes[i].voters
+	return m.voterSets[i].voters
 }
 
 // Voters returns the latest voter set in the log, committed or not.
-func (m *Machine) Voters() []Voter { return m.changes[len(m.changes)-1].voters }
+func (m *Machine) Voters() []Voter { return m.voterSets[len(m.voterSets)-1].voters }
 
 // IsVoter reports whether a replica votes.
-func (m *Machine) IsVoter(r Replica) bool { return m.isOf(m.Voters(), r) }
+func (m *Machine) IsVoter(r Replica) bool { return m.inVoterSet(m.Voters(), r) }
 
-func (m *Machine) isOf(voters []Voter, r Replica) bool {
+func (m *Machine) inVoterSet(voters []Voter, r Replica) bool {
 	return slices.ContainsFunc(voters, func(v Voter) bool {
-		return v.Replica == r || m.without == ruleDirectory && v.ID == r.ID
+		return v.Replica == r || m.disabledRule == ruleDirectory && v.ID == r.ID
 	})
 }
 
 // mayLead reports whether this replica is a voter or its removal is not known to be committed. In that case it may
 // be the only replica with the removal record.
 func (m *Machine) mayLead() bool {
-	return slices.ContainsFunc(m.changes, func(c change) bool { return m.isOf(c.voters, m.opts.Self) })
+	return slices.ContainsFunc(m.voterSets, func(c voterSet) bool { return m.inVoterSet(c.voters, m.opts.Self) })
 }
 
-// alone reports whether this replica is the only voter.
-func (m *Machine) alone() bool { return len(m.Voters()) == 1 && m.IsVoter(m.opts.Self) }
+// isSoleVoter reports whether this replica is the only voter.
+func (m *Machine) isSoleVoter() bool { return len(m.Voters()) == 1 && m.IsVoter(m.opts.Self) }
 
-// others calls each for every voter but this one.
-func (m *Machine) others(each func(Replica)) {
+// forEachOtherVoter calls each for every voter but this one.
+func (m *Machine) forEachOtherVoter(each func(Replica)) {
 	for _, v := range m.Voters() {
 		if v.Replica != m.opts.Self {
 			each(v.Replica)
@@ -206,63 +208,63 @@ func (m *Machine) Members(each func(Replica, Member)) {
 
 // Tick runs the timers. Call it at the time that NextDeadline returns; extra calls are harmless.
 func (m *Machine) Tick(now time.Time) {
-	late := !now.Before(m.until)
+	expired := !now.Before(m.deadline)
 	switch m.role {
 	case Unattached:
-		if late && m.mayLead() || m.alone() {
+		if expired && m.mayLead() || m.isSoleVoter() {
 			m.campaign(now, Prospective)
 		} else {
-			m.fetch(now, Nobody()) // Any node may know the leader by now.
+			m.fetch(now, NoReplica()) // Any node may know the leader by now.
 		}
 	case Prospective:
-		if late {
-			m.giveUp(now)
+		if expired {
+			m.abandonCampaign(now)
 		} else {
-			m.ask(now)
+			m.requestVotes(now)
 		}
 	case Candidate:
-		if late {
+		if expired {
 			m.campaign(now, Prospective)
 		} else {
-			m.ask(now)
+			m.requestVotes(now)
 		}
 	case Follower:
 		switch {
-		case !late:
+		case !expired:
 			m.fetch(now, m.leader())
 		case m.mayLead():
 			m.campaign(now, Prospective)
 		default:
-			m.unattach(now, m.hard.Epoch)
+			m.becomeUnattached(now, m.state.Epoch)
 		}
 	case Leader:
-		if !m.alone() && !now.Before(m.heardUntil()) {
+		if !m.isSoleVoter() && !now.Before(m.checkQuorumDeadline()) {
 			m.Resign(now)
 		} else {
-			m.begin(now, false)
+			m.sendBeginEpoch(now, false)
 		}
 	}
 }
 
-// Due returns when Tick must next be called, or the zero time if never.
-func (m *Machine) Due() time.Time {
+// NextDeadline returns when Tick must next be called, or the zero time if never.
+func (m *Machine) NextDeadline() time.Time {
 	switch m.role {
 	case Leader:
-		if m.alone() {
+		if m.isSoleVoter() {
 			return time.Time{}
 		}
-		due := m.heardUntil()
-		m.others(func(r Replica) { due = earlier(due, m.beginAt(r)) })
+		due := m.checkQuorumDeadline()
+		m.forEachOtherVoter(func(r Replica) { due = earlier(due, m.nextBeginEpochAt(r)) })
 		return due
 	case Unattached:
 		if !m.mayLead() {
-			return m.fetchAt()
+			return m.nextFetchAt()
 		}
-		return earlier(m.until, m.fetchAt())
+		return earlier(m.deadline, m.nextFetchAt())
 	case Follower:
-		return earlier(m.until, m.fetchAt())
+		return earlier(m.deadline, m.nextFetchAt())
 	}
-	return earlier(m.until, m.retry)
+	return earlier(m.deadline, m.retryAt)
 }
 
 // earlier returns the earlier of two times. The zero time means never.
@@ -273,119 +275,119 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// unattach clears the leader, and also the vote if the epoch is newer.
-func (m *Machine) unattach(now time.Time, epoch model.Epoch) {
-	m.enter(now, Unattached, epoch, model.NoNode)
-	m.until = now.Add(m.electionTime())
+// becomeUnattached clears the leader, and also the vote if the epoch is newer.
+func (m *Machine) becomeUnattached(now time.Time, epoch model.Epoch) {
+	m.transitionTo(now, Unattached, epoch, model.NoNode)
+	m.deadline = now.Add(m.randomElectionTimeout())
 }
 
-func (m *Machine) follow(now time.Time, epoch model.Epoch, leader model.NodeID) {
-	m.enter(now, Follower, epoch, leader)
-	m.until = now.Add(m.opts.FetchTimeout)
+func (m *Machine) becomeFollower(now time.Time, epoch model.Epoch, leader model.NodeID) {
+	m.transitionTo(now, Follower, epoch, leader)
+	m.deadline = now.Add(m.opts.FetchTimeout)
 }
 
-func (m *Machine) enter(now time.Time, role Role, epoch model.Epoch, leader model.NodeID) {
-	if epoch != m.hard.Epoch {
-		m.hard = Hard{Epoch: epoch, Voted: Nobody()}
+func (m *Machine) transitionTo(now time.Time, role Role, epoch model.Epoch, leader model.NodeID) {
+	if epoch != m.state.Epoch {
+		m.state = PersistentState{Epoch: epoch, Voted: NoReplica()}
 	}
-	m.hard.Leader = leader
-	m.role, m.retry, m.fetching, m.fetched, m.members, m.votes = role, now, false, false, nil, nil
+	m.state.Leader = leader
+	m.role, m.retryAt, m.fetching, m.fetched, m.members, m.votes = role, now, false, false, nil, nil
 }
 
-// electionTime returns a randomized election timeout, so that one node times out first.
-func (m *Machine) electionTime() time.Duration {
+// randomElectionTimeout returns a randomized election timeout, so that one node times out first.
+func (m *Machine) randomElectionTimeout() time.Duration {
 	return m.opts.ElectionTimeout + time.Duration(m.opts.Random.Int64N(int64(m.opts.ElectionTimeout)+1))
 }
 
-// turn returns a delay that staggers elections when all voters lose the leader at once: the first voter campaigns,
+// electionBackoff returns a delay that staggers elections when all voters lose the leader at once: the first voter campaigns,
 // and the next only if that fails.
-func (m *Machine) turn() time.Duration {
-	place := 1
+func (m *Machine) electionBackoff() time.Duration {
+	rank := 1
 	for _, v := range m.Voters() {
 		if v.Replica == m.opts.Self {
 			break
 		}
-		if v.ID != m.hard.Leader {
-			place += 2
+		if v.ID != m.state.Leader {
+			rank += 2
 		}
 	}
 	unit := m.opts.ElectionTimeout / 16
-	return time.Duration(place)*unit + time.Duration(m.opts.Random.Int64N(int64(unit/2)+1))
+	return time.Duration(rank)*unit + time.Duration(m.opts.Random.Int64N(int64(unit/2)+1))
 }
 
 // campaign starts a pre-vote (Prospective) or a vote in a new epoch (Candidate).
 func (m *Machine) campaign(now time.Time, role Role) {
 	if m.OutOfEpochs() {
-		m.giveUp(now)
+		m.abandonCampaign(now)
 		return
 	}
-	epoch, leader := m.hard.Epoch, m.hard.Leader
+	epoch, leader := m.state.Epoch, m.state.Leader
 	if role == Candidate {
 		epoch, leader = epoch+1, model.NoNode
 	}
-	m.enter(now, role, epoch, leader)
+	m.transitionTo(now, role, epoch, leader)
 	if role == Candidate {
-		m.hard.Voted = m.opts.Self
+		m.state.Voted = m.opts.Self
 	}
-	m.until = now.Add(m.electionTime())
+	m.deadline = now.Add(m.randomElectionTimeout())
 	m.votes = map[Replica]bool{}
-	m.vote(now, m.opts.Self, true)
-	m.ask(now)
+	m.recordVote(now, m.opts.Self, true)
+	m.requestVotes(now)
 }
 
-// giveUp ends a failed campaign. It returns to the known leader, if any, since other voters still consider it
+// abandonCampaign ends a failed campaign. It returns to the known leader, if any, since other voters still consider it
 // alive.
-func (m *Machine) giveUp(now time.Time) {
-	if m.hard.Leader != model.NoNode {
-		m.follow(now, m.hard.Epoch, m.hard.Leader)
+func (m *Machine) abandonCampaign(now time.Time) {
+	if m.state.Leader != model.NoNode {
+		m.becomeFollower(now, m.state.Epoch, m.state.Leader)
 	} else {
-		m.unattach(now, m.hard.Epoch)
+		m.becomeUnattached(now, m.state.Epoch)
 	}
 }
 
-// vote counts a voter's response.
-func (m *Machine) vote(now time.Time, from Replica, granted bool) {
+// recordVote counts a voter's response.
+func (m *Machine) recordVote(now time.Time, from Replica, granted bool) {
 	m.votes[from] = granted
 	var yes []model.NodeID
 	no := 0
 	for _, v := range m.Voters() {
-		if granted, answered := m.votes[v.Replica]; granted {
+		if granted, responded := m.votes[v.Replica]; granted {
 			yes = append(yes, v.ID)
-		} else if answered {
+		} else if responded {
 			no++
 		}
 	}
-	most := len(m.Voters())/2 + 1
+	majority := len(m.Voters())/2 + 1
 	switch {
-	case len(yes) >= most && m.role == Prospective && len(yes) < len(m.Voters()) && m.isRestored(now):
-	case len(yes) >= most && m.role == Prospective:
+	case len(yes) >= majority && m.role == Prospective && len(yes) < len(m.Voters()) && m.isRestored(now):
+	case len(yes) >= majority && m.role == Prospective:
 		m.campaign(now, Candidate)
-	case len(yes) >= most:
-		m.lead(now, yes)
-	case no >= most && m.role == Prospective && m.hard.Leader != model.NoNode:
-		m.giveUp(now)
+	case len(yes) >= majority:
+		m.becomeLeader(now, yes)
+	case no >= majority && m.role == Prospective && m.state.Leader != model.NoNode:
+		m.abandonCampaign(now)
 	}
 }
 
-// lead makes this replica the leader.
-func (m *Machine) lead(now time.Time, granting []model.NodeID) {
+// becomeLeader makes this replica the leader.
+func (m *Machine) becomeLeader(now time.Time, granting []model.NodeID) {
 	m.opts.UnanimousUntil = time.Time{}
-	m.enter(now, Leader, m.hard.Epoch, m.opts.Self.ID)
-	m.began, m.granting, m.members = m.end, granting, map[Replica]*Member{}
-	m.others(func(r Replica) { m.member(r).LastFetch = now })
-	m.begin(now, true)
+	m.transitionTo(now, Leader, m.state.Epoch, m.opts.Self.ID)
+	m.epochStartOffset, m.grantingVoters, m.members = m.end, granting, map[Replica]*Member{}
+	m.forEachOtherVoter(func(r Replica) { m.member(r).LastFetch = now })
+	m.sendBeginEpoch(now, true)
 }
 
-// heardUntil returns when the leader must resign unless a majority of voters fetches again.
-func (m *Machine) heardUntil() time.Time {
-	var heard []time.Time
-	m.others(func(r Replica) { heard = append(heard, m.member(r).LastFetch) })
-	slices.SortFunc(heard, func(a, b time.Time) int { return b.Compare(a) })
+// checkQuorumDeadline returns when the leader must resign unless a majority of voters fetches again.
+func (m *Machine) checkQuorumDeadline() time.Time {
+	var fetchTimes []time.Time
+	m.forEachOtherVoter(func(r Replica) { fetchTimes = append(fetchTimes, m.member(r).LastFetch) })
+	slices.SortFunc(fetchTimes, func(a, b time.Time) int { return b.Compare(a) })
 	need := len(m.Voters()) / 2 // Excluding this replica.
 	if !m.IsVoter(m.opts.Self) {
 		need++
 	}
-	return heard[need-1].Add(m.opts.FetchTimeout * 3 / 2)
+	return fetchTimes[need-1].Add(m.opts.FetchTimeout * 3 / 2)
 }
 
 // member returns the leader's state for a replica, creating it if needed.
@@ -404,10 +406,10 @@ func (m *Machine) Resign(now time.Time) {
 		return
 	}
 	var successors []Replica
-	m.others(func(r Replica) { successors = append(successors, r) })
+	m.forEachOtherVoter(func(r Replica) { successors = append(successors, r) })
 	slices.SortStableFunc(successors, func(a, b Replica) int { return int(m.member(b).End - m.member(a).End) })
 	for _, r := range successors {
-		m.out = append(m.out, Request{Kind: EndEpoch, From: m.opts.Self, To: r, Epoch: m.hard.Epoch, Successors: successors})
+		m.outbox = append(m.outbox, Request{Kind: EndEpoch, From: m.opts.Self, To: r, Epoch: m.state.Epoch, Successors: successors})
 	}
-	m.unattach(now, m.hard.Epoch)
+	m.becomeUnattached(now, m.state.Epoch)
 }

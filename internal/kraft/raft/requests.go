@@ -27,74 +27,74 @@ type Request struct {
 	Epoch    model.Epoch
 	// Last is the sender's log end, in vote and fetch requests.
 	Last Position
-	// Committed is the sender's high watermark, in a Fetch.
-	Committed model.Offset
+	// HighWatermark is the sender's high watermark, in a Fetch.
+	HighWatermark model.Offset
 	// Successors lists the preferred next leaders in an EndEpoch, best first.
 	Successors []Replica
 	sequence   int
 }
 
-// Answer is the response to a Request. It names the leader if the responder knows it.
-type Answer struct {
+// Response is the response to a Request. It names the leader if the responder knows it.
+type Response struct {
 	Error   wire.ErrorCode
 	Epoch   model.Epoch
 	Leader  model.NodeID
 	Granted bool // The vote was granted.
 	// A Fetch response carries the high watermark or, if the logs differ, the diverging position or the snapshot
 	// that the fetcher needs.
-	Committed           model.Offset
+	HighWatermark       model.Offset
 	Diverging, Snapshot *Position
 }
 
-// Take returns and clears the outgoing requests.
-func (m *Machine) Take() []Request {
-	out := m.out
-	m.out = nil
+// TakeRequests returns and clears the outgoing requests.
+func (m *Machine) TakeRequests() []Request {
+	out := m.outbox
+	m.outbox = nil
 	return out
 }
 
 // leader returns the current leader, with its directory id if known.
 func (m *Machine) leader() Replica {
 	for _, v := range m.Voters() {
-		if v.ID == m.hard.Leader {
+		if v.ID == m.state.Leader {
 			return v.Replica
 		}
 	}
-	return Replica{ID: m.hard.Leader}
+	return Replica{ID: m.state.Leader}
 }
 
-// ask requests the outstanding votes.
-func (m *Machine) ask(now time.Time) {
-	if m.role != Prospective && m.role != Candidate || now.Before(m.retry) {
+// requestVotes requests the outstanding votes.
+func (m *Machine) requestVotes(now time.Time) {
+	if m.role != Prospective && m.role != Candidate || now.Before(m.retryAt) {
 		return
 	}
-	m.retry = now.Add(m.opts.ElectionTimeout / 4)
+	m.retryAt = now.Add(m.opts.ElectionTimeout / 4)
 	kind := PreVote
 	if m.role == Candidate {
 		kind = Vote
 	}
-	m.others(func(r Replica) {
+	m.forEachOtherVoter(func(r Replica) {
 		// A voter that rejected a PreVote may have noticed since that the leader is gone.
-		if granted, answered := m.votes[r]; !answered || !granted && kind == PreVote {
-			m.out = append(m.out, Request{Kind: kind, From: m.opts.Self, To: r, Epoch: m.hard.Epoch, Last: m.last()})
+		if granted, responded := m.votes[r]; !responded || !granted && kind == PreVote {
+			m.outbox = append(m.outbox, Request{Kind: kind, From: m.opts.Self, To: r, Epoch: m.state.Epoch, Last: m.logEnd()})
 		}
 	})
 }
 
-// begin sends BeginEpoch to the voters that are not fetching, or to all voters.
-func (m *Machine) begin(now time.Time, all bool) {
-	m.others(func(r Replica) {
-		if all || !now.Before(m.beginAt(r)) {
-			m.member(r).begun = now
-			m.out = append(m.out, Request{Kind: BeginEpoch, From: m.opts.Self, To: r, Epoch: m.hard.Epoch})
+// sendBeginEpoch sends BeginEpoch to the voters that are not fetching, or to all voters.
+func (m *Machine) sendBeginEpoch(now time.Time, all bool) {
+	m.forEachOtherVoter(func(r Replica) {
+		if all || !now.Before(m.nextBeginEpochAt(r)) {
+			m.member(r).lastBeginEpoch = now
+			m.outbox = append(m.outbox, Request{Kind: BeginEpoch, From: m.opts.Self, To: r, Epoch: m.state.Epoch})
 		}
 	})
 }
 
-// beginAt returns when BeginEpoch is next due for a voter.
-func (m *Machine) beginAt(r Replica) time.Time {
+// nextBeginEpochAt returns when BeginEpoch is next due for a voter.
+func (m *Machine) nextBeginEpochAt(r Replica) time.Time {
 	x := m.member(r)
-	fetch, begun := x.LastFetch.Add(m.opts.FetchTimeout/2), x.begun.Add(m.opts.FetchTimeout/4)
+	fetch, begun := x.LastFetch.Add(m.opts.FetchTimeout/2), x.lastBeginEpoch.Add(m.opts.FetchTimeout/4)
 	if begun.After(fetch) {
 		return begun
 	}
@@ -104,30 +104,30 @@ func (m *Machine) beginAt(r Replica) time.Time {
 // fetch sends a Fetch once the whole log is synced, because the leader treats the fetch offset as an
 // acknowledgement.
 func (m *Machine) fetch(now time.Time, from Replica) {
-	if m.fetching || now.Before(m.retry) || m.synced < m.end && m.without != ruleSyncedFollower {
+	if m.fetching || now.Before(m.retryAt) || m.synced < m.end && m.disabledRule != ruleSyncedFollower {
 		return
 	}
 	m.fetching = true
-	m.sequence++
-	m.out = append(m.out, Request{
-		Kind: Fetch, From: m.opts.Self, To: from, Epoch: m.hard.Epoch, Last: m.last(), Committed: m.committed, sequence: m.sequence,
+	m.fetchSequence++
+	m.outbox = append(m.outbox, Request{
+		Kind: Fetch, From: m.opts.Self, To: from, Epoch: m.state.Epoch, Last: m.logEnd(), HighWatermark: m.highWatermark, sequence: m.fetchSequence,
 	})
 }
 
-// fetchAt returns when the next fetch is due, or the zero time while one is in flight.
-func (m *Machine) fetchAt() time.Time {
+// nextFetchAt returns when the next fetch is due, or the zero time while one is in flight.
+func (m *Machine) nextFetchAt() time.Time {
 	if m.fetching {
 		return time.Time{}
 	}
-	return m.retry
+	return m.retryAt
 }
 
-// Do is the log operation that a response requires.
-type Do uint8
+// LogAction is the log operation that a response requires.
+type LogAction uint8
 
 // The log operations.
 const (
-	Nothing Do = iota
+	NoAction LogAction = iota
 	// Append the records of the response, sync them, and then call UpdateHighWatermark.
 	Append
 	// Truncate the log to the offset of the position.
@@ -137,95 +137,95 @@ const (
 	Restore
 )
 
-// Answered handles the response to a request.
-func (m *Machine) Answered(now time.Time, r Request, a Answer) (Do, Position) {
-	current := r.Kind != Fetch || r.sequence == m.sequence && m.fetching
+// HandleResponse handles the response to a request.
+func (m *Machine) HandleResponse(now time.Time, r Request, a Response) (LogAction, Position) {
+	current := r.Kind != Fetch || r.sequence == m.fetchSequence && m.fetching
 	if r.Kind == Fetch && current {
 		m.fetching = false
 	}
-	if m.hear(now, a.Epoch, a.Leader) || !current || r.Epoch != m.hard.Epoch {
-		return Nothing, Position{}
+	if m.observeLeader(now, a.Epoch, a.Leader) || !current || r.Epoch != m.state.Epoch {
+		return NoAction, Position{}
 	}
 	switch {
 	case r.Kind == PreVote && m.role == Prospective, r.Kind == Vote && m.role == Candidate:
 		if a.Error == wire.None {
-			m.vote(now, r.To, a.Granted)
+			m.recordVote(now, r.To, a.Granted)
 		}
 	case r.Kind == Fetch && m.role == Follower:
-		return m.continued(now, r, a)
+		return m.handleFetchResponse(now, r, a)
 	case r.Kind == Fetch:
-		m.retry = now.Add(m.opts.Retry)
+		m.retryAt = now.Add(m.opts.RetryBackoff)
 	}
-	return Nothing, Position{}
+	return NoAction, Position{}
 }
 
-// Failed reports that a request got no response.
-func (m *Machine) Failed(now time.Time, r Request) {
-	if r.Kind == Fetch && r.sequence == m.sequence {
-		m.fetching, m.retry = false, now.Add(m.opts.Retry)
+// RequestFailed reports that a request got no response.
+func (m *Machine) RequestFailed(now time.Time, r Request) {
+	if r.Kind == Fetch && r.sequence == m.fetchSequence {
+		m.fetching, m.retryAt = false, now.Add(m.opts.RetryBackoff)
 	}
 }
 
-// Gone reports that no process is listening at the leader's address. A follower then starts a pre-vote early, which
+// LeaderGone reports that no process is listening at the leader's address. A follower then starts a pre-vote early, which
 // succeeds if the other voters see the same.
-func (m *Machine) Gone(now time.Time) {
+func (m *Machine) LeaderGone(now time.Time) {
 	if m.role == Follower {
 		m.fetched = false
-		m.until = earlier(m.until, now.Add(m.turn()))
+		m.deadline = earlier(m.deadline, now.Add(m.electionBackoff()))
 	}
 }
 
-// Heard resets the fetch timeout, for example during a long snapshot download.
-func (m *Machine) Heard(now time.Time) {
+// ResetFetchTimeout resets the fetch timeout, for example during a long snapshot download.
+func (m *Machine) ResetFetchTimeout(now time.Time) {
 	if m.role == Follower {
-		m.until = now.Add(m.opts.FetchTimeout)
+		m.deadline = now.Add(m.opts.FetchTimeout)
 	}
 }
 
-// continued maps the leader's fetch response to a log operation.
-func (m *Machine) continued(now time.Time, r Request, a Answer) (Do, Position) {
+// handleFetchResponse maps the leader's fetch response to a log operation.
+func (m *Machine) handleFetchResponse(now time.Time, r Request, a Response) (LogAction, Position) {
 	switch {
 	case a.Error == wire.NotLeaderOrFollower && a.Leader == model.NoNode:
-		m.unattach(now, m.hard.Epoch) // The leader has stepped down.
-		return Nothing, Position{}
+		m.becomeUnattached(now, m.state.Epoch) // The leader has stepped down.
+		return NoAction, Position{}
 	case a.Error != wire.None:
-		m.retry = now.Add(m.opts.Retry)
-		return Nothing, Position{}
+		m.retryAt = now.Add(m.opts.RetryBackoff)
+		return NoAction, Position{}
 	}
 	do, at := Append, r.Last
 	if a.Snapshot != nil {
 		do, at = Restore, *a.Snapshot
 	} else if a.Diverging != nil {
-		do, at = Truncate, m.endOf(a.Diverging.Epoch)
+		do, at = Truncate, m.endOfEpoch(a.Diverging.Epoch)
 		if at.Epoch == a.Diverging.Epoch {
 			at.Offset = min(at.Offset, a.Diverging.Offset)
 		}
 	}
-	if do != Append && at.Offset < m.committed {
+	if do != Append && at.Offset < m.highWatermark {
 		// A valid leader has every committed record, so ignore this response.
-		m.retry = now.Add(m.opts.Retry)
-		return Nothing, Position{}
+		m.retryAt = now.Add(m.opts.RetryBackoff)
+		return NoAction, Position{}
 	}
 	m.fetched, m.fetching, m.opts.UnanimousUntil = true, do == Restore, time.Time{}
-	m.Heard(now)
+	m.ResetFetchTimeout(now)
 	return do, at
 }
 
-// hear records an epoch and its leader, and reports whether either was new.
-func (m *Machine) hear(now time.Time, epoch model.Epoch, leader model.NodeID) bool {
-	if epoch == LastEpoch && m.hard.Epoch < LastEpoch {
+// observeLeader records an epoch and its leader, and reports whether either was new.
+func (m *Machine) observeLeader(now time.Time, epoch model.Epoch, leader model.NodeID) bool {
+	if epoch == LastEpoch && m.state.Epoch < LastEpoch {
 		return false
 	}
-	news := epoch > m.hard.Epoch
+	isNewer := epoch > m.state.Epoch
 	if leader == m.opts.Self.ID {
 		leader = model.NoNode // This replica led before it restarted or resigned.
 	}
 	switch {
-	case leader != model.NoNode && (news || epoch == m.hard.Epoch && m.hard.Leader == model.NoNode):
-		m.follow(now, epoch, leader)
+	case leader != model.NoNode && (isNewer || epoch == m.state.Epoch && m.state.Leader == model.NoNode):
+		m.becomeFollower(now, epoch, leader)
 		return true
-	case news:
-		m.unattach(now, epoch)
+	case isNewer:
+		m.becomeUnattached(now, epoch)
 	}
-	return news
+	return isNewer
 }

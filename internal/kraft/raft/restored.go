@@ -8,21 +8,21 @@ import "time"
 
 func (m *Machine) isRestored(now time.Time) bool { return now.Before(m.opts.UnanimousUntil) }
 
-// restoredGrants reports whether a restored voter may consider a request for its vote. Without a leader every voter asks
+// mayGrantAfterRestore reports whether a restored voter may consider a request for its vote. Without a leader every voter asks
 // for pre-votes, which shows its epoch and log. The candidate needs the newest log, and an epoch in which none has voted.
-func (m *Machine) restoredGrants(now time.Time, r Request) bool {
+func (m *Machine) mayGrantAfterRestore(now time.Time, r Request) bool {
 	if !m.isRestored(now) {
 		return true
 	}
 	if r.Kind == PreVote {
-		if m.canvassed == nil {
-			m.canvassed = map[Replica]Request{}
+		if m.preVoteRequests == nil {
+			m.preVoteRequests = map[Replica]Request{}
 		}
-		m.canvassed[r.From] = r
+		m.preVoteRequests[r.From] = r
 	}
 	safe := true
-	m.others(func(voter Replica) {
-		seen, ok := m.canvassed[voter]
+	m.forEachOtherVoter(func(voter Replica) {
+		seen, ok := m.preVoteRequests[voter]
 		safe = safe && ok && !r.Last.before(seen.Last) && (r.Kind == PreVote || r.Epoch > seen.Epoch)
 	})
 	return safe

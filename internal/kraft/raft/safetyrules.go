@@ -1,20 +1,20 @@
 package raft
 
-// rule is a safety rule of the protocol. Tests disable the rules one at a time to prove that they detect the
+// safetyRule is a safety rule of the protocol. Tests disable the rules one at a time to prove that they detect the
 // violation.
-type rule uint8
+type safetyRule uint8
 
 const (
-	allRules           rule = iota
-	ruleOneVote             // One vote in an epoch.
-	ruleUpToDate            // No vote for a log that is behind.
-	ruleOwnEpoch            // Only a record of the leader's epoch advances the high watermark.
-	ruleSyncedLeader        // A leader counts itself when it has synced.
-	ruleSyncedFollower      // A follower syncs before its next fetch.
-	ruleDiverging           // A diverging log is truncated before it grows.
-	ruleDirectory           // A wiped disk is another voter.
-	ruleOneChange           // A voter change waits until the previous one is committed.
-	ruleChangeEpoch         // A voter change needs a commit in the leader's epoch.
-	ruleOneVoter            // Voters change one at a time.
-	ruleReadable            // The leader sends only synced records.
+	allRules           safetyRule = iota
+	ruleOneVote                   // One vote in an epoch.
+	ruleUpToDate                  // No vote for a log that is behind.
+	ruleOwnEpoch                  // Only a record of the leader's epoch advances the high watermark.
+	ruleSyncedLeader              // A leader counts itself when it has synced.
+	ruleSyncedFollower            // A follower syncs before its next fetch.
+	ruleDiverging                 // A diverging log is truncated before it grows.
+	ruleDirectory                 // A wiped disk is another voter.
+	ruleOneChange                 // A voter change waits until the previous one is committed.
+	ruleChangeEpoch               // A voter change needs a commit in the leader's epoch.
+	ruleOneVoter                  // Voters change one at a time.
+	ruleReadable                  // The leader sends only synced records.
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var worldSeeds = flag.Int("world.seeds", 60, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
+var simulationSeeds = flag.Int("raft.seeds", 60, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
 
 // entry is one record of the log.
 type entry struct {
@@ -27,7 +27,7 @@ type entry struct {
 // disk is the state that survives a crash, including at least the synced part of the log.
 type disk struct {
 	directory model.UUID
-	hard      Hard
+	state     PersistentState
 	snapshot  Position
 	voters    []Voter // Of the snapshot.
 	log       []entry // The entries after the snapshot.
@@ -45,40 +45,40 @@ func (d *disk) epochAt(o model.Offset) Position {
 
 // node drives a Machine.
 type node struct {
-	w  *world
+	w  *simulation
 	id model.NodeID
 	disk
-	m       *Machine // Nil while it is down.
-	run     int      // Incremented at each start and crash.
-	tick    time.Time
-	syncing bool
-	learned model.Offset
-	was     Hard // The state before the latest change.
+	m                   *Machine // Nil while it is down.
+	incarnation         int      // Incremented at each start and crash.
+	tick                time.Time
+	syncing             bool
+	leaderHighWatermark model.Offset
+	previousState       PersistentState // The state before the latest change.
 }
 
 func (n *node) self() Replica { return Replica{n.id, n.directory} }
 
 // simulation is a set of nodes, a network that drops, delays and reorders messages, and the state needed to check
 // Raft's invariants.
-type world struct {
-	rng    *rand.Rand
-	now    time.Time
-	events events
-	nodes  []*node
-	calm   bool         // No more faults are injected.
-	cut    model.NodeID // The node that is partitioned from all others, or model.NoNode.
+type simulation struct {
+	rng           *rand.Rand
+	now           time.Time
+	events        events
+	nodes         []*node
+	faultsStopped bool         // No more faults are injected.
+	isolated      model.NodeID // The node that is partitioned from all others, or model.NoNode.
 	// A short electionTimeout makes many elections start at once.
-	patience time.Duration
-	piece    model.Offset // The maximum number of entries per fetch.
-	loss     int          // One in this many messages is dropped.
+	electionTimeout time.Duration
+	maxFetchEntries model.Offset // The maximum number of entries per fetch.
+	dropOneIn       int          // One in this many messages is dropped.
 
-	without rule
-	forget  bool // Votes are sent before they are durable.
+	disabledRule safetyRule
+	loseVotes    bool // Votes are sent before they are durable.
 
-	truth   []entry // Every entry that any node has committed.
-	leaders map[model.Epoch]string
-	values  int
-	wrong   error
+	committed []entry // Every entry that any node has committed.
+	leaders   map[model.Epoch]string
+	values    int
+	violation error
 }
 
 type event struct {
@@ -107,23 +107,25 @@ func (e *events) Pop() any {
 	return x
 }
 
-func (w *world) after(d time.Duration, do func()) {
+func (w *simulation) after(d time.Duration, do func()) {
 	w.events.count++
 	heap.Push(&w.events, event{w.now.Add(d), w.events.count, do})
 }
 
 // randomDelay returns a random duration below d.
-func (w *world) later(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d))) }
+func (w *simulation) randomDelay(d time.Duration) time.Duration {
+	return time.Duration(w.rng.Int64N(int64(d)))
+}
 
-func (w *world) fail(format string, args ...any) {
-	if w.wrong == nil {
-		w.wrong = fmt.Errorf(format, args...)
+func (w *simulation) fail(format string, args ...any) {
+	if w.violation == nil {
+		w.violation = fmt.Errorf(format, args...)
 	}
 }
 
 // runUntil processes events until end, or until done reports true.
-func (w *world) runUntil(end time.Time, done func() bool) bool {
-	for w.wrong == nil && len(w.events.list) > 0 {
+func (w *simulation) runUntil(end time.Time, done func() bool) bool {
+	for w.violation == nil && len(w.events.list) > 0 {
 		if done() {
 			return true
 		}
@@ -140,8 +142,8 @@ func (w *world) runUntil(end time.Time, done func() bool) bool {
 }
 
 // newSimulation creates the nodes. The first few are the initial voters.
-func newWorld(seed uint64, nodes, voters int) *world {
-	w := &world{cut: model.NoNode, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_700_000_000, 0), patience: time.Second >> (seed % 4), piece: 1 + model.Offset(seed/4%4), loss: 10, leaders: map[model.Epoch]string{}}
+func newSimulation(seed uint64, nodes, voters int) *simulation {
+	w := &simulation{isolated: model.NoNode, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_700_000_000, 0), electionTimeout: time.Second >> (seed % 4), maxFetchEntries: 1 + model.Offset(seed/4%4), dropOneIn: 10, leaders: map[model.Epoch]string{}}
 	for i := range nodes {
 		w.nodes = append(w.nodes, &node{w: w, id: model.NodeID(i + 1), disk: w.newDisk()})
 	}
@@ -155,8 +157,8 @@ func newWorld(seed uint64, nodes, voters int) *world {
 	return w
 }
 
-func (w *world) newDisk() disk {
-	d := disk{hard: Hard{Leader: model.NoNode, Voted: Nobody()}}
+func (w *simulation) newDisk() disk {
+	d := disk{state: PersistentState{Leader: model.NoNode, Voted: NoReplica()}}
 	for i := range d.directory {
 		d.directory[i] = byte(w.rng.IntN(256))
 	}
@@ -164,18 +166,18 @@ func (w *world) newDisk() disk {
 }
 
 func (n *node) start() {
-	n.run++
+	n.incarnation++
 	n.m = New(Options{
 		Self: n.self(), Random: rand.New(rand.NewPCG(n.w.rng.Uint64(), 1)),
-		ElectionTimeout: n.w.patience, FetchTimeout: 2 * n.w.patience, Retry: 50 * time.Millisecond,
-	}, n.hard, n.snapshot, n.voters, n.w.now)
-	n.m.without = n.w.without
+		ElectionTimeout: n.w.electionTimeout, FetchTimeout: 2 * n.w.electionTimeout, RetryBackoff: 50 * time.Millisecond,
+	}, n.state, n.snapshot, n.voters, n.w.now)
+	n.m.disabledRule = n.w.disabledRule
 	for i, e := range n.log {
 		n.m.Appended(e.epoch, n.snapshot.Offset+model.Offset(i+1), e.voters)
 	}
-	n.syncing, n.tick, n.learned = false, time.Time{}, 0
+	n.syncing, n.tick, n.leaderHighWatermark = false, time.Time{}, 0
 	n.m.Synced(n.w.now, n.end())
-	n.obey()
+	n.processEffects()
 }
 
 // crash stops the node and discards some or all of its unsynced entries.
@@ -183,20 +185,20 @@ func (n *node) crash() {
 	keep := n.synced + model.Offset(n.w.rng.Int64N(int64(n.end()-n.synced)+1))
 	n.log = n.log[:keep-n.snapshot.Offset]
 	n.synced = keep
-	if n.w.forget {
-		n.hard = n.was
+	if n.w.loseVotes {
+		n.state = n.previousState
 	}
 	n.m = nil
-	n.run++
+	n.incarnation++
 }
 
 // schedule runs do after a delay, unless the node has crashed meanwhile.
-func (n *node) live(after time.Duration, do func()) {
-	run := n.run
+func (n *node) schedule(after time.Duration, do func()) {
+	run := n.incarnation
 	n.w.after(after, func() {
-		if n.m != nil && n.run == run {
+		if n.m != nil && n.incarnation == run {
 			do()
-			n.obey()
+			n.processEffects()
 		}
 	})
 }
@@ -207,34 +209,34 @@ func (n *node) append(e entry) {
 }
 
 // processEffects performs the caller's duties from the package comment.
-func (n *node) obey() {
+func (n *node) processEffects() {
 	w := n.w
-	if n.m.Hard() != n.hard {
-		n.was, n.hard = n.hard, n.m.Hard()
+	if n.m.PersistentState() != n.state {
+		n.previousState, n.state = n.state, n.m.PersistentState()
 	}
 	if _, elected := n.m.Elected(); elected {
-		n.append(entry{epoch: n.hard.Epoch, value: w.value()})
-		if voters := w.voters(n); voters != nil { // Try a voter change before the epoch has a commit.
-			n.append(entry{epoch: n.hard.Epoch, value: w.value(), voters: voters})
+		n.append(entry{epoch: n.state.Epoch, value: w.nextValue()})
+		if voters := w.randomVoterChange(n); voters != nil { // Try a voter change before the epoch has a commit.
+			n.append(entry{epoch: n.state.Epoch, value: w.nextValue(), voters: voters})
 		}
 	}
 	if n.synced < n.end() && !n.syncing {
 		n.syncing = true
 		to := n.end()
-		n.live(w.later(30*time.Millisecond), func() {
+		n.schedule(w.randomDelay(30*time.Millisecond), func() {
 			n.syncing = false
 			n.synced = min(to, n.end())
 			n.m.Synced(w.now, n.synced)
-			n.m.Learn(n.learned)
+			n.m.UpdateHighWatermark(n.leaderHighWatermark)
 		})
 	}
-	for _, r := range n.m.Take() {
-		w.ask(n, r)
+	for _, r := range n.m.TakeRequests() {
+		w.send(n, r)
 	}
 	w.check(n)
-	if due := n.m.Due(); !due.IsZero() && !due.Equal(n.tick) {
+	if due := n.m.NextDeadline(); !due.IsZero() && !due.Equal(n.tick) {
 		n.tick = due
-		n.live(max(due.Sub(w.now), time.Millisecond), func() {
+		n.schedule(max(due.Sub(w.now), time.Millisecond), func() {
 			if n.tick.Equal(due) {
 				n.tick = time.Time{}
 				n.m.Tick(w.now)
@@ -243,31 +245,33 @@ func (n *node) obey() {
 	}
 }
 
-func (w *world) value() int {
+func (w *simulation) nextValue() int {
 	w.values++
 	return w.values
 }
 
 // send delivers a request and its response, unless one of them is dropped.
-func (w *world) ask(n *node, r Request) {
+func (w *simulation) send(n *node, r Request) {
 	to := r.To.ID
-	if r.To == Nobody() {
+	if r.To == NoReplica() {
 		to = w.nodes[w.rng.IntN(len(w.nodes))].id
 	}
-	lost := func() bool { return !w.calm && w.rng.IntN(w.loss) == 0 || w.cut == n.id || w.cut == to }
+	lost := func() bool {
+		return !w.faultsStopped && w.rng.IntN(w.dropOneIn) == 0 || w.isolated == n.id || w.isolated == to
+	}
 	delay := func() time.Duration {
-		if !w.calm && w.rng.IntN(20) == 0 {
-			return w.later(3 * time.Second)
+		if !w.faultsStopped && w.rng.IntN(20) == 0 {
+			return w.randomDelay(3 * time.Second)
 		}
-		return time.Millisecond + w.later(20*time.Millisecond)
+		return time.Millisecond + w.randomDelay(20*time.Millisecond)
 	}
-	run := n.run
+	run := n.incarnation
 	back := func(after time.Duration, do func()) {
-		if n.run == run {
-			n.live(after, do)
+		if n.incarnation == run {
+			n.schedule(after, do)
 		}
 	}
-	failed := func() { n.m.Failed(w.now, r) }
+	failed := func() { n.m.RequestFailed(w.now, r) }
 	if lost() {
 		back(500*time.Millisecond, failed)
 		return
@@ -277,7 +281,7 @@ func (w *world) ask(n *node, r Request) {
 		if x.m == nil {
 			back(0, func() {
 				if r.Kind == Fetch {
-					n.m.Gone(w.now)
+					n.m.LeaderGone(w.now)
 				}
 				failed()
 			})
@@ -286,34 +290,34 @@ func (w *world) ask(n *node, r Request) {
 		a := x.m.Serve(w.now, r)
 		var records []entry
 		snapshot, voters := x.snapshot, x.voters
-		if r.Kind == Fetch && a.Error == wire.None && a.Diverging == nil && a.Snapshot == nil && r.Last.Offset < x.m.Readable() {
-			records = x.from(r.Last.Offset)[:min(x.m.Readable()-r.Last.Offset, w.piece)]
+		if r.Kind == Fetch && a.Error == wire.None && a.Diverging == nil && a.Snapshot == nil && r.Last.Offset < x.m.ReadableEnd() {
+			records = x.from(r.Last.Offset)[:min(x.m.ReadableEnd()-r.Last.Offset, w.maxFetchEntries)]
 			records = slices.Clone(records)
 		}
-		x.obey()
+		x.processEffects()
 		if lost() {
 			back(500*time.Millisecond, failed)
 			return
 		}
-		back(delay(), func() { n.answered(r, a, records, snapshot, voters) })
+		back(delay(), func() { n.handleResponse(r, a, records, snapshot, voters) })
 	})
 }
 
-func (n *node) answered(r Request, a Answer, records []entry, snapshot Position, voters []Voter) {
-	switch do, at := n.m.Answered(n.w.now, r, a); do {
+func (n *node) handleResponse(r Request, a Response, records []entry, snapshot Position, voters []Voter) {
+	switch do, at := n.m.HandleResponse(n.w.now, r, a); do {
 	case Append:
 		for _, e := range records {
 			n.append(e)
 		}
-		n.learned = a.Committed
-		n.m.Learn(a.Committed)
+		n.leaderHighWatermark = a.HighWatermark
+		n.m.UpdateHighWatermark(a.HighWatermark)
 	case Truncate:
 		n.log = n.log[:at.Offset-n.snapshot.Offset]
 		n.synced = min(n.synced, n.end())
 		n.m.Truncated(at.Offset)
 	case Restore:
 		if at != snapshot {
-			n.m.Failed(n.w.now, r) // The leader has a newer snapshot by now.
+			n.m.RequestFailed(n.w.now, r) // The leader has a newer snapshot by now.
 			return
 		}
 		n.snapshot, n.voters, n.log, n.synced = at, voters, nil, at.Offset
@@ -322,47 +326,47 @@ func (n *node) answered(r Request, a Answer, records []entry, snapshot Position,
 }
 
 // check verifies Raft's safety properties for a node.
-func (w *world) check(n *node) {
-	who := fmt.Sprint(n.id, "/", n.run)
+func (w *simulation) check(n *node) {
+	name := fmt.Sprint(n.id, "/", n.incarnation)
 	if n.m.Role() == Leader {
-		epoch := n.m.Hard().Epoch
-		if other := w.leaders[epoch]; other != "" && other != who {
-			w.fail("%s and %s lead epoch %d", other, who, epoch)
+		epoch := n.m.PersistentState().Epoch
+		if other := w.leaders[epoch]; other != "" && other != name {
+			w.fail("%s and %s lead epoch %d", other, name, epoch)
 		}
-		w.leaders[epoch] = who
+		w.leaders[epoch] = name
 	}
-	if n.m.Committed() > n.synced {
-		w.fail("%s: committed to %d, synced to %d", who, n.m.Committed(), n.synced)
+	if n.m.HighWatermark() > n.synced {
+		w.fail("%s: committed to %d, synced to %d", name, n.m.HighWatermark(), n.synced)
 		return
 	}
-	for o := n.snapshot.Offset; o < n.m.Committed(); o++ {
+	for o := n.snapshot.Offset; o < n.m.HighWatermark(); o++ {
 		e := n.from(o)[0]
-		if int(o) == len(w.truth) {
-			w.truth = append(w.truth, e)
+		if int(o) == len(w.committed) {
+			w.committed = append(w.committed, e)
 		}
-		if w.truth[o].value != e.value {
-			w.fail("%s: value %d of epoch %d committed at %d, but value %d was committed there before", who, e.value, e.epoch, o, w.truth[o].value)
+		if w.committed[o].value != e.value {
+			w.fail("%s: value %d of epoch %d committed at %d, but value %d was committed there before", name, e.value, e.epoch, o, w.committed[o].value)
 			return
 		}
 	}
-	if s := n.snapshot; s.Offset > 0 && w.truth[s.Offset-1].epoch != s.Epoch {
-		w.fail("%s: snapshot %v, but the record there is of epoch %d", who, s, w.truth[s.Offset-1].epoch)
+	if s := n.snapshot; s.Offset > 0 && w.committed[s.Offset-1].epoch != s.Epoch {
+		w.fail("%s: snapshot %v, but the record there is of epoch %d", name, s, w.committed[s.Offset-1].epoch)
 	}
 }
 
 // hasMajority reports whether a majority of the voters still exists. A voter whose disk was wiped does not.
-func (w *world) sound(voters []Voter) bool {
-	there := 0
+func (w *simulation) hasMajority(voters []Voter) bool {
+	existing := 0
 	for _, n := range w.nodes {
 		if slices.ContainsFunc(voters, func(v Voter) bool { return v.Replica == n.self() }) {
-			there++
+			existing++
 		}
 	}
-	return there > len(voters)/2
+	return existing > len(voters)/2
 }
 
 // voterSets returns every voter set in any node's snapshot or log.
-func (w *world) sets() (sets [][]Voter) {
+func (w *simulation) voterSets() (sets [][]Voter) {
 	for _, n := range w.nodes {
 		sets = append(sets, n.voters)
 		for _, e := range n.log {
@@ -373,7 +377,7 @@ func (w *world) sets() (sets [][]Voter) {
 }
 
 // injectFault restarts, crashes, wipes, snapshots or deposes a random node.
-func (w *world) mischief() {
+func (w *simulation) injectFault() {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	if leader := w.leader(); leader != nil && w.rng.IntN(2) == 0 {
 		n = leader
@@ -384,44 +388,44 @@ func (w *world) mischief() {
 	case k < 12:
 		n.crash()
 	case k < 14:
-		old, sets := n.disk, w.sets()
+		old, sets := n.disk, w.voterSets()
 		n.disk = w.newDisk()
-		if slices.ContainsFunc(sets, func(s []Voter) bool { return !w.sound(s) }) {
+		if slices.ContainsFunc(sets, func(s []Voter) bool { return !w.hasMajority(s) }) {
 			n.disk = old
 			return
 		}
 		n.synced = 0
 		n.crash()
-	case k < 20 && n.m.Committed() > n.snapshot.Offset:
-		at := n.epochAt(n.m.Committed())
+	case k < 20 && n.m.HighWatermark() > n.snapshot.Offset:
+		at := n.epochAt(n.m.HighWatermark())
 		n.log, n.snapshot, n.voters = slices.Clone(n.from(at.Offset)), at, n.m.VotersBefore(at.Offset)
 		n.m.Trimmed(at)
 	case k < 23:
 		n.m.Resign(w.now)
-		n.obey()
+		n.processEffects()
 	}
 }
 
 // propose makes every leader append some entries.
-func (w *world) propose(change bool) {
+func (w *simulation) propose(change bool) {
 	for _, n := range w.nodes {
-		if n.m == nil || !n.m.Leads() {
+		if n.m == nil || !n.m.IsActiveLeader() {
 			continue
 		}
 		for range w.rng.IntN(6) { // Sometimes more than one fetch returns.
-			n.append(entry{epoch: n.hard.Epoch, value: w.value()})
+			n.append(entry{epoch: n.state.Epoch, value: w.nextValue()})
 		}
-		e := entry{epoch: n.hard.Epoch, value: w.value()}
+		e := entry{epoch: n.state.Epoch, value: w.nextValue()}
 		if change && w.rng.IntN(3) == 0 {
-			e.voters = w.voters(n)
+			e.voters = w.randomVoterChange(n)
 		}
 		n.append(e)
-		n.obey()
+		n.processEffects()
 	}
 }
 
 // randomVoterChange returns a permitted new voter set, or nil.
-func (w *world) voters(n *node) []Voter {
+func (w *simulation) randomVoterChange(n *node) []Voter {
 	to := slices.Clone(n.m.Voters())
 	for range 1 + w.rng.IntN(2) {
 		x := w.nodes[w.rng.IntN(len(w.nodes))]
@@ -433,7 +437,7 @@ func (w *world) voters(n *node) []Voter {
 			to = slices.Delete(to, i, i+1)
 		}
 	}
-	if n.m.MayChange(to) != nil || !w.sound(to) {
+	if n.m.CheckVoterChange(to) != nil || !w.hasMajority(to) {
 		return nil
 	}
 	return to
@@ -442,17 +446,17 @@ func (w *world) voters(n *node) []Voter {
 var errStuck = errors.New("no progress after all faults have stopped")
 
 // run injects faults for a minute, and then checks that a change is committed on all nodes once the faults stop.
-func (w *world) live() error {
+func (w *simulation) run() error {
 	for _, n := range w.nodes {
 		n.start()
 	}
-	pace := 20*time.Millisecond + w.later(200*time.Millisecond)
-	for end := w.now.Add(time.Minute); w.now.Before(end) && w.wrong == nil; {
-		w.runUntil(w.now.Add(w.later(pace)), func() bool { return false })
-		w.mischief()
+	pace := 20*time.Millisecond + w.randomDelay(200*time.Millisecond)
+	for end := w.now.Add(time.Minute); w.now.Before(end) && w.violation == nil; {
+		w.runUntil(w.now.Add(w.randomDelay(pace)), func() bool { return false })
+		w.injectFault()
 		w.propose(true)
 	}
-	w.calm = true
+	w.faultsStopped = true
 	for _, n := range w.nodes {
 		if n.m == nil {
 			n.start()
@@ -463,29 +467,29 @@ func (w *world) live() error {
 	last := w.values
 	done := w.runUntil(w.now.Add(5*time.Second), func() bool {
 		for _, n := range w.nodes {
-			if n.m.Committed() == n.snapshot.Offset || n.from(n.m.Committed() - 1)[0].value != last {
+			if n.m.HighWatermark() == n.snapshot.Offset || n.from(n.m.HighWatermark() - 1)[0].value != last {
 				return false
 			}
 		}
 		return true
 	})
-	if w.wrong == nil && !done {
+	if w.violation == nil && !done {
 		return errStuck
 	}
-	return w.wrong
+	return w.violation
 }
 
 // clusterSize returns the number of nodes and initial voters for a seed.
-func sizes(seed uint64) (nodes, voters int) {
+func clusterSize(seed uint64) (nodes, voters int) {
 	return [...]int{3, 5, 6}[seed%3], [...]int{1, 3, 5}[seed/3%3]
 }
 
 // Under message loss, delays, torn writes and wiped disks, each epoch has at most one leader, all nodes commit the
 // same entries, and the quorum makes progress once the faults stop.
-func TestWorlds(t *testing.T) {
-	for seed := range seeds.Each(t, *worldSeeds) {
-		nodes, voters := sizes(seed)
-		if err := newWorld(seed, max(nodes, voters), voters).live(); err != nil {
+func TestSimulation(t *testing.T) {
+	for seed := range seeds.Each(t, *simulationSeeds) {
+		nodes, voters := clusterSize(seed)
+		if err := newSimulation(seed, max(nodes, voters), voters).run(); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -493,32 +497,32 @@ func TestWorlds(t *testing.T) {
 
 // counterexample identifies a simulation that fails without a rule: by seed alone, or with an explicit size and a
 // lossier network.
-type where struct {
+type counterexample struct {
 	seed          uint64
 	nodes, voters int
 }
 
-func (x where) world(seed uint64) *world {
+func (x counterexample) simulation(seed uint64) *simulation {
 	if x.nodes > 0 {
-		w := newWorld(seed, x.nodes, x.voters)
-		w.loss = 3
+		w := newSimulation(seed, x.nodes, x.voters)
+		w.dropOneIn = 3
 		return w
 	}
-	nodes, voters := sizes(seed)
-	return newWorld(seed, max(nodes, voters), voters)
+	nodes, voters := clusterSize(seed)
+	return newSimulation(seed, max(nodes, voters), voters)
 }
 
 // Each safety rule is needed: some simulation fails without it and passes with it. If the machine has changed, the
 // test searches for a new seed.
-func TestWithoutARule(t *testing.T) {
-	f := func(name string, at where, set func(*world)) {
+func TestSimulationFailsWithoutEachSafetyRule(t *testing.T) {
+	f := func(name string, at counterexample, set func(*simulation)) {
 		t.Helper()
 		for seed := at.seed; seed < at.seed+1000; seed++ {
-			w := at.world(seed)
+			w := at.simulation(seed)
 			set(w)
-			if err := w.live(); err != nil && !errors.Is(err, errStuck) {
+			if err := w.run(); err != nil && !errors.Is(err, errStuck) {
 				t.Logf("%s: seed %d: %v", name, seed, err)
-				if err := at.world(seed).live(); err != nil {
+				if err := at.simulation(seed).run(); err != nil {
 					t.Errorf("%s: seed %d, with all rules: %v", name, seed, err)
 				}
 				return
@@ -526,21 +530,21 @@ func TestWithoutARule(t *testing.T) {
 		}
 		t.Errorf("%s: no simulation fails without it", name)
 	}
-	broken := [...]where{
+	broken := [...]counterexample{
 		ruleOneVote: {seed: 135}, ruleUpToDate: {seed: 5}, ruleOwnEpoch: {seed: 267}, ruleSyncedLeader: {seed: 0}, ruleSyncedFollower: {seed: 15},
 		ruleDiverging: {seed: 5}, ruleDirectory: {seed: 18}, ruleOneChange: {seed: 9}, ruleChangeEpoch: {102, 4, 4}, ruleOneVoter: {seed: 31},
 		ruleReadable: {104, 3, 1},
 	}
 	for r := ruleOneVote; r <= ruleReadable; r++ {
-		f(fmt.Sprint("rule ", r), broken[r], func(w *world) { w.without = r })
+		f(fmt.Sprint("rule ", r), broken[r], func(w *simulation) { w.disabledRule = r })
 	}
-	f("votes on disk", where{seed: 164}, func(w *world) { w.forget = true })
+	f("votes on disk", counterexample{seed: 164}, func(w *simulation) { w.loseVotes = true })
 }
 
 // leader returns the leader of the newest epoch, or nil.
-func (w *world) leader() (leader *node) {
+func (w *simulation) leader() (leader *node) {
 	for _, n := range w.nodes {
-		if n.m != nil && n.m.Role() == Leader && (leader == nil || n.hard.Epoch > leader.hard.Epoch) {
+		if n.m != nil && n.m.Role() == Leader && (leader == nil || n.state.Epoch > leader.state.Epoch) {
 			leader = n
 		}
 	}
@@ -548,19 +552,19 @@ func (w *world) leader() (leader *node) {
 }
 
 // A crashed leader is replaced without waiting for the fetch timeout.
-func TestLeaderDies(t *testing.T) {
+func TestFastFailoverAfterLeaderCrash(t *testing.T) {
 	var slowest time.Duration
 	for seed := range uint64(300) {
 		voters := 3 + 2*int(seed%2)
-		w := newWorld(seed, voters, voters)
-		w.calm = true
+		w := newSimulation(seed, voters, voters)
+		w.faultsStopped = true
 		for _, n := range w.nodes {
 			n.start()
 		}
 		w.runUntil(w.now.Add(10*time.Second), func() bool { return false })
 		old, died := w.leader(), w.now
 		old.crash()
-		w.runUntil(w.now.Add(10*time.Second), func() bool { l := w.leader(); return l != nil && l.m.Leads() })
+		w.runUntil(w.now.Add(10*time.Second), func() bool { l := w.leader(); return l != nil && l.m.IsActiveLeader() })
 		slowest = max(slowest, w.now.Sub(died))
 	}
 	if slowest > 500*time.Millisecond {
@@ -569,17 +573,17 @@ func TestLeaderDies(t *testing.T) {
 }
 
 // An isolated leader resigns, and does not disrupt the quorum when it rejoins.
-func TestCutOff(t *testing.T) {
+func TestIsolatedLeaderResignsAndRejoins(t *testing.T) {
 	for seed := range uint64(20) {
-		w := newWorld(4*seed, 3, 3)
-		w.calm = true
+		w := newSimulation(4*seed, 3, 3)
+		w.faultsStopped = true
 		for _, n := range w.nodes {
 			n.start()
 		}
 		wait := func(d time.Duration) { w.runUntil(w.now.Add(d), func() bool { return false }) }
 		wait(10 * time.Second)
 		old := w.leader()
-		w.cut = old.id
+		w.isolated = old.id
 		wait(3*time.Second + 100*time.Millisecond)
 		if old.m.Role() == Leader {
 			t.Errorf("seed %d: the isolated node is still the leader", seed)
@@ -589,11 +593,11 @@ func TestCutOff(t *testing.T) {
 		if next == nil || next == old {
 			t.Fatalf("seed %d: no other leader", seed)
 		}
-		epoch := next.hard.Epoch
-		w.cut = model.NoNode
+		epoch := next.state.Epoch
+		w.isolated = model.NoNode
 		wait(10 * time.Second)
-		if w.leader() != next || next.hard.Epoch != epoch || old.m.Role() != Follower || old.m.Committed() != next.m.Committed() || w.wrong != nil {
-			t.Errorf("seed %d: epoch %d, was %d: %v", seed, next.hard.Epoch, epoch, w.wrong)
+		if w.leader() != next || next.state.Epoch != epoch || old.m.Role() != Follower || old.m.HighWatermark() != next.m.HighWatermark() || w.violation != nil {
+			t.Errorf("seed %d: epoch %d, was %d: %v", seed, next.state.Epoch, epoch, w.violation)
 		}
 	}
 }

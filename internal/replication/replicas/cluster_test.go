@@ -196,7 +196,7 @@ func (c *cluster) register(x *life) *metadata.Image {
 	q := wire.NewBrokerRegistrationRequest()
 	q.BrokerID, q.LogDirs, q.PreviousBrokerEpoch = int32(x.id), []model.UUID{x.dir.Meta().Directory}, was.BrokerEpoch
 	q.IncarnationID[0], q.IncarnationID[1], q.IncarnationID[15] = byte(time.Now().UnixMilli()), byte(time.Now().UnixMilli()>>8), 100
-	for _, f := range controller.Supported(x.cfg) {
+	for _, f := range controller.SupportedFeatures(x.cfg) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	answer, err := peers.As[*wire.BrokerRegistrationResponse](c.control(x, q))
@@ -325,7 +325,7 @@ func (c *cluster) control(from *life, q wire.Request) (answer wire.Response, err
 	var records []metadata.Record
 	switch q := q.(type) {
 	case *wire.BrokerRegistrationRequest:
-		records, answer = rules.BrokerRegistration(image, "", q, func(id model.NodeID) bool { return c.mu.live.Heard(id, now) })
+		records, answer = rules.BrokerRegistration(image, "", q, func(id model.NodeID) bool { return c.mu.live.HasSession(id, now) })
 	case *wire.BrokerHeartbeatRequest:
 		records, answer = c.mu.live.Heartbeat(image, q, now)
 	case *wire.AlterPartitionRequest:

@@ -60,7 +60,7 @@ func (r *Replicas) follow(x *replica, p *metadata.Partition) {
 	}
 	change := copyChange{partID{x.id, x.ID.Index}, x.Partition, leader, model.NoNode}
 	if leader != model.NoNode && x.Config().Chain {
-		if b := p.Before(r.opts.Self); b != leader {
+		if b := p.Predecessor(r.opts.Self); b != leader {
 			change.before = b
 		}
 	}

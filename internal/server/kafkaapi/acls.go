@@ -78,7 +78,7 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 // node enforces the change, so that a successful revocation is already in effect.
 func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
 	if s.judge() == nil {
-		return false, &controller.Refusal{Why: wire.SecurityDisabled, Message: noAuthorizer}
+		return false, &controller.Rejection{Cause: wire.SecurityDisabled, Message: noAuthorizer}
 	}
 	if err := s.propose(configMillis, decide); err != nil || s.opts.Cluster == nil {
 		return err == nil, err

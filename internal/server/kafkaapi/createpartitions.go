@@ -18,7 +18,7 @@ func (s *session) createPartitions(c *call, q *wire.CreatePartitionsRequest) wir
 	for _, name := range repeated {
 		createdPartitions(r, s, c, name, invalidRequest("Duplicate topic name."))
 	}
-	wants = slices.DeleteFunc(wants, func(w controller.MorePartitions) bool {
+	wants = slices.DeleteFunc(wants, func(w controller.PartitionIncrease) bool {
 		if s.mayTopic(c, acl.Alter, w.Topic) {
 			return false
 		}
@@ -54,7 +54,7 @@ func createdPartitions(r *wire.CreatePartitionsResponse, s *session, c *call, to
 }
 
 // morePartitions converts the request. The result does not alias the frame.
-func morePartitions(q *wire.CreatePartitionsRequest) (wants []controller.MorePartitions, repeated []string) {
+func morePartitions(q *wire.CreatePartitionsRequest) (wants []controller.PartitionIncrease, repeated []string) {
 	var seen places[string]
 	count := make([]int, 0, len(q.Topics))
 	for i := range q.Topics {
@@ -78,8 +78,8 @@ func morePartitions(q *wire.CreatePartitionsRequest) (wants []controller.MorePar
 	return wants, repeated
 }
 
-func morePartitionsOf(t *wire.CreatePartitionsRequestCreatePartitionsTopic) controller.MorePartitions {
-	m := controller.MorePartitions{Topic: strings.Clone(t.Name), Count: t.Count}
+func morePartitionsOf(t *wire.CreatePartitionsRequestCreatePartitionsTopic) controller.PartitionIncrease {
+	m := controller.PartitionIncrease{Topic: strings.Clone(t.Name), Count: t.Count}
 	if t.Assignments != nil {
 		m.Assignment = make([][]model.NodeID, len(t.Assignments))
 	}

@@ -32,8 +32,8 @@ func (s *session) refuseTokens(c *call) wire.ErrorCode {
 	return wire.None
 }
 
-func (s *session) tokenLife() controller.TokenLife {
-	return controller.TokenLife{Renewal: s.opts.Config.TokenRenewal, Most: s.opts.Config.TokenLife}
+func (s *session) tokenLife() controller.TokenLifetime {
+	return controller.TokenLifetime{Renewal: s.opts.Config.TokenRenewal, Max: s.opts.Config.TokenLife}
 }
 
 // period converts a request's milliseconds without overflow. Clients send the maximum value to mean "forever".

@@ -143,7 +143,7 @@ func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.
 			entries, err = s.configsOf(image, in)
 		}
 		if described += len(entries); described > maxDescribed {
-			err = &controller.Refusal{Why: controller.ErrPolicy, Message: "Too many resources in one request."}
+			err = &controller.Rejection{Cause: controller.ErrPolicy, Message: "Too many resources in one request."}
 		}
 		if err != nil {
 			x.ErrorCode = s.codeOf(err, c)
@@ -183,7 +183,7 @@ func (s *session) deniedConfigs(c *call, o acl.Operation, kind int8, name string
 	case o == acl.AlterConfigs && (kind == int8(metadata.ResourceBroker) || kind == int8(metadata.ResourceBrokerLogger)):
 		return e // Kafka returns no message for these two either.
 	}
-	return &controller.Refusal{Why: e, Message: e.Message()}
+	return &controller.Rejection{Cause: e, Message: e.Message()}
 }
 
 // onlyAsked filters entries by the requested keys. No keys means all.
@@ -238,7 +238,7 @@ func (s *session) topicConfigs(image *metadata.Image, name string, asked []strin
 		return nil, err
 	}
 	if image.Topic(name) == nil {
-		return nil, &controller.Refusal{Why: controller.ErrUnknownTopic}
+		return nil, &controller.Rejection{Cause: controller.ErrUnknownTopic}
 	}
 	overrides := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})
 	return config.DescribeTopic(s.configs.In(image), overrides, asked...), nil
@@ -285,7 +285,7 @@ func (s *session) loggerConfigs(name string) ([]config.Entry, error) {
 }
 
 func invalidRequest(format string, args ...any) error {
-	return &controller.Refusal{Why: controller.ErrInvalidRequest, Message: fmt.Sprintf(format, args...)}
+	return &controller.Rejection{Cause: controller.ErrInvalidRequest, Message: fmt.Sprintf(format, args...)}
 }
 
 func describeConfig(q *wire.DescribeConfigsRequest, e *config.Entry, out *wire.DescribeConfigsResponseDescribeConfigsResourceResult) {

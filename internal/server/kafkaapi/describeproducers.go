@@ -63,7 +63,7 @@ func (s *session) describeProducersOf(t *metadata.Topic, index int32, out *wire.
 		return err
 	}
 	if *left -= len(active); *left < 0 {
-		return &controller.Refusal{Why: controller.ErrPolicy, Message: "Too many producers in one request."}
+		return &controller.Rejection{Cause: controller.ErrPolicy, Message: "Too many producers in one request."}
 	}
 	for _, a := range active {
 		y := wire.Extend(&out.ActiveProducers)

@@ -75,7 +75,7 @@ func sentinels() []sentinel {
 		{quorum.ErrStopped, wire.NotController},
 		{quorum.ErrNotLeader, wire.NotController},
 		{quorum.ErrNoLeader, wire.NotController},
-		{quorum.ErrLost, wire.RequestTimedOut},
+		{quorum.ErrLeadershipLost, wire.RequestTimedOut},
 		{context.DeadlineExceeded, wire.RequestTimedOut},
 		{context.Canceled, wire.RequestTimedOut},
 	}
@@ -151,7 +151,7 @@ func foreseen(err error) bool {
 // details.
 func message(err error) *string {
 	var (
-		refused *controller.Refusal
+		refused *controller.Rejection
 		invalid *config.InvalidError
 		request *config.RequestError
 	)

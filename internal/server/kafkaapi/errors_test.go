@@ -31,7 +31,7 @@ func TestErrorMapIsComplete(t *testing.T) {
 		"commitlog.ErrNoKey":                "met by the cleaner",
 		"commitlog.ErrChanged":              "met by the cleaner",
 		"replicas.ErrNoLog":                 "met by commands on a broker that is stopped",
-		"quorum.ErrMajority":                "met by commands on a broker that is stopped",
+		"quorum.ErrMajoritySurvives":        "met by commands on a broker that is stopped",
 	}
 	source, err := os.ReadFile("errors.go")
 	if err != nil {

@@ -63,5 +63,5 @@ func refusedThere(code int16, message *string) error {
 	if code == 0 {
 		return nil
 	}
-	return &controller.Refusal{Why: wire.ErrorCode(code), Message: *cmp.Or(message, new(string))}
+	return &controller.Rejection{Cause: wire.ErrorCode(code), Message: *cmp.Or(message, new(string))}
 }

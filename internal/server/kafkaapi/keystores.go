@@ -13,7 +13,7 @@ import (
 // settings. It reads files, which the controller does not have and must not block on.
 func (s *session) checkKeystores(c *controller.ConfigChange) error {
 	image := s.opts.Metadata.Image()
-	will := s.opts.Rules.After(image, c)
+	will := s.opts.Rules.ConfigAfter(image, c)
 	if will == nil {
 		return nil
 	}

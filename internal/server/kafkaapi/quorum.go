@@ -88,7 +88,7 @@ func (s *session) describeVoters(c *call, out *wire.DescribeQuorumResponsePartit
 		named := c.Version >= quorumDirectories
 		// A change may be acknowledged just before the status reflects it, and the forwarding node uses this offset
 		// to catch up.
-		committed := max(status.Committed, s.opts.Metadata.Image().End())
+		committed := max(status.HighWatermark, s.opts.Metadata.Image().End())
 		out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(status.Leader), int32(status.Epoch), int64(committed)
 		out.CurrentVoters, out.Observers = replicaStates(status.Voters, named && !isAlone(status)), replicaStates(status.Observers, named)
 		return

@@ -45,7 +45,7 @@ func filterOf(q *wire.DescribeClientQuotasRequest, f *controller.QuotaFilter) er
 
 func describeQuota(q *metadata.Quota, out *wire.DescribeClientQuotasResponseEntryData) {
 	for _, t := range metadata.QuotaTypes() {
-		side := *metadata.QuotaSide(&q.Entity, t)
+		side := *metadata.QuotaComponent(&q.Entity, t)
 		if side.Absent() {
 			continue
 		}

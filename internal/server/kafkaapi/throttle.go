@@ -230,7 +230,7 @@ func (m *mutations) charge(partitions int) error {
 // rules returns the node's controller rules with this quota applied.
 func (m *mutations) rules() controller.Rules {
 	r := m.session.opts.Rules
-	r.Charge = m.charge
+	r.ChargeQuota = m.charge
 	return r
 }
 

@@ -71,7 +71,7 @@ const (
 func topicSpec(t *wire.CreateTopicsRequestCreatableTopic) controller.TopicSpec {
 	spec := controller.TopicSpec{Name: strings.Clone(t.Name), Partitions: t.NumPartitions, Replication: t.ReplicationFactor}
 	for _, a := range t.Assignments {
-		x := controller.Replicas{Partition: a.PartitionIndex}
+		x := controller.ReplicaAssignment{Partition: a.PartitionIndex}
 		for _, id := range a.BrokerIDs {
 			x.Nodes = append(x.Nodes, model.NodeID(id))
 		}
@@ -247,7 +247,7 @@ func (s *session) findName(c *call, d *deletion, image *metadata.Image) {
 	}
 	t := image.TopicByID(d.id)
 	if t == nil {
-		d.err = &controller.Refusal{Why: controller.ErrUnknownTopicID, Message: wire.UnknownTopicID.Message()}
+		d.err = &controller.Rejection{Cause: controller.ErrUnknownTopicID, Message: wire.UnknownTopicID.Message()}
 		return
 	}
 	all := s.mayAny(c, acl.Delete, t.Name)
@@ -261,11 +261,11 @@ func (s *session) findName(c *call, d *deletion, image *metadata.Image) {
 }
 
 func unknownTopic() error {
-	return &controller.Refusal{Why: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}
+	return &controller.Rejection{Cause: controller.ErrUnknownTopic, Message: wire.UnknownTopicOrPartition.Message()}
 }
 
 func deniedTopic() error {
-	return &controller.Refusal{Why: wire.TopicAuthorizationFailed, Message: wire.TopicAuthorizationFailed.Message()}
+	return &controller.Rejection{Cause: wire.TopicAuthorizationFailed, Message: wire.TopicAuthorizationFailed.Message()}
 }
 
 func (s *session) findID(c *call, d *deletion, image *metadata.Image) {

@@ -35,41 +35,41 @@ type Options struct {
 	ClusterID string
 	// SessionTimeout is how long a broker may miss heartbeats before it is fenced (broker.session.timeout.ms).
 	SessionTimeout time.Duration
-	// Rebalance is the interval of preferred leader elections; 0 disables them
+	// RebalanceInterval is the interval of preferred leader elections; 0 disables them
 	// (leader.imbalance.check.interval.seconds).
-	Rebalance time.Duration
+	RebalanceInterval time.Duration
 	// UncleanInterval is how often offline partitions are checked for an unclean election
 	// (unclean.leader.election.interval.ms).
 	UncleanInterval time.Duration
-	// Replacement is how long a broker may be down before its replicas are rebuilt elsewhere. A negative value
+	// ReplacementDelay is how long a broker may be down before its replicas are rebuilt elsewhere. A negative value
 	// disables rebuilding.
-	Replacement time.Duration
-	// Look probes node at with a connection from node by, which may be this node. ECONNREFUSED means that nothing
+	ReplacementDelay time.Duration
+	// Probe probes node at with a connection from node by, which may be this node. ECONNREFUSED means that nothing
 	// is listening.
-	Look func(ctx context.Context, by, at model.NodeID) error
-	// TakesPlain reports whether a node accepts this one as a cluster member without the cluster key.
-	TakesPlain func(ctx context.Context, id model.NodeID) (bool, error)
+	Probe func(ctx context.Context, by, at model.NodeID) error
+	// AcceptsPlaintext reports whether a node accepts this one as a cluster member without the cluster key.
+	AcceptsPlaintext func(ctx context.Context, id model.NodeID) (bool, error)
 	// RequestTrust is a [clustertls.Line] to a node, this one included. NewKey generates a cluster key.
-	AskTrust func(ctx context.Context, of model.NodeID, question []byte) ([]byte, error)
-	NewKey   func() []byte
-	Now      func() time.Time
-	Log      *slog.Logger
+	RequestTrust func(ctx context.Context, of model.NodeID, request []byte) ([]byte, error)
+	NewKey       func() []byte
+	Now          func() time.Time
+	Log          *slog.Logger
 }
 
 // Controller serves other nodes while this node leads the quorum.
 type Controller struct {
-	opts     Options
-	news     chan struct{} // The cluster has changed.
-	doubts   chan struct{} // A broker may have crashed.
-	securing chan struct{} // Holds a token while Secure is running.
+	opts         Options
+	imageChanged chan struct{} // The cluster has changed.
+	probeTrigger chan struct{} // A broker may have crashed.
+	securing     chan struct{} // Holds a token while Secure is running.
 	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
 	deadline atomic.Int64
 
 	// Owned by the quorum's event loop, which runs one proposal at a time.
-	term     model.Epoch
-	liveness *controller.Liveness
-	joined   map[model.NodeID]time.Time // When a broker registered in this term.
-	lines    map[model.NodeID]line
+	term           model.Epoch
+	liveness       *controller.Liveness
+	registeredAt   map[model.NodeID]time.Time // When a broker registered in this term.
+	heartbeatConns map[model.NodeID]heartbeatConn
 }
 
 // New returns a Controller. Call Run to start its background tasks.
@@ -77,59 +77,59 @@ func New(o Options) *Controller {
 	if o.Disks == nil {
 		o.Disks = new(Disks)
 	}
-	return &Controller{opts: o, news: make(chan struct{}, 1), doubts: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch}
+	return &Controller{opts: o, imageChanged: make(chan struct{}, 1), probeTrigger: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch}
 }
 
 // Serve answers a request that nodes send to the active controller: BrokerRegistration,
 // BrokerHeartbeat, ControllerRegistration, AlterPartition, AllocateProducerIds or
 // AssignReplicasToDirs.
 func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
-	var answer wire.Response
+	var resp wire.Response
 	err := c.decide(ctx, func(image *metadata.Image) (records []metadata.Record) {
 		now := c.opts.Now()
 		switch q := q.(type) {
 		case *wire.BrokerRegistrationRequest:
-			records, answer = c.register(image, q, now)
+			records, resp = c.register(image, q, now)
 		case *wire.BrokerHeartbeatRequest:
 			var a *wire.BrokerHeartbeatResponse
 			if records, a = c.liveness.Heartbeat(image, q, now); a.ErrorCode == 0 {
-				c.attend(ctx, q)
+				c.trackConnection(ctx, q)
 				records = c.afterHeartbeat(image, q, records)
 			}
-			answer = a
+			resp = a
 		case *wire.AlterPartitionRequest:
-			records, answer = c.opts.Rules.AlterPartition(image, q)
+			records, resp = c.opts.Rules.AlterPartition(image, q)
 		case *wire.AllocateProducerIDsRequest:
-			records, answer = c.opts.Rules.AllocateProducerIDs(image, q)
+			records, resp = c.opts.Rules.AllocateProducerIDs(image, q)
 		case *wire.ControllerRegistrationRequest:
-			records, answer = c.opts.Rules.ControllerRegistration(image, q)
+			records, resp = c.opts.Rules.ControllerRegistration(image, q)
 		case *wire.AssignReplicasToDirsRequest:
-			records, answer = c.opts.Rules.AssignReplicasToDirs(image, q)
+			records, resp = c.opts.Rules.AssignReplicasToDirs(image, q)
 		}
 		return records
 	})
-	if err != nil || answer == nil {
-		return refuse(q, err)
+	if err != nil || resp == nil {
+		return errorResponse(q, err)
 	}
 	if q.Key() == wire.BrokerRegistrationKey && c.opts.Quorum.Image().HasControllers() {
-		c.tend(ctx, c.opts.Rules.LetInSilent)
+		c.runTask(ctx, c.opts.Rules.UnfenceLegacySoleBroker)
 	}
-	return answer
+	return resp
 }
 
 // propagationPollInterval is the polling interval of AwaitPropagation. Nodes send a heartbeat as soon as they apply
 // new ACLs.
-const seeAgain = 10 * time.Millisecond
+const propagationPollInterval = 10 * time.Millisecond
 
-// Everywhere waits until all live brokers have applied the current metadata.
-func (c *Controller) Everywhere(ctx context.Context) error {
+// AwaitPropagation waits until all live brokers have applied the current metadata.
+func (c *Controller) AwaitPropagation(ctx context.Context) error {
 	end := c.opts.Quorum.Image().End()
-	t := time.NewTicker(seeAgain)
+	t := time.NewTicker(propagationPollInterval)
 	defer t.Stop()
 	for {
 		behind := false
 		err := c.decide(ctx, func(image *metadata.Image) []metadata.Record {
-			behind = c.liveness.Behind(image, end, c.opts.Now())
+			behind = c.liveness.AnyBrokerBehind(image, end, c.opts.Now())
 			return nil
 		})
 		if err != nil || !behind {
@@ -148,27 +148,27 @@ func (c *Controller) Everywhere(ctx context.Context) error {
 func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationRequest, now time.Time) ([]metadata.Record, wire.Response) {
 	rules := c.opts.Rules
 	rules.Silent = func(id model.NodeID) bool { return c.liveness.Silent(id, now) }
-	records, answer := rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
-		return c.liveness.Heard(id, now) || now.Sub(c.joined[id]) < c.opts.SessionTimeout
+	records, resp := rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
+		return c.liveness.HasSession(id, now) || now.Sub(c.registeredAt[id]) < c.opts.SessionTimeout
 	})
-	if answer.ErrorCode == 0 {
-		c.joined[model.NodeID(q.BrokerID)] = now
+	if resp.ErrorCode == 0 {
+		c.registeredAt[model.NodeID(q.BrokerID)] = now
 		c.opts.Disks.reports.Delete(model.NodeID(q.BrokerID))
 	}
-	return records, answer
+	return records, resp
 }
 
 // decide proposes the records that compute returns for the latest image. It first initializes the state for a new
 // term.
-func (c *Controller) decide(ctx context.Context, follow func(*metadata.Image) []metadata.Record) error {
+func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) []metadata.Record) error {
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
 		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
-			c.term, c.joined, c.lines = term, map[model.NodeID]time.Time{}, map[model.NodeID]line{}
+			c.term, c.registeredAt, c.heartbeatConns = term, map[model.NodeID]time.Time{}, map[model.NodeID]heartbeatConn{}
 			c.liveness = controller.NewLiveness(c.opts.Rules, image, c.opts.Self, c.opts.SessionTimeout, c.opts.Now())
 			c.opts.Disks.reports.Clear()
-			c.doubt() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
+			c.triggerProbe() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
 		}
-		records := follow(image)
+		records := compute(image)
 		c.deadline.Store(0)
 		if d := c.liveness.Deadline(); !d.IsZero() {
 			c.deadline.Store(d.UnixNano())
@@ -177,14 +177,14 @@ func (c *Controller) decide(ctx context.Context, follow func(*metadata.Image) []
 	})
 }
 
-// refuse returns the error response for a failed request. The sender finds the controller and retries.
-func refuse(q wire.Request, err error) wire.Response {
+// errorResponse returns the error response for a failed request. The sender finds the controller and retries.
+func errorResponse(q wire.Request, err error) wire.Response {
 	code := int16(wire.NotController)
 	if errors.Is(err, context.DeadlineExceeded) {
 		code = int16(wire.RequestTimedOut)
 	}
-	answer := q.NewResponse()
-	switch a := answer.(type) {
+	resp := q.NewResponse()
+	switch a := resp.(type) {
 	case *wire.BrokerRegistrationResponse:
 		a.ErrorCode = code
 	case *wire.BrokerHeartbeatResponse:
@@ -198,76 +198,76 @@ func refuse(q wire.Request, err error) wire.Response {
 	case *wire.AssignReplicasToDirsResponse:
 		a.ErrorCode = code
 	}
-	return answer
+	return resp
 }
 
 // Publish notifies the controller of a new image.
 func (c *Controller) Publish(image *metadata.Image) {
-	if !c.hearsBrokers(image) {
+	if !c.expectsHeartbeats(image) {
 		return
 	}
 	select {
-	case c.news <- struct{}{}:
+	case c.imageChanged <- struct{}{}:
 	default:
 	}
 }
 
-// hearsBrokers reports whether this node expects heartbeats from a broker on another node.
-func (c *Controller) hearsBrokers(image *metadata.Image) bool {
+// expectsHeartbeats reports whether this node expects heartbeats from a broker on another node.
+func (c *Controller) expectsHeartbeats(image *metadata.Image) bool {
 	all := image.Brokers()
-	return len(all) > 1 || len(all) == 1 && all[0].ID != c.opts.Self && !controller.CountsBrokersOnly(all[0])
+	return len(all) > 1 || len(all) == 1 && all[0].ID != c.opts.Self && !controller.PredatesDedicatedControllers(all[0])
 }
 
-// lookEvery is how often a node in a multi-node cluster checks whether it is the active controller.
-const lookEvery = time.Second
+// leadershipCheckInterval is how often a node in a multi-node cluster checks whether it is the active controller.
+const leadershipCheckInterval = time.Second
 
 // Run performs the background tasks until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
-	var finding sync.WaitGroup
-	defer finding.Wait()
-	finding.Go(func() { c.findCrashed(ctx) })
+	var prober sync.WaitGroup
+	defer prober.Wait()
+	prober.Go(func() { c.detectCrashes(ctx) })
 	var balanced, elected time.Time
-	timer := time.NewTimer(lookEvery)
+	timer := time.NewTimer(leadershipCheckInterval)
 	defer timer.Stop()
 	for {
 		image := c.opts.Quorum.Image()
-		if c.hearsBrokers(image) {
-			timer.Reset(c.pause())
+		if c.expectsHeartbeats(image) {
+			timer.Reset(c.nextTaskDelay())
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.news:
+		case <-c.imageChanged:
 		case <-timer.C:
 		}
-		if _, leads := c.opts.Quorum.Leads(); !leads || !c.hearsBrokers(c.opts.Quorum.Image()) {
+		if _, leads := c.opts.Quorum.Leads(); !leads || !c.expectsHeartbeats(c.opts.Quorum.Image()) {
 			balanced = time.Time{}
 			c.deadline.Store(0)
 			continue
 		}
 		now := c.opts.Now()
-		c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.expire(image, now) })
-		c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.opts.Rules.ActOnLogReports(image, now) })
+		c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.expireSessions(image, now) })
+		c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.opts.Rules.ActOnLogReports(image, now) })
 		if now.Sub(elected) >= c.opts.UncleanInterval {
 			elected = now
-			c.tend(ctx, c.opts.Rules.ElectOffline)
+			c.runTask(ctx, c.opts.Rules.ElectOffline)
 		}
-		c.tend(ctx, c.opts.Rules.GrowStateTopics)
-		if c.opts.Replacement >= 0 {
-			c.tend(ctx, func(image *metadata.Image) []metadata.Record { return c.replace(image, now) })
+		c.runTask(ctx, c.opts.Rules.GrowStateTopics)
+		if c.opts.ReplacementDelay >= 0 {
+			c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.replaceFailedBroker(image, now) })
 		}
 		switch {
 		case balanced.IsZero():
 			balanced = now
-		case c.opts.Rebalance > 0 && now.Sub(balanced) >= c.opts.Rebalance:
+		case c.opts.RebalanceInterval > 0 && now.Sub(balanced) >= c.opts.RebalanceInterval:
 			balanced = now
-			c.tend(ctx, c.opts.Rules.PreferLeaders)
+			c.runTask(ctx, c.opts.Rules.PreferLeaders)
 		}
 	}
 }
 
-// expire fences brokers whose sessions have expired and moves their leadership.
-func (c *Controller) expire(image *metadata.Image, now time.Time) []metadata.Record {
+// expireSessions fences brokers whose sessions have expired and moves their leadership.
+func (c *Controller) expireSessions(image *metadata.Image, now time.Time) []metadata.Record {
 	records := c.liveness.Expire(image, now)
 	for _, r := range records {
 		if b, ok := r.Message.(*wire.BrokerRegistrationChangeRecord); ok {
@@ -277,31 +277,31 @@ func (c *Controller) expire(image *metadata.Image, now time.Time) []metadata.Rec
 	return records
 }
 
-// replace rebuilds the replicas of a broker that has been down too long.
-func (c *Controller) replace(image *metadata.Image, now time.Time) []metadata.Record {
-	gone := c.liveness.Missing(image, c.opts.Replacement, now)
+// replaceFailedBroker rebuilds the replicas of a broker that has been down too long.
+func (c *Controller) replaceFailedBroker(image *metadata.Image, now time.Time) []metadata.Record {
+	gone := c.liveness.BrokerToReplace(image, c.opts.ReplacementDelay, now)
 	if gone == model.NoNode {
 		return nil
 	}
-	records := c.opts.Rules.Replace(image, gone, now)
+	records := c.opts.Rules.ReplaceBroker(image, gone, now)
 	if len(records) > 0 {
 		c.opts.Log.Info("broker has been down too long, rebuilding its replicas on other brokers", "node", gone, "changes", len(records))
 	}
 	return records
 }
 
-// pause returns the time until the next task is due.
-func (c *Controller) pause() time.Duration {
-	wait := lookEvery
+// nextTaskDelay returns the time until the next task is due.
+func (c *Controller) nextTaskDelay() time.Duration {
+	wait := leadershipCheckInterval
 	if d := c.deadline.Load(); d != 0 {
 		wait = min(wait, time.Unix(0, d).Sub(c.opts.Now()))
 	}
 	return max(wait, time.Millisecond)
 }
 
-// tend runs a background task. A failed task is retried in a later round.
-func (c *Controller) tend(ctx context.Context, follow func(*metadata.Image) []metadata.Record) {
-	if err := c.decide(ctx, follow); err != nil && ctx.Err() == nil {
+// runTask runs a background task. A failed task is retried in a later round.
+func (c *Controller) runTask(ctx context.Context, compute func(*metadata.Image) []metadata.Record) {
+	if err := c.decide(ctx, compute); err != nil && ctx.Err() == nil {
 		c.opts.Log.Debug("periodic controller task failed, retrying later", "err", err)
 	}
 }

@@ -13,134 +13,134 @@ import (
 )
 
 // When a process crashes, its connections close and its port refuses new ones. Liveness selects the brokers to
-// probe and evaluates the results: see [controller.Liveness.Refused].
+// probe and evaluates the results: see [controller.Liveness.ProbeRefused].
 
 const (
 	// minProbeInterval is the minimum interval between probes, longer than a listener takes to reopen. The interval
 	// backs off to maxProbeInterval.
-	lookAgain  = 50 * time.Millisecond
-	lookSeldom = time.Second
-	// lookPatience is the probe timeout. A refusal is immediate.
-	lookPatience = 300 * time.Millisecond
+	minProbeInterval = 50 * time.Millisecond
+	maxProbeInterval = time.Second
+	// probeTimeout is the probe timeout. A refusal is immediate.
+	probeTimeout = 300 * time.Millisecond
 )
 
-// line is the connection by which a broker sends heartbeats.
-type line struct {
+// heartbeatConn is the connection by which a broker sends heartbeats.
+type heartbeatConn struct {
 	ctx   context.Context // Ends when the connection closes.
 	epoch int64           // Of the broker.
 }
 
-// attend records the connection on which a heartbeat arrived.
-func (c *Controller) attend(ctx context.Context, q *wire.BrokerHeartbeatRequest) {
+// trackConnection records the connection on which a heartbeat arrived.
+func (c *Controller) trackConnection(ctx context.Context, q *wire.BrokerHeartbeatRequest) {
 	id := model.NodeID(q.BrokerID)
 	if id == c.opts.Self {
 		return
 	}
-	if c.lines[id].ctx != ctx {
-		context.AfterFunc(ctx, c.doubt)
+	if c.heartbeatConns[id].ctx != ctx {
+		context.AfterFunc(ctx, c.triggerProbe)
 	}
-	c.lines[id] = line{ctx, q.BrokerEpoch}
+	c.heartbeatConns[id] = heartbeatConn{ctx, q.BrokerEpoch}
 }
 
-// doubt triggers a check for crashed brokers.
-func (c *Controller) doubt() {
+// triggerProbe triggers a check for crashed brokers.
+func (c *Controller) triggerProbe() {
 	select {
-	case c.doubts <- struct{}{}:
+	case c.probeTrigger <- struct{}{}:
 	default:
 	}
 }
 
-// findCrashed probes brokers that may have crashed, until ctx ends.
-func (c *Controller) findCrashed(ctx context.Context) {
-	timer := time.NewTimer(lookSeldom)
+// detectCrashes probes brokers that may have crashed, until ctx ends.
+func (c *Controller) detectCrashes(ctx context.Context) {
+	timer := time.NewTimer(maxProbeInterval)
 	timer.Stop() // Idle until triggerProbe is called.
 	defer timer.Stop()
-	rest := time.Duration(0)
+	backoff := time.Duration(0)
 	for {
 		select {
-		case <-c.doubts:
-			rest = 0
+		case <-c.probeTrigger:
+			backoff = 0
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
-		doubtful := c.doubtful(ctx)
-		if len(doubtful) == 0 {
+		suspects := c.suspects(ctx)
+		if len(suspects) == 0 {
 			timer.Stop()
 			continue
 		}
-		var looking sync.WaitGroup
-		for _, b := range doubtful {
-			looking.Go(func() { c.lookAt(ctx, b) })
+		var probes sync.WaitGroup
+		for _, b := range suspects {
+			probes.Go(func() { c.probeBroker(ctx, b) })
 		}
-		looking.Wait()
-		if !wait(ctx, lookAgain) {
+		probes.Wait()
+		if !wait(ctx, minProbeInterval) {
 			return
 		}
-		timer.Reset(rest)
-		rest = min(2*rest+lookAgain, lookSeldom)
+		timer.Reset(backoff)
+		backoff = min(2*backoff+minProbeInterval, maxProbeInterval)
 	}
 }
 
-func (c *Controller) doubtful(ctx context.Context) (doubtful []*metadata.Broker) {
-	c.tend(ctx, func(image *metadata.Image) []metadata.Record {
+func (c *Controller) suspects(ctx context.Context) (suspects []*metadata.Broker) {
+	c.runTask(ctx, func(image *metadata.Image) []metadata.Record {
 		now := c.opts.Now()
-		for id, l := range c.lines {
+		for id, l := range c.heartbeatConns {
 			if l.ctx.Err() != nil {
-				c.liveness.HungUp(id, l.epoch, now)
-				delete(c.lines, id)
+				c.liveness.Disconnected(id, l.epoch, now)
+				delete(c.heartbeatConns, id)
 			}
 		}
-		doubtful = c.liveness.Doubtful(image, now)
+		suspects = c.liveness.Suspects(image, now)
 		return nil
 	})
-	return doubtful
+	return suspects
 }
 
-// lookAt probes a broker from this node and one other, and fences it if that completes the evidence of a crash.
-func (c *Controller) lookAt(ctx context.Context, b *metadata.Broker) {
+// probeBroker probes a broker from this node and one other, and fences it if that completes the evidence of a crash.
+func (c *Controller) probeBroker(ctx context.Context, b *metadata.Broker) {
 	witnesses := []model.NodeID{c.opts.Self}
-	err := c.look(ctx, c.opts.Self, b.ID)
-	if isRefusal(err) {
+	err := c.probe(ctx, c.opts.Self, b.ID)
+	if isConnectionRefused(err) {
 		var other model.NodeID
-		if other, err = c.askOthers(ctx, b.ID); isRefusal(err) {
+		if other, err = c.probeFromOtherNodes(ctx, b.ID); isConnectionRefused(err) {
 			witnesses = append(witnesses, other)
 		}
 	}
-	c.tend(ctx, func(image *metadata.Image) []metadata.Record {
+	c.runTask(ctx, func(image *metadata.Image) []metadata.Record {
 		now := c.opts.Now()
 		if err == nil {
-			c.liveness.Reached(b.ID, b.Epoch, now)
+			c.liveness.ProbeSucceeded(b.ID, b.Epoch, now)
 		}
-		if isRefusal(err) {
+		if isConnectionRefused(err) {
 			for _, by := range witnesses {
-				c.liveness.Refused(b.ID, b.Epoch, by, now)
+				c.liveness.ProbeRefused(b.ID, b.Epoch, by, now)
 			}
 		}
-		return c.expire(image, now)
+		return c.expireSessions(image, now)
 	})
 }
 
-// askOthers asks other brokers to probe a node, until one gets a conclusive result.
-func (c *Controller) askOthers(ctx context.Context, at model.NodeID) (by model.NodeID, err error) {
-	err = errNobody
+// probeFromOtherNodes asks other brokers to probe a node, until one gets a conclusive result.
+func (c *Controller) probeFromOtherNodes(ctx context.Context, at model.NodeID) (by model.NodeID, err error) {
+	err = errNoWitness
 	for _, b := range c.opts.Quorum.Image().Live() {
 		if b.ID == c.opts.Self || b.ID == at {
 			continue
 		}
-		if err = c.look(ctx, b.ID, at); err == nil || isRefusal(err) {
+		if err = c.probe(ctx, b.ID, at); err == nil || isConnectionRefused(err) {
 			return b.ID, err
 		}
 	}
 	return model.NoNode, err
 }
 
-var errNobody = errors.New("active: no other node could probe the broker")
+var errNoWitness = errors.New("active: no other node could probe the broker")
 
-func (c *Controller) look(ctx context.Context, by, at model.NodeID) error {
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+func (c *Controller) probe(ctx context.Context, by, at model.NodeID) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return c.opts.Look(ctx, by, at)
+	return c.opts.Probe(ctx, by, at)
 }
 
-func isRefusal(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+func isConnectionRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

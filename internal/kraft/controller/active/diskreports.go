@@ -34,9 +34,9 @@ func (d *Disks) Storage(id model.NodeID) controller.Storage { return d.of(id).St
 // LogDirReport is a broker's last description of its log directories, or nil.
 func (d *Disks) LogDirReport(id model.NodeID) []byte { return d.of(id).logDirs }
 
-// noteDisks stores the disk state of a heartbeat. A heartbeat without a report says nothing about
+// recordDiskState stores the disk state of a heartbeat. A heartbeat without a report says nothing about
 // disks: it comes from Kafka or an earlier release, or only announces an offline directory.
-func (c *Controller) noteDisks(q *wire.BrokerHeartbeatRequest) {
+func (c *Controller) recordDiskState(q *wire.BrokerHeartbeatRequest) {
 	if len(q.LogDirReport) == 0 {
 		return
 	}
@@ -55,7 +55,7 @@ func (c *Controller) noteDisks(q *wire.BrokerHeartbeatRequest) {
 // heartbeat already changes the broker's registration, they wait for the next one: a partition
 // must not be revised twice from the same image.
 func (c *Controller) afterHeartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, records []metadata.Record) []metadata.Record {
-	c.noteDisks(q)
+	c.recordDiskState(q)
 	if len(records) > 0 {
 		return records
 	}
