@@ -89,6 +89,9 @@ type Broker struct {
 
 	Topic Topic // the defaults for a topic without overrides
 
+	// Image is set by [Load] if the settings come from the variables of a Kafka container image.
+	Image *ImageSetup
+
 	static          map[string]string // file, environment and flags
 	clusterDefaults map[string]string // dynamic cluster-wide defaults
 	dynamic         map[string]string // dynamic per-broker settings

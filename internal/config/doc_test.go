@@ -58,10 +58,11 @@ Dynamic settings, changed at runtime, take precedence. Otherwise the first of th
 
 1. a flag of ` + "`barnabas serve`" + ` (` + "`--data-dir`" + ` is log.dirs, ` + "`--node-id`" + ` is node.id, ` + "`--http`" + ` is http.listen);
 2. ` + "`-o key=value`" + `;
-3. the environment: BARNABAS_ and the key in capitals with underscores, as in BARNABAS_LOG_DIRS; also BARNABAS_DATA_DIR,
+3. the environment: BARNABAS_ and the key in capitals with underscores, as in BARNABAS_LOG_DIRS or
+   BARNABAS_LISTENER_NAME_OUT_PLAIN_SASL_JAAS_CONFIG; also BARNABAS_DATA_DIR,
    BARNABAS_LISTEN, BARNABAS_ADVERTISE and BARNABAS_HTTP. An empty variable counts as absent;
 4. the file of ` + "`--config`" + `: YAML if it ends in .yaml or .yml (flat, the same keys, lists as lists or with commas), else Kafka's
-   server.properties;
+   server.properties. Without a file, [the variables of Kafka's images](operating/kafka-images.md);
 5. with CHAIN_NAME, [the variables of Vonnegut](operating/cluster.md#chains);
 6. the default.
 

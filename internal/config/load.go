@@ -16,7 +16,7 @@ import (
 )
 
 // Sources are the inputs of a broker's configuration. In order of precedence they are Flags, Options, Environ, File
-// and the defaults. For equivalent settings (log.dirs and log.dir, the units of log.retention), a source that sets
+// or the variables of Kafka's container images, and the defaults. For equivalent settings (log.dirs and log.dir, the units of log.retention), a source that sets
 // any of them hides all of them in lower sources.
 type Sources struct {
 	// Secured reports whether a metadata directory belongs to a secured cluster, which suppresses some warnings. It
@@ -32,6 +32,8 @@ type Sources struct {
 
 	// MemoryBytes is the memory of the machine or cgroup; 0 detects it.
 	MemoryBytes int64
+	// Root is prepended to the fixed paths of Kafka's container images, such as /etc/kafka/secrets. Tests set it.
+	Root string
 }
 
 // What a bare `barnabas serve` uses.
@@ -78,9 +80,14 @@ func Load(s Sources) (*Broker, []string, error) {
 		return nil, nil, err
 	}
 	static := merge([]layer{flags, options, environ, file})
+	image, err := applyKafkaImage(static, &s, &warnings)
+	if err != nil {
+		return nil, nil, err
+	}
 	if err := resolve(static, s.Environ); err != nil {
 		return nil, nil, err
 	}
+	jaasErr := applyJAASFile(static, s.Environ) // It is fatal only if the settings are incomplete without the file.
 	_, nodeIDGiven := static["node.id"]
 	if _, old := static["broker.id"]; old {
 		nodeIDGiven = true
@@ -105,8 +112,12 @@ func Load(s Sources) (*Broker, []string, error) {
 		err = b.checkTopicDefaults()
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, errors.Join(jaasErr, err)
 	}
+	if jaasErr != nil {
+		warnings = append(warnings, jaasErr.Error())
+	}
+	b.Image = image
 	if b.Cluster.ControllerOnly && !nodeIDGiven {
 		return nil, nil, invalid("process.roles", "controller", "a controller-only node is not assigned an id automatically: set a unique node.id")
 	}
@@ -269,48 +280,6 @@ func UnknownKey(name string) string {
 		return ""
 	}
 	return fmt.Sprintf("Barnabas does not know the setting %s%s, so it has no effect", name, didYouMean(name))
-}
-
-// EnvironName is the variable that sets a key: BARNABAS_LOG_DIRS for log.dirs.
-func EnvironName(key string) string {
-	return "BARNABAS_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
-}
-
-// parseEnviron reads the BARNABAS_ variables. Empty ones are ignored, because compose and unit files often define
-// them.
-func parseEnviron(environ []string, s *Sources, warnings *[]string) layer {
-	l := layer{"environment", make(map[string]string)}
-	names := make(map[string]string)
-	for _, k := range brokerTable().keys {
-		names[EnvironName(k.Name)] = k.Name
-	}
-	names["BARNABAS_DATA_DIR"], names["BARNABAS_HTTP"] = "log.dirs", "http.listen"
-	for _, pair := range environ {
-		name, value, _ := strings.Cut(pair, "=")
-		if !strings.HasPrefix(name, "BARNABAS_") || value == "" {
-			continue
-		}
-		key, known := names[name]
-		switch {
-		case known:
-			l.values[key] = value
-		case name == "BARNABAS_LISTEN":
-			s.Listen = orElse(s.Listen, value)
-		case name == "BARNABAS_ADVERTISE":
-			s.Advertise = orElse(s.Advertise, value)
-		case name == "BARNABAS_BROKERS" || name == "BARNABAS_CONFIG": // used by the CLI
-		default:
-			*warnings = append(*warnings, fmt.Sprintf("environment variable %s matches no setting and is ignored", name))
-		}
-	}
-	return l
-}
-
-func orElse(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }
 
 func readFile(s Sources, warnings *[]string) (layer, error) {

@@ -41,7 +41,7 @@ func resolve(values map[string]string, environ []string) error {
 		if k, ok := LookupBrokerKey(key); !isListenerKey(key) && (!ok || k.Status == Later || k.Status == NotApplicable) {
 			continue // It has no effect, and may be a secret.
 		}
-		value, err := resolveValue(values[key], providers)
+		value, err := resolveValue(values[key], providers, IsSecret(key))
 		if err != nil && isIdleGrantKey(values, key) {
 			continue
 		}
@@ -53,13 +53,18 @@ func resolve(values map[string]string, environ []string) error {
 	return nil
 }
 
-func resolveValue(value string, providers map[string]provider) (string, error) {
+// resolveValue replaces the placeholders in one value. A secret may contain something that only looks like one,
+// which stays as it is, as in Kafka. The exception is a conventional provider name, which means that
+// config.providers was forgotten: the literal text would then be a password that anyone can read in the file.
+func resolveValue(value string, providers map[string]provider, secret bool) (string, error) {
 	var failed error
 	value = placeholder.ReplaceAllStringFunc(value, func(whole string) string {
 		m := placeholder.FindStringSubmatch(whole)
 		p := providers[m[1]]
 		if p == nil {
-			failed = fmt.Errorf("%s: %s does not name a provider %s", whole, providersKey, m[1])
+			if !secret || slices.Contains([]string{"file", "env", "dir", "directory", "vault"}, m[1]) {
+				failed = fmt.Errorf("it has a placeholder, but %s does not name a provider %s", providersKey, m[1])
+			}
 			return whole
 		}
 		found, err := p(m[2], m[3])

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,7 +21,7 @@ func vonnegut(static map[string]string, environ []string) (warnings []string, er
 		}
 		return value
 	}
-	name, domain, count := get("CHAIN_NAME"), get("DISCOVERY_DOMAIN"), orElse(get("REPLICAS"), "1")
+	name, domain, count := get("CHAIN_NAME"), get("DISCOVERY_DOMAIN"), cmp.Or(get("REPLICAS"), "1")
 	if name == "" {
 		return nil, nil
 	}
@@ -36,7 +37,7 @@ func vonnegut(static map[string]string, environ []string) (warnings []string, er
 			static[key] = value
 		}
 	}
-	id, err := strconv.ParseInt(orElse(orElse(static["node.id"], static["broker.id"]), "1"), 10, 32)
+	id, err := strconv.ParseInt(cmp.Or(cmp.Or(static["node.id"], static["broker.id"]), "1"), 10, 32)
 	if err != nil {
 		return nil, nil // The validation of node.id reports this.
 	}

@@ -1,0 +1,285 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// ImageSetup holds what the start script of a Kafka container image passes to kafka-storage format.
+type ImageSetup struct {
+	ClusterID string // CLUSTER_ID or KAFKA_KRAFT_CLUSTER_ID; it may be empty.
+	Users     []ScramUser
+}
+
+// ScramUser is a SCRAM credential that a new cluster starts with.
+type ScramUser struct{ Mechanism, Name, Password string }
+
+// KafkaVariablesMarker is a file in the first log directory of a node that is configured by the variables of a
+// Kafka image. It tells that directory from one that Barnabas has used while ignoring such variables.
+const KafkaVariablesMarker = "barnabas-kafka-variables"
+
+// kafkaVariablesSwitch is the variable that forces the decision: apply or ignore.
+const kafkaVariablesSwitch = "BARNABAS_KAFKA_VARIABLES"
+
+// kafkaImage translates what the apache/kafka, Confluent and Bitnami images read into settings.
+type kafkaImage struct {
+	root     string
+	env      map[string]string // The variables that have not been consumed yet.
+	settings map[string]string
+	setup    ImageSetup
+	errs     []error
+}
+
+// applyKafkaImage adds the settings of a Kafka container image to static, below those that it already has. It
+// returns nil if the environment is not that of a Kafka broker, or if the node has a configuration of its own.
+func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (*ImageSetup, error) {
+	all := variables(s.Environ)
+	mode := all[kafkaVariablesSwitch]
+	if mode != "" && mode != "apply" && mode != "ignore" {
+		return nil, fmt.Errorf("%w: %s=%s: it must be apply or ignore", ErrSource, kafkaVariablesSwitch, mode)
+	}
+	maps.DeleteFunc(all, func(name, value string) bool {
+		return name != "CLUSTER_ID" && !strings.HasPrefix(name, "KAFKA_") || isServiceLink(name, value)
+	})
+	image := &kafkaImage{root: s.Root, env: all, settings: map[string]string{}}
+	evidence, mounted := image.brokerVariables(), ""
+	if s.Environ != nil { // An embedded broker has no environment, and must not read the container's files either.
+		mounted = image.mountedFile()
+	}
+	if mounted != "" {
+		evidence = append(evidence, mounted)
+	}
+	if mode == "ignore" || mode == "" && len(evidence) == 0 {
+		return nil, nil
+	}
+	if reason := ownConfiguration(static, s); mode == "" && reason != "" {
+		*warnings = append(*warnings, fmt.Sprintf("ignoring %s and the other settings of a Kafka image, because %s: set %s to apply or ignore",
+			strings.Join(evidence, ", "), reason, kafkaVariablesSwitch))
+		return nil, nil
+	}
+
+	file, err := readFile(Sources{File: mounted}, warnings)
+	if err != nil {
+		return nil, err
+	}
+	if err := image.translate(file); err != nil {
+		return nil, err
+	}
+	if unused := image.unusedVariables(); len(unused) > 0 {
+		*warnings = append(*warnings, "these environment variables have no effect: "+strings.Join(unused, ", "))
+	}
+	if dir := image.dataDir(); dir != "" && static["log.dirs"] == s.Flags["log.dirs"] {
+		// --data-dir and --listen are in the default command of Barnabas's image, so they are only defaults here.
+		delete(static, "log.dirs")
+		image.settings["log.dirs"] = dir
+	}
+	if image.settings["listeners"] != "" {
+		s.Listen = ""
+	}
+	merged := merge([]layer{{values: static}, {values: image.settings}})
+	clear(static)
+	maps.Copy(static, merged)
+	return &image.setup, nil
+}
+
+// brokerVariables returns the variables that only a Kafka broker has. Clients use the prefix KAFKA_ too, and often
+// share an environment file with the broker.
+func (k *kafkaImage) brokerVariables() (names []string) {
+	for _, name := range sortedKeys(k.env) {
+		if brokerVariable.MatchString(name) && k.env[name] != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+var brokerVariable = regexp.MustCompile(`^KAFKA_(CFG_\w+|PROCESS_ROLES|NODE_ID|BROKER_ID|LISTENERS|ADVERTISED_LISTENERS|CONTROLLER_QUORUM_\w+)$`)
+
+// mountedFile returns the server.properties at the path where the apache/kafka or Bitnami image expects one, or "".
+func (k *kafkaImage) mountedFile() string {
+	return k.firstExisting("/mnt/shared/config/server.properties", bitnamiVolume+"/config/server.properties")
+}
+
+func (k *kafkaImage) firstExisting(paths ...string) string {
+	for _, path := range paths {
+		if _, err := os.Stat(k.root + path); err == nil {
+			return k.root + path
+		}
+	}
+	return ""
+}
+
+// ownConfiguration returns the reason why a node is a Barnabas deployment that Kafka's variables must not change,
+// or "".
+func ownConfiguration(static map[string]string, s *Sources) string {
+	if s.File != "" || s.FileData != nil {
+		return "a configuration file is given"
+	}
+	if s.Advertise != "" {
+		return "--advertise is set"
+	}
+	for _, key := range []string{
+		"listeners", "advertised.listeners", "process.roles", "cluster.join", "cluster.discover", "cluster.gossip.listen",
+		"controller.quorum.voters", "controller.quorum.bootstrap.servers",
+	} {
+		if _, ok := static[key]; ok {
+			return key + " is set by a flag or a BARNABAS_ variable"
+		}
+	}
+	dir, _, _ := strings.Cut(cmp.Or(static["log.dirs"], static["log.dir"], DefaultDataDir), ",")
+	entries, _ := os.ReadDir(dir) // A directory that cannot be read fails the start later.
+	used := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Type().IsRegular() && strings.HasPrefix(e.Name(), "barnabas-") })
+	if used && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == KafkaVariablesMarker }) {
+		return "Barnabas has already run in " + dir + " without them"
+	}
+	return ""
+}
+
+// translate derives the settings from a mounted file, which may be empty, and the variables.
+func (k *kafkaImage) translate(file layer) error {
+	bitnamiFile := strings.HasPrefix(file.from, k.root+bitnamiVolume)
+	bitnami := bitnamiFile || slices.ContainsFunc(sortedKeys(k.env), func(name string) bool { return strings.HasPrefix(name, bitnamiPrefix) })
+	switch {
+	case bitnamiFile: // Bitnami's image then ignores the settings in variables.
+	case bitnami:
+		k.takeSettings(bitnamiPrefix)
+	default:
+		k.takeSettings("KAFKA_")
+	}
+	k.settings = merge([]layer{{values: k.settings}, file})
+	if advertised := k.settings["advertised.listeners"]; k.settings["listeners"] == "" && advertised != "" {
+		k.settings["listeners"] = listenerHost.ReplaceAllString(advertised, "://0.0.0.0:")
+	}
+	if bitnami {
+		k.translateBitnami()
+	} else {
+		k.translateSecretFiles()
+	}
+	k.setup.ClusterID = cmp.Or(k.take("KAFKA_KRAFT_CLUSTER_ID"), k.take("CLUSTER_ID"), k.take("KAFKA_CLUSTER_ID"))
+	if level, ok := log4jLevels[strings.ToUpper(k.take("KAFKA_LOG4J_ROOT_LOGLEVEL"))]; ok {
+		k.setDefault("log.level", level)
+	}
+	k.rejectUnsupported()
+	return errors.Join(k.errs...)
+}
+
+var (
+	listenerHost = regexp.MustCompile(`://(\[[^\]]*\]|[^:,]*):`)
+	log4jLevels  = map[string]string{"TRACE": "debug", "DEBUG": "debug", "INFO": "info", "WARN": "warn", "ERROR": "error", "FATAL": "error", "OFF": "error"}
+)
+
+// takeSettings consumes the variables with a prefix that name a setting.
+func (k *kafkaImage) takeSettings(prefix string) {
+	for _, name := range sortedKeys(k.env) {
+		suffix, ok := strings.CutPrefix(name, prefix)
+		key := settingOfVariable(suffix)
+		if !ok || !known(key) && len(AccessPlugins(map[string]string{key: k.env[name]})) == 0 {
+			continue
+		}
+		value := strings.TrimSpace(k.take(name))
+		// The images write the value into a properties file, so its escapes and line continuations are those of one.
+		if parsed, err := ParseProperties([]byte("value=" + value)); err == nil && len(parsed) == 1 && strings.Contains(value, `\`) {
+			value = parsed["value"]
+		}
+		// An empty algorithm turns hostname verification off. Other empty variables are unset ones of a compose file.
+		if value != "" || strings.HasSuffix(key, "ssl.endpoint.identification.algorithm") {
+			k.settings[key] = value
+		}
+	}
+}
+
+// translateSecretFiles resolves the variables of the apache/kafka and Confluent images that name files in
+// /etc/kafka/secrets.
+func (k *kafkaImage) translateSecretFiles() {
+	const dir = "/etc/kafka/secrets/"
+	for _, store := range []string{"keystore", "truststore"} {
+		if file := k.take("KAFKA_SSL_" + strings.ToUpper(store) + "_FILENAME"); file != "" {
+			k.setDefault("ssl."+store+".location", k.root+dir+file)
+		}
+	}
+	for _, of := range []string{"key", "keystore", "truststore"} {
+		name := "KAFKA_SSL_" + strings.ToUpper(of) + "_CREDENTIALS"
+		if file := k.take(name); file != "" {
+			k.setDefault("ssl."+of+".password", k.readSecret(name, k.root+dir+file))
+		}
+	}
+}
+
+// readSecret returns the content of a file that a variable names, without the final line break.
+func (k *kafkaImage) readSecret(variable, path string) string {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		k.fail("%s: %w", variable, err)
+	}
+	return strings.TrimRight(string(text), "\r\n")
+}
+
+// rejectUnsupported fails on variables without which the node would not be the one that was asked for.
+func (k *kafkaImage) rejectUnsupported() {
+	hasQuorum := k.settings["controller.quorum.voters"]+k.settings["controller.quorum.bootstrap.servers"] != ""
+	for _, name := range sortedKeys(k.env) {
+		switch {
+		case k.env[name] == "":
+		case strings.HasSuffix(name, "_ZOOKEEPER_CONNECT") && !hasQuorum:
+			k.fail("%s: Barnabas does not use ZooKeeper: remove the variable to run a single node, and for a cluster also set %sCONTROLLER_QUORUM_VOTERS",
+				name, strings.TrimSuffix(name, "ZOOKEEPER_CONNECT"))
+		case strings.HasSuffix(name, "_COMMAND"):
+			k.fail("%s: Barnabas runs no shell commands: set the variable that this one computes", name)
+		}
+	}
+}
+
+// unusedVariables lists what is left after translate, except for KAFKA_OPTS with only a JAAS file.
+func (k *kafkaImage) unusedVariables() []string {
+	return slices.DeleteFunc(sortedKeys(k.env), func(name string) bool {
+		value := k.env[name]
+		return value == "" || name == "KAFKA_OPTS" && len(strings.Fields(value)) == 1 && JAASFilePath([]string{name + "=" + value}) != ""
+	})
+}
+
+// dataDir returns the configured log directories, or else the default directory of a Kafka image if it holds data or
+// is on a mounted volume, or else "".
+func (k *kafkaImage) dataDir() string {
+	if dir := cmp.Or(k.settings["log.dirs"], k.settings["log.dir"]); dir != "" {
+		return dir
+	}
+	defaults := []string{bitnamiVolume + "/data", "/var/lib/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs"}
+	for _, dir := range defaults {
+		if k.firstExisting(dir+"/meta.properties") != "" {
+			return k.root + dir
+		}
+	}
+	mounts, _ := os.ReadFile(k.root + "/proc/self/mountinfo") // Only Linux has it.
+	for line := range strings.Lines(string(mounts)) {
+		fields := strings.Fields(line)
+		for _, dir := range defaults {
+			if len(fields) > 4 && (fields[4] == dir || fields[4] == filepath.Dir(dir) && fields[4] != "/tmp" || fields[4] == "/bitnami" && dir == defaults[0]) {
+				return k.root + dir
+			}
+		}
+	}
+	return ""
+}
+
+// take consumes a variable.
+func (k *kafkaImage) take(name string) string {
+	defer delete(k.env, name)
+	return k.env[name]
+}
+
+func (k *kafkaImage) setDefault(key, value string) {
+	if _, set := k.settings[key]; !set && value != "" {
+		k.settings[key] = value
+	}
+}
+
+func (k *kafkaImage) fail(format string, args ...any) {
+	k.errs = append(k.errs, fmt.Errorf("%w: %w", ErrSource, fmt.Errorf(format, args...)))
+}

@@ -1,0 +1,159 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	bitnamiPrefix = "KAFKA_CFG_"
+	bitnamiVolume = "/bitnami/kafka"
+)
+
+// credential is a user name with its password.
+type credential struct{ user, password string }
+
+// translateBitnami derives the TLS and SASL settings that Bitnami's image generates from its own variables.
+func (k *kafkaImage) translateBitnami() {
+	if slices.ContainsFunc(k.listenerNames(), func(l string) bool { return strings.HasSuffix(protocolOf(k.settings, l), "SSL") }) {
+		k.bitnamiTLS()
+	}
+	if listeners := saslListenerNames(k.settings); len(listeners) > 0 {
+		k.bitnamiSASL(listeners)
+	}
+	// These only configure the image's start script and its own command-line tools.
+	for _, name := range []string{"KAFKA_ENABLE_KRAFT", "KAFKA_CLIENT_LISTENER_NAME", "KAFKA_CLIENT_SASL_MECHANISM"} {
+		k.take(name)
+	}
+}
+
+func (k *kafkaImage) listenerNames() (names []string) {
+	for _, listener := range slices.Concat(splitList(k.settings["listeners"]), splitList(k.settings["controller.listener.names"])) {
+		name, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(listener)), "://")
+		names = append(names, name)
+	}
+	return names
+}
+
+// takeOrRead consumes a variable, or its variant NAME_FILE, which names a file with the value.
+func (k *kafkaImage) takeOrRead(name string) string {
+	value := k.take(name)
+	if path := k.take(name + "_FILE"); path != "" {
+		return k.readSecret(name+"_FILE", path)
+	}
+	return value
+}
+
+func (k *kafkaImage) bitnamiTLS() {
+	find := func(file string) string {
+		return k.firstExisting(bitnamiVolume+"/config/certs/"+file, "/opt/bitnami/kafka/config/certs/"+file)
+	}
+	password, truststore := k.takeOrRead("KAFKA_CERTIFICATE_PASSWORD"), k.take("KAFKA_TLS_TRUSTSTORE_FILE")
+	k.setDefault("ssl.key.password", password)
+	k.setDefault("ssl.client.auth", cmp.Or(k.take("KAFKA_TLS_CLIENT_AUTH"), "required"))
+	for _, listener := range k.listenerNames() {
+		k.setDefault(listenerPrefix+listener+".ssl.client.auth", k.take("KAFKA_TLS_"+strings.ToUpper(listener)+"_CLIENT_AUTH"))
+	}
+	if !strings.EqualFold(k.take("KAFKA_TLS_TYPE"), "PEM") {
+		k.setDefault("ssl.keystore.location", find("kafka.keystore.jks"))
+		k.setDefault("ssl.truststore.location", cmp.Or(truststore, find("kafka.truststore.jks")))
+		k.setDefault("ssl.keystore.password", password)
+		k.setDefault("ssl.truststore.password", password)
+		return
+	}
+	k.setDefault("ssl.truststore.location", cmp.Or(truststore, find("kafka.truststore.pem")))
+	for _, part := range [][2]string{{"ssl.keystore.key", "kafka.keystore.key"}, {"ssl.keystore.certificate.chain", "kafka.keystore.pem"}} {
+		if path := find(part[1]); path != "" {
+			k.setDefault(part[0], k.readSecret("KAFKA_TLS_TYPE=PEM", path))
+		}
+	}
+}
+
+// bitnamiSASL configures the users of each SASL listener. The image falls back to the password "bitnami", which
+// would leave the cluster open, so a missing password is an error here.
+func (k *kafkaImage) bitnamiSASL(listeners []string) {
+	k.setDefault("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512")
+	clients := k.bitnamiClients()
+	broker := credential{cmp.Or(k.takeOrRead("KAFKA_INTER_BROKER_USER"), "user"), k.takeOrRead("KAFKA_INTER_BROKER_PASSWORD")}
+	controller := credential{cmp.Or(k.takeOrRead("KAFKA_CONTROLLER_USER"), "controller_user"), k.takeOrRead("KAFKA_CONTROLLER_PASSWORD")}
+	jaasFile := k.firstExisting(bitnamiVolume+"/config/kafka_jaas.conf", "/opt/bitnami/kafka/config/kafka_jaas.conf")
+	if jaasFile != "" && !strings.Contains(k.env["KAFKA_OPTS"], "java.security.auth.login.config") {
+		k.fail("%s is mounted: name it in KAFKA_OPTS=-Djava.security.auth.login.config=%[1]s", jaasFile)
+	}
+	generate := !strings.Contains(k.env["KAFKA_OPTS"], "java.security.auth.login.config")
+
+	for _, listener := range listeners {
+		mechanisms, users := splitList(k.settings["sasl.enabled.mechanisms"]), clients
+		var own *credential
+		missing := "KAFKA_CLIENT_PASSWORDS"
+		switch {
+		case slices.Contains(splitList(strings.ToLower(k.settings["controller.listener.names"])), listener):
+			k.setDefault(listenerPrefix+listener+".sasl.enabled.mechanisms", k.settings["sasl.mechanism.controller.protocol"])
+			mechanisms, users = splitList(k.settings["sasl.mechanism.controller.protocol"]), []credential{controller}
+			own, missing = &controller, "KAFKA_CONTROLLER_PASSWORD"
+		case strings.EqualFold(listener, k.settings["inter.broker.listener.name"]):
+			users, own, missing = append(slices.Clone(clients), broker), &broker, "KAFKA_INTER_BROKER_PASSWORD"
+		}
+		for _, mechanism := range mechanisms {
+			key := listenerPrefix + listener + "." + strings.ToLower(mechanism) + ".sasl.jaas.config"
+			_, inline := spelled(k.settings, key)
+			switch scram := strings.HasPrefix(mechanism, "SCRAM-"); {
+			case !scram && mechanism != plainMechanism:
+			case inline || !generate:
+				k.addScramUsers(mechanism, users)
+			case own != nil && own.password == "" || len(users) == 0:
+				k.fail("listener %s uses SASL: set %s, because Barnabas has no default password", strings.ToUpper(listener), missing)
+				return
+			case scram:
+				k.addScramUsers(mechanism, users)
+				k.settings[key] = loginModule("scram.ScramLoginModule", own, nil)
+			default:
+				k.settings[key] = loginModule("plain.PlainLoginModule", own, users)
+			}
+		}
+	}
+}
+
+// bitnamiClients pairs KAFKA_CLIENT_USERS with KAFKA_CLIENT_PASSWORDS.
+func (k *kafkaImage) bitnamiClients() (clients []credential) {
+	split := func(list string) []string {
+		return strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(list))
+	}
+	users, passwords := split(cmp.Or(k.takeOrRead("KAFKA_CLIENT_USERS"), "user")), split(k.takeOrRead("KAFKA_CLIENT_PASSWORDS"))
+	if len(passwords) > 0 && len(passwords) != len(users) {
+		k.fail("KAFKA_CLIENT_USERS has %d entries and KAFKA_CLIENT_PASSWORDS has %d", len(users), len(passwords))
+		return nil
+	}
+	for i, password := range passwords {
+		clients = append(clients, credential{users[i], password})
+	}
+	return clients
+}
+
+// addScramUsers adds each user once, if the mechanism is SCRAM.
+func (k *kafkaImage) addScramUsers(mechanism string, users []credential) {
+	for _, c := range users {
+		added := slices.ContainsFunc(k.setup.Users, func(u ScramUser) bool { return u.Mechanism == mechanism && u.Name == c.user })
+		if strings.HasPrefix(mechanism, "SCRAM-") && c.password != "" && !added {
+			k.setup.Users = append(k.setup.Users, ScramUser{mechanism, c.user, c.password})
+		}
+	}
+}
+
+// loginModule returns a sasl.jaas.config with the node's own credential, if any, and the users that it accepts.
+func loginModule(class string, own *credential, users []credential) string {
+	module := "org.apache.kafka.common.security." + class + " required"
+	option := func(name, value string) {
+		module += fmt.Sprintf(` "%s"="%s"`, jaasEscaper.Replace(name), jaasEscaper.Replace(value))
+	}
+	if own != nil {
+		option("username", own.user)
+		option("password", own.password)
+	}
+	for _, c := range users {
+		option("user_"+c.user, c.password)
+	}
+	return module + ";"
+}

@@ -1,0 +1,256 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// composeEnvironment is node 1 of a three-node compose file for the apache/kafka or Confluent image.
+const composeEnvironment = `CLUSTER_ID=4L6g3nShT-eMCtK--X86sw
+KAFKA_NODE_ID=1
+KAFKA_PROCESS_ROLES=broker,controller
+KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093
+KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+KAFKA_LISTENERS=IN://:19092,OUT://:9092,CONTROLLER://:9093
+KAFKA_ADVERTISED_LISTENERS=IN://kafka-1:19092,OUT://localhost:9092
+KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=IN:PLAINTEXT,OUT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
+KAFKA_INTER_BROKER_LISTENER_NAME=IN
+KAFKA_SASL_ENABLED_MECHANISMS=PLAIN
+KAFKA_LISTENER_NAME_OUT_PLAIN_SASL_JAAS_CONFIG=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="castle";`
+
+// serviceLinks is what Kubernetes injects for Services named kafka and barnabas.
+const serviceLinks = `KAFKA_PORT=tcp://10.0.0.7:9092
+KAFKA_SERVICE_HOST=10.0.0.7
+KAFKA_SERVICE_PORT=9092
+KAFKA_SERVICE_PORT_TCP_CLIENT=9092
+KAFKA_PORT_9092_TCP=tcp://10.0.0.7:9092
+KAFKA_PORT_9092_TCP_ADDR=10.0.0.7
+KAFKA_HEADLESS_PORT=tcp://10.0.0.8:9092
+BARNABAS_PORT=tcp://10.0.0.9:9092
+BARNABAS_SERVICE_HOST=10.0.0.9`
+
+// inContainer returns the sources of the image's default command, with files under a root of their own.
+func inContainer(t *testing.T, environment string, files map[string]string) Sources {
+	t.Helper()
+	root := t.TempDir()
+	for name, text := range files {
+		if err := os.MkdirAll(filepath.Dir(root+name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(root+name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return Sources{
+		Root: root, Flags: map[string]string{"log.dirs": root + "/data"}, Listen: "0.0.0.0:9092",
+		Environ: strings.Split(strings.ReplaceAll(environment, "ROOT/", root+"/"), "\n"),
+	}
+}
+
+// loadImage is load without the warning about listeners that are open to everyone.
+func loadImage(t *testing.T, s Sources) (*Broker, []string) {
+	t.Helper()
+	b, warnings := load(t, s)
+	return b, slices.DeleteFunc(warnings, func(w string) bool { return strings.HasPrefix(w, "any client that reaches") })
+}
+
+func wantLoadError(t *testing.T, s Sources, want string) {
+	t.Helper()
+	if _, _, err := Load(s); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("error %v, want %q", err, want)
+	}
+}
+
+func TestKafkaVariablesConfigureACluster(t *testing.T) {
+	bitnami := strings.NewReplacer("KAFKA_", "KAFKA_CFG_", "CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID").Replace(composeEnvironment)
+	for _, environment := range []string{composeEnvironment, bitnami} {
+		b, warnings := loadImage(t, inContainer(t, environment+"\n"+serviceLinks, nil))
+		if len(warnings) > 0 || b.Image.ClusterID != "4L6g3nShT-eMCtK--X86sw" {
+			t.Errorf("warnings %q, cluster id %q", warnings, b.Image.ClusterID)
+		}
+		if !slices.Equal(b.Cluster.Join, []string{"kafka-2:9093", "kafka-3:9093"}) || b.Cluster.Listener != "IN" {
+			t.Errorf("cluster: %+v", b.Cluster)
+		}
+		if b.Listeners[1].Protocol != "SASL_PLAINTEXT" || b.Logins("OUT").Plain["olga"] != "castle" {
+			t.Errorf("listeners %v, users %v", b.Listeners, b.Logins("OUT").Plain)
+		}
+	}
+}
+
+func TestKafkaVariablesDoNotChangeABarnabasDeployment(t *testing.T) {
+	used := map[string]string{"/data/barnabas-marks": ""}
+	for name, c := range map[string]struct {
+		environment string
+		files       map[string]string
+		change      func(*Sources)
+		applied     bool
+		warning     string
+	}{
+		"variables of clients": {environment: "KAFKA_BOOTSTRAP_SERVERS=a:1\nKAFKA_COMPRESSION_TYPE=zstd\nCLUSTER_ID=prod\n" + serviceLinks},
+		"used directory":       {environment: composeEnvironment, files: used, warning: "has already run"},
+		"configuration file":   {environment: composeEnvironment, change: func(s *Sources) { s.FileData = []byte{} }, warning: "KAFKA_LISTENERS"},
+		"own listeners":        {environment: composeEnvironment + "\nBARNABAS_LISTENERS=PLAINTEXT://:1", warning: "listeners is set"},
+		"switched off":         {environment: composeEnvironment + "\nBARNABAS_KAFKA_VARIABLES=ignore"},
+		"switched on":          {environment: composeEnvironment + "\nBARNABAS_KAFKA_VARIABLES=apply", files: used, applied: true},
+		"one more setting":     {environment: composeEnvironment + "\nBARNABAS_NUM_PARTITIONS=2", applied: true},
+		"restart": {
+			environment: composeEnvironment, files: map[string]string{"/data/barnabas-marks": "", "/data/" + KafkaVariablesMarker: ""}, applied: true,
+		},
+	} {
+		s := inContainer(t, c.environment, c.files)
+		if c.change != nil {
+			c.change(&s)
+		}
+		b, warnings := loadImage(t, s)
+		if (b.Image != nil) != c.applied || (len(b.Cluster.Join) > 0) != c.applied {
+			t.Errorf("%s: image %v, join %v", name, b.Image, b.Cluster.Join)
+		}
+		if text := strings.Join(warnings, "\n"); !strings.Contains(text, c.warning) || c.warning == "" && text != "" {
+			t.Errorf("%s: warnings %q, want %q", name, text, c.warning)
+		}
+	}
+}
+
+func TestKafkaImageDataDirectory(t *testing.T) {
+	mount := func(at string) map[string]string {
+		return map[string]string{"/proc/self/mountinfo": "1 0 0:1 / / rw - overlay overlay rw\n2 1 8:1 /v " + at + " rw - ext4 /dev/sda1 rw\n"}
+	}
+	for _, c := range []struct {
+		more  string
+		files map[string]string
+		want  string
+	}{
+		{"", nil, "/data"},
+		{"", mount("/tmp"), "/data"},
+		{"KAFKA_LOG_DIRS=ROOT/logs", mount("/var/lib/kafka/data"), "/logs"},
+		{"KAFKA_LOG_DIRS=ROOT/logs\nBARNABAS_LOG_DIRS=ROOT/own", nil, "/logs"}, // --data-dir hides the BARNABAS_ variable.
+		{"", mount("/var/lib/kafka/data"), "/var/lib/kafka/data"},
+		{"", mount("/var/lib/kafka"), "/var/lib/kafka/data"},
+		{"", mount("/bitnami"), "/bitnami/kafka/data"},
+		{"", map[string]string{"/tmp/kraft-combined-logs/meta.properties": ""}, "/tmp/kraft-combined-logs"},
+	} {
+		s := inContainer(t, "KAFKA_NODE_ID=1\n"+c.more, c.files)
+		if b, _ := load(t, s); !slices.Equal(b.LogDirs, []string{s.Root + c.want}) {
+			t.Errorf("%q %v: %v, want %s", c.more, c.files, b.LogDirs, c.want)
+		}
+	}
+}
+
+func TestKafkaImageSecretsAndMountedFile(t *testing.T) {
+	s := inContainer(t, `KAFKA_ADVERTISED_LISTENERS=SSL://kafka:9093
+KAFKA_SSL_KEYSTORE_FILENAME=k.jks
+KAFKA_SSL_KEYSTORE_CREDENTIALS=creds
+KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM= 
+KAFKA_NUM_PARTITIONS=4
+KAFKA_BROKER_RACK=
+KAFKA_LOG4J_ROOT_LOGLEVEL=WARN
+KAFKA_HEAP_OPTS=-Xmx1g
+KAFKA_NUM_PARTITONS=5`, map[string]string{
+		"/etc/kafka/secrets/creds": "changeit\n", "/mnt/shared/config/server.properties": "num.partitions=2\ndelete.topic.enable=false\n",
+	})
+	b, warnings := loadImage(t, s)
+	tls := b.TLS("SSL")
+	if b.Listeners[0].String() != "SSL://0.0.0.0:9093" || tls.Keystore != s.Root+"/etc/kafka/secrets/k.jks" || tls.KeystorePassword != "changeit" || !tls.AnyHost {
+		t.Errorf("%v %+v", b.Listeners, tls)
+	}
+	if b.NumPartitions != 4 || b.DeleteTopics || b.Rack != nil || b.LogLevels != "warn" {
+		t.Errorf("partitions %d, delete %v, rack %v, level %s", b.NumPartitions, b.DeleteTopics, b.Rack, b.LogLevels)
+	}
+	if diff := cmp.Diff([]string{"these environment variables have no effect: KAFKA_HEAP_OPTS, KAFKA_NUM_PARTITONS"}, warnings); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestBitnamiUsers(t *testing.T) {
+	const environment = `KAFKA_CFG_NODE_ID=0
+KAFKA_CFG_PROCESS_ROLES=controller,broker
+KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@kafka-0:9093,1@kafka-1:9093,2@kafka-2:9093
+KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092,CONTROLLER://:9093
+KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT
+KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER
+KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SASL_PLAINTEXT
+KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN
+KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN
+KAFKA_CFG_SASL_ENABLED_MECHANISMS=PLAIN,SCRAM-SHA-512
+KAFKA_CLIENT_USERS=olga,amalia
+KAFKA_CLIENT_PASSWORDS=castle;a"b
+KAFKA_INTER_BROKER_USER=broker
+KAFKA_INTER_BROKER_PASSWORD_FILE=ROOT/secret`
+	files := map[string]string{"/secret": "klamm\n"}
+	wantLoadError(t, inContainer(t, environment, files), "set KAFKA_CONTROLLER_PASSWORD")
+
+	b, _ := load(t, inContainer(t, environment+"\nKAFKA_CONTROLLER_PASSWORD=sordini", files))
+	if diff := cmp.Diff(map[string]string{"olga": "castle", "amalia": `a"b`, "broker": "klamm"}, b.Logins("SASL_PLAINTEXT").Plain); diff != "" {
+		t.Error(diff)
+	}
+	if diff := cmp.Diff(map[string]string{"controller_user": "sordini"}, b.Logins("CONTROLLER").Plain); diff != "" {
+		t.Error(diff)
+	}
+	if login := b.NodeLogin(b.Listeners[0]); login.User != "broker" || login.Password != "klamm" {
+		t.Errorf("%+v", login)
+	}
+	want := []ScramUser{{"SCRAM-SHA-512", "olga", "castle"}, {"SCRAM-SHA-512", "amalia", `a"b`}, {"SCRAM-SHA-512", "broker", "klamm"}}
+	if diff := cmp.Diff(want, b.Image.Users); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestBitnamiCertificates(t *testing.T) {
+	const certs = "/opt/bitnami/kafka/config/certs/"
+	s := inContainer(t, "KAFKA_CFG_LISTENERS=SSL://:9092\nKAFKA_CERTIFICATE_PASSWORD=pw", map[string]string{certs + "kafka.keystore.jks": "", certs + "kafka.truststore.jks": ""})
+	b, _ := load(t, s)
+	if tls := b.TLS("SSL"); tls.Keystore != s.Root+certs+"kafka.keystore.jks" || tls.TruststorePassword != "pw" || tls.ClientAuth != "required" {
+		t.Errorf("%+v", tls)
+	}
+	s = inContainer(t, "KAFKA_CFG_LISTENERS=SSL://:9092\nKAFKA_TLS_TYPE=PEM\nKAFKA_TLS_SSL_CLIENT_AUTH=none",
+		map[string]string{certs + "kafka.keystore.key": "KEY", certs + "kafka.keystore.pem": "CHAIN", certs + "kafka.truststore.pem": ""})
+	b, _ = load(t, s)
+	if tls := b.TLS("SSL"); tls.Key != "KEY" || tls.Chain != "CHAIN" || tls.Truststore != s.Root+certs+"kafka.truststore.pem" || tls.ClientAuth != "none" {
+		t.Errorf("%+v", tls)
+	}
+}
+
+func TestUnsupportedKafkaVariablesStopTheStart(t *testing.T) {
+	for environment, want := range map[string]string{
+		"KAFKA_BROKER_ID=2\nKAFKA_ZOOKEEPER_CONNECT=zk:2181":               "set KAFKA_CONTROLLER_QUORUM_VOTERS",
+		"KAFKA_CFG_BROKER_ID=2\nKAFKA_CFG_ZOOKEEPER_CONNECT=zk:2181":       "set KAFKA_CFG_CONTROLLER_QUORUM_VOTERS",
+		"KAFKA_CFG_PROCESS_ROLES=controller\nKAFKA_NODE_ID_COMMAND=echo 1": "KAFKA_NODE_ID_COMMAND",
+		"KAFKA_NODE_ID=1\nKAFKA_SSL_KEY_CREDENTIALS=missing":               "KAFKA_SSL_KEY_CREDENTIALS",
+		"BARNABAS_KAFKA_VARIABLES=yes":                                     "apply or ignore",
+	} {
+		wantLoadError(t, inContainer(t, environment, nil), want)
+	}
+	b, _ := load(t, inContainer(t, "KAFKA_NODE_ID=1\nKAFKA_LISTENER_NAME_A_PLAIN_SASL_SERVER_CALLBACK_HANDLER_CLASS=com.example.Ldap", nil))
+	if len(b.AccessPlugins()) != 1 {
+		t.Error("an authentication plugin in a variable was dropped, so the broker would start without it")
+	}
+}
+
+func TestSettingOfVariable(t *testing.T) {
+	for name, want := range map[string]string{
+		"LOG_DIRS": "log.dirs",
+		"LISTENER_NAME_OUT_PLAIN_SASL_JAAS_CONFIG":                        "listener.name.out.plain.sasl.jaas.config",
+		"LISTENER_NAME_SASL_PLAINTEXT_SCRAM___SHA___256_SASL_JAAS_CONFIG": "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config",
+		"LISTENER_NAME_SASL__SSL_SCRAM-SHA-512_SASL_JAAS_CONFIG":          "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config",
+		"LISTENER_NAME_A_SCRAM_SHA_512_CONNECTIONS_MAX_REAUTH_MS":         "listener.name.a.scram-sha-512.connections.max.reauth.ms",
+		"LISTENER_NAME_SASL_PLAIN_SASL_ENABLED_MECHANISMS":                "listener.name.sasl_plain.sasl.enabled.mechanisms",
+		"LISTENER_NAME_PLAIN_PLAIN_SASL_JAAS_CONFIG":                      "listener.name.plain.plain.sasl.jaas.config",
+		"LISTENER_NAME_SSL_SSL_KEYSTORE_LOCATION":                         "listener.name.ssl.ssl.keystore.location",
+		"LISTENER_NAME_TLS___9093_MAX_CONNECTIONS":                        "listener.name.tls-9093.max.connections",
+		"LISTENER_NAME_A_OAUTHBEARER_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL":  "listener.name.a.oauthbearer.sasl.oauthbearer.jwks.endpoint.url",
+		"CONFIG_PROVIDERS_FILE_PARAM_ALLOWED_PATHS":                       "config.providers.file.param.allowed.paths",
+	} {
+		if got := settingOfVariable(name); got != want {
+			t.Errorf("%s: %s, want %s", name, got, want)
+		}
+	}
+	b, warnings := loadImage(t, Sources{Environ: []string{"BARNABAS_LISTENER_NAME_PLAINTEXT_MAX_CONNECTIONS=7"}})
+	if b.ListenerLimits["PLAINTEXT"].MaxConnections != 7 || len(warnings) > 0 {
+		t.Errorf("%v %q", b.ListenerLimits, warnings)
+	}
+}
