@@ -10,10 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// TestChainRule: a follower gives and takes records only after the leader of its epoch has
-// compared its log: what it has of an older epoch may be nobody's, and the commit point
-// of others says nothing about it.
-func TestChainRule(t *testing.T) {
+// A follower serves and fetches in a chain only after the leader of the current epoch has verified its log. Its
+// records from an older epoch may have diverged, and another replica's high watermark says nothing about them.
+func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	p.of = append(p.of, open(t, vfs.NewMem(), topicConfig(t, "durability", "os"), func(o *Options) { o.Self = 3 }))
 	lead := func(e model.Epoch, leader model.NodeID) {
@@ -28,7 +27,7 @@ func TestChainRule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// ask has node 3 copy from node 2, and returns how the two refuse.
+	// ask has node 3 fetch from node 2, and returns the errors of both sides.
 	ask := func() (takes, gives error) {
 		at, takes := p.of[3].ChainPosition()
 		if takes != nil {
@@ -60,11 +59,11 @@ func TestChainRule(t *testing.T) {
 	}
 	p.fetch(2)
 	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || gives != nil {
-		t.Errorf("before the leader compared the log of the last: %v, %v", takes, gives)
+		t.Errorf("before the leader compared the log of the tail: %v, %v", takes, gives)
 	}
-	p.fetch(3) // It is cut.
+	p.fetch(3) // Its log is truncated.
 	if takes, _ := ask(); !errors.Is(takes, ErrNotAligned) {
-		t.Errorf("after its log was cut: %v", takes)
+		t.Errorf("after truncation: %v", takes)
 	}
 	p.fetch(3)
 	add(1, "b")
@@ -73,11 +72,11 @@ func TestChainRule(t *testing.T) {
 		t.Errorf("after all was compared: %v, %v", takes, gives)
 	}
 	if got := p.of[3].Log().End(); got != 2 {
-		t.Errorf("the last one has %d records, want 2", got)
+		t.Errorf("the tail of the chain has %d records, want 2", got)
 	}
 	held, err := p.of[3].Held()
 	if err != nil || held.End != 2 || held.Leader != 1 {
-		t.Errorf("it tells its leader %+v, %v", held, err)
+		t.Errorf("position reported to the leader: %+v, %v", held, err)
 	}
 	lead(3, 1)
 	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || !errors.Is(gives, ErrNotLeader) {
@@ -85,9 +84,9 @@ func TestChainRule(t *testing.T) {
 	}
 }
 
-// TestLaterEpoch: records of a later epoch than the one in which they were asked for are
-// refused. What comes before them here may not be what came before them there.
-func TestLaterEpoch(t *testing.T) {
+// Batches from a later leader epoch than that of the fetch are rejected, because the records before them may differ
+// between the two logs.
+func TestRejectsBatchesFromLaterEpoch(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	p.lead(1, 1)
 	at, err := p.of[2].Position()

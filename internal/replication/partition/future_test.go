@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// future begins a copy of a partition beside it.
+// future opens a future replica of p in another directory.
 func future(t testing.TB, fs vfs.FS, p *Partition) *Future {
 	t.Helper()
 	if err := fs.MkdirAll("/other/x-0"); err != nil {
@@ -24,8 +24,8 @@ func future(t testing.TB, fs vfs.FS, p *Partition) *Future {
 	return f
 }
 
-// holeAtEnd is a log whose last offsets hold nothing: compaction took a tombstone,
-// and a power cut what came behind it.
+// holeAtEnd returns a log whose last offsets hold no records: compaction removed a tombstone, and a power failure
+// lost the records after it.
 func holeAtEnd(t *testing.T) (vfs.FS, *Partition) {
 	t.Helper()
 	cfg := topicConfig(t, "durability", "os", "cleanup.policy", "compact", "delete.retention.ms", "0")
@@ -73,13 +73,13 @@ func holeAtEnd(t *testing.T) (vfs.FS, *Partition) {
 			return clone, p
 		}
 	}
-	t.Fatal("no power cut took the last record")
+	t.Fatal("no simulated power failure lost the last record")
 	return nil, nil
 }
 
-// A copy ends where the log ends, if nothing is left of what was there: no offset
-// is given twice.
-func TestTakeHoleAtEnd(t *testing.T) {
+// A future replica gets the same log end offset even if the last offsets hold no records, so that no offset is
+// assigned twice.
+func TestFutureReplicaKeepsOffsetGapAtLogEnd(t *testing.T) {
 	fs, p := holeAtEnd(t)
 	f := future(t, fs, p)
 	if _, err := f.Copy(1 << 20); err != nil {
@@ -107,7 +107,7 @@ func TestTakeHoleAtEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a, err := p.Append(keyedBatch(t, record.BuilderOptions{}, "d=1"), true, now); err != nil || a.Base != 2 {
-		t.Errorf("offset %d given again, %v", a.Base, err)
+		t.Errorf("offset %d assigned again, %v", a.Base, err)
 	}
 	if got := left(t, p); got != "0:b=1 [1,2) 2:d=1" {
 		t.Error(got)
@@ -120,8 +120,8 @@ func TestTakeHoleAtEnd(t *testing.T) {
 	l.Close()
 }
 
-// Retention that overtakes a copy does not make it look complete.
-func TestCopyOvertaken(t *testing.T) {
+// When retention overtakes a future replica, it does not appear to have caught up.
+func TestFutureReplicaOvertakenByRetention(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t, "durability", "os"))
 	for range 20_000 {

@@ -11,10 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// TestTooFewInSync: acks=all is refused with fewer replicas in sync than
-// min.insync.replicas, wherever that is set, and never because there are fewer
-// replicas at all.
-func TestTooFewInSync(t *testing.T) {
+// acks=all is rejected below min.insync.replicas, at whichever level that is set, but never merely because the
+// replication factor is lower.
+func TestMinInSyncReplicasSetting(t *testing.T) {
 	two := map[string]string{"min.insync.replicas": "2"}
 	f := func(what string, replicas []model.NodeID, options []string, all, topic map[string]string, want error) {
 		t.Helper()
@@ -40,10 +39,10 @@ func TestTooFewInSync(t *testing.T) {
 		}
 	}
 	both := []model.NodeID{1, 2}
-	f("nobody sets it", both, nil, nil, nil, nil)
-	f("the topic does", both, nil, nil, two, ErrTooFewInSync)
-	f("the file does", both, []string{"min.insync.replicas=2"}, nil, nil, ErrTooFewInSync)
-	f("all brokers do", both, nil, two, nil, ErrTooFewInSync)
-	f("the topic does otherwise", both, nil, two, map[string]string{"min.insync.replicas": "1"}, nil)
+	f("not set", both, nil, nil, nil, nil)
+	f("set on the topic", both, nil, nil, two, ErrTooFewInSync)
+	f("set in the broker's file", both, []string{"min.insync.replicas=2"}, nil, nil, ErrTooFewInSync)
+	f("set as cluster-wide default", both, nil, two, nil, ErrTooFewInSync)
+	f("overridden by the topic", both, nil, two, map[string]string{"min.insync.replicas": "1"}, nil)
 	f("there is one replica", both[:1], nil, nil, two, nil)
 }

@@ -93,7 +93,7 @@ func flush(t testing.TB, p *Partition) {
 	p.Synced(s, s.Flush())
 }
 
-// bell counts how often it was rung.
+// bell is a Waker that counts its calls.
 type bell struct{ n atomic.Int64 }
 
 func (b *bell) Wake()      { b.n.Add(1) }
@@ -117,8 +117,8 @@ func await(t testing.TB, p *Partition, bytes int64, isolation Isolation) *bell {
 	return b
 }
 
-// What counts as committed, and who is woken, with each durability.
-func TestCommit(t *testing.T) {
+// The durability setting determines when an append is committed and its waiters are woken.
+func TestCommitDependsOnDurability(t *testing.T) {
 	f := func(durability string, committedAtOnce bool) {
 		t.Helper()
 		p := open(t, vfs.NewMem(), topicConfig(t, "durability", durability))
@@ -140,9 +140,9 @@ func TestCommit(t *testing.T) {
 	f("fsync", false)
 }
 
-// A fetch is woken when enough bytes are committed, not before, also when the
-// commit point jumps, and when the assignment changed in between.
-func TestMinBytes(t *testing.T) {
+// A fetch is woken when enough bytes are committed and not before, even if the high watermark jumps or the
+// assignment changes meanwhile.
+func TestFetchWakesAtMinBytes(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	size := int64(len(batch(t, record.BuilderOptions{}, "a")))
 	b := await(t, p, 3*size, Uncommitted)
@@ -163,17 +163,17 @@ func TestMinBytes(t *testing.T) {
 		t.Error("not woken for three batches")
 	}
 	add(t, p, "a")
-	p.Assign(leading(1)) // The same epoch: the in-sync set changed, say.
+	p.Assign(leading(1)) // The same epoch, as after an ISR change.
 	b = await(t, p, size, Uncommitted)
 	flush(t, p)
 	if !b.rung() {
-		t.Error("slept on after a change of assignment")
+		t.Error("not woken after a change of assignment")
 	}
 }
 
-// An append is acknowledged by the leader that made it, in whichever epoch, or not at all: who
-// has followed another since may have been cut.
-func TestAcknowledgedByItsLeader(t *testing.T) {
+// An append is acknowledged, in any later epoch, only if the replica has been the leader throughout. As a follower
+// it may have truncated the append.
+func TestAcknowledgementRequiresUnbrokenLeadership(t *testing.T) {
 	f := func(want error, then ...isr.Assignment) {
 		t.Helper()
 		p := open(t, vfs.NewMem(), topicConfig(t))
@@ -189,7 +189,7 @@ func TestAcknowledgedByItsLeader(t *testing.T) {
 			t.Errorf("%v: %v", then, err)
 		}
 		if p.AwaitCommitted(a.End, a.Epoch, b) != (want == nil) {
-			t.Errorf("%v: waits, or does not", then)
+			t.Errorf("%v: wrong result of AwaitCommitted", then)
 		}
 		flush(t, p)
 		if done, err := p.Acknowledged(a.End, a.Epoch); !errors.Is(err, want) || done != (want == nil) || !b.rung() && done {
@@ -204,7 +204,7 @@ func TestAcknowledgedByItsLeader(t *testing.T) {
 	f(ErrNotLeader, other, leading(3))
 }
 
-// An idempotent producer's batches are taken once, across restarts too.
+// An idempotent producer's batches are appended once, even across restarts.
 func TestIdempotence(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t))
@@ -241,7 +241,7 @@ func TestIdempotence(t *testing.T) {
 	}
 	p.Close()
 	p = open(t, mem, topicConfig(t), func(o *Options) { o.Log.Mark = mark })
-	again("after a mark")
+	again("after a recovery point")
 }
 
 // Retention that rolls the log leaves a snapshot of the producers at its end.
@@ -263,8 +263,8 @@ func TestRetainKeepsProducers(t *testing.T) {
 	}
 }
 
-// Retention waits for the disk without keeping producers and readers waiting.
-func TestRetainWithoutTheLock(t *testing.T) {
+// Retention does not hold the partition's lock while it waits for the disk.
+func TestRetentionDoesNotBlockAppends(t *testing.T) {
 	var p *Partition
 	appended := false
 	fs := vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
@@ -272,7 +272,7 @@ func TestRetainWithoutTheLock(t *testing.T) {
 			appended = true
 			done := make(chan struct{})
 			go func() { defer close(done); add(t, p, "during the sync of a directory") }()
-			<-done // Would never come.
+			<-done // This deadlocks if retention holds the lock.
 		}
 		return nil
 	})
@@ -286,9 +286,8 @@ func TestRetainWithoutTheLock(t *testing.T) {
 	}
 }
 
-// Each thing that can go wrong while writing, and what becomes of the
-// partition.
-func TestFailures(t *testing.T) {
+// Each kind of write error is reported correctly, and only disk failures take the partition offline for good.
+func TestWriteErrors(t *testing.T) {
 	f := func(name string, kind vfs.OpKind, failure, want error, usable bool) {
 		t.Helper()
 		failing := false
@@ -345,8 +344,8 @@ func TestRetiredDuringSync(t *testing.T) {
 	}
 }
 
-// Records are refused while there is no space for them; a repeat needs none.
-func TestFull(t *testing.T) {
+// A full disk rejects new batches but still acknowledges duplicates, which need no space.
+func TestFullDiskRejectsAppends(t *testing.T) {
 	var full fullHome
 	p := open(t, vfs.NewMem(), topicConfig(t), func(o *Options) { o.Home = &full })
 	b := func() record.Batch {
@@ -360,7 +359,7 @@ func TestFull(t *testing.T) {
 		t.Error(a, err)
 	}
 	next := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 1}}
-	behind := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 2}} // In flight, and not out of order for that.
+	behind := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 2}} // Pipelined after next, so it must not be reported as out of order.
 	for _, o := range []record.BuilderOptions{{}, next, behind} {
 		if _, err := p.Append(batch(t, o, "x"), true, now); !errors.Is(err, ErrDiskFull) {
 			t.Error(err)
@@ -370,7 +369,7 @@ func TestFull(t *testing.T) {
 	add(t, p, "x")
 }
 
-// fullHome says whether it is full.
+// fullHome is a Disk that can be made full.
 type fullHome struct {
 	NoHome
 	atomic.Bool
@@ -378,7 +377,7 @@ type fullHome struct {
 
 func (h *fullHome) Full() bool { return h.Load() }
 
-// dirtyHome rings for what is to be synced.
+// dirtyHome is a Disk that signals when there is data to sync.
 type dirtyHome struct {
 	NoHome
 	work chime
@@ -386,9 +385,9 @@ type dirtyHome struct {
 
 func (h dirtyHome) Dirty(*Partition) { h.work.Wake() }
 
-// Whoever waits is woken, whatever comes between: producers, a flusher, changes
-// of durability and assignment, and readers, all at once.
-func TestNobodySleepsOn(t *testing.T) {
+// Every waiter is woken while producers, a flusher, readers and changes of durability and assignment run
+// concurrently.
+func TestNoLostWakeups(t *testing.T) {
 	for seed := range uint64(8) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		work := newChime()
@@ -458,7 +457,7 @@ func TestNobodySleepsOn(t *testing.T) {
 	}
 }
 
-// chime wakes a goroutine.
+// chime is a Waker that a goroutine can wait on.
 type chime chan struct{}
 
 func newChime() chime { return make(chime, 1) }

@@ -15,8 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// write appends a batch of a transaction as a broker does whose coordinator says
-// yes.
+// write appends a transactional batch, as a broker does after a successful verification.
 func write(t testing.TB, p *Partition, pr record.Producer, values ...string) Appended {
 	t.Helper()
 	g, err := p.VerifyTransaction(pr, false, now)
@@ -44,9 +43,8 @@ func end(t testing.TB, p *Partition, m Marker) Appended {
 	return a
 }
 
-// Readers of committed transactions wait while one is open and are woken when
-// its marker is committed.
-func TestStable(t *testing.T) {
+// read_committed fetches wait while a transaction is open, and are woken when its marker is committed.
+func TestLastStableOffset(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	stable := await(t, p, 1, Committed)
 	write(t, p, record.Producer{ID: 7}, "t")
@@ -55,7 +53,7 @@ func TestStable(t *testing.T) {
 	if stable.rung() || state(t, p).Stable != 0 || state(t, p).Committed != 2 {
 		t.Errorf("open transaction: %+v", state(t, p))
 	}
-	// One that wants more than the marker has: what the transaction held counts.
+	// This fetch needs more bytes than the marker has, so the transaction's records must count too.
 	much := await(t, p, 100, Committed)
 	end(t, p, Marker{ProducerID: 7, Committed: true})
 	if stable.rung() || much.rung() || state(t, p).Stable != 0 || state(t, p).End != 3 {
@@ -67,8 +65,7 @@ func TestStable(t *testing.T) {
 	}
 }
 
-// What aborted transactions leave is told to readers.
-func TestAbortedIsIndexed(t *testing.T) {
+func TestAbortedTransactionsAreIndexed(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	write(t, p, record.Producer{ID: 1}, "a", "b")
 	write(t, p, record.Producer{ID: 2}, "c")
@@ -85,9 +82,9 @@ func TestAbortedIsIndexed(t *testing.T) {
 	}
 }
 
-// A transaction begins with a question, and its answer is void once a marker
-// was here.
-func TestVerification(t *testing.T) {
+// The first write of a transaction needs verification by the coordinator, and a marker invalidates that
+// verification.
+func TestTransactionVerification(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	pr := record.Producer{ID: 7}
 	try := func(g producerstate.Guard) error {
@@ -127,7 +124,7 @@ func TestVerification(t *testing.T) {
 	}
 }
 
-func TestMarkers(t *testing.T) {
+func TestMarkerValidation(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	f := func(m Marker, want error) {
 		t.Helper()
@@ -145,14 +142,14 @@ func TestMarkers(t *testing.T) {
 	f(Marker{ProducerID: 7, ProducerEpoch: 4, CoordinatorEpoch: 5, TransactionVersion: 2}, nil)
 	f(Marker{ProducerID: 7, ProducerEpoch: 4, CoordinatorEpoch: 5, TransactionVersion: 2}, nil)
 	f(Marker{ProducerID: 7, ProducerEpoch: 5, CoordinatorEpoch: 4, TransactionVersion: 2}, producerstate.ErrCoordinatorFenced)
-	f(Marker{ProducerID: 99, CoordinatorEpoch: 1}, nil) // Nothing is known: nothing is wrong.
+	f(Marker{ProducerID: 99, CoordinatorEpoch: 1}, nil) // A marker of an unknown producer is accepted.
 	p.Assign(isr.Assignment{Epoch: 2, Leader: 1, Members: []model.NodeID{1, 2}, Replicas: []model.NodeID{1, 2}})
 	p.Configure(topicConfig(t, "min.insync.replicas", "2"))
 	p.Assign(isr.Assignment{Epoch: 3, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1, 2}})
 	f(Marker{ProducerID: 99, CoordinatorEpoch: 1}, ErrTooFewInSync)
 }
 
-// The oldest open transaction is shown, and what was deleted is not held.
+// The oldest open transaction is reported, and the last stable offset is never below the log start offset.
 func TestOldestTransaction(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	if _, ok := p.OldestTransaction(); ok || p.Numbers().OldestTxn != 0 {
@@ -174,14 +171,13 @@ func TestOldestTransaction(t *testing.T) {
 	}
 }
 
-// Open transactions, and what was aborted, are the same after a restart.
-func TestTransactionsSurvive(t *testing.T) {
+func TestTransactionsSurviveRestart(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t, "durability", "os"))
 	write(t, p, record.Producer{ID: 1}, "a")
 	write(t, p, record.Producer{ID: 2}, "b")
 	end(t, p, Marker{ProducerID: 2})
-	if err := p.Roll(); err != nil { // Half of it is in a snapshot then.
+	if err := p.Roll(); err != nil { // Part of the transaction is now in a snapshot.
 		t.Fatal(err)
 	}
 	write(t, p, record.Producer{ID: 1, Sequence: 1}, "c")
@@ -197,8 +193,8 @@ func TestTransactionsSurvive(t *testing.T) {
 	}
 }
 
-// Coordinators append in their epoch, and replay all there is.
-func TestCoordinators(t *testing.T) {
+// A coordinator can append only in its own leader epoch, and replays uncommitted records too.
+func TestCoordinatorAppendAndReplay(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "cleanup.policy", "compact"))
 	in := func(e model.Epoch, b record.Batch) error {
 		_, err := p.AppendInEpoch(e, b, now)

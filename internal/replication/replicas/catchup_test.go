@@ -11,17 +11,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A copy that catches up takes what it can get while nobody waits for appends, and else a
-// piece at a time, with rests. It always gets on, and is done before as much was written as
-// it lacked, however busy the producers are.
-func TestPursuit(t *testing.T) {
+// A replica that is catching up fetches at full speed while no appends are awaited, and otherwise in small pieces
+// with pauses. However busy the producers are, it catches up before they have written as much as it initially
+// lacked.
+func TestCatchUpPacing(t *testing.T) {
 	for seed := range uint64(500) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		var p pursuit
 		now := time.Unix(1, 0)
-		perMilli := int64(1 + random.IntN(1000))          // Records that can be copied.
-		rate := perMilli * int64(random.IntN(45)) / 100   // That are written.
-		lacks := perMilli * int64(1+random.IntN(100_000)) // At the beginning.
+		perMilli := int64(1 + random.IntN(1000))          // Records that can be fetched per millisecond.
+		rate := perMilli * int64(random.IntN(45)) / 100   // Records produced per millisecond.
+		lacks := perMilli * int64(1+random.IntN(100_000)) // The initial lag.
 		pieceMillis, busyPercent := 1+random.IntN(20), random.IntN(101)
 		all, written, rested := lacks, int64(0), time.Duration(0)
 		for {
@@ -37,21 +37,21 @@ func TestPursuit(t *testing.T) {
 				}
 			}
 			if most != want {
-				t.Fatalf("seed %d: asks for %d, want %d", seed, most, want)
+				t.Fatalf("seed %d: fetches %d bytes, want %d", seed, most, want)
 			}
 			took := time.Duration(pieceMillis) * time.Millisecond
 			came, more := min(lacks, perMilli*int64(pieceMillis)), rate*int64((took+rested).Milliseconds())
 			if came == lacks {
-				break // It has all that there was when it asked.
+				break // It has reached the log end offset.
 			}
 			p.got(came, more)
 			now, lacks, written = now.Add(took), lacks-came+more, written+more
 			rested = p.rest(now, took, busy)
 			switch {
 			case busy == 0 && rested > 0:
-				t.Fatalf("seed %d: rests for nobody", seed)
+				t.Fatalf("seed %d: pauses although no append is awaited", seed)
 			case busy > 0 && rate == 0 && rested != min(3*took, pursuitPause):
-				t.Fatalf("seed %d: rests for %v after %v", seed, rested, took)
+				t.Fatalf("seed %d: pauses for %v after %v", seed, rested, took)
 			}
 			now = now.Add(rested)
 			if written > all+perMilli*1000 {
@@ -61,9 +61,8 @@ func TestPursuit(t *testing.T) {
 	}
 }
 
-// Who catches up has a copier of his own until he has, and gets in sync though producers never
-// rest.
-func TestCatchUp(t *testing.T) {
+// A replica uses a separate fetcher until it has caught up, and joins the ISR even though producers never pause.
+func TestCatchUpUsesSeparateFetcher(t *testing.T) {
 	for _, mode := range []string{"isr", "chain"} {
 		t.Run(mode, func(t *testing.T) {
 			inCluster(t, 3, func(c *cluster) {
@@ -74,7 +73,7 @@ func TestCatchUp(t *testing.T) {
 				c.same("x", 10*time.Second)
 				c.kill(3, false)
 				c.node(3).fs = vfs.NewMem()
-				time.Sleep(20 * time.Second) // Until its session is over.
+				time.Sleep(20 * time.Second) // Wait for its broker session to expire.
 				before := c.aside.Load()
 				c.start(3)
 				inSync := func() bool {
@@ -94,7 +93,7 @@ func TestCatchUp(t *testing.T) {
 					}
 				}
 				if c.aside.Load() == before {
-					t.Error("what is late was not copied aside")
+					t.Error("the catch-up connection was not used")
 				}
 				c.same("x", 10*time.Second)
 				time.Sleep(time.Minute)

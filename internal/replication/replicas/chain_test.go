@@ -8,14 +8,14 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The leader of a chain sends each record once while many come, whoever else has copies.
-func TestChain(t *testing.T) {
+// Under steady load the leader of a chain sends each record once, whatever the replication factor.
+func TestChainLeaderSendsEachRecordOnce(t *testing.T) {
 	for _, durability := range []string{"os", "fsync"} {
 		for _, mode := range []string{"isr", "chain"} {
 			t.Run(mode+" "+durability, func(t *testing.T) {
 				inCluster(t, 5, func(c *cluster) {
 					c.create("x", 1, map[string]string{"durability": durability})
-					c.part(1, "x", 0) // Then the setting has to reach who copies already.
+					c.part(1, "x", 0) // The new setting must reach followers that are already fetching.
 					for id := range model.NodeID(5) {
 						b, err := c.node(id+1).cfg.WithDynamic(nil, map[string]string{"replication.mode": mode})
 						c.ok(err)
@@ -33,10 +33,10 @@ func TestChain(t *testing.T) {
 					sent := c.mu.sent[1]
 					c.mu.Unlock()
 					if mode == "isr" && sent < 4*all {
-						t.Errorf("the leader sent %d bytes, four copies have %d each", sent, all)
+						t.Errorf("the leader sent %d bytes, four replicas have %d each", sent, all)
 					}
 					if mode == "chain" && sent > all*3/2 {
-						t.Errorf("the leader of a chain sent %d bytes, a copy has %d", sent, all)
+						t.Errorf("the leader of a chain sent %d bytes, a replica has %d", sent, all)
 					}
 				})
 			})

@@ -10,9 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The checkpoint of what is committed looks at some partitions only, and says the
-// same as if it had looked at all.
-func TestCheckpointOfSome(t *testing.T) {
+// The high watermark checkpoint examines only some partitions, and must have the same result as if it had examined
+// all.
+func TestIncrementalHighWatermarkCheckpoint(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
@@ -37,10 +37,10 @@ func TestCheckpointOfSome(t *testing.T) {
 	step("made", func() { w.create("x", 4) })
 	step("appended", append(2))
 	step("synced", w.flush)
-	step("marked", w.mark)
-	step("appended after a mark", append(1))
-	step("marked before it is committed", w.mark)
-	step("synced after a mark", w.flush)
+	step("recovery point", w.mark)
+	step("appended after a recovery point", append(1))
+	step("recovery point above the high watermark", w.mark)
+	step("synced after a recovery point", w.flush)
 	step("another", func() { w.create("y", 2, "durability=os") })
 	step("committed at once", func() { w.mustAppend("y", 1, 10, 3) })
 	step("moved", func() {

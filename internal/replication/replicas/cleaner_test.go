@@ -25,7 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// compacted are the configs of a topic whose segments hold some ten records.
+// compacted is the configuration of a compacted topic with about ten records per segment.
 var compacted = []string{"cleanup.policy=compact", "internal.segment.bytes=1000", "durability=os"}
 
 // put appends records key=value, or key for a tombstone, one batch each.
@@ -46,7 +46,7 @@ func (w *world) put(topic string, items ...string) {
 	}
 }
 
-// fill appends n records of some keys.
+// fill appends n records that cycle through the given number of keys.
 func (w *world) fill(topic string, n, keys int) {
 	w.t.Helper()
 	for i := range n {
@@ -54,7 +54,7 @@ func (w *world) fill(topic string, n, keys int) {
 	}
 }
 
-// mark keeps marks of everything, durably.
+// mark takes and writes recovery points for all logs.
 func (w *world) mark() {
 	w.t.Helper()
 	for _, d := range w.disks {
@@ -72,20 +72,19 @@ func (w *world) tools() partition.CleanTools {
 	return partition.CleanTools{Map: m}
 }
 
-// compact marks everything and cleans until nothing is due; it returns the
-// number of passes.
+// compact takes recovery points and compacts until no log is due. It returns the number of passes.
 func (w *world) compact() (passes int) {
 	w.t.Helper()
 	w.mark()
 	for w.cleaner.cleanOne(w.t.Context(), w.tools()) {
 		if passes++; passes > 100 {
-			w.t.Fatal("it never ends")
+			w.t.Fatal("compaction does not terminate")
 		}
 	}
 	return passes
 }
 
-// keys are the offsets that the log has of each key.
+// keys returns the offsets of each key in the log.
 func (w *world) keys(topic string) map[string][]model.Offset {
 	w.t.Helper()
 	keys := map[string][]model.Offset{}
@@ -117,7 +116,7 @@ func TestCompaction(t *testing.T) {
 	w.fill("x", 100, 7)
 	w.fill("plain", 100, 7)
 	if w.cleaner.cleanOne(t.Context(), w.tools()) {
-		t.Error("compacted what no mark vouches for")
+		t.Error("compacted segments above the recovery point")
 	}
 	if w.compact() != 1 || w.records("plain") != 100 {
 		t.Errorf("%d records are left of the other topic", w.records("plain"))
@@ -145,7 +144,7 @@ func TestCompaction(t *testing.T) {
 	if w.records("x") != sealed {
 		t.Errorf("%d records after a restart, %d before", w.records("x"), sealed)
 	}
-	// All that was sealed since is dirty, and now also what was active then.
+	// The segments sealed since then are dirty, including the one that was active.
 	w.fill("x", 100, 7)
 	w.part("x", 0).Log().Roll()
 	w.compact()
@@ -154,7 +153,7 @@ func TestCompaction(t *testing.T) {
 			t.Errorf("key %s at %v", k, offsets)
 		}
 	}
-	// The files of what was replaced go in time.
+	// The replaced files are removed after the delay.
 	deleted := func() bool {
 		return slices.ContainsFunc(w.files("/a/x-0"), func(n string) bool { return strings.HasSuffix(n, ".deleted") })
 	}
@@ -169,7 +168,7 @@ func TestCompaction(t *testing.T) {
 	}
 }
 
-// TestCompactionSettings: each setting of a topic decides what is compacted.
+// Each topic setting for compaction takes effect.
 func TestCompactionSettings(t *testing.T) {
 	f := func(name string, want bool, configs []string, prepare func(w *world)) {
 		t.Helper()
@@ -200,14 +199,13 @@ func TestCompactionSettings(t *testing.T) {
 			w.now = w.now.Add(later)
 		}
 	}
-	f("a little dirt", false, []string{"min.cleanable.dirty.ratio=0.6"}, half(time.Second))
+	f("below the dirty ratio", false, []string{"min.cleanable.dirty.ratio=0.6"}, half(time.Second))
 	f("more than the ratio", true, []string{"min.cleanable.dirty.ratio=0.2"}, half(time.Second))
 	f("waits too long", true, []string{"min.cleanable.dirty.ratio=0.6", "max.compaction.lag.ms=900"}, half(time.Second))
-	f("does not", false, []string{"min.cleanable.dirty.ratio=0.6", "max.compaction.lag.ms=1000"}, half(time.Second))
+	f("within max.compaction.lag.ms", false, []string{"min.cleanable.dirty.ratio=0.6", "max.compaction.lag.ms=1000"}, half(time.Second))
 }
 
-// TestMaxCompactionLag: whatever arrives is in a sealed segment by then, if more
-// arrives.
+// An append after max.compaction.lag.ms rolls the segment, so that the older records can be compacted.
 func TestMaxCompactionLag(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
@@ -223,9 +221,8 @@ func TestMaxCompactionLag(t *testing.T) {
 	}
 }
 
-// TestMarkedForCompaction: a log whose appends are not synced is marked soon if
-// compaction waits for it, and only then.
-func TestMarkedForCompaction(t *testing.T) {
+// With durability=os a log gets an early recovery point if compaction is waiting for it, and only then.
+func TestRecoveryPointIsTakenEarlyForCompaction(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
@@ -237,7 +234,7 @@ func TestMarkedForCompaction(t *testing.T) {
 		w.ok(w.disks[0].marks.renew())
 		p := model.Partition{Topic: name}
 		if got := w.disks[0].marks.written(p).Offset == w.part(name, 0).Log().End(); got != marked {
-			t.Errorf("%d more records of %s: marked %v", n, name, got)
+			t.Errorf("%d more records of %s: new recovery point: %v", n, name, got)
 		}
 	}
 	f("x", 3, false)
@@ -270,9 +267,8 @@ func TestDeleteRetention(t *testing.T) {
 	}
 }
 
-// TestPolicyChanges: compaction begins and ends with the topic's policy, and
-// goes together with deletion.
-func TestPolicyChanges(t *testing.T) {
+// Compaction starts and stops with cleanup.policy, and can be combined with deletion.
+func TestCleanupPolicyChanges(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=1000", "durability=os")
@@ -312,8 +308,7 @@ func TestPolicyChanges(t *testing.T) {
 	}
 }
 
-// TestDirtiestFirst: the log with the greatest share of dirt comes first.
-func TestDirtiestFirst(t *testing.T) {
+func TestCleanerTakesDirtiestLogFirst(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	for _, name := range []string{"a", "b", "c"} {
@@ -348,9 +343,8 @@ func TestDirtiestFirst(t *testing.T) {
 	}
 }
 
-// TestUncleanable: a damaged log is left alone, which is said once; others go
-// on; it is tried again when its configuration changes.
-func TestUncleanable(t *testing.T) {
+// A damaged log is skipped and logged once, other logs are still compacted, and a configuration change retries it.
+func TestUncleanableLogIsSkipped(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()
@@ -370,10 +364,10 @@ func TestUncleanable(t *testing.T) {
 	}
 	errs := func() int { return strings.Count(said.String(), "level=ERROR") }
 	if w.records("x") != 100 || w.records("y") >= 100 || w.CleanerStats().Uncleanable.Load() != 1 || w.CleanerStats().Failed.Load() != 1 || errs() != 1 {
-		t.Errorf("%d and %d records, %+v, said:\n%s", w.records("x"), w.records("y"), w.CleanerStats(), &said)
+		t.Errorf("%d and %d records, %+v, logged:\n%s", w.records("x"), w.records("y"), w.CleanerStats(), &said)
 	}
 	if !strings.Contains(said.String(), "00000000000000000000.log: byte 80: record: batch corrupt") {
-		t.Errorf("it does not say where: %s", &said)
+		t.Errorf("the log line lacks the position: %s", &said)
 	}
 	again := func() {
 		v := "100"
@@ -388,9 +382,8 @@ func TestUncleanable(t *testing.T) {
 	}
 }
 
-// TestNoSpaceToCompact: without space it is tried again later, which is said
-// once; a disk that breaks fails.
-func TestNoSpaceToCompact(t *testing.T) {
+// Without disk space, compaction is postponed and logged once. An I/O error fails the log directory.
+func TestCompactionWithoutDiskSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	var failure error
 	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -417,7 +410,7 @@ func TestNoSpaceToCompact(t *testing.T) {
 	if w.cleaner.cleanOne(t.Context(), w.tools()) {
 		t.Error("tried again at once")
 	}
-	// A disk that has nearly no space is not filled by compaction.
+	// Compaction does not fill a disk that is nearly full.
 	failure = nil
 	w.now = w.now.Add(time.Second)
 	mem.SetCapacity(cleanMargin + 40<<20)
@@ -435,13 +428,12 @@ func TestNoSpaceToCompact(t *testing.T) {
 	failure = syscall.EIO
 	w.compact()
 	if !errors.Is(w.part("x", 0).Err(), partition.ErrOffline) {
-		t.Errorf("the disk goes on: %v", w.part("x", 0).Err())
+		t.Errorf("the partition is still online: %v", w.part("x", 0).Err())
 	}
 }
 
-// TestCleanedDiesWithItsLog: a topic that is made under the name of another one
-// is compacted from its beginning, also after a crash.
-func TestCleanedDiesWithItsLog(t *testing.T) {
+// A topic that reuses the name of a deleted one is compacted from its start, even after a crash.
+func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
@@ -466,11 +458,11 @@ func TestCleanedDiesWithItsLog(t *testing.T) {
 	if o := w.disks[0].cleanedTo(model.Partition{Topic: "y"}); o <= 0 {
 		t.Errorf("the other one is compacted up to %d", o)
 	}
-	// A checkpoint beyond the end, or one that is no checkpoint, says nothing.
+	// A checkpoint beyond the log end offset is ignored, as is a malformed file.
 	w.disks[0].cleaned.offsets[p] = 1000
 	w.fill("x", 100, 7)
 	if w.compact(); w.records("x") >= 100 {
-		t.Error("an impossible checkpoint was believed")
+		t.Error("a checkpoint beyond the log end was used")
 	}
 	w.drop()
 	f, err := w.fs.Create("/a/" + datadir.CleanerFile)
@@ -478,13 +470,12 @@ func TestCleanedDiesWithItsLog(t *testing.T) {
 	f.WriteAt([]byte("7\nnonsense"), 0)
 	w.start()
 	if o := w.disks[0].cleanedTo(p); o != model.NoOffset {
-		t.Errorf("compacted up to %d, says nonsense", o)
+		t.Errorf("a malformed checkpoint gave offset %d", o)
 	}
 }
 
-// TestMovingIsNotCompacted: neither while a copy is made, nor by a pass that
-// began before.
-func TestMovingIsNotCompacted(t *testing.T) {
+// A move between log directories stops the current compaction pass and prevents new ones.
+func TestNoCompactionDuringMove(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
@@ -524,12 +515,11 @@ func TestMovingIsNotCompacted(t *testing.T) {
 		t.Error("not compacted where it is now")
 	}
 	if w.disks[1].cleanedTo(model.Partition{Topic: "x"}) <= 0 {
-		t.Error("nothing kept")
+		t.Error("no cleaner checkpoint in the new directory")
 	}
 }
 
-// TestPacer: all workers together keep to the rate.
-func TestPacer(t *testing.T) {
+func TestRateLimitIsSharedByWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pacer
 		p.setRate(1e6)
@@ -567,9 +557,9 @@ func TestPacer(t *testing.T) {
 	})
 }
 
-// TestManners: as long as records come, a worker rests three times as long as
-// it worked and no longer, unless more comes than it cleans.
-func TestManners(t *testing.T) {
+// While records are being appended, a worker pauses three times as long as it worked, unless compaction is falling
+// behind the writes.
+func TestCleanerYieldsToProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		toCompact, until := int64(0), time.Now()
 		m := manners{busy: func() time.Duration { return time.Until(until) }, appended: func() int64 { return toCompact }}
@@ -579,7 +569,7 @@ func TestManners(t *testing.T) {
 			for range n {
 				time.Sleep(work)
 				ended := time.Now()
-				time.Sleep(rate) // What the pacer waits is rest, too.
+				time.Sleep(rate) // Time spent in the rate limiter counts toward the pause.
 				m.giveWay(t.Context(), 1000, ended)
 			}
 			return time.Since(began)
@@ -606,7 +596,7 @@ func TestManners(t *testing.T) {
 			m.began = began.Add(-ms)
 			m.giveWay(t.Context(), 1000, began)
 			if rested := time.Since(began) > 0; rested != (i > 7) {
-				t.Errorf("rested %v after %d bytes for %d", rested, m.moved, toCompact)
+				t.Errorf("paused %v after %d bytes for %d", rested, m.moved, toCompact)
 			}
 		}
 
@@ -619,7 +609,7 @@ func TestManners(t *testing.T) {
 	})
 }
 
-// running starts the cleaner of a world in a bubble; what it returns ends it.
+// running starts the cleaner and returns a function that stops it.
 func (w *world) running() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -630,7 +620,7 @@ func (w *world) running() (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// reconfigured is what the node runs with when these options change.
+// reconfigured applies dynamic broker settings.
 func (w *world) reconfigured(options map[string]string) {
 	w.t.Helper()
 	cfg, err := w.config.Load().WithDynamic(options, nil)
@@ -638,10 +628,9 @@ func (w *world) reconfigured(options map[string]string) {
 	w.Reconfigure(cfg)
 }
 
-// TestCleanerSettings: each setting of the cleaner does what it says, and can
-// be changed while it runs.
+// Each log.cleaner setting takes effect, and can be changed while the cleaner runs.
 func TestCleanerSettings(t *testing.T) {
-	// bubble runs a world whose topic x is dirty.
+	// bubble runs f in a synctest bubble, with a topic x that is due for compaction.
 	bubble := func(options []string, f func(w *world)) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
@@ -677,10 +666,10 @@ func TestCleanerSettings(t *testing.T) {
 		w.mark()
 		left := w.records("x")
 		if sleep(58 * time.Second); w.records("x") != left {
-			t.Error("looked before log.cleaner.backoff.ms")
+			t.Error("scanned before log.cleaner.backoff.ms")
 		}
 		if sleep(2 * time.Second); w.records("x") == left {
-			t.Error("did not look after log.cleaner.backoff.ms")
+			t.Error("did not scan after log.cleaner.backoff.ms")
 		}
 	})
 	bubble([]string{"log.cleaner.io.max.bytes.per.second=1000"}, func(w *world) {
@@ -693,7 +682,7 @@ func TestCleanerSettings(t *testing.T) {
 			t.Error("not faster after it was changed")
 		}
 	})
-	// Two workers are at work on two logs, held up by a rate.
+	// Two workers compact two logs, both held up by the rate limit.
 	busy := busyNow
 	bubble([]string{"log.cleaner.io.max.bytes.per.second=1"}, func(w *world) {
 		w.create("y", 1, compacted...)
@@ -714,8 +703,7 @@ func TestCleanerSettings(t *testing.T) {
 	})
 }
 
-// TestCleanerMemory: the map and the buffers take what the settings say, shared
-// by the threads.
+// The offset map and the buffers have the configured sizes, divided among the threads.
 func TestCleanerMemory(t *testing.T) {
 	reads := 0
 	mem := vfs.NewMem()

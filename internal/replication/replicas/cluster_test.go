@@ -29,30 +29,29 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster is several nodes with disks in memory, the controller's rules in one place that
-// never fails, and a network that may.
+// cluster is several nodes with in-memory disks, one controller that never fails, and a network that can fail.
 type cluster struct {
 	t       *testing.T
 	options []string
-	random  *rand.Rand   // The test's.
-	sync    atomic.Int64 // What the disk of node 2 takes; that of 3 takes twice as long.
-	aside   atomic.Int64 // Questions for what is late.
-	late    atomic.Bool  // Now and then a node hears of several changes at once.
+	random  *rand.Rand   // Used by the test's goroutine only.
+	sync    atomic.Int64 // The duration of a sync on node 2. It takes twice as long on node 3.
+	aside   atomic.Int64 // The number of requests from catch-up fetchers.
+	late    atomic.Bool  // Nodes sometimes get several metadata changes at once.
 	broken  atomic.Value // Path of a directory on node 1 in which nothing can be written.
 	mu      struct {
 		sync.Mutex
 		nodes   map[model.NodeID]*life
 		tracker *metadata.Tracker
 		live    *controller.Liveness
-		fault   func(from, to model.NodeID) error // Nil is a good network. Called under the lock.
+		fault   func(from, to model.NodeID) error // Nil means no network faults. Called under the lock.
 		fetches int
-		named   int                  // Partitions that fetches named.
-		sent    map[model.NodeID]int // Bytes of records that nodes gave to others.
+		named   int                  // The number of partitions listed in fetch requests.
+		sent    map[model.NodeID]int // The record bytes that each node sent to others.
 	}
 	clock sync.WaitGroup
 }
 
-// life is a node from one start to its end.
+// life is one incarnation of a node.
 type life struct {
 	*Replicas
 	id     model.NodeID
@@ -60,7 +59,7 @@ type life struct {
 	dir    *datadir.Dir
 	cfg    *config.Broker
 	epoch  int64
-	runs   atomic.Bool // Else nobody reaches it, and it reaches nobody.
+	runs   atomic.Bool // While false, the node neither sends nor receives.
 	images chan published
 	seen   atomic.Int64 // The end of the newest image.
 	served map[int32]*served
@@ -73,16 +72,16 @@ type published struct {
 	image *metadata.Image
 }
 
-// served is the fetch session of another node, as the leader keeps it.
+// served is a follower's fetch session on the leader.
 type served struct {
 	id, epoch int32
 	want      map[partID]wire.FetchRequestFetchPartition
-	told      map[partID]model.Offset // The commit point.
+	told      map[partID]model.Offset // The last high watermark sent.
 }
 
 var errNetwork = errors.New("network")
 
-// theController is where it is in the network.
+// theController is the controller's node ID.
 const theController = 0
 
 // inCluster runs a test with nodes 1 to n in a bubble.
@@ -119,7 +118,7 @@ func (c *cluster) config(id model.NodeID) *config.Broker {
 	return cfg
 }
 
-// expire fences nodes that are silent.
+// expire fences nodes whose heartbeats have stopped.
 func (c *cluster) expire(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause(ctx, 500*time.Millisecond)
@@ -144,13 +143,13 @@ func (c *cluster) start(id model.NodeID) {
 	c.ok(err)
 	x := &life{id: id, fs: disk, dir: dir, cfg: c.config(id), images: make(chan published, 1<<16), served: map[int32]*served{}}
 	image := c.register(x)
-	if image == nil { // Perhaps the next time.
+	if image == nil { // The controller is unreachable; a later start may succeed.
 		c.ok(dir.Close())
 		return
 	}
 	x.Replicas, err = Open(Options{
 		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: random,
-		JournalFrom: int(id) % 3, // Of three nodes one has too few logs for a journal.
+		JournalFrom: int(id) % 3, // One node in three keeps the default, for which it has too few logs.
 		AskNode: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
 			return c.ask(ctx, x, to, q)
 		},
@@ -175,8 +174,8 @@ func (c *cluster) start(id model.NodeID) {
 	x.all.Go(func() { c.beat(ctx, x) })
 }
 
-// slow lets the flusher's syncs take some time: what was written meanwhile is not on disk.
-// Others sync under locks, where time would stand still.
+// slow injects write errors and delays the flusher's syncs, so that concurrent appends stay unsynced. Other syncs
+// run under locks, where the fake clock could not advance.
 func (c *cluster) slow(id model.NodeID, o vfs.Op) error {
 	if path, ok := c.broken.Load().(string); ok && id == 1 && o.Kind == vfs.OpWrite && strings.HasPrefix(o.Path, path+"/") {
 		return errors.New("a damaged file")
@@ -187,8 +186,8 @@ func (c *cluster) slow(id model.NodeID, o vfs.Op) error {
 	return nil
 }
 
-// register registers a node, and returns the image that has it, nil if nobody answers.
-// What comes after that image is published.
+// register registers a node and returns the image with its registration, or nil if the controller is unreachable.
+// Later images are published to the node.
 func (c *cluster) register(x *life) *metadata.Image {
 	c.t.Helper()
 	was, err := x.dir.PeekRecovery()
@@ -214,7 +213,7 @@ func (c *cluster) register(x *life) *metadata.Image {
 	return image
 }
 
-// publish shows a node the images, one after the other, when it can be reached.
+// publish delivers images to a node in order, whenever it is reachable.
 func (c *cluster) publish(ctx context.Context, x *life) {
 	for n := 1; ; n++ {
 		select {
@@ -241,7 +240,7 @@ func (c *cluster) publish(ctx context.Context, x *life) {
 	}
 }
 
-// beat says that a node lives.
+// beat sends a node's heartbeats.
 func (c *cluster) beat(ctx context.Context, x *life) {
 	for ctx.Err() == nil {
 		q := wire.NewBrokerHeartbeatRequest()
@@ -253,7 +252,7 @@ func (c *cluster) beat(ctx context.Context, x *life) {
 	}
 }
 
-// kill ends a node without another word; a power cut takes what was not synced.
+// kill stops a node abruptly. With power set, it also loses unsynced data.
 func (c *cluster) kill(id model.NodeID, power bool) {
 	n := c.node(id)
 	if !n.runs.Swap(false) {
@@ -278,7 +277,7 @@ func (c *cluster) node(id model.NodeID) *life {
 	return c.mu.nodes[id]
 }
 
-// fault has the network fail; nil mends it.
+// fault installs a network fault; nil removes it.
 func (c *cluster) fault(f func(from, to model.NodeID) error) {
 	c.mu.Lock()
 	c.mu.fault = f
@@ -310,12 +309,12 @@ func (c *cluster) applyLocked(records ...metadata.Record) {
 	for _, n := range c.mu.nodes {
 		select {
 		case n.images <- published{d, c.mu.tracker.Image()}:
-		default: // It ended long ago.
+		default: // The node is down and its queue is full.
 		}
 	}
 }
 
-// control is the active controller.
+// control handles a request as the active controller.
 func (c *cluster) control(from *life, q wire.Request) (answer wire.Response, err error) {
 	if err := c.reach(from.id, theController); err != nil {
 		return nil, err
@@ -347,7 +346,7 @@ func (c *cluster) reach(from, to model.NodeID) error {
 	return nil
 }
 
-// ask carries a request and its answer.
+// ask delivers a request from one node to another and returns the response.
 func (c *cluster) ask(ctx context.Context, from *life, to model.NodeID, q wire.Request) (answer wire.Response, err error) {
 	n := c.node(to)
 	if !from.runs.Load() || !n.runs.Load() || c.reach(from.id, to) != nil {
@@ -374,7 +373,7 @@ func (b bell) Wake() {
 	}
 }
 
-// fetch serves a follower as the API does: in a session, and when there is something.
+// fetch serves a follower as the Fetch API does, with fetch sessions and long polling.
 func (c *cluster) fetch(ctx context.Context, n *life, q *wire.FetchRequest) *wire.FetchResponse {
 	answer := wire.NewFetchResponse()
 	from := model.NodeID(q.ReplicaState.ReplicaID)
@@ -464,7 +463,7 @@ func (c *cluster) read(
 		Believes: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Synced: model.NoOffset, Start: model.Offset(p.LogStartOffset), Now: time.Now(),
 		Follower: isr.Follower{ID: from, Epoch: q.ReplicaState.ReplicaEpoch},
 	})
-	defer func() { r.View.Close() }() // Nothing, if there is an error.
+	defer func() { r.View.Close() }() // The view is empty after an error.
 	switch {
 	case errors.Is(err, partition.ErrOutOfRange):
 		out.ErrorCode = int16(wire.OffsetOutOfRange)
@@ -497,7 +496,7 @@ func (c *cluster) starts(n *life, q *wire.ListOffsetsRequest) *wire.ListOffsetsR
 	return answer
 }
 
-// create makes a topic whose partitions all nodes have, led in turn.
+// create creates a topic with replicas on all nodes and leaders assigned round-robin.
 func (c *cluster) create(name string, partitions int, configs map[string]string) {
 	c.t.Helper()
 	topic := wire.NewTopicRecord()
@@ -536,7 +535,7 @@ func (c *cluster) decided(name string, index int32) *metadata.Partition {
 	return c.mu.tracker.Image().Topic(name).Partitions[index]
 }
 
-// part is a replica, which a node may have to hear of first.
+// part returns a node's replica, waiting for the node to learn of it.
 func (c *cluster) part(id model.NodeID, name string, index int32) *partition.Partition {
 	c.t.Helper()
 	x, err := c.node(id).Partition(model.Partition{Topic: name, Index: index})
@@ -551,7 +550,7 @@ func (c *cluster) part(id model.NodeID, name string, index int32) *partition.Par
 	return x
 }
 
-// append appends at the leader, when the cluster has one that knows it.
+// append appends on the leader, waiting until there is one.
 func (c *cluster) append(name string, index int32, value string) {
 	c.t.Helper()
 	for range 100 {
@@ -583,14 +582,13 @@ func contents(t *testing.T, x *partition.Partition) (all []string) {
 		all = append(all, fmt.Sprintf("%d@%d %x", b.BaseOffset(), b.LeaderEpoch(), b.CRC()))
 		return nil
 	})
-	if err = notClosed(err); err != nil { // It may have gone meanwhile.
+	if err = notClosed(err); err != nil { // The replica may have been removed meanwhile.
 		t.Error(err)
 	}
 	return all
 }
 
-// same waits until all replicas have what the leader has, all of it committed, and all
-// live ones are in sync.
+// same waits until all live replicas are in the ISR and have the leader's log, fully committed.
 func (c *cluster) same(name string, within time.Duration) {
 	c.t.Helper()
 	began := time.Now()
@@ -618,10 +616,10 @@ func (c *cluster) difference(name string) string {
 	return ""
 }
 
-// differs says what is wrong with one partition.
+// differs describes how a partition has not converged, or returns "".
 func (c *cluster) differs(name model.Partition, p *metadata.Partition) string {
 	if p.Leader == model.NoNode || len(p.Adding)+len(p.Removing) > 0 {
-		return "no leader, or its copies change"
+		return "no leader, or a reassignment is in progress"
 	}
 	leader, err := c.node(p.Leader).Partition(name)
 	if err != nil {
@@ -641,10 +639,10 @@ func (c *cluster) differs(name model.Partition, p *metadata.Partition) string {
 			return fmt.Sprintf("node %d has %v, the leader %v", id, got, want)
 		}
 		if n := x.Numbers(); n.Committed != n.End {
-			return fmt.Sprintf("node %d believes %d of %d to be committed", id, n.Committed, n.End)
+			return fmt.Sprintf("node %d has high watermark %d and log end offset %d", id, n.Committed, n.End)
 		}
 		if len(p.Directories) <= i || p.Directories[i] != c.node(id).dir.Meta().Directory {
-			return fmt.Sprintf("nobody knows where node %d has it", id)
+			return fmt.Sprintf("the metadata lacks the log directory of node %d", id)
 		}
 	}
 	if len(p.ISR) != live {

@@ -18,38 +18,37 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var diskSeeds = flag.Int("disk.seeds", 40, "worlds of the tests of disks, times $BARNABAS_WORLDS")
+var diskSeeds = flag.Int("disk.seeds", 40, "seeds of the simulations, times $BARNABAS_WORLDS")
 
-// eachSeed runs a world for every seed.
+// eachSeed runs a simulation for every seed.
 func eachSeed(t *testing.T, run func(t *testing.T, seed uint64)) {
 	for seed := range seeds.Each(t, *diskSeeds) {
-		// A test of its own: it gives its disks back.
+		// A subtest releases its disks when it ends.
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { run(t, seed) })
 	}
 }
 
-// diskModel is a world on two file systems that crash together, and what has to
-// be true of its topics x and y.
+// diskModel is a fixture on two file systems that crash together, with the expected contents of its topics x and y.
 type diskModel struct {
 	*world
 	rng    *rand.Rand
 	mems   map[string]*vfs.Mem
-	online []model.UUID // The directories.
-	tick   int64        // So that no two records have the same time.
+	online []model.UUID // The IDs of the log directories.
+	tick   int64        // Makes record timestamps unique.
 
 	times  map[model.Partition][]int64      // By offset.
-	flying model.Partition                  // What is being appended to.
-	safe   map[model.Partition]model.Offset // End of what was committed, or synced.
-	start  map[model.Partition]model.Offset // As it was last seen.
-	early  int                              // Durable operations until a start crashes; 0 is never.
+	flying model.Partition                  // The partition with an append in progress.
+	safe   map[model.Partition]model.Offset // The end of the records that must survive.
+	start  map[model.Partition]model.Offset // The last observed log start offset.
+	early  int                              // The next startup crashes after this many durable operations; 0 means never.
 
-	before func(vfs.Op) error // Hears of every operation, if there is one, and may have it fail.
+	before func(vfs.Op) error // If set, it is called before every operation and may fail it.
 	crash  struct {
 		sync.Mutex
-		left   int // Durable operations until then; 0 is never.
+		left   int // Durable operations until the crash; 0 means never.
 		clones map[string]*vfs.Mem
-		kill   bool   // Not a power cut: what was written is there.
-		next   []bool // Whether the next crashes are kills; the others are by chance.
+		kill   bool   // The process was killed, so unsynced data survives.
+		next   []bool // Whether each of the next crashes is a kill. Later ones are random.
 		rng    *rand.Rand
 	}
 }
@@ -73,8 +72,7 @@ func newDiskModel(t *testing.T, seed uint64, options ...string) *diskModel {
 	return m
 }
 
-// boot starts on what is there, and again where that crashes. It reports whether
-// the power was cut.
+// boot starts the node, repeating if it crashes during startup. It reports whether the power failed.
 func (m *diskModel) boot() (cut bool) {
 	for ; ; m.early = 0 {
 		m.crash.Lock()
@@ -149,7 +147,7 @@ func (m *diskModel) crashed() bool {
 	return m.crash.clones != nil
 }
 
-// reboot starts on what a crash, or a clean stop, has left, in a new epoch.
+// reboot restarts the node after a crash or a clean shutdown, in a new leader epoch.
 func (m *diskModel) reboot() {
 	m.early = m.rng.IntN(4) * m.rng.IntN(40)
 	m.restart()
@@ -198,8 +196,8 @@ func (m *diskModel) anyPart() model.Partition {
 	return model.Partition{Topic: []string{"x", "y"}[m.rng.IntN(2)], Index: m.rng.Int32N(modelParts)}
 }
 
-// appendSome appends a few records. Some are of long ago: what counts is their
-// time, not when they came.
+// appendSome appends a few records. Some have old timestamps, because deletion goes by timestamp and not by
+// arrival.
 func (m *diskModel) appendSome() {
 	for range 5 {
 		m.tick++
@@ -213,7 +211,7 @@ func (m *diskModel) appendSome() {
 	}
 }
 
-// appendOne reports false when the world has crashed.
+// appendOne reports false if the node has crashed.
 func (m *diskModel) appendOne(p model.Partition, at time.Time, bytes int) bool {
 	b := record.NewBuilder(record.BuilderOptions{})
 	m.ok(b.Add(record.Record{Timestamp: at.UnixMilli(), Value: make([]byte, bytes)}))
@@ -222,7 +220,7 @@ func (m *diskModel) appendOne(p model.Partition, at time.Time, bytes int) bool {
 	m.times[p], m.flying = append(m.times[p], at.UnixMilli()), p
 	a, err := m.part(p.Topic, p.Index).Append(batch, true, m.now)
 	if m.crashed() {
-		return false // It may be there, or not.
+		return false // The record may or may not have been written.
 	}
 	m.ok(err)
 	if int(a.End) != len(m.times[p]) {
@@ -232,8 +230,7 @@ func (m *diskModel) appendOne(p model.Partition, at time.Time, bytes int) bool {
 	return true
 }
 
-// noteSafe notes what must survive: what is committed where acknowledgements
-// wait for the disk.
+// noteSafe records what must survive: the committed records of topics with durability=fsync.
 func (m *diskModel) noteSafe() {
 	now := map[model.Partition]model.Offset{}
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
@@ -242,15 +239,15 @@ func (m *diskModel) noteSafe() {
 		}
 	})
 	if m.crashed() {
-		return // Perhaps not all of it was before the crash.
+		return // Some of it may have been committed after the crash.
 	}
 	for p, o := range now {
 		m.safe[p] = o
 	}
 }
 
-// checkRecords: what is there is what was appended, reaches to the end, and what
-// was deleted has not come back.
+// checkRecords verifies that each log holds what was appended, up to its end, and that deleted records have not
+// reappeared.
 func (m *diskModel) checkRecords() {
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		l := x.Log()

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// journalWorld has a topic of many partitions, on a disk that counts its syncs and fails on demand.
+// journalWorld has a topic with many partitions, on a disk that counts its syncs and fails on demand.
 type journalWorld struct {
 	*world
 	mem   *vfs.Mem
@@ -45,7 +45,7 @@ func (w *journalWorld) startOn(mem *vfs.Mem) {
 	w.start()
 }
 
-// write gives each partition a record, and has it acknowledged.
+// write appends a record to each partition and syncs them as one group.
 func (w *journalWorld) write() {
 	w.t.Helper()
 	for i := range int32(journalParts) {
@@ -54,7 +54,7 @@ func (w *journalWorld) write() {
 	w.flush()
 }
 
-// worst is a power cut that keeps nothing but what was synced.
+// worst is a random source with which a power failure loses all unsynced data.
 type worst struct{}
 
 func (worst) Uint64() uint64 { return 1<<53 - 1 }
@@ -75,7 +75,7 @@ func (w *journalWorld) has(from int32, records model.Offset) {
 	}
 }
 
-// journalBytes is what the files of the journal hold, -1 if there are none.
+// journalBytes returns the total size of the journal files, or -1 if there are none.
 func (w *journalWorld) journalBytes() int64 {
 	bytes := int64(-1)
 	for _, name := range w.files("/a") {
@@ -86,9 +86,9 @@ func (w *journalWorld) journalBytes() int64 {
 	return bytes
 }
 
-// Small appends to many logs cost one sync of one file, and outlive a power cut. The journal is emptied with the
-// marks, and gone after a start and after a stop.
-func TestJournal(t *testing.T) {
+// Small appends to many logs cost one sync of one file and survive a power failure. Recovery points empty the
+// journal, and both startup and shutdown remove it.
+func TestJournalMakesSmallAppendsDurable(t *testing.T) {
 	w := newJournalWorld(t)
 	before := w.syncs.Load()
 	w.write()
@@ -102,13 +102,13 @@ func TestJournal(t *testing.T) {
 	}
 	w.powerCut()
 	if w.has(0, 2); w.journalBytes() >= 0 {
-		t.Error("a start leaves the journal")
+		t.Error("startup did not remove the journal")
 	}
 	w.powerCut()
 	w.write()
 	w.ok(w.disks[0].journal.turn())
 	if n := w.journalBytes(); n != 0 {
-		t.Errorf("%d bytes after the marks", n)
+		t.Errorf("%d bytes after the recovery points", n)
 	}
 	w.powerCut()
 	w.has(0, 3)
@@ -116,14 +116,15 @@ func TestJournal(t *testing.T) {
 	w.write()
 	w.ok(w.Close(1))
 	if w.Replicas = nil; w.journalBytes() >= 0 {
-		t.Error("a stop leaves the journal")
+		t.Error("shutdown did not remove the journal")
 	}
 	w.powerCut()
 	w.has(0, 4)
 }
 
-// Logs that rely on the journal are marked after a minute, or when it has grown large; the others as often as ever.
-func TestJournalTurns(t *testing.T) {
+// Logs that rely on the journal get recovery points after a minute, or when the journal is large. Other logs get
+// them at the usual interval.
+func TestJournalRotation(t *testing.T) {
 	w := newJournalWorld(t)
 	w.create("large", 1)
 	d := w.disks[0]
@@ -133,12 +134,12 @@ func TestJournalTurns(t *testing.T) {
 	w.now = w.now.Add(markEvery)
 	w.ok(d.journal.renew())
 	if marked("x") != 0 || marked("large") != 1 {
-		t.Errorf("marks at %d and %d, want 0 and 1", marked("x"), marked("large"))
+		t.Errorf("recovery points at %d and %d, want 0 and 1", marked("x"), marked("large"))
 	}
 	w.now = w.now.Add(turnEvery)
 	w.ok(d.journal.renew())
 	if marked("x") != 1 || w.journalBytes() != 0 {
-		t.Errorf("after a minute: mark at %d, journal of %d bytes", marked("x"), w.journalBytes())
+		t.Errorf("after a minute: recovery point at %d, journal of %d bytes", marked("x"), w.journalBytes())
 	}
 	for w.journalBytes() < turnBytes {
 		for i := range int32(journalParts) {
@@ -152,7 +153,7 @@ func TestJournalTurns(t *testing.T) {
 	}
 }
 
-// Few logs, and much for each of many, are synced where they are.
+// Groups with few logs or with large appends bypass the journal.
 func TestJournalIsForManySmallAppends(t *testing.T) {
 	w := newJournalWorld(t)
 	for _, load := range []struct{ logs, bytes int }{{journalFrom - 1, 100}, {2 * journalFrom, maxGain}} {
@@ -165,8 +166,8 @@ func TestJournalIsForManySmallAppends(t *testing.T) {
 	}
 }
 
-// Logs that get no mark soon are synced before the journal forgets them.
-func TestJournalWithoutMarks(t *testing.T) {
+// Logs that are not due for a recovery point are synced before the journal is emptied.
+func TestJournalSyncsLogsWithoutRecoveryPoint(t *testing.T) {
 	w := newJournalWorld(t)
 	w.remove("x")
 	w.create("x", journalParts, "durability=os", "flush.messages=1")
@@ -179,7 +180,7 @@ func TestJournalWithoutMarks(t *testing.T) {
 	w.has(0, 1)
 }
 
-// What the journal has of a deleted topic does not come into one of the same name.
+// Journal entries of a deleted topic are not restored into a new topic with the same name.
 func TestJournalOfDeletedTopic(t *testing.T) {
 	w := newJournalWorld(t)
 	w.write()
@@ -189,7 +190,7 @@ func TestJournalOfDeletedTopic(t *testing.T) {
 	w.has(0, 0)
 }
 
-// Where the journal finds no space the logs are synced.
+// If the journal cannot be written for lack of space, the logs are synced instead.
 func TestJournalOnFullDisk(t *testing.T) {
 	w := newJournalWorld(t)
 	w.write()
@@ -201,8 +202,9 @@ func TestJournalOnFullDisk(t *testing.T) {
 	w.has(0, 3)
 }
 
-// A log that cannot get its records back is offline, and gets them when it can: in this life, or in a later one.
-func TestJournalOutlivesWhatCannotBeRestored(t *testing.T) {
+// A log whose journal entries cannot be restored stays offline until they can be, in the same run or after a
+// restart.
+func TestJournalIsKeptUntilRestored(t *testing.T) {
 	for _, cause := range []error{syscall.EMFILE, syscall.EACCES} {
 		w := newJournalWorld(t)
 		w.write()
@@ -232,8 +234,8 @@ func TestJournalOutlivesWhatCannotBeRestored(t *testing.T) {
 	}
 }
 
-// A journal that cannot be read keeps all logs of its directory closed, and stays.
-func TestJournalUnread(t *testing.T) {
+// If the journal cannot be read, no log in its directory is opened and the journal is kept.
+func TestUnreadableJournalFailsStartup(t *testing.T) {
 	w := newJournalWorld(t)
 	w.write()
 	w.drop()
@@ -243,8 +245,8 @@ func TestJournalUnread(t *testing.T) {
 	}
 }
 
-// When a sync of the whole disk has failed, those of single files may lie: the journal is all that is sure.
-func TestJournalOutlivesFailedMarks(t *testing.T) {
+// After a failed file system sync, syncs of single files may falsely succeed, so the journal must be kept.
+func TestJournalIsKeptAfterFailedSync(t *testing.T) {
 	f := func(name string, mark func(w *journalWorld) error) {
 		w := newJournalWorld(t)
 		w.write()
@@ -260,9 +262,9 @@ func TestJournalOutlivesFailedMarks(t *testing.T) {
 	})
 }
 
-// The power fails when a copy has the partition's name, and lacks what only the journal of the old place has. It is not
-// the partition because that cannot be had at the moment.
-func TestJournalOfPlaceThatIsLeft(t *testing.T) {
+// The power fails after a future replica was renamed, while some records are only in the source directory's
+// journal. The future replica must not be served just because that journal cannot be restored at the moment.
+func TestInterruptedMoveWaitsForSourceJournal(t *testing.T) {
 	for name, fault := range map[string]func(vfs.Op) error{
 		"unread": vfs.FailAt(vfs.OpRead, "barnabas-journal-*", 1, syscall.EIO),
 		"full": func(o vfs.Op) error {

@@ -8,9 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Marks are kept, records deleted and topics made at the same time: nobody waits
-// for ever for the lock of another.
-func TestPlaceWhileMarking(t *testing.T) {
+// Recovery points, DeleteRecords and topic creation run concurrently without a deadlock.
+func TestNoDeadlockBetweenPlacementAndRecoveryPoints(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1)
@@ -35,7 +34,7 @@ func TestPlaceWhileMarking(t *testing.T) {
 	all.Wait()
 }
 
-// startsOf notes that a start has moved, and takes those that are to be kept.
+// startsOf queues a moved log start offset and collects the pending ones.
 func (w *world) startsOf(x *replica) {
 	d := x.disk
 	d.marks.mu.Lock()

@@ -20,14 +20,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// carryAll carries out the moves that wait.
+// carryAll runs all queued moves.
 func (w *world) carryAll(ctx context.Context) {
 	for m := w.nextMove(); m != nil; m = w.nextMove() {
 		w.carryOut(ctx, m)
 	}
 }
 
-// where lists the directories of a partition's logs: /a/x-0, /b/x-0-future.
+// where lists the log directories that hold a partition, with the kind of log: /a, /b-future.
 func (w *world) where(p model.Partition) (found []string) {
 	for _, path := range w.paths {
 		for _, name := range w.files(path) {
@@ -65,9 +65,9 @@ func (w *world) readAll(p model.Partition) (values []string) {
 
 func x0() model.Partition { return model.Partition{Topic: "x"} }
 
-// A partition moves with all that it has: records, start, producers, and who
-// waits; before, in between and after it can be used.
-func TestMove(t *testing.T) {
+// A move keeps the partition's records, log start offset and waiting requests, and the partition is usable
+// throughout.
+func TestMoveBetweenLogDirs(t *testing.T) {
 	w := newWorld(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.paths = []string{"/a", "/b"}
 	w.cluster()
@@ -106,7 +106,7 @@ func TestMove(t *testing.T) {
 		t.Error(got)
 	}
 	if w.part("x", 0) != p || p.Home() != w.disks[1] || parked.n == 0 {
-		t.Errorf("another partition, or who waited was not told (%d)", parked.n)
+		t.Errorf("the partition was replaced, or the waiter was not woken (%d)", parked.n)
 	}
 	if got := w.readAll(x0()); !slices.Equal(got, append(before, "20:10")) {
 		t.Errorf("%v, want %v", got, before)
@@ -115,7 +115,7 @@ func TestMove(t *testing.T) {
 		t.Errorf("starts at %d", l.Start())
 	}
 	if got := w.believes(x0()); got != w.disks[1].id() {
-		t.Error("the cluster does not know where it is")
+		t.Error("the metadata has the wrong log directory")
 	}
 	w.mustAppend("x", 0, 11, 3)
 	w.flush()
@@ -128,7 +128,7 @@ func TestMove(t *testing.T) {
 	if a, b := w.disks[0].placed.Load(), w.disks[1].placed.Load(); a != 0 || b != 1 {
 		t.Errorf("%d and %d partitions placed", a, b)
 	}
-	// There and back again, over a restart.
+	// Move it back after a restart.
 	w.ok(w.Close(1))
 	w.Replicas = nil
 	w.start()
@@ -153,8 +153,7 @@ type wakes struct{ n int }
 
 func (w *wakes) Wake() { w.n++ }
 
-// What cannot be moved, and what is already there.
-func TestMoveRefused(t *testing.T) {
+func TestInvalidMovesAreRejected(t *testing.T) {
 	w := newWorld(t, vfs.NewMem(), "cordoned.log.dirs=/c")
 	w.paths = []string{"/a", "/b", "/c", "/d"}
 	w.start()
@@ -178,14 +177,14 @@ func TestMoveRefused(t *testing.T) {
 	}
 	w.part("x", 1).Fail(errors.New("broken"))
 	f(model.Partition{Topic: "x", Index: 1}, "/a", partition.ErrOffline)
-	// Where a partition is to go that does not exist is remembered.
+	// The requested directory of a partition that does not exist yet is remembered.
 	w.place = true
 	for range 3 {
 		f(model.Partition{Topic: "later", Index: 1}, "/b", ErrUnknown)
 	}
 	w.create("later", 2)
 	if p := w.part("later", 1); p.Home() != w.disks[1] {
-		t.Error("the wish was forgotten")
+		t.Error("the requested log directory was not used")
 	}
 	if len(w.mu.preferred) != 1 { // x-7.
 		t.Error(w.mu.preferred)
@@ -194,13 +193,12 @@ func TestMoveRefused(t *testing.T) {
 		f(model.Partition{Topic: "never", Index: i}, "/b", ErrUnknown)
 	}
 	if n := len(w.mu.preferred); n != maxPreferred {
-		t.Errorf("%d wishes remembered", n)
+		t.Errorf("%d directory preferences remembered", n)
 	}
 }
 
-// A move that is under way can go elsewhere, or not at all; and its topic can be
-// deleted and made again.
-func TestMoveChangesItsMind(t *testing.T) {
+// A move in progress can be redirected or canceled, and its topic can be deleted and created again.
+func TestMoveIsRedirectedOrCanceled(t *testing.T) {
 	w := newWorld(t, vfs.NewMem(), "log.segment.delete.delay.ms=0")
 	w.paths = []string{"/a", "/b", "/c"}
 	w.cluster()
@@ -228,7 +226,7 @@ func TestMoveChangesItsMind(t *testing.T) {
 		for i, d := range w.disks {
 			w.ok(d.retention.remove())
 			if n := d.placed.Load(); n != 0 {
-				t.Errorf("%s: disk %d believes to have %d partitions", what, i, n)
+				t.Errorf("%s: disk %d counts %d partitions", what, i, n)
 			}
 		}
 	}
@@ -247,9 +245,9 @@ func TestMoveChangesItsMind(t *testing.T) {
 	})
 }
 
-// A topic that is deleted between the switch and the end of a move leaves
-// nothing in the way of another of its name.
-func TestDeletedWhileFinishing(t *testing.T) {
+// A topic that is deleted after the future replica has replaced its log leaves nothing in the way of a new topic
+// with the same name.
+func TestTopicDeletedWhileMoveFinishes(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	finishing := false
@@ -278,7 +276,7 @@ func TestDeletedWhileFinishing(t *testing.T) {
 	}
 }
 
-// refuse is a cluster that does not listen.
+// refuse returns a controller connection on which every request fails.
 func (w *world) refuse(asked *bool) func(context.Context, wire.Request) (wire.Response, error) {
 	return func(context.Context, wire.Request) (wire.Response, error) {
 		*asked = true
@@ -286,8 +284,7 @@ func (w *world) refuse(asked *bool) func(context.Context, wire.Request) (wire.Re
 	}
 }
 
-// A broken copy, or a target without space, does no harm to the partition.
-func TestMoveFails(t *testing.T) {
+func TestFailedMoveLeavesPartitionIntact(t *testing.T) {
 	f := func(what string, err error, kind vfs.OpKind, want []string, failed bool) {
 		t.Helper()
 		b := &broken{kind: kind, dir: "/b/x-0."}
@@ -319,8 +316,8 @@ func TestMoveFails(t *testing.T) {
 	f("missing", syscall.ENOENT, vfs.OpCreate, []string{"/a"}, false)
 }
 
-// If the log itself breaks, its copy is kept: it may be all that there is.
-func TestCopyOutlivesBrokenLog(t *testing.T) {
+// If the source log fails, the future replica is kept, because it may be the only data left.
+func TestFutureReplicaIsKeptWhenLogFails(t *testing.T) {
 	b := &broken{kind: vfs.OpRead, dir: "/a/x-0"}
 	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 	w.paths = []string{"/a", "/b"}
@@ -338,8 +335,7 @@ func TestCopyOutlivesBrokenLog(t *testing.T) {
 	}
 }
 
-// Moves keep to replica.alter.log.dirs.io.max.bytes.per.second, all together,
-// and stand still at 0.
+// All moves share replica.alter.log.dirs.io.max.bytes.per.second, and a rate of 0 halts them.
 func TestMoveThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, vfs.NewMem(), "replica.alter.log.dirs.io.max.bytes.per.second=100000")
@@ -362,7 +358,7 @@ func TestMoveThrottled(t *testing.T) {
 		for len(w.where(x0())) != 1 || len(w.where(model.Partition{Topic: "x", Index: 2})) != 1 {
 			time.Sleep(100 * time.Millisecond)
 		}
-		// A megabyte; what is left at the end of each move is not held up.
+		// One megabyte is moved, and the last step of each move is not throttled.
 		if took := time.Since(began); took < 8*time.Second || took > 11*time.Second {
 			t.Errorf("a megabyte at 100,000 bytes a second took %v", took)
 		}
@@ -386,9 +382,9 @@ func TestMoveThrottled(t *testing.T) {
 	})
 }
 
-// Of two directories of one partition the one with more records is it; the other
-// one is kept under another name, unless a move explains it.
-func TestTwoDirectories(t *testing.T) {
+// If a partition is in two log directories, the longer log is used. The other is renamed to -stray unless a move
+// left it behind.
+func TestLongerOfDuplicateLogsWins(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.cluster()
@@ -416,7 +412,7 @@ func TestTwoDirectories(t *testing.T) {
 	}
 	w.tellPlaces(t.Context())
 	if w.believes(x0()) != w.disks[1].id() {
-		t.Error("the cluster does not know where it is")
+		t.Error("the metadata has the wrong log directory")
 	}
 }
 
@@ -430,8 +426,8 @@ func (w *world) copyDir(mem *vfs.Mem, from, to string) {
 	}
 }
 
-// A log that was left behind in a good directory is not the partition when the
-// cluster knows that it is in a directory that cannot be used.
+// A leftover log in a healthy directory is not served if the metadata places the partition in an unusable
+// directory.
 func TestStaleDirectoryIsNotServed(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
@@ -449,7 +445,7 @@ func TestStaleDirectoryIsNotServed(t *testing.T) {
 		t.Error(err)
 	}
 	w.drop()
-	// The administrator gives up the other directory.
+	// The operator removes the unusable directory from log.dirs.
 	w.change = append(w.change, func(o *Options) { o.Unusable = nil })
 	w.start()
 	w.mustAppend("x", 1, 100, 1)
@@ -458,17 +454,15 @@ func TestStaleDirectoryIsNotServed(t *testing.T) {
 	}
 }
 
-// moveModel is a world in which partitions move between two directories while
-// they are written and trimmed, and everything crashes now and then.
+// moveModel moves partitions between two log directories amid appends, DeleteRecords and crashes.
 type moveModel struct {
 	*diskModel
-	trimmed map[model.Partition]model.Offset // What somebody was told, at least.
+	trimmed map[model.Partition]model.Offset // The highest acknowledged log start offset.
 }
 
-// TestMoveWorlds: whatever happens in whatever order, what was committed is
-// there, what was deleted is not, and at the end every partition is in one
-// directory, the one that the cluster believes in.
-func TestMoveWorlds(t *testing.T) {
+// In any order of events, committed records survive and deleted ones stay deleted. In the end each partition is in
+// one log directory, the one in the metadata.
+func TestMoveSimulation(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		m := &moveModel{newDiskModel(t, seed, "log.segment.delete.delay.ms=0"), map[model.Partition]model.Offset{}}
 		m.cluster()
@@ -487,7 +481,7 @@ func TestMoveWorlds(t *testing.T) {
 	})
 }
 
-// life lets movers work while things happen, until a crash or a clean stop.
+// life runs the movers and random actions until a crash or a clean shutdown.
 func (m *moveModel) life(steps int) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var movers sync.WaitGroup
@@ -538,7 +532,7 @@ func (m *moveModel) step() {
 	time.Sleep(time.Duration(m.rng.IntN(300)) * time.Microsecond)
 }
 
-// trim deletes records of a few partitions; what is answered holds from then on.
+// trim deletes records of a few partitions and remembers the acknowledged log start offsets.
 func (m *moveModel) trim() {
 	var ps []model.Partition
 	var starts []model.Offset
@@ -558,7 +552,7 @@ func (m *moveModel) trim() {
 	for i, err := range errs {
 		if err == nil {
 			m.trimmed[ps[i]] = max(m.trimmed[ps[i]], starts[i])
-		} else if !errors.Is(err, ErrUnknown) { // It moved in that moment.
+		} else if !errors.Is(err, ErrUnknown) { // The partition moved concurrently.
 			m.t.Errorf("%s: %v", ps[i], err)
 		}
 	}
@@ -567,13 +561,13 @@ func (m *moveModel) trim() {
 func (m *moveModel) checkStarts() {
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		if l := x.Log(); l.Start() < m.trimmed[p] {
-			m.t.Errorf("%s starts at %d; somebody was told %d", p, l.Start(), m.trimmed[p])
+			m.t.Errorf("%s starts at %d; %d was acknowledged", p, l.Start(), m.trimmed[p])
 		}
-		m.start[p] = 0 // A start that nobody was told may fall back.
+		m.start[p] = 0 // An unacknowledged log start offset may move back.
 	})
 }
 
-// settleAll lets all moves end.
+// settleAll completes all moves and checks where the partitions are.
 func (m *moveModel) settleAll() {
 	m.carryAll(m.t.Context())
 	m.tellPlaces(m.t.Context())
@@ -583,10 +577,10 @@ func (m *moveModel) settleAll() {
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		want := []string{x.Home().(*disk).dir.Path()}
 		if got := m.where(p); !slices.Equal(got, want) {
-			m.t.Errorf("%s: directories in %v, it lies in %v", p, got, want)
+			m.t.Errorf("%s: directories in %v, the partition is in %v", p, got, want)
 		}
 		if m.believes(p) != x.Home().(*disk).id() {
-			m.t.Errorf("%s: the cluster believes it elsewhere", p)
+			m.t.Errorf("%s: the metadata has the wrong log directory", p)
 		}
 	})
 	m.checkRecords()

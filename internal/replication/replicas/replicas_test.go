@@ -23,8 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// world is the replicas of one node on disks in memory, with a clock and a
-// cluster that the test moves.
+// world is one node's replica manager on in-memory disks, with a clock and cluster metadata that the test controls.
 type world struct {
 	*Replicas
 	t       *testing.T
@@ -33,16 +32,16 @@ type world struct {
 	options []string
 	now     time.Time
 	tracker *metadata.Tracker
-	// proposing is held by who changes the cluster.
+	// proposing is held while the metadata is changed.
 	proposing sync.Mutex
-	ids       map[string]byte // How often a name was made.
+	ids       map[string]byte // How often each topic name was created.
 	dirs      []*datadir.Dir
 	random    *rand.ChaCha8
 
-	on      map[string]vfs.FS // By path, where not all are on fs.
+	on      map[string]vfs.FS // File systems by path, for directories that are not on fs.
 	change  []func(*Options)  // Further options.
 	removed map[model.TopicID]struct{}
-	place   bool // Partitions go where Place says.
+	place   bool // If set, Place chooses the directories of new partitions.
 }
 
 func (w *world) fsOf(path string) vfs.FS {
@@ -61,7 +60,7 @@ func newWorld(t *testing.T, fs vfs.FS, options ...string) *world {
 	return w
 }
 
-// start opens the replicas; drop forgets them, as a kill does.
+// start opens the replica manager; drop abandons it, as a kill does.
 func (w *world) start() {
 	w.t.Helper()
 	w.ok(w.tryStart())
@@ -131,7 +130,7 @@ func (w *world) id(name string) (id model.TopicID) {
 	return id
 }
 
-// create makes a topic; configs are key=value.
+// create creates a topic; configs are key=value.
 func (w *world) create(name string, partitions int, configs ...string) {
 	w.t.Helper()
 	w.ids[name]++
@@ -234,9 +233,9 @@ func (w *world) files(dir string) (names []string) {
 	return names
 }
 
-// What a deleted topic's log was marked with says nothing of a topic that is
-// made under the same name: not in this run, not after a crash.
-func TestMarksDieWithTheirLogs(t *testing.T) {
+// The recovery point of a deleted topic does not apply to a new topic with the same name, in the same run or after
+// a crash.
+func TestRecoveryPointIsDeletedWithTopic(t *testing.T) {
 	f := func(name string, between func(w *world, mem *vfs.Mem)) {
 		t.Helper()
 		mem := vfs.NewMem()
@@ -255,7 +254,7 @@ func TestMarksDieWithTheirLogs(t *testing.T) {
 		w.mustAppend("x", 0, 400_000, 4)
 		w.flush()
 		w.drop()
-		// A byte of the first segment turns: recovery has to see it.
+		// Corrupt a byte of the first segment, which recovery must detect.
 		path := "/a/x-0/00000000000000000000.log"
 		file, err := mem.OpenWrite(path)
 		w.ok(err)
@@ -263,7 +262,7 @@ func TestMarksDieWithTheirLogs(t *testing.T) {
 		w.ok(err)
 		w.start()
 		if end := w.part("x", 0).Log().End(); end != 0 {
-			t.Errorf("%s: an old mark vouched for %d records", name, end)
+			t.Errorf("%s: an old recovery point vouched for %d records", name, end)
 		}
 	}
 	f("in one run", func(w *world, _ *vfs.Mem) { w.remove("x") })
@@ -283,9 +282,9 @@ func TestMarksDieWithTheirLogs(t *testing.T) {
 	})
 }
 
-// A marking that began before its topic was deleted leaves no mark behind, and
-// nothing in the directory of the next one.
-func TestDeletedWhileMarking(t *testing.T) {
+// A recovery point that began before its topic was deleted is discarded, and leaves nothing in the directory of the
+// next topic with that name.
+func TestTopicDeletedDuringRecoveryPoint(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()
@@ -300,7 +299,7 @@ func TestDeletedWhileMarking(t *testing.T) {
 	}
 	select {
 	case <-closed:
-		t.Error("the directory was put away during a marking")
+		t.Error("the directory was renamed while a recovery point was in progress")
 	default:
 	}
 	mark, err := m.Finish()
@@ -308,12 +307,12 @@ func TestDeletedWhileMarking(t *testing.T) {
 	<-closed
 	x.disk.marks.keep(x, mark)
 	if len(x.disk.marks.mu.newest) != 0 {
-		t.Error("a mark of a deleted log was kept")
+		t.Error("the recovery point of a deleted log was kept")
 	}
 }
 
-// While the reserve is spent records are refused, reading and deleting go on,
-// and freed space is used without waiting for file.delete.delay.ms.
+// While the reserve is in use, appends are rejected but reads and deletions work. Deleted files are removed without
+// waiting for file.delete.delay.ms.
 func TestFullDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetCapacity(64 << 20)
@@ -331,7 +330,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	w.flush()
 	big := w.committed("big", 0)
-	// Metadata takes the rest.
+	// The metadata log uses the reserve.
 	w.ok(w.dirs[0].Spend(func() error {
 		return vfs.WriteFile(mem, "/a/metadata", make([]byte, 1<<20))
 	}))
@@ -349,7 +348,7 @@ func TestFullDisk(t *testing.T) {
 		t.Error("the reserve came back without space")
 	}
 	if strings.Count(said.String(), "disk full, records are refused") != 1 {
-		t.Errorf("said %q", said.String())
+		t.Errorf("logged %q", said.String())
 	}
 	w.remove("big")
 	w.ok(w.disks[0].retention.remove())
@@ -361,7 +360,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// Retention by size and time rolls what is old and frees it after the delay.
+// Retention by size and by time deletes old segments, and removes their files after file.delete.delay.ms.
 func TestRetention(t *testing.T) {
 	w := newWorld(t, vfs.NewMem(), "log.segment.bytes=1048576", "log.segment.delete.delay.ms=60000")
 	w.start()
@@ -411,7 +410,7 @@ func TestRetention(t *testing.T) {
 
 // A deleted topic's directory is renamed at once and removed after the delay;
 // the name can be used again at once.
-func TestDelete(t *testing.T) {
+func TestTopicDeletion(t *testing.T) {
 	w := newWorld(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.start()
 	w.create("x", 2)
@@ -442,7 +441,7 @@ func TestDelete(t *testing.T) {
 		t.Error(live, gone)
 	}
 	w.drop()
-	w.start() // What was put away before a restart is removed as well.
+	w.start() // Directories renamed to -delete before a restart are removed too.
 	w.now = w.now.Add(time.Minute)
 	w.ok(w.disks[0].retention.remove())
 	if live, gone := count(); live != 2 || gone != 0 {
@@ -453,8 +452,8 @@ func TestDelete(t *testing.T) {
 	}
 }
 
-// A partition whose directory vanished is offline, never an empty log; one that
-// was decided while the node was down is made.
+// A partition whose directory has vanished goes offline and is never replaced by an empty log. A partition assigned
+// while the node was down is created.
 func TestMissingDirectory(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
@@ -477,7 +476,7 @@ func TestMissingDirectory(t *testing.T) {
 		t.Error("an empty log took the place of one that is missing")
 	}
 	w.drop()
-	// Who does not know what was made takes nothing that is missing for new.
+	// With a damaged applied file, a missing partition must not be taken for a new one.
 	w.ok(vfs.WriteFile(mem, "/a/"+appliedFile, []byte("0\n7\n")))
 	w.start()
 	if _, err := w.Partition(model.Partition{Topic: "x"}); !errors.Is(err, ErrMissing) {
@@ -488,8 +487,7 @@ func TestMissingDirectory(t *testing.T) {
 	w.mustAppend("x", 0, 10, 1)
 }
 
-// A topic with an offline partition can be deleted and made again.
-func TestDeleteOffline(t *testing.T) {
+func TestDeleteTopicWithOfflinePartition(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()
@@ -505,8 +503,7 @@ func TestDeleteOffline(t *testing.T) {
 	w.mustAppend("x", 0, 10, 1)
 }
 
-// A failing disk takes its own partitions offline, and a clean stop is not
-// claimed for it.
+// A failing disk takes its own partitions offline and gets no clean shutdown marker.
 func TestOneDiskFails(t *testing.T) {
 	broken := false
 	mem := vfs.NewMem()
@@ -550,9 +547,9 @@ func TestOneDiskFails(t *testing.T) {
 	}
 }
 
-// Only what has grown is marked, soon where appends are synced, seldom where a
-// mark costs a sync; and a close marks nothing that is marked.
-func TestMarkWhatGrew(t *testing.T) {
+// Only logs that have grown get a recovery point: soon if their appends are synced, and rarely if it costs a sync.
+// Shutdown skips logs whose recovery point is current.
+func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 	syncs := map[string]int{}
 	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		if o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncDir || o.Kind == vfs.OpSyncFS {
@@ -595,8 +592,8 @@ func TestMarkWhatGrew(t *testing.T) {
 	}
 }
 
-// 64 MiB of synced appends call for marks before their time.
-func TestMarksComeEarly(t *testing.T) {
+// 64 MiB of synced appends trigger recovery points ahead of schedule.
+func TestRecoveryPointsAreTakenEarlyAfterManyBytes(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1)
@@ -618,16 +615,15 @@ func TestMarksComeEarly(t *testing.T) {
 	w.mustAppend("x", 0, 1<<20-1000, 2)
 	w.flush()
 	if !early() {
-		t.Error("not called for")
+		t.Error("no early recovery point was requested")
 	}
 	w.ok(w.disks[0].marks.renew())
 	if w.disks[0].marks.behind.Load() != 0 {
-		t.Error("counted on")
+		t.Error("the byte count was not reset")
 	}
 }
 
-// Checkpoints are written when something has changed.
-func TestCheckpointWhenChanged(t *testing.T) {
+func TestCheckpointsAreWrittenOnlyWhenChanged(t *testing.T) {
 	written := 0
 	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		if o.Kind == vfs.OpRename && strings.Contains(o.Path, "offset-checkpoint") {
@@ -684,8 +680,8 @@ func TestFlushSettings(t *testing.T) {
 	f(3, 1)
 }
 
-// What a kill leaves above the marks is synced before it is served.
-func TestRecoveredIsDurable(t *testing.T) {
+// Records that a killed process left above the recovery points are synced before they are served.
+func TestRecoveredRecordsAreSynced(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()
@@ -709,9 +705,9 @@ func TestRecoveredIsDurable(t *testing.T) {
 	}
 }
 
-// Directories that were made and not yet synced when the node was killed are
-// durable before it says that it made them.
-func TestKilledWhileMaking(t *testing.T) {
+// Directories that were created but not synced before a kill are made durable before the node records them as
+// created.
+func TestKilledWhileCreatingPartitions(t *testing.T) {
 	mem := vfs.NewMem()
 	var killed *vfs.Mem
 	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -739,9 +735,9 @@ func TestKilledWhileMaking(t *testing.T) {
 	}
 }
 
-// A partition for which there was no space, of names or of bytes, is made at
-// the next start: nothing was lost that was ever there.
-func TestNoSpaceToMake(t *testing.T) {
+// A partition that could not be created on a full disk is created at the next startup, because it never had records
+// to lose.
+func TestCreationOnFullDiskIsRetriedAtStartup(t *testing.T) {
 	for space := range int64(5) {
 		mem := vfs.NewMem()
 		w := newWorld(t, mem)
@@ -765,16 +761,16 @@ func TestNoSpaceToMake(t *testing.T) {
 	}
 }
 
-// A directory is ours from its first start on: what a power cut tears out of
-// the middle of a log is a loss, after which nothing is read, and no gap.
-func TestNoGapsInOurOwnLogs(t *testing.T) {
+// Barnabas owns a log directory from its first startup. Data that a power failure removes from the middle of a log
+// is then a loss that ends the log, not a compaction gap.
+func TestRecoveryRejectsOffsetGapsInOwnLogs(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()
 	w.create("x", 1, "durability=os", "internal.segment.bytes=1000")
 	w.mustAppend("x", 0, 600, 9)
 	w.drop()
-	// Before any mark was due, the power takes half of the second segment.
+	// Before any recovery point was due, a power failure loses half of the second segment.
 	f, err := mem.OpenWrite("/a/x-0/00000000000000000001.log")
 	w.ok(err)
 	w.ok(f.Truncate(300))

@@ -9,11 +9,10 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// BenchmarkRetention is what retention costs with 100,000 segments in 10,000
-// partitions: two hours of checks, five minutes apart. core-% is the share of a
-// core that it takes, first-ms the first check, which looks at every partition.
-// In the first shape each partition loses a segment a day; in the second all of
-// them are written between any two checks.
+// BenchmarkRetention measures retention with 100,000 segments in 10,000 partitions, over two hours of checks five
+// minutes apart. core-% is the share of one core, and first-ms the duration of the first check, which examines
+// every partition. In the first case each partition loses a segment a day; in the second all are written between
+// any two checks.
 func BenchmarkRetention(b *testing.B) {
 	for _, shape := range []struct {
 		name    string
@@ -30,8 +29,8 @@ func BenchmarkRetention(b *testing.B) {
 
 const (
 	benchTopics   = 10
-	benchParts    = 1000 // Of a topic.
-	benchSegments = 10   // Of a partition.
+	benchParts    = 1000 // Per topic.
+	benchSegments = 10   // Per partition.
 )
 
 func benchRetention(b *testing.B, written bool, options []string) {
@@ -65,11 +64,11 @@ func benchRetention(b *testing.B, written bool, options []string) {
 	b.ReportMetric(float64(first.Microseconds())/1000, "first-ms")
 	b.ReportMetric(float64(d.retention.deleted.segments.Load()-deleted)/float64(b.N), "deleted")
 	if t.Failed() {
-		b.Fatal("the world failed")
+		b.Fatal("the fixture failed")
 	}
 }
 
-// checkAll does what the keeper does every five minutes, and the trimmer.
+// checkAll runs the periodic retention check and the trimmer.
 func (w *world) checkAll(b *testing.B) {
 	for d, more := w.disks[0], true; more; more = d.retention.soon.Swap(false) {
 		if err := d.retention.retain(); err != nil {
@@ -82,8 +81,8 @@ func (w *world) checkAll(b *testing.B) {
 	}
 }
 
-// fillForBench gives every partition ten segments, a day apart each, the
-// partitions a few seconds apart; the oldest one becomes too old within a day.
+// fillForBench gives every partition ten segments a day apart, staggered by a few seconds between partitions. The
+// oldest expires within a day.
 func (w *world) fillForBench() {
 	now := w.now
 	n := 0

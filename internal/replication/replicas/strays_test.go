@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// strayWorld has logs on two disks, one with the gaps of compaction, and a metadata
-// log that knows of none.
+// strayWorld returns a node with logs on two disks, one with compaction gaps, and both its own metadata and
+// metadata that knows none of the logs.
 func strayWorld(t *testing.T, mem *vfs.Mem) (w *world, check func(*world), right, wrong *metadata.Tracker) {
 	w = newWorld(t, mem)
 	w.paths = []string{"/a", "/b"}
@@ -47,9 +47,8 @@ func strayWorld(t *testing.T, mem *vfs.Mem) (w *world, check func(*world), right
 	}, w.tracker, metadata.NewTracker(metadata.Empty())
 }
 
-// A metadata log that knows next to none of the logs is the wrong one: a start
-// asks, and has renamed nothing.
-func TestNearlyAllStray(t *testing.T) {
+// A metadata log that knows almost none of the logs is the wrong one, so startup fails without renaming anything.
+func TestStartupFailsIfNearlyAllLogsAreStray(t *testing.T) {
 	w, check, right, wrong := strayWorld(t, vfs.NewMem())
 	logs := func() (names []string) {
 		for _, name := range append(w.files("/a"), w.files("/b")...) {
@@ -72,9 +71,9 @@ func TestNearlyAllStray(t *testing.T) {
 	check(w)
 }
 
-// Logs that were put away because the metadata log was the wrong one are back with
-// the right one, wherever a power cut ends the start that brings them.
-func TestStraysComeBack(t *testing.T) {
+// Logs that were renamed to -stray under the wrong metadata log are restored under the right one, wherever a power
+// failure interrupts that startup.
+func TestStrayLogsAreRestored(t *testing.T) {
 	mem := vfs.NewMem()
 	w, check, right, wrong := strayWorld(t, mem)
 	w.tracker = wrong
@@ -83,10 +82,10 @@ func TestStraysComeBack(t *testing.T) {
 	w.ok(w.Close(1))
 	w.Replicas = nil
 	if _, err := mem.Stat("/a/x-0"); err == nil {
-		t.Fatal("not put away")
+		t.Fatal("not renamed to -stray")
 	}
 	w.tracker, w.change = right, nil
-	// An earlier release made an empty log in the place of one.
+	// An earlier release created an empty log in place of one of them.
 	w.ok(mem.MkdirAll("/a/x-2"))
 	w.ok(vfs.WriteFile(mem, "/a/x-2/"+datadir.PartitionMetaFile, datadir.FormatTopicID(w.id("x"))))
 
@@ -112,9 +111,9 @@ func TestStraysComeBack(t *testing.T) {
 	}
 }
 
-// Who finds that others have what he had is told so, once and with what to do, and not that his
-// logs belong to no topic.
-func TestOutdatedLogs(t *testing.T) {
+// Logs of partitions that were reassigned while the broker was down get one warning with advice, and are not
+// reported as belonging to no topic.
+func TestReassignedLogsAreReportedOnce(t *testing.T) {
 	var said strings.Builder
 	w := newWorld(t, vfs.NewMem())
 	w.start()

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// percentWorld is one whose directories are file systems of their own.
+// percentWorld returns a fixture with log.retention.disk.percent set and one file system per log directory.
 func percentWorld(t *testing.T, percent int, paths ...string) (*world, map[string]*vfs.Mem) {
 	mems := map[string]*vfs.Mem{}
 	w := newWorld(t, nil, fmt.Sprintf("log.retention.disk.percent=%d", percent), "log.segment.delete.delay.ms=60000")
@@ -37,7 +37,7 @@ func (w *world) relieve() {
 	}
 }
 
-// appendAt appends records of a time.
+// appendAt appends a record with the given timestamp.
 func (w *world) appendAt(topic string, index int32, bytes int, at time.Time) {
 	w.t.Helper()
 	now := w.now
@@ -55,13 +55,13 @@ func (w *world) starts(topic string) (starts []model.Offset) {
 
 const small = "internal.segment.bytes=100000"
 
-// The oldest sealed segments of a directory go, over all partitions, until the
-// file system is not fuller than the limit; then nothing more.
-func TestOldestGoFirst(t *testing.T) {
+// The trimmer deletes the oldest sealed segments across all partitions until usage is within the limit, and no
+// more.
+func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
 	w, mems := percentWorld(t, 50, "/a")
 	w.start()
 	w.create("x", 3, small)
-	// Segments of one record each, in an order that no partition has.
+	// Each segment holds one record, and their ages interleave across partitions.
 	for n, i := range []int32{1, 0, 2, 2, 0, 1, 1, 2, 0, 0, 1, 2} {
 		w.appendAt("x", i, 90_000, w.now.Add(time.Duration(n)*time.Second))
 	}
@@ -89,7 +89,7 @@ func TestOldestGoFirst(t *testing.T) {
 	if slices.ContainsFunc(w.files("/a"), func(n string) bool { return strings.Contains(n, ".deleted") }) {
 		t.Error("files wait for file.delete.delay.ms")
 	}
-	w.mustAppend("x", 1, 10, 1) // Life goes on.
+	w.mustAppend("x", 1, 10, 1) // Appends still work.
 	d := w.disks[0]
 	if n := d.trimmer.dropped.segments.Load(); n != 7 {
 		t.Errorf("%d segments counted", n)
@@ -102,9 +102,9 @@ func TestOldestGoFirst(t *testing.T) {
 	}
 }
 
-// When no sealed segment is left, active ones are sealed, the largest first.
-// Compacted and internal topics are left alone, whatever it takes.
-func TestActiveGoLargestFirst(t *testing.T) {
+// When no sealed segment is left, the trimmer rolls active ones, largest first. It never touches compacted or
+// internal topics.
+func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 	w, mems := percentWorld(t, 50, "/a")
 	w.start()
 	w.create("x", 3)
@@ -158,8 +158,8 @@ func TestActiveGoLargestFirst(t *testing.T) {
 	}
 }
 
-// What waits for file.delete.delay.ms goes before any record does.
-func TestDeletedGoesFirst(t *testing.T) {
+// Files that wait for file.delete.delay.ms are removed before any record is deleted.
+func TestTrimmerRemovesDeletedFilesFirst(t *testing.T) {
 	w, mems := percentWorld(t, 50, "/a")
 	w.start()
 	w.create("x", 1, small)
@@ -185,9 +185,9 @@ func TestDeletedGoesFirst(t *testing.T) {
 	}
 }
 
-// A file that somebody reads counts as removed for a while: one slow reader must
-// not cost the next segment, too.
-func TestReaderHoldsSpace(t *testing.T) {
+// A removed file that is still being read counts as free space for a while, so that one slow reader does not cause
+// the next segment to be deleted too.
+func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 	w, mems := percentWorld(t, 50, "/a")
 	w.start()
 	w.create("x", 1, small)
@@ -199,8 +199,8 @@ func TestReaderHoldsSpace(t *testing.T) {
 	w.ok(err)
 	u, err := mems["/a"].DiskUsage("/")
 	w.ok(err)
-	// Memory frees what is removed, a disk does not while it is read: the limit
-	// says what a disk would.
+	// The in-memory file system frees a removed file at once, whereas a disk keeps it while it is read. The limit is
+	// set as a disk would need it.
 	w.disks[0].trimmer.percent.Store(50)
 	mems["/a"].SetCapacity(2 * (u.Used - 10_000))
 	w.relieve()
@@ -222,8 +222,7 @@ func TestReaderHoldsSpace(t *testing.T) {
 	}
 }
 
-// Two directories on two file systems work each for itself.
-func TestEachDirectoryAlone(t *testing.T) {
+func TestTrimmersOfLogDirsAreIndependent(t *testing.T) {
 	w, mems := percentWorld(t, 50, "/a", "/b")
 	w.start()
 	w.create("x", 2, small) // One on each.
@@ -244,8 +243,8 @@ func TestEachDirectoryAlone(t *testing.T) {
 	}
 }
 
-// Records that are not committed stay, however full it is, and go when they are.
-func TestUncommittedStay(t *testing.T) {
+// Uncommitted records are kept however full the disk is, and are deleted once they are committed.
+func TestTrimmerKeepsUncommittedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, mems := percentWorld(t, 50, "/a")
 		w.start()
@@ -270,9 +269,9 @@ func TestUncommittedStay(t *testing.T) {
 	})
 }
 
-// A producer that is faster than deletion waits for it, so that the file system
-// never holds more than two segments above the limit; nothing is refused.
-func TestProducerCannotRunAway(t *testing.T) {
+// A producer that outpaces deletion waits for it, so usage never exceeds the limit by more than two segments and no
+// append is rejected.
+func TestProducerWaitsForTrimmer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		slow := vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -314,12 +313,12 @@ func TestProducerCannotRunAway(t *testing.T) {
 			t.Errorf("%d bytes above the limit at most, two segments are %d", over, 2*200_000)
 		}
 		if n := w.disks[0].trimmer.dropped.segments.Load(); n < 100 {
-			t.Errorf("only %d segments had to go", n)
+			t.Errorf("only %d segments were deleted", n)
 		}
 	})
 }
 
-// keyed is a batch that a compacted topic takes.
+// keyed returns a batch with a key, which a compacted topic accepts.
 func (w *world) keyed(bytes int) record.Batch {
 	w.t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{})
@@ -329,13 +328,12 @@ func (w *world) keyed(bytes int) record.Batch {
 	return batch
 }
 
-// percentModel is a world of topics on two file systems that fill up, with a
-// model of which segments have to go.
+// percentModel fills two file systems and predicts which segments the trimmer must delete.
 type percentModel struct{ *diskModel }
 
-// TestPercentWorlds: the segments that go are those that the rule names, in
-// every order of appends, syncs, restarts and crashes; and nothing else is lost.
-func TestPercentWorlds(t *testing.T) {
+// In any order of appends, syncs, restarts and crashes, the trimmer deletes exactly the segments that the model
+// predicts, and nothing else is lost.
+func TestTrimmerSimulation(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		m := &percentModel{newDiskModel(t, seed, "log.retention.disk.percent=60", "log.segment.delete.delay.ms=60000")}
 		m.boot()
@@ -371,7 +369,7 @@ func (m *percentModel) step() {
 	}
 }
 
-// chunk is a segment as the files and the model's times tell.
+// chunk describes a segment, from its file and the model's timestamps.
 type chunk struct {
 	base, end model.Offset
 	time      int64
@@ -408,8 +406,7 @@ func (m *percentModel) files(path string, p model.Partition) (names []string) {
 	return names
 }
 
-// fill makes one file system a little too small, and compares what goes with
-// what the rule says.
+// fill shrinks one file system slightly below its usage, and compares the deleted segments with the prediction.
 func (m *percentModel) fill() {
 	path := m.paths[m.rng.IntN(2)]
 	before := map[model.Partition][]chunk{}
@@ -436,13 +433,13 @@ func (m *percentModel) fill() {
 		m.t.Errorf("%s: %d bytes used, the limit is %d", path, after.Used, limit)
 	}
 	m.mems[path].SetCapacity(0)
-	m.relieve() // Appends know that there is space.
+	m.relieve() // Let appends see that there is space again.
 	m.compare(before, after.Used, limit)
 	m.checkRecords()
 }
 
-// compare takes from the model as many segments as went, in the order of the
-// rule, and compares where the logs start.
+// compare removes as many segments from the model as the trimmer deleted, in the required order, and compares the
+// log start offsets.
 func (m *percentModel) compare(before map[model.Partition][]chunk, used, limit int64) {
 	gone, largest := 0, int64(0)
 	got, want := map[model.Partition]model.Offset{}, map[model.Partition]model.Offset{}
@@ -464,14 +461,14 @@ func (m *percentModel) compare(before map[model.Partition][]chunk, used, limit i
 		}
 	}
 	if d := cmp.Diff(want, got); d != "" {
-		m.t.Errorf("%d segments went, in another order (-want +got):\n%s", gone, d)
+		m.t.Errorf("%d segments were deleted in the wrong order (-want +got):\n%s", gone, d)
 	}
 	if gone > 0 && used+largest+1000 < limit {
-		m.t.Errorf("%d bytes used, the limit is %d: one segment too many went", used, limit)
+		m.t.Errorf("%d bytes used, the limit is %d: one segment too many was deleted", used, limit)
 	}
 }
 
-// next is the segment that has to go next.
+// next returns the segment that must be deleted next.
 func (m *percentModel) next(all map[model.Partition][]chunk) (first model.Partition, c chunk) {
 	for p, list := range all {
 		if len(list) > 1 && (c.end == 0 || list[0].time < c.time) {

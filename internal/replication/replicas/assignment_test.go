@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// createOn makes a topic of one partition on some nodes, the first of which leads.
+// createOn creates a topic with one partition on the given nodes. The first is the leader.
 func (w *world) createOn(name string, nodes ...int32) {
 	w.t.Helper()
 	w.ids[name]++
@@ -31,15 +31,15 @@ func (w *world) alter(name string, how func(*wire.PartitionChangeRecord)) {
 	w.apply(metadata.Record{Message: m})
 }
 
-// A replica comes when the cluster gives this node one, leads when it should, goes when
-// it is taken away, and begins anew when it comes again.
-func TestReplicasComeAndGo(t *testing.T) {
+// A replica is created when it is assigned to this broker, leads when elected, is removed when it is reassigned
+// away, and starts empty when it is assigned again.
+func TestReplicasFollowReassignments(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.createOn("x", 2, 3)
 	x := model.Partition{Topic: "x"}
 	if _, err := w.Partition(x); !errors.Is(err, ErrUnknown) || len(w.files("/a/x-0")) > 0 {
-		t.Fatalf("a partition of others: %v", err)
+		t.Fatalf("a partition assigned to other brokers: %v", err)
 	}
 	for range 2 {
 		w.alter("x", func(m *wire.PartitionChangeRecord) { m.Replicas, m.AddingReplicas = []int32{2, 3, 1}, []int32{1} })
@@ -51,10 +51,10 @@ func TestReplicasComeAndGo(t *testing.T) {
 		w.mustAppend("x", 0, 100, 1)
 		w.alter("x", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr, m.Replicas = 2, []int32{2}, []int32{2, 3} })
 		if _, err := w.Partition(x); !errors.Is(err, ErrUnknown) {
-			t.Fatalf("taken away: %v", err)
+			t.Fatalf("after reassignment away: %v", err)
 		}
 		if err := p.Err(); err == nil {
-			t.Error("it goes on")
+			t.Error("the removed replica is still usable")
 		}
 	}
 	deleted := 0
@@ -68,9 +68,9 @@ func TestReplicasComeAndGo(t *testing.T) {
 	}
 }
 
-// A replica whose directory is gone is offline for as long as somebody may believe that
-// it has the records, and then copies them.
-func TestGoneReplicaOfSeveral(t *testing.T) {
+// A replica whose directory is missing stays offline while the controller may assume that it has the records. After
+// that it is re-replicated.
+func TestMissingReplicaIsRebuiltOnlyOutsideISRAndELR(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()
@@ -85,17 +85,17 @@ func TestGoneReplicaOfSeveral(t *testing.T) {
 	w.start()
 	x := model.Partition{Topic: "x"}
 	if _, err := w.Partition(x); !errors.Is(err, ErrMissing) {
-		t.Fatalf("in sync, and gone: %v", err)
+		t.Fatalf("missing replica in the ISR: %v", err)
 	}
 	w.alter("x", func(m *wire.PartitionChangeRecord) { m.Isr, m.EligibleLeaderReplicas = []int32{2}, []int32{1} })
 	if _, err := w.Partition(x); !errors.Is(err, ErrMissing) {
-		t.Fatalf("eligible, and gone: %v", err)
+		t.Fatalf("missing replica in the ELR: %v", err)
 	}
 	w.alter("x", func(m *wire.PartitionChangeRecord) {
 		m.EligibleLeaderReplicas, m.LastKnownElr, m.Leader = []int32{}, []int32{1}, int32(model.NoNode)
 	})
 	if _, err := w.Partition(x); !errors.Is(err, ErrMissing) {
-		t.Fatalf("the last that led, and gone: %v", err)
+		t.Fatalf("missing replica that was the last leader: %v", err)
 	}
 	w.alter("x", func(m *wire.PartitionChangeRecord) { m.Leader = 2 })
 	if end := w.part("x", 0).Log().End(); end != 0 {
@@ -103,8 +103,8 @@ func TestGoneReplicaOfSeveral(t *testing.T) {
 	}
 }
 
-// Plans count until they are carried out, whatever else is published meanwhile.
-func TestPlansOutliveImages(t *testing.T) {
+// A planned placement counts until the partition is created, whatever other metadata is published meanwhile.
+func TestPlannedPlacementsSurviveNewImages(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// pair are two replicas of one partition, each on its own node.
+// pair is two replicas of one partition, each on its own node.
 type pair struct {
 	testing.TB
 	of  []*Partition // By node; there is no node 0.
@@ -37,7 +37,7 @@ func (p *pair) lead(e model.Epoch, leader model.NodeID) {
 	}
 }
 
-// fetch lets a follower ask its leader once, and take the answer.
+// fetch has a follower fetch from its leader once and apply the response.
 func (p *pair) fetch(follower model.NodeID) Read {
 	p.Helper()
 	x := p.of[follower]
@@ -49,7 +49,7 @@ func (p *pair) fetch(follower model.NodeID) Read {
 		From: at.End, MaxBytes: 1 << 20, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
 		Follower: isr.Follower{ID: follower, Epoch: 1}, Synced: at.Synced, Now: p.now,
 	})
-	defer func() { r.View.Close() }() // Nothing, if there is an error.
+	defer func() { r.View.Close() }() // The view is empty after an error.
 	switch {
 	case errors.Is(err, ErrOutOfRange):
 		err = x.RestartAt(at, r.State.Start)
@@ -68,8 +68,9 @@ func (p *pair) fetch(follower model.NodeID) Read {
 	return r
 }
 
-// What a leader and its follower tell each other, and what clients of both see.
-func TestFollow(t *testing.T) {
+// A follower's fetches advance the high watermark, and the follower can then serve consumers and take over as
+// leader.
+func TestFollowerReplicatesLeader(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	p.lead(1, 1)
 	leader, follower := p.of[1], p.of[2]
@@ -84,20 +85,20 @@ func TestFollow(t *testing.T) {
 		}
 	}
 	if !copies.rung() {
-		t.Error("a follower sleeps on")
+		t.Error("the follower's fetch was not woken")
 	}
 	if s := state(t, leader); s.Committed != 0 {
-		t.Error("committed with one of two", s)
+		t.Error("committed before the follower had the records", s)
 	}
 	p.fetch(2)
 	p.fetch(2)
 	if s := state(t, leader); s.Committed != 5 {
-		t.Error("not committed with both", s)
+		t.Error("not committed although both replicas have the records", s)
 	}
 	if got, want := left(t, follower), left(t, leader); got != want {
-		t.Errorf("copied %s of %s", got, want)
+		t.Errorf("the follower has %s, the leader %s", got, want)
 	}
-	// Clients near the follower.
+	// Consumers fetch from the follower.
 	w := Want{MaxBytes: 1 << 20, Believes: 1, LastEpoch: model.NoEpoch}
 	if _, err := follower.Read(w); !errors.Is(err, ErrNotLeader) {
 		t.Error(err)
@@ -108,7 +109,7 @@ func TestFollow(t *testing.T) {
 		t.Error(r, err)
 	}
 	r.View.Close()
-	// The follower leads, and knows the producer.
+	// The follower becomes the leader and has the producer's state.
 	p.lead(2, 2)
 	b := batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 4}}, "4")
 	if a, err := follower.Append(b, true, now); err != nil || !a.Duplicate || a.Base != 4 {
@@ -116,8 +117,8 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// Who was leader cuts off what nobody else has, and forgets whose it was.
-func TestDiverged(t *testing.T) {
+// A former leader truncates the records that were never replicated, and drops their producer state.
+func TestFormerLeaderTruncatesDivergedRecords(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	p.lead(1, 1)
 	add(t, p.of[1], "a")
@@ -129,7 +130,7 @@ func TestDiverged(t *testing.T) {
 		}
 		return a
 	}
-	send(p.of[1]) // Never copied.
+	send(p.of[1]) // Never replicated.
 	p.lead(3, 2)
 	add(t, p.of[2], "c")
 	for range 3 {
@@ -144,15 +145,15 @@ func TestDiverged(t *testing.T) {
 	}
 }
 
-// A follower that its leader's retention has overtaken begins anew.
-func TestRestart(t *testing.T) {
+// A follower whose next records the leader has deleted restarts at the leader's log start offset.
+func TestFollowerRestartsAtLeaderLogStart(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	p.lead(1, 1)
 	add(t, p.of[1], "a")
 	p.fetch(2)
 	p.fetch(2)
 	add(t, p.of[1], "b", "c")
-	p.of[1].Assign(leading(2)) // Alone, it goes on.
+	p.of[1].Assign(leading(2)) // As the only ISR member it commits on its own.
 	if _, err := p.of[1].Trim(ToCommitted); err != nil {
 		t.Fatal(err)
 	}
@@ -169,8 +170,8 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// A follower that waits hears of what is committed when clients read from followers.
-func TestNearby(t *testing.T) {
+// Once consumers read from followers, a waiting follower fetch is woken when the high watermark rises.
+func TestFollowerFetchWakesOnHighWatermark(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	p.lead(1, 1)
 	f := func(want bool) {
@@ -198,8 +199,8 @@ func TestNearby(t *testing.T) {
 	f(false)
 }
 
-// What a follower refuses, and that it goes on.
-func TestFollowerRefuses(t *testing.T) {
+// A follower rejects corrupt, stale and unwritable responses, and replicates normally afterwards.
+func TestFollowerRejectsBadResponses(t *testing.T) {
 	var full fullHome
 	p := newPair(t, "durability", "os")
 	p.of[2] = open(t, vfs.NewMem(), p.of[1].Config(), func(o *Options) { o.Self, o.Home = 2, &full })
@@ -240,7 +241,7 @@ func TestFollowerRefuses(t *testing.T) {
 	if got := left(t, p.of[2]); got != "0:=a" {
 		t.Error(got)
 	}
-	// Who is no replica, or does not say in which epoch, is not counted.
+	// A fetch from a broker that is not a replica, or without a leader epoch, is rejected.
 	w := Want{Isolation: Everything, Believes: 2, LastEpoch: model.NoEpoch, Follower: isr.Follower{ID: 9}}
 	if _, err := p.of[2].Read(w); !errors.Is(err, ErrNotReplica) {
 		t.Error(err)
@@ -251,8 +252,7 @@ func TestFollowerRefuses(t *testing.T) {
 	}
 }
 
-// A copy in another directory follows a follower that cuts its log.
-func TestMoveOfFollower(t *testing.T) {
+func TestFutureReplicaFollowsTruncation(t *testing.T) {
 	fs := vfs.NewMem()
 	p := newPair(t, "durability", "os")
 	p.of[1] = open(t, fs, topicConfig(t, "durability", "os"), func(o *Options) { o.MaxLag = time.Minute })
@@ -279,8 +279,8 @@ func TestMoveOfFollower(t *testing.T) {
 	}
 }
 
-// Who has resigned still lets followers have what it promised to commit.
-func TestResignedLeader(t *testing.T) {
+// A leader that has resigned still serves followers, so that its pending appends are committed.
+func TestResignedLeaderStillServesFollowers(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	p.lead(1, 1)
 	a := add(t, p.of[1], "a")
@@ -289,7 +289,7 @@ func TestResignedLeader(t *testing.T) {
 		t.Fatal("not registered")
 	}
 	p.of[1].Resign()
-	// Clients are told to look for the leader, also those that would read from a follower.
+	// Consumers get ErrNotLeader, even those that could read from a follower.
 	for _, anywhere := range []bool{false, true} {
 		if _, err := p.of[1].Read(Want{MaxBytes: 1 << 20, Believes: 1, LastEpoch: model.NoEpoch, Anywhere: anywhere}); !errors.Is(err, ErrNotLeader) {
 			t.Error(anywhere, err)
@@ -301,11 +301,11 @@ func TestResignedLeader(t *testing.T) {
 		t.Error(done, err)
 	}
 	if !p.of[1].AwaitData(r.State, NewNeed(who, 1, Everything)) {
-		t.Error("a follower may not wait")
+		t.Error("the follower's fetch cannot wait")
 	}
 }
 
-// copying is a leader with so many records a batch, and the means of its follower.
+// copying is a leader and a follower, with a batch to append repeatedly.
 type copying struct {
 	*pair
 	batch record.Batch
@@ -321,7 +321,7 @@ func newCopying(t testing.TB, p *pair, records int) *copying {
 	return &copying{pair: p, batch: batch(t, record.BuilderOptions{}, values...)}
 }
 
-// once appends a batch, and has it copied.
+// once appends a batch and replicates it.
 func (c *copying) once() {
 	c.batch.SetBaseOffset(0)
 	if _, err := c.of[1].Append(c.batch, true, now); err != nil {
@@ -346,8 +346,7 @@ func (c *copying) once() {
 	}
 }
 
-// Nothing is allocated for a record on either side.
-func TestCopyAllocates(t *testing.T) {
+func TestReplicationAllocatesNothingPerRecord(t *testing.T) {
 	few, many := newCopying(t, newPair(t, "durability", "os"), 1), newCopying(t, newPair(t, "durability", "os"), 200)
 	for range 20 {
 		few.once()
@@ -358,8 +357,8 @@ func TestCopyAllocates(t *testing.T) {
 	}
 }
 
-// BenchmarkCopy appends a batch of 256 records of 1 KiB to a leader, and has it copied.
-func BenchmarkCopy(b *testing.B) {
+// BenchmarkReplicate appends a batch of 256 records of 1 KiB to a leader and replicates it.
+func BenchmarkReplicate(b *testing.B) {
 	p := &pair{TB: b, now: now}
 	cfg := topicConfig(b, "durability", "os", "segment.bytes", "16777216")
 	for id := model.NodeID(1); id <= 2; id++ {
@@ -382,7 +381,7 @@ func BenchmarkCopy(b *testing.B) {
 	}
 }
 
-// tidy deletes what was copied.
+// tidy deletes the replicated records from both logs.
 func (c *copying) tidy() {
 	if _, err := c.of[1].Trim(ToCommitted); err != nil {
 		c.Fatal(err)
@@ -398,8 +397,8 @@ func (c *copying) tidy() {
 	}
 }
 
-// BenchmarkIdleFollower asks, waits and forgets where there is nothing new: followers
-// of thousands of partitions do so all the time.
+// BenchmarkIdleFollower measures a fetch that finds no new records, registers to wait and cancels. Followers of
+// thousands of partitions do this constantly.
 func BenchmarkIdleFollower(b *testing.B) {
 	for name, epoch := range map[string]model.Epoch{"same epoch": 1, "new epoch": 2} {
 		b.Run(name, func(b *testing.B) {
@@ -429,17 +428,17 @@ func BenchmarkIdleFollower(b *testing.B) {
 	}
 }
 
-// Producers, flushers, followers that wait, and clients of leader and follower, all at
-// once: everybody gets on.
-func TestEverybodyTogether(t *testing.T) {
+// Producers, flushers, a long-polling follower and consumers of both replicas run concurrently, and none of them
+// stalls.
+func TestConcurrentReplicationMakesProgress(t *testing.T) {
 	const appends, producers = 100, 3
 	work := newChime()
 	p := newPair(t, "durability", "fsync")
 	p.of[1] = open(t, vfs.NewMem(), p.of[1].Config(), func(o *Options) { o.MaxLag, o.Home = time.Minute, dirtyHome{work: work} })
 	p.lead(1, 1)
 	p.fetch(2)
-	if p.of[1].Nearest(0, func(model.NodeID) bool { return true }) != 2 { // Its clients want to know at once what is committed.
-		t.Fatal("no follower for clients")
+	if p.of[1].Nearest(0, func(model.NodeID) bool { return true }) != 2 { // Followers now need each new high watermark at once.
+		t.Fatal("no preferred read replica")
 	}
 	var helpers, clients sync.WaitGroup
 	var done atomic.Bool

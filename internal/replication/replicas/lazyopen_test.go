@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// killed is a node that was killed: topic a has grown since its marks, topic b has not.
+// killed returns a node that was killed. Topic a has grown since its recovery point; topic b has not.
 func killed(t *testing.T) (w *world, b []model.Partition) {
 	mem := vfs.NewMem()
 	w = newWorld(t, mem)
@@ -34,15 +34,15 @@ func killed(t *testing.T) (w *world, b []model.Partition) {
 	return w, b
 }
 
-// A start opens what has grown since its mark. The rest is opened by the first who asks,
-// by however many at once, and nobody sees it as it was before.
-func TestLate(t *testing.T) {
+// Startup opens only the logs that have grown since their recovery point. The others are opened on first use, also
+// by concurrent callers, none of which sees a partly opened log.
+func TestDeferredLogsOpenOnFirstUse(t *testing.T) {
 	w, b := killed(t)
 	w.start()
 	late := w.rest()
 	slices.SortFunc(late, func(x, y model.Partition) int { return int(x.Index - y.Index) })
 	if !slices.Equal(late, b) {
-		t.Fatalf("left for later: %v, not %v", late, b)
+		t.Fatalf("deferred: %v, not %v", late, b)
 	}
 	if got := w.committed("a", 0); got != 2 {
 		t.Errorf("a is committed up to %d, not 2", got)
@@ -64,9 +64,9 @@ func TestLate(t *testing.T) {
 	}
 	all.Wait()
 	if late := w.rest(); !slices.Equal(late, b[3:]) {
-		t.Errorf("still left for later: %v", late)
+		t.Errorf("still deferred: %v", late)
 	}
-	// Who wants all gets all.
+	// Totals opens the remaining logs.
 	if n := w.Totals(); n.Partitions != 5 || n.Offline != 0 || n.Segments != 5 {
 		t.Errorf("%+v", n)
 	}
@@ -75,9 +75,8 @@ func TestLate(t *testing.T) {
 	}
 }
 
-// A topic that is deleted before anybody has opened its logs leaves nothing, and one of its
-// name has nothing of it.
-func TestLateIsDeleted(t *testing.T) {
+// A topic that is deleted before its logs were opened leaves nothing behind for a new topic with the same name.
+func TestDeferredLogOfDeletedTopic(t *testing.T) {
 	w, _ := killed(t)
 	w.start()
 	w.remove("b")
@@ -96,9 +95,9 @@ func TestLateIsDeleted(t *testing.T) {
 	}
 }
 
-// What cannot be opened is offline by itself, and what lies on a disk that has failed
-// meanwhile is not served.
-func TestLateIsBroken(t *testing.T) {
+// A deferred log that cannot be opened goes offline on its own, and one on a disk that has failed meanwhile is not
+// served.
+func TestDeferredLogThatCannotBeOpened(t *testing.T) {
 	w, b := killed(t)
 	w.ok(vfs.WriteFile(w.fs, "/a/b-0/"+datadir.PartitionMetaFile, datadir.FormatTopicID(w.id("another"))))
 	w.start()
@@ -106,7 +105,7 @@ func TestLateIsBroken(t *testing.T) {
 		t.Errorf("the log of another topic: %v", err)
 	}
 	if !slices.ContainsFunc(w.files("/a"), func(name string) bool { return strings.HasSuffix(name, "-stray") }) {
-		t.Error("the log of another topic was not put away")
+		t.Error("the log of another topic was not renamed to -stray")
 	}
 	if got := w.committed("b", 1); got != 3 {
 		t.Errorf("b-1 is committed up to %d, not 3", got)
@@ -116,6 +115,6 @@ func TestLateIsBroken(t *testing.T) {
 		t.Errorf("on a disk that has failed: %v", err)
 	}
 	if w.part("b", 1).Err() == nil {
-		t.Error("a partition that was open goes on")
+		t.Error("an open partition on the failed disk is still online")
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// inTwo is a world in which a kill has left a partition in two directories: the one it has
-// moved to has all records, the last of them in the page cache only.
+// inTwo returns a node that was killed with a partition in two log directories. The destination has all records,
+// the last of them only in the page cache.
 func inTwo(t *testing.T, seed uint64) (m *diskModel, p model.Partition, to string) {
 	m = newDiskModel(t, seed)
 	m.cluster()
@@ -33,13 +33,13 @@ func inTwo(t *testing.T, seed uint64) (m *diskModel, p model.Partition, to strin
 		switch {
 		case !strings.HasPrefix(o.Path, to):
 		case !renamed && o.Kind == vfs.OpRename && filepath.Base(o.Path) == p.String():
-			renamed = true // The copy is durable. What comes now it does not have yet.
+			renamed = true // The future replica is durable, and lacks the records appended from now on.
 			m.appendOne(p, m.now, 100)
 			m.flush()
 			m.noteSafe()
 		case renamed && o.Kind == vfs.OpSync && filepath.Ext(o.Path) == ".log":
 			m.before = nil
-			m.appendOne(p, m.now, 100) // Now it has more than what was left.
+			m.appendOne(p, m.now, 100) // Now it has more than the old log.
 			m.crashAfter(1)
 		}
 		return nil
@@ -51,9 +51,9 @@ func inTwo(t *testing.T, seed uint64) (m *diskModel, p model.Partition, to strin
 	return m, p, to
 }
 
-// TestPowerCutWhileChoosing: the power fails while the start decides for the directory that
-// has all. What was committed is in one of the two.
-func TestPowerCutWhileChoosing(t *testing.T) {
+// The power fails at each step of a startup that chooses between the two directories. Committed records must
+// survive.
+func TestPowerFailureWhileResolvingDuplicateLogs(t *testing.T) {
 	for cut := 1; ; cut++ {
 		m, _, _ := inTwo(t, uint64(cut))
 		m.early = cut
@@ -63,14 +63,13 @@ func TestPowerCutWhileChoosing(t *testing.T) {
 			t.Fatalf("power cut at operation %d of the start", cut)
 		}
 		if len(m.crash.next) > 0 {
-			return // The start was over before.
+			return // Startup completed before the crash was due.
 		}
 	}
 }
 
-// TestNewerUnreadable: when the directory that a partition has moved to cannot be read, the
-// one that it left does not take its place. It lacks records.
-func TestNewerUnreadable(t *testing.T) {
+// If the destination of a move cannot be read, the old log is not served in its place, because it lacks records.
+func TestOldLogDoesNotReplaceUnreadableMovedLog(t *testing.T) {
 	m, p, to := inTwo(t, 1)
 	m.drop()
 	m.mems = m.crash.clones
@@ -96,9 +95,9 @@ func TestNewerUnreadable(t *testing.T) {
 	m.drop()
 }
 
-// The process is killed when a move has renamed what it left, and the power fails in the next start. What
-// comes back under the old name is still known for what it is, and removed.
-func TestLeftComesBack(t *testing.T) {
+// The process is killed after a move has renamed the old log, and the power fails during the next startup. The old
+// log reappears under its original name, and must still be recognized and removed.
+func TestOldLogOfMoveIsRemovedAfterLostRename(t *testing.T) {
 	for seed := range uint64(6) {
 		m := newDiskModel(t, seed)
 		m.cluster()
@@ -123,7 +122,7 @@ func TestLeftComesBack(t *testing.T) {
 		m.before = func(o vfs.Op) error {
 			if o.Kind == vfs.OpRemove && filepath.Base(o.Path) == datadir.MovedFile {
 				m.before = nil
-				m.crashAfter(2) // This one is done.
+				m.crashAfter(2) // Let this operation complete.
 			}
 			return nil
 		}

@@ -36,16 +36,15 @@ func (w *world) offline(dir string) *Offline {
 	return o
 }
 
-// stop ends the node cleanly.
+// stop shuts the node down cleanly.
 func (w *world) stop() {
 	w.t.Helper()
 	w.ok(w.Close(3))
 	w.Replicas = nil
 }
 
-// TestCompactOffline: what was compacted while the node was down is found
-// compacted, and durable, after a clean stop, after a kill, and where Kafka's
-// checkpoints count because there are no marks.
+// Offline compaction is durable and visible to the broker, after a clean shutdown, after a kill, and in a directory
+// that has only Kafka's checkpoints.
 func TestCompactOffline(t *testing.T) {
 	f := func(name string, end func(w *world)) {
 		t.Helper()
@@ -95,9 +94,8 @@ func TestCompactOffline(t *testing.T) {
 	})
 }
 
-// TestCompactOfflineCommitted: what only this replica is known to have stays as
-// it is, and so do the records that it would replace.
-func TestCompactOfflineCommitted(t *testing.T) {
+// Records above the high watermark are not compacted, and do not replace earlier ones.
+func TestCompactOfflineStopsAtHighWatermark(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
@@ -116,9 +114,8 @@ func TestCompactOfflineCommitted(t *testing.T) {
 	w.ok(o.Close())
 }
 
-// TestCompactOfflineStopped: one that is stopped half way leaves a sound log,
-// and is done the next time.
-func TestCompactOfflineStopped(t *testing.T) {
+// An interrupted compaction leaves a valid log, and the next run completes it.
+func TestCompactOfflineInterrupted(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
@@ -153,8 +150,8 @@ func TestCompactOfflineStopped(t *testing.T) {
 	}
 }
 
-// TestOfflineRefuses: what is no log, what has no keys, what a broker has.
-func TestOfflineRefuses(t *testing.T) {
+// The offline tools reject a directory that is not a log, a log without keys, and a log that a broker has locked.
+func TestOfflineToolErrors(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "durability=os")
@@ -184,8 +181,7 @@ func TestOfflineRefuses(t *testing.T) {
 	}
 }
 
-// TestReindexOffline makes right indexes of wrong ones, also of aborted
-// transactions, and the node starts as if nothing had been.
+// Reindexing restores corrupt indexes, including the transaction index, and the broker then starts normally.
 func TestReindexOffline(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
@@ -252,9 +248,8 @@ func TestReindexOffline(t *testing.T) {
 	}
 }
 
-// TestReindexStopped: what vouched for an index that is being replaced does not
-// any more when the work is cut short.
-func TestReindexStopped(t *testing.T) {
+// If reindexing is interrupted, no recovery point vouches for a partly replaced index.
+func TestReindexInterrupted(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()

@@ -18,7 +18,7 @@ import (
 
 // A partition whose epoch file is damaged goes offline, and that is logged once
 // and with the reason.
-func TestTellOffline(t *testing.T) {
+func TestOfflinePartitionIsLoggedOnce(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newWorld(t, mem)
 	w.start()
@@ -42,8 +42,7 @@ func TestTellOffline(t *testing.T) {
 	}
 }
 
-// Events without an error say nothing of one.
-func TestTellEvents(t *testing.T) {
+func TestLogEventsOmitNilError(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	var logged bytes.Buffer
@@ -54,9 +53,8 @@ func TestTellEvents(t *testing.T) {
 	}
 }
 
-// A failed directory, and where partitions lie, is told to the controller, another one if
-// the first does not answer.
-func TestTellController(t *testing.T) {
+// Log directory failures and assignments are reported to the controller, and retried if it does not respond.
+func TestLogDirReportsAreRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, vfs.NewMem())
 		w.paths = []string{"/a", "/b"}
@@ -73,12 +71,12 @@ func TestTellController(t *testing.T) {
 		w.start()
 		w.createOn("x", 1, 2)
 		if w.tellPlaces(t.Context()) || !w.tellPlaces(t.Context()) {
-			t.Error("no answer is an answer")
+			t.Error("want a failed report and then a successful one")
 		}
 		w.disks[1].fail(syscall.EIO)
 		w.tellFailures(t.Context())
 		if len(asked) != 4 {
-			t.Fatalf("asked %d times", len(asked))
+			t.Fatalf("%d requests", len(asked))
 		}
 		places, _ := asked[1].(*wire.AssignReplicasToDirsRequest)
 		if places == nil || places.BrokerEpoch != 7 || places.Directories[0].Topics[0].TopicID != w.id("x") {
@@ -90,7 +88,7 @@ func TestTellController(t *testing.T) {
 		}
 		w.tellFailures(t.Context())
 		if len(asked) != 4 {
-			t.Error("told again")
+			t.Error("the failure was reported twice")
 		}
 	})
 }

@@ -18,11 +18,10 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Three replicas with real logs, whose nodes are killed or lose power, whose leaders
-// change, whose answers come late or never; logs roll, are trimmed and marked. Producers
-// repeat what was not acknowledged. At the end all logs are the same, and each value that
-// was acknowledged is there once.
-func TestWorlds(t *testing.T) {
+// Three replicas with real logs are killed, lose power and change leaders, while fetch responses are delayed or
+// lost and logs roll, delete records and take recovery points. Producers retry unacknowledged batches. In the end
+// all logs must be equal and contain each acknowledged value exactly once.
+func TestSimulation(t *testing.T) {
 	n := seeds.Count(150)
 	acknowledged := 0
 	for seed := range seeds.Each(t, 150) {
@@ -36,21 +35,21 @@ func TestWorlds(t *testing.T) {
 		}
 	}
 	if acknowledged < 10*n {
-		t.Errorf("only %d acknowledged in %d worlds", acknowledged, n)
+		t.Errorf("only %d acknowledged with %d seeds", acknowledged, n)
 	}
 }
 
-// member is a node with a replica. Its disk outlives it.
+// member is a node with a replica. Its disk survives restarts.
 type member struct {
 	id      model.NodeID
 	fs      *vfs.Mem
 	mark    commitlog.Mark
-	p       *Partition // Nil while it is dead.
+	p       *Partition // Nil while the node is down.
 	life    int64
 	checked model.Offset
 }
 
-// late is an answer on its way to a follower.
+// late is a fetch response in flight.
 type late struct {
 	to    *Partition
 	at    Position
@@ -63,12 +62,12 @@ type late struct {
 type sender struct {
 	id       model.ProducerID
 	sequence int32
-	txn      bool   // It writes transactions, of which each batch is one.
-	value    string // Of the batch that is not acknowledged yet.
-	ends     bool   // That batch is acknowledged, its marker is not.
+	txn      bool   // Each batch is a transaction of its own.
+	value    string // The value of the unacknowledged batch.
+	ends     bool   // The batch is acknowledged, but its marker is not.
 	at       Appended
 	on       *Partition
-	last     model.Offset // Of its records.
+	last     model.Offset // The offset of its last acknowledged record.
 }
 
 type world struct {
@@ -83,7 +82,7 @@ type world struct {
 	values       int
 	committed    map[model.Offset]string
 	acknowledged []string
-	ends         bool // No new values come.
+	ends         bool // Producers send no new values.
 }
 
 func newWorld(t testing.TB, seed uint64) *world {
@@ -159,7 +158,7 @@ func (w *world) start(m *member) {
 	p.Assign(w.truth)
 }
 
-// crash ends a node: its process, or with durability=fsync its power.
+// crash kills a node's process or, with durability=fsync, may cut its power.
 func (w *world) crash(m *member) {
 	if w.config.FsyncAcks && w.rng.IntN(2) == 0 {
 		m.fs = m.fs.CrashClone(w.rng)
@@ -180,7 +179,7 @@ func (w *world) crash(m *member) {
 	}
 }
 
-// elect puts an assignment in force. Its leader is the one named, or a member that lives.
+// elect publishes an assignment. The leader is the given node if possible, or else a live ISR member.
 func (w *world) elect(leader model.NodeID, members []model.NodeID) {
 	if !slices.Contains(members, leader) || w.nodes[leader-1].p == nil {
 		leader = model.NoNode
@@ -223,11 +222,11 @@ func (w *world) sync(m *member) {
 	m.p.Synced(s, s.Flush())
 }
 
-// tidy rolls, trims, deletes and marks.
+// tidy rolls the log, deletes records and takes a recovery point.
 func (w *world) tidy(m *member) {
 	if s, err := m.p.State(model.NoEpoch); err == nil {
 		to := s.Committed
-		for _, x := range w.senders { // Whose marker is there and whose records are not is out of sequence.
+		for _, x := range w.senders { // A producer whose marker remains without its records would be out of sequence.
 			to = min(to, x.last)
 		}
 		if to > s.Start {
@@ -247,7 +246,7 @@ func (w *world) tidy(m *member) {
 	m.p.Log().Kept(m.mark)
 }
 
-// ask has a follower ask its leader, whose answer is under way then.
+// ask sends a follower's fetch to its leader and queues the response.
 func (w *world) ask(m *member) {
 	at, err := m.p.Position()
 	if err != nil {
@@ -300,8 +299,7 @@ func (w *world) deliver() {
 	}
 }
 
-// send lets a producer go on: ask whether its batch is committed, repeat it, or begin
-// the next.
+// send advances a producer: it checks for an acknowledgement, retries its batch, or sends the next.
 func (w *world) send(s *sender) {
 	if s.on != nil {
 		if done, err := s.on.Acknowledged(s.at.End, s.at.Epoch); err == nil && !done {
@@ -350,7 +348,7 @@ func (w *world) isAcknowledged(s *sender) {
 	s.value, s.ends = "", false
 }
 
-// records are those of a log from an offset on, and before another.
+// records calls each for the records in [from, to).
 func records(t testing.TB, p *Partition, from, to model.Offset, each func(model.Offset, string)) {
 	t.Helper()
 	err := p.Log().Scan(from, func(b record.Batch) error {
@@ -369,7 +367,7 @@ func records(t testing.TB, p *Partition, from, to model.Offset, each func(model.
 	}
 }
 
-// check compares what a node takes for committed with what others did.
+// check verifies that a node agrees with the others on the committed records.
 func (w *world) check(m *member) {
 	if m.p == nil {
 		return
@@ -389,7 +387,7 @@ func (w *world) check(m *member) {
 	m.checked = s.Committed
 }
 
-// heal ends all faults. Then all get on, and have the same.
+// heal ends all faults, and checks that the replicas converge.
 func (w *world) heal() {
 	w.ends = true
 	for range 60 {
@@ -411,7 +409,7 @@ func (w *world) heal() {
 			w.send(s)
 		}
 	}
-	start := model.Offset(0) // Who led last but one may have trimmed more.
+	start := model.Offset(0) // An earlier leader may have deleted more.
 	for _, m := range w.nodes {
 		start = max(start, m.p.Log().Start())
 	}

@@ -21,29 +21,27 @@ import (
 // keyValue is a record as it was appended; without a value it is a tombstone.
 type keyValue struct{ key, value string }
 
-// togetherModel is a world in which everything that a node does with logs goes on
-// at once: appends, syncs, marks, compaction, retention, DeleteRecords, the trimmer,
-// moves, other configurations and deletions of topics, until all crashes.
+// togetherModel runs everything that a node does with logs concurrently, until it crashes: appends, syncs, recovery
+// points, compaction, retention, DeleteRecords, the trimmer, moves, configuration changes and topic deletions.
 type togetherModel struct {
 	*diskModel
 	appended map[model.Partition][]keyValue // By offset.
 	trimmed  map[model.Partition]model.Offset
-	clock    *atomic.Int64 // How far it was set ahead, in nanoseconds.
+	clock    *atomic.Int64 // How far the clock was advanced, in nanoseconds.
 }
 
-// togetherTopics: what is acknowledged when it is on disk, and what is not.
+// togetherTopics has one topic with durability=os and one with durability=fsync.
 var togetherTopics = map[string][]string{
 	"x": {"cleanup.policy=compact", "durability=os"},
 	"y": {"cleanup.policy=compact,delete", "retention.bytes=20000"},
 }
 
-// TestTogetherWorlds: of each key there is the last record, or none if it is
-// deleted, and never one that came before without it; what was committed is
-// there, and nothing stands still.
-func TestTogetherWorlds(t *testing.T) {
+// Each key keeps its last record, or none if it was deleted, and never only an earlier one. Committed records
+// survive, and nothing stalls.
+func TestBackgroundWorkSimulation(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		if !seeds.Single() && seed%4 != 1 {
-			return // They take long.
+			return // This simulation is slow, so it runs a quarter of the seeds.
 		}
 		m := &togetherModel{
 			newDiskModel(t, seed, "log.retention.disk.percent=1", "log.segment.delete.delay.ms=0", "log.cleaner.backoff.ms=1",
@@ -82,7 +80,7 @@ func (m *togetherModel) make(topic string) {
 	}
 }
 
-// life lets all of it go on until a crash or the end of the steps.
+// life runs all background work and random actions until a crash or the last step.
 func (m *togetherModel) life(steps int) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var all sync.WaitGroup
@@ -106,7 +104,7 @@ func (m *togetherModel) life(steps int) {
 	m.crashAfter(0)
 }
 
-// keepOn does what the flusher and the keeper of a disk do.
+// keepOn runs the jobs of a disk's flusher and maintenance loop in random order.
 func (m *togetherModel) keepOn(ctx context.Context, d *disk, rng *rand.Rand) {
 	jobs := []func() error{
 		func() error { d.flusher.flush(); return nil },
@@ -163,7 +161,7 @@ func (m *togetherModel) step() {
 	case 24:
 		if m.rng.IntN(3) == 0 {
 			topic := []string{"x", "y"}[m.rng.IntN(2)]
-			m.removed[m.id(topic)] = struct{}{} // As the metadata log knows.
+			m.removed[m.id(topic)] = struct{}{} // The metadata log records the deletion.
 			m.remove(topic)
 			m.make(topic)
 		}
@@ -171,8 +169,7 @@ func (m *togetherModel) step() {
 	time.Sleep(time.Duration(m.rng.IntN(300)) * time.Microsecond)
 }
 
-// setLimit puts the limit of log.retention.disk.percent a little above or below what
-// is used.
+// setLimit puts the limit of log.retention.disk.percent slightly above or below the current usage.
 func (m *togetherModel) setLimit(d *disk) {
 	mem := m.mems[d.dir.Path()]
 	u, err := mem.DiskUsage("/")
@@ -180,7 +177,7 @@ func (m *togetherModel) setLimit(d *disk) {
 	mem.SetCapacity(max(100*(u.Used+int64(m.rng.IntN(20_000))-8_000), 2*cleanMargin))
 }
 
-// put reports false when the world has crashed.
+// put reports false if the node has crashed.
 func (m *togetherModel) put(p model.Partition) bool {
 	m.tick++
 	kv := keyValue{fmt.Sprintf("k%d", m.rng.IntN(9)), fmt.Sprintf("%d %0*d", m.tick, 1+m.rng.IntN(300), 0)}
@@ -219,14 +216,14 @@ func (m *togetherModel) trim() {
 	if err == nil {
 		err = m.KeepStarts([]model.Partition{p})[0]
 	}
-	if m.crashed() || errors.Is(err, ErrUnknown) { // It moved in that moment.
+	if m.crashed() || errors.Is(err, ErrUnknown) { // The partition moved concurrently.
 		return
 	}
 	m.ok(err)
 	m.trimmed[p] = max(m.trimmed[p], start)
 }
 
-// restart stops, or takes what a crash has left, and opens it.
+// restart shuts the node down unless it has crashed, starts it again and checks its logs.
 func (m *togetherModel) restart() {
 	if m.t.Failed() {
 		m.t.FailNow()
@@ -260,14 +257,14 @@ func (m *togetherModel) restart() {
 		}
 		m.appended[p], m.safe[p] = m.appended[p][:end], end
 		if start := x.Log().Start(); start < m.trimmed[p] {
-			m.t.Fatalf("%s starts at %d; somebody was told %d", p, start, m.trimmed[p])
+			m.t.Fatalf("%s starts at %d; %d was acknowledged", p, start, m.trimmed[p])
 		}
 	})
 	m.flying = model.Partition{}
 	m.checkKeys()
 }
 
-// checkKeys compares what is there with what was appended.
+// checkKeys compares the logs with what was appended.
 func (m *togetherModel) checkKeys() {
 	m.t.Helper()
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
@@ -293,8 +290,7 @@ func (m *togetherModel) checkKeys() {
 	})
 }
 
-// readKeys are the offsets at which a log has each key; its records are those
-// that were appended there.
+// readKeys returns the offsets of each key, and checks that each record is the one that was appended there.
 func (m *togetherModel) readKeys(p model.Partition, start model.Offset) map[string][]model.Offset {
 	there := map[string][]model.Offset{}
 	err := m.part(p.Topic, p.Index).Log().Scan(start, func(b record.Batch) error {
@@ -315,8 +311,7 @@ func (m *togetherModel) readKeys(p model.Partition, start model.Offset) map[stri
 	return there
 }
 
-// quiet lets everything come to its end: moves settle, and no key is there
-// twice in what is compacted.
+// quiet completes all moves and compaction, and checks that no key remains twice.
 func (m *togetherModel) quiet() {
 	m.reconfigured(nil)
 	compact := "compact"
@@ -338,7 +333,7 @@ func (m *togetherModel) quiet() {
 			}
 		}
 		if got := m.where(p); len(got) != 1 || got[0] != x.Home().(*disk).dir.Path() {
-			m.t.Errorf("%s: directories in %v, it lies in %s", p, got, x.Home().(*disk).dir.Path())
+			m.t.Errorf("%s: directories in %v, the partition is in %s", p, got, x.Home().(*disk).dir.Path())
 		}
 	})
 	m.checkKeys()

@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// A clock that leaps by years and is set right within the hour costs no record;
-// one that stays there is believed after that hour.
-func TestClockLeaps(t *testing.T) {
+// A clock that jumps by years and is corrected within an hour deletes no records. After that hour the new time
+// applies.
+func TestRetentionIgnoresClockJumpForAnHour(t *testing.T) {
 	w := newWorld(t, vfs.NewMem(), "log.segment.bytes=1048576")
 	w.start()
 	w.create("time", 1, "retention.ms=86400000")
@@ -31,7 +31,7 @@ func TestClockLeaps(t *testing.T) {
 	f(wrong.Add(59*time.Minute), false)
 	f(right.Add(time.Hour), false)
 	f(right.Add(time.Hour+time.Second), false)
-	f(right.AddDate(-30, 0, 0), false) // Back, and right again: that is no reason, either.
+	f(right.AddDate(-30, 0, 0), false) // A jump back and its correction delete nothing either.
 	f(right.Add(time.Hour+2*time.Second), false)
 	f(right.AddDate(5, 0, 0), false)
 	for minutes := range 60 {

@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// One request may make 10,000 partitions. Each is placed without a look at the others:
-// that took 11 s for all, and takes a millisecond.
-func TestPlaceMany(t *testing.T) {
+// One request may create 10,000 partitions. Placing one must not scan the others, which would take 11 s in total
+// instead of a millisecond.
+func TestPlacingManyPartitionsIsFast(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	began := time.Now()
@@ -23,8 +23,7 @@ func TestPlaceMany(t *testing.T) {
 	w.forgetPlans()
 }
 
-// The checkpoint of what is committed does not look at partitions that rest.
-func TestCheckpointOfMany(t *testing.T) {
+func TestCheckpointSkipsIdlePartitions(t *testing.T) {
 	allocations := func(partitions int) float64 {
 		w := newWorld(t, vfs.NewMem())
 		w.start()

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// TestAppendNumbered: a partition of a Dafka producer takes records at the
-// offsets that they have, none twice, and from nobody else.
+// The partition of a Dafka producer accepts records at their own offsets, accepts none twice, and rejects Kafka
+// producers.
 func TestAppendNumbered(t *testing.T) {
 	fs := vfs.NewMem()
 	c := topicConfig(t, "durability", "os", "dafka.producers", "A", "cleanup.policy", "compact")
@@ -35,7 +35,7 @@ func TestAppendNumbered(t *testing.T) {
 		}
 	}
 	f(nil, nil, 0, 0)
-	f(at(7, "h", "i"), nil, 7, 9) // It begins there.
+	f(at(7, "h", "i"), nil, 7, 9) // The empty log starts at that offset.
 	f(at(9, "j"), nil, 7, 10)
 	f(at(9, "j"), commitlog.ErrNotNext, 7, 10)
 	f(at(8, "i", "j", "k"), commitlog.ErrNotNext, 7, 10)
@@ -63,9 +63,8 @@ func TestAppendNumbered(t *testing.T) {
 	}
 }
 
-// TestNumberedCommit: what is above 0 from the start is committed when it is
-// synced.
-func TestNumberedCommit(t *testing.T) {
+// A log that starts above offset 0 commits its first batch only when that is synced.
+func TestNumberedAppendCommitsAfterSync(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "dafka.producers", "A"))
 	a, err := p.AppendNumbered(batch(t, record.BuilderOptions{BaseOffset: 1000}, "a", "b"), now)
 	if err != nil {

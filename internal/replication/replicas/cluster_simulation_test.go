@@ -13,9 +13,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Whatever nodes, power and network do, in an order that a seed chooses: what was
-// acknowledged with acks=all stays, in its place, and at last all replicas are the same.
-func TestClusterWorlds(t *testing.T) {
+// Under seeded broker, power and network failures, records acknowledged with acks=all must stay at their offsets,
+// and all replicas must converge.
+func TestClusterSimulation(t *testing.T) {
 	acked := 0
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		inCluster(t, 3, func(c *cluster) {
@@ -33,7 +33,7 @@ func TestClusterWorlds(t *testing.T) {
 type clusterWorld struct {
 	*cluster
 	size, parts int  // Nodes, and partitions of the topic x.
-	power       bool // It may be cut: then only what is synced counts.
+	power       bool // Power failures are simulated, so the topic uses durability=fsync.
 	mode        string
 
 	pending []sent
@@ -79,7 +79,7 @@ func (w *clusterWorld) begin() {
 	w.create("x", w.parts, map[string]string{"durability": durability, "min.insync.replicas": "2", "replication.mode": w.mode})
 }
 
-// pass lets something happen, and some time pass.
+// pass performs one random action and advances the clock.
 func (w *clusterWorld) pass() {
 	w.step()
 	w.look(model.NodeID(w.random.IntN(w.size)+1), int32(w.random.IntN(w.parts)))
@@ -108,7 +108,7 @@ func (w *clusterWorld) step() {
 	id := model.NodeID(w.random.IntN(w.size) + 1)
 	switch n := w.random.IntN(100); {
 	case n < 70:
-		for range 5 { // Some of them to who leads.
+		for range 5 { // Some of these reach the leader.
 			w.send(model.NodeID(w.random.IntN(w.size)+1), int32(w.random.IntN(w.parts)))
 		}
 	case n < 76:
@@ -145,10 +145,10 @@ func (w *clusterWorld) step() {
 	}
 }
 
-// wipe gives a node a new disk, if others have all that was on the old one.
+// wipe replaces a node's disk if the other nodes have all its data.
 func (w *clusterWorld) wipe(id model.NodeID) {
 	w.fault(nil)
-	time.Sleep(10 * time.Second) // Nobody's session is about to end.
+	time.Sleep(10 * time.Second) // Afterwards no broker session is about to expire.
 	for id := range model.NodeID(w.size) {
 		if !w.node(id + 1).runs.Load() {
 			return
@@ -159,20 +159,20 @@ func (w *clusterWorld) wipe(id model.NodeID) {
 	}
 	w.kill(id, false)
 	w.node(id).fs = vfs.NewMem()
-	time.Sleep(20 * time.Second) // Until its session is over.
+	time.Sleep(20 * time.Second) // Wait for its broker session to expire.
 	w.start(id)
 }
 
-// reassign gives a partition two or three replicas somewhere, in some order.
+// reassign moves a partition to two or three random nodes.
 func (w *clusterWorld) reassign(part int32) {
 	var to []model.NodeID
 	for _, id := range w.random.Perm(3)[:2+w.random.IntN(2)] {
 		to = append(to, model.NodeID(id+1))
 	}
-	_ = w.move("x", part, to...) // Somebody may be down.
+	_ = w.move("x", part, to...) // This fails if a node is down.
 }
 
-// send appends to who believes to lead, which may be somebody of yesterday.
+// send appends on a node if it considers itself the leader, which may be out of date.
 func (w *clusterWorld) send(id model.NodeID, part int32) {
 	at := w.node(id)
 	if !at.runs.Load() {
@@ -193,7 +193,7 @@ func (w *clusterWorld) send(id model.NodeID, part int32) {
 	}
 }
 
-// look reads as a consumer does, who may be sent to any replica: what he was given stays, too.
+// look reads from any replica, as a consumer may. The records that it gets must survive too.
 func (w *clusterWorld) look(id model.NodeID, part int32) {
 	at := w.node(id)
 	if !at.runs.Load() {
@@ -215,19 +215,19 @@ func (w *clusterWorld) look(id model.NodeID, part int32) {
 		w.ok(err)
 		p := place{part, b.BaseOffset()}
 		if was, known := w.acked[p]; known && was != b.CRC() {
-			w.t.Errorf("node %d gives another record at %d of x-%d than was acknowledged, or read before", id, p.offset, part)
+			w.t.Errorf("node %d returns a different record at %d of x-%d than was acknowledged, or read before", id, p.offset, part)
 		}
 		w.acked[p], given = b.CRC(), rest
 	}
 }
 
-// hear notes what was acknowledged by who took it, in the epoch in which he did.
+// hear records the appends that their leaders have acknowledged.
 func (w *clusterWorld) hear() {
 	left := w.pending[:0]
 	for _, s := range w.pending {
 		done, err := s.leader.Acknowledged(s.offset+1, s.epoch)
 		switch {
-		case !s.at.runs.Load() || err != nil: // Nobody knows.
+		case !s.at.runs.Load() || err != nil: // The outcome is unknown.
 		case done:
 			w.acked[s.place] = s.crc
 		default:
@@ -246,6 +246,6 @@ func (w *clusterWorld) check(at place, crc uint32) {
 		return nil
 	}))
 	if !found {
-		w.t.Errorf("x-%d: the record at %d is gone, and was acknowledged, or read", at.part, at.offset)
+		w.t.Errorf("x-%d: the record at %d was acknowledged or read, and is gone", at.part, at.offset)
 	}
 }

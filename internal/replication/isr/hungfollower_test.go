@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Follower 2 hangs while its node sends heartbeats, and node 3 dies and comes back every 25 s:
-// new members and epochs with the same leader do not start the clock of the hung one again.
-func TestHungFollowerLeaves(t *testing.T) {
+// Follower 2 hangs while its broker keeps sending heartbeats, and broker 3 fails and returns every 25 s. The
+// resulting ISR changes and new epochs under the same leader must not reset the lag timer of the hung follower.
+func TestHungFollowerLeavesISRDespiteNewEpochs(t *testing.T) {
 	for _, bump := range []bool{false, true} {
 		now := time.Unix(1000, 0)
 		r := New(1, Settings{MinInSync: 1, MaxLag: 30 * time.Second}, 0)
@@ -46,7 +46,7 @@ func TestHungFollowerLeaves(t *testing.T) {
 			}
 		}
 		if gone == 0 {
-			t.Errorf("an epoch for each death: %v: it stays in sync, and acks=all waits", bump)
+			t.Errorf("new epoch per failure: %v: the hung follower stays in the ISR and blocks acks=all", bump)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func keyedBatch(t testing.TB, o record.BuilderOptions, items ...string) record.B
 	return out
 }
 
-// compactAll seals what there is, marks it and compacts all of it.
+// compactAll rolls the log, takes a recovery point and compacts everything.
 func compactAll(t testing.TB, p *Partition) commitlog.Cleaned {
 	t.Helper()
 	if err := p.Roll(); err != nil {
@@ -85,9 +85,8 @@ func left(t testing.TB, p *Partition) string {
 	return strings.Join(out, " ")
 }
 
-// TestCompactBelowOpenTransactions: nothing is compacted that is not decided,
-// and nothing in the segment in which an open transaction begins.
-func TestCompactBelowOpenTransactions(t *testing.T) {
+// Compaction stops before the segment in which an open transaction begins.
+func TestCompactionStopsAtOpenTransaction(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os", "cleanup.policy", "compact"))
 	must := func(_ Appended, err error) {
 		t.Helper()
@@ -116,14 +115,13 @@ func TestCompactBelowOpenTransactions(t *testing.T) {
 	if done := compactAll(t, p); done.End != 7 {
 		t.Errorf("compacted up to %d", done.End)
 	}
-	// What was aborted is gone; its last batch keeps the producer's sequence.
+	// The aborted records are gone; their last batch stays, empty, to keep the producer's sequence.
 	if got := left(t, p); got != "1:a=2 [2,4) 5:c=2 6:marker" {
 		t.Error(got)
 	}
 }
 
-// TestCompactNothingUncommitted: what is not synced yet is not looked at.
-func TestCompactNothingUncommitted(t *testing.T) {
+func TestCompactionStopsAtHighWatermark(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "cleanup.policy", "compact"))
 	if _, err := p.Append(keyedBatch(t, record.BuilderOptions{}, "a=1", "a=2"), true, now); err != nil {
 		t.Fatal(err)
@@ -141,9 +139,9 @@ func TestCompactNothingUncommitted(t *testing.T) {
 	}
 }
 
-// TestCompactedProducersGoOn: a producer whose records were all compacted away
-// is still known after its partition was read anew, snapshots or not.
-func TestCompactedProducersGoOn(t *testing.T) {
+// A producer whose records were all compacted away is still known after the partition is reopened without
+// snapshots.
+func TestProducerStateSurvivesCompaction(t *testing.T) {
 	mem := vfs.NewMem()
 	cfg := topicConfig(t, "durability", "os", "cleanup.policy", "compact")
 	p := open(t, mem, cfg)
@@ -187,7 +185,7 @@ func TestCompactedProducersGoOn(t *testing.T) {
 	}
 }
 
-// TestCompactedTopicsNeedKeys: also where batches are not looked into.
+// Compacted topics reject records without keys, even with record.validation=header.
 func TestCompactedTopicsNeedKeys(t *testing.T) {
 	for _, depth := range []string{"full", "header"} {
 		p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os", "cleanup.policy", "compact,delete", "record.validation", depth))
@@ -199,8 +197,8 @@ func TestCompactedTopicsNeedKeys(t *testing.T) {
 	}
 }
 
-// TestDelay: how much longer than max.compaction.lag.ms something has waited.
-func TestDelay(t *testing.T) {
+// The delay is how far the oldest uncompacted record is past max.compaction.lag.ms.
+func TestCompactionDelay(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os", "cleanup.policy", "compact", "max.compaction.lag.ms", "60000"))
 	if _, err := p.Append(keyedBatch(t, record.BuilderOptions{}, "a=1", "a=2"), true, now); err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ func TestFetchSettings(t *testing.T) {
 	})
 }
 
-// A follower that lacks records for too long leaves the in-sync set, though its node lives.
+// A follower that lags for longer than replica.lag.time.max.ms leaves the ISR, even though its broker is alive.
 func TestLagSetting(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
 		c.create("x", 1, nil)
@@ -65,7 +65,7 @@ func TestLagSetting(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if took := time.Since(began); took < 3*time.Second || took > 6*time.Second {
-			t.Errorf("it left after %v", took)
+			t.Errorf("the follower left the ISR after %v", took)
 		}
 	}, "replica.lag.time.max.ms=4000")
 }

@@ -19,9 +19,8 @@ import (
 
 // What the cleaner, the trimmer and the movers do to each other.
 
-// The cleaner asks how full the disk is while the trimmer deletes and notes who
-// still reads.
-func TestSpaceWhileTrimming(t *testing.T) {
+// The cleaner checks disk usage while the trimmer deletes segments and tracks their readers.
+func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 	w, mems := percentWorld(t, 1, "/a")
 	w.start()
 	w.create("x", 4, small)
@@ -49,8 +48,7 @@ func TestSpaceWhileTrimming(t *testing.T) {
 	askers.Wait()
 }
 
-// A rate that was far too low holds up nobody once it is raised.
-func TestRateRaised(t *testing.T) {
+func TestRaisedRateTakesEffectAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pacer
 		for _, rate := range []float64{1, 1e-300} {
@@ -72,9 +70,9 @@ func TestRateRaised(t *testing.T) {
 	})
 }
 
-// When compaction is no longer a topic's policy, the pass over it ends: what it
-// would remove is to be kept.
-func TestPolicyChangesInPass(t *testing.T) {
+// Removing compact from cleanup.policy stops the current pass, because the records that it would remove must now be
+// kept.
+func TestPolicyChangeStopsCompactionPass(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
@@ -109,13 +107,12 @@ func TestPolicyChangesInPass(t *testing.T) {
 	policy("compact")
 	pass("compact,delete")
 	if n := w.records("x"); n >= 100 {
-		t.Error("a pass was ended that goes on being wanted")
+		t.Error("the pass was stopped although the topic is still compacted")
 	}
 }
 
-// Moves go in large pieces, however many bytes a second there may be, and a rate
-// that was far too low holds up none once it is raised.
-func TestMovePiece(t *testing.T) {
+// Unthrottled moves copy in large steps, and raising a very low rate takes effect at once.
+func TestMoveStepSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, vfs.NewMem())
 		w.paths = []string{"/a", "/b"}
@@ -147,9 +144,9 @@ func TestMovePiece(t *testing.T) {
 	})
 }
 
-// On a disk that producers keep at the limit compaction goes on: space is made for
-// it, as for an append, and no more than it takes.
-func TestCompactionAtTheMark(t *testing.T) {
+// Compaction continues on a disk that producers keep at the usage limit. The trimmer frees just as much space as it
+// needs.
+func TestCompactionAtDiskUsageLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, mems := percentWorld(t, 1, "/a")
 		w.options = append(w.options, "log.cleaner.backoff.ms=0")
@@ -191,9 +188,9 @@ func TestCompactionAtTheMark(t *testing.T) {
 	})
 }
 
-// A process that has no descriptor left for a while has no broken disk: its
-// partitions go on, and what could not be made is made later.
-func TestOutOfDescriptors(t *testing.T) {
+// Running out of file descriptors is not a disk failure: partitions stay online, and those that could not be
+// created are created later.
+func TestOutOfFileDescriptors(t *testing.T) {
 	var out atomic.Bool
 	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		switch o.Kind {
@@ -218,7 +215,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 	w.create("y", 1)
 	if _, err := w.Partition(model.Partition{Topic: "y"}); !errors.Is(err, partition.ErrOffline) {
-		t.Errorf("made without descriptors: %v", err)
+		t.Errorf("created without file descriptors: %v", err)
 	}
 	d.judge(d.regainSpace())
 	if err := d.hasFailed(); err != nil {
@@ -235,9 +232,9 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 }
 
-// Topics that come and go leave nothing with the trimmer, also while the disk has
-// space.
-func TestTrimmerForgets(t *testing.T) {
+// Deleted topics leave no state in the trimmer or other per-disk structures, even while the disk is below the
+// limit.
+func TestDeletedTopicsLeaveNoState(t *testing.T) {
 	w, _ := percentWorld(t, 90, "/a", "/b")
 	w.start()
 	for i := range 50 {
@@ -255,14 +252,14 @@ func TestTrimmerForgets(t *testing.T) {
 		d.mu.Unlock()
 		n += len(d.retention.mu.touched) + len(d.retention.mu.trimmed) + len(d.cleaned.offsets)
 		if n > 0 {
-			t.Errorf("%d things are remembered of what is gone", n)
+			t.Errorf("%d entries remain for deleted topics", n)
 		}
 	}
 }
 
-// What is moved to a disk that is at its limit makes the trimmer look as soon as an
-// append does: the disk does not pass the limit by more than two segments.
-func TestMoveToTheLimit(t *testing.T) {
+// Bytes moved to a disk at its usage limit wake the trimmer as appends do, so usage exceeds the limit by at most
+// two segments.
+func TestMoveToDiskAtUsageLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, mems := percentWorld(t, 1, "/a", "/b")
 		w.cluster()
@@ -304,9 +301,8 @@ func TestMoveToTheLimit(t *testing.T) {
 	})
 }
 
-// The trimmer removes what waits for removal whatever the clock says: it would
-// else try for ever.
-func TestRemovedBeforeItsTime(t *testing.T) {
+// The trimmer removes files that await removal whatever the clock says. Otherwise it would loop forever.
+func TestTrimmerRemovesFilesDespiteClockChange(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, small, "retention.bytes=1000")
@@ -318,6 +314,6 @@ func TestRemovedBeforeItsTime(t *testing.T) {
 	}
 	w.now = w.now.Add(-time.Hour)
 	if !w.disks[0].trimmer.removeWaiting() || w.disks[0].trimmer.removeWaiting() {
-		t.Error("it did not end")
+		t.Error("the files were not removed in one call")
 	}
 }

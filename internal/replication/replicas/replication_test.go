@@ -16,8 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Everything is copied, whoever leads, and whatever the network loses.
-func TestCopied(t *testing.T) {
+func TestReplicationOverLossyNetwork(t *testing.T) {
 	for _, durability := range []string{"os", "fsync"} {
 		t.Run(durability, func(t *testing.T) {
 			inCluster(t, 3, func(c *cluster) {
@@ -39,9 +38,8 @@ func TestCopied(t *testing.T) {
 	}
 }
 
-// Leaders come and go. What only a deposed one has is cut off, and who was away copies
-// what he lacks.
-func TestLeadersChange(t *testing.T) {
+// Records that only a former leader has are truncated, and a broker that was down fetches what it missed.
+func TestReplicationAcrossLeaderChanges(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
 		c.create("x", 6, nil)
 		for i := range 60 {
@@ -49,7 +47,7 @@ func TestLeadersChange(t *testing.T) {
 		}
 		c.same("x", 10*time.Second)
 
-		// Node 1 is cut off, and leads on for itself.
+		// Node 1 is isolated and still considers itself the leader.
 		c.fault(func(from, to model.NodeID) error {
 			if from == 1 || to == 1 {
 				return errNetwork
@@ -81,8 +79,8 @@ func TestLeadersChange(t *testing.T) {
 	})
 }
 
-// Who was away so long that his leaders have deleted what comes next begins anew.
-func TestOvertaken(t *testing.T) {
+// A follower that was down while the leader deleted its next records restarts at the leader's log start offset.
+func TestFollowerRestartsAtLeaderLogStart(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
 		c.create("x", 2, nil)
 		c.append("x", 0, "a")
@@ -91,7 +89,7 @@ func TestOvertaken(t *testing.T) {
 		for range 3 {
 			c.append("x", 0, "b")
 		}
-		time.Sleep(20 * time.Second) // Until the leader does not wait for the other any more.
+		time.Sleep(20 * time.Second) // Wait until the follower has left the ISR.
 		x := c.part(1, "x", 0)
 		_, err := x.Trim(partition.ToCommitted)
 		c.ok(err)
@@ -104,8 +102,7 @@ func TestOvertaken(t *testing.T) {
 	})
 }
 
-// A node with a new disk gets back what it had.
-func TestNewDisk(t *testing.T) {
+func TestReplacedDiskIsReplicatedAgain(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
 		c.create("x", 3, nil)
 		for i := range 30 {
@@ -114,7 +111,7 @@ func TestNewDisk(t *testing.T) {
 		c.same("x", 10*time.Second)
 		c.kill(2, false)
 		c.node(2).fs = vfs.NewMem()
-		time.Sleep(20 * time.Second) // Until its session is over.
+		time.Sleep(20 * time.Second) // Wait for its broker session to expire.
 		c.start(2)
 		c.same("x", 10*time.Second)
 		if got := len(contents(t, c.part(2, "x", 1))); got != 10 {
@@ -123,9 +120,8 @@ func TestNewDisk(t *testing.T) {
 	})
 }
 
-// A topic that is deleted is not copied any more, nor does anybody remember it; one of
-// the same name is another one.
-func TestDeletedWhileCopied(t *testing.T) {
+// A deleted topic leaves no state in the fetchers or the ISR change sender, and its name can be reused.
+func TestTopicDeletedDuringReplication(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
 		for range 3 {
 			c.create("x", 4, nil)
@@ -148,8 +144,8 @@ func TestDeletedWhileCopied(t *testing.T) {
 	})
 }
 
-// Thousands of partitions cost what those cost that have something.
-func TestThousandsCopied(t *testing.T) {
+// With thousands of partitions, fetch requests list only those that have changed.
+func TestIdlePartitionsCostNoFetches(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
 		const partitions = 3000
 		c.create("x", partitions, nil)
@@ -159,7 +155,7 @@ func TestThousandsCopied(t *testing.T) {
 			}
 		}
 		c.same("x", 10*time.Second)
-		time.Sleep(5 * time.Second) // Those that were late are named once more when they come back to the others.
+		time.Sleep(5 * time.Second) // Partitions are listed once more when they leave the catch-up fetcher.
 		fetches, named := c.mu.fetches, c.mu.named
 		for i := range int32(20) {
 			c.append("x", i, "b")
@@ -170,13 +166,13 @@ func TestThousandsCopied(t *testing.T) {
 			t.Errorf("%d fetches in 20 s", more)
 		}
 		if more := c.mu.named - named; more > 40 {
-			t.Errorf("%d partitions were named for 20 records", more)
+			t.Errorf("%d partitions were listed for 20 records", more)
 		}
 	})
 }
 
-// A partition goes to other nodes with all that it has, and leaves nothing behind.
-func TestReassigned(t *testing.T) {
+// A reassignment moves all records to the new replicas and removes the old ones.
+func TestReassignmentMovesAllRecords(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
 		c.create("x", 1, nil)
 		for i := range 50 {
@@ -185,7 +181,7 @@ func TestReassigned(t *testing.T) {
 		c.same("x", 10*time.Second)
 		for _, to := range [][]model.NodeID{{1}, {2, 3}, {3, 1}, {1, 2, 3}} {
 			c.append("x", 0, "and on")
-			c.same("x", 10*time.Second) // What is not committed may go with its leader.
+			c.same("x", 10*time.Second) // Uncommitted records could be lost in the leader change.
 			c.ok(c.move("x", 0, to...))
 			c.same("x", 10*time.Second)
 			p := c.decided("x", 0)
@@ -205,9 +201,8 @@ func TestReassigned(t *testing.T) {
 	})
 }
 
-// With durability=fsync nothing is committed before it is on the disk of every replica in
-// sync, however slow that is.
-func TestSlowDisksCount(t *testing.T) {
+// With durability=fsync a record is committed only when every ISR member has synced it, however long that takes.
+func TestCommitWaitsForSlowestSync(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
 		c.create("x", 1, map[string]string{"durability": "fsync"})
 		c.append("x", 0, "a")
@@ -224,9 +219,9 @@ func TestSlowDisksCount(t *testing.T) {
 	})
 }
 
-// An answer of yesterday's epoch is void, with what it said of the commit point. The
-// leader says so again only if he has forgotten the partition in between.
-func TestForgottenFirst(t *testing.T) {
+// A response from an earlier leader epoch is discarded along with its high watermark. The leader sends that again
+// only if the partition has been removed from the fetch session in between.
+func TestPartitionLeavesSessionAfterStaleResponse(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.change = append(w.change, func(o *Options) {
 		o.AskNode = func(context.Context, model.NodeID, wire.Request) (wire.Response, error) { return nil, errNetwork }
@@ -272,9 +267,9 @@ func TestForgottenFirst(t *testing.T) {
 	ask(0, 0, "x", "y") // Nothing is left of the session.
 }
 
-// Where one log fails on a disk that works, others lead in its place, and it is copied anew
-// when it can be opened. The only one that has the records goes on being the leader.
-func TestLogFails(t *testing.T) {
+// If one log fails on a healthy disk, another replica takes over, and the log catches up once it can be reopened.
+// The last ISR member stays the leader.
+func TestFailedLogOnHealthyDisk(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
 		c.create("x", 3, nil)
 		for i := range int32(3) {
@@ -314,8 +309,8 @@ func TestLogFails(t *testing.T) {
 	})
 }
 
-// A partition whose disk has failed is left alone, and others are copied on.
-func TestOfflineWhileCopied(t *testing.T) {
+// The fetcher drops an offline partition and keeps replicating the others.
+func TestOfflinePartitionDoesNotBlockFetcher(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
 		c.create("x", 4, nil)
 		c.append("x", 0, "a")

@@ -6,9 +6,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// A mark is under way while a former leader is cut: what a producer then writes again is taken for a
-// duplicate, and acknowledged without being in the log.
-func TestNoDuplicateOfCutRecords(t *testing.T) {
+// A former leader is truncated while a recovery point is in progress. If the producer snapshot of that recovery
+// point survived, the producer's retry would be acknowledged as a duplicate without being in the log.
+func TestRetryOfTruncatedBatchIsNotDuplicate(t *testing.T) {
 	p := newPair(t, "durability", "os")
 	mine := func(seq int32, v string) record.Batch {
 		return batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: seq}}, v)
@@ -17,10 +17,10 @@ func TestNoDuplicateOfCutRecords(t *testing.T) {
 	add(t, p.of[1], "a")
 	p.fetch(2)
 	p.fetch(2)
-	if _, err := p.of[1].Append(mine(0, "precious"), true, now); err != nil { // Offset 1, never copied, never acknowledged.
+	if _, err := p.of[1].Append(mine(0, "precious"), true, now); err != nil { // Offset 1, neither replicated nor acknowledged.
 		t.Fatal(err)
 	}
-	m, err := p.of[1].BeginMark() // The keeper is at work: its sync takes a while.
+	m, err := p.of[1].BeginMark() // The recovery point stays in progress, as during a slow sync.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,18 +30,18 @@ func TestNoDuplicateOfCutRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.fetch(1) // Cut to 1.
+	p.fetch(1) // Truncated to offset 1.
 	if _, err := m.Finish(); err != nil {
 		t.Fatal(err)
 	}
 	p.fetch(1) // Has b, c and not d.
 	p.fetch(1)
-	// Node 2 appends what node 1 gets, and does not commit.
-	// Another change of leaders cuts node 1 a second time, above the snapshot.
+	// Node 2 appends a record that node 1 fetches but that is not committed. Another leader change truncates node 1 a
+	// second time, above the snapshot.
 	add(t, p.of[2], "e")
 	p.fetch(1)
 	p.lead(3, 1)
-	add(t, p.of[1], "f") // Never copied.
+	add(t, p.of[1], "f") // Never replicated.
 	p.lead(4, 2)
 	add(t, p.of[2], "g")
 	for range 4 {
@@ -51,6 +51,6 @@ func TestNoDuplicateOfCutRecords(t *testing.T) {
 	p.lead(5, 1)
 	a, err := p.of[1].Append(mine(0, "precious"), true, now) // The producer's retry.
 	if err == nil && a.Duplicate {
-		t.Error("acknowledged, and not in the log")
+		t.Error("the retry was acknowledged as a duplicate but is not in the log")
 	}
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// What may be deleted, and what is said of what may not.
-func TestTrim(t *testing.T) {
+func TestDeleteRecordsLimitsAndErrors(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t, "internal.segment.bytes", "200"))
 	for range 6 {
@@ -28,7 +27,7 @@ func TestTrim(t *testing.T) {
 	f(ToCommitted, 0, nil)
 	flush(t, p)
 	f(5, 5, nil)
-	f(3, 5, nil) // What is deleted stays so.
+	f(3, 5, nil) // The log start offset does not move back.
 	f(-2, model.NoOffset, ErrOutOfRange)
 	f(13, model.NoOffset, ErrOutOfRange)
 	if _, err := p.Read(Want{From: 4, MaxBytes: 100, Believes: model.NoEpoch, LastEpoch: model.NoEpoch}); !errors.Is(err, ErrOutOfRange) {
@@ -37,10 +36,10 @@ func TestTrim(t *testing.T) {
 	before := p.Log().Segments()
 	n, err := p.DropTrimmed(now)
 	if n == 0 || err != nil || p.Log().Segments() != before-n || p.Log().Start() != 5 {
-		t.Errorf("%d of %d segments went, start %d, %v", n, before, p.Log().Start(), err)
+		t.Errorf("%d of %d segments deleted, start %d, %v", n, before, p.Log().Start(), err)
 	}
 	f(ToCommitted, 12, nil)
-	add(t, p, "life goes on")
+	add(t, p, "another record")
 	flush(t, p)
 	f(ToCommitted, 13, nil)
 
@@ -57,8 +56,8 @@ func TestTrim(t *testing.T) {
 	f(0, model.NoOffset, ErrOffline)
 }
 
-// A fetch that waits is told when records are deleted: its own may be gone.
-func TestTrimWakesReaders(t *testing.T) {
+// DeleteRecords wakes waiting fetches, whose offsets may now be out of range.
+func TestDeleteRecordsWakesFetches(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	add(t, p, "a", "b")
 	flush(t, p)
@@ -74,12 +73,12 @@ func TestTrimWakesReaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !who.rung() {
-		t.Error("nobody told")
+		t.Error("the fetch was not woken")
 	}
 }
 
-// RetainAt is when retention.ms has something to do, and not before.
-func TestRetainAt(t *testing.T) {
+// The deadline is the first moment at which retention.ms deletes something.
+func TestRetentionDeadline(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "retention.ms", "1000"))
 	f := func(want int64, wantOK bool) {
 		t.Helper()
@@ -107,9 +106,8 @@ func TestRetainAt(t *testing.T) {
 	}
 }
 
-// Only what is sealed, and of a topic that is deleted from, may go for want of
-// space.
-func TestDroppable(t *testing.T) {
+// Only sealed, committed segments of topics with cleanup.policy=delete may be deleted to free space.
+func TestDeletableSegment(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	f := func(want bool) {
 		t.Helper()
@@ -142,9 +140,9 @@ func TestDroppable(t *testing.T) {
 	}
 }
 
-// A copy takes the producers with it, transactions included, and cuts what the
-// partition does not have.
-func TestFuture(t *testing.T) {
+// A future replica copies the log with its producer state, truncates what the partition has lost, and then replaces
+// the log.
+func TestFutureReplicaReplacesLog(t *testing.T) {
 	mem := vfs.NewMem()
 	cfg := topicConfig(t, "internal.segment.bytes", "300")
 	p := open(t, mem, cfg)
@@ -168,7 +166,7 @@ func TestFuture(t *testing.T) {
 	if err != nil || f.End() != 5 || f.Size() != p.Log().Size() {
 		t.Fatal(f.End(), f.Size(), err)
 	}
-	// It is opened again where the partition has lost its end.
+	// The future replica is reopened after the partition has lost its last records.
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +187,7 @@ func TestFuture(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, err := f.Take(10); left != nil || err != nil {
-		t.Fatalf("took its place with much to copy: %v", err)
+		t.Fatalf("replaced the log with too much left to copy: %v", err)
 	}
 	old := p.Log()
 	left, err := f.Take(1000)
@@ -197,10 +195,10 @@ func TestFuture(t *testing.T) {
 		t.Fatal(left, err)
 	}
 	if _, err := p.BeginSyncOf(NoHome{}); !errors.Is(err, ErrMoved) {
-		t.Errorf("who kept it before syncs it: %v", err)
+		t.Errorf("sync by the previous disk: %v", err)
 	}
 	if _, err := p.BeginMarkOf(NoHome{}); !errors.Is(err, ErrMoved) {
-		t.Errorf("who kept it before marks it: %v", err)
+		t.Errorf("recovery point by the previous disk: %v", err)
 	}
 	flush(t, p)
 	if s, err := p.State(model.NoEpoch); s.End != 4 || s.Committed != 4 || err != nil {
@@ -209,5 +207,5 @@ func TestFuture(t *testing.T) {
 	if err := left.Close(); err != nil {
 		t.Fatal(err)
 	}
-	add(t, p, "life goes on")
+	add(t, p, "another record")
 }

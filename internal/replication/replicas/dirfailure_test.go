@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster registers the node, and gives it a controller that decides at once.
+// cluster registers the node with a controller that responds synchronously.
 func (w *world) cluster() {
 	w.change = append(w.change, func(o *Options) {
 		b := wire.NewRegisterBrokerRecord()
@@ -52,7 +52,7 @@ func (w *world) cluster() {
 	})
 }
 
-// broken fails operations on a directory once it is told to.
+// broken fails operations in a directory once err is set.
 type broken struct {
 	kind vfs.OpKind
 	dir  string
@@ -66,9 +66,9 @@ func (b *broken) hook(o vfs.Op) error {
 	return nil
 }
 
-// However a directory fails, it takes its own partitions offline, all of them
-// and no others; the cluster is told, and new partitions go elsewhere.
-func TestDirectoryFails(t *testing.T) {
+// However a log directory fails, exactly its own partitions go offline, the controller is notified, and new
+// partitions go to other directories.
+func TestLogDirFailure(t *testing.T) {
 	f := func(what string, kind vfs.OpKind, err error, use func(w *world)) {
 		t.Helper()
 		b := &broken{kind: kind, dir: "/b"}
@@ -137,9 +137,8 @@ func TestDirectoryFails(t *testing.T) {
 	})
 }
 
-// A file that is missing is the misfortune of its partition alone, and a full
-// disk is none.
-func TestFileIsNoDirectory(t *testing.T) {
+// A missing file takes only its own partition offline, and a full disk takes none offline.
+func TestFileErrorDoesNotFailLogDir(t *testing.T) {
 	b := &broken{dir: "/b/x-1/"}
 	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 	w.paths = []string{"/a", "/b"}
@@ -163,8 +162,8 @@ func TestFileIsNoDirectory(t *testing.T) {
 	}
 }
 
-// The directory of the metadata log, and the last of all, end the node.
-func TestNodeCannotGoOn(t *testing.T) {
+// The node stops if the directory of the metadata log fails, or the last usable directory.
+func TestFatalLogDirFailures(t *testing.T) {
 	f := func(metadata string, fail []int, want string) {
 		t.Helper()
 		w := newWorld(t, vfs.NewMem())
@@ -177,7 +176,7 @@ func TestNodeCannotGoOn(t *testing.T) {
 		w.create("x", 2)
 		for _, i := range fail {
 			w.disks[i].fail(syscall.EIO)
-			w.disks[i].fail(syscall.EIO) // Told once.
+			w.disks[i].fail(syscall.EIO) // A second failure is not reported.
 		}
 		if got := strings.Join(fatal, "; "); !strings.Contains(got, want) || want == "" && got != "" || len(fatal) > 1 {
 			t.Errorf("metadata in %s, %v fail: %q", metadata, fail, got)
@@ -190,9 +189,9 @@ func TestNodeCannotGoOn(t *testing.T) {
 	f("/elsewhere", []int{1, 0}, "all data directories have failed")
 }
 
-// Who cannot tell the cluster in time ends: clients would be sent to partitions
-// that nobody serves.
-func TestFailureNotTold(t *testing.T) {
+// A node that cannot report a failed log directory in time stops, because clients would keep being sent to offline
+// replicas.
+func TestUnreportedLogDirFailureStopsNode(t *testing.T) {
 	w := newWorld(t, vfs.NewMem(), "log.dir.failure.timeout.ms=1")
 	w.paths = []string{"/a", "/b"}
 	var fatal error
@@ -211,9 +210,9 @@ func TestFailureNotTold(t *testing.T) {
 	}
 }
 
-// A directory that cannot be read at the start takes its partitions offline, no
-// more; what is missing may be there.
-func TestDirectoryUnreadableAtStart(t *testing.T) {
+// A log directory that cannot be read at startup takes only its own partitions offline, and they return with their
+// records.
+func TestLogDirUnreadableAtStartup(t *testing.T) {
 	b := &broken{kind: vfs.OpReadDir, dir: "/b"}
 	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 	w.paths = []string{"/a", "/b"}
@@ -239,9 +238,8 @@ func TestDirectoryUnreadableAtStart(t *testing.T) {
 	}
 }
 
-// A directory that could not be opened keeps its partitions from being made
-// elsewhere, whether the cluster knows where they are or not.
-func TestUnusableDirectory(t *testing.T) {
+// The partitions of a log directory that could not be opened are not re-created elsewhere.
+func TestUnusableLogDirPreventsRecreation(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
@@ -266,9 +264,9 @@ func TestUnusableDirectory(t *testing.T) {
 	w.mustAppend("y", 1, 10, 1)
 }
 
-// Partitions of one request are spread over the directories, new ones over those
-// that have fewest; nothing goes to one that is cordoned.
-func TestPlaces(t *testing.T) {
+// New partitions go to the log directories with the fewest partitions, even within one request, and never to a
+// cordoned one.
+func TestPartitionPlacement(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b", "/c"}
 	w.place = true
@@ -291,7 +289,7 @@ func TestPlaces(t *testing.T) {
 	f([3]int{3, 3, 3})
 	w.remove("y")
 	f([3]int{3, 2, 2})
-	// What was only thought of does not count for ever.
+	// Placements of partitions that are never created expire.
 	for i := range int32(5) {
 		w.Place(model.Partition{Topic: "never", Index: i})
 	}
@@ -305,22 +303,21 @@ func TestPlaces(t *testing.T) {
 	w.create("cordoned", 4)
 	f([3]int{3, 7, 3})
 	if w.Cordoned() {
-		t.Error("there is one left")
+		t.Error("cordoned although one log directory is not")
 	}
 	w.drop()
 	w.options = []string{"cordoned.log.dirs=*"}
 	w.start()
 	if !w.Cordoned() || !w.Place(model.Partition{Topic: "nowhere"}).IsZero() {
-		t.Error("there is none left")
+		t.Error("not cordoned although all log directories are")
 	}
 	if !w.LogDirs()[1].Cordoned {
 		t.Error("not described as cordoned")
 	}
 }
 
-// Partitions for which there was no space at the start come back when there is,
-// without another start.
-func TestSpaceComesBack(t *testing.T) {
+// Partitions that could not be opened on a full disk come online once there is space, without a restart.
+func TestPartitionsOpenWhenSpaceIsFreed(t *testing.T) {
 	var full bool
 	mem := vfs.NewMem()
 	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -337,7 +334,7 @@ func TestSpaceComesBack(t *testing.T) {
 	}
 	w.flush()
 	w.drop()
-	// Without its index a log has to write when it is opened.
+	// Without its index, a log has to write when it is opened.
 	w.ok(mem.Remove("/a/x-1/00000000000000000000.index"))
 	full = true
 	w.start()
@@ -369,9 +366,9 @@ func TestSpaceComesBack(t *testing.T) {
 	}
 }
 
-// The deletion of a topic that a crash interrupted is finished at the start; what
-// the metadata log does not know of is kept, under another name.
-func TestStrays(t *testing.T) {
+// Startup finishes a topic deletion that a crash interrupted. Logs that the metadata log does not know are renamed
+// to -stray and kept.
+func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 	kinds := func(w *world) map[string]datadir.DirKind {
 		got := map[string]datadir.DirKind{}
 		for _, name := range w.files("/a") {
@@ -388,7 +385,7 @@ func TestStrays(t *testing.T) {
 		w.mustAppend(topic, 0, 10, 1)
 	}
 	r := w.Replicas
-	w.Replicas = nil // It does not see what comes now.
+	w.Replicas = nil // The replica manager misses the following changes.
 	w.removed = map[model.TopicID]struct{}{w.id("deleted"): {}, w.id("again"): {}}
 	for _, topic := range []string{"deleted", "unknown", "again"} {
 		w.remove(topic)
@@ -411,7 +408,7 @@ func TestStrays(t *testing.T) {
 	if d := cmp.Diff(map[string]datadir.DirKind{"unknown": datadir.Stray, "again": datadir.Live}, kinds(w)); d != "" {
 		t.Error(d)
 	}
-	// Later it is known, too.
+	// A later startup learns that the stray log's topic was deleted.
 	w.drop()
 	w.removed[w.id("unknown")] = struct{}{}
 	w.start()
@@ -422,8 +419,8 @@ func TestStrays(t *testing.T) {
 	}
 }
 
-// Topics follow the effective configuration of the broker, at once.
-func TestReconfigure(t *testing.T) {
+// A change of the broker's dynamic configuration applies to topics at once.
+func TestTopicsFollowBrokerDefaults(t *testing.T) {
 	w := newWorld(t, vfs.NewMem())
 	w.start()
 	w.create("follows", 1)
@@ -446,14 +443,14 @@ func TestReconfigure(t *testing.T) {
 	f("follows", time.Second)
 	f("own", 5*time.Second)
 	if w.disks[0].trimmer.percent.Load() != 80 {
-		t.Error("the mark has not changed")
+		t.Error("the disk usage limit has not changed")
 	}
 	w.create("later", 1)
 	f("later", time.Second)
 	value := "9000"
 	w.apply(metadata.Record{Message: metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceTopic, Name: "follows"}, "retention.ms", &value)})
 	f("follows", 9*time.Second)
-	// Retention goes by it without waiting for a touch.
+	// Retention uses the new setting at its next check.
 	w.mustAppend("later", 0, 100, 1)
 	w.flush()
 	w.now = w.now.Add(2 * time.Second)

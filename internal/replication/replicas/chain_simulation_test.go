@@ -10,9 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// While borders of two chains move, and these grow and shrink, nodes, power and network do what they want: what was
-// acknowledged stays, and at last each topic is on the nodes of its chain.
-func TestChainWorlds(t *testing.T) {
+// The boundary between two chains moves and the chains grow and shrink, amid broker, power and network failures.
+// Acknowledged records must survive, and each topic must end up on the brokers of its chain.
+func TestChainSimulation(t *testing.T) {
 	acked, changes := 0, 0
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		inCluster(t, 5, func(c *cluster) {
@@ -43,16 +43,16 @@ func TestChainWorlds(t *testing.T) {
 	}
 }
 
-// chainWorld has two chains. The partitions of its topic stand for topics: the first is a, the next is b.
+// chainWorld simulates two chains. The partitions of its topic stand for topics named a, b and so on.
 type chainWorld struct {
 	*clusterWorld
 	nodes  [2][]int32
-	border int // So many belong to the first.
+	border int // The number of topics in the first chain.
 }
 
 func letter(part int) string { return string(rune('a' + part)) }
 
-// chains are what cluster.chains would be.
+// chains returns the equivalent cluster.chains setting.
 func (w *chainWorld) chains() config.Cluster {
 	early, late := config.Chain{Name: "early", Nodes: w.nodes[0], To: letter(w.border)}, config.Chain{Name: "late", Nodes: w.nodes[1], From: letter(w.border)}
 	all, err := config.ParseChains([]string{early.String(), late.String()})
@@ -60,7 +60,7 @@ func (w *chainWorld) chains() config.Cluster {
 	return config.Cluster{Chains: all}
 }
 
-// change moves the border, or gives a chain a node, or takes one away, and brings topics where they belong then.
+// change moves the boundary or adds or removes a chain's node, and then reassigns the topics accordingly.
 func (w *chainWorld) change() {
 	of := &w.nodes[w.random.IntN(2)]
 	node := int32(w.random.IntN(w.size) + 1)
@@ -75,7 +75,7 @@ func (w *chainWorld) change() {
 	w.bring()
 }
 
-// bring moves partitions to the nodes of their chains, in their order, and reports whether all are there.
+// bring reassigns partitions to the nodes of their chains, in chain order, and reports whether all are in place.
 func (w *chainWorld) bring() bool {
 	chains, home := w.chains(), true
 	for i := range w.parts {
@@ -85,7 +85,7 @@ func (w *chainWorld) bring() bool {
 		}
 		if p := w.decided("x", int32(i)); !slices.Equal(p.Replicas, to) || len(p.Adding)+len(p.Removing) > 0 {
 			home = false
-			_ = w.move("x", int32(i), to...) // A node may be down: somebody tries again.
+			_ = w.move("x", int32(i), to...) // This fails if a node is down, and is retried later.
 		}
 	}
 	return home

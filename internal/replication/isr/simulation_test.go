@@ -12,29 +12,28 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-var usual = flag.Int("replication.worlds", 8500, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var usual = flag.Int("isr.seeds", 8500, "worlds of TestSimulation, times $BARNABAS_WORLDS")
 
-// rule is one that safety depends on, and that a world can be without.
+// rule is a rule that safety depends on. A simulation can disable one.
 type rule int
 
 const (
 	none        rule = iota
-	maximal          // Whom the controller was asked to let in counts at once.
-	epochs           // A report counts in the epoch that it was made in.
-	begins           // Who joins has all that the leader had when its epoch began.
-	enough           // Nothing is committed while too few are in sync.
-	synced           // With durability=fsync what is on disk counts.
-	compared         // A report counts if the follower's log is the leader's.
-	lives            // Who joins is who reported, in the same life of its node (KIP-903).
-	forgotten        // What followers had in an earlier epoch says nothing in this one.
-	rulesOfThem      // Behind the last one.
+	maximal          // A replica counts as an ISR member as soon as its addition is proposed.
+	epochs           // A fetch is valid only in the leader epoch in which it was sent.
+	begins           // To join, a replica must reach the leader's log end offset at the start of the epoch.
+	enough           // Nothing is committed below min.insync.replicas.
+	synced           // With durability=fsync only synced records are replicated.
+	compared         // A fetch offset is valid only if the follower's log has not diverged.
+	lives            // A replica joins only with the broker epoch in which it fetched (KIP-903).
+	forgotten        // Follower offsets from an earlier leader epoch are discarded.
+	rulesOfThem      // One past the last rule.
 )
 
-// Replicas that crash, lose what was not synced or all they had, are fenced rightly or
-// wrongly, and talk over a network that loses, delays, repeats and reorders: what is
-// committed stays, as long as fewer lose something than min.insync.replicas covers, and
-// when the faults end, all are in sync.
-func TestWorlds(t *testing.T) {
+// Replicas crash, lose unsynced data or their whole log, and are fenced whether or not they are down, while the
+// network drops, delays, duplicates and reorders messages. Committed records must survive as long as fewer than
+// min.insync.replicas replicas lose data, and all replicas must rejoin the ISR once the faults end.
+func TestSimulation(t *testing.T) {
 	n := seeds.Count(*usual)
 	committed, leaders := 0, 0
 	for seed := range seeds.Each(t, *usual) {
@@ -53,16 +52,16 @@ func TestWorlds(t *testing.T) {
 			return
 		}
 	}
-	if t.Logf("%d worlds, %d epochs, %d committed", n, leaders, committed); committed < 5*n || leaders < 3*n {
-		t.Error("too little has happened")
+	if t.Logf("%d seeds,  %d epochs, %d committed", n, leaders, committed); committed < 5*n || leaders < 3*n {
+		t.Error("the simulations committed too few records or had too few elections")
 	}
 }
 
-// Each rule is needed: without it some world loses what was committed. Two need a
-// story, since chance seldom tells it.
-func TestRules(t *testing.T) {
+// Disabling any one rule must make some simulation lose committed records. Two rules have a scripted scenario,
+// because random runs rarely reach the failure.
+func TestEachSafetyRuleIsNeeded(t *testing.T) {
 	stories := map[rule]func(*world){begins: joinsTooEarly, lives: joinsInAnotherLife}
-	from := map[rule]uint64{epochs: 46_000, forgotten: 22_000} // Seldom ones were found behind it.
+	from := map[rule]uint64{epochs: 46_000, forgotten: 22_000} // Rare failures were found shortly after these seeds.
 	for without := none + 1; without < rulesOfThem; without++ {
 		if tell := stories[without]; tell != nil {
 			w, sound := newStory(without), newStory(none)
@@ -85,7 +84,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// newStory is a world of three of which two have to be in sync. The third one is not.
+// newStory returns three replicas with min.insync.replicas=2. The third is out of the ISR.
 func newStory(without rule) *world {
 	w := newWorld(0, without)
 	w.settings = Settings{MinInSync: 2, MaxLag: 10 * w.step}
@@ -102,10 +101,10 @@ func newStory(without rule) *world {
 	return w
 }
 
-// joinsTooEarly: a new leader does not know yet what is committed.
+// joinsTooEarly has a replica join while the new leader does not know the high watermark yet.
 func joinsTooEarly(w *world) {
 	two, three := w.nodes[1], w.nodes[2]
-	two.r.committed = 0 // Its leader did not tell it more.
+	two.r.committed = 0 // The old leader had not sent it a higher one.
 	w.fence(1)
 	w.learn(two)
 	w.learn(three)
@@ -119,7 +118,7 @@ func joinsTooEarly(w *world) {
 	w.heal()
 }
 
-// joinsInAnotherLife: a follower has all, is asked for, and loses all before it is let in.
+// joinsInAnotherLife has a follower catch up and then lose its log before the controller adds it to the ISR.
 func joinsInAnotherLife(w *world) {
 	one, three := w.nodes[0], w.nodes[2]
 	for w.net = nil; !one.r.asking; w.receive(w.net[0]) {
@@ -145,25 +144,25 @@ type entry struct {
 	value int
 }
 
-// node is one with a replica. Its log survives, the machine does not.
+// node is a broker with a replica. Its log survives a restart; its state machine does not.
 type node struct {
 	id      model.NodeID
 	up      bool
 	life    int64 // Broker epoch.
 	log     []entry
 	synced  int
-	syncing int  // What a sync under way will cover.
-	knows   int  // How many assignments it has heard of.
+	syncing int  // The end offset that the sync in progress will cover.
+	knows   int  // The number of assignments that it has received.
 	sent    int  // Requests to the controller.
-	checked int  // How much of what it takes for committed was looked at.
-	lost    bool // Its last life ended with the loss of something.
+	checked int  // The number of committed records that were verified.
+	lost    bool // It lost records in its last crash.
 	r       *Replica
-	led     []peer // What it knew when it led last.
+	led     []peer // Its follower state from when it was last the leader.
 }
 
 func (n *node) end() model.Offset { return model.Offset(len(n.log)) }
 
-// question and answer are a fetch; request and reply an AlterPartition.
+// The messages of a Fetch and of an AlterPartition request.
 type (
 	question struct {
 		from, to  *node
@@ -184,7 +183,7 @@ type (
 		from *node
 		life int64
 		wish Wish
-		sent int // It is the so manieth message.
+		sent int // The sender's sequence number.
 	}
 	reply struct{ request }
 )
@@ -195,7 +194,7 @@ type epochEnd struct {
 	end   int
 }
 
-// newest is the newest epoch of a log that is not above one, and where it ends.
+// newest returns the highest epoch of a log that is not above e, and its end offset.
 func newest(log []entry, e model.Epoch) epochEnd {
 	end := len(log)
 	for end > 0 && log[end-1].epoch > e {
@@ -214,21 +213,21 @@ type world struct {
 	log      func(string, ...any)
 	now      time.Time
 	nodes    []*node
-	away     *node // Whom the others do not reach.
+	away     *node // The node that the others cannot reach.
 	net      []any
 	values   int
-	wild     int           // Percent of the crashes that may be.
-	step     time.Duration // Most that a move takes.
+	wild     int           // The probability of a crash, in percent.
+	step     time.Duration // The longest duration of one step.
 	wrong    error
 
 	committed []int // Values, by offset.
 
-	// The controller's.
+	// The controller's state.
 
-	truth   []Assignment // The last is in force.
+	truth   []Assignment // The last one is current.
 	elr     []model.NodeID
 	fenced  map[model.NodeID]bool
-	damaged map[model.NodeID]bool // Who has lost something, and did not come in sync since.
+	damaged map[model.NodeID]bool // Replicas that lost records and have not rejoined the ISR since.
 }
 
 func newWorld(seed uint64, without rule) *world {
@@ -242,7 +241,7 @@ func newWorld(seed uint64, without rule) *world {
 	return w
 }
 
-// found makes so many nodes, all of them in sync.
+// found creates n nodes, all in the ISR.
 func (w *world) found(n int) {
 	a := Assignment{Epoch: 1, Leader: 1}
 	for id := model.NodeID(1); id <= model.NodeID(n); id++ {
@@ -268,7 +267,7 @@ func (w *world) fail(format string, args ...any) {
 	}
 }
 
-// begin makes the machine of a node that has started.
+// begin creates the state machine of a node that has started.
 func (w *world) begin(n *node) {
 	s := w.settings
 	if w.without == enough {
@@ -321,7 +320,7 @@ func (w *world) move() {
 }
 
 func (w *world) produce(n *node) {
-	for range w.nodes { // Whoever leads, or believes so.
+	for range w.nodes { // Find a node that considers itself the leader.
 		if n.up && n.r.Leads() {
 			break
 		}
@@ -343,8 +342,7 @@ func (w *world) sync(n *node) {
 	}
 }
 
-// handle lets a node's machine take an input. What it takes for committed then has to
-// be what everybody takes for it.
+// handle applies an input to a node, and checks that it agrees with all others on the committed records.
 func (w *world) handle(n *node, in Input) {
 	n.r.Handle(in)
 	w.check(n)
@@ -355,7 +353,7 @@ func (w *world) check(n *node) {
 		at := n.checked
 		switch {
 		case at >= len(n.log):
-			w.fail("node %d has %d committed, and %d at all", n.id, n.r.Committed(), len(n.log))
+			w.fail("node %d has high watermark %d and only %d records", n.id, n.r.Committed(), len(n.log))
 			return
 		case at == len(w.committed):
 			w.committed = append(w.committed, n.log[at].value)
@@ -387,14 +385,14 @@ func (w *world) ask(n *node) {
 	w.net = append(w.net, q)
 }
 
-// deliver takes a message out of the net: not the oldest, and perhaps not for ever.
+// deliver delivers a random message, drops it, or leaves a duplicate in the network.
 func (w *world) deliver() {
 	if len(w.net) == 0 {
 		return
 	}
 	i := w.rng.IntN(len(w.net))
 	m := w.net[i]
-	if _, once := m.(request); once || w.rng.IntN(10) > 0 { // It has a number.
+	if _, once := m.(request); once || w.rng.IntN(10) > 0 { // AlterPartition requests are numbered and never duplicated.
 		w.net = slices.Delete(w.net, i, i+1)
 	}
 	if w.rng.IntN(10) > 0 {
@@ -411,7 +409,7 @@ func (w *world) receive(m any) {
 	case request:
 		w.requested(m)
 	case reply:
-		// It says nothing while another copy of the request may be granted.
+		// A rejection is not final while a retry of the request may still be accepted.
 		if m.from.up && m.from.life == m.life && m.sent == m.from.sent && !w.isAsked(m.request) {
 			m.from.r.Answered(m.wish, true)
 			w.check(m.from)
@@ -434,7 +432,7 @@ func (w *world) asked(q question) {
 		if w.without == lives {
 			life = -1
 		}
-		w.logf("%d hears in %d that %d has %d, synced %d", n.id, n.r.Epoch(), q.from.id, q.end, q.synced)
+		w.logf("%d learns in epoch %d that %d has %d, synced %d", n.id, n.r.Epoch(), q.from.id, q.end, q.synced)
 		w.handle(n, Reported{Follower{q.from.id, life}, model.Offset(q.end), model.Offset(q.synced), w.now})
 	}
 	if !a.diverged && q.end < len(n.log) {
@@ -468,9 +466,9 @@ func (w *world) answered(a answer) {
 
 func (w *world) cut(n *node, to int) {
 	if to < int(n.r.Committed()) {
-		w.fail("node %d cuts its log to %d, %d are committed", n.id, to, n.r.Committed())
+		w.fail("node %d truncates its log to %d, %d are committed", n.id, to, n.r.Committed())
 	}
-	w.logf("%d cuts its log to %d", n.id, to)
+	w.logf("%d truncates its log to %d", n.id, to)
 	n.log = n.log[:to:to]
 	n.synced, n.syncing, n.checked = to, to, min(n.checked, to)
 	w.handle(n, Cut{0, n.end()})
@@ -484,7 +482,7 @@ func (w *world) wish(n *node) {
 	if wish, ok := n.r.Wish(); ok {
 		w.logf("%d wants %v", n.id, wish)
 	}
-	if n.r.asking { // Perhaps once more, because nobody has answered.
+	if n.r.asking { // Retry while there is no response.
 		n.sent++
 		w.net = append(w.net, request{n, n.life, n.r.asked, n.sent})
 	}
@@ -495,7 +493,7 @@ func (w *world) wish(n *node) {
 	}
 }
 
-// isAsked reports whether a copy of a request is under way.
+// isAsked reports whether a retry of a request is still in the network.
 func (w *world) isAsked(q request) bool {
 	return slices.ContainsFunc(w.net, func(m any) bool {
 		r, ok := m.(request)
@@ -503,7 +501,7 @@ func (w *world) isAsked(q request) bool {
 	})
 }
 
-// learn lets a node hear of the next assignment.
+// learn gives a node the next assignment.
 func (w *world) learn(n *node) {
 	if !n.up || n.knows == len(w.truth) {
 		return
@@ -525,8 +523,9 @@ func (w *world) learn(n *node) {
 	}
 }
 
-// What follows is the controller's, as in Kafka, with eligible leader replicas
-// (KIP-966).
+// The remaining methods model Kafka's controller, with eligible leader replicas (KIP-966).
+//
+// decide publishes the next assignment.
 
 // decide puts the next assignment in force.
 func (w *world) decide(members []model.NodeID, leader model.NodeID) {
@@ -551,11 +550,11 @@ func (w *world) decide(members []model.NodeID, leader model.NodeID) {
 
 func (w *world) minimum() int { return min(w.settings.MinInSync, len(w.nodes)) }
 
-// requested decides an AlterPartition.
+// requested handles an AlterPartition request.
 func (w *world) requested(q request) {
 	a := w.truth[len(w.truth)-1]
 	if q.wish.LeaderEpoch != a.Epoch || q.wish.PartitionEpoch != a.PartitionEpoch || a.Leader != q.from.id {
-		return // The next assignment says it.
+		return // The leader learns the outcome from the next assignment.
 	}
 	members := []model.NodeID{}
 	for _, f := range q.wish.InSync {
@@ -586,7 +585,7 @@ func (w *world) fence(id model.NodeID) {
 	}
 }
 
-// elect finds a leader, the old one if it may.
+// elect chooses a leader, keeping the current one if possible.
 func (w *world) elect(members []model.NodeID) {
 	a := w.truth[len(w.truth)-1]
 	leader := a.Leader
@@ -607,7 +606,7 @@ func (w *world) elect(members []model.NodeID) {
 	}
 }
 
-// prefer lets another member lead.
+// prefer moves leadership to another ISR member.
 func (w *world) prefer(id model.NodeID) {
 	if a := w.truth[len(w.truth)-1]; a.Leader != id && !w.fenced[id] && slices.Contains(a.Members, id) {
 		w.decide(a.Members, id)
@@ -624,8 +623,7 @@ func (w *world) unfence(n *node) {
 	}
 }
 
-// crash ends a node: the process only, or the machine with what was not synced, or the
-// disk.
+// crash kills a node. It keeps its log, loses the unsynced part, or loses its disk.
 func (w *world) crash(n *node) {
 	keep := len(n.log)
 	switch w.rng.IntN(4) {
@@ -639,8 +637,8 @@ func (w *world) crash(n *node) {
 	w.die(n, keep)
 }
 
-// die ends a node, of whose log so much is kept, or more: not more than is promised is
-// lost.
+// die stops a node and keeps at least keep records. It keeps all if a loss would exceed what min.insync.replicas
+// tolerates.
 func (w *world) die(n *node, keep int) {
 	n.up = false
 	covered := w.settings.Fsync && keep >= n.synced
@@ -658,8 +656,8 @@ func (w *world) die(n *node, keep int) {
 	n.synced = min(n.synced, keep)
 }
 
-// start begins another life of a node, which the controller hears of first. Who has
-// lost what counts leaves the in-sync set.
+// start restarts a node with a new broker epoch. If it lost records, the controller removes it from the ISR and the
+// ELR.
 func (w *world) start(n *node) {
 	n.up, n.synced, n.syncing = true, len(n.log), len(n.log)
 	n.life += int64(len(w.nodes))
@@ -682,7 +680,7 @@ func (w *world) start(n *node) {
 	w.learn(n)
 }
 
-// round lets nodes do everything once, in order.
+// round has each node perform every action once, in order.
 func (w *world) round(nodes ...*node) {
 	w.now = w.now.Add(w.step)
 	for _, n := range nodes {
@@ -697,7 +695,7 @@ func (w *world) round(nodes ...*node) {
 	w.drain()
 }
 
-// drain delivers all that is under way.
+// drain delivers all messages in the network.
 func (w *world) drain() {
 	for len(w.net) > 0 && w.wrong == nil {
 		m := w.net[0]
@@ -706,7 +704,7 @@ func (w *world) drain() {
 	}
 }
 
-// heal ends all faults. Then everybody is in sync soon, and has all that is committed.
+// heal ends all faults, and checks that every replica rejoins the ISR and has all committed records.
 func (w *world) heal() {
 	w.net, w.away = nil, nil
 	for _, n := range w.nodes {

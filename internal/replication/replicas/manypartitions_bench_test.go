@@ -26,7 +26,7 @@ func BenchmarkPlace(b *testing.B) {
 	}
 }
 
-// BenchmarkCheckpoint is what the checkpoint of 10,000 partitions costs that rest.
+// BenchmarkCheckpoint measures the high watermark checkpoint of 10,000 idle partitions.
 func BenchmarkCheckpoint(b *testing.B) {
 	var t testing.T
 	w := newWorld(&t, vfs.NewMem())
