@@ -159,7 +159,7 @@ func (f *clientFlags) rejoin(cmd *cobra.Command, r *recovery, dirs []*datadir.Di
 		return err
 	}
 	for _, d := range dirs {
-		if err := replicas.ForgetApplied(d); err != nil {
+		if err := replicas.ResetAppliedOffset(d); err != nil {
 			return err
 		}
 	}

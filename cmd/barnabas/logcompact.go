@@ -95,7 +95,7 @@ You do not need this for a missing index, which a broker rebuilds at startup.`,
 }
 
 // each opens the logs in turn and calls do for each.
-func (m *mender) each(cmd *cobra.Command, dirs []string, do func(context.Context, *replicas.Offline, *meter) error) error {
+func (m *mender) each(cmd *cobra.Command, dirs []string, do func(context.Context, *replicas.OfflineLog, *meter) error) error {
 	m.out, m.err = cmd.OutOrStdout(), cmd.ErrOrStderr()
 	for _, dir := range dirs {
 		c, err := m.topic(dir)
@@ -132,7 +132,7 @@ func (m *mender) topic(dir string) (*config.Topic, error) {
 	return &c, err
 }
 
-func (m *mender) one(ctx context.Context, dir string, c *config.Topic, do func(context.Context, *replicas.Offline, *meter) error) error {
+func (m *mender) one(ctx context.Context, dir string, c *config.Topic, do func(context.Context, *replicas.OfflineLog, *meter) error) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ type compacted struct {
 	Rewritten int          `json:"segmentsReplaced"`
 }
 
-func (m *mender) compact(ctx context.Context, o *replicas.Offline, show *meter) error {
+func (m *mender) compact(ctx context.Context, o *replicas.OfflineLog, show *meter) error {
 	memory, err := units.Bytes(m.memory)
 	if err != nil || memory < 1<<20 || memory > 1<<40 {
 		return usage("--memory %s: want 1MiB to 1TiB", m.memory)
@@ -211,7 +211,7 @@ func (m *mender) compact(ctx context.Context, o *replicas.Offline, show *meter) 
 		return err
 	}
 	r := compacted{Dir: o.Log().Dir(), Before: o.Log().Size()}
-	sum, passes, err := o.Compact(ctx, time.Now(), partition.CleanTools{
+	sum, passes, err := o.Compact(ctx, time.Now(), partition.CleanResources{
 		Map: keys, BufferBytes: 1 << 20, KeysRequired: !m.dropNoKey,
 		Pace: func(ctx context.Context, bytes int) error { show.add("compacting", bytes); return ctx.Err() },
 	})
@@ -241,7 +241,7 @@ type reindexed struct {
 	Seconds  float64 `json:"seconds"`
 }
 
-func (m *mender) reindex(ctx context.Context, o *replicas.Offline, show *meter) error {
+func (m *mender) reindex(ctx context.Context, o *replicas.OfflineLog, show *meter) error {
 	done, err := o.Reindex(ctx, func(bytes int) { show.add("indexing", bytes) })
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ Exit code 1 if damage remains.`,
   barnabas log repair --discard barnabas-data/letters-0`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, dirs []string) error {
-			return r.each(cmd, dirs, func(ctx context.Context, o *replicas.Offline, _ *meter) error { return r.run(ctx, cmd, o) })
+			return r.each(cmd, dirs, func(ctx context.Context, o *replicas.OfflineLog, _ *meter) error { return r.run(ctx, cmd, o) })
 		},
 	}
 	cmd.Flags().StringVar(&r.from, "from", "", "restore damaged records from this backup of the partition `directory`")
@@ -49,7 +49,7 @@ Exit code 1 if damage remains.`,
 	return cmd
 }
 
-func (r *logRepair) run(ctx context.Context, cmd *cobra.Command, o *replicas.Offline) error {
+func (r *logRepair) run(ctx context.Context, cmd *cobra.Command, o *replicas.OfflineLog) error {
 	log, name := o.Log(), filepath.Base(o.Log().Dir())
 	if err := log.Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
 		return err

@@ -59,7 +59,7 @@ type Broker struct {
 	opts     Options
 	config   *config.Broker
 	dirs     []*datadir.Dir
-	unusable []replicas.Unusable
+	unusable []replicas.UnusableDir
 	metadata *datadir.Dir // Holds the metadata log; one of dirs, or another.
 	quorum   *quorum.Quorum
 	cluster  *cluster
@@ -200,7 +200,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.running.Go(func() { b.quorum.RequestToBecomeVoter(ctx) })
 	b.opened.Store(true)
-	steps := append(r.Steps(), replicas.Beat("metadata log", b.quorum.Beat()), replicas.Beat("metadata images", b.quorum.PublishBeat()))
+	steps := append(r.Probes(), replicas.LoopProbe("metadata log", b.quorum.Beat()), replicas.LoopProbe("metadata images", b.quorum.PublishBeat()))
 	b.running.Go(func() { b.watch.walk(ctx, steps) })
 	return nil
 }
@@ -220,7 +220,7 @@ func (b *Broker) openQuorum() error {
 	q, err := quorum.Open(quorum.Options{
 		Dir: b.metadata, Self: b.self(), Now: b.opts.Now, Log: b.log("quorum"),
 		Publish: b.publish, AllLogsCreated: b.allMade, SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval,
-		SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge, Synced: b.applied(), FromBackup: replicas.Copied(b.metadata),
+		SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge, Synced: b.applied(), FromBackup: replicas.IsCopiedDir(b.metadata),
 		Peers: b.cluster.nodes, Seeds: b.seeds, InitialVoters: founders, CurrentAddress: b.moved, Join: cluster.Joins() || founders != nil, Observer: cluster.Observer, MayVote: b.mayVote, Endpoint: b.endpoint,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
 	}, controller.Bootstrap(b.config.Topic.MinISR))
@@ -254,8 +254,8 @@ func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 	image := b.quorum.Image()
 	r, err := replicas.Open(replicas.Options{
 		Self: b.self(), Dirs: b.dirs, Unusable: b.unusable, MetadataDir: b.metadata.Path(), Removed: b.quorum.TakeRemoved(),
-		Config: b.configIn(image), Ask: b.cluster.Ask, BrokerEpoch: b.cluster.BrokerEpoch, AskNode: b.cluster.copyFrom, AskAside: b.cluster.copyAside, Fatal: b.fail,
-		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader, PutAwayStrays: b.opts.PutAwayStrays, Heartbeat: b.heartbeatSoon,
+		Config: b.configIn(image), SendToController: b.cluster.Ask, BrokerEpoch: b.cluster.BrokerEpoch, SendToBroker: b.cluster.copyFrom, SendBulk: b.cluster.copyAside, Fatal: b.fail,
+		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader, RenameStrays: b.opts.PutAwayStrays, Heartbeat: b.heartbeatSoon,
 	}, image)
 	if err != nil {
 		return nil, err
@@ -282,7 +282,7 @@ func (b *Broker) openReplicas(ctx context.Context) (*replicas.Replicas, error) {
 // logs that an earlier incarnation failed to create are still missing.
 func (b *Broker) allMade() bool {
 	r := b.replicas.Load()
-	return r != nil && r.AllMade()
+	return r != nil && r.AllCreated()
 }
 
 // publish applies a new image to the node.
@@ -357,7 +357,7 @@ func (b *Broker) serve(ctx context.Context, image *metadata.Image) {
 		Self: b.self(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: partitions{b.replicas.Load()}, Disks: b.replicas.Load(),
 		Rules: b.rules(), Stalled: b.disks.outdated.Load, LogDirReport: b.logDirReport,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.logging, IsHost: isHost,
-		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Trust: b.trust, Own: b.logins.users, Severed: b.cluster.isSevered, Busy: b.replicas.Load().Busy,
+		Groups: b.coordinators.Load().groups, Transactions: b.coordinators.Load().txns, Cluster: b.cluster, Trust: b.trust, Own: b.logins.users, Severed: b.cluster.isSevered, Busy: b.replicas.Load().YieldTime,
 	})
 	b.coordinators.Load().start(ctx, image)
 	b.api.Publish(nil, image)

@@ -49,7 +49,7 @@ func (l coordLog) Replay(each func(record.Batch) error) (model.Offset, error) {
 // Admit implements [coordinator.Admitter].
 func (l coordLog) Admit(b coordinator.Batch) error {
 	if b.Marker == nil {
-		return l.partition.CheckCoordinated(*b.Producer)
+		return l.partition.CheckCoordinatorBatch(*b.Producer)
 	}
 	return l.partition.CheckMarker(partition.Marker{
 		ProducerID: b.Producer.ID, ProducerEpoch: b.Producer.Epoch, Committed: b.Marker.Committed,

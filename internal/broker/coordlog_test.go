@@ -51,7 +51,7 @@ func openPartition(t *testing.T, fs vfs.FS, epoch model.Epoch) *partition.Partit
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.Close() })
-	p.Assign(isr.Assignment{Epoch: epoch, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1}})
+	p.Assign(isr.Assignment{Epoch: epoch, Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1}})
 	return p
 }
 
@@ -61,7 +61,7 @@ func flush(t *testing.T, p *partition.Partition) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Synced(s, s.Flush())
+	p.FinishSync(s, s.Flush())
 }
 
 // lead begins an epoch: the node has started, from what is on its disk.

@@ -131,7 +131,7 @@ func (b *Broker) openLogDir(path string, want datadir.Identity) error {
 		return err
 	default:
 		b.log("broker").Error("cannot use log directory, its partitions are offline", "dir", abs, "err", err)
-		b.unusable = append(b.unusable, replicas.Unusable{Path: abs, Err: err})
+		b.unusable = append(b.unusable, replicas.UnusableDir{Path: abs, Err: err})
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func (b *Broker) closeMetadata() error {
 // applied returns the offset up to which the data directories know the metadata log to be synced.
 func (b *Broker) applied() (end model.Offset) {
 	for _, d := range b.dirs {
-		end = max(end, replicas.Applied(d))
+		end = max(end, replicas.AppliedOffset(d))
 	}
 	return end
 }

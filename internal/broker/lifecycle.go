@@ -181,7 +181,7 @@ func (b *Broker) registration(ctx context.Context, incarnation model.UUID) *wire
 // addFeatures adds this node's supported features to a registration.
 func (b *Broker) addFeatures(q *wire.BrokerRegistrationRequest) {
 	for _, f := range controller.SupportedFeatures(b.config) {
-		if f.Name == controller.SyncedVersion && slices.ContainsFunc(b.dirs, replicas.Copied) {
+		if f.Name == controller.SyncedVersion && slices.ContainsFunc(b.dirs, replicas.IsCopiedDir) {
 			continue // A backup is synced but may be incomplete.
 		}
 		x := wire.Extend(&q.Features)

@@ -39,7 +39,7 @@ func (c *collector) cleaner(s sink) {
 	s.send("replicas_cleaner_delay_seconds", float64(st.DelayMillis.Load())/1000)
 	s.level("replicas_cleaner_uncleanable_partitions", st.Uncleanable.Load())
 	idle := 0.0
-	if at := st.LookedNanos.Load(); at > 0 {
+	if at := st.LastScanNanos.Load(); at > 0 {
 		idle = max(0, c.b.opts.Now().Sub(time.Unix(0, at)).Seconds())
 	}
 	s.send("replicas_cleaner_idle_seconds", idle)

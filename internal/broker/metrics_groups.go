@@ -136,7 +136,7 @@ const maxMarkers = 10
 func (p position) unreadSince() int64 {
 	var header [record.HeaderSize]byte
 	for range maxMarkers {
-		r, err := p.replica.Read(partition.Want{From: p.offset, MaxBytes: 1, AtLeast: true, Believes: model.NoEpoch, LastEpoch: model.NoEpoch})
+		r, err := p.replica.Read(partition.ReadRequest{From: p.offset, MaxBytes: 1, MinOneBatch: true, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch})
 		if err != nil || r.View.Size() < len(header) {
 			return 0
 		}

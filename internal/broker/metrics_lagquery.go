@@ -141,7 +141,7 @@ func (c *cluster) probeLocally(probes []lagProbe) []lagResult {
 		if err != nil {
 			continue
 		}
-		results[i] = lagResult{Known: true, HighWatermark: state.Committed}
+		results[i] = lagResult{Known: true, HighWatermark: state.HighWatermark}
 		if p.Offset != model.NoOffset {
 			results[i].UnreadSince = position{replica, max(state.Start, p.Offset)}.unreadSince()
 		}

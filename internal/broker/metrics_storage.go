@@ -83,14 +83,14 @@ func (c *collector) age(since int64) float64 {
 
 // partitions exports the per-partition metrics. They are opt-in, because each partition adds seven series.
 func (c *collector) partitions(s sink) {
-	c.b.replicas.Load().Numbers(func(p model.Partition, n partition.Numbers) {
+	c.b.replicas.Load().PartitionStats(func(p model.Partition, n partition.Stats) {
 		index := strconv.Itoa(int(p.Index))
 		s.level("partition_log_bytes", n.Bytes, p.Topic, index)
 		s.level("partition_segments", int64(n.Segments), p.Topic, index)
 		s.level("partition_start_offset", int64(n.Start), p.Topic, index)
 		s.level("partition_end_offset", int64(n.End), p.Topic, index)
-		s.level("partition_committed_offset", int64(n.Committed), p.Topic, index)
-		s.level("partition_stable_offset", int64(n.Stable), p.Topic, index)
+		s.level("partition_committed_offset", int64(n.HighWatermark), p.Topic, index)
+		s.level("partition_stable_offset", int64(n.LastStable), p.Topic, index)
 		s.send("partition_oldest_transaction_seconds", c.age(n.OldestTxn), p.Topic, index)
 	})
 }

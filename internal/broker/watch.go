@@ -34,21 +34,21 @@ var errStuck = errors.New("broker is stalled")
 type watch struct {
 	disk   *vfs.Watched
 	log    *slog.Logger
-	alive  func()                        // Called on each tick unless the broker is stalled.
-	at     atomic.Pointer[replicas.Step] // The walker's current step; nil between rounds.
+	alive  func()                         // Called on each tick unless the broker is stalled.
+	at     atomic.Pointer[replicas.Probe] // The walker's current step; nil between rounds.
 	passed atomic.Uint64
 	stuck  atomic.Pointer[string] // The name of the stalled step.
 }
 
 // walk passes all steps again and again until ctx ends.
-func (w *watch) walk(ctx context.Context, steps []replicas.Step) {
+func (w *watch) walk(ctx context.Context, steps []replicas.Probe) {
 	tick := time.NewTicker(lookInterval)
 	defer tick.Stop()
 	for {
 		for i := range steps {
 			w.at.Store(&steps[i])
 			w.passed.Add(1)
-			steps[i].Pass(ctx)
+			steps[i].Run(ctx)
 		}
 		w.at.Store(nil)
 		select {

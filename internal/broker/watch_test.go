@@ -33,7 +33,7 @@ func TestWatch(t *testing.T) {
 		lock, loop := make(gate, 1), make(gate, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		go w.look(ctx)
-		go w.walk(ctx, []replicas.Step{{Name: "a lock", Pass: lock.pass}, {Name: "a loop", Disk: true, Pass: loop.pass}})
+		go w.walk(ctx, []replicas.Probe{{Name: "a lock", Run: lock.pass}, {Name: "a loop", Disk: true, Run: loop.pass}})
 		after := func(d time.Duration, want string) {
 			t.Helper()
 			synctest.Wait()

@@ -114,12 +114,12 @@ func (c *cluster) find(id model.TopicID, p model.Partition) (*partition.Partitio
 }
 
 // syncing syncs a partition as soon as it is dirty.
-type syncing struct{ partition.NoHome }
+type syncing struct{ partition.NoDisk }
 
 func (syncing) Dirty(x *partition.Partition) {
 	go func() {
 		if s, err := x.BeginSync(); err == nil {
-			x.Synced(s, s.Flush())
+			x.FinishSync(s, s.Flush())
 		}
 	}()
 }
@@ -136,12 +136,12 @@ func (c *cluster) open(dir string, p model.Partition, overrides map[string]strin
 	}
 	x, err := partition.Open(partition.Options{
 		FS: c.fs, Dir: dir, ID: p, Self: 1, Config: &cfg, ProducerExpiry: time.Hour, Unverified: true,
-		Home: syncing{},
+		Disk: syncing{},
 	})
 	if err != nil {
 		c.Fatal(err)
 	}
-	x.Assign(isr.Assignment{Epoch: 1, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1}})
+	x.Assign(isr.Assignment{Epoch: 1, Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1}})
 	return x
 }
 

@@ -186,7 +186,7 @@ func (k *keeper) await(ctx context.Context, p *part, w commit) error {
 		select {
 		case <-k.bell:
 		case <-ctx.Done():
-			p.replica.ForgetCommit(k.bell)
+			p.replica.CancelAwaitCommitted(k.bell)
 			return context.Cause(ctx)
 		}
 	}

@@ -29,10 +29,10 @@ type live struct {
 type feed struct {
 	l    *live
 	part *part
-	next uint64          // Next sequence to publish; owned by run.
-	need *partition.Need // The registered wait for data, or nil; used by run and forget.
-	due  bool            // It is in live.due.
-	over bool            // No longer published.
+	next uint64               // Next sequence to publish; owned by run.
+	need *partition.FetchWait // The registered wait for data, or nil; used by run and forget.
+	due  bool                 // It is in live.due.
+	over bool                 // No longer published.
 }
 
 func newLive(b *Bridge) *live {
@@ -67,7 +67,7 @@ func (l *live) overLocked(f *feed) {
 	f.over = true
 	delete(l.feeds, f.part)
 	if f.need != nil {
-		f.part.replica.ForgetData(f.need)
+		f.part.replica.CancelAwaitData(f.need)
 	}
 }
 
@@ -133,7 +133,7 @@ func (l *live) publish(f *feed) {
 	if err != nil || l.isOver(f) {
 		return // heads retries the feed unless it has ended.
 	}
-	end := uint64(seen.Stable)
+	end := uint64(seen.LastStable)
 	f.next = max(f.next, uint64(seen.Start))
 	if l.b.reader.Node.Stats().Peers == 0 {
 		f.next = end // There are no peers; later ones catch up through heads.
@@ -163,9 +163,9 @@ func (l *live) isOver(f *feed) bool {
 // awaitLocked reports whether the feed will be woken.
 func (l *live) awaitLocked(f *feed, seen partition.State) bool {
 	if f.need != nil {
-		f.part.replica.ForgetData(f.need)
+		f.part.replica.CancelAwaitData(f.need)
 	}
-	f.need = partition.NewNeed(f, 1, partition.Committed)
+	f.need = partition.NewFetchWait(f, 1, partition.ReadCommitted)
 	return f.part.replica.AwaitData(seen, f.need) || f.part.replica.Err() != nil
 }
 

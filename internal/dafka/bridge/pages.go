@@ -34,8 +34,8 @@ type page struct {
 // It returns [partition.ErrOutOfRange] if first is below the log start offset.
 func (s *pages) read(p *part, first, end uint64, each func(uint64, []byte) bool) (hole uint64, err error) {
 	g := page{p: p, next: model.Offset(first), end: model.Offset(end), each: each}
-	r, err := p.replica.Read(partition.Want{
-		From: g.next, MaxBytes: readBytes, Isolation: p.isolation(), Believes: model.NoEpoch, LastEpoch: model.NoEpoch, AtLeast: true,
+	r, err := p.replica.Read(partition.ReadRequest{
+		From: g.next, MaxBytes: readBytes, Isolation: p.isolation(), CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch, MinOneBatch: true,
 	})
 	if err != nil {
 		return 0, err

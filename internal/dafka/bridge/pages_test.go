@@ -161,7 +161,7 @@ func TestPagesOfProducers(t *testing.T) {
 	f(9, 10, "j", 0, nil)
 	f(10, 11, "", 0, nil)
 	f(4, 6, "", 0, partition.ErrOutOfRange)
-	if _, err := p.replica.Trim(6); err != nil {
+	if _, err := p.replica.DeleteRecords(6); err != nil {
 		t.Fatal(err)
 	}
 	f(5, 10, "", 0, partition.ErrOutOfRange)

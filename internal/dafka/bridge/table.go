@@ -33,9 +33,9 @@ func (p *part) same(q *part) bool {
 // isolation returns the isolation level for mesh reads, which never see open transactions.
 func (p *part) isolation() partition.Isolation {
 	if p.published {
-		return partition.Committed
+		return partition.ReadCommitted
 	}
-	return partition.Uncommitted
+	return partition.ReadUncommitted
 }
 
 // holds returns the offset range that the mesh can read.

@@ -1,7 +1,7 @@
 // Package isr tracks one replica's view of its partition: the log end offset that counts for replication, the high
 // watermark and the ISR. It knows nothing of logs, sockets or topics.
 //
-// It is a state machine. Inputs report events; Committed and Wish return the results:
+// It is a state machine. Inputs report events; HighWatermark and ProposeChange return the results:
 //
 //	Assigned ──▶ leader ────Appended, Synced, Reported──▶ the high watermark rises to the lowest end in the ISR
 //	         │              Reported, Passed────────────▶ Wish proposes an ISR change; Answered

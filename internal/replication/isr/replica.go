@@ -10,18 +10,18 @@ import (
 // Assignment describes a partition's leader, ISR and replicas in one leader epoch.
 type Assignment struct {
 	Epoch model.Epoch
-	// PartitionEpoch counts the changes of the assignment: see [Wish].
+	// PartitionEpoch counts the changes of the assignment: see [Change].
 	PartitionEpoch int32
 	Leader         model.NodeID
-	Members        []model.NodeID // The ISR, including the leader.
+	ISR            []model.NodeID // The ISR, including the leader.
 	Replicas       []model.NodeID // All replicas, in sync or not.
 	// Adding is the number of replicas that a reassignment is adding. They do not count toward the replication
 	// factor until they are in sync.
 	Adding int
 	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.
 	UncleanEpoch model.Epoch
-	// Sole says that no other broker in the cluster has a replica.
-	Sole bool
+	// OnlyReplica says that no other broker in the cluster has a replica.
+	OnlyReplica bool
 }
 
 // Settings are the topic and broker settings that affect replication.
@@ -52,64 +52,64 @@ type Appended struct {
 // Synced reports that everything before End is on disk.
 type Synced struct{ End model.Offset }
 
-// Cut reports that the log was truncated. The remainder is on disk.
-type Cut struct{ Start, End model.Offset }
+// Truncated reports that the log was truncated. The remainder is on disk.
+type Truncated struct{ Start, End model.Offset }
 
 // Configured reports new settings.
 type Configured struct{ Settings }
 
-// Reported gives the leader a follower's log end offset and synced offset. The caller has checked that the report
+// FollowerFetched gives the leader a follower's log end offset and synced offset. The caller has checked that the report
 // is from the current leader epoch and that the follower's log has not diverged.
-type Reported struct {
+type FollowerFetched struct {
 	Follower
 	End, Synced model.Offset
 	Now         time.Time
 }
 
-// Learned gives a follower its leader's high watermark.
-type Learned struct{ Committed model.Offset }
+// LeaderHighWatermark gives a follower its leader's high watermark.
+type LeaderHighWatermark struct{ Offset model.Offset }
 
-// Passed reports the current time.
-type Passed struct{ Now time.Time }
+// Tick reports the current time.
+type Tick struct{ Now time.Time }
 
-func (Assigned) input()   {}
-func (Appended) input()   {}
-func (Synced) input()     {}
-func (Cut) input()        {}
-func (Configured) input() {}
-func (Reported) input()   {}
-func (Learned) input()    {}
-func (Passed) input()     {}
+func (Assigned) input()            {}
+func (Appended) input()            {}
+func (Synced) input()              {}
+func (Truncated) input()           {}
+func (Configured) input()          {}
+func (FollowerFetched) input()     {}
+func (LeaderHighWatermark) input() {}
+func (Tick) input()                {}
 
 // Replica is the state machine of one replica.
 type Replica struct {
-	self      model.NodeID
-	settings  Settings
-	assigned  Assignment
-	end       model.Offset
-	synced    model.Offset
-	committed model.Offset
+	self          model.NodeID
+	settings      Settings
+	assigned      Assignment
+	end           model.Offset
+	synced        model.Offset
+	highWatermark model.Offset
 
-	member bool // This replica is in the ISR.
+	inISR bool // This replica is in the ISR.
 
 	// The remaining fields are used by the leader only.
 
-	begun model.Offset // Log end offset at the start of the epoch.
-	// elected is where the log ended when this replica became the leader. Unlike begun, it stays
+	epochStartOffset model.Offset // Log end offset at the start of the epoch.
+	// electionOffset is where the log ended when this replica became the leader. Unlike epochStartOffset, it stays
 	// when the same leader continues in the next epoch.
-	elected model.Offset
-	// minStart is the log start offset that a follower needs to join the ISR.
-	minStart model.Offset
-	now      time.Time // The latest time seen in an input.
-	peers    []peer    // The other replicas.
-	asked    Wish      // The ISR change in flight, if asking is set.
-	asking   bool
-	wishes   uint64 // Number of ISR changes proposed so far.
+	electionOffset model.Offset
+	// minLogStart is the log start offset that a follower needs to join the ISR.
+	minLogStart   model.Offset
+	now           time.Time       // The latest time seen in an input.
+	followers     []followerState // The other replicas.
+	pendingChange Change          // The ISR change in flight, if changePending is set.
+	changePending bool
+	changeCount   uint64 // Number of ISR changes proposed so far.
 }
 
 // New returns a replica without an assignment. committed is its last known high watermark, or 0 if unknown.
 func New(self model.NodeID, s Settings, committed model.Offset) *Replica {
-	return &Replica{self: self, settings: s, committed: committed, assigned: Assignment{Epoch: model.NoEpoch, Leader: model.NoNode}}
+	return &Replica{self: self, settings: s, highWatermark: committed, assigned: Assignment{Epoch: model.NoEpoch, Leader: model.NoNode}}
 }
 
 // Handle applies one input and reports whether the high watermark rose.
@@ -121,69 +121,71 @@ func (r *Replica) Handle(in Input) bool {
 		r.append(in)
 	case Synced:
 		r.synced = max(r.synced, in.End)
-	case Cut:
-		r.end, r.synced, r.committed = in.End, in.End, max(in.Start, min(r.committed, in.End))
+	case Truncated:
+		r.end, r.synced, r.highWatermark = in.End, in.End, max(in.Start, min(r.highWatermark, in.End))
 	case Configured:
 		r.settings = in.Settings
-	case Reported:
-		r.passed(in.Now)
-		r.report(in)
-	case Learned:
-		return !r.Leads() && r.rise(min(in.Committed, r.end))
-	case Passed:
-		r.passed(in.Now)
+	case FollowerFetched:
+		r.advanceClock(in.Now)
+		r.recordFetch(in)
+	case LeaderHighWatermark:
+		return !r.IsLeader() && r.raiseHighWatermark(min(in.Offset, r.end))
+	case Tick:
+		r.advanceClock(in.Now)
 	}
-	return r.decide()
+	return r.updateHighWatermark()
 }
 
-func (r *Replica) passed(now time.Time) {
+func (r *Replica) advanceClock(now time.Time) {
 	if now.After(r.now) {
 		r.now = now
 	}
 }
 
-// decide raises the high watermark to the lowest end among the replicas that are in the ISR or may join it before
+// updateHighWatermark raises the high watermark to the lowest end among the replicas that are in the ISR or may join it before
 // this leader learns of it. Below min.insync.replicas the high watermark does not advance, so the replicas that
 // last had all committed records stay eligible for election.
-func (r *Replica) decide() bool {
-	if !r.Leads() || !r.member || r.TooFewInSync() {
+func (r *Replica) updateHighWatermark() bool {
+	if !r.IsLeader() || !r.inISR || r.UnderMinISR() {
 		return false
 	}
-	to := r.counted(r.end, r.synced)
-	for i := range r.peers {
-		if p := &r.peers[i]; p.member || p.joining || r.nears(p) {
-			to = min(to, r.counted(p.end, p.synced))
+	to := r.replicatedEnd(r.end, r.synced)
+	for i := range r.followers {
+		if p := &r.followers[i]; p.inISR || p.joining || r.isAboutToJoin(p) {
+			to = min(to, r.replicatedEnd(p.end, p.synced))
 		}
 	}
-	return r.rise(to)
+	return r.raiseHighWatermark(to)
 }
 
-// rise raises the high watermark. Only a truncation lowers it: committed records stay committed.
-func (r *Replica) rise(to model.Offset) bool {
-	rose := to > r.committed
-	r.committed = max(r.committed, to)
+// raiseHighWatermark raises the high watermark. Only a truncation lowers it: committed records stay committed.
+func (r *Replica) raiseHighWatermark(to model.Offset) bool {
+	rose := to > r.highWatermark
+	r.highWatermark = max(r.highWatermark, to)
 	return rose
 }
 
-// counted returns the offset up to which a replica counts as having the log under the durability setting.
-func (r *Replica) counted(end, synced model.Offset) model.Offset {
+// replicatedEnd returns the offset up to which a replica counts as having the log under the durability setting.
+func (r *Replica) replicatedEnd(end, synced model.Offset) model.Offset {
 	if r.settings.Fsync {
 		return min(end, synced)
 	}
 	return end
 }
 
-// Holds reports whether this replica has everything before end, under the durability setting. Other replicas may
+// HasRecordsBefore reports whether this replica has everything before end, under the durability setting. Other replicas may
 // not.
-func (r *Replica) Holds(end model.Offset) bool { return r.counted(r.end, r.synced) >= end }
+func (r *Replica) HasRecordsBefore(end model.Offset) bool {
+	return r.replicatedEnd(r.end, r.synced) >= end
+}
 
-// Leads reports whether this replica is the leader.
-func (r *Replica) Leads() bool {
+// IsLeader reports whether this replica is the leader.
+func (r *Replica) IsLeader() bool {
 	return r.assigned.Leader == r.self && r.assigned.Epoch != model.NoEpoch
 }
 
-// InSync reports whether this replica is in sync.
-func (r *Replica) InSync() bool { return r.member }
+// ISR reports whether this replica is in sync.
+func (r *Replica) InSync() bool { return r.inISR }
 
 // Epoch returns the leader epoch of the assignment.
 func (r *Replica) Epoch() model.Epoch { return r.assigned.Epoch }
@@ -191,13 +193,13 @@ func (r *Replica) Epoch() model.Epoch { return r.assigned.Epoch }
 // Leader returns the leader as known to this replica.
 func (r *Replica) Leader() model.NodeID { return r.assigned.Leader }
 
-// Replicates reports whether a node has a replica.
-func (r *Replica) Replicates(n model.NodeID) bool { return slices.Contains(r.assigned.Replicas, n) }
+// HasReplicaOn reports whether a node has a replica.
+func (r *Replica) HasReplicaOn(n model.NodeID) bool { return slices.Contains(r.assigned.Replicas, n) }
 
-// TooFewInSync reports whether the ISR is smaller than min.insync.replicas, capped at the replication factor.
-func (r *Replica) TooFewInSync() bool {
-	return len(r.assigned.Members) < min(r.settings.MinInSync, len(r.assigned.Replicas)-r.assigned.Adding)
+// UnderMinISR reports whether the ISR is smaller than min.insync.replicas, capped at the replication factor.
+func (r *Replica) UnderMinISR() bool {
+	return len(r.assigned.ISR) < min(r.settings.MinInSync, len(r.assigned.Replicas)-r.assigned.Adding)
 }
 
-// Committed returns the high watermark: the offset after the last record that no tolerated failure can lose.
-func (r *Replica) Committed() model.Offset { return r.committed }
+// HighWatermark returns the high watermark: the offset after the last record that no tolerated failure can lose.
+func (r *Replica) HighWatermark() model.Offset { return r.highWatermark }

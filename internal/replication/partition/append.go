@@ -51,7 +51,7 @@ func (p *Partition) Append(b record.Batch, acksAll bool, now time.Time) (Appende
 func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (Appended, error) {
 	cfg := p.config.Load()
 	if cfg.Dafka {
-		return Appended{}, ErrForeign
+		return Appended{}, ErrWrongProducerType
 	}
 	info, err := record.Check(b, p.checkOptions(cfg, now))
 	if err != nil {
@@ -60,15 +60,15 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 	if b, err = recompress(cfg, b); err != nil {
 		return Appended{}, err
 	}
-	a, err := p.append(b, terms{acksAll: o.AcksAll, epoch: model.NoEpoch, check: producerstate.CheckOptions{Guard: o.Guard}}, now)
+	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, epoch: model.NoEpoch, check: producerstate.CheckOptions{Guard: o.Guard}}, now)
 	if cfg.LogAppendTime && !a.Duplicate {
 		a.LogAppendTime = info.MaxTimestamp
 	}
 	return a, err
 }
 
-// terms are the preconditions of an append.
-type terms struct {
+// appendConditions are the preconditions of an append.
+type appendConditions struct {
 	acksAll bool
 	epoch   model.Epoch // The expected leader epoch, or NoEpoch.
 	check   producerstate.CheckOptions
@@ -77,18 +77,18 @@ type terms struct {
 }
 
 // append appends a batch that has already been validated.
-func (p *Partition) append(b record.Batch, t terms, now time.Time) (Appended, error) {
+func (p *Partition) append(b record.Batch, t appendConditions, now time.Time) (Appended, error) {
 	cfg := p.config.Load()
 	if int64(len(b)) > cfg.SegmentBytes {
 		return Appended{}, fmt.Errorf("%w: %d bytes", ErrTooLargeForSegment, len(b))
 	}
-	home := p.Home()
-	home.Space(cfg, len(b), true)
-	defer home.Wrote(len(b))
+	disk := p.Disk()
+	disk.BeginAppend(cfg, len(b), true)
+	defer disk.EndAppend(len(b))
 	t.check.Unverified = p.unverified.Load()
-	var w woken
+	var w wakeList
 	p.mu.Lock()
-	home = p.Home() // The partition may have moved to another log directory.
+	disk = p.Disk() // The partition may have moved to another log directory.
 	a, err := p.appendLocked(b, &t, now, &w)
 	var dirty, grown bool
 	if err == nil && !a.Duplicate {
@@ -98,10 +98,10 @@ func (p *Partition) append(b record.Batch, t terms, now time.Time) (Appended, er
 	p.mu.Unlock()
 	w.wake()
 	if grown {
-		home.Grown(p)
+		disk.LogGrew(p)
 	}
 	if dirty {
-		home.Dirty(p)
+		disk.NeedsSync(p)
 	}
 	return a, err
 }
@@ -110,7 +110,7 @@ func (p *Partition) append(b record.Batch, t terms, now time.Time) (Appended, er
 func (p *Partition) checkOptions(cfg *config.Topic, now time.Time) record.CheckOptions {
 	o := record.CheckOptions{
 		Name: p.name, Now: now.UnixMilli(), LogAppendTime: cfg.LogAppendTime,
-		TimestampBefore: window(cfg.TimestampBefore), TimestampAfter: window(cfg.TimestampAfter),
+		TimestampBefore: timestampLimit(cfg.TimestampBefore), TimestampAfter: timestampLimit(cfg.TimestampAfter),
 		KeysRequired: cfg.Compact, MaxBytes: max(1, int(cfg.MaxMessageBytes)), MaxDecompressed: int(cfg.MaxDecompressedBytes),
 	}
 	if cfg.ValidateHeader && !cfg.Compact { // Compaction would remove records without keys.
@@ -119,9 +119,9 @@ func (p *Partition) checkOptions(cfg *config.Topic, now time.Time) record.CheckO
 	return o
 }
 
-// window converts a timestamp limit to the milliseconds of [record.CheckOptions]. There, 0 means no limit (Kafka's
+// timestampLimit converts a timestamp limit to the milliseconds of [record.CheckOptions]. There, 0 means no limit (Kafka's
 // maximum value) and a negative value allows no difference (Kafka's 0).
-func window(d time.Duration) int64 {
+func timestampLimit(d time.Duration) int64 {
 	switch d {
 	case math.MaxInt64:
 		return 0
@@ -131,19 +131,19 @@ func window(d time.Duration) int64 {
 	return d.Milliseconds()
 }
 
-func (p *Partition) appendLocked(b record.Batch, t *terms, now time.Time, w *woken) (Appended, error) {
+func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.Time, w *wakeList) (Appended, error) {
 	a := Appended{Base: model.NoOffset, LogAppendTime: record.NoTimestamp, LogStart: p.Log().Start(), Epoch: p.mu.replica.Epoch()}
-	if err := p.usableLocked(); err != nil {
+	if err := p.checkLeaderLocked(); err != nil {
 		return a, err
 	}
 	if err := p.checkEpochLocked(t.epoch); err != nil {
 		return a, err
 	}
-	if t.acksAll && p.mu.replica.TooFewInSync() {
-		return a, ErrTooFewInSync
+	if t.acksAll && p.mu.replica.UnderMinISR() {
+		return a, ErrNotEnoughReplicas
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)
-	if errors.Is(err, producerstate.ErrOutOfOrderSequence) && p.Home().Full() {
+	if errors.Is(err, producerstate.ErrOutOfOrderSequence) && p.Disk().Full() {
 		return a, ErrDiskFull // The sequence gap is from an earlier batch that was rejected for the full disk.
 	}
 	if err != nil {
@@ -153,7 +153,7 @@ func (p *Partition) appendLocked(b record.Batch, t *terms, now time.Time, w *wok
 		a.Duplicate, a.Base, a.End, a.LogAppendTime = true, verdict.BaseOffset, verdict.LastOffset+1, verdict.Timestamp
 		return a, nil
 	}
-	if p.Home().Full() {
+	if p.Disk().Full() {
 		return a, ErrDiskFull
 	}
 	if t.numbered {
@@ -168,43 +168,43 @@ func (p *Partition) appendLocked(b record.Batch, t *terms, now time.Time, w *wok
 	if err := applyBatch(p.Log(), p.mu.producers, b); err != nil {
 		return a, p.appendFailedLocked(err, w)
 	}
-	p.grewLocked(a.End, int64(len(b)), int64(b.Count()), now, w)
+	p.afterAppendLocked(a.End, int64(len(b)), int64(b.Count()), now, w)
 	return a, nil
 }
 
-// grewLocked updates counters, waiters and replication state after an append.
-func (p *Partition) grewLocked(end model.Offset, bytes, records int64, now time.Time, w *woken) {
+// afterAppendLocked updates counters, waiters and replication state after an append.
+func (p *Partition) afterAppendLocked(end model.Offset, bytes, records int64, now time.Time, w *wakeList) {
 	p.mu.appended += bytes
-	p.mu.above.add(end, bytes)
+	p.mu.uncommitted.add(end, bytes)
 	p.lastAppend.Store(now.UnixNano())
 	if p.mu.unflushed == 0 {
 		p.mu.unflushedAt = now
 	}
 	p.mu.unflushed += records
-	p.mu.waiters.appended(bytes, w)
+	p.mu.waiters.creditFollowers(bytes, w)
 	if p.mu.replica.Handle(isr.Appended{End: end, Now: now}) {
-		p.releaseLocked(w)
+		p.highWatermarkRoseLocked(w)
 	}
 }
 
 // appendFailedLocked classifies a write error. A full disk rejects this batch, and resource exhaustion in the
 // process is transient. Other I/O errors take the partition offline.
-func (p *Partition) appendFailedLocked(err error, w *woken) error {
+func (p *Partition) appendFailedLocked(err error, w *wakeList) error {
 	switch {
 	case vfs.IsNoSpace(err):
-		p.Home().NoSpace()
+		p.Disk().OutOfSpace()
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	case errors.Is(err, commitlog.ErrNotNext):
 		return err
 	case errors.Is(err, commitlog.ErrTooLarge):
 		return ErrTooLargeForSegment
 	case p.Log().Err() == nil && shortage(err):
-		return offline(err)
+		return offlineError(err)
 	}
 	return p.failLocked(err, w)
 }
 
-func offline(err error) error { return fmt.Errorf("%w: %w", ErrOffline, err) }
+func offlineError(err error) error { return fmt.Errorf("%w: %w", ErrOffline, err) }
 
 // shortage reports whether err means that the process is out of file descriptors or memory. Such errors do not
 // indicate a disk failure.
@@ -212,22 +212,22 @@ func shortage(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
-// releaseLocked notifies waiters that the high watermark has risen. It may land inside the data of one append, so
+// highWatermarkRoseLocked notifies waiters that the high watermark has risen. It may land inside the data of one append, so
 // at least one byte is reported, which wakes fetches that accept any amount.
-func (p *Partition) releaseLocked(w *woken) {
-	to := p.mu.replica.Committed()
+func (p *Partition) highWatermarkRoseLocked(w *wakeList) {
+	to := p.mu.replica.HighWatermark()
 	p.mu.producers.Committed(to)
-	p.mu.waiters.committed(to, w)
-	p.mu.waiters.readable(max(1, p.mu.above.take(to)), p.stableRoseLocked(to), w)
-	if p.mu.nearby {
-		p.mu.waiters.noCopies(w)
+	p.mu.waiters.wakeCommitted(to, w)
+	p.mu.waiters.creditConsumers(max(1, p.mu.uncommitted.removeUpTo(to)), p.updateLastStableLocked(to), w)
+	if p.mu.followerReads {
+		p.mu.waiters.wakeFollowers(w)
 	}
 }
 
-// stableRoseLocked updates the last stable offset after the high watermark rose, and returns what read_committed
+// updateLastStableLocked updates the last stable offset after the high watermark rose, and returns what read_committed
 // fetches gain. With no open transaction they gain the same bytes as other fetches. If one is open or has just
 // ended, the amount is unknown and they must read again.
-func (p *Partition) stableRoseLocked(to model.Offset) stableGain {
+func (p *Partition) updateLastStableLocked(to model.Offset) stableGain {
 	was, held := p.mu.stable, p.mu.held
 	p.mu.stable = p.mu.producers.Stable(to)
 	p.mu.held = p.mu.stable != to
@@ -235,7 +235,7 @@ func (p *Partition) stableRoseLocked(to model.Offset) stableGain {
 	case !held && !p.mu.held:
 		return gainSame
 	case p.mu.stable > was:
-		return gainOther
+		return gainUnknown
 	}
 	return gainNone
 }
@@ -263,20 +263,20 @@ func (p *Partition) NeedsFlush(now time.Time) bool {
 type Syncing struct {
 	commitlog.Syncing
 	Log *commitlog.Log // The log on which the sync began.
-	// Gained is how many bytes were appended since the last sync began.
-	Gained int64
+	// NewBytes is how many bytes were appended since the last sync began.
+	NewBytes int64
 }
 
 // BeginSync captures the data to sync. Later appends make the partition dirty again. The caller syncs without
-// holding the partition's lock and then calls Synced.
-func (p *Partition) BeginSync() (Syncing, error) { return p.BeginSyncOf(p.Home()) }
+// holding the partition's lock and then calls FinishSync.
+func (p *Partition) BeginSync() (Syncing, error) { return p.BeginSyncOn(p.Disk()) }
 
-// BeginSyncOf is BeginSync for the owner of a log directory. It returns ErrMoved if the partition has moved to
+// BeginSyncOn is BeginSync for the owner of a log directory. It returns ErrMoved if the partition has moved to
 // another directory, whose disk must be synced instead.
-func (p *Partition) BeginSyncOf(h Home) (Syncing, error) {
+func (p *Partition) BeginSyncOn(h Disk) (Syncing, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.Home() != h {
+	if p.Disk() != h {
 		return Syncing{}, ErrMoved
 	}
 	log := p.Log()
@@ -289,20 +289,20 @@ func (p *Partition) BeginSyncOf(h Home) (Syncing, error) {
 	return Syncing{s, log, gained}, nil
 }
 
-// Synced records the outcome of a sync started by BeginSync. An error takes the partition offline: a failed sync is
+// FinishSync records the outcome of a sync started by BeginSync. An error takes the partition offline: a failed sync is
 // never retried, because the kernel may have discarded the dirty pages. Errors are ignored if the log has been
 // closed or the partition has moved to another log.
-func (p *Partition) Synced(s Syncing, err error) {
+func (p *Partition) FinishSync(s Syncing, err error) {
 	if err := s.Log.FinishSync(s.Syncing, err); err != nil {
 		if !errors.Is(err, commitlog.ErrClosed) && s.Log == p.Log() {
 			p.Fail(err)
 		}
 		return
 	}
-	var w woken
+	var w wakeList
 	p.mu.Lock()
 	if p.mu.replica.Handle(isr.Synced{End: s.Log.SyncedEnd()}) { // Less than s.End after a truncation.
-		p.releaseLocked(&w)
+		p.highWatermarkRoseLocked(&w)
 	}
 	p.mu.Unlock()
 	w.wake()

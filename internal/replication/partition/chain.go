@@ -20,10 +20,10 @@ import (
 // this epoch yet.
 var ErrNotAligned = errors.New("partition: not compared with the leader's log yet")
 
-// alignedLocked reports whether this follower may take part in a chain in an epoch.
-func (p *Partition) alignedLocked(epoch model.Epoch) error {
-	err := p.followsLocked(epoch)
-	if err == nil && p.mu.aligned != epoch {
+// checkAlignedLocked reports whether this follower may take part in a chain in an epoch.
+func (p *Partition) checkAlignedLocked(epoch model.Epoch) error {
+	err := p.checkFollowerLocked(epoch)
+	if err == nil && p.mu.alignedEpoch != epoch {
 		err = ErrNotAligned
 	}
 	return err
@@ -39,14 +39,14 @@ func (p *Partition) ChainPosition() (Position, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return at, p.alignedLocked(at.Epoch)
+	return at, p.checkAlignedLocked(at.Epoch)
 }
 
-// Held returns the position that this follower reports to its leader while it fetches from another follower. With
+// ReportablePosition returns the position that this follower reports to its leader while it fetches from another follower. With
 // durability=fsync it covers only synced records, even if more have been appended.
 //
 // It fails with ErrNotAligned, ErrNotFollower or ErrOffline.
-func (p *Partition) Held() (Position, error) {
+func (p *Partition) ReportablePosition() (Position, error) {
 	at, err := p.ChainPosition()
 	if err != nil || !p.Config().FsyncAcks || at.Synced >= at.End {
 		return at, err
@@ -56,29 +56,29 @@ func (p *Partition) Held() (Position, error) {
 	return at, err
 }
 
-// Chained applies another follower's response to a fetch sent at position at, with that follower's high watermark.
+// ReplicateFromPredecessor applies another follower's response to a fetch sent at position at, with that follower's high watermark.
 // It skips batches that no longer start at the log end offset, because the leader may have sent them too.
 //
 // The errors are those of [Partition.Replicate].
-func (p *Partition) Chained(at Position, batches []byte, committed model.Offset, now time.Time) error {
-	return p.take(at, batches, now, p.alignedLocked, func(w *woken) error {
-		return p.learnLocked(Progress{Committed: committed}, w) // The predecessor's log start offset does not apply here.
+func (p *Partition) ReplicateFromPredecessor(at Position, batches []byte, committed model.Offset, now time.Time) error {
+	return p.applyFetched(at, batches, now, p.checkAlignedLocked, func(w *wakeList) error {
+		return p.applyProgressLocked(LeaderProgress{HighWatermark: committed}, w) // The predecessor's log start offset does not apply here.
 	})
 }
 
-// Told records the leader's progress after the leader has validated the position from [Partition.Held].
+// ApplyLeaderProgress records the leader's progress after the leader has validated the position from [Partition.ReportablePosition].
 //
 // It fails with ErrFencedEpoch, ErrNotFollower or ErrOffline.
-func (p *Partition) Told(at Position, leader Progress, now time.Time) error {
-	return p.take(at, nil, now, p.alignedLocked, func(w *woken) error { return p.learnLocked(leader, w) })
+func (p *Partition) ApplyLeaderProgress(at Position, leader LeaderProgress, now time.Time) error {
+	return p.applyFetched(at, nil, now, p.checkAlignedLocked, func(w *wakeList) error { return p.applyProgressLocked(leader, w) })
 }
 
-// chainsLocked returns nil if this follower may serve a fetch from another follower.
-func (p *Partition) chainsLocked(w *Want) error {
-	if err := p.alignedLocked(p.mu.replica.Epoch()); err != nil {
+// checkChainFetchLocked returns nil if this follower may serve a fetch from another follower.
+func (p *Partition) checkChainFetchLocked(w *ReadRequest) error {
+	if err := p.checkAlignedLocked(p.mu.replica.Epoch()); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
-	if !p.mu.replica.Replicates(w.Follower.ID) {
+	if !p.mu.replica.HasReplicaOn(w.Follower.ID) {
 		return ErrNotReplica
 	}
 	return nil

@@ -13,28 +13,28 @@ import (
 // A follower serves and fetches in a chain only after the leader of the current epoch has verified its log. Its
 // records from an older epoch may have diverged, and another replica's high watermark says nothing about them.
 func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
-	p := newPair(t, "durability", "os")
-	p.of = append(p.of, open(t, vfs.NewMem(), topicConfig(t, "durability", "os"), func(o *Options) { o.Self = 3 }))
+	p := newReplicaPair(t, "durability", "os")
+	p.nodes = append(p.nodes, open(t, vfs.NewMem(), topicConfig(t, "durability", "os"), func(o *Options) { o.Self = 3 }))
 	lead := func(e model.Epoch, leader model.NodeID) {
 		all := []model.NodeID{1, 2, 3}
-		for _, x := range p.of[1:] {
-			x.Assign(isr.Assignment{Epoch: e, PartitionEpoch: int32(e), Leader: leader, Members: all, Replicas: all})
+		for _, x := range p.nodes[1:] {
+			x.Assign(isr.Assignment{Epoch: e, PartitionEpoch: int32(e), Leader: leader, ISR: all, Replicas: all})
 		}
 	}
 	add := func(leader model.NodeID, values ...string) {
 		t.Helper()
-		if _, err := p.of[leader].Append(batch(t, record.BuilderOptions{}, values...), false, p.now); err != nil {
+		if _, err := p.nodes[leader].Append(batch(t, record.BuilderOptions{}, values...), false, p.now); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// ask has node 3 fetch from node 2, and returns the errors of both sides.
 	ask := func() (takes, gives error) {
-		at, takes := p.of[3].ChainPosition()
+		at, takes := p.nodes[3].ChainPosition()
 		if takes != nil {
-			at, _ = p.of[3].Position()
+			at, _ = p.nodes[3].Position()
 		}
-		r, gives := p.of[2].Read(Want{
-			From: at.End, MaxBytes: 1 << 20, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
+		r, gives := p.nodes[2].Read(ReadRequest{
+			From: at.End, MaxBytes: 1 << 20, Isolation: ReadToLogEnd, CurrentEpoch: at.Epoch, LastEpoch: at.LastEpoch,
 			Follower: isr.Follower{ID: 3, Epoch: 1}, Synced: model.NoOffset, Now: p.now,
 		})
 		if takes != nil || gives != nil {
@@ -43,7 +43,7 @@ func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 		}
 		b, err := r.View.Bytes(nil)
 		if r.View.Close(); err == nil {
-			err = p.of[3].Chained(at, b, r.State.Committed, p.now)
+			err = p.nodes[3].ReplicateFromPredecessor(at, b, r.State.HighWatermark, p.now)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -71,10 +71,10 @@ func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 	if takes, gives := ask(); takes != nil || gives != nil {
 		t.Errorf("after all was compared: %v, %v", takes, gives)
 	}
-	if got := p.of[3].Log().End(); got != 2 {
+	if got := p.nodes[3].Log().End(); got != 2 {
 		t.Errorf("the tail of the chain has %d records, want 2", got)
 	}
-	held, err := p.of[3].Held()
+	held, err := p.nodes[3].ReportablePosition()
 	if err != nil || held.End != 2 || held.Leader != 1 {
 		t.Errorf("position reported to the leader: %+v, %v", held, err)
 	}
@@ -87,16 +87,16 @@ func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 // Batches from a later leader epoch than that of the fetch are rejected, because the records before them may differ
 // between the two logs.
 func TestRejectsBatchesFromLaterEpoch(t *testing.T) {
-	p := newPair(t, "durability", "os")
-	p.lead(1, 1)
-	at, err := p.of[2].Position()
+	p := newReplicaPair(t, "durability", "os")
+	p.elect(1, 1)
+	at, err := p.nodes[2].Position()
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := batch(t, record.BuilderOptions{}, "x")
 	b.SetLeaderEpoch(2)
 	b.UpdateCRC()
-	if err := p.of[2].Replicate(at, b, Progress{}, p.now); !errors.Is(err, ErrUnknownEpoch) || p.of[2].Log().End() != 0 {
-		t.Errorf("%v, the log ends at %d", err, p.of[2].Log().End())
+	if err := p.nodes[2].Replicate(at, b, LeaderProgress{}, p.now); !errors.Is(err, ErrUnknownEpoch) || p.nodes[2].Log().End() != 0 {
+		t.Errorf("%v, the log ends at %d", err, p.nodes[2].Log().End())
 	}
 }

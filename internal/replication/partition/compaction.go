@@ -16,22 +16,22 @@ type Dirt struct {
 	commitlog.Dirt
 	// Delay is how far the oldest uncompacted record is past max.compaction.lag.ms, or 0.
 	Delay time.Duration
-	// Least is min.cleanable.dirty.ratio.
-	Least float64
+	// MinRatio is min.cleanable.dirty.ratio.
+	MinRatio float64
 }
 
 // Due reports whether the log is to be compacted now.
-func (d Dirt) Due() bool { return d.Delay > 0 && d.Dirty > 0 || d.Ratio() > d.Least }
+func (d Dirt) Due() bool { return d.Delay > 0 && d.Dirty > 0 || d.Ratio() > d.MinRatio }
 
 // Dirt measures the uncompacted part of the log. cleaned is where the last pass ended, or model.NoOffset; mark is
 // the last durable recovery point. ok is false if the topic is not compacted or the partition cannot be read.
-func (p *Partition) Dirt(now time.Time, cleaned model.Offset, mark commitlog.Mark) (d Dirt, ok bool, err error) {
+func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint commitlog.Mark) (d Dirt, ok bool, err error) {
 	cfg := p.config.Load()
-	log, scope, _, ok := p.cleanScope(cleaned, mark)
+	log, scope, _, ok := p.cleanScope(cleaned, recoveryPoint)
 	if !ok {
 		return d, false, nil
 	}
-	d.Least = cfg.MinCleanableRatio
+	d.MinRatio = cfg.MinCleanableRatio
 	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // Else nothing is old enough.
 	d.Dirt, err = log.Dirt(scope, now, cfg.MinCompactionLag, lagging)
 	if lagging && d.Oldest >= 0 {
@@ -42,19 +42,19 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, mark commitlog.Mar
 
 // cleanScope returns the range that may be compacted. It ends at the last stable offset, so every transaction in it
 // is decided. If cleaned lies outside the log, the whole log is dirty.
-func (p *Partition) cleanScope(cleaned model.Offset, mark commitlog.Mark) (log *commitlog.Log, scope commitlog.CleanScope, committed model.Offset, ok bool) {
+func (p *Partition) cleanScope(cleaned model.Offset, recoveryPoint commitlog.Mark) (log *commitlog.Log, scope commitlog.CleanScope, committed model.Offset, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.stateLocked()
 	if cleaned < s.Start || cleaned > s.End {
 		cleaned = model.NoOffset
 	}
-	scope = commitlog.CleanScope{From: cleaned, Limit: s.Stable, Mark: mark}
-	return p.Log(), scope, s.Committed, p.config.Load().Compact && p.mu.failed == nil && !p.mu.closed
+	scope = commitlog.CleanScope{From: cleaned, Limit: s.LastStable, Mark: recoveryPoint}
+	return p.Log(), scope, s.HighWatermark, p.config.Load().Compact && p.mu.failed == nil && !p.mu.closed
 }
 
-// CleanTools are the resources for a compaction pass. See [commitlog.CleanOptions].
-type CleanTools struct {
+// CleanResources are the resources for a compaction pass. See [commitlog.CleanOptions].
+type CleanResources struct {
 	Map         *commitlog.OffsetMap
 	BufferBytes int
 	Pace        func(ctx context.Context, bytes int) error
@@ -64,15 +64,15 @@ type CleanTools struct {
 }
 
 // Clean compacts the range that Dirt found, as far as its keys fit in the offset map.
-func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, mark commitlog.Mark, t CleanTools) (commitlog.Cleaned, error) {
-	log, scope, committed, ok := p.cleanScope(d.From, mark)
+func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, recoveryPoint commitlog.Mark, t CleanResources) (commitlog.Cleaned, error) {
+	log, scope, committed, ok := p.cleanScope(d.From, recoveryPoint)
 	if !ok {
 		return commitlog.Cleaned{End: d.From}, ErrNotLeader
 	}
 	scope.From, scope.Limit = d.From, min(scope.Limit, d.Limit)
 	done, err := log.Clean(ctx, commitlog.CleanOptions{
 		CleanScope: scope, Committed: committed, Now: now, DeleteRetention: p.config.Load().DeleteRetention,
-		RemovalLimit: func() model.Offset { return p.removalLimit(now) },
+		RemovalLimit: func() model.Offset { return p.tombstoneRemovalLimit(now) },
 		Producers:    p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, Space: t.Space, KeysRequired: t.KeysRequired,
 	})
 	if lerr := log.Err(); lerr != nil && !errors.Is(lerr, commitlog.ErrClosed) && log == p.Log() {

@@ -37,15 +37,15 @@ func compactAll(t testing.TB, p *Partition) commitlog.Cleaned {
 	if err := p.Roll(); err != nil {
 		t.Fatal(err)
 	}
-	m, err := p.BeginMark()
+	m, err := p.BeginRecoveryPoint()
 	if err != nil {
 		t.Fatal(err)
 	}
-	mark, err := m.Finish()
+	recoveryPoint, err := m.Finish()
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, ok, err := p.Dirt(now, model.NoOffset, mark)
+	d, ok, err := p.Dirt(now, model.NoOffset, recoveryPoint)
 	if !ok || err != nil {
 		t.Fatalf("%+v %v %v", d, ok, err)
 	}
@@ -53,14 +53,14 @@ func compactAll(t testing.TB, p *Partition) commitlog.Cleaned {
 	if err != nil {
 		t.Fatal(err)
 	}
-	done, err := p.Clean(t.Context(), now, d, mark, CleanTools{Map: om})
+	done, err := p.Clean(t.Context(), now, d, recoveryPoint, CleanResources{Map: om})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return done
 }
 
-func left(t testing.TB, p *Partition) string {
+func dumpLog(t testing.TB, p *Partition) string {
 	t.Helper()
 	var out []string
 	err := p.Log().Scan(p.Log().Start(), func(b record.Batch) error {
@@ -108,15 +108,15 @@ func TestCompactionStopsAtOpenTransaction(t *testing.T) {
 	if done := compactAll(t, p); done.End != 2 {
 		t.Errorf("compacted up to %d", done.End)
 	}
-	if got := left(t, p); got != "1:a=2 2:a=3 3:b=1 4:c=1 5:c=2" {
+	if got := dumpLog(t, p); got != "1:a=2 2:a=3 3:b=1 4:c=1 5:c=2" {
 		t.Error(got)
 	}
-	end(t, p, Marker{ProducerID: 7})
+	endTransaction(t, p, Marker{ProducerID: 7})
 	if done := compactAll(t, p); done.End != 7 {
 		t.Errorf("compacted up to %d", done.End)
 	}
 	// The aborted records are gone; their last batch stays, empty, to keep the producer's sequence.
-	if got := left(t, p); got != "1:a=2 [2,4) 5:c=2 6:marker" {
+	if got := dumpLog(t, p); got != "1:a=2 [2,4) 5:c=2 6:marker" {
 		t.Error(got)
 	}
 }
@@ -158,7 +158,7 @@ func TestProducerStateSurvivesCompaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	compactAll(t, p)
-	if got := left(t, p); got != "[4,5) 5:a=2" {
+	if got := dumpLog(t, p); got != "[4,5) 5:a=2" {
 		t.Error(got)
 	}
 	p.Close()
@@ -190,8 +190,8 @@ func TestCompactedTopicsNeedKeys(t *testing.T) {
 	for _, depth := range []string{"full", "header"} {
 		p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os", "cleanup.policy", "compact,delete", "record.validation", depth))
 		_, err := p.Append(batch(t, record.BuilderOptions{}, "no key"), true, now)
-		var refused *record.Error
-		if !errors.As(err, &refused) || refused.Kind != record.InvalidRecord || len(refused.Records) != 1 {
+		var rejected *record.Error
+		if !errors.As(err, &rejected) || rejected.Kind != record.InvalidRecord || len(rejected.Records) != 1 {
 			t.Errorf("record.validation=%s: %v", depth, err)
 		}
 	}

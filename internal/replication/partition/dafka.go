@@ -10,9 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrForeign means that the producer type does not match the topic. Only a Dafka producer, whose sequence numbers
+// ErrWrongProducerType means that the producer type does not match the topic. Only a Dafka producer, whose sequence numbers
 // are the offsets, can append to its partition, and it cannot append to other topics.
-var ErrForeign = errors.New("partition: only a topic's Dafka producers, or only others, write to it")
+var ErrWrongProducerType = errors.New("partition: only a topic's Dafka producers, or only others, write to it")
 
 // AppendNumbered appends a batch that already has offsets. It starts at the log end offset, or above it if the
 // records in between are permanently lost; an empty log then starts at the batch. Otherwise it behaves like
@@ -21,9 +21,9 @@ var ErrForeign = errors.New("partition: only a topic's Dafka producers, or only 
 // In addition to the errors of Append, it returns [commitlog.ErrNotNext] for offsets that the log already has.
 func (p *Partition) AppendNumbered(b record.Batch, now time.Time) (Appended, error) {
 	if !p.config.Load().Dafka {
-		return Appended{}, ErrForeign
+		return Appended{}, ErrWrongProducerType
 	}
-	return p.append(b, terms{acksAll: true, epoch: model.NoEpoch, numbered: true}, now)
+	return p.append(b, appendConditions{acksAll: true, epoch: model.NoEpoch, numbered: true}, now)
 }
 
 // appendNumberedLocked performs the log write for AppendNumbered.
@@ -42,10 +42,10 @@ func (p *Partition) appendNumberedLocked(b record.Batch, epoch model.Epoch) (bas
 	return first, end, err
 }
 
-// noTransactions returns the result for a transaction marker on a partition that cannot have transactions.
-func (p *Partition) noTransactions() (Appended, error) {
+// skipMarker returns the result for a transaction marker on a partition that cannot have transactions.
+func (p *Partition) skipMarker() (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := p.mu.replica.Committed()
-	return Appended{Base: at, End: at, LogAppendTime: record.NoTimestamp, LogStart: p.Log().Start(), Epoch: p.mu.replica.Epoch()}, p.usableLocked()
+	at := p.mu.replica.HighWatermark()
+	return Appended{Base: at, End: at, LogAppendTime: record.NoTimestamp, LogStart: p.Log().Start(), Epoch: p.mu.replica.Epoch()}, p.checkLeaderLocked()
 }

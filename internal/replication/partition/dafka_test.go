@@ -30,7 +30,7 @@ func TestAppendNumbered(t *testing.T) {
 	f := func(err, want error, start, end model.Offset) {
 		t.Helper()
 		s, _ := p.State(model.NoEpoch)
-		if !errors.Is(err, want) || s.Start != start || s.End != end || s.Committed != end {
+		if !errors.Is(err, want) || s.Start != start || s.End != end || s.HighWatermark != end {
 			t.Errorf("%v, %+v; want %v, from %d to %d", err, s, want, start, end)
 		}
 	}
@@ -41,7 +41,7 @@ func TestAppendNumbered(t *testing.T) {
 	f(at(8, "i", "j", "k"), commitlog.ErrNotNext, 7, 10)
 	f(at(12, "m"), nil, 7, 13) // 10 and 11 are gone for good.
 
-	if _, err := p.Append(batch(t, record.BuilderOptions{}, "x"), true, now); !errors.Is(err, ErrForeign) {
+	if _, err := p.Append(batch(t, record.BuilderOptions{}, "x"), true, now); !errors.Is(err, ErrWrongProducerType) {
 		t.Errorf("a Kafka producer: %v", err)
 	}
 	a, err := p.AppendMarker(Marker{ProducerID: 5, Committed: false}, now)

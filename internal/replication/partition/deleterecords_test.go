@@ -14,38 +14,38 @@ func TestDeleteRecordsLimitsAndErrors(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t, "internal.segment.bytes", "200"))
 	for range 6 {
-		add(t, p, "a record of some length, so that two make a segment", "and another one")
+		appendValues(t, p, "a record of some length, so that two make a segment", "and another one")
 	}
 	f := func(to, want model.Offset, wantErr error) {
 		t.Helper()
-		start, err := p.Trim(to)
+		start, err := p.DeleteRecords(to)
 		if start != want || !errors.Is(err, wantErr) || (err == nil) != (wantErr == nil) {
 			t.Errorf("to %d: %d %v, want %d %v", to, start, err, want, wantErr)
 		}
 	}
 	f(1, model.NoOffset, ErrOutOfRange) // Nothing is committed yet.
-	f(ToCommitted, 0, nil)
+	f(ToHighWatermark, 0, nil)
 	flush(t, p)
 	f(5, 5, nil)
 	f(3, 5, nil) // The log start offset does not move back.
 	f(-2, model.NoOffset, ErrOutOfRange)
 	f(13, model.NoOffset, ErrOutOfRange)
-	if _, err := p.Read(Want{From: 4, MaxBytes: 100, Believes: model.NoEpoch, LastEpoch: model.NoEpoch}); !errors.Is(err, ErrOutOfRange) {
+	if _, err := p.Read(ReadRequest{From: 4, MaxBytes: 100, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch}); !errors.Is(err, ErrOutOfRange) {
 		t.Errorf("read what was deleted: %v", err)
 	}
 	before := p.Log().Segments()
-	n, err := p.DropTrimmed(now)
+	n, err := p.DeleteSegmentsBelowStart(now)
 	if n == 0 || err != nil || p.Log().Segments() != before-n || p.Log().Start() != 5 {
 		t.Errorf("%d of %d segments deleted, start %d, %v", n, before, p.Log().Start(), err)
 	}
-	f(ToCommitted, 12, nil)
-	add(t, p, "another record")
+	f(ToHighWatermark, 12, nil)
+	appendValues(t, p, "another record")
 	flush(t, p)
-	f(ToCommitted, 13, nil)
+	f(ToHighWatermark, 13, nil)
 
 	p.Configure(topicConfig(t, "cleanup.policy", "compact"))
-	f(0, model.NoOffset, ErrKept)
-	f(1000, model.NoOffset, ErrKept)
+	f(0, model.NoOffset, ErrCompactOnly)
+	f(1000, model.NoOffset, ErrCompactOnly)
 	p.Configure(topicConfig(t, "cleanup.policy", "compact,delete"))
 	f(0, 13, nil)
 	p.Configure(topicConfig(t, "cleanup.policy", ""))
@@ -59,20 +59,20 @@ func TestDeleteRecordsLimitsAndErrors(t *testing.T) {
 // DeleteRecords wakes waiting fetches, whose offsets may now be out of range.
 func TestDeleteRecordsWakesFetches(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
-	add(t, p, "a", "b")
+	appendValues(t, p, "a", "b")
 	flush(t, p)
 	s, err := p.State(model.NoEpoch)
 	if err != nil {
 		t.Fatal(err)
 	}
-	who := &bell{}
-	if !p.AwaitData(s, NewNeed(who, 1000, Uncommitted)) {
+	waker := &countingWaker{}
+	if !p.AwaitData(s, NewFetchWait(waker, 1000, ReadUncommitted)) {
 		t.Fatal("nothing to wait for")
 	}
-	if _, err := p.Trim(1); err != nil {
+	if _, err := p.DeleteRecords(1); err != nil {
 		t.Fatal(err)
 	}
-	if !who.rung() {
+	if !waker.wasWoken() {
 		t.Error("the fetch was not woken")
 	}
 }
@@ -82,24 +82,24 @@ func TestRetentionDeadline(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "retention.ms", "1000"))
 	f := func(want int64, wantOK bool) {
 		t.Helper()
-		at, ok, err := p.RetainAt()
+		at, ok, err := p.RetentionDeadline()
 		if at != want || ok != wantOK || err != nil {
 			t.Errorf("%d %v %v, want %d %v", at, ok, err, want, wantOK)
 		}
 	}
 	f(0, false)
-	add(t, p, "a")
+	appendValues(t, p, "a")
 	flush(t, p)
 	due := now.UnixMilli() + 1001
 	f(due, true)
-	if n, err := p.Retain(time.UnixMilli(due - 1)); n != 0 || err != nil {
+	if n, err := p.ApplyRetention(time.UnixMilli(due - 1)); n != 0 || err != nil {
 		t.Errorf("too early: %d %v", n, err)
 	}
-	if n, err := p.Retain(time.UnixMilli(due)); n != 1 || err != nil {
+	if n, err := p.ApplyRetention(time.UnixMilli(due)); n != 1 || err != nil {
 		t.Errorf("too late: %d %v", n, err)
 	}
 	f(0, false)
-	add(t, p, "b")
+	appendValues(t, p, "b")
 	for _, config := range [][]string{{"retention.ms", "-1"}, {"retention.ms", "9223372036854775807"}, {"cleanup.policy", "compact", "retention.ms", "1"}} {
 		p.Configure(topicConfig(t, config...))
 		f(0, false)
@@ -111,18 +111,18 @@ func TestDeletableSegment(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	f := func(want bool) {
 		t.Helper()
-		if _, ok, err := p.Droppable(); ok != want || err != nil {
+		if _, ok, err := p.DeletableSegment(); ok != want || err != nil {
 			t.Error(ok, err)
 		}
 	}
 	f(false)
-	add(t, p, "a")
+	appendValues(t, p, "a")
 	f(false)
 	if err := p.Roll(); err != nil {
 		t.Fatal(err)
 	}
 	f(true)
-	if dropped, err := p.DropOldest(now); dropped || err != nil {
+	if dropped, err := p.DeleteOldestSegment(now); dropped || err != nil {
 		t.Errorf("dropped what is not committed: %v", err)
 	}
 	flush(t, p)
@@ -130,12 +130,12 @@ func TestDeletableSegment(t *testing.T) {
 	f(false)
 	p.Configure(topicConfig(t, "cleanup.policy", "compact,delete"))
 	f(true)
-	if dropped, err := p.DropOldest(now); !dropped || err != nil || p.Log().Start() != 1 {
+	if dropped, err := p.DeleteOldestSegment(now); !dropped || err != nil || p.Log().Start() != 1 {
 		t.Error(dropped, err)
 	}
 	f(false)
 	p.Retire()
-	if dropped, err := p.DropOldest(now); dropped || err != nil || p.Roll() != nil {
+	if dropped, err := p.DeleteOldestSegment(now); dropped || err != nil || p.Roll() != nil {
 		t.Error("dropped from a partition that is gone")
 	}
 }
@@ -155,7 +155,7 @@ func TestFutureReplicaReplacesLog(t *testing.T) {
 	if err := mem.MkdirAll("/other/x-0-future"); err != nil {
 		t.Fatal(err)
 	}
-	o := Options{FS: mem, Dir: "/other/x-0-future", ID: p.ID, Self: 1, Config: cfg, Home: &fullHome{}}
+	o := Options{FS: mem, Dir: "/other/x-0-future", ID: p.ID, Self: 1, Config: cfg, Disk: &fullDisk{}}
 	f, err := OpenFuture(p, o)
 	if err != nil {
 		t.Fatal(err)
@@ -173,39 +173,39 @@ func TestFutureReplicaReplacesLog(t *testing.T) {
 	if err := p.Log().Truncate(3); err != nil {
 		t.Fatal(err)
 	}
-	p.Assign(leading(2))
+	p.Assign(soleLeader(2))
 	if f, err = OpenFuture(p, o); err != nil || f.End() != 3 {
 		t.Fatal(f.End(), err)
 	}
-	add(t, p, "another")
-	mark, err := f.Checkpoint()
+	appendValues(t, p, "another")
+	recoveryPoint, err := f.Checkpoint()
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = f.Rehouse("/other/x-0", mark, func() error { return mem.Rename("/other/x-0-future", "/other/x-0") })
+	err = f.Reopen("/other/x-0", recoveryPoint, func() error { return mem.Rename("/other/x-0-future", "/other/x-0") })
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left, err := f.Take(10); left != nil || err != nil {
+	if left, err := f.Promote(10); left != nil || err != nil {
 		t.Fatalf("replaced the log with too much left to copy: %v", err)
 	}
 	old := p.Log()
-	left, err := f.Take(1000)
-	if left != old || err != nil || p.Log() == old || p.Home() != o.Home {
+	left, err := f.Promote(1000)
+	if left != old || err != nil || p.Log() == old || p.Disk() != o.Disk {
 		t.Fatal(left, err)
 	}
-	if _, err := p.BeginSyncOf(NoHome{}); !errors.Is(err, ErrMoved) {
+	if _, err := p.BeginSyncOn(NoDisk{}); !errors.Is(err, ErrMoved) {
 		t.Errorf("sync by the previous disk: %v", err)
 	}
-	if _, err := p.BeginMarkOf(NoHome{}); !errors.Is(err, ErrMoved) {
+	if _, err := p.BeginRecoveryPointOn(NoDisk{}); !errors.Is(err, ErrMoved) {
 		t.Errorf("recovery point by the previous disk: %v", err)
 	}
 	flush(t, p)
-	if s, err := p.State(model.NoEpoch); s.End != 4 || s.Committed != 4 || err != nil {
+	if s, err := p.State(model.NoEpoch); s.End != 4 || s.HighWatermark != 4 || err != nil {
 		t.Errorf("%+v %v", s, err)
 	}
 	if err := left.Close(); err != nil {
 		t.Fatal(err)
 	}
-	add(t, p, "another record")
+	appendValues(t, p, "another record")
 }

@@ -25,16 +25,16 @@ type Position struct {
 	Start     model.Offset // Log start offset.
 	Synced    model.Offset // Everything before it is on disk.
 	End       model.Offset // Log end offset, which is the fetch offset.
-	// DurableStart is the log start offset that survives a crash. KeepingStart says that it is
+	// DurableStart is the log start offset that survives a crash. StartPending says that it is
 	// about to rise.
 	DurableStart model.Offset
-	KeepingStart bool
+	StartPending bool
 }
 
-// Progress holds the leader's offsets from a fetch response.
-type Progress struct {
-	Committed model.Offset // High watermark.
-	Start     model.Offset // Log start offset.
+// LeaderProgress holds the leader's offsets from a fetch response.
+type LeaderProgress struct {
+	HighWatermark model.Offset // High watermark.
+	Start         model.Offset // Log start offset.
 }
 
 // Position returns this follower's fetch position.
@@ -47,9 +47,9 @@ func (p *Partition) Position() (Position, error) {
 	at := Position{
 		Leader: p.mu.replica.Leader(), Epoch: p.mu.replica.Epoch(),
 		Start: log.Start(), Synced: log.SyncedEnd(), End: log.End(),
-		DurableStart: p.mu.start.durable, KeepingStart: p.mu.start.wanted > p.mu.start.durable,
+		DurableStart: p.mu.start.durable, StartPending: p.mu.start.wanted > p.mu.start.durable,
 	}
-	err := p.followsLocked(at.Epoch)
+	err := p.checkFollowerLocked(at.Epoch)
 	if err == nil {
 		at.LastEpoch, err = log.EpochAt(at.End - 1)
 	}
@@ -63,12 +63,12 @@ func (p *Partition) IsInSync() bool {
 	return p.mu.replica.InSync()
 }
 
-// followsLocked returns nil if this replica is a follower in the given leader epoch.
-func (p *Partition) followsLocked(epoch model.Epoch) error {
+// checkFollowerLocked returns nil if this replica is a follower in the given leader epoch.
+func (p *Partition) checkFollowerLocked(epoch model.Epoch) error {
 	switch {
 	case p.mu.failed != nil:
 		return p.mu.failed
-	case p.mu.closed || p.mu.replica.Leads() || p.mu.replica.Leader() == model.NoNode:
+	case p.mu.closed || p.mu.replica.IsLeader() || p.mu.replica.Leader() == model.NoNode:
 		return ErrNotFollower
 	}
 	return p.checkEpochLocked(epoch)
@@ -79,27 +79,27 @@ func (p *Partition) followsLocked(epoch model.Epoch) error {
 //
 // ErrFencedEpoch and ErrNotFollower mean that the response was discarded. ErrDiskFull, ErrOffline and
 // [record.ErrCorrupt] mean that not everything was appended.
-func (p *Partition) Replicate(at Position, batches []byte, leader Progress, now time.Time) error {
-	return p.take(at, batches, now, p.followsLocked, func(w *woken) error {
-		p.mu.aligned = at.Epoch // Otherwise the leader would have reported divergence.
+func (p *Partition) Replicate(at Position, batches []byte, leader LeaderProgress, now time.Time) error {
+	return p.applyFetched(at, batches, now, p.checkFollowerLocked, func(w *wakeList) error {
+		p.mu.alignedEpoch = at.Epoch // Otherwise the leader would have reported divergence.
 		p.mu.integrity.set(p.mu.integrity.lost, model.NoEpoch)
-		return p.learnLocked(leader, w)
+		return p.applyProgressLocked(leader, w)
 	})
 }
 
-// take appends batches fetched at position at, if the log still ends there, and then calls learn. may decides
+// applyFetched appends batches fetched at position at, if the log still ends there, and then calls learn. may decides
 // whether the response is still valid. Both callbacks run under the lock.
-func (p *Partition) take(at Position, batches []byte, now time.Time, may func(model.Epoch) error, learn func(*woken) error) error {
-	batches, newest, err := intact(batches)
+func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may func(model.Epoch) error, learn func(*wakeList) error) error {
+	batches, newest, err := verifyBatches(batches)
 	if err != nil {
 		return fmt.Errorf("partition: copy %s: %w", p.ID, err)
 	}
-	home := p.Home()
-	home.Space(p.config.Load(), len(batches), p.IsInSync())
-	defer home.Wrote(len(batches))
-	var w woken
+	disk := p.Disk()
+	disk.BeginAppend(p.config.Load(), len(batches), p.IsInSync())
+	defer disk.EndAppend(len(batches))
+	var w wakeList
 	p.mu.Lock()
-	home = p.Home() // The partition may have moved to another log directory.
+	disk = p.Disk() // The partition may have moved to another log directory.
 	err = may(at.Epoch)
 	if err == nil && newest > at.Epoch {
 		// The source was truncated and grew again between building the response and sending its data.
@@ -107,7 +107,7 @@ func (p *Partition) take(at Position, batches []byte, now time.Time, may func(mo
 	}
 	var dirty, grown bool
 	if err == nil && len(batches) > 0 && at.End == p.Log().End() {
-		err = p.copyLocked(batches, now, &w)
+		err = p.appendFetchedLocked(batches, now, &w)
 		dirty, grown = p.markDirtyLocked(), !p.mu.grown
 		p.mu.grown = true
 	}
@@ -117,17 +117,17 @@ func (p *Partition) take(at Position, batches []byte, now time.Time, may func(mo
 	p.mu.Unlock()
 	w.wake()
 	if grown {
-		home.Grown(p)
+		disk.LogGrew(p)
 	}
 	if dirty {
-		home.Dirty(p)
+		disk.NeedsSync(p)
 	}
 	return err
 }
 
-// intact verifies the checksums of the complete batches at the start of b, and returns those batches and their
+// verifyBatches verifies the checksums of the complete batches at the start of b, and returns those batches and their
 // highest leader epoch. The last batch in b may be partial because of the fetch size limit.
-func intact(b []byte) (whole []byte, newest model.Epoch, err error) {
+func verifyBatches(b []byte) (whole []byte, newest model.Epoch, err error) {
 	n := 0
 	newest = model.NoEpoch
 	for rest := b; len(rest) > 0; {
@@ -150,9 +150,9 @@ func intact(b []byte) (whole []byte, newest model.Epoch, err error) {
 	return whole, newest, err
 }
 
-// copyLocked appends the leader's batches, or some of them if the disk gets full.
-func (p *Partition) copyLocked(b []byte, now time.Time, w *woken) error {
-	if p.Home().Full() {
+// appendFetchedLocked appends the leader's batches, or some of them if the disk gets full.
+func (p *Partition) appendFetchedLocked(b []byte, now time.Time, w *wakeList) error {
+	if p.Disk().Full() {
 		return ErrDiskFull
 	}
 	log := p.Log()
@@ -162,9 +162,9 @@ func (p *Partition) copyLocked(b []byte, now time.Time, w *woken) error {
 		return p.appendFailedLocked(err, w)
 	}
 	from := log.End()
-	err = appendCopied(log, p.mu.producers, p.config.Load(), b)
+	err = appendReplicated(log, p.mu.producers, p.config.Load(), b)
 	if end := log.End(); end > from {
-		p.grewLocked(end, int64(len(b)), int64(end-from), now, w)
+		p.afterAppendLocked(end, int64(len(b)), int64(end-from), now, w)
 	}
 	if rewound {
 		err = cmp.Or(p.restoreStartLocked(start, w), err)
@@ -175,22 +175,22 @@ func (p *Partition) copyLocked(b []byte, now time.Time, w *woken) error {
 	return nil
 }
 
-// learnLocked applies the leader's high watermark and log start offset.
-func (p *Partition) learnLocked(leader Progress, w *woken) error {
-	if p.mu.replica.Handle(isr.Learned{Committed: leader.Committed}) {
-		p.releaseLocked(w)
+// applyProgressLocked applies the leader's high watermark and log start offset.
+func (p *Partition) applyProgressLocked(leader LeaderProgress, w *wakeList) error {
+	if p.mu.replica.Handle(isr.LeaderHighWatermark{Offset: leader.HighWatermark}) {
+		p.highWatermarkRoseLocked(w)
 	}
-	return p.followStartLocked(min(leader.Start, p.mu.replica.Committed()), w)
+	return p.advanceLogStartLocked(min(leader.Start, p.mu.replica.HighWatermark()), w)
 }
 
-// Diverged truncates the log after the leader reported divergence for a fetch at position at. leader is the
+// TruncateDiverged truncates the log after the leader reported divergence for a fetch at position at. leader is the
 // leader's highest epoch that is not above this log's last epoch, with its end offset. The follower then fetches
 // again and may have to truncate further.
 //
 // It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
-func (p *Partition) Diverged(at Position, leader EpochEnd) error {
-	return p.cut(at, func(log *commitlog.Log) error {
-		to, err := sharedEnd(log, leader)
+func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
+	return p.truncate(at, func(log *commitlog.Log) error {
+		to, err := commonPrefixEnd(log, leader)
 		if err != nil || to >= log.End() {
 			return err
 		}
@@ -212,7 +212,7 @@ func (p *Partition) Diverged(at Position, leader EpochEnd) error {
 //
 // It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
 func (p *Partition) RestartAt(at Position, start model.Offset) error {
-	return p.cut(at, func(log *commitlog.Log) error {
+	return p.truncate(at, func(log *commitlog.Log) error {
 		if err := p.checkTruncationLocked(start); err != nil {
 			return err
 		}
@@ -220,14 +220,14 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 	})
 }
 
-// cut truncates the log if it still ends as it did at position at. Otherwise the response is stale and the records
+// truncate truncates the log if it still ends as it did at position at. Otherwise the response is stale and the records
 // appended since are valid.
-func (p *Partition) cut(at Position, truncate func(*commitlog.Log) error) error {
-	var w woken
+func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) error {
+	var w wakeList
 	defer w.wake()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.followsLocked(at.Epoch); err != nil {
+	if err := p.checkFollowerLocked(at.Epoch); err != nil {
 		return err
 	}
 	log := p.Log()
@@ -242,17 +242,17 @@ func (p *Partition) cut(at Position, truncate func(*commitlog.Log) error) error 
 	} else if err != nil {
 		return p.appendFailedLocked(err, &w)
 	}
-	if err := p.cutLocked(); err != nil {
+	if err := p.afterTruncationLocked(); err != nil {
 		return p.failLocked(err, &w)
 	}
-	p.mu.waiters.everybody(&w)
+	p.mu.waiters.wakeAll(&w)
 	return nil
 }
 
-// sharedEnd returns the highest offset up to which log can match another log, given the end of the other's latest
+// commonPrefixEnd returns the highest offset up to which log can match another log, given the end of the other's latest
 // epoch that log may share. Records with the same offset and epoch are identical, because one leader writes each
 // epoch once.
-func sharedEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
+func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 	if other.Epoch == model.NoEpoch || other.End == model.NoOffset {
 		return log.Start(), nil
 	}
@@ -263,26 +263,26 @@ func sharedEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 	return max(log.Start(), min(end, other.End)), err
 }
 
-// cutLocked updates the producer and replication state after a truncation.
-func (p *Partition) cutLocked() error {
+// afterTruncationLocked updates the producer and replication state after a truncation.
+func (p *Partition) afterTruncationLocked() error {
 	log := p.Log()
 	if p.mu.producers.Len() > 0 {
-		state, err := replayed(log)
+		state, err := rebuildProducers(log)
 		if err != nil {
 			return err
 		}
 		p.mu.producers = state
 	}
-	p.mu.replica.Handle(isr.Cut{Start: log.Start(), End: log.End()})
-	p.mu.above = p.mu.above[:0]
+	p.mu.replica.Handle(isr.Truncated{Start: log.Start(), End: log.End()})
+	p.mu.uncommitted = p.mu.uncommitted[:0]
 	p.truncatedStartLocked()
-	p.committedLocked()
+	p.refreshCommittedLocked()
 	return nil
 }
 
-// replayed rebuilds the producer state of a log that was recovered at open and truncated since. Its snapshots and
+// rebuildProducers rebuilds the producer state of a log that was recovered at open and truncated since. Its snapshots and
 // transaction index are therefore valid.
-func replayed(log *commitlog.Log) (*producerstate.State, error) {
+func rebuildProducers(log *commitlog.Log) (*producerstate.State, error) {
 	state, from := producerstate.New(producerstate.Options{}), log.Start()
 	for below := log.End(); ; {
 		at, snapshot, ok, err := log.LatestSnapshot(below)

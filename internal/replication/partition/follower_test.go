@@ -14,39 +14,39 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// pair is two replicas of one partition, each on its own node.
-type pair struct {
+// replicaPair is two replicas of one partition, each on its own node.
+type replicaPair struct {
 	testing.TB
-	of  []*Partition // By node; there is no node 0.
-	now time.Time
+	nodes []*Partition // By node; there is no node 0.
+	now   time.Time
 }
 
-func newPair(t testing.TB, config ...string) *pair {
-	p := &pair{TB: t, of: make([]*Partition, 3), now: now}
+func newReplicaPair(t testing.TB, config ...string) *replicaPair {
+	p := &replicaPair{TB: t, nodes: make([]*Partition, 3), now: now}
 	for id := model.NodeID(1); id <= 2; id++ {
-		p.of[id] = open(t, vfs.NewMem(), topicConfig(t, config...), func(o *Options) { o.Self, o.MaxLag = id, 30*time.Second })
+		p.nodes[id] = open(t, vfs.NewMem(), topicConfig(t, config...), func(o *Options) { o.Self, o.MaxLag = id, 30*time.Second })
 	}
 	return p
 }
 
-// lead begins an epoch.
-func (p *pair) lead(e model.Epoch, leader model.NodeID) {
+// elect begins an epoch.
+func (p *replicaPair) elect(e model.Epoch, leader model.NodeID) {
 	both := []model.NodeID{1, 2}
-	for _, x := range p.of[1:] {
-		x.Assign(isr.Assignment{Epoch: e, PartitionEpoch: int32(e), Leader: leader, Members: both, Replicas: both})
+	for _, x := range p.nodes[1:] {
+		x.Assign(isr.Assignment{Epoch: e, PartitionEpoch: int32(e), Leader: leader, ISR: both, Replicas: both})
 	}
 }
 
 // fetch has a follower fetch from its leader once and apply the response.
-func (p *pair) fetch(follower model.NodeID) Read {
+func (p *replicaPair) fetch(follower model.NodeID) ReadResult {
 	p.Helper()
-	x := p.of[follower]
+	x := p.nodes[follower]
 	at, err := x.Position()
 	if err != nil {
 		p.Fatal(err)
 	}
-	r, err := p.of[at.Leader].Read(Want{
-		From: at.End, MaxBytes: 1 << 20, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
+	r, err := p.nodes[at.Leader].Read(ReadRequest{
+		From: at.End, MaxBytes: 1 << 20, Isolation: ReadToLogEnd, CurrentEpoch: at.Epoch, LastEpoch: at.LastEpoch,
 		Follower: isr.Follower{ID: follower, Epoch: 1}, Synced: at.Synced, Now: p.now,
 	})
 	defer func() { r.View.Close() }() // The view is empty after an error.
@@ -55,11 +55,11 @@ func (p *pair) fetch(follower model.NodeID) Read {
 		err = x.RestartAt(at, r.State.Start)
 	case err != nil:
 	case r.Diverged != nil:
-		err = x.Diverged(at, *r.Diverged)
+		err = x.TruncateDiverged(at, *r.Diverged)
 	default:
 		var b []byte
 		if b, err = r.View.Bytes(nil); err == nil {
-			err = x.Replicate(at, b, Progress{r.State.Committed, r.State.Start}, p.now)
+			err = x.Replicate(at, b, LeaderProgress{r.State.HighWatermark, r.State.Start}, p.now)
 		}
 	}
 	if err != nil {
@@ -71,11 +71,11 @@ func (p *pair) fetch(follower model.NodeID) Read {
 // A follower's fetches advance the high watermark, and the follower can then serve consumers and take over as
 // leader.
 func TestFollowerReplicatesLeader(t *testing.T) {
-	p := newPair(t, "durability", "os")
-	p.lead(1, 1)
-	leader, follower := p.of[1], p.of[2]
-	copies := &bell{}
-	if !leader.AwaitData(state(t, leader), NewNeed(copies, 1, Everything)) {
+	p := newReplicaPair(t, "durability", "os")
+	p.elect(1, 1)
+	leader, follower := p.nodes[1], p.nodes[2]
+	copies := &countingWaker{}
+	if !leader.AwaitData(state(t, leader), NewFetchWait(copies, 1, ReadToLogEnd)) {
 		t.Fatal("not registered")
 	}
 	for i := range 5 {
@@ -84,33 +84,33 @@ func TestFollowerReplicatesLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !copies.rung() {
+	if !copies.wasWoken() {
 		t.Error("the follower's fetch was not woken")
 	}
-	if s := state(t, leader); s.Committed != 0 {
+	if s := state(t, leader); s.HighWatermark != 0 {
 		t.Error("committed before the follower had the records", s)
 	}
 	p.fetch(2)
 	p.fetch(2)
-	if s := state(t, leader); s.Committed != 5 {
+	if s := state(t, leader); s.HighWatermark != 5 {
 		t.Error("not committed although both replicas have the records", s)
 	}
-	if got, want := left(t, follower), left(t, leader); got != want {
+	if got, want := dumpLog(t, follower), dumpLog(t, leader); got != want {
 		t.Errorf("the follower has %s, the leader %s", got, want)
 	}
 	// Consumers fetch from the follower.
-	w := Want{MaxBytes: 1 << 20, Believes: 1, LastEpoch: model.NoEpoch}
+	w := ReadRequest{MaxBytes: 1 << 20, CurrentEpoch: 1, LastEpoch: model.NoEpoch}
 	if _, err := follower.Read(w); !errors.Is(err, ErrNotLeader) {
 		t.Error(err)
 	}
-	w.Anywhere = true
+	w.AllowFollower = true
 	r, err := follower.Read(w)
-	if err != nil || r.View.Size() == 0 || r.State.Committed != 5 {
+	if err != nil || r.View.Size() == 0 || r.State.HighWatermark != 5 {
 		t.Error(r, err)
 	}
 	r.View.Close()
 	// The follower becomes the leader and has the producer's state.
-	p.lead(2, 2)
+	p.elect(2, 2)
 	b := batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 4}}, "4")
 	if a, err := follower.Append(b, true, now); err != nil || !a.Duplicate || a.Base != 4 {
 		t.Errorf("%+v %v", a, err)
@@ -119,9 +119,9 @@ func TestFollowerReplicatesLeader(t *testing.T) {
 
 // A former leader truncates the records that were never replicated, and drops their producer state.
 func TestFormerLeaderTruncatesDivergedRecords(t *testing.T) {
-	p := newPair(t, "durability", "os")
-	p.lead(1, 1)
-	add(t, p.of[1], "a")
+	p := newReplicaPair(t, "durability", "os")
+	p.elect(1, 1)
+	appendValues(t, p.nodes[1], "a")
 	p.fetch(2)
 	send := func(x *Partition) Appended {
 		a, err := x.Append(batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 7}}, "b"), true, now)
@@ -130,83 +130,83 @@ func TestFormerLeaderTruncatesDivergedRecords(t *testing.T) {
 		}
 		return a
 	}
-	send(p.of[1]) // Never replicated.
-	p.lead(3, 2)
-	add(t, p.of[2], "c")
+	send(p.nodes[1]) // Never replicated.
+	p.elect(3, 2)
+	appendValues(t, p.nodes[2], "c")
 	for range 3 {
 		p.fetch(1)
 	}
-	if got := left(t, p.of[1]); got != "0:=a 1:=c" {
+	if got := dumpLog(t, p.nodes[1]); got != "0:=a 1:=c" {
 		t.Error(got)
 	}
-	p.lead(4, 1)
-	if a := send(p.of[1]); a.Duplicate || a.Base != 2 {
+	p.elect(4, 1)
+	if a := send(p.nodes[1]); a.Duplicate || a.Base != 2 {
 		t.Errorf("%+v", a)
 	}
 }
 
 // A follower whose next records the leader has deleted restarts at the leader's log start offset.
 func TestFollowerRestartsAtLeaderLogStart(t *testing.T) {
-	p := newPair(t, "durability", "os")
-	p.lead(1, 1)
-	add(t, p.of[1], "a")
+	p := newReplicaPair(t, "durability", "os")
+	p.elect(1, 1)
+	appendValues(t, p.nodes[1], "a")
 	p.fetch(2)
 	p.fetch(2)
-	add(t, p.of[1], "b", "c")
-	p.of[1].Assign(leading(2)) // As the only ISR member it commits on its own.
-	if _, err := p.of[1].Trim(ToCommitted); err != nil {
+	appendValues(t, p.nodes[1], "b", "c")
+	p.nodes[1].Assign(soleLeader(2)) // As the only ISR member it commits on its own.
+	if _, err := p.nodes[1].DeleteRecords(ToHighWatermark); err != nil {
 		t.Fatal(err)
 	}
-	add(t, p.of[1], "d")
-	p.lead(3, 1)
+	appendValues(t, p.nodes[1], "d")
+	p.elect(3, 1)
 	for range 3 {
 		p.fetch(2)
 	}
-	if got := left(t, p.of[2]); got != "3:=d" || p.of[2].Log().Start() != 3 {
+	if got := dumpLog(t, p.nodes[2]); got != "3:=d" || p.nodes[2].Log().Start() != 3 {
 		t.Error(got)
 	}
-	if s := state(t, p.of[1]); s.Committed != 4 {
+	if s := state(t, p.nodes[1]); s.HighWatermark != 4 {
 		t.Error(s)
 	}
 }
 
 // Once consumers read from followers, a waiting follower fetch is woken when the high watermark rises.
 func TestFollowerFetchWakesOnHighWatermark(t *testing.T) {
-	p := newPair(t, "durability", "os")
-	p.lead(1, 1)
+	p := newReplicaPair(t, "durability", "os")
+	p.elect(1, 1)
 	f := func(want bool) {
 		t.Helper()
-		add(t, p.of[1], "a")
+		appendValues(t, p.nodes[1], "a")
 		p.fetch(2)
 		r := p.fetch(2)
-		b := &bell{}
-		if !p.of[1].AwaitData(r.State, NewNeed(b, 1000, Everything)) {
+		b := &countingWaker{}
+		if !p.nodes[1].AwaitData(r.State, NewFetchWait(b, 1000, ReadToLogEnd)) {
 			t.Fatal("not registered")
 		}
-		add(t, p.of[1], "b") // Too little to wake it.
+		appendValues(t, p.nodes[1], "b") // Too little to wake it.
 		p.fetch(2)
 		p.fetch(2)
-		if b.rung() != want {
+		if b.wasWoken() != want {
 			t.Errorf("woken: %v", !want)
 		}
 	}
 	f(false)
-	if id := p.of[1].Nearest(0, func(model.NodeID) bool { return true }); id != 2 {
+	if id := p.nodes[1].PreferredReadReplica(0, func(model.NodeID) bool { return true }); id != 2 {
 		t.Error(id)
 	}
 	f(true)
-	p.lead(2, 1)
+	p.elect(2, 1)
 	f(false)
 }
 
 // A follower rejects corrupt, stale and unwritable responses, and replicates normally afterwards.
 func TestFollowerRejectsBadResponses(t *testing.T) {
-	var full fullHome
-	p := newPair(t, "durability", "os")
-	p.of[2] = open(t, vfs.NewMem(), p.of[1].Config(), func(o *Options) { o.Self, o.Home = 2, &full })
-	p.lead(1, 1)
-	add(t, p.of[1], "a")
-	r, err := p.of[1].Read(Want{MaxBytes: 1 << 20, Isolation: Everything, Believes: 1, LastEpoch: model.NoEpoch, Follower: isr.Follower{ID: 2}})
+	var full fullDisk
+	p := newReplicaPair(t, "durability", "os")
+	p.nodes[2] = open(t, vfs.NewMem(), p.nodes[1].Config(), func(o *Options) { o.Self, o.Disk = 2, &full })
+	p.elect(1, 1)
+	appendValues(t, p.nodes[1], "a")
+	r, err := p.nodes[1].Read(ReadRequest{MaxBytes: 1 << 20, Isolation: ReadToLogEnd, CurrentEpoch: 1, LastEpoch: model.NoEpoch, Follower: isr.Follower{ID: 2}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,13 +215,13 @@ func TestFollowerRejectsBadResponses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at, err := p.of[2].Position()
+	at, err := p.nodes[2].Position()
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := func(at Position, b []byte, want error) {
 		t.Helper()
-		if err := p.of[2].Replicate(at, b, Progress{}, now); !errors.Is(err, want) {
+		if err := p.nodes[2].Replicate(at, b, LeaderProgress{}, now); !errors.Is(err, want) {
 			t.Errorf("%v, want %v", err, want)
 		}
 	}
@@ -232,114 +232,114 @@ func TestFollowerRejectsBadResponses(t *testing.T) {
 	f(at, good, ErrDiskFull)
 	full.Store(false)
 	f(Position{Epoch: 0}, good, ErrFencedEpoch)
-	if got := left(t, p.of[2]); got != "" {
+	if got := dumpLog(t, p.nodes[2]); got != "" {
 		t.Error(got)
 	}
 	f(at, good, nil)
-	p.lead(2, 2)
+	p.elect(2, 2)
 	f(at, good, ErrNotFollower)
-	if got := left(t, p.of[2]); got != "0:=a" {
+	if got := dumpLog(t, p.nodes[2]); got != "0:=a" {
 		t.Error(got)
 	}
 	// A fetch from a broker that is not a replica, or without a leader epoch, is rejected.
-	w := Want{Isolation: Everything, Believes: 2, LastEpoch: model.NoEpoch, Follower: isr.Follower{ID: 9}}
-	if _, err := p.of[2].Read(w); !errors.Is(err, ErrNotReplica) {
+	w := ReadRequest{Isolation: ReadToLogEnd, CurrentEpoch: 2, LastEpoch: model.NoEpoch, Follower: isr.Follower{ID: 9}}
+	if _, err := p.nodes[2].Read(w); !errors.Is(err, ErrNotReplica) {
 		t.Error(err)
 	}
-	w.Follower.ID, w.Believes = 1, model.NoEpoch
-	if _, err := p.of[2].Read(w); !errors.Is(err, ErrFencedEpoch) {
+	w.Follower.ID, w.CurrentEpoch = 1, model.NoEpoch
+	if _, err := p.nodes[2].Read(w); !errors.Is(err, ErrFencedEpoch) {
 		t.Error(err)
 	}
 }
 
 func TestFutureReplicaFollowsTruncation(t *testing.T) {
 	fs := vfs.NewMem()
-	p := newPair(t, "durability", "os")
-	p.of[1] = open(t, fs, topicConfig(t, "durability", "os"), func(o *Options) { o.MaxLag = time.Minute })
-	p.lead(1, 1)
-	add(t, p.of[1], "a")
+	p := newReplicaPair(t, "durability", "os")
+	p.nodes[1] = open(t, fs, topicConfig(t, "durability", "os"), func(o *Options) { o.MaxLag = time.Minute })
+	p.elect(1, 1)
+	appendValues(t, p.nodes[1], "a")
 	p.fetch(2)
-	add(t, p.of[1], "b", "c")
-	f := future(t, fs, p.of[1])
+	appendValues(t, p.nodes[1], "b", "c")
+	f := openTestFuture(t, fs, p.nodes[1])
 	if _, err := f.Copy(1 << 20); err != nil || f.End() != 3 {
 		t.Fatal(f.End(), err)
 	}
-	p.lead(2, 2)
-	add(t, p.of[2], "d", "e", "f")
+	p.elect(2, 2)
+	appendValues(t, p.nodes[2], "d", "e", "f")
 	for range 3 {
 		p.fetch(1)
 	}
-	left1, err := f.Take(1 << 20)
+	left1, err := f.Promote(1 << 20)
 	if err != nil || left1 == nil {
 		t.Fatal(left1, err)
 	}
 	defer left1.Close()
-	if got := left(t, p.of[1]); got != "0:=a 1:=d 2:=e 3:=f" {
+	if got := dumpLog(t, p.nodes[1]); got != "0:=a 1:=d 2:=e 3:=f" {
 		t.Error(got)
 	}
 }
 
 // A leader that has resigned still serves followers, so that its pending appends are committed.
 func TestResignedLeaderStillServesFollowers(t *testing.T) {
-	p := newPair(t, "durability", "os")
-	p.lead(1, 1)
-	a := add(t, p.of[1], "a")
-	who := &bell{}
-	if !p.of[1].AwaitCommitted(a.End, a.Epoch, who) {
+	p := newReplicaPair(t, "durability", "os")
+	p.elect(1, 1)
+	a := appendValues(t, p.nodes[1], "a")
+	waker := &countingWaker{}
+	if !p.nodes[1].AwaitCommitted(a.End, a.Epoch, waker) {
 		t.Fatal("not registered")
 	}
-	p.of[1].Resign()
+	p.nodes[1].Resign()
 	// Consumers get ErrNotLeader, even those that could read from a follower.
 	for _, anywhere := range []bool{false, true} {
-		if _, err := p.of[1].Read(Want{MaxBytes: 1 << 20, Believes: 1, LastEpoch: model.NoEpoch, Anywhere: anywhere}); !errors.Is(err, ErrNotLeader) {
+		if _, err := p.nodes[1].Read(ReadRequest{MaxBytes: 1 << 20, CurrentEpoch: 1, LastEpoch: model.NoEpoch, AllowFollower: anywhere}); !errors.Is(err, ErrNotLeader) {
 			t.Error(anywhere, err)
 		}
 	}
 	p.fetch(2)
 	r := p.fetch(2)
-	if done, err := p.of[1].Acknowledged(a.End, a.Epoch); !done || err != nil || !who.rung() {
+	if done, err := p.nodes[1].Acknowledged(a.End, a.Epoch); !done || err != nil || !waker.wasWoken() {
 		t.Error(done, err)
 	}
-	if !p.of[1].AwaitData(r.State, NewNeed(who, 1, Everything)) {
+	if !p.nodes[1].AwaitData(r.State, NewFetchWait(waker, 1, ReadToLogEnd)) {
 		t.Error("the follower's fetch cannot wait")
 	}
 }
 
-// copying is a leader and a follower, with a batch to append repeatedly.
-type copying struct {
-	*pair
+// replicationLoop is a leader and a follower, with a batch to append repeatedly.
+type replicationLoop struct {
+	*replicaPair
 	batch record.Batch
 	buf   []byte
 }
 
-func newCopying(t testing.TB, p *pair, records int) *copying {
+func newReplicationLoop(t testing.TB, p *replicaPair, records int) *replicationLoop {
 	values := make([]string, records)
 	for i := range values {
 		values[i] = fmt.Sprintf("%01024d", i)
 	}
-	p.lead(1, 1)
-	return &copying{pair: p, batch: batch(t, record.BuilderOptions{}, values...)}
+	p.elect(1, 1)
+	return &replicationLoop{replicaPair: p, batch: batch(t, record.BuilderOptions{}, values...)}
 }
 
-// once appends a batch and replicates it.
-func (c *copying) once() {
+// replicateBatch appends a batch and replicates it.
+func (c *replicationLoop) replicateBatch() {
 	c.batch.SetBaseOffset(0)
-	if _, err := c.of[1].Append(c.batch, true, now); err != nil {
+	if _, err := c.nodes[1].Append(c.batch, true, now); err != nil {
 		c.Fatal(err)
 	}
-	at, err := c.of[2].Position()
+	at, err := c.nodes[2].Position()
 	if err != nil {
 		c.Fatal(err)
 	}
-	r, err := c.of[1].Read(Want{
-		From: at.End, MaxBytes: 1 << 20, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
+	r, err := c.nodes[1].Read(ReadRequest{
+		From: at.End, MaxBytes: 1 << 20, Isolation: ReadToLogEnd, CurrentEpoch: at.Epoch, LastEpoch: at.LastEpoch,
 		Follower: isr.Follower{ID: 2, Epoch: 1}, Synced: model.NoOffset, Now: now,
 	})
 	if err != nil {
 		c.Fatal(err)
 	}
 	if c.buf, err = r.View.Bytes(c.buf); err == nil {
-		err = c.of[2].Replicate(at, c.buf, Progress{r.State.Committed, r.State.Start}, now)
+		err = c.nodes[2].Replicate(at, c.buf, LeaderProgress{r.State.HighWatermark, r.State.Start}, now)
 	}
 	if r.View.Close(); err != nil {
 		c.Fatal(err)
@@ -347,48 +347,48 @@ func (c *copying) once() {
 }
 
 func TestReplicationAllocatesNothingPerRecord(t *testing.T) {
-	few, many := newCopying(t, newPair(t, "durability", "os"), 1), newCopying(t, newPair(t, "durability", "os"), 200)
+	few, many := newReplicationLoop(t, newReplicaPair(t, "durability", "os"), 1), newReplicationLoop(t, newReplicaPair(t, "durability", "os"), 200)
 	for range 20 {
-		few.once()
-		many.once()
+		few.replicateBatch()
+		many.replicateBatch()
 	}
-	if f, m := testing.AllocsPerRun(100, few.once), testing.AllocsPerRun(100, many.once); m > f+5 {
+	if f, m := testing.AllocsPerRun(100, few.replicateBatch), testing.AllocsPerRun(100, many.replicateBatch); m > f+5 {
 		t.Errorf("%v allocations with 1 record, %v with 200", f, m)
 	}
 }
 
 // BenchmarkReplicate appends a batch of 256 records of 1 KiB to a leader and replicates it.
 func BenchmarkReplicate(b *testing.B) {
-	p := &pair{TB: b, now: now}
+	p := &replicaPair{TB: b, now: now}
 	cfg := topicConfig(b, "durability", "os", "segment.bytes", "16777216")
 	for id := model.NodeID(1); id <= 2; id++ {
 		o := Options{FS: vfs.OS{}, Dir: b.TempDir(), ID: model.Partition{Topic: "x"}, Self: id, Config: cfg, MaxLag: time.Minute}
 		var err error
-		if p.of[id], err = Open(o); err != nil {
+		if p.nodes[id], err = Open(o); err != nil {
 			b.Fatal(err)
 		}
-		defer p.of[id].Close()
+		defer p.nodes[id].Close()
 	}
-	c := newCopying(b, p, 256)
+	c := newReplicationLoop(b, p, 256)
 	b.ReportAllocs()
 	b.SetBytes(int64(len(c.batch)))
 	for i := 1; b.Loop(); i++ {
-		if c.once(); i%1000 == 0 {
+		if c.replicateBatch(); i%1000 == 0 {
 			b.StopTimer()
-			c.tidy()
+			c.deleteReplicated()
 			b.StartTimer()
 		}
 	}
 }
 
-// tidy deletes the replicated records from both logs.
-func (c *copying) tidy() {
-	if _, err := c.of[1].Trim(ToCommitted); err != nil {
+// deleteReplicated deletes the replicated records from both logs.
+func (c *replicationLoop) deleteReplicated() {
+	if _, err := c.nodes[1].DeleteRecords(ToHighWatermark); err != nil {
 		c.Fatal(err)
 	}
 	c.fetch(2)
-	for _, x := range c.of[1:] {
-		if _, err := x.DropTrimmed(now); err != nil {
+	for _, x := range c.nodes[1:] {
+		if _, err := x.DeleteSegmentsBelowStart(now); err != nil {
 			c.Fatal(err)
 		}
 		if _, err := x.Log().DeleteExpired(now, 0); err != nil {
@@ -402,27 +402,27 @@ func (c *copying) tidy() {
 func BenchmarkIdleFollower(b *testing.B) {
 	for name, epoch := range map[string]model.Epoch{"same epoch": 1, "new epoch": 2} {
 		b.Run(name, func(b *testing.B) {
-			p := newPair(b, "durability", "os")
-			p.lead(1, 1)
-			add(b, p.of[1], "a")
+			p := newReplicaPair(b, "durability", "os")
+			p.elect(1, 1)
+			appendValues(b, p.nodes[1], "a")
 			p.fetch(2)
-			p.lead(epoch, 1)
-			at, err := p.of[2].Position()
+			p.elect(epoch, 1)
+			at, err := p.nodes[2].Position()
 			if err != nil {
 				b.Fatal(err)
 			}
-			w := Want{
-				From: at.End, MaxBytes: 1 << 20, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
+			w := ReadRequest{
+				From: at.End, MaxBytes: 1 << 20, Isolation: ReadToLogEnd, CurrentEpoch: at.Epoch, LastEpoch: at.LastEpoch,
 				Follower: isr.Follower{ID: 2, Epoch: 1}, Synced: model.NoOffset, Now: now,
 			}
-			n := NewNeed(&bell{}, 1, Everything)
+			n := NewFetchWait(&countingWaker{}, 1, ReadToLogEnd)
 			b.ReportAllocs()
 			for b.Loop() {
-				r, err := p.of[1].Read(w)
-				if err != nil || !p.of[1].AwaitData(r.State, n) {
+				r, err := p.nodes[1].Read(w)
+				if err != nil || !p.nodes[1].AwaitData(r.State, n) {
 					b.Fatal(err)
 				}
-				p.of[1].ForgetData(n)
+				p.nodes[1].CancelAwaitData(n)
 			}
 		})
 	}
@@ -432,12 +432,12 @@ func BenchmarkIdleFollower(b *testing.B) {
 // stalls.
 func TestConcurrentReplicationMakesProgress(t *testing.T) {
 	const appends, producers = 100, 3
-	work := newChime()
-	p := newPair(t, "durability", "fsync")
-	p.of[1] = open(t, vfs.NewMem(), p.of[1].Config(), func(o *Options) { o.MaxLag, o.Home = time.Minute, dirtyHome{work: work} })
-	p.lead(1, 1)
+	work := newChanWaker()
+	p := newReplicaPair(t, "durability", "fsync")
+	p.nodes[1] = open(t, vfs.NewMem(), p.nodes[1].Config(), func(o *Options) { o.MaxLag, o.Disk = time.Minute, signalingDisk{work: work} })
+	p.elect(1, 1)
 	p.fetch(2)
-	if p.of[1].Nearest(0, func(model.NodeID) bool { return true }) != 2 { // Followers now need each new high watermark at once.
+	if p.nodes[1].PreferredReadReplica(0, func(model.NodeID) bool { return true }) != 2 { // Followers now need each new high watermark at once.
 		t.Fatal("no preferred read replica")
 	}
 	var helpers, clients sync.WaitGroup
@@ -447,18 +447,18 @@ func TestConcurrentReplicationMakesProgress(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		x.Synced(s, s.Flush())
+		x.FinishSync(s, s.Flush())
 	}
 	helpers.Go(func() {
 		for range work {
-			sync(p.of[1])
+			sync(p.nodes[1])
 		}
 	})
 	helpers.Go(func() {
-		for c := newChime(); !done.Load(); {
+		for c := newChanWaker(); !done.Load(); {
 			r := p.fetch(2)
-			sync(p.of[2])
-			if n := NewNeed(c, 1, Everything); r.View.Size() == 0 && p.of[1].AwaitData(r.State, n) {
+			sync(p.nodes[2])
+			if n := NewFetchWait(c, 1, ReadToLogEnd); r.View.Size() == 0 && p.nodes[1].AwaitData(r.State, n) {
 				<-c
 			}
 		}
@@ -466,24 +466,24 @@ func TestConcurrentReplicationMakesProgress(t *testing.T) {
 	for range producers {
 		clients.Go(func() {
 			for range appends {
-				a := add(t, p.of[1], "v")
-				for c := newChime(); p.of[1].AwaitCommitted(a.End, a.Epoch, c); {
+				a := appendValues(t, p.nodes[1], "v")
+				for c := newChanWaker(); p.nodes[1].AwaitCommitted(a.End, a.Epoch, c); {
 					<-c
 				}
 			}
 		})
 	}
-	for _, x := range p.of[1:] {
+	for _, x := range p.nodes[1:] {
 		clients.Go(func() {
 			for at := model.Offset(0); at < producers*appends; {
-				r, err := x.Read(Want{From: at, MaxBytes: 1000, AtLeast: true, Believes: 1, LastEpoch: model.NoEpoch, Anywhere: true})
+				r, err := x.Read(ReadRequest{From: at, MaxBytes: 1000, MinOneBatch: true, CurrentEpoch: 1, LastEpoch: model.NoEpoch, AllowFollower: true})
 				if err != nil {
 					t.Error(err)
 					return
 				}
 				at = max(at, r.View.End())
 				r.View.Close()
-				if c := newChime(); r.View.Size() == 0 && x.AwaitData(r.State, NewNeed(c, 1, Uncommitted)) {
+				if c := newChanWaker(); r.View.Size() == 0 && x.AwaitData(r.State, NewFetchWait(c, 1, ReadUncommitted)) {
 					<-c
 				}
 			}
@@ -491,7 +491,7 @@ func TestConcurrentReplicationMakesProgress(t *testing.T) {
 	}
 	clients.Wait()
 	done.Store(true)
-	add(t, p.of[1], "the last")
+	appendValues(t, p.nodes[1], "the last")
 	close(work)
 	helpers.Wait()
 }

@@ -18,7 +18,7 @@ type Future struct {
 	o         Options // Options for the destination directory.
 	log       *commitlog.Log
 	producers *producerstate.State // Producer state at its log end offset.
-	taken     bool                 // It is now the partition's log and uses the partition's producer state.
+	promoted  bool                 // It is now the partition's log and uses the partition's producer state.
 	buf       []byte
 }
 
@@ -36,7 +36,7 @@ func (f *Future) open() (err error) {
 	if f.log, err = f.o.openLog(f.snapshot); err != nil {
 		return err
 	}
-	if _, err = f.cut(); err == nil {
+	if _, err = f.truncateToCommonPrefix(); err == nil {
 		f.producers, err = replayProducers(f.log)
 	}
 	if err != nil {
@@ -47,7 +47,7 @@ func (f *Future) open() (err error) {
 
 // snapshot is called when a segment rolls, either while copying or under the partition's lock.
 func (f *Future) snapshot() []byte {
-	if f.taken {
+	if f.promoted {
 		return f.p.snapshotLocked()
 	}
 	if f.producers == nil || f.producers.Len() == 0 {
@@ -58,16 +58,16 @@ func (f *Future) snapshot() []byte {
 
 // align truncates the future replica if the partition was truncated, as happens to followers.
 func (f *Future) align() error {
-	cut, err := f.cut()
+	cut, err := f.truncateToCommonPrefix()
 	if err == nil && cut {
-		f.producers, err = replayed(f.log)
+		f.producers, err = rebuildProducers(f.log)
 	}
 	return err
 }
 
-// cut truncates the future replica to the prefix it shares with the partition, and reports whether it removed
+// truncateToCommonPrefix truncates the future replica to the prefix it shares with the partition, and reports whether it removed
 // anything.
-func (f *Future) cut() (cut bool, err error) {
+func (f *Future) truncateToCommonPrefix() (cut bool, err error) {
 	from := f.p.Log()
 	for {
 		last, err := f.log.LastEpoch()
@@ -81,7 +81,7 @@ func (f *Future) cut() (cut bool, err error) {
 		if epoch == model.NoEpoch { // The partition lost the epoch as a whole.
 			epoch, end = last-1, f.log.End()
 		}
-		to, err := sharedEnd(f.log, EpochEnd{epoch, end})
+		to, err := commonPrefixEnd(f.log, EpochEnd{epoch, end})
 		if err != nil || to >= f.log.End() {
 			return cut, err
 		}
@@ -129,7 +129,7 @@ func (f *Future) copy(atMost int) (int, error) {
 		return f.copy(atMost)
 	}
 	if v.Size() == 0 && at < end {
-		return f.copyHole(at, end)
+		return f.copyOffsetGap(at, end)
 	}
 	if f.buf, err = v.Bytes(f.buf); err != nil {
 		return 0, err
@@ -145,10 +145,10 @@ func (f *Future) copy(atMost int) (int, error) {
 	return v.Size(), f.append()
 }
 
-// copyHole advances the future replica over an empty range at the end of the log. Such a range remains if
+// copyOffsetGap advances the future replica over an empty range at the end of the log. Such a range remains if
 // compaction removed its records and a power failure lost all later ones. It appends an empty batch, as compaction
 // does, so that no offset is assigned twice.
-func (f *Future) copyHole(at, end model.Offset) (int, error) {
+func (f *Future) copyOffsetGap(at, end model.Offset) (int, error) {
 	end = min(end, at+math.MaxInt32) // More does not fit into a batch.
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: at})
 	if err := b.AddAt(record.Record{Offset: end - 1, Timestamp: record.NoTimestamp}); err != nil {
@@ -178,11 +178,13 @@ func (f *Future) restart(at model.Offset) error {
 	return f.log.TruncateFullyAndStartAt(at)
 }
 
-func (f *Future) append() error { return appendCopied(f.log, f.producers, f.p.config.Load(), f.buf) }
+func (f *Future) append() error {
+	return appendReplicated(f.log, f.producers, f.p.config.Load(), f.buf)
+}
 
-// tune gives the copy the topic's configuration, which may have changed.
-func (f *Future) tune() {
-	f.log.Tune(tuned(commitlog.Options{}, f.p.config.Load()))
+// applyConfig gives the copy the topic's configuration, which may have changed.
+func (f *Future) applyConfig() {
+	f.log.Tune(withTopicConfig(commitlog.Options{}, f.p.config.Load()))
 }
 
 // Sync makes the copied data durable.
@@ -191,15 +193,15 @@ func (f *Future) Sync() error { return f.log.Sync() }
 // Checkpoint makes the future replica durable and returns its recovery point.
 func (f *Future) Checkpoint() (commitlog.Mark, error) { return f.log.Checkpoint(f.snapshot()) }
 
-// Rehouse closes the future replica, calls rename, and reopens it in dir. After an error it stays closed.
-func (f *Future) Rehouse(dir string, mark commitlog.Mark, rename func() error) error {
+// Reopen closes the future replica, calls rename, and reopens it in dir. After an error it stays closed.
+func (f *Future) Reopen(dir string, recoveryPoint commitlog.Mark, rename func() error) error {
 	if err := f.log.Close(); err != nil {
 		return err
 	}
 	if err := rename(); err != nil {
 		return err
 	}
-	f.o.Dir, f.o.Log.Mark = dir, mark
+	f.o.Dir, f.o.Log.Mark = dir, recoveryPoint
 	log, err := f.o.openLog(f.snapshot)
 	if err != nil {
 		return err
@@ -208,12 +210,12 @@ func (f *Future) Rehouse(dir string, mark commitlog.Mark, rename func() error) e
 	return nil
 }
 
-// Take replaces the partition's log with the future replica if at most atMost bytes are missing, which it copies
+// Promote replaces the partition's log with the future replica if at most atMost bytes are missing, which it copies
 // under the partition's lock. It returns the old log. The caller must sync the partition before removing the old
 // log, which until then may be the only complete one on disk.
-func (f *Future) Take(atMost int) (left *commitlog.Log, err error) {
+func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	p := f.p
-	var w woken
+	var w wakeList
 	defer w.wake()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -236,14 +238,14 @@ func (f *Future) Take(atMost int) (left *commitlog.Log, err error) {
 	if err := f.log.SetStart(left.Start()); err != nil {
 		return nil, err
 	}
-	f.tune()
-	f.taken = true
-	p.place.Store(newPlace(&f.o, f.log))
+	f.applyConfig()
+	f.promoted = true
+	p.location.Store(newLocation(&f.o, f.log))
 	p.mu.dirty, p.mu.grown = true, true
-	w.then = func() {
-		h := p.Home()
-		h.Grown(p)
-		h.Dirty(p)
+	w.afterUnlock = func() {
+		h := p.Disk()
+		h.LogGrew(p)
+		h.NeedsSync(p)
 	}
 	return left, nil
 }

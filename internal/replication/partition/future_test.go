@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// future opens a future replica of p in another directory.
-func future(t testing.TB, fs vfs.FS, p *Partition) *Future {
+// openTestFuture opens a future replica of p in another directory.
+func openTestFuture(t testing.TB, fs vfs.FS, p *Partition) *Future {
 	t.Helper()
 	if err := fs.MkdirAll("/other/x-0"); err != nil {
 		t.Fatal(err)
@@ -24,9 +24,9 @@ func future(t testing.TB, fs vfs.FS, p *Partition) *Future {
 	return f
 }
 
-// holeAtEnd returns a log whose last offsets hold no records: compaction removed a tombstone, and a power failure
+// logWithGapAtEnd returns a log whose last offsets hold no records: compaction removed a tombstone, and a power failure
 // lost the records after it.
-func holeAtEnd(t *testing.T) (vfs.FS, *Partition) {
+func logWithGapAtEnd(t *testing.T) (vfs.FS, *Partition) {
 	t.Helper()
 	cfg := topicConfig(t, "durability", "os", "cleanup.policy", "compact", "delete.retention.ms", "0")
 	mem := vfs.NewMem()
@@ -45,7 +45,7 @@ func holeAtEnd(t *testing.T) (vfs.FS, *Partition) {
 		}
 	}
 	compactAll(t, p)
-	mark, err := p.Log().Checkpoint(nil)
+	recoveryPoint, err := p.Log().Checkpoint(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,20 +56,20 @@ func holeAtEnd(t *testing.T) (vfs.FS, *Partition) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, ok, err := p.Dirt(now, model.NoOffset, mark)
+	d, ok, err := p.Dirt(now, model.NoOffset, recoveryPoint)
 	if !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	if _, err := p.Clean(t.Context(), now, d, mark, CleanTools{Map: om}); err != nil {
+	if _, err := p.Clean(t.Context(), now, d, recoveryPoint, CleanResources{Map: om}); err != nil {
 		t.Fatal(err)
 	}
-	if got := left(t, p); got != "0:b=1 2:c=1" {
+	if got := dumpLog(t, p); got != "0:b=1 2:c=1" {
 		t.Fatal(got)
 	}
 	for seed := range uint64(100) {
 		clone := mem.CrashClone(rand.New(rand.NewPCG(seed, 1)))
-		p := open(t, clone, cfg, func(o *Options) { o.Log.Mark = mark })
-		if p.Log().End() == 2 && left(t, p) == "0:b=1" {
+		p := open(t, clone, cfg, func(o *Options) { o.Log.Mark = recoveryPoint })
+		if p.Log().End() == 2 && dumpLog(t, p) == "0:b=1" {
 			return clone, p
 		}
 	}
@@ -80,8 +80,8 @@ func holeAtEnd(t *testing.T) (vfs.FS, *Partition) {
 // A future replica gets the same log end offset even if the last offsets hold no records, so that no offset is
 // assigned twice.
 func TestFutureReplicaKeepsOffsetGapAtLogEnd(t *testing.T) {
-	fs, p := holeAtEnd(t)
-	f := future(t, fs, p)
+	fs, p := logWithGapAtEnd(t)
+	f := openTestFuture(t, fs, p)
 	if _, err := f.Copy(1 << 20); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestFutureReplicaKeepsOffsetGapAtLogEnd(t *testing.T) {
 	for range 5 {
 		if taken == nil {
 			var err error
-			if taken, err = f.Take(1 << 20); err != nil {
+			if taken, err = f.Promote(1 << 20); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -102,18 +102,18 @@ func TestFutureReplicaKeepsOffsetGapAtLogEnd(t *testing.T) {
 		t.Errorf("ends at %d", end)
 	}
 	flush(t, p)
-	mark, err := p.Log().Checkpoint(nil)
+	recoveryPoint, err := p.Log().Checkpoint(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if a, err := p.Append(keyedBatch(t, record.BuilderOptions{}, "d=1"), true, now); err != nil || a.Base != 2 {
 		t.Errorf("offset %d assigned again, %v", a.Base, err)
 	}
-	if got := left(t, p); got != "0:b=1 [1,2) 2:d=1" {
+	if got := dumpLog(t, p); got != "0:b=1 [1,2) 2:d=1" {
 		t.Error(got)
 	}
 	p.Close()
-	l, err := commitlog.Open(fs, "/other/x-0", commitlog.Options{Mark: mark})
+	l, err := commitlog.Open(fs, "/other/x-0", commitlog.Options{Mark: recoveryPoint})
 	if err != nil || l.End() != 3 {
 		t.Error(l.End(), err)
 	}
@@ -125,9 +125,9 @@ func TestFutureReplicaOvertakenByRetention(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t, "durability", "os"))
 	for range 20_000 {
-		add(t, p, "v")
+		appendValues(t, p, "v")
 	}
-	f := future(t, mem, p)
+	f := openTestFuture(t, mem, p)
 	var all sync.WaitGroup
 	all.Go(func() {
 		for o := range model.Offset(20_000) {

@@ -21,33 +21,33 @@ var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed 
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
 	lost     bool // See [commitlog.Log.DetectLoss].
-	verified bool // See [Report.Verified].
+	verified bool // See [LogReport.Verified].
 	// conflict is the first leader epoch in which this follower refused to truncate, or NoEpoch.
 	conflict model.Epoch
 	// unclean and partitionEpoch are those of the latest assignment.
 	unclean        model.Epoch
 	partitionEpoch int32
-	// troubled is lost || conflict != NoEpoch. It is read without the lock, which a hung disk can block.
-	troubled atomic.Bool
+	// hasLoss is lost || conflict != NoEpoch. It is read without the lock, which a hung disk can block.
+	hasLoss atomic.Bool
 }
 
 func (i *integrity) set(lost bool, conflict model.Epoch) {
 	i.lost, i.conflict = lost, conflict
-	i.troubled.Store(lost || conflict != model.NoEpoch)
+	i.hasLoss.Store(lost || conflict != model.NoEpoch)
 }
 
-// Troubled reports whether the replica has lost records, or holds committed records that its leader lacks.
+// HasLossOrConflict reports whether the replica has lost records, or holds committed records that its leader lacks.
 // It does not wait for the partition's lock.
-func (p *Partition) Troubled() bool { return p.mu.integrity.troubled.Load() }
+func (p *Partition) HasLossOrConflict() bool { return p.mu.integrity.hasLoss.Load() }
 
-// admitLocked returns the assignment that this replica acts on, and whether it resolves a loss of records.
-func (p *Partition) admitLocked(a isr.Assignment) (_ isr.Assignment, resolved bool) {
+// effectiveAssignmentLocked returns the assignment that this replica acts on, and whether it resolves a loss of records.
+func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignment, resolved bool) {
 	i := &p.mu.integrity
 	i.unclean, i.partitionEpoch = a.UncleanEpoch, a.PartitionEpoch
-	inSync := a.Leader != model.NoNode && slices.Contains(a.Members, p.self)
+	inSync := a.Leader != model.NoNode && slices.Contains(a.ISR, p.self)
 	switch {
 	case !i.lost:
-	case a.Sole, inSync && a.Leader != p.self, a.Leader == p.self && a.UncleanEpoch == a.Epoch && a.Epoch > 0:
+	case a.OnlyReplica, inSync && a.Leader != p.self, a.Leader == p.self && a.UncleanEpoch == a.Epoch && a.Epoch > 0:
 		resolved = true
 	case a.Leader == p.self:
 		a.Leader, inSync = model.NoNode, false
@@ -60,15 +60,15 @@ func (p *Partition) admitLocked(a isr.Assignment) (_ isr.Assignment, resolved bo
 	return a, resolved
 }
 
-// protectedLocked returns the high watermark, or the log start offset if an unclean election may have
+// protectedOffsetLocked returns the high watermark, or the log start offset if an unclean election may have
 // voided it.
-func (p *Partition) protectedLocked() (model.Offset, error) {
-	log, committed := p.Log(), p.mu.replica.Committed()
+func (p *Partition) protectedOffsetLocked() (model.Offset, error) {
+	log, committed := p.Log(), p.mu.replica.HighWatermark()
 	if committed <= log.Start() {
 		return log.Start(), nil
 	}
 	epoch, err := log.EpochAt(committed - 1)
-	if unclean := p.mu.integrity.unclean; unclean > 0 && epoch < unclean && p.mu.aligned < unclean {
+	if unclean := p.mu.integrity.unclean; unclean > 0 && epoch < unclean && p.mu.alignedEpoch < unclean {
 		return log.Start(), err
 	}
 	return committed, err
@@ -76,7 +76,7 @@ func (p *Partition) protectedLocked() (model.Offset, error) {
 
 // checkTruncationLocked returns ErrLeaderLacksCommitted if the records from an offset on must not be dropped.
 func (p *Partition) checkTruncationLocked(from model.Offset) error {
-	protected, err := p.protectedLocked()
+	protected, err := p.protectedOffsetLocked()
 	if err != nil || max(from, p.Log().Start()) >= protected {
 		return err
 	}
@@ -90,11 +90,11 @@ func (p *Partition) checkTruncationLocked(from model.Offset) error {
 func (p *Partition) HighWatermark() model.Offset {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.replica.Committed()
+	return p.mu.replica.HighWatermark()
 }
 
-// Report describes a log for the controller's choice of a leader.
-type Report struct {
+// LogReport describes a log for the controller's choice of a leader.
+type LogReport struct {
 	LeaderEpoch    model.Epoch
 	PartitionEpoch int32
 	// End counts only synced records if the topic has durability=fsync.
@@ -113,22 +113,22 @@ type Report struct {
 // reportedEpochs bounds a report. Replicas differ only in their last few epochs.
 const reportedEpochs = 32
 
-// Report describes this replica's log.
-func (p *Partition) Report() (Report, error) {
+// LogReport describes this replica's log.
+func (p *Partition) LogReport() (LogReport, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.failed != nil {
-		return Report{}, p.mu.failed
+		return LogReport{}, p.mu.failed
 	}
 	log, i := p.Log(), &p.mu.integrity
-	r := Report{
+	r := LogReport{
 		LeaderEpoch: p.mu.replica.Epoch(), PartitionEpoch: i.partitionEpoch, Start: log.Start(), End: log.End(),
 		Lost: i.lost, Verified: i.verified, Conflict: i.conflict,
 	}
 	if p.Config().FsyncAcks {
 		r.End = max(r.Start, log.SyncedEnd())
 	}
-	protected, err := p.protectedLocked()
+	protected, err := p.protectedOffsetLocked()
 	if err != nil {
 		return r, err
 	}

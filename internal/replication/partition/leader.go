@@ -11,87 +11,87 @@ import (
 // ErrNotReplica means that the fetching broker is not a replica of the partition, as far as this leader knows.
 var ErrNotReplica = errors.New("partition: not a replica")
 
-// reported records the progress of a follower whose log has not diverged, and returns the resulting state.
-func (p *Partition) reported(w *Want) (State, error) {
+// recordFollowerFetch records the progress of a follower whose log has not diverged, and returns the resulting state.
+func (p *Partition) recordFollowerFetch(w *ReadRequest) (State, error) {
 	p.mu.Lock()
-	rose, err := p.reportLocked(w)
+	rose, err := p.recordFollowerFetchLocked(w)
 	if rose {
-		p.releaseAndUnlock()
+		p.wakeWaitersAndUnlock()
 		p.mu.Lock()
 	}
-	s, wishes := p.stateLocked(), p.mu.replica.Wishes()
+	s, canExpand := p.stateLocked(), p.mu.replica.CanExpandISR()
 	p.mu.Unlock()
-	if wishes {
-		p.Home().InSync(p)
+	if canExpand {
+		p.Disk().ISRChangeReady(p)
 	}
 	return s, err
 }
 
-func (p *Partition) reportLocked(w *Want) (rose bool, err error) {
+func (p *Partition) recordFollowerFetchLocked(w *ReadRequest) (rose bool, err error) {
 	_, err = p.stateForLocked(w)
 	switch {
 	case err != nil:
 		return false, err
-	case !p.mu.replica.Replicates(w.Follower.ID) && w.Believes == model.NoEpoch:
+	case !p.mu.replica.HasReplicaOn(w.Follower.ID) && w.CurrentEpoch == model.NoEpoch:
 		return false, ErrNotLeader
-	case !p.mu.replica.Replicates(w.Follower.ID):
+	case !p.mu.replica.HasReplicaOn(w.Follower.ID):
 		return false, ErrNotReplica // The follower may know a newer assignment in this epoch.
-	case w.Believes == model.NoEpoch:
+	case w.CurrentEpoch == model.NoEpoch:
 		return false, ErrFencedEpoch // A follower's offsets are valid only within a known leader epoch.
 	}
-	p.mu.replica.NoteStart(w.Follower, w.Start)
-	r := isr.Reported{Follower: w.Follower, End: w.From, Synced: w.Synced, Now: w.Now}
+	p.mu.replica.RecordLogStart(w.Follower, w.Start)
+	r := isr.FollowerFetched{Follower: w.Follower, End: w.From, Synced: w.Synced, Now: w.Now}
 	if r.Synced == model.NoOffset {
 		r.Synced = r.End
 	}
 	return p.mu.replica.Handle(r), nil
 }
 
-// releaseAndUnlock releases the lock and notifies waiters that the high watermark has risen.
-func (p *Partition) releaseAndUnlock() {
-	var w woken
-	p.releaseLocked(&w)
+// wakeWaitersAndUnlock releases the lock and notifies waiters that the high watermark has risen.
+func (p *Partition) wakeWaitersAndUnlock() {
+	var w wakeList
+	p.highWatermarkRoseLocked(&w)
 	p.mu.Unlock()
 	w.wake()
 }
 
-// Nearest returns the preferred read replica for a consumer at an offset, among the followers that near accepts
+// PreferredReadReplica returns the preferred read replica for a consumer at an offset, among the followers that near accepts
 // (KIP-392), or model.NoNode. near is called under the lock.
-func (p *Partition) Nearest(from model.Offset, near func(model.NodeID) bool) model.NodeID {
-	var w woken
+func (p *Partition) PreferredReadReplica(from model.Offset, near func(model.NodeID) bool) model.NodeID {
+	var w wakeList
 	defer w.wake()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	id := p.mu.replica.Nearest(from, near)
-	if id != model.NoNode && !p.mu.nearby {
-		p.mu.nearby = true
-		p.mu.waiters.noCopies(&w)
+	id := p.mu.replica.PreferredReadReplica(from, near)
+	if id != model.NoNode && !p.mu.followerReads {
+		p.mu.followerReads = true
+		p.mu.waiters.wakeFollowers(&w)
 	}
 	return id
 }
 
-// Wish returns the ISR change that this leader needs, if any and if none is in flight. The caller sends it to the
-// controller (AlterPartition) and retries the same change until it gets a response. Wish must be called about once
-// a second for each replicated partition, and whenever [Home] is notified.
-func (p *Partition) Wish(now time.Time) (isr.Wish, bool) {
+// ProposeISRChange returns the ISR change that this leader needs, if any and if none is in flight. The caller sends it to the
+// controller (AlterPartition) and retries the same change until it gets a response. It must be called about once
+// a second for each replicated partition, and whenever [Disk] is notified.
+func (p *Partition) ProposeISRChange(now time.Time) (isr.Change, bool) {
 	p.mu.Lock()
-	if p.mu.replica.Handle(isr.Passed{Now: now}) {
-		p.releaseAndUnlock()
+	if p.mu.replica.Handle(isr.Tick{Now: now}) {
+		p.wakeWaitersAndUnlock()
 		p.mu.Lock()
 	}
 	defer p.mu.Unlock()
-	if p.usableLocked() != nil {
-		return isr.Wish{}, false
+	if p.checkLeaderLocked() != nil {
+		return isr.Change{}, false
 	}
-	return p.mu.replica.Wish()
+	return p.mu.replica.ProposeChange()
 }
 
-// Answered records the outcome of an ISR change. refused means that the controller rejected it and it can no longer
+// CompleteISRChange records the outcome of an ISR change. rejected means that the controller rejected it and it can no longer
 // be applied. Accepted and outdated changes are resolved by the next Assign.
-func (p *Partition) Answered(wish isr.Wish, refused bool) {
+func (p *Partition) CompleteISRChange(change isr.Change, rejected bool) {
 	p.mu.Lock()
-	if p.mu.replica.Answered(wish, refused) {
-		p.releaseAndUnlock()
+	if p.mu.replica.CompleteChange(change, rejected) {
+		p.wakeWaitersAndUnlock()
 		return
 	}
 	p.mu.Unlock()

@@ -12,39 +12,39 @@ type logStart struct {
 	wanted  model.Offset // The highest start that this follower has taken from a leader.
 }
 
-// StartKept records that a log start offset has become durable.
-func (p *Partition) StartKept(start model.Offset) {
+// LogStartPersisted records that a log start offset has become durable.
+func (p *Partition) LogStartPersisted(start model.Offset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.start.durable = max(p.mu.start.durable, min(start, p.Log().Start()))
 }
 
-// StartReplicated reports whether the followers that could be elected have durably moved their log
+// LogStartReplicated reports whether the followers that could be elected have durably moved their log
 // start offset to start or beyond.
 //
 // ErrNotLeader, ErrOffline.
-func (p *Partition) StartReplicated(start model.Offset) (bool, error) {
+func (p *Partition) LogStartReplicated(start model.Offset) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.usableLocked(); err != nil {
+	if err := p.checkLeaderLocked(); err != nil {
 		return false, err
 	}
-	return p.mu.replica.StartReplicated(start), nil
+	return p.mu.replica.LogStartReplicated(start), nil
 }
 
-// followStartLocked moves a follower's log start offset up, and has it made durable.
-func (p *Partition) followStartLocked(start model.Offset, w *woken) error {
+// advanceLogStartLocked moves a follower's log start offset up, and has it made durable.
+func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error {
 	if log := p.Log(); start > log.Start() {
 		if err := log.SetStart(start); err != nil {
 			return p.failLocked(err, w)
 		}
 		p.mu.producers.LogStart(start)
-		p.mu.waiters.noReaders(w) // Readers that wait below the start get an error.
+		p.mu.waiters.wakeFetches(w) // Readers that wait below the start get an error.
 	}
 	if s := &p.mu.start; start > max(s.wanted, s.durable) {
 		s.wanted = start
-		if w.then == nil { // Otherwise the partition has just failed.
-			w.then = func() { p.Home().StartMoved(p) }
+		if w.afterUnlock == nil { // Otherwise the partition has just failed.
+			w.afterUnlock = func() { p.Disk().LogStartMoved(p) }
 		}
 	}
 	return nil
@@ -69,15 +69,15 @@ func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error
 	if err := log.TruncateFullyAndStartAt(first.BaseOffset()); err != nil {
 		return false, err
 	}
-	return true, p.cutLocked()
+	return true, p.afterTruncationLocked()
 }
 
 // restoreStartLocked hides the deleted records of the batch that rewindToBatchLocked made room for.
-func (p *Partition) restoreStartLocked(start model.Offset, w *woken) error {
+func (p *Partition) restoreStartLocked(start model.Offset, w *wakeList) error {
 	if p.Log().End() < start { // The append failed; the next fetch starts over.
 		return nil
 	}
-	p.mu.replica.Handle(isr.Learned{Committed: start})
-	p.committedLocked()
-	return p.followStartLocked(start, w)
+	p.mu.replica.Handle(isr.LeaderHighWatermark{Offset: start})
+	p.refreshCommittedLocked()
+	return p.advanceLogStartLocked(start, w)
 }

@@ -29,7 +29,7 @@ func TestMinInSyncReplicasSetting(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := open(t, vfs.NewMem(), &c)
-		p.Assign(isr.Assignment{Epoch: 2, Leader: 1, Members: []model.NodeID{1}, Replicas: replicas})
+		p.Assign(isr.Assignment{Epoch: 2, Leader: 1, ISR: []model.NodeID{1}, Replicas: replicas})
 		one := func() record.Batch { return batch(t, record.BuilderOptions{}, "x") }
 		if _, err := p.Append(one(), true, now); !errors.Is(err, want) {
 			t.Errorf("%s: acks=all: %v, want %v", what, err, want)
@@ -40,9 +40,9 @@ func TestMinInSyncReplicasSetting(t *testing.T) {
 	}
 	both := []model.NodeID{1, 2}
 	f("not set", both, nil, nil, nil, nil)
-	f("set on the topic", both, nil, nil, two, ErrTooFewInSync)
-	f("set in the broker's file", both, []string{"min.insync.replicas=2"}, nil, nil, ErrTooFewInSync)
-	f("set as cluster-wide default", both, nil, two, nil, ErrTooFewInSync)
+	f("set on the topic", both, nil, nil, two, ErrNotEnoughReplicas)
+	f("set in the broker's file", both, []string{"min.insync.replicas=2"}, nil, nil, ErrNotEnoughReplicas)
+	f("set as cluster-wide default", both, nil, two, nil, ErrNotEnoughReplicas)
 	f("overridden by the topic", both, nil, two, map[string]string{"min.insync.replicas": "1"}, nil)
 	f("there is one replica", both[:1], nil, nil, two, nil)
 }

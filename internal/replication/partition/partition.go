@@ -30,9 +30,9 @@ var (
 	ErrUnknownEpoch = errors.New("partition: leader epoch is newer")
 	// ErrOutOfRange means that an offset is below the log start offset or above what the reader may see.
 	ErrOutOfRange = errors.New("partition: offset out of range")
-	// ErrTooFewInSync says that acks=all needs more replicas than are in sync
+	// ErrNotEnoughReplicas says that acks=all needs more replicas than are in sync
 	// (min.insync.replicas); nothing was written.
-	ErrTooFewInSync = errors.New("partition: not enough replicas in sync")
+	ErrNotEnoughReplicas = errors.New("partition: not enough replicas in sync")
 	// ErrTooLargeForSegment says that a batch is larger than segment.bytes.
 	ErrTooLargeForSegment = errors.New("partition: batch larger than segment.bytes")
 )
@@ -47,7 +47,7 @@ type Options struct {
 	Log commitlog.Options
 	// HighWatermark is the checkpointed high watermark, 0 if there is none.
 	HighWatermark model.Offset
-	// Verified is the initial value of [Report.Verified].
+	// Verified is the initial value of [LogReport.Verified].
 	Verified bool
 	// Config is the topic configuration.
 	Config *config.Topic
@@ -57,19 +57,19 @@ type Options struct {
 	MaxLag time.Duration
 	// Unverified disables transaction verification. See SetUnverified.
 	Unverified bool
-	// Home is the owner of the log directory, or nil.
-	Home Home
+	// Disk is the owner of the log directory, or nil.
+	Disk Disk
 }
 
 // openLog opens the log with the topic's configuration.
 func (o *Options) openLog(snapshot func() []byte) (*commitlog.Log, error) {
-	l := tuned(o.Log, o.Config)
+	l := withTopicConfig(o.Log, o.Config)
 	l.Snapshot = snapshot
 	return commitlog.Open(o.FS, o.Dir, l)
 }
 
-// tuned returns o with the topic's segment and index settings applied.
-func tuned(o commitlog.Options, c *config.Topic) commitlog.Options {
+// withTopicConfig returns o with the topic's segment and index settings applied.
+func withTopicConfig(o commitlog.Options, c *config.Topic) commitlog.Options {
 	o.SegmentBytes, o.SegmentAge, o.SegmentJitter = c.SegmentBytes, c.SegmentAge, c.SegmentJitter
 	o.RollBytes = c.RollBytes
 	o.IndexInterval, o.MaxIndexBytes, o.Preallocate = max(1, int(c.IndexInterval)), int(c.IndexBytes), c.Preallocate
@@ -85,7 +85,7 @@ type Partition struct {
 	maxLag time.Duration // Options.MaxLag.
 	// unverified is Options.Unverified.
 	unverified atomic.Bool
-	place      atomic.Pointer[place] // Replaced under the lock.
+	location   atomic.Pointer[location] // Replaced under the lock.
 	config     atomic.Pointer[config.Topic]
 	// lastAppend is the time of the last append, in nanoseconds since 1970.
 	lastAppend atomic.Int64
@@ -97,16 +97,16 @@ type Partition struct {
 		integrity integrity
 		waiters   waiters
 		start     logStart
-		dirty     bool  // Dirty was called and BeginSync not yet.
-		grown     bool  // Grown was called and BeginMark not yet.
+		dirty     bool  // NeedsSync was called and BeginSync not yet.
+		grown     bool  // LogGrew was called and BeginRecoveryPoint not yet.
 		failed    error // Why the partition is offline.
 		closed    bool
 		// Bytes ever appended since open, and how many of those the newest sync covers.
 		appended, syncing int64
-		above             ledger      // Bytes appended above the high watermark.
-		nearby            bool        // State.Nearby.
-		aligned           model.Epoch // See chain.go.
-		since             model.Epoch // See ownLocked.
+		uncommitted       appendSizes // Bytes appended above the high watermark.
+		followerReads     bool        // State.FollowerReads.
+		alignedEpoch      model.Epoch // See chain.go.
+		since             model.Epoch // See ledSinceLocked.
 		// The last stable offset when the high watermark last rose, and whether an open transaction held it back.
 		stable model.Offset
 		held   bool
@@ -129,7 +129,7 @@ func Open(o Options) (*Partition, error) {
 	if err != nil {
 		return nil, fmt.Errorf("partition: open %s: %w", o.ID, err)
 	}
-	p.place.Store(newPlace(&o, log))
+	p.location.Store(newLocation(&o, log))
 	if p.mu.producers, err = replayProducers(log); err != nil {
 		log.Close()
 		return nil, fmt.Errorf("partition: replay %s: %w", o.ID, err)
@@ -141,7 +141,7 @@ func Open(o Options) (*Partition, error) {
 	}
 	p.mu.integrity.set(lost, model.NoEpoch)
 	p.mu.integrity.verified = o.Verified
-	p.mu.aligned, p.mu.start.durable = model.NoEpoch, log.Start()
+	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.Start()
 	p.mu.replica = isr.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil
 }
@@ -174,48 +174,48 @@ func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) 
 
 // Assign applies a new leader, ISR and replica set.
 func (p *Partition) Assign(a isr.Assignment) {
-	var w woken
+	var w wakeList
 	p.mu.Lock()
-	a, resolved := p.admitLocked(a)
+	a, resolved := p.effectiveAssignmentLocked(a)
 	if resolved {
 		if err := p.Log().ForgetLoss(); err != nil {
 			p.failLocked(err, &w)
 		}
 	}
-	was, led := p.mu.replica.Epoch(), p.mu.replica.Leads()
-	p.mu.nearby = p.mu.nearby && was == a.Epoch
+	was, led := p.mu.replica.Epoch(), p.mu.replica.IsLeader()
+	p.mu.followerReads = p.mu.followerReads && was == a.Epoch
 	p.mu.replica.Handle(isr.Assigned{Assignment: a, End: p.Log().End(), Synced: p.Log().SyncedEnd()})
-	p.committedLocked()
+	p.refreshCommittedLocked()
 	if was != a.Epoch {
-		p.mu.replica.RequireStart(p.Log().Start())
+		p.mu.replica.RequireLogStart(p.Log().Start())
 	}
-	if !led || !p.mu.replica.Leads() {
+	if !led || !p.mu.replica.IsLeader() {
 		p.mu.since = a.Epoch
 	}
-	if !p.ownLocked(was) || !p.mu.replica.Leads() {
-		p.mu.waiters.everybody(&w)
+	if !p.ledSinceLocked(was) || !p.mu.replica.IsLeader() {
+		p.mu.waiters.wakeAll(&w)
 	} else {
-		p.mu.waiters.committed(p.mu.replica.Committed(), &w)
-		p.mu.waiters.noReaders(&w) // Waking all fetches is simpler than counting bytes, and this is rare.
+		p.mu.waiters.wakeCommitted(p.mu.replica.HighWatermark(), &w)
+		p.mu.waiters.wakeFetches(&w) // Waking all fetches is simpler than counting bytes, and this is rare.
 	}
 	p.mu.Unlock()
 	w.wake()
 }
 
-// ownLocked reports whether the records that this replica appended as leader in epoch are still in the log. That
+// ledSinceLocked reports whether the records that this replica appended as leader in epoch are still in the log. That
 // holds if it has not been a follower since, which could have truncated them. Another leader in an epoch that this
 // replica never saw does no harm.
-func (p *Partition) ownLocked(epoch model.Epoch) bool {
+func (p *Partition) ledSinceLocked(epoch model.Epoch) bool {
 	return p.mu.since <= epoch && epoch <= p.mu.replica.Epoch()
 }
 
-// committedLocked updates the state that depends on the high watermark after an event other than an append or a
+// refreshCommittedLocked updates the state that depends on the high watermark after an event other than an append or a
 // sync. It does not wake waiters.
-func (p *Partition) committedLocked() {
-	to := p.mu.replica.Committed()
-	p.mu.above.take(to)
+func (p *Partition) refreshCommittedLocked() {
+	to := p.mu.replica.HighWatermark()
+	p.mu.uncommitted.removeUpTo(to)
 	p.mu.producers.Committed(to)
-	p.stableRoseLocked(to)
+	p.updateLastStableLocked(to)
 }
 
 // settings extracts the replication settings from a topic configuration.
@@ -226,11 +226,11 @@ func (p *Partition) settings(c *config.Topic) isr.Settings {
 // Configure gives the partition a new configuration.
 func (p *Partition) Configure(c *config.Topic) {
 	p.config.Store(c)
-	p.Log().Tune(tuned(commitlog.Options{}, c))
-	var w woken
+	p.Log().Tune(withTopicConfig(commitlog.Options{}, c))
+	var w wakeList
 	p.mu.Lock()
 	if p.mu.replica.Handle(isr.Configured{Settings: p.settings(c)}) {
-		p.releaseLocked(&w)
+		p.highWatermarkRoseLocked(&w)
 	}
 	p.mu.Unlock()
 	w.wake()
@@ -249,20 +249,20 @@ func (p *Partition) Err() error {
 // Resign rejects new requests, for a clean shutdown. Waiting fetches are woken at once; records already appended
 // can still be committed.
 func (p *Partition) Resign() {
-	var w woken
+	var w wakeList
 	p.mu.Lock()
 	p.mu.closed = true
-	p.mu.waiters.noReaders(&w)
+	p.mu.waiters.wakeFetches(&w)
 	p.mu.Unlock()
 	w.wake()
 }
 
 // Retire stops the partition because its topic is deleted.
 func (p *Partition) Retire() {
-	var w woken
+	var w wakeList
 	p.mu.Lock()
 	p.mu.closed, p.mu.failed = true, ErrNotLeader
-	p.mu.waiters.everybody(&w)
+	p.mu.waiters.wakeAll(&w)
 	p.mu.Unlock()
 	w.wake()
 }
@@ -277,15 +277,17 @@ func (p *Partition) Epoch() (model.Epoch, model.NodeID) {
 	return p.mu.replica.Epoch(), p.mu.replica.Leader()
 }
 
-// BeginMark starts a recovery point at the current log end offset. See [commitlog.Marking].
-func (p *Partition) BeginMark() (*commitlog.Marking, error) { return p.BeginMarkOf(p.Home()) }
+// BeginRecoveryPoint starts a recovery point at the current log end offset. See [commitlog.Marking].
+func (p *Partition) BeginRecoveryPoint() (*commitlog.Marking, error) {
+	return p.BeginRecoveryPointOn(p.Disk())
+}
 
-// BeginMarkOf is BeginMark for the owner of a log directory. It returns ErrMoved if the partition has moved to
+// BeginRecoveryPointOn is BeginRecoveryPoint for the owner of a log directory. It returns ErrMoved if the partition has moved to
 // another directory.
-func (p *Partition) BeginMarkOf(h Home) (*commitlog.Marking, error) {
+func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.Marking, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.Home() != h {
+	if p.Disk() != h {
 		return nil, ErrMoved
 	}
 	m, err := p.Log().BeginMark(p.snapshotLocked())
@@ -303,28 +305,28 @@ func (p *Partition) snapshotLocked() []byte {
 	return p.mu.producers.Snapshot(nil)
 }
 
-// Retain deletes the segments that have exceeded retention, never above the high watermark, and returns their
+// ApplyRetention deletes the segments that have exceeded retention, never above the high watermark, and returns their
 // number. It holds the lock only to decide and possibly roll the log, because deleting waits for the disk.
-func (p *Partition) Retain(now time.Time) (int, error) {
-	r, ok, err := p.beginRetain(now)
+func (p *Partition) ApplyRetention(now time.Time) (int, error) {
+	r, ok, err := p.beginRetention(now)
 	if err != nil || !ok {
 		return 0, err
 	}
 	n, err := p.Log().Retain(now, r)
-	p.started(n)
+	p.afterSegmentsDeleted(n)
 	return n, err
 }
 
-// beginRetain computes the retention limits and rolls the active segment if it has expired too. It holds the lock
+// beginRetention computes the retention limits and rolls the active segment if it has expired too. It holds the lock
 // because rolling writes a producer snapshot at the log end offset.
-func (p *Partition) beginRetain(now time.Time) (r commitlog.Retention, ok bool, err error) {
+func (p *Partition) beginRetention(now time.Time) (r commitlog.Retention, ok bool, err error) {
 	cfg := p.config.Load()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.failed != nil || p.mu.closed {
 		return r, false, nil
 	}
-	r.Limit = p.mu.replica.Committed()
+	r.Limit = p.mu.replica.HighWatermark()
 	if cfg.Delete {
 		r.Age, r.Bytes, r.All = cfg.Retention, cfg.RetentionBytes, cfg.RetentionBytes == 0
 		if r.Age == 0 {
@@ -344,12 +346,12 @@ func (p *Partition) ExpireProducers(now time.Time) {
 	p.mu.Unlock()
 }
 
-// usableLocked returns nil if the partition is online, open and the leader.
-func (p *Partition) usableLocked() error {
+// checkLeaderLocked returns nil if the partition is online, open and the leader.
+func (p *Partition) checkLeaderLocked() error {
 	switch {
 	case p.mu.failed != nil:
 		return p.mu.failed
-	case p.mu.closed || !p.mu.replica.Leads():
+	case p.mu.closed || !p.mu.replica.IsLeader():
 		return ErrNotLeader
 	}
 	return nil
@@ -367,7 +369,7 @@ func (p *Partition) checkEpochLocked(e model.Epoch) error {
 	}
 }
 
-// IdleSince returns the time since the last append.
-func (p *Partition) IdleSince(now time.Time) time.Duration {
+// IdleTime returns the time since the last append.
+func (p *Partition) IdleTime(now time.Time) time.Duration {
 	return now.Sub(time.Unix(0, p.lastAppend.Load()))
 }

@@ -52,12 +52,12 @@ func open(t testing.TB, fs vfs.FS, c *config.Topic, change ...func(*Options)) *P
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.Close() })
-	p.Assign(leading(1))
+	p.Assign(soleLeader(1))
 	return p
 }
 
-func leading(e model.Epoch) isr.Assignment {
-	return isr.Assignment{Epoch: e, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1}}
+func soleLeader(e model.Epoch) isr.Assignment {
+	return isr.Assignment{Epoch: e, Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1}}
 }
 
 func batch(t testing.TB, o record.BuilderOptions, values ...string) record.Batch {
@@ -75,7 +75,7 @@ func batch(t testing.TB, o record.BuilderOptions, values ...string) record.Batch
 	return out
 }
 
-func add(t testing.TB, p *Partition, values ...string) Appended {
+func appendValues(t testing.TB, p *Partition, values ...string) Appended {
 	t.Helper()
 	a, err := p.Append(batch(t, record.BuilderOptions{}, values...), true, now)
 	if err != nil {
@@ -90,14 +90,14 @@ func flush(t testing.TB, p *Partition) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Synced(s, s.Flush())
+	p.FinishSync(s, s.Flush())
 }
 
-// bell is a Waker that counts its calls.
-type bell struct{ n atomic.Int64 }
+// countingWaker is a Waker that counts its calls.
+type countingWaker struct{ n atomic.Int64 }
 
-func (b *bell) Wake()      { b.n.Add(1) }
-func (b *bell) rung() bool { return b.n.Swap(0) > 0 }
+func (b *countingWaker) Wake()          { b.n.Add(1) }
+func (b *countingWaker) wasWoken() bool { return b.n.Swap(0) > 0 }
 
 func state(t testing.TB, p *Partition) State {
 	t.Helper()
@@ -108,10 +108,10 @@ func state(t testing.TB, p *Partition) State {
 	return s
 }
 
-func await(t testing.TB, p *Partition, bytes int64, isolation Isolation) *bell {
+func awaitData(t testing.TB, p *Partition, bytes int64, isolation Isolation) *countingWaker {
 	t.Helper()
-	b := &bell{}
-	if !p.AwaitData(state(t, p), NewNeed(b, bytes, isolation)) {
+	b := &countingWaker{}
+	if !p.AwaitData(state(t, p), NewFetchWait(b, bytes, isolation)) {
 		t.Fatal("not registered")
 	}
 	return b
@@ -122,17 +122,17 @@ func TestCommitDependsOnDurability(t *testing.T) {
 	f := func(durability string, committedAtOnce bool) {
 		t.Helper()
 		p := open(t, vfs.NewMem(), topicConfig(t, "durability", durability))
-		data := await(t, p, 1, Uncommitted)
-		a := add(t, p, "a", "b")
-		if done, err := p.Acknowledged(a.End, a.Epoch); err != nil || done != committedAtOnce || data.rung() != committedAtOnce {
+		data := awaitData(t, p, 1, ReadUncommitted)
+		a := appendValues(t, p, "a", "b")
+		if done, err := p.Acknowledged(a.End, a.Epoch); err != nil || done != committedAtOnce || data.wasWoken() != committedAtOnce {
 			t.Errorf("%s: appended: %v %v", durability, done, err)
 		}
-		commit := &bell{}
+		commit := &countingWaker{}
 		if p.AwaitCommitted(a.End, a.Epoch, commit) == committedAtOnce {
 			t.Errorf("%s: wait registered: %v", durability, !committedAtOnce)
 		}
 		flush(t, p)
-		if done, err := p.Acknowledged(a.End, a.Epoch); err != nil || !done || commit.rung() == committedAtOnce {
+		if done, err := p.Acknowledged(a.End, a.Epoch); err != nil || !done || commit.wasWoken() == committedAtOnce {
 			t.Errorf("%s: synced: %v %v", durability, done, err)
 		}
 	}
@@ -145,28 +145,28 @@ func TestCommitDependsOnDurability(t *testing.T) {
 func TestFetchWakesAtMinBytes(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	size := int64(len(batch(t, record.BuilderOptions{}, "a")))
-	b := await(t, p, 3*size, Uncommitted)
-	add(t, p, "a")
+	b := awaitData(t, p, 3*size, ReadUncommitted)
+	appendValues(t, p, "a")
 	flush(t, p)
-	add(t, p, "a")
+	appendValues(t, p, "a")
 	s, err := p.BeginSync()
 	if err != nil {
 		t.Fatal(err)
 	}
-	add(t, p, "a") // Not in this sync.
-	p.Synced(s, s.Flush())
-	if b.rung() {
+	appendValues(t, p, "a") // Not in this sync.
+	p.FinishSync(s, s.Flush())
+	if b.wasWoken() {
 		t.Error("woken for two batches of three")
 	}
 	flush(t, p)
-	if !b.rung() {
+	if !b.wasWoken() {
 		t.Error("not woken for three batches")
 	}
-	add(t, p, "a")
-	p.Assign(leading(1)) // The same epoch, as after an ISR change.
-	b = await(t, p, size, Uncommitted)
+	appendValues(t, p, "a")
+	p.Assign(soleLeader(1)) // The same epoch, as after an ISR change.
+	b = awaitData(t, p, size, ReadUncommitted)
 	flush(t, p)
-	if !b.rung() {
+	if !b.wasWoken() {
 		t.Error("not woken after a change of assignment")
 	}
 }
@@ -177,31 +177,31 @@ func TestAcknowledgementRequiresUnbrokenLeadership(t *testing.T) {
 	f := func(want error, then ...isr.Assignment) {
 		t.Helper()
 		p := open(t, vfs.NewMem(), topicConfig(t))
-		a := add(t, p, "a")
-		b := &bell{}
+		a := appendValues(t, p, "a")
+		b := &countingWaker{}
 		if !p.AwaitCommitted(a.End, a.Epoch, b) {
 			t.Fatal("not registered")
 		}
 		for _, next := range then {
 			p.Assign(next)
 		}
-		if _, err := p.Acknowledged(a.End, a.Epoch); !errors.Is(err, want) || b.rung() != (want != nil) {
+		if _, err := p.Acknowledged(a.End, a.Epoch); !errors.Is(err, want) || b.wasWoken() != (want != nil) {
 			t.Errorf("%v: %v", then, err)
 		}
 		if p.AwaitCommitted(a.End, a.Epoch, b) != (want == nil) {
 			t.Errorf("%v: wrong result of AwaitCommitted", then)
 		}
 		flush(t, p)
-		if done, err := p.Acknowledged(a.End, a.Epoch); !errors.Is(err, want) || done != (want == nil) || !b.rung() && done {
+		if done, err := p.Acknowledged(a.End, a.Epoch); !errors.Is(err, want) || done != (want == nil) || !b.wasWoken() && done {
 			t.Errorf("%v, on disk: %v, %v", then, done, err)
 		}
 	}
-	other := leading(2)
+	other := soleLeader(2)
 	other.Leader = 2
-	f(nil, leading(2))
-	f(nil, leading(3), leading(7))
+	f(nil, soleLeader(2))
+	f(nil, soleLeader(3), soleLeader(7))
 	f(ErrNotLeader, other)
-	f(ErrNotLeader, other, leading(3))
+	f(ErrNotLeader, other, soleLeader(3))
 }
 
 // An idempotent producer's batches are appended once, even across restarts.
@@ -231,16 +231,16 @@ func TestIdempotence(t *testing.T) {
 	p.Close()
 	p = open(t, mem, topicConfig(t))
 	again("after a crash")
-	m, err := p.BeginMark()
+	m, err := p.BeginRecoveryPoint()
 	if err != nil {
 		t.Fatal(err)
 	}
-	mark, err := m.Finish()
+	recoveryPoint, err := m.Finish()
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.Close()
-	p = open(t, mem, topicConfig(t), func(o *Options) { o.Log.Mark = mark })
+	p = open(t, mem, topicConfig(t), func(o *Options) { o.Log.Mark = recoveryPoint })
 	again("after a recovery point")
 }
 
@@ -252,7 +252,7 @@ func TestRetainKeepsProducers(t *testing.T) {
 	if _, err := p.Append(b, true, now); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := p.Retain(now.Add(time.Minute)); n != 1 || err != nil || p.Log().Start() != 1 {
+	if n, err := p.ApplyRetention(now.Add(time.Minute)); n != 1 || err != nil || p.Log().Start() != 1 {
 		t.Fatal(n, err)
 	}
 	p.Close()
@@ -271,17 +271,17 @@ func TestRetentionDoesNotBlockAppends(t *testing.T) {
 		if o.Kind == vfs.OpSyncDir && p != nil && !appended {
 			appended = true
 			done := make(chan struct{})
-			go func() { defer close(done); add(t, p, "during the sync of a directory") }()
+			go func() { defer close(done); appendValues(t, p, "during the sync of a directory") }()
 			<-done // This deadlocks if retention holds the lock.
 		}
 		return nil
 	})
 	q := open(t, fs, topicConfig(t, "retention.bytes", "1", "internal.segment.bytes", "200", "durability", "os"))
 	for range 5 {
-		add(t, q, "a value of some length, so that there are segments")
+		appendValues(t, q, "a value of some length, so that there are segments")
 	}
 	p = q
-	if n, err := q.Retain(now); n == 0 || err != nil || !appended {
+	if n, err := q.ApplyRetention(now); n == 0 || err != nil || !appended {
 		t.Error(n, err, appended)
 	}
 }
@@ -298,7 +298,7 @@ func TestWriteErrors(t *testing.T) {
 			return nil
 		})
 		p := open(t, fs, topicConfig(t))
-		add(t, p, "a")
+		appendValues(t, p, "a")
 		flush(t, p)
 		p.Log().Idle()
 		p.Log().Idle()
@@ -325,14 +325,14 @@ func TestWriteErrors(t *testing.T) {
 // A partition that is retired while its sync runs has not failed.
 func TestRetiredDuringSync(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
-	a := add(t, p, "a")
+	a := appendValues(t, p, "a")
 	s, err := p.BeginSync()
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.Retire()
 	p.Close()
-	p.Synced(s, errors.New("the directory has gone"))
+	p.FinishSync(s, errors.New("the directory has gone"))
 	if err := p.Err(); !errors.Is(err, ErrNotLeader) || errors.Is(err, ErrOffline) {
 		t.Error(err)
 	}
@@ -346,8 +346,8 @@ func TestRetiredDuringSync(t *testing.T) {
 
 // A full disk rejects new batches but still acknowledges duplicates, which need no space.
 func TestFullDiskRejectsAppends(t *testing.T) {
-	var full fullHome
-	p := open(t, vfs.NewMem(), topicConfig(t), func(o *Options) { o.Home = &full })
+	var full fullDisk
+	p := open(t, vfs.NewMem(), topicConfig(t), func(o *Options) { o.Disk = &full })
 	b := func() record.Batch {
 		return batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 7}}, "v")
 	}
@@ -366,32 +366,32 @@ func TestFullDiskRejectsAppends(t *testing.T) {
 		}
 	}
 	full.Store(false)
-	add(t, p, "x")
+	appendValues(t, p, "x")
 }
 
-// fullHome is a Disk that can be made full.
-type fullHome struct {
-	NoHome
+// fullDisk is a Disk that can be made full.
+type fullDisk struct {
+	NoDisk
 	atomic.Bool
 }
 
-func (h *fullHome) Full() bool { return h.Load() }
+func (h *fullDisk) Full() bool { return h.Load() }
 
-// dirtyHome is a Disk that signals when there is data to sync.
-type dirtyHome struct {
-	NoHome
-	work chime
+// signalingDisk is a Disk that signals when there is data to sync.
+type signalingDisk struct {
+	NoDisk
+	work chanWaker
 }
 
-func (h dirtyHome) Dirty(*Partition) { h.work.Wake() }
+func (h signalingDisk) NeedsSync(*Partition) { h.work.Wake() }
 
 // Every waiter is woken while producers, a flusher, readers and changes of durability and assignment run
 // concurrently.
 func TestNoLostWakeups(t *testing.T) {
 	for seed := range uint64(8) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		work := newChime()
-		p := open(t, vfs.NewMem(), topicConfig(t), func(o *Options) { o.Home = dirtyHome{work: work} })
+		work := newChanWaker()
+		p := open(t, vfs.NewMem(), topicConfig(t), func(o *Options) { o.Disk = signalingDisk{work: work} })
 		var done atomic.Bool
 		var helpers, clients sync.WaitGroup
 		helpers.Go(func() {
@@ -400,7 +400,7 @@ func TestNoLostWakeups(t *testing.T) {
 				if err != nil {
 					t.Error(err)
 				}
-				p.Synced(s, s.Flush())
+				p.FinishSync(s, s.Flush())
 			}
 		})
 		fsync, os := topicConfig(t), topicConfig(t, "durability", "os")
@@ -408,7 +408,7 @@ func TestNoLostWakeups(t *testing.T) {
 			for !done.Load() {
 				p.Configure(os)
 				p.Configure(fsync)
-				p.Assign(leading(1))
+				p.Assign(soleLeader(1))
 			}
 		})
 		const appends = 200
@@ -416,13 +416,13 @@ func TestNoLostWakeups(t *testing.T) {
 			size := 1 + rng.IntN(300)
 			clients.Go(func() {
 				for range appends {
-					a := add(t, p, fmt.Sprintf("%0*d", size, 0))
+					a := appendValues(t, p, fmt.Sprintf("%0*d", size, 0))
 					for {
 						ok, err := p.Acknowledged(a.End, a.Epoch)
 						if ok || err != nil {
 							break
 						}
-						if c := newChime(); p.AwaitCommitted(a.End, a.Epoch, c) {
+						if c := newChanWaker(); p.AwaitCommitted(a.End, a.Epoch, c) {
 							<-c
 						}
 					}
@@ -434,11 +434,11 @@ func TestNoLostWakeups(t *testing.T) {
 			clients.Go(func() {
 				for at := model.Offset(0); at < 3*appends; {
 					s := state(t, p)
-					if s.Committed > at {
-						at = s.Committed
+					if s.HighWatermark > at {
+						at = s.HighWatermark
 						continue
 					}
-					if c := newChime(); p.AwaitData(s, NewNeed(c, min(least, int64(3*appends-at)), Uncommitted)) {
+					if c := newChanWaker(); p.AwaitData(s, NewFetchWait(c, min(least, int64(3*appends-at)), ReadUncommitted)) {
 						<-c
 					}
 				}
@@ -449,7 +449,7 @@ func TestNoLostWakeups(t *testing.T) {
 		close(work)
 		helpers.Wait()
 		p.mu.Lock()
-		left := len(p.mu.waiters.commits) + len(p.mu.waiters.reads)
+		left := len(p.mu.waiters.commits) + len(p.mu.waiters.consumerFetches)
 		p.mu.Unlock()
 		if left != 0 || t.Failed() {
 			t.Fatalf("seed %d: %d still wait", seed, left)
@@ -457,12 +457,12 @@ func TestNoLostWakeups(t *testing.T) {
 	}
 }
 
-// chime is a Waker that a goroutine can wait on.
-type chime chan struct{}
+// chanWaker is a Waker that a goroutine can wait on.
+type chanWaker chan struct{}
 
-func newChime() chime { return make(chime, 1) }
+func newChanWaker() chanWaker { return make(chanWaker, 1) }
 
-func (c chime) Wake() {
+func (c chanWaker) Wake() {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -6,7 +6,7 @@ import "github.com/barnabas-log/barnabas/internal/storage/producerstate"
 func (p *Partition) Producers() ([]producerstate.Producer, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.openLocked(); err != nil {
+	if err := p.checkOpenLocked(); err != nil {
 		return nil, err
 	}
 	return p.mu.producers.Active(), nil

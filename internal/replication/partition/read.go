@@ -15,22 +15,22 @@ type Isolation int8
 
 // Kafka's isolation levels.
 const (
-	Uncommitted Isolation = iota // Up to the high watermark.
-	Committed                    // Up to the last stable offset.
-	Everything                   // Up to the log end offset, for followers.
+	ReadUncommitted Isolation = iota // Up to the high watermark.
+	ReadCommitted                    // Up to the last stable offset.
+	ReadToLogEnd                     // Up to the log end offset, for followers.
 )
 
 // State is a snapshot of a partition's offsets.
 type State struct {
-	Start     model.Offset // Log start offset.
-	Committed model.Offset // High watermark.
-	Stable    model.Offset // Last stable offset: LSO.
-	End       model.Offset // Log end offset.
-	Epoch     model.Epoch
-	// Nearby means that consumers were redirected to followers in this epoch, so followers need each new high
+	Start         model.Offset // Log start offset.
+	HighWatermark model.Offset // High watermark.
+	LastStable    model.Offset // Last stable offset: LSO.
+	End           model.Offset // Log end offset.
+	Epoch         model.Epoch
+	// FollowerReads means that consumers were redirected to followers in this epoch, so followers need each new high
 	// watermark at once. Otherwise they learn it with the next records or when their fetch times out, which saves
 	// each follower one request per append.
-	Nearby bool
+	FollowerReads bool
 	// NewLeader says that the high watermark may still be below one that an earlier leader exposed.
 	NewLeader bool
 	// Replicated says that the ISR has other members, UnderMinISR that it has too few for the high
@@ -41,30 +41,30 @@ type State struct {
 // Readable is how far a reader of that isolation may read.
 func (s State) Readable(i Isolation) model.Offset {
 	switch i {
-	case Committed:
-		return s.Stable
-	case Everything:
+	case ReadCommitted:
+		return s.LastStable
+	case ReadToLogEnd:
 		return s.End
 	}
-	return s.Committed
+	return s.HighWatermark
 }
 
 // State validates the caller's leader epoch and returns the offsets. It fails on a follower.
-func (p *Partition) State(believes model.Epoch) (State, error) {
+func (p *Partition) State(currentEpoch model.Epoch) (State, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.stateForLocked(&Want{Believes: believes})
+	return p.stateForLocked(&ReadRequest{CurrentEpoch: currentEpoch})
 }
 
 // LocalState is State for any replica, also a follower.
-func (p *Partition) LocalState(believes model.Epoch) (State, error) {
+func (p *Partition) LocalState(currentEpoch model.Epoch) (State, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.stateLocked(), cmp.Or(p.openLocked(), p.checkEpochLocked(believes))
+	return p.stateLocked(), cmp.Or(p.checkOpenLocked(), p.checkEpochLocked(currentEpoch))
 }
 
-// openLocked returns an error if this replica is offline or closed, regardless of its role.
-func (p *Partition) openLocked() error {
+// checkOpenLocked returns an error if this replica is offline or closed, regardless of its role.
+func (p *Partition) checkOpenLocked() error {
 	if p.mu.failed == nil && p.mu.closed {
 		return ErrNotLeader
 	}
@@ -72,37 +72,37 @@ func (p *Partition) openLocked() error {
 }
 
 // stateForLocked returns the state, with an error if this replica cannot serve the fetch.
-func (p *Partition) stateForLocked(w *Want) (State, error) {
-	s, err := p.stateLocked(), p.usableLocked()
+func (p *Partition) stateForLocked(w *ReadRequest) (State, error) {
+	s, err := p.stateLocked(), p.checkLeaderLocked()
 	switch {
 	case err == nil:
-	case w.Isolation == Everything && p.mu.failed == nil && p.mu.replica.Leads():
+	case w.Isolation == ReadToLogEnd && p.mu.failed == nil && p.mu.replica.IsLeader():
 		err = nil // The leader has resigned, but followers still fetch so that its records are committed.
-	case w.Anywhere:
-		if follows := p.followsLocked(model.NoEpoch); !errors.Is(follows, ErrNotFollower) {
+	case w.AllowFollower:
+		if follows := p.checkFollowerLocked(model.NoEpoch); !errors.Is(follows, ErrNotFollower) {
 			err = follows
 		}
-	case w.Isolation == Everything:
-		err = p.chainsLocked(w)
+	case w.Isolation == ReadToLogEnd:
+		err = p.checkChainFetchLocked(w)
 	}
 	if p.mu.failed == nil { // As in Kafka, a wrong epoch takes precedence over a wrong role.
-		err = cmp.Or(p.checkEpochLocked(w.Believes), err)
+		err = cmp.Or(p.checkEpochLocked(w.CurrentEpoch), err)
 	}
 	return s, err
 }
 
 func (p *Partition) stateLocked() State {
-	committed, start := p.mu.replica.Committed(), p.Log().Start()
+	committed, start := p.mu.replica.HighWatermark(), p.Log().Start()
 	return State{
 		// The first records of an open transaction may have been deleted.
-		Start: start, Committed: committed, Stable: max(start, p.mu.producers.Stable(committed)),
-		End: p.Log().End(), Epoch: p.mu.replica.Epoch(), Nearby: p.mu.nearby,
-		NewLeader: !p.mu.replica.KnowsCommitted(), Replicated: p.mu.replica.HasFollowersInSync(), UnderMinISR: p.mu.replica.TooFewInSync(),
+		Start: start, HighWatermark: committed, LastStable: max(start, p.mu.producers.Stable(committed)),
+		End: p.Log().End(), Epoch: p.mu.replica.Epoch(), FollowerReads: p.mu.followerReads,
+		NewLeader: !p.mu.replica.KnowsHighWatermark(), Replicated: p.mu.replica.HasFollowersInSync(), UnderMinISR: p.mu.replica.UnderMinISR(),
 	}
 }
 
-// Read is the result of a fetch.
-type Read struct {
+// ReadResult is the result of a fetch.
+type ReadResult struct {
 	State State
 	// View is empty when there is nothing to read yet. The reader closes it.
 	View commitlog.View
@@ -119,18 +119,18 @@ type EpochEnd struct {
 	End   model.Offset
 }
 
-// Want holds the parameters of a fetch.
-type Want struct {
-	From      model.Offset
-	MaxBytes  int
-	Isolation Isolation
-	Believes  model.Epoch // The leader epoch the reader knows, or NoEpoch.
-	LastEpoch model.Epoch // The epoch of the last record it has, or NoEpoch.
-	AtLeast   bool        // Return one whole batch even if it exceeds MaxBytes.
-	// Anywhere lets a follower serve the fetch, up to its own high watermark (KIP-392).
-	Anywhere bool
+// ReadRequest holds the parameters of a fetch.
+type ReadRequest struct {
+	From         model.Offset
+	MaxBytes     int
+	Isolation    Isolation
+	CurrentEpoch model.Epoch // The leader epoch the reader knows, or NoEpoch.
+	LastEpoch    model.Epoch // The epoch of the last record it has, or NoEpoch.
+	MinOneBatch  bool        // Return one whole batch even if it exceeds MaxBytes.
+	// AllowFollower lets a follower serve the fetch, up to its own high watermark (KIP-392).
+	AllowFollower bool
 
-	// Follower identifies the replica that fetches with isolation Everything. It has all records before From, and
+	// Follower identifies the replica that fetches with isolation ReadToLogEnd. It has all records before From, and
 	// those before Synced are on disk. Synced is NoOffset if the follower does not report it.
 	Follower isr.Follower
 	Synced   model.Offset
@@ -140,16 +140,16 @@ type Want struct {
 
 // Read returns whole batches, from the one that contains the fetch offset up to the limit of the isolation level. A
 // follower's fetch also reports its progress, which can advance the high watermark.
-func (p *Partition) Read(w Want) (Read, error) {
+func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 	p.mu.Lock()
 	s, err := p.stateForLocked(&w)
-	leads := p.mu.replica.Leads()
+	leads := p.mu.replica.IsLeader()
 	p.mu.Unlock()
-	r := Read{State: s}
+	r := ReadResult{State: s}
 	switch {
 	case err != nil:
 		return r, err
-	case !leads && w.Isolation == Everything && w.From >= s.End:
+	case !leads && w.Isolation == ReadToLogEnd && w.From >= s.End:
 		return r, nil // The fetching follower is level with this one, or ahead.
 	}
 	if w.LastEpoch > model.NoEpoch {
@@ -169,21 +169,21 @@ func (p *Partition) Read(w Want) (Read, error) {
 	if w.From < s.Start || w.From > s.End {
 		return r, ErrOutOfRange
 	}
-	if w.Isolation == Everything && leads {
-		if s, err = p.reported(&w); err != nil {
+	if w.Isolation == ReadToLogEnd && leads {
+		if s, err = p.recordFollowerFetch(&w); err != nil {
 			return r, err
 		}
 		r.State = s
-		p.noteCatchUp(&w, s)
+		p.recordCatchUp(&w, s)
 	}
 	limit := s.Readable(w.Isolation)
-	if w.From >= limit || w.MaxBytes <= 0 && !w.AtLeast {
+	if w.From >= limit || w.MaxBytes <= 0 && !w.MinOneBatch {
 		return r, nil
 	}
 	log := p.Log()
-	view, err := log.ReadChecked(w.From, limit, w.MaxBytes, w.AtLeast)
+	view, err := log.ReadChecked(w.From, limit, w.MaxBytes, w.MinOneBatch)
 	if errors.Is(err, commitlog.ErrClosed) && log != p.Log() { // The partition moved to another log directory.
-		view, err = p.Log().ReadChecked(w.From, limit, w.MaxBytes, w.AtLeast)
+		view, err = p.Log().ReadChecked(w.From, limit, w.MaxBytes, w.MinOneBatch)
 	}
 	switch {
 	case errors.Is(err, commitlog.ErrOutOfRange): // Retention deleted the segment concurrently.
@@ -192,7 +192,7 @@ func (p *Partition) Read(w Want) (Read, error) {
 	case err != nil:
 		return r, p.readFailed(err)
 	}
-	if w.Isolation == Everything {
+	if w.Isolation == ReadToLogEnd {
 		if r.RemovedEnd, err = p.removedEndFor(w.From); err != nil {
 			view.Close()
 			return r, p.readFailed(err)
@@ -211,7 +211,7 @@ func (p *Partition) readFailed(err error) error {
 	case errors.Is(err, commitlog.ErrDamaged): // The log stays online, so that it can be repaired.
 		return err
 	case shortage(err):
-		return offline(err)
+		return offlineError(err)
 	}
 	p.Fail(err)
 	return p.Err()
@@ -228,36 +228,36 @@ func (p *Partition) Acknowledged(end model.Offset, epoch model.Epoch) (done bool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case !p.ownLocked(epoch):
+	case !p.ledSinceLocked(epoch):
 		// These offsets may now hold another leader's records.
 		return false, ErrNotLeader
-	case p.mu.replica.Committed() >= end:
+	case p.mu.replica.HighWatermark() >= end:
 		return true, nil
 	case p.mu.failed != nil:
 		return false, p.mu.failed
-	case !p.mu.replica.Leads():
+	case !p.mu.replica.IsLeader():
 		return false, ErrNotLeader
 	}
 	return false, nil
 }
 
-// Holds reports whether this replica has everything before end, under the topic's durability setting.
-func (p *Partition) Holds(end model.Offset) bool {
+// HasRecordsBefore reports whether this replica has everything before end, under the topic's durability setting.
+func (p *Partition) HasRecordsBefore(end model.Offset) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.replica.Holds(end)
+	return p.mu.replica.HasRecordsBefore(end)
 }
 
-// AwaitCommitted registers who to be woken when the high watermark reaches end or no longer can. It reports false,
+// AwaitCommitted registers waker to be woken when the high watermark reaches end or no longer can. It reports false,
 // and registers nothing, if there is nothing to wait for.
-func (p *Partition) AwaitCommitted(end model.Offset, epoch model.Epoch, who Waker) bool {
+func (p *Partition) AwaitCommitted(end model.Offset, epoch model.Epoch, waker Waker) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.failed != nil || !p.mu.replica.Leads() || !p.ownLocked(epoch) ||
-		p.mu.replica.Committed() >= end {
+	if p.mu.failed != nil || !p.mu.replica.IsLeader() || !p.ledSinceLocked(epoch) ||
+		p.mu.replica.HighWatermark() >= end {
 		return false
 	}
-	p.mu.waiters.commits = insertByEnd(p.mu.waiters.commits, commitWait{end, who})
+	p.mu.waiters.commits = insertByEnd(p.mu.waiters.commits, commitWait{end, waker})
 	return true
 }
 
@@ -270,31 +270,31 @@ func insertByEnd(s []commitWait, c commitWait) []commitWait {
 	return s
 }
 
-// ForgetCommit cancels AwaitCommitted.
-func (p *Partition) ForgetCommit(who Waker) {
+// CancelAwaitCommitted cancels AwaitCommitted.
+func (p *Partition) CancelAwaitCommitted(waker Waker) {
 	p.mu.Lock()
-	p.mu.waiters.forgetCommit(who)
+	p.mu.waiters.removeCommit(waker)
 	p.mu.Unlock()
 }
 
 // AwaitData registers a fetch that found too little data in state seen. If the state has changed since, it
 // registers nothing and reports false, and the fetch should read again.
-func (p *Partition) AwaitData(seen State, n *Need) bool {
+func (p *Partition) AwaitData(seen State, n *FetchWait) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.stateLocked()
-	if p.mu.failed != nil || p.mu.closed && n.isolation != Everything || s.Epoch != seen.Epoch ||
-		s.Readable(n.isolation) != seen.Readable(n.isolation) || n.isolation == Everything && s.Nearby && s.Committed != seen.Committed {
+	if p.mu.failed != nil || p.mu.closed && n.isolation != ReadToLogEnd || s.Epoch != seen.Epoch ||
+		s.Readable(n.isolation) != seen.Readable(n.isolation) || n.isolation == ReadToLogEnd && s.FollowerReads && s.HighWatermark != seen.HighWatermark {
 		return false
 	}
-	p.mu.waiters.awaitRead(n)
+	p.mu.waiters.addFetch(n)
 	return true
 }
 
-// ForgetData cancels AwaitData.
-func (p *Partition) ForgetData(n *Need) {
+// CancelAwaitData cancels AwaitData.
+func (p *Partition) CancelAwaitData(n *FetchWait) {
 	p.mu.Lock()
-	p.mu.waiters.forgetRead(n)
+	p.mu.waiters.removeFetch(n)
 	p.mu.Unlock()
 }
 
@@ -324,8 +324,8 @@ func (p *Partition) EpochAt(o model.Offset) (model.Epoch, error) {
 
 // EpochEnd returns the end offset of a leader epoch; see [commitlog.Log.EpochEnd]. The current epoch ends at the
 // log end offset.
-func (p *Partition) EpochEnd(believes, of model.Epoch) (EpochEnd, error) {
-	s, err := p.State(believes)
+func (p *Partition) EpochEnd(currentEpoch, of model.Epoch) (EpochEnd, error) {
+	s, err := p.State(currentEpoch)
 	if err != nil {
 		return EpochEnd{}, err
 	}

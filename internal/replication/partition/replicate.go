@@ -9,13 +9,13 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// copyBytes limits the size of one append of replicated batches.
-const copyBytes = 256 << 10
+// maxReplicatedAppend limits the size of one append of replicated batches.
+const maxReplicatedAppend = 256 << 10
 
-// appendCopied appends batches that already have offsets and epochs, several at a time, and applies them to the
+// appendReplicated appends batches that already have offsets and epochs, several at a time, and applies them to the
 // producer state.
-func appendCopied(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
-	limit := int(min(copyBytes, cfg.SegmentBytes))
+func appendReplicated(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
+	limit := int(min(maxReplicatedAppend, cfg.SegmentBytes))
 	for len(b) > 0 {
 		n := 0
 		for rest := b; len(rest) > 0; {
@@ -28,7 +28,7 @@ func appendCopied(log *commitlog.Log, state *producerstate.State, cfg *config.To
 			}
 			n, rest = n+len(batch), tail
 		}
-		if err := appendSome(log, state, cfg, b[:n]); err != nil {
+		if err := appendChunk(log, state, cfg, b[:n]); err != nil {
 			return err
 		}
 		b = b[n:]
@@ -36,15 +36,15 @@ func appendCopied(log *commitlog.Log, state *producerstate.State, cfg *config.To
 	return nil
 }
 
-func appendSome(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
+func appendChunk(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
 	_, err := log.AppendAt(b)
 	if errors.Is(err, commitlog.ErrTooLarge) {
 		// Segments were larger when this batch was written.
-		larger := tuned(commitlog.Options{}, cfg)
+		larger := withTopicConfig(commitlog.Options{}, cfg)
 		larger.SegmentBytes = int64(len(b))
 		log.Tune(larger)
 		_, err = log.AppendAt(b)
-		log.Tune(tuned(commitlog.Options{}, cfg))
+		log.Tune(withTopicConfig(commitlog.Options{}, cfg))
 	}
 	for err == nil && len(b) > 0 {
 		var batch record.Batch

@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 )
 
-// RetainAt returns when the oldest segment expires under retention.ms, in Unix milliseconds. Appends may postpone
+// RetentionDeadline returns when the oldest segment expires under retention.ms, in Unix milliseconds. Appends may postpone
 // that time. ok is false if nothing expires by time alone.
-func (p *Partition) RetainAt() (at int64, ok bool, err error) {
+func (p *Partition) RetentionDeadline() (at int64, ok bool, err error) {
 	cfg := p.config.Load()
 	if !cfg.Delete || cfg.Retention < 0 || cfg.Retention == math.MaxInt64 {
 		return 0, false, nil
@@ -22,9 +22,9 @@ func (p *Partition) RetainAt() (at int64, ok bool, err error) {
 	return o.Time + keep + 1, true, nil
 }
 
-// Droppable describes the oldest segment if it may be deleted to make space: it
+// DeletableSegment describes the oldest segment if it may be deleted to make space: it
 // is sealed, and the topic's policy is deletion.
-func (p *Partition) Droppable() (o commitlog.Oldest, ok bool, err error) {
+func (p *Partition) DeletableSegment() (o commitlog.Oldest, ok bool, err error) {
 	if !p.config.Load().Delete {
 		return o, false, nil
 	}
@@ -32,38 +32,38 @@ func (p *Partition) Droppable() (o commitlog.Oldest, ok bool, err error) {
 	return o, err == nil && o.Sealed, err
 }
 
-// DropOldest deletes the oldest segment to free space, regardless of retention. It reports false if no segment is
+// DeleteOldestSegment deletes the oldest segment to free space, regardless of retention. It reports false if no segment is
 // fully committed. The files remain until [commitlog.Log.DeleteExpired].
-func (p *Partition) DropOldest(now time.Time) (bool, error) {
-	n, err := p.drop(now, commitlog.Retention{Oldest: 1})
+func (p *Partition) DeleteOldestSegment(now time.Time) (bool, error) {
+	n, err := p.deleteSegments(now, commitlog.Retention{Oldest: 1})
 	return n > 0, err
 }
 
-// DropTrimmed deletes the segments that Trim left below the log start offset, and returns their number.
-func (p *Partition) DropTrimmed(now time.Time) (int, error) {
-	return p.drop(now, commitlog.Retention{})
+// DeleteSegmentsBelowStart deletes the segments that DeleteRecords left below the log start offset, and returns their number.
+func (p *Partition) DeleteSegmentsBelowStart(now time.Time) (int, error) {
+	return p.deleteSegments(now, commitlog.Retention{})
 }
 
-func (p *Partition) drop(now time.Time, r commitlog.Retention) (int, error) {
+func (p *Partition) deleteSegments(now time.Time, r commitlog.Retention) (int, error) {
 	p.mu.Lock()
-	r.Limit = p.mu.replica.Committed()
+	r.Limit = p.mu.replica.HighWatermark()
 	usable := p.mu.failed == nil && !p.mu.closed
 	p.mu.Unlock()
 	if !usable {
 		return 0, nil
 	}
 	n, err := p.Log().Retain(now, r)
-	p.started(n)
+	p.afterSegmentsDeleted(n)
 	return n, err
 }
 
-// started updates the producer state and wakes waiting followers after segments were deleted.
-func (p *Partition) started(segments int) {
+// afterSegmentsDeleted updates the producer state and wakes waiting followers after segments were deleted.
+func (p *Partition) afterSegmentsDeleted(segments int) {
 	if segments > 0 {
-		var w woken
+		var w wakeList
 		p.mu.Lock()
 		p.mu.producers.LogStart(p.Log().Start())
-		p.mu.waiters.noCopies(&w)
+		p.mu.waiters.wakeFollowers(&w)
 		p.mu.Unlock()
 		w.wake()
 	}

@@ -25,9 +25,9 @@ func TestSimulation(t *testing.T) {
 	n := seeds.Count(150)
 	acknowledged := 0
 	for seed := range seeds.Each(t, 150) {
-		w := newWorld(t, seed)
+		w := newSimulation(t, seed)
 		for range 1000 {
-			w.move()
+			w.randomStep()
 		}
 		w.heal()
 		if acknowledged += len(w.acknowledged); t.Failed() {
@@ -39,76 +39,76 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// member is a node with a replica. Its disk survives restarts.
-type member struct {
-	id      model.NodeID
-	fs      *vfs.Mem
-	mark    commitlog.Mark
-	p       *Partition // Nil while the node is down.
-	life    int64
-	checked model.Offset
+// simNode is a node with a replica. Its disk survives restarts.
+type simNode struct {
+	id            model.NodeID
+	fs            *vfs.Mem
+	recoveryPoint commitlog.Mark
+	p             *Partition // Nil while the node is down.
+	brokerEpoch   int64
+	checked       model.Offset
 }
 
-// late is a fetch response in flight.
-type late struct {
+// pendingResponse is a fetch response in flight.
+type pendingResponse struct {
 	to    *Partition
 	at    Position
-	read  Read
+	read  ReadResult
 	bytes []byte
 	err   error
 }
 
-// sender is an idempotent producer with one batch at a time.
-type sender struct {
-	id       model.ProducerID
-	sequence int32
-	txn      bool   // Each batch is a transaction of its own.
-	value    string // The value of the unacknowledged batch.
-	ends     bool   // The batch is acknowledged, but its marker is not.
-	at       Appended
-	on       *Partition
-	last     model.Offset // The offset of its last acknowledged record.
+// simProducer is an idempotent producer with one batch at a time.
+type simProducer struct {
+	id           model.ProducerID
+	sequence     int32
+	txn          bool   // Each batch is a transaction of its own.
+	value        string // The value of the unacknowledged batch.
+	awaitsMarker bool   // The batch is acknowledged, but its marker is not.
+	appended     Appended
+	leader       *Partition
+	last         model.Offset // The offset of its last acknowledged record.
 }
 
-type world struct {
+type simulation struct {
 	testing.TB
 	rng          *rand.Rand
 	config       *config.Topic
 	now          time.Time
-	nodes        []*member
-	truth        isr.Assignment
-	answers      []late
-	senders      []*sender
+	nodes        []*simNode
+	assignment   isr.Assignment
+	responses    []pendingResponse
+	producers    []*simProducer
 	values       int
 	committed    map[model.Offset]string
 	acknowledged []string
-	ends         bool // Producers send no new values.
+	draining     bool // Producers send no new values.
 }
 
-func newWorld(t testing.TB, seed uint64) *world {
-	w := &world{TB: t, rng: rand.New(rand.NewPCG(seed, 2)), now: now, committed: map[model.Offset]string{}}
+func newSimulation(t testing.TB, seed uint64) *simulation {
+	w := &simulation{TB: t, rng: rand.New(rand.NewPCG(seed, 2)), now: now, committed: map[model.Offset]string{}}
 	w.config = topicConfig(t, "min.insync.replicas", "2", "internal.segment.bytes", "2000", "durability", []string{"os", "fsync"}[seed%2])
 	all := []model.NodeID{1, 2, 3}
-	w.truth = isr.Assignment{Epoch: 1, Leader: 1, Members: all, Replicas: all}
+	w.assignment = isr.Assignment{Epoch: 1, Leader: 1, ISR: all, Replicas: all}
 	for _, id := range all {
-		m := &member{id: id, fs: vfs.NewMem()}
+		m := &simNode{id: id, fs: vfs.NewMem()}
 		w.ok(m.fs.MkdirAll("/x-0"))
 		w.ok(m.fs.SyncDir("/"))
 		w.nodes = append(w.nodes, m)
 		w.start(m)
-		w.senders = append(w.senders, &sender{id: model.ProducerID(id), txn: id == 3})
+		w.producers = append(w.producers, &simProducer{id: model.ProducerID(id), txn: id == 3})
 	}
 	return w
 }
 
-func (w *world) ok(err error) {
+func (w *simulation) ok(err error) {
 	w.Helper()
 	if err != nil {
 		w.Fatal(err)
 	}
 }
 
-func (w *world) move() {
+func (w *simulation) randomStep() {
 	w.now = w.now.Add(time.Duration(w.rng.IntN(100)) * time.Millisecond)
 	m := w.nodes[w.rng.IntN(len(w.nodes))]
 	k := w.rng.IntN(100)
@@ -119,47 +119,47 @@ func (w *world) move() {
 		}
 		return
 	case k < 20:
-		w.send(w.senders[w.rng.IntN(len(w.senders))])
+		w.send(w.producers[w.rng.IntN(len(w.producers))])
 	case k < 45:
-		w.ask(m)
+		w.sendFetch(m)
 	case k < 70:
 		w.deliver()
 	case k < 80:
 		w.sync(m)
 	case k < 85:
-		w.wish(m)
+		w.proposeISRChange(m)
 	case k < 95:
-		m.p.Assign(w.truth)
+		m.p.Assign(w.assignment)
 	case k < 98:
-		w.tidy(m)
+		w.maintainLog(m)
 	case k < 99:
-		w.elect(m.id, w.truth.Members)
+		w.elect(m.id, w.assignment.ISR)
 	case w.rng.IntN(2) == 0:
 		w.crash(m)
 	}
 	w.check(m)
 }
 
-func (w *world) start(m *member) {
+func (w *simulation) start(m *simNode) {
 	p, err := Open(Options{
 		FS: m.fs, Dir: "/x-0", ID: model.Partition{Topic: "x"}, Self: m.id, Config: w.config, ProducerExpiry: time.Hour,
-		MaxLag: time.Second, Unverified: true, Log: commitlog.Options{Mark: m.mark},
+		MaxLag: time.Second, Unverified: true, Log: commitlog.Options{Mark: m.recoveryPoint},
 	})
 	w.ok(err)
 	m.p, m.checked = p, 0
-	m.life++
-	if w.truth.Leader == m.id { // A restart is a new epoch.
-		w.truth.Leader = model.NoNode
+	m.brokerEpoch++
+	if w.assignment.Leader == m.id { // A restart is a new epoch.
+		w.assignment.Leader = model.NoNode
 	}
-	if w.truth.Leader == model.NoNode && slices.Contains(w.truth.Members, m.id) {
-		w.elect(m.id, w.truth.Members)
+	if w.assignment.Leader == model.NoNode && slices.Contains(w.assignment.ISR, m.id) {
+		w.elect(m.id, w.assignment.ISR)
 	}
 	w.sync(m)
-	p.Assign(w.truth)
+	p.Assign(w.assignment)
 }
 
 // crash kills a node's process or, with durability=fsync, may cut its power.
-func (w *world) crash(m *member) {
+func (w *simulation) crash(m *simNode) {
 	if w.config.FsyncAcks && w.rng.IntN(2) == 0 {
 		m.fs = m.fs.CrashClone(w.rng)
 	} else {
@@ -168,19 +168,19 @@ func (w *world) crash(m *member) {
 	m.p.Retire()
 	w.ok(m.p.Close())
 	m.p = nil
-	others := slices.DeleteFunc(slices.Clone(w.truth.Members), func(id model.NodeID) bool { return id == m.id })
-	switch leads := w.truth.Leader == m.id; {
+	others := slices.DeleteFunc(slices.Clone(w.assignment.ISR), func(id model.NodeID) bool { return id == m.id })
+	switch leads := w.assignment.Leader == m.id; {
 	case len(others) == 0:
-		w.truth.Leader = model.NoNode
+		w.assignment.Leader = model.NoNode
 	case leads:
 		w.elect(model.NoNode, others)
 	default:
-		w.elect(w.truth.Leader, others)
+		w.elect(w.assignment.Leader, others)
 	}
 }
 
 // elect publishes an assignment. The leader is the given node if possible, or else a live ISR member.
-func (w *world) elect(leader model.NodeID, members []model.NodeID) {
+func (w *simulation) elect(leader model.NodeID, members []model.NodeID) {
 	if !slices.Contains(members, leader) || w.nodes[leader-1].p == nil {
 		leader = model.NoNode
 		for _, id := range members {
@@ -189,26 +189,26 @@ func (w *world) elect(leader model.NodeID, members []model.NodeID) {
 			}
 		}
 	}
-	if leader != w.truth.Leader {
-		w.truth.Epoch++
+	if leader != w.assignment.Leader {
+		w.assignment.Epoch++
 	}
-	w.truth.Leader, w.truth.Members = leader, members
-	w.truth.PartitionEpoch++
+	w.assignment.Leader, w.assignment.ISR = leader, members
+	w.assignment.PartitionEpoch++
 }
 
-func (w *world) wish(m *member) {
-	wish, ok := m.p.Wish(w.now)
+func (w *simulation) proposeISRChange(m *simNode) {
+	change, ok := m.p.ProposeISRChange(w.now)
 	if !ok {
 		return
 	}
-	a := w.truth
-	if wish.LeaderEpoch != a.Epoch || wish.PartitionEpoch != a.PartitionEpoch {
+	a := w.assignment
+	if change.LeaderEpoch != a.Epoch || change.PartitionEpoch != a.PartitionEpoch {
 		return
 	}
 	var members []model.NodeID
-	for _, f := range wish.InSync {
-		if x := w.nodes[f.ID-1]; x.p == nil || f.Epoch >= 0 && f.Epoch != x.life {
-			m.p.Answered(wish, true)
+	for _, f := range change.ISR {
+		if x := w.nodes[f.ID-1]; x.p == nil || f.Epoch >= 0 && f.Epoch != x.brokerEpoch {
+			m.p.CompleteISRChange(change, true)
 			return
 		}
 		members = append(members, f.ID)
@@ -216,38 +216,38 @@ func (w *world) wish(m *member) {
 	w.elect(a.Leader, members)
 }
 
-func (w *world) sync(m *member) {
+func (w *simulation) sync(m *simNode) {
 	s, err := m.p.BeginSync()
 	w.ok(err)
-	m.p.Synced(s, s.Flush())
+	m.p.FinishSync(s, s.Flush())
 }
 
-// tidy rolls the log, deletes records and takes a recovery point.
-func (w *world) tidy(m *member) {
+// maintainLog rolls the log, deletes records and takes a recovery point.
+func (w *simulation) maintainLog(m *simNode) {
 	if s, err := m.p.State(model.NoEpoch); err == nil {
-		to := s.Committed
-		for _, x := range w.senders { // A producer whose marker remains without its records would be out of sequence.
+		to := s.HighWatermark
+		for _, x := range w.producers { // A producer whose marker remains without its records would be out of sequence.
 			to = min(to, x.last)
 		}
 		if to > s.Start {
-			_, err = m.p.Trim(to - model.Offset(w.rng.Int64N(int64(to-s.Start))))
+			_, err = m.p.DeleteRecords(to - model.Offset(w.rng.Int64N(int64(to-s.Start))))
 			w.ok(err)
 		}
 	}
 	if w.rng.IntN(2) == 0 {
 		w.ok(m.p.Roll())
 	}
-	_, err := m.p.DropTrimmed(w.now)
+	_, err := m.p.DeleteSegmentsBelowStart(w.now)
 	w.ok(err)
-	marking, err := m.p.BeginMark()
+	marking, err := m.p.BeginRecoveryPoint()
 	w.ok(err)
-	m.mark, err = marking.Finish()
+	m.recoveryPoint, err = marking.Finish()
 	w.ok(err)
-	m.p.Log().Kept(m.mark)
+	m.p.Log().Kept(m.recoveryPoint)
 }
 
-// ask sends a follower's fetch to its leader and queues the response.
-func (w *world) ask(m *member) {
+// sendFetch sends a follower's fetch to its leader and queues the response.
+func (w *simulation) sendFetch(m *simNode) {
 	at, err := m.p.Position()
 	if err != nil {
 		return // It leads.
@@ -256,10 +256,10 @@ func (w *world) ask(m *member) {
 	if leader == nil {
 		return
 	}
-	a := late{to: m.p, at: at}
-	a.read, a.err = leader.Read(Want{
-		From: at.End, MaxBytes: 1 + w.rng.IntN(2000), AtLeast: true, Isolation: Everything, Believes: at.Epoch, LastEpoch: at.LastEpoch,
-		Follower: isr.Follower{ID: m.id, Epoch: m.life}, Synced: at.Synced, Start: at.Start, Now: w.now,
+	a := pendingResponse{to: m.p, at: at}
+	a.read, a.err = leader.Read(ReadRequest{
+		From: at.End, MaxBytes: 1 + w.rng.IntN(2000), MinOneBatch: true, Isolation: ReadToLogEnd, CurrentEpoch: at.Epoch, LastEpoch: at.LastEpoch,
+		Follower: isr.Follower{ID: m.id, Epoch: m.brokerEpoch}, Synced: at.Synced, Start: at.Start, Now: w.now,
 	})
 	if a.err == nil {
 		a.bytes, err = a.read.View.Bytes(nil)
@@ -267,18 +267,18 @@ func (w *world) ask(m *member) {
 		a.read.View.Close()
 	}
 	if w.rng.IntN(10) > 0 {
-		w.answers = append(w.answers, a)
+		w.responses = append(w.responses, a)
 	}
 }
 
-func (w *world) deliver() {
-	if len(w.answers) == 0 {
+func (w *simulation) deliver() {
+	if len(w.responses) == 0 {
 		return
 	}
-	i := w.rng.IntN(len(w.answers))
-	a := w.answers[i]
+	i := w.rng.IntN(len(w.responses))
+	a := w.responses[i]
 	if w.rng.IntN(10) > 0 {
-		w.answers = slices.Delete(w.answers, i, i+1)
+		w.responses = slices.Delete(w.responses, i, i+1)
 	}
 	var err error
 	switch s := a.read.State; {
@@ -286,13 +286,13 @@ func (w *world) deliver() {
 		err = a.to.RestartAt(a.at, s.Start)
 	case a.err != nil: // Another epoch.
 	case a.read.Diverged != nil:
-		err = a.to.Diverged(a.at, *a.read.Diverged)
+		err = a.to.TruncateDiverged(a.at, *a.read.Diverged)
 	default:
 		cut := len(a.bytes) // The last batch may be cut.
 		if cut > 0 && w.rng.IntN(5) == 0 {
 			cut -= w.rng.IntN(cut)
 		}
-		err = a.to.Replicate(a.at, slices.Clone(a.bytes[:cut]), Progress{s.Committed, s.Start}, w.now)
+		err = a.to.Replicate(a.at, slices.Clone(a.bytes[:cut]), LeaderProgress{s.HighWatermark, s.Start}, w.now)
 	}
 	if err != nil && !errors.Is(err, ErrNotFollower) && !errors.Is(err, ErrFencedEpoch) && !errors.Is(err, ErrNotLeader) {
 		w.Fatal(err)
@@ -300,23 +300,23 @@ func (w *world) deliver() {
 }
 
 // send advances a producer: it checks for an acknowledgement, retries its batch, or sends the next.
-func (w *world) send(s *sender) {
-	if s.on != nil {
-		if done, err := s.on.Acknowledged(s.at.End, s.at.Epoch); err == nil && !done {
+func (w *simulation) send(s *simProducer) {
+	if s.leader != nil {
+		if done, err := s.leader.Acknowledged(s.appended.End, s.appended.Epoch); err == nil && !done {
 			return
 		} else if done {
-			w.isAcknowledged(s)
+			w.recordAcknowledgement(s)
 		}
-		s.on = nil
+		s.leader = nil
 	}
-	leader := w.truth.Leader
-	if leader == model.NoNode || w.nodes[leader-1].p == nil || w.ends && s.value == "" {
+	leader := w.assignment.Leader
+	if leader == model.NoNode || w.nodes[leader-1].p == nil || w.draining && s.value == "" {
 		return
 	}
 	p := w.nodes[leader-1].p
 	var a Appended
 	var err error
-	if s.ends {
+	if s.awaitsMarker {
 		a, err = p.AppendMarker(Marker{ProducerID: s.id, CoordinatorEpoch: 1, Committed: s.sequence%2 == 0}, w.now)
 	} else {
 		if s.value == "" {
@@ -328,28 +328,28 @@ func (w *world) send(s *sender) {
 	}
 	switch {
 	case err == nil:
-		s.at, s.on = a, p
-	case errors.Is(err, ErrNotLeader) || errors.Is(err, ErrTooFewInSync):
+		s.appended, s.leader = a, p
+	case errors.Is(err, ErrNotLeader) || errors.Is(err, ErrNotEnoughReplicas):
 	default:
 		w.Errorf("%s of %d: %v", s.value, s.sequence, err)
 	}
 }
 
-func (w *world) isAcknowledged(s *sender) {
-	if !s.ends {
-		s.last = s.at.Base
+func (w *simulation) recordAcknowledgement(s *simProducer) {
+	if !s.awaitsMarker {
+		s.last = s.appended.Base
 	}
-	if s.txn && !s.ends {
-		s.ends = true
+	if s.txn && !s.awaitsMarker {
+		s.awaitsMarker = true
 		return
 	}
 	w.acknowledged = append(w.acknowledged, s.value)
 	s.sequence++
-	s.value, s.ends = "", false
+	s.value, s.awaitsMarker = "", false
 }
 
-// records calls each for the records in [from, to).
-func records(t testing.TB, p *Partition, from, to model.Offset, each func(model.Offset, string)) {
+// eachRecord calls each for the records in [from, to).
+func eachRecord(t testing.TB, p *Partition, from, to model.Offset, each func(model.Offset, string)) {
 	t.Helper()
 	err := p.Log().Scan(from, func(b record.Batch) error {
 		for r, err := range b.Records(0) {
@@ -368,44 +368,44 @@ func records(t testing.TB, p *Partition, from, to model.Offset, each func(model.
 }
 
 // check verifies that a node agrees with the others on the committed records.
-func (w *world) check(m *member) {
+func (w *simulation) check(m *simNode) {
 	if m.p == nil {
 		return
 	}
 	m.p.mu.Lock()
 	s := m.p.stateLocked()
 	m.p.mu.Unlock()
-	if s.Committed <= m.checked {
+	if s.HighWatermark <= m.checked {
 		return
 	}
-	records(w, m.p, max(m.checked, s.Start), s.Committed, func(o model.Offset, v string) {
+	eachRecord(w, m.p, max(m.checked, s.Start), s.HighWatermark, func(o model.Offset, v string) {
 		if was, known := w.committed[o]; known && was != v {
 			w.Errorf("offset %d: node %d has %s, committed was %s", o, m.id, v, was)
 		}
 		w.committed[o] = v
 	})
-	m.checked = s.Committed
+	m.checked = s.HighWatermark
 }
 
 // heal ends all faults, and checks that the replicas converge.
-func (w *world) heal() {
-	w.ends = true
+func (w *simulation) heal() {
+	w.draining = true
 	for range 60 {
 		w.now = w.now.Add(100 * time.Millisecond)
 		for _, m := range w.nodes {
 			if m.p == nil {
 				w.start(m)
 			}
-			m.p.Assign(w.truth)
+			m.p.Assign(w.assignment)
 			w.sync(m)
-			w.ask(m)
-			for len(w.answers) > 0 {
+			w.sendFetch(m)
+			for len(w.responses) > 0 {
 				w.deliver()
 			}
-			w.wish(m)
+			w.proposeISRChange(m)
 			w.check(m)
 		}
-		for _, s := range w.senders {
+		for _, s := range w.producers {
 			w.send(s)
 		}
 	}
@@ -415,17 +415,17 @@ func (w *world) heal() {
 	}
 	var all []string
 	for _, m := range w.nodes {
-		s := m.p.Numbers().State
+		s := m.p.Stats().State
 		aborted, err := m.p.Aborted(start, s.End)
 		w.ok(err)
 		aborted = slices.DeleteFunc(aborted, func(t commitlog.AbortedTxn) bool { return t.First < start })
-		text := fmt.Sprint(s.Committed, s.Stable, s.End, aborted)
-		records(w, m.p, start, s.End, func(o model.Offset, v string) { text += fmt.Sprintf(" %d:%s", o, v) })
+		text := fmt.Sprint(s.HighWatermark, s.LastStable, s.End, aborted)
+		eachRecord(w, m.p, start, s.End, func(o model.Offset, v string) { text += fmt.Sprintf(" %d:%s", o, v) })
 		all = append(all, text)
 		w.ok(m.p.Close())
 	}
-	if len(w.truth.Members) != 3 || all[0] != all[1] || all[1] != all[2] {
-		w.Errorf("at the end %+v\n%s", w.truth, strings.Join(all, "\n"))
+	if len(w.assignment.ISR) != 3 || all[0] != all[1] || all[1] != all[2] {
+		w.Errorf("at the end %+v\n%s", w.assignment, strings.Join(all, "\n"))
 	}
 	times := map[string]int{}
 	for _, v := range w.committed {

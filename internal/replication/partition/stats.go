@@ -1,7 +1,7 @@
 package partition
 
-// Numbers are a partition's metrics.
-type Numbers struct {
+// Stats are a partition's metrics.
+type Stats struct {
 	State
 	Bytes     int64
 	Segments  int
@@ -12,10 +12,10 @@ type Numbers struct {
 	OldestTxn int64
 }
 
-// Numbers returns the partition's current metrics.
-func (p *Partition) Numbers() Numbers {
+// Stats returns the partition's current metrics.
+func (p *Partition) Stats() Stats {
 	p.mu.Lock()
-	n := Numbers{State: p.stateLocked(), Producers: p.mu.producers.Len(), Offline: p.mu.failed != nil}
+	n := Stats{State: p.stateLocked(), Producers: p.mu.producers.Len(), Offline: p.mu.failed != nil}
 	if o, ok := p.mu.producers.OldestOpen(); ok {
 		n.OldestTxn = o.Since
 	}

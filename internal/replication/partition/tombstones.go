@@ -22,12 +22,12 @@ import (
 // markers that this replica never received, so that it cannot continue from there.
 var ErrMissedTombstones = errors.New("partition: tombstones were removed before this replica fetched them")
 
-// admitSource decides whether a log can continue with batches from a source that may lack
+// checkSourceTombstones decides whether a log can continue with batches from a source that may lack
 // tombstones below sourceEnd, and adjusts the log's own removed end.
 //
 // A log that was filled from such a source has none of the records that those tombstones
 // deleted, so it only becomes stale if the source has removed more since.
-func admitSource(log *commitlog.Log, sourceEnd model.Offset) (ok bool, err error) {
+func checkSourceTombstones(log *commitlog.Log, sourceEnd model.Offset) (ok bool, err error) {
 	own, err := log.RemovedEnd()
 	end := log.End()
 	switch {
@@ -39,27 +39,27 @@ func admitSource(log *commitlog.Log, sourceEnd model.Offset) (ok bool, err error
 	return true, log.SetRemovedEnd(max(end, sourceEnd))
 }
 
-// AdmitLeader is called before [Partition.Replicate] with the removed end and the log start
+// CheckLeaderTombstones is called before [Partition.Replicate] with the removed end and the log start
 // offset in the leader's response. If this replica may have missed tombstones, it empties the
 // log and reports true; the caller drops the response and fetches again. A member of the ISR
 // keeps its log and gets ErrMissedTombstones until the leader has removed it from the ISR.
-func (p *Partition) AdmitLeader(at Position, removedEnd, leaderStart model.Offset) (emptied bool, err error) {
+func (p *Partition) CheckLeaderTombstones(at Position, removedEnd, leaderStart model.Offset) (emptied bool, err error) {
 	log := p.Log()
 	if at.End != log.End() {
 		return false, nil // Replicate ignores the batches.
 	}
-	if ok, err := admitSource(log, removedEnd); ok || err != nil {
+	if ok, err := checkSourceTombstones(log, removedEnd); ok || err != nil {
 		return false, err
 	}
 	if p.IsInSync() {
 		return false, ErrMissedTombstones
 	}
-	return true, p.cut(at, func(log *commitlog.Log) error { return log.TruncateFullyAndStartAt(leaderStart) })
+	return true, p.truncate(at, func(log *commitlog.Log) error { return log.TruncateFullyAndStartAt(leaderStart) })
 }
 
-// AdmitPredecessor is AdmitLeader for [Partition.Chained]. Replicas remove tombstones at
+// CheckPredecessorTombstones is CheckLeaderTombstones for [Partition.ReplicateFromPredecessor]. Replicas remove tombstones at
 // different times, so the compacted part of a log is fetched from the leader only.
-func (p *Partition) AdmitPredecessor(at Position, removedEnd model.Offset) error {
+func (p *Partition) CheckPredecessorTombstones(at Position, removedEnd model.Offset) error {
 	own, err := p.Log().RemovedEnd()
 	if err == nil && max(own, removedEnd) > at.End {
 		err = ErrMissedTombstones
@@ -74,7 +74,7 @@ func (f *Future) restartIfStale(from *commitlog.Log) (restarted bool, err error)
 	if err != nil {
 		return false, err
 	}
-	if ok, err := admitSource(f.log, removedEnd); ok || err != nil {
+	if ok, err := checkSourceTombstones(f.log, removedEnd); ok || err != nil {
 		return false, err
 	}
 	f.producers = producerstate.New(producerstate.Options{})
@@ -102,15 +102,15 @@ type catchUp struct {
 	since  time.Time
 }
 
-// noteCatchUp records the fetch offset of a follower of a compacted partition.
-func (p *Partition) noteCatchUp(w *Want, s State) {
+// recordCatchUp records the fetch offset of a follower of a compacted partition.
+func (p *Partition) recordCatchUp(w *ReadRequest, s State) {
 	if !p.Config().Compact {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch was, known := p.mu.catchUps[w.Follower.ID]; {
-	case w.From >= s.Committed:
+	case w.From >= s.HighWatermark:
 		delete(p.mu.catchUps, w.Follower.ID)
 	case !known || was.offset != w.From:
 		if p.mu.catchUps == nil {
@@ -120,10 +120,10 @@ func (p *Partition) noteCatchUp(w *Want, s State) {
 	}
 }
 
-// removalLimit returns the offset from which the cleaner keeps tombstones for followers that
+// tombstoneRemovalLimit returns the offset from which the cleaner keeps tombstones for followers that
 // are catching up. Otherwise a follower that needs longer than one compaction pass would start
 // over forever. One that has not advanced for replica.lag.time.max.ms is not waited for.
-func (p *Partition) removalLimit(now time.Time) model.Offset {
+func (p *Partition) tombstoneRemovalLimit(now time.Time) model.Offset {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	limit := model.Offset(math.MaxInt64)

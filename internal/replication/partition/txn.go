@@ -22,7 +22,7 @@ func (p *Partition) SetUnverified(v bool) { p.unverified.Store(v) }
 func (p *Partition) VerifyTransaction(pr record.Producer, startAtZero bool, now time.Time) (producerstate.Guard, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch err := p.usableLocked(); {
+	switch err := p.checkLeaderLocked(); {
 	case err != nil:
 		return producerstate.NoGuard, err
 	case !startAtZero && p.unverified.Load():
@@ -69,9 +69,9 @@ func (m *Marker) check() producerstate.CheckOptions {
 // [producerstate.ErrCoordinatorFenced].
 func (p *Partition) AppendMarker(m Marker, now time.Time) (Appended, error) {
 	if p.config.Load().Dafka {
-		return p.noTransactions()
+		return p.skipMarker()
 	}
-	return p.append(m.batch(now), terms{acksAll: true, epoch: model.NoEpoch, check: m.check()}, now)
+	return p.append(m.batch(now), appendConditions{acksAll: true, epoch: model.NoEpoch, check: m.check()}, now)
 }
 
 // CheckMarker validates a marker against the producer state without appending it.
@@ -82,8 +82,8 @@ func (p *Partition) CheckMarker(m Marker) error {
 	return err
 }
 
-// CheckCoordinated validates a coordinator's transactional batch against the producer state.
-func (p *Partition) CheckCoordinated(pr record.Producer) error {
+// CheckCoordinatorBatch validates a coordinator's transactional batch against the producer state.
+func (p *Partition) CheckCoordinatorBatch(pr record.Producer) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.producers.CheckCoordinated(pr, p.unverified.Load())
@@ -92,7 +92,7 @@ func (p *Partition) CheckCoordinated(pr record.Producer) error {
 // AppendInEpoch appends a coordinator's batch or a marker if this replica is the leader in epoch. Otherwise it
 // returns ErrFencedEpoch, ErrUnknownEpoch or ErrNotLeader. Sequences are not checked.
 func (p *Partition) AppendInEpoch(epoch model.Epoch, b record.Batch, now time.Time) (Appended, error) {
-	return p.append(b, terms{acksAll: true, epoch: epoch, check: producerstate.CheckOptions{Origin: producerstate.Coordinator}}, now)
+	return p.append(b, appendConditions{acksAll: true, epoch: epoch, check: producerstate.CheckOptions{Origin: producerstate.Coordinator}}, now)
 }
 
 // Replay calls each for every batch in the log, committed or not, and returns the log end offset. A batch is valid

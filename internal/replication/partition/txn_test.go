@@ -15,26 +15,26 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// write appends a transactional batch, as a broker does after a successful verification.
-func write(t testing.TB, p *Partition, pr record.Producer, values ...string) Appended {
+// appendInTransaction appends a transactional batch, as a broker does after a successful verification.
+func appendInTransaction(t testing.TB, p *Partition, pr record.Producer, values ...string) Appended {
 	t.Helper()
 	g, err := p.VerifyTransaction(pr, false, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := p.AppendWith(transactional(t, pr, values...), AppendOptions{AcksAll: true, Guard: g}, now)
+	a, err := p.AppendWith(transactionalBatch(t, pr, values...), AppendOptions{AcksAll: true, Guard: g}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return a
 }
 
-func transactional(t testing.TB, pr record.Producer, values ...string) record.Batch {
+func transactionalBatch(t testing.TB, pr record.Producer, values ...string) record.Batch {
 	t.Helper()
 	return batch(t, record.BuilderOptions{Producer: &pr, Transactional: true}, values...)
 }
 
-func end(t testing.TB, p *Partition, m Marker) Appended {
+func endTransaction(t testing.TB, p *Partition, m Marker) Appended {
 	t.Helper()
 	a, err := p.AppendMarker(m, now)
 	if err != nil {
@@ -46,38 +46,38 @@ func end(t testing.TB, p *Partition, m Marker) Appended {
 // read_committed fetches wait while a transaction is open, and are woken when its marker is committed.
 func TestLastStableOffset(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
-	stable := await(t, p, 1, Committed)
-	write(t, p, record.Producer{ID: 7}, "t")
-	add(t, p, "plain")
+	stable := awaitData(t, p, 1, ReadCommitted)
+	appendInTransaction(t, p, record.Producer{ID: 7}, "t")
+	appendValues(t, p, "plain")
 	flush(t, p)
-	if stable.rung() || state(t, p).Stable != 0 || state(t, p).Committed != 2 {
+	if stable.wasWoken() || state(t, p).LastStable != 0 || state(t, p).HighWatermark != 2 {
 		t.Errorf("open transaction: %+v", state(t, p))
 	}
 	// This fetch needs more bytes than the marker has, so the transaction's records must count too.
-	much := await(t, p, 100, Committed)
-	end(t, p, Marker{ProducerID: 7, Committed: true})
-	if stable.rung() || much.rung() || state(t, p).Stable != 0 || state(t, p).End != 3 {
+	much := awaitData(t, p, 100, ReadCommitted)
+	endTransaction(t, p, Marker{ProducerID: 7, Committed: true})
+	if stable.wasWoken() || much.wasWoken() || state(t, p).LastStable != 0 || state(t, p).End != 3 {
 		t.Errorf("the marker is not committed: %+v", state(t, p))
 	}
 	flush(t, p)
-	if !stable.rung() || !much.rung() || state(t, p).Stable != 3 {
+	if !stable.wasWoken() || !much.wasWoken() || state(t, p).LastStable != 3 {
 		t.Errorf("ended: %+v", state(t, p))
 	}
 }
 
 func TestAbortedTransactionsAreIndexed(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
-	write(t, p, record.Producer{ID: 1}, "a", "b")
-	write(t, p, record.Producer{ID: 2}, "c")
-	end(t, p, Marker{ProducerID: 1})
-	write(t, p, record.Producer{ID: 2, Sequence: 1}, "d")
-	end(t, p, Marker{ProducerID: 2, Committed: true})
+	appendInTransaction(t, p, record.Producer{ID: 1}, "a", "b")
+	appendInTransaction(t, p, record.Producer{ID: 2}, "c")
+	endTransaction(t, p, Marker{ProducerID: 1})
+	appendInTransaction(t, p, record.Producer{ID: 2, Sequence: 1}, "d")
+	endTransaction(t, p, Marker{ProducerID: 2, Committed: true})
 	list, err := p.Aborted(0, 6)
 	want := []commitlog.AbortedTxn{{ProducerID: 1, First: 0, Last: 3, LastStable: 2}}
 	if diff := cmp.Diff(want, list); err != nil || diff != "" {
 		t.Errorf("%v (-want +got)\n%s", err, diff)
 	}
-	if s := state(t, p); s.Stable != 6 {
+	if s := state(t, p); s.LastStable != 6 {
 		t.Errorf("%+v", s)
 	}
 }
@@ -88,7 +88,7 @@ func TestTransactionVerification(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	pr := record.Producer{ID: 7}
 	try := func(g producerstate.Guard) error {
-		_, err := p.AppendWith(transactional(t, pr, "x"), AppendOptions{Guard: g}, now)
+		_, err := p.AppendWith(transactionalBatch(t, pr, "x"), AppendOptions{Guard: g}, now)
 		return err
 	}
 	if err := try(producerstate.NoGuard); !errors.Is(err, producerstate.ErrInvalidTxnState) {
@@ -98,15 +98,15 @@ func TestTransactionVerification(t *testing.T) {
 	if err != nil || g == producerstate.NoGuard {
 		t.Fatal(g, err)
 	}
-	end(t, p, Marker{ProducerID: 7})
+	endTransaction(t, p, Marker{ProducerID: 7})
 	if err := try(g); !errors.Is(err, producerstate.ErrInvalidTxnState) {
 		t.Errorf("a late write: %v", err)
 	}
-	write(t, p, pr, "x")
+	appendInTransaction(t, p, pr, "x")
 	if g, err := p.VerifyTransaction(record.Producer{ID: 7, Sequence: 1}, false, now); err != nil || g != producerstate.NoGuard {
 		t.Errorf("in a transaction: %v %v", g, err)
 	}
-	end(t, p, Marker{ProducerID: 7, ProducerEpoch: 1})
+	endTransaction(t, p, Marker{ProducerID: 7, ProducerEpoch: 1})
 	if _, err := p.VerifyTransaction(pr, false, now); !errors.Is(err, producerstate.ErrInvalidEpoch) {
 		t.Errorf("an old epoch: %v", err)
 	}
@@ -129,44 +129,44 @@ func TestMarkerValidation(t *testing.T) {
 	f := func(m Marker, want error) {
 		t.Helper()
 		was := state(t, p).End
-		if err := p.CheckMarker(m); !errors.Is(err, want) && want != ErrTooFewInSync {
+		if err := p.CheckMarker(m); !errors.Is(err, want) && want != ErrNotEnoughReplicas {
 			t.Errorf("check: %v", err)
 		}
 		if _, err := p.AppendMarker(m, now); !errors.Is(err, want) || state(t, p).End != was+model.Offset(len("x")) == (want == nil) {
 			t.Errorf("%v, end %d after %d", err, state(t, p).End, was)
 		}
 	}
-	write(t, p, record.Producer{ID: 7, Epoch: 3}, "t")
+	appendInTransaction(t, p, record.Producer{ID: 7, Epoch: 3}, "t")
 	f(Marker{ProducerID: 7, ProducerEpoch: 2, CoordinatorEpoch: 5}, producerstate.ErrInvalidEpoch)
 	f(Marker{ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 5, TransactionVersion: 2}, producerstate.ErrInvalidEpoch)
 	f(Marker{ProducerID: 7, ProducerEpoch: 4, CoordinatorEpoch: 5, TransactionVersion: 2}, nil)
 	f(Marker{ProducerID: 7, ProducerEpoch: 4, CoordinatorEpoch: 5, TransactionVersion: 2}, nil)
 	f(Marker{ProducerID: 7, ProducerEpoch: 5, CoordinatorEpoch: 4, TransactionVersion: 2}, producerstate.ErrCoordinatorFenced)
 	f(Marker{ProducerID: 99, CoordinatorEpoch: 1}, nil) // A marker of an unknown producer is accepted.
-	p.Assign(isr.Assignment{Epoch: 2, Leader: 1, Members: []model.NodeID{1, 2}, Replicas: []model.NodeID{1, 2}})
+	p.Assign(isr.Assignment{Epoch: 2, Leader: 1, ISR: []model.NodeID{1, 2}, Replicas: []model.NodeID{1, 2}})
 	p.Configure(topicConfig(t, "min.insync.replicas", "2"))
-	p.Assign(isr.Assignment{Epoch: 3, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1, 2}})
-	f(Marker{ProducerID: 99, CoordinatorEpoch: 1}, ErrTooFewInSync)
+	p.Assign(isr.Assignment{Epoch: 3, Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1, 2}})
+	f(Marker{ProducerID: 99, CoordinatorEpoch: 1}, ErrNotEnoughReplicas)
 }
 
 // The oldest open transaction is reported, and the last stable offset is never below the log start offset.
 func TestOldestTransaction(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
-	if _, ok := p.OldestTransaction(); ok || p.Numbers().OldestTxn != 0 {
+	if _, ok := p.OldestTransaction(); ok || p.Stats().OldestTxn != 0 {
 		t.Error("nothing is open")
 	}
-	write(t, p, record.Producer{ID: 7}, "t", "u")
-	write(t, p, record.Producer{ID: 8}, "v")
+	appendInTransaction(t, p, record.Producer{ID: 7}, "t", "u")
+	appendInTransaction(t, p, record.Producer{ID: 8}, "v")
 	o, ok := p.OldestTransaction()
-	if want := (producerstate.Oldest{ProducerID: 7, First: 0, Since: now.UnixMilli()}); !ok || o != want || p.Numbers().OldestTxn != now.UnixMilli() {
+	if want := (producerstate.Oldest{ProducerID: 7, First: 0, Since: now.UnixMilli()}); !ok || o != want || p.Stats().OldestTxn != now.UnixMilli() {
 		t.Errorf("%+v %v", o, ok)
 	}
-	add(t, p, "w")
-	if _, err := p.Trim(2); err != nil || state(t, p).Stable != 2 {
+	appendValues(t, p, "w")
+	if _, err := p.DeleteRecords(2); err != nil || state(t, p).LastStable != 2 {
 		t.Errorf("%v %+v", err, state(t, p))
 	}
-	end(t, p, Marker{ProducerID: 7})
-	if o, _ := p.OldestTransaction(); o.ProducerID != 8 || state(t, p).Stable != 2 {
+	endTransaction(t, p, Marker{ProducerID: 7})
+	if o, _ := p.OldestTransaction(); o.ProducerID != 8 || state(t, p).LastStable != 2 {
 		t.Errorf("%+v %+v", o, state(t, p))
 	}
 }
@@ -174,21 +174,21 @@ func TestOldestTransaction(t *testing.T) {
 func TestTransactionsSurviveRestart(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t, "durability", "os"))
-	write(t, p, record.Producer{ID: 1}, "a")
-	write(t, p, record.Producer{ID: 2}, "b")
-	end(t, p, Marker{ProducerID: 2})
+	appendInTransaction(t, p, record.Producer{ID: 1}, "a")
+	appendInTransaction(t, p, record.Producer{ID: 2}, "b")
+	endTransaction(t, p, Marker{ProducerID: 2})
 	if err := p.Roll(); err != nil { // Part of the transaction is now in a snapshot.
 		t.Fatal(err)
 	}
-	write(t, p, record.Producer{ID: 1, Sequence: 1}, "c")
+	appendInTransaction(t, p, record.Producer{ID: 1, Sequence: 1}, "c")
 	p.Close()
 	p = open(t, mem, topicConfig(t, "durability", "os"))
-	if o, ok := p.OldestTransaction(); !ok || o.ProducerID != 1 || o.First != 0 || state(t, p).Stable != 0 {
+	if o, ok := p.OldestTransaction(); !ok || o.ProducerID != 1 || o.First != 0 || state(t, p).LastStable != 0 {
 		t.Errorf("%+v %+v", o, state(t, p))
 	}
-	end(t, p, Marker{ProducerID: 1, Committed: true})
+	endTransaction(t, p, Marker{ProducerID: 1, Committed: true})
 	list, err := p.Aborted(0, 5)
-	if err != nil || len(list) != 1 || list[0].ProducerID != 2 || state(t, p).Stable != 5 {
+	if err != nil || len(list) != 1 || list[0].ProducerID != 2 || state(t, p).LastStable != 5 {
 		t.Errorf("%v %+v %+v", err, list, state(t, p))
 	}
 }
@@ -202,7 +202,7 @@ func TestCoordinatorAppendAndReplay(t *testing.T) {
 	}
 	plain := func() record.Batch { return batch(t, record.BuilderOptions{}, "v") }
 	offsets := func(epoch int16) record.Batch {
-		return transactional(t, record.Producer{ID: 7, Epoch: epoch, Sequence: record.NoSequence}, "o")
+		return transactionalBatch(t, record.Producer{ID: 7, Epoch: epoch, Sequence: record.NoSequence}, "o")
 	}
 	f := func(err, want error) {
 		t.Helper()
@@ -215,31 +215,31 @@ func TestCoordinatorAppendAndReplay(t *testing.T) {
 	f(in(2, plain()), ErrUnknownEpoch)
 	f(in(1, offsets(0)), producerstate.ErrInvalidTxnState)
 	pr := record.Producer{ID: 7, Sequence: record.NoSequence}
-	f(p.CheckCoordinated(pr), producerstate.ErrInvalidTxnState)
+	f(p.CheckCoordinatorBatch(pr), producerstate.ErrInvalidTxnState)
 	g, err := p.VerifyTransaction(pr, false, now)
 	f(err, nil)
 	f(in(1, offsets(0)), producerstate.ErrInvalidTxnState)
 	p.ConfirmTransaction(7, 0, g)
-	f(p.CheckCoordinated(pr), nil)
+	f(p.CheckCoordinatorBatch(pr), nil)
 	f(in(1, offsets(0)), nil)
 	f(in(1, offsets(0)), nil)
-	f(p.CheckCoordinated(pr), nil)
+	f(p.CheckCoordinatorBatch(pr), nil)
 	f(in(1, record.EndTxnMarker(7, 1, 3, record.Commit, 0)), nil)
-	f(p.CheckCoordinated(pr), producerstate.ErrInvalidEpoch)
+	f(p.CheckCoordinatorBatch(pr), producerstate.ErrInvalidEpoch)
 	f(in(1, offsets(0)), producerstate.ErrInvalidEpoch)
 	var bases []model.Offset
 	until, err := p.Replay(func(b record.Batch) error {
 		bases = append(bases, b.BaseOffset())
 		return nil
 	})
-	if diff := cmp.Diff([]model.Offset{0, 1, 2, 3}, bases); err != nil || until != 4 || diff != "" || state(t, p).Committed != 0 {
+	if diff := cmp.Diff([]model.Offset{0, 1, 2, 3}, bases); err != nil || until != 4 || diff != "" || state(t, p).HighWatermark != 0 {
 		t.Errorf("%v, end %d, batches at %v", err, until, bases)
 	}
 	stop := errors.New("stop")
 	if _, err := p.Replay(func(record.Batch) error { return stop }); !errors.Is(err, stop) {
 		t.Error(err)
 	}
-	p.Assign(leading(5))
+	p.Assign(soleLeader(5))
 	f(in(1, plain()), ErrFencedEpoch)
 	f(in(5, plain()), nil)
 	p.Retire()
@@ -250,8 +250,8 @@ func TestCoordinatorAppendAndReplay(t *testing.T) {
 func BenchmarkTransactionalAppend(b *testing.B) {
 	p := open(b, vfs.NewMem(), topicConfig(b, "durability", "os"))
 	pr := record.Producer{ID: 7}
-	write(b, p, pr, "x")
-	x := transactional(b, pr, "x")
+	appendInTransaction(b, p, pr, "x")
+	x := transactionalBatch(b, pr, "x")
 	b.ReportAllocs()
 	for i := int32(1); b.Loop(); i++ {
 		pr.Sequence = i

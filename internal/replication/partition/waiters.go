@@ -12,58 +12,58 @@ type Waker interface{ Wake() }
 
 // commitWait waits for the high watermark to reach an offset.
 type commitWait struct {
-	end model.Offset
-	who Waker
+	end   model.Offset
+	waker Waker
 }
 
-// Need counts down the bytes that a multi-partition fetch still needs. It wakes the fetch when they have arrived or
+// FetchWait counts down the bytes that a multi-partition fetch still needs. It wakes the fetch when they have arrived or
 // when a partition's state changes.
-type Need struct {
-	who       Waker
+type FetchWait struct {
+	waker     Waker
 	bytes     atomic.Int64
 	isolation Isolation // How far the fetch may see.
 }
 
-// NewNeed returns a Need for the given number of bytes, summed over all partitions it waits on.
-func NewNeed(who Waker, bytes int64, i Isolation) *Need {
-	n := &Need{who: who, isolation: i}
+// NewFetchWait returns a FetchWait for the given number of bytes, summed over all partitions it waits on.
+func NewFetchWait(waker Waker, bytes int64, i Isolation) *FetchWait {
+	n := &FetchWait{waker: waker, isolation: i}
 	n.bytes.Store(bytes)
 	return n
 }
 
-// take counts bytes that have become readable.
-func (n *Need) take(bytes int64) bool { return n.bytes.Add(-bytes) <= 0 }
+// credit counts bytes that have become readable.
+func (n *FetchWait) credit(bytes int64) bool { return n.bytes.Add(-bytes) <= 0 }
 
 // waiters holds the requests that wait on one partition. Its methods run under the partition's lock and collect the
 // wakers to call after unlocking.
 type waiters struct {
-	commits []commitWait // Sorted by end offset.
-	reads   []*Need
-	copies  []*Need // Follower fetches.
+	commits         []commitWait // Sorted by end offset.
+	consumerFetches []*FetchWait
+	followerFetches []*FetchWait // Follower fetches.
 }
 
-// ledger records the size and end offset of each append.
-type ledger []ledgerEntry
+// appendSizes records the size and end offset of each append.
+type appendSizes []appendSize
 
-type ledgerEntry struct {
+type appendSize struct {
 	end   model.Offset
 	bytes int64
 }
 
-// maxLedger limits the length of a ledger; further appends are merged into the last entry. It is reached only while
+// maxAppendSizes limits the length of appendSizes; further appends are merged into the last entry. It is reached only while
 // a disk or a follower hangs.
-const maxLedger = 256
+const maxAppendSizes = 256
 
-func (l *ledger) add(end model.Offset, bytes int64) {
-	if n := len(*l); n == maxLedger {
-		(*l)[n-1] = ledgerEntry{end, (*l)[n-1].bytes + bytes}
+func (l *appendSizes) add(end model.Offset, bytes int64) {
+	if n := len(*l); n == maxAppendSizes {
+		(*l)[n-1] = appendSize{end, (*l)[n-1].bytes + bytes}
 		return
 	}
-	*l = append(*l, ledgerEntry{end, bytes})
+	*l = append(*l, appendSize{end, bytes})
 }
 
-// take removes the entries that end at or before an offset and returns their total size.
-func (l *ledger) take(to model.Offset) (bytes int64) {
+// removeUpTo removes the entries that end at or before an offset and returns their total size.
+func (l *appendSizes) removeUpTo(to model.Offset) (bytes int64) {
 	n := 0
 	for ; n < len(*l) && (*l)[n].end <= to; n++ {
 		bytes += (*l)[n].bytes
@@ -72,36 +72,36 @@ func (l *ledger) take(to model.Offset) (bytes int64) {
 	return bytes
 }
 
-// woken collects wakers while the lock is held. Its array is enough for the
+// wakeList collects wakers while the lock is held. Its array is enough for the
 // usual case without a heap allocation.
-type woken struct {
-	list  []Waker
-	array [4]Waker
-	then  func() // Optional callback to run after unlocking; rarely set.
+type wakeList struct {
+	list        []Waker
+	array       [4]Waker
+	afterUnlock func() // Optional callback to run after unlocking; rarely set.
 }
 
-func (w *woken) add(who Waker) {
+func (w *wakeList) add(waker Waker) {
 	if w.list == nil {
 		w.list = w.array[:0]
 	}
-	w.list = append(w.list, who)
+	w.list = append(w.list, waker)
 }
 
 // wake calls the collected wakers. The lock must have been released.
-func (w *woken) wake() {
-	for _, who := range w.list {
-		who.Wake()
+func (w *wakeList) wake() {
+	for _, waker := range w.list {
+		waker.Wake()
 	}
-	if w.then != nil {
-		w.then()
+	if w.afterUnlock != nil {
+		w.afterUnlock()
 	}
 }
 
-// committed releases the waiters whose offsets are now committed.
-func (s *waiters) committed(to model.Offset, w *woken) {
+// wakeCommitted releases the waiters whose offsets are now committed.
+func (s *waiters) wakeCommitted(to model.Offset, w *wakeList) {
 	n := 0
 	for n < len(s.commits) && s.commits[n].end <= to {
-		w.add(s.commits[n].who)
+		w.add(s.commits[n].waker)
 		n++
 	}
 	if n > 0 {
@@ -115,78 +115,78 @@ func (s *waiters) committed(to model.Offset, w *woken) {
 type stableGain int8
 
 const (
-	gainNone  stableGain = iota
-	gainSame             // The same bytes.
-	gainOther            // An unknown amount.
+	gainNone    stableGain = iota
+	gainSame               // The same bytes.
+	gainUnknown            // An unknown amount.
 )
 
-// readable credits newly visible bytes to waiting consumer fetches. stable determines what read_committed fetches
+// creditConsumers credits newly visible bytes to waiting consumer fetches. stable determines what read_committed fetches
 // gain.
-func (s *waiters) readable(bytes int64, stable stableGain, w *woken) {
-	s.reads = slices.DeleteFunc(s.reads, func(n *Need) bool {
-		if n.isolation == Committed && stable == gainNone {
+func (s *waiters) creditConsumers(bytes int64, stable stableGain, w *wakeList) {
+	s.consumerFetches = slices.DeleteFunc(s.consumerFetches, func(n *FetchWait) bool {
+		if n.isolation == ReadCommitted && stable == gainNone {
 			return false
 		}
-		if !(n.isolation == Committed && stable == gainOther) && !n.take(bytes) {
+		if !(n.isolation == ReadCommitted && stable == gainUnknown) && !n.credit(bytes) {
 			return false
 		}
-		w.add(n.who)
+		w.add(n.waker)
 		return true
 	})
 }
 
-// appended credits appended bytes to waiting follower fetches.
-func (s *waiters) appended(bytes int64, w *woken) {
-	if len(s.copies) == 0 {
+// creditFollowers credits appended bytes to waiting follower fetches.
+func (s *waiters) creditFollowers(bytes int64, w *wakeList) {
+	if len(s.followerFetches) == 0 {
 		return
 	}
-	s.copies = slices.DeleteFunc(s.copies, func(n *Need) bool {
-		if !n.take(bytes) {
+	s.followerFetches = slices.DeleteFunc(s.followerFetches, func(n *FetchWait) bool {
+		if !n.credit(bytes) {
 			return false
 		}
-		w.add(n.who)
+		w.add(n.waker)
 		return true
 	})
 }
 
-func (s *waiters) noCopies(w *woken) {
-	for _, n := range s.copies {
-		w.add(n.who)
+func (s *waiters) wakeFollowers(w *wakeList) {
+	for _, n := range s.followerFetches {
+		w.add(n.waker)
 	}
-	s.copies = nil
+	s.followerFetches = nil
 }
 
-// everybody releases all waiters after a change of the partition's state.
-func (s *waiters) everybody(w *woken) {
+// wakeAll releases all waiters after a change of the partition's state.
+func (s *waiters) wakeAll(w *wakeList) {
 	for _, c := range s.commits {
-		w.add(c.who)
+		w.add(c.waker)
 	}
 	s.commits = nil
-	s.noReaders(w)
+	s.wakeFetches(w)
 }
 
-// noReaders releases all waiting consumer and follower fetches.
-func (s *waiters) noReaders(w *woken) {
-	s.noCopies(w)
-	for _, n := range s.reads {
-		w.add(n.who)
+// wakeFetches releases all waiting consumer and follower fetches.
+func (s *waiters) wakeFetches(w *wakeList) {
+	s.wakeFollowers(w)
+	for _, n := range s.consumerFetches {
+		w.add(n.waker)
 	}
-	s.reads = nil
+	s.consumerFetches = nil
 }
 
-func (s *waiters) forgetCommit(who Waker) {
-	s.commits = slices.DeleteFunc(s.commits, func(c commitWait) bool { return c.who == who })
+func (s *waiters) removeCommit(waker Waker) {
+	s.commits = slices.DeleteFunc(s.commits, func(c commitWait) bool { return c.waker == waker })
 }
 
-func (s *waiters) awaitRead(n *Need) {
-	if n.isolation == Everything {
-		s.copies = append(s.copies, n)
+func (s *waiters) addFetch(n *FetchWait) {
+	if n.isolation == ReadToLogEnd {
+		s.followerFetches = append(s.followerFetches, n)
 	} else {
-		s.reads = append(s.reads, n)
+		s.consumerFetches = append(s.consumerFetches, n)
 	}
 }
 
-func (s *waiters) forgetRead(n *Need) {
-	same := func(m *Need) bool { return m == n }
-	s.reads, s.copies = slices.DeleteFunc(s.reads, same), slices.DeleteFunc(s.copies, same)
+func (s *waiters) removeFetch(n *FetchWait) {
+	same := func(m *FetchWait) bool { return m == n }
+	s.consumerFetches, s.followerFetches = slices.DeleteFunc(s.consumerFetches, same), slices.DeleteFunc(s.followerFetches, same)
 }

@@ -13,30 +13,30 @@ const appliedFile = "barnabas-applied"
 // appliedKey is the key of the only entry in appliedFile.
 func appliedKey() model.Partition { return model.Partition{Topic: metadata.LogTopic} }
 
-// Applied returns the metadata offset up to which the node has created its partitions in d, which implies that the
+// AppliedOffset returns the metadata offset up to which the node has created its partitions in d, which implies that the
 // metadata log was synced that far. It returns 0 if unknown, and for a copied directory, whose files date from
 // different moments.
-func Applied(d *datadir.Dir) model.Offset {
-	end, copied := appliedIn(d)
+func AppliedOffset(d *datadir.Dir) model.Offset {
+	end, copied := readApplied(d)
 	if copied {
 		return 0
 	}
 	return end
 }
 
-// Copied reports whether d is a copy of a data directory in which partitions were created.
-func Copied(d *datadir.Dir) bool {
-	end, copied := appliedIn(d)
+// IsCopiedDir reports whether d is a copy of a data directory in which partitions were created.
+func IsCopiedDir(d *datadir.Dir) bool {
+	end, copied := readApplied(d)
 	return copied && end > 0
 }
 
-// ForgetApplied clears the applied offset of d because its metadata log starts over.
-func ForgetApplied(d *datadir.Dir) error {
+// ResetAppliedOffset clears the applied offset of d because its metadata log starts over.
+func ResetAppliedOffset(d *datadir.Dir) error {
 	return d.WriteCheckpoint(appliedFile, datadir.Offsets{})
 }
 
-// appliedIn returns the applied offset stored in d, and whether d is a copy of the directory that stored it.
-func appliedIn(d *datadir.Dir) (end model.Offset, copied bool) {
+// readApplied returns the applied offset stored in d, and whether d is a copy of the directory that stored it.
+func readApplied(d *datadir.Dir) (end model.Offset, copied bool) {
 	_, known, err := d.Marks()
 	if err != nil {
 		return 0, false
@@ -48,25 +48,25 @@ func appliedIn(d *datadir.Dir) (end model.Offset, copied bool) {
 	return offsets[appliedKey()], !known
 }
 
-// wasMade reports whether a partition created at a metadata offset should already have a directory here. Partitions
+// shouldExist reports whether a partition created at a metadata offset should already have a directory here. Partitions
 // from a snapshot count as old. In a directory taken over from Kafka nothing is known, so missing partitions are
 // created, as Kafka does.
-func (d *disk) wasMade(created model.Offset) bool {
-	return d.made > 0 && (created == model.NoOffset || created < d.made)
+func (d *disk) shouldExist(created model.Offset) bool {
+	return d.appliedOffset > 0 && (created == model.NoOffset || created < d.appliedOffset)
 }
 
-// applied records that all partitions assigned before end have directories here. It does nothing if a creation
+// writeApplied records that all partitions assigned before end have directories here. It does nothing if a creation
 // failed, so that the next startup retries it.
-func (d *disk) applied(end model.Offset) error {
-	if !d.allMade() {
+func (d *disk) writeApplied(end model.Offset) error {
+	if !d.allCreated() {
 		return nil
 	}
 	return d.dir.WriteCheckpoint(appliedFile, datadir.Offsets{appliedKey(): end})
 }
 
-// allMade reports whether every partition assigned to this disk has been created.
-func (d *disk) allMade() bool {
+// allCreated reports whether every partition assigned to this disk has been created.
+func (d *disk) allCreated() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.mu.unmade) == 0
+	return len(d.mu.uncreated) == 0
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // createOn creates a topic with one partition on the given nodes. The first is the leader.
-func (w *world) createOn(name string, nodes ...int32) {
+func (w *fixture) createOn(name string, nodes ...int32) {
 	w.t.Helper()
 	w.ids[name]++
 	topic, p := wire.NewTopicRecord(), wire.NewPartitionRecord()
@@ -22,8 +22,8 @@ func (w *world) createOn(name string, nodes ...int32) {
 	w.apply(metadata.Record{Message: topic}, metadata.Record{Message: p, Version: metadata.PartitionRecordVersion})
 }
 
-// alter changes the partition of a topic.
-func (w *world) alter(name string, how func(*wire.PartitionChangeRecord)) {
+// changePartition changes the partition of a topic.
+func (w *fixture) changePartition(name string, how func(*wire.PartitionChangeRecord)) {
 	w.t.Helper()
 	m := wire.NewPartitionChangeRecord()
 	m.TopicID, m.PartitionID = w.id(name), 0
@@ -34,7 +34,7 @@ func (w *world) alter(name string, how func(*wire.PartitionChangeRecord)) {
 // A replica is created when it is assigned to this broker, leads when elected, is removed when it is reassigned
 // away, and starts empty when it is assigned again.
 func TestReplicasFollowReassignments(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.createOn("x", 2, 3)
 	x := model.Partition{Topic: "x"}
@@ -42,14 +42,14 @@ func TestReplicasFollowReassignments(t *testing.T) {
 		t.Fatalf("a partition assigned to other brokers: %v", err)
 	}
 	for range 2 {
-		w.alter("x", func(m *wire.PartitionChangeRecord) { m.Replicas, m.AddingReplicas = []int32{2, 3, 1}, []int32{1} })
-		p := w.part("x", 0)
+		w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Replicas, m.AddingReplicas = []int32{2, 3, 1}, []int32{1} })
+		p := w.mustPartition("x", 0)
 		if _, leader := p.Epoch(); leader != 2 || p.Log().End() != 0 {
 			t.Fatalf("node %d leads, the log ends at %d", leader, p.Log().End())
 		}
-		w.alter("x", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr, m.Replicas = 1, []int32{1}, []int32{1} })
+		w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr, m.Replicas = 1, []int32{1}, []int32{1} })
 		w.mustAppend("x", 0, 100, 1)
-		w.alter("x", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr, m.Replicas = 2, []int32{2}, []int32{2, 3} })
+		w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr, m.Replicas = 2, []int32{2}, []int32{2, 3} })
 		if _, err := w.Partition(x); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("after reassignment away: %v", err)
 		}
@@ -72,7 +72,7 @@ func TestReplicasFollowReassignments(t *testing.T) {
 // that it is re-replicated.
 func TestMissingReplicaIsRebuiltOnlyOutsideISRAndELR(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.createOn("x", 2, 1)
 	w.create("own", 1)
@@ -87,25 +87,25 @@ func TestMissingReplicaIsRebuiltOnlyOutsideISRAndELR(t *testing.T) {
 	if _, err := w.Partition(x); !errors.Is(err, ErrMissing) {
 		t.Fatalf("missing replica in the ISR: %v", err)
 	}
-	w.alter("x", func(m *wire.PartitionChangeRecord) { m.Isr, m.EligibleLeaderReplicas = []int32{2}, []int32{1} })
+	w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Isr, m.EligibleLeaderReplicas = []int32{2}, []int32{1} })
 	if _, err := w.Partition(x); !errors.Is(err, ErrMissing) {
 		t.Fatalf("missing replica in the ELR: %v", err)
 	}
-	w.alter("x", func(m *wire.PartitionChangeRecord) {
+	w.changePartition("x", func(m *wire.PartitionChangeRecord) {
 		m.EligibleLeaderReplicas, m.LastKnownElr, m.Leader = []int32{}, []int32{1}, int32(model.NoNode)
 	})
 	if _, err := w.Partition(x); !errors.Is(err, ErrMissing) {
 		t.Fatalf("missing replica that was the last leader: %v", err)
 	}
-	w.alter("x", func(m *wire.PartitionChangeRecord) { m.Leader = 2 })
-	if end := w.part("x", 0).Log().End(); end != 0 {
+	w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader = 2 })
+	if end := w.mustPartition("x", 0).Log().End(); end != 0 {
 		t.Errorf("it begins at %d", end)
 	}
 }
 
 // A planned placement counts until the partition is created, whatever other metadata is published meanwhile.
 func TestPlannedPlacementsSurviveNewImages(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
 	first := w.Place(model.Partition{Topic: "x"})

@@ -21,17 +21,17 @@ import (
 // keyValue is a record as it was appended; without a value it is a tombstone.
 type keyValue struct{ key, value string }
 
-// togetherModel runs everything that a node does with logs concurrently, until it crashes: appends, syncs, recovery
+// backgroundWorkModel runs everything that a node does with logs concurrently, until it crashes: appends, syncs, recovery
 // points, compaction, retention, DeleteRecords, the trimmer, moves, configuration changes and topic deletions.
-type togetherModel struct {
+type backgroundWorkModel struct {
 	*diskModel
 	appended map[model.Partition][]keyValue // By offset.
 	trimmed  map[model.Partition]model.Offset
 	clock    *atomic.Int64 // How far the clock was advanced, in nanoseconds.
 }
 
-// togetherTopics has one topic with durability=os and one with durability=fsync.
-var togetherTopics = map[string][]string{
+// backgroundWorkTopics has one topic with durability=os and one with durability=fsync.
+var backgroundWorkTopics = map[string][]string{
 	"x": {"cleanup.policy=compact", "durability=os"},
 	"y": {"cleanup.policy=compact,delete", "retention.bytes=20000"},
 }
@@ -43,7 +43,7 @@ func TestBackgroundWorkSimulation(t *testing.T) {
 		if !seeds.Single() && seed%4 != 1 {
 			return // This simulation is slow, so it runs a quarter of the seeds.
 		}
-		m := &togetherModel{
+		m := &backgroundWorkModel{
 			newDiskModel(t, seed, "log.retention.disk.percent=1", "log.segment.delete.delay.ms=0", "log.cleaner.backoff.ms=1",
 				"log.cleaner.dedupe.buffer.size=4194304", "log.cleaner.threads=2", "log.cleaner.min.cleanable.ratio=0.01",
 				"log.cleaner.delete.retention.ms=1000"),
@@ -51,44 +51,44 @@ func TestBackgroundWorkSimulation(t *testing.T) {
 			map[model.Partition]model.Offset{},
 			&atomic.Int64{},
 		}
-		m.change = append(m.change, func(o *Options) {
+		m.optionHooks = append(m.optionHooks, func(o *Options) {
 			began := m.now
 			o.Now = func() time.Time { return began.Add(time.Duration(m.clock.Load())) }
 		})
 		m.removed = map[model.TopicID]struct{}{}
-		m.cluster()
+		m.withController()
 		m.boot()
-		for topic := range togetherTopics {
-			m.make(topic)
+		for topic := range backgroundWorkTopics {
+			m.createTopic(topic)
 		}
 		for range 4 {
-			m.life(120)
+			m.runUntilCrash(120)
 			m.restart()
 		}
-		m.quiet()
-		m.drop()
+		m.settle()
+		m.kill()
 	})
 }
 
-func (m *togetherModel) make(topic string) {
-	m.create(topic, modelParts, append([]string{"internal.segment.bytes=1500"}, togetherTopics[topic]...)...)
+func (m *backgroundWorkModel) createTopic(topic string) {
+	m.create(topic, modelParts, append([]string{"internal.segment.bytes=1500"}, backgroundWorkTopics[topic]...)...)
 	for i := range int32(modelParts) {
 		p := model.Partition{Topic: topic, Index: i}
 		delete(m.appended, p)
 		delete(m.trimmed, p)
-		delete(m.safe, p)
+		delete(m.durableEnd, p)
 	}
 }
 
-// life runs all background work and random actions until a crash or the last step.
-func (m *togetherModel) life(steps int) {
+// runUntilCrash runs all background work and random actions until a crash or the last step.
+func (m *backgroundWorkModel) runUntilCrash(steps int) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var all sync.WaitGroup
 	for i := range 2 {
-		all.Go(func() { m.carryMoves(ctx) })
+		all.Go(func() { m.runMover(ctx) })
 		all.Go(func() { m.disks[i].trimmer.run(ctx) })
 		rng := rand.New(rand.NewPCG(m.rng.Uint64(), 7))
-		all.Go(func() { m.keepOn(ctx, m.disks[i], rng) })
+		all.Go(func() { m.runDiskJobs(ctx, m.disks[i], rng) })
 	}
 	all.Go(func() { m.cleaner.run(ctx) })
 	if m.rng.IntN(4) > 0 {
@@ -104,23 +104,23 @@ func (m *togetherModel) life(steps int) {
 	m.crashAfter(0)
 }
 
-// keepOn runs the jobs of a disk's flusher and maintenance loop in random order.
-func (m *togetherModel) keepOn(ctx context.Context, d *disk, rng *rand.Rand) {
+// runDiskJobs runs the jobs of a disk's flusher and maintenance loop in random order.
+func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *disk, rng *rand.Rand) {
 	jobs := []func() error{
 		func() error { d.flusher.flush(); return nil },
-		d.journal.turn, d.journal.renew, d.retention.retain, d.retention.dropTrimmed, d.retention.remove, d.idle, d.checkpoints.writeStarts,
+		d.journal.rotate, d.journal.takeDueRecoveryPoints, d.retention.check, d.retention.deleteBelowLogStart, d.retention.remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
 	}
 	for ctx.Err() == nil {
 		err := jobs[rng.IntN(len(jobs))]()
-		if err != nil && !m.crashed() && d.hasFailed() == nil {
+		if err != nil && !m.crashed() && d.failure() == nil {
 			m.t.Error(err)
 		}
-		d.trimmer.poke()
+		d.trimmer.signal()
 		time.Sleep(time.Duration(rng.IntN(200)) * time.Microsecond)
 	}
 }
 
-func (m *togetherModel) step() {
+func (m *backgroundWorkModel) step() {
 	switch m.rng.IntN(27) {
 	default:
 		for range 8 {
@@ -129,15 +129,15 @@ func (m *togetherModel) step() {
 			}
 		}
 	case 16, 17:
-		m.trim()
+		m.deleteRecords()
 	case 18, 19:
 		if err := m.Move(m.anyPart(), m.paths[m.rng.IntN(2)]); err != nil && !m.crashed() {
 			m.t.Error(err)
 		}
 	case 20:
 		p := m.anyPart()
-		s, err := m.part(p.Topic, p.Index).State(model.NoEpoch)
-		if d := m.part(p.Topic, p.Index).Home().(*disk); err == nil && s.End > 0 && d.hasFailed() == nil {
+		s, err := m.mustPartition(p.Topic, p.Index).State(model.NoEpoch)
+		if d := m.mustPartition(p.Topic, p.Index).Disk().(*disk); err == nil && s.End > 0 && d.failure() == nil {
 			m.setLimit(d)
 		}
 	case 21:
@@ -145,13 +145,13 @@ func (m *togetherModel) step() {
 		topic := []string{"x", "y"}[m.rng.IntN(2)]
 		m.apply(metadata.Record{Message: metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}, "cleanup.policy", &policy)})
 	case 22:
-		m.reconfigured(map[string]string{
+		m.setBrokerConfig(map[string]string{
 			"log.cleaner.threads":                            fmt.Sprint(1 + m.rng.IntN(3)),
 			"log.cleaner.io.max.bytes.per.second":            []string{"1", "1e6", "1e9", "1e9", "1e9"}[m.rng.IntN(5)],
 			"replica.alter.log.dirs.io.max.bytes.per.second": []string{"100000", "0", "9223372036854775807"}[m.rng.IntN(3)],
 		})
 	case 23:
-		m.noteSafe()
+		m.recordDurableEnds()
 	case 25, 26:
 		ahead := time.Second
 		if m.rng.IntN(20) == 0 {
@@ -163,22 +163,22 @@ func (m *togetherModel) step() {
 			topic := []string{"x", "y"}[m.rng.IntN(2)]
 			m.removed[m.id(topic)] = struct{}{} // The metadata log records the deletion.
 			m.remove(topic)
-			m.make(topic)
+			m.createTopic(topic)
 		}
 	}
 	time.Sleep(time.Duration(m.rng.IntN(300)) * time.Microsecond)
 }
 
 // setLimit puts the limit of log.retention.disk.percent slightly above or below the current usage.
-func (m *togetherModel) setLimit(d *disk) {
+func (m *backgroundWorkModel) setLimit(d *disk) {
 	mem := m.mems[d.dir.Path()]
 	u, err := mem.DiskUsage("/")
 	m.ok(err)
-	mem.SetCapacity(max(100*(u.Used+int64(m.rng.IntN(20_000))-8_000), 2*cleanMargin))
+	mem.SetCapacity(max(100*(u.Used+int64(m.rng.IntN(20_000))-8_000), 2*compactionFreeBytes))
 }
 
 // put reports false if the node has crashed.
-func (m *togetherModel) put(p model.Partition) bool {
+func (m *backgroundWorkModel) put(p model.Partition) bool {
 	m.tick++
 	kv := keyValue{fmt.Sprintf("k%d", m.rng.IntN(9)), fmt.Sprintf("%d %0*d", m.tick, 1+m.rng.IntN(300), 0)}
 	r := record.Record{Timestamp: m.now.UnixMilli() + m.tick, Key: []byte(kv.key)}
@@ -191,8 +191,8 @@ func (m *togetherModel) put(p model.Partition) bool {
 	m.ok(b.Add(r))
 	_, batch, err := b.Build(nil)
 	m.ok(err)
-	m.appended[p], m.flying = append(m.appended[p], kv), p
-	a, err := m.part(p.Topic, p.Index).Append(batch, true, m.now)
+	m.appended[p], m.inFlight = append(m.appended[p], kv), p
+	a, err := m.mustPartition(p.Topic, p.Index).Append(batch, true, m.now)
 	if m.crashed() {
 		return false
 	}
@@ -200,21 +200,21 @@ func (m *togetherModel) put(p model.Partition) bool {
 	if int(a.End) != len(m.appended[p]) {
 		m.t.Fatalf("%s: appended up to %d, want %d", p, a.End, len(m.appended[p]))
 	}
-	m.flying = model.Partition{}
+	m.inFlight = model.Partition{}
 	return true
 }
 
-// trim deletes records where the policy allows it.
-func (m *togetherModel) trim() {
+// deleteRecords deletes records where the policy allows it.
+func (m *backgroundWorkModel) deleteRecords() {
 	p := m.anyPart()
-	x := m.part(p.Topic, p.Index)
+	x := m.mustPartition(p.Topic, p.Index)
 	s, _ := x.State(model.NoEpoch)
-	start, err := x.Trim(s.Start + model.Offset(m.rng.Int64N(int64(s.Committed-s.Start)/3+1)))
-	if errors.Is(err, partition.ErrKept) {
+	start, err := x.DeleteRecords(s.Start + model.Offset(m.rng.Int64N(int64(s.HighWatermark-s.Start)/3+1)))
+	if errors.Is(err, partition.ErrCompactOnly) {
 		return
 	}
 	if err == nil {
-		err = m.KeepStarts([]model.Partition{p})[0]
+		err = m.PersistLogStarts([]model.Partition{p})[0]
 	}
 	if m.crashed() || errors.Is(err, ErrUnknown) { // The partition moved concurrently.
 		return
@@ -224,7 +224,7 @@ func (m *togetherModel) trim() {
 }
 
 // restart shuts the node down unless it has crashed, starts it again and checks its logs.
-func (m *togetherModel) restart() {
+func (m *backgroundWorkModel) restart() {
 	if m.t.Failed() {
 		m.t.FailNow()
 	}
@@ -235,46 +235,46 @@ func (m *togetherModel) restart() {
 		}
 		m.Replicas = nil
 	} else {
-		m.drop()
+		m.kill()
 		m.mems, cut = m.crash.clones, !m.crash.kill
 	}
 	for _, mem := range m.mems {
 		mem.SetCapacity(0)
 	}
 	m.apply(controller.Restart(m.tracker.Image(), 1, m.online)...)
-	m.early = m.rng.IntN(4) * m.rng.IntN(40)
+	m.startupCrashAfter = m.rng.IntN(4) * m.rng.IntN(40)
 	cut = m.boot() || cut
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		end := x.Log().End()
 		if !cut {
-			m.safe[p] = model.Offset(len(m.appended[p]))
-			if m.flying == p {
-				m.safe[p]--
+			m.durableEnd[p] = model.Offset(len(m.appended[p]))
+			if m.inFlight == p {
+				m.durableEnd[p]--
 			}
 		}
-		if end < m.safe[p] || end > model.Offset(len(m.appended[p])) {
-			m.t.Fatalf("%s ends at %d, want %d to %d (power cut: %v)", p, end, m.safe[p], len(m.appended[p]), cut)
+		if end < m.durableEnd[p] || end > model.Offset(len(m.appended[p])) {
+			m.t.Fatalf("%s ends at %d, want %d to %d (power cut: %v)", p, end, m.durableEnd[p], len(m.appended[p]), cut)
 		}
-		m.appended[p], m.safe[p] = m.appended[p][:end], end
+		m.appended[p], m.durableEnd[p] = m.appended[p][:end], end
 		if start := x.Log().Start(); start < m.trimmed[p] {
 			m.t.Fatalf("%s starts at %d; %d was acknowledged", p, start, m.trimmed[p])
 		}
 	})
-	m.flying = model.Partition{}
+	m.inFlight = model.Partition{}
 	m.checkKeys()
 }
 
 // checkKeys compares the logs with what was appended.
-func (m *togetherModel) checkKeys() {
+func (m *backgroundWorkModel) checkKeys() {
 	m.t.Helper()
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
-		there := m.readKeys(p, x.Log().Start())
+		sourceBusy := m.readKeys(p, x.Log().Start())
 		last := map[string]model.Offset{}
 		for i, kv := range m.appended[p] {
 			last[kv.key] = model.Offset(i)
 		}
 		for key, o := range last {
-			offsets := there[key]
+			offsets := sourceBusy[key]
 			has := len(offsets) > 0 && offsets[len(offsets)-1] == o
 			switch isDeleted := m.appended[p][o].value == ""; {
 			case o < x.Log().Start():
@@ -291,9 +291,9 @@ func (m *togetherModel) checkKeys() {
 }
 
 // readKeys returns the offsets of each key, and checks that each record is the one that was appended there.
-func (m *togetherModel) readKeys(p model.Partition, start model.Offset) map[string][]model.Offset {
-	there := map[string][]model.Offset{}
-	err := m.part(p.Topic, p.Index).Log().Scan(start, func(b record.Batch) error {
+func (m *backgroundWorkModel) readKeys(p model.Partition, start model.Offset) map[string][]model.Offset {
+	sourceBusy := map[string][]model.Offset{}
+	err := m.mustPartition(p.Topic, p.Index).Log().Scan(start, func(b record.Batch) error {
 		for r, err := range b.Records(1 << 20) {
 			if err != nil {
 				return err
@@ -301,25 +301,25 @@ func (m *togetherModel) readKeys(p model.Partition, start model.Offset) map[stri
 			if kv := (keyValue{string(r.Key), string(r.Value)}); r.Offset < start || m.appended[p][r.Offset] != kv {
 				return fmt.Errorf("at %d: %v, was %v", r.Offset, kv, m.appended[p][r.Offset])
 			}
-			there[string(r.Key)] = append(there[string(r.Key)], r.Offset)
+			sourceBusy[string(r.Key)] = append(sourceBusy[string(r.Key)], r.Offset)
 		}
 		return nil
 	})
 	if err != nil {
 		m.t.Fatalf("%s: %v", p, err)
 	}
-	return there
+	return sourceBusy
 }
 
-// quiet completes all moves and compaction, and checks that no key remains twice.
-func (m *togetherModel) quiet() {
-	m.reconfigured(nil)
+// settle completes all moves and compaction, and checks that no key remains twice.
+func (m *backgroundWorkModel) settle() {
+	m.setBrokerConfig(nil)
 	compact := "compact"
-	for topic := range togetherTopics {
+	for topic := range backgroundWorkTopics {
 		m.apply(metadata.Record{Message: metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}, "cleanup.policy", &compact)})
 	}
-	m.carryAll(m.t.Context())
-	m.tellPlaces(m.t.Context())
+	m.runAllMoves(m.t.Context())
+	m.reportDirAssignments(m.t.Context())
 	m.eachPart(func(_ model.Partition, x *partition.Partition) { m.ok(x.Roll()) })
 	m.flush()
 	m.compact()
@@ -332,8 +332,8 @@ func (m *togetherModel) quiet() {
 				m.t.Errorf("%s: key %s still at %v", p, key, offsets)
 			}
 		}
-		if got := m.where(p); len(got) != 1 || got[0] != x.Home().(*disk).dir.Path() {
-			m.t.Errorf("%s: directories in %v, the partition is in %s", p, got, x.Home().(*disk).dir.Path())
+		if got := m.logDirsOf(p); len(got) != 1 || got[0] != x.Disk().(*disk).dir.Path() {
+			m.t.Errorf("%s: directories in %v, the partition is in %s", p, got, x.Disk().(*disk).dir.Path())
 		}
 	})
 	m.checkKeys()

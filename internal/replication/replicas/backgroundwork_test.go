@@ -21,9 +21,9 @@ import (
 
 // The cleaner checks disk usage while the trimmer deletes segments and tracks their readers.
 func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
-	w, mems := percentWorld(t, 1, "/a")
+	w, mems := trimmerFixture(t, 1, "/a")
 	w.start()
-	w.create("x", 4, small)
+	w.create("x", 4, smallSegments)
 	for i := range int32(4) {
 		w.mustAppend("x", i, 90_000, 20)
 	}
@@ -34,7 +34,7 @@ func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 	for range 2 {
 		askers.Go(func() {
 			for ctx.Err() == nil {
-				d.spaceToClean(ctx, 1)
+				d.hasSpaceToCompact(ctx, 1)
 			}
 		})
 	}
@@ -42,7 +42,7 @@ func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 		u, err := mems["/a"].DiskUsage("/")
 		w.ok(err)
 		mems["/a"].SetCapacity(100 * (u.Used - 10_000))
-		d.trimmer.relieve(t.Context())
+		d.trimmer.enforceLimit(t.Context())
 	}
 	cancel()
 	askers.Wait()
@@ -50,18 +50,18 @@ func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 
 func TestRaisedRateTakesEffectAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pacer
+		var p rateLimiter
 		for _, rate := range []float64{1, 1e-300} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			p.setRate(rate)
-			if err := p.pace(ctx, 1<<20); err == nil {
+			if err := p.wait(ctx, 1<<20); err == nil {
 				t.Errorf("a megabyte at %v bytes a second took no time", rate)
 			}
 			cancel()
 		}
 		p.setRate(1e6)
 		began := time.Now()
-		if err := p.pace(t.Context(), 1e6); err != nil {
+		if err := p.wait(t.Context(), 1e6); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(began); took > 2*time.Second {
@@ -73,16 +73,16 @@ func TestRaisedRateTakesEffectAtOnce(t *testing.T) {
 // Removing compact from cleanup.policy stops the current pass, because the records that it would remove must now be
 // kept.
 func TestPolicyChangeStopsCompactionPass(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
 	w.fill("x", 100, 7)
-	w.mark()
+	w.takeRecoveryPoints()
 	policy := func(p string) {
 		w.apply(metadata.Record{Message: metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceTopic, Name: "x"}, "cleanup.policy", &p)})
 	}
 	pass := func(to string) {
-		tools := w.tools()
+		tools := w.cleanResources()
 		changed := make(chan struct{})
 		var once sync.Once
 		tools.Pace = func(ctx context.Context, _ int) error {
@@ -114,29 +114,29 @@ func TestPolicyChangeStopsCompactionPass(t *testing.T) {
 // Unthrottled moves copy in large steps, and raising a very low rate takes effect at once.
 func TestMoveStepSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, vfs.NewMem())
+		w := newFixture(t, vfs.NewMem())
 		w.paths = []string{"/a", "/b"}
-		w.cluster()
+		w.withController()
 		w.start()
-		if n := w.movePiece(); n != moveBytes {
+		if n := w.moveStepSize(); n != moveStepBytes {
 			t.Errorf("pieces of %d bytes", n)
 		}
 		const rate = "replica.alter.log.dirs.io.max.bytes.per.second"
 		w.create("x", 1)
 		w.mustAppend("x", 0, 900_000, 3)
 		w.flush()
-		w.reconfigured(map[string]string{rate: "10"})
+		w.setBrokerConfig(map[string]string{rate: "10"})
 		ctx, cancel := context.WithCancel(t.Context())
 		var mover sync.WaitGroup
-		mover.Go(func() { w.carryMoves(ctx) })
-		w.ok(w.Move(x0(), "/b"))
+		mover.Go(func() { w.runMover(ctx) })
+		w.ok(w.Move(partitionX0(), "/b"))
 		time.Sleep(time.Minute)
-		if got := w.where(x0()); len(got) != 2 {
+		if got := w.logDirsOf(partitionX0()); len(got) != 2 {
 			t.Error(got)
 		}
-		w.reconfigured(map[string]string{rate: "1000000"})
+		w.setBrokerConfig(map[string]string{rate: "1000000"})
 		time.Sleep(time.Minute)
-		if got := w.where(x0()); len(got) != 1 || got[0] != "/b" {
+		if got := w.logDirsOf(partitionX0()); len(got) != 1 || got[0] != "/b" {
 			t.Errorf("in %v a minute after the rate was raised", got)
 		}
 		cancel()
@@ -148,18 +148,18 @@ func TestMoveStepSize(t *testing.T) {
 // needs.
 func TestCompactionAtDiskUsageLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, mems := percentWorld(t, 1, "/a")
+		w, mems := trimmerFixture(t, 1, "/a")
 		w.options = append(w.options, "log.cleaner.backoff.ms=0")
 		w.start()
-		w.create("x", 1, small)
-		w.create("y", 1, "cleanup.policy=compact", small, "durability=os")
+		w.create("x", 1, smallSegments)
+		w.create("y", 1, "cleanup.policy=compact", smallSegments, "durability=os")
 		w.mustAppend("x", 0, 30_000, 60)
 		for range 60 {
-			_, err := w.part("y", 0).Append(w.keyed(30_000), true, w.now)
+			_, err := w.mustPartition("y", 0).Append(w.keyedBatch(30_000), true, w.now)
 			w.ok(err)
 		}
 		w.flush()
-		w.mark()
+		w.takeRecoveryPoints()
 		u, err := mems["/a"].DiskUsage("/")
 		w.ok(err)
 		mems["/a"].SetCapacity(100 * (u.Used + 20_000))
@@ -167,17 +167,17 @@ func TestCompactionAtDiskUsageLimit(t *testing.T) {
 		var trimmer sync.WaitGroup
 		trimmer.Go(func() { w.disks[0].trimmer.run(ctx) })
 		time.Sleep(2 * time.Second)
-		if start := w.starts("x")[0]; start != 0 {
+		if start := w.logStarts("x")[0]; start != 0 {
 			t.Errorf("deleted up to %d below the limit", start)
 		}
-		before := w.part("y", 0).Log().Size()
+		before := w.mustPartition("y", 0).Log().Size()
 		for range 5 {
-			w.cleaner.cleanOne(t.Context(), w.tools())
+			w.cleaner.cleanOne(t.Context(), w.cleanResources())
 		}
-		if now := w.part("y", 0).Log().Size(); now > before/5 {
+		if now := w.mustPartition("y", 0).Log().Size(); now > before/5 {
 			t.Errorf("%d of %d bytes are left", now, before)
 		}
-		if start := w.starts("x")[0]; start > 9 {
+		if start := w.logStarts("x")[0]; start > 9 {
 			t.Errorf("deleted up to %d to make space for a segment", start)
 		}
 		if w.disks[0].trimmer.stuck.Load() {
@@ -192,7 +192,7 @@ func TestCompactionAtDiskUsageLimit(t *testing.T) {
 // created are created later.
 func TestOutOfFileDescriptors(t *testing.T) {
 	var out atomic.Bool
-	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		switch o.Kind {
 		case vfs.OpOpen, vfs.OpCreate, vfs.OpReadDir, vfs.OpSyncDir:
 			if out.Load() {
@@ -204,26 +204,26 @@ func TestOutOfFileDescriptors(t *testing.T) {
 	w.start()
 	w.create("x", 1, compacted...)
 	w.fill("x", 100, 7)
-	w.mark()
+	w.takeRecoveryPoints()
 	out.Store(true)
 	d := w.disks[0]
 	w.put("x", "k1=1")
-	w.cleaner.cleanOne(t.Context(), w.tools())
-	d.Grown(w.part("x", 0))
-	for _, do := range []func() error{d.journal.turn, d.retention.remove, d.checkpoints.writeStarts, d.checkpoints.writeCommitted} {
-		d.judge(do())
+	w.cleaner.cleanOne(t.Context(), w.cleanResources())
+	d.LogGrew(w.mustPartition("x", 0))
+	for _, do := range []func() error{d.journal.rotate, d.retention.remove, d.checkpoints.writeLogStarts, d.checkpoints.writeHighWatermarks} {
+		d.checkDiskError(do())
 	}
 	w.create("y", 1)
 	if _, err := w.Partition(model.Partition{Topic: "y"}); !errors.Is(err, partition.ErrOffline) {
 		t.Errorf("created without file descriptors: %v", err)
 	}
-	d.judge(d.regainSpace())
-	if err := d.hasFailed(); err != nil {
+	d.checkDiskError(d.recoverFromFullDisk())
+	if err := d.failure(); err != nil {
 		t.Error(err)
 	}
 	out.Store(false)
-	w.ok(d.regainSpace())
-	w.ok(d.marks.renew())
+	w.ok(d.recoverFromFullDisk())
+	w.ok(d.recoveryPoints.takeDue())
 	w.fill("x", 10, 7)
 	w.mustAppend("y", 0, 100, 1)
 	w.now = w.now.Add(time.Hour)
@@ -235,22 +235,22 @@ func TestOutOfFileDescriptors(t *testing.T) {
 // Deleted topics leave no state in the trimmer or other per-disk structures, even while the disk is below the
 // limit.
 func TestDeletedTopicsLeaveNoState(t *testing.T) {
-	w, _ := percentWorld(t, 90, "/a", "/b")
+	w, _ := trimmerFixture(t, 90, "/a", "/b")
 	w.start()
 	for i := range 50 {
 		name := fmt.Sprint("t", i)
 		w.create(name, 2, compacted...)
 		w.fill(name, 30, 3)
-		w.mark()
+		w.takeRecoveryPoints()
 		w.compact()
 		w.remove(name)
 	}
 	for _, d := range w.disks {
 		w.ok(d.retention.remove())
 		d.mu.Lock()
-		n := len(d.trimmer.mu.rolled) + len(d.marks.mu.grown) + len(d.retention.mu.deleting) + len(d.marks.mu.newest) + len(d.mu.refused) + len(d.mu.unmade) + len(d.marks.mu.starts)
+		n := len(d.trimmer.mu.rolled) + len(d.recoveryPoints.mu.grown) + len(d.retention.mu.deleting) + len(d.recoveryPoints.mu.newest) + len(d.mu.retryable) + len(d.mu.uncreated) + len(d.recoveryPoints.mu.starts)
 		d.mu.Unlock()
-		n += len(d.retention.mu.touched) + len(d.retention.mu.trimmed) + len(d.cleaned.offsets)
+		n += len(d.retention.mu.touched) + len(d.retention.mu.trimmed) + len(d.cleanerCheckpoint.offsets)
 		if n > 0 {
 			t.Errorf("%d entries remain for deleted topics", n)
 		}
@@ -261,10 +261,10 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 // two segments.
 func TestMoveToDiskAtUsageLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, mems := percentWorld(t, 1, "/a", "/b")
-		w.cluster()
+		w, mems := trimmerFixture(t, 1, "/a", "/b")
+		w.withController()
 		w.start()
-		w.create("x", 2, small) // One on each.
+		w.create("x", 2, smallSegments) // One on each.
 		for i := range int32(2) {
 			w.mustAppend("x", i, 90_000, 60)
 		}
@@ -277,11 +277,11 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 		var trimmer sync.WaitGroup
 		trimmer.Go(func() { w.disks[1].trimmer.run(ctx) })
 		time.Sleep(1500 * time.Millisecond)
-		w.ok(w.Move(x0(), "/b"))
+		w.ok(w.Move(partitionX0(), "/b"))
 		most := int64(0)
 		m := w.nextMove()
 		done := make(chan struct{})
-		go func() { defer close(done); w.carryOut(ctx, m) }()
+		go func() { defer close(done); w.runMove(ctx, m) }()
 		for range 3000 {
 			time.Sleep(time.Millisecond)
 			u, err := mems["/b"].DiskUsage("/")
@@ -289,11 +289,11 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 			most = max(most, u.Used)
 		}
 		<-done
-		if got := w.where(x0()); len(got) != 1 || got[0] != "/b" {
+		if got := w.logDirsOf(partitionX0()); len(got) != 1 || got[0] != "/b" {
 			t.Fatal(got)
 		}
 		t.Logf("%d above the limit", most-limit)
-		if most > limit+200_000+moveBytes {
+		if most > limit+200_000+moveStepBytes {
 			t.Errorf("%d bytes above the limit", most-limit)
 		}
 		cancel()
@@ -303,13 +303,13 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 
 // The trimmer removes files that await removal whatever the clock says. Otherwise it would loop forever.
 func TestTrimmerRemovesFilesDespiteClockChange(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
-	w.create("x", 1, small, "retention.bytes=1000")
+	w.create("x", 1, smallSegments, "retention.bytes=1000")
 	w.mustAppend("x", 0, 90_000, 3)
 	w.flush()
-	w.ok(w.disks[0].retention.retain())
-	if n := w.part("x", 0).Log().Waiting(); n != 2 {
+	w.ok(w.disks[0].retention.check())
+	if n := w.mustPartition("x", 0).Log().Waiting(); n != 2 {
 		t.Fatalf("%d segments wait", n)
 	}
 	w.now = w.now.Add(-time.Hour)

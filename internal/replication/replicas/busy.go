@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// busy tracks until when background work yields to awaited appends.
-type busy struct {
+// produceActivity tracks until when background work yields to awaited appends.
+type produceActivity struct {
 	seen  atomic.Int64 // Total awaited bytes at the last check.
 	until atomic.Pointer[time.Time]
 }
 
-// Busy returns how much longer the cleaner and replicas that are catching up should yield to awaited appends: those
+// YieldTime returns how much longer the cleaner and replicas that are catching up should yield to awaited appends: those
 // of producers and those of in-sync followers on this broker.
-func (r *Replicas) Busy() time.Duration {
+func (r *Replicas) YieldTime() time.Duration {
 	awaited := int64(0)
 	for _, d := range r.disks {
-		awaited += d.awaited.Load()
+		awaited += d.awaitedBytes.Load()
 	}
-	if r.busy.seen.Swap(awaited) != awaited {
-		until := time.Now().Add(mannersLast)
-		r.busy.until.Store(&until)
+	if r.activity.seen.Swap(awaited) != awaited {
+		until := time.Now().Add(yieldDuration)
+		r.activity.until.Store(&until)
 	}
-	until := r.busy.until.Load()
+	until := r.activity.until.Load()
 	if until == nil {
 		return 0
 	}

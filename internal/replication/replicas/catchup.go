@@ -12,69 +12,69 @@ import (
 // a large response. That fetcher yields while appends are awaited on this broker or on the source.
 
 const (
-	// pursuitPiece is the fetch size while yielding. Producers compete for the CPU that copies, and this size takes
+	// yieldFetchBytes is the fetch size while yielding. Producers compete for the CPU that copies, and this size takes
 	// 0.1 to 0.2 ms: about as long as a produce request, and longer under CPU contention. Smaller sizes cost more
 	// and gain nothing.
-	pursuitPiece = 256 << 10
-	// pursuitRest is the pause after a fetch as a multiple of its duration, and pursuitPause is the longest pause.
+	yieldFetchBytes = 256 << 10
+	// yieldPauseFactor is the pause after a fetch as a multiple of its duration, and maxYieldPause is the longest pause.
 	// Under constant produce load a replica still gets a few megabytes a second.
-	pursuitRest  = 3
-	pursuitPause = 50 * time.Millisecond
-	// pursuitHaste is the fetch size when the replica must gain on the leader, or when each fetch is synced. In the
+	yieldPauseFactor = 3
+	maxYieldPause    = 50 * time.Millisecond
+	// urgentFetchBytes is the fetch size when the replica must gain on the leader, or when each fetch is synced. In the
 	// latter case producers wait for the disk, and a smaller sync takes nearly as long.
-	pursuitHaste = 1 << 20
-	// pursuitLead is how many records must be fetched per newly produced record, regardless of pauses. Otherwise
+	urgentFetchBytes = 1 << 20
+	// catchUpRatio is how many records must be fetched per newly produced record, regardless of pauses. Otherwise
 	// the replica would never catch up.
-	pursuitLead = 2
+	catchUpRatio = 2
 )
 
-// pursuit decides how a catch-up fetcher yields. It is a state machine without a clock.
-type pursuit struct {
-	until time.Time // Appends are expected to be awaited until then.
-	owed  int64     // Records to fetch before the next pause.
-	syncs bool      // The last response had to be synced.
+// catchUpPacer decides how a catch-up fetcher yields. It is a state machine without a clock.
+type catchUpPacer struct {
+	until   time.Time // Appends are expected to be awaited until then.
+	deficit int64     // Records to fetch before the next pause.
+	synced  bool      // The last response had to be synced.
 }
 
-// most returns the number of bytes to fetch, at most allowed.
-func (p *pursuit) most(now time.Time, allowed int) int {
+// fetchBytes returns the number of bytes to fetch, at most allowed.
+func (p *catchUpPacer) fetchBytes(now time.Time, allowed int) int {
 	switch {
 	case !now.Before(p.until):
 		return allowed
-	case p.owed > 0, p.syncs:
-		return min(allowed, pursuitHaste)
+	case p.deficit > 0, p.synced:
+		return min(allowed, urgentFetchBytes)
 	}
-	return min(allowed, pursuitPiece)
+	return min(allowed, yieldFetchBytes)
 }
 
-// got records how many records were fetched and how many were produced since the last call.
-func (p *pursuit) got(came, written int64) {
-	p.owed = max(0, p.owed+pursuitLead*written-came)
+// recordProgress records how many records were fetched and how many were produced since the last call.
+func (p *catchUpPacer) recordProgress(fetched, written int64) {
+	p.deficit = max(0, p.deficit+catchUpRatio*written-fetched)
 }
 
-// rest returns the pause after a fetch that lasted took, given that appends are awaited for another busy.
-func (p *pursuit) rest(now time.Time, took, busy time.Duration) time.Duration {
+// pauseAfter returns the pause after a fetch that lasted took, given that appends are awaited for another busy.
+func (p *catchUpPacer) pauseAfter(now time.Time, took, busy time.Duration) time.Duration {
 	p.until = now.Add(busy)
-	if busy <= 0 || p.owed > 0 {
+	if busy <= 0 || p.deficit > 0 {
 		return 0
 	}
-	return min(pursuitRest*took, pursuitPause)
+	return min(yieldPauseFactor*took, maxYieldPause)
 }
 
-// gained records how many records of a partition were fetched and how many were produced meanwhile.
-func (c *copier) gained(x *copied, committed model.Offset) {
+// recordProgress records how many records of a partition were fetched and how many were produced meanwhile.
+func (c *fetcher) recordProgress(x *partitionState, committed model.Offset) {
 	written := model.Offset(0)
-	if x.goal != model.NoOffset {
-		written = max(0, committed-x.goal)
+	if x.lastHighWatermark != model.NoOffset {
+		written = max(0, committed-x.lastHighWatermark)
 	}
-	x.goal = committed
-	c.pursuit.got(int64(x.Log().End()-x.at.End), int64(written))
+	x.lastHighWatermark = committed
+	c.pacer.recordProgress(int64(x.Log().End()-x.position.End), int64(written))
 }
 
-// giveWay pauses after a fetch that was sent at asked, if appends are awaited on this broker or on the source.
+// yieldToProducers pauses after a fetch that was sent at asked, if appends are awaited on this broker or on the source.
 // there is the busy time from the source's response. An assignment change ends the pause.
-func (c *copier) giveWay(ctx context.Context, asked time.Time, there time.Duration) {
+func (c *fetcher) yieldToProducers(ctx context.Context, sent time.Time, sourceBusy time.Duration) {
 	now := time.Now()
-	rest := c.pursuit.rest(now, now.Sub(asked), max(there, c.owner.Busy()))
+	rest := c.pacer.pauseAfter(now, now.Sub(sent), max(sourceBusy, c.owner.YieldTime()))
 	if rest <= 0 {
 		return
 	}

@@ -13,24 +13,24 @@ import (
 // predecessor is down or slow, the follower fetches from the leader again. An isolated record thus takes the short
 // path, and a chain never waits for a failed member.
 
-// chainPatience is how long a follower relies on its predecessor after last receiving records from it.
-const chainPatience = 200 * time.Millisecond
+// predecessorTimeout is how long a follower relies on its predecessor after last receiving records from it.
+const predecessorTimeout = 200 * time.Millisecond
 
-// link is a follower's position in a chain.
-type link struct {
-	before model.NodeID              // The predecessor.
-	by     *copier                   // Guarded by the lock of copiers.
-	fed    atomic.Pointer[time.Time] // When the predecessor last delivered records; nil after a reset.
+// chainLink is a follower's position in a chain.
+type chainLink struct {
+	predecessor  model.NodeID              // The predecessor.
+	fetcher      *fetcher                  // Guarded by the lock of copiers.
+	lastDelivery atomic.Pointer[time.Time] // When the predecessor last delivered records; nil after a reset.
 }
 
-// relies returns how much longer fetching from the leader can be skipped.
-func (l *link) relies(now time.Time) time.Duration {
+// leaderFetchDelay returns how much longer fetching from the leader can be skipped.
+func (l *chainLink) leaderFetchDelay(now time.Time) time.Duration {
 	if l == nil {
 		return 0
 	}
-	fed := l.fed.Load()
+	fed := l.lastDelivery.Load()
 	if fed == nil {
 		return 0
 	}
-	return fed.Add(chainPatience).Sub(now)
+	return fed.Add(predecessorTimeout).Sub(now)
 }

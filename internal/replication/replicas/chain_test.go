@@ -13,13 +13,13 @@ func TestChainLeaderSendsEachRecordOnce(t *testing.T) {
 	for _, durability := range []string{"os", "fsync"} {
 		for _, mode := range []string{"isr", "chain"} {
 			t.Run(mode+" "+durability, func(t *testing.T) {
-				inCluster(t, 5, func(c *cluster) {
+				withCluster(t, 5, func(c *testCluster) {
 					c.create("x", 1, map[string]string{"durability": durability})
-					c.part(1, "x", 0) // The new setting must reach followers that are already fetching.
+					c.mustPartition(1, "x", 0) // The new setting must reach followers that are already fetching.
 					for id := range model.NodeID(5) {
 						b, err := c.node(id+1).cfg.WithDynamic(nil, map[string]string{"replication.mode": mode})
 						c.ok(err)
-						c.part(id+1, "x", 0)
+						c.mustPartition(id+1, "x", 0)
 						c.node(id + 1).Reconfigure(b)
 					}
 					value := strings.Repeat("v", 10_000)
@@ -27,7 +27,7 @@ func TestChainLeaderSendsEachRecordOnce(t *testing.T) {
 						c.append("x", 0, value)
 						time.Sleep(10 * time.Millisecond)
 					}
-					c.same("x", time.Minute)
+					c.awaitConvergence("x", time.Minute)
 					all := 500 * len(value)
 					c.mu.Lock()
 					sent := c.mu.sent[1]

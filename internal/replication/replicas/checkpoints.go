@@ -12,28 +12,28 @@ import (
 type checkpoints struct {
 	disk    *disk
 	writing lockorder.Mutex[lockorder.Checkpoints] // Held while a file is written; guards the cached contents.
-	// committed is nil until all partitions have been scanned. unwritten means that the file is out of date.
-	committed datadir.Offsets
-	unwritten bool
-	// loaded is the file's content at startup. It is used while committed is nil.
-	loaded datadir.Offsets
-	starts datadir.Offsets
-	mu     struct {
+	// highWatermarks is nil until all partitions have been scanned. unwritten means that the file is out of date.
+	highWatermarks datadir.Offsets
+	unwritten      bool
+	// loaded is the file's content at startup. It is used while highWatermarks is nil.
+	loaded    datadir.Offsets
+	logStarts datadir.Offsets
+	mu        struct {
 		lockorder.Mutex[lockorder.Uncertain]
-		// uncertain are the partitions whose checkpointed high watermark may be stale, in addition to those that
+		// stale are the partitions whose checkpointed high watermark may be stale, in addition to those that
 		// have grown.
-		uncertain map[model.Partition]struct{}
+		stale map[model.Partition]struct{}
 	}
 }
 
-func (c *checkpoints) init(d *disk) { c.disk, c.mu.uncertain = d, map[model.Partition]struct{}{} }
+func (c *checkpoints) init(d *disk) { c.disk, c.mu.stale = d, map[model.Partition]struct{}{} }
 
-// fresh prepares a partition that is created now. The high watermark of a deleted one with the same name must
+// prepareNew prepares a partition that is created now. The high watermark of a deleted one with the same name must
 // be gone from the file, or a start after a crash would apply it to the new log.
-func (c *checkpoints) fresh(p model.Partition) error {
+func (c *checkpoints) prepareNew(p model.Partition) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	file := c.committed
+	file := c.highWatermarks
 	if file == nil {
 		file = c.loaded
 	}
@@ -47,71 +47,71 @@ func (c *checkpoints) fresh(p model.Partition) error {
 	return err
 }
 
-// forget makes the next high watermark checkpoint scan all partitions.
-func (c *checkpoints) forget() {
+// invalidate makes the next high watermark checkpoint scan all partitions.
+func (c *checkpoints) invalidate() {
 	c.writing.Lock()
-	c.committed = nil
+	c.highWatermarks = nil
 	c.writing.Unlock()
 }
 
-// isUncertain flags a partition that was added, was removed or got a new recovery point.
-func (c *checkpoints) isUncertain(p model.Partition) {
+// markStale flags a partition that was added, was removed or got a new recovery point.
+func (c *checkpoints) markStale(p model.Partition) {
 	c.mu.Lock()
-	c.mu.uncertain[p] = struct{}{}
+	c.mu.stale[p] = struct{}{}
 	c.mu.Unlock()
 }
 
-// writeCommitted writes the high watermark checkpoint. It examines only partitions that may have changed, which
+// writeHighWatermarks writes the high watermark checkpoint. It examines only partitions that may have changed, which
 // with 100,000 partitions is rarely all.
-func (c *checkpoints) writeCommitted() error {
+func (c *checkpoints) writeHighWatermarks() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if c.committed == nil {
-		c.committed, c.unwritten = datadir.Offsets{}, true
-		c.disk.each(func(x *replica) { c.isUncertain(x.ID) })
+	if c.highWatermarks == nil {
+		c.highWatermarks, c.unwritten = datadir.Offsets{}, true
+		c.disk.each(func(x *replica) { c.markStale(x.ID) })
 	}
 	c.mu.Lock()
-	look := c.mu.uncertain
-	c.mu.uncertain = map[model.Partition]struct{}{}
+	candidates := c.mu.stale
+	c.mu.stale = map[model.Partition]struct{}{}
 	c.mu.Unlock()
-	for _, p := range c.disk.marks.grown() {
-		look[p.ID] = struct{}{}
+	for _, p := range c.disk.recoveryPoints.grown() {
+		candidates[p.ID] = struct{}{}
 	}
-	for p := range look {
-		before, known := c.committed[p]
-		now, here := c.committedOf(p)
+	for p := range candidates {
+		before, known := c.highWatermarks[p]
+		now, here := c.highWatermarkOf(p)
 		switch {
 		case here && (!known || now != before):
-			c.committed[p], c.unwritten = now, true
+			c.highWatermarks[p], c.unwritten = now, true
 		case !here && known:
-			delete(c.committed, p)
+			delete(c.highWatermarks, p)
 			c.unwritten = true
 		}
 	}
 	if !c.unwritten {
 		return nil
 	}
-	err := c.disk.dir.WriteCheckpoint(datadir.HighWatermarkFile, c.committed)
+	err := c.disk.dir.WriteCheckpoint(datadir.HighWatermarkFile, c.highWatermarks)
 	c.unwritten = err != nil
 	return err
 }
 
-// committedOf returns a partition's high watermark if it is on this disk. A partition with uncommitted records is
+// highWatermarkOf returns a partition's high watermark if it is on this disk. A partition with uncommitted records is
 // flagged for the next checkpoint.
-func (c *checkpoints) committedOf(p model.Partition) (model.Offset, bool) {
-	x := c.disk.owner.entry(p)
+func (c *checkpoints) highWatermarkOf(p model.Partition) (model.Offset, bool) {
+	x := c.disk.owner.lookup(p)
 	if x == nil || x.err != nil || x.disk != c.disk {
 		return 0, false
 	}
 	s, _ := x.State(model.NoEpoch)
-	if s.Committed < s.End {
-		c.isUncertain(p)
+	if s.HighWatermark < s.End {
+		c.markStale(p)
 	}
-	return s.Committed, true
+	return s.HighWatermark, true
 }
 
-// writeStarts writes the log start offset checkpoint if it has changed.
-func (c *checkpoints) writeStarts() error {
+// writeLogStarts writes the log start offset checkpoint if it has changed.
+func (c *checkpoints) writeLogStarts() error {
 	starts := datadir.Offsets{}
 	c.disk.each(func(x *replica) {
 		if start := x.Log().Start(); start > 0 {
@@ -120,12 +120,12 @@ func (c *checkpoints) writeStarts() error {
 	})
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if c.starts != nil && maps.Equal(c.starts, starts) {
+	if c.logStarts != nil && maps.Equal(c.logStarts, starts) {
 		return nil
 	}
 	if err := c.disk.dir.WriteCheckpoint(datadir.LogStartFile, starts); err != nil {
 		return err
 	}
-	c.starts = starts
+	c.logStarts = starts
 	return nil
 }

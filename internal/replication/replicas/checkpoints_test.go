@@ -13,7 +13,7 @@ import (
 // The high watermark checkpoint examines only some partitions, and must have the same result as if it had examined
 // all.
 func TestIncrementalHighWatermarkCheckpoint(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
 	step := func(name string, do func()) {
@@ -23,9 +23,9 @@ func TestIncrementalHighWatermarkCheckpoint(t *testing.T) {
 			want := datadir.Offsets{}
 			d.each(func(x *replica) {
 				s, _ := x.State(model.NoEpoch)
-				want[x.ID] = s.Committed
+				want[x.ID] = s.HighWatermark
 			})
-			w.ok(d.checkpoints.writeCommitted())
+			w.ok(d.checkpoints.writeHighWatermarks())
 			got, err := w.dirs[i].Checkpoint(datadir.HighWatermarkFile)
 			w.ok(err)
 			if diff := cmp.Diff(want, got); diff != "" {
@@ -37,19 +37,19 @@ func TestIncrementalHighWatermarkCheckpoint(t *testing.T) {
 	step("made", func() { w.create("x", 4) })
 	step("appended", append(2))
 	step("synced", w.flush)
-	step("recovery point", w.mark)
+	step("recovery point", w.takeRecoveryPoints)
 	step("appended after a recovery point", append(1))
-	step("recovery point above the high watermark", w.mark)
+	step("recovery point above the high watermark", w.takeRecoveryPoints)
 	step("synced after a recovery point", w.flush)
 	step("another", func() { w.create("y", 2, "durability=os") })
 	step("committed at once", func() { w.mustAppend("y", 1, 10, 3) })
 	step("moved", func() {
 		to := w.dirs[0]
-		if w.part("x", 0).Home() == w.disks[0] {
+		if w.mustPartition("x", 0).Disk() == w.disks[0] {
 			to = w.dirs[1]
 		}
 		w.ok(w.Move(model.Partition{Topic: "x"}, to.Path()))
-		w.carryAll(t.Context())
+		w.runAllMoves(t.Context())
 	})
 	step("appended where it is", func() { append(1)(); w.flush() })
 	step("deleted", func() { w.remove("x") })

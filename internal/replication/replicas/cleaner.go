@@ -19,9 +19,9 @@ import (
 // that are due, compacts as much as its offset map allows, and repeats. An uncleanable log is skipped until its
 // configuration changes or the node restarts.
 type cleaner struct {
-	owner *Replicas
-	stats CleanerStats
-	pacer pacer
+	owner   *Replicas
+	stats   CleanerStats
+	limiter rateLimiter
 	// changed signals a configuration change.
 	changed chan struct{}
 
@@ -29,31 +29,31 @@ type cleaner struct {
 	choosing lockorder.Mutex[lockorder.Choosing]
 	mu       struct {
 		lockorder.Mutex[lockorder.Cleaner]
-		busy map[*partition.Partition]*cleaning
-		// bad are uncleanable logs; resting are logs in backoff.
-		bad     map[*partition.Partition]error
-		resting map[*partition.Partition]rest
+		busy map[*partition.Partition]*compactionPass
+		// uncleanable are uncleanable logs; resting are logs in backoff.
+		uncleanable map[*partition.Partition]error
+		backoffs    map[*partition.Partition]cleanerBackoff
 	}
 }
 
-// cleaning is a compaction pass in progress.
-type cleaning struct {
+// compactionPass is a compaction pass in progress.
+type compactionPass struct {
 	stop context.CancelFunc
 	done chan struct{}
 }
 
-// rest is a log's backoff and its cause.
-type rest struct {
+// cleanerBackoff is a log's backoff and its cause.
+type cleanerBackoff struct {
 	until time.Time
 	err   error // Already logged.
 }
 
 func newCleaner(r *Replicas) *cleaner {
 	c := &cleaner{owner: r, changed: make(chan struct{}, 1)}
-	c.pacer.setRate(r.config.Load().Cleaner.BytesPerSecond)
-	c.mu.busy = map[*partition.Partition]*cleaning{}
-	c.mu.bad = map[*partition.Partition]error{}
-	c.mu.resting = map[*partition.Partition]rest{}
+	c.limiter.setRate(r.config.Load().Cleaner.BytesPerSecond)
+	c.mu.busy = map[*partition.Partition]*compactionPass{}
+	c.mu.uncleanable = map[*partition.Partition]error{}
+	c.mu.backoffs = map[*partition.Partition]cleanerBackoff{}
 	return c
 }
 
@@ -61,7 +61,7 @@ func newCleaner(r *Replicas) *cleaner {
 func (c *cleaner) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		cfg := c.owner.config.Load().Cleaner
-		c.pacer.setRate(cfg.BytesPerSecond)
+		c.limiter.setRate(cfg.BytesPerSecond)
 		round, stop := context.WithCancel(ctx)
 		var workers sync.WaitGroup
 		for range cfg.Threads {
@@ -83,8 +83,8 @@ func (c *cleaner) run(ctx context.Context) {
 // reconfigure makes the cleaner reload its configuration and retry uncleanable logs.
 func (c *cleaner) reconfigure() {
 	c.mu.Lock()
-	clear(c.mu.bad)
-	clear(c.mu.resting)
+	clear(c.mu.uncleanable)
+	clear(c.mu.backoffs)
 	c.mu.Unlock()
 	select {
 	case c.changed <- struct{}{}:
@@ -96,8 +96,8 @@ func (c *cleaner) reconfigure() {
 func (c *cleaner) retry(p *partition.Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.mu.bad, p)
-	delete(c.mu.resting, p)
+	delete(c.mu.uncleanable, p)
+	delete(c.mu.backoffs, p)
 }
 
 // stop cancels the compaction of a partition, if any, and waits for it to end.
@@ -118,12 +118,12 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 		c.owner.opts.Log.Error("cannot start the log cleaner thread", "err", err)
 		return
 	}
-	manners := manners{busy: c.owner.Busy, appended: c.owner.toCompact}
-	tools := partition.CleanTools{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: func(ctx context.Context, bytes int) error {
-		return c.pace(ctx, &manners, bytes)
+	yielder := producerYielder{busy: c.owner.YieldTime, appended: c.owner.compactedAppendBytes}
+	tools := partition.CleanResources{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: func(ctx context.Context, bytes int) error {
+		return c.pace(ctx, &yielder, bytes)
 	}}
 	for ctx.Err() == nil {
-		manners.begin()
+		yielder.begin()
 		if !c.cleanOne(ctx, tools) {
 			m.Release()
 			pause(ctx, cfg.Backoff)
@@ -131,62 +131,62 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 	}
 }
 
-func (c *cleaner) pace(ctx context.Context, m *manners, bytes int) error {
+func (c *cleaner) pace(ctx context.Context, m *producerYielder, bytes int) error {
 	c.stats.BytesMoved.Add(uint64(bytes))
 	ended := time.Now()
-	if err := c.pacer.pace(ctx, bytes); err != nil {
+	if err := c.limiter.wait(ctx, bytes); err != nil {
 		return err
 	}
-	m.giveWay(ctx, bytes, ended)
+	m.yield(ctx, bytes, ended)
 	return ctx.Err()
 }
 
 // dirtyLog is a log to be cleaned.
 type dirtyLog struct {
 	*replica
-	dirt partition.Dirt
-	mark commitlog.Mark
+	dirt          partition.Dirt
+	recoveryPoint commitlog.Mark
 }
 
 // cleanOne cleans the dirtiest log; false if there is none.
-func (c *cleaner) cleanOne(ctx context.Context, tools partition.CleanTools) bool {
-	next, ctx, ok := c.take(ctx)
+func (c *cleaner) cleanOne(ctx context.Context, tools partition.CleanResources) bool {
+	next, ctx, ok := c.reserveNext(ctx)
 	if !ok {
 		return false
 	}
 	d, began := next.disk, time.Now()
-	tools.Space = func(bytes int64) bool { return d.spaceToClean(ctx, bytes) }
+	tools.Space = func(bytes int64) bool { return d.hasSpaceToCompact(ctx, bytes) }
 	c.stats.Busy.Add(1)
-	done, err := next.Clean(ctx, c.owner.opts.Now(), next.dirt, next.mark, tools)
+	done, err := next.Clean(ctx, c.owner.opts.Now(), next.dirt, next.recoveryPoint, tools)
 	c.stats.Busy.Add(-1)
-	c.stats.passed(done, err, time.Since(began))
+	c.stats.recordPass(done, err, time.Since(began))
 	if d.replicaOf(next.Partition) != nil && err == nil {
-		err = d.setCleaned(next.Partition, done.End)
+		err = d.setCleanedOffset(next.Partition, done.End)
 	}
 	if done.Replaced > 0 {
-		d.retention.hasDeleted(next.Partition)
+		d.retention.scheduleFileRemoval(next.Partition)
 	}
-	c.tell(next, done, err, time.Since(began))
+	c.handleOutcome(next, done, err, time.Since(began))
 	c.release(next)
 	return true
 }
 
-// take chooses a log and reserves it. The returned context is that of the pass.
-func (c *cleaner) take(ctx context.Context) (dirtyLog, context.Context, bool) {
+// reserveNext chooses a log and reserves it. The returned context is that of the pass.
+func (c *cleaner) reserveNext(ctx context.Context) (dirtyLog, context.Context, bool) {
 	c.choosing.Lock()
 	defer c.choosing.Unlock()
-	c.forgetGone()
+	c.dropRemoved()
 	next, ok := c.dirtiest()
 	if !ok {
 		return next, ctx, false
 	}
 	ctx, stop := context.WithCancel(ctx)
 	c.mu.Lock()
-	c.mu.busy[next.Partition] = &cleaning{stop, make(chan struct{})}
+	c.mu.busy[next.Partition] = &compactionPass{stop, make(chan struct{})}
 	c.mu.Unlock()
 	// A move that starts from now on stops this pass. If one has already completed, the recovery point belongs to a
 	// log that the partition no longer uses.
-	if c.owner.moving(next.ID) != nil || c.owner.opened(next.ID) != next.replica {
+	if c.owner.activeMove(next.ID) != nil || c.owner.lookupOpen(next.ID) != next.replica {
 		c.release(next)
 		return next, ctx, false
 	}
@@ -207,14 +207,14 @@ func (c *cleaner) dirtiest() (best dirtyLog, found bool) {
 	now := c.owner.opts.Now()
 	most, delay := 0.0, time.Duration(0)
 	c.owner.each(func(x *replica) {
-		if !x.Config().Compact || !c.free(x, now) {
+		if !x.Config().Compact || !c.isEligible(x, now) {
 			return
 		}
-		next := dirtyLog{replica: x, mark: x.disk.marks.written(x.ID)}
+		next := dirtyLog{replica: x, recoveryPoint: x.disk.recoveryPoints.written(x.ID)}
 		var ok bool
 		var err error
-		if next.dirt, ok, err = x.Dirt(now, x.disk.cleanedTo(x.ID), next.mark); err != nil {
-			c.tell(next, commitlog.Cleaned{}, err, 0)
+		if next.dirt, ok, err = x.Dirt(now, x.disk.cleanedOffset(x.ID), next.recoveryPoint); err != nil {
+			c.handleOutcome(next, commitlog.Cleaned{}, err, 0)
 		}
 		if !ok {
 			return
@@ -225,48 +225,48 @@ func (c *cleaner) dirtiest() (best dirtyLog, found bool) {
 			best, found = next, true
 		}
 	})
-	c.stats.looked(now, most, delay)
+	c.stats.recordScan(now, most, delay)
 	return best, found
 }
 
-// free reports whether a log may be compacted now. It may not during a move to another log directory: the future
+// isEligible reports whether a log may be compacted now. It may not during a move to another log directory: the future
 // replica could get a key's value and miss the later tombstone.
-func (c *cleaner) free(x *replica, now time.Time) bool {
-	if x.disk.hasFailed() != nil || c.owner.moving(x.ID) != nil {
+func (c *cleaner) isEligible(x *replica, now time.Time) bool {
+	if x.disk.failure() != nil || c.owner.activeMove(x.ID) != nil {
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.busy[x.Partition] == nil && c.mu.bad[x.Partition] == nil && !now.Before(c.mu.resting[x.Partition].until)
+	return c.mu.busy[x.Partition] == nil && c.mu.uncleanable[x.Partition] == nil && !now.Before(c.mu.backoffs[x.Partition].until)
 }
 
-// forgetGone drops partitions that are no longer on this node.
-func (c *cleaner) forgetGone() {
+// dropRemoved drops partitions that are no longer on this node.
+func (c *cleaner) dropRemoved() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	gone := func(p *partition.Partition) bool {
-		x := c.owner.opened(p.ID)
+		x := c.owner.lookupOpen(p.ID)
 		return x == nil || x.Partition != p
 	}
-	for p := range c.mu.bad {
+	for p := range c.mu.uncleanable {
 		if gone(p) {
-			delete(c.mu.bad, p)
+			delete(c.mu.uncleanable, p)
 		}
 	}
-	for p := range c.mu.resting {
+	for p := range c.mu.backoffs {
 		if gone(p) {
-			delete(c.mu.resting, p)
+			delete(c.mu.backoffs, p)
 		}
 	}
-	c.stats.Uncleanable.Store(int64(len(c.mu.bad)))
+	c.stats.Uncleanable.Store(int64(len(c.mu.uncleanable)))
 }
 
-// tell logs the outcome of a pass, and backs off or marks the log uncleanable if needed.
-func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.Duration) {
+// handleOutcome logs the outcome of a pass, and backs off or marks the log uncleanable if needed.
+func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.Cleaned, err error, took time.Duration) {
 	log := c.owner.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
 	switch {
 	case err == nil && done.End <= x.dirt.From:
-		c.rest(x, nil) // The dirty range is no longer cleanable.
+		c.backOff(x, nil) // The dirty range is no longer cleanable.
 	case err == nil:
 		log.Info("log compacted", "from", x.dirt.From, "offset", done.End, "bytes", done.BytesIndexed+done.BytesRead, "freed", done.Freed,
 			"records", done.RecordsRead, "removed", done.RecordsRead-done.RecordsKept, "took", took)
@@ -275,37 +275,37 @@ func (c *cleaner) tell(x dirtyLog, done commitlog.Cleaned, err error, took time.
 		}
 		c.retry(x.Partition)
 	case errors.Is(err, context.Canceled): // By a move, a configuration change or shutdown.
-	case isOver(err) || x.Err() != nil:
-		c.rest(x, nil) // Something else changed the log, or took it offline.
+	case isInterruption(err) || x.Err() != nil:
+		c.backOff(x, nil) // Something else changed the log, or took it offline.
 	case isShortage(err):
-		if c.rest(x, err) {
+		if c.backOff(x, err) {
 			log.Warn("log compaction postponed", "err", err)
 		}
 	default:
 		c.mu.Lock()
-		c.mu.bad[x.Partition] = err
-		c.stats.Uncleanable.Store(int64(len(c.mu.bad)))
+		c.mu.uncleanable[x.Partition] = err
+		c.stats.Uncleanable.Store(int64(len(c.mu.uncleanable)))
 		c.mu.Unlock()
 		if errors.Is(err, commitlog.ErrDamaged) { // The scrubber logs the damage, and retries after the repair.
 			log.Error("log cannot be compacted until it is repaired", "err", err)
 			return
 		}
 		log.Error("log compaction failed, skipping this log until its configuration changes or the broker restarts", "err", err)
-		x.disk.judge(err)
+		x.disk.checkDiskError(err)
 	}
 }
 
-// rest puts a log in backoff. It reports true unless an error has already been logged for it.
-func (c *cleaner) rest(x dirtyLog, err error) bool {
+// backOff puts a log in backoff. It reports true unless an error has already been logged for it.
+func (c *cleaner) backOff(x dirtyLog, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	said := c.mu.resting[x.Partition].err != nil
-	c.mu.resting[x.Partition] = rest{c.owner.opts.Now().Add(c.owner.config.Load().Cleaner.Backoff), err}
-	return !said
+	logged := c.mu.backoffs[x.Partition].err != nil
+	c.mu.backoffs[x.Partition] = cleanerBackoff{c.owner.opts.Now().Add(c.owner.config.Load().Cleaner.Backoff), err}
+	return !logged
 }
 
-// isOver reports whether err is a benign interruption of a pass.
-func isOver(err error) bool {
+// isInterruption reports whether err is a benign interruption of a pass.
+func isInterruption(err error) bool {
 	for _, of := range []error{context.Canceled, commitlog.ErrClosed, commitlog.ErrChanged, partition.ErrNotLeader} {
 		if errors.Is(err, of) {
 			return true
@@ -324,25 +324,25 @@ func isShortage(err error) bool {
 	return vfs.IsNoSpace(err)
 }
 
-// cleanMargin is the disk space that compaction leaves free for other writers.
-const cleanMargin = 64 << 20
+// compactionFreeBytes is the disk space that compaction leaves free for other writers.
+const compactionFreeBytes = 64 << 20
 
-// spaceToClean reports whether there is space for a new segment next to those it will replace. If producers keep
+// hasSpaceToCompact reports whether there is space for a new segment next to those it will replace. If producers keep
 // the disk at log.retention.disk.percent, the trimmer frees some. Otherwise compacted topics would grow until they
 // had displaced all topics with cleanup.policy=delete.
-func (d *disk) spaceToClean(ctx context.Context, bytes int64) bool {
+func (d *disk) hasSpaceToCompact(ctx context.Context, bytes int64) bool {
 	free, _, err := d.dir.Free()
-	if err != nil || d.dir.Full() || free-bytes < cleanMargin {
+	if err != nil || d.dir.Full() || free-bytes < compactionFreeBytes {
 		return false
 	}
 	return d.trimmer.percent.Load() == 0 || d.trimmer.stuck.Load() || d.trimmer.awaitSpace(ctx, bytes)
 }
 
-// cleanedTo is where the last pass over a log ended, or model.NoOffset.
-func (d *disk) cleanedTo(p model.Partition) model.Offset {
-	d.cleaned.Lock()
-	defer d.cleaned.Unlock()
-	if o, ok := d.cleaned.offsets[p]; ok {
+// cleanedOffset is where the last pass over a log ended, or model.NoOffset.
+func (d *disk) cleanedOffset(p model.Partition) model.Offset {
+	d.cleanerCheckpoint.Lock()
+	defer d.cleanerCheckpoint.Unlock()
+	if o, ok := d.cleanerCheckpoint.offsets[p]; ok {
 		return o
 	}
 	return model.NoOffset

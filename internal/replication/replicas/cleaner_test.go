@@ -29,7 +29,7 @@ import (
 var compacted = []string{"cleanup.policy=compact", "internal.segment.bytes=1000", "durability=os"}
 
 // put appends records key=value, or key for a tombstone, one batch each.
-func (w *world) put(topic string, items ...string) {
+func (w *fixture) put(topic string, items ...string) {
 	w.t.Helper()
 	for _, item := range items {
 		k, v, ok := strings.Cut(item, "=")
@@ -41,42 +41,42 @@ func (w *world) put(topic string, items ...string) {
 		w.ok(b.Add(r))
 		_, batch, err := b.Build(nil)
 		w.ok(err)
-		_, err = w.part(topic, 0).Append(batch, true, w.now)
+		_, err = w.mustPartition(topic, 0).Append(batch, true, w.now)
 		w.ok(err)
 	}
 }
 
 // fill appends n records that cycle through the given number of keys.
-func (w *world) fill(topic string, n, keys int) {
+func (w *fixture) fill(topic string, n, keys int) {
 	w.t.Helper()
 	for i := range n {
 		w.put(topic, fmt.Sprintf("k%d=%010d", i%keys, i))
 	}
 }
 
-// mark takes and writes recovery points for all logs.
-func (w *world) mark() {
+// takeRecoveryPoints takes and writes recovery points for all logs.
+func (w *fixture) takeRecoveryPoints() {
 	w.t.Helper()
 	for _, d := range w.disks {
 		var all []*replica
 		d.each(func(x *replica) { all = append(all, x) })
-		w.ok(d.marks.take(all, markTogether))
-		w.ok(d.marks.write(false))
+		w.ok(d.recoveryPoints.take(all, recoveryPointBatch))
+		w.ok(d.recoveryPoints.write(false))
 	}
 }
 
-func (w *world) tools() partition.CleanTools {
+func (w *fixture) cleanResources() partition.CleanResources {
 	w.t.Helper()
 	m, err := commitlog.NewOffsetMap(1<<20, 0.9)
 	w.ok(err)
-	return partition.CleanTools{Map: m}
+	return partition.CleanResources{Map: m}
 }
 
 // compact takes recovery points and compacts until no log is due. It returns the number of passes.
-func (w *world) compact() (passes int) {
+func (w *fixture) compact() (passes int) {
 	w.t.Helper()
-	w.mark()
-	for w.cleaner.cleanOne(w.t.Context(), w.tools()) {
+	w.takeRecoveryPoints()
+	for w.cleaner.cleanOne(w.t.Context(), w.cleanResources()) {
 		if passes++; passes > 100 {
 			w.t.Fatal("compaction does not terminate")
 		}
@@ -85,10 +85,10 @@ func (w *world) compact() (passes int) {
 }
 
 // keys returns the offsets of each key in the log.
-func (w *world) keys(topic string) map[string][]model.Offset {
+func (w *fixture) keys(topic string) map[string][]model.Offset {
 	w.t.Helper()
 	keys := map[string][]model.Offset{}
-	l := w.part(topic, 0).Log()
+	l := w.mustPartition(topic, 0).Log()
 	w.ok(l.Scan(l.Start(), func(b record.Batch) error {
 		for r, err := range b.Records(0) {
 			w.ok(err)
@@ -99,7 +99,7 @@ func (w *world) keys(topic string) map[string][]model.Offset {
 	return keys
 }
 
-func (w *world) records(topic string) (n int) {
+func (w *fixture) records(topic string) (n int) {
 	w.t.Helper()
 	for _, offsets := range w.keys(topic) {
 		n += len(offsets)
@@ -109,19 +109,19 @@ func (w *world) records(topic string) (n int) {
 
 func TestCompaction(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 1, compacted...)
 	w.create("plain", 1, "internal.segment.bytes=1000", "durability=os")
 	w.fill("x", 100, 7)
 	w.fill("plain", 100, 7)
-	if w.cleaner.cleanOne(t.Context(), w.tools()) {
+	if w.cleaner.cleanOne(t.Context(), w.cleanResources()) {
 		t.Error("compacted segments above the recovery point")
 	}
 	if w.compact() != 1 || w.records("plain") != 100 {
 		t.Errorf("%d records are left of the other topic", w.records("plain"))
 	}
-	p := w.part("x", 0)
+	p := w.mustPartition("x", 0)
 	p.Log().Roll()
 	sealed := w.records("x")
 	if sealed >= 100 || sealed < 7 {
@@ -136,9 +136,9 @@ func TestCompaction(t *testing.T) {
 	if o := kept[p.ID]; len(kept) != 1 || o <= 0 || o > 100 {
 		t.Errorf("kept %v", kept)
 	}
-	w.drop()
+	w.kill()
 	w.start()
-	if o := w.disks[0].cleanedTo(p.ID); o != kept[p.ID] {
+	if o := w.disks[0].cleanedOffset(p.ID); o != kept[p.ID] {
 		t.Errorf("after a restart %d, kept %v", o, kept)
 	}
 	if w.records("x") != sealed {
@@ -146,7 +146,7 @@ func TestCompaction(t *testing.T) {
 	}
 	// The segments sealed since then are dirty, including the one that was active.
 	w.fill("x", 100, 7)
-	w.part("x", 0).Log().Roll()
+	w.mustPartition("x", 0).Log().Roll()
 	w.compact()
 	for k, offsets := range w.keys("x") {
 		if len(offsets) != 1 || offsets[0] < 193 {
@@ -170,9 +170,9 @@ func TestCompaction(t *testing.T) {
 
 // Each topic setting for compaction takes effect.
 func TestCompactionSettings(t *testing.T) {
-	f := func(name string, want bool, configs []string, prepare func(w *world)) {
+	f := func(name string, want bool, configs []string, prepare func(w *fixture)) {
 		t.Helper()
-		w := newWorld(t, vfs.NewMem())
+		w := newFixture(t, vfs.NewMem())
 		w.start()
 		w.create("x", 1, append(slices.Clone(compacted), configs...)...)
 		prepare(w)
@@ -181,21 +181,21 @@ func TestCompactionSettings(t *testing.T) {
 			t.Errorf("%s: %d passes, %d of %d records", name, passes, w.records("x"), n)
 		}
 	}
-	hundred := func(w *world) { w.fill("x", 100, 7) }
+	hundred := func(w *fixture) { w.fill("x", 100, 7) }
 	f("defaults", true, nil, hundred)
 	f("ratio of all", false, []string{"min.cleanable.dirty.ratio=1"}, hundred)
 	f("young", false, []string{"min.compaction.lag.ms=1000"}, hundred)
-	f("not so young", true, []string{"min.compaction.lag.ms=1000"}, func(w *world) {
+	f("not so young", true, []string{"min.compaction.lag.ms=1000"}, func(w *fixture) {
 		w.fill("x", 100, 7)
 		w.now = w.now.Add(time.Second)
 	})
-	half := func(later time.Duration) func(w *world) {
-		return func(w *world) {
+	half := func(later time.Duration) func(w *fixture) {
+		return func(w *fixture) {
 			w.fill("x", 100, 90)
-			w.part("x", 0).Log().Roll()
+			w.mustPartition("x", 0).Log().Roll()
 			w.compact()
 			w.fill("x", 40, 40)
-			w.part("x", 0).Log().Roll()
+			w.mustPartition("x", 0).Log().Roll()
 			w.now = w.now.Add(later)
 		}
 	}
@@ -207,7 +207,7 @@ func TestCompactionSettings(t *testing.T) {
 
 // An append after max.compaction.lag.ms rolls the segment, so that the older records can be compacted.
 func TestMaxCompactionLag(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, append(slices.Clone(compacted), "max.compaction.lag.ms=5000", "min.cleanable.dirty.ratio=1")...)
 	w.put("x", "a=1", "a=2")
@@ -223,17 +223,17 @@ func TestMaxCompactionLag(t *testing.T) {
 
 // With durability=os a log gets an early recovery point if compaction is waiting for it, and only then.
 func TestRecoveryPointIsTakenEarlyForCompaction(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
 	w.create("y", 1, "internal.segment.bytes=1000", "durability=os")
-	w.mark()
+	w.takeRecoveryPoints()
 	f := func(name string, n int, marked bool) {
 		t.Helper()
 		w.fill(name, n, 7)
-		w.ok(w.disks[0].marks.renew())
+		w.ok(w.disks[0].recoveryPoints.takeDue())
 		p := model.Partition{Topic: name}
-		if got := w.disks[0].marks.written(p).Offset == w.part(name, 0).Log().End(); got != marked {
+		if got := w.disks[0].recoveryPoints.written(p).Offset == w.mustPartition(name, 0).Log().End(); got != marked {
 			t.Errorf("%d more records of %s: new recovery point: %v", n, name, got)
 		}
 	}
@@ -244,12 +244,12 @@ func TestRecoveryPointIsTakenEarlyForCompaction(t *testing.T) {
 }
 
 func TestDeleteRetention(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, append(slices.Clone(compacted), "delete.retention.ms=60000", "min.cleanable.dirty.ratio=0")...)
 	pass := func() map[string][]model.Offset {
 		w.put("x", "other=1")
-		w.part("x", 0).Log().Roll()
+		w.mustPartition("x", 0).Log().Roll()
 		w.compact()
 		return w.keys("x")
 	}
@@ -269,7 +269,7 @@ func TestDeleteRetention(t *testing.T) {
 
 // Compaction starts and stops with cleanup.policy, and can be combined with deletion.
 func TestCleanupPolicyChanges(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=1000", "durability=os")
 	policy := func(p string) {
@@ -289,7 +289,7 @@ func TestCleanupPolicyChanges(t *testing.T) {
 	}
 	left := w.records("x")
 	w.now = w.now.Add(8 * 24 * time.Hour)
-	w.ok(w.disks[0].retention.retain())
+	w.ok(w.disks[0].retention.check())
 	if n := w.records("x"); n >= left {
 		t.Errorf("%d of %d records are kept for ever", n, left)
 	}
@@ -297,8 +297,8 @@ func TestCleanupPolicyChanges(t *testing.T) {
 	w.fill("x", 100, 7)
 	w.now = w.now.Add(8 * 24 * time.Hour)
 	left = w.records("x")
-	w.disks[0].retention.touch(w.part("x", 0))
-	w.ok(w.disks[0].retention.retain())
+	w.disks[0].retention.schedule(w.mustPartition("x", 0))
+	w.ok(w.disks[0].retention.check())
 	if n := w.records("x"); n != left {
 		t.Errorf("%d of %d records with cleanup.policy=compact", n, left)
 	}
@@ -309,22 +309,22 @@ func TestCleanupPolicyChanges(t *testing.T) {
 }
 
 func TestCleanerTakesDirtiestLogFirst(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	for _, name := range []string{"a", "b", "c"} {
 		w.create(name, 1, append(slices.Clone(compacted), "min.cleanable.dirty.ratio=0.01")...)
 		w.fill(name, 100, 90)
-		w.part(name, 0).Log().Roll()
+		w.mustPartition(name, 0).Log().Roll()
 	}
 	w.compact()
 	for name, n := range map[string]int{"a": 40, "b": 80, "c": 60} {
 		w.fill(name, n, n)
-		w.part(name, 0).Log().Roll()
+		w.mustPartition(name, 0).Log().Roll()
 	}
-	w.mark()
+	w.takeRecoveryPoints()
 	var order []string
 	for range 3 {
-		x, _, ok := w.cleaner.take(t.Context())
+		x, _, ok := w.cleaner.reserveNext(t.Context())
 		if !ok {
 			t.Fatal(order)
 		}
@@ -338,7 +338,7 @@ func TestCleanerTakesDirtiestLogFirst(t *testing.T) {
 	if !slices.Equal(order, []string{"b", "c", "a"}) {
 		t.Error(order)
 	}
-	if _, _, ok := w.cleaner.take(t.Context()); ok {
+	if _, _, ok := w.cleaner.reserveNext(t.Context()); ok {
 		t.Error("took one that is being cleaned")
 	}
 }
@@ -346,10 +346,10 @@ func TestCleanerTakesDirtiestLogFirst(t *testing.T) {
 // A damaged log is skipped and logged once, other logs are still compacted, and a configuration change retries it.
 func TestUncleanableLogIsSkipped(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
-	var said bytes.Buffer
-	w.opts.Log = slog.New(slog.NewTextHandler(&said, nil))
+	var logged bytes.Buffer
+	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
 	w.create("x", 1, compacted...)
 	w.create("y", 1, compacted...)
 	w.fill("x", 100, 7)
@@ -362,12 +362,12 @@ func TestUncleanableLogIsSkipped(t *testing.T) {
 	for range 3 {
 		w.compact()
 	}
-	errs := func() int { return strings.Count(said.String(), "level=ERROR") }
+	errs := func() int { return strings.Count(logged.String(), "level=ERROR") }
 	if w.records("x") != 100 || w.records("y") >= 100 || w.CleanerStats().Uncleanable.Load() != 1 || w.CleanerStats().Failed.Load() != 1 || errs() != 1 {
-		t.Errorf("%d and %d records, %+v, logged:\n%s", w.records("x"), w.records("y"), w.CleanerStats(), &said)
+		t.Errorf("%d and %d records, %+v, logged:\n%s", w.records("x"), w.records("y"), w.CleanerStats(), &logged)
 	}
-	if !strings.Contains(said.String(), "00000000000000000000.log: byte 80: record: batch corrupt") {
-		t.Errorf("the log line lacks the position: %s", &said)
+	if !strings.Contains(logged.String(), "00000000000000000000.log: byte 80: record: batch corrupt") {
+		t.Errorf("the log line lacks the position: %s", &logged)
 	}
 	again := func() {
 		v := "100"
@@ -386,15 +386,15 @@ func TestUncleanableLogIsSkipped(t *testing.T) {
 func TestCompactionWithoutDiskSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	var failure error
-	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
 		if o.Matches(vfs.OpWrite, "*.cleaned") {
 			return failure
 		}
 		return nil
 	}), "log.cleaner.backoff.ms=1000")
 	w.start()
-	var said bytes.Buffer
-	w.opts.Log = slog.New(slog.NewTextHandler(&said, nil))
+	var logged bytes.Buffer
+	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
 	w.create("x", 1, compacted...)
 	w.fill("x", 100, 7)
 	failure = syscall.ENOSPC
@@ -402,19 +402,19 @@ func TestCompactionWithoutDiskSpace(t *testing.T) {
 		w.compact()
 		w.now = w.now.Add(time.Second)
 	}
-	if n := strings.Count(said.String(), "level=WARN"); n != 1 || w.CleanerStats().Failed.Load() != 3 || w.CleanerStats().Uncleanable.Load() != 0 {
-		t.Errorf("%+v, %s", w.CleanerStats(), &said)
+	if n := strings.Count(logged.String(), "level=WARN"); n != 1 || w.CleanerStats().Failed.Load() != 3 || w.CleanerStats().Uncleanable.Load() != 0 {
+		t.Errorf("%+v, %s", w.CleanerStats(), &logged)
 	}
-	w.mark()
-	w.cleaner.cleanOne(t.Context(), w.tools())
-	if w.cleaner.cleanOne(t.Context(), w.tools()) {
+	w.takeRecoveryPoints()
+	w.cleaner.cleanOne(t.Context(), w.cleanResources())
+	if w.cleaner.cleanOne(t.Context(), w.cleanResources()) {
 		t.Error("tried again at once")
 	}
 	// Compaction does not fill a disk that is nearly full.
 	failure = nil
 	w.now = w.now.Add(time.Second)
-	mem.SetCapacity(cleanMargin + 40<<20)
-	mem.SetCapacity(cleanMargin)
+	mem.SetCapacity(compactionFreeBytes + 40<<20)
+	mem.SetCapacity(compactionFreeBytes)
 	left := w.records("x")
 	if w.compact(); w.records("x") != left {
 		t.Error("compacted on a full disk")
@@ -427,14 +427,14 @@ func TestCompactionWithoutDiskSpace(t *testing.T) {
 	w.fill("x", 100, 7)
 	failure = syscall.EIO
 	w.compact()
-	if !errors.Is(w.part("x", 0).Err(), partition.ErrOffline) {
-		t.Errorf("the partition is still online: %v", w.part("x", 0).Err())
+	if !errors.Is(w.mustPartition("x", 0).Err(), partition.ErrOffline) {
+		t.Errorf("the partition is still online: %v", w.mustPartition("x", 0).Err())
 	}
 }
 
 // A topic that reuses the name of a deleted one is compacted from its start, even after a crash.
 func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
 	w.create("y", 1, compacted...)
@@ -442,47 +442,47 @@ func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
 	w.fill("y", 100, 7)
 	w.compact()
 	p := model.Partition{Topic: "x"}
-	if w.disks[0].cleanedTo(p) <= 0 {
+	if w.disks[0].cleanedOffset(p) <= 0 {
 		t.Fatal("not compacted")
 	}
 	w.remove("x")
 	w.create("x", 1, compacted...)
-	if o := w.disks[0].cleanedTo(p); o != model.NoOffset {
+	if o := w.disks[0].cleanedOffset(p); o != model.NoOffset {
 		t.Errorf("a new log is compacted up to %d", o)
 	}
-	w.drop()
+	w.kill()
 	w.start()
-	if o := w.disks[0].cleanedTo(p); o != model.NoOffset {
+	if o := w.disks[0].cleanedOffset(p); o != model.NoOffset {
 		t.Errorf("after a crash it is compacted up to %d", o)
 	}
-	if o := w.disks[0].cleanedTo(model.Partition{Topic: "y"}); o <= 0 {
+	if o := w.disks[0].cleanedOffset(model.Partition{Topic: "y"}); o <= 0 {
 		t.Errorf("the other one is compacted up to %d", o)
 	}
 	// A checkpoint beyond the log end offset is ignored, as is a malformed file.
-	w.disks[0].cleaned.offsets[p] = 1000
+	w.disks[0].cleanerCheckpoint.offsets[p] = 1000
 	w.fill("x", 100, 7)
 	if w.compact(); w.records("x") >= 100 {
 		t.Error("a checkpoint beyond the log end was used")
 	}
-	w.drop()
+	w.kill()
 	f, err := w.fs.Create("/a/" + datadir.CleanerFile)
 	w.ok(err)
 	f.WriteAt([]byte("7\nnonsense"), 0)
 	w.start()
-	if o := w.disks[0].cleanedTo(p); o != model.NoOffset {
+	if o := w.disks[0].cleanedOffset(p); o != model.NoOffset {
 		t.Errorf("a malformed checkpoint gave offset %d", o)
 	}
 }
 
 // A move between log directories stops the current compaction pass and prevents new ones.
 func TestNoCompactionDuringMove(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
 	w.create("x", 1, compacted...)
 	w.fill("x", 100, 7)
-	w.mark()
-	tools := w.tools()
+	w.takeRecoveryPoints()
+	tools := w.cleanResources()
 	var once sync.Once
 	began, moved := make(chan struct{}), make(chan struct{})
 	tools.Pace = func(ctx context.Context, _ int) error {
@@ -507,28 +507,28 @@ func TestNoCompactionDuringMove(t *testing.T) {
 		t.Errorf("%+v", w.CleanerStats())
 	}
 	m := w.nextMove()
-	w.carryOut(t.Context(), m)
-	if w.entry(model.Partition{Topic: "x"}).disk != w.disks[1] {
+	w.runMove(t.Context(), m)
+	if w.lookup(model.Partition{Topic: "x"}).disk != w.disks[1] {
 		t.Fatal("not moved")
 	}
 	if w.compact() != 1 || w.records("x") >= 100 {
 		t.Error("not compacted where it is now")
 	}
-	if w.disks[1].cleanedTo(model.Partition{Topic: "x"}) <= 0 {
+	if w.disks[1].cleanedOffset(model.Partition{Topic: "x"}) <= 0 {
 		t.Error("no cleaner checkpoint in the new directory")
 	}
 }
 
 func TestRateLimitIsSharedByWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pacer
+		var p rateLimiter
 		p.setRate(1e6)
 		began := time.Now()
 		var all sync.WaitGroup
 		for range 3 {
 			all.Go(func() {
 				for range 100 {
-					if err := p.pace(t.Context(), 10_000); err != nil {
+					if err := p.wait(t.Context(), 10_000); err != nil {
 						t.Error(err)
 					}
 				}
@@ -541,7 +541,7 @@ func TestRateLimitIsSharedByWorkers(t *testing.T) {
 		p.setRate(math.Inf(1))
 		began = time.Now()
 		for range 1000 {
-			if err := p.pace(t.Context(), 1<<30); err != nil {
+			if err := p.wait(t.Context(), 1<<30); err != nil {
 				t.Error(err)
 			}
 		}
@@ -551,7 +551,7 @@ func TestRateLimitIsSharedByWorkers(t *testing.T) {
 		p.setRate(0)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := p.pace(ctx, 1); !errors.Is(err, context.DeadlineExceeded) {
+		if err := p.wait(ctx, 1); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 	})
@@ -562,7 +562,7 @@ func TestRateLimitIsSharedByWorkers(t *testing.T) {
 func TestCleanerYieldsToProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		toCompact, until := int64(0), time.Now()
-		m := manners{busy: func() time.Duration { return time.Until(until) }, appended: func() int64 { return toCompact }}
+		m := producerYielder{busy: func() time.Duration { return time.Until(until) }, appended: func() int64 { return toCompact }}
 		pieces := func(n int, work, rate time.Duration) time.Duration {
 			began := time.Now()
 			m.begin()
@@ -570,7 +570,7 @@ func TestCleanerYieldsToProducers(t *testing.T) {
 				time.Sleep(work)
 				ended := time.Now()
 				time.Sleep(rate) // Time spent in the rate limiter counts toward the pause.
-				m.giveWay(t.Context(), 1000, ended)
+				m.yield(t.Context(), 1000, ended)
 			}
 			return time.Since(began)
 		}
@@ -582,19 +582,19 @@ func TestCleanerYieldsToProducers(t *testing.T) {
 		}
 		const ms = time.Millisecond
 		want("alone", pieces(10, ms, 0), 10*ms)
-		until = time.Now().Add(mannersLast)
+		until = time.Now().Add(yieldDuration)
 		want("beside appends", pieces(100, ms, 0), 400*ms)
 		want("at a low rate", pieces(10, ms, 5*ms), 60*ms)
 		want("at a higher rate", pieces(10, 4*ms, ms), 160*ms)
-		time.Sleep(mannersLast)
+		time.Sleep(yieldDuration)
 		want("when they ended", pieces(10, ms, 0), 10*ms)
 
 		m.begin()
-		toCompact, until = 1001, time.Now().Add(mannersLast)
+		toCompact, until = 1001, time.Now().Add(yieldDuration)
 		for i := range 10 {
 			began := time.Now()
 			m.began = began.Add(-ms)
-			m.giveWay(t.Context(), 1000, began)
+			m.yield(t.Context(), 1000, began)
 			if rested := time.Since(began) > 0; rested != (i > 7) {
 				t.Errorf("paused %v after %d bytes for %d", rested, m.moved, toCompact)
 			}
@@ -604,13 +604,13 @@ func TestCleanerYieldsToProducers(t *testing.T) {
 		cancel()
 		began := time.Now()
 		m.began = began.Add(-time.Hour)
-		m.giveWay(ctx, 1000, began)
+		m.yield(ctx, 1000, began)
 		want("when the pass is to end", time.Since(began), 0)
 	})
 }
 
-// running starts the cleaner and returns a function that stops it.
-func (w *world) running() (stop func()) {
+// startCleaner starts the cleaner and returns a function that stops it.
+func (w *fixture) startCleaner() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -620,8 +620,8 @@ func (w *world) running() (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// reconfigured applies dynamic broker settings.
-func (w *world) reconfigured(options map[string]string) {
+// setBrokerConfig applies dynamic broker settings.
+func (w *fixture) setBrokerConfig(options map[string]string) {
 	w.t.Helper()
 	cfg, err := w.config.Load().WithDynamic(options, nil)
 	w.ok(err)
@@ -631,15 +631,15 @@ func (w *world) reconfigured(options map[string]string) {
 // Each log.cleaner setting takes effect, and can be changed while the cleaner runs.
 func TestCleanerSettings(t *testing.T) {
 	// bubble runs f in a synctest bubble, with a topic x that is due for compaction.
-	bubble := func(options []string, f func(w *world)) {
+	bubble := func(options []string, f func(w *fixture)) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, vfs.NewMem(), options...)
+			w := newFixture(t, vfs.NewMem(), options...)
 			w.now = time.Now()
 			w.start()
 			w.create("x", 1, compacted...)
 			w.fill("x", 100, 7)
-			w.mark()
+			w.takeRecoveryPoints()
 			f(w)
 		})
 	}
@@ -647,23 +647,23 @@ func TestCleanerSettings(t *testing.T) {
 		time.Sleep(d)
 		synctest.Wait()
 	}
-	bubble(nil, func(w *world) {
-		defer w.running()()
+	bubble(nil, func(w *fixture) {
+		defer w.startCleaner()()
 		if sleep(time.Second); w.records("x") >= 100 {
 			t.Error("not compacted at once")
 		}
 	})
-	bubble([]string{"log.cleaner.enable=false"}, func(w *world) {
-		defer w.running()()
+	bubble([]string{"log.cleaner.enable=false"}, func(w *fixture) {
+		defer w.startCleaner()()
 		if sleep(time.Hour); w.records("x") != 100 {
 			t.Error("log.cleaner.enable=false and compacted")
 		}
 	})
-	bubble([]string{"log.cleaner.backoff.ms=60000"}, func(w *world) {
-		defer w.running()()
+	bubble([]string{"log.cleaner.backoff.ms=60000"}, func(w *fixture) {
+		defer w.startCleaner()()
 		sleep(time.Second)
 		w.fill("x", 200, 7)
-		w.mark()
+		w.takeRecoveryPoints()
 		left := w.records("x")
 		if sleep(58 * time.Second); w.records("x") != left {
 			t.Error("scanned before log.cleaner.backoff.ms")
@@ -672,27 +672,27 @@ func TestCleanerSettings(t *testing.T) {
 			t.Error("did not scan after log.cleaner.backoff.ms")
 		}
 	})
-	bubble([]string{"log.cleaner.io.max.bytes.per.second=1000"}, func(w *world) {
-		defer w.running()()
+	bubble([]string{"log.cleaner.io.max.bytes.per.second=1000"}, func(w *fixture) {
+		defer w.startCleaner()()
 		if sleep(5 * time.Second); w.CleanerStats().Passes.Load() != 0 {
 			t.Error("faster than log.cleaner.io.max.bytes.per.second")
 		}
-		w.reconfigured(map[string]string{"log.cleaner.io.max.bytes.per.second": "1e9"})
+		w.setBrokerConfig(map[string]string{"log.cleaner.io.max.bytes.per.second": "1e9"})
 		if sleep(time.Second); w.CleanerStats().Passes.Load() != 1 {
 			t.Error("not faster after it was changed")
 		}
 	})
 	// Two workers compact two logs, both held up by the rate limit.
-	busy := busyNow
-	bubble([]string{"log.cleaner.io.max.bytes.per.second=1"}, func(w *world) {
+	busy := activePasses
+	bubble([]string{"log.cleaner.io.max.bytes.per.second=1"}, func(w *fixture) {
 		w.create("y", 1, compacted...)
 		w.fill("y", 100, 7)
-		w.mark()
-		defer w.running()()
+		w.takeRecoveryPoints()
+		defer w.startCleaner()()
 		if sleep(time.Second); busy(w) != 1 {
 			t.Errorf("%d logs at a time with one thread", busy(w))
 		}
-		w.reconfigured(map[string]string{"log.cleaner.threads": "2", "log.cleaner.io.max.bytes.per.second": "1"})
+		w.setBrokerConfig(map[string]string{"log.cleaner.threads": "2", "log.cleaner.io.max.bytes.per.second": "1"})
 		if sleep(time.Second); busy(w) != 2 {
 			t.Errorf("%d logs at a time with two threads", busy(w))
 		}
@@ -707,7 +707,7 @@ func TestCleanerSettings(t *testing.T) {
 func TestCleanerMemory(t *testing.T) {
 	reads := 0
 	mem := vfs.NewMem()
-	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
 		if o.Matches(vfs.OpRead, "*.log") {
 			reads++
 		}
@@ -717,8 +717,8 @@ func TestCleanerMemory(t *testing.T) {
 	w.create("x", 1, "cleanup.policy=compact", "durability=os", "min.cleanable.dirty.ratio=0.01")
 	pass := func(cfg config.Cleaner) (passes, n int) {
 		w.fill("x", 3000, 2900)
-		w.part("x", 0).Log().Roll()
-		w.mark()
+		w.mustPartition("x", 0).Log().Roll()
+		w.takeRecoveryPoints()
 		reads = 0
 		before := w.CleanerStats().Passes.Load()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -729,7 +729,7 @@ func TestCleanerMemory(t *testing.T) {
 			w.cleaner.choosing.Lock()
 			_, more := w.cleaner.dirtiest()
 			w.cleaner.choosing.Unlock()
-			if !more && busyNow(w) == 0 {
+			if !more && activePasses(w) == 0 {
 				break
 			}
 		}
@@ -760,7 +760,7 @@ func TestCleanerMemory(t *testing.T) {
 	f("log.cleaner.threads", func(c *config.Cleaner) { c.MapBytes, c.Threads = 4000*24, 4 })
 }
 
-func busyNow(w *world) int {
+func activePasses(w *fixture) int {
 	w.cleaner.mu.Lock()
 	defer w.cleaner.mu.Unlock()
 	return len(w.cleaner.mu.busy)

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// cleaned is a disk's cleaner-offset-checkpoint: how far each log is compacted. The lock is held while the file is
+// cleanerCheckpoint is a disk's cleaner-offset-checkpoint: how far each log is compacted. The lock is held while the file is
 // written.
-type cleaned struct {
+type cleanerCheckpoint struct {
 	lockorder.Mutex[lockorder.Cleaned]
 	offsets datadir.Offsets
 	// stale are removed partitions that are still in the file.
@@ -20,61 +20,61 @@ type cleaned struct {
 	atStart datadir.Offsets
 }
 
-// loadCleaned reads the checkpoint. If it is unreadable, logs are compacted from their start.
-func (d *disk) loadCleaned() {
-	d.cleaned.stale = map[model.Partition]struct{}{}
+// loadCleanerCheckpoint reads the checkpoint. If it is unreadable, logs are compacted from their start.
+func (d *disk) loadCleanerCheckpoint() {
+	d.cleanerCheckpoint.stale = map[model.Partition]struct{}{}
 	var err error
-	if d.cleaned.offsets, err = d.dir.Checkpoint(datadir.CleanerFile); err != nil {
+	if d.cleanerCheckpoint.offsets, err = d.dir.Checkpoint(datadir.CleanerFile); err != nil {
 		d.owner.opts.Log.Warn("cannot read the cleaner checkpoint, compacting logs from their start", "err", err)
-		d.cleaned.offsets = datadir.Offsets{}
+		d.cleanerCheckpoint.offsets = datadir.Offsets{}
 	}
-	d.cleaned.atStart = maps.Clone(d.cleaned.offsets)
+	d.cleanerCheckpoint.atStart = maps.Clone(d.cleanerCheckpoint.offsets)
 }
 
-// setCleaned stores where a compaction pass ended, unless the partition has been removed.
-func (d *disk) setCleaned(p *partition.Partition, o model.Offset) error {
-	d.cleaned.Lock()
-	defer d.cleaned.Unlock()
-	if d.replicaOf(p) == nil || d.cleaned.offsets[p.ID] == o {
+// setCleanedOffset stores where a compaction pass ended, unless the partition has been removed.
+func (d *disk) setCleanedOffset(p *partition.Partition, o model.Offset) error {
+	d.cleanerCheckpoint.Lock()
+	defer d.cleanerCheckpoint.Unlock()
+	if d.replicaOf(p) == nil || d.cleanerCheckpoint.offsets[p.ID] == o {
 		return nil
 	}
-	next := maps.Clone(d.cleaned.offsets)
+	next := maps.Clone(d.cleanerCheckpoint.offsets)
 	next[p.ID] = o
-	return d.writeCleaned(next)
+	return d.writeCleanerCheckpoint(next)
 }
 
-// forgetCleaned drops a removed partition. The file is updated at the next write, or when a partition with the same
+// removeCleanedOffset drops a removed partition. The file is updated at the next write, or when a partition with the same
 // name is created.
-func (d *disk) forgetCleaned(p model.Partition) {
-	d.cleaned.Lock()
-	defer d.cleaned.Unlock()
-	if _, ok := d.cleaned.offsets[p]; ok {
-		delete(d.cleaned.offsets, p)
-		d.cleaned.stale[p] = struct{}{}
+func (d *disk) removeCleanedOffset(p model.Partition) {
+	d.cleanerCheckpoint.Lock()
+	defer d.cleanerCheckpoint.Unlock()
+	if _, ok := d.cleanerCheckpoint.offsets[p]; ok {
+		delete(d.cleanerCheckpoint.offsets, p)
+		d.cleanerCheckpoint.stale[p] = struct{}{}
 	}
 }
 
-// freshCleaned prepares for a new partition by removing any entry left by an earlier one with the same name.
-func (d *disk) freshCleaned(p model.Partition) error {
-	d.forgetCleaned(p)
-	d.cleaned.Lock()
-	defer d.cleaned.Unlock()
-	if _, left := d.cleaned.stale[p]; !left {
+// resetCleanedOffset prepares for a new partition by removing any entry left by an earlier one with the same name.
+func (d *disk) resetCleanedOffset(p model.Partition) error {
+	d.removeCleanedOffset(p)
+	d.cleanerCheckpoint.Lock()
+	defer d.cleanerCheckpoint.Unlock()
+	if _, left := d.cleanerCheckpoint.stale[p]; !left {
 		return nil
 	}
-	return d.writeCleaned(d.cleaned.offsets)
+	return d.writeCleanerCheckpoint(d.cleanerCheckpoint.offsets)
 }
 
-// writeCleaned replaces the file, omitting removed partitions. The caller holds the lock.
-func (d *disk) writeCleaned(next datadir.Offsets) error {
+// writeCleanerCheckpoint replaces the file, omitting removed partitions. The caller holds the lock.
+func (d *disk) writeCleanerCheckpoint(next datadir.Offsets) error {
 	maps.DeleteFunc(next, func(p model.Partition, _ model.Offset) bool {
-		x := d.owner.entry(p)
+		x := d.owner.lookup(p)
 		return x == nil || x.disk != d
 	})
 	if err := d.dir.WriteCheckpoint(datadir.CleanerFile, next); err != nil {
 		return err
 	}
-	d.cleaned.offsets = next
-	clear(d.cleaned.stale)
+	d.cleanerCheckpoint.offsets = next
+	clear(d.cleanerCheckpoint.stale)
 	return nil
 }

@@ -27,19 +27,19 @@ type CleanerStats struct {
 	DirtyPercent, DelayMillis atomic.Int64
 	// Uncleanable is how many logs cannot be cleaned.
 	Uncleanable atomic.Int64
-	// LookedNanos is when the cleaner last scanned for work, in Unix nanoseconds.
-	LookedNanos atomic.Int64
+	// LastScanNanos is when the cleaner last scanned for work, in Unix nanoseconds.
+	LastScanNanos atomic.Int64
 }
 
 // CleanerStats returns the counters of compaction.
 func (r *Replicas) CleanerStats() *CleanerStats { return &r.cleaner.stats }
 
-func (s *CleanerStats) passed(done commitlog.Cleaned, err error, took time.Duration) {
+func (s *CleanerStats) recordPass(done commitlog.Cleaned, err error, took time.Duration) {
 	switch {
 	case err == nil:
 		s.Passes.Add(1)
 		s.MapPercent.Store(int64(100 * done.MapUse))
-	case !isOver(err):
+	case !isInterruption(err):
 		s.Failed.Add(1)
 	}
 	s.BytesRead.Add(uint64(done.BytesIndexed + done.BytesRead))
@@ -50,8 +50,8 @@ func (s *CleanerStats) passed(done commitlog.Cleaned, err error, took time.Durat
 	s.Nanos.Add(uint64(took))
 }
 
-func (s *CleanerStats) looked(now time.Time, ratio float64, delay time.Duration) {
-	s.LookedNanos.Store(now.UnixNano())
+func (s *CleanerStats) recordScan(now time.Time, ratio float64, delay time.Duration) {
+	s.LastScanNanos.Store(now.UnixNano())
 	s.DirtyPercent.Store(int64(100 * ratio))
 	s.DelayMillis.Store(delay.Milliseconds())
 }

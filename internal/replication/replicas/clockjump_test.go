@@ -10,7 +10,7 @@ import (
 // A clock that jumps by years and is corrected within an hour deletes no records. After that hour the new time
 // applies.
 func TestRetentionIgnoresClockJumpForAnHour(t *testing.T) {
-	w := newWorld(t, vfs.NewMem(), "log.segment.bytes=1048576")
+	w := newFixture(t, vfs.NewMem(), "log.segment.bytes=1048576")
 	w.start()
 	w.create("time", 1, "retention.ms=86400000")
 	w.mustAppend("time", 0, 500_000, 6)
@@ -20,8 +20,8 @@ func TestRetentionIgnoresClockJumpForAnHour(t *testing.T) {
 		t.Helper()
 		w.now = now
 		d.runDue(nil)
-		w.ok(d.retention.retain())
-		if start := w.part("time", 0).Log().Start(); (start > 0) != deleted {
+		w.ok(d.retention.check())
+		if start := w.mustPartition("time", 0).Log().Start(); (start > 0) != deleted {
 			t.Errorf("at %v the log starts at %d", now.Sub(right), start)
 		}
 	}

@@ -18,10 +18,10 @@ import (
 func TestClusterSimulation(t *testing.T) {
 	acked := 0
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		inCluster(t, 3, func(c *cluster) {
-			w := newClusterWorld(c, seed, 3, 3)
+		withCluster(t, 3, func(c *testCluster) {
+			w := newClusterSimulation(c, seed, 3, 3)
 			w.mode = []string{"isr", "chain"}[seed/2%2]
-			w.play()
+			w.run()
 			acked += len(w.acked)
 		})
 	})
@@ -30,81 +30,81 @@ func TestClusterSimulation(t *testing.T) {
 	}
 }
 
-type clusterWorld struct {
-	*cluster
-	size, parts int  // Nodes, and partitions of the topic x.
-	power       bool // Power failures are simulated, so the topic uses durability=fsync.
-	mode        string
+type clusterSimulation struct {
+	*testCluster
+	size, parts   int  // Nodes, and partitions of the topic x.
+	powerFailures bool // Power failures are simulated, so the topic uses durability=fsync.
+	mode          string
 
-	pending []sent
-	acked   map[place]uint32 // Checksums.
+	pending []pendingAppend
+	acked   map[recordPosition]uint32 // Checksums.
 	n       int
 }
 
-type place struct {
+type recordPosition struct {
 	part   int32
 	offset model.Offset
 }
 
-// sent is a record that waits for its acknowledgement.
-type sent struct {
-	place
+// pendingAppend is a record that waits for its acknowledgement.
+type pendingAppend struct {
+	recordPosition
 	crc    uint32
-	at     *life
+	at     *testNode
 	leader *partition.Partition
 	epoch  model.Epoch
 }
 
-func newClusterWorld(c *cluster, seed uint64, size, parts int) *clusterWorld {
+func newClusterSimulation(c *testCluster, seed uint64, size, parts int) *clusterSimulation {
 	c.random = rand.New(rand.NewPCG(seed, 0))
-	c.late.Store(true)
-	c.sync.Store(int64(seed%3) * int64(50*time.Millisecond))
-	return &clusterWorld{cluster: c, size: size, parts: parts, acked: map[place]uint32{}, power: seed%2 == 0}
+	c.batchImages.Store(true)
+	c.syncDelay.Store(int64(seed%3) * int64(50*time.Millisecond))
+	return &clusterSimulation{testCluster: c, size: size, parts: parts, acked: map[recordPosition]uint32{}, powerFailures: seed%2 == 0}
 }
 
-func (w *clusterWorld) play() {
-	w.begin()
+func (w *clusterSimulation) run() {
+	w.createTopic()
 	for range 60 {
-		w.pass()
+		w.tick()
 	}
-	w.calm()
+	w.heal()
 	w.verify()
 }
 
-func (w *clusterWorld) begin() {
+func (w *clusterSimulation) createTopic() {
 	durability := "os"
-	if w.power {
+	if w.powerFailures {
 		durability = "fsync"
 	}
 	w.create("x", w.parts, map[string]string{"durability": durability, "min.insync.replicas": "2", "replication.mode": w.mode})
 }
 
-// pass performs one random action and advances the clock.
-func (w *clusterWorld) pass() {
+// tick performs one random action and advances the clock.
+func (w *clusterSimulation) tick() {
 	w.step()
-	w.look(model.NodeID(w.random.IntN(w.size)+1), int32(w.random.IntN(w.parts)))
+	w.consume(model.NodeID(w.random.IntN(w.size)+1), int32(w.random.IntN(w.parts)))
 	time.Sleep(time.Duration(w.random.IntN(100)) * time.Millisecond)
-	w.hear()
+	w.collectAcks()
 }
 
-// calm ends all faults.
-func (w *clusterWorld) calm() {
-	w.fault(nil)
+// heal ends all faults.
+func (w *clusterSimulation) heal() {
+	w.setNetworkFault(nil)
 	for _, id := range w.random.Perm(w.size) {
 		w.start(model.NodeID(id + 1))
 		time.Sleep(time.Duration(w.random.IntN(5)) * time.Second)
 	}
 }
 
-func (w *clusterWorld) verify() {
-	w.same("x", 2*time.Minute)
-	w.hear()
+func (w *clusterSimulation) verify() {
+	w.awaitConvergence("x", 2*time.Minute)
+	w.collectAcks()
 	for at, crc := range w.acked {
 		w.check(at, crc)
 	}
 }
 
-func (w *clusterWorld) step() {
+func (w *clusterSimulation) step() {
 	id := model.NodeID(w.random.IntN(w.size) + 1)
 	switch n := w.random.IntN(100); {
 	case n < 70:
@@ -114,19 +114,19 @@ func (w *clusterWorld) step() {
 	case n < 76:
 		time.Sleep(time.Duration(w.random.IntN(15)) * time.Second)
 	case n < 80:
-		w.kill(id, w.power && w.random.IntN(2) == 0)
+		w.kill(id, w.powerFailures && w.random.IntN(2) == 0)
 	case n < 82: // Two or three at once.
 		for i := range model.NodeID(2 + w.random.IntN(2)) {
-			w.kill((id+i)%model.NodeID(w.size)+1, w.power)
+			w.kill((id+i)%model.NodeID(w.size)+1, w.powerFailures)
 		}
 	case n < 84:
 		w.reassign(int32(w.random.IntN(w.parts)))
 	case n < 85:
-		w.wipe(id)
+		w.replaceDisk(id)
 	case n < 90:
 		w.start(id)
 	case n < 94:
-		w.fault(func(from, to model.NodeID) error {
+		w.setNetworkFault(func(from, to model.NodeID) error {
 			if from == id || to == id {
 				return errNetwork
 			}
@@ -134,23 +134,23 @@ func (w *clusterWorld) step() {
 		})
 	case n < 96:
 		random := rand.New(rand.NewPCG(w.random.Uint64(), 0))
-		w.fault(func(model.NodeID, model.NodeID) error {
+		w.setNetworkFault(func(model.NodeID, model.NodeID) error {
 			if random.IntN(3) == 0 {
 				return errNetwork
 			}
 			return nil
 		})
 	default:
-		w.fault(nil)
+		w.setNetworkFault(nil)
 	}
 }
 
-// wipe replaces a node's disk if the other nodes have all its data.
-func (w *clusterWorld) wipe(id model.NodeID) {
-	w.fault(nil)
+// replaceDisk replaces a node's disk if the other nodes have all its data.
+func (w *clusterSimulation) replaceDisk(id model.NodeID) {
+	w.setNetworkFault(nil)
 	time.Sleep(10 * time.Second) // Afterwards no broker session is about to expire.
 	for id := range model.NodeID(w.size) {
-		if !w.node(id + 1).runs.Load() {
+		if !w.node(id + 1).alive.Load() {
 			return
 		}
 	}
@@ -164,18 +164,18 @@ func (w *clusterWorld) wipe(id model.NodeID) {
 }
 
 // reassign moves a partition to two or three random nodes.
-func (w *clusterWorld) reassign(part int32) {
+func (w *clusterSimulation) reassign(part int32) {
 	var to []model.NodeID
 	for _, id := range w.random.Perm(3)[:2+w.random.IntN(2)] {
 		to = append(to, model.NodeID(id+1))
 	}
-	_ = w.move("x", part, to...) // This fails if a node is down.
+	_ = w.reassignTo("x", part, to...) // This fails if a node is down.
 }
 
 // send appends on a node if it considers itself the leader, which may be out of date.
-func (w *clusterWorld) send(id model.NodeID, part int32) {
+func (w *clusterSimulation) send(id model.NodeID, part int32) {
 	at := w.node(id)
-	if !at.runs.Load() {
+	if !at.alive.Load() {
 		return
 	}
 	x, err := at.Partition(model.Partition{Topic: "x", Index: part})
@@ -189,21 +189,21 @@ func (w *clusterWorld) send(id model.NodeID, part int32) {
 	w.ok(err)
 	if a, err := x.Append(batch, true, time.Now()); err == nil {
 		epoch, _ := x.Epoch()
-		w.pending = append(w.pending, sent{place{part, a.Base}, batch.CRC(), at, x, epoch})
+		w.pending = append(w.pending, pendingAppend{recordPosition{part, a.Base}, batch.CRC(), at, x, epoch})
 	}
 }
 
-// look reads from any replica, as a consumer may. The records that it gets must survive too.
-func (w *clusterWorld) look(id model.NodeID, part int32) {
+// consume reads from any replica, as a consumer may. The records that it gets must survive too.
+func (w *clusterSimulation) consume(id model.NodeID, part int32) {
 	at := w.node(id)
-	if !at.runs.Load() {
+	if !at.alive.Load() {
 		return
 	}
 	x, err := at.Partition(model.Partition{Topic: "x", Index: part})
 	if err != nil {
 		return
 	}
-	r, err := x.Read(partition.Want{MaxBytes: 1 << 20, Believes: model.NoEpoch, LastEpoch: model.NoEpoch, Anywhere: true})
+	r, err := x.Read(partition.ReadRequest{MaxBytes: 1 << 20, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch, AllowFollower: true})
 	if err != nil {
 		return
 	}
@@ -213,7 +213,7 @@ func (w *clusterWorld) look(id model.NodeID, part int32) {
 	for len(given) > 0 {
 		b, rest, err := record.Next(given)
 		w.ok(err)
-		p := place{part, b.BaseOffset()}
+		p := recordPosition{part, b.BaseOffset()}
 		if was, known := w.acked[p]; known && was != b.CRC() {
 			w.t.Errorf("node %d returns a different record at %d of x-%d than was acknowledged, or read before", id, p.offset, part)
 		}
@@ -221,15 +221,15 @@ func (w *clusterWorld) look(id model.NodeID, part int32) {
 	}
 }
 
-// hear records the appends that their leaders have acknowledged.
-func (w *clusterWorld) hear() {
+// collectAcks records the appends that their leaders have acknowledged.
+func (w *clusterSimulation) collectAcks() {
 	left := w.pending[:0]
 	for _, s := range w.pending {
 		done, err := s.leader.Acknowledged(s.offset+1, s.epoch)
 		switch {
-		case !s.at.runs.Load() || err != nil: // The outcome is unknown.
+		case !s.at.alive.Load() || err != nil: // The outcome is unknown.
 		case done:
-			w.acked[s.place] = s.crc
+			w.acked[s.recordPosition] = s.crc
 		default:
 			left = append(left, s)
 		}
@@ -237,9 +237,9 @@ func (w *clusterWorld) hear() {
 	w.pending = left
 }
 
-func (w *clusterWorld) check(at place, crc uint32) {
+func (w *clusterSimulation) check(at recordPosition, crc uint32) {
 	w.t.Helper()
-	x := w.part(w.decided("x", at.part).Leader, "x", at.part)
+	x := w.mustPartition(w.assignment("x", at.part).Leader, "x", at.part)
 	found := false
 	w.ok(x.Log().Scan(at.offset, func(b record.Batch) error {
 		found = found || b.BaseOffset() == at.offset && b.CRC() == crc

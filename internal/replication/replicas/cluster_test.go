@@ -29,71 +29,71 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster is several nodes with in-memory disks, one controller that never fails, and a network that can fail.
-type cluster struct {
-	t       *testing.T
-	options []string
-	random  *rand.Rand   // Used by the test's goroutine only.
-	sync    atomic.Int64 // The duration of a sync on node 2. It takes twice as long on node 3.
-	aside   atomic.Int64 // The number of requests from catch-up fetchers.
-	late    atomic.Bool  // Nodes sometimes get several metadata changes at once.
-	broken  atomic.Value // Path of a directory on node 1 in which nothing can be written.
-	mu      struct {
+// testCluster is several nodes with in-memory disks, one controller that never fails, and a network that can fail.
+type testCluster struct {
+	t               *testing.T
+	options         []string
+	random          *rand.Rand   // Used by the test's goroutine only.
+	syncDelay       atomic.Int64 // The duration of a sync on node 2. It takes twice as long on node 3.
+	catchUpRequests atomic.Int64 // The number of requests from catch-up fetchers.
+	batchImages     atomic.Bool  // Nodes sometimes get several metadata changes at once.
+	brokenDir       atomic.Value // Path of a directory on node 1 in which nothing can be written.
+	mu              struct {
 		sync.Mutex
-		nodes   map[model.NodeID]*life
+		nodes   map[model.NodeID]*testNode
 		tracker *metadata.Tracker
 		live    *controller.Liveness
 		fault   func(from, to model.NodeID) error // Nil means no network faults. Called under the lock.
 		fetches int
-		named   int                  // The number of partitions listed in fetch requests.
+		listed  int                  // The number of partitions listed in fetch requests.
 		sent    map[model.NodeID]int // The record bytes that each node sent to others.
 	}
 	clock sync.WaitGroup
 }
 
-// life is one incarnation of a node.
-type life struct {
+// testNode is one incarnation of a node.
+type testNode struct {
 	*Replicas
-	id     model.NodeID
-	fs     *vfs.Mem
-	dir    *datadir.Dir
-	cfg    *config.Broker
-	epoch  int64
-	runs   atomic.Bool // While false, the node neither sends nor receives.
-	images chan published
-	seen   atomic.Int64 // The end of the newest image.
-	served map[int32]*served
-	stop   context.CancelFunc
-	all    sync.WaitGroup
+	id          model.NodeID
+	fs          *vfs.Mem
+	dir         *datadir.Dir
+	cfg         *config.Broker
+	epoch       int64
+	alive       atomic.Bool // While false, the node neither sends nor receives.
+	images      chan metadataUpdate
+	metadataEnd atomic.Int64 // The end of the newest image.
+	sessions    map[int32]*fetchSession
+	stop        context.CancelFunc
+	all         sync.WaitGroup
 }
 
-type published struct {
+type metadataUpdate struct {
 	delta *metadata.Delta
 	image *metadata.Image
 }
 
-// served is a follower's fetch session on the leader.
-type served struct {
-	id, epoch int32
-	want      map[partID]wire.FetchRequestFetchPartition
-	told      map[partID]model.Offset // The last high watermark sent.
+// fetchSession is a follower's fetch session on the leader.
+type fetchSession struct {
+	id, epoch      int32
+	partitions     map[partitionID]wire.FetchRequestFetchPartition
+	highWatermarks map[partitionID]model.Offset // The last high watermark sent.
 }
 
 var errNetwork = errors.New("network")
 
-// theController is the controller's node ID.
-const theController = 0
+// controllerID is the controller's node ID.
+const controllerID = 0
 
-// inCluster runs a test with nodes 1 to n in a bubble.
-func inCluster(t *testing.T, n int, do func(*cluster), options ...string) {
+// withCluster runs a test with nodes 1 to n in a bubble.
+func withCluster(t *testing.T, n int, do func(*testCluster), options ...string) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, options: options, random: rand.New(rand.NewPCG(1, 2))}
+		c := &testCluster{t: t, options: options, random: rand.New(rand.NewPCG(1, 2))}
 		c.mu.sent = map[model.NodeID]int{}
-		c.mu.nodes, c.mu.tracker = map[model.NodeID]*life{}, metadata.NewTracker(metadata.Empty())
+		c.mu.nodes, c.mu.tracker = map[model.NodeID]*testNode{}, metadata.NewTracker(metadata.Empty())
 		elr := wire.NewFeatureLevelRecord()
 		elr.Name, elr.FeatureLevel = controller.ELRVersion, 1
 		c.apply(metadata.Record{Message: elr})
-		c.mu.live = controller.NewLiveness(controller.Rules{Config: c.config(1)}, c.mu.tracker.Image(), theController, 9*time.Second, time.Now())
+		c.mu.live = controller.NewLiveness(controller.Rules{Config: c.config(1)}, c.mu.tracker.Image(), controllerID, 9*time.Second, time.Now())
 		ctx, cancel := context.WithCancel(context.Background())
 		c.clock.Go(func() { c.expire(ctx) })
 		defer func() {
@@ -110,7 +110,7 @@ func inCluster(t *testing.T, n int, do func(*cluster), options ...string) {
 	})
 }
 
-func (c *cluster) config(id model.NodeID) *config.Broker {
+func (c *testCluster) config(id model.NodeID) *config.Broker {
 	cfg, _, err := config.Load(config.Sources{
 		Flags: map[string]string{"log.dirs": "/a", "node.id": fmt.Sprint(id)}, Options: c.options, MemoryBytes: 1 << 30,
 	})
@@ -119,7 +119,7 @@ func (c *cluster) config(id model.NodeID) *config.Broker {
 }
 
 // expire fences nodes whose heartbeats have stopped.
-func (c *cluster) expire(ctx context.Context) {
+func (c *testCluster) expire(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause(ctx, 500*time.Millisecond)
 		c.mu.Lock()
@@ -129,19 +129,19 @@ func (c *cluster) expire(ctx context.Context) {
 }
 
 // start starts a node, for the first time or again on its disk.
-func (c *cluster) start(id model.NodeID) {
+func (c *testCluster) start(id model.NodeID) {
 	c.t.Helper()
 	disk := vfs.NewMem()
 	if was := c.node(id); was != nil {
-		if was.runs.Load() {
+		if was.alive.Load() {
 			return
 		}
 		disk = was.fs
 	}
 	random := rand.NewChaCha8([32]byte{byte(id), byte(time.Now().UnixMilli()), byte(time.Now().UnixMilli() >> 8)})
-	dir, err := datadir.Open(vfs.NewFaulty(disk, func(o vfs.Op) error { return c.slow(id, o) }), "/a", datadir.Identity{Node: id}, random)
+	dir, err := datadir.Open(vfs.NewFaulty(disk, func(o vfs.Op) error { return c.diskHook(id, o) }), "/a", datadir.Identity{Node: id}, random)
 	c.ok(err)
-	x := &life{id: id, fs: disk, dir: dir, cfg: c.config(id), images: make(chan published, 1<<16), served: map[int32]*served{}}
+	x := &testNode{id: id, fs: disk, dir: dir, cfg: c.config(id), images: make(chan metadataUpdate, 1<<16), sessions: map[int32]*fetchSession{}}
 	image := c.register(x)
 	if image == nil { // The controller is unreachable; a later start may succeed.
 		c.ok(dir.Close())
@@ -149,46 +149,46 @@ func (c *cluster) start(id model.NodeID) {
 	}
 	x.Replicas, err = Open(Options{
 		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: random,
-		JournalFrom: int(id) % 3, // One node in three keeps the default, for which it has too few logs.
-		AskNode: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
-			return c.ask(ctx, x, to, q)
+		JournalMinLogs: int(id) % 3, // One node in three keeps the default, for which it has too few logs.
+		SendToBroker: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
+			return c.callBroker(ctx, x, to, q)
 		},
-		AskAside: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
-			c.aside.Add(1)
-			return c.ask(ctx, x, to, q)
+		SendBulk: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
+			c.catchUpRequests.Add(1)
+			return c.callBroker(ctx, x, to, q)
 		},
-		Ask: func(_ context.Context, q wire.Request) (wire.Response, error) {
-			if !x.runs.Load() {
+		SendToController: func(_ context.Context, q wire.Request) (wire.Response, error) {
+			if !x.alive.Load() {
 				return nil, errNetwork
 			}
-			return c.control(x, q)
+			return c.callController(x, q)
 		},
 		BrokerEpoch: func() int64 { return x.epoch },
 	}, image)
 	c.ok(err)
-	x.runs.Store(true)
+	x.alive.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	x.stop = cancel
 	x.all.Go(func() { x.Run(ctx) })
 	x.all.Go(func() { c.publish(ctx, x) })
-	x.all.Go(func() { c.beat(ctx, x) })
+	x.all.Go(func() { c.sendHeartbeats(ctx, x) })
 }
 
-// slow injects write errors and delays the flusher's syncs, so that concurrent appends stay unsynced. Other syncs
+// diskHook injects write errors and delays the flusher's syncs, so that concurrent appends stay unsynced. Other syncs
 // run under locks, where the fake clock could not advance.
-func (c *cluster) slow(id model.NodeID, o vfs.Op) error {
-	if path, ok := c.broken.Load().(string); ok && id == 1 && o.Kind == vfs.OpWrite && strings.HasPrefix(o.Path, path+"/") {
+func (c *testCluster) diskHook(id model.NodeID, o vfs.Op) error {
+	if path, ok := c.brokenDir.Load().(string); ok && id == 1 && o.Kind == vfs.OpWrite && strings.HasPrefix(o.Path, path+"/") {
 		return errors.New("a damaged file")
 	}
-	if (o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncFS) && c.sync.Load() > 0 && bytes.Contains(debug.Stack(), []byte("(*flusher).flush")) {
-		time.Sleep(time.Duration(id-1) * time.Duration(c.sync.Load()))
+	if (o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncFS) && c.syncDelay.Load() > 0 && bytes.Contains(debug.Stack(), []byte("(*flusher).flush")) {
+		time.Sleep(time.Duration(id-1) * time.Duration(c.syncDelay.Load()))
 	}
 	return nil
 }
 
 // register registers a node and returns the image with its registration, or nil if the controller is unreachable.
 // Later images are published to the node.
-func (c *cluster) register(x *life) *metadata.Image {
+func (c *testCluster) register(x *testNode) *metadata.Image {
 	c.t.Helper()
 	was, err := x.dir.PeekRecovery()
 	c.ok(err)
@@ -198,35 +198,35 @@ func (c *cluster) register(x *life) *metadata.Image {
 	for _, f := range controller.SupportedFeatures(x.cfg) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
-	answer, err := peers.As[*wire.BrokerRegistrationResponse](c.control(x, q))
+	resp, err := peers.As[*wire.BrokerRegistrationResponse](c.callController(x, q))
 	if err != nil {
 		return nil
 	}
-	if answer.ErrorCode != 0 {
-		c.t.Fatal(wire.ErrorCode(answer.ErrorCode))
+	if resp.ErrorCode != 0 {
+		c.t.Fatal(wire.ErrorCode(resp.ErrorCode))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	image := c.mu.tracker.Image()
-	x.epoch, c.mu.nodes[x.id] = answer.BrokerEpoch, x
-	x.seen.Store(int64(image.End()))
+	x.epoch, c.mu.nodes[x.id] = resp.BrokerEpoch, x
+	x.metadataEnd.Store(int64(image.End()))
 	return image
 }
 
 // publish delivers images to a node in order, whenever it is reachable.
-func (c *cluster) publish(ctx context.Context, x *life) {
+func (c *testCluster) publish(ctx context.Context, x *testNode) {
 	for n := 1; ; n++ {
 		select {
 		case <-ctx.Done():
 			return
 		case p := <-x.images:
-			for c.reach(theController, x.id) != nil && ctx.Err() == nil {
+			for c.networkError(controllerID, x.id) != nil && ctx.Err() == nil {
 				pause(ctx, 100*time.Millisecond)
 			}
 			if ctx.Err() != nil {
 				return
 			}
-			if n%7 == 0 && c.late.Load() {
+			if n%7 == 0 && c.batchImages.Load() {
 				pause(ctx, time.Duration(n%5)*700*time.Millisecond)
 				from := p.delta.From
 				for more := len(x.images); more > 0; more-- {
@@ -235,27 +235,27 @@ func (c *cluster) publish(ctx context.Context, x *life) {
 				p.delta = metadata.Difference(from, p.image)
 			}
 			x.Publish(p.delta, p.image)
-			x.seen.Store(int64(p.image.End()))
+			x.metadataEnd.Store(int64(p.image.End()))
 		}
 	}
 }
 
-// beat sends a node's heartbeats.
-func (c *cluster) beat(ctx context.Context, x *life) {
+// sendHeartbeats sends a node's heartbeats.
+func (c *testCluster) sendHeartbeats(ctx context.Context, x *testNode) {
 	for ctx.Err() == nil {
 		q := wire.NewBrokerHeartbeatRequest()
-		q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(x.id), x.epoch, x.seen.Load()-1
-		if x.runs.Load() {
-			_, _ = c.control(x, q)
+		q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(x.id), x.epoch, x.metadataEnd.Load()-1
+		if x.alive.Load() {
+			_, _ = c.callController(x, q)
 		}
 		pause(ctx, time.Second)
 	}
 }
 
 // kill stops a node abruptly. With power set, it also loses unsynced data.
-func (c *cluster) kill(id model.NodeID, power bool) {
+func (c *testCluster) kill(id model.NodeID, power bool) {
 	n := c.node(id)
-	if !n.runs.Swap(false) {
+	if !n.alive.Swap(false) {
 		return
 	}
 	c.mu.Lock()
@@ -271,33 +271,33 @@ func (c *cluster) kill(id model.NodeID, power bool) {
 	n.fs = left
 }
 
-func (c *cluster) node(id model.NodeID) *life {
+func (c *testCluster) node(id model.NodeID) *testNode {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.nodes[id]
 }
 
-// fault installs a network fault; nil removes it.
-func (c *cluster) fault(f func(from, to model.NodeID) error) {
+// setNetworkFault installs a network fault; nil removes it.
+func (c *testCluster) setNetworkFault(f func(from, to model.NodeID) error) {
 	c.mu.Lock()
 	c.mu.fault = f
 	c.mu.Unlock()
 }
 
-func (c *cluster) ok(err error) {
+func (c *testCluster) ok(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *cluster) apply(records ...metadata.Record) {
+func (c *testCluster) apply(records ...metadata.Record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.applyLocked(records...)
 }
 
-func (c *cluster) applyLocked(records ...metadata.Record) {
+func (c *testCluster) applyLocked(records ...metadata.Record) {
 	if len(records) == 0 {
 		return
 	}
@@ -308,15 +308,15 @@ func (c *cluster) applyLocked(records ...metadata.Record) {
 	}
 	for _, n := range c.mu.nodes {
 		select {
-		case n.images <- published{d, c.mu.tracker.Image()}:
+		case n.images <- metadataUpdate{d, c.mu.tracker.Image()}:
 		default: // The node is down and its queue is full.
 		}
 	}
 }
 
-// control handles a request as the active controller.
-func (c *cluster) control(from *life, q wire.Request) (answer wire.Response, err error) {
-	if err := c.reach(from.id, theController); err != nil {
+// callController handles a request as the active controller.
+func (c *testCluster) callController(from *testNode, q wire.Request) (resp wire.Response, err error) {
+	if err := c.networkError(from.id, controllerID); err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
@@ -324,20 +324,20 @@ func (c *cluster) control(from *life, q wire.Request) (answer wire.Response, err
 	var records []metadata.Record
 	switch q := q.(type) {
 	case *wire.BrokerRegistrationRequest:
-		records, answer = rules.BrokerRegistration(image, "", q, func(id model.NodeID) bool { return c.mu.live.HasSession(id, now) })
+		records, resp = rules.BrokerRegistration(image, "", q, func(id model.NodeID) bool { return c.mu.live.HasSession(id, now) })
 	case *wire.BrokerHeartbeatRequest:
-		records, answer = c.mu.live.Heartbeat(image, q, now)
+		records, resp = c.mu.live.Heartbeat(image, q, now)
 	case *wire.AlterPartitionRequest:
-		records, answer = rules.AlterPartition(image, q)
+		records, resp = rules.AlterPartition(image, q)
 	case *wire.AssignReplicasToDirsRequest:
-		records, answer = rules.AssignReplicasToDirs(image, q)
+		records, resp = rules.AssignReplicasToDirs(image, q)
 	}
 	c.applyLocked(records...)
 	c.mu.Unlock()
-	return answer, c.reach(theController, from.id)
+	return resp, c.networkError(controllerID, from.id)
 }
 
-func (c *cluster) reach(from, to model.NodeID) error {
+func (c *testCluster) networkError(from, to model.NodeID) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.fault != nil {
@@ -346,27 +346,27 @@ func (c *cluster) reach(from, to model.NodeID) error {
 	return nil
 }
 
-// ask delivers a request from one node to another and returns the response.
-func (c *cluster) ask(ctx context.Context, from *life, to model.NodeID, q wire.Request) (answer wire.Response, err error) {
+// callBroker delivers a request from one node to another and returns the response.
+func (c *testCluster) callBroker(ctx context.Context, from *testNode, to model.NodeID, q wire.Request) (resp wire.Response, err error) {
 	n := c.node(to)
-	if !from.runs.Load() || !n.runs.Load() || c.reach(from.id, to) != nil {
+	if !from.alive.Load() || !n.alive.Load() || c.networkError(from.id, to) != nil {
 		return nil, errNetwork
 	}
 	switch q := q.(type) {
 	case *wire.FetchRequest:
-		answer = c.fetch(ctx, n, q)
+		resp = c.fetch(ctx, n, q)
 	case *wire.ListOffsetsRequest:
-		answer = c.starts(n, q)
+		resp = c.listOffsets(n, q)
 	}
-	if !n.runs.Load() {
+	if !n.alive.Load() {
 		return nil, errNetwork
 	}
-	return answer, c.reach(to, from.id)
+	return resp, c.networkError(to, from.id)
 }
 
-type bell chan struct{}
+type chanWaker chan struct{}
 
-func (b bell) Wake() {
+func (b chanWaker) Wake() {
 	select {
 	case b <- struct{}{}:
 	default:
@@ -374,58 +374,58 @@ func (b bell) Wake() {
 }
 
 // fetch serves a follower as the Fetch API does, with fetch sessions and long polling.
-func (c *cluster) fetch(ctx context.Context, n *life, q *wire.FetchRequest) *wire.FetchResponse {
-	answer := wire.NewFetchResponse()
+func (c *testCluster) fetch(ctx context.Context, n *testNode, q *wire.FetchRequest) *wire.FetchResponse {
+	resp := wire.NewFetchResponse()
 	from := model.NodeID(q.ReplicaState.ReplicaID)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := n.served[q.SessionID]
+	s := n.sessions[q.SessionID]
 	switch {
 	case q.SessionEpoch == -1:
-		s = &served{epoch: -1, want: map[partID]wire.FetchRequestFetchPartition{}, told: map[partID]model.Offset{}}
+		s = &fetchSession{epoch: -1, partitions: map[partitionID]wire.FetchRequestFetchPartition{}, highWatermarks: map[partitionID]model.Offset{}}
 	case q.SessionEpoch == 0:
-		s = &served{id: int32(c.mu.fetches) + 1, want: map[partID]wire.FetchRequestFetchPartition{}, told: map[partID]model.Offset{}}
-		delete(n.served, q.SessionID)
-		n.served[s.id] = s
+		s = &fetchSession{id: int32(c.mu.fetches) + 1, partitions: map[partitionID]wire.FetchRequestFetchPartition{}, highWatermarks: map[partitionID]model.Offset{}}
+		delete(n.sessions, q.SessionID)
+		n.sessions[s.id] = s
 	case s == nil:
-		answer.ErrorCode = int16(wire.FetchSessionIDNotFound)
-		return answer
+		resp.ErrorCode = int16(wire.FetchSessionIDNotFound)
+		return resp
 	case s.epoch != q.SessionEpoch:
-		answer.ErrorCode = int16(wire.InvalidFetchSessionEpoch)
-		return answer
+		resp.ErrorCode = int16(wire.InvalidFetchSessionEpoch)
+		return resp
 	}
 	s.epoch++
 	c.mu.fetches++
 	for _, t := range q.Topics {
 		for _, p := range t.Partitions {
-			s.want[partID{t.TopicID, p.Partition}] = p
-			c.mu.named++
+			s.partitions[partitionID{t.TopicID, p.Partition}] = p
+			c.mu.listed++
 		}
 	}
 	for _, t := range q.ForgottenTopicsData {
 		for _, p := range t.Partitions {
-			delete(s.want, partID{t.TopicID, p})
-			delete(s.told, partID{t.TopicID, p})
+			delete(s.partitions, partitionID{t.TopicID, p})
+			delete(s.highWatermarks, partitionID{t.TopicID, p})
 		}
 	}
-	answer.SessionID = s.id
+	resp.SessionID = s.id
 	late := time.Now().Add(time.Duration(q.MaxWaitMs) * time.Millisecond)
 	for {
-		wake := make(bell, 1)
-		waits := partition.NewNeed(wake, 1, partition.Everything)
+		wake := make(chanWaker, 1)
+		waits := partition.NewFetchWait(wake, 1, partition.ReadToLogEnd)
 		var waiting []*partition.Partition
-		for id, p := range s.want {
+		for id, p := range s.partitions {
 			out, x, state := c.read(n, id, &p, q, from)
-			if out.ErrorCode != 0 || len(out.Records) > 0 || out.DivergingEpoch.EndOffset >= 0 || s.told[id] != model.Offset(out.HighWatermark) {
-				s.told[id] = model.Offset(out.HighWatermark)
-				answer.Responses = append(answer.Responses, wire.FetchResponseFetchableTopicResponse{TopicID: id.topic, Partitions: []wire.FetchResponsePartitionData{out}})
+			if out.ErrorCode != 0 || len(out.Records) > 0 || out.DivergingEpoch.EndOffset >= 0 || s.highWatermarks[id] != model.Offset(out.HighWatermark) {
+				s.highWatermarks[id] = model.Offset(out.HighWatermark)
+				resp.Responses = append(resp.Responses, wire.FetchResponseFetchableTopicResponse{TopicID: id.topic, Partitions: []wire.FetchResponsePartitionData{out}})
 			} else if x.AwaitData(state, waits) {
 				waiting = append(waiting, x)
 			} else {
 				wake.Wake()
 			}
 		}
-		if len(answer.Responses) == 0 {
+		if len(resp.Responses) == 0 {
 			c.mu.Unlock()
 			select {
 			case <-wake:
@@ -435,16 +435,16 @@ func (c *cluster) fetch(ctx context.Context, n *life, q *wire.FetchRequest) *wir
 			c.mu.Lock()
 		}
 		for _, x := range waiting {
-			x.ForgetData(waits)
+			x.CancelAwaitData(waits)
 		}
-		if len(answer.Responses) > 0 || !time.Now().Before(late) || ctx.Err() != nil {
-			return answer
+		if len(resp.Responses) > 0 || !time.Now().Before(late) || ctx.Err() != nil {
+			return resp
 		}
 	}
 }
 
-func (c *cluster) read(
-	n *life, id partID, p *wire.FetchRequestFetchPartition, q *wire.FetchRequest, from model.NodeID,
+func (c *testCluster) read(
+	n *testNode, id partitionID, p *wire.FetchRequestFetchPartition, q *wire.FetchRequest, from model.NodeID,
 ) (out wire.FetchResponsePartitionData, x *partition.Partition, s partition.State) {
 	out.Reset()
 	out.PartitionIndex = id.index
@@ -458,9 +458,9 @@ func (c *cluster) read(
 		out.ErrorCode = int16(wire.NotLeaderOrFollower)
 		return out, nil, s
 	}
-	r, err := x.Read(partition.Want{
-		From: model.Offset(p.FetchOffset), MaxBytes: int(p.PartitionMaxBytes), AtLeast: p.PartitionMaxBytes > 0, Isolation: partition.Everything,
-		Believes: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Synced: model.NoOffset, Start: model.Offset(p.LogStartOffset), Now: time.Now(),
+	r, err := x.Read(partition.ReadRequest{
+		From: model.Offset(p.FetchOffset), MaxBytes: int(p.PartitionMaxBytes), MinOneBatch: p.PartitionMaxBytes > 0, Isolation: partition.ReadToLogEnd,
+		CurrentEpoch: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Synced: model.NoOffset, Start: model.Offset(p.LogStartOffset), Now: time.Now(),
 		Follower: isr.Follower{ID: from, Epoch: q.ReplicaState.ReplicaEpoch},
 	})
 	defer func() { r.View.Close() }() // The view is empty after an error.
@@ -472,7 +472,7 @@ func (c *cluster) read(
 	case r.Diverged != nil:
 		out.DivergingEpoch.Epoch, out.DivergingEpoch.EndOffset = int32(r.Diverged.Epoch), int64(r.Diverged.End)
 	default:
-		out.HighWatermark, out.LogStartOffset = int64(r.State.Committed), int64(r.State.Start)
+		out.HighWatermark, out.LogStartOffset = int64(r.State.HighWatermark), int64(r.State.Start)
 		out.Records, err = r.View.Bytes(nil)
 		c.ok(err)
 		c.mu.sent[n.id] += len(out.Records)
@@ -480,8 +480,8 @@ func (c *cluster) read(
 	return out, x, r.State
 }
 
-func (c *cluster) starts(n *life, q *wire.ListOffsetsRequest) *wire.ListOffsetsResponse {
-	answer := wire.NewListOffsetsResponse()
+func (c *testCluster) listOffsets(n *testNode, q *wire.ListOffsetsRequest) *wire.ListOffsetsResponse {
+	resp := wire.NewListOffsetsResponse()
 	for _, t := range q.Topics {
 		out := wire.ListOffsetsResponseListOffsetsTopicResponse{Name: t.Name}
 		for _, p := range t.Partitions {
@@ -491,13 +491,13 @@ func (c *cluster) starts(n *life, q *wire.ListOffsetsRequest) *wire.ListOffsetsR
 			}
 			out.Partitions = append(out.Partitions, a)
 		}
-		answer.Topics = append(answer.Topics, out)
+		resp.Topics = append(resp.Topics, out)
 	}
-	return answer
+	return resp
 }
 
 // create creates a topic with replicas on all nodes and leaders assigned round-robin.
-func (c *cluster) create(name string, partitions int, configs map[string]string) {
+func (c *testCluster) create(name string, partitions int, configs map[string]string) {
 	c.t.Helper()
 	topic := wire.NewTopicRecord()
 	topic.Name = name
@@ -518,8 +518,8 @@ func (c *cluster) create(name string, partitions int, configs map[string]string)
 	c.apply(records...)
 }
 
-// move reassigns a partition.
-func (c *cluster) move(name string, index int32, to ...model.NodeID) error {
+// reassignTo reassigns a partition.
+func (c *testCluster) reassignTo(name string, index int32, to ...model.NodeID) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	records, errs := controller.Rules{Config: c.config(1)}.Reassign(c.mu.tracker.Image(), []controller.Reassignment{
@@ -529,14 +529,14 @@ func (c *cluster) move(name string, index int32, to ...model.NodeID) error {
 	return errs[0]
 }
 
-func (c *cluster) decided(name string, index int32) *metadata.Partition {
+func (c *testCluster) assignment(name string, index int32) *metadata.Partition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.tracker.Image().Topic(name).Partitions[index]
 }
 
-// part returns a node's replica, waiting for the node to learn of it.
-func (c *cluster) part(id model.NodeID, name string, index int32) *partition.Partition {
+// mustPartition returns a node's replica, waiting for the node to learn of it.
+func (c *testCluster) mustPartition(id model.NodeID, name string, index int32) *partition.Partition {
 	c.t.Helper()
 	x, err := c.node(id).Partition(model.Partition{Topic: name, Index: index})
 	for range 100 {
@@ -551,10 +551,10 @@ func (c *cluster) part(id model.NodeID, name string, index int32) *partition.Par
 }
 
 // append appends on the leader, waiting until there is one.
-func (c *cluster) append(name string, index int32, value string) {
+func (c *testCluster) append(name string, index int32, value string) {
 	c.t.Helper()
 	for range 100 {
-		if leader := c.decided(name, index).Leader; leader != model.NoNode && c.node(leader).runs.Load() && c.appendAt(leader, name, index, value) == nil {
+		if leader := c.assignment(name, index).Leader; leader != model.NoNode && c.node(leader).alive.Load() && c.appendAt(leader, name, index, value) == nil {
 			return
 		}
 		time.Sleep(200 * time.Millisecond)
@@ -562,7 +562,7 @@ func (c *cluster) append(name string, index int32, value string) {
 	c.t.Fatalf("%s-%d has no leader", name, index)
 }
 
-func (c *cluster) appendAt(id model.NodeID, name string, index int32, value string) error {
+func (c *testCluster) appendAt(id model.NodeID, name string, index int32, value string) error {
 	c.t.Helper()
 	x, err := c.node(id).Partition(model.Partition{Topic: name, Index: index})
 	if err != nil {
@@ -582,14 +582,14 @@ func contents(t *testing.T, x *partition.Partition) (all []string) {
 		all = append(all, fmt.Sprintf("%d@%d %x", b.BaseOffset(), b.LeaderEpoch(), b.CRC()))
 		return nil
 	})
-	if err = notClosed(err); err != nil { // The replica may have been removed meanwhile.
+	if err = ignoreClosed(err); err != nil { // The replica may have been removed meanwhile.
 		t.Error(err)
 	}
 	return all
 }
 
-// same waits until all live replicas are in the ISR and have the leader's log, fully committed.
-func (c *cluster) same(name string, within time.Duration) {
+// awaitConvergence waits until all live replicas are in the ISR and have the leader's log, fully committed.
+func (c *testCluster) awaitConvergence(name string, within time.Duration) {
 	c.t.Helper()
 	began := time.Now()
 	for {
@@ -604,7 +604,7 @@ func (c *cluster) same(name string, within time.Duration) {
 	}
 }
 
-func (c *cluster) difference(name string) string {
+func (c *testCluster) difference(name string) string {
 	c.mu.Lock()
 	parts := c.mu.tracker.Image().Topic(name).Partitions
 	c.mu.Unlock()
@@ -617,7 +617,7 @@ func (c *cluster) difference(name string) string {
 }
 
 // differs describes how a partition has not converged, or returns "".
-func (c *cluster) differs(name model.Partition, p *metadata.Partition) string {
+func (c *testCluster) differs(name model.Partition, p *metadata.Partition) string {
 	if p.Leader == model.NoNode || len(p.Adding)+len(p.Removing) > 0 {
 		return "no leader, or a reassignment is in progress"
 	}
@@ -627,7 +627,7 @@ func (c *cluster) differs(name model.Partition, p *metadata.Partition) string {
 	}
 	live := 0
 	for i, id := range p.Replicas {
-		if !c.node(id).runs.Load() {
+		if !c.node(id).alive.Load() {
 			continue
 		}
 		live++
@@ -638,8 +638,8 @@ func (c *cluster) differs(name model.Partition, p *metadata.Partition) string {
 		if got, want := contents(c.t, x), contents(c.t, leader); !slices.Equal(got, want) || x.Log().End() != leader.Log().End() {
 			return fmt.Sprintf("node %d has %v, the leader %v", id, got, want)
 		}
-		if n := x.Numbers(); n.Committed != n.End {
-			return fmt.Sprintf("node %d has high watermark %d and log end offset %d", id, n.Committed, n.End)
+		if n := x.Stats(); n.HighWatermark != n.End {
+			return fmt.Sprintf("node %d has high watermark %d and log end offset %d", id, n.HighWatermark, n.End)
 		}
 		if len(p.Directories) <= i || p.Directories[i] != c.node(id).dir.Meta().Directory {
 			return fmt.Sprintf("the metadata lacks the log directory of node %d", id)

@@ -14,236 +14,236 @@ import (
 )
 
 const (
-	// copyRetry is the backoff after the first error of a partition or broker. It doubles up to
+	// initialBackoff is the backoff after the first error of a partition or broker. It doubles up to
 	// replica.fetch.backoff.ms.
-	copyRetry = 50 * time.Millisecond
-	// copyPatience is the number of consecutive errors after which a warning is logged.
-	copyPatience = 10
-	// copySays is the minimum interval between a fetcher's partition warnings.
-	copySays = time.Minute
+	initialBackoff = 50 * time.Millisecond
+	// warnAfterFailures is the number of consecutive errors after which a warning is logged.
+	warnAfterFailures = 10
+	// warnInterval is the minimum interval between a fetcher's partition warnings.
+	warnInterval = time.Minute
 )
 
-// copier is a replica fetcher. It replicates all partitions for which one other broker is the leader or this node's
+// fetcher is a replica fetcher. It replicates all partitions for which one other broker is the leader or this node's
 // predecessor in a chain. It uses one goroutine, one connection and one fetch session (KIP-227), in which it lists
 // only partitions whose fetch position has changed. An error on one partition does not delay the others. Partitions
 // that are catching up have a separate fetcher; see [copier.handOver].
 //
 // A fetch offset acknowledges all records before it, which with durability=fsync must be on disk. The fetcher
 // therefore waits for the sync before it fetches again.
-type copier struct {
+type fetcher struct {
 	source
 	owner *Replicas
 	wake  chan struct{}
-	// hurrying is set while hurry runs.
-	hurrying atomic.Bool
-	// news are pending changes: partitions that are added, have a new epoch or, if the Partition is nil, are
+	// interrupting is set while hurry runs.
+	interrupting atomic.Bool
+	// updates are pending changes: partitions that are added, have a new epoch or, if the Partition is nil, are
 	// removed. It is guarded by the lock of copiers.
-	news map[partID]copyNews
+	updates map[partitionID]assignment
 
 	// The remaining fields belong to the fetcher's goroutine.
 
-	parts   map[partID]*copied
-	due     []*copied // To be listed in the next request.
-	resting []*copied
-	lost    []*copied // See findLost.
-	fed     []*copied // To be reported to their leaders; see reporter.
+	partitions map[partitionID]*partitionState
+	due        []*partitionState // To be listed in the next request.
+	backingOff []*partitionState
+	outOfRange []*partitionState // See resetOutOfRange.
+	toReport   []*partitionState // To be reported to their leaders; see reporter.
 	// forgotten are the partitions to remove from the session, and named counts the others in it. A partition must
 	// be removed before it is listed again; otherwise the leader would omit the high watermark, which it assumes
 	// the follower knows.
-	forgotten map[partID]struct{}
-	named     int
-	session   int32
-	epoch     int32 // Fetch session epoch; 0 starts a new session.
-	failures  int
-	said      time.Time
-	pursuit   pursuit // Used by catch-up fetchers.
-	// keepingStart are the partitions whose log start offset is being written; see pollStarts.
-	keepingStart map[*copied]struct{}
-	startWait    time.Duration
+	forgotten    map[partitionID]struct{}
+	sessionSize  int
+	sessionID    int32
+	sessionEpoch int32 // Fetch session epoch; 0 starts a new session.
+	failures     int
+	lastWarning  time.Time
+	pacer        catchUpPacer // Used by catch-up fetchers.
+	// pendingStarts are the partitions whose log start offset is being written; see schedulePendingStarts.
+	pendingStarts map[*partitionState]struct{}
+	startWait     time.Duration
 }
 
-// copyNews describes a partition assigned to a fetcher.
-type copyNews struct {
+// assignment describes a partition assigned to a fetcher.
+type assignment struct {
 	*partition.Partition
-	link    *link // Set with chain replication.
-	chained bool  // The peer is this node's predecessor in a chain, not the leader.
+	link    *chainLink // Set with chain replication.
+	chained bool       // The peer is this node's predecessor in a chain, not the leader.
 }
 
-// copied is a fetcher's state for one partition.
-type copied struct {
-	copyNews
-	id       partID
-	at       partition.Position // The position last sent to the peer.
-	named    bool               // It is in the fetch session.
-	due      bool
-	failures int
-	until    time.Time    // When its backoff ends.
-	caughtUp bool         // It has reached the high watermark.
-	goal     model.Offset // The high watermark in the last response.
+// partitionState is a fetcher's state for one partition.
+type partitionState struct {
+	assignment
+	id                partitionID
+	position          partition.Position // The position last sent to the peer.
+	inSession         bool               // It is in the fetch session.
+	due               bool
+	failures          int
+	retryAt           time.Time    // When its backoff ends.
+	caughtUp          bool         // It has reached the high watermark.
+	lastHighWatermark model.Offset // The high watermark in the last response.
 }
 
-func newCopier(r *Replicas, s source) *copier {
-	return &copier{
-		source: s, owner: r, wake: make(chan struct{}, 1), news: map[partID]copyNews{},
-		parts: map[partID]*copied{}, forgotten: map[partID]struct{}{}, keepingStart: map[*copied]struct{}{},
+func newFetcher(r *Replicas, s source) *fetcher {
+	return &fetcher{
+		source: s, owner: r, wake: make(chan struct{}, 1), updates: map[partitionID]assignment{},
+		partitions: map[partitionID]*partitionState{}, forgotten: map[partitionID]struct{}{}, pendingStarts: map[*partitionState]struct{}{},
 	}
 }
 
-// tell queues a partition change for the fetcher. The caller holds the lock of copiers.
-func (c *copier) tell(id partID, n copyNews) {
-	c.news[id] = n
+// queueUpdate queues a partition change for the fetcher. The caller holds the lock of copiers.
+func (c *fetcher) queueUpdate(id partitionID, n assignment) {
+	c.updates[id] = n
 	select {
 	case c.wake <- struct{}{}:
 	default:
 	}
 }
 
-// hurry ends a long-polling fetch so that the fetcher picks up its pending changes. It relies on the leader
+// interruptLongPoll ends a long-polling fetch so that the fetcher picks up its pending changes. It relies on the leader
 // responding at once when a follower pipelines another request.
-func (c *copier) hurry(ctx context.Context) {
-	defer c.hurrying.Store(false)
-	for ctx.Err() == nil && c.hasNews() {
+func (c *fetcher) interruptLongPoll(ctx context.Context) {
+	defer c.interrupting.Store(false)
+	for ctx.Err() == nil && c.hasUpdates() {
 		q := wire.NewFetchRequest()
 		q.ReplicaState.ReplicaID, q.MaxWaitMs, q.SessionEpoch = int32(c.owner.opts.Self), 0, -1
-		if _, err := c.ask(ctx, q); err != nil {
+		if _, err := c.send(ctx, q); err != nil {
 			return // Then no fetch is waiting either.
 		}
-		pause(ctx, copyRetry)
+		pause(ctx, initialBackoff)
 	}
 }
 
-func (c *copier) hasNews() bool {
-	mu := &c.owner.copiers.mu
+func (c *fetcher) hasUpdates() bool {
+	mu := &c.owner.fetchers.mu
 	mu.Lock()
 	defer mu.Unlock()
-	return len(c.news) > 0
+	return len(c.updates) > 0
 }
 
 // run replicates until ctx ends or no partitions are left.
-func (c *copier) run(ctx context.Context) {
-	for ctx.Err() == nil && c.learn() {
-		q := c.request()
+func (c *fetcher) run(ctx context.Context) {
+	for ctx.Err() == nil && c.applyUpdates() {
+		q := c.buildRequest()
 		if q == nil {
 			c.idle(ctx)
 			continue
 		}
-		asked := time.Now()
-		answer, err := peers.As[*wire.FetchResponse](c.ask(ctx, q))
-		if err == nil && answer.ErrorCode != 0 {
-			err = wire.ErrorCode(answer.ErrorCode)
+		sent := time.Now()
+		resp, err := peers.As[*wire.FetchResponse](c.send(ctx, q))
+		if err == nil && resp.ErrorCode != 0 {
+			err = wire.ErrorCode(resp.ErrorCode)
 		}
 		if err != nil {
-			c.failed(ctx, err)
+			c.handleFetchError(ctx, err)
 			continue
 		}
-		c.take(answer)
-		c.findLost(ctx)
-		c.pursuit.syncs = c.awaitSync(ctx)
-		if len(c.fed) > 0 {
-			c.owner.report(c.fed)
-			c.fed = nil
+		c.handleResponse(resp)
+		c.resetOutOfRange(ctx)
+		c.pacer.synced = c.awaitSync(ctx)
+		if len(c.toReport) > 0 {
+			c.owner.report(c.toReport)
+			c.toReport = nil
 		}
-		if c.late {
-			c.giveWay(ctx, asked, time.Duration(answer.BusyMs)*time.Millisecond)
+		if c.catchUp {
+			c.yieldToProducers(ctx, sent, time.Duration(resp.BusyMs)*time.Millisecond)
 		}
 	}
 }
 
-// ask sends a request to the peer.
-func (c *copier) ask(ctx context.Context, q wire.Request) (wire.Response, error) {
+// send sends a request to the peer.
+func (c *fetcher) send(ctx context.Context, q wire.Request) (wire.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.owner.config.Load().Cluster.Fetch.Timeout)
 	defer cancel()
-	ask := c.owner.opts.AskNode
-	if c.late && c.owner.opts.AskAside != nil {
-		ask = c.owner.opts.AskAside
+	ask := c.owner.opts.SendToBroker
+	if c.catchUp && c.owner.opts.SendBulk != nil {
+		ask = c.owner.opts.SendBulk
 	}
 	return ask(ctx, c.peer, q)
 }
 
-// learn applies the pending changes. If no partitions are left, it unregisters the fetcher and returns false.
-func (c *copier) learn() bool {
-	mu := &c.owner.copiers.mu
+// applyUpdates applies the pending changes. If no partitions are left, it unregisters the fetcher and returns false.
+func (c *fetcher) applyUpdates() bool {
+	mu := &c.owner.fetchers.mu
 	mu.Lock()
-	news := c.news
-	c.news = map[partID]copyNews{}
-	if len(news) == 0 && len(c.parts) == 0 {
+	updates := c.updates
+	c.updates = map[partitionID]assignment{}
+	if len(updates) == 0 && len(c.partitions) == 0 {
 		delete(mu.of, c.source)
 		mu.Unlock()
 		return false
 	}
 	mu.Unlock()
-	for id, n := range news {
-		switch x := c.parts[id]; {
+	for id, n := range updates {
+		switch x := c.partitions[id]; {
 		case n.Partition == nil && x != nil:
-			delete(c.parts, id)
-			c.forget(x)
+			delete(c.partitions, id)
+			c.removeFromSession(x)
 		case n.Partition == nil:
-		case x == nil || x.copyNews != n:
+		case x == nil || x.assignment != n:
 			if x != nil {
-				c.forget(x)
+				c.removeFromSession(x)
 			}
-			c.parts[id] = &copied{copyNews: n, id: id, goal: model.NoOffset, caughtUp: !c.late}
-			c.want(c.parts[id])
-		case c.late && n.IsInSync():
+			c.partitions[id] = &partitionState{assignment: n, id: id, lastHighWatermark: model.NoOffset, caughtUp: !c.catchUp}
+			c.schedule(c.partitions[id])
+		case c.catchUp && n.IsInSync():
 			c.handOver(x)
 		default: // The epoch changed, which may have resolved its errors.
-			x.failures, x.until = 0, time.Time{}
-			c.want(x)
+			x.failures, x.retryAt = 0, time.Time{}
+			c.schedule(x)
 		}
 	}
 	return true
 }
 
-// want schedules a partition for the next request.
-func (c *copier) want(x *copied) {
+// schedule schedules a partition for the next request.
+func (c *fetcher) schedule(x *partitionState) {
 	if !x.due {
 		x.due = true
 		c.due = append(c.due, x)
 	}
 }
 
-// forget takes a partition out of the session.
-func (c *copier) forget(x *copied) {
-	if x.named {
-		x.named = false
-		c.named--
+// removeFromSession takes a partition out of the session.
+func (c *fetcher) removeFromSession(x *partitionState) {
+	if x.inSession {
+		x.inSession = false
+		c.sessionSize--
 		c.forgotten[x.id] = struct{}{}
 	}
 }
 
-// rest puts a partition in backoff.
-func (c *copier) rest(x *copied, err error) {
-	c.forget(x)
+// backOff puts a partition in backoff.
+func (c *fetcher) backOff(x *partitionState, err error) {
+	c.removeFromSession(x)
 	x.failures++
 	now := time.Now()
-	x.until = now.Add(c.backoff(x.failures))
-	c.resting = append(c.resting, x)
-	if x.failures >= copyPatience && !x.chained && now.Sub(c.said) >= copySays {
-		c.said = now
+	x.retryAt = now.Add(c.backoffAfter(x.failures))
+	c.backingOff = append(c.backingOff, x)
+	if x.failures >= warnAfterFailures && !x.chained && now.Sub(c.lastWarning) >= warnInterval {
+		c.lastWarning = now
 		c.owner.opts.Log.Warn("replica fetcher cannot replicate some partitions, retrying; showing one of them", "topic", x.ID.Topic, "partition", x.ID.Index,
-			"peer", c.peer, "partitions", len(c.resting), "err", err)
+			"peer", c.peer, "partitions", len(c.backingOff), "err", err)
 	}
 }
 
-func (c *copier) backoff(failures int) time.Duration {
-	return min(c.owner.config.Load().Cluster.Fetch.Backoff, copyRetry<<min(failures-1, 10))
+func (c *fetcher) backoffAfter(failures int) time.Duration {
+	return min(c.owner.config.Load().Cluster.Fetch.Backoff, initialBackoff<<min(failures-1, 10))
 }
 
-// failed resets the fetch session and backs off.
-func (c *copier) failed(ctx context.Context, err error) {
-	c.epoch = 0
+// handleFetchError resets the fetch session and backs off.
+func (c *fetcher) handleFetchError(ctx context.Context, err error) {
+	c.sessionEpoch = 0
 	if ctx.Err() != nil {
 		return
 	}
-	if c.failures++; c.failures == copyPatience {
+	if c.failures++; c.failures == warnAfterFailures {
 		c.owner.opts.Log.Warn("replica fetcher cannot fetch from broker, retrying", "peer", c.peer, "err", err)
 	}
-	pause(ctx, c.backoff(c.failures))
+	pause(ctx, c.backoffAfter(c.failures))
 }
 
 // idle waits for a partition change or the end of a backoff.
-func (c *copier) idle(ctx context.Context) {
-	t := time.NewTimer(c.longest(time.Minute))
+func (c *fetcher) idle(ctx context.Context) {
+	t := time.NewTimer(c.capAtNextRetry(time.Minute))
 	defer t.Stop()
 	select {
 	case <-c.wake:
@@ -252,76 +252,76 @@ func (c *copier) idle(ctx context.Context) {
 	}
 }
 
-// longest caps wait at the end of the earliest backoff.
-func (c *copier) longest(wait time.Duration) time.Duration {
-	for _, x := range c.resting {
-		wait = min(wait, time.Until(x.until))
+// capAtNextRetry caps wait at the end of the earliest backoff.
+func (c *fetcher) capAtNextRetry(wait time.Duration) time.Duration {
+	for _, x := range c.backingOff {
+		wait = min(wait, time.Until(x.retryAt))
 	}
 	return max(wait, 0)
 }
 
-// request builds an incremental fetch, or a full fetch for a new session. It returns nil if there is nothing to
+// buildRequest builds an incremental fetch, or a full fetch for a new session. It returns nil if there is nothing to
 // fetch.
-func (c *copier) request() *wire.FetchRequest {
-	if c.epoch == 0 {
+func (c *fetcher) buildRequest() *wire.FetchRequest {
+	if c.sessionEpoch == 0 {
 		clear(c.forgotten)
-		c.named = 0
-		for _, x := range c.parts {
-			x.named = false
-			c.want(x)
+		c.sessionSize = 0
+		for _, x := range c.partitions {
+			x.inSession = false
+			c.schedule(x)
 		}
 	}
 	now := time.Now()
-	c.resting = slices.DeleteFunc(c.resting, func(x *copied) bool {
-		if x.until.After(now) {
+	c.backingOff = slices.DeleteFunc(c.backingOff, func(x *partitionState) bool {
+		if x.retryAt.After(now) {
 			return false
 		}
-		c.want(x)
+		c.schedule(x)
 		return true
 	})
-	c.pollStarts()
+	c.schedulePendingStarts()
 	cfg := c.owner.config.Load().Cluster.Fetch
 	q := wire.NewFetchRequest()
 	q.DurableLogStart = true
 	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(c.owner.opts.Self), c.owner.brokerEpoch()
-	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(c.pursuit.most(now, cfg.ResponseBytes))
-	q.SessionID, q.SessionEpoch = c.session, c.epoch
+	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(c.pacer.fetchBytes(now, cfg.ResponseBytes))
+	q.SessionID, q.SessionEpoch = c.sessionID, c.sessionEpoch
 	topics := map[model.TopicID]int{}
 	due := c.due
 	c.due = nil
 	for _, x := range due {
 		x.due = false
-		if _, ok := c.forgotten[x.id]; ok && c.parts[x.id] == x {
-			c.want(x) // With the next request.
+		if _, ok := c.forgotten[x.id]; ok && c.partitions[x.id] == x {
+			c.schedule(x) // With the next request.
 			continue
 		}
-		if !c.place(x, now) {
+		if !c.updatePosition(x, now) {
 			continue
 		}
-		q.Topics = x.askFor(q.Topics, topics, &x.at, int32(cfg.MaxBytes))
+		q.Topics = x.addToRequest(q.Topics, topics, &x.position, int32(cfg.MaxBytes))
 	}
 	for id := range c.forgotten {
 		q.ForgottenTopicsData = append(q.ForgottenTopicsData, wire.FetchRequestForgottenTopic{TopicID: id.topic, Partitions: []int32{id.index}})
 	}
 	switch {
-	case c.named > 0 && len(c.due) == 0:
-		q.MaxWaitMs = int32((c.longest(c.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Round up, to avoid spinning during the last millisecond.
-	case c.named == 0 && len(c.due) == 0:
+	case c.sessionSize > 0 && len(c.due) == 0:
+		q.MaxWaitMs = int32((c.capAtNextRetry(c.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Round up, to avoid spinning during the last millisecond.
+	case c.sessionSize == 0 && len(c.due) == 0:
 		return nil
-	case c.named == 0: // The session is empty, so start a new one.
-		c.epoch = 0
-		return c.request()
+	case c.sessionSize == 0: // The session is empty, so start a new one.
+		c.sessionEpoch = 0
+		return c.buildRequest()
 	}
 	clear(c.forgotten)
 	return q
 }
 
-// askFor adds a partition to a fetch request. places maps topics to their indexes in all.
-func (x *copied) askFor(all []wire.FetchRequestFetchTopic, places map[model.TopicID]int, at *partition.Position, maxBytes int32) []wire.FetchRequestFetchTopic {
-	n, ok := places[x.id.topic]
+// addToRequest adds a partition to a fetch request. places maps topics to their indexes in all.
+func (x *partitionState) addToRequest(all []wire.FetchRequestFetchTopic, indexes map[model.TopicID]int, at *partition.Position, maxBytes int32) []wire.FetchRequestFetchTopic {
+	n, ok := indexes[x.id.topic]
 	if !ok {
 		n = len(all)
-		places[x.id.topic] = n
+		indexes[x.id.topic] = n
 		all = append(all, wire.FetchRequestFetchTopic{Topic: x.ID.Topic, TopicID: x.id.topic})
 	}
 	p := wire.FetchRequestFetchPartition{}
@@ -332,164 +332,164 @@ func (x *copied) askFor(all []wire.FetchRequestFetchTopic, places map[model.Topi
 	return all
 }
 
-// place updates a partition's fetch position and reports whether the request must list it.
-func (c *copier) place(x *copied, now time.Time) bool {
-	if c.parts[x.id] != x || x.until.After(now) {
+// updatePosition updates a partition's fetch position and reports whether the request must list it.
+func (c *fetcher) updatePosition(x *partitionState, now time.Time) bool {
+	if c.partitions[x.id] != x || x.retryAt.After(now) {
 		return false
 	}
 	position, wait := x.Position, c.owner.throttle.wait(x, now)
 	if x.chained {
 		position = x.ChainPosition
 	} else {
-		wait = max(wait, x.link.relies(now))
+		wait = max(wait, x.link.leaderFetchDelay(now))
 	}
 	at, err := position()
 	switch {
-	case x.isOver(err):
-		c.forget(x)
+	case x.endsReplication(err):
+		c.removeFromSession(x)
 		return false
 	case wait > 0:
-		c.forget(x) // Otherwise the leader would keep sending records.
-		x.until = now.Add(wait)
-		c.resting = append(c.resting, x)
+		c.removeFromSession(x) // Otherwise the leader would keep sending records.
+		x.retryAt = now.Add(wait)
+		c.backingOff = append(c.backingOff, x)
 		return false
 	case err != nil || x.Config().FsyncAcks && !x.chained && at.Synced < at.End:
-		c.rest(x, err)
+		c.backOff(x, err)
 		return false
 	}
-	known := x.named && at.Epoch == x.at.Epoch && at.LastEpoch == x.at.LastEpoch && at.End == x.at.End && at.DurableStart == x.at.DurableStart
-	if at.KeepingStart && !x.chained {
-		c.keepingStart[x] = struct{}{}
+	known := x.inSession && at.Epoch == x.position.Epoch && at.LastEpoch == x.position.LastEpoch && at.End == x.position.End && at.DurableStart == x.position.DurableStart
+	if at.StartPending && !x.chained {
+		c.pendingStarts[x] = struct{}{}
 	}
-	if x.at = at; !x.named {
-		x.named = true
-		c.named++
+	if x.position = at; !x.inSession {
+		x.inSession = true
+		c.sessionSize++
 	}
 	return !known
 }
 
-// take applies a fetch response to the partitions.
-func (c *copier) take(answer *wire.FetchResponse) {
+// handleResponse applies a fetch response to the partitions.
+func (c *fetcher) handleResponse(resp *wire.FetchResponse) {
 	c.failures = 0
-	switch c.session = answer.SessionID; {
-	case c.session == 0: // The leader's fetch session cache is full.
-		c.epoch = 0
-	case c.epoch == 1<<31-1:
-		c.epoch = 1
+	switch c.sessionID = resp.SessionID; {
+	case c.sessionID == 0: // The leader's fetch session cache is full.
+		c.sessionEpoch = 0
+	case c.sessionEpoch == 1<<31-1:
+		c.sessionEpoch = 1
 	default:
-		c.epoch++
+		c.sessionEpoch++
 	}
-	for i := range answer.Responses {
-		t := &answer.Responses[i]
+	for i := range resp.Responses {
+		t := &resp.Responses[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			if x := c.parts[partID{t.TopicID, p.PartitionIndex}]; x != nil && x.named {
-				c.takeOne(x, p)
+			if x := c.partitions[partitionID{t.TopicID, p.PartitionIndex}]; x != nil && x.inSession {
+				c.handlePartition(x, p)
 			}
 		}
 	}
 }
 
-func (c *copier) takeOne(x *copied, p *wire.FetchResponsePartitionData) {
+func (c *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartitionData) {
 	var err error
 	moved := true
 	switch code := wire.ErrorCode(p.ErrorCode); {
 	case x.chained:
-		err = c.takeFed(x, p)
+		err = c.handleChainPartition(x, p)
 		moved = len(p.Records) > 0
 	case code == wire.OffsetOutOfRange:
-		c.lost = append(c.lost, x)
+		c.outOfRange = append(c.outOfRange, x)
 		return
 	case code != wire.None:
 		err = code
 	case p.DivergingEpoch.EndOffset >= 0:
 		end := partition.EpochEnd{Epoch: model.Epoch(p.DivergingEpoch.Epoch), End: model.Offset(p.DivergingEpoch.EndOffset)}
-		err = c.owner.truncate(x.Partition, func() error { return x.Diverged(x.at, end) })
+		err = c.owner.truncate(x.Partition, func() error { return x.TruncateDiverged(x.position, end) })
 		// The session takes this response's log start offset as known, and the follower needs it to join the ISR.
-		c.forget(x)
+		c.removeFromSession(x)
 	default:
-		leader := partition.Progress{Committed: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
+		leader := partition.LeaderProgress{HighWatermark: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
 		var admitted bool
-		if admitted, err = c.admit(x, p); admitted {
-			err = x.Replicate(x.at, p.Records, leader, c.owner.opts.Now())
+		if admitted, err = c.checkTombstones(x, p); admitted {
+			err = x.Replicate(x.position, p.Records, leader, c.owner.opts.Now())
 		}
-		x.caughtUp = x.Log().End() >= leader.Committed
-		c.gained(x, leader.Committed)
-		c.owner.throttle.spend(x, len(p.Records), time.Now())
-		moved = len(p.Records) > 0 || leader.Start > x.at.DurableStart
+		x.caughtUp = x.Log().End() >= leader.HighWatermark
+		c.recordProgress(x, leader.HighWatermark)
+		c.owner.throttle.charge(x, len(p.Records), time.Now())
+		moved = len(p.Records) > 0 || leader.Start > x.position.DurableStart
 	}
-	c.noteCorrupt(x, err)
-	c.went(x, err, moved)
+	c.reportCorruption(x, err)
+	c.finishPartition(x, err, moved)
 }
 
-// takeFed applies records from the predecessor in a chain. Its errors and divergence never cause a truncation,
+// handleChainPartition applies records from the predecessor in a chain. Its errors and divergence never cause a truncation,
 // because only the leader's log is authoritative.
-func (c *copier) takeFed(x *copied, p *wire.FetchResponsePartitionData) error {
+func (c *fetcher) handleChainPartition(x *partitionState, p *wire.FetchResponsePartitionData) error {
 	switch {
 	case p.ErrorCode != 0:
 		return wire.ErrorCode(p.ErrorCode)
 	case p.DivergingEpoch.EndOffset >= 0:
 		return partition.ErrNotAligned
 	}
-	if err := x.AdmitPredecessor(x.at, model.Offset(p.RemovedEndOffset)); err != nil {
+	if err := x.CheckPredecessorTombstones(x.position, model.Offset(p.RemovedEndOffset)); err != nil {
 		return err
 	}
 	now := time.Now()
-	err := x.Chained(x.at, p.Records, model.Offset(p.HighWatermark), c.owner.opts.Now())
+	err := x.ReplicateFromPredecessor(x.position, p.Records, model.Offset(p.HighWatermark), c.owner.opts.Now())
 	x.caughtUp = err == nil && x.Log().End() >= model.Offset(p.HighWatermark)
 	if err == nil && len(p.Records) > 0 {
-		x.link.fed.Store(&now)
-		c.owner.throttle.spend(x, len(p.Records), now)
-		c.fed = append(c.fed, x)
+		x.link.lastDelivery.Store(&now)
+		c.owner.throttle.charge(x, len(p.Records), now)
+		c.toReport = append(c.toReport, x)
 	}
-	c.gained(x, model.Offset(p.HighWatermark))
+	c.recordProgress(x, model.Offset(p.HighWatermark))
 	return err
 }
 
-// went handles the outcome of a response for one partition. moved means that its fetch position has changed.
-func (c *copier) went(x *copied, err error, moved bool) {
+// finishPartition handles the outcome of a response for one partition. moved means that its fetch position has changed.
+func (c *fetcher) finishPartition(x *partitionState, err error, moved bool) {
 	switch {
-	case x.isOver(err):
-		c.forget(x)
+	case x.endsReplication(err):
+		c.removeFromSession(x)
 	case err != nil:
-		c.rest(x, err)
+		c.backOff(x, err)
 	default:
 		x.failures = 0
 		if moved {
-			c.want(x)
+			c.schedule(x)
 		}
-		if c.late == (x.caughtUp || x.IsInSync()) {
+		if c.catchUp == (x.caughtUp || x.IsInSync()) {
 			c.handOver(x)
 		}
 	}
 }
 
-// isOver reports whether err ends replication from this leader in this epoch. Either a new assignment will follow,
+// endsReplication reports whether err ends replication from this leader in this epoch. Either a new assignment will follow,
 // or the disk has failed, which is already logged.
-func (x *copied) isOver(err error) bool {
+func (x *partitionState) endsReplication(err error) bool {
 	return err != nil && (errors.Is(err, partition.ErrNotFollower) || errors.Is(err, partition.ErrFencedEpoch) || x.Err() != nil)
 }
 
-// findLost handles OFFSET_OUT_OF_RANGE, which usually means that the leader has deleted the records. It asks for
+// resetOutOfRange handles OFFSET_OUT_OF_RANGE, which usually means that the leader has deleted the records. It asks for
 // the leader's log start offsets and restarts the partitions there.
-func (c *copier) findLost(ctx context.Context) {
-	if len(c.lost) == 0 {
+func (c *fetcher) resetOutOfRange(ctx context.Context) {
+	if len(c.outOfRange) == 0 {
 		return
 	}
-	lost := c.lost
-	c.lost = nil
+	lost := c.outOfRange
+	c.outOfRange = nil
 	const earliest = -2
 	q := wire.NewListOffsetsRequest()
 	q.ReplicaID = int32(c.owner.opts.Self)
 	for _, x := range lost {
 		q.Topics = append(q.Topics, wire.ListOffsetsRequestListOffsetsTopic{Name: x.ID.Topic, Partitions: []wire.ListOffsetsRequestListOffsetsPartition{
-			{PartitionIndex: x.ID.Index, CurrentLeaderEpoch: int32(x.at.Epoch), Timestamp: earliest},
+			{PartitionIndex: x.ID.Index, CurrentLeaderEpoch: int32(x.position.Epoch), Timestamp: earliest},
 		}})
 	}
-	answer, err := peers.As[*wire.ListOffsetsResponse](c.ask(ctx, q))
+	resp, err := peers.As[*wire.ListOffsetsResponse](c.send(ctx, q))
 	starts := map[model.Partition]wire.ListOffsetsResponseListOffsetsPartitionResponse{}
 	if err == nil {
-		for _, t := range answer.Topics {
+		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				starts[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = p
 			}
@@ -499,29 +499,29 @@ func (c *copier) findLost(ctx context.Context) {
 		start, ok := starts[x.ID]
 		switch code := wire.ErrorCode(start.ErrorCode); {
 		case err != nil:
-			c.rest(x, err)
+			c.backOff(x, err)
 		case code != wire.None:
-			c.rest(x, code)
+			c.backOff(x, code)
 		case !ok || start.Offset < 0:
-			c.rest(x, wire.OffsetOutOfRange)
+			c.backOff(x, wire.OffsetOutOfRange)
 		default:
-			c.went(x, c.owner.truncate(x.Partition, func() error { return x.RestartAt(x.at, model.Offset(start.Offset)) }), true)
+			c.finishPartition(x, c.owner.truncate(x.Partition, func() error { return x.RestartAt(x.position, model.Offset(start.Offset)) }), true)
 		}
 	}
 }
 
 // awaitSync waits until the fetched records are on disk, for topics with durability=fsync, and reports whether it
 // had to wait. A disk that takes too long delays only its own partitions.
-func (c *copier) awaitSync(ctx context.Context) (waited bool) {
+func (c *fetcher) awaitSync(ctx context.Context) (waited bool) {
 	late, cancel := context.WithTimeout(ctx, c.owner.config.Load().Cluster.Fetch.Wait)
 	defer cancel()
 	for _, x := range c.due {
 		for late.Err() == nil && x.Config().FsyncAcks && x.Err() == nil {
-			d, ok := x.Home().(*disk)
+			d, ok := x.Disk().(*disk)
 			if !ok {
 				break
 			}
-			synced := d.flusher.round()
+			synced := d.flusher.nextFlush()
 			if l := x.Log(); l.SyncedEnd() >= l.End() {
 				break
 			}

@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// partID identifies a partition by topic ID, so it is unaffected by reuse of the topic name.
-type partID struct {
+// partitionID identifies a partition by topic ID, so it is unaffected by reuse of the topic name.
+type partitionID struct {
 	topic model.TopicID
 	index int32
 }
@@ -21,47 +21,47 @@ type partID struct {
 type copiers struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Copiers]
-		of   map[source]*copier
-		from map[partID]*copier
+		of   map[source]*fetcher
+		from map[partitionID]*fetcher
 		// chains holds the links of partitions that use chain replication.
-		chains    map[partID]*link
-		reporters map[model.NodeID]*reporter
-		// changes are queued for the fetchers; see tellCopiers.
-		changes []copyChange
+		chains    map[partitionID]*chainLink
+		reporters map[model.NodeID]*chainReporter
+		// changes are queued for the fetchers; see applyFetcherChanges.
+		changes []leaderChange
 	}
 }
 
 // source identifies a fetcher by its peer and its class of partitions.
 type source struct {
 	peer model.NodeID
-	// late selects partitions that are catching up. They are kept apart so that in-sync partitions, which producers
+	// catchUp selects partitions that are catching up. They are kept apart so that in-sync partitions, which producers
 	// wait for, do not wait behind large responses.
-	late bool
+	catchUp bool
 }
 
-// copyChange sets the broker from which a partition is fetched. model.NoNode stops fetching.
-type copyChange struct {
-	id     partID
-	p      *partition.Partition
-	from   model.NodeID
-	before model.NodeID // The predecessor in a chain, which is fetched from as well.
+// leaderChange sets the broker from which a partition is fetched. model.NoNode stops fetching.
+type leaderChange struct {
+	id          partitionID
+	p           *partition.Partition
+	leader      model.NodeID
+	predecessor model.NodeID // The predecessor in a chain, which is fetched from as well.
 }
 
 func (c *copiers) init() {
-	c.mu.of, c.mu.from = map[source]*copier{}, map[partID]*copier{}
-	c.mu.chains, c.mu.reporters = map[partID]*link{}, map[model.NodeID]*reporter{}
+	c.mu.of, c.mu.from = map[source]*fetcher{}, map[partitionID]*fetcher{}
+	c.mu.chains, c.mu.reporters = map[partitionID]*chainLink{}, map[model.NodeID]*chainReporter{}
 }
 
 // follow queues a change to fetch a partition from its leader, if that is another broker.
 func (r *Replicas) follow(x *replica, p *metadata.Partition) {
 	leader := p.Leader
-	if leader == r.opts.Self || r.opts.AskNode == nil {
+	if leader == r.opts.Self || r.opts.SendToBroker == nil {
 		leader = model.NoNode
 	}
-	change := copyChange{partID{x.id, x.ID.Index}, x.Partition, leader, model.NoNode}
+	change := leaderChange{partitionID{x.id, x.ID.Index}, x.Partition, leader, model.NoNode}
 	if leader != model.NoNode && x.Config().Chain {
 		if b := p.Predecessor(r.opts.Self); b != leader {
-			change.before = b
+			change.predecessor = b
 		}
 	}
 	if x.Config().Chain {
@@ -69,95 +69,95 @@ func (r *Replicas) follow(x *replica, p *metadata.Partition) {
 			r.opts.Log.Debug("chain role of partition", "topic", x.ID.Topic, "partition", x.ID.Index, "epoch", p.LeaderEpoch, "role", role)
 		}
 	}
-	r.copy(change)
+	r.queueChange(change)
 }
 
-func (r *Replicas) copy(x copyChange) {
-	c := &r.copiers
+func (r *Replicas) queueChange(x leaderChange) {
+	c := &r.fetchers
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x.from != model.NoNode || c.mu.from[x.id] != nil || len(c.mu.changes) > 0 {
+	if x.leader != model.NoNode || c.mu.from[x.id] != nil || len(c.mu.changes) > 0 {
 		c.mu.changes = append(c.mu.changes, x)
 	}
 }
 
-// tellCopiers passes the queued changes to the fetchers all at once, because a fetcher that has sent a request for
+// applyFetcherChanges passes the queued changes to the fetchers all at once, because a fetcher that has sent a request for
 // some partitions waits for it before adding others.
-func (r *Replicas) tellCopiers() {
-	c := &r.copiers
+func (r *Replicas) applyFetcherChanges() {
+	c := &r.fetchers
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, x := range c.mu.changes {
-		r.tellCopierLocked(x)
+		r.applyChangeLocked(x)
 	}
 	c.mu.changes = nil
 	for _, x := range c.mu.of {
-		if len(x.news) > 0 && !x.hurrying.Swap(true) {
-			r.later.begin(x.hurry)
+		if len(x.updates) > 0 && !x.interrupting.Swap(true) {
+			r.tasks.start(x.interruptLongPoll)
 		}
 	}
 }
 
-func (r *Replicas) tellCopierLocked(x copyChange) {
-	c := &r.copiers
-	if was := c.mu.chains[x.id]; was != nil && was.before != x.before {
+func (r *Replicas) applyChangeLocked(x leaderChange) {
+	c := &r.fetchers
+	if was := c.mu.chains[x.id]; was != nil && was.predecessor != x.predecessor {
 		delete(c.mu.chains, x.id)
-		was.by.tell(x.id, copyNews{})
+		was.fetcher.queueUpdate(x.id, assignment{})
 	}
-	if was := c.mu.from[x.id]; was != nil && was.peer != x.from {
+	if was := c.mu.from[x.id]; was != nil && was.peer != x.leader {
 		delete(c.mu.from, x.id)
-		was.tell(x.id, copyNews{})
+		was.queueUpdate(x.id, assignment{})
 	}
-	if x.from == model.NoNode {
+	if x.leader == model.NoNode {
 		return
 	}
-	if x.before != model.NoNode {
+	if x.predecessor != model.NoNode {
 		l := c.mu.chains[x.id]
 		if l == nil {
-			l = &link{before: x.before, by: r.copierLocked(source{x.before, !x.p.IsInSync()})}
+			l = &chainLink{predecessor: x.predecessor, fetcher: r.fetcherLocked(source{x.predecessor, !x.p.IsInSync()})}
 			c.mu.chains[x.id] = l
 		}
-		l.fed.Store(nil) // The chain starts over in a new epoch.
-		l.by.tell(x.id, copyNews{x.p, l, true})
+		l.lastDelivery.Store(nil) // The chain starts over in a new epoch.
+		l.fetcher.queueUpdate(x.id, assignment{x.p, l, true})
 	}
 	if c.mu.from[x.id] == nil {
-		c.mu.from[x.id] = r.copierLocked(source{x.from, !x.p.IsInSync()})
+		c.mu.from[x.id] = r.fetcherLocked(source{x.leader, !x.p.IsInSync()})
 	}
-	c.mu.from[x.id].tell(x.id, copyNews{x.p, c.mu.chains[x.id], false})
+	c.mu.from[x.id].queueUpdate(x.id, assignment{x.p, c.mu.chains[x.id], false})
 }
 
-// copierLocked returns the fetcher for a source, starting it if needed.
-func (r *Replicas) copierLocked(s source) *copier {
-	c := &r.copiers
+// fetcherLocked returns the fetcher for a source, starting it if needed.
+func (r *Replicas) fetcherLocked(s source) *fetcher {
+	c := &r.fetchers
 	if c.mu.of[s] == nil {
-		c.mu.of[s] = newCopier(r, s)
-		r.later.begin(c.mu.of[s].run)
+		c.mu.of[s] = newFetcher(r, s)
+		r.tasks.start(c.mu.of[s].run)
 	}
 	return c.mu.of[s]
 }
 
 // handOver moves a partition that has caught up or fallen behind to the other fetcher for the same peer. No fetch
 // for it may be in flight. A pending change for the partition takes precedence.
-func (c *copier) handOver(x *copied) {
-	all := &c.owner.copiers
+func (c *fetcher) handOver(x *partitionState) {
+	all := &c.owner.fetchers
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if _, ok := c.news[x.id]; ok {
+	if _, ok := c.updates[x.id]; ok {
 		return
 	}
-	c.forget(x)
-	delete(c.parts, x.id)
-	next := c.owner.copierLocked(source{c.peer, !c.late})
+	c.removeFromSession(x)
+	delete(c.partitions, x.id)
+	next := c.owner.fetcherLocked(source{c.peer, !c.catchUp})
 	if x.chained {
-		x.link.by = next
+		x.link.fetcher = next
 	} else {
 		all.mu.from[x.id] = next
 	}
-	next.tell(x.id, x.copyNews)
+	next.queueUpdate(x.id, x.assignment)
 }
 
-// later holds goroutines that are started on demand. Run starts them and waits for them.
-type later struct {
+// taskRunner holds goroutines that are started on demand. Run starts them and waits for them.
+type taskRunner struct {
 	wake chan struct{}
 	mu   struct {
 		lockorder.Mutex[lockorder.Later]
@@ -165,8 +165,8 @@ type later struct {
 	}
 }
 
-// begin schedules task to run in a new goroutine.
-func (l *later) begin(task func(context.Context)) {
+// start schedules task to run in a new goroutine.
+func (l *taskRunner) start(task func(context.Context)) {
 	l.mu.Lock()
 	l.mu.tasks = append(l.mu.tasks, task)
 	l.mu.Unlock()
@@ -177,7 +177,7 @@ func (l *later) begin(task func(context.Context)) {
 }
 
 // run starts the scheduled tasks until ctx ends.
-func (l *later) run(ctx context.Context, all *sync.WaitGroup) {
+func (l *taskRunner) run(ctx context.Context, all *sync.WaitGroup) {
 	for {
 		l.mu.Lock()
 		tasks := l.mu.tasks

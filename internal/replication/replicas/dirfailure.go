@@ -16,8 +16,8 @@ import (
 // ErrDirFailed says that a data directory has failed.
 var ErrDirFailed = errors.New("replicas: data directory failed")
 
-// Unusable is a data directory that could not be opened.
-type Unusable struct {
+// UnusableDir is a data directory that could not be opened.
+type UnusableDir struct {
 	Path string
 	Err  error
 }
@@ -35,8 +35,8 @@ func (d *disk) fail(err error) {
 	d.owner.diskFailed(d)
 }
 
-// hasFailed reports whether the disk is not to be used.
-func (d *disk) hasFailed() error {
+// failure reports whether the disk is not to be used.
+func (d *disk) failure() error {
 	if why := d.failed.Load(); why != nil {
 		return *why
 	}
@@ -47,11 +47,11 @@ func (d *disk) hasFailed() error {
 func (r *Replicas) diskFailed(d *disk) {
 	switch {
 	case d.dir.Path() == r.opts.MetadataDir:
-		r.fatal(fmt.Errorf("%w; it holds the metadata log, without which no node can go on", d.hasFailed()))
+		r.fatal(fmt.Errorf("%w; it holds the metadata log, without which no node can go on", d.failure()))
 	case len(r.online()) == 0:
-		r.fatal(fmt.Errorf("all data directories have failed, the last one: %w", d.hasFailed()))
+		r.fatal(fmt.Errorf("all data directories have failed, the last one: %w", d.failure()))
 	default:
-		r.haveNews()
+		r.wakeDirReporter()
 	}
 }
 
@@ -64,20 +64,20 @@ func (r *Replicas) fatal(err error) {
 // online returns the IDs of the usable log directories.
 func (r *Replicas) online() (ids []model.UUID) {
 	for _, d := range r.disks {
-		if d.hasFailed() == nil {
+		if d.failure() == nil {
 			ids = append(ids, d.id())
 		}
 	}
 	return ids
 }
 
-// judge fails the disk if an error on one file indicates a disk failure. If no file descriptor is left to probe the
+// checkDiskError fails the disk if an error on one file indicates a disk failure. If no file descriptor is left to probe the
 // disk, the decision waits for the next error.
-func (d *disk) judge(err error) {
-	if err == nil || isShortage(err) || d.hasFailed() != nil {
+func (d *disk) checkDiskError(err error) {
+	if err == nil || isShortage(err) || d.failure() != nil {
 		return
 	}
-	if !ofDisk(err) {
+	if !isDiskErrno(err) {
 		// A file is missing or corrupt. That may affect only this file, or the disk may have been removed.
 		if err = d.dir.Check(); err == nil || isShortage(err) {
 			return
@@ -86,8 +86,8 @@ func (d *disk) judge(err error) {
 	d.fail(err)
 }
 
-// ofDisk reports whether err is an errno that indicates a disk failure.
-func ofDisk(err error) bool {
+// isDiskErrno reports whether err is an errno that indicates a disk failure.
+func isDiskErrno(err error) bool {
 	var e syscall.Errno
 	if !errors.As(err, &e) {
 		return false
@@ -101,7 +101,7 @@ func ofDisk(err error) bool {
 
 func (r *Replicas) failedDisks() (failed []*disk) {
 	for _, d := range r.disks {
-		if d.hasFailed() != nil {
+		if d.failure() != nil {
 			failed = append(failed, d)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster registers the node with a controller that responds synchronously.
-func (w *world) cluster() {
-	w.change = append(w.change, func(o *Options) {
+// withController registers the node with a controller that responds synchronously.
+func (w *fixture) withController() {
+	w.optionHooks = append(w.optionHooks, func(o *Options) {
 		b := wire.NewRegisterBrokerRecord()
 		b.BrokerID, b.BrokerEpoch, b.Fenced = 1, 7, false
 		for _, d := range o.Dirs {
@@ -30,36 +30,36 @@ func (w *world) cluster() {
 		}
 		w.apply(metadata.Record{Message: b, Version: metadata.RegisterBrokerVersion})
 		o.BrokerEpoch = func() int64 { return b.BrokerEpoch }
-		o.Ask = func(_ context.Context, q wire.Request) (answer wire.Response, err error) {
+		o.SendToController = func(_ context.Context, q wire.Request) (resp wire.Response, err error) {
 			w.proposing.Lock()
 			defer w.proposing.Unlock()
 			var records []metadata.Record
 			switch image, rules := w.tracker.Image(), (controller.Rules{Config: o.Config}); q := q.(type) {
 			case *wire.AssignReplicasToDirsRequest:
-				records, answer = rules.AssignReplicasToDirs(image, q)
+				records, resp = rules.AssignReplicasToDirs(image, q)
 			case *wire.BrokerHeartbeatRequest:
-				records, answer = controller.NewLiveness(rules, image, 1, time.Minute, w.now).Heartbeat(image, q, w.now)
+				records, resp = controller.NewLiveness(rules, image, 1, time.Minute, w.now).Heartbeat(image, q, w.now)
 			}
 			if len(records) == 0 {
-				return answer, nil
+				return resp, nil
 			}
 			d, err := w.tracker.Apply(w.tracker.Image().End(), records)
 			if err == nil {
 				w.Publish(d, w.tracker.Image())
 			}
-			return answer, err
+			return resp, err
 		}
 	})
 }
 
-// broken fails operations in a directory once err is set.
-type broken struct {
+// dirFault fails operations in a directory once err is set.
+type dirFault struct {
 	kind vfs.OpKind
 	dir  string
 	err  error
 }
 
-func (b *broken) hook(o vfs.Op) error {
+func (b *dirFault) hook(o vfs.Op) error {
 	if b.err != nil && (b.kind == "" || o.Kind == b.kind) && strings.HasPrefix(o.Path, b.dir) {
 		return b.err
 	}
@@ -69,14 +69,14 @@ func (b *broken) hook(o vfs.Op) error {
 // However a log directory fails, exactly its own partitions go offline, the controller is notified, and new
 // partitions go to other directories.
 func TestLogDirFailure(t *testing.T) {
-	f := func(what string, kind vfs.OpKind, err error, use func(w *world)) {
+	f := func(what string, kind vfs.OpKind, err error, use func(w *fixture)) {
 		t.Helper()
-		b := &broken{kind: kind, dir: "/b"}
-		w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
+		b := &dirFault{kind: kind, dir: "/b"}
+		w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 		w.paths = []string{"/a", "/b"}
 		var fatal error
-		w.change = append(w.change, func(o *Options) { o.Fatal, o.MetadataDir = func(err error) { fatal = err }, "/a" })
-		w.cluster()
+		w.optionHooks = append(w.optionHooks, func(o *Options) { o.Fatal, o.MetadataDir = func(err error) { fatal = err }, "/a" })
+		w.withController()
 		w.start()
 		w.create("x", 4) // 1 and 3 are on b.
 		for i := range int32(4) {
@@ -91,7 +91,7 @@ func TestLogDirFailure(t *testing.T) {
 				t.Errorf("%s: x-%d: %v", what, i, err)
 			}
 		}
-		w.tellFailures(t.Context())
+		w.reportFailedDirs(t.Context())
 		for i, p := range w.tracker.Image().Topic("x").Partitions {
 			if online := p.Leader == 1; online != (i%2 == 0) {
 				t.Errorf("%s: x-%d is led by %d", what, i, p.Leader)
@@ -100,13 +100,13 @@ func TestLogDirFailure(t *testing.T) {
 		if got := w.tracker.Image().Broker(1).Directories; !slices.Equal(got, []model.UUID{w.disks[0].id()}) {
 			t.Errorf("%s: online are %v", what, got)
 		}
-		w.place = true
+		w.usePlacement = true
 		w.create("new", 3)
 		for i := range int32(3) {
 			w.mustAppend("new", i, 100, 1)
 		}
 		w.flush()
-		if got := w.committed("x", 0); got != 4 || fatal != nil {
+		if got := w.highWatermark("x", 0); got != 4 || fatal != nil {
 			t.Errorf("%s: committed %d, fatal %v", what, got, fatal)
 		}
 		dirs := w.LogDirs()
@@ -116,31 +116,31 @@ func TestLogDirFailure(t *testing.T) {
 		w.ok(w.Close(1))
 		w.Replicas = nil
 	}
-	write := func(w *world) { _ = w.append("x", 1, 100) }
-	flush := func(w *world) { w.mustAppend("x", 1, 100, 1); w.flush() }
+	write := func(w *fixture) { _ = w.append("x", 1, 100) }
+	flush := func(w *fixture) { w.mustAppend("x", 1, 100, 1); w.flush() }
 	f("writing", vfs.OpWrite, syscall.EIO, write)
 	f("read-only", vfs.OpWrite, syscall.EROFS, write)
 	f("syncing", vfs.OpSync, syscall.EIO, flush)
 	f("all of it", "", syscall.EIO, write)
-	f("reading", vfs.OpRead, syscall.EIO, func(w *world) {
-		r, err := w.part("x", 3).Read(partition.Want{From: 1, MaxBytes: 1, AtLeast: true, Believes: model.NoEpoch, LastEpoch: model.NoEpoch})
+	f("reading", vfs.OpRead, syscall.EIO, func(w *fixture) {
+		r, err := w.mustPartition("x", 3).Read(partition.ReadRequest{From: 1, MaxBytes: 1, MinOneBatch: true, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch})
 		r.View.Close()
 		if !errors.Is(err, partition.ErrOffline) {
 			t.Errorf("reading: %v", err)
 		}
 	})
-	f("a checkpoint", vfs.OpRename, syscall.EIO, func(w *world) {
-		w.disks[1].runDue([]*job{{every: time.Second, do: w.disks[1].checkpoints.writeCommitted}})
+	f("a checkpoint", vfs.OpRename, syscall.EIO, func(w *fixture) {
+		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.writeHighWatermarks}})
 	})
-	f("taken away", "", syscall.ENOENT, func(w *world) {
-		w.disks[1].runDue([]*job{{every: time.Second, do: w.disks[1].checkpoints.writeCommitted}})
+	f("taken away", "", syscall.ENOENT, func(w *fixture) {
+		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.writeHighWatermarks}})
 	})
 }
 
 // A missing file takes only its own partition offline, and a full disk takes none offline.
 func TestFileErrorDoesNotFailLogDir(t *testing.T) {
-	b := &broken{dir: "/b/x-1/"}
-	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
+	b := &dirFault{dir: "/b/x-1/"}
+	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 	w.paths = []string{"/a", "/b"}
 	w.start()
 	w.create("x", 4)
@@ -151,13 +151,13 @@ func TestFileErrorDoesNotFailLogDir(t *testing.T) {
 	b.err = nil
 	w.mustAppend("x", 1, 100, 1)
 	b.err = syscall.ENOENT
-	w.part("x", 1).Fail(syscall.ENOENT)
+	w.mustPartition("x", 1).Fail(syscall.ENOENT)
 	b.err = nil
 	if err := w.append("x", 1, 100); !errors.Is(err, partition.ErrOffline) {
 		t.Error(err)
 	}
 	w.mustAppend("x", 3, 100, 1)
-	if err := w.disks[1].hasFailed(); err != nil {
+	if err := w.disks[1].failure(); err != nil {
 		t.Error(err)
 	}
 }
@@ -166,10 +166,10 @@ func TestFileErrorDoesNotFailLogDir(t *testing.T) {
 func TestFatalLogDirFailures(t *testing.T) {
 	f := func(metadata string, fail []int, want string) {
 		t.Helper()
-		w := newWorld(t, vfs.NewMem())
+		w := newFixture(t, vfs.NewMem())
 		w.paths = []string{"/a", "/b"}
 		fatal := []string{}
-		w.change = append(w.change, func(o *Options) {
+		w.optionHooks = append(w.optionHooks, func(o *Options) {
 			o.Fatal, o.MetadataDir = func(err error) { fatal = append(fatal, err.Error()) }, metadata
 		})
 		w.start()
@@ -192,20 +192,20 @@ func TestFatalLogDirFailures(t *testing.T) {
 // A node that cannot report a failed log directory in time stops, because clients would keep being sent to offline
 // replicas.
 func TestUnreportedLogDirFailureStopsNode(t *testing.T) {
-	w := newWorld(t, vfs.NewMem(), "log.dir.failure.timeout.ms=1")
+	w := newFixture(t, vfs.NewMem(), "log.dir.failure.timeout.ms=1")
 	w.paths = []string{"/a", "/b"}
 	var fatal error
-	w.change = append(w.change, func(o *Options) {
+	w.optionHooks = append(w.optionHooks, func(o *Options) {
 		o.Fatal = func(err error) { fatal = err }
-		o.Ask = func(ctx context.Context, _ wire.Request) (wire.Response, error) {
+		o.SendToController = func(ctx context.Context, _ wire.Request) (wire.Response, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
 	})
 	w.start()
 	w.disks[1].fail(syscall.EIO)
-	w.tellFailures(t.Context())
-	if !errors.Is(fatal, errNotTold) {
+	w.reportFailedDirs(t.Context())
+	if !errors.Is(fatal, errFailureNotReported) {
 		t.Error(fatal)
 	}
 }
@@ -213,41 +213,41 @@ func TestUnreportedLogDirFailureStopsNode(t *testing.T) {
 // A log directory that cannot be read at startup takes only its own partitions offline, and they return with their
 // records.
 func TestLogDirUnreadableAtStartup(t *testing.T) {
-	b := &broken{kind: vfs.OpReadDir, dir: "/b"}
-	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
+	b := &dirFault{kind: vfs.OpReadDir, dir: "/b"}
+	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 	w.paths = []string{"/a", "/b"}
 	w.start()
 	w.create("x", 2)
 	w.mustAppend("x", 0, 10, 1)
 	w.mustAppend("x", 1, 10, 1)
 	w.flush()
-	w.drop()
+	w.kill()
 	b.err = syscall.EIO
 	w.start()
 	w.mustAppend("x", 0, 10, 1)
 	if _, err := w.Partition(model.Partition{Topic: "x", Index: 1}); err == nil {
 		t.Error("served from a directory that cannot be read")
 	}
-	w.drop()
+	w.kill()
 	b.err = nil
 	w.start()
 	w.mustAppend("x", 1, 10, 1)
 	w.flush()
-	if got := w.committed("x", 1); got != 2 {
+	if got := w.highWatermark("x", 1); got != 2 {
 		t.Error(got)
 	}
 }
 
 // The partitions of a log directory that could not be opened are not re-created elsewhere.
 func TestUnusableLogDirPreventsRecreation(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
 	w.create("x", 2)
 	w.mustAppend("x", 1, 10, 1)
-	w.drop()
+	w.kill()
 	w.paths = []string{"/a"}
-	w.change = []func(*Options){func(o *Options) { o.Unusable = []Unusable{{"/b", syscall.EIO}} }}
+	w.optionHooks = []func(*Options){func(o *Options) { o.Unusable = []UnusableDir{{"/b", syscall.EIO}} }}
 	w.start()
 	if _, err := w.Partition(model.Partition{Topic: "x", Index: 1}); !errors.Is(err, ErrMissing) {
 		t.Error(err)
@@ -259,7 +259,7 @@ func TestUnusableLogDirPreventsRecreation(t *testing.T) {
 	if err := w.Move(model.Partition{Topic: "x"}, "/b"); !errors.Is(err, ErrDirFailed) {
 		t.Error(err)
 	}
-	w.place = true
+	w.usePlacement = true
 	w.create("y", 2)
 	w.mustAppend("y", 1, 10, 1)
 }
@@ -267,9 +267,9 @@ func TestUnusableLogDirPreventsRecreation(t *testing.T) {
 // New partitions go to the log directories with the fewest partitions, even within one request, and never to a
 // cordoned one.
 func TestPartitionPlacement(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b", "/c"}
-	w.place = true
+	w.usePlacement = true
 	count := func() (n [3]int) {
 		for i, d := range w.LogDirs() {
 			n[i] = len(d.Logs)
@@ -293,11 +293,11 @@ func TestPartitionPlacement(t *testing.T) {
 	for i := range int32(5) {
 		w.Place(model.Partition{Topic: "never", Index: i})
 	}
-	w.now = w.now.Add(planFor)
+	w.now = w.now.Add(placementTTL)
 	w.apply(metadata.Record{Message: wire.NewNoOpRecord()})
 	w.create("z", 2)
 	f([3]int{3, 3, 3})
-	w.drop()
+	w.kill()
 	w.options = []string{"cordoned.log.dirs=/a,/c"}
 	w.start()
 	w.create("cordoned", 4)
@@ -305,7 +305,7 @@ func TestPartitionPlacement(t *testing.T) {
 	if w.Cordoned() {
 		t.Error("cordoned although one log directory is not")
 	}
-	w.drop()
+	w.kill()
 	w.options = []string{"cordoned.log.dirs=*"}
 	w.start()
 	if !w.Cordoned() || !w.Place(model.Partition{Topic: "nowhere"}).IsZero() {
@@ -320,7 +320,7 @@ func TestPartitionPlacement(t *testing.T) {
 func TestPartitionsOpenWhenSpaceIsFreed(t *testing.T) {
 	var full bool
 	mem := vfs.NewMem()
-	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
 		inLog := strings.HasPrefix(o.Path, "/a/x-") && (o.Kind == vfs.OpCreate || o.Kind == vfs.OpWrite || o.Kind == vfs.OpMkdir)
 		if full && (inLog || strings.HasSuffix(o.Path, datadir.ReserveFile)) {
 			return syscall.ENOSPC
@@ -333,7 +333,7 @@ func TestPartitionsOpenWhenSpaceIsFreed(t *testing.T) {
 		w.mustAppend("x", i, 1000, 5)
 	}
 	w.flush()
-	w.drop()
+	w.kill()
 	// Without its index, a log has to write when it is opened.
 	w.ok(mem.Remove("/a/x-1/00000000000000000000.index"))
 	full = true
@@ -345,23 +345,23 @@ func TestPartitionsOpenWhenSpaceIsFreed(t *testing.T) {
 	if _, err := w.Partition(model.Partition{Topic: "x-later"}); !errors.Is(err, ErrDiskFull) {
 		t.Fatal(err)
 	}
-	w.ok(w.disks[0].regainSpace())
+	w.ok(w.disks[0].recoverFromFullDisk())
 	if _, err := w.Partition(model.Partition{Topic: "x", Index: 1}); err == nil {
 		t.Fatal("opened without space")
 	}
 	full = false
-	w.ok(w.disks[0].regainSpace())
-	w.ok(w.disks[0].regainSpace())
+	w.ok(w.disks[0].recoverFromFullDisk())
+	w.ok(w.disks[0].recoverFromFullDisk())
 	w.mustAppend("x", 1, 10, 1)
 	w.mustAppend("x-later", 0, 10, 1)
 	w.flush()
-	if got := w.committed("x", 1); got != 6 {
+	if got := w.highWatermark("x", 1); got != 6 {
 		t.Errorf("committed %d", got)
 	}
 	w.ok(w.Close(1))
 	w.Replicas = nil
 	w.start()
-	if got := w.committed("x", 1); got != 6 {
+	if got := w.highWatermark("x", 1); got != 6 {
 		t.Errorf("committed %d after a restart", got)
 	}
 }
@@ -369,7 +369,7 @@ func TestPartitionsOpenWhenSpaceIsFreed(t *testing.T) {
 // Startup finishes a topic deletion that a crash interrupted. Logs that the metadata log does not know are renamed
 // to -stray and kept.
 func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
-	kinds := func(w *world) map[string]datadir.DirKind {
+	kinds := func(w *fixture) map[string]datadir.DirKind {
 		got := map[string]datadir.DirKind{}
 		for _, name := range w.files("/a") {
 			if l, ok := datadir.ParseLogDir(name); ok {
@@ -378,7 +378,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 		}
 		return got
 	}
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	for _, topic := range []string{"deleted", "unknown", "again"} {
 		w.create(topic, 1)
@@ -392,7 +392,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 	}
 	w.create("again", 1)
 	w.Replicas = r
-	w.drop()
+	w.kill()
 	w.start()
 	want := map[string]datadir.DirKind{"deleted": datadir.Deleted, "unknown": datadir.Stray, "again": datadir.Live}
 	got := kinds(w)
@@ -400,7 +400,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}
-	if end := w.part("again", 0).Log().End(); end != 0 {
+	if end := w.mustPartition("again", 0).Log().End(); end != 0 {
 		t.Error("an old log serves a new topic")
 	}
 	w.now = w.now.Add(time.Minute)
@@ -409,7 +409,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 		t.Error(d)
 	}
 	// A later startup learns that the stray log's topic was deleted.
-	w.drop()
+	w.kill()
 	w.removed[w.id("unknown")] = struct{}{}
 	w.start()
 	w.now = w.now.Add(time.Minute)
@@ -421,11 +421,11 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 
 // A change of the broker's dynamic configuration applies to topics at once.
 func TestTopicsFollowBrokerDefaults(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("follows", 1)
 	w.create("own", 1, "retention.ms=5000")
-	if a, b := w.part("follows", 0).Config(), &w.config.Load().Topic; a != b {
+	if a, b := w.mustPartition("follows", 0).Config(), &w.config.Load().Topic; a != b {
 		t.Error("topics without a configuration do not share one")
 	}
 	b, err := w.config.Load().WithDynamic(nil, map[string]string{
@@ -435,7 +435,7 @@ func TestTopicsFollowBrokerDefaults(t *testing.T) {
 	w.Reconfigure(b)
 	f := func(topic string, retention time.Duration) {
 		t.Helper()
-		c := w.part(topic, 0).Config()
+		c := w.mustPartition(topic, 0).Config()
 		if c.Retention != retention || c.SegmentBytes != 2<<20 {
 			t.Errorf("%s: %v %d", topic, c.Retention, c.SegmentBytes)
 		}
@@ -454,8 +454,8 @@ func TestTopicsFollowBrokerDefaults(t *testing.T) {
 	w.mustAppend("later", 0, 100, 1)
 	w.flush()
 	w.now = w.now.Add(2 * time.Second)
-	w.ok(w.disks[0].retention.retain())
-	if l := w.part("later", 0).Log(); l.Start() != 1 {
+	w.ok(w.disks[0].retention.check())
+	if l := w.mustPartition("later", 0).Log(); l.Start() != 1 {
 		t.Errorf("starts at %d", l.Start())
 	}
 }

@@ -17,30 +17,30 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tellAgain is the backoff after a failed report to the controller.
-const tellAgain = time.Second
+// reportBackoff is the backoff after a failed report to the controller.
+const reportBackoff = time.Second
 
-// haveNews wakes tellCluster.
-func (r *Replicas) haveNews() {
+// wakeDirReporter wakes runDirReporter.
+func (r *Replicas) wakeDirReporter() {
 	select {
-	case r.news <- struct{}{}:
+	case r.reportWake <- struct{}{}:
 	default:
 	}
 }
 
-// tellCluster reports failed log directories and changed directory assignments to the controller until ctx ends.
-func (r *Replicas) tellCluster(ctx context.Context) {
-	if r.opts.Ask == nil {
+// runDirReporter reports failed log directories and changed directory assignments to the controller until ctx ends.
+func (r *Replicas) runDirReporter(ctx context.Context) {
+	if r.opts.SendToController == nil {
 		return
 	}
 	for {
-		r.tellFailures(ctx)
+		r.reportFailedDirs(ctx)
 		var again <-chan time.Time
-		if !r.tellPlaces(ctx) {
-			again = time.After(tellAgain)
+		if !r.reportDirAssignments(ctx) {
+			again = time.After(reportBackoff)
 		}
 		select {
-		case <-r.news:
+		case <-r.reportWake:
 		case <-again:
 		case <-ctx.Done():
 			return
@@ -48,61 +48,61 @@ func (r *Replicas) tellCluster(ctx context.Context) {
 	}
 }
 
-// tellFailures reports failed disks so that the controller moves leadership off them. It must succeed within
+// reportFailedDirs reports failed disks so that the controller moves leadership off them. It must succeed within
 // log.dir.failure.timeout.ms, because until then clients are sent to offline replicas.
-func (r *Replicas) tellFailures(ctx context.Context) {
+func (r *Replicas) reportFailedDirs(ctx context.Context) {
 	failed := r.failedDisks()
-	if !slices.ContainsFunc(failed, func(d *disk) bool { return !d.told.Load() }) {
+	if !slices.ContainsFunc(failed, func(d *disk) bool { return !d.failureReported.Load() }) {
 		return
 	}
-	late, cancel := context.WithTimeoutCause(ctx, r.config.Load().LogDirFailureTimeout, errNotTold)
+	late, cancel := context.WithTimeoutCause(ctx, r.config.Load().LogDirFailureTimeout, errFailureNotReported)
 	defer cancel()
-	err := r.tellOffline(late, failed)
+	err := r.sendOfflineDirs(late, failed)
 	for err != nil && late.Err() == nil { // There may be another controller soon.
-		pause(late, tellAgain)
-		err = r.tellOffline(late, failed)
+		pause(late, reportBackoff)
+		err = r.sendOfflineDirs(late, failed)
 	}
 	switch {
 	case err == nil:
 		for _, d := range failed {
-			d.told.Store(true)
+			d.failureReported.Store(true)
 		}
-	case context.Cause(late) == errNotTold:
-		r.fatal(fmt.Errorf("%w: %w", errNotTold, failed[0].hasFailed()))
+	case context.Cause(late) == errFailureNotReported:
+		r.fatal(fmt.Errorf("%w: %w", errFailureNotReported, failed[0].failure()))
 	case ctx.Err() == nil:
 		r.opts.Log.Error("cannot report offline log directory to the controller", "err", err)
 	}
 }
 
-// errNotTold stops a node that cannot report a failed log directory in time.
-var errNotTold = errors.New("the metadata log did not take note within log.dir.failure.timeout.ms")
+// errFailureNotReported stops a node that cannot report a failed log directory in time.
+var errFailureNotReported = errors.New("the metadata log did not take note within log.dir.failure.timeout.ms")
 
-// tellOffline reports failed disks to the active controller in a heartbeat.
-func (r *Replicas) tellOffline(ctx context.Context, failed []*disk) error {
+// sendOfflineDirs reports failed disks to the active controller in a heartbeat.
+func (r *Replicas) sendOfflineDirs(ctx context.Context, failed []*disk) error {
 	q := wire.NewBrokerHeartbeatRequest()
 	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(r.opts.Self), r.brokerEpoch(), int64(r.image.Load().End())-1
 	for _, d := range failed {
 		q.OfflineLogDirs = append(q.OfflineLogDirs, d.id())
 	}
-	answer, err := peers.As[*wire.BrokerHeartbeatResponse](r.opts.Ask(ctx, q))
-	if err == nil && answer.ErrorCode != 0 {
-		err = wire.ErrorCode(answer.ErrorCode)
+	resp, err := peers.As[*wire.BrokerHeartbeatResponse](r.opts.SendToController(ctx, q))
+	if err == nil && resp.ErrorCode != 0 {
+		err = wire.ErrorCode(resp.ErrorCode)
 	}
 	return err
 }
 
-// placedTogether limits the number of partitions in one AssignReplicasToDirs request.
-const placedTogether = 2000
+// maxDirAssignments limits the number of partitions in one AssignReplicasToDirs request.
+const maxDirAssignments = 2000
 
-// tellPlaces reports changed directory assignments to the controller. It returns false if it must be retried.
-func (r *Replicas) tellPlaces(ctx context.Context) bool {
-	places := r.misplaced()
-	if len(places) == 0 {
+// reportDirAssignments reports changed directory assignments to the controller. It returns false if it must be retried.
+func (r *Replicas) reportDirAssignments(ctx context.Context) bool {
+	indexes := r.changedDirAssignments()
+	if len(indexes) == 0 {
 		return true
 	}
 	var err error
-	for some := range slices.Chunk(places, placedTogether) {
-		if err = r.assignPlaces(ctx, some); err != nil {
+	for some := range slices.Chunk(indexes, maxDirAssignments) {
+		if err = r.sendDirAssignments(ctx, some); err != nil {
 			break
 		}
 	}
@@ -112,14 +112,14 @@ func (r *Replicas) tellPlaces(ctx context.Context) bool {
 	return err == nil
 }
 
-// assignPlaces sends directory assignments to the active controller (KIP-858). Partitions deleted in the meantime
+// sendDirAssignments sends directory assignments to the active controller (KIP-858). Partitions deleted in the meantime
 // are ignored.
-func (r *Replicas) assignPlaces(ctx context.Context, places []controller.Placement) error {
+func (r *Replicas) sendDirAssignments(ctx context.Context, indexes []controller.Placement) error {
 	q := wire.NewAssignReplicasToDirsRequest()
 	q.BrokerID, q.BrokerEpoch = int32(r.opts.Self), r.brokerEpoch()
-	slices.SortFunc(places, func(a, b controller.Placement) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
+	slices.SortFunc(indexes, func(a, b controller.Placement) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
 	byDir := map[model.UUID]int{}
-	for _, p := range places {
+	for _, p := range indexes {
 		n, ok := byDir[p.Directory]
 		if !ok {
 			n = len(q.Directories)
@@ -133,15 +133,15 @@ func (r *Replicas) assignPlaces(ctx context.Context, places []controller.Placeme
 		t := &d.Topics[len(d.Topics)-1]
 		t.Partitions = append(t.Partitions, wire.AssignReplicasToDirsRequestPartitionData{PartitionIndex: p.Partition})
 	}
-	answer, err := peers.As[*wire.AssignReplicasToDirsResponse](r.opts.Ask(ctx, q))
-	if err == nil && answer.ErrorCode != 0 {
-		err = wire.ErrorCode(answer.ErrorCode)
+	resp, err := peers.As[*wire.AssignReplicasToDirsResponse](r.opts.SendToController(ctx, q))
+	if err == nil && resp.ErrorCode != 0 {
+		err = wire.ErrorCode(resp.ErrorCode)
 	}
 	return err
 }
 
-// misplaced returns the partitions whose log directory differs from the one in the metadata.
-func (r *Replicas) misplaced() (moved []controller.Placement) {
+// changedDirAssignments returns the partitions whose log directory differs from the one in the metadata.
+func (r *Replicas) changedDirAssignments() (moved []controller.Placement) {
 	image := r.image.Load()
 	r.mu.RLock()
 	parts := maps.Clone(r.mu.parts) // Clone, because a hung disk can block querying a partition.
@@ -151,29 +151,29 @@ func (r *Replicas) misplaced() (moved []controller.Placement) {
 		if x.disk == nil || t == nil || t.ID != x.id {
 			continue
 		}
-		if at := r.place(x, t.Partitions[p.Index]); r.believed(t.Partitions[p.Index]) != at {
+		if at := r.actualDir(x, t.Partitions[p.Index]); r.assignedDir(t.Partitions[p.Index]) != at {
 			moved = append(moved, controller.Placement{Topic: t.ID, Partition: p.Index, Directory: at})
 		}
 	}
 	return moved
 }
 
-// place returns the log directory that the metadata should record for the local replica. A failed log on a healthy
+// actualDir returns the log directory that the metadata should record for the local replica. A failed log on a healthy
 // disk is reported as lost if the ISR has other members.
-func (r *Replicas) place(x *replica, p *metadata.Partition) model.UUID {
-	works := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // ErrNotLeader means that it was just deleted.
+func (r *Replicas) actualDir(x *replica, p *metadata.Partition) model.UUID {
+	running := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // ErrNotLeader means that it was just deleted.
 	isOther := func(n model.NodeID) bool { return n != r.opts.Self }
 	switch {
-	case works:
+	case running:
 		return x.disk.id()
-	case x.disk.hasFailed() == nil && slices.ContainsFunc(p.ISR, isOther):
+	case x.disk.failure() == nil && slices.ContainsFunc(p.ISR, isOther):
 		return controller.LostDirectory
 	}
-	return r.believed(p)
+	return r.assignedDir(p)
 }
 
-// believed returns the log directory that the metadata records for the local replica.
-func (r *Replicas) believed(p *metadata.Partition) (id model.UUID) {
+// assignedDir returns the log directory that the metadata records for the local replica.
+func (r *Replicas) assignedDir(p *metadata.Partition) (id model.UUID) {
 	for i, n := range p.Replicas {
 		if n == r.opts.Self && i < len(p.Directories) {
 			id = p.Directories[i]

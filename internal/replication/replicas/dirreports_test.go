@@ -20,12 +20,12 @@ import (
 // and with the reason.
 func TestOfflinePartitionIsLoggedOnce(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 2)
 	w.mustAppend("x", 0, 10, 1)
 	w.ok(w.Close(1)) // After a clean stop the file is read when it is needed.
-	w.drop()
+	w.kill()
 	w.ok(vfs.WriteFile(mem, "/a/x-0/"+commitlog.EpochFile, []byte("garbage")))
 	w.start()
 	var logged bytes.Buffer
@@ -35,7 +35,7 @@ func TestOfflinePartitionIsLoggedOnce(t *testing.T) {
 	}
 	w.mustAppend("x", 1, 10, 1)
 	for range 2 {
-		w.ok(w.disks[0].tellOffline())
+		w.ok(w.disks[0].logOfflinePartitions())
 	}
 	if got := logged.String(); strings.Count(got, "partition offline") != 1 || !strings.Contains(got, "epoch file") {
 		t.Errorf("logged %q", got)
@@ -43,11 +43,11 @@ func TestOfflinePartitionIsLoggedOnce(t *testing.T) {
 }
 
 func TestLogEventsOmitNilError(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	var logged bytes.Buffer
 	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
-	w.disks[0].tell(model.Partition{Topic: "x"})(commitlog.Event{Kind: commitlog.EventMarkLost, Bytes: 5})
+	w.disks[0].logEventHandler(model.Partition{Topic: "x"})(commitlog.Event{Kind: commitlog.EventMarkLost, Bytes: 5})
 	if got := logged.String(); !strings.Contains(got, "bytes=5") || strings.Contains(got, "nil") {
 		t.Errorf("logged %q", got)
 	}
@@ -56,13 +56,13 @@ func TestLogEventsOmitNilError(t *testing.T) {
 // Log directory failures and assignments are reported to the controller, and retried if it does not respond.
 func TestLogDirReportsAreRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, vfs.NewMem())
+		w := newFixture(t, vfs.NewMem())
 		w.paths = []string{"/a", "/b"}
-		var asked []wire.Request
-		w.change = append(w.change, func(o *Options) {
+		var sent []wire.Request
+		w.optionHooks = append(w.optionHooks, func(o *Options) {
 			o.BrokerEpoch = func() int64 { return 7 }
-			o.Ask = func(_ context.Context, q wire.Request) (wire.Response, error) {
-				if asked = append(asked, q); len(asked)%2 == 1 {
+			o.SendToController = func(_ context.Context, q wire.Request) (wire.Response, error) {
+				if sent = append(sent, q); len(sent)%2 == 1 {
 					return nil, errNetwork
 				}
 				return q.NewResponse(), nil
@@ -70,24 +70,24 @@ func TestLogDirReportsAreRetried(t *testing.T) {
 		})
 		w.start()
 		w.createOn("x", 1, 2)
-		if w.tellPlaces(t.Context()) || !w.tellPlaces(t.Context()) {
+		if w.reportDirAssignments(t.Context()) || !w.reportDirAssignments(t.Context()) {
 			t.Error("want a failed report and then a successful one")
 		}
 		w.disks[1].fail(syscall.EIO)
-		w.tellFailures(t.Context())
-		if len(asked) != 4 {
-			t.Fatalf("%d requests", len(asked))
+		w.reportFailedDirs(t.Context())
+		if len(sent) != 4 {
+			t.Fatalf("%d requests", len(sent))
 		}
-		places, _ := asked[1].(*wire.AssignReplicasToDirsRequest)
-		if places == nil || places.BrokerEpoch != 7 || places.Directories[0].Topics[0].TopicID != w.id("x") {
-			t.Errorf("%+v", asked[1])
+		indexes, _ := sent[1].(*wire.AssignReplicasToDirsRequest)
+		if indexes == nil || indexes.BrokerEpoch != 7 || indexes.Directories[0].Topics[0].TopicID != w.id("x") {
+			t.Errorf("%+v", sent[1])
 		}
-		beat, _ := asked[3].(*wire.BrokerHeartbeatRequest)
+		beat, _ := sent[3].(*wire.BrokerHeartbeatRequest)
 		if beat == nil || beat.BrokerEpoch != 7 || !slices.Equal(beat.OfflineLogDirs, []model.UUID{w.disks[1].id()}) {
-			t.Errorf("%+v", asked[3])
+			t.Errorf("%+v", sent[3])
 		}
-		w.tellFailures(t.Context())
-		if len(asked) != 4 {
+		w.reportFailedDirs(t.Context())
+		if len(sent) != 4 {
 			t.Error("the failure was reported twice")
 		}
 	})

@@ -5,41 +5,41 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 )
 
-// disk implements [partition.Home] for its partitions.
+// disk implements [partition.Disk] for its partitions.
 
-// Dirty queues a partition for the flusher.
-func (d *disk) Dirty(p *partition.Partition) { d.flusher.add(p) }
+// NeedsSync queues a partition for the flusher.
+func (d *disk) NeedsSync(p *partition.Partition) { d.flusher.add(p) }
 
-// Grown records that a partition has data above its recovery point.
-func (d *disk) Grown(p *partition.Partition) {
-	d.marks.grew(p)
-	d.retention.touch(p)
+// LogGrew records that a partition has data above its recovery point.
+func (d *disk) LogGrew(p *partition.Partition) {
+	d.recoveryPoints.markGrown(p)
+	d.retention.schedule(p)
 }
 
-// Full implements [partition.Home].
+// Full implements [partition.Disk].
 func (d *disk) Full() bool { return d.dir.Full() }
 
-// NoSpace implements [partition.Home].
-func (d *disk) NoSpace() { d.dir.NoteNoSpace() }
+// OutOfSpace implements [partition.Disk].
+func (d *disk) OutOfSpace() { d.dir.NoteNoSpace() }
 
-// Space implements [partition.Home].
-func (d *disk) Space(cfg *config.Topic, bytes int, awaited bool) {
+// BeginAppend implements [partition.Disk].
+func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
 	if awaited {
-		d.awaited.Add(int64(bytes))
+		d.awaitedBytes.Add(int64(bytes))
 	}
-	d.trimmer.space(cfg, bytes)
+	d.trimmer.beginAppend(cfg, bytes)
 }
 
-// Wrote implements [partition.Home].
-func (d *disk) Wrote(bytes int) { d.trimmer.wrote(bytes) }
+// EndAppend implements [partition.Disk].
+func (d *disk) EndAppend(bytes int) { d.trimmer.endAppend(bytes) }
 
-// Failed handles a partition that went offline. If the disk itself is healthy, it notifies the controller so that
+// PartitionFailed handles a partition that went offline. If the disk itself is healthy, it notifies the controller so that
 // another replica can lead.
-func (d *disk) Failed(_ *partition.Partition, err error) {
-	if d.judge(err); d.hasFailed() == nil {
-		d.owner.haveNews()
+func (d *disk) PartitionFailed(_ *partition.Partition, err error) {
+	if d.checkDiskError(err); d.failure() == nil {
+		d.owner.wakeDirReporter()
 	}
 }
 
-// InSync queues a leader's ISR change.
-func (d *disk) InSync(p *partition.Partition) { d.owner.wishes.hear(p) }
+// ISRChangeReady queues a leader's ISR change.
+func (d *disk) ISRChangeReady(p *partition.Partition) { d.owner.isrChanges.Notify(p) }

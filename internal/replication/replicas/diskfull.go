@@ -6,48 +6,48 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// refuse records a partition that could not be opened or created for lack of space or file descriptors. found means
+// retryLater records a partition that could not be opened or created for lack of space or file descriptors. found means
 // that its directory existed.
-func (d *disk) refuse(p model.Partition, found bool) {
+func (d *disk) retryLater(p model.Partition, found bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.refused[p] = found
+	d.mu.retryable[p] = found
 }
 
-// regainSpace restores the reserve once a full disk has space again, and retries the partitions that could not be
+// recoverFromFullDisk restores the reserve once a full disk has space again, and retries the partitions that could not be
 // opened.
-func (d *disk) regainSpace() error {
+func (d *disk) recoverFromFullDisk() error {
 	switch {
 	case !d.dir.Full():
 	case d.dir.Restore():
 		d.owner.opts.Log.Info("disk has space again", "dir", d.dir.Path())
-		d.saidFull = false
-	case !d.saidFull:
+		d.loggedFull = false
+	case !d.loggedFull:
 		d.owner.opts.Log.Error("disk full, records are refused until there is space", "dir", d.dir.Path())
-		d.saidFull = true
+		d.loggedFull = true
 	}
 	d.mu.Lock()
-	waiting := len(d.mu.refused)
+	waiting := len(d.mu.retryable)
 	d.mu.Unlock()
 	if waiting == 0 || d.dir.Full() || d.dir.Low() {
 		return nil
 	}
-	return d.admit()
+	return d.retryPartitions()
 }
 
-// admit retries the partitions recorded by refuse.
-func (d *disk) admit() error {
+// retryPartitions retries the partitions recorded by retryLater.
+func (d *disk) retryPartitions() error {
 	r := d.owner
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	defer r.tellCopiers()
+	defer r.applyFetcherChanges()
 	d.mu.Lock()
-	refused := d.mu.refused
-	d.mu.refused = map[model.Partition]bool{}
+	retryable := d.mu.retryable
+	d.mu.retryable = map[model.Partition]bool{}
 	d.mu.Unlock()
 	image := r.image.Load()
-	for p, found := range refused {
-		x, t := r.entry(p), image.Topic(p.Topic)
+	for p, found := range retryable {
+		x, t := r.lookup(p), image.Topic(p.Topic)
 		if x == nil || t == nil || x.id != t.ID || x.disk != d || !isShortage(x.err) {
 			continue // Its topic was deleted.
 		}
@@ -56,10 +56,10 @@ func (d *disk) admit() error {
 		} else {
 			r.create(image, d, p, t.ID)
 		}
-		if x = r.entry(p); x.err == nil {
-			r.haveNews()
+		if x = r.lookup(p); x.err == nil {
+			r.wakeDirReporter()
 			r.opts.Log.Info("partition has space again", "topic", p.Topic, "partition", p.Index)
 		}
 	}
-	return errors.Join(d.applied(image.End()), d.syncRecovered(d.all()))
+	return errors.Join(d.writeApplied(image.End()), d.syncRecovered(d.all()))
 }

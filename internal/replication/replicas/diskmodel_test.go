@@ -30,20 +30,20 @@ func eachSeed(t *testing.T, run func(t *testing.T, seed uint64)) {
 
 // diskModel is a fixture on two file systems that crash together, with the expected contents of its topics x and y.
 type diskModel struct {
-	*world
+	*fixture
 	rng    *rand.Rand
 	mems   map[string]*vfs.Mem
 	online []model.UUID // The IDs of the log directories.
 	tick   int64        // Makes record timestamps unique.
 
-	times  map[model.Partition][]int64      // By offset.
-	flying model.Partition                  // The partition with an append in progress.
-	safe   map[model.Partition]model.Offset // The end of the records that must survive.
-	start  map[model.Partition]model.Offset // The last observed log start offset.
-	early  int                              // The next startup crashes after this many durable operations; 0 means never.
+	times             map[model.Partition][]int64      // By offset.
+	inFlight          model.Partition                  // The partition with an append in progress.
+	durableEnd        map[model.Partition]model.Offset // The end of the records that must survive.
+	start             map[model.Partition]model.Offset // The last observed log start offset.
+	startupCrashAfter int                              // The next startup crashes after this many durable operations; 0 means never.
 
-	before func(vfs.Op) error // If set, it is called before every operation and may fail it.
-	crash  struct {
+	beforeOp func(vfs.Op) error // If set, it is called before every operation and may fail it.
+	crash    struct {
 		sync.Mutex
 		left   int // Durable operations until the crash; 0 means never.
 		clones map[string]*vfs.Mem
@@ -58,35 +58,35 @@ var errCrashed = errors.New("crashed")
 const modelParts = 4
 
 func newDiskModel(t *testing.T, seed uint64, options ...string) *diskModel {
-	w := newWorld(t, nil, options...)
-	w.paths, w.on = []string{"/a", "/b"}, map[string]vfs.FS{}
+	w := newFixture(t, nil, options...)
+	w.paths, w.fsByPath = []string{"/a", "/b"}, map[string]vfs.FS{}
 	m := &diskModel{
-		world: w, rng: rand.New(rand.NewPCG(seed, 3)), mems: map[string]*vfs.Mem{"/a": vfs.NewMem(), "/b": vfs.NewMem()},
-		times: map[model.Partition][]int64{}, safe: map[model.Partition]model.Offset{}, start: map[model.Partition]model.Offset{},
+		fixture: w, rng: rand.New(rand.NewPCG(seed, 3)), mems: map[string]*vfs.Mem{"/a": vfs.NewMem(), "/b": vfs.NewMem()},
+		times: map[model.Partition][]int64{}, durableEnd: map[model.Partition]model.Offset{}, start: map[model.Partition]model.Offset{},
 	}
 	m.crash.rng = rand.New(rand.NewPCG(seed, 4))
-	m.change = append(m.change, func(o *Options) {
-		o.JournalFrom = []int{0, 1, 3}[seed%3]
-		m.crashAfter(m.early)
+	m.optionHooks = append(m.optionHooks, func(o *Options) {
+		o.JournalMinLogs = []int{0, 1, 3}[seed%3]
+		m.crashAfter(m.startupCrashAfter)
 	})
 	return m
 }
 
 // boot starts the node, repeating if it crashes during startup. It reports whether the power failed.
 func (m *diskModel) boot() (cut bool) {
-	for ; ; m.early = 0 {
+	for ; ; m.startupCrashAfter = 0 {
 		m.crash.Lock()
 		m.crash.left, m.crash.clones = 0, nil
 		m.crash.Unlock()
 		for path, mem := range m.mems {
-			m.on[path] = vfs.NewFaulty(mem, m.hook)
+			m.fsByPath[path] = vfs.NewFaulty(mem, m.hook)
 		}
 		err := m.tryStart()
 		if !m.crashed() {
 			m.ok(err)
 			break
 		}
-		m.drop()
+		m.kill()
 		m.mems, cut = m.crash.clones, !m.crash.kill
 	}
 	m.crashAfter(0)
@@ -99,8 +99,8 @@ func (m *diskModel) boot() (cut bool) {
 
 // hook crashes all disks at one moment.
 func (m *diskModel) hook(o vfs.Op) error {
-	if m.before != nil {
-		if err := m.before(o); err != nil {
+	if m.beforeOp != nil {
+		if err := m.beforeOp(o); err != nil {
 			return err
 		}
 	}
@@ -149,12 +149,12 @@ func (m *diskModel) crashed() bool {
 
 // reboot restarts the node after a crash or a clean shutdown, in a new leader epoch.
 func (m *diskModel) reboot() {
-	m.early = m.rng.IntN(4) * m.rng.IntN(40)
+	m.startupCrashAfter = m.rng.IntN(4) * m.rng.IntN(40)
 	m.restart()
 }
 
 func (m *diskModel) restart() {
-	m.drop()
+	m.kill()
 	cut := false
 	if m.crash.clones != nil {
 		m.mems = m.crash.clones
@@ -168,26 +168,26 @@ func (m *diskModel) restart() {
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		l := x.Log()
 		if !cut {
-			m.safe[p] = model.Offset(len(m.times[p]))
-			if m.flying == p {
-				m.safe[p]--
+			m.durableEnd[p] = model.Offset(len(m.times[p]))
+			if m.inFlight == p {
+				m.durableEnd[p]--
 			}
 		}
-		if l.End() < m.safe[p] {
-			m.t.Errorf("%s ends at %d, %d have to be there (power cut: %v)", p, l.End(), m.safe[p], cut)
+		if l.End() < m.durableEnd[p] {
+			m.t.Errorf("%s ends at %d, %d have to be there (power cut: %v)", p, l.End(), m.durableEnd[p], cut)
 			return
 		}
 		m.times[p] = m.times[p][:l.End()]
-		m.safe[p] = l.End()
+		m.durableEnd[p] = l.End()
 	})
-	m.flying = model.Partition{}
+	m.inFlight = model.Partition{}
 	m.checkRecords()
 }
 
 func (m *diskModel) eachPart(do func(model.Partition, *partition.Partition)) {
 	for _, topic := range []string{"x", "y"} {
 		for i := range int32(modelParts) {
-			do(model.Partition{Topic: topic, Index: i}, m.part(topic, i))
+			do(model.Partition{Topic: topic, Index: i}, m.mustPartition(topic, i))
 		}
 	}
 }
@@ -217,8 +217,8 @@ func (m *diskModel) appendOne(p model.Partition, at time.Time, bytes int) bool {
 	m.ok(b.Add(record.Record{Timestamp: at.UnixMilli(), Value: make([]byte, bytes)}))
 	_, batch, err := b.Build(nil)
 	m.ok(err)
-	m.times[p], m.flying = append(m.times[p], at.UnixMilli()), p
-	a, err := m.part(p.Topic, p.Index).Append(batch, true, m.now)
+	m.times[p], m.inFlight = append(m.times[p], at.UnixMilli()), p
+	a, err := m.mustPartition(p.Topic, p.Index).Append(batch, true, m.now)
 	if m.crashed() {
 		return false // The record may or may not have been written.
 	}
@@ -226,23 +226,23 @@ func (m *diskModel) appendOne(p model.Partition, at time.Time, bytes int) bool {
 	if int(a.End) != len(m.times[p]) {
 		m.t.Fatalf("%s: appended up to %d, want %d", p, a.End, len(m.times[p]))
 	}
-	m.flying = model.Partition{}
+	m.inFlight = model.Partition{}
 	return true
 }
 
-// noteSafe records what must survive: the committed records of topics with durability=fsync.
-func (m *diskModel) noteSafe() {
+// recordDurableEnds records what must survive: the committed records of topics with durability=fsync.
+func (m *diskModel) recordDurableEnds() {
 	now := map[model.Partition]model.Offset{}
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		if s, _ := x.State(model.NoEpoch); x.Config().FsyncAcks {
-			now[p] = s.Committed
+			now[p] = s.HighWatermark
 		}
 	})
 	if m.crashed() {
 		return // Some of it may have been committed after the crash.
 	}
 	for p, o := range now {
-		m.safe[p] = o
+		m.durableEnd[p] = o
 	}
 }
 

@@ -5,7 +5,7 @@
 // # Goroutines
 //
 // Each log directory has three. The flusher makes appends durable by group commit, using the journal for small
-// ones. The keeper writes recovery points (marks) and checkpoints, applies retention and removes deleted files. The
+// ones. The maintenance loop writes recovery points and checkpoints, applies retention and removes deleted files. The
 // trimmer keeps the file system below log.retention.disk.percent. Partitions have no goroutines of their own.
 // Movers copy partitions between log directories. One log cleaner serves all directories: its workers compact the
 // dirtiest log and record their progress in the directory's cleaner-offset-checkpoint. A partition is not compacted
@@ -14,13 +14,13 @@
 // # Replication
 //
 // Followers use one replica fetcher per leader, with one connection and one fetch session for all partitions
-// (copier.go). ISR changes of all local leaders are batched (wishes.go). A single-node cluster runs none of these
+// (package fetcher). ISR changes of all local leaders are batched (package alterisr). A single-node cluster runs none of these
 // goroutines.
 //
 // # Log directory failure
 //
 // Any disk error takes all partitions of that log directory offline, and no others. The failure is reported to the
-// controller. See failed.go.
+// controller. See dirfailure.go.
 //
 // # Missing partition directories
 //

@@ -17,23 +17,23 @@ type flusher struct {
 	mu   struct {
 		lockorder.Mutex[lockorder.Dirty]
 		dirty   []*partition.Partition
-		awaited chan struct{} // See round; nil if there are no waiters.
+		awaited chan struct{} // See nextFlush; nil if there are no waiters.
 	}
-	wake   chan struct{}
-	beat   chan struct{} // See Beat.
-	choice datadir.SyncChoice
+	wake      chan struct{}
+	heartbeat chan struct{} // See LoopProbe.
+	choice    datadir.SyncChoice
 	// Reused for the next group.
 	group []*partition.Partition
-	syncs []syncing
+	syncs []pendingSync
 }
 
-type syncing struct {
+type pendingSync struct {
 	p *partition.Partition
 	s partition.Syncing
 }
 
 func newFlusher(d *disk) *flusher {
-	return &flusher{disk: d, wake: make(chan struct{}, 1), beat: make(chan struct{})}
+	return &flusher{disk: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
 }
 
 // add queues a dirty partition. Each partition is added once per group, so the queue is bounded by the number of
@@ -42,22 +42,22 @@ func (f *flusher) add(p *partition.Partition) {
 	f.mu.Lock()
 	f.mu.dirty = append(f.mu.dirty, p)
 	f.mu.Unlock()
-	f.poke()
+	f.signal()
 }
 
-// round returns a channel that is closed when all currently dirty partitions have been synced or have failed.
-func (f *flusher) round() <-chan struct{} {
+// nextFlush returns a channel that is closed when all currently dirty partitions have been synced or have failed.
+func (f *flusher) nextFlush() <-chan struct{} {
 	f.mu.Lock()
 	if f.mu.awaited == nil {
 		f.mu.awaited = make(chan struct{})
 	}
 	awaited := f.mu.awaited
 	f.mu.Unlock()
-	f.poke() // The last flush may be in progress with nothing dirty left to trigger another.
+	f.signal() // The last flush may be in progress with nothing dirty left to trigger another.
 	return awaited
 }
 
-func (f *flusher) poke() {
+func (f *flusher) signal() {
 	select {
 	case f.wake <- struct{}{}:
 	default:
@@ -68,7 +68,7 @@ func (f *flusher) poke() {
 func (f *flusher) run(ctx context.Context) {
 	for {
 		select {
-		case f.beat <- struct{}{}:
+		case f.heartbeat <- struct{}{}:
 		case <-f.wake:
 			f.flush()
 		case <-ctx.Done():
@@ -91,14 +91,14 @@ func (f *flusher) flush() {
 	if len(f.group) == 0 {
 		return
 	}
-	if f.disk.hasFailed() != nil {
+	if f.disk.failure() != nil {
 		clear(f.group)
 		return
 	}
 	f.syncs = f.syncs[:0]
-	gained := int64(0)
+	newBytes := int64(0)
 	for _, p := range f.group {
-		s, err := p.BeginSyncOf(f.disk)
+		s, err := p.BeginSyncOn(f.disk)
 		switch {
 		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved):
 			continue // Its topic was deleted, or it moved to another disk.
@@ -106,19 +106,19 @@ func (f *flusher) flush() {
 			p.Fail(err)
 			continue
 		}
-		gained += s.Gained
-		f.syncs = append(f.syncs, syncing{p, s})
+		newBytes += s.NewBytes
+		f.syncs = append(f.syncs, pendingSync{p, s})
 	}
 	clear(f.group)
 	began := f.disk.owner.opts.Now()
 	f.syncFiles(f.disk.journal.sync(f.syncs))
-	f.disk.owner.stats.flushed(f.disk.owner.opts.Now().Sub(began), gained, len(f.syncs))
+	f.disk.owner.stats.recordFlush(f.disk.owner.opts.Now().Sub(began), newBytes, len(f.syncs))
 	clear(f.syncs)
-	f.disk.marks.synced(gained)
+	f.disk.recoveryPoints.addSyncedBytes(newBytes)
 }
 
 // syncFiles syncs the given logs, either one by one or with a single sync of the file system.
-func (f *flusher) syncFiles(some []syncing) {
+func (f *flusher) syncFiles(some []pendingSync) {
 	if len(some) == 0 {
 		return
 	}
@@ -133,7 +133,7 @@ func (f *flusher) syncFiles(some []syncing) {
 		if !together {
 			err = x.s.Flush()
 		}
-		x.p.Synced(x.s, err)
+		x.p.FinishSync(x.s, err)
 	}
 	f.choice.Took(together, len(some), f.disk.owner.opts.Now().Sub(began))
 }

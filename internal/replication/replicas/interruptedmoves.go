@@ -14,41 +14,41 @@ import (
 
 // This file resolves, at startup, the moves that a process exit interrupted. See move.
 
-// found is a log's directory found on a disk.
-type found struct {
+// foundLog is a log's directory found on a disk.
+type foundLog struct {
 	disk *disk
 	datadir.LogDir
 }
 
-func (f found) path() string { return f.disk.dir.LogPath(f.Name) }
+func (f foundLog) path() string { return f.disk.dir.LogPath(f.Name) }
 
-// survey lists the directories of all disks. A disk that cannot be read is left
+// listLogs lists the directories of all disks. A disk that cannot be read is left
 // out, with its error.
-func (r *Replicas) survey() (all []found, errs map[*disk]error) {
+func (r *Replicas) listLogs() (all []foundLog, errs map[*disk]error) {
 	errs = map[*disk]error{}
 	for _, d := range r.disks {
 		logs, err := d.dir.Logs()
-		if d.unread = cmp.Or(d.unread, err); d.unread != nil {
-			errs[d] = d.unread
+		if d.loadErr = cmp.Or(d.loadErr, err); d.loadErr != nil {
+			errs[d] = d.loadErr
 			continue
 		}
 		for _, l := range logs {
-			all = append(all, found{d, l})
+			all = append(all, foundLog{d, l})
 		}
 	}
 	return all, errs
 }
 
-// sortOut selects the directories to load on each disk, one per partition. It resumes the moves of future replicas
+// selectLogs selects the directories to load on each disk, one per partition. It resumes the moves of future replicas
 // instead of loading them.
-func (r *Replicas) sortOut(ours map[model.Partition]*metadata.Topic, all []found) map[*disk][]datadir.LogDir {
-	live, futures := map[model.Partition][]found{}, map[model.Partition][]found{}
+func (r *Replicas) selectLogs(assigned map[model.Partition]*metadata.Topic, all []foundLog) map[*disk][]datadir.LogDir {
+	live, futures := map[model.Partition][]foundLog{}, map[model.Partition][]foundLog{}
 	open := map[*disk][]datadir.LogDir{}
 	for _, f := range all {
 		switch {
 		case f.Kind == datadir.Future:
 			futures[f.Partition] = append(futures[f.Partition], f)
-		case f.Kind == datadir.Live && ours[f.Partition] != nil:
+		case f.Kind == datadir.Live && assigned[f.Partition] != nil:
 			live[f.Partition] = append(live[f.Partition], f)
 		default:
 			open[f.disk] = append(open[f.disk], f.LogDir)
@@ -56,30 +56,30 @@ func (r *Replicas) sortOut(ours map[model.Partition]*metadata.Topic, all []found
 	}
 	home := map[model.Partition]*disk{}
 	for p, fs := range live {
-		for _, f := range r.choose(p, ours[p], fs) {
+		for _, f := range r.chooseLog(p, assigned[p], fs) {
 			open[f.disk] = append(open[f.disk], f.LogDir)
 			home[p] = f.disk
 		}
 	}
 	for p, fs := range futures {
-		r.resume(p, ours[p], fs, home[p])
+		r.resumeMove(p, assigned[p], fs, home[p])
 	}
 	return open
 }
 
-// choose selects the directories of a partition to pass to loadOne.
-func (r *Replicas) choose(p model.Partition, t *metadata.Topic, fs []found) []found {
+// chooseLog selects the directories of a partition to pass to loadOne.
+func (r *Replicas) chooseLog(p model.Partition, t *metadata.Topic, fs []foundLog) []foundLog {
 	if len(r.disks)+len(r.opts.Unusable) == 1 {
 		return fs
 	}
 	// loadOne later handles directories that are unreadable or belong to another topic with the same name.
-	same, others := fs, []found(nil)
+	same, others := fs, []foundLog(nil)
 	if len(fs) > 1 {
-		same = slices.DeleteFunc(slices.Clone(fs), func(f found) bool {
+		same = slices.DeleteFunc(slices.Clone(fs), func(f foundLog) bool {
 			id, known, err := f.disk.dir.TopicID(f.Name)
 			return err != nil || known && id != t.ID
 		})
-		others = slices.DeleteFunc(slices.Clone(fs), func(f found) bool { return slices.Contains(same, f) })
+		others = slices.DeleteFunc(slices.Clone(fs), func(f foundLog) bool { return slices.Contains(same, f) })
 	}
 	if len(same) > 1 {
 		same = r.chooseLongest(p, t, same)
@@ -92,22 +92,22 @@ func (r *Replicas) choose(p model.Partition, t *metadata.Topic, fs []found) []fo
 
 // mayServe reports whether the only directory found for a partition is current. It may not be if the metadata
 // places the partition in another log directory that cannot be read.
-func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f found) bool {
+func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bool {
 	from, moved, err := f.disk.dir.MovedFrom(p)
 	if err != nil {
 		r.opts.Log.Error("cannot read partition directory", "dir", f.path(), "err", err)
 	}
-	believed := r.believed(t.Partitions[p.Index])
-	if d := r.diskByID(from); moved && d != nil && d.unread == nil {
+	assignedDir := r.assignedDir(t.Partitions[p.Index])
+	if d := r.diskByID(from); moved && d != nil && d.loadErr == nil {
 		// The old log was renamed, but after a kill the rename may not be durable.
 		if err := d.dir.SyncNames(); err != nil {
-			d.failUnlessShort("sync", err)
+			d.failUnlessTransient("sync", err)
 		} else {
-			f.disk.failUnlessShort("forget", f.disk.dir.ForgetMovedFrom(p))
+			f.disk.failUnlessTransient("forget", f.disk.dir.ForgetMovedFrom(p))
 		}
 		return true
 	}
-	if d := r.diskByID(believed); believed.IsZero() || d != nil && d.unread == nil || d == nil && len(r.opts.Unusable) == 0 {
+	if d := r.diskByID(assignedDir); assignedDir.IsZero() || d != nil && d.loadErr == nil || d == nil && len(r.opts.Unusable) == 0 {
 		return true
 	}
 	r.opts.Log.Error("partition offline: it is assigned to an offline log directory, and the replica found here may be stale; to use this replica, remove the offline directory from log.dirs",
@@ -125,15 +125,15 @@ func (r *Replicas) diskByID(id model.UUID) *disk {
 
 // chooseLongest picks among several directories of one partition, left by an interrupted move or a manual copy. The
 // highest log end offset wins; on a tie, the directory in the metadata does.
-func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []found) []found {
-	believed := r.believed(t.Partitions[p.Index])
-	ends := map[found]model.Offset{}
+func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foundLog) []foundLog {
+	assignedDir := r.assignedDir(t.Partitions[p.Index])
+	ends := map[foundLog]model.Offset{}
 	start := model.Offset(0)
 	for _, f := range fs {
-		begin, end, err := f.disk.extent(f)
+		begin, end, err := f.disk.offsetRange(f)
 		if err != nil {
 			r.opts.Log.Error("cannot read one of the duplicate directories of a partition", "dir", f.path(), "err", err)
-			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journal.owes(p, t.ID) {
+			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journal.hasUnrestoredEntries(p, t.ID) {
 				// It replaced another log that lacks the later records, or it was being written until the crash.
 				r.opts.Log.Error("partition offline until its unreadable directory can be read", "topic", p.Topic, "partition", p.Index)
 				return nil
@@ -143,38 +143,38 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 		}
 		ends[f], start = end, max(start, begin)
 	}
-	best := slices.MaxFunc(fs, func(a, b found) int {
-		believe := func(f found) int {
-			if f.disk.id() == believed {
+	best := slices.MaxFunc(fs, func(a, b foundLog) int {
+		preference := func(f foundLog) int {
+			if f.disk.id() == assignedDir {
 				return 1
 			}
 			return 0
 		}
-		return cmp.Or(cmp.Compare(ends[a], ends[b]), believe(a)-believe(b))
+		return cmp.Or(cmp.Compare(ends[a], ends[b]), preference(a)-preference(b))
 	})
 	// Sync first: the others may hold the only durable copy of what this one has in the page cache.
 	if ends[best] != model.NoOffset {
 		if err := best.disk.syncLog(best); err != nil {
-			best.disk.failUnlessShort("sync", err)
-			return []found{best}
+			best.disk.failUnlessTransient("sync", err)
+			return []foundLog{best}
 		}
 	}
 	// Deleted records stay deleted, whichever log recorded the deletion.
-	best.disk.failUnlessShort("start", best.disk.raiseStart(p, start))
+	best.disk.failUnlessTransient("start", best.disk.raiseStart(p, start))
 	for _, f := range fs {
 		if f != best {
-			r.putAwayOther(p, best, f)
+			r.retireDuplicate(p, best, f)
 		}
 	}
-	return []found{best}
+	return []foundLog{best}
 }
 
-// extent opens a log to see where it starts and ends.
-func (d *disk) extent(f found) (start, end model.Offset, err error) {
-	if err := d.journal.restoreRest(f.Partition); err != nil {
+// offsetRange opens a log to see where it starts and ends.
+func (d *disk) offsetRange(f foundLog) (start, end model.Offset, err error) {
+	if err := d.journal.restoreRemaining(f.Partition); err != nil {
 		return 0, 0, err
 	}
-	err = d.look(f, func(l *commitlog.Log) error {
+	err = d.withLog(f, func(l *commitlog.Log) error {
 		start, end = l.Start(), l.End()
 		return nil
 	})
@@ -182,12 +182,12 @@ func (d *disk) extent(f found) (start, end model.Offset, err error) {
 }
 
 // syncLog makes a log's contents and directory name durable.
-func (d *disk) syncLog(f found) error {
-	return errors.Join(d.look(f, (*commitlog.Log).Sync), d.dir.SyncNames())
+func (d *disk) syncLog(f foundLog) error {
+	return errors.Join(d.withLog(f, (*commitlog.Log).Sync), d.dir.SyncNames())
 }
 
-// look opens a log, calls do and closes it.
-func (d *disk) look(f found, do func(*commitlog.Log) error) error {
+// withLog opens a log, calls do and closes it.
+func (d *disk) withLog(f foundLog, do func(*commitlog.Log) error) error {
 	var l *commitlog.Log
 	err := d.dir.Spend(func() (err error) {
 		l, err = commitlog.Open(d.dir.FS(), f.path(), d.logOptions(f.Partition, true))
@@ -214,20 +214,20 @@ func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 	}
 	m.Start = start
 	d.recovery.Marks[p] = m
-	d.marks.set(p, m)
-	return d.marks.write(false)
+	d.recoveryPoints.set(p, m)
+	return d.recoveryPoints.write(false)
 }
 
-// putAwayOther disposes of a duplicate directory. The leftover of a move is deleted; one of unknown origin is kept
+// retireDuplicate disposes of a duplicate directory. The leftover of a move is deleted; one of unknown origin is kept
 // as -stray.
-func (r *Replicas) putAwayOther(p model.Partition, best, f found) {
+func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 	kind := datadir.Stray
-	for _, x := range []struct{ here, there *disk }{{best.disk, f.disk}, {f.disk, best.disk}} {
-		if from, moved, err := x.here.dir.MovedFrom(p); err == nil && moved && from == x.there.id() {
+	for _, x := range []struct{ here, sourceBusy *disk }{{best.disk, f.disk}, {f.disk, best.disk}} {
+		if from, moved, err := x.here.dir.MovedFrom(p); err == nil && moved && from == x.sourceBusy.id() {
 			kind = datadir.Deleted
 		}
 	}
-	f.disk.marks.forget(p)
+	f.disk.recoveryPoints.forget(p)
 	name, err := f.disk.dir.RetireLog(p, kind, r.opts.Random)
 	if err != nil {
 		r.opts.Log.Error("cannot rename duplicate partition directory", "dir", f.path(), "err", err)
@@ -239,9 +239,9 @@ func (r *Replicas) putAwayOther(p model.Partition, best, f found) {
 	}
 }
 
-// resume resumes a partition's move from an existing future replica, and deletes future replicas that are not
+// resumeMove resumes a partition's move from an existing future replica, and deletes future replicas that are not
 // needed.
-func (r *Replicas) resume(p model.Partition, t *metadata.Topic, fs []found, home *disk) {
+func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLog, home *disk) {
 	taken := false
 	for _, f := range fs {
 		id, known, err := f.disk.dir.TopicID(f.Name)

@@ -12,41 +12,41 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// inTwo returns a node that was killed with a partition in two log directories. The destination has all records,
+// killedDuringMove returns a node that was killed with a partition in two log directories. The destination has all records,
 // the last of them only in the page cache.
-func inTwo(t *testing.T, seed uint64) (m *diskModel, p model.Partition, to string) {
+func killedDuringMove(t *testing.T, seed uint64) (m *diskModel, p model.Partition, to string) {
 	m = newDiskModel(t, seed)
-	m.cluster()
+	m.withController()
 	m.boot()
 	m.create("x", modelParts)
 	m.create("y", modelParts)
 	p = model.Partition{Topic: "y"}
 	m.appendOne(p, m.now, 100)
 	to = m.paths[0]
-	if strings.HasPrefix(m.where(p)[0], to) {
+	if strings.HasPrefix(m.logDirsOf(p)[0], to) {
 		to = m.paths[1]
 	}
 	m.ok(m.Move(p, to))
 	m.crash.next = []bool{true, false}
 	renamed := false
-	m.before = func(o vfs.Op) error {
+	m.beforeOp = func(o vfs.Op) error {
 		switch {
 		case !strings.HasPrefix(o.Path, to):
 		case !renamed && o.Kind == vfs.OpRename && filepath.Base(o.Path) == p.String():
 			renamed = true // The future replica is durable, and lacks the records appended from now on.
 			m.appendOne(p, m.now, 100)
 			m.flush()
-			m.noteSafe()
+			m.recordDurableEnds()
 		case renamed && o.Kind == vfs.OpSync && filepath.Ext(o.Path) == ".log":
-			m.before = nil
+			m.beforeOp = nil
 			m.appendOne(p, m.now, 100) // Now it has more than the old log.
 			m.crashAfter(1)
 		}
 		return nil
 	}
-	m.carryAll(t.Context())
-	if !m.crashed() || m.safe[p] != 2 {
-		t.Fatalf("crashed: %v, committed: %d", m.crashed(), m.safe[p])
+	m.runAllMoves(t.Context())
+	if !m.crashed() || m.durableEnd[p] != 2 {
+		t.Fatalf("crashed: %v, committed: %d", m.crashed(), m.durableEnd[p])
 	}
 	return m, p, to
 }
@@ -55,10 +55,10 @@ func inTwo(t *testing.T, seed uint64) (m *diskModel, p model.Partition, to strin
 // survive.
 func TestPowerFailureWhileResolvingDuplicateLogs(t *testing.T) {
 	for cut := 1; ; cut++ {
-		m, _, _ := inTwo(t, uint64(cut))
-		m.early = cut
+		m, _, _ := killedDuringMove(t, uint64(cut))
+		m.startupCrashAfter = cut
 		m.restart()
-		m.drop()
+		m.kill()
 		if t.Failed() {
 			t.Fatalf("power cut at operation %d of the start", cut)
 		}
@@ -70,10 +70,10 @@ func TestPowerFailureWhileResolvingDuplicateLogs(t *testing.T) {
 
 // If the destination of a move cannot be read, the old log is not served in its place, because it lacks records.
 func TestOldLogDoesNotReplaceUnreadableMovedLog(t *testing.T) {
-	m, p, to := inTwo(t, 1)
-	m.drop()
+	m, p, to := killedDuringMove(t, 1)
+	m.kill()
 	m.mems = m.crash.clones
-	m.before = func(o vfs.Op) error {
+	m.beforeOp = func(o vfs.Op) error {
 		if o.Kind == vfs.OpReadDir && o.Path == filepath.Join(to, p.String()) {
 			return syscall.EIO
 		}
@@ -83,16 +83,16 @@ func TestOldLogDoesNotReplaceUnreadableMovedLog(t *testing.T) {
 	if _, err := m.Partition(p); err == nil {
 		t.Error("the partition is served from the directory that it left")
 	}
-	if got := m.where(p); len(got) != 2 {
+	if got := m.logDirsOf(p); len(got) != 2 {
 		t.Errorf("directories: %v", got)
 	}
-	m.before = nil
-	m.drop()
+	m.beforeOp = nil
+	m.kill()
 	m.boot()
-	if end := m.part(p.Topic, p.Index).Log().End(); end != 3 {
+	if end := m.mustPartition(p.Topic, p.Index).Log().End(); end != 3 {
 		t.Errorf("it can be read again, and ends at %d", end)
 	}
-	m.drop()
+	m.kill()
 }
 
 // The process is killed after a move has renamed the old log, and the power fails during the next startup. The old
@@ -100,28 +100,28 @@ func TestOldLogDoesNotReplaceUnreadableMovedLog(t *testing.T) {
 func TestOldLogOfMoveIsRemovedAfterLostRename(t *testing.T) {
 	for seed := range uint64(6) {
 		m := newDiskModel(t, seed)
-		m.cluster()
+		m.withController()
 		m.boot()
 		m.create("x", modelParts)
 		m.create("y", modelParts)
 		p := model.Partition{Topic: "x"}
-		from := m.where(p)[0]
+		from := m.logDirsOf(p)[0]
 		to := m.paths[1-slices.Index(m.paths, from)]
 		m.crash.next = []bool{true, false}
-		m.before = func(o vfs.Op) error {
+		m.beforeOp = func(o vfs.Op) error {
 			if o.Kind == vfs.OpSyncDir && o.Path == from {
 				m.crashAfter(1)
 			}
 			return nil
 		}
 		m.ok(m.Move(p, to))
-		m.carryAll(t.Context())
-		if m.before = nil; !m.crashed() {
+		m.runAllMoves(t.Context())
+		if m.beforeOp = nil; !m.crashed() {
 			t.Fatal("no kill")
 		}
-		m.before = func(o vfs.Op) error {
+		m.beforeOp = func(o vfs.Op) error {
 			if o.Kind == vfs.OpRemove && filepath.Base(o.Path) == datadir.MovedFile {
-				m.before = nil
+				m.beforeOp = nil
 				m.crashAfter(2) // Let this operation complete.
 			}
 			return nil
@@ -130,9 +130,9 @@ func TestOldLogOfMoveIsRemovedAfterLostRename(t *testing.T) {
 		if len(m.crash.next) > 0 {
 			t.Fatal("no power cut")
 		}
-		if got := m.where(p); !slices.Equal(got, []string{to}) {
+		if got := m.logDirsOf(p); !slices.Equal(got, []string{to}) {
 			t.Errorf("seed %d: directories in %v", seed, got)
 		}
-		m.drop()
+		m.kill()
 	}
 }

@@ -12,44 +12,44 @@ import (
 )
 
 const (
-	// journalFrom is the number of logs in one group from which the journal is used. Fewer are synced just as
+	// journalMinLogs is the number of logs in one group from which the journal is used. Fewer are synced just as
 	// quickly one by one.
-	journalFrom = 8
-	// maxGain is the most that one log writes to the journal per group. Writing more twice costs as much as a
+	journalMinLogs = 8
+	// maxJournalEntry is the most that one log writes to the journal per group. Writing more twice costs as much as a
 	// separate sync.
-	maxGain = 16 << 10
+	maxJournalEntry = 16 << 10
 	// maxFrame limits the memory of one group. It allows 100 bytes for each of 40,000 logs.
 	maxFrame = 4 << 20
-	// turnEvery and turnBytes determine when the logs that rely on the journal get recovery points. For thousands
+	// rotateInterval and rotateBytes determine when the logs that rely on the journal get recovery points. For thousands
 	// of logs that takes a second of disk and CPU time, and saves reading a few pages of each at startup.
-	turnEvery = time.Minute
-	turnBytes = datadir.MaxJournalBytes / 4
+	rotateInterval = time.Minute
+	rotateBytes    = datadir.MaxJournalBytes / 4
 )
 
 // journal makes small appends to many logs durable with one write and one sync. Syncing the logs themselves would
 // write a page and an inode for each; that follows within a minute.
 //
-// The journal has two halves. The flusher writes to one. The keeper switches to the other, takes recovery points
+// The journal has two halves. The flusher writes to one. The maintenance loop switches to the other, takes recovery points
 // for the logs, and empties the first.
 type journal struct {
 	disk *disk
 	mu   struct {
 		lockorder.Mutex[lockorder.Journal]
-		current, old *half
+		current, old *journalHalf
 	}
-	// These are written only at startup. kept means that not all entries could be restored, so the files are left
-	// unchanged for the next startup. rest holds those entries.
-	kept   bool
-	rest   map[datadir.Journaled][]commitlog.Gain
-	turned time.Time // Owned by the keeper: the earliest time at which the current half began to fill.
+	// These are written only at startup. incomplete means that not all entries could be restored, so the files are left
+	// unchanged for the next startup. unrestored holds those entries.
+	incomplete bool
+	unrestored map[datadir.Journaled][]commitlog.Gain
+	rotatedAt  time.Time // Owned by the maintenance loop: the earliest time at which the current half began to fill.
 	// Owned by the flusher.
 	frame  datadir.Frame
 	frames uint64
 }
 
-// half is one of the journal's two files. The flusher owns it while writing; otherwise the keeper owns the old
+// journalHalf is one of the journal's two files. The flusher owns it while writing; otherwise the maintenance loop owns the old
 // half.
-type half struct {
+type journalHalf struct {
 	file    *datadir.JournalFile
 	ends    map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
 	writing bool                            // Guarded by the journal's lock, as is used.
@@ -58,13 +58,13 @@ type half struct {
 
 func (j *journal) init(d *disk) {
 	files := d.dir.JournalFiles()
-	j.disk, j.turned = d, d.owner.opts.Now()
-	j.mu.current = &half{file: &files[0], ends: map[*commitlog.Log]model.Offset{}}
-	j.mu.old = &half{file: &files[1], ends: map[*commitlog.Log]model.Offset{}}
+	j.disk, j.rotatedAt = d, d.owner.opts.Now()
+	j.mu.current = &journalHalf{file: &files[0], ends: map[*commitlog.Log]model.Offset{}}
+	j.mu.old = &journalHalf{file: &files[1], ends: map[*commitlog.Log]model.Offset{}}
 }
 
 // sync completes the syncs of a group that fit in the journal, and returns the others.
-func (j *journal) sync(group []syncing) (rest []syncing) {
+func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 	h := j.begin(group)
 	if h == nil {
 		return group
@@ -74,7 +74,7 @@ func (j *journal) sync(group []syncing) (rest []syncing) {
 	taken := 0 // Journaled syncs are moved to the front.
 	for i := range group {
 		x, r := &group[i], j.disk.replicaOf(group[i].p)
-		if r != nil && x.s.Gained < maxGain && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.s.Syncing, maxGain) {
+		if r != nil && x.s.NewBytes < maxJournalEntry && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.s.Syncing, maxJournalEntry) {
 			group[taken], group[i] = group[i], group[taken]
 			taken++
 		}
@@ -84,16 +84,16 @@ func (j *journal) sync(group []syncing) (rest []syncing) {
 	}
 	j.frames++
 	if err := h.file.Write(&j.frame, j.frames); err != nil {
-		j.disk.judge(err) // On a full disk the logs may still sync, as their space is already allocated.
+		j.disk.checkDiskError(err) // On a full disk the logs may still sync, as their space is already allocated.
 		return group
 	}
 	for _, x := range group[:taken] {
 		h.ends[x.s.Log] = x.s.End()
 		x.s.Journaled()
-		x.p.Synced(x.s, nil)
+		x.p.FinishSync(x.s, nil)
 	}
-	if h.file.Size() >= turnBytes {
-		j.disk.marks.synced(markBytes) // This wakes the keeper.
+	if h.file.Size() >= rotateBytes {
+		j.disk.recoveryPoints.addSyncedBytes(recoveryPointBytes) // This wakes the maintenance loop.
 	}
 	return group[taken:]
 }
@@ -101,53 +101,53 @@ func (j *journal) sync(group []syncing) (rest []syncing) {
 // begin returns the half to write to, or nil if the group should bypass the journal. While logs rely on the journal
 // it takes small groups too, because a file system sync would write out everything those logs have in the page
 // cache.
-func (j *journal) begin(group []syncing) *half {
+func (j *journal) begin(group []pendingSync) *journalHalf {
 	small := 0
 	for i := range group {
-		if group[i].s.Gained < maxGain {
+		if group[i].s.NewBytes < maxJournalEntry {
 			small++
 		}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	h := j.mu.current
-	if j.kept || j.disk.dir.Full() || h.file.Size() > datadir.MaxJournalBytes-2*maxFrame ||
-		small < cmp.Or(j.disk.owner.opts.JournalFrom, journalFrom) && !h.used && !j.mu.old.used {
+	if j.incomplete || j.disk.dir.Full() || h.file.Size() > datadir.MaxJournalBytes-2*maxFrame ||
+		small < cmp.Or(j.disk.owner.opts.JournalMinLogs, journalMinLogs) && !h.used && !j.mu.old.used {
 		return nil
 	}
 	h.writing = true
 	return h
 }
 
-func (j *journal) end(h *half) {
+func (j *journal) end(h *journalHalf) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	h.writing, h.used = false, len(h.ends) > 0
 }
 
-// renew takes recovery points for the logs that have grown. Logs that rely on the journal are included only when it
+// takeDueRecoveryPoints takes recovery points for the logs that have grown. Logs that rely on the journal are included only when it
 // is time to switch halves.
-func (j *journal) renew() error {
+func (j *journal) takeDueRecoveryPoints() error {
 	d := j.disk
 	j.mu.Lock()
 	mayWait := j.mu.current.used && !j.mu.old.used
 	j.mu.Unlock()
-	if !mayWait || d.owner.opts.Now().Sub(j.turned).Abs() >= turnEvery || d.marks.behind.Load() >= markBytes {
-		return j.turn()
+	if !mayWait || d.owner.opts.Now().Sub(j.rotatedAt).Abs() >= rotateInterval || d.recoveryPoints.bytesSince.Load() >= recoveryPointBytes {
+		return j.rotate()
 	}
-	return d.marks.renewSome(func(x *replica) bool { return x.Config().FsyncAcks && x.Log().Holds(x.Log().SyncedEnd()) })
+	return d.recoveryPoints.takeDueWith(func(x *replica) bool { return x.Config().FsyncAcks && x.Log().Holds(x.Log().SyncedEnd()) })
 }
 
-// turn switches halves, takes recovery points for all logs, and empties the old half once its logs are on disk.
-func (j *journal) turn() error {
-	j.turned = j.disk.owner.opts.Now()
+// rotate switches halves, takes recovery points for all logs, and empties the old half once its logs are on disk.
+func (j *journal) rotate() error {
+	j.rotatedAt = j.disk.owner.opts.Now()
 	j.mu.Lock()
 	if old := j.mu.old; !old.used && !old.writing {
 		j.mu.current, j.mu.old = old, j.mu.current
 	}
 	j.mu.Unlock()
-	err := j.disk.marks.renew()
-	j.disk.judge(err)
+	err := j.disk.recoveryPoints.takeDue()
+	j.disk.checkDiskError(err)
 	j.mu.Lock()
 	old, due := j.mu.old, j.mu.old.used && !j.mu.old.writing
 	j.mu.Unlock()
@@ -159,7 +159,7 @@ func (j *journal) turn() error {
 
 // release syncs the logs that still rely on a half and empties it. If one of them is offline, the half is kept and
 // the other fills up. On a failed disk both are kept, because a sync after a failed one may falsely report success.
-func (j *journal) release(h *half) error {
+func (j *journal) release(h *journalHalf) error {
 	forget := func() {
 		for l, end := range h.ends {
 			if l.Holds(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // It was deleted, or has moved.
@@ -174,10 +174,10 @@ func (j *journal) release(h *half) error {
 	}
 	for l := range h.ends {
 		if l.Err() == nil {
-			j.disk.judge(l.Sync())
+			j.disk.checkDiskError(l.Sync())
 		}
 	}
-	if forget(); len(h.ends) > 0 || j.disk.hasFailed() != nil {
+	if forget(); len(h.ends) > 0 || j.disk.failure() != nil {
 		return nil
 	}
 	err := h.file.Empty()
@@ -190,7 +190,7 @@ func (j *journal) release(h *half) error {
 // close removes the journal at shutdown, unless a log relies on it. The logs must still be open.
 func (j *journal) close() error {
 	defer j.abandon()
-	if err := errors.Join(j.release(j.mu.old), j.release(j.mu.current)); err != nil || j.kept || j.mu.old.used || j.mu.current.used {
+	if err := errors.Join(j.release(j.mu.old), j.release(j.mu.current)); err != nil || j.incomplete || j.mu.old.used || j.mu.current.used {
 		return err
 	}
 	return j.disk.dir.RemoveJournal()

@@ -13,9 +13,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// journalWorld has a topic with many partitions, on a disk that counts its syncs and fails on demand.
-type journalWorld struct {
-	*world
+// journalFixture has a topic with many partitions, on a disk that counts its syncs and fails on demand.
+type journalFixture struct {
+	*fixture
 	mem   *vfs.Mem
 	syncs atomic.Int64
 	fault func(vfs.Op) error
@@ -23,14 +23,14 @@ type journalWorld struct {
 
 const journalParts = 200
 
-func newJournalWorld(t *testing.T) *journalWorld {
-	w := &journalWorld{world: newWorld(t, nil)}
+func newJournalFixture(t *testing.T) *journalFixture {
+	w := &journalFixture{fixture: newFixture(t, nil)}
 	w.startOn(vfs.NewMem())
 	w.create("x", journalParts)
 	return w
 }
 
-func (w *journalWorld) startOn(mem *vfs.Mem) {
+func (w *journalFixture) startOn(mem *vfs.Mem) {
 	w.t.Helper()
 	w.mem = mem
 	w.fs = vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -46,7 +46,7 @@ func (w *journalWorld) startOn(mem *vfs.Mem) {
 }
 
 // write appends a record to each partition and syncs them as one group.
-func (w *journalWorld) write() {
+func (w *journalFixture) write() {
 	w.t.Helper()
 	for i := range int32(journalParts) {
 		w.mustAppend("x", i, 100, 1)
@@ -54,29 +54,29 @@ func (w *journalWorld) write() {
 	w.flush()
 }
 
-// worst is a random source with which a power failure loses all unsynced data.
-type worst struct{}
+// loseAllUnsynced is a random source with which a power failure loses all unsynced data.
+type loseAllUnsynced struct{}
 
-func (worst) Uint64() uint64 { return 1<<53 - 1 }
+func (loseAllUnsynced) Uint64() uint64 { return 1<<53 - 1 }
 
-func (w *journalWorld) powerCut() {
+func (w *journalFixture) powerCut() {
 	w.t.Helper()
-	left := w.mem.CrashClone(rand.New(worst{}))
-	w.drop()
+	left := w.mem.CrashClone(rand.New(loseAllUnsynced{}))
+	w.kill()
 	w.startOn(left)
 }
 
-func (w *journalWorld) has(from int32, records model.Offset) {
+func (w *journalFixture) expectRecords(from int32, records model.Offset) {
 	w.t.Helper()
 	for i := from; i < journalParts; i++ {
-		if got := w.committed("x", i); got != records {
+		if got := w.highWatermark("x", i); got != records {
 			w.t.Fatalf("x-%d has %d records, want %d", i, got, records)
 		}
 	}
 }
 
 // journalBytes returns the total size of the journal files, or -1 if there are none.
-func (w *journalWorld) journalBytes() int64 {
+func (w *journalFixture) journalBytes() int64 {
 	bytes := int64(-1)
 	for _, name := range w.files("/a") {
 		if info, err := w.mem.Stat("/a/" + name); err == nil && strings.HasPrefix(name, "barnabas-journal") {
@@ -89,29 +89,29 @@ func (w *journalWorld) journalBytes() int64 {
 // Small appends to many logs cost one sync of one file and survive a power failure. Recovery points empty the
 // journal, and both startup and shutdown remove it.
 func TestJournalMakesSmallAppendsDurable(t *testing.T) {
-	w := newJournalWorld(t)
+	w := newJournalFixture(t)
 	before := w.syncs.Load()
 	w.write()
 	w.write()
 	if n := w.syncs.Load() - before; n != 2 {
 		t.Errorf("%d syncs for two groups", n)
 	}
-	w.has(0, 2)
-	if info, _ := w.mem.CrashClone(rand.New(worst{})).Stat("/a/x-0/00000000000000000000.log"); info.Size > 0 {
+	w.expectRecords(0, 2)
+	if info, _ := w.mem.CrashClone(rand.New(loseAllUnsynced{})).Stat("/a/x-0/00000000000000000000.log"); info.Size > 0 {
 		t.Fatal("the logs were synced, so this test shows nothing")
 	}
 	w.powerCut()
-	if w.has(0, 2); w.journalBytes() >= 0 {
+	if w.expectRecords(0, 2); w.journalBytes() >= 0 {
 		t.Error("startup did not remove the journal")
 	}
 	w.powerCut()
 	w.write()
-	w.ok(w.disks[0].journal.turn())
+	w.ok(w.disks[0].journal.rotate())
 	if n := w.journalBytes(); n != 0 {
 		t.Errorf("%d bytes after the recovery points", n)
 	}
 	w.powerCut()
-	w.has(0, 3)
+	w.expectRecords(0, 3)
 
 	w.write()
 	w.ok(w.Close(1))
@@ -119,35 +119,35 @@ func TestJournalMakesSmallAppendsDurable(t *testing.T) {
 		t.Error("shutdown did not remove the journal")
 	}
 	w.powerCut()
-	w.has(0, 4)
+	w.expectRecords(0, 4)
 }
 
 // Logs that rely on the journal get recovery points after a minute, or when the journal is large. Other logs get
 // them at the usual interval.
 func TestJournalRotation(t *testing.T) {
-	w := newJournalWorld(t)
+	w := newJournalFixture(t)
 	w.create("large", 1)
 	d := w.disks[0]
-	marked := func(topic string) model.Offset { return d.marks.written(model.Partition{Topic: topic}).Offset }
-	w.mustAppend("large", 0, maxGain, 1)
+	marked := func(topic string) model.Offset { return d.recoveryPoints.written(model.Partition{Topic: topic}).Offset }
+	w.mustAppend("large", 0, maxJournalEntry, 1)
 	w.write()
-	w.now = w.now.Add(markEvery)
-	w.ok(d.journal.renew())
+	w.now = w.now.Add(recoveryPointInterval)
+	w.ok(d.journal.takeDueRecoveryPoints())
 	if marked("x") != 0 || marked("large") != 1 {
 		t.Errorf("recovery points at %d and %d, want 0 and 1", marked("x"), marked("large"))
 	}
-	w.now = w.now.Add(turnEvery)
-	w.ok(d.journal.renew())
+	w.now = w.now.Add(rotateInterval)
+	w.ok(d.journal.takeDueRecoveryPoints())
 	if marked("x") != 1 || w.journalBytes() != 0 {
 		t.Errorf("after a minute: recovery point at %d, journal of %d bytes", marked("x"), w.journalBytes())
 	}
-	for w.journalBytes() < turnBytes {
+	for w.journalBytes() < rotateBytes {
 		for i := range int32(journalParts) {
-			w.mustAppend("x", i, maxGain-200, 1)
+			w.mustAppend("x", i, maxJournalEntry-200, 1)
 		}
 		w.flush()
 	}
-	w.ok(d.journal.renew())
+	w.ok(d.journal.takeDueRecoveryPoints())
 	if n := w.journalBytes(); n != 0 {
 		t.Errorf("%d bytes are left of a large journal", n)
 	}
@@ -155,8 +155,8 @@ func TestJournalRotation(t *testing.T) {
 
 // Groups with few logs or with large appends bypass the journal.
 func TestJournalIsForManySmallAppends(t *testing.T) {
-	w := newJournalWorld(t)
-	for _, load := range []struct{ logs, bytes int }{{journalFrom - 1, 100}, {2 * journalFrom, maxGain}} {
+	w := newJournalFixture(t)
+	for _, load := range []struct{ logs, bytes int }{{journalMinLogs - 1, 100}, {2 * journalMinLogs, maxJournalEntry}} {
 		for i := range int32(load.logs) {
 			w.mustAppend("x", i, load.bytes, 1)
 		}
@@ -168,45 +168,45 @@ func TestJournalIsForManySmallAppends(t *testing.T) {
 
 // Logs that are not due for a recovery point are synced before the journal is emptied.
 func TestJournalSyncsLogsWithoutRecoveryPoint(t *testing.T) {
-	w := newJournalWorld(t)
+	w := newJournalFixture(t)
 	w.remove("x")
 	w.create("x", journalParts, "durability=os", "flush.messages=1")
 	w.write()
-	w.ok(w.disks[0].journal.turn())
+	w.ok(w.disks[0].journal.rotate())
 	if n := w.journalBytes(); n != 0 {
 		t.Errorf("%d bytes are left", n)
 	}
 	w.powerCut()
-	w.has(0, 1)
+	w.expectRecords(0, 1)
 }
 
 // Journal entries of a deleted topic are not restored into a new topic with the same name.
 func TestJournalOfDeletedTopic(t *testing.T) {
-	w := newJournalWorld(t)
+	w := newJournalFixture(t)
 	w.write()
 	w.remove("x")
 	w.create("x", journalParts)
 	w.powerCut()
-	w.has(0, 0)
+	w.expectRecords(0, 0)
 }
 
 // If the journal cannot be written for lack of space, the logs are synced instead.
 func TestJournalOnFullDisk(t *testing.T) {
-	w := newJournalWorld(t)
+	w := newJournalFixture(t)
 	w.write()
 	w.fault = vfs.FailAt(vfs.OpWrite, "barnabas-journal-*", 1, vfs.ShortWrite{N: 500, Err: syscall.ENOSPC})
 	w.write()
 	w.fault = nil
 	w.write()
 	w.powerCut()
-	w.has(0, 3)
+	w.expectRecords(0, 3)
 }
 
 // A log whose journal entries cannot be restored stays offline until they can be, in the same run or after a
 // restart.
 func TestJournalIsKeptUntilRestored(t *testing.T) {
 	for _, cause := range []error{syscall.EMFILE, syscall.EACCES} {
-		w := newJournalWorld(t)
+		w := newJournalFixture(t)
 		w.write()
 		w.fault = func(o vfs.Op) error {
 			if o.Kind == vfs.OpWrite && strings.HasPrefix(o.Path, "/a/x-0/") {
@@ -218,27 +218,27 @@ func TestJournalIsKeptUntilRestored(t *testing.T) {
 		if _, err := w.Partition(model.Partition{Topic: "x"}); !errors.Is(err, cause) {
 			t.Fatalf("%v, want %v", err, cause)
 		}
-		w.has(1, 1)
+		w.expectRecords(1, 1)
 		if w.fault = nil; isShortage(cause) {
-			w.ok(w.disks[0].regainSpace())
+			w.ok(w.disks[0].recoverFromFullDisk())
 		} else {
-			w.ok(w.disks[0].journal.turn())
+			w.ok(w.disks[0].journal.rotate())
 			w.ok(w.Close(1))
 			w.Replicas = nil
 			w.powerCut()
 		}
-		w.has(0, 1)
+		w.expectRecords(0, 1)
 		w.write()
 		w.powerCut()
-		w.has(0, 2)
+		w.expectRecords(0, 2)
 	}
 }
 
 // If the journal cannot be read, no log in its directory is opened and the journal is kept.
 func TestUnreadableJournalFailsStartup(t *testing.T) {
-	w := newJournalWorld(t)
+	w := newJournalFixture(t)
 	w.write()
-	w.drop()
+	w.kill()
 	w.fault = vfs.FailAt(vfs.OpRead, "barnabas-journal-*", 1, syscall.EIO)
 	if err := w.tryStart(); !errors.Is(err, syscall.EIO) || !slices.Contains(w.files("/a"), "barnabas-journal-0") {
 		t.Errorf("%v, files %v", err, w.files("/a")[:10])
@@ -247,16 +247,16 @@ func TestUnreadableJournalFailsStartup(t *testing.T) {
 
 // After a failed file system sync, syncs of single files may falsely succeed, so the journal must be kept.
 func TestJournalIsKeptAfterFailedSync(t *testing.T) {
-	f := func(name string, mark func(w *journalWorld) error) {
-		w := newJournalWorld(t)
+	f := func(name string, point func(w *journalFixture) error) {
+		w := newJournalFixture(t)
 		w.write()
 		w.fault = vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)
-		if err := mark(w); !errors.Is(err, syscall.EIO) || w.journalBytes() <= 0 {
+		if err := point(w); !errors.Is(err, syscall.EIO) || w.journalBytes() <= 0 {
 			t.Errorf("%s: the journal has %d bytes after %.100v", name, w.journalBytes(), err)
 		}
 	}
-	f("keeper", func(w *journalWorld) error { return w.disks[0].journal.turn() })
-	f("stop", func(w *journalWorld) error {
+	f("keeper", func(w *journalFixture) error { return w.disks[0].journal.rotate() })
+	f("stop", func(w *journalFixture) error {
 		defer func() { w.Replicas = nil }()
 		return w.Close(1)
 	})
@@ -275,25 +275,25 @@ func TestInterruptedMoveWaitsForSourceJournal(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &journalWorld{world: newWorld(t, nil)}
+			w := &journalFixture{fixture: newFixture(t, nil)}
 			w.paths = []string{"/a", "/b"}
-			w.change = append(w.change, func(o *Options) { o.JournalFrom = 1 })
+			w.optionHooks = append(w.optionHooks, func(o *Options) { o.JournalMinLogs = 1 })
 			w.startOn(vfs.NewMem())
 			w.create("x", 1)
 			w.mustAppend("x", 0, 100, 1)
 			w.flush()
 			to := w.disks[1].dir
-			copied, err := to.CreateFuture(x0(), w.id("x"), w.random)
+			copied, err := to.CreateFuture(partitionX0(), w.id("x"), w.random)
 			w.ok(err)
-			w.ok(to.Promote(copied, x0(), w.disks[0].id()))
+			w.ok(to.Promote(copied, partitionX0(), w.disks[0].id()))
 			w.fault = fault
 			w.powerCut()
-			if p, err := w.Partition(x0()); err == nil {
+			if p, err := w.Partition(partitionX0()); err == nil {
 				t.Errorf("it is served with %d records", p.Log().End())
 			}
 			w.fault = nil
 			w.powerCut()
-			if got := w.committed("x", 0); got != 1 {
+			if got := w.highWatermark("x", 0); got != 1 {
 				t.Errorf("%d records", got)
 			}
 		})

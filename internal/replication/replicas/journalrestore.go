@@ -13,22 +13,22 @@ import (
 // restore replays the journal into the logs, before anything else opens them, and then removes it.
 func (j *journal) restore() (err error) {
 	d := j.disk
-	j.kept = true
-	if j.rest, err = d.dir.ReadJournal(); err != nil {
+	j.incomplete = true
+	if j.unrestored, err = d.dir.ReadJournal(); err != nil {
 		return err
 	}
-	all, syncAll := slices.Collect(maps.Keys(j.rest)), d.dir.SyncFor(len(j.rest))
-	gained, errs := make([]int, len(all)), make([]error, len(all))
-	sideBySide(d.owner.config.Load().RecoveryThreads, len(all), func(i int) {
-		gained[i], errs[i] = j.restoreOne(all[i], j.rest[all[i]], syncAll == nil)
+	all, syncAll := slices.Collect(maps.Keys(j.unrestored)), d.dir.SyncFor(len(j.unrestored))
+	newBytes, errs := make([]int, len(all)), make([]error, len(all))
+	parallelFor(d.owner.config.Load().RecoveryThreads, len(all), func(i int) {
+		newBytes[i], errs[i] = j.restoreOne(all[i], j.unrestored[all[i]], syncAll == nil)
 	})
 	logs, bytes := 0, 0
 	for i, of := range all {
 		if errs[i] != nil {
 			continue // Opening the log retries the restore and reports why it is offline.
 		}
-		if delete(j.rest, of); gained[i] > 0 {
-			logs, bytes = logs+1, bytes+gained[i]
+		if delete(j.unrestored, of); newBytes[i] > 0 {
+			logs, bytes = logs+1, bytes+newBytes[i]
 		}
 	}
 	if logs > 0 {
@@ -37,26 +37,26 @@ func (j *journal) restore() (err error) {
 	if syncAll != nil {
 		err = syncAll()
 	}
-	if err != nil || len(j.rest) > 0 {
+	if err != nil || len(j.unrestored) > 0 {
 		return err
 	}
-	j.kept, j.rest = false, nil
+	j.incomplete, j.unrestored = false, nil
 	return d.dir.RemoveJournal()
 }
 
-// owes reports whether a log has journal entries that startup could not restore.
-func (j *journal) owes(p model.Partition, topic model.TopicID) bool {
-	return j.rest[datadir.Journaled{Partition: p, TopicID: topic}] != nil
+// hasUnrestoredEntries reports whether a log has journal entries that startup could not restore.
+func (j *journal) hasUnrestoredEntries(p model.Partition, topic model.TopicID) bool {
+	return j.unrestored[datadir.Journaled{Partition: p, TopicID: topic}] != nil
 }
 
-// restoreRest replays a log's remaining journal entries. An existing log must not be opened until this succeeds.
-func (j *journal) restoreRest(p model.Partition) error {
-	if len(j.rest) == 0 {
+// restoreRemaining replays a log's remaining journal entries. An existing log must not be opened until this succeeds.
+func (j *journal) restoreRemaining(p model.Partition) error {
+	if len(j.unrestored) == 0 {
 		return nil
 	}
 	id, _, err := j.disk.dir.TopicID(p.String())
 	of := datadir.Journaled{Partition: p, TopicID: id}
-	if gains := j.rest[of]; err == nil && gains != nil {
+	if gains := j.unrestored[of]; err == nil && gains != nil {
 		_, err = j.restoreOne(of, gains, true)
 	}
 	if err != nil {
@@ -70,7 +70,7 @@ func (j *journal) restoreOne(of datadir.Journaled, gains []commitlog.Gain, sync 
 	if id, known, err := d.dir.TopicID(name); err != nil || !known || id != of.TopicID {
 		return 0, err // If err is nil, the log was deleted or moved to another disk.
 	}
-	err = d.look(found{d, datadir.LogDir{Name: name, Partition: of.Partition}}, func(l *commitlog.Log) error {
+	err = d.withLog(foundLog{d, datadir.LogDir{Name: name, Partition: of.Partition}}, func(l *commitlog.Log) error {
 		err := d.dir.Spend(func() error {
 			n, err := l.Restore(gains)
 			bytes += n

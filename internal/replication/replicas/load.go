@@ -10,21 +10,21 @@ import (
 )
 
 // load opens the partitions whose directories are here.
-func (d *disk) load(image *metadata.Image, ours map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
+func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
 	began := d.owner.opts.Now()
-	sideBySide(d.owner.config.Load().RecoveryThreads, len(logs), func(i int) {
-		if t := ours[logs[i].Partition]; !d.postpone(t, logs[i]) {
+	parallelFor(d.owner.config.Load().RecoveryThreads, len(logs), func(i int) {
+		if t := assigned[logs[i].Partition]; !d.deferOpen(t, logs[i]) {
 			d.loadOne(image, t, logs[i])
 		}
 	})
-	d.forgetStrangers(ours)
-	if n := d.outdated.Load(); n > 0 {
+	d.dropUnassignedRecoveryPoints(assigned)
+	if n := d.reassignedLogs.Load(); n > 0 {
 		d.owner.opts.Log.Warn("partitions were reassigned while this broker was removed or down: their old logs are kept as *-stray and can be deleted; run "+
 			"'barnabas cluster rebalance' to give it new replicas", "dir", d.dir.Path(), "logs", n)
 	}
 	// Sync before appliedFile records the directories as created: the process may have been killed between creating
 	// and syncing them.
-	if d.unsure.Load() {
+	if d.needsSync.Load() {
 		if err := d.dir.SyncAll(); err != nil {
 			return err
 		}
@@ -33,17 +33,17 @@ func (d *disk) load(image *metadata.Image, ours map[model.Partition]*metadata.To
 	if err := d.syncRecovered(d.all()); err != nil {
 		return err
 	}
-	say := d.owner.opts.Log.Info
+	logAtLevel := d.owner.opts.Log.Info
 	if d.recovery.Clean || len(logs) == 0 { // The normal case.
-		say = d.owner.opts.Log.Debug
+		logAtLevel = d.owner.opts.Log.Debug
 	}
-	say("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
+	logAtLevel("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
 		"took", d.owner.opts.Now().Sub(began))
 	return nil
 }
 
-// sideBySide calls do for each index below n, on up to workers goroutines but at least one.
-func sideBySide(workers, n int, do func(i int)) {
+// parallelFor calls do for each index below n, on up to workers goroutines but at least one.
+func parallelFor(workers, n int, do func(i int)) {
 	var next atomic.Int64
 	var all sync.WaitGroup
 	for range min(max(workers, 1), n) {
@@ -68,7 +68,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		return
 	}
 	switch {
-	case err != nil && t != nil && !d.wasMade(t.Partitions[l.Partition.Index].Created):
+	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created):
 		// The power failed during its creation, so it never held a record.
 		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if name, err := d.dir.RetireLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
@@ -77,17 +77,17 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	case err != nil:
 		log.Error("cannot read partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if t != nil {
-			d.owner.failed(d, l.Partition, t.ID, err)
+			d.owner.markOffline(d, l.Partition, t.ID, err)
 		}
 	case t == nil && known && image.TopicByID(id) != nil:
-		d.outdate(l)
+		d.renameReassigned(l)
 	case t == nil || known && id != t.ID:
-		d.stray(l, id, known)
-	case d.owner.opened(l.Partition) != nil:
+		d.renameStray(l, id, known)
+	case d.owner.lookupOpen(l.Partition) != nil:
 		log.Error("partition found in two log directories, ignoring the second", "dir", d.dir.LogPath(l.Name))
 	default:
-		if !d.wasMade(t.Partitions[l.Partition.Index].Created) {
-			d.unsure.Store(true) // It is there, but perhaps in the page cache only.
+		if !d.shouldExist(t.Partitions[l.Partition.Index].Created) {
+			d.needsSync.Store(true) // It is there, but perhaps in the page cache only.
 		}
 		if !known { // The topic ID was lost in a power failure, or the log predates Kafka's topic IDs.
 			if err := d.dir.CreateLog(l.Partition, t.ID, true); err != nil {
@@ -98,10 +98,10 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	}
 }
 
-// stray renames a directory that belongs to no topic. If the metadata log shows that its topic was deleted, a crash
+// renameStray renames a directory that belongs to no topic. If the metadata log shows that its topic was deleted, a crash
 // interrupted the deletion and the directory is removed. Otherwise it is kept as -stray, because its data may be
 // needed.
-func (d *disk) stray(l datadir.LogDir, id model.TopicID, known bool) {
+func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) {
 	log, kind := d.owner.opts.Log, datadir.Stray
 	if known && d.owner.wasRemoved(id) {
 		kind = datadir.Deleted
@@ -118,20 +118,20 @@ func (d *disk) stray(l datadir.LogDir, id model.TopicID, known bool) {
 	}
 }
 
-// outdate renames to -stray the directory of a partition that was reassigned to other brokers.
-func (d *disk) outdate(l datadir.LogDir) {
+// renameReassigned renames to -stray the directory of a partition that was reassigned to other brokers.
+func (d *disk) renameReassigned(l datadir.LogDir) {
 	if _, err := d.dir.RetireLog(l.Partition, datadir.Stray, d.owner.opts.Random); err != nil {
 		d.owner.opts.Log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		return
 	}
-	d.outdated.Add(1)
+	d.reassignedLogs.Add(1)
 }
 
-// forgetStrangers drops the recovery points of partitions that the image does not assign here.
-func (d *disk) forgetStrangers(ours map[model.Partition]*metadata.Topic) {
+// dropUnassignedRecoveryPoints drops the recovery points of partitions that the image does not assign here.
+func (d *disk) dropUnassignedRecoveryPoints(assigned map[model.Partition]*metadata.Topic) {
 	for p := range d.recovery.Marks {
-		if ours[p] == nil {
-			d.marks.forget(p)
+		if assigned[p] == nil {
+			d.recoveryPoints.forget(p)
 		}
 	}
 }
@@ -149,12 +149,12 @@ func (d *disk) syncRecovered(opened []*replica) error {
 		return err
 	}
 	for _, x := range found {
-		s, err := x.BeginSyncOf(d)
+		s, err := x.BeginSyncOn(d)
 		if err != nil {
 			return err
 		}
-		x.Synced(s, s.Flush())
-		d.Grown(x.Partition) // Take a recovery point, so that the next startup need not read this again.
+		x.FinishSync(s, s.Flush())
+		d.LogGrew(x.Partition) // Take a recovery point, so that the next startup need not read this again.
 	}
 	return nil
 }

@@ -10,18 +10,18 @@ import (
 
 // Recovery points, DeleteRecords and topic creation run concurrently without a deadlock.
 func TestNoDeadlockBetweenPlacementAndRecoveryPoints(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1)
 	p := model.Partition{Topic: "x"}
-	x, d := w.entry(p), w.disks[0]
+	x, d := w.lookup(p), w.disks[0]
 	m, err := x.Log().Checkpoint(nil)
 	w.ok(err)
 
 	var all sync.WaitGroup
 	for _, do := range []func(){
-		func() { d.marks.keep(x, m) },
-		func() { w.startsOf(x) },
+		func() { d.recoveryPoints.record(x, m) },
+		func() { w.queueLogStart(x) },
 		func() { w.Place(p) },
 		func() { w.Cordoned() },
 	} {
@@ -34,11 +34,11 @@ func TestNoDeadlockBetweenPlacementAndRecoveryPoints(t *testing.T) {
 	all.Wait()
 }
 
-// startsOf queues a moved log start offset and collects the pending ones.
-func (w *world) startsOf(x *replica) {
+// queueLogStart queues a moved log start offset and collects the pending ones.
+func (w *fixture) queueLogStart(x *replica) {
 	d := x.disk
-	d.marks.mu.Lock()
-	d.marks.mu.starts[x.ID] = x
-	d.marks.mu.Unlock()
-	d.startsToKeep(nil)
+	d.recoveryPoints.mu.Lock()
+	d.recoveryPoints.mu.starts[x.ID] = x
+	d.recoveryPoints.mu.Unlock()
+	d.logStartsToPersist(nil)
 }

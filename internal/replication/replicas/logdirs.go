@@ -40,7 +40,7 @@ func (r *Replicas) LogDirs() []LogDir {
 }
 
 func (d *disk) describe() LogDir {
-	l := LogDir{Path: d.dir.Path(), Err: d.hasFailed()}
+	l := LogDir{Path: d.dir.Path(), Err: d.failure()}
 	if l.Err != nil {
 		return l
 	}
@@ -53,10 +53,10 @@ func (d *disk) describe() LogDir {
 	l.Cordoned = d.cordoned(d.owner.config.Load())
 	d.each(func(x *replica) {
 		s, _ := x.State(model.NoEpoch)
-		l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: x.Log().Size(), Lag: int64(max(0, s.Committed-s.End))})
+		l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: x.Log().Size(), Lag: int64(max(0, s.HighWatermark-s.End))})
 	})
 	for _, m := range d.owner.movesTo(d) {
-		if x := d.owner.entry(m.p); x != nil && x.err == nil {
+		if x := d.owner.lookup(m.p); x != nil && x.err == nil {
 			lag := int64(x.Log().End()) - m.end.Load()
 			l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: m.size.Load(), Lag: lag, Future: true})
 		}
@@ -68,7 +68,7 @@ func (d *disk) describe() LogDir {
 func (r *Replicas) movesTo(d *disk) (to []*move) {
 	r.moves.Lock()
 	defer r.moves.Unlock()
-	for _, m := range r.moves.under {
+	for _, m := range r.moves.copying {
 		if m.to == d {
 			to = append(to, m)
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // LogReports describes, for a heartbeat, the logs that the controller needs to know about: those of offline
-// partitions, and those that are [partition.Partition.Troubled].
+// partitions, and those for which [partition.Partition.HasLossOrConflict] is true.
 func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog) {
 	if !r.hasReports.Swap(false) {
 		return nil
@@ -21,8 +21,8 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 			if len(p.Replicas) < 2 || !slices.Contains(p.Replicas, r.opts.Self) {
 				continue
 			}
-			x := r.opened(model.Partition{Topic: t.Name, Index: int32(i)})
-			if x == nil || x.id != t.ID || p.Leader != model.NoNode && (x.err != nil || !x.Troubled()) {
+			x := r.lookupOpen(model.Partition{Topic: t.Name, Index: int32(i)})
+			if x == nil || x.id != t.ID || p.Leader != model.NoNode && (x.err != nil || !x.HasLossOrConflict()) {
 				continue
 			}
 			r.hasReports.Store(true)
@@ -41,11 +41,11 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 func (r *Replicas) reportOf(x *replica, p *metadata.Partition) (out wire.BrokerHeartbeatRequestReplicaLog, ok bool) {
 	out.Reset()
 	if x.err != nil {
-		d := r.diskByID(r.believed(p))
+		d := r.diskByID(r.assignedDir(p))
 		out.LeaderEpoch, out.PartitionEpoch, out.LogEndOffset, out.LostRecords = int32(p.LeaderEpoch), p.PartitionEpoch, -1, true
-		return out, errors.Is(x.err, ErrMissing) && d != nil && d.hasFailed() == nil && len(r.opts.Unusable) == 0
+		return out, errors.Is(x.err, ErrMissing) && d != nil && d.failure() == nil && len(r.opts.Unusable) == 0
 	}
-	report, err := x.Report()
+	report, err := x.LogReport()
 	out.LeaderEpoch, out.PartitionEpoch, out.ConflictEpoch = int32(report.LeaderEpoch), report.PartitionEpoch, int32(report.Conflict)
 	out.LogStartOffset, out.HighWatermark, out.LogEndOffset = int64(report.Start), int64(report.HighWatermark), int64(report.End)
 	out.LostRecords, out.Verified = report.Lost, report.Verified
@@ -55,16 +55,16 @@ func (r *Replicas) reportOf(x *replica, p *metadata.Partition) (out wire.BrokerH
 	return out, err == nil
 }
 
-// reportLogs asks for a heartbeat with log reports.
-func (r *Replicas) reportLogs() {
+// requestLogReport asks for a heartbeat with log reports.
+func (r *Replicas) requestLogReport() {
 	r.hasReports.Store(true)
 	if r.opts.Heartbeat != nil {
 		r.opts.Heartbeat()
 	}
 }
 
-// isSole reports whether no other broker in the cluster has a replica of a partition.
-func (r *Replicas) isSole(p *metadata.Partition) bool {
+// isOnlyReplica reports whether no other broker in the cluster has a replica of a partition.
+func (r *Replicas) isOnlyReplica(p *metadata.Partition) bool {
 	image := r.image.Load()
 	return !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool { return n != r.opts.Self && image.Broker(n) != nil })
 }
@@ -72,7 +72,7 @@ func (r *Replicas) isSole(p *metadata.Partition) bool {
 // logLoss explains what follows from a log that was opened without records it once had.
 func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
 	message := "replica lost records at the end of its log, it cannot lead until it has fetched them from another replica"
-	if r.isSole(p) {
+	if r.isOnlyReplica(p) {
 		message = "replica lost records at the end of its log and there is no other replica, continuing without them"
 	}
 	r.opts.Log.Error(message, "topic", x.ID.Topic, "partition", x.ID.Index, "offset", x.End())
@@ -80,12 +80,12 @@ func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
 
 // truncate runs a follower's truncation, and logs it if it drops committed records or is refused for that reason.
 func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
-	committed, end, troubled := p.HighWatermark(), p.End(), p.Troubled()
+	committed, end, troubled := p.HighWatermark(), p.End(), p.HasLossOrConflict()
 	err := do()
-	switch d, onDisk := p.Home().(*disk); {
+	switch d, onDisk := p.Disk().(*disk); {
 	case errors.Is(err, partition.ErrLeaderLacksCommitted):
 		if !troubled { // The fetcher retries, and the regular heartbeats repeat the report.
-			r.reportLogs()
+			r.requestLogReport()
 			r.opts.Log.Error("follower refuses to truncate committed records that its leader lacks; if the partition stays under-replicated, "+
 				"stop this broker and move the partition's directory out of the data directory, which keeps the records and rebuilds the replica",
 				"topic", p.ID.Topic, "partition", p.ID.Index, "err", err)
@@ -97,8 +97,8 @@ func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
 		}
 		r.opts.Log.Warn(message, "topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
 		// The old checkpoint would mark the replacement records as committed.
-		d.checkpoints.isUncertain(p.ID)
-		d.failUnlessShort("high watermark checkpoint", d.checkpoints.writeCommitted())
+		d.checkpoints.markStale(p.ID)
+		d.failUnlessTransient("high watermark checkpoint", d.checkpoints.writeHighWatermarks())
 	}
 	return err
 }

@@ -10,16 +10,16 @@ import (
 // two checkpoints. So a recovery point and Kafka's checkpoint are written before the response. Concurrent requests
 // share the next write.
 
-// starts are the partitions whose new log start offset is not yet durable.
-type starts map[model.Partition]*replica
+// pendingLogStarts are the partitions whose new log start offset is not yet durable.
+type pendingLogStarts map[model.Partition]*replica
 
-// KeepStarts makes log start offsets durable after [partition.Partition.Trim] and schedules the removal of the
+// PersistLogStarts makes log start offsets durable after [partition.Partition.DeleteRecords] and schedules the removal of the
 // segments below them. It returns an error or nil for each partition.
-func (r *Replicas) KeepStarts(ps []model.Partition) []error {
+func (r *Replicas) PersistLogStarts(ps []model.Partition) []error {
 	errs := make([]error, len(ps))
 	byDisk := map[*disk][]*replica{}
 	for i, p := range ps {
-		x := r.entry(p)
+		x := r.lookup(p)
 		switch {
 		case x == nil:
 			errs[i] = ErrUnknown
@@ -31,7 +31,7 @@ func (r *Replicas) KeepStarts(ps []model.Partition) []error {
 	}
 	failed := map[model.Partition]error{}
 	for d, some := range byDisk {
-		d.keepStarts(some, failed)
+		d.persistLogStarts(some, failed)
 	}
 	for i, p := range ps {
 		if errs[i] == nil {
@@ -41,18 +41,18 @@ func (r *Replicas) KeepStarts(ps []model.Partition) []error {
 	return errs
 }
 
-// keepStarts implements KeepStarts for one disk and records errors in failed.
-func (d *disk) keepStarts(moved []*replica, failed map[model.Partition]error) {
+// persistLogStarts implements PersistLogStarts for one disk and records errors in failed.
+func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]error) {
 	mine := map[*replica]bool{}
-	d.marks.mu.Lock()
+	d.recoveryPoints.mu.Lock()
 	for _, x := range moved {
-		mine[x], d.marks.mu.starts[x.ID] = true, x
+		mine[x], d.recoveryPoints.mu.starts[x.ID] = true, x
 	}
-	d.marks.mu.Unlock()
+	d.recoveryPoints.mu.Unlock()
 
-	d.marks.keeping.Lock()
-	defer d.marks.keeping.Unlock()
-	todo := d.startsToKeep(mine)
+	d.recoveryPoints.taking.Lock()
+	defer d.recoveryPoints.taking.Unlock()
+	todo := d.logStartsToPersist(mine)
 	if len(todo) == 0 {
 		return // A concurrent call has already written them.
 	}
@@ -60,33 +60,33 @@ func (d *disk) keepStarts(moved []*replica, failed map[model.Partition]error) {
 	for i, x := range todo {
 		kept[i] = x.Start()
 	}
-	errs := d.keepStartsOf(todo)
-	d.marks.mu.Lock()
+	errs := d.writeLogStarts(todo)
+	d.recoveryPoints.mu.Lock()
 	for i, x := range todo {
 		if errs[i] == nil && x.Start() == kept[i] { // Otherwise it has moved again, and stays pending.
-			delete(d.marks.mu.starts, x.ID)
+			delete(d.recoveryPoints.mu.starts, x.ID)
 		}
 	}
-	d.marks.mu.Unlock()
+	d.recoveryPoints.mu.Unlock()
 	for i, x := range todo {
 		if errs[i] == nil {
-			x.StartKept(kept[i])
+			x.LogStartPersisted(kept[i])
 		} else if mine[x] {
 			failed[x.ID] = errs[i]
-			d.judge(errs[i])
+			d.checkDiskError(errs[i])
 		}
-		d.retention.trimmed(x.Partition)
+		d.retention.logStartMoved(x.Partition)
 	}
 }
 
-// startsToKeep returns all pending replicas, or nil if none of mine is still pending.
-func (d *disk) startsToKeep(mine map[*replica]bool) (todo []*replica) {
-	d.marks.mu.Lock()
-	defer d.marks.mu.Unlock()
+// logStartsToPersist returns all pending replicas, or nil if none of mine is still pending.
+func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
+	d.recoveryPoints.mu.Lock()
+	defer d.recoveryPoints.mu.Unlock()
 	waits := false
-	for p, x := range d.marks.mu.starts {
+	for p, x := range d.recoveryPoints.mu.starts {
 		if !mine[x] && d.replicaOf(x.Partition) == nil {
-			delete(d.marks.mu.starts, p) // Its topic was deleted and no caller waits for it.
+			delete(d.recoveryPoints.mu.starts, p) // Its topic was deleted and no caller waits for it.
 			continue
 		}
 		waits = waits || mine[x]
@@ -98,14 +98,14 @@ func (d *disk) startsToKeep(mine map[*replica]bool) (todo []*replica) {
 	return todo
 }
 
-// keepStartsOf takes and writes recovery points. It returns an error or nil for each replica. The caller holds
+// writeLogStarts takes and writes recovery points. It returns an error or nil for each replica. The caller holds
 // keeping.
-func (d *disk) keepStartsOf(moved []*replica) []error {
-	err := d.hasFailed()
+func (d *disk) writeLogStarts(moved []*replica) []error {
+	err := d.failure()
 	errs := make([]error, len(moved))
 	if err == nil {
-		errs = d.marks.takeSome(moved)
-		err = errors.Join(d.marks.write(false), d.checkpoints.writeStarts())
+		errs = d.recoveryPoints.takeBatch(moved)
+		err = errors.Join(d.recoveryPoints.write(false), d.checkpoints.writeLogStarts())
 	}
 	for i, x := range moved {
 		errs[i] = errors.Join(errs[i], err)

@@ -10,30 +10,30 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 )
 
-// Periods of the keeper's work that Kafka has no setting for.
+// Periods of the maintenance loop's work that Kafka has no setting for.
 const (
-	// markEvery and markBytes limit how much recovery must read after a crash.
-	markEvery = 5 * time.Second
-	markBytes = 64 << 20
+	// recoveryPointInterval and recoveryPointBytes limit how much recovery must read after a crash.
+	recoveryPointInterval = 5 * time.Second
+	recoveryPointBytes    = 64 << 20
 	// idleAfter is how long after the last append a partition's files are closed.
 	idleAfter = 30 * time.Second
 )
 
-// keep does the periodic work of a disk until ctx ends.
-func (d *disk) keep(ctx context.Context) {
+// runMaintenance does the periodic work of a disk until ctx ends.
+func (d *disk) runMaintenance(ctx context.Context) {
 	c := d.owner.config.Load()
-	jobs := []*job{
-		marking:       {every: markEvery, do: d.journal.renew},
-		retaining:     {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.retain},
-		keepingStarts: {every: time.Second, do: d.keepPendingStarts},
-		{every: flushEvery(c), do: d.flushDue},
-		{every: time.Second, do: d.regainSpace},
-		{every: markEvery, do: d.tellOffline},
-		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeCommitted},
-		{every: c.StartCheckpoint, do: d.checkpoints.writeStarts},
-		{every: idleAfter, do: d.idle},
+	jobs := []*maintenanceJob{
+		jobRecoveryPoints: {every: recoveryPointInterval, do: d.journal.takeDueRecoveryPoints},
+		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.check},
+		jobLogStarts:      {every: time.Second, do: d.persistPendingLogStarts},
+		{every: flushCheckInterval(c), do: d.flushDue},
+		{every: time.Second, do: d.recoverFromFullDisk},
+		{every: recoveryPointInterval, do: d.logOfflinePartitions},
+		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeHighWatermarks},
+		{every: c.StartCheckpoint, do: d.checkpoints.writeLogStarts},
+		{every: idleAfter, do: d.closeIdleFiles},
 		{every: c.ProducerExpirationCheck, do: d.expireProducers},
-		{every: time.Second, do: d.retention.dropTrimmed},
+		{every: time.Second, do: d.retention.deleteBelowLogStart},
 		{every: time.Second, do: d.retention.remove},
 	}
 	now := d.owner.opts.Now()
@@ -46,50 +46,50 @@ func (d *disk) keep(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case d.beat <- struct{}{}:
+		case d.heartbeat <- struct{}{}:
 			continue
 		case <-tick.C:
-		case <-d.early:
-			d.hurry(jobs)
+		case <-d.wake:
+			d.expediteJobs(jobs)
 		}
 		d.runDue(jobs)
 	}
 }
 
-// flushEvery returns how often flush.ms is checked. Kafka checks it only if an interval is configured.
-func flushEvery(c *config.Broker) time.Duration {
+// flushCheckInterval returns how often flush.ms is checked. Kafka checks it only if an interval is configured.
+func flushCheckInterval(c *config.Broker) time.Duration {
 	if c.FlushCheck == math.MaxInt64 {
 		return time.Second
 	}
 	return c.FlushCheck
 }
 
-// hurry makes the urgent jobs due immediately.
-func (d *disk) hurry(jobs []*job) {
-	if d.marks.behind.Load() >= markBytes {
-		jobs[marking].due = time.Time{}
+// expediteJobs makes the urgent jobs due immediately.
+func (d *disk) expediteJobs(jobs []*maintenanceJob) {
+	if d.recoveryPoints.bytesSince.Load() >= recoveryPointBytes {
+		jobs[jobRecoveryPoints].due = time.Time{}
 	}
-	jobs[keepingStarts].due = time.Time{}
-	if d.retention.soon.Swap(false) { // A retention check is in progress.
-		jobs[retaining].due = time.Time{}
+	jobs[jobLogStarts].due = time.Time{}
+	if d.retention.continueNow.Swap(false) { // A retention check is in progress.
+		jobs[jobRetention].due = time.Time{}
 	}
 }
 
 // Indexes of the jobs that may run ahead of schedule.
 const (
-	marking = iota
-	retaining
-	keepingStarts
+	jobRecoveryPoints = iota
+	jobRetention
+	jobLogStarts
 )
 
-type job struct {
+type maintenanceJob struct {
 	every, first time.Duration
 	due          time.Time
 	do           func() error
 }
 
-func (d *disk) runDue(jobs []*job) {
-	if d.hasFailed() != nil {
+func (d *disk) runDue(jobs []*maintenanceJob) {
+	if d.failure() != nil {
 		return
 	}
 	now := d.owner.opts.Now()
@@ -99,22 +99,22 @@ func (d *disk) runDue(jobs []*job) {
 			continue
 		}
 		j.due = now.Add(j.every)
-		if err := j.do(); err != nil && d.hasFailed() == nil {
+		if err := j.do(); err != nil && d.failure() == nil {
 			d.owner.opts.Log.Error("periodic log maintenance failed", "dir", d.dir.Path(), "err", err)
-			d.judge(err)
+			d.checkDiskError(err)
 		}
 	}
 }
 
-// tellOffline logs partitions that went offline individually, such as one with an unreadable epoch file. A failed
+// logOfflinePartitions logs partitions that went offline individually, such as one with an unreadable epoch file. A failed
 // log directory has already been logged as a whole.
-func (d *disk) tellOffline() error {
-	if d.hasFailed() != nil {
+func (d *disk) logOfflinePartitions() error {
+	if d.failure() != nil {
 		return nil
 	}
 	d.each(func(x *replica) {
-		if err := x.Err(); err != nil && !x.told && !errors.Is(err, partition.ErrNotLeader) { // ErrNotLeader means that it was just deleted.
-			x.told = true
+		if err := x.Err(); err != nil && !x.offlineLogged && !errors.Is(err, partition.ErrNotLeader) { // ErrNotLeader means that it was just deleted.
+			x.offlineLogged = true
 			d.owner.opts.Log.Error("partition offline", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 		}
 	})
@@ -124,7 +124,7 @@ func (d *disk) tellOffline() error {
 // flushDue syncs partitions whose flush.ms has passed.
 func (d *disk) flushDue() error {
 	now := d.owner.opts.Now()
-	d.marks.eachGrown(func(x *replica) {
+	d.recoveryPoints.eachGrown(func(x *replica) {
 		if x.NeedsFlush(now) {
 			d.flusher.add(x.Partition)
 		}
@@ -132,11 +132,11 @@ func (d *disk) flushDue() error {
 	return nil
 }
 
-// idle closes the files of partitions without recent appends.
-func (d *disk) idle() error {
+// closeIdleFiles closes the files of partitions without recent appends.
+func (d *disk) closeIdleFiles() error {
 	now := d.owner.opts.Now()
 	d.each(func(x *replica) {
-		if x.IdleSince(now) >= idleAfter {
+		if x.IdleTime(now) >= idleAfter {
 			x.Log().Idle()
 		}
 	})

@@ -13,14 +13,14 @@ func BenchmarkPlace(b *testing.B) {
 	for _, partitions := range []int32{1000, 10_000} {
 		b.Run(fmt.Sprint(partitions), func(b *testing.B) {
 			var t testing.T
-			w := newWorld(&t, vfs.NewMem())
-			b.Cleanup(w.drop)
+			w := newFixture(&t, vfs.NewMem())
+			b.Cleanup(w.kill)
 			w.start()
 			for b.Loop() {
 				for i := range partitions {
 					w.Place(model.Partition{Topic: "x", Index: i})
 				}
-				w.forgetPlans()
+				w.expirePlans()
 			}
 		})
 	}
@@ -29,12 +29,12 @@ func BenchmarkPlace(b *testing.B) {
 // BenchmarkCheckpoint measures the high watermark checkpoint of 10,000 idle partitions.
 func BenchmarkCheckpoint(b *testing.B) {
 	var t testing.T
-	w := newWorld(&t, vfs.NewMem())
-	b.Cleanup(w.drop)
+	w := newFixture(&t, vfs.NewMem())
+	b.Cleanup(w.kill)
 	w.start()
 	w.create("x", 10_000)
-	w.ok(w.disks[0].checkpoints.writeCommitted())
+	w.ok(w.disks[0].checkpoints.writeHighWatermarks())
 	for b.Loop() {
-		w.ok(w.disks[0].checkpoints.writeCommitted())
+		w.ok(w.disks[0].checkpoints.writeHighWatermarks())
 	}
 }

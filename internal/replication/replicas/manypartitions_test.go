@@ -11,7 +11,7 @@ import (
 // One request may create 10,000 partitions. Placing one must not scan the others, which would take 11 s in total
 // instead of a millisecond.
 func TestPlacingManyPartitionsIsFast(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	began := time.Now()
 	for i := range int32(10_000) {
@@ -20,16 +20,16 @@ func TestPlacingManyPartitionsIsFast(t *testing.T) {
 	if took := time.Since(began); took > 2*time.Second {
 		t.Errorf("it took %v", took)
 	}
-	w.forgetPlans()
+	w.expirePlans()
 }
 
 func TestCheckpointSkipsIdlePartitions(t *testing.T) {
 	allocations := func(partitions int) float64 {
-		w := newWorld(t, vfs.NewMem())
+		w := newFixture(t, vfs.NewMem())
 		w.start()
 		w.create("x", partitions)
-		w.ok(w.disks[0].checkpoints.writeCommitted())
-		return testing.AllocsPerRun(10, func() { w.ok(w.disks[0].checkpoints.writeCommitted()) })
+		w.ok(w.disks[0].checkpoints.writeHighWatermarks())
+		return testing.AllocsPerRun(10, func() { w.ok(w.disks[0].checkpoints.writeHighWatermarks()) })
 	}
 	if few, many := allocations(10), allocations(1000); many > few {
 		t.Errorf("%.0f allocations with 10 partitions, %.0f with 1000", few, many)

@@ -46,12 +46,12 @@ var (
 )
 
 const (
-	// moveBytes is the size of one copy step.
-	moveBytes = 1 << 20
-	// moveSync is the number of bytes copied between syncs, which keeps the final sync short.
-	moveSync = 64 << 20
-	// moveNear is the step size below which the future replica counts as caught up.
-	moveNear = 64 << 10
+	// moveStepBytes is the size of one copy step.
+	moveStepBytes = 1 << 20
+	// moveSyncBytes is the number of bytes copied between syncs, which keeps the final sync short.
+	moveSyncBytes = 64 << 20
+	// moveCaughtUpBytes is the step size below which the future replica counts as caught up.
+	moveCaughtUpBytes = 64 << 10
 	// moveRetry is the backoff of a move that has no disk space.
 	moveRetry = time.Second
 )
@@ -63,48 +63,48 @@ type move struct {
 	name string // Directory name of the future replica.
 
 	cancelled atomic.Bool
-	givenUp   atomic.Bool  // No goroutine is working on it any more.
+	abandoned atomic.Bool  // No goroutine is working on it any more.
 	size, end atomic.Int64 // Of the future replica, for LogDirs.
 
-	// from and left are the source disk and the old log, set from step 2 on. Guarded by changing.
-	from *disk
-	left *commitlog.Log
+	// from and oldLog are the source disk and the old log, set from step 2 on. Guarded by changing.
+	from   *disk
+	oldLog *commitlog.Log
 }
 
-// moves tracks moves in progress: in under until step 2, and in finishing afterwards.
+// moves tracks moves in progress: in copying until step 2, and in finishing afterwards.
 type moves struct {
 	lockorder.Mutex[lockorder.Moves]
-	under, finishing map[model.Partition]*move
-	queue            []*move
-	wake             chan struct{}
-	pacer            pacer
+	copying, finishing map[model.Partition]*move
+	queue              []*move
+	wake               chan struct{}
+	limiter            rateLimiter
 }
 
 // Move moves a partition to the log directory at path in the background. If the partition is already there, it
 // cancels any move in progress. For a partition that does not exist, it remembers the preferred directory and
 // returns ErrUnknown.
 func (r *Replicas) Move(p model.Partition, path string) error {
-	to, err := r.target(p, path)
+	to, err := r.targetDisk(p, path)
 	if err != nil {
 		return err
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	x := r.entry(p)
+	x := r.lookup(p)
 	switch {
 	case x == nil:
-		r.prefer(p, to)
+		r.setPreferredDisk(p, to)
 		return ErrUnknown
 	case x.err != nil:
 		return x.err
 	case x.Err() != nil:
 		return x.Err()
 	}
-	if m := r.moving(p); m != nil {
+	if m := r.activeMove(p); m != nil {
 		if m.to == to {
 			return nil
 		}
-		r.cancel(m)
+		r.cancelMove(m)
 	}
 	if x.disk == to {
 		return nil
@@ -112,8 +112,8 @@ func (r *Replicas) Move(p model.Partition, path string) error {
 	return r.beginMove(p, x, to)
 }
 
-// target returns the disk at path, or an error if the partition cannot move there.
-func (r *Replicas) target(p model.Partition, path string) (*disk, error) {
+// targetDisk returns the disk at path, or an error if the partition cannot move there.
+func (r *Replicas) targetDisk(p model.Partition, path string) (*disk, error) {
 	if !datadir.FutureFits(p) {
 		return nil, ErrLongName
 	}
@@ -124,7 +124,7 @@ func (r *Replicas) target(p model.Partition, path string) (*disk, error) {
 		if d.cordoned(r.config.Load()) {
 			return nil, ErrCordoned
 		}
-		return d, d.hasFailed()
+		return d, d.failure()
 	}
 	for _, u := range r.opts.Unusable {
 		if u.Path == path {
@@ -134,8 +134,8 @@ func (r *Replicas) target(p model.Partition, path string) (*disk, error) {
 	return nil, ErrNoDir
 }
 
-// prefer remembers the disk on which to create a partition.
-func (r *Replicas) prefer(p model.Partition, d *disk) {
+// setPreferredDisk remembers the disk on which to create a partition.
+func (r *Replicas) setPreferredDisk(p model.Partition, d *disk) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.mu.preferred[p]; ok || len(r.mu.preferred) < maxPreferred {
@@ -145,13 +145,13 @@ func (r *Replicas) prefer(p model.Partition, d *disk) {
 
 // beginMove creates the future replica's directory and queues the move. The caller holds changing.
 func (r *Replicas) beginMove(p model.Partition, x *replica, to *disk) error {
-	err := to.fresh(p)
+	err := to.prepareNew(p)
 	name := ""
 	if err == nil {
 		name, err = to.dir.CreateFuture(p, x.id, r.opts.Random)
 	}
 	if err != nil {
-		to.judge(err)
+		to.checkDiskError(err)
 		if vfs.IsNoSpace(err) {
 			return fmt.Errorf("%w: %w", ErrDiskFull, err)
 		}
@@ -163,12 +163,12 @@ func (r *Replicas) beginMove(p model.Partition, x *replica, to *disk) error {
 }
 
 func (r *Replicas) enqueueMove(m *move) {
-	m.to.placed.Add(1)
+	m.to.partitionCount.Add(1)
 	r.moves.Lock()
-	r.moves.under[m.p] = m
+	r.moves.copying[m.p] = m
 	r.moves.queue = append(r.moves.queue, m)
 	r.moves.Unlock()
-	if x := r.entry(m.p); x != nil && x.err == nil {
+	if x := r.lookup(m.p); x != nil && x.err == nil {
 		r.cleaner.stop(x.Partition) // Compaction does not resume until the move ends.
 	}
 	r.wakeMovers()
@@ -181,11 +181,11 @@ func (r *Replicas) wakeMovers() {
 	}
 }
 
-// moving returns the partition's move if it is still copying, or nil.
-func (r *Replicas) moving(p model.Partition) *move {
+// activeMove returns the partition's move if it is still copying, or nil.
+func (r *Replicas) activeMove(p model.Partition) *move {
 	r.moves.Lock()
 	defer r.moves.Unlock()
-	return r.moves.under[p]
+	return r.moves.copying[p]
 }
 
 // awaitFinished waits until the partition's previous move has disposed of its old log. If that move was abandoned,
@@ -198,20 +198,20 @@ func (r *Replicas) awaitFinished(ctx context.Context, m *move, x *replica) error
 		if before == nil {
 			return nil
 		}
-		if err := m.goesOn(ctx, x); err != nil {
+		if err := m.stopReason(ctx, x); err != nil {
 			return err
 		}
-		if before.givenUp.Load() {
-			if err := r.finish(ctx, before); err != nil {
+		if before.abandoned.Load() {
+			if err := r.finishMove(ctx, before); err != nil {
 				return err
 			}
 		}
-		pause(ctx, trimPending)
+		pause(ctx, syncWaitInterval)
 	}
 }
 
-// cancel cancels a move; its mover then deletes the future replica. The caller holds changing.
-func (r *Replicas) cancel(m *move) {
+// cancelMove cancels a move; its mover then deletes the future replica. The caller holds changing.
+func (r *Replicas) cancelMove(m *move) {
 	m.cancelled.Store(true)
 	r.forgetMove(m)
 }
@@ -219,8 +219,8 @@ func (r *Replicas) cancel(m *move) {
 func (r *Replicas) forgetMove(m *move) {
 	r.moves.Lock()
 	defer r.moves.Unlock()
-	if r.moves.under[m.p] == m {
-		delete(r.moves.under, m.p)
+	if r.moves.copying[m.p] == m {
+		delete(r.moves.copying, m.p)
 	}
 }
 
@@ -228,18 +228,18 @@ func (r *Replicas) forgetMove(m *move) {
 // changing.
 func (r *Replicas) endMove(p model.Partition) {
 	r.moves.Lock()
-	under, finishing := r.moves.under[p], r.moves.finishing[p]
+	under, finishing := r.moves.copying[p], r.moves.finishing[p]
 	r.moves.Unlock()
 	if under != nil {
-		r.cancel(under)
+		r.cancelMove(under)
 	}
 	if finishing != nil {
-		r.putAwayLeft(finishing)
+		r.retireOldLog(finishing)
 	}
 }
 
-// carryMoves carries out moves, one after the other, until ctx ends.
-func (r *Replicas) carryMoves(ctx context.Context) {
+// runMover carries out moves, one after the other, until ctx ends.
+func (r *Replicas) runMover(ctx context.Context) {
 	for {
 		m := r.nextMove()
 		if m == nil {
@@ -251,7 +251,7 @@ func (r *Replicas) carryMoves(ctx context.Context) {
 			continue
 		}
 		r.wakeMovers() // There may be work for another mover.
-		r.carryOut(ctx, m)
+		r.runMove(ctx, m)
 	}
 }
 
@@ -269,10 +269,10 @@ func (r *Replicas) nextMove() *move {
 // errCancelled ends a canceled move.
 var errCancelled = errors.New("replicas: move cancelled")
 
-// carryOut runs one move and logs its outcome. A move interrupted by shutdown resumes at the next startup.
-func (r *Replicas) carryOut(ctx context.Context, m *move) {
-	err := r.carry(ctx, m)
-	m.givenUp.Store(err != nil)
+// runMove runs one move and logs its outcome. A move interrupted by shutdown resumes at the next startup.
+func (r *Replicas) runMove(ctx context.Context, m *move) {
+	err := r.executeMove(ctx, m)
+	m.abandoned.Store(err != nil)
 	log := r.opts.Log.With("topic", m.p.Topic, "partition", m.p.Index, "to", m.to.dir.Path())
 	switch {
 	case err == nil:
@@ -280,59 +280,59 @@ func (r *Replicas) carryOut(ctx context.Context, m *move) {
 	case ctx.Err() != nil:
 		return
 	case m.cancelled.Load():
-		r.dropCopy(m)
+		r.removeFutureReplica(m)
 		log.Info("log directory move canceled: the topic was deleted or the destination changed")
 	case m.from != nil:
 		log.Error("partition moved, but its old directory cannot be removed", "err", err)
-		m.to.judge(err)
+		m.to.checkDiskError(err)
 	default:
 		log.Error("cannot move partition to another log directory", "err", err)
-		m.to.judge(err)
+		m.to.checkDiskError(err)
 		r.forgetMove(m)
 		// If the log itself is broken, the future replica may be the only data left.
-		if x := r.entry(m.p); x == nil || x.err == nil && x.Err() == nil && m.to.hasFailed() == nil {
-			r.dropCopy(m)
+		if x := r.lookup(m.p); x == nil || x.err == nil && x.Err() == nil && m.to.failure() == nil {
+			r.removeFutureReplica(m)
 		}
 	}
 }
 
-// dropCopy removes the directory of a future replica.
-func (r *Replicas) dropCopy(m *move) {
-	m.to.placed.Add(-1)
+// removeFutureReplica removes the directory of a future replica.
+func (r *Replicas) removeFutureReplica(m *move) {
+	m.to.partitionCount.Add(-1)
 	if err := m.to.dir.RemoveLog(m.name); err != nil {
 		r.opts.Log.Error("cannot remove the directory of a future replica", "dir", m.to.dir.LogPath(m.name), "err", err)
 	}
 }
 
-func (r *Replicas) carry(ctx context.Context, m *move) error {
-	x := r.entry(m.p)
+func (r *Replicas) executeMove(ctx context.Context, m *move) error {
+	x := r.lookup(m.p)
 	if x == nil || x.err != nil || x.disk == m.to {
 		return errCancelled
 	}
 	if m.cancelled.Load() {
 		return errCancelled
 	}
-	o := m.to.partitionOptions(m.p, x.Config(), commitlog.Options{Events: m.to.tell(m.p)})
+	o := m.to.partitionOptions(m.p, x.Config(), commitlog.Options{Events: m.to.logEventHandler(m.p)})
 	o.Dir = m.to.dir.LogPath(m.name)
 	f, err := partition.OpenFuture(x.Partition, o)
 	if err != nil {
 		return err
 	}
-	err = r.copyAll(ctx, m, x, f)
+	err = r.copyUntilCaughtUp(ctx, m, x, f)
 	if err == nil {
-		err = r.takePlace(ctx, m, x, f)
+		err = r.promoteFuture(ctx, m, x, f)
 	}
 	if err != nil && m.from == nil {
 		f.Close()
 	}
 	if err == nil {
-		err = r.finish(ctx, m)
+		err = r.finishMove(ctx, m)
 	}
 	return err
 }
 
-// goesOn returns nil if a move may continue, or the reason to stop.
-func (m *move) goesOn(ctx context.Context, x *replica) error {
+// stopReason returns nil if a move may continue, or the reason to stop.
+func (m *move) stopReason(ctx context.Context, x *replica) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -341,19 +341,19 @@ func (m *move) goesOn(ctx context.Context, x *replica) error {
 	case x.Err() != nil:
 		return x.Err()
 	}
-	return m.to.hasFailed()
+	return m.to.failure()
 }
 
-// copyAll copies until the future replica has nearly caught up.
-func (r *Replicas) copyAll(ctx context.Context, m *move, x *replica, f *partition.Future) error {
-	for unsynced, said := 0, false; ; {
-		if err := m.goesOn(ctx, x); err != nil {
+// copyUntilCaughtUp copies until the future replica has nearly caught up.
+func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f *partition.Future) error {
+	for unsynced, logged := 0, false; ; {
+		if err := m.stopReason(ctx, x); err != nil {
 			return err
 		}
-		piece := r.movePiece()
+		piece := r.moveStepSize()
 		if piece == 0 || m.to.dir.Full() || m.to.dir.Low() {
-			if piece > 0 && !said {
-				said = true
+			if piece > 0 && !logged {
+				logged = true
 				r.opts.Log.Warn("log directory move is waiting for disk space", "topic", m.p.Topic, "partition", m.p.Index, "dir", m.to.dir.Path())
 			}
 			pause(ctx, moveRetry)
@@ -368,38 +368,38 @@ func (r *Replicas) copyAll(ctx context.Context, m *move, x *replica, f *partitio
 			continue
 		case err != nil:
 			return err
-		case n < moveNear && (n < piece || f.End() == x.Log().End()):
+		case n < moveCaughtUpBytes && (n < piece || f.End() == x.Log().End()):
 			return nil
 		}
-		m.to.trimmer.copied(x.Config(), n)
-		if unsynced += n; unsynced >= moveSync {
+		m.to.trimmer.addMovedBytes(x.Config(), n)
+		if unsynced += n; unsynced >= moveSyncBytes {
 			if err := f.Sync(); err != nil {
 				return err
 			}
 			unsynced = 0
 		}
-		r.pace(ctx, m, n)
+		r.throttleMove(ctx, m, n)
 	}
 }
 
-// movePiece returns the size of one copy step: at most a tenth of the per-second rate, which keeps pauses short. 0
+// moveStepSize returns the size of one copy step: at most a tenth of the per-second rate, which keeps pauses short. 0
 // means that moves are halted.
-func (r *Replicas) movePiece() int {
-	return int((min(r.moveRate(), 10*moveBytes) + 9) / 10)
+func (r *Replicas) moveStepSize() int {
+	return int((min(r.moveRate(), 10*moveStepBytes) + 9) / 10)
 }
 
 // moveRate is replica.alter.log.dirs.io.max.bytes.per.second, which all moves
 // share.
 func (r *Replicas) moveRate() int64 { return r.config.Load().Disks.MoveBytesPerSecond }
 
-// pace throttles a move after it copied bytes. It returns early if the rate changes.
-func (r *Replicas) pace(ctx context.Context, m *move, bytes int) {
+// throttleMove throttles a move after it copied bytes. It returns early if the rate changes.
+func (r *Replicas) throttleMove(ctx context.Context, m *move, bytes int) {
 	rate := r.moveRate()
 	if rate == math.MaxInt64 || rate <= 0 {
 		return
 	}
-	r.moves.pacer.setRate(float64(rate))
-	wait := r.moves.pacer.due(bytes)
+	r.moves.limiter.setRate(float64(rate))
+	wait := r.moves.limiter.reserve(bytes)
 	for wait > 0 && ctx.Err() == nil && !m.cancelled.Load() && rate == r.moveRate() {
 		step := min(wait, moveRetry)
 		pause(ctx, step)
@@ -407,16 +407,16 @@ func (r *Replicas) pace(ctx context.Context, m *move, bytes int) {
 	}
 }
 
-// takePlace makes the future replica durable and replaces the log with it (steps 1 and 2).
-func (r *Replicas) takePlace(ctx context.Context, m *move, x *replica, f *partition.Future) error {
-	mark, err := f.Checkpoint()
+// promoteFuture makes the future replica durable and replaces the log with it (steps 1 and 2).
+func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *partition.Future) error {
+	point, err := f.Checkpoint()
 	if err != nil {
 		return err
 	}
 	for range 100 { // Copy what was appended during the sync.
-		if n, err := f.Copy(moveBytes); err != nil {
+		if n, err := f.Copy(moveStepBytes); err != nil {
 			return err
-		} else if n < moveNear {
+		} else if n < moveCaughtUpBytes {
 			break
 		}
 	}
@@ -425,103 +425,103 @@ func (r *Replicas) takePlace(ctx context.Context, m *move, x *replica, f *partit
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	if err := m.goesOn(ctx, x); err != nil {
+	if err := m.stopReason(ctx, x); err != nil {
 		return err
 	}
-	if r.entry(m.p) != x {
+	if r.lookup(m.p) != x {
 		return errCancelled
 	}
 	live := m.to.dir.LogPath(m.p.String())
-	err = f.Rehouse(live, mark, func() error { return m.to.dir.Promote(m.name, m.p, x.disk.id()) })
+	err = f.Reopen(live, point, func() error { return m.to.dir.Promote(m.name, m.p, x.disk.id()) })
 	if err != nil {
 		return err
 	}
-	left, err := r.take(m, f, mark)
+	left, err := r.swapLogs(m, f, point)
 	if err != nil {
 		return errors.Join(err, m.to.dir.Demote(m.p, m.name))
 	}
 	y := &replica{Partition: x.Partition, id: x.id, disk: m.to}
-	y.marked.Store(r.opts.Now().UnixNano())
+	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
 	r.put(m.p, y)
 	r.forgetMove(m)
-	m.from, m.left = x.disk, left
+	m.from, m.oldLog = x.disk, left
 	r.moves.Lock()
 	r.moves.finishing[m.p] = m
 	r.moves.Unlock()
-	m.from.placed.Add(-1)
-	m.from.checkpoints.isUncertain(m.p)
-	m.to.retention.touch(y.Partition)
-	m.to.trimmer.hasRolled(m.p)
+	m.from.partitionCount.Add(-1)
+	m.from.checkpoints.markStale(m.p)
+	m.to.retention.schedule(y.Partition)
+	m.to.trimmer.segmentRolled(m.p)
 	return nil
 }
 
-// take replaces the log with the future replica. Appends block while the remainder is copied. If producers outpace
+// swapLogs replaces the log with the future replica. Appends block while the remainder is copied. If producers outpace
 // the copying, the allowed remainder doubles.
-func (r *Replicas) take(m *move, f *partition.Future, mark commitlog.Mark) (left *commitlog.Log, err error) {
-	m.to.marks.set(m.p, mark)
-	err = m.to.marks.write(false)
-	for atMost := moveBytes; err == nil && left == nil; atMost *= 2 {
-		left, err = f.Take(min(atMost, math.MaxInt32))
+func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.Mark) (left *commitlog.Log, err error) {
+	m.to.recoveryPoints.set(m.p, point)
+	err = m.to.recoveryPoints.write(false)
+	for atMost := moveStepBytes; err == nil && left == nil; atMost *= 2 {
+		left, err = f.Promote(min(atMost, math.MaxInt32))
 	}
 	if err != nil {
-		m.to.marks.forget(m.p)
+		m.to.recoveryPoints.forget(m.p)
 		f.Close()
 	}
 	return left, err
 }
 
-// finish makes the partition durable in its new directory, notifies the controller, and disposes of the old log
+// finishMove makes the partition durable in its new directory, notifies the controller, and disposes of the old log
 // (steps 3 to 5). The old log is kept as long as any step fails.
-func (r *Replicas) finish(ctx context.Context, m *move) error {
-	y := r.entry(m.p)
+func (r *Replicas) finishMove(ctx context.Context, m *move) error {
+	y := r.lookup(m.p)
 	if y == nil || y.err != nil || y.disk != m.to {
 		return nil // Its topic was deleted.
 	}
-	s, err := y.BeginSyncOf(m.to)
+	s, err := y.BeginSyncOn(m.to)
 	if err != nil {
 		return err
 	}
-	y.Synced(s, s.Flush())
+	y.FinishSync(s, s.Flush())
 	if err := y.Err(); err != nil {
 		return err
 	}
-	m.to.Grown(y.Partition)
-	if err := errors.Join(m.to.marks.take([]*replica{y}, 1), m.to.marks.write(false)); err != nil {
+	m.to.LogGrew(y.Partition)
+	if err := errors.Join(m.to.recoveryPoints.take([]*replica{y}, 1), m.to.recoveryPoints.write(false)); err != nil {
 		return err
 	}
-	for r.opts.Ask != nil && r.believes(m.p) != m.to.id() {
-		if err := m.goesOn(ctx, y); err != nil {
+	for r.opts.SendToController != nil && r.assignedDirOf(m.p) != m.to.id() {
+		if err := m.stopReason(ctx, y); err != nil {
 			return err
 		}
-		if r.tellPlaces(ctx); r.believes(m.p) != m.to.id() {
+		if r.reportDirAssignments(ctx); r.assignedDirOf(m.p) != m.to.id() {
 			pause(ctx, moveRetry)
 		}
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	r.putAwayLeft(m)
+	r.retireOldLog(m)
 	return m.to.dir.ForgetMovedFrom(m.p)
 }
 
-// believes returns the log directory that the cluster metadata records for a partition.
-func (r *Replicas) believes(p model.Partition) model.UUID {
+// assignedDirOf returns the log directory that the cluster metadata records for a partition.
+func (r *Replicas) assignedDirOf(p model.Partition) model.UUID {
 	t := r.image.Load().Topic(p.Topic)
 	if t == nil || int(p.Index) >= len(t.Partitions) {
 		return model.UUID{}
 	}
-	return r.believed(t.Partitions[p.Index])
+	return r.assignedDir(t.Partitions[p.Index])
 }
 
-// putAwayLeft closes a move's old log and renames it to -delete. The caller holds changing.
-func (r *Replicas) putAwayLeft(m *move) {
-	if m.left == nil {
+// retireOldLog closes a move's old log and renames it to -delete. The caller holds changing.
+func (r *Replicas) retireOldLog(m *move) {
+	if m.oldLog == nil {
 		return
 	}
-	if err := errors.Join(m.left.Close(), m.from.putAway(m.p)); err != nil {
+	if err := errors.Join(m.oldLog.Close(), m.from.renameForDeletion(m.p)); err != nil {
 		r.opts.Log.Error("cannot rename the old directory of a moved partition for deletion", "topic", m.p.Topic, "partition", m.p.Index, "err", err)
-		m.from.judge(err)
+		m.from.checkDiskError(err)
 	}
-	m.left = nil
+	m.oldLog = nil
 	r.moves.Lock()
 	delete(r.moves.finishing, m.p)
 	r.moves.Unlock()

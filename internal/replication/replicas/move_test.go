@@ -20,15 +20,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// carryAll runs all queued moves.
-func (w *world) carryAll(ctx context.Context) {
+// runAllMoves runs all queued moves.
+func (w *fixture) runAllMoves(ctx context.Context) {
 	for m := w.nextMove(); m != nil; m = w.nextMove() {
-		w.carryOut(ctx, m)
+		w.runMove(ctx, m)
 	}
 }
 
-// where lists the log directories that hold a partition, with the kind of log: /a, /b-future.
-func (w *world) where(p model.Partition) (found []string) {
+// logDirsOf lists the log directories that hold a partition, with the kind of log: /a, /b-future.
+func (w *fixture) logDirsOf(p model.Partition) (found []string) {
 	for _, path := range w.paths {
 		for _, name := range w.files(path) {
 			l, ok := datadir.ParseLogDir(name)
@@ -48,9 +48,9 @@ func (w *world) where(p model.Partition) (found []string) {
 	return found
 }
 
-func (w *world) readAll(p model.Partition) (values []string) {
+func (w *fixture) readAll(p model.Partition) (values []string) {
 	w.t.Helper()
-	l := w.part(p.Topic, p.Index).Log()
+	l := w.mustPartition(p.Topic, p.Index).Log()
 	w.ok(l.Scan(l.Start(), func(b record.Batch) error {
 		for r, err := range b.Records(1 << 20) {
 			if err != nil {
@@ -63,31 +63,31 @@ func (w *world) readAll(p model.Partition) (values []string) {
 	return values
 }
 
-func x0() model.Partition { return model.Partition{Topic: "x"} }
+func partitionX0() model.Partition { return model.Partition{Topic: "x"} }
 
 // A move keeps the partition's records, log start offset and waiting requests, and the partition is usable
 // throughout.
 func TestMoveBetweenLogDirs(t *testing.T) {
-	w := newWorld(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
+	w := newFixture(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.paths = []string{"/a", "/b"}
-	w.cluster()
+	w.withController()
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=5000")
 	for i := range 20 {
 		w.mustAppend("x", 0, 100*i, 1)
 	}
 	w.flush()
-	p := w.part("x", 0)
-	if start, err := p.Trim(7); start != 7 || err != nil {
+	p := w.mustPartition("x", 0)
+	if start, err := p.DeleteRecords(7); start != 7 || err != nil {
 		t.Fatal(start, err)
 	}
-	w.ok(errors.Join(w.KeepStarts([]model.Partition{x0()})...))
-	w.ok(w.disks[0].retention.dropTrimmed())
-	w.ok(w.disks[0].marks.renew())
-	before := w.readAll(x0())
+	w.ok(errors.Join(w.PersistLogStarts([]model.Partition{partitionX0()})...))
+	w.ok(w.disks[0].retention.deleteBelowLogStart())
+	w.ok(w.disks[0].recoveryPoints.takeDue())
+	before := w.readAll(partitionX0())
 
-	w.ok(w.Move(x0(), "/b"))
-	if got := w.where(x0()); !slices.Equal(got, []string{"/a", "/b-future"}) {
+	w.ok(w.Move(partitionX0(), "/b"))
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a", "/b-future"}) {
 		t.Error(got)
 	}
 	logs := w.LogDirs()[1].Logs
@@ -95,49 +95,49 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 		t.Errorf("%+v", logs)
 	}
 	w.mustAppend("x", 0, 10, 1)
-	parked := &wakes{}
+	parked := &countingWaker{}
 	s, err := p.State(model.NoEpoch)
 	w.ok(err)
 	if !p.AwaitCommitted(s.End, s.Epoch, parked) {
 		t.Fatal("nothing to wait for")
 	}
-	w.carryAll(t.Context())
-	if got := w.where(x0()); !slices.Equal(got, []string{"/b"}) {
+	w.runAllMoves(t.Context())
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/b"}) {
 		t.Error(got)
 	}
-	if w.part("x", 0) != p || p.Home() != w.disks[1] || parked.n == 0 {
+	if w.mustPartition("x", 0) != p || p.Disk() != w.disks[1] || parked.n == 0 {
 		t.Errorf("the partition was replaced, or the waiter was not woken (%d)", parked.n)
 	}
-	if got := w.readAll(x0()); !slices.Equal(got, append(before, "20:10")) {
+	if got := w.readAll(partitionX0()); !slices.Equal(got, append(before, "20:10")) {
 		t.Errorf("%v, want %v", got, before)
 	}
 	if l := p.Log(); l.Start() != 7 {
 		t.Errorf("starts at %d", l.Start())
 	}
-	if got := w.believes(x0()); got != w.disks[1].id() {
+	if got := w.assignedDirOf(partitionX0()); got != w.disks[1].id() {
 		t.Error("the metadata has the wrong log directory")
 	}
 	w.mustAppend("x", 0, 11, 3)
 	w.flush()
-	if got := w.committed("x", 0); got != 24 {
+	if got := w.highWatermark("x", 0); got != 24 {
 		t.Errorf("committed %d", got)
 	}
 	if dirs := w.LogDirs(); len(dirs[0].Logs) != 0 || len(dirs[1].Logs) != 1 || dirs[1].Logs[0].Future {
 		t.Errorf("%+v", dirs)
 	}
-	if a, b := w.disks[0].placed.Load(), w.disks[1].placed.Load(); a != 0 || b != 1 {
+	if a, b := w.disks[0].partitionCount.Load(), w.disks[1].partitionCount.Load(); a != 0 || b != 1 {
 		t.Errorf("%d and %d partitions placed", a, b)
 	}
 	// Move it back after a restart.
 	w.ok(w.Close(1))
 	w.Replicas = nil
 	w.start()
-	w.ok(w.Move(x0(), "/a"))
-	w.carryAll(t.Context())
-	if got := w.where(x0()); !slices.Equal(got, []string{"/a"}) {
+	w.ok(w.Move(partitionX0(), "/a"))
+	w.runAllMoves(t.Context())
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a"}) {
 		t.Error(got)
 	}
-	if got := w.readAll(x0()); len(got) != len(before)+4 {
+	if got := w.readAll(partitionX0()); len(got) != len(before)+4 {
 		t.Error(got)
 	}
 	w.now = w.now.Add(time.Minute)
@@ -149,12 +149,12 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 	}
 }
 
-type wakes struct{ n int }
+type countingWaker struct{ n int }
 
-func (w *wakes) Wake() { w.n++ }
+func (w *countingWaker) Wake() { w.n++ }
 
 func TestInvalidMovesAreRejected(t *testing.T) {
-	w := newWorld(t, vfs.NewMem(), "cordoned.log.dirs=/c")
+	w := newFixture(t, vfs.NewMem(), "cordoned.log.dirs=/c")
 	w.paths = []string{"/a", "/b", "/c", "/d"}
 	w.start()
 	w.create("x", 2)
@@ -165,25 +165,25 @@ func TestInvalidMovesAreRejected(t *testing.T) {
 		}
 	}
 	w.disks[3].fail(syscall.EIO)
-	f(x0(), "/nowhere", ErrNoDir)
-	f(x0(), "b", ErrNoDir)
-	f(x0(), "/c", ErrCordoned)
-	f(x0(), "/d", ErrDirFailed)
+	f(partitionX0(), "/nowhere", ErrNoDir)
+	f(partitionX0(), "b", ErrNoDir)
+	f(partitionX0(), "/c", ErrCordoned)
+	f(partitionX0(), "/d", ErrDirFailed)
 	f(model.Partition{Topic: strings.Repeat("n", 220)}, "/b", ErrLongName)
 	f(model.Partition{Topic: "x", Index: 7}, "/b", ErrUnknown)
-	f(x0(), "/a", nil)
+	f(partitionX0(), "/a", nil)
 	if m := w.nextMove(); m != nil {
 		t.Error("moves to where it is")
 	}
-	w.part("x", 1).Fail(errors.New("broken"))
+	w.mustPartition("x", 1).Fail(errors.New("broken"))
 	f(model.Partition{Topic: "x", Index: 1}, "/a", partition.ErrOffline)
 	// The requested directory of a partition that does not exist yet is remembered.
-	w.place = true
+	w.usePlacement = true
 	for range 3 {
 		f(model.Partition{Topic: "later", Index: 1}, "/b", ErrUnknown)
 	}
 	w.create("later", 2)
-	if p := w.part("later", 1); p.Home() != w.disks[1] {
+	if p := w.mustPartition("later", 1); p.Disk() != w.disks[1] {
 		t.Error("the requested log directory was not used")
 	}
 	if len(w.mu.preferred) != 1 { // x-7.
@@ -199,9 +199,9 @@ func TestInvalidMovesAreRejected(t *testing.T) {
 
 // A move in progress can be redirected or canceled, and its topic can be deleted and created again.
 func TestMoveIsRedirectedOrCanceled(t *testing.T) {
-	w := newWorld(t, vfs.NewMem(), "log.segment.delete.delay.ms=0")
+	w := newFixture(t, vfs.NewMem(), "log.segment.delete.delay.ms=0")
 	w.paths = []string{"/a", "/b", "/c"}
-	w.cluster()
+	w.withController()
 	w.start()
 	f := func(what string, want []string, do func()) {
 		t.Helper()
@@ -209,28 +209,28 @@ func TestMoveIsRedirectedOrCanceled(t *testing.T) {
 		w.mustAppend("x", 0, 100, 3)
 		w.flush()
 		do()
-		w.carryAll(t.Context())
+		w.runAllMoves(t.Context())
 		for _, d := range w.disks {
 			w.ok(d.retention.remove())
 		}
-		if got := w.where(x0()); !slices.Equal(got, want) {
+		if got := w.logDirsOf(partitionX0()); !slices.Equal(got, want) {
 			t.Errorf("%s: in %v, want %v", what, got, want)
 		}
-		if len(w.moves.under)+len(w.moves.finishing)+len(w.moves.queue) != 0 {
+		if len(w.moves.copying)+len(w.moves.finishing)+len(w.moves.queue) != 0 {
 			t.Errorf("%s: moves are left", what)
 		}
-		if end := w.part("x", 0).Log().End(); end != 3 {
+		if end := w.mustPartition("x", 0).Log().End(); end != 3 {
 			t.Errorf("%s: ends at %d", what, end)
 		}
 		w.remove("x")
 		for i, d := range w.disks {
 			w.ok(d.retention.remove())
-			if n := d.placed.Load(); n != 0 {
+			if n := d.partitionCount.Load(); n != 0 {
 				t.Errorf("%s: disk %d counts %d partitions", what, i, n)
 			}
 		}
 	}
-	move := func(path string) { w.ok(w.Move(x0(), path)) }
+	move := func(path string) { w.ok(w.Move(partitionX0(), path)) }
 	f("to b", []string{"/b"}, func() { move("/b") })
 	f("twice to b", []string{"/b"}, func() { move("/b"); move("/b") })
 	f("to b, no, c", []string{"/c"}, func() { move("/b"); move("/c") })
@@ -248,22 +248,22 @@ func TestMoveIsRedirectedOrCanceled(t *testing.T) {
 // A topic that is deleted after the future replica has replaced its log leaves nothing in the way of a new topic
 // with the same name.
 func TestTopicDeletedWhileMoveFinishes(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	finishing := false
-	w.change = append(w.change, func(o *Options) { o.Ask = w.refuse(&finishing) })
+	w.optionHooks = append(w.optionHooks, func(o *Options) { o.SendToController = w.failingController(&finishing) })
 	w.start()
 	w.create("x", 1)
 	w.mustAppend("x", 0, 100, 3)
 	w.flush()
-	w.ok(w.Move(x0(), "/b"))
+	w.ok(w.Move(partitionX0(), "/b"))
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
-	all.Go(func() { w.carryAll(ctx) })
-	for !func() bool { w.moves.Lock(); defer w.moves.Unlock(); return w.moves.finishing[x0()] != nil }() {
+	all.Go(func() { w.runAllMoves(ctx) })
+	for !func() bool { w.moves.Lock(); defer w.moves.Unlock(); return w.moves.finishing[partitionX0()] != nil }() {
 		time.Sleep(time.Millisecond)
 	}
-	if got := w.where(x0()); !slices.Equal(got, []string{"/a", "/b"}) {
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a", "/b"}) {
 		t.Error(got)
 	}
 	w.remove("x")
@@ -271,15 +271,15 @@ func TestTopicDeletedWhileMoveFinishes(t *testing.T) {
 	cancel()
 	all.Wait()
 	w.mustAppend("x", 0, 100, 1)
-	if got := w.where(x0()); !slices.Equal(got, []string{"/a"}) {
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a"}) {
 		t.Error(got)
 	}
 }
 
-// refuse returns a controller connection on which every request fails.
-func (w *world) refuse(asked *bool) func(context.Context, wire.Request) (wire.Response, error) {
+// failingController returns a controller connection on which every request fails.
+func (w *fixture) failingController(sent *bool) func(context.Context, wire.Request) (wire.Response, error) {
 	return func(context.Context, wire.Request) (wire.Response, error) {
-		*asked = true
+		*sent = true
 		return nil, errors.New("not now")
 	}
 }
@@ -287,28 +287,28 @@ func (w *world) refuse(asked *bool) func(context.Context, wire.Request) (wire.Re
 func TestFailedMoveLeavesPartitionIntact(t *testing.T) {
 	f := func(what string, err error, kind vfs.OpKind, want []string, failed bool) {
 		t.Helper()
-		b := &broken{kind: kind, dir: "/b/x-0."}
-		w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
+		b := &dirFault{kind: kind, dir: "/b/x-0."}
+		w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 		w.paths = []string{"/a", "/b"}
-		w.cluster()
+		w.withController()
 		w.start()
 		w.create("x", 1)
 		w.mustAppend("x", 0, 1000, 5)
 		w.flush()
-		w.ok(w.Move(x0(), "/b"))
+		w.ok(w.Move(partitionX0(), "/b"))
 		b.err = err
-		w.carryAll(t.Context())
+		w.runAllMoves(t.Context())
 		b.err = nil
 		w.mustAppend("x", 0, 1000, 1)
 		w.flush()
-		if got := w.committed("x", 0); got != 6 || w.part("x", 0).Home() != w.disks[0] {
+		if got := w.highWatermark("x", 0); got != 6 || w.mustPartition("x", 0).Disk() != w.disks[0] {
 			t.Errorf("%s: committed %d", what, got)
 		}
-		if got := w.where(x0()); !slices.Equal(got, want) {
+		if got := w.logDirsOf(partitionX0()); !slices.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", what, got, want)
 		}
-		if (w.disks[1].hasFailed() != nil) != failed {
-			t.Errorf("%s: %v", what, w.disks[1].hasFailed())
+		if (w.disks[1].failure() != nil) != failed {
+			t.Errorf("%s: %v", what, w.disks[1].failure())
 		}
 	}
 	f("write", syscall.EIO, vfs.OpWrite, []string{"/a", "/b-future"}, true)
@@ -318,19 +318,19 @@ func TestFailedMoveLeavesPartitionIntact(t *testing.T) {
 
 // If the source log fails, the future replica is kept, because it may be the only data left.
 func TestFutureReplicaIsKeptWhenLogFails(t *testing.T) {
-	b := &broken{kind: vfs.OpRead, dir: "/a/x-0"}
-	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
+	b := &dirFault{kind: vfs.OpRead, dir: "/a/x-0"}
+	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), b.hook))
 	w.paths = []string{"/a", "/b"}
-	w.cluster()
+	w.withController()
 	w.start()
 	w.create("x", 1)
 	w.mustAppend("x", 0, 1000, 5)
 	w.flush()
-	w.ok(w.Move(x0(), "/b"))
+	w.ok(w.Move(partitionX0(), "/b"))
 	b.err = syscall.EIO
-	w.part("x", 0).Fail(syscall.EIO)
-	w.carryAll(t.Context())
-	if got := w.where(x0()); !slices.Equal(got, []string{"/a", "/b-future"}) {
+	w.mustPartition("x", 0).Fail(syscall.EIO)
+	w.runAllMoves(t.Context())
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a", "/b-future"}) {
 		t.Error(got)
 	}
 }
@@ -338,24 +338,24 @@ func TestFutureReplicaIsKeptWhenLogFails(t *testing.T) {
 // All moves share replica.alter.log.dirs.io.max.bytes.per.second, and a rate of 0 halts them.
 func TestMoveThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, vfs.NewMem(), "replica.alter.log.dirs.io.max.bytes.per.second=100000")
+		w := newFixture(t, vfs.NewMem(), "replica.alter.log.dirs.io.max.bytes.per.second=100000")
 		w.paths = []string{"/a", "/b"}
-		w.cluster()
+		w.withController()
 		w.start()
 		w.create("x", 3)
 		for _, i := range []int32{0, 2} {
 			w.mustAppend("x", i, 10_000, 50)
 		}
 		w.flush()
-		w.ok(w.Move(x0(), "/b"))
+		w.ok(w.Move(partitionX0(), "/b"))
 		w.ok(w.Move(model.Partition{Topic: "x", Index: 2}, "/b"))
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		began := time.Now()
 		for range 2 {
-			all.Go(func() { w.carryMoves(ctx) })
+			all.Go(func() { w.runMover(ctx) })
 		}
-		for len(w.where(x0())) != 1 || len(w.where(model.Partition{Topic: "x", Index: 2})) != 1 {
+		for len(w.logDirsOf(partitionX0())) != 1 || len(w.logDirsOf(model.Partition{Topic: "x", Index: 2})) != 1 {
 			time.Sleep(100 * time.Millisecond)
 		}
 		// One megabyte is moved, and the last step of each move is not throttled.
@@ -365,16 +365,16 @@ func TestMoveThrottled(t *testing.T) {
 		b, err := w.config.Load().WithDynamic(map[string]string{"replica.alter.log.dirs.io.max.bytes.per.second": "0"}, nil)
 		w.ok(err)
 		w.Reconfigure(b)
-		w.ok(w.Move(x0(), "/a"))
+		w.ok(w.Move(partitionX0(), "/a"))
 		time.Sleep(time.Minute)
-		if got := w.where(x0()); !slices.Equal(got, []string{"/a-future", "/b"}) {
+		if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a-future", "/b"}) {
 			t.Error(got)
 		}
 		b, err = w.config.Load().WithDynamic(nil, nil)
 		w.ok(err)
 		w.Reconfigure(b)
 		time.Sleep(time.Minute)
-		if got := w.where(x0()); !slices.Equal(got, []string{"/a"}) {
+		if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a"}) {
 			t.Error(got)
 		}
 		cancel()
@@ -385,9 +385,9 @@ func TestMoveThrottled(t *testing.T) {
 // If a partition is in two log directories, the longer log is used. The other is renamed to -stray unless a move
 // left it behind.
 func TestLongerOfDuplicateLogsWins(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
-	w.cluster()
+	w.withController()
 	w.start()
 	w.create("x", 1)
 	w.mustAppend("x", 0, 100, 5)
@@ -398,25 +398,25 @@ func TestLongerOfDuplicateLogsWins(t *testing.T) {
 	w.copyDir(mem, "/a/x-0", "/b/x-0")
 	w.start()
 	w.mustAppend("x", 0, 100, 1)
-	if got := w.where(x0()); !slices.Equal(got, []string{"/a", "/b-stray"}) {
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a", "/b-stray"}) {
 		t.Error(got)
 	}
-	w.drop()
+	w.kill()
 	w.copyDir(mem, "/a/x-0", "/b/x-0")
 	f, err := mem.OpenWrite("/a/x-0/00000000000000000000.log")
 	w.ok(err)
 	w.ok(f.Truncate(200))
 	w.start()
-	if end := w.part("x", 0).Log().End(); end != 6 {
+	if end := w.mustPartition("x", 0).Log().End(); end != 6 {
 		t.Errorf("ends at %d", end)
 	}
-	w.tellPlaces(t.Context())
-	if w.believes(x0()) != w.disks[1].id() {
+	w.reportDirAssignments(t.Context())
+	if w.assignedDirOf(partitionX0()) != w.disks[1].id() {
 		t.Error("the metadata has the wrong log directory")
 	}
 }
 
-func (w *world) copyDir(mem *vfs.Mem, from, to string) {
+func (w *fixture) copyDir(mem *vfs.Mem, from, to string) {
 	w.t.Helper()
 	w.ok(mem.MkdirAll(to))
 	for _, name := range w.files(from) {
@@ -429,27 +429,27 @@ func (w *world) copyDir(mem *vfs.Mem, from, to string) {
 // A leftover log in a healthy directory is not served if the metadata places the partition in an unusable
 // directory.
 func TestStaleDirectoryIsNotServed(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
-	w.cluster()
+	w.withController()
 	w.start()
 	w.create("x", 2) // x-1 is in b.
 	w.mustAppend("x", 1, 100, 5)
 	w.flush()
-	w.drop()
+	w.kill()
 	w.copyDir(w.fs.(*vfs.Mem), "/b/x-1", "/a/x-1")
 	w.paths = []string{"/a"}
-	w.change = append(w.change, func(o *Options) { o.Unusable = []Unusable{{"/b", syscall.EIO}} })
+	w.optionHooks = append(w.optionHooks, func(o *Options) { o.Unusable = []UnusableDir{{"/b", syscall.EIO}} })
 	w.start()
 	if _, err := w.Partition(model.Partition{Topic: "x", Index: 1}); !errors.Is(err, ErrMissing) {
 		t.Error(err)
 	}
-	w.drop()
+	w.kill()
 	// The operator removes the unusable directory from log.dirs.
-	w.change = append(w.change, func(o *Options) { o.Unusable = nil })
+	w.optionHooks = append(w.optionHooks, func(o *Options) { o.Unusable = nil })
 	w.start()
 	w.mustAppend("x", 1, 100, 1)
-	if end := w.part("x", 1).Log().End(); end != 6 {
+	if end := w.mustPartition("x", 1).Log().End(); end != 6 {
 		t.Error(end)
 	}
 }
@@ -465,28 +465,28 @@ type moveModel struct {
 func TestMoveSimulation(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		m := &moveModel{newDiskModel(t, seed, "log.segment.delete.delay.ms=0"), map[model.Partition]model.Offset{}}
-		m.cluster()
+		m.withController()
 		m.boot()
-		m.create("x", modelParts, small, "durability=os")
+		m.create("x", modelParts, smallSegments, "durability=os")
 		m.create("y", modelParts, "internal.segment.bytes=30000")
 		for range 4 {
-			m.life(30)
+			m.runUntilCrash(30)
 			if m.crashed() || m.Replicas == nil {
 				m.reboot()
 			}
 			m.checkStarts()
 		}
 		m.settleAll()
-		m.drop()
+		m.kill()
 	})
 }
 
-// life runs the movers and random actions until a crash or a clean shutdown.
-func (m *moveModel) life(steps int) {
+// runUntilCrash runs the movers and random actions until a crash or a clean shutdown.
+func (m *moveModel) runUntilCrash(steps int) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var movers sync.WaitGroup
 	for range 2 {
-		movers.Go(func() { m.carryMoves(ctx) })
+		movers.Go(func() { m.runMover(ctx) })
 	}
 	if m.rng.IntN(4) > 0 {
 		m.crashAfter(1 + m.rng.IntN(250))
@@ -513,9 +513,9 @@ func (m *moveModel) step() {
 		m.appendSome()
 	case 6, 7:
 		m.flush()
-		m.noteSafe()
+		m.recordDurableEnds()
 	case 8:
-		m.trim()
+		m.deleteRecords()
 	case 9, 10:
 		err := m.Move(m.anyPart(), m.paths[m.rng.IntN(2)])
 		if err != nil && !m.crashed() {
@@ -523,7 +523,7 @@ func (m *moveModel) step() {
 		}
 	case 11:
 		for _, d := range m.disks {
-			err := errors.Join(d.journal.turn(), d.retention.dropTrimmed(), d.retention.remove())
+			err := errors.Join(d.journal.rotate(), d.retention.deleteBelowLogStart(), d.retention.remove())
 			if err != nil && !m.crashed() {
 				m.t.Error(err)
 			}
@@ -532,20 +532,20 @@ func (m *moveModel) step() {
 	time.Sleep(time.Duration(m.rng.IntN(300)) * time.Microsecond)
 }
 
-// trim deletes records of a few partitions and remembers the acknowledged log start offsets.
-func (m *moveModel) trim() {
+// deleteRecords deletes records of a few partitions and remembers the acknowledged log start offsets.
+func (m *moveModel) deleteRecords() {
 	var ps []model.Partition
 	var starts []model.Offset
 	for range 3 {
 		p := m.anyPart()
-		x := m.part(p.Topic, p.Index)
+		x := m.mustPartition(p.Topic, p.Index)
 		s, _ := x.State(model.NoEpoch)
-		start, err := x.Trim(s.Start + model.Offset(m.rng.Int64N(int64(s.Committed-s.Start)/2+1)))
+		start, err := x.DeleteRecords(s.Start + model.Offset(m.rng.Int64N(int64(s.HighWatermark-s.Start)/2+1)))
 		if err == nil {
 			ps, starts = append(ps, p), append(starts, start)
 		}
 	}
-	errs := m.KeepStarts(ps)
+	errs := m.PersistLogStarts(ps)
 	if m.crashed() {
 		return
 	}
@@ -569,17 +569,17 @@ func (m *moveModel) checkStarts() {
 
 // settleAll completes all moves and checks where the partitions are.
 func (m *moveModel) settleAll() {
-	m.carryAll(m.t.Context())
-	m.tellPlaces(m.t.Context())
+	m.runAllMoves(m.t.Context())
+	m.reportDirAssignments(m.t.Context())
 	for _, d := range m.disks {
 		m.ok(d.retention.remove())
 	}
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
-		want := []string{x.Home().(*disk).dir.Path()}
-		if got := m.where(p); !slices.Equal(got, want) {
+		want := []string{x.Disk().(*disk).dir.Path()}
+		if got := m.logDirsOf(p); !slices.Equal(got, want) {
 			m.t.Errorf("%s: directories in %v, the partition is in %v", p, got, want)
 		}
-		if m.believes(p) != x.Home().(*disk).id() {
+		if m.assignedDirOf(p) != x.Disk().(*disk).id() {
 			m.t.Errorf("%s: the metadata has the wrong log directory", p)
 		}
 	})

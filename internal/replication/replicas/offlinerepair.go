@@ -18,7 +18,7 @@ var ErrBadBackup = errors.New("unusable backup")
 
 // Repair repairs the damage that a scrub of the log has found, with records from fetch, which
 // may be nil. It returns nil once a full scrub finds nothing.
-func (o *Offline) Repair(ctx context.Context, fetch func(context.Context, model.Offset, model.Offset) (commitlog.Replacement, error)) error {
+func (o *OfflineLog) Repair(ctx context.Context, fetch func(context.Context, model.Offset, model.Offset) (commitlog.Replacement, error)) error {
 	log := o.Log()
 	removedEnd, err := log.RemovedEnd()
 	if err != nil {
@@ -31,11 +31,11 @@ func (o *Offline) Repair(ctx context.Context, fetch func(context.Context, model.
 			return fmt.Errorf("cannot repair %s: %w", log.Damaged()[0].File(), log.Damaged()[0].Err)
 		}
 		before = state
-		mark, err := o.mark()
+		point, err := o.takeRecoveryPoint()
 		if err != nil {
 			return err
 		}
-		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, Mark: mark, Compacted: removedEnd > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
+		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, Mark: point, Compacted: removedEnd > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
 		if errors.Is(err, commitlog.ErrNotSealed) {
 			err = o.Roll()
 		}
@@ -47,7 +47,7 @@ func (o *Offline) Repair(ctx context.Context, fetch func(context.Context, model.
 }
 
 // cleanedEnd returns the log's entry in the cleaner checkpoint, or 0.
-func (o *Offline) cleanedEnd(p model.Partition) model.Offset {
+func (o *OfflineLog) cleanedEnd(p model.Partition) model.Offset {
 	if o.data == nil {
 		return 0
 	}
@@ -56,7 +56,7 @@ func (o *Offline) cleanedEnd(p model.Partition) model.Offset {
 }
 
 // RepairFromBackup is Repair with the records of another copy of the partition directory.
-func (o *Offline) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir string) error {
+func (o *OfflineLog) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir string) error {
 	if err := sameTopic(fsys, o.Log().Dir(), dir); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrBadBackup, dir, err)
 	}
@@ -79,7 +79,7 @@ func (o *Offline) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir string)
 			return commitlog.Replacement{}, fmt.Errorf("offset %d: the backup could bring back keys that have been deleted and compacted away", from)
 		}
 		if from < o.cleanedEnd(o.ID) { // The cleaner has to look at these records again.
-			if err := o.keepCleaned(from); err != nil {
+			if err := o.writeCleanedOffset(from); err != nil {
 				return commitlog.Replacement{}, err
 			}
 		}
@@ -89,8 +89,8 @@ func (o *Offline) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir string)
 
 // sameTopic checks that two directories belong to the same partition, as far as they tell.
 func sameTopic(fsys vfs.FS, dir, backup string) error {
-	ours, _ := datadir.ParseLogDir(filepath.Base(dir))
-	if theirs, named := datadir.ParseLogDir(filepath.Base(backup)); !named || theirs.Partition != ours.Partition {
+	assigned, _ := datadir.ParseLogDir(filepath.Base(dir))
+	if theirs, listed := datadir.ParseLogDir(filepath.Base(backup)); !listed || theirs.Partition != assigned.Partition {
 		return fmt.Errorf("want a directory named %s", filepath.Base(dir))
 	}
 	var ids []model.TopicID

@@ -21,8 +21,8 @@ import (
 // ErrNoLog says that a directory is not the log of a partition.
 var ErrNoLog = errors.New("replicas: not the log of a partition")
 
-// Offline is a partition log, written by Barnabas or Kafka, opened for maintenance while no broker uses it.
-type Offline struct {
+// OfflineLog is a partition log, written by Barnabas or Kafka, opened for maintenance while no broker uses it.
+type OfflineLog struct {
 	*partition.Partition
 	// data is nil for a log outside any data directory, such as a copy.
 	data     *datadir.Dir
@@ -31,24 +31,24 @@ type Offline struct {
 
 // OpenOffline opens a partition directory and locks its data directory. It returns vfs.ErrLocked if a broker holds
 // the lock, and ErrNoLog if dir is not a log. It runs crash recovery as at startup. c is the topic configuration.
-func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
+func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*OfflineLog, error) {
 	return openOffline(fsys, dir, c, false)
 }
 
 // OpenForRepair is OpenOffline, but a log that has no recovery point, such as a copy outside
 // its data directory, is taken as it is. Recovery would cut it off at the first damaged batch.
-func OpenForRepair(fsys vfs.FS, dir string, c *config.Topic) (*Offline, error) {
+func OpenForRepair(fsys vfs.FS, dir string, c *config.Topic) (*OfflineLog, error) {
 	return openOffline(fsys, dir, c, true)
 }
 
-func openOffline(fsys vfs.FS, dir string, c *config.Topic, asIs bool) (*Offline, error) {
+func openOffline(fsys vfs.FS, dir string, c *config.Topic, asIs bool) (*OfflineLog, error) {
 	name, ok := datadir.ParseLogDir(filepath.Base(dir))
 	if info, err := fsys.Stat(dir); err != nil {
 		return nil, err
 	} else if !ok || name.Kind != datadir.Live || !info.Dir {
 		return nil, fmt.Errorf("%w: %s", ErrNoLog, dir)
 	}
-	o := &Offline{recovery: datadir.Recovery{}}
+	o := &OfflineLog{recovery: datadir.Recovery{}}
 	var err error
 	if o.data, err = datadir.OpenAsIs(fsys, filepath.Dir(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -65,7 +65,7 @@ func openOffline(fsys vfs.FS, dir string, c *config.Topic, asIs bool) (*Offline,
 }
 
 // open opens the log as the only replica of its partition, so everything synced is committed.
-func (o *Offline) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, asIs bool) (err error) {
+func (o *OfflineLog) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, asIs bool) (err error) {
 	log := o.recovery.Options(p, commitlog.Options{CleanedTo: o.cleanedEnd(p)})
 	log.Clean = log.Clean || asIs
 	o.Partition, err = partition.Open(partition.Options{
@@ -78,12 +78,12 @@ func (o *Offline) open(fsys vfs.FS, dir string, p model.Partition, c *config.Top
 	if err != nil {
 		return errors.Join(err, o.Partition.Close())
 	}
-	o.Synced(s, s.Flush())
-	o.Assign(isr.Assignment{Leader: 0, Members: []model.NodeID{0}, Replicas: []model.NodeID{0}})
+	o.FinishSync(s, s.Flush())
+	o.Assign(isr.Assignment{Leader: 0, ISR: []model.NodeID{0}, Replicas: []model.NodeID{0}})
 	return o.Err()
 }
 
-func (o *Offline) release() error {
+func (o *OfflineLog) release() error {
 	if o.data == nil {
 		return nil
 	}
@@ -91,34 +91,34 @@ func (o *Offline) release() error {
 }
 
 // Close deletes replaced files, closes the log and unlocks the data directory.
-func (o *Offline) Close() error {
+func (o *OfflineLog) Close() error {
 	_, err := o.Log().DeleteExpired(time.Now(), 0)
 	return errors.Join(err, o.Partition.Close(), o.release())
 }
 
 // Compact rolls the log and compacts it up to the high watermark or the first open transaction, in as many passes
 // as the offset map requires. It returns their totals.
-func (o *Offline) Compact(ctx context.Context, now time.Time, t partition.CleanTools) (sum commitlog.Cleaned, passes int, err error) {
+func (o *OfflineLog) Compact(ctx context.Context, now time.Time, t partition.CleanResources) (sum commitlog.Cleaned, passes int, err error) {
 	if err := o.Roll(); err != nil {
 		return sum, 0, err
 	}
-	mark, err := o.mark()
+	point, err := o.takeRecoveryPoint()
 	if err != nil {
 		return sum, 0, err
 	}
-	mark.Segment = min(mark.Segment, o.committed())
+	point.Segment = min(point.Segment, o.highWatermark())
 	for from := model.NoOffset; ; passes++ {
-		d, ok, err := o.Dirt(now, from, mark)
+		d, ok, err := o.Dirt(now, from, point)
 		if err != nil || !ok {
 			return sum, passes, errors.Join(err, o.Err())
 		}
 		if sum.End = d.From; d.From >= d.Limit {
 			return sum, passes, nil
 		}
-		done, err := o.Clean(ctx, now, d, mark, t)
-		add(&sum, done)
+		done, err := o.Clean(ctx, now, d, point, t)
+		addCleaned(&sum, done)
 		if err == nil {
-			err = o.keepCleaned(done.End)
+			err = o.writeCleanedOffset(done.End)
 		}
 		if err != nil {
 			return sum, passes, err
@@ -129,7 +129,7 @@ func (o *Offline) Compact(ctx context.Context, now time.Time, t partition.CleanT
 	}
 }
 
-func add(sum *commitlog.Cleaned, done commitlog.Cleaned) {
+func addCleaned(sum *commitlog.Cleaned, done commitlog.Cleaned) {
 	sum.BytesIndexed += done.BytesIndexed
 	sum.BytesRead += done.BytesRead
 	sum.BytesWritten += done.BytesWritten
@@ -140,30 +140,30 @@ func add(sum *commitlog.Cleaned, done commitlog.Cleaned) {
 	sum.Freed += done.Freed
 }
 
-// committed returns the known high watermark. In a Kafka cluster the log may end with records that its followers
+// highWatermark returns the known high watermark. In a Kafka cluster the log may end with records that its followers
 // never received.
-func (o *Offline) committed() model.Offset {
+func (o *OfflineLog) highWatermark() model.Offset {
 	if o.data == nil {
 		return o.Log().End()
 	}
 	return o.recovery.HighWatermarks[o.ID]
 }
 
-// mark takes a recovery point and stores it if the directory has Barnabas recovery points. A directory last written
+// takeRecoveryPoint takes a recovery point and stores it if the directory has Barnabas recovery points. A directory last written
 // by Kafka has none, and Kafka's checkpoints remain authoritative.
-func (o *Offline) mark() (commitlog.Mark, error) {
-	m, err := o.BeginMark()
+func (o *OfflineLog) takeRecoveryPoint() (commitlog.Mark, error) {
+	m, err := o.BeginRecoveryPoint()
 	if err != nil {
 		return commitlog.Mark{}, err
 	}
-	mark, err := m.Finish()
+	point, err := m.Finish()
 	if err != nil {
-		return mark, err
+		return point, err
 	}
-	return mark, o.keep(mark)
+	return point, o.writeRecoveryPoint(point)
 }
 
-func (o *Offline) keep(m commitlog.Mark) error {
+func (o *OfflineLog) writeRecoveryPoint(m commitlog.Mark) error {
 	if o.data == nil || !o.recovery.Known {
 		return nil
 	}
@@ -171,8 +171,8 @@ func (o *Offline) keep(m commitlog.Mark) error {
 	return o.data.WriteMarks(o.recovery.Marks, o.recovery.Clean)
 }
 
-// keepCleaned stores where a compaction pass ended.
-func (o *Offline) keepCleaned(end model.Offset) error {
+// writeCleanedOffset stores where a compaction pass ended.
+func (o *OfflineLog) writeCleanedOffset(end model.Offset) error {
 	if o.data == nil {
 		return nil
 	}
@@ -185,27 +185,27 @@ func (o *Offline) keepCleaned(end model.Offset) error {
 }
 
 // Reindex rebuilds all indexes of the log.
-func (o *Offline) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
-	m, err := o.BeginMark()
+func (o *OfflineLog) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
+	m, err := o.BeginRecoveryPoint()
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}
-	mark, err := m.Finish()
+	point, err := m.Finish()
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}
 	// Until the next recovery point, nothing may vouch for the last segment, whose index is about to change.
 	weak := commitlog.Mark{
-		Offset: mark.Segment, Segment: mark.Segment, Start: mark.Start, MaxTimestamp: record.NoTimestamp,
-		Producers: true, Generation: mark.Generation,
+		Offset: point.Segment, Segment: point.Segment, Start: point.Start, MaxTimestamp: record.NoTimestamp,
+		Producers: true, Generation: point.Generation,
 	}
-	if err := o.keep(weak); err != nil {
+	if err := o.writeRecoveryPoint(weak); err != nil {
 		return commitlog.Reindexed{}, err
 	}
 	done, err := o.Partition.Reindex(ctx, progress)
 	if err != nil {
 		return done, err
 	}
-	_, err = o.mark()
+	_, err = o.takeRecoveryPoint()
 	return done, err
 }

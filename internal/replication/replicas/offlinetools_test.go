@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-func (w *world) offlineTopic() *config.Topic {
+func (w *fixture) offlineTopic() *config.Topic {
 	w.t.Helper()
 	b, _, err := config.Load(config.Sources{Flags: map[string]string{"log.dirs": "/a"}, MemoryBytes: 1 << 30})
 	w.ok(err)
@@ -29,7 +29,7 @@ func (w *world) offlineTopic() *config.Topic {
 	return &c
 }
 
-func (w *world) offline(dir string) *Offline {
+func (w *fixture) openOffline(dir string) *OfflineLog {
 	w.t.Helper()
 	o, err := OpenOffline(w.fs, dir, w.offlineTopic())
 	w.ok(err)
@@ -37,7 +37,7 @@ func (w *world) offline(dir string) *Offline {
 }
 
 // stop shuts the node down cleanly.
-func (w *world) stop() {
+func (w *fixture) stop() {
 	w.t.Helper()
 	w.ok(w.Close(3))
 	w.Replicas = nil
@@ -46,22 +46,22 @@ func (w *world) stop() {
 // Offline compaction is durable and visible to the broker, after a clean shutdown, after a kill, and in a directory
 // that has only Kafka's checkpoints.
 func TestCompactOffline(t *testing.T) {
-	f := func(name string, end func(w *world)) {
+	f := func(name string, end func(w *fixture)) {
 		t.Helper()
 		mem := vfs.NewMem()
-		w := newWorld(t, mem)
+		w := newFixture(t, mem)
 		w.start()
 		w.create("x", 1, compacted...)
 		w.fill("x", 100, 7)
 		w.put("x", "k3")
 		w.flush()
-		w.ok(w.disks[0].checkpoints.writeCommitted())
+		w.ok(w.disks[0].checkpoints.writeHighWatermarks())
 		end(w)
-		o := w.offline("/a/x-0")
+		o := w.openOffline("/a/x-0")
 		if _, err := OpenOffline(w.fs, "/a/x-0", w.offlineTopic()); !errors.Is(err, vfs.ErrLocked) {
 			t.Errorf("%s: opened twice: %v", name, err)
 		}
-		sum, passes, err := o.Compact(t.Context(), w.now, w.tools())
+		sum, passes, err := o.Compact(t.Context(), w.now, w.cleanResources())
 		if err != nil || passes != 1 || sum.End != 101 || sum.RecordsKept != 7 || sum.Freed <= 0 {
 			t.Errorf("%s: %d passes, %+v, %v", name, passes, sum, err)
 		}
@@ -76,19 +76,19 @@ func TestCompactOffline(t *testing.T) {
 		if k := w.keys("x"); len(k) != 7 || !slices.Equal(k["k3"], []model.Offset{100}) || !slices.Equal(k["k0"], []model.Offset{98}) {
 			t.Errorf("%s: %v", name, k)
 		}
-		if w.disks[0].cleanedTo(model.Partition{Topic: "x"}) != 101 {
-			t.Errorf("%s: compacted up to %d", name, w.disks[0].cleanedTo(model.Partition{Topic: "x"}))
+		if w.disks[0].cleanedOffset(model.Partition{Topic: "x"}) != 101 {
+			t.Errorf("%s: compacted up to %d", name, w.disks[0].cleanedOffset(model.Partition{Topic: "x"}))
 		}
 		w.fill("x", 100, 7)
-		w.part("x", 0).Log().Roll()
+		w.mustPartition("x", 0).Log().Roll()
 		if w.compact() != 1 {
 			t.Errorf("%s: not compacted again", name)
 		}
 	}
-	f("stopped", func(w *world) { w.stop() })
-	f("killed", func(w *world) { w.drop() })
-	f("killed with marks", func(w *world) { w.mark(); w.drop() })
-	f("of Kafka", func(w *world) {
+	f("stopped", func(w *fixture) { w.stop() })
+	f("killed", func(w *fixture) { w.kill() })
+	f("killed with marks", func(w *fixture) { w.takeRecoveryPoints(); w.kill() })
+	f("of Kafka", func(w *fixture) {
 		w.stop()
 		w.ok(w.fs.Remove("/a/" + datadir.MarksFile))
 	})
@@ -96,7 +96,7 @@ func TestCompactOffline(t *testing.T) {
 
 // Records above the high watermark are not compacted, and do not replace earlier ones.
 func TestCompactOfflineStopsAtHighWatermark(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
 	w.fill("x", 100, 7)
@@ -106,8 +106,8 @@ func TestCompactOfflineStopsAtHighWatermark(t *testing.T) {
 	w.ok(err)
 	w.ok(d.WriteCheckpoint(datadir.HighWatermarkFile, datadir.Offsets{p: 50}))
 	w.ok(d.Close())
-	o := w.offline("/a/x-0")
-	sum, _, err := o.Compact(t.Context(), w.now, w.tools())
+	o := w.openOffline("/a/x-0")
+	sum, _, err := o.Compact(t.Context(), w.now, w.cleanResources())
 	if err != nil || sum.End > 50 || sum.End < 30 {
 		t.Errorf("%+v %v", sum, err)
 	}
@@ -116,14 +116,14 @@ func TestCompactOfflineStopsAtHighWatermark(t *testing.T) {
 
 // An interrupted compaction leaves a valid log, and the next run completes it.
 func TestCompactOfflineInterrupted(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
 	w.fill("x", 200, 100)
 	w.stop()
-	o := w.offline("/a/x-0")
+	o := w.openOffline("/a/x-0")
 	ctx, cancel := context.WithCancel(t.Context())
-	tools := w.tools()
+	tools := w.cleanResources()
 	n := 0
 	tools.Pace = func(ctx context.Context, _ int) error {
 		if n++; n == 30 {
@@ -139,8 +139,8 @@ func TestCompactOfflineInterrupted(t *testing.T) {
 	if err != nil || len(r.Problems) > 0 {
 		t.Errorf("%v %v", r.Problems, err)
 	}
-	o = w.offline("/a/x-0")
-	if sum, _, err := o.Compact(t.Context(), w.now, w.tools()); err != nil || sum.End != 200 {
+	o = w.openOffline("/a/x-0")
+	if sum, _, err := o.Compact(t.Context(), w.now, w.cleanResources()); err != nil || sum.End != 200 {
 		t.Errorf("%+v %v", sum, err)
 	}
 	w.ok(o.Close())
@@ -152,7 +152,7 @@ func TestCompactOfflineInterrupted(t *testing.T) {
 
 // The offline tools reject a directory that is not a log, a log without keys, and a log that a broker has locked.
 func TestOfflineToolErrors(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "durability=os")
 	w.mustAppend("x", 0, 10, 3)
@@ -163,13 +163,13 @@ func TestOfflineToolErrors(t *testing.T) {
 		}
 	}
 	f("/a/x-0", vfs.ErrLocked)
-	w.ok(w.disks[0].checkpoints.writeCommitted())
-	w.drop()
+	w.ok(w.disks[0].checkpoints.writeHighWatermarks())
+	w.kill()
 	f("/a", ErrNoLog)
 	f("/a/x-1", fs.ErrNotExist)
 	f("/a/meta.properties", ErrNoLog)
-	o := w.offline("/a/x-0")
-	tools := w.tools()
+	o := w.openOffline("/a/x-0")
+	tools := w.cleanResources()
 	tools.KeysRequired = true
 	if _, _, err := o.Compact(t.Context(), w.now, tools); !errors.Is(err, commitlog.ErrNoKey) {
 		t.Error(err)
@@ -183,12 +183,12 @@ func TestOfflineToolErrors(t *testing.T) {
 
 // Reindexing restores corrupt indexes, including the transaction index, and the broker then starts normally.
 func TestReindexOffline(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=1000", "durability=os", "index.interval.bytes=100")
 	w.fill("x", 30, 7)
 	pr := record.Producer{ID: 7}
-	p := w.part("x", 0)
+	p := w.mustPartition("x", 0)
 	g, err := p.VerifyTransaction(pr, false, w.now)
 	w.ok(err)
 	b := record.NewBuilder(record.BuilderOptions{Producer: &pr, Transactional: true})
@@ -222,7 +222,7 @@ func TestReindexOffline(t *testing.T) {
 	if damaged < 9 || len(aborted) != 1 {
 		t.Fatal(damaged, aborted)
 	}
-	o := w.offline("/a/x-0")
+	o := w.openOffline("/a/x-0")
 	read := 0
 	done, err := o.Reindex(t.Context(), func(n int) { read += n })
 	if err != nil || done.Aborted != 1 || done.Bytes != int64(read) || done.Batches != 67 || done.Offsets == 0 || done.Times == 0 {
@@ -236,7 +236,7 @@ func TestReindexOffline(t *testing.T) {
 		}
 	}
 	w.start()
-	got, err := w.part("x", 0).Log().Aborted(0, 100)
+	got, err := w.mustPartition("x", 0).Log().Aborted(0, 100)
 	if fmt.Sprint(got) != fmt.Sprint(aborted) || err != nil || w.records("x") != 67 {
 		t.Errorf("%v %v, %d records", got, err, w.records("x"))
 	}
@@ -251,7 +251,7 @@ func TestReindexOffline(t *testing.T) {
 // If reindexing is interrupted, no recovery point vouches for a partly replaced index.
 func TestReindexInterrupted(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 1, "durability=os", "index.interval.bytes=100")
 	w.fill("x", 60, 7)
@@ -285,7 +285,7 @@ func TestReindexInterrupted(t *testing.T) {
 			if w.records("x") != 120 {
 				t.Fatalf("crash %d: %d records", n, w.records("x"))
 			}
-			if _, err := w.part("x", 0).Log().OffsetForTime(w.now.Add(-time.Hour).UnixMilli()); err != nil {
+			if _, err := w.mustPartition("x", 0).Log().OffsetForTime(w.now.Add(-time.Hour).UnixMilli()); err != nil {
 				t.Fatalf("crash %d: %v", n, err)
 			}
 			w.stop()

@@ -28,7 +28,7 @@ func (r *Replicas) chooseDisk(p model.Partition) *disk {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.mu.preferred[p]
-	if d == nil || d.hasFailed() != nil {
+	if d == nil || d.failure() != nil {
 		d = r.emptiestLocked()
 	}
 	if d != nil {
@@ -37,15 +37,15 @@ func (r *Replicas) chooseDisk(p model.Partition) *disk {
 	return d
 }
 
-// plan is the disk chosen for a partition that has not been created yet.
-type plan struct {
+// plannedPlacement is the disk chosen for a partition that has not been created yet.
+type plannedPlacement struct {
 	disk *disk
 	at   time.Time
 }
 
-// planFor is how long a plan lasts without its partition appearing in an image. After that the creation is assumed
+// placementTTL is how long a plan lasts without its partition appearing in an image. After that the creation is assumed
 // to have been rejected.
-const planFor = time.Minute
+const placementTTL = time.Minute
 
 func (r *Replicas) planLocked(p model.Partition, d *disk) {
 	r.unplanLocked(p)
@@ -55,7 +55,7 @@ func (r *Replicas) planLocked(p model.Partition, d *disk) {
 			d.planned = 0
 		}
 	}
-	r.mu.plans[model.Partition{Topic: strings.Clone(p.Topic), Index: p.Index}] = plan{d, r.opts.Now()}
+	r.mu.plans[model.Partition{Topic: strings.Clone(p.Topic), Index: p.Index}] = plannedPlacement{d, r.opts.Now()}
 	d.planned++
 }
 
@@ -80,7 +80,7 @@ func (r *Replicas) emptiest() *disk {
 func (r *Replicas) emptiestLocked() *disk {
 	var best *disk
 	for _, d := range r.disks {
-		if d.hasFailed() != nil || d.cordoned(r.config.Load()) {
+		if d.failure() != nil || d.cordoned(r.config.Load()) {
 			continue
 		}
 		switch {
@@ -90,20 +90,20 @@ func (r *Replicas) emptiestLocked() *disk {
 			if best.dir.OutOfSpace() {
 				best = d
 			}
-		case d.placed.Load()+d.planned < best.placed.Load()+best.planned:
+		case d.partitionCount.Load()+d.planned < best.partitionCount.Load()+best.planned:
 			best = d
 		}
 	}
 	return best
 }
 
-// forgetPlans drops expired plans.
-func (r *Replicas) forgetPlans() {
+// expirePlans drops expired plans.
+func (r *Replicas) expirePlans() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.opts.Now()
 	for p, x := range r.mu.plans {
-		if now.Sub(x.at) >= planFor {
+		if now.Sub(x.at) >= placementTTL {
 			r.unplanLocked(p)
 		}
 	}

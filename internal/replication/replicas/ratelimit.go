@@ -14,22 +14,22 @@ const maxBurst = 50 * time.Millisecond
 // maxWait is a practically infinite duration in nanoseconds that can still be added to a time.
 const maxWait = 1 << 60
 
-// mannersLast is how long background work keeps yielding after an append. A producer that sends a few records a
+// yieldDuration is how long background work keeps yielding after an append. A producer that sends a few records a
 // second expects the same latency as any other.
-const mannersLast = time.Second
+const yieldDuration = time.Second
 
-// mannersRest is a worker's pause as a multiple of the time it worked.
-const mannersRest = 3
+// workerPauseFactor is a worker's pause as a multiple of the time it worked.
+const workerPauseFactor = 3
 
-// mannersLead is how many bytes a worker reads and writes per byte appended to compacted logs, regardless of
+// compactionLeadRatio is how many bytes a worker reads and writes per byte appended to compacted logs, regardless of
 // pauses. A log compacted at dirty ratio r needs 2/r. If compaction were slower than the writes, the log would grow
 // without bound.
-const mannersLead = 8
+const compactionLeadRatio = 8
 
-// manners makes a cleaner worker yield to producers. While records are being appended it pauses after each piece of
+// producerYielder makes a cleaner worker yield to producers. While records are being appended it pauses after each piece of
 // work, so a request waits for the CPU or disk for at most one piece, not a whole pass.
-type manners struct {
-	busy func() time.Duration // See Replicas.Busy.
+type producerYielder struct {
+	busy func() time.Duration // See Replicas.YieldTime.
 	// appended returns the total bytes of appends started on compacted logs.
 	appended func() int64
 
@@ -39,26 +39,26 @@ type manners struct {
 }
 
 // begin is called before a pass.
-func (m *manners) begin() {
+func (m *producerYielder) begin() {
 	m.before = m.appended()
 	m.moved, m.began = 0, time.Now()
 }
 
-// giveWay is called after each piece with the bytes it processed, and pauses if appends are awaited.
-func (m *manners) giveWay(ctx context.Context, bytes int, ended time.Time) {
+// yield is called after each piece with the bytes it processed, and pauses if appends are awaited.
+func (m *producerYielder) yield(ctx context.Context, bytes int, ended time.Time) {
 	busy := m.busy() > 0
 	m.moved += int64(bytes)
-	isBehind := m.moved < mannersLead*(m.appended()-m.before)
-	rest := time.Until(ended.Add(mannersRest * ended.Sub(m.began)))
+	isBehind := m.moved < compactionLeadRatio*(m.appended()-m.before)
+	rest := time.Until(ended.Add(workerPauseFactor * ended.Sub(m.began)))
 	if rest > 0 && busy && !isBehind {
 		pause(ctx, rest)
 	}
 	m.began = time.Now()
 }
 
-// pacer is a bytes-per-second rate limiter shared by the cleaner's workers, or by the moves between log
+// rateLimiter is a bytes-per-second rate limiter shared by the cleaner's workers, or by the moves between log
 // directories.
-type pacer struct {
+type rateLimiter struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Pacer]
 		rate float64
@@ -69,7 +69,7 @@ type pacer struct {
 
 // setRate changes the rate. It forgets the debt from the old rate, which at one byte per second could take days to
 // pay off.
-func (p *pacer) setRate(bytesPerSecond float64) {
+func (p *rateLimiter) setRate(bytesPerSecond float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.rate != bytesPerSecond {
@@ -77,8 +77,8 @@ func (p *pacer) setRate(bytesPerSecond float64) {
 	}
 }
 
-// due charges bytes and returns how long to wait, which is maxWait if the rate is not positive.
-func (p *pacer) due(bytes int) time.Duration {
+// reserve charges bytes and returns how long to wait, which is maxWait if the rate is not positive.
+func (p *rateLimiter) reserve(bytes int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.rate <= 0 {
@@ -92,9 +92,9 @@ func (p *pacer) due(bytes int) time.Duration {
 	return p.mu.free.Sub(now)
 }
 
-// pace charges bytes and waits as long as the rate requires.
-func (p *pacer) pace(ctx context.Context, bytes int) error {
-	if wait := p.due(bytes); wait > maxBurst {
+// wait charges bytes and waits as long as the rate requires.
+func (p *rateLimiter) wait(ctx context.Context, bytes int) error {
+	if wait := p.reserve(bytes); wait > maxBurst {
 		pause(ctx, wait)
 	}
 	return ctx.Err()

@@ -23,7 +23,7 @@ const (
 // verifyAndRepair scrubs the suspect segments of a partition and repairs its damage. It
 // reports false if it has to be called again.
 func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failures int) (done bool) {
-	x := s.owner.entry(p)
+	x := s.owner.lookup(p)
 	s.forgetReplaced(p, x)
 	if x == nil || x.err != nil || x.Err() != nil {
 		return true
@@ -95,7 +95,7 @@ func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
 			log.Error("corrupt records in log segment", "firstOffset", d.From, "lastOffset", d.To-1,
 				"dir", x.Log().Dir(), "segment", d.File(), "position", d.Position, "err", d.Err, "action", action)
 		}
-		x.disk.judge(x.disk.dir.Check()) // Files also go missing when a disk is unmounted.
+		x.disk.checkDiskError(x.disk.dir.Check()) // Files also go missing when a disk is unmounted.
 	}
 }
 
@@ -107,12 +107,12 @@ func manualRepair(x *replica) string {
 // repair makes one attempt at all known damage of a replica.
 func (s *scrubber) repair(ctx context.Context, x *replica, pace func(context.Context, int) error) error {
 	r := s.owner
-	ctx, release := r.cleaner.exclude(ctx, x)
+	ctx, release := r.cleaner.pauseFor(ctx, x)
 	defer release()
-	defer x.disk.retention.hasDeleted(x.Partition) // The files that a rewrite has replaced.
+	defer x.disk.retention.scheduleFileRemoval(x.Partition) // The files that a rewrite has replaced.
 	source := newRepairSource(r, x)
 	attempt := func() error {
-		o := commitlog.RepairOptions{Mark: x.disk.marks.written(x.ID), Compacted: source.compacted, Pace: pace, Now: r.opts.Now()}
+		o := commitlog.RepairOptions{Mark: x.disk.recoveryPoints.written(x.ID), Compacted: source.compacted, Pace: pace, Now: r.opts.Now()}
 		if len(source.replicas) > 0 {
 			o.Fetch = source.fetch
 		}
@@ -136,22 +136,22 @@ func (d *disk) seal(x *replica) error {
 	if err := x.Roll(); err != nil {
 		return err
 	}
-	if err := d.marks.take([]*replica{x}, 1); err != nil {
+	if err := d.recoveryPoints.take([]*replica{x}, 1); err != nil {
 		return err
 	}
-	return d.marks.write(false)
+	return d.recoveryPoints.write(false)
 }
 
-// exclude ends the compaction pass over a replica, if there is one, and lets none begin until
+// pauseFor ends the compaction pass over a replica, if there is one, and lets none begin until
 // release is called. Whatever would end a pass, such as a move, cancels the returned context.
-func (c *cleaner) exclude(ctx context.Context, x *replica) (_ context.Context, release func()) {
+func (c *cleaner) pauseFor(ctx context.Context, x *replica) (_ context.Context, release func()) {
 	ctx, stop := context.WithCancel(ctx)
 	for taken := false; !taken; {
 		c.stop(x.Partition)
 		c.choosing.Lock()
 		c.mu.Lock()
 		if taken = c.mu.busy[x.Partition] == nil; taken {
-			c.mu.busy[x.Partition] = &cleaning{stop, make(chan struct{})}
+			c.mu.busy[x.Partition] = &compactionPass{stop, make(chan struct{})}
 		}
 		c.mu.Unlock()
 		c.choosing.Unlock()

@@ -26,8 +26,8 @@ type compaction struct {
 
 // CleanedEnd returns the offset up to which this node has compacted a partition, or 0.
 func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
-	if x := r.opened(p); x != nil && x.disk != nil {
-		return max(0, x.disk.cleanedTo(p))
+	if x := r.lookupOpen(p); x != nil && x.disk != nil {
+		return max(0, x.disk.cleanedOffset(p))
 	}
 	return 0
 }
@@ -65,7 +65,7 @@ func newRepairSource(r *Replicas, x *replica) *repairSource {
 // otherReplicas returns the other replicas of a partition, those in the ISR first.
 func (r *Replicas) otherReplicas(x *replica) []model.NodeID {
 	t := r.image.Load().TopicByID(x.id)
-	if t == nil || r.opts.AskNode == nil || int(x.ID.Index) >= len(t.Partitions) {
+	if t == nil || r.opts.SendToBroker == nil || int(x.ID.Index) >= len(t.Partitions) {
 		return nil
 	}
 	p := t.Partitions[x.ID.Index]
@@ -102,7 +102,7 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 	}
 	if log := s.x.Log(); deletedBelow > from && from <= log.Start() {
 		// Retention has deleted these records on every other replica, so they go here as well.
-		s.x.disk.marks.grew(s.x.Partition)
+		s.x.disk.recoveryPoints.markGrown(s.x.Partition)
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}
 	return commitlog.Replacement{}, errors.Join(errs...)
@@ -124,7 +124,7 @@ func lacksTombstones(a, b compaction, from, to model.Offset) bool {
 func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
 	own, err := s.own()
 	if cleaned := max(from, theirs.cleanedEnd); err == nil && cleaned < s.owner.CleanedEnd(s.x.ID) {
-		err = s.x.disk.setCleaned(s.x.Partition, cleaned)
+		err = s.x.disk.setCleanedOffset(s.x.Partition, cleaned)
 	}
 	if removed := min(to, theirs.removedEnd); err == nil && removed > max(from, own.removedEnd) {
 		err = s.x.Log().SetRemovedEnd(removed)
@@ -163,7 +163,7 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 // fetchFrom fetches from one replica. Kafka and earlier releases treat the request as that of
 // a consumer: they neither verify the batches nor report how far they have compacted.
 func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
-	p, err := s.owner.fetchForRepair(ctx, node, partID{s.x.id, s.x.ID.Index}, from, repairBytes)
+	p, err := s.owner.fetchForRepair(ctx, node, partitionID{s.x.id, s.x.ID.Index}, from, repairBytes)
 	if err != nil {
 		return got, theirs, err
 	}
@@ -181,7 +181,7 @@ func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from mo
 
 // fetchForRepair sends a repair fetch for one partition. The other node verifies the batches
 // before it responds, and so finds its own damage there.
-func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, id partID, from model.Offset, maxBytes int32) (*wire.FetchResponsePartitionData, error) {
+func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, id partitionID, from model.Offset, maxBytes int32) (*wire.FetchResponsePartitionData, error) {
 	const readCommitted = 1
 	q := wire.NewFetchRequest()
 	q.Repair, q.IsolationLevel, q.SessionEpoch, q.MaxWaitMs, q.MaxBytes = true, readCommitted, -1, 0, maxBytes
@@ -192,9 +192,9 @@ func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, id par
 
 	ctx, cancel := context.WithTimeout(ctx, r.config.Load().Cluster.Fetch.Timeout)
 	defer cancel()
-	ask := r.opts.AskAside
+	ask := r.opts.SendBulk
 	if ask == nil {
-		ask = r.opts.AskNode
+		ask = r.opts.SendToBroker
 	}
 	response, err := peers.As[*wire.FetchResponse](ask(ctx, node, q))
 	switch {

@@ -39,26 +39,26 @@ type Options struct {
 	Self model.NodeID
 	Dirs []*datadir.Dir
 	// Unusable are the log directories that could not be opened. Missing partitions may be in them.
-	Unusable []Unusable
+	Unusable []UnusableDir
 	// MetadataDir is the path of the data directory that holds the metadata log.
 	// When it fails, so does the node.
 	MetadataDir string
 	// Removed are the topics that the metadata log records as deleted. Their remaining logs are removed.
 	Removed map[model.TopicID]struct{}
-	// PutAwayStrays lets startup rename the logs of unknown topics to -stray even if that affects nearly all logs.
-	PutAwayStrays bool
-	// JournalFrom is the number of logs in one group from which the journal is used. 0 selects the default.
-	JournalFrom int
+	// RenameStrays lets startup rename the logs of unknown topics to -stray even if that affects nearly all logs.
+	RenameStrays bool
+	// JournalMinLogs is the number of logs in one group from which the journal is used. 0 selects the default.
+	JournalMinLogs int
 	// Config is the effective configuration: see Reconfigure.
 	Config *config.Broker
-	// AskNode sends a request to another broker. It is nil in a single-node cluster.
-	AskNode func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
-	// AskAside is like AskNode but uses a separate connection, so that large responses do not delay other requests.
-	// If it is nil, AskNode is used.
-	AskAside func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
-	// Ask sends a request to the active controller, for ISR changes and log directory reports. If it is nil, none
+	// SendToBroker sends a request to another broker. It is nil in a single-node cluster.
+	SendToBroker func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
+	// SendBulk is like SendToBroker but uses a separate connection, so that large responses do not delay other requests.
+	// If it is nil, SendToBroker is used.
+	SendBulk func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
+	// SendToController sends a request to the active controller, for ISR changes and log directory reports. If it is nil, none
 	// are sent.
-	Ask func(context.Context, wire.Request) (wire.Response, error)
+	SendToController func(context.Context, wire.Request) (wire.Response, error)
 	// BrokerEpoch returns this node's current broker epoch.
 	BrokerEpoch func() int64
 	// Heartbeat, if not nil, asks for a heartbeat soon, because [Replicas.LogReports] has news. It must not block.
@@ -72,22 +72,22 @@ type Options struct {
 
 // Replicas manages all partition replicas on this node.
 type Replicas struct {
-	opts      Options
-	disks     []*disk
-	stats     Stats
-	config    atomic.Pointer[config.Broker]
-	effective atomic.Pointer[effective]
-	image     atomic.Pointer[metadata.Image] // The latest published image.
-	news      chan struct{}                  // Signals that there is something to report to the controller.
+	opts         Options
+	disks        []*disk
+	stats        Stats
+	config       atomic.Pointer[config.Broker]
+	topicConfigs atomic.Pointer[topicConfigCache]
+	image        atomic.Pointer[metadata.Image] // The latest published image.
+	reportWake   chan struct{}                  // Signals that there is something to report to the controller.
 	// hasReports is false while LogReports is known to return nothing.
 	hasReports atomic.Bool
 
-	moves    moves
-	copiers  copiers
-	throttle throttle
-	busy     busy
-	wishes   wishes
-	later    later
+	moves      moves
+	fetchers   copiers
+	throttle   throttle
+	activity   produceActivity
+	isrChanges wishes
+	tasks      taskRunner
 
 	cleaner  *cleaner
 	scrubber scrubber
@@ -98,11 +98,11 @@ type Replicas struct {
 	mu struct {
 		lockorder.RWMutex[lockorder.Table]
 		parts map[model.Partition]*replica
-		// late are the logs deferred at startup that are not yet in parts or not yet ready for use.
-		late map[model.Partition]*late
+		// deferred are the logs deferred at startup that are not yet in parts or not yet ready for use.
+		deferred map[model.Partition]*deferredLog
 		// preferred holds the requested disks of partitions that do not exist yet.
 		preferred map[model.Partition]*disk
-		plans     map[model.Partition]plan
+		plans     map[model.Partition]plannedPlacement
 	}
 }
 
@@ -113,24 +113,24 @@ type replica struct {
 	disk *disk // Nil if it is not known where the directory is.
 	err  error // Set instead of Partition.
 
-	marked atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
-	told   bool         // Its going offline has been logged. Owned by the keeper.
+	lastRecoveryPoint atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
+	offlineLogged     bool         // Its going offline has been logged. Owned by the maintenance loop.
 }
 
 // Open opens the replicas that the image assigns to this node.
 func Open(o Options, image *metadata.Image) (*Replicas, error) {
-	r := &Replicas{opts: o, news: make(chan struct{}, 1)}
+	r := &Replicas{opts: o, reportWake: make(chan struct{}, 1)}
 	r.config.Store(o.Config)
 	r.image.Store(image)
 	r.hasReports.Store(true) // Missing logs are never assigned.
-	r.mu.parts, r.mu.late = map[model.Partition]*replica{}, map[model.Partition]*late{}
-	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plan{}
-	r.moves.under, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
+	r.mu.parts, r.mu.deferred = map[model.Partition]*replica{}, map[model.Partition]*deferredLog{}
+	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
+	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
 	r.moves.wake = make(chan struct{}, 1)
-	r.copiers.init()
+	r.fetchers.init()
 	r.throttle.owner = r
-	r.wishes.init(r)
-	r.later.wake = make(chan struct{}, 1)
+	r.isrChanges.init(r)
+	r.tasks.wake = make(chan struct{}, 1)
 	r.cleaner = newCleaner(r)
 	r.scrubber.init(r)
 	for _, d := range o.Dirs {
@@ -151,24 +151,24 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 // that belong to no topic in the image.
 func (r *Replicas) load(image *metadata.Image) error {
 	for _, d := range r.disks {
-		d.unread = d.journal.restore()
+		d.loadErr = d.journal.restore()
 	}
-	ours := r.ours(image)
-	dirs, failed := r.survey()
-	reclaimed, err := r.reclaim(image, ours, dirs)
+	assigned := r.assignedPartitions(image)
+	dirs, failed := r.listLogs()
+	reclaimed, err := r.restoreStrays(image, assigned, dirs)
 	if err != nil {
 		return err
 	}
 	if reclaimed {
-		dirs, failed = r.survey()
+		dirs, failed = r.listLogs()
 	}
-	open := r.sortOut(ours, dirs)
+	open := r.selectLogs(assigned, dirs)
 	var all sync.WaitGroup
 	errs := make([]error, len(r.disks))
 	for i, d := range r.disks {
 		all.Go(func() {
 			if errs[i] = failed[d]; errs[i] == nil {
-				errs[i] = d.load(image, ours, open[d])
+				errs[i] = d.load(image, assigned, open[d])
 			}
 			if errs[i] != nil {
 				d.fail(errs[i])
@@ -179,47 +179,47 @@ func (r *Replicas) load(image *metadata.Image) error {
 	if !slices.Contains(errs, nil) {
 		return errors.Join(errs...)
 	}
-	for p, t := range ours {
+	for p, t := range assigned {
 		if !r.has(p) {
-			r.makeMissing(image, p, t)
+			r.createMissing(image, p, t)
 		}
 	}
 	for _, d := range r.disks {
-		if d.hasFailed() == nil {
-			d.failUnlessShort("marks", d.marks.own())
-			d.failUnlessShort("applied", d.applied(image.End()))
+		if d.failure() == nil {
+			d.failUnlessTransient("marks", d.recoveryPoints.adoptLogs())
+			d.failUnlessTransient("applied", d.writeApplied(image.End()))
 		}
 	}
-	r.tellCopiers()
+	r.applyFetcherChanges()
 	return nil
 }
 
-// AllMade reports whether all partitions that the published images assign to this node have been created. Failed
+// AllCreated reports whether all partitions that the published images assign to this node have been created. Failed
 // disks are ignored.
-func (r *Replicas) AllMade() bool {
-	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.hasFailed() == nil && !d.allMade() })
+func (r *Replicas) AllCreated() bool {
+	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.failure() == nil && !d.allCreated() })
 }
 
-// ours returns the partitions that the image assigns to this node.
-func (r *Replicas) ours(image *metadata.Image) map[model.Partition]*metadata.Topic {
-	ours := map[model.Partition]*metadata.Topic{}
+// assignedPartitions returns the partitions that the image assigns to this node.
+func (r *Replicas) assignedPartitions(image *metadata.Image) map[model.Partition]*metadata.Topic {
+	assigned := map[model.Partition]*metadata.Topic{}
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
 			if slices.Contains(p.Replicas, r.opts.Self) {
-				ours[model.Partition{Topic: t.Name, Index: int32(i)}] = t
+				assigned[model.Partition{Topic: t.Name, Index: int32(i)}] = t
 			}
 		}
 		return true
 	})
-	return ours
+	return assigned
 }
 
-// makeMissing creates a partition that was assigned but not created before the node stopped. One that had been
+// createMissing creates a partition that was assigned but not created before the node stopped. One that had been
 // created goes offline, unless it can be re-replicated.
-func (r *Replicas) makeMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
-	decided := t.Partitions[p.Index]
-	d := r.homeOf(p, decided)
-	if d == nil || d.hasFailed() != nil || d.wasMade(decided.Created) && !r.mayBeginAnew(decided) {
+func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
+	assignment := t.Partitions[p.Index]
+	d := r.diskFor(p, assignment)
+	if d == nil || d.failure() != nil || d.shouldExist(assignment.Created) && !r.mayStartEmpty(assignment) {
 		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
 		r.put(p, &replica{id: t.ID, err: ErrMissing})
 		return
@@ -227,19 +227,19 @@ func (r *Replicas) makeMissing(image *metadata.Image, p model.Partition, t *meta
 	r.create(image, d, p, t.ID)
 }
 
-// mayBeginAnew reports whether the local replica may start with an empty log: another broker leads, and this one is
+// mayStartEmpty reports whether the local replica may start with an empty log: another broker leads, and this one is
 // in neither the ISR nor the ELR. It then replicates the records and cannot become a leader that makes others
 // truncate. It may not while a log directory is unusable, because the records could be there.
-func (r *Replicas) mayBeginAnew(p *metadata.Partition) bool {
+func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
 	return len(r.opts.Unusable) == 0 && p.Leader != model.NoNode && p.Leader != r.opts.Self &&
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
 }
 
-// homeOf returns the disk on which to create the local replica: the one in the image, or nil if that disk is
+// diskFor returns the disk on which to create the local replica: the one in the image, or nil if that disk is
 // absent. chooseDisk decides if the image names none, or if the disk was replaced and the replica may start empty.
-func (r *Replicas) homeOf(name model.Partition, p *metadata.Partition) *disk {
-	switch id := r.believed(p); {
-	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayBeginAnew(p)):
+func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition) *disk {
+	switch id := r.assignedDir(p); {
+	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayStartEmpty(p)):
 		return r.diskByID(id)
 	case len(r.opts.Unusable) > 0:
 		return nil
@@ -247,21 +247,21 @@ func (r *Replicas) homeOf(name model.Partition, p *metadata.Partition) *disk {
 	return r.chooseDisk(name)
 }
 
-// entry returns the local replica, or nil. It opens a deferred log first.
-func (r *Replicas) entry(p model.Partition) *replica {
+// lookup returns the local replica, or nil. It opens a deferred log first.
+func (r *Replicas) lookup(p model.Partition) *replica {
 	r.mu.RLock()
-	x, isLate := r.mu.parts[p], r.mu.late[p] != nil
+	x, isLate := r.mu.parts[p], r.mu.deferred[p] != nil
 	r.mu.RUnlock()
 	if !isLate {
 		return x
 	}
-	r.openLate(p)
-	return r.opened(p)
+	r.openDeferred(p)
+	return r.lookupOpen(p)
 }
 
-// opened is like entry but does not open deferred logs. Use it for partitions known to be open, or under locks that
+// lookupOpen is like lookup but does not open deferred logs. Use it for partitions known to be open, or under locks that
 // forbid opening one.
-func (r *Replicas) opened(p model.Partition) *replica {
+func (r *Replicas) lookupOpen(p model.Partition) *replica {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.mu.parts[p]
@@ -274,13 +274,13 @@ func (r *Replicas) put(p model.Partition, x *replica) {
 	r.unplanLocked(p)
 	r.mu.Unlock()
 	if x.disk != nil {
-		x.disk.checkpoints.isUncertain(p)
+		x.disk.checkpoints.markStale(p)
 	}
 }
 
 // Partition returns the local replica. It fails with ErrUnknown, ErrMissing, or the error from opening the log.
 func (r *Replicas) Partition(p model.Partition) (*partition.Partition, error) {
-	x := r.entry(p)
+	x := r.lookup(p)
 	switch {
 	case x == nil:
 		return nil, ErrUnknown
@@ -292,7 +292,7 @@ func (r *Replicas) Partition(p model.Partition) (*partition.Partition, error) {
 
 // PartitionOf is like Partition but returns ErrUnknown unless the topic ID matches.
 func (r *Replicas) PartitionOf(topic model.TopicID, p model.Partition) (*partition.Partition, error) {
-	x := r.entry(p)
+	x := r.lookup(p)
 	switch {
 	case x == nil || x.id != topic:
 		return nil, ErrUnknown
@@ -306,12 +306,12 @@ func (r *Replicas) PartitionOf(topic model.TopicID, p model.Partition) (*partiti
 func (r *Replicas) has(p model.Partition) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.mu.parts[p] != nil || r.mu.late[p] != nil
+	return r.mu.parts[p] != nil || r.mu.deferred[p] != nil
 }
 
 // each calls do for every partition that can be opened.
 func (r *Replicas) each(do func(*replica)) {
-	r.openRest()
+	r.openAllDeferred()
 	r.eachOpened(do)
 }
 
@@ -334,14 +334,14 @@ func (r *Replicas) eachOpened(do func(*replica)) {
 func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	defer r.tellCopiers()
+	defer r.applyFetcherChanges()
 	r.image.Store(image)
-	r.forgetPlans()
-	var made []made
+	r.expirePlans()
+	var made []newPartition
 	for _, id := range slices.Compact(delta.Topics) {
-		made = append(made, r.topic(delta.From.TopicByID(id), image.TopicByID(id), image)...)
+		made = append(made, r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)...)
 	}
-	r.openMade(image, made)
+	r.createAll(image, made)
 	for _, id := range delta.Topics {
 		if from, to := delta.From.TopicByID(id), image.TopicByID(id); from != nil && to != nil && len(from.Partitions) != len(to.Partitions) {
 			r.configure(image, to.Name) // Limits shared across the topic's partitions must be divided again.
@@ -354,18 +354,18 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	}
 }
 
-// made is a partition to create on a disk.
-type made struct {
+// newPartition is a partition to create on a disk.
+type newPartition struct {
 	disk *disk
 	p    model.Partition
 	id   model.TopicID
 }
 
-// topic applies the changes of one topic and returns the partitions to create.
-func (r *Replicas) topic(from, to *metadata.Topic, image *metadata.Image) (add []made) {
+// applyTopicChange applies the changes of one topic and returns the partitions to create.
+func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Image) (add []newPartition) {
 	if to == nil {
 		if from != nil {
-			r.remove(from)
+			r.removeTopic(from)
 		}
 		return nil
 	}
@@ -374,13 +374,13 @@ func (r *Replicas) topic(from, to *metadata.Topic, image *metadata.Image) (add [
 			continue
 		}
 		name := model.Partition{Topic: to.Name, Index: int32(i)}
-		x := r.entry(name)
+		x := r.lookup(name)
 		switch {
 		case !slices.Contains(p.Replicas, r.opts.Self):
-			r.leave(name, to.ID)
-		case x == nil || errors.Is(x.err, ErrMissing) && r.mayBeginAnew(p):
-			if d := r.homeOf(name, p); d != nil {
-				add = append(add, made{d, name, to.ID})
+			r.removeReplica(name, to.ID)
+		case x == nil || errors.Is(x.err, ErrMissing) && r.mayStartEmpty(p):
+			if d := r.diskFor(name, p); d != nil {
+				add = append(add, newPartition{d, name, to.ID})
 			} else {
 				r.put(name, &replica{id: to.ID, err: ErrMissing})
 			}
@@ -391,84 +391,84 @@ func (r *Replicas) topic(from, to *metadata.Topic, image *metadata.Image) (add [
 	return add
 }
 
-// fewMade is the most new partitions that are synced one by one. More are created first and synced together.
-const fewMade = 4
+// maxSyncedSingly is the most new partitions that are synced one by one. More are created first and synced together.
+const maxSyncedSingly = 4
 
-// openMade creates and opens partitions, and makes their directories durable.
-func (r *Replicas) openMade(image *metadata.Image, add []made) {
+// createAll creates and opens partitions, and makes their directories durable.
+func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 	if len(add) == 0 {
 		return
 	}
-	byDisk := map[*disk][]made{}
+	byDisk := map[*disk][]newPartition{}
 	for _, m := range add {
 		byDisk[m.disk] = append(byDisk[m.disk], m)
 	}
 	for d, some := range byDisk {
-		each := len(some) <= fewMade || !d.dir.SyncsTogether()
+		each := len(some) <= maxSyncedSingly || !d.dir.SyncsTogether()
 		for _, m := range some {
-			err := d.hasFailed()
+			err := d.failure()
 			if err == nil {
-				err = d.fresh(m.p)
+				err = d.prepareNew(m.p)
 			}
 			if err == nil {
 				err = d.dir.CreateLog(m.p, m.id, each)
 			}
 			if err != nil {
-				r.notMade(d, m.p, m.id, err)
+				r.creationFailed(d, m.p, m.id, err)
 				continue
 			}
 			r.open(image, d, m.p, m.id, false)
-			if r.believes(m.p) != d.id() {
-				r.haveNews()
+			if r.assignedDirOf(m.p) != d.id() {
+				r.wakeDirReporter()
 			}
 		}
 		if !each {
-			d.failUnlessShort("create", d.dir.SyncAll())
+			d.failUnlessTransient("create", d.dir.SyncAll())
 		}
-		d.failUnlessShort("applied", d.applied(image.End()))
+		d.failUnlessTransient("applied", d.writeApplied(image.End()))
 	}
 }
 
 // create creates and opens one partition.
 func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id model.TopicID) {
-	err := d.fresh(p)
+	err := d.prepareNew(p)
 	if err == nil {
 		err = d.dir.CreateLog(p, id, true)
 	}
 	if err != nil {
-		r.notMade(d, p, id, err)
+		r.creationFailed(d, p, id, err)
 		return
 	}
 	r.open(image, d, p, id, false)
 }
 
-// notMade records a partition whose directory could not be created. It is retried at the next startup, or once
+// creationFailed records a partition whose directory could not be created. It is retried at the next startup, or once
 // space or file descriptors are available.
-func (r *Replicas) notMade(d *disk, p model.Partition, id model.TopicID, err error) {
+func (r *Replicas) creationFailed(d *disk, p model.Partition, id model.TopicID, err error) {
 	d.mu.Lock()
-	d.mu.unmade[p] = struct{}{}
+	d.mu.uncreated[p] = struct{}{}
 	d.mu.Unlock()
-	r.failed(d, p, id, err)
+	r.markOffline(d, p, id, err)
 	if isShortage(err) {
-		d.refuse(p, false)
+		d.retryLater(p, false)
 	}
 }
 
-// isMade records that a partition no longer needs creating, because it exists or was removed.
-func (d *disk) isMade(p model.Partition) {
+// markCreated records that a partition no longer needs creating, because it exists or was removed.
+func (d *disk) markCreated(p model.Partition) {
 	d.mu.Lock()
-	delete(d.mu.unmade, p)
+	delete(d.mu.uncreated, p)
 	d.mu.Unlock()
 }
 
-func (r *Replicas) failed(d *disk, p model.Partition, id model.TopicID, err error) {
+func (r *Replicas) markOffline(d *disk, p model.Partition, id model.TopicID, err error) {
 	r.opts.Log.Error("partition offline", "topic", p.Topic, "partition", p.Index, "err", err)
 	why := partition.ErrOffline
 	if vfs.IsNoSpace(err) {
 		why = ErrDiskFull
 	}
 	r.put(p, &replica{id: id, disk: d, err: fmt.Errorf("%w: %w", why, err)})
-	d.judge(err)
+	d.checkDiskError(err)
 }
 
 // open opens a partition whose directory exists, and applies its assignment. found means that the directory was not
@@ -476,7 +476,7 @@ func (r *Replicas) failed(d *disk, p model.Partition, id model.TopicID, err erro
 func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id model.TopicID, found bool) {
 	cfg, err := r.topicConfig(image, p.Topic)
 	if err != nil {
-		r.failed(d, p, id, err)
+		r.markOffline(d, p, id, err)
 		return
 	}
 	options := d.partitionOptions(p, cfg, d.logOptions(p, found))
@@ -488,7 +488,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	options.Verified = !found || d.recovery.Clean
 	if found {
 		options.HighWatermark = d.recovery.HighWatermarks[p]
-		err = d.journal.restoreRest(p)
+		err = d.journal.restoreRemaining(p)
 	}
 	if err == nil {
 		err = d.dir.Spend(func() (err error) { // Recovery writes indexes.
@@ -497,21 +497,21 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		})
 	}
 	if err != nil {
-		r.failed(d, p, id, err)
+		r.markOffline(d, p, id, err)
 		if isShortage(err) {
-			d.refuse(p, found)
+			d.retryLater(p, found)
 		}
 		return
 	}
-	d.isMade(p)
-	d.placed.Add(1)
+	d.markCreated(p)
+	d.partitionCount.Add(1)
 	y := &replica{Partition: x, id: id, disk: d}
-	y.marked.Store(r.opts.Now().UnixNano())
+	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
 	r.put(p, y)
-	d.retention.touch(x)
-	d.trimmer.hasRolled(p) // It may have segments that the trimmer can delete.
+	d.retention.schedule(x)
+	d.trimmer.segmentRolled(p) // It may have segments that the trimmer can delete.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
-		if x.Troubled() {
+		if x.HasLossOrConflict() {
 			r.logLoss(y, t.Partitions[p.Index])
 		}
 		r.assign(y, t.Partitions[p.Index])
@@ -519,31 +519,31 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 }
 
 func (r *Replicas) assign(x *replica, p *metadata.Partition) {
-	if len(p.Replicas) > 1 && (p.Leader == model.NoNode || x.err == nil && x.Troubled()) {
-		defer r.reportLogs()
+	if len(p.Replicas) > 1 && (p.Leader == model.NoNode || x.err == nil && x.HasLossOrConflict()) {
+		defer r.requestLogReport()
 	}
 	if x.err != nil {
 		return
 	}
 	x.Assign(isr.Assignment{
-		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, Members: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
-		UncleanEpoch: p.UncleanEpoch, Sole: r.isSole(p),
+		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
+		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p),
 	})
 	r.follow(x, p)
-	r.wishes.lead(x, p)
+	r.isrChanges.Track(x, p)
 }
 
-// remove removes the partitions of a deleted topic.
-func (r *Replicas) remove(t *metadata.Topic) {
+// removeTopic removes the partitions of a deleted topic.
+func (r *Replicas) removeTopic(t *metadata.Topic) {
 	for i := range t.Partitions {
-		r.leave(model.Partition{Topic: t.Name, Index: int32(i)}, t.ID)
+		r.removeReplica(model.Partition{Topic: t.Name, Index: int32(i)}, t.ID)
 	}
 }
 
-// leave closes the local replica of a partition, if any, and renames its directory to -delete. The keeper removes
+// removeReplica closes the local replica of a partition, if any, and renames its directory to -delete. The maintenance loop removes
 // it later.
-func (r *Replicas) leave(p model.Partition, topic model.TopicID) {
-	r.openLate(p)
+func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
+	r.openDeferred(p)
 	r.mu.Lock()
 	x := r.mu.parts[p]
 	if x == nil || x.id != topic {
@@ -555,16 +555,16 @@ func (r *Replicas) leave(p model.Partition, topic model.TopicID) {
 	if x.disk == nil {
 		return
 	}
-	x.disk.isMade(p)
+	x.disk.markCreated(p)
 	r.endMove(p)
-	r.copy(copyChange{partID{topic, p.Index}, nil, model.NoNode, model.NoNode})
+	r.queueChange(leaderChange{partitionID{topic, p.Index}, nil, model.NoNode, model.NoNode})
 	var err error
 	if x.Partition != nil {
-		r.wishes.forget(x.Partition)
+		r.isrChanges.Untrack(x.Partition)
 		x.Retire()
 		err = x.disk.retire(x)
 	} else {
-		err = x.disk.putAway(p) // Offline; its directory may be there.
+		err = x.disk.renameForDeletion(p) // Offline; its directory may be there.
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)
@@ -576,19 +576,19 @@ func (r *Replicas) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, d := range r.disks {
 		all.Go(func() { d.flusher.run(ctx) })
-		all.Go(func() { d.keep(ctx) })
+		all.Go(func() { d.runMaintenance(ctx) })
 		all.Go(func() { d.trimmer.run(ctx) })
 	}
-	all.Go(r.openRest)
-	all.Go(func() { r.tellCluster(ctx) })
+	all.Go(r.openAllDeferred)
+	all.Go(func() { r.runDirReporter(ctx) })
 	all.Go(func() { r.cleaner.run(ctx) })
 	all.Go(func() { r.scrubber.run(ctx) })
 	if len(r.disks) > 1 {
 		for range max(1, r.config.Load().Disks.MoveThreads) {
-			all.Go(func() { r.carryMoves(ctx) })
+			all.Go(func() { r.runMover(ctx) })
 		}
 	}
-	r.later.run(ctx, &all)
+	r.tasks.run(ctx, &all)
 	all.Wait()
 }
 
@@ -599,19 +599,19 @@ func (r *Replicas) Resign() { r.each(func(x *replica) { x.Resign() }) }
 func (r *Replicas) Close(brokerEpoch int64) error {
 	var errs []error
 	for _, m := range r.moves.finishing { // The source disk's journal may be removed before the new log is synced.
-		m.from.judge(m.left.Sync())
+		m.from.checkDiskError(m.oldLog.Sync())
 	}
-	r.closeLeft()
+	r.closeOldLogs()
 	for _, d := range r.disks {
 		errs = append(errs, d.close(brokerEpoch))
 	}
 	return errors.Join(errs...)
 }
 
-// closeLeft closes the old logs of unfinished moves. The next startup disposes of them.
-func (r *Replicas) closeLeft() {
+// closeOldLogs closes the old logs of unfinished moves. The next startup disposes of them.
+func (r *Replicas) closeOldLogs() {
 	for _, m := range r.moves.finishing {
-		m.left.Close()
+		m.oldLog.Close()
 	}
 }
 
@@ -619,7 +619,7 @@ func (r *Replicas) closeLeft() {
 func (r *Replicas) Abandon() { r.closeAll() }
 
 func (r *Replicas) closeAll() {
-	r.closeLeft()
+	r.closeOldLogs()
 	r.eachOpened(func(x *replica) { x.Close() })
 	for _, d := range r.disks {
 		d.journal.abandon()

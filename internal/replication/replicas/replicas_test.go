@@ -23,8 +23,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// world is one node's replica manager on in-memory disks, with a clock and cluster metadata that the test controls.
-type world struct {
+// fixture is one node's replica manager on in-memory disks, with a clock and cluster metadata that the test controls.
+type fixture struct {
 	*Replicas
 	t       *testing.T
 	fs      vfs.FS
@@ -38,35 +38,35 @@ type world struct {
 	dirs      []*datadir.Dir
 	random    *rand.ChaCha8
 
-	on      map[string]vfs.FS // File systems by path, for directories that are not on fs.
-	change  []func(*Options)  // Further options.
-	removed map[model.TopicID]struct{}
-	place   bool // If set, Place chooses the directories of new partitions.
+	fsByPath     map[string]vfs.FS // File systems by path, for directories that are not on fs.
+	optionHooks  []func(*Options)  // Further options.
+	removed      map[model.TopicID]struct{}
+	usePlacement bool // If set, Place chooses the directories of new partitions.
 }
 
-func (w *world) fsOf(path string) vfs.FS {
-	if fs := w.on[path]; fs != nil {
+func (w *fixture) fsOf(path string) vfs.FS {
+	if fs := w.fsByPath[path]; fs != nil {
 		return fs
 	}
 	return w.fs
 }
 
-func newWorld(t *testing.T, fs vfs.FS, options ...string) *world {
-	w := &world{
+func newFixture(t *testing.T, fs vfs.FS, options ...string) *fixture {
+	w := &fixture{
 		t: t, fs: fs, paths: []string{"/a"}, options: options, now: time.UnixMilli(1_700_000_000_000),
 		tracker: metadata.NewTracker(metadata.Empty()), ids: map[string]byte{}, random: rand.NewChaCha8([32]byte{5}),
 	}
-	t.Cleanup(func() { w.drop() })
+	t.Cleanup(func() { w.kill() })
 	return w
 }
 
 // start opens the replica manager; drop abandons it, as a kill does.
-func (w *world) start() {
+func (w *fixture) start() {
 	w.t.Helper()
 	w.ok(w.tryStart())
 }
 
-func (w *world) tryStart() error {
+func (w *fixture) tryStart() error {
 	w.t.Helper()
 	cfg, _, err := config.Load(config.Sources{
 		Flags: map[string]string{"log.dirs": strings.Join(w.paths, ",")}, Options: w.options, MemoryBytes: 1 << 30,
@@ -86,7 +86,7 @@ func (w *world) tryStart() error {
 		Self: 1, Dirs: w.dirs, Config: cfg, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler), Random: w.random,
 		Removed: w.removed,
 	}
-	for _, change := range w.change {
+	for _, change := range w.optionHooks {
 		change(&o)
 	}
 	r, err := Open(o, w.tracker.Image())
@@ -100,7 +100,7 @@ func (w *world) tryStart() error {
 	return nil
 }
 
-func (w *world) drop() {
+func (w *fixture) kill() {
 	if w.Replicas == nil {
 		return
 	}
@@ -111,7 +111,7 @@ func (w *world) drop() {
 	w.Replicas = nil
 }
 
-func (w *world) apply(records ...metadata.Record) {
+func (w *fixture) apply(records ...metadata.Record) {
 	w.t.Helper()
 	w.proposing.Lock()
 	defer w.proposing.Unlock()
@@ -124,14 +124,14 @@ func (w *world) apply(records ...metadata.Record) {
 	}
 }
 
-func (w *world) id(name string) (id model.TopicID) {
+func (w *fixture) id(name string) (id model.TopicID) {
 	copy(id[:], name)
 	id[15] = w.ids[name]
 	return id
 }
 
 // create creates a topic; configs are key=value.
-func (w *world) create(name string, partitions int, configs ...string) {
+func (w *fixture) create(name string, partitions int, configs ...string) {
 	w.t.Helper()
 	w.ids[name]++
 	topic := wire.NewTopicRecord()
@@ -143,7 +143,7 @@ func (w *world) create(name string, partitions int, configs ...string) {
 		p.Replicas, p.Isr = []int32{1}, []int32{1}
 		if w.Replicas != nil {
 			p.Directories = []model.UUID{w.disks[i%len(w.disks)].dir.Meta().Directory}
-			if w.place {
+			if w.usePlacement {
 				p.Directories[0] = w.Place(model.Partition{Topic: name, Index: int32(i)})
 			}
 		}
@@ -157,14 +157,14 @@ func (w *world) create(name string, partitions int, configs ...string) {
 	w.apply(append(records, metadata.Record{Message: wire.NewEndTransactionRecord()})...)
 }
 
-func (w *world) remove(name string) {
+func (w *fixture) remove(name string) {
 	w.t.Helper()
 	m := wire.NewRemoveTopicRecord()
 	m.TopicID = w.id(name)
 	w.apply(metadata.Record{Message: m})
 }
 
-func (w *world) part(topic string, index int32) *partition.Partition {
+func (w *fixture) mustPartition(topic string, index int32) *partition.Partition {
 	w.t.Helper()
 	p, err := w.Partition(model.Partition{Topic: topic, Index: index})
 	if err != nil {
@@ -173,7 +173,7 @@ func (w *world) part(topic string, index int32) *partition.Partition {
 	return p
 }
 
-func (w *world) batch(bytes int) record.Batch {
+func (w *fixture) batch(bytes int) record.Batch {
 	w.t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{})
 	if err := b.Add(record.Record{Timestamp: w.now.UnixMilli(), Value: make([]byte, bytes)}); err != nil {
@@ -186,13 +186,13 @@ func (w *world) batch(bytes int) record.Batch {
 	return batch
 }
 
-func (w *world) append(topic string, index int32, bytes int) error {
+func (w *fixture) append(topic string, index int32, bytes int) error {
 	w.t.Helper()
-	_, err := w.part(topic, index).Append(w.batch(bytes), true, w.now)
+	_, err := w.mustPartition(topic, index).Append(w.batch(bytes), true, w.now)
 	return err
 }
 
-func (w *world) mustAppend(topic string, index int32, bytes, times int) {
+func (w *fixture) mustAppend(topic string, index int32, bytes, times int) {
 	w.t.Helper()
 	for range times {
 		if err := w.append(topic, index, bytes); err != nil {
@@ -202,27 +202,27 @@ func (w *world) mustAppend(topic string, index int32, bytes, times int) {
 }
 
 // flush syncs what is dirty, as the flushers do.
-func (w *world) flush() {
+func (w *fixture) flush() {
 	for _, d := range w.disks {
 		d.flusher.flush()
 	}
 }
 
-func (w *world) ok(err error) {
+func (w *fixture) ok(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) committed(topic string, index int32) model.Offset {
+func (w *fixture) highWatermark(topic string, index int32) model.Offset {
 	w.t.Helper()
-	s, err := w.part(topic, index).State(model.NoEpoch)
+	s, err := w.mustPartition(topic, index).State(model.NoEpoch)
 	w.ok(err)
-	return s.Committed
+	return s.HighWatermark
 }
 
-func (w *world) files(dir string) (names []string) {
+func (w *fixture) files(dir string) (names []string) {
 	infos, err := w.fsOf("/" + strings.Split(dir, "/")[1]).ReadDir(dir)
 	if err != nil {
 		return nil
@@ -236,24 +236,24 @@ func (w *world) files(dir string) (names []string) {
 // The recovery point of a deleted topic does not apply to a new topic with the same name, in the same run or after
 // a crash.
 func TestRecoveryPointIsDeletedWithTopic(t *testing.T) {
-	f := func(name string, between func(w *world, mem *vfs.Mem)) {
+	f := func(name string, between func(w *fixture, mem *vfs.Mem)) {
 		t.Helper()
 		mem := vfs.NewMem()
-		w := newWorld(t, mem, "log.segment.bytes=1048576")
+		w := newFixture(t, mem, "log.segment.bytes=1048576")
 		w.start()
 		w.create("x", 1)
 		w.mustAppend("x", 0, 400_000, 4) // Two segments.
 		w.flush()
-		w.ok(w.disks[0].marks.renew())
+		w.ok(w.disks[0].recoveryPoints.takeDue())
 		between(w, mem)
 		w.create("x", 1)
-		p := w.part("x", 0)
+		p := w.mustPartition("x", 0)
 		if p.Log().Start() != 0 || p.Log().End() != 0 {
 			t.Errorf("%s: a new log is [%d,%d)", name, p.Log().Start(), p.Log().End())
 		}
 		w.mustAppend("x", 0, 400_000, 4)
 		w.flush()
-		w.drop()
+		w.kill()
 		// Corrupt a byte of the first segment, which recovery must detect.
 		path := "/a/x-0/00000000000000000000.log"
 		file, err := mem.OpenWrite(path)
@@ -261,23 +261,23 @@ func TestRecoveryPointIsDeletedWithTopic(t *testing.T) {
 		_, err = file.WriteAt([]byte{0xff}, 100)
 		w.ok(err)
 		w.start()
-		if end := w.part("x", 0).Log().End(); end != 0 {
+		if end := w.mustPartition("x", 0).Log().End(); end != 0 {
 			t.Errorf("%s: an old recovery point vouched for %d records", name, end)
 		}
 	}
-	f("in one run", func(w *world, _ *vfs.Mem) { w.remove("x") })
-	f("after a restart", func(w *world, _ *vfs.Mem) {
-		w.drop()
+	f("in one run", func(w *fixture, _ *vfs.Mem) { w.remove("x") })
+	f("after a restart", func(w *fixture, _ *vfs.Mem) {
+		w.kill()
 		w.start()
 		w.remove("x")
 	})
-	f("deleted while down", func(w *world, _ *vfs.Mem) {
-		w.change = append(w.change, func(o *Options) { o.PutAwayStrays = true })
+	f("deleted while down", func(w *fixture, _ *vfs.Mem) {
+		w.optionHooks = append(w.optionHooks, func(o *Options) { o.RenameStrays = true })
 		r := w.Replicas
 		w.Replicas = nil
 		w.remove("x")
 		w.Replicas = r
-		w.drop()
+		w.kill()
 		w.start()
 	})
 }
@@ -286,12 +286,12 @@ func TestRecoveryPointIsDeletedWithTopic(t *testing.T) {
 // next topic with that name.
 func TestTopicDeletedDuringRecoveryPoint(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 1)
 	w.mustAppend("x", 0, 100, 3)
-	x := w.entry(model.Partition{Topic: "x"})
-	m, err := x.BeginMark()
+	x := w.lookup(model.Partition{Topic: "x"})
+	m, err := x.BeginRecoveryPoint()
 	w.ok(err)
 	closed := make(chan struct{})
 	go func() { w.remove("x"); close(closed) }()
@@ -302,11 +302,11 @@ func TestTopicDeletedDuringRecoveryPoint(t *testing.T) {
 		t.Error("the directory was renamed while a recovery point was in progress")
 	default:
 	}
-	mark, err := m.Finish()
+	point, err := m.Finish()
 	w.ok(err)
 	<-closed
-	x.disk.marks.keep(x, mark)
-	if len(x.disk.marks.mu.newest) != 0 {
+	x.disk.recoveryPoints.record(x, point)
+	if len(x.disk.recoveryPoints.mu.newest) != 0 {
 		t.Error("the recovery point of a deleted log was kept")
 	}
 }
@@ -316,7 +316,7 @@ func TestTopicDeletedDuringRecoveryPoint(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetCapacity(64 << 20)
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("big", 1)
 	w.create("small", 1)
@@ -329,7 +329,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.flush()
-	big := w.committed("big", 0)
+	big := w.highWatermark("big", 0)
 	// The metadata log uses the reserve.
 	w.ok(w.dirs[0].Spend(func() error {
 		return vfs.WriteFile(mem, "/a/metadata", make([]byte, 1<<20))
@@ -337,32 +337,32 @@ func TestFullDisk(t *testing.T) {
 	if err := w.append("small", 0, 10); !errors.Is(err, partition.ErrDiskFull) {
 		t.Errorf("while the reserve is spent: %v", err)
 	}
-	if got := w.committed("big", 0); got != big || got == 0 {
+	if got := w.highWatermark("big", 0); got != big || got == 0 {
 		t.Errorf("committed %d, then %d", big, got)
 	}
-	var said strings.Builder
-	w.Replicas.opts.Log = slog.New(slog.NewTextHandler(&said, nil))
-	w.ok(w.disks[0].regainSpace())
-	w.ok(w.disks[0].regainSpace())
+	var logged strings.Builder
+	w.Replicas.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
+	w.ok(w.disks[0].recoverFromFullDisk())
+	w.ok(w.disks[0].recoverFromFullDisk())
 	if !w.dirs[0].Full() {
 		t.Error("the reserve came back without space")
 	}
-	if strings.Count(said.String(), "disk full, records are refused") != 1 {
-		t.Errorf("logged %q", said.String())
+	if strings.Count(logged.String(), "disk full, records are refused") != 1 {
+		t.Errorf("logged %q", logged.String())
 	}
 	w.remove("big")
 	w.ok(w.disks[0].retention.remove())
-	w.ok(w.disks[0].regainSpace())
+	w.ok(w.disks[0].recoverFromFullDisk())
 	w.mustAppend("small", 0, 1000, 10)
 	w.flush()
-	if got := w.committed("small", 0); got != 11 {
+	if got := w.highWatermark("small", 0); got != 11 {
 		t.Errorf("committed %d, want 11", got)
 	}
 }
 
 // Retention by size and by time deletes old segments, and removes their files after file.delete.delay.ms.
 func TestRetention(t *testing.T) {
-	w := newWorld(t, vfs.NewMem(), "log.segment.bytes=1048576", "log.segment.delete.delay.ms=60000")
+	w := newFixture(t, vfs.NewMem(), "log.segment.bytes=1048576", "log.segment.delete.delay.ms=60000")
 	w.start()
 	w.create("bytes", 1, "retention.bytes=2000000")
 	w.create("time", 1, "retention.ms=3600000")
@@ -370,21 +370,21 @@ func TestRetention(t *testing.T) {
 	for _, topic := range []string{"bytes", "time"} {
 		w.mustAppend(topic, 0, 500_000, 10)
 	}
-	w.ok(w.disks[0].retention.retain())
-	if p := w.part("bytes", 0); p.Log().Start() != 0 {
+	w.ok(w.disks[0].retention.check())
+	if p := w.mustPartition("bytes", 0); p.Log().Start() != 0 {
 		t.Error("uncommitted records were deleted")
 	}
 	w.flush()
-	w.ok(w.disks[0].retention.retain())
-	if l := w.part("bytes", 0).Log(); l.Start() == 0 || l.Size() < 2_000_000 || l.Size() > 3_100_000 {
+	w.ok(w.disks[0].retention.check())
+	if l := w.mustPartition("bytes", 0).Log(); l.Start() == 0 || l.Size() < 2_000_000 || l.Size() > 3_100_000 {
 		t.Errorf("retention.bytes: start %d, %d bytes", l.Start(), l.Size())
 	}
-	if l := w.part("time", 0).Log(); l.Start() != 0 {
+	if l := w.mustPartition("time", 0).Log(); l.Start() != 0 {
 		t.Errorf("retention.ms: start %d", l.Start())
 	}
 	w.now = w.now.Add(2 * time.Hour)
-	w.ok(w.disks[0].retention.retain())
-	if l := w.part("time", 0).Log(); l.Start() != 10 || l.End() != 10 || l.Size() != 0 {
+	w.ok(w.disks[0].retention.check())
+	if l := w.mustPartition("time", 0).Log(); l.Start() != 10 || l.End() != 10 || l.Size() != 0 {
 		t.Errorf("retention.ms: [%d,%d) %d bytes", l.Start(), l.End(), l.Size())
 	}
 	deleted := func() bool {
@@ -401,9 +401,9 @@ func TestRetention(t *testing.T) {
 	}
 	w.mustAppend("time", 0, 100, 1)
 	w.flush()
-	w.drop()
+	w.kill()
 	w.start()
-	if l := w.part("time", 0).Log(); l.Start() != 10 || l.End() != 11 {
+	if l := w.mustPartition("time", 0).Log(); l.Start() != 10 || l.End() != 11 {
 		t.Errorf("after a restart: [%d,%d)", l.Start(), l.End())
 	}
 }
@@ -411,12 +411,12 @@ func TestRetention(t *testing.T) {
 // A deleted topic's directory is renamed at once and removed after the delay;
 // the name can be used again at once.
 func TestTopicDeletion(t *testing.T) {
-	w := newWorld(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
+	w := newFixture(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.start()
 	w.create("x", 2)
 	w.mustAppend("x", 1, 10, 1)
 	old := w.tracker.Image().Topic("x").ID
-	if x, err := w.PartitionOf(old, model.Partition{Topic: "x", Index: 1}); err != nil || x != w.part("x", 1) {
+	if x, err := w.PartitionOf(old, model.Partition{Topic: "x", Index: 1}); err != nil || x != w.mustPartition("x", 1) {
 		t.Error(err)
 	}
 	w.remove("x")
@@ -440,14 +440,14 @@ func TestTopicDeletion(t *testing.T) {
 	if live, gone := count(); live != 2 || gone != 2 {
 		t.Error(live, gone)
 	}
-	w.drop()
+	w.kill()
 	w.start() // Directories renamed to -delete before a restart are removed too.
 	w.now = w.now.Add(time.Minute)
 	w.ok(w.disks[0].retention.remove())
 	if live, gone := count(); live != 2 || gone != 0 {
 		t.Error(live, gone)
 	}
-	if end := w.part("x", 1).Log().End(); end != 0 {
+	if end := w.mustPartition("x", 1).Log().End(); end != 0 {
 		t.Error(end)
 	}
 }
@@ -456,11 +456,11 @@ func TestTopicDeletion(t *testing.T) {
 // while the node was down is created.
 func TestMissingDirectory(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 2)
 	w.mustAppend("x", 0, 10, 1)
-	w.drop()
+	w.kill()
 	w.ok(mem.RemoveAll("/a/x-0"))
 	w.create("later", 1)
 	w.start()
@@ -475,7 +475,7 @@ func TestMissingDirectory(t *testing.T) {
 	if slices.Contains(w.files("/a"), "x-0") {
 		t.Error("an empty log took the place of one that is missing")
 	}
-	w.drop()
+	w.kill()
 	// With a damaged applied file, a missing partition must not be taken for a new one.
 	w.ok(vfs.WriteFile(mem, "/a/"+appliedFile, []byte("0\n7\n")))
 	w.start()
@@ -489,10 +489,10 @@ func TestMissingDirectory(t *testing.T) {
 
 func TestDeleteTopicWithOfflinePartition(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 1)
-	w.drop()
+	w.kill()
 	w.ok(vfs.WriteFile(mem, "/a/x-0/partition.metadata", []byte("rubbish")))
 	w.start()
 	if _, err := w.Partition(model.Partition{Topic: "x"}); !errors.Is(err, partition.ErrOffline) {
@@ -507,7 +507,7 @@ func TestDeleteTopicWithOfflinePartition(t *testing.T) {
 func TestOneDiskFails(t *testing.T) {
 	broken := false
 	mem := vfs.NewMem()
-	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
 		if broken && strings.HasPrefix(o.Path, "/b/") && (o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncFS) {
 			return syscall.EIO
 		}
@@ -524,7 +524,7 @@ func TestOneDiskFails(t *testing.T) {
 		w.flush()
 		broken = false
 	}
-	if w.committed("x", 0) != 2 {
+	if w.highWatermark("x", 0) != 2 {
 		t.Error("the healthy disk does not commit")
 	}
 	if err := w.append("x", 1, 10); !errors.Is(err, partition.ErrOffline) {
@@ -542,8 +542,8 @@ func TestOneDiskFails(t *testing.T) {
 		t.Error("clean:", w.files("/a"), w.files("/b"))
 	}
 	w.start()
-	if w.committed("x", 0) != 3 {
-		t.Error(w.committed("x", 0))
+	if w.highWatermark("x", 0) != 3 {
+		t.Error(w.highWatermark("x", 0))
 	}
 }
 
@@ -551,7 +551,7 @@ func TestOneDiskFails(t *testing.T) {
 // Shutdown skips logs whose recovery point is current.
 func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 	syncs := map[string]int{}
-	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		if o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncDir || o.Kind == vfs.OpSyncFS {
 			parts := strings.Split(o.Path, "/")
 			syncs[parts[min(2, len(parts)-1)]]++
@@ -569,17 +569,17 @@ func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 	w.mustAppend("os", 0, 10, 1)
 	w.flush()
 	clear(syncs)
-	w.ok(w.disks[0].marks.renew())
-	if syncs["fsync-0"] == 0 || syncs["os-0"] != 0 || len(w.disks[0].marks.mu.newest) != 1 {
+	w.ok(w.disks[0].recoveryPoints.takeDue())
+	if syncs["fsync-0"] == 0 || syncs["os-0"] != 0 || len(w.disks[0].recoveryPoints.mu.newest) != 1 {
 		t.Errorf("after 10 s: %v", syncs)
 	}
 	w.now = w.now.Add(time.Minute)
-	w.ok(w.disks[0].marks.renew())
+	w.ok(w.disks[0].recoveryPoints.takeDue())
 	if syncs["os-0"] == 0 {
 		t.Errorf("after a minute: %v", syncs)
 	}
 	clear(syncs)
-	w.ok(w.disks[0].marks.renew())
+	w.ok(w.disks[0].recoveryPoints.takeDue())
 	if len(syncs) != 0 {
 		t.Errorf("nothing grew: %v", syncs)
 	}
@@ -594,12 +594,12 @@ func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 
 // 64 MiB of synced appends trigger recovery points ahead of schedule.
 func TestRecoveryPointsAreTakenEarlyAfterManyBytes(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1)
 	early := func() bool {
 		select {
-		case <-w.disks[0].early:
+		case <-w.disks[0].wake:
 			return true
 		default:
 			return false
@@ -617,15 +617,15 @@ func TestRecoveryPointsAreTakenEarlyAfterManyBytes(t *testing.T) {
 	if !early() {
 		t.Error("no early recovery point was requested")
 	}
-	w.ok(w.disks[0].marks.renew())
-	if w.disks[0].marks.behind.Load() != 0 {
+	w.ok(w.disks[0].recoveryPoints.takeDue())
+	if w.disks[0].recoveryPoints.bytesSince.Load() != 0 {
 		t.Error("the byte count was not reset")
 	}
 }
 
 func TestCheckpointsAreWrittenOnlyWhenChanged(t *testing.T) {
 	written := 0
-	w := newWorld(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		if o.Kind == vfs.OpRename && strings.Contains(o.Path, "offset-checkpoint") {
 			written++
 		}
@@ -636,7 +636,7 @@ func TestCheckpointsAreWrittenOnlyWhenChanged(t *testing.T) {
 	f := func(want int) {
 		t.Helper()
 		written = 0
-		w.ok(errors.Join(w.disks[0].checkpoints.writeCommitted(), w.disks[0].checkpoints.writeStarts()))
+		w.ok(errors.Join(w.disks[0].checkpoints.writeHighWatermarks(), w.disks[0].checkpoints.writeLogStarts()))
 		if written != want {
 			t.Errorf("%d written, want %d", written, want)
 		}
@@ -656,7 +656,7 @@ func TestCheckpointsAreWrittenOnlyWhenChanged(t *testing.T) {
 
 // flush.messages and flush.ms make partitions of durability=os durable too.
 func TestFlushSettings(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("count", 1, "durability=os", "flush.messages=3")
 	w.create("time", 1, "durability=os", "flush.ms=5000")
@@ -666,10 +666,10 @@ func TestFlushSettings(t *testing.T) {
 		t.Helper()
 		w.ok(w.disks[0].flushDue())
 		w.flush()
-		if got := w.part("count", 0).Log().SyncedEnd(); got != count {
+		if got := w.mustPartition("count", 0).Log().SyncedEnd(); got != count {
 			t.Errorf("flush.messages: synced %d, want %d", got, count)
 		}
-		if got := w.part("time", 0).Log().SyncedEnd(); got != timed {
+		if got := w.mustPartition("time", 0).Log().SyncedEnd(); got != timed {
 			t.Errorf("flush.ms: synced %d, want %d", got, timed)
 		}
 	}
@@ -683,16 +683,16 @@ func TestFlushSettings(t *testing.T) {
 // Records that a killed process left above the recovery points are synced before they are served.
 func TestRecoveredRecordsAreSynced(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 9)
 	for i := range int32(9) {
 		w.mustAppend("x", i, 100, int(i))
 	}
-	w.drop()
+	w.kill()
 	w.start()
 	for i := range int32(9) {
-		if got := w.committed("x", i); got != model.Offset(i) {
+		if got := w.highWatermark("x", i); got != model.Offset(i) {
 			t.Errorf("x-%d: committed %d", i, got)
 		}
 	}
@@ -710,28 +710,28 @@ func TestRecoveredRecordsAreSynced(t *testing.T) {
 func TestKilledWhileCreatingPartitions(t *testing.T) {
 	mem := vfs.NewMem()
 	var killed *vfs.Mem
-	w := newWorld(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
 		if o.Kind == vfs.OpSyncFS && killed == nil {
 			killed = mem.KillClone()
 		}
 		return nil
 	}))
 	w.start()
-	w.create("x", fewMade+1)
-	w.drop()
+	w.create("x", maxSyncedSingly+1)
+	w.kill()
 	for seed := range uint64(5) {
 		w.fs = killed.KillClone()
 		w.start()
 		mem := w.fs.(*vfs.Mem)
-		w.drop()
+		w.kill()
 		w.fs = mem.CrashClone(rand.New(rand.NewPCG(seed, 1)))
 		w.start()
-		for i := range int32(fewMade + 1) {
+		for i := range int32(maxSyncedSingly + 1) {
 			if _, err := w.Partition(model.Partition{Topic: "x", Index: i}); err != nil {
 				t.Errorf("seed %d: x-%d: %v", seed, i, err)
 			}
 		}
-		w.drop()
+		w.kill()
 	}
 }
 
@@ -740,7 +740,7 @@ func TestKilledWhileCreatingPartitions(t *testing.T) {
 func TestCreationOnFullDiskIsRetriedAtStartup(t *testing.T) {
 	for space := range int64(5) {
 		mem := vfs.NewMem()
-		w := newWorld(t, mem)
+		w := newFixture(t, mem)
 		w.start()
 		w.create("first", 1)
 		mem.SetCapacity(1 << 40)
@@ -748,16 +748,16 @@ func TestCreationOnFullDiskIsRetriedAtStartup(t *testing.T) {
 		w.ok(err)
 		w.ok(mem.Remove("/a/" + datadir.ReserveFile))
 		mem.SetCapacity(u.Used - 16<<20 + 30*space)
-		w.create("x", fewMade+1)
+		w.create("x", maxSyncedSingly+1)
 		mem.SetCapacity(0)
 		w.create("later", 1)
-		w.drop()
+		w.kill()
 		w.start()
-		for i := range int32(fewMade + 1) {
+		for i := range int32(maxSyncedSingly + 1) {
 			w.mustAppend("x", i, 10, 1)
 		}
 		w.mustAppend("later", 0, 10, 1)
-		w.drop()
+		w.kill()
 	}
 }
 
@@ -765,17 +765,17 @@ func TestCreationOnFullDiskIsRetriedAtStartup(t *testing.T) {
 // is then a loss that ends the log, not a compaction gap.
 func TestRecoveryRejectsOffsetGapsInOwnLogs(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newWorld(t, mem)
+	w := newFixture(t, mem)
 	w.start()
 	w.create("x", 1, "durability=os", "internal.segment.bytes=1000")
 	w.mustAppend("x", 0, 600, 9)
-	w.drop()
+	w.kill()
 	// Before any recovery point was due, a power failure loses half of the second segment.
 	f, err := mem.OpenWrite("/a/x-0/00000000000000000001.log")
 	w.ok(err)
 	w.ok(f.Truncate(300))
 	w.start()
-	if l := w.part("x", 0).Log(); l.End() != 1 {
+	if l := w.mustPartition("x", 0).Log(); l.End() != 1 {
 		t.Errorf("the log ends at %d", l.End())
 	}
 }

@@ -19,10 +19,10 @@ import (
 func TestReplicationOverLossyNetwork(t *testing.T) {
 	for _, durability := range []string{"os", "fsync"} {
 		t.Run(durability, func(t *testing.T) {
-			inCluster(t, 3, func(c *cluster) {
+			withCluster(t, 3, func(c *testCluster) {
 				c.create("x", 6, map[string]string{"durability": durability})
 				random := rand.New(rand.NewPCG(3, 4))
-				c.fault(func(model.NodeID, model.NodeID) error {
+				c.setNetworkFault(func(model.NodeID, model.NodeID) error {
 					if random.IntN(4) == 0 {
 						return errNetwork
 					}
@@ -32,7 +32,7 @@ func TestReplicationOverLossyNetwork(t *testing.T) {
 					c.append("x", int32(i%6), fmt.Sprint(i))
 					time.Sleep(time.Duration(c.random.IntN(10)) * time.Millisecond)
 				}
-				c.same("x", 10*time.Second)
+				c.awaitConvergence("x", 10*time.Second)
 			})
 		})
 	}
@@ -40,15 +40,15 @@ func TestReplicationOverLossyNetwork(t *testing.T) {
 
 // Records that only a former leader has are truncated, and a broker that was down fetches what it missed.
 func TestReplicationAcrossLeaderChanges(t *testing.T) {
-	inCluster(t, 3, func(c *cluster) {
+	withCluster(t, 3, func(c *testCluster) {
 		c.create("x", 6, nil)
 		for i := range 60 {
 			c.append("x", int32(i%6), fmt.Sprint(i))
 		}
-		c.same("x", 10*time.Second)
+		c.awaitConvergence("x", 10*time.Second)
 
 		// Node 1 is isolated and still considers itself the leader.
-		c.fault(func(from, to model.NodeID) error {
+		c.setNetworkFault(func(from, to model.NodeID) error {
 			if from == 1 || to == 1 {
 				return errNetwork
 			}
@@ -56,15 +56,15 @@ func TestReplicationAcrossLeaderChanges(t *testing.T) {
 		})
 		c.ok(c.appendAt(1, "x", 0, "lost"))
 		c.ok(c.appendAt(1, "x", 3, "lost"))
-		for c.decided("x", 0).Leader == 1 {
+		for c.assignment("x", 0).Leader == 1 {
 			time.Sleep(time.Second)
 		}
 		c.ok(c.appendAt(1, "x", 0, "lost, too"))
 		for i := range 60 {
 			c.append("x", int32(i%6), fmt.Sprint("again", i))
 		}
-		c.fault(nil)
-		c.same("x", 20*time.Second)
+		c.setNetworkFault(nil)
+		c.awaitConvergence("x", 20*time.Second)
 
 		for range 3 {
 			for id := range model.NodeID(3) {
@@ -73,7 +73,7 @@ func TestReplicationAcrossLeaderChanges(t *testing.T) {
 					c.append("x", int32(i%6), fmt.Sprint("without", id+1, i)) // Waits for leaders.
 				}
 				c.start(id + 1)
-				c.same("x", 10*time.Second)
+				c.awaitConvergence("x", 10*time.Second)
 			}
 		}
 	})
@@ -81,40 +81,40 @@ func TestReplicationAcrossLeaderChanges(t *testing.T) {
 
 // A follower that was down while the leader deleted its next records restarts at the leader's log start offset.
 func TestFollowerRestartsAtLeaderLogStart(t *testing.T) {
-	inCluster(t, 2, func(c *cluster) {
+	withCluster(t, 2, func(c *testCluster) {
 		c.create("x", 2, nil)
 		c.append("x", 0, "a")
-		c.same("x", 10*time.Second)
+		c.awaitConvergence("x", 10*time.Second)
 		c.kill(2, false)
 		for range 3 {
 			c.append("x", 0, "b")
 		}
 		time.Sleep(20 * time.Second) // Wait until the follower has left the ISR.
-		x := c.part(1, "x", 0)
-		_, err := x.Trim(partition.ToCommitted)
+		x := c.mustPartition(1, "x", 0)
+		_, err := x.DeleteRecords(partition.ToHighWatermark)
 		c.ok(err)
 		c.append("x", 0, "c")
 		c.start(2)
-		c.same("x", 10*time.Second)
-		if start := c.part(2, "x", 0).Log().Start(); start != 4 {
+		c.awaitConvergence("x", 10*time.Second)
+		if start := c.mustPartition(2, "x", 0).Log().Start(); start != 4 {
 			t.Errorf("it starts at %d", start)
 		}
 	})
 }
 
 func TestReplacedDiskIsReplicatedAgain(t *testing.T) {
-	inCluster(t, 3, func(c *cluster) {
+	withCluster(t, 3, func(c *testCluster) {
 		c.create("x", 3, nil)
 		for i := range 30 {
 			c.append("x", int32(i%3), fmt.Sprint(i))
 		}
-		c.same("x", 10*time.Second)
+		c.awaitConvergence("x", 10*time.Second)
 		c.kill(2, false)
 		c.node(2).fs = vfs.NewMem()
 		time.Sleep(20 * time.Second) // Wait for its broker session to expire.
 		c.start(2)
-		c.same("x", 10*time.Second)
-		if got := len(contents(t, c.part(2, "x", 1))); got != 10 {
+		c.awaitConvergence("x", 10*time.Second)
+		if got := len(contents(t, c.mustPartition(2, "x", 1))); got != 10 {
 			t.Errorf("%d records", got)
 		}
 	})
@@ -122,13 +122,13 @@ func TestReplacedDiskIsReplicatedAgain(t *testing.T) {
 
 // A deleted topic leaves no state in the fetchers or the ISR change sender, and its name can be reused.
 func TestTopicDeletedDuringReplication(t *testing.T) {
-	inCluster(t, 2, func(c *cluster) {
+	withCluster(t, 2, func(c *testCluster) {
 		for range 3 {
 			c.create("x", 4, nil)
 			for i := range 20 {
 				c.append("x", int32(i%4), fmt.Sprint(i))
 			}
-			c.same("x", 10*time.Second)
+			c.awaitConvergence("x", 10*time.Second)
 			c.append("x", 0, "on its way")
 			m := wire.NewRemoveTopicRecord()
 			copy(m.TopicID[:], "x")
@@ -136,7 +136,7 @@ func TestTopicDeletedDuringReplication(t *testing.T) {
 			time.Sleep(time.Minute)
 			synctest.Wait()
 			for id, n := range c.mu.nodes {
-				if len(n.copiers.mu.of)+len(n.copiers.mu.from)+len(n.wishes.mu.leads)+len(n.wishes.mu.told) > 0 {
+				if len(n.fetchers.mu.of)+len(n.fetchers.mu.from)+len(n.isrChanges.mu.leaders)+len(n.isrChanges.mu.reported) > 0 {
 					t.Errorf("node %d remembers a topic that is gone", id)
 				}
 			}
@@ -146,7 +146,7 @@ func TestTopicDeletedDuringReplication(t *testing.T) {
 
 // With thousands of partitions, fetch requests list only those that have changed.
 func TestIdlePartitionsCostNoFetches(t *testing.T) {
-	inCluster(t, 2, func(c *cluster) {
+	withCluster(t, 2, func(c *testCluster) {
 		const partitions = 3000
 		c.create("x", partitions, nil)
 		for i := range int32(partitions) {
@@ -154,18 +154,18 @@ func TestIdlePartitionsCostNoFetches(t *testing.T) {
 				c.append("x", i, "a")
 			}
 		}
-		c.same("x", 10*time.Second)
+		c.awaitConvergence("x", 10*time.Second)
 		time.Sleep(5 * time.Second) // Partitions are listed once more when they leave the catch-up fetcher.
-		fetches, named := c.mu.fetches, c.mu.named
+		fetches, listed := c.mu.fetches, c.mu.listed
 		for i := range int32(20) {
 			c.append("x", i, "b")
 			time.Sleep(time.Second)
 		}
-		c.same("x", 10*time.Second)
+		c.awaitConvergence("x", 10*time.Second)
 		if more := c.mu.fetches - fetches; more > 200 {
 			t.Errorf("%d fetches in 20 s", more)
 		}
-		if more := c.mu.named - named; more > 40 {
+		if more := c.mu.listed - listed; more > 40 {
 			t.Errorf("%d partitions were listed for 20 records", more)
 		}
 	})
@@ -173,18 +173,18 @@ func TestIdlePartitionsCostNoFetches(t *testing.T) {
 
 // A reassignment moves all records to the new replicas and removes the old ones.
 func TestReassignmentMovesAllRecords(t *testing.T) {
-	inCluster(t, 3, func(c *cluster) {
+	withCluster(t, 3, func(c *testCluster) {
 		c.create("x", 1, nil)
 		for i := range 50 {
 			c.append("x", 0, fmt.Sprint(i))
 		}
-		c.same("x", 10*time.Second)
+		c.awaitConvergence("x", 10*time.Second)
 		for _, to := range [][]model.NodeID{{1}, {2, 3}, {3, 1}, {1, 2, 3}} {
 			c.append("x", 0, "and on")
-			c.same("x", 10*time.Second) // Uncommitted records could be lost in the leader change.
-			c.ok(c.move("x", 0, to...))
-			c.same("x", 10*time.Second)
-			p := c.decided("x", 0)
+			c.awaitConvergence("x", 10*time.Second) // Uncommitted records could be lost in the leader change.
+			c.ok(c.reassignTo("x", 0, to...))
+			c.awaitConvergence("x", 10*time.Second)
+			p := c.assignment("x", 0)
 			if !slices.Equal(p.Replicas, to) {
 				t.Errorf("%v, want %v", p.Replicas, to)
 			}
@@ -195,7 +195,7 @@ func TestReassignmentMovesAllRecords(t *testing.T) {
 				}
 			}
 		}
-		if got := len(contents(t, c.part(1, "x", 0))); got != 54 {
+		if got := len(contents(t, c.mustPartition(1, "x", 0))); got != 54 {
 			t.Errorf("%d records", got)
 		}
 	})
@@ -203,14 +203,14 @@ func TestReassignmentMovesAllRecords(t *testing.T) {
 
 // With durability=fsync a record is committed only when every ISR member has synced it, however long that takes.
 func TestCommitWaitsForSlowestSync(t *testing.T) {
-	inCluster(t, 3, func(c *cluster) {
+	withCluster(t, 3, func(c *testCluster) {
 		c.create("x", 1, map[string]string{"durability": "fsync"})
 		c.append("x", 0, "a")
-		c.same("x", 10*time.Second)
-		c.sync.Store(int64(time.Second))
+		c.awaitConvergence("x", 10*time.Second)
+		c.syncDelay.Store(int64(time.Second))
 		c.append("x", 0, "b")
 		began := time.Now()
-		for c.part(1, "x", 0).Numbers().Committed < 2 {
+		for c.mustPartition(1, "x", 0).Stats().HighWatermark < 2 {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if took := time.Since(began); took < 2*time.Second || took > 4*time.Second {
@@ -222,18 +222,18 @@ func TestCommitWaitsForSlowestSync(t *testing.T) {
 // A response from an earlier leader epoch is discarded along with its high watermark. The leader sends that again
 // only if the partition has been removed from the fetch session in between.
 func TestPartitionLeavesSessionAfterStaleResponse(t *testing.T) {
-	w := newWorld(t, vfs.NewMem())
-	w.change = append(w.change, func(o *Options) {
-		o.AskNode = func(context.Context, model.NodeID, wire.Request) (wire.Response, error) { return nil, errNetwork }
+	w := newFixture(t, vfs.NewMem())
+	w.optionHooks = append(w.optionHooks, func(o *Options) {
+		o.SendToBroker = func(context.Context, model.NodeID, wire.Request) (wire.Response, error) { return nil, errNetwork }
 	})
 	w.start()
 	w.createOn("x", 2, 1)
 	w.createOn("y", 2, 1)
-	c := w.copiers.mu.of[source{peer: 2}]
+	c := w.fetchers.mu.of[source{peer: 2}]
 	ask := func(epoch int32, forgotten int, names ...string) *wire.FetchRequest {
 		t.Helper()
-		c.learn()
-		q := c.request()
+		c.applyUpdates()
+		q := c.buildRequest()
 		var got []string
 		for _, x := range q.Topics {
 			got = append(got, x.Topic)
@@ -244,7 +244,7 @@ func TestPartitionLeavesSessionAfterStaleResponse(t *testing.T) {
 		}
 		return q
 	}
-	answer := func(topics ...string) {
+	resp := func(topics ...string) {
 		a := wire.NewFetchResponse()
 		a.SessionID = 5
 		for _, name := range topics {
@@ -252,58 +252,58 @@ func TestPartitionLeavesSessionAfterStaleResponse(t *testing.T) {
 			p.Reset()
 			a.Responses = append(a.Responses, wire.FetchResponseFetchableTopicResponse{TopicID: w.id(name), Partitions: []wire.FetchResponsePartitionData{p}})
 		}
-		c.take(a)
+		c.handleResponse(a)
 	}
 	again := func(m *wire.PartitionChangeRecord) { m.Leader = 2 }
 	ask(0, 0, "x", "y")
-	w.alter("x", again)
-	answer("x", "y")
+	w.changePartition("x", again)
+	resp("x", "y")
 	ask(1, 1)
-	answer()
+	resp()
 	ask(2, 0, "x")
-	w.alter("x", again)
-	w.alter("y", again)
-	answer("x", "y")
+	w.changePartition("x", again)
+	w.changePartition("y", again)
+	resp("x", "y")
 	ask(0, 0, "x", "y") // Nothing is left of the session.
 }
 
 // If one log fails on a healthy disk, another replica takes over, and the log catches up once it can be reopened.
 // The last ISR member stays the leader.
 func TestFailedLogOnHealthyDisk(t *testing.T) {
-	inCluster(t, 3, func(c *cluster) {
+	withCluster(t, 3, func(c *testCluster) {
 		c.create("x", 3, nil)
 		for i := range int32(3) {
 			c.append("x", i, "a")
 		}
-		c.same("x", 10*time.Second)
-		bad := int32(0)
-		for c.decided("x", bad).Leader != 1 {
-			bad++
+		c.awaitConvergence("x", 10*time.Second)
+		uncleanable := int32(0)
+		for c.assignment("x", uncleanable).Leader != 1 {
+			uncleanable++
 		}
-		c.broken.Store(fmt.Sprintf("/a/x-%d", bad))
-		if c.appendAt(1, "x", bad, "b") == nil {
+		c.brokenDir.Store(fmt.Sprintf("/a/x-%d", uncleanable))
+		if c.appendAt(1, "x", uncleanable, "b") == nil {
 			t.Fatal("written to a damaged file")
 		}
 		for i := range int32(3) {
 			c.append("x", i, "c")
 		}
-		if p := c.decided("x", bad); p.Leader == 1 || slices.Contains(p.ISR, 1) || slices.Contains(p.ELR, 1) {
+		if p := c.assignment("x", uncleanable); p.Leader == 1 || slices.Contains(p.ISR, 1) || slices.Contains(p.ELR, 1) {
 			t.Errorf("%+v", p)
 		}
 		c.kill(1, false)
-		c.broken.Store("/nowhere")
+		c.brokenDir.Store("/nowhere")
 		c.start(1)
-		c.same("x", 20*time.Second)
+		c.awaitConvergence("x", 20*time.Second)
 
 		c.kill(2, false)
 		c.kill(3, false)
-		for len(c.decided("x", bad).ISR) > 1 {
+		for len(c.assignment("x", uncleanable).ISR) > 1 {
 			time.Sleep(time.Second)
 		}
-		c.broken.Store(fmt.Sprintf("/a/x-%d", bad))
-		_ = c.appendAt(1, "x", bad, "d")
+		c.brokenDir.Store(fmt.Sprintf("/a/x-%d", uncleanable))
+		_ = c.appendAt(1, "x", uncleanable, "d")
 		time.Sleep(time.Minute)
-		if p := c.decided("x", bad); p.Leader != 1 {
+		if p := c.assignment("x", uncleanable); p.Leader != 1 {
 			t.Errorf("%+v", p)
 		}
 	})
@@ -311,11 +311,11 @@ func TestFailedLogOnHealthyDisk(t *testing.T) {
 
 // The fetcher drops an offline partition and keeps replicating the others.
 func TestOfflinePartitionDoesNotBlockFetcher(t *testing.T) {
-	inCluster(t, 2, func(c *cluster) {
+	withCluster(t, 2, func(c *testCluster) {
 		c.create("x", 4, nil)
 		c.append("x", 0, "a")
-		c.same("x", 10*time.Second)
-		c.part(2, "x", 0).Fail(partition.ErrOffline)
+		c.awaitConvergence("x", 10*time.Second)
+		c.mustPartition(2, "x", 0).Fail(partition.ErrOffline)
 		for i := range int32(4) {
 			c.append("x", i, "b")
 		}
@@ -323,14 +323,14 @@ func TestOfflinePartitionDoesNotBlockFetcher(t *testing.T) {
 		synctest.Wait()
 		led := 0
 		for i := range int32(4) {
-			if c.decided("x", i).Leader == 1 {
+			if c.assignment("x", i).Leader == 1 {
 				led++
 			}
 		}
-		if got := c.node(2).copiers.mu.of[source{peer: 1}]; len(got.resting) > 0 || got.named != led-1 {
-			t.Errorf("%d rest, %d of %d are copied", len(got.resting), got.named, led)
+		if got := c.node(2).fetchers.mu.of[source{peer: 1}]; len(got.backingOff) > 0 || got.sessionSize != led-1 {
+			t.Errorf("%d rest, %d of %d are copied", len(got.backingOff), got.sessionSize, led)
 		}
-		if got := len(contents(t, c.part(2, "x", 2))); got != 1 {
+		if got := len(contents(t, c.mustPartition(2, "x", 2))); got != 1 {
 			t.Errorf("%d records", got)
 		}
 	})

@@ -18,55 +18,55 @@ import (
 // retention applies the topics' retention policies and removes deleted files from the disk, whatever deleted them.
 // It checks only partitions that are due or were appended to, trimmed or reconfigured. All others cost nothing.
 type retention struct {
-	disk *disk
-	leap clockjump.Clock
-	// soon is set when a check should continue at once. deleted counts segments deleted for any reason.
-	soon    atomic.Bool
-	deleted struct{ segments, bytes atomic.Int64 }
-	mu      struct {
+	disk  *disk
+	clock clockjump.Clock
+	// continueNow is set when a check should continue at once. deleted counts segments deleted for any reason.
+	continueNow atomic.Bool
+	deleted     struct{ segments, bytes atomic.Int64 }
+	mu          struct {
 		lockorder.Mutex[lockorder.Retention]
-		due     queue
-		touched map[*partition.Partition]struct{}
-		trimmed map[*partition.Partition]struct{} // See trimmed.
-		looking []*partition.Partition            // The remainder of the check in progress.
+		due      partitionQueue
+		touched  map[*partition.Partition]struct{}
+		trimmed  map[*partition.Partition]struct{} // See logStartMoved.
+		checking []*partition.Partition            // The remainder of the check in progress.
 		// deleting are the partitions with deleted segments to remove; retired are the directories to remove.
 		deleting map[*partition.Partition]struct{}
-		retired  []retired
+		retired  []retiredDir
 	}
 }
 
-// retired is a directory that will be removed.
-type retired struct {
+// retiredDir is a directory that will be removed.
+type retiredDir struct {
 	name string
 	at   time.Time
 }
 
 func (r *retention) init(d *disk) {
-	r.disk, r.mu.due = d, newQueue()
+	r.disk, r.mu.due = d, newPartitionQueue()
 	r.mu.touched, r.mu.trimmed = map[*partition.Partition]struct{}{}, map[*partition.Partition]struct{}{}
 	r.mu.deleting = map[*partition.Partition]struct{}{}
 }
 
-// retainAtOnce is the number of partitions checked in one batch. After startup each is checked once, which may read
+// retentionBatch is the number of partitions checked in one batch. After startup each is checked once, which may read
 // an index; recovery points and checkpoints are written between batches.
-const retainAtOnce = 500
+const retentionBatch = 500
 
-// touch includes a partition in the next retention check.
-func (r *retention) touch(p *partition.Partition) {
+// schedule includes a partition in the next retention check.
+func (r *retention) schedule(p *partition.Partition) {
 	r.mu.Lock()
 	r.mu.touched[p] = struct{}{}
 	r.mu.Unlock()
 }
 
-// trimmed records that a partition may have segments below its log start offset.
-func (r *retention) trimmed(p *partition.Partition) {
+// logStartMoved records that a partition may have segments below its log start offset.
+func (r *retention) logStartMoved(p *partition.Partition) {
 	r.mu.Lock()
 	r.mu.trimmed[p] = struct{}{}
 	r.mu.Unlock()
 }
 
-// hasDeleted notes a partition whose files have to be removed.
-func (r *retention) hasDeleted(p *partition.Partition) {
+// scheduleFileRemoval notes a partition whose files have to be removed.
+func (r *retention) scheduleFileRemoval(p *partition.Partition) {
 	r.mu.Lock()
 	r.mu.deleting[p] = struct{}{}
 	r.mu.Unlock()
@@ -75,7 +75,7 @@ func (r *retention) hasDeleted(p *partition.Partition) {
 // removeLater schedules a renamed directory for removal.
 func (r *retention) removeLater(name string) {
 	r.mu.Lock()
-	r.mu.retired = append(r.mu.retired, retired{name, r.disk.owner.opts.Now()})
+	r.mu.retired = append(r.mu.retired, retiredDir{name, r.disk.owner.opts.Now()})
 	r.mu.Unlock()
 }
 
@@ -94,33 +94,33 @@ func (r *retention) forget(p *partition.Partition) {
 func (r *retention) takeDue(now time.Time, atMost int) (due []*partition.Partition, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.mu.looking) == 0 {
-		r.mu.looking = slices.Collect(maps.Keys(r.mu.touched))
+	if len(r.mu.checking) == 0 {
+		r.mu.checking = slices.Collect(maps.Keys(r.mu.touched))
 		clear(r.mu.touched)
 		for q, ok := r.mu.due.takeFirst(now.UnixMilli()); ok; q, ok = r.mu.due.takeFirst(now.UnixMilli()) {
-			r.mu.looking = append(r.mu.looking, q.p)
+			r.mu.checking = append(r.mu.checking, q.p)
 		}
 	}
-	n := min(atMost, len(r.mu.looking))
-	due, r.mu.looking = r.mu.looking[:n], r.mu.looking[n:]
-	return due, len(r.mu.looking) > 0
+	n := min(atMost, len(r.mu.checking))
+	due, r.mu.checking = r.mu.checking[:n], r.mu.checking[n:]
+	return due, len(r.mu.checking) > 0
 }
 
-// retain deletes segments according to the topics' retention policies.
-func (r *retention) retain() error {
+// check deletes segments according to the topics' retention policies.
+func (r *retention) check() error {
 	d := r.disk
-	now := r.leap.Old(d.owner.opts.Now())
+	now := r.clock.Old(d.owner.opts.Now())
 	deleted, bytes := r.deleted.segments.Load(), r.deleted.bytes.Load()
-	due, more := r.takeDue(now, retainAtOnce)
+	due, more := r.takeDue(now, retentionBatch)
 	var errs []error
 	for _, p := range due {
 		if x := d.replicaOf(p); x != nil && x.Err() == nil {
-			errs = append(errs, r.retainOne(x, now))
+			errs = append(errs, r.checkPartition(x, now))
 		}
 	}
 	if more {
-		r.soon.Store(true)
-		d.wakeKeeper()
+		r.continueNow.Store(true)
+		d.wakeMaintenance()
 	}
 	if n := r.deleted.segments.Load() - deleted; n > 0 {
 		d.owner.opts.Log.Info("segments deleted by retention", "dir", d.dir.Path(), "segments", n, "bytes", r.deleted.bytes.Load()-bytes)
@@ -128,14 +128,14 @@ func (r *retention) retain() error {
 	return errors.Join(errs...)
 }
 
-// retainOne applies retention to a partition and schedules its next check.
-func (r *retention) retainOne(x *replica, now time.Time) error {
-	n, err := x.Retain(now)
+// checkPartition applies retention to a partition and schedules its next check.
+func (r *retention) checkPartition(x *replica, now time.Time) error {
+	n, err := x.ApplyRetention(now)
 	if n > 0 {
-		r.disk.deletedSome(x)
+		r.disk.segmentsDeleted(x)
 	}
-	at, ok, err2 := x.RetainAt()
-	if err = notClosed(errors.Join(err, err2)); err != nil {
+	at, ok, err2 := x.RetentionDeadline()
+	if err = ignoreClosed(errors.Join(err, err2)); err != nil {
 		at, ok = 0, true // It is tried again.
 	}
 	if ok {
@@ -148,10 +148,10 @@ func (r *retention) retainOne(x *replica, now time.Time) error {
 		r.mu.due.set(x.Partition, at)
 		r.mu.Unlock()
 	}
-	if s, _ := x.State(model.NoEpoch); s.Committed < s.End {
-		r.touch(x.Partition) // Uncommitted records could not be deleted.
+	if s, _ := x.State(model.NoEpoch); s.HighWatermark < s.End {
+		r.schedule(x.Partition) // Uncommitted records could not be deleted.
 	}
-	if x.IdleSince(now) >= idleAfter {
+	if x.IdleTime(now) >= idleAfter {
 		// Close the files that the check opened. Idle closes those unused since its previous call, hence two calls.
 		x.Log().Idle()
 		x.Log().Idle()
@@ -159,23 +159,23 @@ func (r *retention) retainOne(x *replica, now time.Time) error {
 	return err
 }
 
-// deletedSome records that a partition's segments were deleted: their files must be removed, and its recovery point
+// segmentsDeleted records that a partition's segments were deleted: their files must be removed, and its recovery point
 // has the old log start offset.
-func (d *disk) deletedSome(x *replica) {
-	d.retention.hasDeleted(x.Partition)
-	d.marks.grew(x.Partition)
+func (d *disk) segmentsDeleted(x *replica) {
+	d.retention.scheduleFileRemoval(x.Partition)
+	d.recoveryPoints.markGrown(x.Partition)
 }
 
-// notClosed ignores the error of a log that was closed concurrently.
-func notClosed(err error) error {
+// ignoreClosed ignores the error of a log that was closed concurrently.
+func ignoreClosed(err error) error {
 	if errors.Is(err, commitlog.ErrClosed) {
 		return nil
 	}
 	return err
 }
 
-// dropTrimmed deletes the segments below the log start offsets.
-func (r *retention) dropTrimmed() error {
+// deleteBelowLogStart deletes the segments below the log start offsets.
+func (r *retention) deleteBelowLogStart() error {
 	r.mu.Lock()
 	trimmed := slices.Collect(maps.Keys(r.mu.trimmed))
 	clear(r.mu.trimmed)
@@ -187,17 +187,17 @@ func (r *retention) dropTrimmed() error {
 		if x == nil || x.Err() != nil {
 			continue
 		}
-		n, err := x.DropTrimmed(now)
+		n, err := x.DeleteSegmentsBelowStart(now)
 		if n > 0 {
-			r.disk.deletedSome(x)
+			r.disk.segmentsDeleted(x)
 		}
-		errs = append(errs, notClosed(err))
+		errs = append(errs, ignoreClosed(err))
 	}
 	return errors.Join(errs...)
 }
 
-// waiting returns the partitions with files to remove, and the number of directories to remove.
-func (r *retention) waiting() (deleting []*partition.Partition, directories int) {
+// pendingRemovals returns the partitions with files to remove, and the number of directories to remove.
+func (r *retention) pendingRemovals() (deleting []*partition.Partition, directories int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Keys(r.mu.deleting)), len(r.mu.retired)
@@ -205,7 +205,7 @@ func (r *retention) waiting() (deleting []*partition.Partition, directories int)
 
 // remove removes deleted segments and directories after their delay, or at once if the disk is nearly full.
 func (r *retention) remove() error {
-	if deleting, directories := r.waiting(); len(deleting)+directories == 0 {
+	if deleting, directories := r.pendingRemovals(); len(deleting)+directories == 0 {
 		return nil
 	}
 	return r.removeNow(r.disk.dir.Low())
@@ -218,7 +218,7 @@ func (r *retention) removeNow(atOnce bool) error {
 
 func (r *retention) removeSegments(atOnce bool) error {
 	now := r.disk.owner.opts.Now()
-	deleting, _ := r.waiting()
+	deleting, _ := r.pendingRemovals()
 	var errs []error
 	for _, p := range deleting {
 		delay := p.Config().FileDeleteDelay
@@ -226,7 +226,7 @@ func (r *retention) removeSegments(atOnce bool) error {
 			delay = math.MinInt64 // Ignore clock changes, because the trimmer loops until the files are gone.
 		}
 		waiting, err := p.Log().DeleteExpired(now, delay)
-		errs = append(errs, notClosed(err))
+		errs = append(errs, ignoreClosed(err))
 		if waiting == 0 {
 			r.mu.Lock()
 			delete(r.mu.deleting, p)
@@ -241,7 +241,7 @@ func (r *retention) removeDirectories(atOnce bool) error {
 	delay := r.disk.owner.config.Load().Topic.FileDeleteDelay
 	var due []string
 	r.mu.Lock()
-	r.mu.retired = slices.DeleteFunc(r.mu.retired, func(x retired) bool {
+	r.mu.retired = slices.DeleteFunc(r.mu.retired, func(x retiredDir) bool {
 		if !atOnce && now.Sub(x.at) < delay {
 			return false
 		}

@@ -35,8 +35,8 @@ const (
 
 func benchRetention(b *testing.B, written bool, options []string) {
 	var t testing.T
-	w := newWorld(&t, vfs.NewMem(), append(options, "num.recovery.threads.per.data.dir=1")...)
-	b.Cleanup(w.drop)
+	w := newFixture(&t, vfs.NewMem(), append(options, "num.recovery.threads.per.data.dir=1")...)
+	b.Cleanup(w.kill)
 	w.start()
 	for i := range benchTopics {
 		w.create(fmt.Sprint("t", i), benchParts, "internal.segment.bytes=100", "durability=os", "file.delete.delay.ms=0")
@@ -53,7 +53,7 @@ func benchRetention(b *testing.B, written bool, options []string) {
 		for range checks {
 			w.now = w.now.Add(5 * time.Minute)
 			if written {
-				w.each(func(x *replica) { d.retention.touch(x.Partition) })
+				w.each(func(x *replica) { d.retention.schedule(x.Partition) })
 			}
 			began := time.Now()
 			w.checkAll(b)
@@ -69,12 +69,12 @@ func benchRetention(b *testing.B, written bool, options []string) {
 }
 
 // checkAll runs the periodic retention check and the trimmer.
-func (w *world) checkAll(b *testing.B) {
-	for d, more := w.disks[0], true; more; more = d.retention.soon.Swap(false) {
-		if err := d.retention.retain(); err != nil {
+func (w *fixture) checkAll(b *testing.B) {
+	for d, more := w.disks[0], true; more; more = d.retention.continueNow.Swap(false) {
+		if err := d.retention.check(); err != nil {
 			b.Fatal(err)
 		}
-		d.trimmer.relieve(b.Context())
+		d.trimmer.enforceLimit(b.Context())
 		if err := d.retention.remove(); err != nil {
 			b.Fatal(err)
 		}
@@ -83,7 +83,7 @@ func (w *world) checkAll(b *testing.B) {
 
 // fillForBench gives every partition ten segments a day apart, staggered by a few seconds between partitions. The
 // oldest expires within a day.
-func (w *world) fillForBench() {
+func (w *fixture) fillForBench() {
 	now := w.now
 	n := 0
 	w.each(func(x *replica) {

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// trustAppends is how long, at least, appended records are served without verification.
+	// unverifiedAppendAge is how long, at least, appended records are served without verification.
 	// It covers followers and consumers at the end of a log, who read from the page cache.
-	trustAppends = time.Minute
+	unverifiedAppendAge = time.Minute
 	// scrubPoll is how often the scrubber looks at its settings between two passes.
 	scrubPoll = 5 * time.Second
 	// scrubLogCost is what opening the files of one log counts for against the rate limit.
@@ -34,21 +34,21 @@ const (
 // logs periodically, at a limited rate. Another one verifies the segments on which a read has
 // failed and runs the repairs; clients wait for it, so it has no rate limit.
 type scrubber struct {
-	owner *Replicas
-	stats ScrubStats
-	pacer pacer
-	wake  chan struct{}
-	mu    struct {
+	owner   *Replicas
+	stats   ScrubStats
+	limiter rateLimiter
+	wake    chan struct{}
+	mu      struct {
 		lockorder.Mutex[lockorder.Scrubber]
 		// pending are the partitions to verify or repair.
-		pending map[model.Partition]retry
+		pending map[model.Partition]repairAttempt
 		// damaged is the damage that has been logged and is not yet repaired.
 		damaged map[*partition.Partition][]commitlog.DamagedRange
 	}
 }
 
-// retry is when a partition is due, and how often its repair has failed.
-type retry struct {
+// repairAttempt is when a partition is due, and how often its repair has failed.
+type repairAttempt struct {
 	at       time.Time
 	failures int
 }
@@ -82,7 +82,7 @@ func (r *Replicas) Damage() (all []Damage) {
 	damaged := maps.Clone(s.mu.damaged)
 	s.mu.Unlock()
 	for p, ranges := range damaged {
-		if x := r.opened(p.ID); x != nil && x.Partition == p {
+		if x := r.lookupOpen(p.ID); x != nil && x.Partition == p {
 			for _, d := range ranges {
 				all = append(all, Damage{p.ID, x.disk.dir.Path(), d})
 			}
@@ -96,7 +96,7 @@ func (r *Replicas) Damage() (all []Damage) {
 
 func (s *scrubber) init(r *Replicas) {
 	s.owner, s.wake = r, make(chan struct{}, 1)
-	s.mu.pending, s.mu.damaged = map[model.Partition]retry{}, map[*partition.Partition][]commitlog.DamagedRange{}
+	s.mu.pending, s.mu.damaged = map[model.Partition]repairAttempt{}, map[*partition.Partition][]commitlog.DamagedRange{}
 }
 
 // run works until ctx ends.
@@ -104,7 +104,7 @@ func (s *scrubber) run(ctx context.Context) {
 	var all sync.WaitGroup
 	all.Go(func() { s.scrubPeriodically(ctx) })
 	all.Go(func() { s.repairPending(ctx) })
-	for pause(ctx, trustAppends); ctx.Err() == nil; pause(ctx, trustAppends) {
+	for pause(ctx, unverifiedAppendAge); ctx.Err() == nil; pause(ctx, unverifiedAppendAge) {
 		s.owner.eachOpened(func(x *replica) { x.Log().AgeAppends() })
 	}
 	all.Wait()
@@ -113,7 +113,7 @@ func (s *scrubber) run(ctx context.Context) {
 // schedule has a partition verified and repaired. It does not block.
 func (s *scrubber) schedule(p model.Partition) {
 	s.mu.Lock()
-	s.mu.pending[p] = retry{failures: s.mu.pending[p].failures}
+	s.mu.pending[p] = repairAttempt{failures: s.mu.pending[p].failures}
 	s.mu.Unlock()
 	select {
 	case s.wake <- struct{}{}:
@@ -153,8 +153,8 @@ func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
 		if rate == 0 {
 			return errScrubOff
 		}
-		s.pacer.setRate(float64(rate))
-		return yield(ctx, bytes, &s.pacer)
+		s.limiter.setRate(float64(rate))
+		return yield(ctx, bytes, &s.limiter)
 	}
 	for _, x := range all {
 		log := x.Log()
@@ -171,9 +171,9 @@ func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
 		if throttle(ctx, scrubLogCost) != nil {
 			return false
 		}
-		if err != nil && !isOver(err) && x.Err() == nil {
+		if err != nil && !isInterruption(err) && x.Err() == nil {
 			s.owner.opts.Log.Warn("cannot scrub log", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
-			x.disk.judge(err)
+			x.disk.checkDiskError(err)
 		}
 	}
 	return true
@@ -181,15 +181,15 @@ func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
 
 // yield returns a function to call after each piece of work. It enforces a rate limit, if
 // given one, and while producers are active it rests as the cleaner does.
-func (s *scrubber) yield() func(ctx context.Context, bytes int, limit *pacer) error {
-	m := manners{busy: s.owner.Busy, appended: func() int64 { return 0 }}
+func (s *scrubber) yield() func(ctx context.Context, bytes int, limit *rateLimiter) error {
+	m := producerYielder{busy: s.owner.YieldTime, appended: func() int64 { return 0 }}
 	m.begin()
-	return func(ctx context.Context, bytes int, limit *pacer) error {
+	return func(ctx context.Context, bytes int, limit *rateLimiter) error {
 		ended := time.Now()
 		if limit != nil {
-			_ = limit.pace(ctx, bytes) // It only fails with the error of ctx.
+			_ = limit.wait(ctx, bytes) // It only fails with the error of ctx.
 		}
-		m.giveWay(ctx, bytes, ended)
+		m.yield(ctx, bytes, ended)
 		return ctx.Err()
 	}
 }
@@ -201,7 +201,7 @@ func (s *scrubber) repairPending(ctx context.Context) {
 		for p, failures := range due {
 			if !s.verifyAndRepair(ctx, p, failures) {
 				s.mu.Lock()
-				s.mu.pending[p] = retry{time.Now().Add(min(maxRepairRetry, repairRetry<<min(failures, 10))), failures + 1}
+				s.mu.pending[p] = repairAttempt{time.Now().Add(min(maxRepairRetry, repairRetry<<min(failures, 10))), failures + 1}
 				s.mu.Unlock()
 			}
 		}

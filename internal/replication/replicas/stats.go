@@ -18,7 +18,7 @@ type Stats struct {
 	FlushedBytes, FlushedPartitions atomic.Uint64
 }
 
-func (s *Stats) flushed(took time.Duration, bytes int64, partitions int) {
+func (s *Stats) recordFlush(took time.Duration, bytes int64, partitions int) {
 	s.Flushes.Observe(took)
 	s.FlushedBytes.Add(uint64(max(bytes, 0)))
 	s.FlushedPartitions.Add(uint64(partitions))
@@ -42,7 +42,7 @@ type Totals struct {
 // Totals returns sums over this node's partitions.
 func (r *Replicas) Totals() Totals {
 	var t Totals
-	r.openRest()
+	r.openAllDeferred()
 	r.mu.RLock()
 	t.Partitions = len(r.mu.parts)
 	for _, x := range r.mu.parts {
@@ -52,7 +52,7 @@ func (r *Replicas) Totals() Totals {
 	}
 	r.mu.RUnlock()
 	r.each(func(x *replica) {
-		n := x.Numbers()
+		n := x.Stats()
 		if n.Offline {
 			t.Offline++
 		}
@@ -86,7 +86,7 @@ func (r *Replicas) DirStats() []DirStats {
 	all := make([]DirStats, 0, len(r.disks))
 	for _, d := range r.disks {
 		all = append(all, DirStats{
-			Path: d.dir.Path(), Partitions: d.placed.Load(), Moving: int64(len(r.movesTo(d))),
+			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))),
 			DeletedSegments: uint64(d.retention.deleted.segments.Load()), DeletedBytes: uint64(d.retention.deleted.bytes.Load()),
 			Percent: d.trimmer.percent.Load(), PercentStuck: d.trimmer.stuck.Load(),
 			PercentSegments: uint64(d.trimmer.dropped.segments.Load()), PercentBytes: uint64(d.trimmer.dropped.bytes.Load()),
@@ -98,11 +98,11 @@ func (r *Replicas) DirStats() []DirStats {
 // Online reports whether the data directory at a path is one of this node's,
 // and has not failed.
 func (r *Replicas) Online(path string) bool {
-	return slices.ContainsFunc(r.disks, func(d *disk) bool { return d.dir.Path() == path && d.hasFailed() == nil })
+	return slices.ContainsFunc(r.disks, func(d *disk) bool { return d.dir.Path() == path && d.failure() == nil })
 }
 
-// Numbers calls each for every partition that is here and can be served, in no
+// PartitionStats calls each for every partition that is here and can be served, in no
 // order.
-func (r *Replicas) Numbers(each func(model.Partition, partition.Numbers)) {
-	r.each(func(x *replica) { each(x.ID, x.Numbers()) })
+func (r *Replicas) PartitionStats(each func(model.Partition, partition.Stats)) {
+	r.each(func(x *replica) { each(x.ID, x.Stats()) })
 }

@@ -19,25 +19,25 @@ import (
 // errStrays means that almost none of the logs on disk belong to a known topic.
 var errStrays = errors.New("the metadata log does not know the topics")
 
-// claim is a stray log and the partition to restore it to.
-type claim struct {
-	found
+// strayClaim is a stray log and the partition to restore it to.
+type strayClaim struct {
+	foundLog
 	p model.Partition
 	// displaces are the directories that now have the partition's name but hold none of its records.
-	displaces []found
+	displaces []foundLog
 	mark      commitlog.Mark // Recovery point of the log in its current state.
 	err       error
 }
 
-// reclaim restores stray logs to their partitions and reports whether it found any. It fails a startup that would
+// restoreStrays restores stray logs to their partitions and reports whether it found any. It fails a startup that would
 // make nearly all logs stray, because then the metadata log is at fault.
-func (r *Replicas) reclaim(image *metadata.Image, ours map[model.Partition]*metadata.Topic, all []found) (bool, error) {
-	claims := r.claims(ours, all)
-	if err := r.checkStrays(image, ours, all, len(claims)); err != nil || len(claims) == 0 {
+func (r *Replicas) restoreStrays(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, all []foundLog) (bool, error) {
+	claims := r.findClaims(assigned, all)
+	if err := r.checkStrays(image, assigned, all, len(claims)); err != nil || len(claims) == 0 {
 		return false, err
 	}
 	r.readClaims(image, claims)
-	best := map[model.Partition]*claim{}
+	best := map[model.Partition]*strayClaim{}
 	for _, c := range claims {
 		switch b := best[c.p]; {
 		case c.err != nil:
@@ -47,22 +47,22 @@ func (r *Replicas) reclaim(image *metadata.Image, ours map[model.Partition]*meta
 		}
 	}
 	for _, d := range r.disks {
-		d.takeBack(best)
+		d.restoreClaims(best)
 	}
 	return true, nil
 }
 
-func (r *Replicas) checkStrays(image *metadata.Image, ours map[model.Partition]*metadata.Topic, all []found, known int) error {
+func (r *Replicas) checkStrays(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, all []foundLog, known int) error {
 	if len(image.Nodes()) > 1 {
 		// The metadata log is the quorum's, so it is the right one. A node that was down for long
 		// may have nothing but logs of deleted topics and of replicas that were replaced.
 		return nil
 	}
-	unknown, example := 0, found{}
+	unknown, example := 0, foundLog{}
 	for _, f := range all {
 		switch {
 		case f.Kind != datadir.Live:
-		case ours[f.Partition] != nil:
+		case assigned[f.Partition] != nil:
 			known++
 		default:
 			id, ok, err := f.disk.dir.TopicID(f.Name)
@@ -72,24 +72,24 @@ func (r *Replicas) checkStrays(image *metadata.Image, ours map[model.Partition]*
 			}
 		}
 	}
-	if unknown == 0 || unknown < 10*known || r.opts.PutAwayStrays {
+	if unknown == 0 || unknown < 10*known || r.opts.RenameStrays {
 		return nil
 	}
 	return fmt.Errorf("%w of %d of %d logs, such as %s: it is an old copy, or that of other data directories; start with the one that does, "+
 		"or once with --put-away-strays, which renames these logs to *-stray and goes on without them", errStrays, unknown, known+unknown, example.path())
 }
 
-// claims finds stray logs whose topic is known and whose partition has no records in another directory. Logs that
+// findClaims finds stray logs whose topic is known and whose partition has no records in another directory. Logs that
 // are stray for other reasons, such as stale duplicates, are excluded because the metadata places the partition in
 // another log directory.
-func (r *Replicas) claims(ours map[model.Partition]*metadata.Topic, all []found) (claims []*claim) {
-	live, topics := map[model.Partition][]found{}, map[model.TopicID]*metadata.Topic{}
+func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all []foundLog) (claims []*strayClaim) {
+	live, topics := map[model.Partition][]foundLog{}, map[model.TopicID]*metadata.Topic{}
 	for _, f := range all {
 		if f.Kind == datadir.Live {
 			live[f.Partition] = append(live[f.Partition], f)
 		}
 	}
-	for _, t := range ours {
+	for _, t := range assigned {
 		topics[t.ID] = t
 	}
 	for _, f := range all {
@@ -103,18 +103,18 @@ func (r *Replicas) claims(ours map[model.Partition]*metadata.Topic, all []found)
 		}
 		// The directory name may be truncated.
 		p := model.Partition{Topic: t.Name, Index: f.Partition.Index}
-		if ours[p] != t || r.believed(t.Partitions[p.Index]) != f.disk.id() {
+		if assigned[p] != t || r.assignedDir(t.Partitions[p.Index]) != f.disk.id() {
 			continue
 		}
-		if !slices.ContainsFunc(live[p], func(o found) bool { return o.serves(id) }) {
-			claims = append(claims, &claim{found: f, p: p, displaces: live[p]})
+		if !slices.ContainsFunc(live[p], func(o foundLog) bool { return o.mayHoldRecords(id) }) {
+			claims = append(claims, &strayClaim{foundLog: f, p: p, displaces: live[p]})
 		}
 	}
 	return claims
 }
 
-// serves reports whether a live directory has records of a topic, or may have.
-func (f found) serves(topic model.TopicID) bool {
+// mayHoldRecords reports whether a live directory has records of a topic, or may have.
+func (f foundLog) mayHoldRecords(topic model.TopicID) bool {
 	id, known, err := f.disk.dir.TopicID(f.Name)
 	if err != nil || known && id != topic {
 		return err != nil
@@ -122,14 +122,14 @@ func (f found) serves(topic model.TopicID) bool {
 	if f.disk.recovery.Marks[f.Partition].Offset > 0 {
 		return true
 	}
-	_, end, err := f.disk.extent(f)
+	_, end, err := f.disk.offsetRange(f)
 	return err != nil || end > 0
 }
 
 // readClaims reads the logs and makes them durable as they are.
-func (r *Replicas) readClaims(image *metadata.Image, claims []*claim) {
+func (r *Replicas) readClaims(image *metadata.Image, claims []*strayClaim) {
 	var workers sync.WaitGroup
-	todo := make(chan *claim)
+	todo := make(chan *strayClaim)
 	for range max(r.config.Load().RecoveryThreads, 1) {
 		workers.Go(func() {
 			for c := range todo {
@@ -146,47 +146,47 @@ func (r *Replicas) readClaims(image *metadata.Image, claims []*claim) {
 
 // readClaim takes a recovery point for a stray log. Without one it would be treated as newly created, and so as
 // free of compaction gaps.
-func (r *Replicas) readClaim(image *metadata.Image, c *claim) error {
+func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	cfg, err := r.topicConfig(image, c.p.Topic)
 	if err != nil {
 		return err
 	}
 	x, err := partition.Open(partition.Options{
 		FS: c.disk.dir.FS(), Dir: c.path(), ID: c.p, Self: r.opts.Self, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration,
-		Log: commitlog.Options{Foreign: true, Events: c.disk.tell(c.p)},
+		Log: commitlog.Options{Foreign: true, Events: c.disk.logEventHandler(c.p)},
 	})
 	if err != nil {
 		return err
 	}
-	m, err := x.BeginMark()
+	m, err := x.BeginRecoveryPoint()
 	if err == nil {
 		c.mark, err = m.Finish()
 	}
 	return errors.Join(err, x.Close())
 }
 
-// takeBack renames this disk's stray logs back. It writes the recovery points first, because a live log without one
+// restoreClaims renames this disk's stray logs back. It writes the recovery points first, because a live log without one
 // is treated as new.
-func (d *disk) takeBack(claims map[model.Partition]*claim) {
+func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 	log := d.owner.opts.Log
-	var mine []*claim
+	var mine []*strayClaim
 	for p, c := range claims {
 		if c.disk != d || !c.displace() {
 			continue
 		}
 		mine = append(mine, c)
-		d.forgetCleaned(p)
+		d.removeCleanedOffset(p)
 		if d.recovery.Known {
 			d.recovery.Marks[p] = c.mark
-			d.marks.set(p, c.mark)
+			d.recoveryPoints.set(p, c.mark)
 		}
 	}
 	if len(mine) == 0 {
 		return
 	}
 	if d.recovery.Known {
-		if err := d.marks.write(false); err != nil {
-			d.failUnlessShort("marks", err)
+		if err := d.recoveryPoints.write(false); err != nil {
+			d.failUnlessTransient("marks", err)
 			return
 		}
 	}
@@ -197,18 +197,18 @@ func (d *disk) takeBack(claims map[model.Partition]*claim) {
 		}
 		log.Warn("restored stray log, which belongs to a topic again", "topic", c.p.Topic, "partition", c.p.Index, "dir", c.path())
 	}
-	d.failUnlessShort("take back", d.dir.SyncNames())
+	d.failUnlessTransient("take back", d.dir.SyncNames())
 }
 
 // displace renames the directories that have the partition's name, and reports whether the name is free.
-func (c *claim) displace() bool {
+func (c *strayClaim) displace() bool {
 	for _, f := range c.displaces {
 		id, known, err := f.disk.dir.TopicID(f.Name)
 		if err != nil {
 			return false
 		}
-		f.disk.marks.forget(f.Partition)
-		f.disk.stray(f.LogDir, id, known)
+		f.disk.recoveryPoints.forget(f.Partition)
+		f.disk.renameStray(f.LogDir, id, known)
 	}
 	return true
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// strayWorld returns a node with logs on two disks, one with compaction gaps, and both its own metadata and
+// strayFixture returns a node with logs on two disks, one with compaction gaps, and both its own metadata and
 // metadata that knows none of the logs.
-func strayWorld(t *testing.T, mem *vfs.Mem) (w *world, check func(*world), right, wrong *metadata.Tracker) {
-	w = newWorld(t, mem)
+func strayFixture(t *testing.T, mem *vfs.Mem) (w *fixture, check func(*fixture), right, wrong *metadata.Tracker) {
+	w = newFixture(t, mem)
 	w.paths = []string{"/a", "/b"}
 	w.start()
 	w.create("x", 4)
@@ -33,11 +33,11 @@ func strayWorld(t *testing.T, mem *vfs.Mem) (w *world, check func(*world), right
 		t.Fatal("not compacted")
 	}
 	kept := w.keys("compacted")
-	w.drop()
-	return w, func(w *world) {
+	w.kill()
+	return w, func(w *fixture) {
 		t.Helper()
 		for i := range int32(4) {
-			if got := w.committed("x", i); got != model.Offset(i+1) {
+			if got := w.highWatermark("x", i); got != model.Offset(i+1) {
 				t.Errorf("x-%d has %d records", i, got)
 			}
 		}
@@ -49,7 +49,7 @@ func strayWorld(t *testing.T, mem *vfs.Mem) (w *world, check func(*world), right
 
 // A metadata log that knows almost none of the logs is the wrong one, so startup fails without renaming anything.
 func TestStartupFailsIfNearlyAllLogsAreStray(t *testing.T) {
-	w, check, right, wrong := strayWorld(t, vfs.NewMem())
+	w, check, right, wrong := strayFixture(t, vfs.NewMem())
 	logs := func() (names []string) {
 		for _, name := range append(w.files("/a"), w.files("/b")...) {
 			if _, ok := datadir.ParseLogDir(name); ok {
@@ -75,16 +75,16 @@ func TestStartupFailsIfNearlyAllLogsAreStray(t *testing.T) {
 // failure interrupts that startup.
 func TestStrayLogsAreRestored(t *testing.T) {
 	mem := vfs.NewMem()
-	w, check, right, wrong := strayWorld(t, mem)
+	w, check, right, wrong := strayFixture(t, mem)
 	w.tracker = wrong
-	w.change = []func(*Options){func(o *Options) { o.PutAwayStrays = true }}
+	w.optionHooks = []func(*Options){func(o *Options) { o.RenameStrays = true }}
 	w.start()
 	w.ok(w.Close(1))
 	w.Replicas = nil
 	if _, err := mem.Stat("/a/x-0"); err == nil {
 		t.Fatal("not renamed to -stray")
 	}
-	w.tracker, w.change = right, nil
+	w.tracker, w.optionHooks = right, nil
 	// An earlier release created an empty log in place of one of them.
 	w.ok(mem.MkdirAll("/a/x-2"))
 	w.ok(vfs.WriteFile(mem, "/a/x-2/"+datadir.PartitionMetaFile, datadir.FormatTopicID(w.id("x"))))
@@ -99,12 +99,12 @@ func TestStrayLogsAreRestored(t *testing.T) {
 	})
 	w.start()
 	check(w)
-	w.drop()
+	w.kill()
 	for i, cut := range append(cuts, mem.CrashClone(r)) {
 		w.fs = cut
 		w.start()
 		check(w)
-		w.drop()
+		w.kill()
 		if t.Failed() {
 			t.Fatalf("cut %d of %d", i, len(cuts))
 		}
@@ -114,8 +114,8 @@ func TestStrayLogsAreRestored(t *testing.T) {
 // Logs of partitions that were reassigned while the broker was down get one warning with advice, and are not
 // reported as belonging to no topic.
 func TestReassignedLogsAreReportedOnce(t *testing.T) {
-	var said strings.Builder
-	w := newWorld(t, vfs.NewMem())
+	var logged strings.Builder
+	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 6)
 	w.create("gone", 1)
@@ -123,7 +123,7 @@ func TestReassignedLogsAreReportedOnce(t *testing.T) {
 		w.mustAppend("x", i, 100, 1)
 	}
 	w.flush()
-	w.drop()
+	w.kill()
 	for i := range int32(5) {
 		m := wire.NewPartitionChangeRecord()
 		m.TopicID, m.PartitionID, m.Leader = w.id("x"), i, 2
@@ -131,13 +131,13 @@ func TestReassignedLogsAreReportedOnce(t *testing.T) {
 		w.apply(metadata.Record{Message: m})
 	}
 	w.remove("gone")
-	w.change = []func(*Options){func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&said, nil)) }}
+	w.optionHooks = []func(*Options){func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&logged, nil)) }}
 	w.start()
-	log := said.String()
+	log := logged.String()
 	if strings.Count(log, "partitions were reassigned") != 1 || !strings.Contains(log, "logs=5") || strings.Count(log, "belongs to no topic") != 1 {
 		t.Error(log)
 	}
-	if got := w.committed("x", 5); got != 1 {
+	if got := w.highWatermark("x", 5); got != 1 {
 		t.Errorf("of the partition that stays there are %d records", got)
 	}
 }

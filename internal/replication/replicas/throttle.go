@@ -18,14 +18,14 @@ type throttle struct {
 	}
 }
 
-func (t *throttle) holds(x *copied) (rate int64, held bool) {
+func (t *throttle) appliesTo(x *partitionState) (rate int64, held bool) {
 	rate = t.owner.config.Load().Cluster.Throttle.Follower
 	return rate, rate != config.Unlimited && config.IsThrottled(x.Config().ThrottledFollowers, x.ID.Index, int32(t.owner.opts.Self))
 }
 
 // wait returns how long to delay fetching a partition.
-func (t *throttle) wait(x *copied, now time.Time) time.Duration {
-	rate, held := t.holds(x)
+func (t *throttle) wait(x *partitionState, now time.Time) time.Duration {
+	rate, held := t.appliesTo(x)
 	if !held || x.caughtUp || x.IsInSync() {
 		return 0
 	}
@@ -34,9 +34,9 @@ func (t *throttle) wait(x *copied, now time.Time) time.Duration {
 	return t.mu.pace.Wait(rate, now)
 }
 
-// spend charges fetched bytes to the throttle.
-func (t *throttle) spend(x *copied, bytes int, now time.Time) {
-	if _, held := t.holds(x); !held || bytes == 0 {
+// charge charges fetched bytes to the throttle.
+func (t *throttle) charge(x *partitionState, bytes int, now time.Time) {
+	if _, held := t.appliesTo(x); !held || bytes == 0 {
 		return
 	}
 	t.mu.Lock()

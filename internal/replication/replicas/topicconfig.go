@@ -14,7 +14,7 @@ import (
 func (r *Replicas) Reconfigure(b *config.Broker) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	defer r.tellCopiers()
+	defer r.applyFetcherChanges()
 	r.config.Store(b)
 	for _, d := range r.disks {
 		d.trimmer.reconfigure(b)
@@ -27,9 +27,9 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 	})
 }
 
-// effective caches topic configurations for one image and one broker configuration. All partitions of a topic share
+// topicConfigCache caches topic configurations for one image and one broker configuration. All partitions of a topic share
 // one, and thousands may be opened at once.
-type effective struct {
+type topicConfigCache struct {
 	image  *metadata.Image
 	broker *config.Broker
 	topics sync.Map // *config.Topic by name.
@@ -38,23 +38,23 @@ type effective struct {
 // topicConfig is the effective configuration of a topic.
 func (r *Replicas) topicConfig(image *metadata.Image, topic string) (*config.Topic, error) {
 	broker := r.config.Load()
-	e := r.effective.Load()
+	e := r.topicConfigs.Load()
 	if e == nil || e.image != image || e.broker != broker {
-		e = &effective{image: image, broker: broker}
-		r.effective.Store(e)
+		e = &topicConfigCache{image: image, broker: broker}
+		r.topicConfigs.Store(e)
 	}
 	if c, ok := e.topics.Load(topic); ok {
 		return c.(*config.Topic), nil
 	}
-	c, err := resolve(image, broker, topic)
+	c, err := resolveTopicConfig(image, broker, topic)
 	if err == nil {
 		e.topics.Store(topic, c)
 	}
 	return c, err
 }
 
-// resolve applies a topic's overrides to the broker defaults. Topics without overrides share one value.
-func resolve(image *metadata.Image, broker *config.Broker, topic string) (*config.Topic, error) {
+// resolveTopicConfig applies a topic's overrides to the broker defaults. Topics without overrides share one value.
+func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic string) (*config.Topic, error) {
 	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
 	if len(set) == 0 && broker.Topic.TopicBytes < 0 {
 		return &broker.Topic, nil
@@ -81,7 +81,7 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 		return
 	}
 	for i := range t.Partitions {
-		if x := r.entry(model.Partition{Topic: topic, Index: int32(i)}); x != nil && x.err == nil {
+		if x := r.lookup(model.Partition{Topic: topic, Index: int32(i)}); x != nil && x.err == nil {
 			chained := x.Config().Chain
 			x.Configure(cfg)
 			if chained != cfg.Chain {
@@ -92,7 +92,7 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 			}
 			x.SetProducerExpiry(r.config.Load().ProducerExpiration)
 			x.SetUnverified(!r.config.Load().Coordinators.Txn.Verify)
-			x.disk.retention.touch(x.Partition)
+			x.disk.retention.schedule(x.Partition)
 			r.cleaner.retry(x.Partition)
 		}
 	}

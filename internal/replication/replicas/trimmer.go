@@ -26,21 +26,21 @@ import (
 // Below the limit it also frees space for a segment that the cleaner is about to write.
 
 const (
-	// trimPatience is how long an append waits when usage exceeds the limit by more than half a segment. Deleting
+	// trimWaitTimeout is how long an append waits when usage exceeds the limit by more than half a segment. Deleting
 	// takes milliseconds, and a short wait is better for a producer than a rejection on a full disk.
-	trimPatience = time.Second
-	// trimHeld is how long the largest removed file that is still being read counts as free space. Without it one
+	trimWaitTimeout = time.Second
+	// heldFileGrace is how long the largest removed file that is still being read counts as free space. Without it one
 	// slow reader would cause the next segment to be deleted too. Counting all such files would let many readers
 	// fill the disk.
-	trimHeld = 10 * time.Second
-	// trimStuck is how many bytes may be appended before the trimmer retries after finding nothing to delete.
-	trimStuck = 16 << 20
-	// trimPending is how long the trimmer waits for a sync that must precede a deletion, and trimTries is the
+	heldFileGrace = 10 * time.Second
+	// trimRetryBytes is how many bytes may be appended before the trimmer retries after finding nothing to delete.
+	trimRetryBytes = 16 << 20
+	// syncWaitInterval is how long the trimmer waits for a sync that must precede a deletion, and maxSyncWaits is the
 	// number of attempts.
-	trimPending = 10 * time.Millisecond
-	trimTries   = 100
-	// trimSays is the minimum interval between its warnings.
-	trimSays = time.Minute
+	syncWaitInterval = 10 * time.Millisecond
+	maxSyncWaits     = 100
+	// trimWarnInterval is the minimum interval between its warnings.
+	trimWarnInterval = time.Minute
 )
 
 // trimmer enforces log.retention.disk.percent on one disk.
@@ -50,10 +50,10 @@ type trimmer struct {
 	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the
 	// disk reaches its limit. Appends completed before a usage check are included in its result; all others are
 	// counted on top, so none is missed.
-	begun, done, limit atomic.Int64
-	toCompact          atomic.Int64 // The part of begun that went to compacted logs, for the cleaner.
-	wake               chan struct{}
-	mu                 struct {
+	begun, done, limit   atomic.Int64
+	compactedAppendBytes atomic.Int64 // The part of begun that went to compacted logs, for the cleaner.
+	wake                 chan struct{}
+	mu                   struct {
 		lockorder.Mutex[lockorder.Trimmer]
 		// round is closed when space was freed or none can be.
 		round chan struct{}
@@ -68,17 +68,17 @@ type trimmer struct {
 	wanted atomic.Int64
 
 	// Owned by the trimmer's goroutine: the partitions with a deletable segment, ordered by its timestamp and valid
-	// once known is set, and the totals at the last warning.
-	oldest queue
-	known  bool
-	said   struct {
+	// once queueValid is set, and the totals at the last warning.
+	oldest      partitionQueue
+	queueValid  bool
+	lastWarning struct {
 		at              time.Time
 		segments, bytes int64
 	}
 }
 
 func newTrimmer(d *disk) *trimmer {
-	t := &trimmer{disk: d, wake: make(chan struct{}, 1), oldest: newQueue()}
+	t := &trimmer{disk: d, wake: make(chan struct{}, 1), oldest: newPartitionQueue()}
 	t.mu.round, t.mu.rolled = make(chan struct{}), map[model.Partition]struct{}{}
 	t.mu.holders = map[*partition.Partition]struct{}{}
 	t.limit.Store(math.MaxInt64)
@@ -88,11 +88,11 @@ func newTrimmer(d *disk) *trimmer {
 // reconfigure applies a new log.retention.disk.percent.
 func (t *trimmer) reconfigure(c *config.Broker) {
 	t.percent.Store(int64(c.Disks.RetentionPercent))
-	t.poke()
+	t.signal()
 }
 
-// poke wakes the trimmer.
-func (t *trimmer) poke() {
+// signal wakes the trimmer.
+func (t *trimmer) signal() {
 	select {
 	case t.wake <- struct{}{}:
 	default:
@@ -107,51 +107,51 @@ func (t *trimmer) nextRound() {
 	t.mu.Unlock()
 }
 
-// left is how many bytes may be appended before the limit is reached, as far as
+// headroom is how many bytes may be appended before the limit is reached, as far as
 // is known.
-func (t *trimmer) left() int64 { return t.limit.Load() - t.begun.Load() }
+func (t *trimmer) headroom() int64 { return t.limit.Load() - t.begun.Load() }
 
-// wrote records the end of an append announced by space.
-func (t *trimmer) wrote(bytes int) { t.done.Add(int64(bytes)) }
+// endAppend records the end of an append announced by beginAppend.
+func (t *trimmer) endAppend(bytes int) { t.done.Add(int64(bytes)) }
 
-// toCompact returns the bytes of appends to compacted logs since startup, across all disks.
-func (r *Replicas) toCompact() (sum int64) {
+// compactedAppendBytes returns the bytes of appends to compacted logs since startup, across all disks.
+func (r *Replicas) compactedAppendBytes() (sum int64) {
 	for _, d := range r.disks {
-		sum += d.trimmer.toCompact.Load()
+		sum += d.trimmer.compactedAppendBytes.Load()
 	}
 	return sum
 }
 
-// space announces an append. It wakes the trimmer at the limit, and waits for it if the limit is exceeded by more
+// beginAppend announces an append. It wakes the trimmer at the limit, and waits for it if the limit is exceeded by more
 // than half a segment. Topics without cleanup.policy=delete never wait, because the trimmer frees nothing in them.
-func (t *trimmer) space(cfg *config.Topic, bytes int) {
+func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
 	if cfg.Compact {
-		t.toCompact.Add(int64(bytes))
+		t.compactedAppendBytes.Add(int64(bytes))
 	}
 	left := t.limit.Load() - t.begun.Add(int64(bytes))
-	t.near(left, cfg.SegmentBytes, cfg.Delete)
+	t.checkHeadroom(left, cfg.SegmentBytes, cfg.Delete)
 }
 
-// copied counts the bytes that a move copied to this disk as if they had been appended.
-func (t *trimmer) copied(cfg *config.Topic, bytes int) {
+// addMovedBytes counts the bytes that a move copied to this disk as if they had been appended.
+func (t *trimmer) addMovedBytes(cfg *config.Topic, bytes int) {
 	left := t.limit.Add(-int64(bytes)) - t.begun.Load()
-	t.near(left, cfg.SegmentBytes, true)
+	t.checkHeadroom(left, cfg.SegmentBytes, true)
 }
 
-// near wakes the trimmer when no headroom is left, and may wait for it.
-func (t *trimmer) near(left, segment int64, mayWait bool) {
+// checkHeadroom wakes the trimmer when no headroom is left, and may wait for it.
+func (t *trimmer) checkHeadroom(left, segment int64, mayWait bool) {
 	if left > 0 || t.percent.Load() == 0 {
 		return
 	}
-	t.poke()
+	t.signal()
 	if mayWait && left < -segment/2 {
-		t.await(context.Background(), func() bool { return t.left() >= -segment/2 })
+		t.await(context.Background(), func() bool { return t.headroom() >= -segment/2 })
 	}
 }
 
 // await waits for the trimmer until enough returns true. It reports false on timeout.
 func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
-	late := time.NewTimer(trimPatience)
+	late := time.NewTimer(trimWaitTimeout)
 	defer late.Stop()
 	for {
 		t.mu.Lock()
@@ -174,18 +174,18 @@ func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
 func (t *trimmer) awaitSpace(ctx context.Context, bytes int64) bool {
 	t.wanted.Add(bytes)
 	defer t.wanted.Add(-bytes)
-	t.poke()
+	t.signal()
 	var failed error
 	enough := t.await(ctx, func() bool {
-		over, err := t.over()
+		over, err := t.excessBytes()
 		failed = err
 		return err != nil || over+bytes <= 0
 	})
 	return enough && failed == nil
 }
 
-// hasRolled notes a partition that has one more sealed segment.
-func (t *trimmer) hasRolled(p model.Partition) {
+// segmentRolled notes a partition that has one more sealed segment.
+func (t *trimmer) segmentRolled(p model.Partition) {
 	if t.percent.Load() == 0 {
 		return
 	}
@@ -212,57 +212,57 @@ func (t *trimmer) run(ctx context.Context) {
 		case <-tick.C:
 		case <-t.wake:
 		}
-		t.relieve(ctx)
+		t.enforceLimit(ctx)
 	}
 }
 
-// relieve deletes segments until usage, including appends in progress, is within the limit and the cleaner has the
+// enforceLimit deletes segments until usage, including appends in progress, is within the limit and the cleaner has the
 // space it is waiting for.
-func (t *trimmer) relieve(ctx context.Context) {
-	if t.percent.Load() == 0 || t.disk.hasFailed() != nil {
+func (t *trimmer) enforceLimit(ctx context.Context) {
+	if t.percent.Load() == 0 || t.disk.failure() != nil {
 		if t.limit.Load() != math.MaxInt64 {
-			t.off()
+			t.disable()
 		}
 		return
 	}
 	for tries := 0; ctx.Err() == nil; {
 		done := t.done.Load()
-		over, err := t.over()
+		over, err := t.excessBytes()
 		if err != nil {
 			t.disk.owner.opts.Log.Error("cannot read disk usage", "dir", t.disk.dir.Path(), "err", err)
-			t.off()
-			t.disk.judge(err)
+			t.disable()
+			t.disk.checkDiskError(err)
 			return
 		}
 		t.limit.Store(done - over)
 		t.nextRound()
-		left := t.left()
+		left := t.headroom()
 		if left >= 0 {
 			t.stuck.Store(false)
 		}
 		if left >= t.wanted.Load() {
 			return
 		}
-		t.sayFull()
-		freed, pending := t.makeSpace(left < 0)
+		t.warnOverLimit()
+		freed, pending := t.freeSpace(left < 0)
 		if freed {
 			tries = 0
 			continue
 		}
-		if tries++; !pending || tries > trimTries {
+		if tries++; !pending || tries > maxSyncWaits {
 			if left < 0 {
-				t.cannotRelieve(over)
+				t.markStuck(over)
 			}
 			return
 		}
-		pause(ctx, trimPending)
+		pause(ctx, syncWaitInterval)
 	}
 }
 
-// off disables the limit and releases all waiters.
-func (t *trimmer) off() {
+// disable disables the limit and releases all waiters.
+func (t *trimmer) disable() {
 	t.limit.Store(math.MaxInt64)
-	t.known = false
+	t.queueValid = false
 	t.stuck.Store(false)
 	t.nextRound()
 }
@@ -277,18 +277,18 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// over returns the bytes by which usage exceeds the limit, negative if below it. The cleaner calls it too.
-func (t *trimmer) over() (int64, error) {
+// excessBytes returns the bytes by which usage exceeds the limit, negative if below it. The cleaner calls it too.
+func (t *trimmer) excessBytes() (int64, error) {
 	u, err := t.disk.dir.Usage()
 	if err != nil {
 		return 0, err
 	}
-	held := t.held(t.disk.owner.opts.Now().Add(-trimHeld))
+	held := t.heldBytes(t.disk.owner.opts.Now().Add(-heldFileGrace))
 	return u.Above(t.percent.Load()) - held, nil
 }
 
-// held returns the size of the largest file that was removed after the given time and is still being read.
-func (t *trimmer) held(after time.Time) (held int64) {
+// heldBytes returns the size of the largest file that was removed after the given time and is still being read.
+func (t *trimmer) heldBytes(after time.Time) (held int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for p := range t.mu.holders {
@@ -301,16 +301,16 @@ func (t *trimmer) held(after time.Time) (held int64) {
 	return held
 }
 
-// isRead records a partition whose removed files may still be read.
-func (t *trimmer) isRead(p *partition.Partition) {
+// trackReaders records a partition whose removed files may still be read.
+func (t *trimmer) trackReaders(p *partition.Partition) {
 	t.mu.Lock()
 	t.mu.holders[p] = struct{}{}
 	t.mu.Unlock()
 }
 
-// makeSpace takes one step: it removes files awaiting removal, deletes the oldest segment or, if maySeal is set,
+// freeSpace takes one step: it removes files awaiting removal, deletes the oldest segment or, if maySeal is set,
 // rolls the largest active segment. pending means that a segment could be deleted once it is synced.
-func (t *trimmer) makeSpace(maySeal bool) (freed, pending bool) {
+func (t *trimmer) freeSpace(maySeal bool) (freed, pending bool) {
 	if t.removeWaiting() {
 		return true, false
 	}
@@ -322,21 +322,21 @@ func (t *trimmer) makeSpace(maySeal bool) (freed, pending bool) {
 
 // removeWaiting removes what was deleted and waits for file.delete.delay.ms.
 func (t *trimmer) removeWaiting() bool {
-	deleting, waiting := t.disk.retention.waiting()
+	deleting, waiting := t.disk.retention.pendingRemovals()
 	for _, p := range deleting {
 		waiting += p.Log().Waiting()
 	}
 	if waiting == 0 {
 		return false
 	}
-	t.tellIf(t.disk.retention.removeNow(true))
+	t.handleError(t.disk.retention.removeNow(true))
 	return true
 }
 
-func (t *trimmer) tellIf(err error) {
+func (t *trimmer) handleError(err error) {
 	if err != nil {
 		t.disk.owner.opts.Log.Error("cannot free disk space", "dir", t.disk.dir.Path(), "err", err)
-		t.disk.judge(err)
+		t.disk.checkDiskError(err)
 	}
 }
 
@@ -345,29 +345,29 @@ func internalTopic(name string) bool {
 	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state"
 }
 
-// droppable describes a partition's oldest segment if it may be deleted.
-func droppable(x *replica) (o commitlog.Oldest, ok bool, err error) {
+// deletableSegment describes a partition's oldest segment if it may be deleted.
+func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
 	if internalTopic(x.ID.Topic) || x.Err() != nil {
 		return o, false, nil
 	}
-	return x.Droppable()
+	return x.DeletableSegment()
 }
 
-// learn updates the queue: from all partitions the first time the limit is exceeded, and later from those that
+// refreshQueue updates the queue: from all partitions the first time the limit is exceeded, and later from those that
 // rolled a segment.
-func (t *trimmer) learn() {
+func (t *trimmer) refreshQueue() {
 	t.mu.Lock()
 	rolled := t.mu.rolled
 	t.mu.rolled = map[model.Partition]struct{}{}
 	t.mu.Unlock()
-	if !t.known {
-		t.known = true
-		t.oldest = newQueue()
+	if !t.queueValid {
+		t.queueValid = true
+		t.oldest = newPartitionQueue()
 		t.disk.each(t.enqueue)
 		return
 	}
 	for p := range rolled {
-		if x := t.disk.owner.entry(p); x != nil && x.err == nil && x.disk == t.disk {
+		if x := t.disk.owner.lookup(p); x != nil && x.err == nil && x.disk == t.disk {
 			t.enqueue(x)
 		}
 	}
@@ -375,9 +375,9 @@ func (t *trimmer) learn() {
 
 // enqueue queues a partition by the timestamp of its oldest segment.
 func (t *trimmer) enqueue(x *replica) {
-	o, ok, err := droppable(x)
+	o, ok, err := deletableSegment(x)
 	if err != nil {
-		t.tellIf(notClosed(err))
+		t.handleError(ignoreClosed(err))
 	}
 	if ok {
 		t.oldest.set(x.Partition, o.Time)
@@ -388,7 +388,7 @@ func (t *trimmer) enqueue(x *replica) {
 
 // dropOldest deletes the oldest segment of all.
 func (t *trimmer) dropOldest() (dropped, pending bool) {
-	t.learn()
+	t.refreshQueue()
 	var waiting []*replica
 	defer func() {
 		for _, x := range waiting {
@@ -404,17 +404,17 @@ func (t *trimmer) dropOldest() (dropped, pending bool) {
 		if x == nil {
 			continue // It is gone.
 		}
-		o, ok, err := droppable(x)
+		o, ok, err := deletableSegment(x)
 		switch {
 		case err != nil || !ok:
-			t.tellIf(notClosed(err))
+			t.handleError(ignoreClosed(err))
 			continue
 		case o.Time > q.at: // The queued segment has already been deleted.
 			t.oldest.set(x.Partition, o.Time)
 			continue
 		}
 		dropped, err := t.drop(x, o)
-		t.tellIf(notClosed(err))
+		t.handleError(ignoreClosed(err))
 		if dropped {
 			t.enqueue(x)
 			return true, false
@@ -426,12 +426,12 @@ func (t *trimmer) dropOldest() (dropped, pending bool) {
 // drop deletes the oldest segment of a partition and its files.
 func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
 	now := t.disk.owner.opts.Now()
-	dropped, err := x.DropOldest(now)
+	dropped, err := x.DeleteOldestSegment(now)
 	if !dropped {
 		return false, err
 	}
-	t.disk.deletedSome(x)
-	t.isRead(x.Partition)
+	t.disk.segmentsDeleted(x)
+	t.trackReaders(x.Partition)
 	t.dropped.segments.Add(1)
 	t.dropped.bytes.Add(o.Bytes)
 	_, err2 := x.Log().DeleteExpired(now, 0)
@@ -454,26 +454,26 @@ func (t *trimmer) rollLargest() bool {
 		return false
 	}
 	err := t.disk.dir.Spend(largest.Roll)
-	t.tellIf(notClosed(err))
+	t.handleError(ignoreClosed(err))
 	return err == nil
 }
 
-// sayFull logs a rate-limited warning that segments are being deleted for space, with the totals since the last
+// warnOverLimit logs a rate-limited warning that segments are being deleted for space, with the totals since the last
 // warning.
-func (t *trimmer) sayFull() {
+func (t *trimmer) warnOverLimit() {
 	now := t.disk.owner.opts.Now()
-	if now.Sub(t.said.at) < trimSays {
+	if now.Sub(t.lastWarning.at) < trimWarnInterval {
 		return
 	}
 	segments, bytes := t.dropped.segments.Load(), t.dropped.bytes.Load()
 	t.disk.owner.opts.Log.Warn("disk usage exceeds log.retention.disk.percent, deleting the oldest segments", "dir", t.disk.dir.Path(),
-		"percent", t.percent.Load(), "segments", segments-t.said.segments, "bytes", bytes-t.said.bytes)
-	t.said.at, t.said.segments, t.said.bytes = now, segments, bytes
+		"percent", t.percent.Load(), "segments", segments-t.lastWarning.segments, "bytes", bytes-t.lastWarning.bytes)
+	t.lastWarning.at, t.lastWarning.segments, t.lastWarning.bytes = now, segments, bytes
 }
 
-// cannotRelieve logs that nothing can be deleted and lets appends continue for another trimStuck bytes.
-func (t *trimmer) cannotRelieve(over int64) {
-	t.limit.Store(t.begun.Load() + trimStuck)
+// markStuck logs that nothing can be deleted and lets appends continue for another trimRetryBytes bytes.
+func (t *trimmer) markStuck(over int64) {
+	t.limit.Store(t.begun.Load() + trimRetryBytes)
 	if !t.stuck.Swap(true) {
 		t.disk.owner.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but no segment can be deleted",
 			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "bytes", over)

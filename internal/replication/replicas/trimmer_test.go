@@ -19,26 +19,26 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// percentWorld returns a fixture with log.retention.disk.percent set and one file system per log directory.
-func percentWorld(t *testing.T, percent int, paths ...string) (*world, map[string]*vfs.Mem) {
+// trimmerFixture returns a fixture with log.retention.disk.percent set and one file system per log directory.
+func trimmerFixture(t *testing.T, percent int, paths ...string) (*fixture, map[string]*vfs.Mem) {
 	mems := map[string]*vfs.Mem{}
-	w := newWorld(t, nil, fmt.Sprintf("log.retention.disk.percent=%d", percent), "log.segment.delete.delay.ms=60000")
-	w.paths, w.on = paths, map[string]vfs.FS{}
+	w := newFixture(t, nil, fmt.Sprintf("log.retention.disk.percent=%d", percent), "log.segment.delete.delay.ms=60000")
+	w.paths, w.fsByPath = paths, map[string]vfs.FS{}
 	for _, path := range paths {
 		mems[path] = vfs.NewMem()
-		w.on[path] = mems[path]
+		w.fsByPath[path] = mems[path]
 	}
 	return w, mems
 }
 
-func (w *world) relieve() {
+func (w *fixture) runTrimmers() {
 	for _, d := range w.disks {
-		d.trimmer.relieve(w.t.Context())
+		d.trimmer.enforceLimit(w.t.Context())
 	}
 }
 
 // appendAt appends a record with the given timestamp.
-func (w *world) appendAt(topic string, index int32, bytes int, at time.Time) {
+func (w *fixture) appendAt(topic string, index int32, bytes int, at time.Time) {
 	w.t.Helper()
 	now := w.now
 	w.now = at
@@ -46,21 +46,21 @@ func (w *world) appendAt(topic string, index int32, bytes int, at time.Time) {
 	w.now = now
 }
 
-func (w *world) starts(topic string) (starts []model.Offset) {
+func (w *fixture) logStarts(topic string) (starts []model.Offset) {
 	for i := range w.tracker.Image().Topic(topic).Partitions {
-		starts = append(starts, w.part(topic, int32(i)).Log().Start())
+		starts = append(starts, w.mustPartition(topic, int32(i)).Log().Start())
 	}
 	return starts
 }
 
-const small = "internal.segment.bytes=100000"
+const smallSegments = "internal.segment.bytes=100000"
 
 // The trimmer deletes the oldest sealed segments across all partitions until usage is within the limit, and no
 // more.
 func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
-	w, mems := percentWorld(t, 50, "/a")
+	w, mems := trimmerFixture(t, 50, "/a")
 	w.start()
-	w.create("x", 3, small)
+	w.create("x", 3, smallSegments)
 	// Each segment holds one record, and their ages interleave across partitions.
 	for n, i := range []int32{1, 0, 2, 2, 0, 1, 1, 2, 0, 0, 1, 2} {
 		w.appendAt("x", i, 90_000, w.now.Add(time.Duration(n)*time.Second))
@@ -72,8 +72,8 @@ func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
 		u, err := mem.DiskUsage("/")
 		w.ok(err)
 		mem.SetCapacity(2 * (u.Used - int64(overSegments*90_000)))
-		w.relieve()
-		if got := w.starts("x"); !slices.Equal(got, want) {
+		w.runTrimmers()
+		if got := w.logStarts("x"); !slices.Equal(got, want) {
 			t.Errorf("%v segments too much: %v, want %v", overSegments, got, want)
 		}
 		if u, _ := mem.DiskUsage("/"); u.Used*2 > u.Used+u.Free {
@@ -95,9 +95,9 @@ func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
 		t.Errorf("%d segments counted", n)
 	}
 	w.flush()
-	w.drop()
+	w.kill()
 	w.start()
-	if got := w.starts("x"); !slices.Equal(got, []model.Offset{2, 3, 2}) {
+	if got := w.logStarts("x"); !slices.Equal(got, []model.Offset{2, 3, 2}) {
 		t.Errorf("after a restart: %v", got)
 	}
 }
@@ -105,18 +105,18 @@ func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
 // When no sealed segment is left, the trimmer rolls active ones, largest first. It never touches compacted or
 // internal topics.
 func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
-	w, mems := percentWorld(t, 50, "/a")
+	w, mems := trimmerFixture(t, 50, "/a")
 	w.start()
 	w.create("x", 3)
-	w.create("compacted", 1, "cleanup.policy=compact", small)
-	w.create("kept", 1, "cleanup.policy=", small)
-	w.create("__consumer_offsets", 1, small)
+	w.create("compacted", 1, "cleanup.policy=compact", smallSegments)
+	w.create("kept", 1, "cleanup.policy=", smallSegments)
+	w.create("__consumer_offsets", 1, smallSegments)
 	for i, bytes := range []int{300_000, 900_000, 500_000} {
 		w.mustAppend("x", int32(i), bytes, 1)
 	}
 	for _, topic := range []string{"compacted", "kept", "__consumer_offsets"} {
 		for range 4 {
-			_, err := w.part(topic, 0).Append(w.keyed(80_000), true, w.now)
+			_, err := w.mustPartition(topic, 0).Append(w.keyedBatch(80_000), true, w.now)
 			w.ok(err)
 		}
 	}
@@ -126,11 +126,11 @@ func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 		u, err := mems["/a"].DiskUsage("/")
 		w.ok(err)
 		mems["/a"].SetCapacity(2 * (u.Used - bytes))
-		w.relieve()
+		w.runTrimmers()
 	}
 	f := func(want ...model.Offset) {
 		t.Helper()
-		if got := w.starts("x"); !slices.Equal(got, want) {
+		if got := w.logStarts("x"); !slices.Equal(got, want) {
 			t.Errorf("%v, want %v", got, want)
 		}
 	}
@@ -144,15 +144,15 @@ func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 	over(600_000)
 	f(1, 1, 1)
 	for _, topic := range []string{"compacted", "kept", "__consumer_offsets"} {
-		if got := w.starts(topic)[0]; got != 0 {
+		if got := w.logStarts(topic)[0]; got != 0 {
 			t.Errorf("%s starts at %d", topic, got)
 		}
 	}
-	if !w.disks[0].trimmer.stuck.Load() || w.disks[0].trimmer.left() != trimStuck {
+	if !w.disks[0].trimmer.stuck.Load() || w.disks[0].trimmer.headroom() != trimRetryBytes {
 		t.Error("not stuck")
 	}
 	mems["/a"].SetCapacity(1 << 40)
-	w.relieve()
+	w.runTrimmers()
 	if w.disks[0].trimmer.stuck.Load() {
 		t.Error("stuck for ever")
 	}
@@ -160,24 +160,24 @@ func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 
 // Files that wait for file.delete.delay.ms are removed before any record is deleted.
 func TestTrimmerRemovesDeletedFilesFirst(t *testing.T) {
-	w, mems := percentWorld(t, 50, "/a")
+	w, mems := trimmerFixture(t, 50, "/a")
 	w.start()
-	w.create("x", 1, small)
-	w.create("gone", 1, small)
-	w.create("retained", 1, small, "retention.bytes=1000")
+	w.create("x", 1, smallSegments)
+	w.create("gone", 1, smallSegments)
+	w.create("retained", 1, smallSegments, "retention.bytes=1000")
 	for range 5 {
 		w.mustAppend("x", 0, 90_000, 1)
 		w.mustAppend("gone", 0, 90_000, 1)
 		w.mustAppend("retained", 0, 90_000, 1)
 	}
 	w.flush()
-	w.ok(w.disks[0].retention.retain())
+	w.ok(w.disks[0].retention.check())
 	w.remove("gone")
 	u, err := mems["/a"].DiskUsage("/")
 	w.ok(err)
 	mems["/a"].SetCapacity(2 * (u.Used - 800_000)) // Four segments of one, five of the other.
-	w.relieve()
-	if got := w.starts("x")[0]; got != 0 {
+	w.runTrimmers()
+	if got := w.logStarts("x")[0]; got != 0 {
 		t.Errorf("records were deleted up to %d", got)
 	}
 	if u, _ := mems["/a"].DiskUsage("/"); u.Percent() > 50 {
@@ -188,14 +188,14 @@ func TestTrimmerRemovesDeletedFilesFirst(t *testing.T) {
 // A removed file that is still being read counts as free space for a while, so that one slow reader does not cause
 // the next segment to be deleted too.
 func TestFileHeldByReaderCountsAsFree(t *testing.T) {
-	w, mems := percentWorld(t, 50, "/a")
+	w, mems := trimmerFixture(t, 50, "/a")
 	w.start()
-	w.create("x", 1, small)
+	w.create("x", 1, smallSegments)
 	for range 6 {
 		w.mustAppend("x", 0, 90_000, 1)
 	}
 	w.flush()
-	r, err := w.part("x", 0).Read(partition.Want{MaxBytes: 1 << 20, Believes: model.NoEpoch, LastEpoch: model.NoEpoch})
+	r, err := w.mustPartition("x", 0).Read(partition.ReadRequest{MaxBytes: 1 << 20, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch})
 	w.ok(err)
 	u, err := mems["/a"].DiskUsage("/")
 	w.ok(err)
@@ -203,15 +203,15 @@ func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 	// set as a disk would need it.
 	w.disks[0].trimmer.percent.Store(50)
 	mems["/a"].SetCapacity(2 * (u.Used - 10_000))
-	w.relieve()
-	l := w.part("x", 0).Log()
-	if l.Start() != 1 || l.Held(w.now.Add(-trimHeld)) == 0 {
-		t.Fatalf("start %d, held %d", l.Start(), l.Held(w.now.Add(-trimHeld)))
+	w.runTrimmers()
+	l := w.mustPartition("x", 0).Log()
+	if l.Start() != 1 || l.Held(w.now.Add(-heldFileGrace)) == 0 {
+		t.Fatalf("start %d, held %d", l.Start(), l.Held(w.now.Add(-heldFileGrace)))
 	}
-	over, err := w.disks[0].trimmer.over()
+	over, err := w.disks[0].trimmer.excessBytes()
 	w.ok(err)
-	w.now = w.now.Add(trimHeld + time.Second)
-	later, err := w.disks[0].trimmer.over()
+	w.now = w.now.Add(heldFileGrace + time.Second)
+	later, err := w.disks[0].trimmer.excessBytes()
 	w.ok(err)
 	if held := later - over; held != int64(r.View.Size()) {
 		t.Errorf("counted as free: %d, then nothing; the reader has %d", held, r.View.Size())
@@ -223,9 +223,9 @@ func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 }
 
 func TestTrimmersOfLogDirsAreIndependent(t *testing.T) {
-	w, mems := percentWorld(t, 50, "/a", "/b")
+	w, mems := trimmerFixture(t, 50, "/a", "/b")
 	w.start()
-	w.create("x", 2, small) // One on each.
+	w.create("x", 2, smallSegments) // One on each.
 	for i := range int32(2) {
 		for range 6 {
 			w.mustAppend("x", i, 90_000, 1)
@@ -237,8 +237,8 @@ func TestTrimmersOfLogDirsAreIndependent(t *testing.T) {
 		w.ok(err)
 		mems[path].SetCapacity(2 * (u.Used - over))
 	}
-	w.relieve()
-	if got := w.starts("x"); !slices.Equal(got, []model.Offset{0, 2}) {
+	w.runTrimmers()
+	if got := w.logStarts("x"); !slices.Equal(got, []model.Offset{0, 2}) {
 		t.Error(got)
 	}
 }
@@ -246,9 +246,9 @@ func TestTrimmersOfLogDirsAreIndependent(t *testing.T) {
 // Uncommitted records are kept however full the disk is, and are deleted once they are committed.
 func TestTrimmerKeepsUncommittedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, mems := percentWorld(t, 50, "/a")
+		w, mems := trimmerFixture(t, 50, "/a")
 		w.start()
-		w.create("x", 1, small)
+		w.create("x", 1, smallSegments)
 		for range 6 {
 			w.mustAppend("x", 0, 90_000, 1)
 		}
@@ -256,14 +256,14 @@ func TestTrimmerKeepsUncommittedRecords(t *testing.T) {
 		w.ok(err)
 		mems["/a"].SetCapacity(2 * (u.Used - 150_000))
 		go func() {
-			time.Sleep(5 * trimPending)
-			if got := w.starts("x")[0]; got != 0 {
+			time.Sleep(5 * syncWaitInterval)
+			if got := w.logStarts("x")[0]; got != 0 {
 				t.Errorf("uncommitted records deleted up to %d", got)
 			}
 			w.flush()
 		}()
-		w.relieve()
-		if got := w.starts("x")[0]; got != 2 {
+		w.runTrimmers()
+		if got := w.logStarts("x")[0]; got != 2 {
 			t.Error(got)
 		}
 	})
@@ -280,8 +280,8 @@ func TestProducerWaitsForTrimmer(t *testing.T) {
 			}
 			return nil
 		})
-		w := newWorld(t, nil, "log.retention.disk.percent=50")
-		w.on = map[string]vfs.FS{"/a": slow}
+		w := newFixture(t, nil, "log.retention.disk.percent=50")
+		w.fsByPath = map[string]vfs.FS{"/a": slow}
 		w.start()
 		w.create("x", 4, "internal.segment.bytes=200000", "durability=os")
 		capacity := int64(60 << 20)
@@ -294,7 +294,7 @@ func TestProducerWaitsForTrimmer(t *testing.T) {
 		for i := range int32(4) {
 			producers.Go(func() {
 				for range 500 {
-					if _, err := w.part("x", i).Append(w.batch(50_000), true, w.now); err != nil {
+					if _, err := w.mustPartition("x", i).Append(w.batch(50_000), true, w.now); err != nil {
 						t.Error(err)
 						return
 					}
@@ -318,8 +318,8 @@ func TestProducerWaitsForTrimmer(t *testing.T) {
 	})
 }
 
-// keyed returns a batch with a key, which a compacted topic accepts.
-func (w *world) keyed(bytes int) record.Batch {
+// keyedBatch returns a batch with a key, which a compacted topic accepts.
+func (w *fixture) keyedBatch(bytes int) record.Batch {
 	w.t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{})
 	w.ok(b.Add(record.Record{Timestamp: w.now.UnixMilli(), Key: []byte("k"), Value: make([]byte, bytes)}))
@@ -328,16 +328,16 @@ func (w *world) keyed(bytes int) record.Batch {
 	return batch
 }
 
-// percentModel fills two file systems and predicts which segments the trimmer must delete.
-type percentModel struct{ *diskModel }
+// trimmerModel fills two file systems and predicts which segments the trimmer must delete.
+type trimmerModel struct{ *diskModel }
 
 // In any order of appends, syncs, restarts and crashes, the trimmer deletes exactly the segments that the model
 // predicts, and nothing else is lost.
 func TestTrimmerSimulation(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		m := &percentModel{newDiskModel(t, seed, "log.retention.disk.percent=60", "log.segment.delete.delay.ms=60000")}
+		m := &trimmerModel{newDiskModel(t, seed, "log.retention.disk.percent=60", "log.segment.delete.delay.ms=60000")}
 		m.boot()
-		m.create("x", modelParts, small, "durability=os")
+		m.create("x", modelParts, smallSegments, "durability=os")
 		m.create("y", modelParts, "internal.segment.bytes=30000")
 		for range 60 {
 			m.step()
@@ -345,20 +345,20 @@ func TestTrimmerSimulation(t *testing.T) {
 				m.reboot()
 			}
 		}
-		m.drop()
+		m.kill()
 	})
 }
 
-func (m *percentModel) step() {
+func (m *trimmerModel) step() {
 	switch m.rng.IntN(10) {
 	default:
 		m.appendSome()
 	case 5, 6:
 		m.flush()
-		m.noteSafe()
+		m.recordDurableEnds()
 	case 7, 8:
 		m.flush()
-		m.noteSafe()
+		m.recordDurableEnds()
 		if !m.crashed() {
 			m.fill()
 		}
@@ -369,20 +369,20 @@ func (m *percentModel) step() {
 	}
 }
 
-// chunk describes a segment, from its file and the model's timestamps.
-type chunk struct {
+// modelSegment describes a segment, from its file and the model's timestamps.
+type modelSegment struct {
 	base, end model.Offset
 	time      int64
 	bytes     int64
 }
 
-// chunks lists the segments of a partition, the active one last.
-func (m *percentModel) chunks(path string, p model.Partition) (list []chunk) {
+// segments lists the segments of a partition, the active one last.
+func (m *trimmerModel) segments(path string, p model.Partition) (list []modelSegment) {
 	for _, name := range m.files(path, p) {
 		if base, suffix, ok := commitlog.ParseFileName(name); ok && suffix == ".log" {
 			info, err := m.mems[path].Stat(path + "/" + p.String() + "/" + name)
 			m.ok(err)
-			list = append(list, chunk{base: base, bytes: info.Size})
+			list = append(list, modelSegment{base: base, bytes: info.Size})
 		}
 	}
 	for i := range list {
@@ -397,7 +397,7 @@ func (m *percentModel) chunks(path string, p model.Partition) (list []chunk) {
 	return list
 }
 
-func (m *percentModel) files(path string, p model.Partition) (names []string) {
+func (m *trimmerModel) files(path string, p model.Partition) (names []string) {
 	infos, err := m.mems[path].ReadDir(path + "/" + p.String())
 	m.ok(err)
 	for _, i := range infos {
@@ -407,13 +407,13 @@ func (m *percentModel) files(path string, p model.Partition) (names []string) {
 }
 
 // fill shrinks one file system slightly below its usage, and compares the deleted segments with the prediction.
-func (m *percentModel) fill() {
+func (m *trimmerModel) fill() {
 	path := m.paths[m.rng.IntN(2)]
-	before := map[model.Partition][]chunk{}
+	before := map[model.Partition][]modelSegment{}
 	total := int64(0)
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
-		if x.Home().(*disk).dir.Path() == path {
-			before[p] = m.chunks(path, p)
+		if x.Disk().(*disk).dir.Path() == path {
+			before[p] = m.segments(path, p)
 			for _, c := range before[p] {
 				total += c.bytes
 			}
@@ -423,7 +423,7 @@ func (m *percentModel) fill() {
 	m.ok(err)
 	limit := u.Used - m.rng.Int64N(total/2+1) + 10_000
 	m.mems[path].SetCapacity(limit * 100 / 60)
-	m.relieve()
+	m.runTrimmers()
 	if m.crashed() {
 		return
 	}
@@ -433,18 +433,18 @@ func (m *percentModel) fill() {
 		m.t.Errorf("%s: %d bytes used, the limit is %d", path, after.Used, limit)
 	}
 	m.mems[path].SetCapacity(0)
-	m.relieve() // Let appends see that there is space again.
+	m.runTrimmers() // Let appends see that there is space again.
 	m.compare(before, after.Used, limit)
 	m.checkRecords()
 }
 
 // compare removes as many segments from the model as the trimmer deleted, in the required order, and compares the
 // log start offsets.
-func (m *percentModel) compare(before map[model.Partition][]chunk, used, limit int64) {
+func (m *trimmerModel) compare(before map[model.Partition][]modelSegment, used, limit int64) {
 	gone, largest := 0, int64(0)
 	got, want := map[model.Partition]model.Offset{}, map[model.Partition]model.Offset{}
 	for p, list := range before {
-		got[p] = m.part(p.Topic, p.Index).Log().Start()
+		got[p] = m.mustPartition(p.Topic, p.Index).Log().Start()
 		want[p] = list[0].base
 		for _, c := range list {
 			if c.end <= got[p] && c.bytes > 0 {
@@ -457,7 +457,7 @@ func (m *percentModel) compare(before map[model.Partition][]chunk, used, limit i
 		p, c := m.next(before)
 		before[p] = before[p][1:]
 		if want[p] = c.end; len(before[p]) == 0 {
-			before[p] = []chunk{{base: c.end, end: c.end}}
+			before[p] = []modelSegment{{base: c.end, end: c.end}}
 		}
 	}
 	if d := cmp.Diff(want, got); d != "" {
@@ -469,7 +469,7 @@ func (m *percentModel) compare(before map[model.Partition][]chunk, used, limit i
 }
 
 // next returns the segment that must be deleted next.
-func (m *percentModel) next(all map[model.Partition][]chunk) (first model.Partition, c chunk) {
+func (m *trimmerModel) next(all map[model.Partition][]modelSegment) (first model.Partition, c modelSegment) {
 	for p, list := range all {
 		if len(list) > 1 && (c.end == 0 || list[0].time < c.time) {
 			first, c = p, list[0]

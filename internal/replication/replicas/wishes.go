@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// wishEvery is how often leaders check for lagging followers.
-	wishEvery = time.Second
-	// wishTogether limits the ISR changes in one request, so that the controller can serve other requests in
+	// lagCheckInterval is how often leaders check for lagging followers.
+	lagCheckInterval = time.Second
+	// maxBatch limits the ISR changes in one request, so that the controller can serve other requests in
 	// between.
-	wishTogether = 1000
+	maxBatch = 1000
 )
 
 // wishes sends the ISR changes of this node's leaders to the controller. It batches pending changes, with one
@@ -30,45 +30,45 @@ type wishes struct {
 	mu    struct {
 		lockorder.Mutex[lockorder.Wishes]
 		begun bool
-		// leads are the replicated partitions that this node leads. told are those with an ISR change to propose.
-		leads map[*partition.Partition]model.TopicID
-		told  map[*partition.Partition]struct{}
+		// leaders are the replicated partitions that this node leads. told are those with an ISR change to propose.
+		leaders  map[*partition.Partition]model.TopicID
+		reported map[*partition.Partition]struct{}
 	}
 }
 
 func (w *wishes) init(r *Replicas) {
 	w.owner, w.wake = r, make(chan struct{}, 1)
-	w.mu.leads, w.mu.told = map[*partition.Partition]model.TopicID{}, map[*partition.Partition]struct{}{}
+	w.mu.leaders, w.mu.reported = map[*partition.Partition]model.TopicID{}, map[*partition.Partition]struct{}{}
 }
 
-// lead notes whether this node leads a partition that has other replicas.
-func (w *wishes) lead(x *replica, p *metadata.Partition) {
-	if p.Leader != w.owner.opts.Self || len(p.Replicas) < 2 || w.owner.opts.Ask == nil {
-		w.forget(x.Partition)
+// Track notes whether this node leads a partition that has other replicas.
+func (w *wishes) Track(x *replica, p *metadata.Partition) {
+	if p.Leader != w.owner.opts.Self || len(p.Replicas) < 2 || w.owner.opts.SendToController == nil {
+		w.Untrack(x.Partition)
 		return
 	}
 	w.mu.Lock()
-	w.mu.leads[x.Partition] = x.id
+	w.mu.leaders[x.Partition] = x.id
 	begin := !w.mu.begun
 	w.mu.begun = true
 	w.mu.Unlock()
 	if begin {
-		w.owner.later.begin(w.run)
+		w.owner.tasks.start(w.run)
 	}
 }
 
-func (w *wishes) forget(p *partition.Partition) {
+func (w *wishes) Untrack(p *partition.Partition) {
 	w.mu.Lock()
-	delete(w.mu.leads, p)
-	delete(w.mu.told, p)
+	delete(w.mu.leaders, p)
+	delete(w.mu.reported, p)
 	w.mu.Unlock()
 }
 
-// hear queues a leader that has an ISR change to propose.
-func (w *wishes) hear(p *partition.Partition) {
+// Notify queues a leader that has an ISR change to propose.
+func (w *wishes) Notify(p *partition.Partition) {
 	w.mu.Lock()
-	if _, ok := w.mu.leads[p]; ok {
-		w.mu.told[p] = struct{}{}
+	if _, ok := w.mu.leaders[p]; ok {
+		w.mu.reported[p] = struct{}{}
 	}
 	w.mu.Unlock()
 	select {
@@ -77,33 +77,33 @@ func (w *wishes) hear(p *partition.Partition) {
 	}
 }
 
-// wish is an ISR change without a response yet.
-type wish struct {
+// pendingChange is an ISR change without a response yet.
+type pendingChange struct {
 	*partition.Partition
 	topic model.TopicID
-	isr.Wish
-	// unsure means that an abandoned request may still reach the controller, so a rejection counts only when it is
+	isr.Change
+	// maybeDelivered means that an abandoned request may still reach the controller, so a rejection counts only when it is
 	// repeated.
-	unsure bool
+	maybeDelivered bool
 }
 
 // run sends ISR changes until ctx ends.
 func (w *wishes) run(ctx context.Context) {
-	tick := time.NewTicker(wishEvery)
+	tick := time.NewTicker(lagCheckInterval)
 	defer tick.Stop()
-	var open []wish
+	var open []pendingChange
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-w.wake:
-			open = append(open, w.gather(w.heard())...)
+			open = append(open, w.collect(w.takeNotified())...)
 		case <-tick.C:
-			open = append(open, w.gather(w.all())...)
+			open = append(open, w.collect(w.allLeaders())...)
 		}
 		for len(open) > 0 {
-			some := min(len(open), wishTogether)
-			left := w.ask(ctx, open[:some])
+			some := min(len(open), maxBatch)
+			left := w.submit(ctx, open[:some])
 			if open = append(left, open[some:]...); len(left) > 0 {
 				break // Retry at the next tick.
 			}
@@ -111,86 +111,86 @@ func (w *wishes) run(ctx context.Context) {
 	}
 }
 
-func (w *wishes) all() map[*partition.Partition]model.TopicID {
+func (w *wishes) allLeaders() map[*partition.Partition]model.TopicID {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return maps.Clone(w.mu.leads)
+	return maps.Clone(w.mu.leaders)
 }
 
-func (w *wishes) heard() map[*partition.Partition]model.TopicID {
+func (w *wishes) takeNotified() map[*partition.Partition]model.TopicID {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	heard := make(map[*partition.Partition]model.TopicID, len(w.mu.told))
-	for p := range w.mu.told {
-		heard[p] = w.mu.leads[p]
+	heard := make(map[*partition.Partition]model.TopicID, len(w.mu.reported))
+	for p := range w.mu.reported {
+		heard[p] = w.mu.leaders[p]
 	}
-	clear(w.mu.told)
+	clear(w.mu.reported)
 	return heard
 }
 
-// gather collects the partitions' ISR changes. Each has at most one in flight.
-func (w *wishes) gather(of map[*partition.Partition]model.TopicID) (all []wish) {
+// collect collects the partitions' ISR changes. Each has at most one in flight.
+func (w *wishes) collect(of map[*partition.Partition]model.TopicID) (all []pendingChange) {
 	now := w.owner.opts.Now()
 	for p, topic := range of {
-		if x, ok := p.Wish(now); ok {
-			all = append(all, wish{Partition: p, topic: topic, Wish: x})
+		if x, ok := p.ProposeISRChange(now); ok {
+			all = append(all, pendingChange{Partition: p, topic: topic, Change: x})
 		}
 	}
 	return all
 }
 
-// ask sends ISR changes and returns those to retry.
-func (w *wishes) ask(ctx context.Context, some []wish) (left []wish) {
-	codes, err := w.decided(ctx, some)
+// submit sends ISR changes and returns those to retry.
+func (w *wishes) submit(ctx context.Context, some []pendingChange) (left []pendingChange) {
+	codes, err := w.send(ctx, some)
 	if err != nil {
 		w.owner.opts.Log.Debug("AlterPartition request for ISR changes failed", "partitions", len(some), "err", err)
 	}
 	for _, x := range some {
-		code, ok := codes[partID{x.topic, x.ID.Index}]
+		code, ok := codes[partitionID{x.topic, x.ID.Index}]
 		switch {
 		case err != nil:
-			x.unsure = true
+			x.maybeDelivered = true
 			left = append(left, x)
 		case !ok, code == wire.OperationNotAttempted, code == wire.NotController:
 			left = append(left, x)
 		case code != wire.IneligibleReplica && code != wire.InvalidRequest: // Accepted or outdated.
-			x.Answered(x.Wish, false)
-		case x.unsure:
-			x.unsure = false
+			x.CompleteISRChange(x.Change, false)
+		case x.maybeDelivered:
+			x.maybeDelivered = false
 			left = append(left, x)
 		default:
-			x.Answered(x.Wish, true)
+			x.CompleteISRChange(x.Change, true)
 		}
 	}
 	return left
 }
 
-// decided sends an AlterPartition request and returns each partition's error code.
-func (w *wishes) decided(ctx context.Context, some []wish) (map[partID]wire.ErrorCode, error) {
-	answer, err := peers.As[*wire.AlterPartitionResponse](w.owner.opts.Ask(ctx, w.request(some)))
-	if err == nil && answer.ErrorCode != 0 {
-		err = wire.ErrorCode(answer.ErrorCode)
+// send sends an AlterPartition request and returns each partition's error code.
+func (w *wishes) send(ctx context.Context, some []pendingChange) (map[partitionID]wire.ErrorCode, error) {
+	resp, err := peers.As[*wire.AlterPartitionResponse](w.owner.opts.SendToController(ctx, w.buildRequest(some)))
+	if err == nil && resp.ErrorCode != 0 {
+		err = wire.ErrorCode(resp.ErrorCode)
 	}
 	if err != nil {
 		return nil, err
 	}
-	codes := make(map[partID]wire.ErrorCode, len(some))
-	for _, t := range answer.Topics {
+	codes := make(map[partitionID]wire.ErrorCode, len(some))
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			codes[partID{t.TopicID, p.PartitionIndex}] = wire.ErrorCode(p.ErrorCode)
+			codes[partitionID{t.TopicID, p.PartitionIndex}] = wire.ErrorCode(p.ErrorCode)
 		}
 	}
 	return codes, nil
 }
 
-func (w *wishes) request(some []wish) *wire.AlterPartitionRequest {
+func (w *wishes) buildRequest(some []pendingChange) *wire.AlterPartitionRequest {
 	q := wire.NewAlterPartitionRequest()
 	q.BrokerID, q.BrokerEpoch = int32(w.owner.opts.Self), w.owner.brokerEpoch()
 	for _, x := range some {
 		p := wire.AlterPartitionRequestPartitionData{
 			PartitionIndex: x.ID.Index, LeaderEpoch: int32(x.LeaderEpoch), PartitionEpoch: x.PartitionEpoch,
 		}
-		for _, f := range x.InSync {
+		for _, f := range x.ISR {
 			if f.ID == w.owner.opts.Self {
 				f.Epoch = q.BrokerEpoch
 			}

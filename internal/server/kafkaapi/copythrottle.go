@@ -44,7 +44,7 @@ func (c *copyThrottle) wait(f *fetchAnswer, p *fetchPart) time.Duration {
 // givesWay returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync
 // follower. The follower receives the value and pauses between fetches.
 func (f *fetchAnswer) givesWay() time.Duration {
-	if f.isolation != partition.Everything || f.session.opts.Busy == nil {
+	if f.isolation != partition.ReadToLogEnd || f.session.opts.Busy == nil {
 		return 0
 	}
 	for i := range f.parts {

@@ -109,7 +109,7 @@ func (s *session) trim(topic *metadata.Topic, t *trim, late map[*partition.Parti
 		return model.NoOffset, wire.RequestTimedOut
 	}
 	t.replica = replica
-	return replica.Trim(t.to)
+	return replica.DeleteRecords(t.to)
 }
 
 // startPoll is how often DeleteRecords checks the followers' log start offsets.
@@ -127,7 +127,7 @@ func (s *session) awaitFollowerStarts(trims []trim, timeout time.Duration) {
 	for i := range trims {
 		for t := &trims[i]; t.err == nil; {
 			var done bool
-			if done, t.err = t.replica.StartReplicated(t.start); done || t.err != nil {
+			if done, t.err = t.replica.LogStartReplicated(t.start); done || t.err != nil {
 				break
 			}
 			select {
@@ -144,7 +144,7 @@ func (s *session) keepStarts(trims []trim, moved []model.Partition) {
 	if len(moved) == 0 {
 		return
 	}
-	errs := s.opts.Disks.KeepStarts(moved)
+	errs := s.opts.Disks.PersistLogStarts(moved)
 	for i := range trims {
 		if trims[i].err == nil {
 			trims[i].err, errs = errs[0], errs[1:]

@@ -80,7 +80,7 @@ func TestDeletionNotDurable(t *testing.T) {
 // badDisk loses what it is told of the topic "bad".
 type badDisk struct{ *node }
 
-func (d badDisk) KeepStarts(ps []model.Partition) []error {
+func (d badDisk) PersistLogStarts(ps []model.Partition) []error {
 	errs := make([]error, len(ps))
 	for i, p := range ps {
 		if p.Topic == "bad" {

@@ -105,7 +105,7 @@ type fetchAnswer struct {
 	rack     string        // The rack of a consumer that may fetch from followers.
 	parked   bool
 	alarm    alarm
-	need     *partition.Need
+	need     *partition.FetchWait
 
 	endpoints []wire.FetchResponseNodeEndpoint // The endpoints of the leaders named in the response.
 }
@@ -115,10 +115,10 @@ type fetchPart struct {
 	topic     string
 	id        model.TopicID
 	index     int32
-	want      partition.Want
+	want      partition.ReadRequest
 	cached    *cachedPart // In a session.
 	partition *partition.Partition
-	read      partition.Read
+	read      partition.ReadResult
 	aborted   []commitlog.AbortedTxn
 	err       error
 	missing   bool         // There is no such partition.
@@ -139,7 +139,7 @@ func (f *fetchAnswer) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.parts, f.bytes, f.urgent, f.parked, f.failed = f.parts[:0], 0, false, false, wire.None
 	f.isolation, known = isolationOf(q.IsolationLevel)
 	if f.follower.ID != model.NoNode && f.session.isPeer() {
-		f.isolation, f.call.free = partition.Everything, true
+		f.isolation, f.call.free = partition.ReadToLogEnd, true
 	} else {
 		f.maxBytes = f.session.throttle.fetch.largest(c.user, c.client, f.maxBytes)
 	}
@@ -211,9 +211,9 @@ func (f *fetchAnswer) resolve(image *metadata.Image, name string, id model.Topic
 }
 
 func newFetchPart(name string, id model.TopicID, q *wire.FetchRequestFetchPartition) fetchPart {
-	return fetchPart{topic: name, id: id, index: q.Partition, near: model.NoNode, want: partition.Want{
+	return fetchPart{topic: name, id: id, index: q.Partition, near: model.NoNode, want: partition.ReadRequest{
 		From: model.Offset(q.FetchOffset), MaxBytes: int(q.PartitionMaxBytes), Start: model.Offset(q.LogStartOffset),
-		Believes: max(model.NoEpoch, model.Epoch(q.CurrentLeaderEpoch)), LastEpoch: max(model.NoEpoch, model.Epoch(q.LastFetchedEpoch)),
+		CurrentEpoch: max(model.NoEpoch, model.Epoch(q.CurrentLeaderEpoch)), LastEpoch: max(model.NoEpoch, model.Epoch(q.LastFetchedEpoch)),
 	}}
 }
 
@@ -224,10 +224,10 @@ func (f *fetchAnswer) look() {
 	left := f.maxBytes
 	image := f.session.opts.Metadata.Image()
 	f.copyRate = f.rateOf(image)
-	if f.isolation == partition.Everything {
+	if f.isolation == partition.ReadToLogEnd {
 		f.session.copiers.heard(f.follower, image, f.session.opts.Now())
 	}
-	f.severed = f.isolation != partition.Everything && f.session.isSevered()
+	f.severed = f.isolation != partition.ReadToLogEnd && f.session.isSevered()
 	var t *metadata.Topic // The previous partition's topic, which is usually the same.
 	var denied error
 	for i := range f.parts {
@@ -242,9 +242,9 @@ func (f *fetchAnswer) look() {
 			continue // As in Kafka, a missing partition does not end the wait for the others.
 		case p.err != nil || p.read.Diverged != nil || p.near != model.NoNode:
 			f.urgent = true
-		case p.read.State.Nearby && f.isolation == partition.Everything && p.cached != nil && p.cached.known && p.cached.committed < p.read.State.Committed:
+		case p.read.State.FollowerReads && f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.committed < p.read.State.HighWatermark:
 			f.urgent = true // The new high watermark may unblock consumers on the follower.
-		case f.isolation == partition.Everything && p.cached != nil && p.cached.known && p.cached.logStart < p.read.State.Start:
+		case f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.logStart < p.read.State.Start:
 			f.urgent = true // DeleteRecords may be waiting for this follower.
 		}
 		n := p.read.View.Size()
@@ -261,7 +261,7 @@ func (f *fetchAnswer) denied(p *fetchPart, t *metadata.Topic) error {
 		name = t.Name // The topic may have been created since the session began.
 	}
 	switch {
-	case t == nil && f.byID(), f.isolation == partition.Everything:
+	case t == nil && f.byID(), f.isolation == partition.ReadToLogEnd:
 		return nil
 	case f.follower.ID != model.NoNode && s.mayCluster(&f.call, acl.ClusterAction):
 		return nil
@@ -272,7 +272,7 @@ func (f *fetchAnswer) denied(p *fetchPart, t *metadata.Topic) error {
 }
 
 func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left int) {
-	p.partition, p.read, p.aborted, p.missing, p.near = nil, partition.Read{}, nil, false, model.NoNode
+	p.partition, p.read, p.aborted, p.missing, p.near = nil, partition.ReadResult{}, nil, false, model.NoNode
 	if denied != nil {
 		p.err, p.missing = denied, true
 		return
@@ -284,7 +284,7 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 	case f.maxBytes < 0 || p.want.MaxBytes < 0: // Kafka fails on them.
 		p.err = wire.UnknownServerError
 		return
-	case f.follower.ID != model.NoNode && f.isolation != partition.Everything: // A replica ID from a client that is not a node.
+	case f.follower.ID != model.NoNode && f.isolation != partition.ReadToLogEnd: // A replica ID from a client that is not a node.
 		p.err = wire.NotLeaderOrFollower
 		return
 	}
@@ -292,11 +292,11 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 	want := p.want
 	want.Isolation = f.isolation
 	// A follower that requests no bytes is only reporting its position: see partition.Held.
-	want.AtLeast = f.bytes == 0 && (want.MaxBytes > 0 || f.isolation != partition.Everything)
+	want.MinOneBatch = f.bytes == 0 && (want.MaxBytes > 0 || f.isolation != partition.ReadToLogEnd)
 	want.MaxBytes = min(want.MaxBytes, left)
 	if held := f.session.copies.wait(f, p); held > 0 {
 		f.held = max(f.held, held)
-		want.MaxBytes, want.AtLeast = 0, false
+		want.MaxBytes, want.MinOneBatch = 0, false
 	}
 	want.Follower, want.Synced, want.Now = f.follower, model.NoOffset, f.session.opts.Now()
 	if !f.durableStart && p.cached != nil && p.cached.known {
@@ -304,9 +304,9 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 		// applied the previous response when they fetch again.
 		want.Start = max(want.Start, min(p.cached.logStart, want.From))
 	}
-	want.Anywhere = f.call.Version >= fetchNear && f.isolation != partition.Everything
+	want.AllowFollower = f.call.Version >= fetchNear && f.isolation != partition.ReadToLogEnd
 	if p.near = f.nearest(p, t); p.near != model.NoNode {
-		p.read.State, p.err = p.partition.State(want.Believes)
+		p.read.State, p.err = p.partition.State(want.CurrentEpoch)
 		return
 	}
 	if p.read, p.err = p.partition.Read(want); p.err != nil {
@@ -316,7 +316,7 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 		p.err = wire.NotLeaderOrFollower
 		return
 	}
-	if f.isolation != partition.Committed || p.read.View.Size() == 0 {
+	if f.isolation != partition.ReadCommitted || p.read.View.Size() == 0 {
 		return
 	}
 	if p.aborted, p.err = p.partition.Aborted(want.From, p.read.View.End()); p.err != nil {
@@ -403,7 +403,7 @@ func (f *fetchAnswer) await() {
 	}
 	lacking := int64(f.minBytes - f.bytes)
 	f.release()
-	f.need = partition.NewNeed(f.call.a, lacking, f.isolation)
+	f.need = partition.NewFetchWait(f.call.a, lacking, f.isolation)
 	for i := range f.parts {
 		p := &f.parts[i]
 		if p.partition != nil && !p.partition.AwaitData(p.read.State, f.need) {
@@ -419,7 +419,7 @@ func (f *fetchAnswer) forget() {
 	}
 	for i := range f.parts {
 		if p := f.parts[i].partition; p != nil {
-			p.ForgetData(f.need)
+			p.CancelAwaitData(f.need)
 		}
 	}
 }

@@ -150,7 +150,7 @@ func (p *fetchPart) offsets() (hw, lso, logStart int64) {
 		return int64(model.NoOffset), int64(model.NoOffset), int64(model.NoOffset)
 	}
 	s := p.read.State
-	return int64(s.Committed), int64(s.Stable), int64(s.Start)
+	return int64(s.HighWatermark), int64(s.LastStable), int64(s.Start)
 }
 
 func (f *fetchAnswer) partCode(p *fetchPart) int16 {
@@ -174,7 +174,7 @@ func (f *fetchAnswer) encodeAborted(out []byte, p *fetchPart, flexible bool) []b
 	switch {
 	case p.missing: // Never null there, in Kafka.
 		return appendLen(out, 0, flexible)
-	case f.isolation != partition.Committed || p.err != nil:
+	case f.isolation != partition.ReadCommitted || p.err != nil:
 		return appendLen(out, -1, flexible)
 	}
 	out = appendLen(out, len(p.aborted), flexible)

@@ -68,7 +68,7 @@ func anyFetchAnswer(r *rand.Rand, s *session, v int16) *fetchAnswer {
 
 func anyFetchPart(r *rand.Rand, topic string, id model.TopicID) fetchPart {
 	p := fetchPart{topic: topic, id: id, index: int32(r.Uint32()), near: model.NoNode}
-	p.read.State = partition.State{Start: model.Offset(r.Int64()), Committed: model.Offset(r.Int64()), Stable: model.Offset(r.Int64())}
+	p.read.State = partition.State{Start: model.Offset(r.Int64()), HighWatermark: model.Offset(r.Int64()), LastStable: model.Offset(r.Int64())}
 	for range r.IntN(3) {
 		p.aborted = append(p.aborted, commitlog.AbortedTxn{ProducerID: model.ProducerID(r.Int64()), First: model.Offset(r.Int64())})
 	}
@@ -110,7 +110,7 @@ func generatedPart(f *fetchAnswer, p *fetchPart, y *wire.FetchResponsePartitionD
 	y.PreferredReadReplica, y.Records, y.AbortedTransactions = -1, []byte{}, nil
 	y.CurrentLeader = p.leader
 	if p.err == nil {
-		y.HighWatermark, y.LastStableOffset = int64(p.read.State.Committed), int64(p.read.State.Stable)
+		y.HighWatermark, y.LastStableOffset = int64(p.read.State.HighWatermark), int64(p.read.State.LastStable)
 		if y.LogStartOffset = int64(p.read.State.Start); v < 5 {
 			y.LogStartOffset = -1
 		}
@@ -118,7 +118,7 @@ func generatedPart(f *fetchAnswer, p *fetchPart, y *wire.FetchResponsePartitionD
 	switch {
 	case p.missing:
 		y.AbortedTransactions = []wire.FetchResponseAbortedTransaction{}
-	case p.err == nil && f.isolation == partition.Committed:
+	case p.err == nil && f.isolation == partition.ReadCommitted:
 		y.AbortedTransactions = []wire.FetchResponseAbortedTransaction{}
 		for _, a := range p.aborted {
 			y.AbortedTransactions = append(y.AbortedTransactions, wire.FetchResponseAbortedTransaction{ProducerID: int64(a.ProducerID), FirstOffset: int64(a.First)})

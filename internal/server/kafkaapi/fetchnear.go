@@ -11,7 +11,7 @@ const fetchNear = 11
 
 // rackOf is the rack of a client that may read from followers, or "".
 func (f *fetchAnswer) rackOf(rack string) string {
-	if f.call.Version < fetchNear || f.isolation == partition.Everything {
+	if f.call.Version < fetchNear || f.isolation == partition.ReadToLogEnd {
 		return ""
 	}
 	return rack
@@ -33,7 +33,7 @@ func (f *fetchAnswer) nearest(p *fetchPart, t *metadata.Topic) model.NodeID {
 		if near(t.Partitions[p.index].Leader) {
 			return model.NoNode
 		}
-		if id := p.partition.Nearest(p.want.From, near); id != model.NoNode {
+		if id := p.partition.PreferredReadReplica(p.want.From, near); id != model.NoNode {
 			return id
 		}
 	}
@@ -44,5 +44,5 @@ func (f *fetchAnswer) nearest(p *fetchPart, t *metadata.Topic) model.NodeID {
 	if chain := t.Partitions[p.index].Chain(); len(chain) > 0 {
 		tail = chain[len(chain)-1]
 	}
-	return p.partition.Nearest(p.want.From, func(id model.NodeID) bool { return id == tail })
+	return p.partition.PreferredReadReplica(p.want.From, func(id model.NodeID) bool { return id == tail })
 }

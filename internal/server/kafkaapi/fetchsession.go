@@ -81,7 +81,7 @@ type cachedPart struct {
 	topic               string
 	id                  model.TopicID
 	index               int32
-	want                partition.Want
+	want                partition.ReadRequest
 	watched             watched
 	known               bool
 	forgotten           bool
@@ -90,7 +90,7 @@ type cachedPart struct {
 
 // knows reports whether the fetcher already has this high watermark and log start offset.
 func (c *cachedPart) knows(s *partition.State) bool {
-	return c.known && c.committed == s.Committed && c.logStart == s.Start
+	return c.known && c.committed == s.HighWatermark && c.logStart == s.Start
 }
 
 func (p *fetchPart) key(byID bool) partKey {
@@ -104,7 +104,7 @@ func (p *fetchPart) key(byID bool) partKey {
 func (s *sessions) create(f *fetchAnswer) *fetchSession {
 	now := s.now()
 	x := &fetchSession{owner: s, byID: f.byID(), created: now, lastUsed: now, busy: true, epoch: 1}
-	if f.isolation == partition.Everything {
+	if f.isolation == partition.ReadToLogEnd {
 		x.watch = &watch{looked: now}
 	}
 	x.index = make(map[partKey]*cachedPart, len(f.parts))
@@ -308,7 +308,7 @@ func (x *fetchSession) answered(parts []fetchPart, incremental bool) []fetchPart
 		}
 		news := p.err != nil || p.read.Diverged != nil || p.read.View.Size() > 0 || p.near != model.NoNode
 		changed := !c.knows(&p.read.State)
-		c.known, c.committed, c.logStart = p.err == nil, p.read.State.Committed, p.read.State.Start
+		c.known, c.committed, c.logStart = p.err == nil, p.read.State.HighWatermark, p.read.State.Start
 		if p.read.View.Size() > 0 {
 			moved = append(moved, c)
 		}

@@ -361,7 +361,7 @@ func TestSessionsGiveWay(t *testing.T) {
 	now := time.Unix(1000, 0)
 	s := newSessions(1000, func() time.Time { return now })
 	for i := range 10 {
-		f := &fetchAnswer{isolation: partition.Everything}
+		f := &fetchAnswer{isolation: partition.ReadToLogEnd}
 		for p := range int32(50_000) {
 			f.parts = append(f.parts, fetchPart{topic: "x", index: p})
 		}

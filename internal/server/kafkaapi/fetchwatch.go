@@ -56,7 +56,7 @@ type spot struct {
 	watch *watch
 	part  *cachedPart
 	at    *partition.Partition
-	need  *partition.Need
+	need  *partition.FetchWait
 }
 
 // Wake marks the partition as due and wakes the waiting fetch. See [partition.Waker].
@@ -172,7 +172,7 @@ func (w *watch) stay(parts []fetchPart, now time.Time) (changed bool) {
 // the image, and with it the ISR, may be slightly stale.
 func (w *watch) keepOpen(p *fetchPart, served bool, now time.Time) {
 	c, s := p.cached, &p.read.State
-	calm := served && p.inSync && p.want.From == s.End && s.Committed == s.End && c.knows(s)
+	calm := served && p.inSync && p.want.From == s.End && s.HighWatermark == s.End && c.knows(s)
 	switch {
 	case !calm:
 		c.watched.calm = time.Time{}
@@ -197,11 +197,11 @@ func (w *watch) stayAt(p *fetchPart) bool {
 		return true
 	}
 	s := &spot{watch: w, part: p.cached, at: p.partition}
-	s.need = partition.NewNeed(s, 1, partition.Everything)
+	s.need = partition.NewFetchWait(s, 1, partition.ReadToLogEnd)
 	c.spot = s
 	w.mu.Unlock()
 	if was != nil {
-		was.at.ForgetData(was.need)
+		was.at.CancelAwaitData(was.need)
 	}
 	if p.partition.AwaitData(p.read.State, s.need) {
 		return true
@@ -221,6 +221,6 @@ func (w *watch) forget(c *cachedPart) {
 	c.watched.spot, c.watched.forgotten = nil, true
 	w.mu.Unlock()
 	if s != nil {
-		s.at.ForgetData(s.need)
+		s.at.CancelAwaitData(s.need)
 	}
 }

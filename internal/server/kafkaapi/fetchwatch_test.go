@@ -26,7 +26,7 @@ func TestFollowerIsWoken(t *testing.T) {
 		n.topic("t", parts)
 		id := n.Image().Topic("t").ID
 		for _, x := range n.parts {
-			x.Assign(isr.Assignment{Epoch: 1, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1, 2}})
+			x.Assign(isr.Assignment{Epoch: 1, Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1, 2}})
 		}
 		c := n.dial()
 		var copied atomic.Int64
@@ -168,7 +168,7 @@ func (f *followed) inSync(nodes []model.NodeID, meanwhile func()) {
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		x.Assign(isr.Assignment{Epoch: 1, PartitionEpoch: int32(len(nodes)), Leader: 1, Members: nodes, Replicas: []model.NodeID{1, 2, 3}})
+		x.Assign(isr.Assignment{Epoch: 1, PartitionEpoch: int32(len(nodes)), Leader: 1, ISR: nodes, Replicas: []model.NodeID{1, 2, 3}})
 	}
 	meanwhile()
 	f.change(func(*metadata.Image) ([]metadata.Record, error) { return records, nil })
@@ -226,7 +226,7 @@ func TestFollowerAtRest(t *testing.T) {
 			}
 		}
 		poll(10)
-		third := partition.Want{From: 3, Isolation: partition.Everything, Believes: 1, LastEpoch: 1, Follower: isr.Follower{ID: 3}, Synced: 3, Now: time.Now()}
+		third := partition.ReadRequest{From: 3, Isolation: partition.ReadToLogEnd, CurrentEpoch: 1, LastEpoch: 1, Follower: isr.Follower{ID: 3}, Synced: 3, Now: time.Now()}
 		if _, err := x.Read(third); err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +250,7 @@ func TestFollowerAtRest(t *testing.T) {
 			f.fetch.MaxWaitMs = 500
 		})
 		poll(10)
-		if _, ok := x.Wish(time.Now()); !ok {
+		if _, ok := x.ProposeISRChange(time.Now()); !ok {
 			t.Error("a follower that has everything is not let in: the leader does not hear it")
 		}
 	})
@@ -269,7 +269,7 @@ func TestFollowerHearsOfStart(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		third := partition.Want{From: 5, Isolation: partition.Everything, Believes: 1, LastEpoch: 1, Follower: isr.Follower{ID: 3}, Synced: 5, Now: time.Now()}
+		third := partition.ReadRequest{From: 5, Isolation: partition.ReadToLogEnd, CurrentEpoch: 1, LastEpoch: 1, Follower: isr.Follower{ID: 3}, Synced: 5, Now: time.Now()}
 		if _, err := x.Read(third); err != nil {
 			t.Fatal(err)
 		}
@@ -286,14 +286,14 @@ func TestFollowerHearsOfStart(t *testing.T) {
 			f.poll()
 		}
 		soon("before", 0)
-		if ok, err := x.DropOldest(time.Now()); !ok || err != nil {
+		if ok, err := x.DeleteOldestSegment(time.Now()); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
 		soon("deleted by retention", 1)
 		for range 5 {
 			f.poll()
 		}
-		if _, err := x.Trim(3); err != nil {
+		if _, err := x.DeleteRecords(3); err != nil {
 			t.Fatal(err)
 		}
 		soon("deleted by request", 3)

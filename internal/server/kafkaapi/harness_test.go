@@ -175,7 +175,7 @@ func (n *node) open(id model.Partition, t *metadata.Topic, cfg config.Topic) *pa
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	p.Assign(isr.Assignment{Epoch: 0, Leader: 1, Members: []model.NodeID{1}, Replicas: []model.NodeID{1}})
+	p.Assign(isr.Assignment{Epoch: 0, Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1}})
 	return p
 }
 
@@ -198,9 +198,9 @@ func (n *node) Partition(p model.Partition) (*partition.Partition, error) {
 
 func (n *node) CleanedEnd(model.Partition) model.Offset { return 0 }
 
-// KeepStarts, LogDirs and Move are what the API needs of data directories: one,
+// PersistLogStarts, LogDirs and Move are what the API needs of data directories: one,
 // whose starts are always durable.
-func (n *node) KeepStarts(ps []model.Partition) []error { return make([]error, len(ps)) }
+func (n *node) PersistLogStarts(ps []model.Partition) []error { return make([]error, len(ps)) }
 
 func (n *node) LogDirs() []replicas.LogDir {
 	n.mu.Lock()
@@ -245,7 +245,7 @@ func (n *node) sync(p model.Partition) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	x.Synced(s, s.Flush())
+	x.FinishSync(s, s.Flush())
 }
 
 // pipes is a listener whose connections are in memory.

@@ -147,7 +147,7 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 		return endUnknown(c.Version)
 	}
 	if q.ReplicaID != consumerReplica {
-		isolation = partition.Everything
+		isolation = partition.ReadToLogEnd
 	}
 	at, err := findOffset(replica, state, in.Timestamp, state.Readable(isolation))
 	if err != nil {
@@ -176,7 +176,7 @@ func endUnknown(version int16) error {
 // know.
 func isolationOf(level int8) (i partition.Isolation, ok bool) {
 	i = partition.Isolation(level)
-	return i, i == partition.Uncommitted || i == partition.Committed
+	return i, i == partition.ReadUncommitted || i == partition.ReadCommitted
 }
 
 // timestampAllowed tells whether a version has a special timestamp.

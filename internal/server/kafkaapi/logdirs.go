@@ -10,8 +10,8 @@ import (
 
 // Disks is how requests reach the data directories of this node.
 type Disks interface {
-	// KeepStarts makes the log start offsets durable after Trim. It returns one result per partition.
-	KeepStarts(ps []model.Partition) []error
+	// PersistLogStarts makes the log start offsets durable after Trim. It returns one result per partition.
+	PersistLogStarts(ps []model.Partition) []error
 	// LogDirs describes the data directories.
 	LogDirs() []replicas.LogDir
 	// Move moves a replica to the log directory at path, in the background. If the replica does not exist, it

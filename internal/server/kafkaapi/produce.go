@@ -313,7 +313,7 @@ func (p *produceAnswer) refuse(c *call, out *wire.ProduceResponsePartitionProduc
 	switch {
 	case errors.As(err, &v):
 		out.ErrorMessage = &v.message
-	case errors.Is(err, partition.ErrForeign):
+	case errors.Is(err, partition.ErrWrongProducerType):
 		out.ErrorMessage = new(foreignTopic)
 	}
 	if !errors.As(err, &r) || !r.Shown {
@@ -363,11 +363,11 @@ func (p *produceAnswer) Poll(*listener.Answer) {
 	for _, w := range p.waits {
 		done, err := w.partition.Acknowledged(w.end, w.epoch)
 		if !done && err == nil {
-			if !ends && !(overdue && w.partition.Holds(w.end)) {
+			if !ends && !(overdue && w.partition.HasRecordsBefore(w.end)) {
 				left = append(left, w)
 				continue
 			}
-			w.partition.ForgetCommit(p.call.a)
+			w.partition.CancelAwaitCommitted(p.call.a)
 			err = wire.RequestTimedOut // The records remain in the log.
 		}
 		if err != nil {
@@ -392,7 +392,7 @@ func (p *produceAnswer) Cancel() {
 	p.session.stats.unanswered(p.call.Key)
 	p.alarm.stop()
 	for _, w := range p.waits {
-		w.partition.ForgetCommit(p.call.a)
+		w.partition.CancelAwaitCommitted(p.call.a)
 	}
 }
 

@@ -68,7 +68,7 @@ func TestProduceWaitsForOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		both := []model.NodeID{1, 2}
-		p.Assign(isr.Assignment{Epoch: 0, PartitionEpoch: 1, Leader: 1, Members: both, Replicas: both})
+		p.Assign(isr.Assignment{Epoch: 0, PartitionEpoch: 1, Leader: 1, ISR: both, Replicas: both})
 		c := n.dial()
 		q := produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v"))
 		q.TimeoutMs = 300

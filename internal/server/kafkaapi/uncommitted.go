@@ -26,7 +26,7 @@ type uncommitted struct {
 }
 
 // everything stands for the log end offset.
-const everything = partition.ToCommitted
+const everything = partition.ToHighWatermark
 
 // addUncommitted appends a partition to all if it has uncommitted records below an offset and is able to commit
 // them.
@@ -35,7 +35,7 @@ func addUncommitted(all []uncommitted, replica *partition.Partition, below model
 	if below == everything {
 		below = state.End
 	}
-	if err != nil || below <= state.Committed || below > state.End || state.UnderMinISR {
+	if err != nil || below <= state.HighWatermark || below > state.End || state.UnderMinISR {
 		return all
 	}
 	return append(all, uncommitted{replica, below, state.Epoch, state.Replicated})
@@ -85,7 +85,7 @@ func (s *session) awaitAll(all []uncommitted, patience time.Duration) (late map[
 			case <-timer.C:
 			case <-s.ctx.Done():
 			}
-			u.replica.ForgetCommit(done)
+			u.replica.CancelAwaitCommitted(done)
 			return stillUncommitted(all[i:])
 		}
 	}
