@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// both runs a test on the operating system and in memory: they must not differ.
+// forBothFS runs a test on the OS file system and on Mem, which must behave the same.
 func both(t *testing.T, f func(t *testing.T, fs FS, dir string)) {
 	t.Run("os", func(t *testing.T) { f(t, OS{}, t.TempDir()) })
 	t.Run("mem", func(t *testing.T) {
@@ -105,10 +105,10 @@ func TestFS(t *testing.T) {
 		must(v.Lock(filepath.Join(dir, ".lock")))(t).Close()
 		born := must(v.Birth(dir))(t)
 		if again := must(v.Birth(dir))(t); again != born || born == 0 {
-			t.Fatalf("born %d, then %d", born, again)
+			t.Fatalf("Birth returned %d, then %d", born, again)
 		}
 		if _, err := v.Birth(filepath.Join(dir, "nothing")); !errors.Is(err, fs.ErrNotExist) {
-			t.Fatalf("birth of nothing: %v", err)
+			t.Fatalf("Birth of a missing file: %v", err)
 		}
 		if u, err := v.DiskUsage(dir); u.Free <= 0 || u.Total < u.Free+u.Used || u.Percent() <= 0 || u.Percent() > 100 || err != nil {
 			t.Fatalf("%+v %v", u, err)
@@ -116,8 +116,8 @@ func TestFS(t *testing.T) {
 	})
 }
 
-// TestCrashKeepsSynced crashes random histories: what was synced is there in
-// every clone, whatever was done to it later is whole sectors of old or new.
+// After a crash at a random point, synced data is present in every clone, and each sector written later is entirely
+// old or new.
 func TestCrashKeepsSynced(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -150,8 +150,7 @@ func TestCrashKeepsSynced(t *testing.T) {
 	}
 }
 
-// TestCrashNames checks that a lost name takes what was done to it later along,
-// and that over the seeds each outcome occurs.
+// If a crash loses a directory operation, it also loses later ones on that name. Every outcome occurs for some seed.
 func TestCrashNames(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(300) {
@@ -205,9 +204,8 @@ func TestFaulty(t *testing.T) {
 	}
 }
 
-// TestLockExcludesJava checks the kind of lock: a POSIX record lock, as Java
-// takes, conflicts with ours only from another process, so it asks the kernel
-// who would stand in the way.
+// A POSIX record lock, as Java takes it, must conflict with the lock. The test asks the kernel with F_GETLK instead
+// of starting another process.
 func TestLockExcludesJava(t *testing.T) {
 	name := filepath.Join(t.TempDir(), ".lock")
 	l := must(OS{}.Lock(name))(t)

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestBlockSize: network file systems count in small blocks and read in large ones.
+// Network file systems report usage in small blocks and a much larger I/O size.
 func TestBlockSize(t *testing.T) {
 	for _, st := range []unix.Statfs_t{{Bsize: 1 << 20, Frsize: 4096}, {Bsize: 4096}} {
 		if got := blockSize(&st); got != 4096 {
@@ -15,7 +15,7 @@ func TestBlockSize(t *testing.T) {
 	}
 }
 
-// TestSyncsAll: one call for all files is made only where it is known to do its work.
+// syncfs is used only on file systems where it is known to work.
 func TestSyncsAll(t *testing.T) {
 	f := func(kind uint32, want bool) {
 		t.Helper()

@@ -12,10 +12,10 @@ import (
 )
 
 // ErrUTF16 reports text that contains zero bytes, as UTF-16 without a BOM does.
-var ErrUTF16 = errors.New("it has bytes of zero, as UTF-16 without a byte-order mark has: save it as UTF-8")
+var ErrUTF16 = errors.New("it contains zero bytes, as UTF-16 without a byte-order mark does: save it as UTF-8")
 
 // ErrCut reports UTF-16 text that ends in the middle of a character.
-var ErrCut = errors.New("it ends in the middle of a character: it was cut, or is not the UTF-16 that it begins as")
+var ErrCut = errors.New("it ends in the middle of a character: it is truncated, or is not UTF-16 despite its byte-order mark")
 
 // NewReader returns a reader that converts r to UTF-8 and strips the BOM. Input without a BOM, including binary
 // data, passes through unchanged. It never waits for more input than it needs, so interactive input is processed
@@ -56,8 +56,8 @@ func (r *pairs) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// begins reports whether the input starts with mark. It peeks one byte at a time, so that it does not block after a
-// mismatch.
+// hasPrefix reports whether the input starts with mark. It peeks one byte at a time, so that it does not block after
+// a mismatch.
 func begins(in *bufio.Reader, mark string) bool {
 	for n := 1; n <= len(mark); n++ {
 		if b, err := in.Peek(n); err != nil || string(b) != mark[:n] {

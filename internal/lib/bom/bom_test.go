@@ -44,7 +44,7 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// TestTyped: a line is there as soon as it is typed, however short.
+// The reader returns a line as soon as it is typed, however short it is.
 func TestTyped(t *testing.T) {
 	typed, keyboard := io.Pipe()
 	go func() { _, _ = keyboard.Write([]byte("\n")) }()

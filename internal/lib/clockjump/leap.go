@@ -12,9 +12,9 @@ import (
 // follows the old clock for a while, so that nothing is lost if an operator corrects the clock. If the jump was
 // itself a correction, expiry is delayed by that period.
 //
-// The zero Clock is ready to use. Its owner calls Look whenever it needs the time, and no later than Due.
+// The zero Clock is ready to use. Its owner calls Observe whenever it needs the time, and no later than Due.
 type Clock struct {
-	last, since time.Time // The times of the last Look and of the last jump.
+	last, since time.Time // The times of the last Observe and of the last jump.
 	doubted     time.Duration
 	ran         time.Duration
 }
@@ -61,12 +61,12 @@ func between(last, now time.Time) (passed, set time.Duration) {
 	return max(0, wall), 0
 }
 
-// Due returns the deadline for the next Look. Without a monotonic reading, an hour between calls would be
+// Due returns the deadline for the next Observe. Without a monotonic reading, an hour between calls would be
 // indistinguishable from a jump.
 func (c *Clock) Due() time.Time { return c.last.Add(Least / 2) }
 
 // Old returns the time to use for expiry: now, minus any jump that is still distrusted.
 func (c *Clock) Old(now time.Time) time.Time { return now.Add(-c.doubted) }
 
-// Ran returns the time that elapsed between the first and the last Look, excluding clock jumps.
+// Elapsed returns the time that elapsed between the first and the last Observe, excluding clock jumps.
 func (c *Clock) Ran() time.Duration { return c.ran }

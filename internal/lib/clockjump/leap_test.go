@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A leap is doubted for an hour; time that passes is not taken for one, and a
-// leap is not taken for time that passed.
+// A jump is distrusted for an hour. Elapsed time is not mistaken for a jump, nor a jump for elapsed time.
 func TestClock(t *testing.T) {
 	var c Clock
 	right := time.Date(2026, 11, 21, 20, 0, 0, 0, time.UTC)
@@ -15,10 +14,10 @@ func TestClock(t *testing.T) {
 		t.Helper()
 		ran += passed
 		if got := c.Look(now); got != leapt {
-			t.Errorf("a leap of %v, want %v", got, leapt)
+			t.Errorf("a jump of %v, want %v", got, leapt)
 		}
 		if got := now.Sub(c.Old(now)); got != doubted {
-			t.Errorf("%v are doubted, want %v", got, doubted)
+			t.Errorf("%v are distrusted, want %v", got, doubted)
 		}
 		if c.Ran() != ran {
 			t.Errorf("%v have passed, want %v", c.Ran(), ran)
@@ -30,18 +29,18 @@ func TestClock(t *testing.T) {
 	f(right.Add(time.Minute+year), 0, year, year)
 	f(right.Add(2*time.Minute+year), time.Minute, 0, year)
 	f(right.Add(2*time.Minute+3*year), 0, 2*year, 3*year)
-	f(right.Add(2*time.Minute), 0, 0, 0) // Set right.
+	f(right.Add(2*time.Minute), 0, 0, 0) // The clock is corrected.
 	f(right.Add(2*time.Minute-year), 0, 0, 0)
 	f(right.Add(2*time.Minute), 0, year, year)
 	for range 6 {
 		right = right.Add(9 * time.Minute)
 		f(right.Add(2*time.Minute), 9*time.Minute, 0, year)
 	}
-	f(right.Add(9*time.Minute), 7*time.Minute, 0, 0) // It is believed.
-	f(right.Add(8*time.Minute), 0, 0, 0)             // A little back: no time that passed, and no leap.
+	f(right.Add(9*time.Minute), 7*time.Minute, 0, 0) // The jump is trusted now.
+	f(right.Add(8*time.Minute), 0, 0, 0)             // A small step back is neither elapsed time nor a jump.
 }
 
-// Leaps without end are no overflow.
+// Repeated huge jumps do not overflow.
 func TestFarLeaps(t *testing.T) {
 	var c Clock
 	now := time.Date(1, 1, 2, 0, 0, 0, 0, time.UTC)
@@ -50,17 +49,16 @@ func TestFarLeaps(t *testing.T) {
 		now = now.AddDate(280, 0, 0)
 	}
 	if old := c.Old(now); old.After(now) {
-		t.Errorf("old is %v, of %v", old, now)
+		t.Errorf("the expiry time is %v at %v", old, now)
 	}
 }
 
-// The clock that only runs says what passed: an hour without a look is none that
-// somebody has set the clock by.
+// With a monotonic reading, hours between two calls are not mistaken for a jump.
 func TestClockThatOnlyRuns(t *testing.T) {
 	var c Clock
 	now := time.Now()
 	c.Look(now)
 	if leapt := c.Look(now.Add(3 * time.Hour)); leapt != 0 || c.Ran() != 3*time.Hour {
-		t.Errorf("a leap of %v, %v have passed", leapt, c.Ran())
+		t.Errorf("a jump of %v, %v have passed", leapt, c.Ran())
 	}
 }

@@ -23,11 +23,11 @@ func TestTimes(t *testing.T) {
 	}
 	c.Add(h.Counts())
 	if c.Total() != 12 || c.Buckets()[30] != 10 {
-		t.Errorf("twice is %d", c.Total())
+		t.Errorf("the total after adding it to itself is %d", c.Total())
 	}
 }
 
-// Bounds rise, and tell times apart by factors of two or three.
+// Each bucket bound is two to three times the previous one.
 func TestBounds(t *testing.T) {
 	for i, b := range bounds[1:] {
 		if f := b.Seconds() / bounds[i].Seconds(); f < 1.9 || f > 3.1 || math.IsNaN(f) {

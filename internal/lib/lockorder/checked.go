@@ -88,7 +88,7 @@ func (h *holders) giveBack(rank reflect.Type) {
 	defer some.Unlock()
 	i := slices.Index(some.ranks[me], rank)
 	if i < 0 {
-		panic(fmt.Sprintf("lock %s given back by a goroutine that did not take it", rank.Name()))
+		panic(fmt.Sprintf("lock %s released by a goroutine that did not take it", rank.Name()))
 	}
 	if some.ranks[me] = slices.Delete(some.ranks[me], i, i+1); len(some.ranks[me]) == 0 {
 		delete(some.ranks, me)

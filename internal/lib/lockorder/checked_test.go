@@ -14,18 +14,18 @@ type locks struct {
 }
 
 func TestOrder(t *testing.T) {
-	// f holds do to what panics with these words, or does not if there are none.
+	// f checks that do panics with a message containing the words, or does not panic if there are none.
 	f := func(name string, do func(*locks), words ...string) {
 		t.Helper()
-		t.Run(name, func(t *testing.T) { // In a goroutine of its own: some keep their locks.
+		t.Run(name, func(t *testing.T) { // Each case has its own goroutine, because some keep their locks.
 			defer func() {
 				said, _ := recover().(string)
 				if (said != "") != (len(words) > 0) {
-					t.Errorf("said %q", said)
+					t.Errorf("panic message %q", said)
 				}
 				for _, w := range words {
 					if !strings.Contains(said, w) {
-						t.Errorf("%q does not say %q", said, w)
+						t.Errorf("%q does not contain %q", said, w)
 					}
 				}
 			}()
@@ -34,7 +34,7 @@ func TestOrder(t *testing.T) {
 	}
 	f("in order", func(l *locks) { l.disk.Lock(); l.table.RLock(); l.log.Lock() })
 	f("one after the other", func(l *locks) { l.log.Lock(); l.log.Unlock(); l.disk.Lock(); l.disk.Unlock(); l.otherDisk.Lock() })
-	f("given back in any order", func(l *locks) { l.disk.Lock(); l.log.Lock(); l.disk.Unlock(); l.log.Unlock(); l.disk.Lock() })
+	f("released in any order", func(l *locks) { l.disk.Lock(); l.log.Lock(); l.disk.Unlock(); l.log.Unlock(); l.disk.Lock() })
 	f("each goroutine has its own", func(l *locks) {
 		l.log.Lock()
 		done := make(chan struct{})
@@ -43,11 +43,11 @@ func TestOrder(t *testing.T) {
 	})
 	f("out of order", func(l *locks) { l.table.Lock(); l.disk.Lock() }, "Disk", "Table")
 	f("out of order with one between", func(l *locks) { l.log.Lock(); l.log.Unlock(); l.table.Lock(); l.disk.Lock() }, "Disk", "Table")
-	f("behind a reader", func(l *locks) { l.table.RLock(); l.disk.Lock() }, "Disk", "Table")
+	f("after a read lock", func(l *locks) { l.table.RLock(); l.disk.Lock() }, "Disk", "Table")
 	f("as a reader", func(l *locks) { l.log.Lock(); l.table.RLock() }, "Log", "Table")
 	f("two of a rank", func(l *locks) { l.disk.Lock(); l.otherDisk.Lock() }, "Disk")
 	f("read twice", func(l *locks) { l.table.RLock(); l.table.RLock() }, "Table")
-	f("given back by another", func(l *locks) {
+	f("released by another goroutine", func(l *locks) {
 		l.disk.Lock()
 		said := make(chan any)
 		go func() { defer func() { said <- recover() }(); l.disk.Unlock() }()

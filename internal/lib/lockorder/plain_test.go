@@ -4,7 +4,7 @@ package lockorder
 
 import "sync"
 
-// The product has the locks of package sync and nothing else.
+// Without the tag "ranked", the locks are exactly those of package sync.
 var (
 	_ *sync.Mutex   = (*Mutex[Disk])(nil)
 	_ *sync.RWMutex = (*RWMutex[Table])(nil)

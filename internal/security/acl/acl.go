@@ -1,7 +1,7 @@
 // Package acl authorizes operations with Kafka's ACL semantics.
 //
-// An ACL (a Rule) allows or denies a principal an operation on resources with a literal name or a name prefix. Deny
-// takes precedence over allow, and anything that no ACL allows is denied.
+// An ACL (a Binding) allows or denies a principal an operation on resources with a literal name or a name prefix.
+// Deny takes precedence over allow, and anything that no ACL allows is denied.
 package acl
 
 import (
@@ -81,7 +81,7 @@ const userType = "User:"
 // Principal returns the ACL principal for a user name.
 func Principal(user string) string { return userType + user }
 
-// Rule is an entry of an access control list.
+// Binding is one ACL, like Kafka's AclBinding: a resource pattern and an access control entry.
 type Rule struct {
 	ID         model.UUID
 	Type       ResourceType

@@ -54,7 +54,7 @@ func TestDecide(t *testing.T) {
 		{home, Read, "letters-new", true},
 		{home, Read, "letter", false},
 		{home, Read, "letters-secret", false},
-		{home, Describe, "letters-secret", true}, // To deny reading does not deny looking.
+		{home, Describe, "letters-secret", true}, // Denying Read does not deny Describe.
 		{home, Describe, "letters-old-1", false},
 		{home, Read, "letters-old-1", false},
 		{home, Write, "letters", false},
@@ -77,7 +77,7 @@ func TestDecide(t *testing.T) {
 		}
 	}
 	if j.Decide(home, Read, Group, "letters").Allowed {
-		t.Error("a rule about topics holds for groups")
+		t.Error("a topic ACL applies to groups")
 	}
 }
 
@@ -86,10 +86,10 @@ func TestOpenWithoutRules(t *testing.T) {
 	who := Client{"olga", netip.MustParseAddr("127.0.0.1")}
 	j := &Judge{Open: true, Rules: rulesOf(rule(Allow, "else", Read, Topic, "letters"))}
 	if !j.Decide(who, Read, Topic, "free").Allowed || j.Decide(who, Read, Topic, "letters").Allowed {
-		t.Error("allow.everyone.if.no.acl.found is for what no rule is about")
+		t.Error("allow.everyone.if.no.acl.found should apply only to resources without an ACL")
 	}
 	if !(&Judge{Open: true}).DecideAny(who, Write, Topic) || (&Judge{}).DecideAny(who, Write, Topic) {
-		t.Error("no rules at all")
+		t.Error("wrong result for an empty ACL list")
 	}
 }
 
@@ -116,7 +116,7 @@ func TestDecideAny(t *testing.T) {
 	}
 }
 
-// TestLikeEachInTurn compares the search with one that looks at every rule.
+// The indexed search agrees with a linear scan of all ACLs.
 func TestLikeEachInTurn(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(300) {
@@ -150,7 +150,7 @@ func TestLikeEachInTurn(t *testing.T) {
 				allow, deny = allow || r.Permission == Allow, deny || r.Permission == Deny
 			}
 			if got := (&Judge{Rules: l}).Decide(Client{User: "olga"}, Read, Topic, x).Allowed; got != (allow && !deny) {
-				t.Fatalf("seed %d, %q: %t, rules %+v", seed, x, got, rules)
+				t.Fatalf("seed %d, %q: %t, ACLs %+v", seed, x, got, rules)
 			}
 		}
 	}
@@ -161,14 +161,14 @@ func TestListIsImmutable(t *testing.T) {
 	one, two := rule(Allow, "olga", Read, Topic, "a"), rule(Deny, "olga", Read, Topic, "a")
 	l := rulesOf(one, two)
 	if same := l.With(one); same.Len() != 2 || !l.Has(&one) {
-		t.Errorf("%d rules after the same once more", same.Len())
+		t.Errorf("%d ACLs after adding a duplicate", same.Len())
 	}
 	less := l.Without(map[model.UUID]bool{{1: 1, 2: 1}: true})
 	if less.Len() != 1 || l.Len() != 2 || less.Has(&two) || !l.Has(&two) {
-		t.Error("a list has changed")
+		t.Error("the original list was modified")
 	}
 	if none := less.Without(map[model.UUID]bool{{2: 1}: true}); none.Len() != 0 || len(slices.Collect(none.All())) != 0 {
-		t.Error("something is left")
+		t.Error("the list is not empty")
 	}
 }
 
@@ -194,7 +194,7 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// BenchmarkDecide has 10,000 rules.
+// BenchmarkAuthorize measures authorization with 10,000 ACLs.
 func BenchmarkDecide(b *testing.B) {
 	var rules []Rule
 	for i := range 10_000 {
@@ -215,7 +215,7 @@ func BenchmarkDecide(b *testing.B) {
 	}
 }
 
-// A rule about the cluster lets one delete every topic; that there is none does not.
+// An explicit cluster ACL lets a user delete every topic. The absence of cluster ACLs does not.
 func TestAllTopics(t *testing.T) {
 	j, olga := Judge{Open: true}, Client{User: "olga"}
 	f := func(o Operation, want bool) {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzPatterns: whatever rules are called, the search and filters come to what each rule by itself says.
+// FuzzPatterns checks that, for any resource names, authorization and filters agree with evaluating each ACL
+// separately.
 func FuzzPatterns(f *testing.F) {
 	f.Add("let* !letters-secret letters *", "letters", "*")
 	f.Add("a* ab* !abc* abd* **", "abd", "10.0.0.0/8")

@@ -10,7 +10,7 @@ import (
 type Judge struct {
 	Rules *List
 	Super []string // Super users, who may do everything.
-	// Open allows everyone access to resources that have no ACL (allow.everyone.if.no.acl.found).
+	// AllowIfNoACL allows everyone access to resources that have no ACL (allow.everyone.if.no.acl.found).
 	Open bool
 }
 
@@ -31,8 +31,8 @@ func (j *Judge) Decide(who Client, o Operation, t ResourceType, name string) Ver
 	return j.decide(who, o, t, name, true)
 }
 
-// decide implements Decide. If itself is false, it skips the literal ACLs for name and uses only prefixed and
-// wildcard ones.
+// authorize implements Authorize. If withLiteral is false, it skips the literal ACLs for name and uses only prefixed
+// and wildcard ones.
 func (j *Judge) decide(who Client, o Operation, t ResourceType, name string, itself bool) Verdict {
 	if j.isSuper(who.User) {
 		return Verdict{Allowed: true}
@@ -70,9 +70,9 @@ func (j *Judge) isSuper(user string) bool {
 	return false
 }
 
-// DecideAllTopics decides whether a client's permission on the cluster lets it create or delete any topic,
-// regardless of topic ACLs. Deleting requires an explicit ACL. In Kafka a cluster without ACLs suffices if Open is
-// set, and then no topic ACL can prevent a deletion.
+// AuthorizeAllTopics decides whether a client's permission on the cluster lets it create or delete any topic,
+// regardless of topic ACLs. Deleting requires an explicit ACL. In Kafka a cluster without ACLs suffices if
+// AllowIfNoACL is set, and then no topic ACL can prevent a deletion.
 func (j *Judge) DecideAllTopics(who Client, o Operation) Verdict {
 	if v := j.Decide(who, o, Cluster, ClusterName); o == Create || o == Delete && v.Rule != nil {
 		return v

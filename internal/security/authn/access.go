@@ -72,7 +72,7 @@ func (u *Users) Begin(mechanism string) (*Dialogue, error) {
 		return d, nil
 	}
 	if !slices.Contains(Mechanisms(), mechanism) || mechanism == Bearer {
-		return nil, errors.New("access: unknown mechanism")
+		return nil, errors.New("authn: unknown mechanism")
 	}
 	d.scram = newScram(mechanism, func(user string, isToken bool) Keys {
 		if isToken {

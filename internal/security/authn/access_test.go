@@ -43,7 +43,8 @@ func mac(of func() hash.Hash, key []byte, text string) []byte {
 	return m.Sum(nil)
 }
 
-// talk has our client, which checks what the server proves, log in, and change its words.
+// authenticate runs an exchange with the Barnabas client, which verifies the server's proof. change may modify each
+// client message.
 func talk(t *testing.T, u *Users, m sasl.Mechanism, change func([]byte) []byte) (string, error) {
 	t.Helper()
 	d, err := u.Begin(m.Name())
@@ -64,7 +65,7 @@ func talk(t *testing.T, u *Users, m sasl.Mechanism, change func([]byte) []byte) 
 		}
 		if answer, _, err = d.Next(change(words)); err != nil {
 			if d.User() != "" {
-				t.Error("a refused client has a name")
+				t.Error("a rejected client has a user name")
 			}
 			return "", err
 		}
@@ -92,11 +93,11 @@ func TestMechanisms(t *testing.T) {
 		f("klamm", "castle", "")
 	}
 	if _, err := u.Begin("GSSAPI"); err == nil {
-		t.Error("an unknown mechanism")
+		t.Error("an unknown mechanism was accepted")
 	}
 }
 
-// Whatever is changed in a client's words, nobody gets in by that.
+// No modification of a client's messages makes invalid credentials succeed.
 func TestChangedWords(t *testing.T) {
 	u := users(t)
 	for seed := range uint64(300) {
@@ -112,12 +113,12 @@ func TestChangedWords(t *testing.T) {
 			return b[:r.IntN(len(b)+1)]
 		})
 		if err == nil {
-			t.Fatalf("seed %d: %s is in", seed, who)
+			t.Fatalf("seed %d: authenticated as %s", seed, who)
 		}
 	}
 }
 
-// Who asks for a user that is not there learns nothing: the same salt each time, as long as those of others.
+// The response for an unknown user does not reveal that it is unknown: the salt is stable and as long as a real one.
 func TestNobody(t *testing.T) {
 	ask := func(u *Users, user string) string {
 		d, err := u.Begin(ScramSHA256)
@@ -138,10 +139,10 @@ func TestNobody(t *testing.T) {
 	}
 	u.Cluster = "another"
 	if ask(u, "klamm") == first {
-		t.Error("the salt of nobody can be computed")
+		t.Error("the salt of an unknown user is predictable")
 	}
 
-	// Nor by asking another node, or by the work that an answer takes.
+	// Neither comparing nodes nor timing the response reveals it.
 	walks := 0
 	u.Others = func(mechanism string, each func(string, Keys)) {
 		walks++
@@ -156,22 +157,22 @@ func TestNobody(t *testing.T) {
 		t.Error(here, there)
 	}
 	if ask(u, "olga"); walks != 3 {
-		t.Errorf("%d walks through all users for three answers", walks)
+		t.Errorf("%d scans of all users for three responses", walks)
 	}
 }
 
-// What a stranger says first is kept, so it has to be short.
+// The server retains an unauthenticated client's first message, so its size is limited.
 func TestLongNonce(t *testing.T) {
 	d, err := users(t).Begin(ScramSHA256)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := d.Next([]byte("n,,n=olga,r=" + strings.Repeat("x", maxScram))); err == nil {
-		t.Error("it is answered")
+		t.Error("an oversized message was accepted")
 	}
 }
 
-// librdkafka 2.0 says its own nonce twice.
+// librdkafka 2.0 repeats its nonce in the final message.
 func TestRepeatedNonce(t *testing.T) {
 	u := users(t)
 	for _, password := range []string{"castle", "village"} {

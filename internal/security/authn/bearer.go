@@ -17,7 +17,7 @@ type bearer struct {
 	until   time.Time
 }
 
-var errNotBearer = errors.New("access: no message of OAUTHBEARER")
+var errNotBearer = errors.New("authn: invalid OAUTHBEARER message")
 
 // bearerNext processes a client message. As the RFC requires, a rejected client gets a JSON error and acknowledges
 // it with one byte.
@@ -31,7 +31,7 @@ func (d *Dialogue) bearerNext(words []byte) (answer []byte, done bool, err error
 	}
 	user, until, err := d.users.Token(token)
 	if err == nil && as != "" && as != user {
-		err = errors.New("access: the client wants to be " + as + ", and its token is of " + user)
+		err = errors.New("authn: the client requested authorization id " + as + ", but its token belongs to " + user)
 	}
 	if err != nil {
 		d.bearer.refused, d.why = true, fmt.Errorf("%.500s", err.Error()) // The error may quote unauthenticated input of any length.

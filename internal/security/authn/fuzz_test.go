@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// FuzzDialogue: whatever a stranger says, he is nobody.
+// FuzzExchange checks that no input authenticates a client without credentials.
 func FuzzDialogue(f *testing.F) {
 	for _, said := range []string{"", "\x00olga\x00castle", "\x00\x00\x00", "n,,n=olga,r=abc", "n,a=x,n==2C,r=", "c=biws,r=abc,p=AAAA", "n,,\x01auth=Bearer x\x01\x01", "n,,\x01\x01", "\x01", "n,a=olga,\x01auth=bearer \x01\x01"} {
 		f.Add([]byte(said), []byte("c=biws,r=abc,p=AAAA"))
@@ -25,7 +25,7 @@ func FuzzDialogue(f *testing.F) {
 			for _, words := range [][]byte{first, second, first} {
 				_, done, err := d.Next(words)
 				if done || d.User() != "" {
-					t.Fatalf("%s lets in who says %q, %q", m, first, second)
+					t.Fatalf("%s accepted the messages %q, %q", m, first, second)
 				}
 				if err != nil {
 					break

@@ -26,11 +26,11 @@ func NewOwn(mechanism, user, password string) *Own {
 	return o
 }
 
-// OwnOfTokens returns the Own for OAUTHBEARER. user returns the user in this node's tokens, or "" before the first
-// token.
+// InterBrokerTokenUser returns the InterBrokerUser for OAUTHBEARER. user returns the user in this node's tokens, or
+// "" before the first token.
 func OwnOfTokens(user func() string) *Own { return &Own{mechanism: Bearer, user: user} }
 
-// Is reports whether user is the inter-broker user. A nil Own matches no user.
+// Is reports whether user is the inter-broker user. A nil receiver matches no user.
 func (o *Own) Is(user string) bool { return o != nil && user != "" && o.user() == user }
 
 // AddTo lets the inter-broker user authenticate with SCRAM. It overrides a user of the same name in the metadata: a

@@ -33,7 +33,7 @@ type scram struct {
 // any client's nonce.
 const maxScram = 5 << 10
 
-var errScram = errors.New("access: not what SCRAM says")
+var errScram = errors.New("authn: invalid SCRAM message")
 
 func newScram(mechanism string, find func(user string, isToken bool) Keys) *scram {
 	s := &scram{hash: sha256.New, find: find, nonce: rand.Text()}

@@ -23,7 +23,7 @@ func benchLog(b *testing.B, opts Options) *Log {
 	return l
 }
 
-// BenchmarkAppend writes into the page cache; retention keeps the disk small.
+// BenchmarkAppend measures writes into the page cache. Retention keeps the log small.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{1 << 10, 16 << 10, 256 << 10} {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
@@ -47,8 +47,8 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkRead cuts views of 1 MiB: by a reader that goes on where it stopped,
-// and at random offsets of a sealed segment, which costs index look-ups.
+// BenchmarkRead measures 1 MiB reads, both sequential and at random offsets of a sealed segment, which need index
+// lookups.
 func BenchmarkRead(b *testing.B) {
 	l := benchLog(b, Options{SegmentBytes: 128 << 20})
 	batch := makeBatch(10, 16<<10, 1, 1)
@@ -84,8 +84,8 @@ func BenchmarkRead(b *testing.B) {
 	})
 }
 
-// BenchmarkView sends views over loopback by sendfile and by copying; where the
-// first becomes cheaper is sendfileMin.
+// BenchmarkView sends views over loopback with sendfile and by copying. sendfileMin is the size at which sendfile
+// becomes cheaper.
 func BenchmarkView(b *testing.B) {
 	l := benchLog(b, Options{})
 	if _, _, err := l.Append(makeBatch(10, 1<<20, 1, 1), 1, time.Now()); err != nil {
@@ -131,7 +131,7 @@ func BenchmarkView(b *testing.B) {
 	}
 }
 
-// BenchmarkOpen opens 10,000 idle logs, with their marks and without.
+// BenchmarkOpen opens 10,000 idle logs, with and without recovery points.
 func BenchmarkOpen(b *testing.B) {
 	const logs = 10_000
 	root := b.TempDir()
@@ -178,7 +178,7 @@ func BenchmarkOpen(b *testing.B) {
 	}
 }
 
-// BenchmarkRecover reads a segment of 256 MiB after a crash without a mark.
+// BenchmarkRecover measures crash recovery of a 256 MiB segment without a recovery point.
 func BenchmarkRecover(b *testing.B) {
 	root := b.TempDir()
 	l, err := Open(vfs.OS{}, root, Options{})
@@ -202,8 +202,8 @@ func BenchmarkRecover(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendAborted notes the aborted transactions of one segment, as a start
-// does that replays them. The time for each must not grow with their number.
+// BenchmarkAppendAborted indexes the aborted transactions of one segment, as a replay at startup does. The time per
+// transaction must not grow with their number.
 func BenchmarkAppendAborted(b *testing.B) {
 	for _, n := range []int{1000, 10_000, 100_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

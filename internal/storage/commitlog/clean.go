@@ -22,7 +22,7 @@ type CleanScope struct {
 	// Limit is the last stable offset. The segment that holds it, all later segments and the active segment are
 	// left unchanged.
 	Limit model.Offset
-	// Mark is the last recovery point that the caller stored. It refers to file positions, so its segment and all
+	// RecoveryPoint is the last recovery point that the caller stored. It refers to file positions, so its segment and all
 	// later ones are left unchanged. If a truncation has invalidated it, nothing may be compacted.
 	Mark Mark
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// BenchmarkClean compacts 256 MiB of records of 1 KiB, a tenth of whose keys
-// are different, on the disk of this machine; a pass reads all of it twice. MB/s
-// is of the log.
+// BenchmarkClean compacts 256 MiB of 1 KiB records, with a tenth or all of the keys distinct, on a real disk. A pass
+// reads the log twice, and MB/s refers to the log's size.
 func BenchmarkClean(b *testing.B) {
 	for _, keys := range []int{10, 1} {
 		b.Run(fmt.Sprintf("1of%d", keys), func(b *testing.B) { benchClean(b, keys) })

@@ -19,8 +19,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// TestCleanLargeBatch reads a batch that is larger than the buffer, and ends at
-// one whose length is wrong without taking the memory that it claims.
+// The cleaner reads a batch that is larger than its buffer, and stops at a corrupt length without allocating that
+// much memory.
 func TestCleanLargeBatch(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{})
@@ -45,8 +45,7 @@ func TestCleanLargeBatch(t *testing.T) {
 	}
 }
 
-// TestCleanDamaged: a batch that is not one ends the pass; the log stays as it
-// was and goes on.
+// A corrupt batch ends the pass. The log stays unchanged and online.
 func TestCleanDamaged(t *testing.T) {
 	f := func(name string, position int64) {
 		t.Helper()
@@ -81,8 +80,8 @@ func TestCleanDamaged(t *testing.T) {
 	f("value", 70)
 }
 
-// TestCleanFaults: whatever fails, the log has what it had, goes on unless only
-// the disk can tell what is there, and can be cleaned when the disk works again.
+// After any I/O error the log has the same records, and can be compacted once the disk works again. It stays online
+// unless the state of the disk is unknown.
 func TestCleanFaults(t *testing.T) {
 	f := func(kind vfs.OpKind, pattern string, failure error, offline bool) {
 		t.Helper()
@@ -133,7 +132,7 @@ func TestCleanFaults(t *testing.T) {
 	f(vfs.OpRename, "*.timeindex", syscall.EIO, true)
 }
 
-// TestCleanInterrupted: what happens to the log meanwhile ends the pass.
+// A concurrent change to the log ends the pass.
 func TestCleanInterrupted(t *testing.T) {
 	f := func(name string, meanwhile func(l *Log) error, want error) {
 		t.Helper()
@@ -147,7 +146,7 @@ func TestCleanInterrupted(t *testing.T) {
 		done, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
 			o.Pace = func(ctx context.Context, _ int) error {
 				once.Do(func() { go func() { finished <- meanwhile(l) }() })
-				// The pass is stopped before it reads on, or when it has nothing to read.
+				// The pass stops before its next read, or when it has nothing left to read.
 				select {
 				case err := <-finished:
 					finished <- err
@@ -182,7 +181,7 @@ func TestCleanInterrupted(t *testing.T) {
 	}
 }
 
-// TestCleanRefuses: a log without keys when told to, and one without space.
+// A pass fails on a record without a key if KeysRequired is set, and if the disk has no space.
 func TestCleanRefuses(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{})
@@ -206,7 +205,7 @@ func TestCleanRefuses(t *testing.T) {
 	expect(t, l, "2:a=2")
 }
 
-// TestCleanViews: who reads a segment while it is replaced reads the old one.
+// A reader of a segment that is being replaced keeps reading the old one.
 func TestCleanViews(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a=2", "b=1")
@@ -232,8 +231,7 @@ func TestCleanViews(t *testing.T) {
 	expect(t, l, "1:a=2 2:b=1")
 }
 
-// TestCleanPace: all that is read and written is paced; a smaller buffer reads
-// more often.
+// All reads and writes are throttled, and a smaller buffer causes more reads.
 func TestCleanPace(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	for range 50 {
@@ -263,8 +261,8 @@ func TestCleanPace(t *testing.T) {
 	}
 }
 
-// TestCleanWritesOut: the disk gets what is written bit by bit, so that nobody's
-// sync waits for much of it, and what it then reports is not lost.
+// The cleaner starts writeback in small pieces, so that other syncs do not wait for much of it, and returns
+// writeback errors.
 func TestCleanWritesOut(t *testing.T) {
 	var given int
 	var failure error
@@ -289,14 +287,13 @@ func TestCleanWritesOut(t *testing.T) {
 	expect(t, l, before)
 	given, failure = 0, nil
 	done := mustClean(t, l)
-	// Each piece is begun, and all but the last waited for.
+	// Writeback is started for each piece, and awaited for all but the last.
 	if pieces := int(done.BytesWritten / (cleanAhead + 200_100)); pieces < 3 || given < 2*pieces-1 {
 		t.Errorf("%d writes began or ended, %d bytes", given, done.BytesWritten)
 	}
 }
 
-// TestCleanConcurrently appends, reads, deletes and looks up by time while
-// passes go on.
+// Appends, reads, deletions and timestamp lookups run concurrently with compaction.
 func TestCleanConcurrently(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 2000, IndexInterval: 100})
 	var done atomic.Bool

@@ -54,19 +54,19 @@ func TestOffsetMap(t *testing.T) {
 	}
 	m.Release()
 	if m.Get([]byte("1")) != model.NoOffset {
-		t.Error("a key in a map without memory")
+		t.Error("a map without memory holds a key")
 	}
 	for _, bytes := range []int64{0, slotBytes, -1} {
 		if _, err := NewOffsetMap(bytes, 0.9); err == nil {
-			t.Errorf("a map of %d bytes", bytes)
+			t.Errorf("a map of %d bytes was accepted", bytes)
 		}
 	}
 	if _, err := NewOffsetMap(1000, 0); err == nil {
-		t.Error("a map that may not be filled")
+		t.Error("an invalid load factor was accepted")
 	}
 }
 
-// TestOffsetMapMemory holds the memory to what was said, whatever is asked.
+// The offset map stays within its memory limit, however many keys are expected.
 func TestOffsetMapMemory(t *testing.T) {
 	m, err := NewOffsetMap(1<<20, 0.9)
 	if err != nil {
@@ -82,7 +82,7 @@ func TestOffsetMapMemory(t *testing.T) {
 	}
 }
 
-// keyed builds a batch of "key=value" records; "key" alone is a tombstone.
+// keyedBatch builds a batch of "key=value" records. A "key" alone is a tombstone.
 func keyed(t testing.TB, o record.BuilderOptions, ts int64, items ...string) record.Batch {
 	t.Helper()
 	b := record.NewBuilder(o)
@@ -141,7 +141,7 @@ func cleanOptions(t testing.TB, l *Log, change ...func(*CleanOptions)) CleanOpti
 	return o
 }
 
-// anyMark is a mark that allows everything.
+// permissiveRecoveryPoint returns a recovery point that lets the cleaner compact every sealed segment.
 func anyMark(l *Log) Mark {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -210,7 +210,7 @@ func names(t testing.TB, fsys vfs.FS) []string {
 	return list
 }
 
-// TestClean follows a log through the passes of its life.
+// TestClean checks a log's contents after each of several compaction passes.
 func TestClean(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{})
@@ -223,7 +223,7 @@ func TestClean(t *testing.T) {
 	if done.End != 7 || done.Replaced != 2 || l.Segments() != 2 || done.RecordsRead != 7 || done.RecordsKept != 4 || done.Freed <= 0 {
 		t.Errorf("%+v, %d segments", done, l.Segments())
 	}
-	// Another pass finds nothing: the tombstone's time has not come.
+	// Another pass changes nothing, because the tombstone's delete horizon has not passed.
 	done = mustClean(t, l, func(o *CleanOptions) { o.From = done.End })
 	if done.BytesRead != 0 {
 		t.Errorf("%+v", done)
@@ -251,8 +251,8 @@ func TestClean(t *testing.T) {
 	verify(t, l)
 }
 
-// TestCleanTransactions: aborted records go at once; markers stay until their
-// records are gone and their time has come.
+// Aborted records are removed immediately. Markers stay until their records are gone and their delete horizon has
+// passed.
 func TestCleanTransactions(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	txn := func(id model.ProducerID) record.BuilderOptions {
@@ -275,20 +275,19 @@ func TestCleanTransactions(t *testing.T) {
 	if err != nil || len(list) != 1 {
 		t.Error(list, err)
 	}
-	// Now nothing is left of the aborted one: its marker gets a horizon, and its
-	// line in the index goes.
+	// The aborted transaction has no records left, so its marker gets a delete horizon and its index entry is removed.
 	mustClean(t, l, producers)
 	if list, err = l.Aborted(0, l.End()); err != nil || len(list) != 0 {
 		t.Error(list, err)
 	}
 	put(t, l, "a=3", "c=2")
-	// All records of the committed one go; its batch stays for its sequence, and
-	// with it the marker.
+	// All records of the committed transaction are removed. Its empty batch stays for the sequence number, and so does
+	// its marker.
 	mustClean(t, l, producers, at(testNow.Add(time.Hour-1)))
 	expect(t, l, "[2,4) 4:marker 5:marker 6:a=3 7:c=2")
 	mustClean(t, l, producers, at(testNow.Add(time.Hour)))
 	expect(t, l, "[2,4) 4:marker 6:a=3 7:c=2")
-	// The producer is forgotten: its batch goes, and the marker gets a horizon.
+	// Once the producer has expired, its batch is removed and the marker gets a delete horizon.
 	mustClean(t, l, at(testNow.Add(2*time.Hour)))
 	expect(t, l, "4:marker 6:a=3 7:c=2")
 	mustClean(t, l, at(testNow.Add(2*time.Hour)))
@@ -309,7 +308,7 @@ func TestCleanTransactions(t *testing.T) {
 	expect(t, l, "6:a=3 7:c=2 [8,9) 9:x=1")
 }
 
-// TestCleanKeepsTheEnd: the batch that ends at the commit point stays, if empty.
+// The batch that ends at the high watermark is kept even if it is empty.
 func TestCleanKeepsTheEnd(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a")
@@ -321,7 +320,7 @@ func TestCleanKeepsTheEnd(t *testing.T) {
 	expect(t, l, "2:b=1")
 }
 
-// TestCleanNeverHorizon: a retention for ever sets no horizon.
+// An infinite delete.retention.ms sets no delete horizon.
 func TestCleanNeverHorizon(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a")
@@ -331,7 +330,7 @@ func TestCleanNeverHorizon(t *testing.T) {
 	expect(t, l, "1:a")
 }
 
-// TestCleanSmallMap reaches the end in many passes whose map holds few keys.
+// With an offset map that holds few keys, compaction reaches the end in several passes.
 func TestCleanSmallMap(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 600})
 	for i := range 60 {
@@ -350,7 +349,7 @@ func TestCleanSmallMap(t *testing.T) {
 		}
 		from = done.End
 		if passes++; passes > 200 {
-			t.Fatal("no end")
+			t.Fatal("compaction does not finish")
 		}
 	}
 	if got := strings.Count(contents(t, l), "="); got != 20 || passes < 3 {
@@ -359,8 +358,7 @@ func TestCleanSmallMap(t *testing.T) {
 	verify(t, l)
 }
 
-// TestCleanWritesOnlyChanges: of a segment that stays as it is nothing is
-// written; of one that changes late, the beginning is copied.
+// An unchanged segment is not rewritten. If a segment changes near its end, the unchanged prefix is copied.
 func TestCleanWritesOnlyChanges(t *testing.T) {
 	writes := 0
 	fsys := vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
@@ -389,7 +387,7 @@ func TestCleanWritesOnlyChanges(t *testing.T) {
 	verify(t, l)
 }
 
-// TestCleanMerges: small segments become one, up to the size of a segment.
+// Small segments are merged, up to the segment size.
 func TestCleanMerges(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{SegmentBytes: 1000})
@@ -408,12 +406,12 @@ func TestCleanMerges(t *testing.T) {
 	}
 	info, err := mem.Stat("/d/" + FileName(0, logSuffix))
 	if err != nil || info.ModTime == 77 {
-		t.Errorf("the file's time is not that of its originals: %+v %v", info, err)
+		t.Errorf("the new file does not have the modification time of its originals: %+v %v", info, err)
 	}
 	verify(t, l)
 }
 
-// TestDirt measures the parts of a log as Kafka does.
+// The clean and dirty sections are measured as in Kafka.
 func TestDirt(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	sizes := []int64{}
@@ -433,7 +431,7 @@ func TestDirt(t *testing.T) {
 	f(-1, 7, 1000, 0, Dirt{0, 6, 0, sizes[2], 100})
 	f(0, 7, 1000, 0, Dirt{0, 6, 0, sizes[2], 100})
 	f(2, 7, 1000, 0, Dirt{2, 6, sizes[0], sizes[2] - sizes[0], 200})
-	f(3, 7, 1000, 0, Dirt{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The segment in the middle counts for both.
+	f(3, 7, 1000, 0, CleanStats{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The segment in the middle counts for both.
 	f(0, 5, 1000, 0, Dirt{0, 4, 0, sizes[1], 100})
 	f(6, 7, 1000, 0, Dirt{6, 6, sizes[2], 0, -1})
 	f(0, 7, 1000, 800*time.Millisecond, Dirt{0, 4, 0, sizes[1], 100})
@@ -447,8 +445,8 @@ func TestDirt(t *testing.T) {
 	}
 }
 
-// TestInterruptedSwap opens directories as Kafka's cleaner, or ours, may leave
-// them when it is killed, and finds in them what LogLoader of Kafka 4.4.0 does.
+// Open handles the directories that a killed cleaner, Kafka's or Barnabas's, may leave, with the same result as
+// LogLoader in Kafka 4.4.0.
 func TestInterruptedSwap(t *testing.T) {
 	old := map[model.Offset]string{0: "a=1 b=1", 2: "a=2 c=1", 4: "b=2"}
 	f := func(name string, files []string, want string) {
@@ -486,14 +484,14 @@ func TestInterruptedSwap(t *testing.T) {
 	f("half renamed", []string{log(0), log(2), log(4), log(0) + swapSuffix, index(0) + cleanedSuffix}, before)
 	f("index renamed", []string{log(0), log(2), log(4), log(0) + cleanedSuffix, index(0) + swapSuffix}, before)
 	f("complete", []string{log(0), index(0), log(2), log(4), log(0) + swapSuffix, index(0) + swapSuffix}, after)
-	f("first retired", []string{log(0) + deletedSuffix, index(0), log(2), log(4), log(0) + swapSuffix, index(0) + swapSuffix}, after)
-	f("all retired", []string{log(0) + deletedSuffix, log(2) + deletedSuffix, log(4), log(0) + swapSuffix, index(0) + swapSuffix}, after)
-	f("log named", []string{log(2) + deletedSuffix, log(4), log(0) + swapSuffix}, after)
-	f("swap behind an unfinished one", []string{log(0), log(2), log(4), log(0) + cleanedSuffix, log(2) + swapSuffix}, before)
+	f("first original renamed to .deleted", []string{log(0) + deletedSuffix, index(0), log(2), log(4), log(0) + swapSuffix, index(0) + swapSuffix}, after)
+	f("all originals renamed to .deleted", []string{log(0) + deletedSuffix, log(2) + deletedSuffix, log(4), log(0) + swapSuffix, index(0) + swapSuffix}, after)
+	f("log file has its final name", []string{log(2) + deletedSuffix, log(4), log(0) + swapSuffix}, after)
+	f("swap after an unfinished one", []string{log(0), log(2), log(4), log(0) + cleanedSuffix, log(2) + swapSuffix}, before)
 	f("swap before an unfinished one", []string{log(0), log(2), log(4), log(0) + swapSuffix, log(4) + cleanedSuffix}, after)
 }
 
-// segmentBytes is a segment at base with a batch for each text of records.
+// segmentBytes builds a segment at base with one batch per string of records.
 func segmentBytes(t *testing.T, base model.Offset, batches ...string) []byte {
 	t.Helper()
 	var b []byte

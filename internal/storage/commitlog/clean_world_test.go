@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var cleanSeeds = flag.Int("clean.seeds", 700, "worlds of TestCleanWorlds, times $BARNABAS_WORLDS")
+var cleanSeeds = flag.Int("clean.seeds", 700, "number of seeds for TestCompactionSimulation, multiplied by $BARNABAS_WORLDS")
 
 // cleanRecord is a record as it was appended.
 type cleanRecord struct {
@@ -41,8 +41,7 @@ type cleanBatch struct {
 	marker bool
 }
 
-// cleanWorld is a compacted log on a disk that will crash, and what must be
-// true of it.
+// compactionSim is a compacted log on a disk that will crash, and a model of its expected contents.
 type cleanWorld struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -60,17 +59,16 @@ type cleanWorld struct {
 	start, synced, end model.Offset
 	epoch              model.Epoch
 	mark               Mark
-	// cleaned is where the dirty part begins, as the caller kept it; covered
-	// is how far a pass has reached whose result was seen.
+	// cleaned is the first dirty offset that the caller stored. covered is the end of the last pass whose result was
+	// observed.
 	cleaned, covered model.Offset
-	// horizons are those seen of tombstones; hidden is the greatest start, below
-	// which none was looked for.
+	// horizons holds the observed delete horizons of tombstones. hidden is the highest log start offset, below which
+	// none was observed.
 	horizons  map[model.Offset]int64
 	hidden    model.Offset
 	retention time.Duration
-	// forgotten are producers whose last batch a crash took: the one before may
-	// have been cleaned away because of it, and the snapshot of the mark has
-	// its sequence.
+	// forgotten holds the producers whose last batch was lost in a crash. The batch before it may already have been
+	// compacted away, and the recovery point's snapshot has its sequence.
 	forgotten map[model.ProducerID]bool
 }
 
@@ -107,7 +105,7 @@ func (w *cleanWorld) alive(err error, what string) bool {
 }
 
 func (w *cleanWorld) open() {
-	// Segments that were small are merged when they may be larger.
+	// Small segments are merged when the segment size grows.
 	o := Options{SegmentBytes: [...]int64{1200, 1200, 4000}[w.rng.IntN(3)], IndexInterval: 200, MaxIndexBytes: 200, Mark: w.mark}
 	o.Events = func(e Event) {
 		w.logf("event %+v", e)
@@ -169,7 +167,7 @@ func (w *cleanWorld) append() {
 	w.write(batch, b)
 }
 
-// write appends a batch; a crash in between may have written it.
+// write appends a batch, which may reach the disk even if a crash interrupts the append.
 func (w *cleanWorld) write(batch record.Batch, b cleanBatch) bool {
 	_, end, err := w.l.Append(batch, w.epoch, time.UnixMilli(w.now))
 	if batch.BaseOffset() != w.end {
@@ -195,7 +193,7 @@ func (w *cleanWorld) openTxn(id model.ProducerID) int {
 	return slices.IndexFunc(w.txns, func(t cleanTxn) bool { return t.producer == id && t.marker < 0 })
 }
 
-// finish ends an open transaction, or writes a marker that ends nothing.
+// endTxn ends an open transaction, or writes a marker without a transaction.
 func (w *cleanWorld) finish() {
 	id := model.ProducerID(1 + w.rng.IntN(4))
 	abort := w.rng.IntN(2) == 0
@@ -224,7 +222,7 @@ func (w *cleanWorld) abortedOf(i int) AbortedTxn {
 	return AbortedTxn{ProducerID: t.producer, First: t.first, Last: t.marker, LastStable: stable}
 }
 
-// stable is the last stable offset of what is synced.
+// lastStable returns the last stable offset of the synced records.
 func (w *cleanWorld) stable() model.Offset {
 	stable := w.synced
 	for _, t := range w.txns {
@@ -243,7 +241,7 @@ func (w *cleanWorld) checkpoint() {
 	w.mark, w.synced = mark, w.l.SyncedEnd()
 }
 
-// lastBatches are those of the producers that are remembered.
+// lastBatches returns the last batch of each producer that has not expired.
 func (w *cleanWorld) lastBatches() map[model.ProducerID]LastBatch {
 	last := map[model.ProducerID]LastBatch{}
 	for _, b := range w.batches {
@@ -281,7 +279,7 @@ func (w *cleanWorld) clean() {
 		w.crashAt = 1 + w.rng.IntN(30)
 	}
 	if w.rng.IntN(6) == 0 {
-		// Somebody deletes records meanwhile.
+		// DeleteRecords runs during the pass.
 		o.Pace = func(context.Context, int) error {
 			if w.clone == nil && w.rng.IntN(8) == 0 {
 				w.retain()
@@ -353,7 +351,7 @@ func (w *cleanWorld) step() {
 	}
 }
 
-// crash takes what the crash left and opens it.
+// crash reopens the log from the crashed disk.
 func (w *cleanWorld) crash() {
 	if w.clone == nil {
 		w.clone = w.mem.CrashClone(w.rng)
@@ -380,7 +378,7 @@ func (w *cleanWorld) reopen() {
 	}
 	w.start = w.l.Start()
 	w.lose(end)
-	// What the owner of producer state does: it replays what lies above the mark.
+	// Replay the log above the recovery point, as the owner of the producer state does.
 	for _, b := range w.batches {
 		if b.marker && b.txn >= 0 && w.txns[b.txn].abort && b.header.BaseOffset() >= w.l.RecoveredFrom() &&
 			!w.alive(w.l.AppendAborted(w.abortedOf(b.txn)), "replay") {
@@ -390,7 +388,7 @@ func (w *cleanWorld) reopen() {
 	w.check()
 }
 
-// lose forgets what lies at or after an offset.
+// dropFrom removes everything at or after an offset from the model.
 func (w *cleanWorld) lose(end model.Offset) {
 	w.end = end
 	for i := range w.txns {
@@ -410,7 +408,7 @@ func (w *cleanWorld) lose(end model.Offset) {
 	w.synced = min(w.l.SyncedEnd(), end)
 }
 
-// seen is what a reader finds in the log.
+// logContents is what a reader finds in the log.
 type seen struct {
 	batches []record.Batch
 	records map[model.Offset]record.Record
@@ -474,11 +472,10 @@ func (w *cleanWorld) check() {
 	}
 }
 
-// checkRecords: what is there is what was appended, and all that no pass has
-// reached is there.
+// checkRecords verifies that every record in the log was appended, and that no uncompacted record is missing.
 func (w *cleanWorld) checkRecords(s seen) {
 	w.t.Helper()
-	last := map[string]model.Offset{} // Of each key, below covered.
+	last := map[string]model.Offset{} // The last offset of each key below covered.
 	for _, r := range w.records {
 		if !w.aborted(r) && r.offset < w.covered {
 			last[string(r.key)] = r.offset
@@ -496,7 +493,7 @@ func (w *cleanWorld) checkRecords(s seen) {
 				w.t.Fatalf("record %+v was %+v", got, r)
 			}
 			if r.offset < w.covered && (w.aborted(r) || last[string(r.key)] != r.offset) {
-				w.t.Fatalf("record %+v is there, below %d (last %d)", r, w.covered, last[string(r.key)])
+				w.t.Fatalf("record %+v was not removed, although it is below %d (last %d)", r, w.covered, last[string(r.key)])
 			}
 			continue
 		}
@@ -509,8 +506,8 @@ func (w *cleanWorld) checkRecords(s seen) {
 	}
 }
 
-// checkHeaders: batches keep their offsets, sequences and epochs; the last of
-// each producer is there, and the marker of every transaction that has a batch.
+// checkHeaders verifies that batches keep their offsets, sequences and epochs, that each producer's last batch is
+// present, and that every transaction with a batch has its marker.
 func (w *cleanWorld) checkHeaders(s seen) {
 	w.t.Helper()
 	there := map[model.Offset]record.Batch{}
@@ -548,8 +545,8 @@ func (w *cleanWorld) checkHeaders(s seen) {
 	}
 }
 
-// checkKeys: who reads committed records from the start finds the last value of
-// each key, or none if it was deleted; tombstones do not go before their time.
+// checkKeys verifies that a read_committed consumer finds the last value of each key, or none if it was deleted, and
+// that no tombstone is removed before its delete horizon.
 func (w *cleanWorld) checkKeys(s seen) {
 	w.t.Helper()
 	want, got, deleted := map[string]model.Offset{}, map[string]model.Offset{}, map[string]model.Offset{}
@@ -569,7 +566,7 @@ func (w *cleanWorld) checkKeys(s seen) {
 	for k, o := range deleted {
 		if _, there := s.records[o]; !there {
 			if at, ok := w.horizons[o]; at > w.now || !ok && o >= w.hidden {
-				w.t.Fatalf("tombstone of %s at %d went at %d, its horizon %d", k, o, w.now, at)
+				w.t.Fatalf("tombstone of %s at %d was removed at time %d, its horizon is %d", k, o, w.now, at)
 			}
 		}
 	}
@@ -619,7 +616,7 @@ func (w *cleanWorld) checkKeys(s seen) {
 	}
 }
 
-// checkTimes: offsets are found by time, and reading begins anywhere.
+// checkTimes verifies timestamp lookups and reads from arbitrary offsets.
 func (w *cleanWorld) checkTimes(s seen) {
 	w.t.Helper()
 	ts := w.now - w.rng.Int64N(200)
@@ -684,16 +681,15 @@ func runCleanWorld(t *testing.T, seed uint64, trace bool) {
 	w.l.Close()
 }
 
-// TestCleanWorlds compacts logs of random histories, with transactions,
-// tombstones, retention and all codecs, on a disk that loses power at a sync, a
-// rename or a removal, and compares what a reader finds with a model.
+// TestCompactionSimulation compacts random logs, with transactions, tombstones, retention and all codecs, on a disk
+// that loses power at a sync, a rename or a removal. It compares what a reader finds with a model.
 func TestCleanWorlds(t *testing.T) {
 	for seed := range seeds.Each(t, *cleanSeeds) {
 		t.Run("", func(t *testing.T) { runCleanWorld(t, seed, seeds.Single()) })
 	}
 }
 
-// fork is the world on a copy of its disk, after the process has ended.
+// fork returns a copy of the simulation on a clone of its disk, after the process has ended.
 func (w *cleanWorld) fork(mem *vfs.Mem, rng *rand.Rand) *cleanWorld {
 	f := *w
 	f.mem, f.rng, f.clone, f.crashAt = mem, rng, nil, 1<<30
@@ -702,8 +698,8 @@ func (w *cleanWorld) fork(mem *vfs.Mem, rng *rand.Rand) *cleanWorld {
 	return &f
 }
 
-// TestCleanCrashEverywhere crashes one pass at each of its durable operations,
-// and looks at many of the disks that each crash may leave.
+// The test crashes one pass at each of its durable operations, and checks many of the disk states that each crash
+// may leave.
 func TestCleanCrashEverywhere(t *testing.T) {
 	for seed := range uint64(2) {
 		rng := rand.New(rand.NewPCG(seed, 12))
@@ -744,7 +740,7 @@ func TestCleanCrashEverywhere(t *testing.T) {
 	}
 }
 
-// pass cleans all that can be, and crashes at the n-th durable operation.
+// cleanAndCrashAt runs a full pass and crashes at the n-th durable operation.
 func (w *cleanWorld) pass(n int) {
 	m, err := NewOffsetMap(1<<20, 0.9)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Dirt describes how much of a log awaits compaction.
+// CleanStats describes how much of a log awaits compaction.
 type Dirt struct {
 	// From is the first dirty offset. Limit is the first uncleanable offset, which is a segment's base offset.
 	From, Limit model.Offset
@@ -34,8 +34,8 @@ func (l *Log) ActiveBase() model.Offset {
 	return l.active().base
 }
 
-// Dirt measures how much of the log may be compacted. It excludes the first segment with a record younger than
-// minLag (min.compaction.lag.ms) and all later ones. oldest requests Dirt.Oldest, which may cost one read per
+// CleanStats measures how much of the log may be compacted. It excludes the first segment with a record younger than
+// minLag (min.compaction.lag.ms) and all later ones. oldest requests CleanStats.Oldest, which may cost one read per
 // segment.
 func (l *Log) Dirt(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (Dirt, error) {
 	d, err := again(l, func() (Dirt, error) { return l.dirt(scope, now, minLag, oldest) })

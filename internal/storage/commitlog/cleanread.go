@@ -26,7 +26,7 @@ type cleanReader struct {
 	pos, end   int64        // The position of the next batch; the end of the segment.
 	at         int64        // The file position of buf.
 	filled     int
-	// took is how many bytes were read from the file since the last pause.
+	// unpaced is how many bytes were read from the file since the last call of throttle.
 	took int
 	// old is set if the last batch was converted from a legacy message format.
 	old bool

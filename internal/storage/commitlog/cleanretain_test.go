@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// TestCleanBesideRetention: whatever retention deletes at whatever moment of a
-// pass, the pass reaches its end and leaves what one would that began afterwards.
+// Whatever retention deletes during a pass, the pass finishes with the same result as one that started after the
+// deletion.
 func TestCleanBesideRetention(t *testing.T) {
 	fill := func(segmentBytes int64) *Log {
 		l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: segmentBytes})
@@ -23,7 +23,7 @@ func TestCleanBesideRetention(t *testing.T) {
 		put(t, l, "f", "g=1")
 		return l
 	}
-	// run deletes the segments below an offset at the pace'th piece of a pass.
+	// run deletes the segments below an offset at the given call of Pace.
 	run := func(segmentBytes int64, pace int, below model.Offset) (paces int) {
 		t.Helper()
 		l := fill(segmentBytes)
@@ -71,9 +71,8 @@ func TestCleanBesideRetention(t *testing.T) {
 	}
 }
 
-// TestCleanFullSegment: a segment that is as large as its index allows has no space
-// for delete horizons, and is compacted all the same; what goes makes space for
-// them.
+// A segment at the maximum size that its index can address has no space for delete horizons, but is still compacted.
+// Removed records make space for them.
 func TestCleanFullSegment(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	for range 3 {
@@ -111,7 +110,7 @@ func TestCleanFullSegment(t *testing.T) {
 	const kept = "14:a 15:b 16:c 17:d 18:e 19:f 20:g 22:h 23:x=2"
 	expect(t, l, kept+" 24:y=1")
 	if n := horizons(); n != 2 {
-		t.Errorf("%d horizons where much went", n)
+		t.Errorf("%d horizons although many records were removed", n)
 	}
 
 	l = mustOpen(t, vfs.NewMem(), Options{})

@@ -32,8 +32,8 @@ type cleanWriter struct {
 	// first difference.
 	source *handle
 	file   vfs.File
-	// buf holds the bytes not yet written to the file. Writeback has started for the bytes before begun and has
-	// finished for those before out.
+	// buf holds the bytes not yet written to the file. Writeback has started for the bytes before writebackStarted and
+	// has finished for those before writebackDone.
 	buf                 []byte
 	written, begun, out int64
 	aborted             []AbortedTxn

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// segmentsOf writes batches of ten records and returns the log's files.
+// logWithBatches writes batches of ten records, and returns the file system and the log.
 func segmentsOf(t *testing.T, batches int, segmentBytes int64) (fs *vfs.Mem, l *Log) {
 	t.Helper()
 	fs = vfs.NewMem()
@@ -19,8 +19,8 @@ func segmentsOf(t *testing.T, batches int, segmentBytes int64) (fs *vfs.Mem, l *
 	return fs, l
 }
 
-// A copy that was made while compaction put segments together may have the new
-// one and still an old one behind it. Nothing is lost, and nothing comes twice.
+// A backup taken while compaction merged segments may have both the merged segment and one of its originals. No
+// record is lost or duplicated.
 func TestCopyHasOldAndNewSegment(t *testing.T) {
 	const batch = 161 // Bytes.
 	small, old := segmentsOf(t, 6, 2*batch)
@@ -55,8 +55,7 @@ func TestCopyHasOldAndNewSegment(t *testing.T) {
 	verify(t, l)
 }
 
-// What overlaps and goes further is no copy's doing: it is dropped with all
-// that follows, as ever.
+// An overlapping segment that extends further cannot come from a backup, so it is dropped with all later segments.
 func TestOverlapIsDropped(t *testing.T) {
 	const batch = 161
 	small, old := segmentsOf(t, 6, 2*batch)

@@ -19,11 +19,11 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var crashSeeds = flag.Int("crash.seeds", 3000, "worlds of TestCrash, times $BARNABAS_WORLDS")
+var crashSeeds = flag.Int("crash.seeds", 3000, "number of seeds for TestCrashSimulation, multiplied by $BARNABAS_WORLDS")
 
 var errCrash = errors.New("crashed")
 
-// entry of the model: one batch as it was appended.
+// modelBatch is one batch as it was appended.
 type modelBatch struct {
 	b     []byte
 	abort bool // An abort marker: has an entry in the transaction index.
@@ -32,7 +32,7 @@ type modelBatch struct {
 func (m modelBatch) first() model.Offset { return record.Batch(m.b).BaseOffset() }
 func (m modelBatch) end() model.Offset   { return record.Batch(m.b).End() }
 
-// world is a log on a disk that will crash, and what must be true of it.
+// crashSim is a log on a disk that will crash, and a model of its expected contents.
 type world struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -41,10 +41,10 @@ type world struct {
 	l     *Log
 	opts  Options
 
-	// crashAt counts the durable operations left; clone is what the crash left.
+	// crashAt is the number of durable operations until the crash, and clone is the disk after it.
 	crashAt int
 	clone   *vfs.Mem
-	full    bool // Writes fail for want of space now and then.
+	full    bool // Writes occasionally fail with ENOSPC.
 
 	batches []modelBatch
 	start   model.Offset
@@ -53,14 +53,14 @@ type world struct {
 	epoch   model.Epoch
 	now     int64
 
-	mark      Mark         // As the caller kept it.
-	keptStart model.Offset // Log start as the caller kept it.
-	lost      bool         // Snapshots were.
+	mark      RecoveryPoint         // The recovery point that the caller stored.
+	keptStart model.Offset // The log start offset that the caller stored.
+	lost      bool         // A producer snapshot was lost.
 	// pending is what a crashed operation may have done to the end or start.
 	pending struct {
 		truncate model.Offset // -1: none.
 		restart  model.Offset // -1: none.
-		start    model.Offset // Retention was under way: the start may be up to here.
+		start    model.Offset // If retention was interrupted, the highest possible log start offset.
 	}
 }
 
@@ -113,8 +113,8 @@ func (w *world) open() {
 	w.l = l
 }
 
-// snapshot stands for producer state: it has the offset and a checksum of all
-// batches below it, and is empty as long as no batch is of a producer.
+// snapshot simulates the producer state. It holds the offset and a checksum of all batches below it, and is empty
+// while no batch has a producer.
 func (w *world) snapshot() []byte { return w.snapshotAt(w.l.End()) }
 
 func (w *world) snapshotAt(at model.Offset) []byte {
@@ -182,8 +182,7 @@ func (w *world) step() {
 	}
 }
 
-// alive reports whether an operation succeeded; an error must come from the
-// crash.
+// succeeded reports whether an operation succeeded. Any error must come from the crash.
 func (w *world) alive(err error, what string) bool {
 	w.t.Helper()
 	if w.clone != nil {
@@ -250,7 +249,7 @@ func (w *world) note(b []byte, made []modelBatch, base model.Offset) {
 			w.fatalf("%v", err)
 		}
 		if batch.BaseOffset() != base {
-			return // Never stamped: it was refused before.
+			return // The batch was rejected before it got an offset.
 		}
 		made[i].b = slices.Clone(batch)
 		base, b = batch.End(), rest
@@ -295,7 +294,7 @@ func (w *world) appendAt() {
 	}
 }
 
-// splitSync does something between the beginning and the end of a sync.
+// splitSync runs another operation between BeginSync and FinishSync.
 func (w *world) splitSync() {
 	s, err := w.l.BeginSync()
 	if !w.alive(err, "begin sync") {
@@ -306,7 +305,7 @@ func (w *world) splitSync() {
 	if w.clone != nil {
 		return
 	}
-	// Whatever step did, opening anew included, may have made the sync void.
+	// The step, which may have reopened the log, may have invalidated the sync.
 	ferr := s.Flush()
 	if w.clone == nil && ferr == nil && s.l == w.l {
 		w.alive(w.l.FinishSync(s, nil), "finish sync")
@@ -317,11 +316,11 @@ func (w *world) splitSync() {
 
 func (w *world) checkpoint() {
 	m, err := w.l.BeginMark(w.snapshot())
-	if !w.alive(err, "begin mark") {
+	if !w.alive(err, "begin recovery point") {
 		return
 	}
 	end := w.end
-	w.logf("begin mark at %d", end)
+	w.logf("begin recovery point at %d", end)
 	l := w.l
 	switch w.rng.IntN(6) {
 	case 0, 1:
@@ -339,21 +338,21 @@ func (w *world) checkpoint() {
 	}
 	w.synced = max(w.synced, w.l.SyncedEnd())
 	if m.mark.Generation == l.mu.generation && w.synced < end {
-		w.fatalf("mark at %d, synced %d", end, w.synced)
+		w.fatalf("recovery point at %d, synced %d", end, w.synced)
 	}
 	if w.rng.IntN(5) > 0 {
 		w.mark = mark
 		w.l.Kept(mark)
 		w.keptStart = max(w.keptStart, min(mark.Start, w.start))
 	}
-	w.logf("mark %+v, kept %+v", mark, w.mark)
+	w.logf("recovery point %+v, stored %+v", mark, w.mark)
 	if w.rng.IntN(4) == 0 {
-		w.logf("roll at the mark")
+		w.logf("roll at the recovery point")
 		w.alive(w.l.Roll(), "roll")
 	}
 }
 
-// finish finishes a mark, by itself or as one of many, whose logs may grow meanwhile.
+// finishRecoveryPoint finishes a recovery point alone or through FinishAll, during which the log may grow.
 func (w *world) finish(m *Marking) (Mark, error) {
 	if w.rng.IntN(2) == 0 {
 		return m.Finish()
@@ -435,7 +434,7 @@ func (w *world) retain() {
 	w.pending.start = -1
 	w.start = w.l.Start()
 	if n > 0 {
-		w.keptStart = max(w.keptStart, w.l.mu.segments[0].base) // The directory itself says so.
+		w.keptStart = max(w.keptStart, w.l.mu.segments[0].base) // The first segment's name persists it.
 		w.logf("retained: start %d", w.start)
 	}
 	_, err = w.l.DeleteExpired(time.UnixMilli(w.now), 0)
@@ -459,8 +458,8 @@ func (w *world) reopen() {
 	w.check()
 }
 
-// loseSnapshot takes the newest snapshot away, or its content: a disk may lose
-// what it said was durable, and people delete files.
+// loseSnapshot deletes or corrupts the newest producer snapshot. A disk may lose synced data, and operators delete
+// files.
 func (w *world) loseSnapshot() {
 	infos, err := w.mem.ReadDir("/d")
 	if err != nil {
@@ -481,8 +480,7 @@ func (w *world) loseSnapshot() {
 	}
 }
 
-// replay does what the owner of producer state does: from the newest good
-// snapshot on it notes the aborted transactions again.
+// replay re-adds the aborted transactions after the newest valid snapshot, as the owner of the producer state does.
 func (w *world) replay() {
 	loaded := model.NoOffset
 	at, err := w.l.ReplayFrom(func(b []byte) error {
@@ -502,7 +500,7 @@ func (w *world) replay() {
 		w.fatalf("empty until %d, but there were producers", at)
 	}
 	if !w.lost && w.l.mark == w.mark && at < w.mark.Offset {
-		w.fatalf("replay from %d: the snapshot of the mark is gone", at)
+		w.fatalf("replay from %d: the snapshot of the recovery point is gone", at)
 	}
 	w.logf("replay from %d", at)
 	err = w.l.Scan(at, func(b record.Batch) error {
@@ -516,7 +514,7 @@ func (w *world) replay() {
 	w.alive(err, "replay")
 }
 
-// crash takes what the crash left, opens it, and compares it with the model.
+// crash reopens the log from the crashed disk and compares it with the model.
 func (w *world) crash() {
 	if w.clone == nil {
 		w.clone = w.mem.CrashClone(w.rng)
@@ -554,7 +552,7 @@ func (w *world) recovered() {
 	}
 	lowest := w.keptStart
 	if p.truncate >= 0 && p.truncate <= w.batchesFrom() {
-		p.restart = p.truncate // Nothing was to be left.
+		p.restart = p.truncate // The truncation would have emptied the log.
 	}
 	if p.restart >= 0 && start == p.restart && end == p.restart {
 		w.batches = nil
@@ -562,7 +560,7 @@ func (w *world) recovered() {
 		return
 	}
 	if p.truncate >= 0 {
-		lowest = min(lowest, w.floorBatch(p.truncate)) // Cut at a batch, perhaps below the start.
+		lowest = min(lowest, w.floorBatch(p.truncate)) // Truncated at a batch boundary, perhaps below the log start offset.
 	}
 	if end < least || end > w.end {
 		w.fatalf("recovered end %d, at least %d", end, least)
@@ -582,8 +580,7 @@ func (w *world) recovered() {
 	w.epoch = max(w.epoch, 0)
 }
 
-// batchesFrom is the base of the first segment at the latest: of what the model
-// knows, the first batch.
+// firstModelOffset returns the offset of the model's first batch, an upper bound on the first segment's base offset.
 func (w *world) batchesFrom() model.Offset {
 	if len(w.batches) == 0 {
 		return w.end
@@ -668,11 +665,9 @@ func runWorld(t *testing.T, seed uint64, trace bool) {
 	}
 }
 
-// TestCrash runs random histories on a disk that loses power at a sync, a
-// rename, a removal or a truncation, or between operations, recovers, and
-// compares with what was acknowledged: everything below the synced end is there, the
-// log is what was appended up to some batch, indexes, epochs, snapshots and
-// aborted transactions agree with it.
+// TestCrashSimulation runs random operations on a disk that loses power at a sync, a rename, a removal or a
+// truncation, or between operations. After recovery, everything below the synced end must be present, the log must
+// be a prefix of what was appended, and indexes, epochs, snapshots and aborted transactions must agree with it.
 func TestCrash(t *testing.T) {
 	for seed := range seeds.Each(t, *crashSeeds) {
 		t.Run("", func(t *testing.T) { runWorld(t, seed, seeds.Single()) })

@@ -13,10 +13,10 @@
 // # Durability
 //
 // An append is one write to the page cache. Sync makes it durable, and SyncedEnd reports how far the log is
-// durable. A Mark is a recovery point, taken periodically: data, indexes, leader epochs and the producer snapshot
+// durable. A RecoveryPoint is taken periodically: data, indexes, leader epochs and the producer snapshot
 // are all durable below it. The caller stores it and passes it to Open, which recovers only what lies above it.
 //
-// A caller with many logs can write their new batches to one journal and sync that instead; see Gain.
+// A caller with many logs can write their new batches to one journal and sync that instead; see JournalEntry.
 //
 // A failed sync is never retried. The kernel may have dropped the dirty pages and marked them clean, so a second
 // sync could falsely succeed. Instead the log goes offline (ErrOffline) until it is reopened. A full disk is

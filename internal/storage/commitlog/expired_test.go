@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// TestExpiredAtPowerCut: a log whose records all went by their age goes on where it
-// ended, wherever the power was cut: no offset is given twice.
+// If retention deletes all records, the log continues at its old end offset wherever the power fails, so no offset
+// is assigned twice.
 func TestExpiredAtPowerCut(t *testing.T) {
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -36,7 +36,7 @@ func TestExpiredAtPowerCut(t *testing.T) {
 		left = 1 + rng.IntN(12)
 		r := Retention{All: true, Limit: 4}
 		if l.RollExpired(testNow, r) == nil {
-			_, _ = l.Retain(testNow, r) // It may be cut short.
+			_, _ = l.Retain(testNow, r) // The crash may interrupt it.
 		}
 		if clone == nil {
 			clone = mem.CrashClone(rng)

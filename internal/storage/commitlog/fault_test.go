@@ -15,9 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// TestFullDisk fills a disk at every point of a history of appends, rolls and
-// retention, and empties it again: what was acknowledged stays, and the log
-// goes on.
+// The disk fills up at every point of a sequence of appends, rolls and retention, and is then freed. Acknowledged
+// records survive, and the log stays online.
 func TestFullDisk(t *testing.T) {
 	for capacity := int64(2000); capacity < 30_000; capacity += 170 {
 		mem := vfs.NewMem()
@@ -58,7 +57,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestRetainOnFullDisk deletes segments where nothing can be written.
+// Retention deletes segments even if nothing can be written.
 func TestRetainOnFullDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{SegmentBytes: 1000})
@@ -78,8 +77,7 @@ func TestRetainOnFullDisk(t *testing.T) {
 	}
 }
 
-// TestFailedSync takes the log offline, for ever, and opened anew it has what
-// was synced before.
+// A failed sync takes the log offline until it is reopened, and what was synced before survives.
 func TestFailedSync(t *testing.T) {
 	mem := vfs.NewMem()
 	var broken atomic.Bool
@@ -119,8 +117,7 @@ func TestFailedSync(t *testing.T) {
 	}
 }
 
-// TestRetention deletes by age and size, never beyond the limit, and rolls an
-// active segment that is too old.
+// Retention deletes by age and size, never past the limit, and rolls an expired active segment.
 func TestRetention(t *testing.T) {
 	open := func(age bool) *Log {
 		l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 1000})
@@ -166,8 +163,7 @@ func TestRetention(t *testing.T) {
 	check(Retention{Limit: 10, Bytes: 1}, 0, 9, 10)
 }
 
-// TestSparse reads a log with holes, as compaction leaves them: between
-// batches, between segments and at the end of one.
+// Reads handle the offset gaps that compaction leaves between batches, between segments and at the end of a segment.
 func TestSparse(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 1000, IndexInterval: 100})
 	var bases []model.Offset
@@ -209,13 +205,13 @@ func TestSparse(t *testing.T) {
 	if _, err := l.AppendAt(b); !errors.Is(err, ErrNotNext) {
 		t.Fatalf("append below the end: %v", err)
 	}
-	// A hole too wide for one segment.
+	// A gap too wide for one segment.
 	b.SetBaseOffset(l.End() + 1<<33)
 	if _, err := l.AppendAt(b); err != nil {
 		t.Fatal(err)
 	}
 	if v, err := l.Read(bases[len(bases)-1]+3, l.End(), 1, true); err != nil || v.Size() != len(b) {
-		t.Fatalf("read over the wide hole: %d %v", v.Size(), err)
+		t.Fatalf("read across the wide gap: %d %v", v.Size(), err)
 	}
 	mem, end := l.fs, l.End()
 	l.Close()
@@ -224,8 +220,8 @@ func TestSparse(t *testing.T) {
 	}
 }
 
-// TestConcurrent appends, syncs, marks, retains and idles while readers follow:
-// what they read is in order and whole. Run it with -race.
+// Readers see whole batches in order during concurrent appends, syncs, recovery points, retention and Idle calls.
+// Run it with -race.
 func TestConcurrent(t *testing.T) {
 	dir := t.TempDir()
 	l, err := Open(vfs.OS{}, dir, Options{SegmentBytes: 50_000, IndexInterval: 500})
@@ -275,7 +271,7 @@ func TestConcurrent(t *testing.T) {
 			for from < 2*batches && !t.Failed() {
 				v, err := l.Read(from, l.End(), 5000, true)
 				if errors.Is(err, ErrOutOfRange) {
-					from = l.Start() // Retention overtook us.
+					from = l.Start() // Retention has overtaken the reader.
 					continue
 				}
 				if err != nil {

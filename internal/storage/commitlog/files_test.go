@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// scarce is a file system that allows so many open files.
+// limitedFS is a file system with a limit on open files.
 type scarce struct {
 	vfs.FS
 	most int
@@ -70,9 +70,8 @@ func (f *scarceFile) Close() error {
 	return f.File.Close()
 }
 
-// Many logs of many segments are written, read, synced and marked at the same time
-// with few files: nothing fails, and no more are open than are allowed, by the
-// bound or, where others have taken the descriptors, by the system.
+// Many logs with many segments are written, read, synced and checkpointed concurrently with few descriptors. Nothing
+// fails, and the open files stay within the configured limit, or the system's if that is lower.
 func TestFiles(t *testing.T) {
 	for _, c := range []struct{ bound, system int }{{20, 1000}, {1000, 40}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
@@ -86,8 +85,7 @@ func TestFiles(t *testing.T) {
 			if n := files.mu.open.Len(); n != 0 || disk.open != 0 {
 				t.Errorf("%d files known, %d open after all logs were closed", n, disk.open)
 			}
-			// Besides those of segments each log has one open that it reads or writes at the moment, and
-			// one of an index.
+			// In addition to its segment files, each log may have one file in use and one index open.
 			if disk.peak > c.bound+3*8 {
 				t.Errorf("%d files were open", disk.peak)
 			}

@@ -7,8 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Gain holds the batches appended to a log since its last sync. A caller that writes the gains of many logs to a
-// durable journal can defer syncing the logs themselves. After a crash it passes the gains to [Log.Restore].
+// JournalEntry holds the batches appended to a log since its last sync. A caller that writes the entries of many
+// logs to a durable journal can defer syncing the logs themselves. After a crash it passes the entries to
+// [Log.Restore].
 type Gain struct {
 	// From is the previous log end offset, and Epoch is the leader epoch of the record before it, or model.NoEpoch.
 	// Two logs that agree on both are identical up to From.
@@ -17,10 +18,10 @@ type Gain struct {
 	Batches []byte
 }
 
-// Gain appends the batches that this sync covers to buf and returns the result as Batches. It reports false if they
-// exceed maxBytes or cannot be read, or if a sealed segment is not yet synced. The caller must then sync the files.
-// Sealed segments must be synced because recovery may continue past a gap between segments, which no gain could
-// fill.
+// JournalEntry appends the batches that this sync covers to buf and returns the result as Batches. It reports false
+// if they exceed maxBytes or cannot be read, or if a sealed segment is not yet synced. The caller must then sync the
+// files. Sealed segments must be synced because recovery may continue past a gap between segments, which no journal
+// entry could fill.
 func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
 	l := s.l
 	v, err := l.Read(s.from, s.end, maxBytes, false)
@@ -44,7 +45,7 @@ func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
 	return t, s.generation == l.mu.generation && l.mu.synced >= l.active().base
 }
 
-// Journaled records that the gain is durable in the journal. FinishSync then advances SyncedEnd and leaves the
+// Journaled records that the entry is durable in the journal. FinishSync then advances SyncedEnd and leaves the
 // files to a later sync.
 func (s *Syncing) Journaled() { s.journaled = true }
 
@@ -65,14 +66,14 @@ func (l *Log) relies(below model.Offset) bool {
 	return l.mu.synced < min(l.mu.journaled, below)
 }
 
-// Restore appends the batches of the gains that lie past the log end offset, and returns their size in bytes. The
-// gains must be in the order in which they were taken and may be of any age; those that do not continue this log
-// are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded the
-// truncation. The caller must keep the gains until the next sync.
+// Restore appends the batches of the journal entries that lie past the log end offset, and returns their size in
+// bytes. The entries must be in the order in which they were taken and may be of any age; those that do not continue
+// this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded
+// the truncation. The caller must keep the entries until the next sync.
 func (l *Log) Restore(gains []Gain) (bytes int, err error) {
-	var chain []Gain // One batch each.
+	var chain []JournalEntry // One batch each.
 	for _, t := range gains {
-		// A gain that overlaps earlier ones was taken after a truncation.
+		// An entry that overlaps earlier ones was taken after a truncation.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {
 			chain = chain[:len(chain)-1]
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// gainWorld is a log whose gains somebody keeps. A batch is known by its timestamp.
+// journalSim is a log and its journal entries. Each batch is identified by its timestamp.
 type gainWorld struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -23,14 +23,14 @@ type gainWorld struct {
 	log   *Log
 	gains []Gain
 	epoch model.Epoch
-	// at is the batch that each offset is of, and after the one that each was appended behind.
+	// batchAt maps each offset to its batch, and predecessor maps each batch to the one it was appended after.
 	at     []int64
 	after  map[int64]int64
-	during func() // Is called once, before the next rename.
+	during func() // Called once, before the next rename.
 }
 
-// Whatever is appended, synced, cut and deleted: after a power cut a log and its gains have all that was said to be
-// durable, and no batch stands behind another than the one it was appended to.
+// After any appends, syncs, truncations and deletions and then a power failure, the log and its journal hold
+// everything that was reported durable, and each batch follows the batch that it was appended after.
 func TestGainWorlds(t *testing.T) {
 	for seed := range seeds.Each(t, 300) {
 		w := &gainWorld{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), after: map[int64]int64{}}
@@ -40,7 +40,7 @@ func TestGainWorlds(t *testing.T) {
 		fs := vfs.NewFaulty(w.mem, func(o vfs.Op) error {
 			if f := w.during; f != nil && o.Matches(vfs.OpRename, "*.log.deleted") {
 				w.during = nil
-				var other sync.WaitGroup // It holds none of our locks.
+				var other sync.WaitGroup // Another goroutine, which holds none of the log's locks.
 				other.Go(f)
 				other.Wait()
 			}
@@ -103,14 +103,14 @@ func (w *gainWorld) append() {
 	w.at = append(w.at, slices.Repeat([]int64{id}, n)...)
 }
 
-// cut truncates, for a leader who has other records there.
+// truncate truncates the log, as for a leader with diverging records.
 func (w *gainWorld) cut() {
 	w.ok(w.log.Truncate(max(w.log.Start(), w.log.End()-model.Offset(w.rng.IntN(6)))))
 	w.at = w.at[:w.log.End()]
 	w.epoch++
 }
 
-// sync keeps a gain where there is one; between comes when it has been taken.
+// sync syncs the log, through a journal entry if possible. between is called after the entry is taken.
 func (w *gainWorld) sync(between func()) {
 	s, err := w.log.BeginSync()
 	w.ok(err)
@@ -127,7 +127,7 @@ func (w *gainWorld) sync(between func()) {
 	w.ok(w.log.FinishSync(s, err))
 }
 
-// crash looks at what a power cut would leave now.
+// crash checks what a power failure would leave now.
 func (w *gainWorld) crash() {
 	l, err := Open(w.mem.CrashClone(w.rng), "/d", Options{})
 	w.ok(err)
@@ -136,20 +136,20 @@ func (w *gainWorld) crash() {
 	w.ok(err)
 	durable := w.log.SyncedEnd()
 	if l.End() < durable || l.Start() > w.log.Start() {
-		w.t.Errorf("[%d, %d) is there, [%d, %d) was durable", l.Start(), l.End(), w.log.Start(), durable)
+		w.t.Errorf("[%d, %d) was recovered, [%d, %d) was durable", l.Start(), l.End(), w.log.Start(), durable)
 	}
 	last := int64(-1)
 	w.ok(l.Scan(l.Start(), func(b record.Batch) error {
 		id := b.MaxTimestamp()
 		if b.BaseOffset() < durable && w.at[b.BaseOffset()] != id || last >= 0 && w.after[id] != last {
-			w.t.Errorf("batch %d stands at %d, behind %d", id, b.BaseOffset(), last)
+			w.t.Errorf("batch %d is at %d, after batch %d", id, b.BaseOffset(), last)
 		}
 		last = id
 		return nil
 	}))
 }
 
-// keepGain syncs a log as the flusher does, and adds the gain if there was one.
+// syncToJournal syncs a log as the flusher does, and appends the journal entry, if any.
 func keepGain(t *testing.T, l *Log, gains []Gain) []Gain {
 	t.Helper()
 	w := &gainWorld{t: t, log: l, gains: gains}
@@ -157,7 +157,8 @@ func keepGain(t *testing.T, l *Log, gains []Gain) []Gain {
 	return w.gains
 }
 
-// afterCuts opens what several power cuts may leave, and looks whether the log has so many records once it has its gains.
+// checkAfterCrashes verifies that an offset range survives many simulated power failures once the journal is
+// restored.
 func afterCuts(t *testing.T, mem *vfs.Mem, o Options, gains []Gain, from, to model.Offset) {
 	t.Helper()
 	for seed := range uint64(100) {
@@ -186,8 +187,8 @@ func durableDir(t *testing.T) *vfs.Mem {
 	return mem
 }
 
-// The first sync after a roll is one of the files. Else a recovery that takes a gap between segments for the work of
-// compaction, as it does without marks, would go on behind the gap, and no gain could fill it.
+// The first sync after a roll must sync the files. Without a recovery point, recovery takes a gap between segments
+// for the result of compaction and continues past it, and no journal entry could fill it.
 func TestGainAfterRoll(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})
@@ -200,7 +201,7 @@ func TestGainAfterRoll(t *testing.T) {
 	afterCuts(t, mem, Options{Foreign: true}, keepGain(t, l, gains), 0, 2)
 }
 
-// A copy's next batch may lie so far ahead that its segment does not begin where the log ended.
+// A follower's next batch may be so far ahead that its segment does not begin at the old log end offset.
 func TestGainFarAhead(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})
@@ -213,18 +214,18 @@ func TestGainFarAhead(t *testing.T) {
 	afterCuts(t, mem, Options{}, keepGain(t, l, nil), 1<<32, 1<<32+1)
 }
 
-// Retention leaves a segment that relies on a gain, also one that was sealed after its first look.
+// Retention keeps a segment that depends on the journal, even one that was sealed after retention's first check.
 func TestRetainMeetsRoll(t *testing.T) {
 	var (
 		mem   = durableDir(t)
 		l     *Log
 		gains []Gain
-		next  func(vfs.Op) bool // Is asked at each operation until it has done its part.
+		next  func(vfs.Op) bool // Called at each operation until it returns true.
 	)
 	l = mustOpen(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
 		if f := next; f != nil {
 			next = nil
-			var other sync.WaitGroup // It holds none of our locks.
+			var other sync.WaitGroup // Another goroutine, which holds none of the log's locks.
 			other.Go(func() {
 				if !f(o) {
 					next = f
@@ -266,13 +267,13 @@ func TestRetainMeetsRoll(t *testing.T) {
 	afterCuts(t, left, Options{}, gains, 2, 3)
 }
 
-// worst is a power cut that keeps nothing but what was synced.
+// loseAllUnsynced is a random source that makes a crash keep only synced data.
 type worst struct{}
 
 func (worst) Uint64() uint64 { return 1<<53 - 1 }
 
-// cleanPages is a disk after a sync of its only segment has failed: readers get the bytes, which are called clean, and
-// are on the disk only if somebody writes them again.
+// cleanPages simulates a disk after a failed sync of its only segment. Readers get the bytes from the page cache,
+// but the pages are marked clean and reach the disk only if they are written again.
 type cleanPages struct {
 	vfs.FS
 	cache []byte
@@ -295,7 +296,8 @@ func (f cleanFile) ReadAt(b []byte, at int64) (int, error) {
 	return bytes.NewReader(f.cache).ReadAt(b, at)
 }
 
-// A sync has failed, and the process starts anew on the same page cache: the log seems to have what the gains have.
+// After a failed sync the process restarts on the same page cache, so the log only appears to have what the journal
+// has.
 func TestRestoreAfterFailedSync(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})

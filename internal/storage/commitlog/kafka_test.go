@@ -12,10 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// The directories in testdata/kafka were written by Apache Kafka 4.4.0 and shut
-// down cleanly: codec-X-0 has 12 batches of 5 records (index.interval.bytes
-// 300); txn-0 three committed, three aborted and one open transaction of three
-// records each, in two segments. old-0 is told of in old_test.go.
+// The directories in testdata/kafka were written by Apache Kafka 4.4.0 and shut down cleanly. codec-X-0 has 12
+// batches of 5 records (index.interval.bytes 300). txn-0 has three committed, three aborted and one open transaction
+// of three records each, in two segments. old-0 is described in legacyformat_test.go.
 
 // loadKafka copies a directory into memory.
 func loadKafka(t *testing.T, name string) *vfs.Mem {
@@ -55,8 +54,7 @@ func read(t *testing.T, fs vfs.FS, name string) []byte {
 	return b
 }
 
-// TestKafkaIndexes makes the indexes of Kafka's segments anew and compares them
-// with Kafka's, byte for byte.
+// Indexes rebuilt from Kafka's segments equal Kafka's own, byte for byte.
 func TestKafkaIndexes(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		fs := loadKafka(t, name)
@@ -83,8 +81,8 @@ func TestKafkaIndexes(t *testing.T) {
 	})
 }
 
-// TestKafkaTrusted opens Kafka's directories as after a clean shutdown, and
-// after a kill with indexes preallocated: full of zeros at the end.
+// Kafka's directories open after a clean shutdown, and after a kill that leaves preallocated indexes with trailing
+// zeros.
 func TestKafkaTrusted(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		for _, clean := range []bool{true, false} {
@@ -126,12 +124,11 @@ func atEnd(l *Log, b record.Batch) record.Batch {
 	return b
 }
 
-// TestKafkaTimes finds each record by its time; the twelve batches have records
-// 10 ms apart and begin a second apart.
+// Each record is found by its timestamp. The twelve batches begin a second apart, and their records are 10 ms apart.
 func TestKafkaTimes(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		if name == "txn-0" {
-			return // Its timestamps repeat: no time names one record.
+			return // Its timestamps are not unique.
 		}
 		l := mustOpen(t, loadKafka(t, name), Options{Clean: true, Foreign: true})
 		const base = 1_700_000_000_000
@@ -154,7 +151,7 @@ func TestKafkaTimes(t *testing.T) {
 		check(0, 0, base)
 		p, err := l.OffsetForTime(base + 11041)
 		if p != noPoint || err != nil {
-			t.Errorf("after all: %+v %v", p, err)
+			t.Errorf("after the last record: %+v %v", p, err)
 		}
 		if p, err := l.MaxTimestamp(); err != nil || p != (TimePoint{59, base + 11040, 0}) {
 			t.Errorf("max: %+v %v", p, err)
@@ -166,7 +163,7 @@ func TestKafkaTimes(t *testing.T) {
 	})
 }
 
-// TestKafkaAborted reads Kafka's transaction index.
+// Kafka's transaction index is read correctly.
 func TestKafkaAborted(t *testing.T) {
 	fs := loadKafka(t, "txn-0")
 	l := mustOpen(t, fs, Options{Clean: true, Foreign: true})
@@ -189,7 +186,7 @@ func TestKafkaAborted(t *testing.T) {
 			t.Errorf("%+v: %+v %v", a, got, err)
 		}
 	}
-	// The same entries, written by us, are the same bytes.
+	// Barnabas writes the same bytes for the same entries.
 	file := FileName(3, txnSuffix)
 	before := read(t, fs, "/d/"+file)
 	if err := fs.Remove("/d/" + file); err != nil {

@@ -23,7 +23,7 @@ type Log struct {
 	// files limits the number of open segment files. If it is nil, there is no limit.
 	files *Files
 	dir   string
-	opts  Options // Changed by Tune only, guarded by append.
+	opts  Options // Changed by Reconfigure only, guarded by append.
 
 	// removal is held while segments are deleted or replaced, including the disk I/O.
 	removal lockorder.Mutex[lockorder.Removal]
@@ -42,7 +42,7 @@ type Log struct {
 		segments   []*segment
 		start, end model.Offset
 		// synced is the offset up to which the log's files are durable, and journaled the offset up to which the
-		// journal is; see Gain.
+		// journal is; see JournalEntry.
 		synced, journaled model.Offset
 		// dirChanges counts created files, and dirSynced those whose directory entries are durable.
 		dirChanges, dirSynced int64
@@ -65,8 +65,8 @@ type Log struct {
 	cleanedAtOpen model.Offset
 
 	epochs epochs
-	// mark is the recovery point at open. vouched is the offset below which open did not have to recover, and found
-	// holds the leader epochs of the recovered batches.
+	// recoveryPoint is the recovery point at open. trustedEnd is the offset below which open did not have to recover,
+	// and recoveredEpochs holds the leader epochs of the recovered batches.
 	mark    Mark
 	kept    model.Offset // The log start offset that the caller stored.
 	vouched model.Offset
@@ -289,7 +289,7 @@ func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 func (l *Log) publish(s *segment, b []byte, in incoming) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	invariant.Must(in.first >= l.mu.end && in.end > in.first, "append not behind the end")
+	invariant.Must(in.first >= l.mu.end && in.end > in.first, "append below the log end offset")
 	l.mu.places.add(place{in.first, s.base, s.size})
 	for rest := b; len(rest) > 0; {
 		batch, tail, err := record.Next(rest)

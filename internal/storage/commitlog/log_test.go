@@ -16,8 +16,7 @@ import (
 
 var testNow = time.UnixMilli(1_700_000_000_000)
 
-// makeBatch builds a batch of n records whose payload is size bytes that this
-// package never looks into.
+// makeBatch builds a batch that claims n records, with an opaque payload of size bytes.
 func makeBatch(n int, size int, ts int64, seed byte) record.Batch {
 	b := make(record.Batch, record.HeaderSize+size)
 	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
@@ -131,7 +130,7 @@ func TestAppendRead(t *testing.T) {
 		}
 	}
 	if _, err := l.Read(l.End()+1, l.End()+2, 1, true); !errors.Is(err, ErrOutOfRange) {
-		t.Fatalf("read behind the end: %v", err)
+		t.Fatalf("read past the end: %v", err)
 	}
 	verify(t, l)
 }
@@ -276,8 +275,8 @@ func TestTruncate(t *testing.T) {
 	}
 }
 
-// The snapshot of a mark is durable; that of a roll at the same offset, which is
-// not, must not take its place.
+// A recovery point's producer snapshot is durable. A roll at the same offset must not replace it with an unsynced
+// one.
 func TestRollLeavesSnapshotOfMark(t *testing.T) {
 	writes := 0
 	fs := vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
@@ -306,8 +305,7 @@ func TestRollLeavesSnapshotOfMark(t *testing.T) {
 	}
 }
 
-// A follower that lost all records of an epoch goes on with those of an older one,
-// as its leader has them.
+// A follower that has truncated all records of an epoch continues with its leader's records of an older epoch.
 func TestEpochWithoutRecords(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	mustAppend(t, l, makeBatch(3, 10, 1, 1), 3)
@@ -316,7 +314,7 @@ func TestEpochWithoutRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := record.Batch(makeBatch(3, 10, 1, 1))
-	b.SetBaseOffset(4) // Compaction left a hole.
+	b.SetBaseOffset(4) // Compaction left a gap.
 	b.SetLeaderEpoch(5)
 	if _, err := l.AppendAt(b); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 const LostFile = "barnabas-lost"
 
 // DetectLoss reports whether the log lacks records that it once held durably, and records that in [LostFile].
-// committed is the checkpointed high watermark. Call it right after [Open], before a new mark is taken.
+// committed is the checkpointed high watermark. Call it right after [Open], before a new recovery point is taken.
 func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 	file := filepath.Join(l.dir, LostFile)
 	had := max(l.mark.Offset, committed)
@@ -34,8 +34,8 @@ func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 	return true, l.wrap("detect loss", err)
 }
 
-// outdateLostMark records the loss as a truncation. Otherwise a crash before the next mark would
-// leave the old one to vouch for whatever the log has fetched since.
+// invalidateAfterLoss records the loss as a truncation. Otherwise, after a crash before the next recovery point, the
+// old one would wrongly cover whatever the log has fetched since.
 func (l *Log) outdateLostMark() error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -50,7 +50,8 @@ func (l *Log) outdateLostMark() error {
 	return nil
 }
 
-// hasMarkedIndexes reports whether the indexes of the mark's segment have the entries that it counts.
+// hasCheckpointedIndexes reports whether the indexes of the recovery point's segment have the entries that it
+// counts.
 func (l *Log) hasMarkedIndexes() bool {
 	for suffix, size := range map[string]int64{
 		indexSuffix: int64(l.mark.IndexEntries) * offsetWidth, timeSuffix: int64(l.mark.TimeEntries) * timeWidth,

@@ -8,8 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// What it takes to note an aborted transaction does not grow with how many there are
-// in its segment.
+// The cost of indexing an aborted transaction does not grow with their number in the segment.
 func TestManyAborted(t *testing.T) {
 	bytesEach := func(n int) uint64 {
 		l := mustOpen(t, vfs.NewMem(), Options{})

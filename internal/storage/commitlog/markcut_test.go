@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// A mark that is under way while the log is cut keeps nothing of what was there.
+// A recovery point that is in progress during a truncation keeps nothing of the truncated records.
 func TestMarkOfCutRecords(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		mem := vfs.NewMem()
@@ -41,7 +41,7 @@ func TestMarkOfCutRecords(t *testing.T) {
 		}
 		_, _, ok, err := l.LatestSnapshot(l.End() - 3)
 		if ok || err != nil {
-			t.Errorf("together %v: the snapshot of records that are gone is taken", together)
+			t.Errorf("together %v: the snapshot of the truncated records was used", together)
 		}
 	}
 }

@@ -11,13 +11,12 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// testdata/kafka/old-0 is a log with records of formats 0, 1 and 2, in all their
-// codecs, written with Kafka's MemoryRecordsBuilder. consumed.txt is what a consumer
-// of Kafka 4.4.0 printed of it, with that broker started after a kill.
+// testdata/kafka/old-0 is a log with message formats 0, 1 and 2 in all their codecs, written with Kafka's
+// MemoryRecordsBuilder. consumed.txt is what a Kafka 4.4.0 consumer printed for it, after an unclean broker restart.
 
 const oldLog = "/d/00000000000000000000.log"
 
-// oldRecords are the records from an offset on, as consumed.txt has them.
+// legacyRecords returns the records from an offset on, in the format of consumed.txt.
 func oldRecords(t *testing.T, l *Log, from model.Offset) string {
 	t.Helper()
 	text := func(b []byte) string {
@@ -51,14 +50,14 @@ func oldRecords(t *testing.T, l *Log, from model.Offset) string {
 	return out.String()
 }
 
-// Old records are served after a clean stop and after a kill, by offset and by
-// time, and nothing of the file changes.
+// Legacy messages are served by offset and by timestamp, after both a clean shutdown and a kill, and the file is not
+// modified.
 func TestOldRecords(t *testing.T) {
 	for _, o := range []Options{{Clean: true}, {}, {RecoveryPoint: 39}} {
 		o.Foreign, o.IndexInterval = true, 100
 		fs := loadKafka(t, "old-0")
 		was, consumed := read(t, fs, oldLog), string(read(t, fs, "/d/consumed.txt"))
-		for range 2 { // The second time from a mark.
+		for range 2 { // The second time from a recovery point.
 			l := mustOpen(t, fs, o)
 			if got := oldRecords(t, l, 0); got != consumed || l.End() != 39 {
 				t.Fatalf("%+v: end %d\n%s", o, l.End(), got)
@@ -73,7 +72,7 @@ func TestOldRecords(t *testing.T) {
 			if got := readAll(t, l, 0, l.End(), 100); !bytes.Equal(got, was) || !bytes.Equal(read(t, fs, oldLog), was) {
 				t.Error("the bytes changed")
 			}
-			// What GetOffsetShell of Kafka 4.4.0 says.
+			// Recorded from GetOffsetShell of Kafka 4.4.0.
 			for ts, want := range map[int64]model.Offset{1483228799000: 12, 1483228800090: 16, 1483228800096: 24, 1483228800400: 24, 1483228800600: -1} {
 				if p, err := l.OffsetForTime(ts); p.Offset != want || err != nil {
 					t.Errorf("offset for time %d: %+v %v, want %d", ts, p, err, want)
@@ -96,7 +95,7 @@ func TestOldRecords(t *testing.T) {
 	}
 }
 
-// Only what is torn is cut, wherever a power cut left the end of an old log.
+// Wherever a power failure tears a legacy log, only the torn part is truncated.
 func TestOldRecordsTorn(t *testing.T) {
 	whole := read(t, loadKafka(t, "old-0"), oldLog)
 	var ends []int64 // Of the batches.
@@ -128,7 +127,7 @@ func TestOldRecordsTorn(t *testing.T) {
 	}
 }
 
-// Compaction takes old records, and writes what stays as batches.
+// Compaction reads legacy messages and writes the retained ones as record batches.
 func TestOldRecordsCompacted(t *testing.T) {
 	fs := loadKafka(t, "old-0")
 	consumed := string(read(t, fs, "/d/consumed.txt"))

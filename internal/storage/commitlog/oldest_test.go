@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// The oldest segment is described by its greatest time, goes whatever its age
-// when that is asked for, and takes its space with it when nobody reads it.
+// Oldest reports the first segment's largest timestamp. The segment can be deleted regardless of its age, and its
+// space is freed once no reader has it open.
 func TestOldest(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetTime(77)
@@ -51,13 +51,13 @@ func TestOldest(t *testing.T) {
 	}
 	now := time.UnixMilli(10_000)
 	if n, err := l.Retain(now, Retention{Oldest: 1, Limit: 0}); n != 0 || err != nil {
-		t.Errorf("%d segments went that are not committed, %v", n, err)
+		t.Errorf("%d uncommitted segments were deleted, %v", n, err)
 	}
 	if n, err := l.Retain(now, Retention{Oldest: 1, Limit: l.End()}); n != 1 || err != nil || l.Start() != 1 {
 		t.Errorf("%d segments, start %d, %v", n, l.Start(), err)
 	}
 	if l.Waiting() != 1 || l.Held(time.Time{}) != 0 {
-		t.Errorf("%d wait, %d bytes held", l.Waiting(), l.Held(time.Time{}))
+		t.Errorf("%d deletions pending, %d bytes held", l.Waiting(), l.Held(time.Time{}))
 	}
 	if n, err := l.DeleteExpired(now, 0); n != 0 || err != nil {
 		t.Error(n, err)
@@ -67,7 +67,7 @@ func TestOldest(t *testing.T) {
 	}
 	v.Close()
 	if l.Held(time.Time{}) != 0 {
-		t.Error("held by nobody")
+		t.Error("space is held without a reader")
 	}
 	if n, err := l.Retain(now, Retention{Oldest: 5, Limit: l.End()}); n != 1 || err != nil || l.Start() != 2 {
 		t.Errorf("%d segments, start %d, %v: the active one stays", n, l.Start(), err)
@@ -75,7 +75,7 @@ func TestOldest(t *testing.T) {
 	f(Oldest{Time: 4000, Bytes: l.Size()})
 }
 
-// A segment without timestamps is as old as its file.
+// The age of a segment without timestamps is that of its file.
 func TestOldestWithoutTimes(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetTime(77)

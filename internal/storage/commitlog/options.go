@@ -48,16 +48,16 @@ type Options struct {
 	// rolled (segment.index.bytes); 0 means 10 MiB.
 	MaxIndexBytes int
 
-	// Mark is the last recovery point that the caller stored for this directory.
+	// RecoveryPoint is the last recovery point that the caller stored for this directory.
 	Mark Mark
-	// Start is the entry in Kafka's log-start-offset-checkpoint. It applies only if Mark is zero, because a Mark
-	// holds the log start offset and accounts for truncations. The log starts there or at its first segment,
-	// whichever is later.
+	// Start is the entry in Kafka's log-start-offset-checkpoint. It applies only if RecoveryPoint is zero, because a
+	// RecoveryPoint holds the log start offset and accounts for truncations. The log starts there or at its first
+	// segment, whichever is later.
 	Start model.Offset
-	// Clean is set if the previous owner shut down cleanly. It applies only if Mark is zero.
+	// Clean is set if the previous owner shut down cleanly. It applies only if RecoveryPoint is zero.
 	Clean bool
 	// RecoveryPoint is the entry in recovery-point-offset-checkpoint of a directory that Kafka wrote. It applies
-	// only if Mark is zero.
+	// only if RecoveryPoint is zero.
 	RecoveryPoint model.Offset
 	// Foreign is set if Kafka wrote the directory. Its compaction may have left gaps between segments above the
 	// recovery point.
@@ -102,7 +102,7 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Tune applies the segment and index options, which may change while the log is open. It ignores the other fields
+// Reconfigure applies the segment and index options, which may change while the log is open. It ignores the other fields
 // of o.
 func (l *Log) Tune(o Options) {
 	l.append.Lock()
@@ -113,8 +113,8 @@ func (l *Log) Tune(o Options) {
 	l.opts.setDefaults()
 }
 
-// Mark is a recovery point: everything in the directory below this position is durable and verified. With the zero
-// Mark, nothing is trusted.
+// RecoveryPoint is a recovery point: everything in the directory below this position is durable and verified. With the zero
+// RecoveryPoint, nothing is trusted.
 type Mark struct {
 	// Offset is the log end offset at the recovery point.
 	Offset model.Offset
@@ -136,7 +136,7 @@ type Mark struct {
 	Generation int64
 }
 
-// IsZero reports whether m is the zero Mark.
+// IsZero reports whether m is the zero RecoveryPoint.
 func (m Mark) IsZero() bool { return m == Mark{} }
 
 // IsEnd reports whether the recovery point's segment still has the recorded size, in which case Open has next to

@@ -2,8 +2,8 @@ package commitlog
 
 import "github.com/barnabas-log/barnabas/model"
 
-// maxPlaces is the number of positions that a log caches. It covers a few tailing readers and the ends of recent
-// appends, including the high watermark. 32 places take 768 bytes.
+// maxCachedPositions is the number of positions that a log caches. It covers a few tailing readers and the ends of
+// recent appends, including the high watermark. 32 positions take 768 bytes.
 const maxPlaces = 32
 
 // place is a cached file position. The first batch at or after offset begins at pos in the given segment.
@@ -16,7 +16,7 @@ type place struct {
 // entry is evicted first. An idle log has none.
 type places struct {
 	ring []place // Grows up to maxPlaces.
-	n    int     // The number of places ever added; the latest is number n-1.
+	n    int     // The number of positions ever added; the latest is number n-1.
 }
 
 func (p *places) add(at place) {
@@ -34,7 +34,7 @@ func (p *places) add(at place) {
 	p.n++
 }
 
-// find returns the place of an offset, the newest if there are two.
+// find returns the cached position of an offset, the newest if there are two.
 func (p *places) find(offset model.Offset) (place, bool) {
 	for i := p.n - 1; i >= max(0, p.n-maxPlaces); i-- {
 		if at := p.ring[i%maxPlaces]; at.offset == offset {

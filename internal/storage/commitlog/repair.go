@@ -14,8 +14,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrNotSealed reports that a repair has to rewrite a segment that is still active or that
-// the recovery point still refers to. The caller rolls the log, stores a new mark and retries.
+// ErrNotSealed reports that a repair has to rewrite a segment that is still active or that the recovery point still
+// refers to. The caller rolls the log, stores a new recovery point and retries.
 var ErrNotSealed = errors.New("commitlog: segment to rewrite is not below the recovery point")
 
 // maxOverwrite is the largest range that is repaired by overwriting it, which needs the
@@ -53,7 +53,7 @@ type RepairOptions struct {
 	// Fetch returns the first batches of an offset range, starting with the one that holds
 	// from. If it is nil, only damage that needs no other replica is repaired.
 	Fetch func(ctx context.Context, from, to model.Offset) (Replacement, error)
-	// Mark is the last mark that the caller has stored durably.
+	// RecoveryPoint is the last recovery point that the caller has stored durably.
 	Mark Mark
 	// Compacted must be set if the log is or was compacted.
 	Compacted bool

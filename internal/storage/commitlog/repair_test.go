@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// storedLog is a closed log with the mark that vouches for all of it.
+// storedLog is a closed log with a recovery point that covers all of it.
 type storedLog struct {
 	fs   *vfs.Mem
 	mark Mark
@@ -435,7 +435,7 @@ func TestScrubKafkaLogs(t *testing.T) {
 	})
 }
 
-// A power cut after a mark leaves the producer snapshots of rolled segments whole.
+// The producer snapshots of rolled segments survive a power failure after a recovery point.
 func TestSnapshotsBelowMarkAreDurable(t *testing.T) {
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{Snapshot: func() []byte { return []byte("producers") }})
@@ -480,7 +480,7 @@ func TestRemovedEnd(t *testing.T) {
 	}
 }
 
-// A mark must not vouch for a segment that lost its end and grew again, nor for a shortened index.
+// A recovery point is not trusted for a segment that lost its end and grew again, nor for a shortened index.
 func TestOutdatedMarkIsNotTrusted(t *testing.T) {
 	for name, damage := range map[string]func(storedLog){
 		"regrown segment": func(s storedLog) {

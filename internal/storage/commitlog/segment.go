@@ -65,7 +65,7 @@ type segment struct {
 type handle struct {
 	vfs.File
 	refs atomic.Int32
-	// kept is set while the segment holds its reference. wanted is set if the file was acquired since the last
+	// kept is set while the segment holds its reference. recentlyUsed is set if the file was acquired since the last
 	// eviction scan of Files.
 	kept, wanted atomic.Bool
 	files        *Files
@@ -167,7 +167,7 @@ func (s *segment) note(b record.Batch, pos int64, interval int) {
 	s.noteHeader(b, pos, int64(len(b)), interval)
 }
 
-// noteHeader is note for a batch of which only the header is available.
+// indexHeader is indexBatch for a batch of which only the header is available.
 func (s *segment) noteHeader(b record.Batch, pos, size int64, interval int) {
 	last := b.LastOffset()
 	if pos == 0 {

@@ -163,7 +163,7 @@ func (l *Log) Sync() error {
 // syncHeld is Sync for callers that hold append.
 func (l *Log) syncHeld() error { return l.Sync() }
 
-// Marking is a recovery point in progress, between BeginMark and Finish.
+// PendingRecoveryPoint is a recovery point in progress, between BeginMark and Finish.
 type Marking struct {
 	l        *Log
 	mark     Mark
@@ -233,8 +233,8 @@ func (m *Marking) collectIndexesLocked() {
 }
 
 // Finish syncs the data, indexes and snapshot, and returns the recovery point for the caller to store. Earlier
-// recovery points stay valid until the caller calls [Log.Kept]. A log may have only one Marking at a time, and each
-// must be finished.
+// recovery points stay valid until the caller calls [Log.RecoveryPointStored]. A log may have only one
+// PendingRecoveryPoint at a time, and each must be finished.
 func (m *Marking) Finish() (Mark, error) {
 	defer m.l.markings.Done()
 	beside := m.flushBeside()

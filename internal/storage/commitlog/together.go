@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// FinishAll is [Marking.Finish] for many logs on one file system, and returns an error or nil for each. sync syncs
+// FinishAll is [PendingRecoveryPoint.Finish] for many logs on one file system, and returns an error or nil for each. sync syncs
 // the whole file system. It is called once for file contents and once more for renames, whereas Finish syncs
 // several files per log. If sync is nil, because it is unavailable or not worthwhile, each log is finished
 // separately.
@@ -48,7 +48,7 @@ func syncAll(markings []*Marking, errs []error, sync func() error) error {
 	return sync()
 }
 
-// staged lists what a Marking has written to temporary files.
+// staged lists what a PendingRecoveryPoint has written to temporary files.
 type staged struct {
 	snapshot bool
 	epochs   []EpochStart
@@ -111,7 +111,7 @@ func (m *Marking) stagedEpochsLocked() bool {
 	return m.staged.epochs != nil && m.staged.stored == m.l.epochs.mu.stored
 }
 
-// finishSynced is Finish after a shared sync. beside is the error from staging and renaming this log's files.
+// finishSynced is Finish after a shared sync. stageErr is the error from staging and renaming this log's files.
 func (m *Marking) finishSynced(beside error) (Mark, error) {
 	l := m.l
 	defer l.markings.Done()

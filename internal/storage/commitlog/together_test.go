@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// TestFinishAll marks many logs at once: no file is synced by itself, and a crash leaves
-// all that the marks vouch for.
+// FinishAll takes recovery points for many logs without syncing single files, and everything that they cover
+// survives a crash.
 func TestFinishAll(t *testing.T) {
 	mem, alone := vfs.NewMem(), 0
 	fs := vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -38,8 +38,7 @@ func TestFinishAll(t *testing.T) {
 		}
 		markings = append(markings, m)
 	}
-	// The epochs of the first one are written by somebody who knows more, and those of
-	// the second have grown.
+	// Meanwhile a newer epoch checkpoint is written for the first log, and the second log gains an epoch.
 	first, second, syncs := markings[0].l, markings[1].l, 0
 	marks, errs := FinishAll(markings, func() error {
 		if syncs++; syncs == 1 {
@@ -51,11 +50,11 @@ func TestFinishAll(t *testing.T) {
 	if err := errors.Join(errs...); err != nil || syncs != 2 {
 		t.Fatal(syncs, err)
 	}
-	if alone != 2 { // The file of epochs that the first one wrote, and its name.
-		t.Errorf("%d files synced by themselves", alone)
+	if alone != 2 { // The first log's epoch checkpoint and its directory entry.
+		t.Errorf("%d files were synced individually", alone)
 	}
 	if !second.epochs.mu.ahead {
-		t.Error("an epoch that came later counts as written")
+		t.Error("an epoch that was added later counts as written")
 	}
 	crashed := mem.CrashClone(rand.New(rand.NewPCG(1, 1)))
 	for i, mark := range marks {
@@ -80,7 +79,7 @@ func TestFinishAll(t *testing.T) {
 	}
 }
 
-// TestFinishAllFails: after a sync that failed nothing counts as marked, and the logs go on.
+// If the shared sync fails, no recovery point is returned, and the logs stay online.
 func TestFinishAllFails(t *testing.T) {
 	for failing := 1; failing <= 2; failing++ {
 		l := mustOpen(t, vfs.NewMem(), Options{})
@@ -99,9 +98,9 @@ func TestFinishAllFails(t *testing.T) {
 			t.Errorf("sync %d: %v", failing, errs[0])
 		}
 		if _, err := l.Checkpoint(nil); err != nil || l.epochs.mu.ahead {
-			t.Errorf("sync %d: not marked afterwards: %v", failing, err)
+			t.Errorf("sync %d: no recovery point afterwards: %v", failing, err)
 		}
-		if err := l.Close(); err != nil { // Waits for markings.
+		if err := l.Close(); err != nil { // Waits for pending recovery points.
 			t.Error(err)
 		}
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// A start cuts a torn tail at the mark, and is killed before that is synced. The next finds nothing to recover, and goes on
-// in a new segment. No power cut may bring the tail back: recovery would drop all that is behind it.
+// Startup truncates a torn tail at the recovery point and is killed before syncing. The next startup finds nothing
+// to recover, and rolls a new segment. A power failure must not bring the tail back, because recovery would then
+// drop everything after it.
 func TestTornTailStaysCut(t *testing.T) {
 	ok := func(errs ...error) {
 		t.Helper()

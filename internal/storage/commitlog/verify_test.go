@@ -7,8 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// TestVerify finds nothing in Kafka's directories, and each kind of damage in
-// damaged ones.
+// Verify finds no problem in Kafka's directories, and finds each kind of damage in corrupted ones.
 func TestVerify(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		r, err := Verify(loadKafka(t, name), "/d")
@@ -49,8 +48,7 @@ func TestVerify(t *testing.T) {
 	damage("codec-none-0", EpochFile, 0, "version")
 }
 
-// FuzzOpen opens random segments and indexes: no panic, and what is recovered
-// is sound and verifies.
+// FuzzOpen opens random segments and indexes. Open must not panic, and the recovered log must pass verification.
 func FuzzOpen(f *testing.F) {
 	good := append(makeBatch(3, 50, 5, 1), makeBatch(2, 100, 9, 2)...)
 	good[61+50+7] = 3 // The second batch's base offset.

@@ -13,8 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// unsendable is a file that sendfile refuses: the kernel is given a directory in
-// its place.
+// unsendable is a file that sendfile rejects, because its descriptor is that of a directory.
 type unsendable struct {
 	vfs.File
 	fd uintptr
@@ -22,7 +21,7 @@ type unsendable struct {
 
 func (f unsendable) Fd() (uintptr, bool) { return f.fd, true }
 
-// What sendfile refuses is copied.
+// If sendfile rejects a file, the view is copied instead.
 func TestViewWithoutSendfile(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	if _, _, err := l.Append(makeBatch(10, 2*sendfileMin, 1, 1), 1, time.Now()); err != nil {
@@ -51,11 +50,11 @@ func TestViewWithoutSendfile(t *testing.T) {
 		}
 	}()
 	if got, err := io.ReadAll(theirs); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%d bytes came, %v, want those of the view, %d", len(got), err, len(want))
+		t.Errorf("received %d bytes, %v, want the view's %d", len(got), err, len(want))
 	}
 }
 
-// sockets are the two ends of a connection that has no port.
+// socketPair returns the two ends of a Unix socket connection.
 func sockets(t *testing.T) (a, b net.Conn) {
 	t.Helper()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)

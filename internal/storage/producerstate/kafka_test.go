@@ -34,9 +34,9 @@ func batches(t testing.TB, log []byte) []record.Batch {
 	return out
 }
 
-// A partition that Apache Kafka 4.4.0 wrote with an idempotent producer and two
-// transactional ones (transactions version 2): committed, aborted, interleaved
-// and open. Replaying its log gives Kafka's own snapshot and .txnindex.
+// Apache Kafka 4.4.0 wrote this partition with one idempotent and two transactional producers (transaction version
+// 2), and committed, aborted, interleaved and open transactions. Replaying its log must yield Kafka's own snapshot
+// and .txnindex.
 func TestReplayKafka(t *testing.T) {
 	s := New(Options{})
 	var index []byte
@@ -75,8 +75,7 @@ func TestReplayKafka(t *testing.T) {
 	}
 }
 
-// Kafka's snapshot, loaded and written, is Kafka's snapshot: one entry for each
-// producer, since that is all it told us.
+// Loading and rewriting Kafka's snapshot yields the same bytes, with one entry per producer.
 func TestSnapshotLikeKafka(t *testing.T) {
 	want := read(t, "kafka-4.4.0.snapshot")
 	s := New(Options{})
@@ -119,7 +118,7 @@ func TestLoadRefuses(t *testing.T) {
 	}
 }
 
-// No snapshot makes Load panic; what it takes, Snapshot keeps.
+// Load never panics, and Snapshot preserves whatever Load accepted.
 func FuzzLoad(f *testing.F) {
 	f.Add(read(f, "kafka-4.4.0.snapshot"))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -142,7 +141,7 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// seal repairs count and checksum of a snapshot.
+// fixHeader corrects the count and checksum of a snapshot.
 func seal(b []byte) []byte {
 	b = b[:len(b)-(len(b)-snapshotHead)%entrySize]
 	binary.BigEndian.PutUint16(b, snapshotVersion)

@@ -18,8 +18,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the outputs in testdata/*.script")
 
-// Scripts are blocks of a command, a line "----", and what it printed; a blank
-// line ends a block. Lines with # are comments.
+// A script consists of blocks with a command, a line "----" and the expected output. A blank line ends a block, and
+// lines that start with # are comments.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.script")
 	if err != nil || len(files) == 0 {
@@ -65,15 +65,15 @@ func run(t *testing.T, text string) string {
 	return out.String()
 }
 
-// player is a partition without a log.
+// scriptRunner simulates a partition without a log.
 type player struct {
 	t      *testing.T
 	s      *State
 	end    model.Offset
-	guards []Guard // In the order of their first appearance, by which scripts call them.
+	guards []Guard // In order of first appearance, which is how scripts number them.
 }
 
-// call is what scripts call a guard.
+// guardNumber returns the number by which scripts refer to a guard.
 func (p *player) call(g Guard) int {
 	if g == NoGuard {
 		return 0
@@ -84,7 +84,7 @@ func (p *player) call(g Guard) int {
 	return slices.Index(p.guards, g) + 1
 }
 
-// guard is the one that a command shows; one that was never given is nobody's.
+// guard returns the guard that a command presents. An unknown number yields a guard that was never issued.
 func (p *player) guard(a args) Guard {
 	n := int(a.num("guard", 0))
 	if n > 0 && n <= len(p.guards) {

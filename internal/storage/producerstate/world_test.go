@@ -39,13 +39,13 @@ func marker(base model.Offset, id model.ProducerID, epoch int16, coordinator int
 	return b
 }
 
-// naive is the same memory kept the long way round: every batch, for ever.
+// referenceModel is a simple model of State that keeps every batch forever.
 type naive struct {
 	batches []record.Batch
 	hw      model.Offset
 }
 
-// of returns the batches that count for a producer: those of its last epoch.
+// of returns a producer's state and the batches of its latest epoch.
 func (m *naive) of(id model.ProducerID) (epoch int16, coordinator int32, ours []record.Batch, open model.Offset, known bool) {
 	epoch, coordinator, open = -1, -1, model.NoOffset
 	for _, b := range m.batches {
@@ -102,7 +102,7 @@ func (m *naive) check(b record.Batch) (Verdict, error) {
 	return Verdict{}, nil
 }
 
-// stable looks for the first offset that a transaction holds.
+// lastStable returns the first offset that a transaction holds back.
 func (m *naive) stable() model.Offset {
 	type span struct{ first, marker model.Offset }
 	open, all := map[model.ProducerID]*span{}, []*span{}
@@ -126,9 +126,8 @@ func (m *naive) stable() model.Offset {
 	return stable
 }
 
-// world throws producers' batches and coordinators' markers, right and wrong,
-// at a State and at the naive model, and reloads the State from its snapshot
-// now and then: verdicts, stable offsets and memory must agree all the time.
+// simulation applies valid and invalid batches and markers to a State and to the reference model, and occasionally
+// reloads the State from its snapshot. Verdicts, last stable offsets and state must always agree.
 type world struct {
 	t   *testing.T
 	r   *rand.Rand
@@ -136,7 +135,7 @@ type world struct {
 	m   naive
 	end model.Offset
 	now int64
-	// reloaded says that a snapshot was used.
+	// reloaded is set once a snapshot was loaded.
 	reloaded bool
 }
 
@@ -156,14 +155,13 @@ func (w *world) step() {
 		w.try(w.anyBatch(), Client)
 	}
 	if got, want := w.s.Stable(w.m.hw), w.m.stable(); got != want {
-		w.t.Fatalf("stable offset %d at commit point %d, want %d", got, w.m.hw, want)
+		w.t.Fatalf("last stable offset %d at high watermark %d, want %d", got, w.m.hw, want)
 	}
 }
 
 func (w *world) id() model.ProducerID { return model.ProducerID(w.r.IntN(4)) }
 
-// anyBatch is mostly the next one of a producer, sometimes a repeat, a gap, or
-// of another epoch.
+// randomBatch usually returns a producer's next batch, and sometimes a duplicate, a sequence gap or another epoch.
 func (w *world) anyBatch() record.Batch {
 	id := w.id()
 	epoch, _, ours, open, _ := w.m.of(id)
@@ -196,7 +194,7 @@ func (w *world) anyBatch() record.Batch {
 func (w *world) try(b record.Batch, o Origin) {
 	got, err := w.s.Check(b, CheckOptions{Origin: o, Unverified: true})
 	want, wantErr := w.m.check(b)
-	if w.reloaded { // The format has one timestamp for a producer and its last batch: the producer's.
+	if w.reloaded { // The snapshot format has one timestamp for both a producer and its last batch.
 		got.Timestamp, want.Timestamp = 0, 0
 	}
 	if got != want || !errors.Is(err, wantErr) || (err == nil) != (wantErr == nil) {
@@ -216,8 +214,8 @@ func (w *world) try(b record.Batch, o Origin) {
 	w.m.batches = append(w.m.batches, b)
 }
 
-// reload restarts from a snapshot; what is undecided then is known again only
-// if the commit point is below the snapshot, so the world commits all first.
+// reload restarts from a snapshot. Snapshots do not hold undecided transactions, so the simulation first advances
+// the high watermark to the end.
 func (w *world) reload() {
 	w.m.hw = w.end
 	w.s.Committed(w.end)
@@ -232,7 +230,7 @@ func (w *world) reload() {
 	w.s, w.reloaded = s, true
 }
 
-var usual = flag.Int("producers.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var usual = flag.Int("producers.worlds", 1000, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
 
 func TestWorlds(t *testing.T) {
 	for seed := range seeds.Each(t, *usual) {
@@ -251,12 +249,12 @@ func playWorld(t *testing.T, seed uint64) {
 		w.step()
 	}
 	if w.end < 20 {
-		t.Fatalf("only %d records were let in", w.end)
+		t.Fatalf("only %d records were accepted", w.end)
 	}
 }
 
-// Strangers with a new id for each record do not take the memory; those with an
-// open transaction stay.
+// A client that uses a new producer id for each record cannot exhaust memory. Producers with an open transaction are
+// never evicted.
 func TestMaxProducers(t *testing.T) {
 	s := New(Options{MaxProducers: 10})
 	s.Apply(data(0, record.Producer{ID: 1000}, 1, true, 5))
@@ -267,10 +265,10 @@ func TestMaxProducers(t *testing.T) {
 		t.Errorf("%d producers", s.Len())
 	}
 	if first, ok := s.FirstUnstable(); !ok || first != 0 {
-		t.Errorf("the open transaction was forgotten")
+		t.Errorf("the producer with an open transaction was evicted")
 	}
 	if v, err := s.Check(data(600, record.Producer{ID: 499}, 1, false, 5), CheckOptions{}); err != nil || !v.Duplicate {
-		t.Errorf("the latest was forgotten: %+v, %v", v, err)
+		t.Errorf("the most recent producer was evicted: %+v, %v", v, err)
 	}
 }
 
@@ -291,9 +289,8 @@ func BenchmarkCheckApply(b *testing.B) {
 
 func millis(ms int64) time.Time { return time.UnixMilli(ms) }
 
-// A guard that was taken from the state of before, as of a log that has moved to
-// another directory since, is none here, whatever was asked here: the answer that
-// it waits for may be as old as it is.
+// A guard from an earlier State, for example from before the log moved to another directory, is invalid even if this
+// State has a pending verification. The coordinator's response for it may be just as stale.
 func TestGuardsOfAnotherState(t *testing.T) {
 	p := record.Producer{ID: 1, Sequence: 0}
 	before, now := New(Options{}), New(Options{})
@@ -307,7 +304,7 @@ func TestGuardsOfAnotherState(t *testing.T) {
 	}
 	b := data(0, p, 1, true, 5)
 	if _, err := now.Check(b, CheckOptions{Guard: old}); !errors.Is(err, ErrInvalidTxnState) {
-		t.Errorf("the guard of before: %v", err)
+		t.Errorf("the guard of the earlier State: %v", err)
 	}
 	if _, err := now.Check(b, CheckOptions{Guard: fresh}); err != nil {
 		t.Error(err)
