@@ -66,7 +66,7 @@ func TestFilesAsSaved(t *testing.T) {
 				t.Errorf("%s %q: %d partitions", name, data, b.NumPartitions)
 			}
 		}
-		if _, _, err := Load(Sources{File: name, FileData: []byte(utf16[2:])}); err == nil || !strings.Contains(err.Error(), name+": it has bytes of zero") {
+		if _, _, err := Load(Sources{File: name, FileData: []byte(utf16[2:])}); err == nil || !strings.Contains(err.Error(), name+": it contains zero bytes") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -25,7 +25,7 @@ type pendingChange struct {
 	proposal  *proposal       // The waiting proposal, or nil.
 }
 
-// newChange returns a step for the tracker's current position, reached through delta.
+// newChange returns a pendingChange for the tracker's current position, reached through delta.
 func (q *Quorum) newChange(delta *metadata.Delta) pendingChange {
 	s := pendingChange{end: q.next, delta: delta, image: q.tracker.Image(), bytesRead: q.bytesRead, time: q.time, epoch: q.epoch}
 	if !q.staticQuorum {
@@ -94,7 +94,7 @@ func (q *Quorum) readBatch(b record.Batch) error {
 	return nil
 }
 
-// queueCommitted queues committed steps for the publisher while there is space.
+// queueCommitted queues committed changes for the publisher while there is space.
 func (q *Quorum) queueCommitted() {
 	committed, n := q.raft.HighWatermark(), 0
 	for _, s := range q.pending {

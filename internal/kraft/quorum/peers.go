@@ -217,7 +217,7 @@ func (q *Quorum) AwaitCaughtUp(ctx context.Context) error {
 	return err
 }
 
-// HasCaughtUp reports whether Current has succeeded since Open.
+// HasCaughtUp reports whether AwaitCaughtUp has succeeded since Open.
 func (q *Quorum) HasCaughtUp() bool { return q.caughtUp.Load() }
 
 func (q *Quorum) awaitCaughtUp(ctx context.Context) error {

@@ -13,7 +13,7 @@ const snapshotCheckInterval = 10 * time.Second
 // maxUnpublished bounds the images waiting to be published. Proposals wait while it is reached.
 const maxUnpublished = 2 * maxProposals
 
-// publish applies images in order until steps is closed. It creates directories and opens logs, so it runs apart
+// publish applies images in order until publishQueue is closed. It creates directories and opens logs, so it runs apart
 // from the event loop. A proposal completes only after its image and all earlier ones are visible, because a
 // rejection may depend on them.
 func (q *Quorum) publish() error {
@@ -41,7 +41,7 @@ func (q *Quorum) publish() error {
 	}
 }
 
-// publishChange publishes one step.
+// publishChange publishes one change.
 func (q *Quorum) publishChange(s pendingChange) error {
 	if s.image != nil {
 		q.opts.Publish(s.delta, s.image)

@@ -107,7 +107,7 @@ type Quorum struct {
 	queue             chan *proposal
 	calls             chan loopCall
 	publishQueue      chan pendingChange
-	publishQueueSpace chan struct{} // Signalled when steps has shrunk.
+	publishQueueSpace chan struct{} // Signalled when publishQueue has shrunk.
 	stopped           chan struct{}
 	stopping          <-chan struct{} // Closed when Run is to return; nil before Run.
 	noSpace           atomic.Bool     // See OutOfSpace.
@@ -127,7 +127,7 @@ type Quorum struct {
 	staticQuorum      bool                 // The log has no voter set, so this node is the sole voter.
 	bootstrapRecords  []metadata.Record
 	isActive          bool              // Active controller: tracker has the whole log.
-	tracker           *metadata.Tracker // Ahead of given while it leads.
+	tracker           *metadata.Tracker // Ahead of lastQueued while it leads.
 	next              model.Offset      // The next offset for tracker to apply.
 	lastQueued        *metadata.Image   // The latest committed image handed to the publisher.
 	pending           []pendingChange   // Not yet committed or handed to the publisher.
@@ -148,10 +148,10 @@ type Quorum struct {
 	inFlight          sync.WaitGroup
 
 	// Owned by the publisher.
-	lastPublished       pendingChange // The latest step with an image.
+	lastPublished       pendingChange // The latest change with an image.
 	snapshotted         model.Offset  // End of the newest snapshot.
 	snapshotAt          time.Time     // When it was written, or this node started.
-	bytesReadAtSnapshot int64         // The value of acted.read at that time.
+	bytesReadAtSnapshot int64         // The value of lastPublished.bytesRead at that time.
 	trimmed             atomic.Pointer[raft.Position]
 }
 

@@ -280,7 +280,7 @@ func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	q.raft.Restored(at, s.voters)
 	q.staticQuorum = false
 	q.startFrom(s)
-	q.pending = []pendingChange{q.newChange(metadata.Difference(q.lastQueued, s.image))} // The snapshot covers all pending steps.
+	q.pending = []pendingChange{q.newChange(metadata.Difference(q.lastQueued, s.image))} // The snapshot covers all pending changes.
 	return nil
 }
 

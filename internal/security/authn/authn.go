@@ -61,7 +61,7 @@ type Dialogue struct {
 	scram     *scram // For SCRAM.
 	bearer    bearer // For OAUTHBEARER.
 	user      string // Set once authenticated.
-	why       error  // See Why.
+	why       error  // See FailureCause.
 	owner     string // Owner of the delegation token.
 }
 

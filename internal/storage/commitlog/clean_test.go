@@ -431,7 +431,7 @@ func TestDirt(t *testing.T) {
 	f(-1, 7, 1000, 0, Dirt{0, 6, 0, sizes[2], 100})
 	f(0, 7, 1000, 0, Dirt{0, 6, 0, sizes[2], 100})
 	f(2, 7, 1000, 0, Dirt{2, 6, sizes[0], sizes[2] - sizes[0], 200})
-	f(3, 7, 1000, 0, CleanStats{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The segment in the middle counts for both.
+	f(3, 7, 1000, 0, Dirt{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The segment in the middle counts for both.
 	f(0, 5, 1000, 0, Dirt{0, 4, 0, sizes[1], 100})
 	f(6, 7, 1000, 0, Dirt{6, 6, sizes[2], 0, -1})
 	f(0, 7, 1000, 800*time.Millisecond, Dirt{0, 4, 0, sizes[1], 100})

@@ -53,7 +53,7 @@ type world struct {
 	epoch   model.Epoch
 	now     int64
 
-	mark      RecoveryPoint         // The recovery point that the caller stored.
+	mark      Mark         // The recovery point that the caller stored.
 	keptStart model.Offset // The log start offset that the caller stored.
 	lost      bool         // A producer snapshot was lost.
 	// pending is what a crashed operation may have done to the end or start.

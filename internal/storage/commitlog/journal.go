@@ -71,7 +71,7 @@ func (l *Log) relies(below model.Offset) bool {
 // this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded
 // the truncation. The caller must keep the entries until the next sync.
 func (l *Log) Restore(gains []Gain) (bytes int, err error) {
-	var chain []JournalEntry // One batch each.
+	var chain []Gain // One batch each.
 	for _, t := range gains {
 		// An entry that overlaps earlier ones was taken after a truncation.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {

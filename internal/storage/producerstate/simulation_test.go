@@ -230,7 +230,7 @@ func (w *world) reload() {
 	w.s, w.reloaded = s, true
 }
 
-var usual = flag.Int("producers.worlds", 1000, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
+var usual = flag.Int("producers.seeds", 1000, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
 
 func TestWorlds(t *testing.T) {
 	for seed := range seeds.Each(t, *usual) {

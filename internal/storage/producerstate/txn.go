@@ -72,7 +72,7 @@ func (s *State) Committed(hw model.Offset) {
 func (s *State) LogStart(start model.Offset) { s.Committed(start) }
 
 // FirstUnstable is the first offset of the oldest transaction that is open, or
-// whose marker [State.Committed] has not passed.
+// whose marker [State.SetHighWatermark] has not passed.
 func (s *State) FirstUnstable() (model.Offset, bool) {
 	switch {
 	case len(s.open) == 0 && len(s.undecided) == 0:
