@@ -267,7 +267,7 @@ func size[N int | int64](to *N) func(string) error {
 		if number(to)(v) == nil {
 			return nil
 		}
-		n, err := units.Bytes(v)
+		n, err := units.ParseBytes(v)
 		if err != nil || n != math.Trunc(n) || math.Abs(n) >= 1<<53 {
 			return errors.New("want a number of bytes, or a size such as 64MiB")
 		}
@@ -282,7 +282,7 @@ func millis(to *time.Duration) func(string) error {
 		n, err := strconv.ParseInt(v, 10, 64)
 		d := time.Duration(n) * time.Millisecond
 		if err != nil {
-			d, err = units.Age(v)
+			d, err = units.ParseDuration(v)
 		}
 		if err != nil || d < 0 || n > math.MaxInt64/int64(time.Millisecond) {
 			return errors.New("want a number of milliseconds, or a time such as 90s, 12h or 7d")

@@ -119,8 +119,8 @@ func completeACL(_ *cobra.Command, have []string, _ string) (out []string, d cob
 }
 
 // rulesOf parses USER OPERATION TYPE [NAME] into one ACL per listed operation.
-func rulesOf(words []string, from string) (rules []acl.Rule, err error) {
-	r := acl.Rule{Pattern: acl.Literal, Principal: principalOf(words[0]), Host: acl.Wildcard, Permission: acl.Allow}
+func rulesOf(words []string, from string) (rules []acl.Binding, err error) {
+	r := acl.Binding{Pattern: acl.Literal, Principal: principalOf(words[0]), Host: acl.Wildcard, Permission: acl.Allow}
 	t, ok := acl.ParseResourceType(strings.TrimSuffix(words[2], "s"))
 	switch {
 	case !ok || !slices.Contains(append(aclTypes(), acl.User, acl.DelegationToken), t):
@@ -158,7 +158,7 @@ func rulesOf(words []string, from string) (rules []acl.Rule, err error) {
 func principalOf(user string) string { return acl.Principal(strings.TrimPrefix(user, "User:")) }
 
 // changeRules creates or deletes ACLs and prints them.
-func (f *clientFlags) changeRules(cmd *cobra.Command, rules []acl.Rule, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {
+func (f *clientFlags) changeRules(cmd *cobra.Command, rules []acl.Binding, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {
 	var all []admin.ACL
 	for i := range rules {
 		r := &rules[i]
@@ -182,7 +182,7 @@ func withoutAuthorizer(err error) error {
 	return fmt.Errorf("the brokers do not enforce ACLs, so all operations are allowed: start them with authorizer.class.name=%s, and with super.users=User:NAME for the administrator", config.StandardAuthorizer)
 }
 
-func (f *clientFlags) showRules(out io.Writer, rules []acl.Rule, how string) error {
+func (f *clientFlags) showRules(out io.Writer, rules []acl.Binding, how string) error {
 	type shownRule struct {
 		User       string `json:"user"`
 		Permission string `json:"permission"`
@@ -207,7 +207,7 @@ func (f *clientFlags) showRules(out io.Writer, rules []acl.Rule, how string) err
 }
 
 // named returns an ACL's resource name in its command-line spelling.
-func named(r *acl.Rule) string {
+func named(r *acl.Binding) string {
 	if r.Pattern == acl.Prefixed {
 		return r.Name + "*"
 	}
@@ -215,7 +215,7 @@ func named(r *acl.Rule) string {
 }
 
 // sentence describes an ACL in words.
-func sentence(r *acl.Rule) string {
+func sentence(r *acl.Binding) string {
 	who, verb, what := shown(strings.TrimPrefix(r.Principal, "User:")), "may", typed(r.Type)+" "+shown(named(r))
 	switch {
 	case r.Permission == acl.Deny && who == acl.Wildcard:
@@ -251,7 +251,7 @@ func newACLListCmd(f *clientFlags) *cobra.Command {
 				return err
 			}
 			if len(users) == 1 {
-				rules = slices.DeleteFunc(rules, func(r acl.Rule) bool {
+				rules = slices.DeleteFunc(rules, func(r acl.Binding) bool {
 					return r.Principal != principalOf(users[0]) && r.Principal != acl.Principal(acl.Wildcard)
 				})
 			}
@@ -261,7 +261,7 @@ func newACLListCmd(f *clientFlags) *cobra.Command {
 }
 
 // rules returns the cluster's ACLs.
-func (f *clientFlags) rules(ctx context.Context) (rules []acl.Rule, err error) {
+func (f *clientFlags) rules(ctx context.Context) (rules []acl.Binding, err error) {
 	err = f.with(ctx, func(ctx context.Context, m *cluster.Map) error {
 		rules, err = rulesIn(ctx, admin.New(m))
 		return err
@@ -269,10 +269,10 @@ func (f *clientFlags) rules(ctx context.Context) (rules []acl.Rule, err error) {
 	return rules, err
 }
 
-func rulesIn(ctx context.Context, c *admin.Client) (rules []acl.Rule, err error) {
+func rulesIn(ctx context.Context, c *admin.Client) (rules []acl.Binding, err error) {
 	all, err := c.ACLs(ctx)
 	for _, a := range all {
-		r := acl.Rule{
+		r := acl.Binding{
 			Type: acl.ResourceType(a.Resource), Pattern: acl.Literal, Name: a.Name, Principal: a.Principal, Host: a.Host,
 			Operation: acl.Operation(a.Operation), Permission: acl.Allow,
 		}
@@ -284,7 +284,7 @@ func rulesIn(ctx context.Context, c *admin.Client) (rules []acl.Rule, err error)
 		}
 		rules = append(rules, r)
 	}
-	slices.SortFunc(rules, func(a, b acl.Rule) int { return strings.Compare(sentence(&a), sentence(&b)) })
+	slices.SortFunc(rules, func(a, b acl.Binding) int { return strings.Compare(sentence(&a), sentence(&b)) })
 	return rules, withoutAuthorizer(err)
 }
 
@@ -299,7 +299,7 @@ func newACLRemoveCmd(f *clientFlags) *cobra.Command {
 		Args:              args(cobra.RangeArgs(1, 4)),
 		ValidArgsFunction: completeACL,
 		RunE: func(cmd *cobra.Command, words []string) error {
-			var wanted []acl.Rule
+			var wanted []acl.Binding
 			var err error
 			switch {
 			case all && len(words) > 1:
@@ -315,11 +315,11 @@ func newACLRemoveCmd(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rules = slices.DeleteFunc(rules, func(r acl.Rule) bool {
+			rules = slices.DeleteFunc(rules, func(r acl.Binding) bool {
 				if all {
 					return r.Principal != principalOf(words[0])
 				}
-				return !slices.ContainsFunc(wanted, func(w acl.Rule) bool {
+				return !slices.ContainsFunc(wanted, func(w acl.Binding) bool {
 					return r.Principal == w.Principal && r.Type == w.Type && r.Pattern == w.Pattern && r.Name == w.Name && r.Operation == w.Operation
 				})
 			})
@@ -352,7 +352,7 @@ func newACLTestCmd(f *clientFlags) *cobra.Command {
 			if err != nil || len(questions) > 1 || q.Pattern == acl.Prefixed || q.Operation == acl.All {
 				return usage("want one operation, one name and one address")
 			}
-			var j *acl.Judge
+			var j *acl.Authorizer
 			err = f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 				j, err = judgeOf(ctx, admin.New(m))
 				return err
@@ -361,9 +361,9 @@ func newACLTestCmd(f *clientFlags) *cobra.Command {
 				return err
 			}
 			who := acl.Client{User: strings.TrimPrefix(q.Principal, "User:"), Host: at}
-			v := j.Decide(who, q.Operation, q.Type, q.Name)
+			v := j.Authorize(who, q.Operation, q.Type, q.Name)
 			if q.Type == acl.Topic && !v.Allowed {
-				if any := j.DecideAllTopics(who, q.Operation); any.Allowed {
+				if any := j.AuthorizeAllTopics(who, q.Operation); any.Allowed {
 					v = any
 				}
 			}
@@ -380,13 +380,13 @@ func newACLTestCmd(f *clientFlags) *cobra.Command {
 }
 
 // judgeOf returns an authorizer that makes the same decisions as the brokers.
-func judgeOf(ctx context.Context, c *admin.Client) (*acl.Judge, error) {
+func judgeOf(ctx context.Context, c *admin.Client) (*acl.Authorizer, error) {
 	rules, err := rulesIn(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	j := new(acl.Judge)
-	j.Rules = j.Rules.With(rules...)
+	j := new(acl.Authorizer)
+	j.ACLs = j.ACLs.With(rules...)
 	all, err := c.Overview(ctx)
 	if err != nil || len(all.Nodes) == 0 {
 		return nil, err
@@ -397,20 +397,20 @@ func judgeOf(ctx context.Context, c *admin.Client) (*acl.Judge, error) {
 		switch {
 		case s.Value == nil:
 		case s.Name == "super.users":
-			j.Super = config.SuperUsers(*s.Value)
+			j.SuperUsers = config.SuperUsers(*s.Value)
 		case s.Name == "allow.everyone.if.no.acl.found":
-			j.Open = *s.Value == "true"
+			j.AllowIfNoACL = *s.Value == "true"
 		}
 	}
 	return j, err
 }
 
 // reason explains an authorization decision.
-func reason(j *acl.Judge, user string, v *acl.Verdict) string {
+func reason(j *acl.Authorizer, user string, v *acl.Decision) string {
 	switch {
-	case v.Rule != nil:
-		return sentence(v.Rule)
-	case slices.Contains(j.Super, acl.Principal(user)):
+	case v.ACL != nil:
+		return sentence(v.ACL)
+	case slices.Contains(j.SuperUsers, acl.Principal(user)):
 		return shown(user) + " is one of super.users"
 	case v.Allowed:
 		return "no ACL applies to the resource, and allow.everyone.if.no.acl.found is set"

@@ -158,7 +158,7 @@ func (r *rebalancing) show(out io.Writer) error {
 			rack = "-"
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d\t→ %d\t%d\t→ %d\t%s\t→ %s\n", n.Node, rack, n.Has.Copies, n.Will.Copies, n.Has.Leads, n.Will.Leads,
-			units.Format(float64(n.Has.Bytes)), units.Format(float64(n.Will.Bytes)))
+			units.FormatBytes(float64(n.Has.Bytes)), units.FormatBytes(float64(n.Will.Bytes)))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -167,7 +167,7 @@ func (r *rebalancing) show(out io.Writer) error {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "\n%s to create, %s; %s to change leader; %d already moving\n",
-		plural(int64(r.Copies), "replica", "replicas"), units.Format(float64(r.Bytes)), count(r.Leaders, "partition"), r.Moving)
+		plural(int64(r.Copies), "replica", "replicas"), units.FormatBytes(float64(r.Bytes)), count(r.Leaders, "partition"), r.Moving)
 	return err
 }
 
@@ -180,8 +180,8 @@ func (r *rebalancing) showTraffic(out io.Writer) error {
 	w := newColumns(out)
 	fmt.Fprintln(w, "NODE\tWRITTEN/S\t\tAS LEADER\t")
 	for _, n := range r.Nodes {
-		fmt.Fprintf(w, "%d\t%s\t→ %s\t%s\t→ %s\n", n.Node, units.Format(float64(n.Has.Traffic)), units.Format(float64(n.Will.Traffic)),
-			units.Format(float64(n.Has.LedTraffic)), units.Format(float64(n.Will.LedTraffic)))
+		fmt.Fprintf(w, "%d\t%s\t→ %s\t%s\t→ %s\n", n.Node, units.FormatBytes(float64(n.Has.Traffic)), units.FormatBytes(float64(n.Will.Traffic)),
+			units.FormatBytes(float64(n.Has.LedTraffic)), units.FormatBytes(float64(n.Will.LedTraffic)))
 	}
 	return w.Flush()
 }
@@ -223,7 +223,7 @@ func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 
 func (f *rebalanceFlags) carryOut(cmd *cobra.Command, r *rebalancing) error {
 	question := fmt.Sprintf("Create %s, %s, and change the leader of %s?",
-		plural(int64(r.Copies), "replica", "replicas"), units.Format(float64(r.Bytes)), count(r.Leaders, "partition"))
+		plural(int64(r.Copies), "replica", "replicas"), units.FormatBytes(float64(r.Bytes)), count(r.Leaders, "partition"))
 	if err := confirm(cmd, f.yes, question); err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (*rate) Type() string { return "bytes" }
 
 // Set implements pflag.Value.
 func (r *rate) Set(text string) error {
-	n, err := units.Bytes(text)
+	n, err := units.ParseBytes(text)
 	if err == nil && n < 1 {
 		err = errors.New("want more than 0")
 	}

@@ -30,7 +30,7 @@ func riskySettings() []riskySetting {
 		}},
 		{"retention.bytes", "log.retention.bytes", "-1", func(before, after string) string {
 			size, lowered := lowersLimit(before, after)
-			return textIf(lowered, "deletes the oldest records of every partition that is larger than "+units.Format(float64(size)))
+			return textIf(lowered, "deletes the oldest records of every partition that is larger than "+units.FormatBytes(float64(size)))
 		}},
 		{"cleanup.policy", "log.cleanup.policy", "delete", func(before, after string) string {
 			adds := func(policy string) bool { return strings.Contains(after, policy) && !strings.Contains(before, policy) }

@@ -7,7 +7,7 @@ func parseSettings(what string, list []string) ([]keyValue, error) {
 	pairs, err := parsePairs(what, list)
 	for i := range pairs {
 		p := &pairs[i]
-		value, err := units.Setting(p.key, p.value)
+		value, err := units.NormalizeSetting(p.key, p.value)
 		if err != nil {
 			return nil, usage("%s %s=%s: %v", what, p.key, p.value, err)
 		}

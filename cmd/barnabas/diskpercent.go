@@ -65,7 +65,7 @@ func diskPercentEffect(d dirStatus, limit int64) string {
 	excess := (used - float64(limit)) / 100 * float64(d.DiskBytes)
 	if excess >= float64(d.Bytes) {
 		return fmt.Sprintf("is %.0f%% full: this immediately deletes ALL records of every topic with cleanup.policy=delete (the directory holds %s), and new ones as they arrive",
-			used, units.Format(float64(d.Bytes)))
+			used, units.FormatBytes(float64(d.Bytes)))
 	}
-	return fmt.Sprintf("is %.0f%% full: this immediately deletes about %s of the %s of records there", used, units.Format(excess), units.Format(float64(d.Bytes)))
+	return fmt.Sprintf("is %.0f%% full: this immediately deletes about %s of the %s of records there", used, units.FormatBytes(excess), units.FormatBytes(float64(d.Bytes)))
 }

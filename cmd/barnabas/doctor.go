@@ -254,11 +254,11 @@ func (d *doctor) checkMemory() {
 	switch {
 	case !known:
 	case total < leastMemory:
-		d.change(check, "give it at least 512 MiB", "%s", units.Format(float64(total)))
+		d.change(check, "give it at least 512 MiB", "%s", units.FormatBytes(float64(total)))
 	case total < smallMemory:
-		d.note(check, "more memory means more page cache and faster reads", "%s", units.Format(float64(total)))
+		d.note(check, "more memory means more page cache and faster reads", "%s", units.FormatBytes(float64(total)))
 	default:
-		d.ok(check, "%s", units.Format(float64(total)))
+		d.ok(check, "%s", units.FormatBytes(float64(total)))
 	}
 }
 

@@ -120,7 +120,7 @@ func (d *doctor) checkFull(dir, at string) {
 		return
 	}
 	const advice = "delete topics or records, add space, or set log.retention.disk.percent; a full disk rejects writes"
-	found := fmt.Sprintf("%.0f%% used, %s free of %s", u.Percent(), units.Format(float64(u.Free)), units.Format(float64(u.Total)))
+	found := fmt.Sprintf("%.0f%% used, %s free of %s", u.Percent(), units.FormatBytes(float64(u.Free)), units.FormatBytes(float64(u.Total)))
 	switch p := u.Percent(); {
 	case p >= fullChange:
 		d.change(check, advice, "%s", found)

@@ -111,7 +111,7 @@ func (m *mender) each(cmd *cobra.Command, dirs []string, do func(context.Context
 
 // topic returns the topic configuration for a log.
 func (m *mender) topic(dir string) (*config.Topic, error) {
-	segment, err := units.Bytes(m.segment)
+	segment, err := units.ParseBytes(m.segment)
 	if err != nil || segment < 1<<20 {
 		return nil, usage("--segment-size %s: want at least 1MiB", m.segment)
 	}
@@ -202,7 +202,7 @@ type compacted struct {
 }
 
 func (m *mender) compact(ctx context.Context, o *replicas.OfflineLog, show *meter) error {
-	memory, err := units.Bytes(m.memory)
+	memory, err := units.ParseBytes(m.memory)
 	if err != nil || memory < 1<<20 || memory > 1<<40 {
 		return usage("--memory %s: want 1MiB to 1TiB", m.memory)
 	}
@@ -225,7 +225,7 @@ func (m *mender) compact(ctx context.Context, o *replicas.OfflineLog, show *mete
 		return json.NewEncoder(m.out).Encode(r)
 	}
 	_, err = fmt.Fprintf(m.out, "%s: %s removed, %s of %s left, compacted up to offset %d of %d\n", show.name,
-		count(int(r.Removed), "record"), units.Format(float64(r.After)), units.Format(float64(r.Before)), r.Offset, r.End)
+		count(int(r.Removed), "record"), units.FormatBytes(float64(r.After)), units.FormatBytes(float64(r.Before)), r.Offset, r.End)
 	return err
 }
 
@@ -252,7 +252,7 @@ func (m *mender) reindex(ctx context.Context, o *replicas.OfflineLog, show *mete
 			Offsets: done.Offsets, Times: done.Times, Aborted: done.Aborted, Seconds: time.Since(show.began).Seconds(),
 		})
 	}
-	_, err = fmt.Fprintf(m.out, "%s: %s indexed, %s\n", show.name, count(int(done.Segments), "segment"), units.Format(float64(done.Bytes)))
+	_, err = fmt.Fprintf(m.out, "%s: %s indexed, %s\n", show.name, count(int(done.Segments), "segment"), units.FormatBytes(float64(done.Bytes)))
 	return err
 }
 
@@ -272,7 +272,7 @@ func (s *meter) add(doing string, bytes int) {
 	s.bytes += int64(bytes)
 	if now := time.Now(); now.Sub(s.shown) >= showEvery {
 		s.shown = now
-		s.say(fmt.Sprintf("%s %s, %s read and written, %.0f MB/s", doing, s.name, units.Format(float64(s.bytes)),
+		s.say(fmt.Sprintf("%s %s, %s read and written, %.0f MB/s", doing, s.name, units.FormatBytes(float64(s.bytes)),
 			float64(s.bytes)/1e6/max(now.Sub(s.began).Seconds(), 0.001)))
 	}
 }

@@ -347,14 +347,14 @@ func (c *clusterStatus) show(out io.Writer) error {
 	w := newColumns(out)
 	fmt.Fprintln(w, "TOPIC\tREPLICAS\tBYTES")
 	for _, t := range c.Topics {
-		fmt.Fprintf(w, "%s\t%d\t%s\n", t.Topic, t.Replicas, units.Format(float64(t.Bytes)))
+		fmt.Fprintf(w, "%s\t%d\t%s\n", t.Topic, t.Replicas, units.FormatBytes(float64(t.Bytes)))
 	}
 	return w.Flush()
 }
 
 func (n *nodeStatus) show(out io.Writer) error {
 	fmt.Fprintf(out, "\nnode %d at %s: %s, leads %d, offline %d, under-replicated %d; %s", n.ID, n.Address,
-		count(n.Partitions, "partition"), n.Leads, n.Offline, n.UnderReplicated, units.Format(float64(n.Bytes)))
+		count(n.Partitions, "partition"), n.Leads, n.Offline, n.UnderReplicated, units.FormatBytes(float64(n.Bytes)))
 	if n.Connections != nil {
 		fmt.Fprintf(out, "; %s", count(*n.Connections, "connection"))
 	}
@@ -364,7 +364,7 @@ func (n *nodeStatus) show(out io.Writer) error {
 		fmt.Fprintln(w, "DIRECTORY\tPARTITIONS\tBYTES\tDISK\tFREE\tUSED\tRETENTION")
 	}
 	for _, d := range n.Directories {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", d.Path, d.Partitions, units.Format(float64(d.Bytes)), d.shownDisk())
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", d.Path, d.Partitions, units.FormatBytes(float64(d.Bytes)), d.shownDisk())
 	}
 	return w.Flush()
 }
@@ -373,7 +373,7 @@ func (n *nodeStatus) show(out io.Writer) error {
 func (d *dirStatus) shownDisk() string {
 	disk := "-\t-\t-"
 	if used, ok := d.used(); ok {
-		disk = fmt.Sprintf("%s\t%s\t%.0f%%", units.Format(float64(d.DiskBytes)), units.Format(float64(d.DiskFreeBytes)), used)
+		disk = fmt.Sprintf("%s\t%s\t%.0f%%", units.FormatBytes(float64(d.DiskBytes)), units.FormatBytes(float64(d.DiskFreeBytes)), used)
 	}
 	retention := "off"
 	if d.RetentionPercent != nil {

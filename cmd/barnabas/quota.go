@@ -187,7 +187,7 @@ func parseQuotas(list []string) ([]limit, error) {
 // parseQuota parses a value in the unit of its quota. Only byte quotas accept size suffixes.
 func parseQuota(key, text string) (float64, error) {
 	if strings.HasSuffix(key, "byte_rate") {
-		return units.Bytes(strings.TrimSuffix(text, "/s"))
+		return units.ParseBytes(strings.TrimSuffix(text, "/s"))
 	}
 	unit := "/s"
 	if strings.HasSuffix(key, "percentage") {
@@ -330,7 +330,7 @@ func formatQuota(key string, value float64) string {
 	plain := strconv.FormatFloat(value, 'f', -1, 64)
 	switch {
 	case strings.HasSuffix(key, "byte_rate"):
-		return fmt.Sprintf("%s (%s/s)", plain, units.Format(value))
+		return fmt.Sprintf("%s (%s/s)", plain, units.FormatBytes(value))
 	case strings.HasSuffix(key, "percentage"):
 		return plain + "%"
 	}

@@ -21,7 +21,7 @@ const (
 // parseTime reads a time as milliseconds since 1970.
 func parseTime(s string, now time.Time) (int64, error) {
 	if age, ok := strings.CutPrefix(s, "-"); ok {
-		if d, err := units.Age(age); err == nil {
+		if d, err := units.ParseDuration(age); err == nil {
 			return now.Add(-d).UnixMilli(), nil
 		}
 	}

@@ -246,7 +246,7 @@ func (n nameCell) String() string { return orDash(string(n)) }
 // byteCount is shown with a unit.
 type byteCount int64
 
-func (b byteCount) String() string { return units.Format(float64(b)) }
+func (b byteCount) String() string { return units.FormatBytes(float64(b)) }
 
 func perSecond(n int64, now, before *sample) int64 {
 	seconds := now.at.Sub(before.at).Seconds()

@@ -28,7 +28,7 @@ func (f *ageFlag) String() string {
 }
 
 func (f *ageFlag) Set(text string) error {
-	d, err := units.Age(text)
+	d, err := units.ParseDuration(text)
 	if err != nil {
 		return errors.New("want a time such as 90s, 12h or 7d")
 	}
@@ -44,11 +44,11 @@ func sizeVar(flags *pflag.FlagSet, p *int, name string, usual int, usage string)
 	flags.Var((*sizeFlag)(p), name, usage)
 }
 
-func (f *sizeFlag) String() string { return units.Exact(int(*f)) }
+func (f *sizeFlag) String() string { return units.FormatExactBytes(int(*f)) }
 func (*sizeFlag) Type() string     { return "bytes" }
 
 func (f *sizeFlag) Set(text string) error {
-	n, err := units.Bytes(text)
+	n, err := units.ParseBytes(text)
 	if err != nil || n != math.Trunc(n) || n < 0 || n > math.MaxInt {
 		return errors.New("want a size such as 262144, 256KiB or 1GB")
 	}

@@ -79,9 +79,9 @@ type candidateSession struct {
 
 	// Nil if nodes do not use SASL.
 	login    *config.NodeLogin
-	own      *authn.Own
+	own      *authn.InterBrokerUser
 	users    *authn.Users
-	dialogue *authn.Dialogue // From the handshake on.
+	dialogue *authn.Exchange // From the handshake on.
 	refused  bool
 }
 
@@ -121,7 +121,7 @@ func (s *candidateSession) logIn(q wire.Request) wire.Response {
 		}
 		r := wire.NewSaslAuthenticateResponse()
 		words, _, err := s.dialogue.Next(q.AuthBytes)
-		if why := s.dialogue.Why(); why != nil {
+		if why := s.dialogue.FailureCause(); why != nil {
 			s.told.Do(func() { s.b.log("broker").Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why) })
 		}
 		if r.AuthBytes = append([]byte{}, words...); err != nil {

@@ -13,14 +13,14 @@ import (
 // logins holds this node's principals and SASL credentials for inter-broker authentication, by listener. It is set
 // at startup.
 type logins struct {
-	users  map[string]*authn.Own
+	users  map[string]*authn.InterBrokerUser
 	proofs map[string]sasl.Mechanism
 	// certified has the principal of this node's certificate where that is what identifies it.
 	certified map[string]string
 }
 
 func (b *Broker) startLogins(ctx context.Context) {
-	b.logins = logins{map[string]*authn.Own{}, map[string]sasl.Mechanism{}, certifiedUsers(b.config)}
+	b.logins = logins{map[string]*authn.InterBrokerUser{}, map[string]sasl.Mechanism{}, certifiedUsers(b.config)}
 	doors := slices.Clone(b.config.Doors())
 	if remote := b.config.Cluster.Remote; remote != nil {
 		doors = append(doors, *remote)
@@ -32,7 +32,7 @@ func (b *Broker) startLogins(ctx context.Context) {
 	}
 }
 
-func (b *Broker) startLogin(ctx context.Context, listener string, l *config.NodeLogin) (*authn.Own, sasl.Mechanism) {
+func (b *Broker) startLogin(ctx context.Context, listener string, l *config.NodeLogin) (*authn.InterBrokerUser, sasl.Mechanism) {
 	prove := sasl.Plain
 	switch l.Mechanism {
 	case authn.ScramSHA256:
@@ -46,7 +46,7 @@ func (b *Broker) startLogin(ctx context.Context, listener string, l *config.Node
 				b.log("broker").Warn("cannot refresh the OAUTHBEARER token for inter-broker authentication", "listener", listener, "err", err)
 			})
 		})
-		return authn.OwnOfTokens(h.User), sasl.OAuthBearer(h.Token, l.Grant.Extensions)
+		return authn.InterBrokerTokenUser(h.User), sasl.OAuthBearer(h.Token, l.Grant.Extensions)
 	}
-	return authn.NewOwn(l.Mechanism, l.User, l.Password), prove(l.User, l.Password)
+	return authn.NewInterBrokerUser(l.Mechanism, l.User, l.Password), prove(l.User, l.Password)
 }

@@ -57,7 +57,7 @@ type layer struct {
 func (l layer) plain() error {
 	var errs []error
 	for _, name := range sortedKeys(l.values) {
-		value, err := units.Setting(name, l.values[name])
+		value, err := units.NormalizeSetting(name, l.values[name])
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%w: %s: %s=%s: %w", ErrSource, l.from, name, l.values[name], err))
 			continue

@@ -29,7 +29,7 @@ type Mem struct {
 		used, capacity int64
 		// now is the clock of modification times, in milliseconds since 1970.
 		now int64
-		// plain is set by SetPlain.
+		// plain is set by SetLimitedFeatures.
 		plain bool
 	}
 }
@@ -80,9 +80,9 @@ func (m *Mem) SetCapacity(bytes int64) {
 	m.mu.used = m.mu.root.size()
 }
 
-// SetPlain simulates the many network and container file systems that cannot preallocate space, and whose SyncFS
+// SetLimitedFeatures simulates the many network and container file systems that cannot preallocate space, and whose SyncFS
 // succeeds without doing anything.
-func (m *Mem) SetPlain() {
+func (m *Mem) SetLimitedFeatures() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.plain = true

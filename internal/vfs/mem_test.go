@@ -12,7 +12,7 @@ import (
 )
 
 // forBothFS runs a test on the OS file system and on Mem, which must behave the same.
-func both(t *testing.T, f func(t *testing.T, fs FS, dir string)) {
+func forBothFS(t *testing.T, f func(t *testing.T, fs FS, dir string)) {
 	t.Run("os", func(t *testing.T) { f(t, OS{}, t.TempDir()) })
 	t.Run("mem", func(t *testing.T) {
 		m := NewMem()
@@ -41,7 +41,7 @@ func ok(t *testing.T, err error) {
 }
 
 func TestFS(t *testing.T) {
-	both(t, func(t *testing.T, v FS, dir string) {
+	forBothFS(t, func(t *testing.T, v FS, dir string) {
 		name := filepath.Join(dir, "a")
 		_, err := v.Open(name)
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -151,7 +151,7 @@ func TestCrashKeepsSynced(t *testing.T) {
 }
 
 // If a crash loses a directory operation, it also loses later ones on that name. Every outcome occurs for some seed.
-func TestCrashNames(t *testing.T) {
+func TestCrashKeepsOrderOfDirectoryOperations(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 2))

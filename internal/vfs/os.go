@@ -114,7 +114,7 @@ func (f osFile) Sync() error {
 
 func (f osFile) WriteOut(off, n int64, wait bool) error {
 	err := ignoringEINTR(func() error { return writeOut(f.File, off, n, wait) })
-	if err == nil || refused(err) {
+	if err == nil || isUnsupported(err) {
 		return nil
 	}
 	return &os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}
@@ -122,7 +122,7 @@ func (f osFile) WriteOut(off, n int64, wait bool) error {
 
 func (f osFile) Allocate(n int64) error {
 	if err := ignoringEINTR(func() error { return allocate(f.File, n) }); err != nil {
-		if refused(err) {
+		if isUnsupported(err) {
 			err = errors.Join(errors.ErrUnsupported, err)
 		}
 		return &os.PathError{Op: "fallocate", Path: f.Name(), Err: err}
@@ -130,15 +130,15 @@ func (f osFile) Allocate(n int64) error {
 	return nil
 }
 
-// refused reports whether a system call is unavailable for this file system or process. Sandboxes return EPERM, and
+// isUnsupported reports whether a system call is unavailable for this file system or process. Sandboxes return EPERM, and
 // some file systems EINVAL.
-func refused(err error) bool {
+func isUnsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL)
 }
 
 func (f osFile) Reserve(n int64) error {
 	err := ignoringEINTR(func() error { return reserve(f.File, n) })
-	if err == nil || refused(err) {
+	if err == nil || isUnsupported(err) {
 		return nil
 	}
 	return &os.PathError{Op: "fallocate", Path: f.Name(), Err: err}

@@ -58,7 +58,7 @@ func (OS) SyncFS(name string) error {
 
 func syncfs(f *os.File) error {
 	if err := ignoringEINTR(func() error { return unix.Syncfs(int(f.Fd())) }); err != nil {
-		if refused(err) {
+		if isUnsupported(err) {
 			err = errors.Join(errors.ErrUnsupported, err)
 		}
 		return &os.PathError{Op: "syncfs", Path: f.Name(), Err: err}

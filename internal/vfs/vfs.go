@@ -171,19 +171,19 @@ func WriteTemporary(fs FS, name string, data []byte) error {
 }
 
 // PlaceTemporary renames a temporary file to its final name.
-func PlaceTemporary(fs FS, name string) error { return fs.Rename(name+temporary, name) }
+func PlaceTemporary(fs FS, name string) error { return fs.Rename(name+tempSuffix, name) }
 
-const temporary = ".tmp"
+const tempSuffix = ".tmp"
 
-// Secret is the suffix of files that are created readable by their owner only.
-const Secret = ".key"
+// SecretSuffix is the suffix of files that are created readable by their owner only.
+const SecretSuffix = ".key"
 
 // RestrictedDir is the name of the directory whose files other users may not read, from when they are created.
 const RestrictedDir = "__cluster_metadata-0"
 
 // modeOf returns the permissions of a new file.
 func modeOf(name string) fs.FileMode {
-	if strings.HasSuffix(strings.TrimSuffix(name, temporary), Secret) {
+	if strings.HasSuffix(strings.TrimSuffix(name, tempSuffix), SecretSuffix) {
 		return 0o600
 	}
 	if filepath.Base(filepath.Dir(name)) == RestrictedDir {
@@ -193,7 +193,7 @@ func modeOf(name string) fs.FileMode {
 }
 
 func writeTemporary(fs FS, name string, data []byte, sync func(File) error) error {
-	f, err := fs.Create(name + temporary)
+	f, err := fs.Create(name + tempSuffix)
 	if err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func writeTemporary(fs FS, name string, data []byte, sync func(File) error) erro
 		err = cerr
 	}
 	if err != nil {
-		fs.Remove(name + temporary) // Best effort: the next WriteFile replaces it anyway.
+		fs.Remove(name + tempSuffix) // Best effort: the next WriteFile replaces it anyway.
 	}
 	return err
 }

@@ -23,7 +23,7 @@ func Watch(fs FS) *Watched { return &Watched{fs: fs} }
 func (w *Watched) Unwatched() FS { return w.fs }
 
 // Calls returns the numbers of completed calls and of calls in progress.
-func (w *Watched) Calls() (ended, underWay uint64) {
+func (w *Watched) Calls() (ended, inProgress uint64) {
 	ended = w.calls.ended.Load() // Load this first, or it could exceed begun.
 	return ended, w.calls.begun.Load() - ended
 }

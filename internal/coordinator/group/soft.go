@@ -49,8 +49,8 @@ type hashed struct {
 }
 
 func (m *Machine) look(now time.Time) {
-	m.wall.Look(now)
-	m.clock, m.now, m.millis, m.aged = now, m.wall.Ran(), now.UnixMilli(), m.wall.Old(now).UnixMilli()
+	m.wall.Observe(now)
+	m.clock, m.now, m.millis, m.aged = now, m.wall.Elapsed(), now.UnixMilli(), m.wall.ExpiryTime(now).UnixMilli()
 }
 
 // in starts a timer that fires after millis milliseconds.

@@ -72,7 +72,7 @@ func New(o Options) *Machine {
 
 // Handle implements [coordinator.Machine]. The returned batches are valid until the next call.
 func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinator.Effects {
-	m.wall.Look(now)
+	m.wall.Observe(now)
 	m.out = coordinator.Effects{Batches: m.out.Batches[:0]}
 	m.records, m.memory = m.records[:0], m.memory[:0]
 	if cap(m.memory) > keptMemory {

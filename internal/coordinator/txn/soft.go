@@ -13,7 +13,7 @@ import (
 func (m *Machine) follow(e *entry, was status) {
 	if e.status == ongoing {
 		if was != ongoing {
-			e.begun = m.wall.Ran()
+			e.begun = m.wall.Elapsed()
 		}
 		m.open[e.id] = e
 	} else {
@@ -27,7 +27,7 @@ func (m *Machine) follow(e *entry, was status) {
 // Loaded implements [coordinator.Machine]. It schedules all prepared transactions for completion, because which
 // markers were written is not recorded.
 func (m *Machine) Loaded(now time.Time) {
-	m.wall.Look(now)
+	m.wall.Observe(now)
 	for _, e := range m.ids {
 		if e.status.prepared() {
 			m.resend = append(m.resend, e.id)
@@ -36,7 +36,7 @@ func (m *Machine) Loaded(now time.Time) {
 	slices.Sort(m.resend)
 	for _, e := range m.open {
 		age := time.Duration(now.UnixMilli()-e.started) * time.Millisecond
-		e.begun = m.wall.Ran() - max(age, 0)
+		e.begun = m.wall.Elapsed() - max(age, 0)
 	}
 	// Attempt numbers must differ from those of any earlier load, in any process.
 	m.attempts = uint64(now.UnixNano())
@@ -122,12 +122,12 @@ func (m *Machine) abortTimedOut(now time.Time) {
 }
 
 // openFor is how long a transaction has been ongoing.
-func (m *Machine) openFor(e *entry) time.Duration { return m.wall.Ran() - e.begun }
+func (m *Machine) openFor(e *entry) time.Duration { return m.wall.Elapsed() - e.begun }
 
 // expire forgets transactional ids that have not been used for long.
 func (m *Machine) expire(now time.Time) {
 	var old []string
-	limit := m.wall.Old(now).Add(-m.opts.Settings.Expiration).UnixMilli()
+	limit := m.wall.ExpiryTime(now).Add(-m.opts.Settings.Expiration).UnixMilli()
 	for id, e := range m.ids {
 		if e.status.idle() && e.updated <= limit {
 			old = append(old, id)

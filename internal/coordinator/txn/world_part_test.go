@@ -49,7 +49,7 @@ func (p *part) await(end model.Offset, done func(ok bool)) {
 
 func (p *part) commit(to model.Offset) {
 	p.hw = max(p.hw, to)
-	p.s.Committed(p.hw)
+	p.s.SetHighWatermark(p.hw)
 	p.check()
 	var done []func(bool)
 	p.waits = slices.DeleteFunc(p.waits, func(w partWait) bool {
@@ -79,7 +79,7 @@ func (p *part) crash() {
 		}
 	}
 	p.batches = kept
-	p.s.Committed(p.hw)
+	p.s.SetHighWatermark(p.hw)
 	waits := p.waits
 	p.waits = nil
 	for _, x := range waits {
@@ -107,7 +107,7 @@ func (p *part) check() {
 	for _, at := range first {
 		stable = min(stable, at)
 	}
-	if got := p.s.Stable(p.hw); got != stable {
+	if got := p.s.LastStable(p.hw); got != stable {
 		p.w.fatalf("%v is stable up to %d, want %d", p.id, got, stable)
 	}
 }

@@ -209,8 +209,8 @@ func (l *Logs) put(log *commitlog.Log, batches []byte) error {
 	}
 	o := l.options()
 	o.SegmentBytes = int64(len(batches))
-	log.Tune(o)
-	defer log.Tune(l.options())
+	log.Reconfigure(o)
+	defer log.Reconfigure(l.options())
 	_, err = log.AppendAt(batches)
 	return err
 }
@@ -284,7 +284,7 @@ func (l *Logs) publish(p *Partition, lost error) {
 func (l *Logs) sync(parts []*Partition) (failed []error) {
 	type syncing struct {
 		log *commitlog.Log
-		s   commitlog.Syncing
+		s   commitlog.PendingSync
 	}
 	var syncs []syncing
 	for _, p := range parts {

@@ -35,7 +35,7 @@ type keeper struct {
 	opened atomic.Int64 // Partitions that were used since the last sweep.
 	wake   chan struct{}
 	mu     struct {
-		lockorder.Mutex[lockorder.StoreKeeper]
+		lockorder.Mutex[lockorder.StoreMaintenance]
 		// unmarked holds partitions that may have changed since the last checkpoint; open holds those that may have
 		// open files.
 		unmarked, open map[*Partition]struct{}

@@ -209,7 +209,7 @@ func (l *Logs) options() commitlog.Options {
 func (l *Logs) tell(e commitlog.Event) {
 	level := slog.LevelDebug
 	switch e.Kind {
-	case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventMarkLost:
+	case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventSyncedDataLost:
 		level = slog.LevelWarn
 	case commitlog.EventOffline:
 		level = slog.LevelError

@@ -80,7 +80,7 @@ func (l *Logs) failed(err error) {
 // none is left, it rolls the largest active segment. The keeper checks every second. The appender also checks once
 // it has used up the headroom, so that fast producers cannot outrun retention.
 type brim struct {
-	mu   lockorder.Mutex[lockorder.StoreBrim]
+	mu   lockorder.Mutex[lockorder.StoreTrim]
 	left int64 // Bytes that may be written before the next check.
 	// holders are partitions with deleted segments that readers may still hold open, so that their space is not yet
 	// free.
@@ -157,7 +157,7 @@ func (l *Logs) over(now time.Time) (int64, error) {
 	}
 	held := int64(0)
 	for p := range l.brim.holders {
-		bytes := p.log.Load().Held(now.Add(-brimHeld))
+		bytes := p.log.Load().HeldBytes(now.Add(-brimHeld))
 		if held = max(held, bytes); bytes == 0 {
 			delete(l.brim.holders, p)
 		}

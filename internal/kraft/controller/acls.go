@@ -13,9 +13,9 @@ import (
 )
 
 // CreateACLs adds ACLs and returns an error or nil for each. An existing ACL is left unchanged.
-func CreateACLs(image *metadata.Image, rules []acl.Rule, random io.Reader) (records []metadata.Record, rejected []error, err error) {
+func CreateACLs(image *metadata.Image, rules []acl.Binding, random io.Reader) (records []metadata.Record, rejected []error, err error) {
 	rejected = make([]error, len(rules))
-	produced := map[acl.Rule]bool{}
+	produced := map[acl.Binding]bool{}
 	for i, r := range rules {
 		if rejected[i] = checkACL(&r); rejected[i] == nil && strings.Contains(r.Host, "/") {
 			rejected[i] = requireLevel(image, cidrACLLevel, "CIDR-based ACL host patterns require metadata version 4.4-IV1 or later.")
@@ -33,7 +33,7 @@ func CreateACLs(image *metadata.Image, rules []acl.Rule, random io.Reader) (reco
 }
 
 // checkACL validates an ACL as Kafka does, with the same messages.
-func checkACL(r *acl.Rule) error {
+func checkACL(r *acl.Binding) error {
 	switch {
 	case r.Type < acl.AnyResource || r.Type > acl.User:
 		return reject(ErrInvalidRequest, "Invalid resourceType UNKNOWN")
@@ -65,8 +65,8 @@ func checkACL(r *acl.Rule) error {
 }
 
 // DeleteACLs removes the ACLs that match the filters. For each filter it returns the matches or an error.
-func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata.Record, gone [][]*acl.Rule, rejected []error) {
-	gone, rejected = make([][]*acl.Rule, len(filters)), make([]error, len(filters))
+func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata.Record, gone [][]*acl.Binding, rejected []error) {
+	gone, rejected = make([][]*acl.Binding, len(filters)), make([]error, len(filters))
 	removed := map[model.UUID]bool{}
 	for i := range filters {
 		f := &filters[i]

@@ -57,8 +57,8 @@ func TestMetadataVersionGates(t *testing.T) {
 			return err
 		},
 		32: func(r Rules, image *metadata.Image) error {
-			rule := acl.Rule{Type: acl.Topic, Pattern: acl.Literal, Name: "a", Principal: "User:a", Host: "10.0.0.0/8", Operation: acl.Read, Permission: acl.Allow}
-			_, errs, _ := CreateACLs(image, []acl.Rule{rule}, r.Random)
+			rule := acl.Binding{Type: acl.Topic, Pattern: acl.Literal, Name: "a", Principal: "User:a", Host: "10.0.0.0/8", Operation: acl.Read, Permission: acl.Allow}
+			_, errs, _ := CreateACLs(image, []acl.Binding{rule}, r.Random)
 			return errs[0]
 		},
 		33: func(r Rules, image *metadata.Image) error {

@@ -85,6 +85,6 @@ func scramRecord(u *wire.AlterUserScramCredentialsRequestScramCredentialUpsertio
 	}
 	r := wire.NewUserScramCredentialRecord()
 	r.Name, r.Mechanism, r.Iterations, r.Salt = u.Name, u.Mechanism, u.Iterations, u.Salt
-	r.StoredKey, r.ServerKey = authn.Proofs(of, u.SaltedPassword)
+	r.StoredKey, r.ServerKey = authn.DeriveKeys(of, u.SaltedPassword)
 	return r
 }

@@ -12,15 +12,15 @@ import (
 func (i *Image) ACLs() *acl.List { return i.acls }
 
 // ACLRecord returns the record that adds an ACL.
-func ACLRecord(r *acl.Rule) *wire.AccessControlEntryRecord {
+func ACLRecord(r *acl.Binding) *wire.AccessControlEntryRecord {
 	m := wire.NewAccessControlEntryRecord()
 	m.ID, m.ResourceType, m.ResourceName, m.PatternType = r.ID, int8(r.Type), r.Name, int8(r.Pattern)
 	m.Principal, m.Host, m.Operation, m.PermissionType = r.Principal, r.Host, int8(r.Operation), int8(r.Permission)
 	return m
 }
 
-func aclFromRecord(m *wire.AccessControlEntryRecord) acl.Rule {
-	return acl.Rule{
+func aclFromRecord(m *wire.AccessControlEntryRecord) acl.Binding {
+	return acl.Binding{
 		ID: m.ID, Type: acl.ResourceType(m.ResourceType), Pattern: acl.Pattern(m.PatternType), Name: strings.Clone(m.ResourceName),
 		Principal: strings.Clone(m.Principal), Host: strings.Clone(m.Host), Operation: acl.Operation(m.Operation), Permission: acl.Permission(m.PermissionType),
 	}
@@ -28,7 +28,7 @@ func aclFromRecord(m *wire.AccessControlEntryRecord) acl.Rule {
 
 // addACL and removeACL queue changes for flushACLs, so that adding ten thousand ACLs does not rebuild the list ten
 // thousand times.
-func (b *builder) addACL(r acl.Rule) {
+func (b *builder) addACL(r acl.Binding) {
 	if len(b.removedACLs) > 0 {
 		b.flushACLs()
 	}

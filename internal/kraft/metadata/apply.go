@@ -29,7 +29,7 @@ type builder struct {
 	ownBrokers  bool
 	ownOthers   bool
 	configured  map[Resource]bool // In delta already.
-	addedACLs   []acl.Rule        // See flushACLs.
+	addedACLs   []acl.Binding     // See flushACLs.
 	removedACLs map[model.UUID]bool
 }
 

@@ -117,7 +117,7 @@ type Quorum struct {
 
 	// removed holds the topics whose deletion was seen in the log. The map is nil after TakeRemoved.
 	removed struct {
-		lockorder.Mutex[lockorder.Removed]
+		lockorder.Mutex[lockorder.RemovedTopics]
 		topics map[model.TopicID]struct{}
 	}
 

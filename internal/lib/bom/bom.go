@@ -14,8 +14,8 @@ import (
 // ErrUTF16 reports text that contains zero bytes, as UTF-16 without a BOM does.
 var ErrUTF16 = errors.New("it contains zero bytes, as UTF-16 without a byte-order mark does: save it as UTF-8")
 
-// ErrCut reports UTF-16 text that ends in the middle of a character.
-var ErrCut = errors.New("it ends in the middle of a character: it is truncated, or is not UTF-16 despite its byte-order mark")
+// ErrTruncated reports UTF-16 text that ends in the middle of a character.
+var ErrTruncated = errors.New("it ends in the middle of a character: it is truncated, or is not UTF-16 despite its byte-order mark")
 
 // NewReader returns a reader that converts r to UTF-8 and strips the BOM. Input without a BOM, including binary
 // data, passes through unchanged. It never waits for more input than it needs, so interactive input is processed
@@ -32,33 +32,33 @@ func (r *reader) Read(p []byte) (int, error) {
 		in := bufio.NewReader(r.from)
 		r.text = in
 		switch {
-		case begins(in, "\xef\xbb\xbf"):
+		case hasPrefix(in, "\xef\xbb\xbf"):
 			_, _ = in.Discard(3) // These bytes are buffered, so this cannot fail.
-		case begins(in, "\xff\xfe"), begins(in, "\xfe\xff"):
-			r.text = unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM).NewDecoder().Reader(&pairs{from: in})
+		case hasPrefix(in, "\xff\xfe"), hasPrefix(in, "\xfe\xff"):
+			r.text = unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM).NewDecoder().Reader(&evenLengthReader{from: in})
 		}
 	}
 	return r.text.Read(p)
 }
 
-// pairs is a reader that fails with ErrCut if the input has an odd length.
-type pairs struct {
+// evenLengthReader is a reader that fails with ErrTruncated if the input has an odd length.
+type evenLengthReader struct {
 	from io.Reader
 	odd  bool
 }
 
-func (r *pairs) Read(p []byte) (int, error) {
+func (r *evenLengthReader) Read(p []byte) (int, error) {
 	n, err := r.from.Read(p)
 	r.odd = r.odd != (n%2 == 1)
 	if errors.Is(err, io.EOF) && r.odd {
-		err = ErrCut
+		err = ErrTruncated
 	}
 	return n, err
 }
 
 // hasPrefix reports whether the input starts with mark. It peeks one byte at a time, so that it does not block after
 // a mismatch.
-func begins(in *bufio.Reader, mark string) bool {
+func hasPrefix(in *bufio.Reader, mark string) bool {
 	for n := 1; n <= len(mark); n++ {
 		if b, err := in.Peek(n); err != nil || string(b) != mark[:n] {
 			return false

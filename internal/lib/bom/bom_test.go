@@ -36,16 +36,16 @@ func TestReader(t *testing.T) {
 	}
 }
 
-func TestCut(t *testing.T) {
+func TestTruncatedUTF16(t *testing.T) {
 	for _, in := range []string{"\xff\xfe\n", "\xfe\xff\x00a\x00\n\x00", "\xff\xfea\x00b"} {
-		if got, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(in)))); !errors.Is(err, ErrCut) {
+		if got, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(in)))); !errors.Is(err, ErrTruncated) {
 			t.Errorf("%q: %q %v", in, got, err)
 		}
 	}
 }
 
 // The reader returns a line as soon as it is typed, however short it is.
-func TestTyped(t *testing.T) {
+func TestInteractiveInputIsNotDelayed(t *testing.T) {
 	typed, keyboard := io.Pipe()
 	go func() { _, _ = keyboard.Write([]byte("\n")) }()
 	if line, err := bufio.NewReader(NewReader(typed)).ReadString('\n'); line != "\n" || err != nil {

@@ -14,48 +14,48 @@ import (
 //
 // The zero Clock is ready to use. Its owner calls Observe whenever it needs the time, and no later than Due.
 type Clock struct {
-	last, since time.Time // The times of the last Observe and of the last jump.
-	doubted     time.Duration
-	ran         time.Duration
+	last, jumpedAt time.Time // The times of the last Observe and of the last jump.
+	distrusted     time.Duration
+	elapsed        time.Duration
 }
 
 const (
-	// Least is the smallest clock change that is treated as a jump. Most pauses of the process or machine are
+	// MinJump is the smallest clock change that is treated as a jump. Most pauses of the process or machine are
 	// shorter, and mistaking one for a jump is harmless.
-	Least = time.Hour
-	// Doubt is how long a jump is distrusted, which gives an operator time to notice it.
-	Doubt = time.Hour
+	MinJump = time.Hour
+	// DistrustPeriod is how long a jump is distrusted, which gives an operator time to notice it.
+	DistrustPeriod = time.Hour
 )
 
-// Look records the current time. It returns how far the clock jumped forward since the last call, or 0.
-func (c *Clock) Look(now time.Time) (leapt time.Duration) {
+// Observe records the current time. It returns how far the clock jumped forward since the last call, or 0.
+func (c *Clock) Observe(now time.Time) (jumped time.Duration) {
 	last := c.last
 	c.last = now
 	if last.IsZero() {
 		return 0
 	}
-	passed, by := between(last, now)
-	c.ran += passed
+	passed, by := elapsedAndAdjustment(last, now)
+	c.elapsed += passed
 	switch {
-	case by >= Least:
-		c.doubted, c.since = min(c.doubted, math.MaxInt64-by)+by, now
+	case by >= MinJump:
+		c.distrusted, c.jumpedAt = min(c.distrusted, math.MaxInt64-by)+by, now
 		return by
-	case by <= -Least:
-		c.doubted = max(0, c.doubted+by)
-	case now.Sub(c.since) >= Doubt:
-		c.doubted = 0
+	case by <= -MinJump:
+		c.distrusted = max(0, c.distrusted+by)
+	case now.Sub(c.jumpedAt) >= DistrustPeriod:
+		c.distrusted = 0
 	}
 	return 0
 }
 
-// between returns the time that elapsed between two readings, and the amount by which the clock was adjusted.
-func between(last, now time.Time) (passed, set time.Duration) {
+// elapsedAndAdjustment returns the time that elapsed between two readings, and the amount by which the clock was adjusted.
+func elapsedAndAdjustment(last, now time.Time) (passed, set time.Duration) {
 	// Round(0) strips the monotonic reading, which Sub would otherwise use.
 	wall := now.Round(0).Sub(last.Round(0))
-	switch ran := now.Sub(last); {
+	switch elapsed := now.Sub(last); {
 	case now != now.Round(0) && last != last.Round(0):
-		return ran, wall - ran
-	case wall >= Least || wall <= -Least:
+		return elapsed, wall - elapsed
+	case wall >= MinJump || wall <= -MinJump:
 		return 0, wall
 	}
 	return max(0, wall), 0
@@ -63,10 +63,10 @@ func between(last, now time.Time) (passed, set time.Duration) {
 
 // Due returns the deadline for the next Observe. Without a monotonic reading, an hour between calls would be
 // indistinguishable from a jump.
-func (c *Clock) Due() time.Time { return c.last.Add(Least / 2) }
+func (c *Clock) Due() time.Time { return c.last.Add(MinJump / 2) }
 
-// Old returns the time to use for expiry: now, minus any jump that is still distrusted.
-func (c *Clock) Old(now time.Time) time.Time { return now.Add(-c.doubted) }
+// ExpiryTime returns the time to use for expiry: now, minus any jump that is still distrusted.
+func (c *Clock) ExpiryTime(now time.Time) time.Time { return now.Add(-c.distrusted) }
 
 // Elapsed returns the time that elapsed between the first and the last Observe, excluding clock jumps.
-func (c *Clock) Ran() time.Duration { return c.ran }
+func (c *Clock) Elapsed() time.Duration { return c.elapsed }

@@ -6,21 +6,21 @@ import (
 )
 
 // A jump is distrusted for an hour. Elapsed time is not mistaken for a jump, nor a jump for elapsed time.
-func TestClock(t *testing.T) {
+func TestJumpIsDistrustedForAnHour(t *testing.T) {
 	var c Clock
 	right := time.Date(2026, 11, 21, 20, 0, 0, 0, time.UTC)
-	ran := time.Duration(0)
-	f := func(now time.Time, passed, leapt, doubted time.Duration) {
+	elapsed := time.Duration(0)
+	f := func(now time.Time, passed, jumped, distrusted time.Duration) {
 		t.Helper()
-		ran += passed
-		if got := c.Look(now); got != leapt {
-			t.Errorf("a jump of %v, want %v", got, leapt)
+		elapsed += passed
+		if got := c.Observe(now); got != jumped {
+			t.Errorf("a jump of %v, want %v", got, jumped)
 		}
-		if got := now.Sub(c.Old(now)); got != doubted {
-			t.Errorf("%v are distrusted, want %v", got, doubted)
+		if got := now.Sub(c.ExpiryTime(now)); got != distrusted {
+			t.Errorf("%v are distrusted, want %v", got, distrusted)
 		}
-		if c.Ran() != ran {
-			t.Errorf("%v have passed, want %v", c.Ran(), ran)
+		if c.Elapsed() != elapsed {
+			t.Errorf("%v have passed, want %v", c.Elapsed(), elapsed)
 		}
 	}
 	const year = 365 * 24 * time.Hour
@@ -41,24 +41,24 @@ func TestClock(t *testing.T) {
 }
 
 // Repeated huge jumps do not overflow.
-func TestFarLeaps(t *testing.T) {
+func TestHugeJumpsDoNotOverflow(t *testing.T) {
 	var c Clock
 	now := time.Date(1, 1, 2, 0, 0, 0, 0, time.UTC)
 	for range 4 {
-		c.Look(now)
+		c.Observe(now)
 		now = now.AddDate(280, 0, 0)
 	}
-	if old := c.Old(now); old.After(now) {
+	if old := c.ExpiryTime(now); old.After(now) {
 		t.Errorf("the expiry time is %v at %v", old, now)
 	}
 }
 
 // With a monotonic reading, hours between two calls are not mistaken for a jump.
-func TestClockThatOnlyRuns(t *testing.T) {
+func TestMonotonicReadingIsNotAJump(t *testing.T) {
 	var c Clock
 	now := time.Now()
-	c.Look(now)
-	if leapt := c.Look(now.Add(3 * time.Hour)); leapt != 0 || c.Ran() != 3*time.Hour {
-		t.Errorf("a jump of %v, %v have passed", leapt, c.Ran())
+	c.Observe(now)
+	if jumped := c.Observe(now.Add(3 * time.Hour)); jumped != 0 || c.Elapsed() != 3*time.Hour {
+		t.Errorf("a jump of %v, %v have passed", jumped, c.Elapsed())
 	}
 }

@@ -16,14 +16,14 @@ var bounds = [...]time.Duration{
 	1 * time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second,
 }
 
-// Times is a histogram of durations. The zero value is ready to use, and it is safe for concurrent use.
-type Times struct {
+// Durations is a histogram of durations. The zero value is ready to use, and it is safe for concurrent use.
+type Durations struct {
 	counts [len(bounds) + 1]atomic.Uint64
 	nanos  atomic.Uint64
 }
 
 // Observe counts one duration. A negative one, caused by a clock adjustment, counts as 0.
-func (t *Times) Observe(d time.Duration) {
+func (t *Durations) Observe(d time.Duration) {
 	d = max(d, 0)
 	i := 0
 	for i < len(bounds) && d > bounds[i] { // A linear search, because most durations fall in the first few buckets.
@@ -34,10 +34,10 @@ func (t *Times) Observe(d time.Duration) {
 }
 
 // Counts returns a snapshot of the histogram.
-func (t *Times) Counts() Counts {
+func (t *Durations) Counts() Counts {
 	var c Counts
 	for i := range t.counts {
-		c.each[i] = t.counts[i].Load()
+		c.perBucket[i] = t.counts[i].Load()
 	}
 	c.Sum = time.Duration(t.nanos.Load())
 	return c
@@ -45,14 +45,14 @@ func (t *Times) Counts() Counts {
 
 // Counts is a snapshot of a Times.
 type Counts struct {
-	each [len(bounds) + 1]uint64
-	Sum  time.Duration
+	perBucket [len(bounds) + 1]uint64
+	Sum       time.Duration
 }
 
 // Add merges another snapshot into c.
 func (c *Counts) Add(o Counts) {
-	for i := range c.each {
-		c.each[i] += o.each[i]
+	for i := range c.perBucket {
+		c.perBucket[i] += o.perBucket[i]
 	}
 	c.Sum += o.Sum
 }
@@ -60,7 +60,7 @@ func (c *Counts) Add(o Counts) {
 // Total is how many durations were counted.
 func (c *Counts) Total() uint64 {
 	n := uint64(0)
-	for _, x := range c.each {
+	for _, x := range c.perBucket {
 		n += x
 	}
 	return n
@@ -71,7 +71,7 @@ func (c *Counts) Buckets() map[float64]uint64 {
 	out := make(map[float64]uint64, len(bounds))
 	n := uint64(0)
 	for i, b := range bounds {
-		n += c.each[i]
+		n += c.perBucket[i]
 		out[b.Seconds()] = n
 	}
 	return out

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-func TestTimes(t *testing.T) {
-	var h Times
+func TestDurations(t *testing.T) {
+	var h Durations
 	for _, d := range []time.Duration{-time.Hour, 0, 50 * time.Microsecond, 51 * time.Microsecond, time.Second, time.Hour} {
 		h.Observe(d)
 	}
@@ -37,7 +37,7 @@ func TestBounds(t *testing.T) {
 }
 
 func BenchmarkObserve(b *testing.B) {
-	var h Times
+	var h Durations
 	b.ReportAllocs()
 	for b.Loop() {
 		h.Observe(300 * time.Microsecond)

@@ -16,14 +16,14 @@ type Mutex[Rank any] struct{ mu sync.Mutex }
 
 // Lock checks the lock order and locks m.
 func (m *Mutex[Rank]) Lock() {
-	held.take(reflect.TypeFor[Rank]())
+	held.acquire(reflect.TypeFor[Rank]())
 	m.mu.Lock()
 }
 
 // Unlock unlocks m. It must be called by the goroutine that locked it.
 func (m *Mutex[Rank]) Unlock() {
 	m.mu.Unlock()
-	held.giveBack(reflect.TypeFor[Rank]())
+	held.release(reflect.TypeFor[Rank]())
 }
 
 // RWMutex is a sync.RWMutex that panics when it is taken out of order. The order applies to readers too, because a
@@ -32,26 +32,26 @@ type RWMutex[Rank any] struct{ mu sync.RWMutex }
 
 // Lock checks the lock order and locks m for writing.
 func (m *RWMutex[Rank]) Lock() {
-	held.take(reflect.TypeFor[Rank]())
+	held.acquire(reflect.TypeFor[Rank]())
 	m.mu.Lock()
 }
 
 // Unlock undoes Lock. It must be called by the same goroutine.
 func (m *RWMutex[Rank]) Unlock() {
 	m.mu.Unlock()
-	held.giveBack(reflect.TypeFor[Rank]())
+	held.release(reflect.TypeFor[Rank]())
 }
 
 // RLock checks the lock order and locks m for reading.
 func (m *RWMutex[Rank]) RLock() {
-	held.take(reflect.TypeFor[Rank]())
+	held.acquire(reflect.TypeFor[Rank]())
 	m.mu.RLock()
 }
 
 // RUnlock undoes RLock. It must be called by the same goroutine.
 func (m *RWMutex[Rank]) RUnlock() {
 	m.mu.RUnlock()
-	held.giveBack(reflect.TypeFor[Rank]())
+	held.release(reflect.TypeFor[Rank]())
 }
 
 // held tracks the locks that all goroutines hold.
@@ -63,34 +63,34 @@ type holders [64]struct {
 	ranks map[int64][]reflect.Type
 }
 
-// take records that this goroutine is acquiring a lock, and panics if that violates the order. It runs before the
+// acquire records that this goroutine is acquiring a lock, and panics if that violates the order. It runs before the
 // acquisition, which might deadlock.
-func (h *holders) take(rank reflect.Type) {
+func (h *holders) acquire(rank reflect.Type) {
 	me := goid.Get()
-	some := &h[me%int64(len(h))]
-	some.Lock()
-	defer some.Unlock()
-	for _, r := range some.ranks[me] {
+	shard := &h[me%int64(len(h))]
+	shard.Lock()
+	defer shard.Unlock()
+	for _, r := range shard.ranks[me] {
 		if r.Len() >= rank.Len() {
 			panic(fmt.Sprintf("lock %s taken while %s is held: see internal/lib/lockorder/order.go", rank.Name(), r.Name()))
 		}
 	}
-	if some.ranks == nil {
-		some.ranks = map[int64][]reflect.Type{}
+	if shard.ranks == nil {
+		shard.ranks = map[int64][]reflect.Type{}
 	}
-	some.ranks[me] = append(some.ranks[me], rank)
+	shard.ranks[me] = append(shard.ranks[me], rank)
 }
 
-func (h *holders) giveBack(rank reflect.Type) {
+func (h *holders) release(rank reflect.Type) {
 	me := goid.Get()
-	some := &h[me%int64(len(h))]
-	some.Lock()
-	defer some.Unlock()
-	i := slices.Index(some.ranks[me], rank)
+	shard := &h[me%int64(len(h))]
+	shard.Lock()
+	defer shard.Unlock()
+	i := slices.Index(shard.ranks[me], rank)
 	if i < 0 {
 		panic(fmt.Sprintf("lock %s released by a goroutine that did not take it", rank.Name()))
 	}
-	if some.ranks[me] = slices.Delete(some.ranks[me], i, i+1); len(some.ranks[me]) == 0 {
-		delete(some.ranks, me)
+	if shard.ranks[me] = slices.Delete(shard.ranks[me], i, i+1); len(shard.ranks[me]) == 0 {
+		delete(shard.ranks, me)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 type locks struct {
 	disk, otherDisk Mutex[Disk]
-	table           RWMutex[Table]
+	table           RWMutex[PartitionTable]
 	log             Mutex[Log]
 }
 
@@ -19,13 +19,13 @@ func TestOrder(t *testing.T) {
 		t.Helper()
 		t.Run(name, func(t *testing.T) { // Each case has its own goroutine, because some keep their locks.
 			defer func() {
-				said, _ := recover().(string)
-				if (said != "") != (len(words) > 0) {
-					t.Errorf("panic message %q", said)
+				message, _ := recover().(string)
+				if (message != "") != (len(words) > 0) {
+					t.Errorf("panic message %q", message)
 				}
 				for _, w := range words {
-					if !strings.Contains(said, w) {
-						t.Errorf("%q does not contain %q", said, w)
+					if !strings.Contains(message, w) {
+						t.Errorf("%q does not contain %q", message, w)
 					}
 				}
 			}()
@@ -49,8 +49,8 @@ func TestOrder(t *testing.T) {
 	f("read twice", func(l *locks) { l.table.RLock(); l.table.RLock() }, "Table")
 	f("released by another goroutine", func(l *locks) {
 		l.disk.Lock()
-		said := make(chan any)
-		go func() { defer func() { said <- recover() }(); l.disk.Unlock() }()
-		panic(<-said)
+		message := make(chan any)
+		go func() { defer func() { message <- recover() }(); l.disk.Unlock() }()
+		panic(<-message)
 	}, "Disk", "did not take it")
 }

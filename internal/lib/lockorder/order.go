@@ -4,38 +4,38 @@ package lockorder
 // rank from what is called while it is held. If two locks are needed in both orders, change the code and not the
 // rank.
 type (
-	// Changing is held while partitions are created, opened, moved or removed.
-	Changing [100]struct{}
-	// Choosing is held while the cleaner chooses a log.
-	Choosing [110]struct{}
-	// Keeping is held while recovery points are taken for a disk's logs.
-	Keeping [120]struct{}
-	// Writing is held while a disk's recovery points are written.
-	Writing [130]struct{}
-	// Cleaned guards a disk's cleaner checkpoint, and is held while that is written.
-	Cleaned [140]struct{}
+	// PartitionChanges is held while partitions are created, opened, moved or removed.
+	PartitionChanges [100]struct{}
+	// CleanerSelection is held while the cleaner chooses a log.
+	CleanerSelection [110]struct{}
+	// RecoveryPointRound is held while recovery points are taken for a disk's logs.
+	RecoveryPointRound [120]struct{}
+	// RecoveryPointWrite is held while a disk's recovery points are written.
+	RecoveryPointWrite [130]struct{}
+	// CleanerCheckpoint guards a disk's cleaner checkpoint, and is held while that is written.
+	CleanerCheckpoint [140]struct{}
 	// Checkpoints is held while a disk's checkpoints are written.
 	Checkpoints [150]struct{}
-	// Marks guards the recovery points of a disk's logs.
-	Marks [155]struct{}
-	// Uncertain guards the set of partitions whose high watermark checkpoint may be out of date.
-	Uncertain [157]struct{}
+	// RecoveryPoints guards the recovery points of a disk's logs.
+	RecoveryPoints [155]struct{}
+	// StaleWatermarks guards the set of partitions whose high watermark checkpoint may be out of date.
+	StaleWatermarks [157]struct{}
 	// Disk guards the set of partitions that could not be created or opened on a disk.
 	Disk [160]struct{}
 	// Cleaner guards which logs are compacted.
 	Cleaner [170]struct{}
-	// Table guards the partitions of a node.
-	Table [180]struct{}
+	// PartitionTable guards the partitions of a node.
+	PartitionTable [180]struct{}
 	// Moves guards which partitions move between disks.
 	Moves [190]struct{}
-	// Copiers guards the replica fetchers: which partitions are fetched from which node.
-	Copiers [191]struct{}
+	// Fetchers guards the replica fetchers: which partitions are fetched from which node.
+	Fetchers [191]struct{}
 	// Reporter guards the set of partitions to report to their leaders.
 	Reporter [192]struct{}
-	// Wishes guards the set of leader partitions that may request an ISR change.
-	Wishes [193]struct{}
-	// Later guards which goroutines are still to be started.
-	Later [194]struct{}
+	// ISRChanges guards the set of leader partitions that may request an ISR change.
+	ISRChanges [193]struct{}
+	// DeferredStarts guards which goroutines are still to be started.
+	DeferredStarts [194]struct{}
 
 	// Shards guards the set of a coordinator's shards. A partition change may complete an operation that a shard
 	// waits for, and then notifies the shard.
@@ -43,10 +43,10 @@ type (
 	// Shard guards the queue of a coordinator's shard.
 	Shard [197]struct{}
 
-	// StoreBrim is held while a Dafka store frees disk space.
-	StoreBrim [200]struct{}
-	// StoreKeeper guards the set of logs that a Dafka store's background maintenance has to visit.
-	StoreKeeper [210]struct{}
+	// StoreTrim is held while a Dafka store frees disk space.
+	StoreTrim [200]struct{}
+	// StoreMaintenance guards the set of logs that a Dafka store's background maintenance has to visit.
+	StoreMaintenance [210]struct{}
 	// Store guards the partitions of a Dafka store.
 	Store [220]struct{}
 
@@ -73,18 +73,18 @@ type (
 	Dirty [510]struct{}
 	// Journal guards which file of a disk's journal is written.
 	Journal [515]struct{}
-	// Pacer guards the throttle for the cleaner and for moves between disks.
-	Pacer [520]struct{}
+	// Throttle guards the throttle for the cleaner and for moves between disks.
+	Throttle [520]struct{}
 	// Scrubber guards which partitions are damaged or wait for verification.
 	Scrubber [525]struct{}
 
-	// MarksFile is held while a data directory's recovery point files are replaced.
-	MarksFile [600]struct{}
+	// RecoveryPointFile is held while a data directory's recovery point files are replaced.
+	RecoveryPointFile [600]struct{}
 	// Reserve is held while a data directory's reserve file is created or removed.
 	Reserve [610]struct{}
 
-	// Removed guards which topics the metadata log has seen deleted.
-	Removed [620]struct{}
+	// RemovedTopics guards which topics the metadata log has seen deleted.
+	RemovedTopics [620]struct{}
 
 	// Files guards which segment files of all logs are open.
 	Files [700]struct{}

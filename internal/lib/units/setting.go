@@ -10,22 +10,22 @@ import (
 	"time"
 )
 
-// Setting converts a setting's value to the form that Kafka stores. For example, retention.ms=7d and
+// NormalizeSetting converts a setting's value to the form that Kafka stores. For example, retention.ms=7d and
 // segment.bytes=64MiB become plain numbers in the unit that the key names. A value that has no unit or does not
 // begin with a digit is returned unchanged, for the caller to validate.
-func Setting(key, value string) (string, error) {
+func NormalizeSetting(key, value string) (string, error) {
 	unit := timeUnit(key)
 	if _, err := strconv.ParseFloat(value, 64); err == nil || unit == 0 && !countsBytes(key) || value == "" || value[0] < '0' || value[0] > '9' {
 		return value, nil
 	}
 	if unit > 0 {
-		d, err := Age(value)
+		d, err := ParseDuration(value)
 		if err != nil || d%unit != 0 {
 			return "", fmt.Errorf("want a whole number, or a time such as 90s, 12h or 7d that is whole %s", unitOf(key))
 		}
 		return strconv.FormatInt(int64(d/unit), 10), nil
 	}
-	n, err := Bytes(value)
+	n, err := ParseBytes(value)
 	if err != nil || n != math.Trunc(n) || n >= math.MaxInt64 {
 		return "", errors.New("want a whole number, or a size such as 500kB or 64MiB")
 	}

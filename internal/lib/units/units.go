@@ -13,8 +13,8 @@ import (
 
 // byteUnit is a unit suffix and its size in bytes.
 type byteUnit struct {
-	word  string
-	bytes float64
+	suffix string
+	bytes  float64
 }
 
 func byteUnits() []byteUnit {
@@ -32,12 +32,12 @@ func byteUnits() []byteUnit {
 	}
 }
 
-// Bytes parses a number with an optional size unit: 1048576, 1MiB, 1.5 GB.
-func Bytes(s string) (float64, error) {
+// ParseBytes parses a number with an optional size unit: 1048576, 1MiB, 1.5 GB.
+func ParseBytes(s string) (float64, error) {
 	s = strings.TrimSpace(s)
 	scale := 1.0
 	for _, u := range byteUnits() {
-		if rest, ok := strings.CutSuffix(s, u.word); ok {
+		if rest, ok := strings.CutSuffix(s, u.suffix); ok {
 			s, scale = strings.TrimSpace(rest), u.bytes
 			break
 		}
@@ -49,29 +49,29 @@ func Bytes(s string) (float64, error) {
 	return n * scale, nil
 }
 
-// Format formats a byte count in the largest binary unit in which it is at least 1.
-func Format(n float64) string {
+// FormatBytes formats a byte count in the largest binary unit in which it is at least 1.
+func FormatBytes(n float64) string {
 	for _, u := range []byteUnit{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}} {
 		if math.Abs(n) >= u.bytes {
-			return strconv.FormatFloat(math.Round(n/u.bytes*10)/10, 'f', -1, 64) + " " + u.word
+			return strconv.FormatFloat(math.Round(n/u.bytes*10)/10, 'f', -1, 64) + " " + u.suffix
 		}
 	}
 	return fmt.Sprintf("%.0f B", n)
 }
 
-// Exact formats a byte count without rounding, in a unit in which it is a whole number below 1000, or else without
+// FormatExactBytes formats a byte count without rounding, in a unit in which it is a whole number below 1000, or else without
 // a unit.
-func Exact(n int) string {
+func FormatExactBytes(n int) string {
 	for _, u := range byteUnits() {
 		if unit := int(u.bytes); n != 0 && unit > 1 && n%unit == 0 && n/unit < 1000 {
-			return strconv.Itoa(n/unit) + u.word
+			return strconv.Itoa(n/unit) + u.suffix
 		}
 	}
 	return strconv.Itoa(n)
 }
 
-// Age parses what [time.ParseDuration] accepts, and also whole days such as 7d.
-func Age(s string) (time.Duration, error) {
+// ParseDuration parses what [time.ParseDuration] accepts, and also whole days such as 7d.
+func ParseDuration(s string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(s, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 16) // 65,535 days: no overflow.
 		return time.Duration(n) * 24 * time.Hour, err

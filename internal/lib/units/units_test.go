@@ -2,10 +2,10 @@ package units
 
 import "testing"
 
-func TestBytes(t *testing.T) {
+func TestParseBytes(t *testing.T) {
 	f := func(text string, want float64) {
 		t.Helper()
-		got, err := Bytes(text)
+		got, err := ParseBytes(text)
 		if err != nil != (want < 0) || err == nil && got != want {
 			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
 		}
@@ -25,10 +25,10 @@ func TestBytes(t *testing.T) {
 	f("Inf", -1)
 }
 
-func TestFormat(t *testing.T) {
+func TestFormatBytes(t *testing.T) {
 	f := func(n float64, want string) {
 		t.Helper()
-		if got := Format(n); got != want {
+		if got := FormatBytes(n); got != want {
 			t.Errorf("%v: %s, want %s", n, got, want)
 		}
 	}
@@ -39,10 +39,10 @@ func TestFormat(t *testing.T) {
 	f(5<<40, "5 TiB")
 }
 
-func TestExact(t *testing.T) {
+func TestFormatExactBytes(t *testing.T) {
 	f := func(n int, want string) {
 		t.Helper()
-		if got := Exact(n); got != want {
+		if got := FormatExactBytes(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}

@@ -216,7 +216,7 @@ func shortage(err error) bool {
 // at least one byte is reported, which wakes fetches that accept any amount.
 func (p *Partition) highWatermarkRoseLocked(w *wakeList) {
 	to := p.mu.replica.HighWatermark()
-	p.mu.producers.Committed(to)
+	p.mu.producers.SetHighWatermark(to)
 	p.mu.waiters.wakeCommitted(to, w)
 	p.mu.waiters.creditConsumers(max(1, p.mu.uncommitted.removeUpTo(to)), p.updateLastStableLocked(to), w)
 	if p.mu.followerReads {
@@ -229,7 +229,7 @@ func (p *Partition) highWatermarkRoseLocked(w *wakeList) {
 // ended, the amount is unknown and they must read again.
 func (p *Partition) updateLastStableLocked(to model.Offset) stableGain {
 	was, held := p.mu.stable, p.mu.held
-	p.mu.stable = p.mu.producers.Stable(to)
+	p.mu.stable = p.mu.producers.LastStable(to)
 	p.mu.held = p.mu.stable != to
 	switch {
 	case !held && !p.mu.held:
@@ -261,7 +261,7 @@ func (p *Partition) NeedsFlush(now time.Time) bool {
 
 // Syncing describes a sync in progress: what the log will have on disk when it completes.
 type Syncing struct {
-	commitlog.Syncing
+	commitlog.PendingSync
 	Log *commitlog.Log // The log on which the sync began.
 	// NewBytes is how many bytes were appended since the last sync began.
 	NewBytes int64
@@ -293,7 +293,7 @@ func (p *Partition) BeginSyncOn(h Disk) (Syncing, error) {
 // never retried, because the kernel may have discarded the dirty pages. Errors are ignored if the log has been
 // closed or the partition has moved to another log.
 func (p *Partition) FinishSync(s Syncing, err error) {
-	if err := s.Log.FinishSync(s.Syncing, err); err != nil {
+	if err := s.Log.FinishSync(s.PendingSync, err); err != nil {
 		if !errors.Is(err, commitlog.ErrClosed) && s.Log == p.Log() {
 			p.Fail(err)
 		}

@@ -13,7 +13,7 @@ import (
 
 // Dirt is how much of a partition's log waits for compaction.
 type Dirt struct {
-	commitlog.Dirt
+	commitlog.CleanStats
 	// Delay is how far the oldest uncompacted record is past max.compaction.lag.ms, or 0.
 	Delay time.Duration
 	// MinRatio is min.cleanable.dirty.ratio.
@@ -25,7 +25,7 @@ func (d Dirt) Due() bool { return d.Delay > 0 && d.Dirty > 0 || d.Ratio() > d.Mi
 
 // Dirt measures the uncompacted part of the log. cleaned is where the last pass ended, or model.NoOffset; mark is
 // the last durable recovery point. ok is false if the topic is not compacted or the partition cannot be read.
-func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint commitlog.Mark) (d Dirt, ok bool, err error) {
+func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint commitlog.RecoveryPoint) (d Dirt, ok bool, err error) {
 	cfg := p.config.Load()
 	log, scope, _, ok := p.cleanScope(cleaned, recoveryPoint)
 	if !ok {
@@ -33,7 +33,7 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 	}
 	d.MinRatio = cfg.MinCleanableRatio
 	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // Else nothing is old enough.
-	d.Dirt, err = log.Dirt(scope, now, cfg.MinCompactionLag, lagging)
+	d.CleanStats, err = log.CleanStats(scope, now, cfg.MinCompactionLag, lagging)
 	if lagging && d.Oldest >= 0 {
 		d.Delay = max(0, now.Add(-max(cfg.MaxCompactionLag, 0)).Sub(time.UnixMilli(d.Oldest)))
 	}
@@ -42,14 +42,14 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 
 // cleanScope returns the range that may be compacted. It ends at the last stable offset, so every transaction in it
 // is decided. If cleaned lies outside the log, the whole log is dirty.
-func (p *Partition) cleanScope(cleaned model.Offset, recoveryPoint commitlog.Mark) (log *commitlog.Log, scope commitlog.CleanScope, committed model.Offset, ok bool) {
+func (p *Partition) cleanScope(cleaned model.Offset, recoveryPoint commitlog.RecoveryPoint) (log *commitlog.Log, scope commitlog.CleanScope, committed model.Offset, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.stateLocked()
 	if cleaned < s.Start || cleaned > s.End {
 		cleaned = model.NoOffset
 	}
-	scope = commitlog.CleanScope{From: cleaned, Limit: s.LastStable, Mark: recoveryPoint}
+	scope = commitlog.CleanScope{From: cleaned, Limit: s.LastStable, RecoveryPoint: recoveryPoint}
 	return p.Log(), scope, s.HighWatermark, p.config.Load().Compact && p.mu.failed == nil && !p.mu.closed
 }
 
@@ -64,16 +64,16 @@ type CleanResources struct {
 }
 
 // Clean compacts the range that Dirt found, as far as its keys fit in the offset map.
-func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, recoveryPoint commitlog.Mark, t CleanResources) (commitlog.Cleaned, error) {
+func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, recoveryPoint commitlog.RecoveryPoint, t CleanResources) (commitlog.CleanResult, error) {
 	log, scope, committed, ok := p.cleanScope(d.From, recoveryPoint)
 	if !ok {
-		return commitlog.Cleaned{End: d.From}, ErrNotLeader
+		return commitlog.CleanResult{End: d.From}, ErrNotLeader
 	}
 	scope.From, scope.Limit = d.From, min(scope.Limit, d.Limit)
 	done, err := log.Clean(ctx, commitlog.CleanOptions{
-		CleanScope: scope, Committed: committed, Now: now, DeleteRetention: p.config.Load().DeleteRetention,
+		CleanScope: scope, HighWatermark: committed, Now: now, DeleteRetention: p.config.Load().DeleteRetention,
 		RemovalLimit: func() model.Offset { return p.tombstoneRemovalLimit(now) },
-		Producers:    p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, Space: t.Space, KeysRequired: t.KeysRequired,
+		Producers:    p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, HasSpace: t.Space, KeysRequired: t.KeysRequired,
 	})
 	if lerr := log.Err(); lerr != nil && !errors.Is(lerr, commitlog.ErrClosed) && log == p.Log() {
 		p.Fail(lerr)
@@ -110,6 +110,6 @@ func (p *Partition) Reindex(ctx context.Context, progress func(bytes int)) (comm
 	return log.Reindex(ctx, aborted, progress)
 }
 
-func abortedTxn(done producerstate.Completed) commitlog.AbortedTxn {
+func abortedTxn(done producerstate.CompletedTxn) commitlog.AbortedTxn {
 	return commitlog.AbortedTxn{ProducerID: done.ProducerID, First: done.FirstOffset, Last: done.LastOffset, LastStable: done.LastStable}
 }

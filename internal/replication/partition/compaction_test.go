@@ -32,7 +32,7 @@ func keyedBatch(t testing.TB, o record.BuilderOptions, items ...string) record.B
 }
 
 // compactAll rolls the log, takes a recovery point and compacts everything.
-func compactAll(t testing.TB, p *Partition) commitlog.Cleaned {
+func compactAll(t testing.TB, p *Partition) commitlog.CleanResult {
 	t.Helper()
 	if err := p.Roll(); err != nil {
 		t.Fatal(err)
@@ -129,12 +129,12 @@ func TestCompactionStopsAtHighWatermark(t *testing.T) {
 	if err := p.Roll(); err != nil {
 		t.Fatal(err)
 	}
-	d, ok, err := p.Dirt(now, model.NoOffset, commitlog.Mark{Segment: 2, Offset: 2})
+	d, ok, err := p.Dirt(now, model.NoOffset, commitlog.RecoveryPoint{Segment: 2, Offset: 2})
 	if !ok || err != nil || d.Limit != 0 || d.Dirty != 0 || d.Due() {
 		t.Errorf("%+v %v %v", d, ok, err)
 	}
 	flush(t, p)
-	if d, _, err = p.Dirt(now, model.NoOffset, commitlog.Mark{Segment: 2, Offset: 2}); err != nil || d.Limit != 2 || !d.Due() {
+	if d, _, err = p.Dirt(now, model.NoOffset, commitlog.RecoveryPoint{Segment: 2, Offset: 2}); err != nil || d.Limit != 2 || !d.Due() {
 		t.Errorf("%+v %v", d, err)
 	}
 }
@@ -173,7 +173,7 @@ func TestProducerStateSurvivesCompaction(t *testing.T) {
 			}
 		}
 	}
-	p = open(t, mem, cfg, func(o *Options) { o.Log.Foreign = true })
+	p = open(t, mem, cfg, func(o *Options) { o.Log.WrittenByKafka = true })
 	if a, err := send(p, 4, "a=1"); err != nil || !a.Duplicate || a.Base != 4 {
 		t.Errorf("repeated: %+v %v", a, err)
 	}
@@ -205,7 +205,7 @@ func TestCompactionDelay(t *testing.T) {
 	}
 	f := func(later, want time.Duration) {
 		t.Helper()
-		d, _, err := p.Dirt(now.Add(later), model.NoOffset, commitlog.Mark{Segment: 2, Offset: 2})
+		d, _, err := p.Dirt(now.Add(later), model.NoOffset, commitlog.RecoveryPoint{Segment: 2, Offset: 2})
 		if err != nil || d.Delay != want {
 			t.Errorf("after %v: %v %v", later, d.Delay, err)
 		}

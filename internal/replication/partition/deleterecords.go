@@ -38,7 +38,7 @@ func (p *Partition) DeleteRecords(to model.Offset) (start model.Offset, err erro
 		return model.NoOffset, err
 	}
 	start = p.Log().Start()
-	p.mu.producers.LogStart(start)
+	p.mu.producers.SetLogStart(start)
 	p.mu.replica.RequireLogStart(start)
 	p.mu.waiters.wakeFetches(&w) // Fetches that wait below the new start must get an error.
 	return start, nil

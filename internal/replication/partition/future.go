@@ -184,24 +184,24 @@ func (f *Future) append() error {
 
 // applyConfig gives the copy the topic's configuration, which may have changed.
 func (f *Future) applyConfig() {
-	f.log.Tune(withTopicConfig(commitlog.Options{}, f.p.config.Load()))
+	f.log.Reconfigure(withTopicConfig(commitlog.Options{}, f.p.config.Load()))
 }
 
 // Sync makes the copied data durable.
 func (f *Future) Sync() error { return f.log.Sync() }
 
 // Checkpoint makes the future replica durable and returns its recovery point.
-func (f *Future) Checkpoint() (commitlog.Mark, error) { return f.log.Checkpoint(f.snapshot()) }
+func (f *Future) Checkpoint() (commitlog.RecoveryPoint, error) { return f.log.Checkpoint(f.snapshot()) }
 
 // Reopen closes the future replica, calls rename, and reopens it in dir. After an error it stays closed.
-func (f *Future) Reopen(dir string, recoveryPoint commitlog.Mark, rename func() error) error {
+func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, rename func() error) error {
 	if err := f.log.Close(); err != nil {
 		return err
 	}
 	if err := rename(); err != nil {
 		return err
 	}
-	f.o.Dir, f.o.Log.Mark = dir, recoveryPoint
+	f.o.Dir, f.o.Log.RecoveryPoint = dir, recoveryPoint
 	log, err := f.o.openLog(f.snapshot)
 	if err != nil {
 		return err

@@ -68,7 +68,7 @@ func logWithGapAtEnd(t *testing.T) (vfs.FS, *Partition) {
 	}
 	for seed := range uint64(100) {
 		clone := mem.CrashClone(rand.New(rand.NewPCG(seed, 1)))
-		p := open(t, clone, cfg, func(o *Options) { o.Log.Mark = recoveryPoint })
+		p := open(t, clone, cfg, func(o *Options) { o.Log.RecoveryPoint = recoveryPoint })
 		if p.Log().End() == 2 && dumpLog(t, p) == "0:b=1" {
 			return clone, p
 		}
@@ -113,7 +113,7 @@ func TestFutureReplicaKeepsOffsetGapAtLogEnd(t *testing.T) {
 		t.Error(got)
 	}
 	p.Close()
-	l, err := commitlog.Open(fs, "/other/x-0", commitlog.Options{Mark: recoveryPoint})
+	l, err := commitlog.Open(fs, "/other/x-0", commitlog.Options{RecoveryPoint: recoveryPoint})
 	if err != nil || l.End() != 3 {
 		t.Error(l.End(), err)
 	}

@@ -38,7 +38,7 @@ func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error
 		if err := log.SetStart(start); err != nil {
 			return p.failLocked(err, w)
 		}
-		p.mu.producers.LogStart(start)
+		p.mu.producers.SetLogStart(start)
 		p.mu.waiters.wakeFetches(w) // Readers that wait below the start get an error.
 	}
 	if s := &p.mu.start; start > max(s.wanted, s.durable) {

@@ -178,7 +178,7 @@ func (p *Partition) Assign(a isr.Assignment) {
 	p.mu.Lock()
 	a, resolved := p.effectiveAssignmentLocked(a)
 	if resolved {
-		if err := p.Log().ForgetLoss(); err != nil {
+		if err := p.Log().ClearLoss(); err != nil {
 			p.failLocked(err, &w)
 		}
 	}
@@ -214,7 +214,7 @@ func (p *Partition) ledSinceLocked(epoch model.Epoch) bool {
 func (p *Partition) refreshCommittedLocked() {
 	to := p.mu.replica.HighWatermark()
 	p.mu.uncommitted.removeUpTo(to)
-	p.mu.producers.Committed(to)
+	p.mu.producers.SetHighWatermark(to)
 	p.updateLastStableLocked(to)
 }
 
@@ -226,7 +226,7 @@ func (p *Partition) settings(c *config.Topic) isr.Settings {
 // Configure gives the partition a new configuration.
 func (p *Partition) Configure(c *config.Topic) {
 	p.config.Store(c)
-	p.Log().Tune(withTopicConfig(commitlog.Options{}, c))
+	p.Log().Reconfigure(withTopicConfig(commitlog.Options{}, c))
 	var w wakeList
 	p.mu.Lock()
 	if p.mu.replica.Handle(isr.Configured{Settings: p.settings(c)}) {
@@ -277,20 +277,20 @@ func (p *Partition) Epoch() (model.Epoch, model.NodeID) {
 	return p.mu.replica.Epoch(), p.mu.replica.Leader()
 }
 
-// BeginRecoveryPoint starts a recovery point at the current log end offset. See [commitlog.Marking].
-func (p *Partition) BeginRecoveryPoint() (*commitlog.Marking, error) {
+// BeginRecoveryPoint starts a recovery point at the current log end offset. See [commitlog.PendingRecoveryPoint].
+func (p *Partition) BeginRecoveryPoint() (*commitlog.PendingRecoveryPoint, error) {
 	return p.BeginRecoveryPointOn(p.Disk())
 }
 
 // BeginRecoveryPointOn is BeginRecoveryPoint for the owner of a log directory. It returns ErrMoved if the partition has moved to
 // another directory.
-func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.Marking, error) {
+func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.PendingRecoveryPoint, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.Disk() != h {
 		return nil, ErrMoved
 	}
-	m, err := p.Log().BeginMark(p.snapshotLocked())
+	m, err := p.Log().BeginRecoveryPoint(p.snapshotLocked())
 	if err == nil {
 		p.mu.grown, p.mu.unflushed = false, 0
 	}

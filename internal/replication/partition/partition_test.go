@@ -240,7 +240,7 @@ func TestIdempotence(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Close()
-	p = open(t, mem, topicConfig(t), func(o *Options) { o.Log.Mark = recoveryPoint })
+	p = open(t, mem, topicConfig(t), func(o *Options) { o.Log.RecoveryPoint = recoveryPoint })
 	again("after a recovery point")
 }
 

@@ -95,7 +95,7 @@ func (p *Partition) stateLocked() State {
 	committed, start := p.mu.replica.HighWatermark(), p.Log().Start()
 	return State{
 		// The first records of an open transaction may have been deleted.
-		Start: start, HighWatermark: committed, LastStable: max(start, p.mu.producers.Stable(committed)),
+		Start: start, HighWatermark: committed, LastStable: max(start, p.mu.producers.LastStable(committed)),
 		End: p.Log().End(), Epoch: p.mu.replica.Epoch(), FollowerReads: p.mu.followerReads,
 		NewLeader: !p.mu.replica.KnowsHighWatermark(), Replicated: p.mu.replica.HasFollowersInSync(), UnderMinISR: p.mu.replica.UnderMinISR(),
 	}

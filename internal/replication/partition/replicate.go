@@ -42,9 +42,9 @@ func appendChunk(log *commitlog.Log, state *producerstate.State, cfg *config.Top
 		// Segments were larger when this batch was written.
 		larger := withTopicConfig(commitlog.Options{}, cfg)
 		larger.SegmentBytes = int64(len(b))
-		log.Tune(larger)
+		log.Reconfigure(larger)
 		_, err = log.AppendAt(b)
-		log.Tune(withTopicConfig(commitlog.Options{}, cfg))
+		log.Reconfigure(withTopicConfig(commitlog.Options{}, cfg))
 	}
 	for err == nil && len(b) > 0 {
 		var batch record.Batch

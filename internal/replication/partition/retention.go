@@ -62,7 +62,7 @@ func (p *Partition) afterSegmentsDeleted(segments int) {
 	if segments > 0 {
 		var w wakeList
 		p.mu.Lock()
-		p.mu.producers.LogStart(p.Log().Start())
+		p.mu.producers.SetLogStart(p.Log().Start())
 		p.mu.waiters.wakeFollowers(&w)
 		p.mu.Unlock()
 		w.wake()

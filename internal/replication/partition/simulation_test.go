@@ -43,7 +43,7 @@ func TestSimulation(t *testing.T) {
 type simNode struct {
 	id            model.NodeID
 	fs            *vfs.Mem
-	recoveryPoint commitlog.Mark
+	recoveryPoint commitlog.RecoveryPoint
 	p             *Partition // Nil while the node is down.
 	brokerEpoch   int64
 	checked       model.Offset
@@ -143,7 +143,7 @@ func (w *simulation) randomStep() {
 func (w *simulation) start(m *simNode) {
 	p, err := Open(Options{
 		FS: m.fs, Dir: "/x-0", ID: model.Partition{Topic: "x"}, Self: m.id, Config: w.config, ProducerExpiry: time.Hour,
-		MaxLag: time.Second, Unverified: true, Log: commitlog.Options{Mark: m.recoveryPoint},
+		MaxLag: time.Second, Unverified: true, Log: commitlog.Options{RecoveryPoint: m.recoveryPoint},
 	})
 	w.ok(err)
 	m.p, m.checked = p, 0
@@ -243,7 +243,7 @@ func (w *simulation) maintainLog(m *simNode) {
 	w.ok(err)
 	m.recoveryPoint, err = marking.Finish()
 	w.ok(err)
-	m.p.Log().Kept(m.recoveryPoint)
+	m.p.Log().RecoveryPointStored(m.recoveryPoint)
 }
 
 // sendFetch sends a follower's fetch to its leader and queues the response.

@@ -108,7 +108,7 @@ func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) 
 }
 
 // OldestTransaction returns the open transaction that holds back the last stable offset, if any.
-func (p *Partition) OldestTransaction() (producerstate.Oldest, bool) {
+func (p *Partition) OldestTransaction() (producerstate.OpenTxn, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.producers.OldestOpen()

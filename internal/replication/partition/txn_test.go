@@ -158,7 +158,7 @@ func TestOldestTransaction(t *testing.T) {
 	appendInTransaction(t, p, record.Producer{ID: 7}, "t", "u")
 	appendInTransaction(t, p, record.Producer{ID: 8}, "v")
 	o, ok := p.OldestTransaction()
-	if want := (producerstate.Oldest{ProducerID: 7, First: 0, Since: now.UnixMilli()}); !ok || o != want || p.Stats().OldestTxn != now.UnixMilli() {
+	if want := (producerstate.OpenTxn{ProducerID: 7, First: 0, Since: now.UnixMilli()}); !ok || o != want || p.Stats().OldestTxn != now.UnixMilli() {
 		t.Errorf("%+v %v", o, ok)
 	}
 	appendValues(t, p, "w")

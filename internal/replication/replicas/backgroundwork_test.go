@@ -309,7 +309,7 @@ func TestTrimmerRemovesFilesDespiteClockChange(t *testing.T) {
 	w.mustAppend("x", 0, 90_000, 3)
 	w.flush()
 	w.ok(w.disks[0].retention.check())
-	if n := w.mustPartition("x", 0).Log().Waiting(); n != 2 {
+	if n := w.mustPartition("x", 0).Log().PendingDeletions(); n != 2 {
 		t.Fatalf("%d segments wait", n)
 	}
 	w.now = w.now.Add(-time.Hour)

@@ -19,7 +19,7 @@ type checkpoints struct {
 	loaded    datadir.Offsets
 	logStarts datadir.Offsets
 	mu        struct {
-		lockorder.Mutex[lockorder.Uncertain]
+		lockorder.Mutex[lockorder.StaleWatermarks]
 		// stale are the partitions whose checkpointed high watermark may be stale, in addition to those that
 		// have grown.
 		stale map[model.Partition]struct{}

@@ -26,7 +26,7 @@ type cleaner struct {
 	changed chan struct{}
 
 	// choosing is held while the next log is chosen.
-	choosing lockorder.Mutex[lockorder.Choosing]
+	choosing lockorder.Mutex[lockorder.CleanerSelection]
 	mu       struct {
 		lockorder.Mutex[lockorder.Cleaner]
 		busy map[*partition.Partition]*compactionPass
@@ -145,7 +145,7 @@ func (c *cleaner) pace(ctx context.Context, m *producerYielder, bytes int) error
 type dirtyLog struct {
 	*replica
 	dirt          partition.Dirt
-	recoveryPoint commitlog.Mark
+	recoveryPoint commitlog.RecoveryPoint
 }
 
 // cleanOne cleans the dirtiest log; false if there is none.
@@ -214,7 +214,7 @@ func (c *cleaner) dirtiest() (best dirtyLog, found bool) {
 		var ok bool
 		var err error
 		if next.dirt, ok, err = x.Dirt(now, x.disk.cleanedOffset(x.ID), next.recoveryPoint); err != nil {
-			c.handleOutcome(next, commitlog.Cleaned{}, err, 0)
+			c.handleOutcome(next, commitlog.CleanResult{}, err, 0)
 		}
 		if !ok {
 			return
@@ -262,7 +262,7 @@ func (c *cleaner) dropRemoved() {
 }
 
 // handleOutcome logs the outcome of a pass, and backs off or marks the log uncleanable if needed.
-func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.Cleaned, err error, took time.Duration) {
+func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err error, took time.Duration) {
 	log := c.owner.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
 	switch {
 	case err == nil && done.End <= x.dirt.From:

@@ -12,7 +12,7 @@ import (
 // cleanerCheckpoint is a disk's cleaner-offset-checkpoint: how far each log is compacted. The lock is held while the file is
 // written.
 type cleanerCheckpoint struct {
-	lockorder.Mutex[lockorder.Cleaned]
+	lockorder.Mutex[lockorder.CleanerCheckpoint]
 	offsets datadir.Offsets
 	// stale are removed partitions that are still in the file.
 	stale map[model.Partition]struct{}

@@ -34,7 +34,7 @@ type CleanerStats struct {
 // CleanerStats returns the counters of compaction.
 func (r *Replicas) CleanerStats() *CleanerStats { return &r.cleaner.stats }
 
-func (s *CleanerStats) recordPass(done commitlog.Cleaned, err error, took time.Duration) {
+func (s *CleanerStats) recordPass(done commitlog.CleanResult, err error, took time.Duration) {
 	switch {
 	case err == nil:
 		s.Passes.Add(1)

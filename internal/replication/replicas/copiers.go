@@ -20,7 +20,7 @@ type partitionID struct {
 // one fetcher, and a second while some partitions are catching up. A single-node cluster has none.
 type copiers struct {
 	mu struct {
-		lockorder.Mutex[lockorder.Copiers]
+		lockorder.Mutex[lockorder.Fetchers]
 		of   map[source]*fetcher
 		from map[partitionID]*fetcher
 		// chains holds the links of partitions that use chain replication.
@@ -160,7 +160,7 @@ func (c *fetcher) handOver(x *partitionState) {
 type taskRunner struct {
 	wake chan struct{}
 	mu   struct {
-		lockorder.Mutex[lockorder.Later]
+		lockorder.Mutex[lockorder.DeferredStarts]
 		tasks []func(context.Context)
 	}
 }

@@ -47,7 +47,7 @@ func TestLogEventsOmitNilError(t *testing.T) {
 	w.start()
 	var logged bytes.Buffer
 	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
-	w.disks[0].logEventHandler(model.Partition{Topic: "x"})(commitlog.Event{Kind: commitlog.EventMarkLost, Bytes: 5})
+	w.disks[0].logEventHandler(model.Partition{Topic: "x"})(commitlog.Event{Kind: commitlog.EventSyncedDataLost, Bytes: 5})
 	if got := logged.String(); !strings.Contains(got, "bytes=5") || strings.Contains(got, "nil") {
 		t.Errorf("logged %q", got)
 	}

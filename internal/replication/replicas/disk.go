@@ -152,7 +152,7 @@ func (d *disk) logEventHandler(p model.Partition) func(commitlog.Event) {
 			d.trimmer.segmentRolled(p)
 		}
 		switch e.Kind {
-		case commitlog.EventOffline, commitlog.EventMarkLost:
+		case commitlog.EventOffline, commitlog.EventSyncedDataLost:
 			log.Error(string(e.Kind), attrs...)
 		case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventIndexRebuilt:
 			log.Warn(string(e.Kind), attrs...)

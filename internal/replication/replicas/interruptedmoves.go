@@ -210,7 +210,7 @@ func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 		return nil
 	}
 	if m.IsZero() {
-		m = commitlog.Mark{MaxTimestamp: record.NoTimestamp, Producers: true}
+		m = commitlog.RecoveryPoint{MaxTimestamp: record.NoTimestamp, Producers: true}
 	}
 	m.Start = start
 	d.recovery.Marks[p] = m

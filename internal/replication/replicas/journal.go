@@ -40,7 +40,7 @@ type journal struct {
 	// These are written only at startup. incomplete means that not all entries could be restored, so the files are left
 	// unchanged for the next startup. unrestored holds those entries.
 	incomplete bool
-	unrestored map[datadir.Journaled][]commitlog.Gain
+	unrestored map[datadir.Journaled][]commitlog.JournalEntry
 	rotatedAt  time.Time // Owned by the maintenance loop: the earliest time at which the current half began to fill.
 	// Owned by the flusher.
 	frame  datadir.Frame
@@ -74,7 +74,7 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 	taken := 0 // Journaled syncs are moved to the front.
 	for i := range group {
 		x, r := &group[i], j.disk.replicaOf(group[i].p)
-		if r != nil && x.s.NewBytes < maxJournalEntry && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.s.Syncing, maxJournalEntry) {
+		if r != nil && x.s.NewBytes < maxJournalEntry && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.s.PendingSync, maxJournalEntry) {
 			group[taken], group[i] = group[i], group[taken]
 			taken++
 		}
@@ -135,7 +135,7 @@ func (j *journal) takeDueRecoveryPoints() error {
 	if !mayWait || d.owner.opts.Now().Sub(j.rotatedAt).Abs() >= rotateInterval || d.recoveryPoints.bytesSince.Load() >= recoveryPointBytes {
 		return j.rotate()
 	}
-	return d.recoveryPoints.takeDueWith(func(x *replica) bool { return x.Config().FsyncAcks && x.Log().Holds(x.Log().SyncedEnd()) })
+	return d.recoveryPoints.takeDueWith(func(x *replica) bool { return x.Config().FsyncAcks && x.Log().IsSyncedBelow(x.Log().SyncedEnd()) })
 }
 
 // rotate switches halves, takes recovery points for all logs, and empties the old half once its logs are on disk.
@@ -162,7 +162,7 @@ func (j *journal) rotate() error {
 func (j *journal) release(h *journalHalf) error {
 	forget := func() {
 		for l, end := range h.ends {
-			if l.Holds(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // It was deleted, or has moved.
+			if l.IsSyncedBelow(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // It was deleted, or has moved.
 				delete(h.ends, l)
 			}
 		}

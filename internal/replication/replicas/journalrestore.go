@@ -65,7 +65,7 @@ func (j *journal) restoreRemaining(p model.Partition) error {
 	return nil
 }
 
-func (j *journal) restoreOne(of datadir.Journaled, gains []commitlog.Gain, sync bool) (bytes int, err error) {
+func (j *journal) restoreOne(of datadir.Journaled, gains []commitlog.JournalEntry, sync bool) (bytes int, err error) {
 	d, name := j.disk, of.Partition.String()
 	if id, known, err := d.dir.TopicID(name); err != nil || !known || id != of.TopicID {
 		return 0, err // If err is nil, the log was deleted or moved to another disk.

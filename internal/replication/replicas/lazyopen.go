@@ -34,7 +34,7 @@ func (d *disk) deferOpen(t *metadata.Topic, l datadir.LogDir) bool {
 	if len(p.Replicas) > 1 || !d.shouldExist(p.Created) || d.owner.assignedDir(p) != d.id() {
 		return false
 	}
-	if !d.recovery.Marks[l.Partition].IsEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
+	if !d.recovery.Marks[l.Partition].IsAtLogEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
 		return false
 	}
 	r := d.owner

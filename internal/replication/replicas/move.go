@@ -457,7 +457,7 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 
 // swapLogs replaces the log with the future replica. Appends block while the remainder is copied. If producers outpace
 // the copying, the allowed remainder doubles.
-func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.Mark) (left *commitlog.Log, err error) {
+func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.RecoveryPoint) (left *commitlog.Log, err error) {
 	m.to.recoveryPoints.set(m.p, point)
 	err = m.to.recoveryPoints.write(false)
 	for atMost := moveStepBytes; err == nil && left == nil; atMost *= 2 {

@@ -35,7 +35,7 @@ func (o *OfflineLog) Repair(ctx context.Context, fetch func(context.Context, mod
 		if err != nil {
 			return err
 		}
-		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, Mark: point, Compacted: removedEnd > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
+		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, RecoveryPoint: point, Compacted: removedEnd > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
 		if errors.Is(err, commitlog.ErrNotSealed) {
 			err = o.Roll()
 		}

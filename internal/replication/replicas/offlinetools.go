@@ -98,7 +98,7 @@ func (o *OfflineLog) Close() error {
 
 // Compact rolls the log and compacts it up to the high watermark or the first open transaction, in as many passes
 // as the offset map requires. It returns their totals.
-func (o *OfflineLog) Compact(ctx context.Context, now time.Time, t partition.CleanResources) (sum commitlog.Cleaned, passes int, err error) {
+func (o *OfflineLog) Compact(ctx context.Context, now time.Time, t partition.CleanResources) (sum commitlog.CleanResult, passes int, err error) {
 	if err := o.Roll(); err != nil {
 		return sum, 0, err
 	}
@@ -129,7 +129,7 @@ func (o *OfflineLog) Compact(ctx context.Context, now time.Time, t partition.Cle
 	}
 }
 
-func addCleaned(sum *commitlog.Cleaned, done commitlog.Cleaned) {
+func addCleaned(sum *commitlog.CleanResult, done commitlog.CleanResult) {
 	sum.BytesIndexed += done.BytesIndexed
 	sum.BytesRead += done.BytesRead
 	sum.BytesWritten += done.BytesWritten
@@ -151,10 +151,10 @@ func (o *OfflineLog) highWatermark() model.Offset {
 
 // takeRecoveryPoint takes a recovery point and stores it if the directory has Barnabas recovery points. A directory last written
 // by Kafka has none, and Kafka's checkpoints remain authoritative.
-func (o *OfflineLog) takeRecoveryPoint() (commitlog.Mark, error) {
+func (o *OfflineLog) takeRecoveryPoint() (commitlog.RecoveryPoint, error) {
 	m, err := o.BeginRecoveryPoint()
 	if err != nil {
-		return commitlog.Mark{}, err
+		return commitlog.RecoveryPoint{}, err
 	}
 	point, err := m.Finish()
 	if err != nil {
@@ -163,7 +163,7 @@ func (o *OfflineLog) takeRecoveryPoint() (commitlog.Mark, error) {
 	return point, o.writeRecoveryPoint(point)
 }
 
-func (o *OfflineLog) writeRecoveryPoint(m commitlog.Mark) error {
+func (o *OfflineLog) writeRecoveryPoint(m commitlog.RecoveryPoint) error {
 	if o.data == nil || !o.recovery.Known {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (o *OfflineLog) Reindex(ctx context.Context, progress func(bytes int)) (com
 		return commitlog.Reindexed{}, err
 	}
 	// Until the next recovery point, nothing may vouch for the last segment, whose index is about to change.
-	weak := commitlog.Mark{
+	weak := commitlog.RecoveryPoint{
 		Offset: point.Segment, Segment: point.Segment, Start: point.Start, MaxTimestamp: record.NoTimestamp,
 		Producers: true, Generation: point.Generation,
 	}

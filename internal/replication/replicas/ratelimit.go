@@ -60,7 +60,7 @@ func (m *producerYielder) yield(ctx context.Context, bytes int, ended time.Time)
 // directories.
 type rateLimiter struct {
 	mu struct {
-		lockorder.Mutex[lockorder.Pacer]
+		lockorder.Mutex[lockorder.Throttle]
 		rate float64
 		// free is when all bytes so far are paid for at the current rate.
 		free time.Time

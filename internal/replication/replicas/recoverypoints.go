@@ -18,12 +18,12 @@ import (
 // has grown gets a new one in two steps: it is taken, and then all are written together.
 type recoveryPoints struct {
 	disk    *disk
-	taking  lockorder.Mutex[lockorder.Keeping] // Held while taking recovery points, so that a log has only one in progress.
-	writing lockorder.Mutex[lockorder.Writing] // Held by write.
+	taking  lockorder.Mutex[lockorder.RecoveryPointRound] // Held while taking recovery points, so that a log has only one in progress.
+	writing lockorder.Mutex[lockorder.RecoveryPointWrite] // Held by write.
 	// bytesSince is the number of bytes synced since the last recovery points. A large value wakes the maintenance loop.
 	bytesSince atomic.Int64
 	mu         struct {
-		lockorder.Mutex[lockorder.Marks]
+		lockorder.Mutex[lockorder.RecoveryPoints]
 		newest datadir.Marks
 		// written are the recovery points in the file.
 		written datadir.Marks
@@ -152,7 +152,7 @@ func (m *recoveryPoints) take(logs []*replica, together int) error {
 func (m *recoveryPoints) takeBatch(logs []*replica) []error {
 	errs := make([]error, len(logs))
 	var begun []int // Indexes into logs.
-	var pending []*commitlog.Marking
+	var pending []*commitlog.PendingRecoveryPoint
 	for i, x := range logs {
 		m.forgetGrown(x.Partition)             // Clear first, so that later appends flag it again.
 		m.disk.retention.schedule(x.Partition) // The last retention check may predate the last append.
@@ -187,7 +187,7 @@ func (m *recoveryPoints) retryLater(x *replica, err error) error {
 
 // record records a recovery point unless the partition was deleted meanwhile, because a new one with the same name
 // may already exist.
-func (m *recoveryPoints) record(x *replica, point commitlog.Mark) {
+func (m *recoveryPoints) record(x *replica, point commitlog.RecoveryPoint) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.disk.replicaOf(x.Partition) != nil {
@@ -196,7 +196,7 @@ func (m *recoveryPoints) record(x *replica, point commitlog.Mark) {
 }
 
 // set records a recovery point for a partition that is not open here yet.
-func (m *recoveryPoints) set(p model.Partition, point commitlog.Mark) {
+func (m *recoveryPoints) set(p model.Partition, point commitlog.RecoveryPoint) {
 	m.mu.Lock()
 	m.mu.newest[p] = point
 	m.mu.Unlock()
@@ -215,16 +215,16 @@ func (m *recoveryPoints) write(recoveryPoints bool) error {
 		return err
 	}
 	for x, point := range m.noteWritten(newest, forgotten) {
-		x.Log().Kept(point)
+		x.Log().RecoveryPointStored(point)
 	}
 	return nil
 }
 
 // noteWritten records the file's new contents and returns the replicas whose durable recovery point changed.
-func (m *recoveryPoints) noteWritten(all datadir.Marks, forgotten []model.Partition) map[*replica]commitlog.Mark {
+func (m *recoveryPoints) noteWritten(all datadir.Marks, forgotten []model.Partition) map[*replica]commitlog.RecoveryPoint {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	changed := map[*replica]commitlog.Mark{}
+	changed := map[*replica]commitlog.RecoveryPoint{}
 	for p, point := range all {
 		now, ok := m.mu.newest[p]
 		if !ok {
@@ -241,7 +241,7 @@ func (m *recoveryPoints) noteWritten(all datadir.Marks, forgotten []model.Partit
 }
 
 // written returns a partition's durable recovery point.
-func (m *recoveryPoints) written(p model.Partition) commitlog.Mark {
+func (m *recoveryPoints) written(p model.Partition) commitlog.RecoveryPoint {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.written[p]

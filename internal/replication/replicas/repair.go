@@ -112,7 +112,7 @@ func (s *scrubber) repair(ctx context.Context, x *replica, pace func(context.Con
 	defer x.disk.retention.scheduleFileRemoval(x.Partition) // The files that a rewrite has replaced.
 	source := newRepairSource(r, x)
 	attempt := func() error {
-		o := commitlog.RepairOptions{Mark: x.disk.recoveryPoints.written(x.ID), Compacted: source.compacted, Pace: pace, Now: r.opts.Now()}
+		o := commitlog.RepairOptions{RecoveryPoint: x.disk.recoveryPoints.written(x.ID), Compacted: source.compacted, Pace: pace, Now: r.opts.Now()}
 		if len(source.replicas) > 0 {
 			o.Fetch = source.fetch
 		}

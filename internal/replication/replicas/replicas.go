@@ -93,10 +93,10 @@ type Replicas struct {
 	scrubber scrubber
 
 	// changing is held while creating, opening, moving or removing partitions.
-	changing lockorder.Mutex[lockorder.Changing]
+	changing lockorder.Mutex[lockorder.PartitionChanges]
 
 	mu struct {
-		lockorder.RWMutex[lockorder.Table]
+		lockorder.RWMutex[lockorder.PartitionTable]
 		parts map[model.Partition]*replica
 		// deferred are the logs deferred at startup that are not yet in parts or not yet ready for use.
 		deferred map[model.Partition]*deferredLog

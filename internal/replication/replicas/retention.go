@@ -109,7 +109,7 @@ func (r *retention) takeDue(now time.Time, atMost int) (due []*partition.Partiti
 // check deletes segments according to the topics' retention policies.
 func (r *retention) check() error {
 	d := r.disk
-	now := r.clock.Old(d.owner.opts.Now())
+	now := r.clock.ExpiryTime(d.owner.opts.Now())
 	deleted, bytes := r.deleted.segments.Load(), r.deleted.bytes.Load()
 	due, more := r.takeDue(now, retentionBatch)
 	var errs []error

@@ -13,7 +13,7 @@ import (
 // Stats are the flush metrics of all disks.
 type Stats struct {
 	// Flushes is how long each group of appends took to become durable.
-	Flushes histogram.Times
+	Flushes histogram.Durations
 	// FlushedBytes and FlushedPartitions are totals over all groups.
 	FlushedBytes, FlushedPartitions atomic.Uint64
 }

@@ -25,7 +25,7 @@ type strayClaim struct {
 	p model.Partition
 	// displaces are the directories that now have the partition's name but hold none of its records.
 	displaces []foundLog
-	mark      commitlog.Mark // Recovery point of the log in its current state.
+	mark      commitlog.RecoveryPoint // Recovery point of the log in its current state.
 	err       error
 }
 
@@ -153,7 +153,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	}
 	x, err := partition.Open(partition.Options{
 		FS: c.disk.dir.FS(), Dir: c.path(), ID: c.p, Self: r.opts.Self, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration,
-		Log: commitlog.Options{Foreign: true, Events: c.disk.logEventHandler(c.p)},
+		Log: commitlog.Options{WrittenByKafka: true, Events: c.disk.logEventHandler(c.p)},
 	})
 	if err != nil {
 		return err

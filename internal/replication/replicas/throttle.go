@@ -13,7 +13,7 @@ import (
 type throttle struct {
 	owner *Replicas
 	mu    struct {
-		lockorder.Mutex[lockorder.Pacer]
+		lockorder.Mutex[lockorder.Throttle]
 		pace quota.Pace
 	}
 }

@@ -292,7 +292,7 @@ func (t *trimmer) heldBytes(after time.Time) (held int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for p := range t.mu.holders {
-		bytes := p.Log().Held(after)
+		bytes := p.Log().HeldBytes(after)
 		held = max(held, bytes)
 		if bytes == 0 {
 			delete(t.mu.holders, p)
@@ -324,7 +324,7 @@ func (t *trimmer) freeSpace(maySeal bool) (freed, pending bool) {
 func (t *trimmer) removeWaiting() bool {
 	deleting, waiting := t.disk.retention.pendingRemovals()
 	for _, p := range deleting {
-		waiting += p.Log().Waiting()
+		waiting += p.Log().PendingDeletions()
 	}
 	if waiting == 0 {
 		return false

@@ -205,8 +205,8 @@ func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 	mems["/a"].SetCapacity(2 * (u.Used - 10_000))
 	w.runTrimmers()
 	l := w.mustPartition("x", 0).Log()
-	if l.Start() != 1 || l.Held(w.now.Add(-heldFileGrace)) == 0 {
-		t.Fatalf("start %d, held %d", l.Start(), l.Held(w.now.Add(-heldFileGrace)))
+	if l.Start() != 1 || l.HeldBytes(w.now.Add(-heldFileGrace)) == 0 {
+		t.Fatalf("start %d, held %d", l.Start(), l.HeldBytes(w.now.Add(-heldFileGrace)))
 	}
 	over, err := w.disks[0].trimmer.excessBytes()
 	w.ok(err)
@@ -217,7 +217,7 @@ func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 		t.Errorf("counted as free: %d, then nothing; the reader has %d", held, r.View.Size())
 	}
 	r.View.Close()
-	if l.Held(time.Time{}) != 0 {
+	if l.HeldBytes(time.Time{}) != 0 {
 		t.Error("held after it was closed")
 	}
 }

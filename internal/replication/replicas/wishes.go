@@ -28,7 +28,7 @@ type wishes struct {
 	owner *Replicas
 	wake  chan struct{}
 	mu    struct {
-		lockorder.Mutex[lockorder.Wishes]
+		lockorder.Mutex[lockorder.ISRChanges]
 		begun bool
 		// leaders are the replicated partitions that this node leads. told are those with an ISR change to propose.
 		leaders  map[*partition.Partition]model.TopicID

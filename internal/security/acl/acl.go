@@ -82,7 +82,7 @@ const userType = "User:"
 func Principal(user string) string { return userType + user }
 
 // Binding is one ACL, like Kafka's AclBinding: a resource pattern and an access control entry.
-type Rule struct {
+type Binding struct {
 	ID         model.UUID
 	Type       ResourceType
 	Pattern    Pattern
@@ -94,19 +94,19 @@ type Rule struct {
 }
 
 // compare orders a resource's ACLs, by principal first. ACLs that differ only in their IDs are equal.
-func compare(a, b *Rule) int {
+func compare(a, b *Binding) int {
 	return cmp.Or(strings.Compare(a.Principal, b.Principal), strings.Compare(a.Host, b.Host),
 		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission))
 }
 
 // compareResource orders ACLs by resource pattern.
-func (r *Rule) compareResource(o *Rule) int {
+func (r *Binding) compareResource(o *Binding) int {
 	return cmp.Or(cmp.Compare(r.Type, o.Type), cmp.Compare(r.Pattern, o.Pattern), strings.Compare(r.Name, o.Name))
 }
 
 // covers reports whether an ACL applies to an operation. Allowing certain operations implies allowing Describe or
 // DescribeConfigs; denying them implies nothing.
-func (r *Rule) covers(o Operation) bool {
+func (r *Binding) covers(o Operation) bool {
 	if r.Operation == All || r.Operation == o {
 		return true
 	}

@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Judge is an authorizer that uses the cluster's ACLs and the broker's static settings.
-type Judge struct {
-	Rules *List
-	Super []string // Super users, who may do everything.
+// Authorizer is an authorizer that uses the cluster's ACLs and the broker's static settings.
+type Authorizer struct {
+	ACLs       *List
+	SuperUsers []string // Super users, who may do everything.
 	// AllowIfNoACL allows everyone access to resources that have no ACL (allow.everyone.if.no.acl.found).
-	Open bool
+	AllowIfNoACL bool
 }
 
 // Client is the user and host to authorize.
@@ -20,49 +20,49 @@ type Client struct {
 	Host netip.Addr
 }
 
-// Verdict is an authorization result.
-type Verdict struct {
+// Decision is an authorization result.
+type Decision struct {
 	Allowed bool
-	Rule    *Rule // The deciding ACL, or nil.
+	ACL     *Binding // The deciding ACL, or nil.
 }
 
-// Decide authorizes a client's operation on a resource.
-func (j *Judge) Decide(who Client, o Operation, t ResourceType, name string) Verdict {
-	return j.decide(who, o, t, name, true)
+// Authorize authorizes a client's operation on a resource.
+func (j *Authorizer) Authorize(client Client, o Operation, t ResourceType, name string) Decision {
+	return j.authorize(client, o, t, name, true)
 }
 
 // authorize implements Authorize. If withLiteral is false, it skips the literal ACLs for name and uses only prefixed
 // and wildcard ones.
-func (j *Judge) decide(who Client, o Operation, t ResourceType, name string, itself bool) Verdict {
-	if j.isSuper(who.User) {
-		return Verdict{Allowed: true}
+func (j *Authorizer) authorize(client Client, o Operation, t ResourceType, name string, withLiteral bool) Decision {
+	if j.isSuper(client.User) {
+		return Decision{Allowed: true}
 	}
-	s := search{who: who, operation: o}
-	if l := j.Rules; l != nil {
-		if itself {
-			s.look(l.at(t, name))
+	s := search{who: client, operation: o}
+	if l := j.ACLs; l != nil {
+		if withLiteral {
+			s.checkResource(l.literalACLs(t, name))
 		}
-		for r := l.prefixOf(t, name); r != nil; r = l.prefixOf(t, r.name[:len(r.name)-1]) {
-			s.look(r)
+		for r := l.prefixedACLs(t, name); r != nil; r = l.prefixedACLs(t, r.name[:len(r.name)-1]) {
+			s.checkResource(r)
 			if r.name == "" {
 				break
 			}
 		}
 		if name != Wildcard {
-			s.look(l.at(t, Wildcard))
+			s.checkResource(l.literalACLs(t, Wildcard))
 		}
 	}
 	switch {
 	case s.deny != nil:
-		return Verdict{false, &s.deny.Rule}
+		return Decision{false, &s.deny.Binding}
 	case s.allow != nil:
-		return Verdict{true, &s.allow.Rule}
+		return Decision{true, &s.allow.Binding}
 	}
-	return Verdict{Allowed: j.Open && !s.known}
+	return Decision{Allowed: j.AllowIfNoACL && !s.hasACL}
 }
 
-func (j *Judge) isSuper(user string) bool {
-	for _, p := range j.Super {
+func (j *Authorizer) isSuper(user string) bool {
+	for _, p := range j.SuperUsers {
 		if compareUser(p, user) == 0 {
 			return true
 		}
@@ -73,41 +73,41 @@ func (j *Judge) isSuper(user string) bool {
 // AuthorizeAllTopics decides whether a client's permission on the cluster lets it create or delete any topic,
 // regardless of topic ACLs. Deleting requires an explicit ACL. In Kafka a cluster without ACLs suffices if
 // AllowIfNoACL is set, and then no topic ACL can prevent a deletion.
-func (j *Judge) DecideAllTopics(who Client, o Operation) Verdict {
-	if v := j.Decide(who, o, Cluster, ClusterName); o == Create || o == Delete && v.Rule != nil {
+func (j *Authorizer) AuthorizeAllTopics(client Client, o Operation) Decision {
+	if v := j.Authorize(client, o, Cluster, ClusterName); o == Create || o == Delete && v.ACL != nil {
 		return v
 	}
-	return Verdict{}
+	return Decision{}
 }
 
-// DecideAny reports whether a client may perform an operation on at least one possible resource of a type.
-func (j *Judge) DecideAny(who Client, o Operation, t ResourceType) bool {
-	if v := j.Decide(who, o, t, ""); v.Allowed || v.Rule != nil || j.Rules == nil {
+// AuthorizeAny reports whether a client may perform an operation on at least one possible resource of a type.
+func (j *Authorizer) AuthorizeAny(client Client, o Operation, t ResourceType) bool {
+	if v := j.Authorize(client, o, t, ""); v.Allowed || v.ACL != nil || j.ACLs == nil {
 		return v.Allowed
 	}
-	i, _ := j.Rules.find(t, 0, "")
-	for _, r := range j.Rules.resources[i:] {
+	i, _ := j.ACLs.find(t, 0, "")
+	for _, r := range j.ACLs.resources[i:] {
 		if r.kind != t {
 			break
 		}
-		s := search{who: who, operation: o}
-		if s.look(r); s.allow != nil && s.deny == nil && j.decide(who, o, t, r.name, r.pattern == Literal).Allowed {
+		s := search{who: client, operation: o}
+		if s.checkResource(r); s.allow != nil && s.deny == nil && j.authorize(client, o, t, r.name, r.pattern == Literal).Allowed {
 			return true
 		}
 	}
 	return false
 }
 
-// at returns the literal ACLs for a name, or nil.
-func (l *List) at(t ResourceType, name string) *resource {
+// literalACLs returns the literal ACLs for a name, or nil.
+func (l *List) literalACLs(t ResourceType, name string) *resource {
 	if i, ok := l.find(t, Literal, name); ok {
 		return l.resources[i]
 	}
 	return nil
 }
 
-// prefixOf returns the prefixed ACLs for the longest prefix of name that has any, or nil.
-func (l *List) prefixOf(t ResourceType, name string) *resource {
+// prefixedACLs returns the prefixed ACLs for the longest prefix of name that has any, or nil.
+func (l *List) prefixedACLs(t ResourceType, name string) *resource {
 	for {
 		i, ok := l.find(t, Prefixed, name)
 		if ok {
@@ -117,12 +117,12 @@ func (l *List) prefixOf(t ResourceType, name string) *resource {
 			return nil
 		}
 		before := l.resources[i-1] // Any remaining prefix of name is also a prefix of this entry.
-		name = name[:common(name, before.name)]
+		name = name[:commonPrefixLen(name, before.name)]
 	}
 }
 
-// common returns the length of the common prefix of a and b.
-func common(a, b string) int {
+// commonPrefixLen returns the length of the common prefix of a and b.
+func commonPrefixLen(a, b string) int {
 	n := min(len(a), len(b))
 	for i := range n {
 		if a[i] != b[i] {
@@ -137,24 +137,24 @@ type search struct {
 	who         Client
 	operation   Operation
 	allow, deny *entry
-	known       bool // The resource has an ACL, for any principal.
+	hasACL      bool // The resource has an ACL, for any principal.
 }
 
-// look checks a resource pattern's ACLs for the user and for the wildcard user.
-func (s *search) look(r *resource) {
+// checkResource checks a resource pattern's ACLs for the user and for the wildcard user.
+func (s *search) checkResource(r *resource) {
 	if r == nil {
 		return
 	}
-	s.known = true
-	s.lookFor(r.rules, s.who.User)
+	s.hasACL = true
+	s.checkUser(r.entries, s.who.User)
 	if s.who.User != Wildcard {
-		s.lookFor(r.rules, Wildcard)
+		s.checkUser(r.entries, Wildcard)
 	}
 }
 
-func (s *search) lookFor(rules []*entry, user string) {
-	i := sort.Search(len(rules), func(i int) bool { return compareUser(rules[i].Principal, user) >= 0 })
-	for _, e := range rules[i:] {
+func (s *search) checkUser(acls []*entry, user string) {
+	i := sort.Search(len(acls), func(i int) bool { return compareUser(acls[i].Principal, user) >= 0 })
+	for _, e := range acls[i:] {
 		if compareUser(e.Principal, user) != 0 {
 			return
 		}

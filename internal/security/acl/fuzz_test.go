@@ -14,15 +14,15 @@ func FuzzPatterns(f *testing.F) {
 	f.Add("!* \xff* \x00", "*", "::ffff:10.0.0.1")
 	f.Add("* !", "", "10.0.0.1/33")
 	f.Fuzz(func(t *testing.T, patterns, name, host string) {
-		who := Client{"olga", netip.MustParseAddr("10.0.0.1")}
+		client := Client{"olga", netip.MustParseAddr("10.0.0.1")}
 		network, err := ParseHost(host)
-		there := host == Wildcard || err == nil && network.Contains(who.Host)
+		hostMatches := host == Wildcard || err == nil && network.Contains(client.Host)
 		filter := Filter{Type: Topic, Pattern: Matching, Name: &name, Operation: AnyOperation, Permission: AnyPermission}
-		var rules []Rule
-		said := map[Permission]bool{}
+		var acls []Binding
+		matched := map[Permission]bool{}
 		for pattern := range strings.SplitSeq(patterns, " ") {
 			pattern, denies := strings.CutPrefix(pattern, "!")
-			r := rule(Allow, who.User, Read, Topic, pattern)
+			r := newACL(Allow, client.User, Read, Topic, pattern)
 			if r.Host = host; denies {
 				r.Permission = Deny
 			}
@@ -31,18 +31,18 @@ func FuzzPatterns(f *testing.F) {
 			if filter.Matches(&r) != about {
 				t.Fatalf("the filter is wrong about %+v", r)
 			}
-			said[r.Permission] = said[r.Permission] || about && there
-			rules = append(rules, r)
+			matched[r.Permission] = matched[r.Permission] || about && hostMatches
+			acls = append(acls, r)
 		}
-		if v := (&Judge{Rules: new(List).With(rules...)}).Decide(who, Read, Topic, name); v.Allowed != (said[Allow] && !said[Deny]) {
-			t.Errorf("allowed: %t, by %+v", v.Allowed, v.Rule)
+		if v := (&Authorizer{ACLs: new(List).With(acls...)}).Authorize(client, Read, Topic, name); v.Allowed != (matched[Allow] && !matched[Deny]) {
+			t.Errorf("allowed: %t, by %+v", v.Allowed, v.ACL)
 		}
 	})
 }
 
-func TestDecideAllocatesNothing(t *testing.T) {
-	j := &Judge{Super: []string{"User:admin"}, Rules: rulesOf(rule(Allow, "olga", Read, Topic, "let*"), rule(Deny, "*", Read, Topic, "letters"))}
-	if n := testing.AllocsPerRun(100, func() { j.Decide(Client{User: "olga"}, Read, Topic, "letters") }); n != 0 {
+func TestAuthorizeAllocatesNothing(t *testing.T) {
+	j := &Authorizer{SuperUsers: []string{"User:admin"}, ACLs: listWith(newACL(Allow, "olga", Read, Topic, "let*"), newACL(Deny, "*", Read, Topic, "letters"))}
+	if n := testing.AllocsPerRun(100, func() { j.Authorize(Client{User: "olga"}, Read, Topic, "letters") }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

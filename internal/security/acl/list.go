@@ -21,7 +21,7 @@ type resource struct {
 	kind    ResourceType
 	pattern Pattern
 	name    string
-	rules   []*entry
+	entries []*entry
 }
 
 func (r *resource) compare(t ResourceType, p Pattern, name string) int {
@@ -36,7 +36,7 @@ func (r *resource) compare(t ResourceType, p Pattern, name string) int {
 
 // entry is an ACL with its parsed host.
 type entry struct {
-	Rule
+	Binding
 	network netip.Prefix // Matches nothing if the host is not an address or network.
 }
 
@@ -49,10 +49,10 @@ func (l *List) Len() int {
 }
 
 // All iterates over the ACLs, ordered by resource pattern.
-func (l *List) All() iter.Seq[*Rule] {
-	return func(yield func(*Rule) bool) {
+func (l *List) All() iter.Seq[*Binding] {
+	return func(yield func(*Binding) bool) {
 		for e := range l.entries() {
-			if !yield(&e.Rule) {
+			if !yield(&e.Binding) {
 				return
 			}
 		}
@@ -65,7 +65,7 @@ func (l *List) entries() iter.Seq[*entry] {
 			return
 		}
 		for _, r := range l.resources {
-			for _, e := range r.rules {
+			for _, e := range r.entries {
 				if !yield(e) {
 					return
 				}
@@ -92,27 +92,29 @@ func (l *List) find(t ResourceType, p Pattern, name string) (int, bool) {
 }
 
 // With returns a list with the given ACLs added. Duplicates of existing ACLs are ignored.
-func (l *List) With(rules ...Rule) *List {
-	all := make([]*entry, 0, l.Len()+len(rules))
+func (l *List) With(acls ...Binding) *List {
+	all := make([]*entry, 0, l.Len()+len(acls))
 	for r := range l.entries() {
 		all = append(all, r)
 	}
-	for _, r := range rules {
-		e := &entry{Rule: r}
+	for _, r := range acls {
+		e := &entry{Binding: r}
 		if r.Host != Wildcard {
 			e.network, _ = ParseHost(r.Host)
 		}
 		all = append(all, e)
 	}
-	slices.SortStableFunc(all, func(a, b *entry) int { return cmp.Or(a.compareResource(&b.Rule), compare(&a.Rule, &b.Rule)) })
-	return listOf(slices.CompactFunc(all, func(a, b *entry) bool { return a.compareResource(&b.Rule) == 0 && compare(&a.Rule, &b.Rule) == 0 }))
+	slices.SortStableFunc(all, func(a, b *entry) int { return cmp.Or(a.compareResource(&b.Binding), compare(&a.Binding, &b.Binding)) })
+	return listOf(slices.CompactFunc(all, func(a, b *entry) bool {
+		return a.compareResource(&b.Binding) == 0 && compare(&a.Binding, &b.Binding) == 0
+	}))
 }
 
 // listOf builds a List from sorted entries.
 func listOf(all []*entry) *List {
 	l := &List{count: len(all)}
 	for len(all) > 0 {
-		n := slices.IndexFunc(all, func(e *entry) bool { return e.compareResource(&all[0].Rule) != 0 })
+		n := slices.IndexFunc(all, func(e *entry) bool { return e.compareResource(&all[0].Binding) != 0 })
 		if n < 0 {
 			n = len(all)
 		}
@@ -123,12 +125,12 @@ func listOf(all []*entry) *List {
 }
 
 // Has reports whether the list has an ACL equal to r, ignoring IDs.
-func (l *List) Has(r *Rule) bool {
+func (l *List) Has(r *Binding) bool {
 	if l == nil {
 		return false
 	}
 	i, ok := l.find(r.Type, r.Pattern, r.Name)
-	return ok && slices.ContainsFunc(l.resources[i].rules, func(e *entry) bool { return compare(&e.Rule, r) == 0 })
+	return ok && slices.ContainsFunc(l.resources[i].entries, func(e *entry) bool { return compare(&e.Binding, r) == 0 })
 }
 
 // Without returns a list without the ACLs that have the given IDs.
@@ -152,13 +154,13 @@ type Filter struct {
 }
 
 // Matches reports whether the filter selects an ACL.
-func (f *Filter) Matches(r *Rule) bool {
+func (f *Filter) Matches(r *Binding) bool {
 	is := func(want *string, has string) bool { return want == nil || *want == has }
 	return (f.Type == AnyResource || f.Type == r.Type) && f.matchesName(r) && is(f.Principal, r.Principal) && is(f.Host, r.Host) &&
 		(f.Operation == AnyOperation || f.Operation == r.Operation) && (f.Permission == AnyPermission || f.Permission == r.Permission)
 }
 
-func (f *Filter) matchesName(r *Rule) bool {
+func (f *Filter) matchesName(r *Binding) bool {
 	switch {
 	case f.Pattern != AnyPattern && f.Pattern != Matching && f.Pattern != r.Pattern:
 		return false

@@ -34,11 +34,11 @@ type Users struct {
 	Plain map[string]string
 	// Scram returns a user's credential for a mechanism. It must take the same time for an unknown user.
 	Scram func(mechanism, user string) (Keys, bool)
-	// Delegated looks up a delegation token. Its secret, in base64, is the password; a nil secret means that the
+	// DelegationToken looks up a delegation token. Its secret, in base64, is the password; a nil secret means that the
 	// token does not exist.
-	Delegated func(id string) (secret []byte, owner string, until time.Time)
-	// Others calls each for every user of a mechanism. Unknown users are made to resemble one of them.
-	Others func(mechanism string, each func(user string, k Keys))
+	DelegationToken func(id string) (secret []byte, owner string, until time.Time)
+	// ForEachScramUser calls each for every user of a mechanism. Unknown users are made to resemble one of them.
+	ForEachScramUser func(mechanism string, each func(user string, k Keys))
 	// Token validates an OAuth token and returns its user and expiry.
 	Token func(text string) (user string, until time.Time, err error)
 	// Secret is a random per-process value. It is used to respond for an unknown user as if the user existed.
@@ -47,27 +47,27 @@ type Users struct {
 	Cluster string
 }
 
-// Refusal is an authentication failure, with Kafka's message.
-type Refusal struct{ Message string }
+// AuthError is an authentication failure, with Kafka's message.
+type AuthError struct{ Message string }
 
-func (r *Refusal) Error() string { return r.Message }
+func (r *AuthError) Error() string { return r.Message }
 
-func refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...)} }
+func authError(format string, args ...any) error { return &AuthError{fmt.Sprintf(format, args...)} }
 
-// Dialogue is one client's SASL exchange.
-type Dialogue struct {
+// Exchange is one client's SASL exchange.
+type Exchange struct {
 	users     *Users
 	mechanism string
 	scram     *scram // For SCRAM.
 	bearer    bearer // For OAUTHBEARER.
 	user      string // Set once authenticated.
-	why       error  // See FailureCause.
+	cause     error  // See FailureCause.
 	owner     string // Owner of the delegation token.
 }
 
 // Begin starts an exchange with one of Mechanisms.
-func (u *Users) Begin(mechanism string) (*Dialogue, error) {
-	d := &Dialogue{users: u, mechanism: mechanism}
+func (u *Users) Begin(mechanism string) (*Exchange, error) {
+	d := &Exchange{users: u, mechanism: mechanism}
 	if mechanism == Plain || mechanism == Bearer && u.Token != nil {
 		return d, nil
 	}
@@ -78,28 +78,28 @@ func (u *Users) Begin(mechanism string) (*Dialogue, error) {
 		if isToken {
 			return d.tokenKeys(user)
 		}
-		invented := u.nobody(mechanism, user) // Computed for every user, so that timing does not reveal which exist.
+		fake := u.fakeCredential(mechanism, user) // Computed for every user, so that timing does not reveal which exist.
 		if k, ok := u.Scram(mechanism, user); ok {
 			return k
 		}
-		return invented
+		return fake
 	})
 	return d, nil
 }
 
 // Next processes a client message and returns the response. done means that the client is authenticated; see User.
 // Errors are of type [*Refusal].
-func (d *Dialogue) Next(words []byte) (answer []byte, done bool, err error) {
+func (d *Exchange) Next(message []byte) (response []byte, done bool, err error) {
 	if d.mechanism == Plain {
-		err := d.plain(words)
+		err := d.plain(message)
 		return nil, err == nil, err
 	}
 	if d.mechanism == Bearer {
-		return d.bearerNext(words)
+		return d.bearerNext(message)
 	}
-	text, done, err := d.scram.next(string(words))
+	text, done, err := d.scram.next(string(message))
 	if err != nil {
-		return nil, false, refuse("Authentication failed during authentication due to invalid credentials with SASL mechanism %s", d.mechanism)
+		return nil, false, authError("Authentication failed during authentication due to invalid credentials with SASL mechanism %s", d.mechanism)
 	}
 	if done {
 		if d.user = d.scram.user; d.scram.isToken {
@@ -110,34 +110,34 @@ func (d *Dialogue) Next(words []byte) (answer []byte, done bool, err error) {
 }
 
 // User returns the authenticated user, or "".
-func (d *Dialogue) User() string { return d.user }
+func (d *Exchange) User() string { return d.user }
 
 // plain handles the single PLAIN message (RFC 4616): authorization ID, user name and password.
-func (d *Dialogue) plain(words []byte) error {
-	if n := bytes.Count(words, []byte{0}) + 1; n != 3 {
-		return refuse("Invalid SASL/PLAIN response: expected 3 tokens, got %d", n)
+func (d *Exchange) plain(message []byte) error {
+	if n := bytes.Count(message, []byte{0}) + 1; n != 3 {
+		return authError("Invalid SASL/PLAIN response: expected 3 tokens, got %d", n)
 	}
-	parts := bytes.Split(words, []byte{0})
-	as, user, password := string(parts[0]), string(parts[1]), parts[2]
+	parts := bytes.Split(message, []byte{0})
+	authzID, user, password := string(parts[0]), string(parts[1]), parts[2]
 	switch {
 	case user == "":
-		return refuse("Authentication failed: username not specified")
+		return authError("Authentication failed: username not specified")
 	case len(password) == 0:
-		return refuse("Authentication failed: password not specified")
+		return authError("Authentication failed: password not specified")
 	}
 	want, known := d.users.Plain[user]
-	if !d.same(password, []byte(want)) || !known {
-		return refuse("Authentication failed: Invalid username or password")
+	if !d.constantTimeEqual(password, []byte(want)) || !known {
+		return authError("Authentication failed: Invalid username or password")
 	}
-	if as != "" && as != user {
-		return refuse("Authentication failed: Client requested an authorization id that is different from username")
+	if authzID != "" && authzID != user {
+		return authError("Authentication failed: Client requested an authorization id that is different from username")
 	}
 	d.user = user
 	return nil
 }
 
-// same compares a and b without leaking their contents or a length mismatch through timing.
-func (d *Dialogue) same(a, b []byte) bool {
+// constantTimeEqual compares a and b without leaking their contents or a length mismatch through timing.
+func (d *Exchange) constantTimeEqual(a, b []byte) bool {
 	sum := func(b []byte) []byte {
 		m := hmac.New(sha256.New, d.users.Secret)
 		m.Write(b)

@@ -45,7 +45,7 @@ func mac(of func() hash.Hash, key []byte, text string) []byte {
 
 // authenticate runs an exchange with the Barnabas client, which verifies the server's proof. change may modify each
 // client message.
-func talk(t *testing.T, u *Users, m sasl.Mechanism, change func([]byte) []byte) (string, error) {
+func authenticate(t *testing.T, u *Users, m sasl.Mechanism, change func([]byte) []byte) (string, error) {
 	t.Helper()
 	d, err := u.Begin(m.Name())
 	if err != nil {
@@ -55,34 +55,34 @@ func talk(t *testing.T, u *Users, m sasl.Mechanism, change func([]byte) []byte) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	for answer := []byte(nil); ; {
-		words, done, err := c.Next(answer)
+	for response := []byte(nil); ; {
+		message, done, err := c.Next(response)
 		if err != nil {
 			return "", err
 		}
-		if done && len(words) == 0 {
+		if done && len(message) == 0 {
 			return d.User(), nil
 		}
-		if answer, _, err = d.Next(change(words)); err != nil {
+		if response, _, err = d.Next(change(message)); err != nil {
 			if d.User() != "" {
 				t.Error("a rejected client has a user name")
 			}
 			return "", err
 		}
-		if done && len(answer) == 0 {
+		if done && len(response) == 0 {
 			return d.User(), nil
 		}
 	}
 }
 
-func same(b []byte) []byte { return b }
+func unchanged(b []byte) []byte { return b }
 
 func TestMechanisms(t *testing.T) {
 	u := users(t)
 	for _, m := range []func(user, password string) sasl.Mechanism{sasl.Plain, sasl.ScramSHA256, sasl.ScramSHA512} {
 		f := func(user, password, want string) {
 			t.Helper()
-			got, err := talk(t, u, m(user, password), same)
+			got, err := authenticate(t, u, m(user, password), unchanged)
 			if got != want || (err == nil) != (want != "") {
 				t.Errorf("%s, %s: %q, %v", m("", "").Name(), user, got, err)
 			}
@@ -98,13 +98,13 @@ func TestMechanisms(t *testing.T) {
 }
 
 // No modification of a client's messages makes invalid credentials succeed.
-func TestChangedWords(t *testing.T) {
+func TestTamperedMessagesAreRejected(t *testing.T) {
 	u := users(t)
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		n := r.IntN(2)
 		m := []sasl.Mechanism{sasl.Plain("olga", "castl"), sasl.ScramSHA256("klamm", "castle"), sasl.ScramSHA512("olga", "x")}[seed%3]
-		who, err := talk(t, u, m, func(b []byte) []byte {
+		who, err := authenticate(t, u, m, func(b []byte) []byte {
 			if n--; n >= 0 || len(b) == 0 {
 				return b
 			}
@@ -119,55 +119,55 @@ func TestChangedWords(t *testing.T) {
 }
 
 // The response for an unknown user does not reveal that it is unknown: the salt is stable and as long as a real one.
-func TestNobody(t *testing.T) {
-	ask := func(u *Users, user string) string {
+func TestUnknownUserIsIndistinguishable(t *testing.T) {
+	serverFirst := func(u *Users, user string) string {
 		d, err := u.Begin(ScramSHA256)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, done, err := d.Next([]byte("n,,n=" + user + ",r=abc"))
+		response, done, err := d.Next([]byte("n,,n=" + user + ",r=abc"))
 		if err != nil || done {
 			t.Fatal(done, err)
 		}
-		_, after, _ := strings.Cut(string(answer), ",s=")
+		_, after, _ := strings.Cut(string(response), ",s=")
 		return after
 	}
 	u := users(t)
-	first, again, other := ask(u, "klamm"), ask(u, "klamm"), ask(u, "frieda")
+	first, again, other := serverFirst(u, "klamm"), serverFirst(u, "klamm"), serverFirst(u, "frieda")
 	if first != again || first == other || !strings.HasSuffix(first, ",i=8192") {
 		t.Error(first, again, other)
 	}
 	u.Cluster = "another"
-	if ask(u, "klamm") == first {
+	if serverFirst(u, "klamm") == first {
 		t.Error("the salt of an unknown user is predictable")
 	}
 
 	// Neither comparing nodes nor timing the response reveals it.
 	walks := 0
-	u.Others = func(mechanism string, each func(string, Keys)) {
+	u.ForEachScramUser = func(mechanism string, each func(string, Keys)) {
 		walks++
 		for name := range u.Plain {
 			k, _ := u.Scram(mechanism, name)
 			each(name, k)
 		}
 	}
-	here := ask(u, "klamm")
+	here := serverFirst(u, "klamm")
 	u.Secret = []byte("of another node")
-	if there := ask(u, "klamm"); here != there || !strings.HasSuffix(here, ",i=4096") {
+	if there := serverFirst(u, "klamm"); here != there || !strings.HasSuffix(here, ",i=4096") {
 		t.Error(here, there)
 	}
-	if ask(u, "olga"); walks != 3 {
+	if serverFirst(u, "olga"); walks != 3 {
 		t.Errorf("%d scans of all users for three responses", walks)
 	}
 }
 
 // The server retains an unauthenticated client's first message, so its size is limited.
-func TestLongNonce(t *testing.T) {
+func TestOversizedNonceIsRejected(t *testing.T) {
 	d, err := users(t).Begin(ScramSHA256)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := d.Next([]byte("n,,n=olga,r=" + strings.Repeat("x", maxScram))); err == nil {
+	if _, _, err := d.Next([]byte("n,,n=olga,r=" + strings.Repeat("x", maxScramMessageBytes))); err == nil {
 		t.Error("an oversized message was accepted")
 	}
 }
@@ -180,11 +180,11 @@ func TestRepeatedNonce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, _, err := d.Next([]byte("n,,n=olga,r=abc"))
+		response, _, err := d.Next([]byte("n,,n=olga,r=abc"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		nonce, _, _ := strings.Cut(strings.TrimPrefix(string(answer), "r="), ",")
+		nonce, _, _ := strings.Cut(strings.TrimPrefix(string(response), "r="), ",")
 		salted, err := pbkdf2.Key(sha256.New, password, []byte("salt"), 4096, sha256.Size)
 		if err != nil {
 			t.Fatal(err)
@@ -192,7 +192,7 @@ func TestRepeatedNonce(t *testing.T) {
 		key := mac(sha256.New, salted, "Client Key")
 		stored := sha256.Sum256(key)
 		last := "c=biws,r=abc" + nonce
-		proof := mac(sha256.New, stored[:], "n=olga,r=abc,"+string(answer)+","+last)
+		proof := mac(sha256.New, stored[:], "n=olga,r=abc,"+string(response)+","+last)
 		for i := range proof {
 			proof[i] ^= key[i]
 		}

@@ -13,28 +13,28 @@ const Bearer = "OAUTHBEARER"
 
 // bearer is the state of an OAUTHBEARER exchange.
 type bearer struct {
-	refused bool // The client was sent an error and must acknowledge it.
-	until   time.Time
+	rejected bool // The client was sent an error and must acknowledge it.
+	until    time.Time
 }
 
 var errNotBearer = errors.New("authn: invalid OAUTHBEARER message")
 
 // bearerNext processes a client message. As the RFC requires, a rejected client gets a JSON error and acknowledges
 // it with one byte.
-func (d *Dialogue) bearerNext(words []byte) (answer []byte, done bool, err error) {
-	if d.bearer.refused {
-		return nil, false, refuse("Authentication failed: the token is not good")
+func (d *Exchange) bearerNext(message []byte) (response []byte, done bool, err error) {
+	if d.bearer.rejected {
+		return nil, false, authError("Authentication failed: the token is not good")
 	}
-	token, as, err := readBearer(words)
+	token, authzID, err := readBearer(message)
 	if err != nil {
-		return nil, false, refuse("Invalid OAUTHBEARER client first message")
+		return nil, false, authError("Invalid OAUTHBEARER client first message")
 	}
 	user, until, err := d.users.Token(token)
-	if err == nil && as != "" && as != user {
-		err = errors.New("authn: the client requested authorization id " + as + ", but its token belongs to " + user)
+	if err == nil && authzID != "" && authzID != user {
+		err = errors.New("authn: the client requested authorization id " + authzID + ", but its token belongs to " + user)
 	}
 	if err != nil {
-		d.bearer.refused, d.why = true, fmt.Errorf("%.500s", err.Error()) // The error may quote unauthenticated input of any length.
+		d.bearer.rejected, d.cause = true, fmt.Errorf("%.500s", err.Error()) // The error may quote unauthenticated input of any length.
 		return []byte(`{"status":"invalid_token"}`), false, nil
 	}
 	d.user, d.bearer.until = user, until
@@ -42,13 +42,13 @@ func (d *Dialogue) bearerNext(words []byte) (answer []byte, done bool, err error
 }
 
 // readBearer parses n,a=AUTHZID,^Aauth=Bearer TOKEN^A…^A^A.
-func readBearer(words []byte) (token, as string, err error) {
-	header, rest, ok := bytes.Cut(words, []byte{1})
+func readBearer(message []byte) (token, authzID string, err error) {
+	header, rest, ok := bytes.Cut(message, []byte{1})
 	parts := strings.SplitN(string(header), ",", 4)
 	if !ok || len(parts) != 3 || parts[0] != "n" || parts[2] != "" || !bytes.HasSuffix(rest, []byte{1, 1}) && !bytes.Equal(rest, []byte{1}) {
 		return "", "", errNotBearer
 	}
-	as = strings.NewReplacer("=2C", ",", "=3D", "=").Replace(strings.TrimPrefix(parts[1], "a="))
+	authzID = strings.NewReplacer("=2C", ",", "=3D", "=").Replace(strings.TrimPrefix(parts[1], "a="))
 	for pair := range strings.SplitSeq(string(rest), "\x01") {
 		if key, value, _ := strings.Cut(pair, "="); key == "auth" {
 			kind, text, _ := strings.Cut(value, " ")
@@ -60,14 +60,14 @@ func readBearer(words []byte) (token, as string, err error) {
 	if token == "" {
 		return "", "", errNotBearer
 	}
-	return token, as, nil
+	return token, authzID, nil
 }
 
-// Until returns when the client's credential expires, or zero if it never does.
-func (d *Dialogue) Until() time.Time { return d.bearer.until }
+// Expiry returns when the client's credential expires, or zero if it never does.
+func (d *Exchange) Expiry() time.Time { return d.bearer.until }
 
 // ByToken reports whether the client authenticated with a delegation token rather than a password.
-func (d *Dialogue) ByToken() bool { return d.scram != nil && d.scram.isToken }
+func (d *Exchange) ByToken() bool { return d.scram != nil && d.scram.isToken }
 
-// Why returns details of an authentication failure for the log, beyond what the client is told, or nil.
-func (d *Dialogue) Why() error { return d.why }
+// FailureCause returns details of an authentication failure for the log, beyond what the client is told, or nil.
+func (d *Exchange) FailureCause() error { return d.cause }

@@ -9,17 +9,17 @@ import (
 	"hash"
 )
 
-// tokenRounds is the SCRAM iteration count for delegation tokens, whose secrets cannot be guessed.
-const tokenRounds = 4096
+// tokenIterations is the SCRAM iteration count for delegation tokens, whose secrets cannot be guessed.
+const tokenIterations = 4096
 
 // tokenKeys derives a delegation token's SCRAM credential from its secret. The credential is not stored.
-func (d *Dialogue) tokenKeys(id string) Keys {
-	k := d.users.nobody(d.mechanism, id)
-	k.Iterations = tokenRounds
-	if d.users.Delegated == nil {
+func (d *Exchange) tokenKeys(id string) Keys {
+	k := d.users.fakeCredential(d.mechanism, id)
+	k.Iterations = tokenIterations
+	if d.users.DelegationToken == nil {
 		return k
 	}
-	secret, owner, until := d.users.Delegated(id)
+	secret, owner, until := d.users.DelegationToken(id)
 	if secret == nil {
 		return k
 	}
@@ -32,13 +32,13 @@ func (d *Dialogue) tokenKeys(id string) Keys {
 		return k
 	}
 	d.owner, d.bearer.until = owner, until
-	k.StoredKey, k.ServerKey = Proofs(of, salted)
+	k.StoredKey, k.ServerKey = DeriveKeys(of, salted)
 	return k
 }
 
-// Proofs derives SCRAM's StoredKey and ServerKey from a salted password. They verify the password but cannot be
+// DeriveKeys derives SCRAM's StoredKey and ServerKey from a salted password. They verify the password but cannot be
 // used in its place.
-func Proofs(of func() hash.Hash, salted []byte) (stored, server []byte) {
+func DeriveKeys(of func() hash.Hash, salted []byte) (stored, server []byte) {
 	mac := func(text string) []byte {
 		m := hmac.New(of, salted)
 		m.Write([]byte(text))

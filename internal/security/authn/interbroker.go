@@ -5,37 +5,39 @@ import (
 	"crypto/rand"
 )
 
-// ownRounds is the SCRAM iteration count, the same as that of 'barnabas user add'.
-const ownRounds = 8192
+// interBrokerIterations is the SCRAM iteration count, the same as that of 'barnabas user add'.
+const interBrokerIterations = 8192
 
-// Own is the user for inter-broker authentication. Each node knows it from its own configuration, because SCRAM
+// InterBrokerUser is the user for inter-broker authentication. Each node knows it from its own configuration, because SCRAM
 // users are in the metadata, which a node gets only after authenticating.
-type Own struct {
+type InterBrokerUser struct {
 	mechanism string
 	user      func() string
 	keys      Keys
 }
 
-// NewOwn derives the user's SCRAM credential, which takes as long as a client's side of authentication.
-func NewOwn(mechanism, user, password string) *Own {
-	o := &Own{mechanism, func() string { return user }, Keys{Salt: []byte(rand.Text()), Iterations: ownRounds}}
+// NewInterBrokerUser derives the user's SCRAM credential, which takes as long as a client's side of authentication.
+func NewInterBrokerUser(mechanism, user, password string) *InterBrokerUser {
+	o := &InterBrokerUser{mechanism, func() string { return user }, Keys{Salt: []byte(rand.Text()), Iterations: interBrokerIterations}}
 	of := newScram(mechanism, nil).hash
-	if salted, err := pbkdf2.Key(of, password, o.keys.Salt, ownRounds, of().Size()); err == nil { // On error the keys stay empty and no proof matches.
-		o.keys.StoredKey, o.keys.ServerKey = Proofs(of, salted)
+	if salted, err := pbkdf2.Key(of, password, o.keys.Salt, interBrokerIterations, of().Size()); err == nil { // On error the keys stay empty and no proof matches.
+		o.keys.StoredKey, o.keys.ServerKey = DeriveKeys(of, salted)
 	}
 	return o
 }
 
 // InterBrokerTokenUser returns the InterBrokerUser for OAUTHBEARER. user returns the user in this node's tokens, or
 // "" before the first token.
-func OwnOfTokens(user func() string) *Own { return &Own{mechanism: Bearer, user: user} }
+func InterBrokerTokenUser(user func() string) *InterBrokerUser {
+	return &InterBrokerUser{mechanism: Bearer, user: user}
+}
 
 // Is reports whether user is the inter-broker user. A nil receiver matches no user.
-func (o *Own) Is(user string) bool { return o != nil && user != "" && o.user() == user }
+func (o *InterBrokerUser) Is(user string) bool { return o != nil && user != "" && o.user() == user }
 
 // AddTo lets the inter-broker user authenticate with SCRAM. It overrides a user of the same name in the metadata: a
 // different password there would disconnect the nodes, and it could not be changed back.
-func (o *Own) AddTo(u *Users) {
+func (o *InterBrokerUser) AddTo(u *Users) {
 	others := u.Scram
 	u.Scram = func(mechanism, user string) (k Keys, found bool) {
 		if others != nil {

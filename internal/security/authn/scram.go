@@ -29,9 +29,9 @@ type scram struct {
 	keys                Keys
 }
 
-// maxScram limits a message's size, because the first is held until the second arrives. It allows a 4 KiB name and
+// maxScramMessageBytes limits a message's size, because the first is held until the second arrives. It allows a 4 KiB name and
 // any client's nonce.
-const maxScram = 5 << 10
+const maxScramMessageBytes = 5 << 10
 
 var errScram = errors.New("authn: invalid SCRAM message")
 
@@ -44,21 +44,21 @@ func newScram(mechanism string, find func(user string, isToken bool) Keys) *scra
 }
 
 // next responds to a message. If the second one succeeds, the client is authenticated as s.user.
-func (s *scram) next(words string) (answer string, done bool, err error) {
-	if len(words) > maxScram {
+func (s *scram) next(message string) (response string, done bool, err error) {
+	if len(message) > maxScramMessageBytes {
 		return "", false, errScram
 	}
 	if s.exchanged == "" {
-		answer, err = s.first(words)
-		return answer, false, err
+		response, err = s.handleClientFirst(message)
+		return response, false, err
 	}
-	answer, err = s.last(words)
-	return answer, err == nil, err
+	response, err = s.handleClientFinal(message)
+	return response, err == nil, err
 }
 
-// first reads "n,,n=olga,r=NONCE".
-func (s *scram) first(words string) (string, error) {
-	parts := strings.SplitN(words, ",", 3)
+// handleClientFirst reads "n,,n=olga,r=NONCE".
+func (s *scram) handleClientFirst(message string) (string, error) {
+	parts := strings.SplitN(message, ",", 3)
 	if len(parts) != 3 || parts[0] != "n" && parts[0] != "y" {
 		return "", errScram
 	}
@@ -79,30 +79,30 @@ func (s *scram) first(words string) (string, error) {
 	if !named || !once || user == "" || nonce == "" {
 		return "", errScram
 	}
-	if as := strings.TrimPrefix(parts[1], "a="); as != "" && as != user {
+	if authzID := strings.TrimPrefix(parts[1], "a="); authzID != "" && authzID != user {
 		return "", errScram
 	}
 	s.clientNonce = nonce
 	s.user = strings.NewReplacer("=2C", ",", "=3D", "=").Replace(user)
 	s.keys = s.find(s.user, s.isToken)
-	answer := fmt.Sprintf("r=%s%s,s=%s,i=%d", nonce, s.nonce, base64.StdEncoding.EncodeToString(s.keys.Salt), s.keys.Iterations)
-	s.exchanged = parts[2] + "," + answer
-	return answer, nil
+	response := fmt.Sprintf("r=%s%s,s=%s,i=%d", nonce, s.nonce, base64.StdEncoding.EncodeToString(s.keys.Salt), s.keys.Iterations)
+	s.exchanged = parts[2] + "," + response
+	return response, nil
 }
 
-// last reads "c=biws,r=NONCES,p=PROOF".
-func (s *scram) last(words string) (string, error) {
-	at := strings.LastIndex(words, ",p=")
+// handleClientFinal reads "c=biws,r=NONCES,p=PROOF".
+func (s *scram) handleClientFinal(message string) (string, error) {
+	at := strings.LastIndex(message, ",p=")
 	if at < 0 {
 		return "", errScram
 	}
-	said, proof := words[:at], words[at+len(",p="):]
-	fields := strings.Split(said, ",")
+	sent, proof := message[:at], message[at+len(",p="):]
+	fields := strings.Split(sent, ",")
 	if len(fields) != 2 || fields[0] != "c="+base64.StdEncoding.EncodeToString([]byte(s.header)) ||
 		!strings.HasPrefix(fields[1], "r="+s.clientNonce) || !strings.HasSuffix(fields[1], s.nonce) {
 		return "", errScram
 	}
-	signature := s.mac(s.keys.StoredKey, s.exchanged+","+said)
+	signature := s.mac(s.keys.StoredKey, s.exchanged+","+sent)
 	key, err := base64.StdEncoding.DecodeString(proof)
 	if err != nil || len(key) != len(signature) {
 		return "", errScram
@@ -113,7 +113,7 @@ func (s *scram) last(words string) (string, error) {
 	if subtle.ConstantTimeCompare(h.Sum(nil), s.keys.StoredKey) != 1 {
 		return "", errScram
 	}
-	return "v=" + base64.StdEncoding.EncodeToString(s.mac(s.keys.ServerKey, s.exchanged+","+said)), nil
+	return "v=" + base64.StdEncoding.EncodeToString(s.mac(s.keys.ServerKey, s.exchanged+","+sent)), nil
 }
 
 func (s *scram) mac(key []byte, text string) []byte {
@@ -124,19 +124,19 @@ func (s *scram) mac(key []byte, text string) []byte {
 
 // The salt alphabets of Barnabas's commands and of Kafka's tools.
 const (
-	ourSalts   = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-	kafkaSalts = "0123456789abcdefghijklmnopqrstuvwxyz"
+	barnabasSaltAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+	kafkaSaltAlphabet    = "0123456789abcdefghijklmnopqrstuvwxyz"
 )
 
-// likeness picks the real user whose credential an unknown user name will resemble. All nodes pick the same one,
+// similarCredential picks the real user whose credential an unknown user name will resemble. All nodes pick the same one,
 // and adding or removing users affects few names (rendezvous hashing).
-func (u *Users) likeness(mechanism, user string) Keys {
-	like, best := Keys{Salt: []byte(ourSalts[:26]), Iterations: 8192}, uint64(0)
-	if u.Others == nil {
+func (u *Users) similarCredential(mechanism, user string) Keys {
+	like, best := Keys{Salt: []byte(barnabasSaltAlphabet[:26]), Iterations: 8192}, uint64(0)
+	if u.ForEachScramUser == nil {
 		return like
 	}
 	name := sha256.Sum256([]byte(u.Cluster + user))
-	u.Others(mechanism, func(other string, k Keys) {
+	u.ForEachScramUser(mechanism, func(other string, k Keys) {
 		h := fnv.New64a()
 		h.Write([]byte(other))
 		h.Write(name[:8])
@@ -147,11 +147,11 @@ func (u *Users) likeness(mechanism, user string) Keys {
 	return like
 }
 
-// nobody returns a fake credential that no password matches. It resembles a real user's, with the same iteration
+// fakeCredential returns a fake credential that no password matches. It resembles a real user's, with the same iteration
 // count and kind of salt. Like a real salt, this one is the same on all nodes and across restarts. Nothing derived
 // from a password may go into it, because that would allow offline guessing.
-func (u *Users) nobody(mechanism, user string) Keys {
-	like := u.likeness(mechanism, user)
+func (u *Users) fakeCredential(mechanism, user string) Keys {
+	like := u.similarCredential(mechanism, user)
 	text := func(secret []byte, what string) []byte {
 		m := hmac.New(sha512.New, secret)
 		fmt.Fprintf(m, "%s\x00%s\x00%x\x00%s", what, mechanism, like.Salt, user)
@@ -159,7 +159,7 @@ func (u *Users) nobody(mechanism, user string) Keys {
 	}
 	salt := text([]byte(u.Cluster), "salt")
 	salt = salt[:min(len(salt), len(like.Salt))]
-	for _, letters := range []string{ourSalts, kafkaSalts} {
+	for _, letters := range []string{barnabasSaltAlphabet, kafkaSaltAlphabet} {
 		if !bytes.ContainsFunc(like.Salt, func(r rune) bool { return !strings.ContainsRune(letters, r) }) {
 			for i := range salt {
 				salt[i] = letters[int(salt[i])%len(letters)]

@@ -13,7 +13,7 @@ import (
 const (
 	// file is stored next to the metadata log, because a node needs it to reach the peers from which it fetches
 	// that log.
-	file        = "barnabas-cluster" + vfs.Secret
+	file        = "barnabas-cluster" + vfs.SecretSuffix
 	fileVersion = 1
 	maxFile     = 1 << 12 // The file has about 80 bytes.
 )

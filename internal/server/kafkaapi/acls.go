@@ -26,7 +26,7 @@ func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Respon
 		Type: acl.ResourceType(q.ResourceTypeFilter), Pattern: acl.Pattern(q.PatternTypeFilter), Name: q.ResourceNameFilter,
 		Principal: q.PrincipalFilter, Host: q.HostFilter, Operation: acl.Operation(q.Operation), Permission: acl.Permission(q.PermissionType),
 	}
-	var last *acl.Rule
+	var last *acl.Binding
 	for rule := range s.opts.Metadata.Image().ACLs().All() {
 		if !f.Matches(rule) {
 			continue
@@ -45,10 +45,10 @@ func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Respon
 // createACLs creates ACLs and returns a result for each.
 func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 	r, errs := wire.NewCreateAclsResponse(), make([]error, len(q.Creations))
-	rules := make([]acl.Rule, len(q.Creations))
+	rules := make([]acl.Binding, len(q.Creations))
 	for i := range q.Creations {
 		x := &q.Creations[i]
-		rules[i] = acl.Rule{
+		rules[i] = acl.Binding{
 			Type: acl.ResourceType(x.ResourceType), Pattern: acl.Pattern(x.ResourcePatternType), Name: strings.Clone(x.ResourceName),
 			Principal: strings.Clone(x.Principal), Host: strings.Clone(x.Host), Operation: acl.Operation(x.Operation), Permission: acl.Permission(x.PermissionType),
 		}
@@ -104,7 +104,7 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 			Principal: cloned(x.PrincipalFilter), Host: cloned(x.HostFilter), Operation: acl.Operation(x.Operation), Permission: acl.Permission(x.PermissionType),
 		}
 	}
-	gone, errs := make([][]*acl.Rule, len(filters)), make([]error, len(filters))
+	gone, errs := make([][]*acl.Binding, len(filters)), make([]error, len(filters))
 	decided, err := s.changeACLs(func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each, refused := controller.DeleteACLs(image, filters)
 		copy(gone, each)

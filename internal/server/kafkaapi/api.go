@@ -76,7 +76,7 @@ type Options struct {
 	// Trust authenticates nodes by the cluster key. It is nil if there is no key.
 	Trust *clustertls.Keeper
 	// Own holds this node's SASL identity for each listener on which nodes authenticate.
-	Own map[string]*authn.Own
+	Own map[string]*authn.InterBrokerUser
 	// Severed reports whether this node is isolated: no controller has acknowledged its heartbeats for a session
 	// timeout. Nil means never.
 	Severed func() bool
@@ -108,8 +108,8 @@ type API struct {
 	metrics    clientMetrics
 	limit      *logLimit
 	stats      Stats
-	secret     []byte                    // See [authn.Users].
-	judged     atomic.Pointer[acl.Judge] // See judge.
+	secret     []byte                         // See [authn.Users].
+	judged     atomic.Pointer[acl.Authorizer] // See judge.
 	refusals   refusals
 	tokens     sync.Map // Maps a listener name to its *issuer.
 }
@@ -151,7 +151,7 @@ func (a *API) FetchSessions() int { return a.sessions.len() }
 // address; an empty host stands for the connection's local address. ctx ends when the node stops.
 func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(*listener.Conn) listener.Session {
 	names := a.namesAt(by)
-	var own *authn.Own
+	var own *authn.InterBrokerUser
 	if by.Authenticated() {
 		own = a.opts.Own[by.Name]
 	}
@@ -212,16 +212,16 @@ type session struct {
 	*API
 	conn       *listener.Conn
 	listener   string
-	login      *login            // Nil on listeners without SASL.
-	own        *authn.Own        // The SASL identity of nodes; nil if nodes do not authenticate here.
-	choosing   bool              // The client may be using cluster TLS and has sent no request yet.
-	member     *x509.Certificate // The client's certificate, if it uses cluster TLS.
-	names      keystore.Names    // Maps a certificate to a principal; nil once that is done.
-	user       string            // The client's principal. Written before any response is parked.
-	byToken    bool              // See call.
-	host       netip.Addr        // The client's address.
-	advertised Address           // This node's address as advertised to the client.
-	ctx        context.Context   // Ends with the connection.
+	login      *login                 // Nil on listeners without SASL.
+	own        *authn.InterBrokerUser // The SASL identity of nodes; nil if nodes do not authenticate here.
+	choosing   bool                   // The client may be using cluster TLS and has sent no request yet.
+	member     *x509.Certificate      // The client's certificate, if it uses cluster TLS.
+	names      keystore.Names         // Maps a certificate to a principal; nil once that is done.
+	user       string                 // The client's principal. Written before any response is parked.
+	byToken    bool                   // See call.
+	host       netip.Addr             // The client's address.
+	advertised Address                // This node's address as advertised to the client.
+	ctx        context.Context        // Ends with the connection.
 	cancel     context.CancelCauseFunc
 	serving    sync.WaitGroup // Tracks background work such as serveNode's.
 

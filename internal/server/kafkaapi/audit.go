@@ -16,7 +16,7 @@ const (
 )
 
 // audit logs denied operations, and allowed operations that change something.
-func (s *session) audit(c *call, o acl.Operation, t acl.ResourceType, name string, v acl.Verdict) {
+func (s *session) audit(c *call, o acl.Operation, t acl.ResourceType, name string, v acl.Decision) {
 	line := func() []any {
 		return []any{"user", c.user, "host", c.host, "operation", o, "type", t, "name", name[:min(len(name), maxAudited)], "api", c.Key}
 	}
@@ -39,7 +39,7 @@ func (s *session) auditChange(c *call, what string, attributes ...any) {
 	s.opts.Log.Info(what, append([]any{"user", c.user, "host", c.host}, attributes...)...)
 }
 
-func (s *session) auditRule(c *call, what string, r *acl.Rule) {
+func (s *session) auditRule(c *call, what string, r *acl.Binding) {
 	s.auditChange(c, what, "permission", r.Permission, "principal", r.Principal, "from", r.Host, "operation", r.Operation, "type", r.Type, "pattern", r.Pattern, "name", r.Name)
 }
 

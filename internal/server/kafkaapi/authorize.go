@@ -9,18 +9,18 @@ import (
 )
 
 // judge returns the authorizer for the current ACLs, or nil if none is configured.
-func (a *API) judge() *acl.Judge {
+func (a *API) judge() *acl.Authorizer {
 	x := a.opts.Config.Authorizer
 	if x == nil {
 		return nil
 	}
 	if a.awaitsACLs() {
-		return &acl.Judge{Super: x.Super}
+		return &acl.Authorizer{SuperUsers: x.Super}
 	}
 	rules := a.opts.Metadata.Image().ACLs()
 	j := a.judged.Load()
-	if j == nil || j.Rules != rules {
-		j = &acl.Judge{Rules: rules, Super: x.Super, Open: x.Open}
+	if j == nil || j.ACLs != rules {
+		j = &acl.Authorizer{ACLs: rules, SuperUsers: x.Super, AllowIfNoACL: x.Open}
 		a.judged.Store(j)
 	}
 	return j
@@ -67,7 +67,7 @@ func (s *session) looker(c *call) func(topic string) bool {
 		return nil
 	}
 	a, who := s.API, c.who()
-	return func(topic string) bool { return a.judge().Decide(who, acl.Describe, acl.Topic, topic).Allowed }
+	return func(topic string) bool { return a.judge().Authorize(who, acl.Describe, acl.Topic, topic).Allowed }
 }
 
 // mayCreate reports whether the caller may create a topic, by a cluster or a topic ACL.
@@ -81,7 +81,7 @@ func (s *session) mayAny(c *call, o acl.Operation, topic string) bool {
 	if j == nil {
 		return true
 	}
-	v := j.DecideAllTopics(c.who(), o)
+	v := j.AuthorizeAllTopics(c.who(), o)
 	if v.Allowed {
 		s.audit(c, o, acl.Topic, topic, v)
 	}
@@ -92,7 +92,7 @@ func (s *session) mayAny(c *call, o acl.Operation, topic string) bool {
 // IDEMPOTENT_WRITE on the cluster.
 func (s *session) mayWriteSomewhere(c *call) bool {
 	j := s.judge()
-	return j == nil || j.DecideAny(c.who(), acl.Write, acl.Topic) || s.mayCluster(c, acl.IdempotentWrite)
+	return j == nil || j.AuthorizeAny(c.who(), acl.Write, acl.Topic) || s.mayCluster(c, acl.IdempotentWrite)
 }
 
 // actsForCluster reports whether the caller is a node or has CLUSTER_ACTION.
@@ -101,8 +101,8 @@ func (s *session) actsForCluster(c *call) bool {
 	if j == nil || c.envelope == nil && s.isPeer() {
 		return true
 	}
-	granted := acl.Judge{Rules: j.Rules, Super: j.Super} // allow.everyone.if.no.acl.found does not make a client a node.
-	return granted.Decide(c.who(), acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+	granted := acl.Authorizer{ACLs: j.ACLs, SuperUsers: j.SuperUsers} // allow.everyone.if.no.acl.found does not make a client a node.
+	return granted.Authorize(c.who(), acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 }
 
 // rights returns the caller's authorized operations as a bit set.
@@ -125,12 +125,12 @@ func (s *session) clusterRights(c *call) int32 {
 
 // decide evaluates the ACLs for the functions above. Without an authorizer everything is allowed, as it is for a
 // node with the cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
-func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Verdict {
+func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Decision {
 	j := s.judge()
 	if j == nil || c.envelope == nil && (s.opts.Trust.Vouches(s.member) || isSentByNodes(c.Key, name) && s.isNode()) {
-		return acl.Verdict{Allowed: true}
+		return acl.Decision{Allowed: true}
 	}
-	return j.Decide(c.who(), o, t, name)
+	return j.Authorize(c.who(), o, t, name)
 }
 
 func (c *call) who() acl.Client { return acl.Client{User: c.user, Host: c.host} }

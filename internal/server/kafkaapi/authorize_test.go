@@ -61,7 +61,7 @@ func TestSessionOfLaterTopic(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "durability=os", "authorizer.class.name="+config.StandardAuthorizer)
 	rule := func(p acl.Permission, name string) metadata.Record {
-		r := acl.Rule{ID: model.UUID{byte(p)}, Type: acl.Topic, Pattern: acl.Literal, Name: name, Principal: acl.Principal(anonymous), Host: acl.Wildcard, Operation: acl.Read, Permission: p}
+		r := acl.Binding{ID: model.UUID{byte(p)}, Type: acl.Topic, Pattern: acl.Literal, Name: name, Principal: acl.Principal(anonymous), Host: acl.Wildcard, Operation: acl.Read, Permission: p}
 		return metadata.Record{Message: metadata.ACLRecord(&r)}
 	}
 	n.change(func(*metadata.Image) ([]metadata.Record, error) {
@@ -91,12 +91,12 @@ func TestSessionOfLaterTopic(t *testing.T) {
 // TestDeniedOnTheLink: an address of the local link comes with the name of an interface, which no rule has.
 func TestDeniedOnTheLink(t *testing.T) {
 	t.Parallel()
-	rule := func(p acl.Permission, host string) acl.Rule {
-		return acl.Rule{Type: acl.Topic, Pattern: acl.Literal, Name: "letters", Principal: acl.Principal("olga"), Host: host, Operation: acl.Read, Permission: p}
+	rule := func(p acl.Permission, host string) acl.Binding {
+		return acl.Binding{Type: acl.Topic, Pattern: acl.Literal, Name: "letters", Principal: acl.Principal("olga"), Host: host, Operation: acl.Read, Permission: p}
 	}
-	j := acl.Judge{Rules: new(acl.List).With(rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "fe80::/10"))}
+	j := acl.Authorizer{ACLs: new(acl.List).With(rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "fe80::/10"))}
 	who := acl.Client{User: "olga", Host: addressOf(&net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0"})}
-	if j.Decide(who, acl.Read, acl.Topic, "letters").Allowed {
+	if j.Authorize(who, acl.Read, acl.Topic, "letters").Allowed {
 		t.Errorf("%v is let in", who.Host)
 	}
 }

@@ -31,7 +31,7 @@ type login struct {
 	users     authn.Users
 	began     time.Time
 	mechanism string          // Of the last handshake.
-	dialogue  *authn.Dialogue // Nil unless a SASL exchange is in progress.
+	dialogue  *authn.Exchange // Nil unless a SASL exchange is in progress.
 	known     bool
 	until     time.Time // When the client must re-authenticate; zero means never.
 	refused   bool      // The next request ends the connection.
@@ -46,7 +46,7 @@ func (a *API) newLogin(c *listener.Conn, name string) *login {
 	l := &login{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
 	l.users = authn.Users{
 		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID,
-		Scram: a.scramKeysOf, Delegated: a.delegated, Others: a.eachScramUser,
+		Scram: a.scramKeysOf, DelegationToken: a.delegated, ForEachScramUser: a.eachScramUser,
 	}
 	c.Bound(l.settings.MaxBytes, loginPatience)
 	return l
@@ -179,23 +179,23 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 	}
 	answer, done, err := l.dialogue.Next(q.AuthBytes)
 	if done && checkUser(l.dialogue.User()) != nil {
-		err = &authn.Refusal{Message: "Authentication failed: nobody can have that name"}
+		err = &authn.AuthError{Message: "Authentication failed: nobody can have that name"}
 	}
 	if done && l.known && l.dialogue.User() != s.user {
-		err = &authn.Refusal{Message: "Authentication failed: another user than before"}
+		err = &authn.AuthError{Message: "Authentication failed: another user than before"}
 	}
 	if err != nil {
 		s.refuseLogin(err, r)
 		return r
 	}
 	r.AuthBytes = append(r.AuthBytes, answer...)
-	if why := l.dialogue.Why(); why != nil && s.limit.allow() { // Log now: the client gets less detail and may not reply.
+	if why := l.dialogue.FailureCause(); why != nil && s.limit.allow() { // Log now: the client gets less detail and may not reply.
 		s.opts.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why)
 	}
 	if !done {
 		return r
 	}
-	ends := l.dialogue.Until()
+	ends := l.dialogue.Expiry()
 	if !l.known {
 		l.known, s.user = true, strings.Clone(l.dialogue.User())
 		s.conn.Bound(0, 0)

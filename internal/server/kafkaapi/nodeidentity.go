@@ -19,8 +19,8 @@ import (
 func (s *session) authorizesAsNode(a *config.Authorizer) bool {
 	image, loaded := s.opts.Cluster.LocalImage(), s.opts.Cluster.MetadataLoaded()
 	allows := func(user string, open bool) bool {
-		j := acl.Judge{Rules: image.ACLs(), Super: a.Super, Open: open}
-		return j.Decide(acl.Client{User: user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+		j := acl.Authorizer{ACLs: image.ACLs(), SuperUsers: a.Super, AllowIfNoACL: open}
+		return j.Authorize(acl.Client{User: user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 	}
 	dedicated := s.isOnDedicatedListener()
 	switch {
@@ -85,8 +85,8 @@ func (s *session) isForControllersOnly(k wire.Key) bool {
 	case c.Authorizer == nil:
 		return true
 	}
-	granted := acl.Judge{Rules: s.opts.Cluster.LocalImage().ACLs(), Super: c.Authorizer.Super}
-	return !granted.Decide(acl.Client{User: s.user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+	granted := acl.Authorizer{ACLs: s.opts.Cluster.LocalImage().ACLs(), SuperUsers: c.Authorizer.Super}
+	return !granted.Authorize(acl.Client{User: s.user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 }
 
 // hasOwnPrincipal reports whether the client has authenticated as the principal that this node uses on this listener.

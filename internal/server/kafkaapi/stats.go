@@ -44,9 +44,9 @@ const maxCode = 160
 // time are tracked separately.
 type apiStats struct {
 	received, requestBytes, answerBytes atomic.Uint64
-	unanswered                          atomic.Uint64   // acks=0, and those whose connection ended first.
-	direct                              histogram.Times // Total time of immediate responses.
-	whole, worked, waited               histogram.Times // Times of delayed responses.
+	unanswered                          atomic.Uint64       // acks=0, and those whose connection ended first.
+	direct                              histogram.Durations // Total time of immediate responses.
+	whole, worked, waited               histogram.Durations // Times of delayed responses.
 }
 
 // received counts a request of so many bytes.

@@ -36,7 +36,7 @@ type clientMetrics struct {
 type ClientMetricsStats struct {
 	Pushes, Bytes, Malformed, Throttled, UnknownSubscription atomic.Uint64
 	// Reads is how long it took to read and add up a push.
-	Reads histogram.Times
+	Reads histogram.Durations
 }
 
 func (m *clientMetrics) init(maxBytes int) {

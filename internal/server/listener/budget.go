@@ -22,7 +22,7 @@ type Budget struct {
 	// strangers is separate from the total, so that authenticated clients never wait for unauthenticated ones.
 	strangers pool
 	// Waits is how often and how long a frame had to wait for its turn.
-	Waits histogram.Times
+	Waits histogram.Durations
 }
 
 // NewBudget returns a budget of total bytes; a sixteenth of it, but at least

@@ -59,7 +59,7 @@ type Stats struct {
 	WaitNanos atomic.Uint64
 	waits     acceptWaits
 	// Sends records the time taken to write responses, including waits for the client to read.
-	Sends histogram.Times
+	Sends histogram.Durations
 	// Mutes is how often a connection was muted; Muted is how many are now.
 	Mutes atomic.Uint64
 	Muted atomic.Int64

@@ -135,7 +135,7 @@ func BenchmarkView(b *testing.B) {
 func BenchmarkOpen(b *testing.B) {
 	const logs = 10_000
 	root := b.TempDir()
-	marks := make([]Mark, logs)
+	points := make([]RecoveryPoint, logs)
 	dir := func(i int) string { return filepath.Join(root, fmt.Sprint("t-", i)) }
 	for i := range logs {
 		if err := os.Mkdir(dir(i), 0o755); err != nil {
@@ -150,11 +150,11 @@ func BenchmarkOpen(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
-		m, err := l.BeginMark(nil)
+		m, err := l.BeginRecoveryPoint(nil)
 		if err != nil {
 			b.Fatal(err)
 		}
-		marks[i] = m.mark
+		points[i] = m.recoveryPoint
 		l.FinishSync(m.sync, nil)
 		l.Close()
 	}
@@ -165,7 +165,7 @@ func BenchmarkOpen(b *testing.B) {
 				for i := range logs {
 					o := Options{}
 					if marked {
-						o.Mark = marks[i]
+						o.RecoveryPoint = points[i]
 					}
 					l, err := Open(vfs.OS{}, dir(i), o)
 					if err != nil {

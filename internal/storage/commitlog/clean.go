@@ -24,14 +24,14 @@ type CleanScope struct {
 	Limit model.Offset
 	// RecoveryPoint is the last recovery point that the caller stored. It refers to file positions, so its segment and all
 	// later ones are left unchanged. If a truncation has invalidated it, nothing may be compacted.
-	Mark Mark
+	RecoveryPoint RecoveryPoint
 }
 
 // CleanOptions configure one compaction pass.
 type CleanOptions struct {
 	CleanScope
-	// Committed is the high watermark. A batch that ends there is kept even if it is empty.
-	Committed model.Offset
+	// HighWatermark is the high watermark. A batch that ends there is kept even if it is empty.
+	HighWatermark model.Offset
 	// Now is the current time. DeleteRetention is how long tombstones and transaction markers stay after they
 	// become obsolete (delete.retention.ms).
 	Now             time.Time
@@ -50,7 +50,7 @@ type CleanOptions struct {
 	// Pace, if not nil, is called with the number of bytes read or written and may wait.
 	Pace func(ctx context.Context, bytes int) error
 	// Space, if not nil, reports whether the disk has space for this many more bytes. It may wait for space.
-	Space func(bytes int64) bool
+	HasSpace func(bytes int64) bool
 	// KeysRequired makes the pass fail with ErrNoKey on a record without a key. Otherwise such records are removed,
 	// as in Kafka.
 	KeysRequired bool
@@ -63,8 +63,8 @@ type LastBatch struct {
 	Epoch  int16
 }
 
-// Cleaned is the result of a compaction pass.
-type Cleaned struct {
+// CleanResult is the result of a compaction pass.
+type CleanResult struct {
 	// End is the new first dirty offset, or From if the pass was interrupted.
 	End model.Offset
 	// BytesIndexed were read to fill the offset map. BytesRead and BytesWritten count the rewrite; unchanged
@@ -142,25 +142,25 @@ func (c *cleaning) close() {
 // Appends, reads and retention continue meanwhile, and segments that retention deletes are skipped. Truncate ends
 // the pass with ErrChanged, and Close with ErrClosed. If a pass ends early, replaced segments stay replaced and a
 // later pass does the rest.
-func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
+func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 	ctx, end, err := l.cleaning.begin(ctx)
 	if err != nil {
-		return Cleaned{End: o.From}, l.wrap("clean", err)
+		return CleanResult{End: o.From}, l.wrap("clean", err)
 	}
 	defer end()
 	p, err := l.newPass(o)
 	if err != nil {
-		return Cleaned{End: o.From}, l.wrap("clean", err)
+		return CleanResult{End: o.From}, l.wrap("clean", err)
 	}
 	if err = p.run(ctx); err != nil {
-		err = p.why(err)
+		err = p.translateError(err)
 	}
-	return p.done, l.wrap("clean", err)
+	return p.result, l.wrap("clean", err)
 }
 
-// why translates an error that was only caused by a concurrent change to the log, or by the log closing or going
+// translateError translates an error that was only caused by a concurrent change to the log, or by the log closing or going
 // offline.
-func (p *pass) why(err error) error {
+func (p *cleanPass) translateError(err error) error {
 	l := p.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -181,11 +181,11 @@ func (c *cleaning) isClosed() bool {
 	return c.mu.closed
 }
 
-// pass is the state of one compaction pass.
-type pass struct {
-	l    *Log
-	o    CleanOptions
-	done Cleaned
+// cleanPass is the state of one compaction pass.
+type cleanPass struct {
+	l      *Log
+	o      CleanOptions
+	result CleanResult
 
 	generation int64
 	// segments are those of the log when the pass began.
@@ -195,15 +195,15 @@ type pass struct {
 
 	segmentBytes            int64
 	maxIndex, indexInterval int
-	// most is the largest segment size that index positions can address.
-	most int64
+	// maxSegmentBytes is the largest segment size that index positions can address.
+	maxSegmentBytes int64
 
 	reader cleanReader
 	sieve  record.Sieve
 	// out is the write buffer, and sifted is the buffer for one filtered batch.
-	out, sifted []byte
-	txns        *cleanTxns
-	producers   map[model.ProducerID]LastBatch
+	out, filtered []byte
+	txns          *cleanTxns
+	producers     map[model.ProducerID]LastBatch
 	// sourceAborted are the aborted transactions of the segments being cleaned.
 	sourceAborted []AbortedTxn
 
@@ -216,7 +216,7 @@ type pass struct {
 	records []segmentRecord
 }
 
-func (l *Log) newPass(o CleanOptions) (*pass, error) {
+func (l *Log) newPass(o CleanOptions) (*cleanPass, error) {
 	if o.BufferBytes <= 0 {
 		o.BufferBytes = defaultCleanBuffer
 	}
@@ -228,26 +228,26 @@ func (l *Log) newPass(o CleanOptions) (*pass, error) {
 	if l.mu.err != nil {
 		return nil, l.mu.err
 	}
-	p := &pass{
+	p := &cleanPass{
 		l: l, o: o, cleanedTo: o.From, generation: l.mu.generation, segments: l.mu.segments,
-		segmentBytes: l.opts.SegmentBytes, maxIndex: l.opts.MaxIndexBytes, indexInterval: l.opts.IndexInterval, most: maxRelative,
+		segmentBytes: l.opts.SegmentBytes, maxIndex: l.opts.MaxIndexBytes, indexInterval: l.opts.IndexInterval, maxSegmentBytes: maxRelative,
 		reader: cleanReader{buf: make([]byte, o.BufferBytes)}, out: make([]byte, 0, o.BufferBytes),
 	}
 	p.o.From = max(o.From, l.mu.segments[0].base)
 	p.o.Limit = l.mu.segments[l.cleanableLocked(o.CleanScope)].base
-	p.done.End = p.o.From
+	p.result.End = p.o.From
 	return p, nil
 }
 
 // cleanableLocked returns the index of the first segment that may not be compacted.
 func (l *Log) cleanableLocked(s CleanScope) int {
-	if s.Mark.Generation != l.mu.generation {
+	if s.RecoveryPoint.Generation != l.mu.generation {
 		return 0
 	}
-	return l.segmentIndexLocked(min(s.Limit, s.Mark.Segment))
+	return l.segmentIndexLocked(min(s.Limit, s.RecoveryPoint.Segment))
 }
 
-func (p *pass) run(ctx context.Context) error {
+func (p *cleanPass) run(ctx context.Context) error {
 	if p.o.From >= p.o.Limit {
 		return nil
 	}
@@ -257,7 +257,7 @@ func (p *pass) run(ctx context.Context) error {
 	if err := p.fillMap(ctx); err != nil {
 		return err
 	}
-	p.done.MapUse = p.o.Map.Use()
+	p.result.MapUse = p.o.Map.Utilization()
 	p.txns = newCleanTxns()
 	for _, group := range p.groups() {
 		if err := p.clean(ctx, group); err != nil {
@@ -267,12 +267,12 @@ func (p *pass) run(ctx context.Context) error {
 	if err := p.storeLastRecords(); err != nil {
 		return err
 	}
-	p.done.End = p.latest + 1
+	p.result.End = p.latest + 1
 	return nil
 }
 
-// pause throttles the pass through Pace, and returns an error if the pass was canceled.
-func (p *pass) pause(ctx context.Context, bytes int) error {
+// throttle throttles the pass through Pace, and returns an error if the pass was canceled.
+func (p *cleanPass) throttle(ctx context.Context, bytes int) error {
 	if p.o.Pace != nil && bytes > 0 {
 		if err := p.o.Pace(ctx, bytes); err != nil {
 			return err
@@ -281,8 +281,8 @@ func (p *pass) pause(ctx context.Context, bytes int) error {
 	return ctx.Err()
 }
 
-// between returns the segments that hold offsets in [from, to).
-func (p *pass) between(from, to model.Offset) []*segment {
+// segmentsBetween returns the segments that hold offsets in [from, to).
+func (p *cleanPass) segmentsBetween(from, to model.Offset) []*segment {
 	var list []*segment
 	for i, s := range p.segments {
 		if s.base < to && (i+1 == len(p.segments) || p.segments[i+1].base > from) {
@@ -293,7 +293,7 @@ func (p *pass) between(from, to model.Offset) []*segment {
 }
 
 // endOf returns the end offset of a segment, which must not be the last one.
-func (p *pass) endOf(s *segment) model.Offset {
+func (p *cleanPass) endOf(s *segment) model.Offset {
 	i, found := slices.BinarySearchFunc(p.segments, s.base, func(s *segment, o model.Offset) int { return cmp.Compare(s.base, o) })
 	if !found {
 		return s.base
@@ -302,7 +302,7 @@ func (p *pass) endOf(s *segment) model.Offset {
 }
 
 // fillMap records the latest offset of every key in the dirty section, until the map is full.
-func (p *pass) fillMap(ctx context.Context) error {
+func (p *cleanPass) fillMap(ctx context.Context) error {
 	// No log has more keys than offsets.
 	p.o.Map.Reset(int64(p.o.Limit - p.o.From))
 	p.latest = p.o.From - 1
@@ -312,9 +312,9 @@ func (p *pass) fillMap(ctx context.Context) error {
 	}
 	txns := newCleanTxns()
 	txns.add(aborted)
-	for _, s := range p.between(p.o.From, p.o.Limit) {
+	for _, s := range p.segmentsBetween(p.o.From, p.o.Limit) {
 		full, err := p.fillFrom(ctx, s, txns)
-		if errors.Is(err, errGone) && len(p.kept([]*segment{s})) == 0 {
+		if errors.Is(err, errGone) && len(p.surviving([]*segment{s})) == 0 {
 			err = nil // All earlier segments are gone too, so its keys supersede nothing.
 		}
 		if full || err != nil {
@@ -325,26 +325,26 @@ func (p *pass) fillMap(ctx context.Context) error {
 	return nil
 }
 
-// kept returns the segments that retention has not deleted meanwhile. Retention deletes the oldest first.
-func (p *pass) kept(segments []*segment) []*segment {
+// surviving returns the segments that retention has not deleted meanwhile. Retention deletes the oldest first.
+func (p *cleanPass) surviving(segments []*segment) []*segment {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(segments), func(s *segment) bool { return s.gone && !s.replaced })
 }
 
-// each calls do with the batches of a segment, starting at or before an offset, until do returns stop.
-func (p *pass) each(ctx context.Context, s *segment, from model.Offset, do func(b record.Batch, pos int64) (stop bool, err error)) error {
+// forEachBatch calls do with the batches of a segment, starting at or before an offset, until do returns stop.
+func (p *cleanPass) forEachBatch(ctx context.Context, s *segment, from model.Offset, do func(b record.Batch, pos int64) (stop bool, err error)) error {
 	h, err := p.l.openFile(s)
 	if err != nil {
 		return err
 	}
 	defer h.release()
 	p.l.mu.Lock()
-	r := reading{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: p.generation}
+	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: p.generation}
 	p.l.mu.Unlock()
 	pos := int64(0)
 	if from > s.base {
-		pos = p.l.floor(&r, from)
+		pos = p.l.positionBefore(&r, from)
 		if p.l.isReplaced(s) {
 			return errGone
 		}
@@ -354,7 +354,7 @@ func (p *pass) each(ctx context.Context, s *segment, from model.Offset, do func(
 		pos := p.reader.pos
 		b, err := p.reader.read()
 		if isMalformed(err) {
-			return p.l.suspect(s, err)
+			return p.l.markSuspect(s, err)
 		} else if err != nil {
 			return err
 		}
@@ -362,9 +362,9 @@ func (p *pass) each(ctx context.Context, s *segment, from model.Offset, do func(
 		if err != nil || stop {
 			return err
 		}
-		if took := p.reader.took; took > 0 {
-			p.reader.took = 0
-			if err := p.pause(ctx, took); err != nil {
+		if took := p.reader.unpaced; took > 0 {
+			p.reader.unpaced = 0
+			if err := p.throttle(ctx, took); err != nil {
 				return err
 			}
 		}
@@ -373,9 +373,9 @@ func (p *pass) each(ctx context.Context, s *segment, from model.Offset, do func(
 }
 
 // fillFrom adds the keys of one segment to the map. full reports that not all of them fit.
-func (p *pass) fillFrom(ctx context.Context, s *segment, txns *cleanTxns) (full bool, err error) {
-	err = p.each(ctx, s, p.o.From, func(b record.Batch, pos int64) (bool, error) {
-		p.done.BytesIndexed += p.reader.pos - pos
+func (p *cleanPass) fillFrom(ctx context.Context, s *segment, txns *cleanTxns) (full bool, err error) {
+	err = p.forEachBatch(ctx, s, p.o.From, func(b record.Batch, pos int64) (bool, error) {
+		p.result.BytesIndexed += p.reader.pos - pos
 		if full, err = p.fillBatch(b, txns); err != nil {
 			return true, &Damage{FileName(s.base, logSuffix), pos, err}
 		}
@@ -384,7 +384,7 @@ func (p *pass) fillFrom(ctx context.Context, s *segment, txns *cleanTxns) (full 
 	return full, err
 }
 
-func (p *pass) fillBatch(b record.Batch, txns *cleanTxns) (full bool, err error) {
+func (p *cleanPass) fillBatch(b record.Batch, txns *cleanTxns) (full bool, err error) {
 	if b.IsControl() {
 		if _, err := txns.control(b); err != nil {
 			return false, err
@@ -416,11 +416,11 @@ func (p *pass) fillBatch(b record.Batch, txns *cleanTxns) (full bool, err error)
 
 // groups divides the segments to compact into runs that fit in one segment, so that segments do not keep getting
 // smaller.
-func (p *pass) groups() [][]*segment {
+func (p *cleanPass) groups() [][]*segment {
 	var groups [][]*segment
 	var size int64
 	var index, times int
-	for _, s := range p.between(0, p.latest+1) {
+	for _, s := range p.segmentsBetween(0, p.latest+1) {
 		offsetsBytes, timesBytes := p.indexSizes(s)
 		last := len(groups) - 1
 		if last >= 0 && size+s.size <= p.segmentBytes && index+offsetsBytes <= p.maxIndex && times+timesBytes <= p.maxIndex &&
@@ -437,7 +437,7 @@ func (p *pass) groups() [][]*segment {
 
 // indexSizes returns the sizes of both indexes, as far as they are known. The index size limit matters only to
 // Kafka.
-func (p *pass) indexSizes(s *segment) (offsets, times int) {
+func (p *cleanPass) indexSizes(s *segment) (offsets, times int) {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	return s.offsets.bytes(), s.times.bytes()
@@ -446,9 +446,9 @@ func (p *pass) indexSizes(s *segment) (offsets, times int) {
 // clean replaces a group with one segment. If retention deletes part of the group, and hence everything before it,
 // clean starts over with the rest. Otherwise a log that deletes segments more often than a pass takes would never
 // be compacted.
-func (p *pass) clean(ctx context.Context, group []*segment) error {
+func (p *cleanPass) clean(ctx context.Context, group []*segment) error {
 	for {
-		left := p.kept(group)
+		left := p.surviving(group)
 		if len(left) < len(group) {
 			p.txns = newCleanTxns() // The transactions tracked so far were in deleted segments.
 		}
@@ -456,23 +456,23 @@ func (p *pass) clean(ctx context.Context, group []*segment) error {
 			return nil
 		}
 		err := p.cleanGroup(ctx, group)
-		if !isAbsence(err) || len(p.kept(group)) == len(group) {
+		if !isSegmentGone(err) || len(p.surviving(group)) == len(group) {
 			return err
 		}
 	}
 }
 
-// isAbsence reports whether an error can result from a concurrent segment deletion.
-func isAbsence(err error) bool {
+// isSegmentGone reports whether an error can result from a concurrent segment deletion.
+func isSegmentGone(err error) bool {
 	return errors.Is(err, errGone) || errors.Is(err, ErrChanged) || errors.Is(err, fs.ErrNotExist)
 }
 
-func (p *pass) cleanGroup(ctx context.Context, group []*segment) error {
-	if p.o.Space != nil && !p.o.Space(sizeOf(group)) {
+func (p *cleanPass) cleanGroup(ctx context.Context, group []*segment) error {
+	if p.o.HasSpace != nil && !p.o.HasSpace(sizeOf(group)) {
 		return cmp.Or(ctx.Err(), ErrNoSpace)
 	}
 	w := p.newWriter(group[0].base)
-	w.left = sizeOf(group)
+	w.unread = sizeOf(group)
 	changed, err := p.cleanInto(ctx, w, group)
 	if err == nil {
 		p.records = append(p.records, w.record(p.endOf(group[len(group)-1])))
@@ -480,17 +480,17 @@ func (p *pass) cleanGroup(ctx context.Context, group []*segment) error {
 	if err == nil && changed {
 		err = p.l.swap(group, w, p.generation, p.o.Now)
 	}
-	p.done.Segments += len(group)
+	p.result.Segments += len(group)
 	if err != nil || !changed {
 		return errors.Join(err, w.discard())
 	}
-	p.done.Replaced += len(group)
-	p.done.Freed += sizeOf(group) - w.s.size
+	p.result.Replaced += len(group)
+	p.result.Freed += sizeOf(group) - w.s.size
 	return nil
 }
 
 // cleanInto writes the retained batches of a group.
-func (p *pass) cleanInto(ctx context.Context, w *cleanWriter, group []*segment) (changed bool, err error) {
+func (p *cleanPass) cleanInto(ctx context.Context, w *cleanWriter, group []*segment) (changed bool, err error) {
 	p.producers, p.keepFrom = nil, p.removalLimit()
 	if p.o.Producers != nil {
 		p.producers = p.o.Producers()
@@ -511,7 +511,7 @@ func (p *pass) cleanInto(ctx context.Context, w *cleanWriter, group []*segment) 
 	return w.finish(ctx, group)
 }
 
-func (p *pass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment) error {
+func (p *cleanPass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment) error {
 	aborted, err := p.l.Aborted(s.base, p.endOf(s))
 	if err != nil {
 		return err
@@ -523,16 +523,16 @@ func (p *pass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment) err
 		}
 	}
 	summary := segmentSummary{end: s.base}
-	err = p.each(ctx, s, s.base, func(b record.Batch, pos int64) (bool, error) {
+	err = p.forEachBatch(ctx, s, s.base, func(b record.Batch, pos int64) (bool, error) {
 		summary.add(b)
 		size := p.reader.pos - pos
-		p.done.BytesRead += size
-		w.left -= size
-		out, same, err := p.batch(b, p.most-w.s.size-w.left)
+		p.result.BytesRead += size
+		w.unread -= size
+		out, same, err := p.filterBatch(b, p.maxSegmentBytes-w.s.size-w.unread)
 		if err != nil {
 			return true, &Damage{FileName(s.base, logSuffix), pos, err}
 		}
-		return false, w.take(ctx, out, pos, same && !p.reader.old)
+		return false, w.addBatch(ctx, out, pos, same && !p.reader.legacy)
 	})
 	if err != nil {
 		return err

@@ -59,7 +59,7 @@ func benchClean(b *testing.B, repeats int) {
 		b.SetBytes(l.Size())
 		b.StartTimer()
 		_, err = l.Clean(b.Context(), CleanOptions{
-			CleanScope: CleanScope{Limit: l.End(), Mark: anyMark(l)}, Committed: l.End(), Now: testNow, DeleteRetention: time.Hour, Map: m,
+			CleanScope: CleanScope{Limit: l.End(), RecoveryPoint: permissiveRecoveryPoint(l)}, HighWatermark: l.End(), Now: testNow, DeleteRetention: time.Hour, Map: m,
 		})
 		if err != nil {
 			b.Fatal(err)
@@ -85,10 +85,10 @@ func BenchmarkOffsetMap(b *testing.B) {
 		}
 	}
 	rng := rand.New(rand.NewPCG(1, 1))
-	for name, most := range map[string]uint64{"hit": n, "miss": 1 << 60} {
+	for name, limit := range map[string]uint64{"hit": n, "miss": 1 << 60} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				binary.BigEndian.PutUint64(key[:], rng.Uint64N(most))
+				binary.BigEndian.PutUint64(key[:], rng.Uint64N(limit))
 				m.Get(key[:])
 			}
 		})

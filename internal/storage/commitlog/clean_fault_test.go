@@ -24,7 +24,7 @@ import (
 func TestCleanLargeBatch(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{})
-	big := strings.Repeat("x", maxUnchecked+100)
+	big := strings.Repeat("x", maxUnverifiedBatchBytes+100)
 	put(t, l, "a=1", "b="+big, "a=2")
 	mustClean(t, l, func(o *CleanOptions) { o.BufferBytes = 100 })
 	if got := contents(t, l); got != "1:b="+big+" 2:a=2" {
@@ -68,8 +68,8 @@ func TestCleanDamaged(t *testing.T) {
 			t.Errorf("%s: %v %+v, log: %v", name, err, done, l.Err())
 		}
 		after, _ := vfs.ReadFile(mem, "/d/"+FileName(2, logSuffix), 1<<20)
-		if !bytes.Equal(before, after) || slices.ContainsFunc(names(t, mem), func(n string) bool { return strings.HasSuffix(n, cleanedSuffix) }) {
-			t.Errorf("%s: files changed: %v", name, names(t, mem))
+		if !bytes.Equal(before, after) || slices.ContainsFunc(fileNames(t, mem), func(n string) bool { return strings.HasSuffix(n, cleanedSuffix) }) {
+			t.Errorf("%s: files changed: %v", name, fileNames(t, mem))
 		}
 		put(t, l, "d=1")
 	}
@@ -104,7 +104,7 @@ func TestCleanFaults(t *testing.T) {
 		}
 		failing.Store(false)
 		if !offline {
-			for _, n := range names(t, mem) {
+			for _, n := range fileNames(t, mem) {
 				if strings.HasSuffix(n, cleanedSuffix) || strings.HasSuffix(n, swapSuffix) {
 					t.Errorf("%s: %s is left", name, n)
 				}
@@ -113,7 +113,7 @@ func TestCleanFaults(t *testing.T) {
 			expect(t, l, "3:a=3 4:b=2")
 		}
 		l.Close()
-		l = mustOpen(t, fsys, Options{Foreign: true})
+		l = mustOpen(t, fsys, Options{WrittenByKafka: true})
 		mustClean(t, l)
 		expect(t, l, "3:a=3 4:b=2")
 		verify(t, l)
@@ -161,8 +161,8 @@ func TestCleanInterrupted(t *testing.T) {
 		if err := <-finished; err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if slices.ContainsFunc(names(t, mem), func(n string) bool { return strings.HasSuffix(n, cleanedSuffix) }) {
-			t.Errorf("%s: %v", name, names(t, mem))
+		if slices.ContainsFunc(fileNames(t, mem), func(n string) bool { return strings.HasSuffix(n, cleanedSuffix) }) {
+			t.Errorf("%s: %v", name, fileNames(t, mem))
 		}
 	}
 	f("close", (*Log).Close, ErrClosed)
@@ -182,18 +182,18 @@ func TestCleanInterrupted(t *testing.T) {
 }
 
 // A pass fails on a record without a key if KeysRequired is set, and if the disk has no space.
-func TestCleanRefuses(t *testing.T) {
+func TestCleanFailsWithoutKeyOrSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{})
 	put(t, l, "a=1", "=keyless", "a=2")
-	before := names(t, mem)
+	before := fileNames(t, mem)
 	_, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) { o.KeysRequired = true }))
-	if !errors.Is(err, ErrNoKey) || !slices.Equal(names(t, mem), before) {
-		t.Error(err, names(t, mem))
+	if !errors.Is(err, ErrNoKey) || !slices.Equal(fileNames(t, mem), before) {
+		t.Error(err, fileNames(t, mem))
 	}
 	var asked int64
 	_, err = l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
-		o.Space = func(n int64) bool { asked = n; return false }
+		o.HasSpace = func(n int64) bool { asked = n; return false }
 	}))
 	if !errors.Is(err, ErrNoSpace) || asked != l.Size() {
 		t.Error(err, asked)
@@ -206,7 +206,7 @@ func TestCleanRefuses(t *testing.T) {
 }
 
 // A reader of a segment that is being replaced keeps reading the old one.
-func TestCleanViews(t *testing.T) {
+func TestViewsSurviveCompaction(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a=2", "b=1")
 	v, err := l.Read(0, l.End(), 1<<20, true)
@@ -232,7 +232,7 @@ func TestCleanViews(t *testing.T) {
 }
 
 // All reads and writes are throttled, and a smaller buffer causes more reads.
-func TestCleanPace(t *testing.T) {
+func TestCleanIsThrottled(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	for range 50 {
 		put(t, l, "a="+strings.Repeat("x", 200))
@@ -263,7 +263,7 @@ func TestCleanPace(t *testing.T) {
 
 // The cleaner starts writeback in small pieces, so that other syncs do not wait for much of it, and returns
 // writeback errors.
-func TestCleanWritesOut(t *testing.T) {
+func TestCleanStartsWritebackIncrementally(t *testing.T) {
 	var given int
 	var failure error
 	l := mustOpen(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
@@ -275,7 +275,7 @@ func TestCleanWritesOut(t *testing.T) {
 	}), Options{})
 	for range 3 {
 		for i := range 40 {
-			mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=%s", i/2*2, strings.Repeat("x", 200_000))), 0)
+			mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=%s", i/2*2, strings.Repeat("x", 200_000))), 0)
 		}
 		seal(t, l)
 	}
@@ -288,7 +288,7 @@ func TestCleanWritesOut(t *testing.T) {
 	given, failure = 0, nil
 	done := mustClean(t, l)
 	// Writeback is started for each piece, and awaited for all but the last.
-	if pieces := int(done.BytesWritten / (cleanAhead + 200_100)); pieces < 3 || given < 2*pieces-1 {
+	if pieces := int(done.BytesWritten / (writebackChunk + 200_100)); pieces < 3 || given < 2*pieces-1 {
 		t.Errorf("%d writes began or ended, %d bytes", given, done.BytesWritten)
 	}
 }
@@ -301,7 +301,7 @@ func TestCleanConcurrently(t *testing.T) {
 	all.Go(func() {
 		defer done.Store(true)
 		for i := range 3000 {
-			b := keyed(t, record.BuilderOptions{}, int64(i), fmt.Sprintf("k%d=%d", i%37, i))
+			b := keyedBatch(t, record.BuilderOptions{}, int64(i), fmt.Sprintf("k%d=%d", i%37, i))
 			if _, _, err := l.Append(b, 0, testNow); err != nil {
 				t.Error(err)
 				return
@@ -349,7 +349,7 @@ func TestCleanConcurrently(t *testing.T) {
 			if _, err := l.Aborted(from, l.End()); err != nil {
 				t.Error(err)
 			}
-			if _, err := l.Dirt(CleanScope{from, l.End(), anyMark(l)}, testNow, time.Millisecond, true); err != nil {
+			if _, err := l.CleanStats(CleanScope{from, l.End(), permissiveRecoveryPoint(l)}, testNow, time.Millisecond, true); err != nil {
 				t.Error(err)
 			}
 		}
@@ -372,7 +372,7 @@ func TestCleanConcurrently(t *testing.T) {
 	})
 	passes := 0
 	for !done.Load() {
-		_, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) { o.Limit, o.Committed = l.SyncedEnd(), l.SyncedEnd() }))
+		_, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) { o.Limit, o.HighWatermark = l.SyncedEnd(), l.SyncedEnd() }))
 		if err != nil && !errors.Is(err, ErrChanged) {
 			t.Fatal(err)
 		}

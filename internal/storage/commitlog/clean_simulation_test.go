@@ -23,7 +23,7 @@ type cleanRecord struct {
 	offset     model.Offset
 	key, value []byte
 	time       int64
-	txn        int // Index into cleanWorld.txns, -1 for none.
+	txn        int // Index into compactionSim.txns, -1 for none.
 }
 
 // cleanTxn is a transaction; marker is -1 while it is open.
@@ -42,7 +42,7 @@ type cleanBatch struct {
 }
 
 // compactionSim is a compacted log on a disk that will crash, and a model of its expected contents.
-type cleanWorld struct {
+type compactionSim struct {
 	t     *testing.T
 	rng   *rand.Rand
 	trace bool
@@ -58,7 +58,7 @@ type cleanWorld struct {
 	txns               []cleanTxn
 	start, synced, end model.Offset
 	epoch              model.Epoch
-	mark               Mark
+	recoveryPoint      RecoveryPoint
 	// cleaned is the first dirty offset that the caller stored. covered is the end of the last pass whose result was
 	// observed.
 	cleaned, covered model.Offset
@@ -72,13 +72,13 @@ type cleanWorld struct {
 	forgotten map[model.ProducerID]bool
 }
 
-func (w *cleanWorld) logf(format string, args ...any) {
+func (w *compactionSim) logf(format string, args ...any) {
 	if w.trace {
 		w.t.Logf(format, args...)
 	}
 }
 
-func (w *cleanWorld) hook(o vfs.Op) error {
+func (w *compactionSim) hook(o vfs.Op) error {
 	if w.clone != nil {
 		return errCrash
 	}
@@ -93,7 +93,7 @@ func (w *cleanWorld) hook(o vfs.Op) error {
 	return errCrash
 }
 
-func (w *cleanWorld) alive(err error, what string) bool {
+func (w *compactionSim) succeeded(err error, what string) bool {
 	w.t.Helper()
 	if w.clone != nil {
 		return false
@@ -104,12 +104,12 @@ func (w *cleanWorld) alive(err error, what string) bool {
 	return true
 }
 
-func (w *cleanWorld) open() {
+func (w *compactionSim) open() {
 	// Small segments are merged when the segment size grows.
-	o := Options{SegmentBytes: [...]int64{1200, 1200, 4000}[w.rng.IntN(3)], IndexInterval: 200, MaxIndexBytes: 200, Mark: w.mark}
+	o := Options{SegmentBytes: [...]int64{1200, 1200, 4000}[w.rng.IntN(3)], IndexInterval: 200, MaxIndexBytes: 200, RecoveryPoint: w.recoveryPoint}
 	o.Events = func(e Event) {
 		w.logf("event %+v", e)
-		if e.Kind == EventMarkLost || e.Kind == EventOffline && w.clone == nil {
+		if e.Kind == EventSyncedDataLost || e.Kind == EventOffline && w.clone == nil {
 			w.t.Errorf("%+v", e)
 		}
 	}
@@ -123,9 +123,9 @@ func (w *cleanWorld) open() {
 	w.l = l
 }
 
-func (w *cleanWorld) key() []byte { return fmt.Appendf(nil, "key-%d", w.rng.IntN(12)) }
+func (w *compactionSim) key() []byte { return fmt.Appendf(nil, "key-%d", w.rng.IntN(12)) }
 
-func (w *cleanWorld) append() {
+func (w *compactionSim) append() {
 	w.now += w.rng.Int64N(20)
 	o := record.BuilderOptions{Codec: record.Codec(w.rng.IntN(5)), LogAppendTime: w.rng.IntN(8) == 0}
 	if w.rng.IntN(3) > 0 {
@@ -168,7 +168,7 @@ func (w *cleanWorld) append() {
 }
 
 // write appends a batch, which may reach the disk even if a crash interrupts the append.
-func (w *cleanWorld) write(batch record.Batch, b cleanBatch) bool {
+func (w *compactionSim) write(batch record.Batch, b cleanBatch) bool {
 	_, end, err := w.l.Append(batch, w.epoch, time.UnixMilli(w.now))
 	if batch.BaseOffset() != w.end {
 		batch.SetBaseOffset(w.end) // Never stamped.
@@ -180,7 +180,7 @@ func (w *cleanWorld) write(batch record.Batch, b cleanBatch) bool {
 	w.batches = append(w.batches, b)
 	w.end = batch.End()
 	w.logf("append [%d,%d) txn %d, %v", batch.BaseOffset(), batch.End(), b.txn, err)
-	if !w.alive(err, "append") {
+	if !w.succeeded(err, "append") {
 		return false
 	}
 	if end != w.end {
@@ -189,12 +189,12 @@ func (w *cleanWorld) write(batch record.Batch, b cleanBatch) bool {
 	return true
 }
 
-func (w *cleanWorld) openTxn(id model.ProducerID) int {
+func (w *compactionSim) openTxn(id model.ProducerID) int {
 	return slices.IndexFunc(w.txns, func(t cleanTxn) bool { return t.producer == id && t.marker < 0 })
 }
 
 // endTxn ends an open transaction, or writes a marker without a transaction.
-func (w *cleanWorld) finish() {
+func (w *compactionSim) endTxn() {
 	id := model.ProducerID(1 + w.rng.IntN(4))
 	abort := w.rng.IntN(2) == 0
 	kind := record.Commit
@@ -207,11 +207,11 @@ func (w *cleanWorld) finish() {
 		w.txns[i].marker, w.txns[i].abort = w.end, abort
 	}
 	if w.write(marker, cleanBatch{txn: i, marker: true}) && i >= 0 && abort {
-		w.alive(w.l.AppendAborted(w.abortedOf(i)), "aborted")
+		w.succeeded(w.l.AppendAborted(w.abortedOf(i)), "aborted")
 	}
 }
 
-func (w *cleanWorld) abortedOf(i int) AbortedTxn {
+func (w *compactionSim) abortedOf(i int) AbortedTxn {
 	t := w.txns[i]
 	stable := t.marker + 1
 	for _, other := range w.txns {
@@ -223,7 +223,7 @@ func (w *cleanWorld) abortedOf(i int) AbortedTxn {
 }
 
 // lastStable returns the last stable offset of the synced records.
-func (w *cleanWorld) stable() model.Offset {
+func (w *compactionSim) lastStable() model.Offset {
 	stable := w.synced
 	for _, t := range w.txns {
 		if t.marker < 0 || t.marker >= w.synced {
@@ -233,16 +233,16 @@ func (w *cleanWorld) stable() model.Offset {
 	return stable
 }
 
-func (w *cleanWorld) checkpoint() {
-	mark, err := w.l.Checkpoint(nil)
-	if !w.alive(err, "mark") {
+func (w *compactionSim) checkpoint() {
+	rp, err := w.l.Checkpoint(nil)
+	if !w.succeeded(err, "mark") {
 		return
 	}
-	w.mark, w.synced = mark, w.l.SyncedEnd()
+	w.recoveryPoint, w.synced = rp, w.l.SyncedEnd()
 }
 
 // lastBatches returns the last batch of each producer that has not expired.
-func (w *cleanWorld) lastBatches() map[model.ProducerID]LastBatch {
+func (w *compactionSim) lastBatches() map[model.ProducerID]LastBatch {
 	last := map[model.ProducerID]LastBatch{}
 	for _, b := range w.batches {
 		id := b.header.ProducerID()
@@ -260,7 +260,7 @@ func (w *cleanWorld) lastBatches() map[model.ProducerID]LastBatch {
 	return last
 }
 
-func (w *cleanWorld) clean() {
+func (w *compactionSim) clean() {
 	slots := 2 + w.rng.IntN(3)
 	if w.rng.IntN(3) > 0 {
 		slots = 100
@@ -270,7 +270,7 @@ func (w *cleanWorld) clean() {
 		w.t.Fatal(err)
 	}
 	o := CleanOptions{
-		CleanScope: CleanScope{From: w.cleaned, Limit: w.stable(), Mark: w.mark}, Committed: w.synced,
+		CleanScope: CleanScope{From: w.cleaned, Limit: w.lastStable(), RecoveryPoint: w.recoveryPoint}, HighWatermark: w.synced,
 		Now: time.UnixMilli(w.now), DeleteRetention: w.retention, Producers: w.lastBatches, Map: m,
 		BufferBytes: record.HeaderSize + w.rng.IntN(1000),
 	}
@@ -289,10 +289,10 @@ func (w *cleanWorld) clean() {
 	}
 	done, err := w.l.Clean(w.t.Context(), o)
 	w.logf("cleaned %+v, %v", done, err)
-	if !w.alive(err, "clean") {
+	if !w.succeeded(err, "clean") {
 		return
 	}
-	if done.End < o.From || done.End > max(min(o.Limit, w.mark.Segment), o.From, w.start) {
+	if done.End < o.From || done.End > max(min(o.Limit, w.recoveryPoint.Segment), o.From, w.start) {
 		w.t.Fatalf("cleaned up to %d", done.End)
 	}
 	w.covered = max(w.covered, done.End)
@@ -302,7 +302,7 @@ func (w *cleanWorld) clean() {
 	w.check()
 }
 
-func (w *cleanWorld) retain() {
+func (w *compactionSim) retain() {
 	if w.end == w.start {
 		return
 	}
@@ -310,27 +310,27 @@ func (w *cleanWorld) retain() {
 	w.logf("start %d", o)
 	w.start = max(w.start, o)
 	w.hidden = max(w.hidden, w.start)
-	if !w.alive(w.l.SetStart(o), "set start") {
+	if !w.succeeded(w.l.SetStart(o), "set start") {
 		return
 	}
 	_, err := w.l.Retain(time.UnixMilli(w.now), Retention{Limit: w.synced})
-	if w.alive(err, "retain") {
+	if w.succeeded(err, "retain") {
 		_, err = w.l.DeleteExpired(time.UnixMilli(w.now), 0)
-		w.alive(err, "delete")
+		w.succeeded(err, "delete")
 	}
 }
 
-func (w *cleanWorld) step() {
+func (w *compactionSim) step() {
 	switch w.rng.IntN(20) {
 	case 0, 1, 2, 3, 4, 5, 6, 7:
 		w.append()
 	case 8, 9:
-		w.finish()
+		w.endTxn()
 	case 10, 11:
 		w.checkpoint()
 	case 12:
-		w.l.Tune(Options{SegmentBytes: [...]int64{1200, 4000}[w.rng.IntN(2)], IndexInterval: 200, MaxIndexBytes: 200})
-		w.alive(w.l.Roll(), "roll")
+		w.l.Reconfigure(Options{SegmentBytes: [...]int64{1200, 4000}[w.rng.IntN(2)], IndexInterval: 200, MaxIndexBytes: 200})
+		w.succeeded(w.l.Roll(), "roll")
 	case 13:
 		w.l.Idle()
 	case 14:
@@ -339,11 +339,11 @@ func (w *cleanWorld) step() {
 		}
 	case 15:
 		w.epoch++
-		w.alive(w.l.AssignEpoch(w.epoch, w.end), "epoch")
+		w.succeeded(w.l.AssignEpoch(w.epoch, w.end), "epoch")
 	case 16:
 		w.now += w.rng.Int64N(2 * w.retention.Milliseconds())
 	case 17:
-		if w.alive(w.l.Close(), "close") {
+		if w.succeeded(w.l.Close(), "close") {
 			w.reopen()
 		}
 	default:
@@ -352,7 +352,7 @@ func (w *cleanWorld) step() {
 }
 
 // crash reopens the log from the crashed disk.
-func (w *cleanWorld) crash() {
+func (w *compactionSim) crash() {
 	if w.clone == nil {
 		w.clone = w.mem.CrashClone(w.rng)
 	}
@@ -367,7 +367,7 @@ func (w *cleanWorld) crash() {
 	w.crashAt = 1 << 30
 }
 
-func (w *cleanWorld) reopen() {
+func (w *compactionSim) reopen() {
 	if w.open(); w.clone != nil {
 		return
 	}
@@ -377,11 +377,11 @@ func (w *cleanWorld) reopen() {
 		w.t.Fatalf("opened as [%d,%d), want [%d,%d to %d)", w.l.Start(), end, w.start, w.synced, w.end)
 	}
 	w.start = w.l.Start()
-	w.lose(end)
+	w.dropFrom(end)
 	// Replay the log above the recovery point, as the owner of the producer state does.
 	for _, b := range w.batches {
 		if b.marker && b.txn >= 0 && w.txns[b.txn].abort && b.header.BaseOffset() >= w.l.RecoveredFrom() &&
-			!w.alive(w.l.AppendAborted(w.abortedOf(b.txn)), "replay") {
+			!w.succeeded(w.l.AppendAborted(w.abortedOf(b.txn)), "replay") {
 			return
 		}
 	}
@@ -389,7 +389,7 @@ func (w *cleanWorld) reopen() {
 }
 
 // dropFrom removes everything at or after an offset from the model.
-func (w *cleanWorld) lose(end model.Offset) {
+func (w *compactionSim) dropFrom(end model.Offset) {
 	w.end = end
 	for i := range w.txns {
 		if t := &w.txns[i]; t.marker >= end {
@@ -409,13 +409,13 @@ func (w *cleanWorld) lose(end model.Offset) {
 }
 
 // logContents is what a reader finds in the log.
-type seen struct {
+type logContents struct {
 	batches []record.Batch
 	records map[model.Offset]record.Record
 }
 
-func (w *cleanWorld) read() seen {
-	s := seen{records: map[model.Offset]record.Record{}}
+func (w *compactionSim) read() logContents {
+	s := logContents{records: map[model.Offset]record.Record{}}
 	next := model.Offset(0)
 	b := readAll(w.t, w.l, w.start, w.end, 1+w.rng.IntN(3000))
 	for len(b) > 0 {
@@ -445,10 +445,10 @@ func (w *cleanWorld) read() seen {
 	return s
 }
 
-func (w *cleanWorld) aborted(r cleanRecord) bool { return r.txn >= 0 && w.txns[r.txn].abort }
+func (w *compactionSim) aborted(r cleanRecord) bool { return r.txn >= 0 && w.txns[r.txn].abort }
 
 // check compares what a reader finds with what was appended.
-func (w *cleanWorld) check() {
+func (w *compactionSim) check() {
 	w.t.Helper()
 	if w.clone != nil {
 		return
@@ -473,7 +473,7 @@ func (w *cleanWorld) check() {
 }
 
 // checkRecords verifies that every record in the log was appended, and that no uncompacted record is missing.
-func (w *cleanWorld) checkRecords(s seen) {
+func (w *compactionSim) checkRecords(s logContents) {
 	w.t.Helper()
 	last := map[string]model.Offset{} // The last offset of each key below covered.
 	for _, r := range w.records {
@@ -497,7 +497,7 @@ func (w *cleanWorld) checkRecords(s seen) {
 			}
 			continue
 		}
-		if r.offset >= min(w.mark.Segment, w.stable()) {
+		if r.offset >= min(w.recoveryPoint.Segment, w.lastStable()) {
 			w.t.Fatalf("record %+v is gone", r)
 		}
 	}
@@ -508,7 +508,7 @@ func (w *cleanWorld) checkRecords(s seen) {
 
 // checkHeaders verifies that batches keep their offsets, sequences and epochs, that each producer's last batch is
 // present, and that every transaction with a batch has its marker.
-func (w *cleanWorld) checkHeaders(s seen) {
+func (w *compactionSim) checkHeaders(s logContents) {
 	w.t.Helper()
 	there := map[model.Offset]record.Batch{}
 	for _, b := range s.batches {
@@ -547,10 +547,10 @@ func (w *cleanWorld) checkHeaders(s seen) {
 
 // checkKeys verifies that a read_committed consumer finds the last value of each key, or none if it was deleted, and
 // that no tombstone is removed before its delete horizon.
-func (w *cleanWorld) checkKeys(s seen) {
+func (w *compactionSim) checkKeys(s logContents) {
 	w.t.Helper()
 	want, got, deleted := map[string]model.Offset{}, map[string]model.Offset{}, map[string]model.Offset{}
-	stable := w.stable()
+	stable := w.lastStable()
 	for _, r := range w.records {
 		if w.aborted(r) || r.offset >= stable || r.offset < w.start {
 			continue
@@ -617,7 +617,7 @@ func (w *cleanWorld) checkKeys(s seen) {
 }
 
 // checkTimes verifies timestamp lookups and reads from arbitrary offsets.
-func (w *cleanWorld) checkTimes(s seen) {
+func (w *compactionSim) checkTimes(s logContents) {
 	w.t.Helper()
 	ts := w.now - w.rng.Int64N(200)
 	want := model.NoOffset
@@ -650,9 +650,9 @@ func (w *cleanWorld) checkTimes(s seen) {
 	}
 }
 
-func runCleanWorld(t *testing.T, seed uint64, trace bool) {
+func runCompactionSim(t *testing.T, seed uint64, trace bool) {
 	rng := rand.New(rand.NewPCG(seed, 11))
-	w := &cleanWorld{
+	w := &compactionSim{
 		t: t, rng: rng, trace: trace, mem: vfs.NewMem(), now: 1000, horizons: map[model.Offset]int64{},
 		forgotten: map[model.ProducerID]bool{},
 		retention: time.Duration(50+rng.IntN(500)) * time.Millisecond,
@@ -674,7 +674,7 @@ func runCleanWorld(t *testing.T, seed uint64, trace bool) {
 		w.crash()
 	}
 	// After all crashes everything can still be cleaned.
-	w.alive(w.l.Roll(), "roll")
+	w.succeeded(w.l.Roll(), "roll")
 	w.checkpoint()
 	w.check()
 	w.clean()
@@ -683,14 +683,14 @@ func runCleanWorld(t *testing.T, seed uint64, trace bool) {
 
 // TestCompactionSimulation compacts random logs, with transactions, tombstones, retention and all codecs, on a disk
 // that loses power at a sync, a rename or a removal. It compares what a reader finds with a model.
-func TestCleanWorlds(t *testing.T) {
+func TestCompactionSimulation(t *testing.T) {
 	for seed := range seeds.Each(t, *cleanSeeds) {
-		t.Run("", func(t *testing.T) { runCleanWorld(t, seed, seeds.Single()) })
+		t.Run("", func(t *testing.T) { runCompactionSim(t, seed, seeds.Single()) })
 	}
 }
 
 // fork returns a copy of the simulation on a clone of its disk, after the process has ended.
-func (w *cleanWorld) fork(mem *vfs.Mem, rng *rand.Rand) *cleanWorld {
+func (w *compactionSim) fork(mem *vfs.Mem, rng *rand.Rand) *compactionSim {
 	f := *w
 	f.mem, f.rng, f.clone, f.crashAt = mem, rng, nil, 1<<30
 	f.records, f.batches, f.txns = slices.Clone(w.records), slices.Clone(w.batches), slices.Clone(w.txns)
@@ -700,10 +700,10 @@ func (w *cleanWorld) fork(mem *vfs.Mem, rng *rand.Rand) *cleanWorld {
 
 // The test crashes one pass at each of its durable operations, and checks many of the disk states that each crash
 // may leave.
-func TestCleanCrashEverywhere(t *testing.T) {
+func TestCleanCrashAtEveryOperation(t *testing.T) {
 	for seed := range uint64(2) {
 		rng := rand.New(rand.NewPCG(seed, 12))
-		w := &cleanWorld{
+		w := &compactionSim{
 			t: t, rng: rng, mem: vfs.NewMem(), now: 1000, horizons: map[model.Offset]int64{}, forgotten: map[model.ProducerID]bool{},
 			retention: 100 * time.Millisecond, crashAt: 1 << 30,
 		}
@@ -711,22 +711,22 @@ func TestCleanCrashEverywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.open()
-		w.l.Tune(Options{SegmentBytes: 1000, IndexInterval: 200, MaxIndexBytes: 200})
+		w.l.Reconfigure(Options{SegmentBytes: 1000, IndexInterval: 200, MaxIndexBytes: 200})
 		for range 60 {
 			w.append()
 			if rng.IntN(3) == 0 {
-				w.finish()
+				w.endTxn()
 			}
 		}
-		w.alive(w.l.Roll(), "roll")
+		w.succeeded(w.l.Roll(), "roll")
 		w.checkpoint()
 		w.l.Close()
 		w.mem.SyncFS("/d")
 		for n := 1; ; n++ {
 			f := w.fork(w.mem.KillClone(), rng)
 			f.open()
-			f.l.Tune(Options{SegmentBytes: 3000, IndexInterval: 200, MaxIndexBytes: 200})
-			f.pass(n)
+			f.l.Reconfigure(Options{SegmentBytes: 3000, IndexInterval: 200, MaxIndexBytes: 200})
+			f.cleanAndCrashAt(n)
 			if f.clone == nil {
 				if n < 10 {
 					t.Fatalf("the pass had %d durable operations", n-1)
@@ -741,15 +741,15 @@ func TestCleanCrashEverywhere(t *testing.T) {
 }
 
 // cleanAndCrashAt runs a full pass and crashes at the n-th durable operation.
-func (w *cleanWorld) pass(n int) {
+func (w *compactionSim) cleanAndCrashAt(n int) {
 	m, err := NewOffsetMap(1<<20, 0.9)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.crashAt = n
 	_, err = w.l.Clean(w.t.Context(), CleanOptions{
-		CleanScope: CleanScope{From: model.NoOffset, Limit: w.stable(), Mark: w.mark}, Committed: w.synced,
+		CleanScope: CleanScope{From: model.NoOffset, Limit: w.lastStable(), RecoveryPoint: w.recoveryPoint}, HighWatermark: w.synced,
 		Now: time.UnixMilli(w.now), DeleteRetention: w.retention, Producers: w.lastBatches, Map: m,
 	})
-	w.alive(err, "clean")
+	w.succeeded(err, "clean")
 }

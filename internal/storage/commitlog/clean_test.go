@@ -49,8 +49,8 @@ func TestOffsetMap(t *testing.T) {
 			t.Errorf("%d keys: %d known, %d slots, full %v", keys, len(want), len(m.slots), full)
 		}
 	}
-	if m.Get([]byte{}) != model.NoOffset || m.Use() != 1 {
-		t.Error("use", m.Use())
+	if m.Get([]byte{}) != model.NoOffset || m.Utilization() != 1 {
+		t.Error("use", m.Utilization())
 	}
 	m.Release()
 	if m.Get([]byte("1")) != model.NoOffset {
@@ -83,7 +83,7 @@ func TestOffsetMapMemory(t *testing.T) {
 }
 
 // keyedBatch builds a batch of "key=value" records. A "key" alone is a tombstone.
-func keyed(t testing.TB, o record.BuilderOptions, ts int64, items ...string) record.Batch {
+func keyedBatch(t testing.TB, o record.BuilderOptions, ts int64, items ...string) record.Batch {
 	t.Helper()
 	b := record.NewBuilder(o)
 	for _, item := range items {
@@ -110,7 +110,7 @@ func keyed(t testing.TB, o record.BuilderOptions, ts int64, items ...string) rec
 func put(t testing.TB, l *Log, items ...string) {
 	t.Helper()
 	for _, item := range items {
-		mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, item), 0)
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, item), 0)
 	}
 	seal(t, l)
 }
@@ -132,7 +132,7 @@ func cleanOptions(t testing.TB, l *Log, change ...func(*CleanOptions)) CleanOpti
 		t.Fatal(err)
 	}
 	o := CleanOptions{
-		CleanScope: CleanScope{From: model.NoOffset, Limit: l.End(), Mark: anyMark(l)}, Committed: l.End(),
+		CleanScope: CleanScope{From: model.NoOffset, Limit: l.End(), RecoveryPoint: permissiveRecoveryPoint(l)}, HighWatermark: l.End(),
 		Now: testNow, DeleteRetention: time.Hour, Map: m,
 	}
 	for _, f := range change {
@@ -142,13 +142,13 @@ func cleanOptions(t testing.TB, l *Log, change ...func(*CleanOptions)) CleanOpti
 }
 
 // permissiveRecoveryPoint returns a recovery point that lets the cleaner compact every sealed segment.
-func anyMark(l *Log) Mark {
+func permissiveRecoveryPoint(l *Log) RecoveryPoint {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Mark{Segment: 1<<63 - 1, Generation: l.mu.generation}
+	return RecoveryPoint{Segment: 1<<63 - 1, Generation: l.mu.generation}
 }
 
-func mustClean(t testing.TB, l *Log, change ...func(*CleanOptions)) Cleaned {
+func mustClean(t testing.TB, l *Log, change ...func(*CleanOptions)) CleanResult {
 	t.Helper()
 	done, err := l.Clean(t.Context(), cleanOptions(t, l, change...))
 	if err != nil {
@@ -197,7 +197,7 @@ func expect(t testing.TB, l *Log, want string) {
 	}
 }
 
-func names(t testing.TB, fsys vfs.FS) []string {
+func fileNames(t testing.TB, fsys vfs.FS) []string {
 	t.Helper()
 	infos, err := fsys.ReadDir("/d")
 	if err != nil {
@@ -216,7 +216,7 @@ func TestClean(t *testing.T) {
 	l := mustOpen(t, mem, Options{})
 	put(t, l, "a=1", "b=1", "a=2", "c=1")
 	put(t, l, "b=2", "c", "d=1")
-	mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, "a=3"), 0)
+	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=3"), 0)
 	done := mustClean(t, l)
 	// The active segment is not cleaned: a=3 does not count yet.
 	expect(t, l, "2:a=2 4:b=2 5:c 6:d=1 7:a=3")
@@ -241,12 +241,12 @@ func TestClean(t *testing.T) {
 		t.Error(n, err)
 	}
 	l.Close()
-	for _, name := range names(t, mem) {
+	for _, name := range fileNames(t, mem) {
 		if strings.Contains(name, "deleted") || strings.Contains(name, "cleaned") || strings.Contains(name, "swap") {
 			t.Errorf("%s is left", name)
 		}
 	}
-	l = mustOpen(t, mem, Options{Foreign: true})
+	l = mustOpen(t, mem, Options{WrittenByKafka: true})
 	expect(t, l, "6:d=1 7:a=3 8:b=3")
 	verify(t, l)
 }
@@ -258,8 +258,8 @@ func TestCleanTransactions(t *testing.T) {
 	txn := func(id model.ProducerID) record.BuilderOptions {
 		return record.BuilderOptions{Producer: &record.Producer{ID: id}, Transactional: true}
 	}
-	mustAppend(t, l, keyed(t, txn(1), 1000, "a=1", "b=1"), 0)              // 0, 1
-	mustAppend(t, l, keyed(t, txn(2), 1000, "a=2", "c=1"), 0)              // 2, 3
+	mustAppend(t, l, keyedBatch(t, txn(1), 1000, "a=1", "b=1"), 0)         // 0, 1
+	mustAppend(t, l, keyedBatch(t, txn(2), 1000, "a=2", "c=1"), 0)         // 2, 3
 	mustAppend(t, l, record.EndTxnMarker(2, 0, 0, record.Commit, 1000), 0) // 4
 	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1000), 0)  // 5
 	if err := l.AppendAborted(AbortedTxn{ProducerID: 1, First: 0, Last: 5, LastStable: 6}); err != nil {
@@ -309,7 +309,7 @@ func TestCleanTransactions(t *testing.T) {
 }
 
 // The batch that ends at the high watermark is kept even if it is empty.
-func TestCleanKeepsTheEnd(t *testing.T) {
+func TestCleanKeepsBatchAtHighWatermark(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a")
 	mustClean(t, l, func(o *CleanOptions) { o.DeleteRetention = 0 })
@@ -321,7 +321,7 @@ func TestCleanKeepsTheEnd(t *testing.T) {
 }
 
 // An infinite delete.retention.ms sets no delete horizon.
-func TestCleanNeverHorizon(t *testing.T) {
+func TestInfiniteRetentionSetsNoDeleteHorizon(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a")
 	forever := func(o *CleanOptions) { o.DeleteRetention = 1<<63 - 1 }
@@ -334,7 +334,7 @@ func TestCleanNeverHorizon(t *testing.T) {
 func TestCleanSmallMap(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 600})
 	for i := range 60 {
-		mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=1", i%20), fmt.Sprintf("k%d=2", (i*7)%20)), 0)
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=1", i%20), fmt.Sprintf("k%d=2", (i*7)%20)), 0)
 	}
 	seal(t, l)
 	from, passes := model.NoOffset, 0
@@ -369,7 +369,7 @@ func TestCleanWritesOnlyChanges(t *testing.T) {
 	})
 	l := mustOpen(t, fsys, Options{SegmentBytes: 400})
 	for i := range 30 {
-		mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=%0*d", i, i, 0)), 0)
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=%0*d", i, i, 0)), 0)
 	}
 	seal(t, l)
 	before := contents(t, l)
@@ -412,35 +412,35 @@ func TestCleanMerges(t *testing.T) {
 }
 
 // The clean and dirty sections are measured as in Kafka.
-func TestDirt(t *testing.T) {
+func TestCleanStats(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	sizes := []int64{}
 	for i, ts := range []int64{100, 200, 300} {
-		mustAppend(t, l, keyed(t, record.BuilderOptions{}, ts, fmt.Sprintf("k=%0*d", 10*i, 0), "x=1"), 0)
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, ts, fmt.Sprintf("k=%0*d", 10*i, 0), "x=1"), 0)
 		sizes = append(sizes, l.Size())
 		seal(t, l)
 	}
-	mustAppend(t, l, keyed(t, record.BuilderOptions{}, 400, "k=active"), 0)
-	f := func(from, limit model.Offset, now int64, minLag time.Duration, want Dirt) {
+	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 400, "k=active"), 0)
+	f := func(from, limit model.Offset, now int64, minLag time.Duration, want CleanStats) {
 		t.Helper()
-		d, err := l.Dirt(CleanScope{from, limit, anyMark(l)}, time.UnixMilli(now), minLag, true)
+		d, err := l.CleanStats(CleanScope{from, limit, permissiveRecoveryPoint(l)}, time.UnixMilli(now), minLag, true)
 		if err != nil || d != want {
 			t.Errorf("from %d to %d: %+v %v, want %+v", from, limit, d, err, want)
 		}
 	}
-	f(-1, 7, 1000, 0, Dirt{0, 6, 0, sizes[2], 100})
-	f(0, 7, 1000, 0, Dirt{0, 6, 0, sizes[2], 100})
-	f(2, 7, 1000, 0, Dirt{2, 6, sizes[0], sizes[2] - sizes[0], 200})
-	f(3, 7, 1000, 0, Dirt{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The segment in the middle counts for both.
-	f(0, 5, 1000, 0, Dirt{0, 4, 0, sizes[1], 100})
-	f(6, 7, 1000, 0, Dirt{6, 6, sizes[2], 0, -1})
-	f(0, 7, 1000, 800*time.Millisecond, Dirt{0, 4, 0, sizes[1], 100})
-	f(0, 7, 1000, 801*time.Millisecond, Dirt{0, 2, 0, sizes[0], 100})
-	f(0, 7, 1000, 901*time.Millisecond, Dirt{0, 0, 0, 0, 100})
-	if r := (Dirt{Clean: 30, Dirty: 10}).Ratio(); r != 0.25 {
+	f(-1, 7, 1000, 0, CleanStats{0, 6, 0, sizes[2], 100})
+	f(0, 7, 1000, 0, CleanStats{0, 6, 0, sizes[2], 100})
+	f(2, 7, 1000, 0, CleanStats{2, 6, sizes[0], sizes[2] - sizes[0], 200})
+	f(3, 7, 1000, 0, CleanStats{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The segment in the middle counts for both.
+	f(0, 5, 1000, 0, CleanStats{0, 4, 0, sizes[1], 100})
+	f(6, 7, 1000, 0, CleanStats{6, 6, sizes[2], 0, -1})
+	f(0, 7, 1000, 800*time.Millisecond, CleanStats{0, 4, 0, sizes[1], 100})
+	f(0, 7, 1000, 801*time.Millisecond, CleanStats{0, 2, 0, sizes[0], 100})
+	f(0, 7, 1000, 901*time.Millisecond, CleanStats{0, 0, 0, 0, 100})
+	if r := (CleanStats{Clean: 30, Dirty: 10}).Ratio(); r != 0.25 {
 		t.Error(r)
 	}
-	if r := (Dirt{}).Ratio(); r != 0 {
+	if r := (CleanStats{}).Ratio(); r != 0 {
 		t.Error(r)
 	}
 }
@@ -467,11 +467,11 @@ func TestInterruptedSwap(t *testing.T) {
 			writeFile(t, mem, file, b)
 		}
 		writeFile(t, mem, FileName(6, logSuffix), segmentBytes(t, 6, "d=1"))
-		l := mustOpen(t, mem, Options{Clean: true, Foreign: true})
+		l := mustOpen(t, mem, Options{Clean: true, WrittenByKafka: true})
 		if got := contents(t, l); got != want {
 			t.Errorf("%s: %s\nwant %s", name, got, want)
 		}
-		for _, n := range names(t, mem) {
+		for _, n := range fileNames(t, mem) {
 			if _, suffix, ok := ParseFileName(n); ok && strings.Count(suffix, ".") > 1 {
 				t.Errorf("%s: %s is left", name, n)
 			}
@@ -499,7 +499,7 @@ func segmentBytes(t *testing.T, base model.Offset, batches ...string) []byte {
 		if text == "" {
 			continue
 		}
-		batch := keyed(t, record.BuilderOptions{BaseOffset: base + model.Offset(i)}, 5, strings.Fields(text)...)
+		batch := keyedBatch(t, record.BuilderOptions{BaseOffset: base + model.Offset(i)}, 5, strings.Fields(text)...)
 		b = append(b, batch...)
 	}
 	return b

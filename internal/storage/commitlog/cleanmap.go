@@ -64,8 +64,8 @@ func (m *OffsetMap) Reset(keys int64) {
 // Release frees the map's memory.
 func (m *OffsetMap) Release() { m.slots, m.used, m.limit = nil, 0, 0 }
 
-// Use returns the map's utilization relative to its maximum capacity, from 0 to 1.
-func (m *OffsetMap) Use() float64 {
+// Utilization returns the map's utilization relative to its maximum capacity, from 0 to 1.
+func (m *OffsetMap) Utilization() float64 {
 	return float64(m.used) / (float64(m.maxSlots) * m.load)
 }
 
@@ -74,15 +74,15 @@ func (m *OffsetMap) slot(key []byte, o model.Offset) slot {
 	return slot{binary.LittleEndian.Uint64(sum[:]), binary.LittleEndian.Uint64(sum[8:]), o + 1}
 }
 
-// placeOf returns the home slot of a key.
-func (m *OffsetMap) placeOf(s *slot) int {
+// homeSlot returns the home slot of a key.
+func (m *OffsetMap) homeSlot(s *slot) int {
 	at, _ := bits.Mul64(s.high, uint64(len(m.slots)))
 	return int(at)
 }
 
 // distance returns how far the key in slot i is from its home slot.
 func (m *OffsetMap) distance(i int) int {
-	d := i - m.placeOf(&m.slots[i])
+	d := i - m.homeSlot(&m.slots[i])
 	if d < 0 {
 		d += len(m.slots)
 	}
@@ -91,7 +91,7 @@ func (m *OffsetMap) distance(i int) int {
 
 // find returns the slot that holds a key or where it would be inserted, and the distance from its home slot.
 func (m *OffsetMap) find(s *slot) (i, distance int, found bool) {
-	for i = m.placeOf(s); ; distance++ {
+	for i = m.homeSlot(s); ; distance++ {
 		at := &m.slots[i]
 		if at.high == s.high && at.low == s.low && at.next != 0 {
 			return i, distance, true

@@ -7,12 +7,12 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// maxUnchecked is the largest batch length that is trusted before the checksum is verified.
-const maxUnchecked = 8 << 20
+// maxUnverifiedBatchBytes is the largest batch length that is trusted before the checksum is verified.
+const maxUnverifiedBatchBytes = 8 << 20
 
-// cleanPiece is the read size, unless a batch is larger. It is small because other work may have to wait for a read
+// cleanReadSize is the read size, unless a batch is larger. It is small because other work may have to wait for a read
 // to finish.
-const cleanPiece = 64 << 10
+const cleanReadSize = 64 << 10
 
 // cleanReader reads and verifies the batches of a segment in order. Compaction gives rewritten batches a new
 // checksum, which must not hide existing corruption.
@@ -27,9 +27,9 @@ type cleanReader struct {
 	at         int64        // The file position of buf.
 	filled     int
 	// unpaced is how many bytes were read from the file since the last call of throttle.
-	took int
-	// old is set if the last batch was converted from a legacy message format.
-	old bool
+	unpaced int
+	// legacy is set if the last batch was converted from a legacy message format.
+	legacy bool
 }
 
 // open positions the reader in a segment. Reading stops at position size.
@@ -57,7 +57,7 @@ func (r *cleanReader) read() (record.Batch, error) {
 	} else if b, err = r.readBig(size); err != nil {
 		return nil, err
 	}
-	if r.old = record.IsOld(b); r.old {
+	if r.legacy = record.IsOld(b); r.legacy {
 		if b, err = record.Upgrade(b); err != nil {
 			return nil, r.damage(err)
 		}
@@ -101,7 +101,7 @@ func (r *cleanReader) bytes(n int) ([]byte, error) {
 	if r.pos+int64(n) > r.at+int64(r.filled) {
 		r.filled = copy(r.buf, r.rest())
 		r.at = r.pos
-		to := min(int64(max(n, r.filled+cleanPiece)), int64(len(r.buf)), r.end-r.at)
+		to := min(int64(max(n, r.filled+cleanReadSize)), int64(len(r.buf)), r.end-r.at)
 		got, err := r.readAt(r.buf[r.filled:to], r.at+int64(r.filled))
 		if r.filled += got; r.filled < n {
 			return nil, noEOF(err)
@@ -117,14 +117,14 @@ func (r *cleanReader) rest() []byte {
 
 func (r *cleanReader) readAt(b []byte, off int64) (int, error) {
 	n, err := r.file.ReadAt(b, off)
-	r.took += n
+	r.unpaced += n
 	return n, err
 }
 
 func (r *cleanReader) readBig(size int) ([]byte, error) {
-	if size > maxUnchecked {
+	if size > maxUnverifiedBatchBytes {
 		// Verify the checksum first, so that a corrupt length cannot cause a huge allocation.
-		c := checker{f: r.file, pos: r.pos, end: r.end, base: r.base, next: r.next, buf: make([]byte, checkBlock)}
+		c := batchChecker{f: r.file, pos: r.pos, end: r.end, base: r.base, next: r.next, buf: make([]byte, checkBlock)}
 		if _, bad, err := c.step(); bad != nil || err != nil {
 			if err != nil {
 				return nil, err
@@ -146,7 +146,7 @@ func (r *cleanReader) readBig(size int) ([]byte, error) {
 // check verifies the offsets and checksum of a batch, as recovery does.
 func (r *cleanReader) check(b record.Batch) error {
 	if b.BaseOffset() < r.next || b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset() || b.LastOffset()-r.base > maxRelative {
-		return fmt.Errorf("%w: offsets %d+%d after %d", errShape, b.BaseOffset(), b.LastOffsetDelta(), r.next)
+		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), r.next)
 	}
 	if crc := b.ComputeCRC(); crc != b.CRC() {
 		return fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, b.CRC())

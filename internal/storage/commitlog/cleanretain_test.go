@@ -13,7 +13,7 @@ import (
 
 // Whatever retention deletes during a pass, the pass finishes with the same result as one that started after the
 // deletion.
-func TestCleanBesideRetention(t *testing.T) {
+func TestCleanDuringRetention(t *testing.T) {
 	fill := func(segmentBytes int64) *Log {
 		l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: segmentBytes})
 		put(t, l, "a=1", "b=1", "c=1")
@@ -76,17 +76,17 @@ func TestCleanBesideRetention(t *testing.T) {
 func TestCleanFullSegment(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	for range 3 {
-		mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, "a", "b", "c", "d", "e", "f", "g"), 0)
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a", "b", "c", "d", "e", "f", "g"), 0)
 	}
 	put(t, l, "x=1", "h", "x=2")
 	size := l.Size()
-	run := func(most int64, now time.Time) {
+	run := func(limit int64, now time.Time) {
 		t.Helper()
 		p, err := l.newPass(cleanOptions(t, l, at(now)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.most = most
+		p.maxSegmentBytes = limit
 		if err := p.run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +114,7 @@ func TestCleanFullSegment(t *testing.T) {
 	}
 
 	l = mustOpen(t, vfs.NewMem(), Options{})
-	mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, "a", "b", "c", "d", "e", "f", "g"), 0)
+	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a", "b", "c", "d", "e", "f", "g"), 0)
 	put(t, l, "h", "x=1")
 	size = l.Size()
 	run(size, testNow)

@@ -8,7 +8,7 @@ import (
 )
 
 // CleanStats describes how much of a log awaits compaction.
-type Dirt struct {
+type CleanStats struct {
 	// From is the first dirty offset. Limit is the first uncleanable offset, which is a segment's base offset.
 	From, Limit model.Offset
 	// Clean is the size of the segments that begin before From. Dirty is the size of those that hold offsets from
@@ -20,7 +20,7 @@ type Dirt struct {
 }
 
 // Ratio is the share of dirty bytes: 0 to 1, 0 for an empty log.
-func (d Dirt) Ratio() float64 {
+func (d CleanStats) Ratio() float64 {
 	if d.Clean+d.Dirty == 0 {
 		return 0
 	}
@@ -37,18 +37,18 @@ func (l *Log) ActiveBase() model.Offset {
 // CleanStats measures how much of the log may be compacted. It excludes the first segment with a record younger than
 // minLag (min.compaction.lag.ms) and all later ones. oldest requests CleanStats.Oldest, which may cost one read per
 // segment.
-func (l *Log) Dirt(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (Dirt, error) {
-	d, err := again(l, func() (Dirt, error) { return l.dirt(scope, now, minLag, oldest) })
+func (l *Log) CleanStats(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (CleanStats, error) {
+	d, err := retryIfReplaced(l, func() (CleanStats, error) { return l.cleanStats(scope, now, minLag, oldest) })
 	return d, l.wrap("dirt", err)
 }
 
-func (l *Log) dirt(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (Dirt, error) {
+func (l *Log) cleanStats(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (CleanStats, error) {
 	l.mu.Lock()
 	segments, err := l.mu.segments, l.mu.err
 	from := max(scope.From, segments[0].base)
 	first, uncleanable := l.segmentIndexLocked(from), l.cleanableLocked(scope)
 	l.mu.Unlock()
-	d := Dirt{From: from, Oldest: record.NoTimestamp}
+	d := CleanStats{From: from, Oldest: record.NoTimestamp}
 	if err != nil {
 		return d, err
 	}

@@ -23,8 +23,8 @@ import (
 // segment. The reader retries.
 var errGone = errors.New("commitlog: segment is gone")
 
-// again retries read as long as it fails with errGone.
-func again[T any](l *Log, read func() (T, error)) (T, error) {
+// retryIfReplaced retries read as long as it fails with errGone.
+func retryIfReplaced[T any](l *Log, read func() (T, error)) (T, error) {
 	for {
 		v, err := read()
 		if !errors.Is(err, errGone) {
@@ -62,7 +62,7 @@ func (l *Log) swap(old []*segment, w *cleanWriter, generation int64, now time.Ti
 	}
 	suffixes := w.suffixes()
 	if err := l.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
-		return l.unswap(w, err)
+		return l.rollBackSwap(w, err)
 	}
 	s := w.sealed()
 	l.replace(old, s, now)
@@ -113,8 +113,8 @@ func (l *Log) renameAll(base model.Offset, suffixes []string, from, to string) e
 	return l.fs.SyncDir(l.dir)
 }
 
-// unswap rolls back a swap that is not yet committed. If that fails, it takes the log offline.
-func (l *Log) unswap(w *cleanWriter, err error) error {
+// rollBackSwap rolls back a swap that is not yet committed. If that fails, it takes the log offline.
+func (l *Log) rollBackSwap(w *cleanWriter, err error) error {
 	for _, suffix := range segmentSuffixes {
 		rerr := l.fs.Remove(l.path(w.base, suffix) + swapSuffix)
 		if rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
@@ -135,7 +135,7 @@ func (l *Log) replace(old []*segment, s *segment, now time.Time) {
 	defer l.mu.Unlock()
 	first := slices.Index(l.mu.segments, old[0])
 	l.mu.segments = slices.Concat(l.mu.segments[:first], []*segment{s}, l.mu.segments[first+len(old):])
-	l.mu.places.forget()
+	l.mu.positions.reset()
 	for _, o := range old {
 		o.gone, o.replaced = true, true
 		l.mu.deleted = append(l.mu.deleted, deletedSegment{o.base, now, o.file, o.size})
@@ -146,7 +146,7 @@ func (l *Log) replace(old []*segment, s *segment, now time.Time) {
 func (l *Log) completeSwap(old []*segment, s *segment, suffixes []string) error {
 	for _, o := range old {
 		for _, suffix := range segmentSuffixes {
-			if err := l.retireFile(o, suffix); err != nil {
+			if err := l.renameFileToDeleted(o, suffix); err != nil {
 				return err
 			}
 		}
@@ -159,9 +159,9 @@ func (l *Log) completeSwap(old []*segment, s *segment, suffixes []string) error 
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.named()
+	s.finishSwap()
 	if s.file != nil {
-		l.files.keep(s.file) // The file has its final name, so it can be closed and reopened.
+		l.files.register(s.file) // The file has its final name, so it can be closed and reopened.
 	}
 	return nil
 }

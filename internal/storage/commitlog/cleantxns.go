@@ -64,7 +64,7 @@ func (t *cleanTxns) data(b record.Batch) bool {
 
 // control processes a control batch and reports whether its transaction has no batches left. A control batch that
 // compaction emptied ends no transaction.
-func (t *cleanTxns) control(b record.Batch) (spent bool, err error) {
+func (t *cleanTxns) control(b record.Batch) (obsolete bool, err error) {
 	t.upTo(b.LastOffset())
 	if b.Count() == 0 {
 		return true, nil

@@ -9,7 +9,7 @@ import (
 
 // checkKnownDamage stops a pass over a log that waits for a repair. A new segment would hide
 // the damage, and the repair relies on the cleaner checkpoint standing still.
-func (p *pass) checkKnownDamage() error {
+func (p *cleanPass) checkKnownDamage() error {
 	if all := p.l.Damaged(); len(all) > 0 {
 		return errors.Join(ErrDamaged, &Damage{all[0].File(), all[0].Position, all[0].Err})
 	}
@@ -18,7 +18,7 @@ func (p *pass) checkKnownDamage() error {
 
 // checkSegment runs after the cleaner has read a whole segment. It looks for the damage that
 // no checksum shows, which would pass for the cleaner's own work afterwards.
-func (p *pass) checkSegment(s *segment, m segmentSummary) error {
+func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 	next := p.endOf(s)
 	_, missing, err := p.l.missingTail(s, s.size, m, next, p.cleanedTo)
 	if err != nil {
@@ -31,13 +31,13 @@ func (p *pass) checkSegment(s *segment, m segmentSummary) error {
 	case missing:
 		err = errMissing
 	case m.end > next:
-		err = errShape
+		err = errInvalidHeader
 	case !sumMatches:
 		err = errOffsetSum
 	default:
 		return nil
 	}
-	return p.l.suspect(s, &Damage{FileName(s.base, logSuffix), s.size, err})
+	return p.l.markSuspect(s, &Damage{FileName(s.base, logSuffix), s.size, err})
 }
 
 // record describes the segment that the writer has produced, or has left as it was.
@@ -46,7 +46,7 @@ func (w *cleanWriter) record(next model.Offset) segmentRecord {
 }
 
 // storeRecords makes the records and removals of the pass durable. The caller holds removal.
-func (p *pass) storeRecords() error {
+func (p *cleanPass) storeRecords() error {
 	if len(p.records) == 0 {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (p *pass) storeRecords() error {
 }
 
 // storeLastRecords stores the records of the unchanged segments after the last swap.
-func (p *pass) storeLastRecords() error {
+func (p *cleanPass) storeLastRecords() error {
 	l := p.l
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -70,7 +70,7 @@ func (p *pass) storeLastRecords() error {
 }
 
 // removalLimit returns the offset from which tombstones and markers have to stay.
-func (p *pass) removalLimit() model.Offset {
+func (p *cleanPass) removalLimit() model.Offset {
 	if p.o.RemovalLimit == nil {
 		return math.MaxInt64
 	}
@@ -78,7 +78,7 @@ func (p *pass) removalLimit() model.Offset {
 }
 
 // mayRemove decides on a tombstone or marker whose delete horizon has passed, and notes its removal.
-func (p *pass) mayRemove(at model.Offset) bool {
+func (p *cleanPass) mayRemove(at model.Offset) bool {
 	if at >= p.keepFrom {
 		return false
 	}

@@ -12,19 +12,19 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// cleanAhead is how many bytes of a new segment are submitted for writeback at a time. At most twice that is
+// writebackChunk is how many bytes of a new segment are submitted for writeback at a time. At most twice that is
 // outstanding, because a producer's fsync waits for all earlier writeback and for whatever the file system flushes
 // along with it.
-const cleanAhead = 1 << 20
+const writebackChunk = 1 << 20
 
-// errGrown reports that a compacted segment would overflow the 32-bit positions of its index. Only recompression
+// errSegmentOverflow reports that a compacted segment would overflow the 32-bit positions of its index. Only recompression
 // can make a nearly full segment grow that far.
-var errGrown = errors.New("commitlog: compacted segment would be too large")
+var errSegmentOverflow = errors.New("commitlog: compacted segment would be too large")
 
 // cleanWriter writes a replacement segment to .cleaned files. If it replaces a single segment, it writes nothing
 // until a batch differs.
 type cleanWriter struct {
-	p *pass
+	p *cleanPass
 	// s is the new segment. Both of its indexes stay in memory.
 	s    *segment
 	base model.Offset
@@ -34,15 +34,15 @@ type cleanWriter struct {
 	file   vfs.File
 	// buf holds the bytes not yet written to the file. Writeback has started for the bytes before writebackStarted and
 	// has finished for those before writebackDone.
-	buf                 []byte
-	written, begun, out int64
-	aborted             []AbortedTxn
-	// left is how many bytes of the originals were not read yet.
-	left    int64
+	buf                                      []byte
+	written, writebackStarted, writebackDone int64
+	aborted                                  []AbortedTxn
+	// unread is how many bytes of the originals were not read yet.
+	unread  int64
 	summary segmentSummary
 }
 
-func (p *pass) newWriter(base model.Offset) *cleanWriter {
+func (p *cleanPass) newWriter(base model.Offset) *cleanWriter {
 	w := &cleanWriter{p: p, base: base, s: p.l.newSegment(base), buf: p.out[:0]}
 	w.s.setEmpty()
 	w.s.offsets.untrimmed, w.s.times.untrimmed = false, false
@@ -54,8 +54,8 @@ func (w *cleanWriter) path(suffix string) string {
 	return w.p.l.path(w.base, suffix) + cleanedSuffix
 }
 
-// take adds the filtered form of the batch that was at pos: nothing, the unchanged batch (same), or a new batch.
-func (w *cleanWriter) take(ctx context.Context, b record.Batch, pos int64, same bool) error {
+// addBatch adds the filtered form of the batch that was at pos: nothing, the unchanged batch (same), or a new batch.
+func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, same bool) error {
 	if len(b) == 0 {
 		return nil
 	}
@@ -64,14 +64,14 @@ func (w *cleanWriter) take(ctx context.Context, b record.Batch, pos int64, same 
 			return err
 		}
 	}
-	if w.s.size+int64(len(b)) > w.p.most || b.LastOffset()-w.base > maxRelative {
-		return errGrown
+	if w.s.size+int64(len(b)) > w.p.maxSegmentBytes || b.LastOffset()-w.base > maxRelative {
+		return errSegmentOverflow
 	}
 	interval := w.p.indexInterval
 	if w.s.offsets.bytes()+offsetWidth > w.p.maxIndex {
 		interval = maxRelative // The index is full, so readers scan a little further.
 	}
-	w.s.note(b, w.s.size, interval)
+	w.s.indexBatch(b, w.s.size, interval)
 	w.summary.add(b)
 	if w.file == nil {
 		return nil
@@ -125,26 +125,26 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 		return err
 	}
 	w.written += int64(len(b))
-	w.p.done.BytesWritten += int64(len(b))
-	if w.written-w.begun >= cleanAhead {
+	w.p.result.BytesWritten += int64(len(b))
+	if w.written-w.writebackStarted >= writebackChunk {
 		if err := w.writeOut(); err != nil {
 			return err
 		}
 	}
-	return w.p.pause(ctx, len(b))
+	return w.p.throttle(ctx, len(b))
 }
 
 // writeOut starts writeback of the new bytes and waits for the previous writeback.
 func (w *cleanWriter) writeOut() error {
-	if err := w.file.WriteOut(w.begun, w.written-w.begun, false); err != nil {
+	if err := w.file.WriteOut(w.writebackStarted, w.written-w.writebackStarted, false); err != nil {
 		return err
 	}
-	if w.begun > w.out {
-		if err := w.file.WriteOut(w.out, w.begun-w.out, true); err != nil {
+	if w.writebackStarted > w.writebackDone {
+		if err := w.file.WriteOut(w.writebackDone, w.writebackStarted-w.writebackDone, true); err != nil {
 			return err
 		}
 	}
-	w.out, w.begun = w.begun, w.written
+	w.writebackDone, w.writebackStarted = w.writebackStarted, w.written
 	return nil
 }
 
@@ -162,11 +162,11 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 	if err := w.flush(ctx); err != nil {
 		return false, err
 	}
-	w.s.noteTime() // Every sealed segment gets a final time index entry.
+	w.s.indexMaxTime() // Every sealed segment gets a final time index entry.
 	if err := w.file.Sync(); err != nil {
 		return false, err
 	}
-	if err := w.writeBeside(); err != nil {
+	if err := w.writeIndexes(); err != nil {
 		return false, err
 	}
 	info, err := w.p.l.fs.Stat(w.p.l.path(old[len(old)-1].base, logSuffix))
@@ -177,7 +177,7 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 		return false, err
 	}
 	// Retention uses the modification time if the records have no timestamps.
-	w.s.changed = info.ModTime
+	w.s.modTime = info.ModTime
 	if err := w.p.l.fs.SetModTime(w.path(logSuffix), info.ModTime); err != nil {
 		return false, err
 	}
@@ -185,17 +185,17 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 	return true, w.p.l.fs.SyncDir(w.p.l.dir)
 }
 
-func (w *cleanWriter) writeBeside() error {
-	beside := map[string][]byte{indexSuffix: w.s.offsets.tail, timeSuffix: w.s.times.tail}
+func (w *cleanWriter) writeIndexes() error {
+	indexFiles := map[string][]byte{indexSuffix: w.s.offsets.tail, timeSuffix: w.s.times.tail}
 	if len(w.aborted) > 0 {
 		var b bytes.Buffer
 		for _, t := range w.aborted {
 			b.Write(appendAborted(b.AvailableBuffer(), t))
 		}
-		beside[txnSuffix] = b.Bytes()
+		indexFiles[txnSuffix] = b.Bytes()
 	}
-	for _, suffix := range besideSuffixes {
-		b, ok := beside[suffix]
+	for _, suffix := range indexSuffixes {
+		b, ok := indexFiles[suffix]
 		if !ok {
 			continue
 		}
@@ -245,13 +245,13 @@ func (w *cleanWriter) sealed() *segment {
 	return s
 }
 
-// named records that the files have their final names, and drops the in-memory indexes.
-func (s *segment) named() {
+// finishSwap records that the files have their final names, and drops the in-memory indexes.
+func (s *segment) finishSwap() {
 	s.swapping = false
 	if n := len(s.times.tail); n > 0 {
 		s.times.floor, _ = entryTime(s.times.tail[n-timeWidth:])
 	}
-	for _, x := range [...]*sparse{&s.offsets, &s.times} {
+	for _, x := range [...]*sparseIndex{&s.offsets, &s.times} {
 		x.inFile, x.tail = x.count(), nil
 	}
 }

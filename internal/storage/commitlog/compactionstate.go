@@ -135,9 +135,9 @@ func (l *Log) recordSegments(add []segmentRecord, removedEnd model.Offset) error
 	})
 }
 
-// forgetSegments drops the records of the segments that a truncation to end will change.
+// dropSegmentRecords drops the records of the segments that a truncation to end will change.
 // The caller holds removal.
-func (l *Log) forgetSegments(end model.Offset) error {
+func (l *Log) dropSegmentRecords(end model.Offset) error {
 	return l.updateCompactionState(func(c *compactionState) {
 		c.segments = slices.DeleteFunc(c.segments, func(r segmentRecord) bool { return r.next >= end })
 	})

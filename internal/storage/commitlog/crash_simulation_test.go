@@ -33,7 +33,7 @@ func (m modelBatch) first() model.Offset { return record.Batch(m.b).BaseOffset()
 func (m modelBatch) end() model.Offset   { return record.Batch(m.b).End() }
 
 // crashSim is a log on a disk that will crash, and a model of its expected contents.
-type world struct {
+type crashSim struct {
 	t     *testing.T
 	rng   *rand.Rand
 	trace bool
@@ -53,9 +53,9 @@ type world struct {
 	epoch   model.Epoch
 	now     int64
 
-	mark      Mark         // The recovery point that the caller stored.
-	keptStart model.Offset // The log start offset that the caller stored.
-	lost      bool         // A producer snapshot was lost.
+	recoveryPoint RecoveryPoint // The recovery point that the caller stored.
+	storedStart   model.Offset  // The log start offset that the caller stored.
+	snapshotLost  bool          // A producer snapshot was lost.
 	// pending is what a crashed operation may have done to the end or start.
 	pending struct {
 		truncate model.Offset // -1: none.
@@ -64,19 +64,19 @@ type world struct {
 	}
 }
 
-func (w *world) logf(format string, args ...any) {
+func (w *crashSim) logf(format string, args ...any) {
 	if w.trace {
 		w.t.Logf(format, args...)
 	}
 }
 
-func (w *world) fatalf(format string, args ...any) {
+func (w *crashSim) fatalf(format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("%s (end %d synced %d start %d mark %+v pending %+v)", fmt.Sprintf(format, args...), w.end, w.synced, w.start, w.mark, w.pending)
+	w.t.Fatalf("%s (end %d synced %d start %d mark %+v pending %+v)", fmt.Sprintf(format, args...), w.end, w.synced, w.start, w.recoveryPoint, w.pending)
 }
 
 // hook crashes the disk at one of its durable operations.
-func (w *world) hook(o vfs.Op) error {
+func (w *crashSim) hook(o vfs.Op) error {
 	if w.clone != nil {
 		return errCrash
 	}
@@ -95,10 +95,10 @@ func (w *world) hook(o vfs.Op) error {
 	return errCrash
 }
 
-func (w *world) open() {
+func (w *crashSim) open() {
 	w.opts = Options{
 		SegmentBytes: 2000, IndexInterval: 200, SegmentAge: 50 * time.Millisecond,
-		Mark: w.mark, Snapshot: w.snapshot,
+		RecoveryPoint: w.recoveryPoint, Snapshot: w.snapshot,
 	}
 	if w.trace {
 		w.opts.Events = func(e Event) { w.t.Logf("event %+v", e) }
@@ -115,9 +115,9 @@ func (w *world) open() {
 
 // snapshot simulates the producer state. It holds the offset and a checksum of all batches below it, and is empty
 // while no batch has a producer.
-func (w *world) snapshot() []byte { return w.snapshotAt(w.l.End()) }
+func (w *crashSim) snapshot() []byte { return w.snapshotAt(w.l.End()) }
 
-func (w *world) snapshotAt(at model.Offset) []byte {
+func (w *crashSim) snapshotAt(at model.Offset) []byte {
 	sum, producers := uint32(0), false
 	for _, m := range w.batches {
 		if m.end() > at {
@@ -137,7 +137,7 @@ func (w *world) snapshotAt(at model.Offset) []byte {
 func isProducer(m modelBatch) bool { return m.abort || record.Batch(m.b).Count() == 7 }
 
 // step does one operation.
-func (w *world) step() {
+func (w *crashSim) step() {
 	switch w.rng.IntN(30) {
 	case 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11:
 		w.append()
@@ -145,7 +145,7 @@ func (w *world) step() {
 		w.appendAt()
 	case 15, 16, 17:
 		w.logf("sync to %d", w.end)
-		if err := w.l.Sync(); w.alive(err, "sync") {
+		if err := w.l.Sync(); w.succeeded(err, "sync") {
 			w.synced = w.l.SyncedEnd()
 			if w.synced != w.end {
 				w.fatalf("synced end %d after sync", w.synced)
@@ -163,16 +163,16 @@ func (w *world) step() {
 		w.retain()
 	case 25:
 		w.logf("roll")
-		w.alive(w.l.Roll(), "roll")
+		w.succeeded(w.l.Roll(), "roll")
 	case 26:
 		w.logf("epoch %d at %d", w.epoch+1, w.end)
 		w.epoch++
-		w.alive(w.l.AssignEpoch(w.epoch, w.end), "epoch")
+		w.succeeded(w.l.AssignEpoch(w.epoch, w.end), "epoch")
 	case 27:
 		w.l.Idle()
 	case 28:
 		w.logf("close and open")
-		if w.alive(w.l.Close(), "close") {
+		if w.succeeded(w.l.Close(), "close") {
 			w.reopen()
 		}
 	case 29:
@@ -183,7 +183,7 @@ func (w *world) step() {
 }
 
 // succeeded reports whether an operation succeeded. Any error must come from the crash.
-func (w *world) alive(err error, what string) bool {
+func (w *crashSim) succeeded(err error, what string) bool {
 	w.t.Helper()
 	if w.clone != nil {
 		return false
@@ -194,7 +194,7 @@ func (w *world) alive(err error, what string) bool {
 	return true
 }
 
-func (w *world) batch() (b record.Batch, abort bool) {
+func (w *crashSim) batch() (b record.Batch, abort bool) {
 	w.now += w.rng.Int64N(20) - 3
 	n := 1 + w.rng.IntN(4)
 	size := w.rng.IntN(300)
@@ -210,12 +210,12 @@ func (w *world) batch() (b record.Batch, abort bool) {
 	return makeBatch(n, size, w.now, byte(w.rng.IntN(256))), abort
 }
 
-func (w *world) append() {
+func (w *crashSim) append() {
 	var b []byte
-	var made []modelBatch
+	var appended []modelBatch
 	for range 1 + w.rng.IntN(3) {
 		one, abort := w.batch()
-		made = append(made, modelBatch{one, abort && w.end > 0})
+		appended = append(appended, modelBatch{one, abort && w.end > 0})
 		b = append(b, one...)
 	}
 	before := w.end
@@ -232,18 +232,18 @@ func (w *world) append() {
 		return
 	}
 	// The batches may be on disk even if the crash came in between.
-	w.note(b, made, before)
-	if !w.alive(err, "append") {
+	w.addToModel(b, appended, before)
+	if !w.succeeded(err, "append") {
 		return
 	}
 	if base != before || end != w.end {
 		w.fatalf("append gave [%d,%d)", base, end)
 	}
-	w.aborts(made)
+	w.aborts(appended)
 }
 
-func (w *world) note(b []byte, made []modelBatch, base model.Offset) {
-	for i := range made {
+func (w *crashSim) addToModel(b []byte, appended []modelBatch, base model.Offset) {
+	for i := range appended {
 		batch, rest, err := record.Next(b)
 		if err != nil {
 			w.fatalf("%v", err)
@@ -251,17 +251,17 @@ func (w *world) note(b []byte, made []modelBatch, base model.Offset) {
 		if batch.BaseOffset() != base {
 			return // The batch was rejected before it got an offset.
 		}
-		made[i].b = slices.Clone(batch)
+		appended[i].b = slices.Clone(batch)
 		base, b = batch.End(), rest
 	}
-	w.batches = append(w.batches, made...)
+	w.batches = append(w.batches, appended...)
 	w.end = base
 }
 
-func (w *world) aborts(made []modelBatch) {
-	for _, m := range made {
+func (w *crashSim) aborts(appended []modelBatch) {
+	for _, m := range appended {
 		if m.abort && w.clone == nil {
-			w.alive(w.l.AppendAborted(abortOf(m)), "aborted")
+			w.succeeded(w.l.AppendAborted(abortOf(m)), "aborted")
 		}
 	}
 }
@@ -271,7 +271,7 @@ func abortOf(m modelBatch) AbortedTxn {
 	return AbortedTxn{ProducerID: 5, First: max(0, last-3), Last: last, LastStable: last}
 }
 
-func (w *world) appendAt() {
+func (w *crashSim) appendAt() {
 	b, abort := w.batch()
 	abort = abort && w.end > 0
 	base := w.end
@@ -286,7 +286,7 @@ func (w *world) appendAt() {
 	w.batches = append(w.batches, modelBatch{slices.Clone(b), abort})
 	w.end = b.End()
 	w.logf("append at %d", base)
-	if end, err := w.l.AppendAt(b); w.alive(err, "append at") {
+	if end, err := w.l.AppendAt(b); w.succeeded(err, "append at") {
 		if end != w.end {
 			w.fatalf("append at: end %d", end)
 		}
@@ -295,9 +295,9 @@ func (w *world) appendAt() {
 }
 
 // splitSync runs another operation between BeginSync and FinishSync.
-func (w *world) splitSync() {
+func (w *crashSim) splitSync() {
 	s, err := w.l.BeginSync()
-	if !w.alive(err, "begin sync") {
+	if !w.succeeded(err, "begin sync") {
 		return
 	}
 	w.logf("begin sync to %d", s.End())
@@ -308,15 +308,15 @@ func (w *world) splitSync() {
 	// The step, which may have reopened the log, may have invalidated the sync.
 	ferr := s.Flush()
 	if w.clone == nil && ferr == nil && s.l == w.l {
-		w.alive(w.l.FinishSync(s, nil), "finish sync")
+		w.succeeded(w.l.FinishSync(s, nil), "finish sync")
 		w.synced = max(w.synced, w.l.SyncedEnd())
 	}
 	w.logf("finish sync: %d", w.synced)
 }
 
-func (w *world) checkpoint() {
-	m, err := w.l.BeginMark(w.snapshot())
-	if !w.alive(err, "begin recovery point") {
+func (w *crashSim) checkpoint() {
+	m, err := w.l.BeginRecoveryPoint(w.snapshot())
+	if !w.succeeded(err, "begin recovery point") {
 		return
 	}
 	end := w.end
@@ -332,32 +332,32 @@ func (w *world) checkpoint() {
 	if w.clone != nil {
 		return
 	}
-	mark, err := w.finish(m)
-	if !w.alive(err, "mark") || l != w.l {
+	rp, err := w.finishRecoveryPoint(m)
+	if !w.succeeded(err, "mark") || l != w.l {
 		return
 	}
 	w.synced = max(w.synced, w.l.SyncedEnd())
-	if m.mark.Generation == l.mu.generation && w.synced < end {
+	if m.recoveryPoint.Generation == l.mu.generation && w.synced < end {
 		w.fatalf("recovery point at %d, synced %d", end, w.synced)
 	}
 	if w.rng.IntN(5) > 0 {
-		w.mark = mark
-		w.l.Kept(mark)
-		w.keptStart = max(w.keptStart, min(mark.Start, w.start))
+		w.recoveryPoint = rp
+		w.l.RecoveryPointStored(rp)
+		w.storedStart = max(w.storedStart, min(rp.Start, w.start))
 	}
-	w.logf("recovery point %+v, stored %+v", mark, w.mark)
+	w.logf("recovery point %+v, stored %+v", rp, w.recoveryPoint)
 	if w.rng.IntN(4) == 0 {
 		w.logf("roll at the recovery point")
-		w.alive(w.l.Roll(), "roll")
+		w.succeeded(w.l.Roll(), "roll")
 	}
 }
 
 // finishRecoveryPoint finishes a recovery point alone or through FinishAll, during which the log may grow.
-func (w *world) finish(m *Marking) (Mark, error) {
+func (w *crashSim) finishRecoveryPoint(m *PendingRecoveryPoint) (RecoveryPoint, error) {
 	if w.rng.IntN(2) == 0 {
 		return m.Finish()
 	}
-	marks, errs := FinishAll([]*Marking{m}, func() error {
+	points, errs := FinishAll([]*PendingRecoveryPoint{m}, func() error {
 		if w.rng.IntN(3) == 0 && w.clone == nil {
 			w.appendAt()
 		}
@@ -366,17 +366,17 @@ func (w *world) finish(m *Marking) (Mark, error) {
 		}
 		return w.l.fs.SyncFS(w.l.dir)
 	})
-	return marks[0], errs[0]
+	return points[0], errs[0]
 }
 
-func (w *world) truncate() {
+func (w *crashSim) truncate() {
 	if w.end == w.start {
 		return
 	}
 	to := w.end - model.Offset(w.rng.Int64N(min(40, int64(w.end-w.start))+1))
 	w.logf("truncate %d", to)
 	w.pending.truncate = to
-	if !w.alive(w.l.Truncate(to), "truncate") {
+	if !w.succeeded(w.l.Truncate(to), "truncate") {
 		return
 	}
 	w.pending.truncate = -1
@@ -388,62 +388,62 @@ func (w *world) truncate() {
 		w.fatalf("truncate to %d: end %d", to, end)
 	}
 	w.end, w.start = end, w.l.Start()
-	w.keptStart = min(w.keptStart, w.start)
+	w.storedStart = min(w.storedStart, w.start)
 	w.synced = w.l.SyncedEnd()
 	if to < w.end && w.synced != w.end {
 		w.fatalf("truncate: synced %d", w.synced)
 	}
 }
 
-func (w *world) restart() {
+func (w *crashSim) restart() {
 	o := w.end + model.Offset(w.rng.IntN(200)-100)
 	o = max(o, 0)
 	w.logf("restart at %d", o)
 	w.pending.restart = o
-	if !w.alive(w.l.TruncateFullyAndStartAt(o), "restart") {
+	if !w.succeeded(w.l.TruncateFullyAndStartAt(o), "restart") {
 		return
 	}
 	w.pending.restart = -1
 	w.batches = nil
 	w.start, w.end, w.synced = o, o, o
-	w.keptStart = o
+	w.storedStart = o
 }
 
-func (w *world) setStart() {
+func (w *crashSim) setStart() {
 	if w.end == w.start {
 		return
 	}
 	o := w.start + model.Offset(w.rng.Int64N(int64(w.end-w.start)/4+1))
 	w.logf("start %d", o)
 	w.start = max(w.start, o)
-	w.alive(w.l.SetStart(o), "set start")
+	w.succeeded(w.l.SetStart(o), "set start")
 }
 
-func (w *world) retain() {
+func (w *crashSim) retain() {
 	r := Retention{Limit: w.synced, Bytes: int64(2000 + w.rng.IntN(20000))}
 	r.All = w.rng.IntN(3) == 0
 	w.logf("retain %+v", r)
 	w.pending.start = w.synced
-	if !w.alive(w.l.RollExpired(time.UnixMilli(w.now), r), "roll expired") {
+	if !w.succeeded(w.l.RollExpired(time.UnixMilli(w.now), r), "roll expired") {
 		return
 	}
 	n, err := w.l.Retain(time.UnixMilli(w.now), r)
-	if !w.alive(err, "retain") {
+	if !w.succeeded(err, "retain") {
 		return
 	}
 	w.pending.start = -1
 	w.start = w.l.Start()
 	if n > 0 {
-		w.keptStart = max(w.keptStart, w.l.mu.segments[0].base) // The first segment's name persists it.
+		w.storedStart = max(w.storedStart, w.l.mu.segments[0].base) // The first segment's name persists it.
 		w.logf("retained: start %d", w.start)
 	}
 	_, err = w.l.DeleteExpired(time.UnixMilli(w.now), 0)
-	w.alive(err, "delete")
+	w.succeeded(err, "delete")
 }
 
 // reopen opens the disk as it is, without a crash.
-func (w *world) reopen() {
-	w.start = max(w.keptStart, w.l.mu.segments[0].base)
+func (w *crashSim) reopen() {
+	w.start = max(w.storedStart, w.l.mu.segments[0].base)
 	if w.open(); w.clone != nil {
 		return
 	}
@@ -460,7 +460,7 @@ func (w *world) reopen() {
 
 // loseSnapshot deletes or corrupts the newest producer snapshot. A disk may lose synced data, and operators delete
 // files.
-func (w *world) loseSnapshot() {
+func (w *crashSim) loseSnapshot() {
 	infos, err := w.mem.ReadDir("/d")
 	if err != nil {
 		w.fatalf("%v", err)
@@ -469,19 +469,19 @@ func (w *world) loseSnapshot() {
 		if _, suffix, ok := ParseFileName(info.Name); !ok || suffix != snapshotSuffix {
 			continue
 		}
-		w.lost = true
+		w.snapshotLost = true
 		w.logf("%s is lost", info.Name)
 		if w.rng.IntN(2) == 0 {
-			w.alive(w.mem.Remove("/d/"+info.Name), "lose")
+			w.succeeded(w.mem.Remove("/d/"+info.Name), "lose")
 		} else {
-			w.alive(vfs.WriteFile(w.mem, "/d/"+info.Name, nil), "empty")
+			w.succeeded(vfs.WriteFile(w.mem, "/d/"+info.Name, nil), "empty")
 		}
 		return
 	}
 }
 
 // replay re-adds the aborted transactions after the newest valid snapshot, as the owner of the producer state does.
-func (w *world) replay() {
+func (w *crashSim) replay() {
 	loaded := model.NoOffset
 	at, err := w.l.ReplayFrom(func(b []byte) error {
 		if len(b) != 16 || binary.BigEndian.Uint32(b[12:]) != crc32.Checksum(b[:12], castagnoli) {
@@ -493,13 +493,13 @@ func (w *world) replay() {
 		}
 		return nil
 	})
-	if !w.alive(err, "replay from") {
+	if !w.succeeded(err, "replay from") {
 		return
 	}
 	if loaded != at && at > w.l.Start() && w.snapshotAt(at) != nil {
 		w.fatalf("empty until %d, but there were producers", at)
 	}
-	if !w.lost && w.l.mark == w.mark && at < w.mark.Offset {
+	if !w.snapshotLost && w.l.recoveryPoint == w.recoveryPoint && at < w.recoveryPoint.Offset {
 		w.fatalf("replay from %d: the snapshot of the recovery point is gone", at)
 	}
 	w.logf("replay from %d", at)
@@ -511,11 +511,11 @@ func (w *world) replay() {
 		}
 		return nil
 	})
-	w.alive(err, "replay")
+	w.succeeded(err, "replay")
 }
 
 // crash reopens the log from the crashed disk and compares it with the model.
-func (w *world) crash() {
+func (w *crashSim) crash() {
 	if w.clone == nil {
 		w.clone = w.mem.CrashClone(w.rng)
 	}
@@ -541,7 +541,7 @@ func (w *world) crash() {
 	w.check()
 }
 
-func (w *world) recovered() {
+func (w *crashSim) recovered() {
 	start, end := w.l.Start(), w.l.End()
 	w.logf("recovered [%d,%d)", start, end)
 	p := w.pending
@@ -550,13 +550,13 @@ func (w *world) recovered() {
 	if p.truncate >= 0 {
 		least = min(least, w.floorBatch(p.truncate))
 	}
-	lowest := w.keptStart
-	if p.truncate >= 0 && p.truncate <= w.batchesFrom() {
+	lowest := w.storedStart
+	if p.truncate >= 0 && p.truncate <= w.firstModelOffset() {
 		p.restart = p.truncate // The truncation would have emptied the log.
 	}
 	if p.restart >= 0 && start == p.restart && end == p.restart {
 		w.batches = nil
-		w.start, w.end, w.synced, w.keptStart = start, end, end, start
+		w.start, w.end, w.synced, w.storedStart = start, end, end, start
 		return
 	}
 	if p.truncate >= 0 {
@@ -573,7 +573,7 @@ func (w *world) recovered() {
 		w.batches = w.batches[:len(w.batches)-1]
 	}
 	w.start, w.end, w.synced = start, end, w.l.SyncedEnd()
-	w.keptStart = min(w.keptStart, start)
+	w.storedStart = min(w.storedStart, start)
 	if w.synced > end {
 		w.fatalf("synced %d after recovery to %d", w.synced, end)
 	}
@@ -581,7 +581,7 @@ func (w *world) recovered() {
 }
 
 // firstModelOffset returns the offset of the model's first batch, an upper bound on the first segment's base offset.
-func (w *world) batchesFrom() model.Offset {
+func (w *crashSim) firstModelOffset() model.Offset {
 	if len(w.batches) == 0 {
 		return w.end
 	}
@@ -589,7 +589,7 @@ func (w *world) batchesFrom() model.Offset {
 }
 
 // floorBatch is the end of the last batch wholly below an offset.
-func (w *world) floorBatch(o model.Offset) model.Offset {
+func (w *crashSim) floorBatch(o model.Offset) model.Offset {
 	end := model.Offset(0)
 	for _, m := range w.batches {
 		if m.end() <= o {
@@ -600,7 +600,7 @@ func (w *world) floorBatch(o model.Offset) model.Offset {
 }
 
 // check compares the log with the model.
-func (w *world) check() {
+func (w *crashSim) check() {
 	w.t.Helper()
 	var want []byte
 	var aborted []AbortedTxn
@@ -641,9 +641,9 @@ func firstDifference(got, want []byte) string {
 	return fmt.Sprintf("first difference at byte %d", i)
 }
 
-func runWorld(t *testing.T, seed uint64, trace bool) {
+func runCrashSim(t *testing.T, seed uint64, trace bool) {
 	rng := rand.New(rand.NewPCG(seed, 7))
-	w := &world{t: t, rng: rng, trace: trace, mem: vfs.NewMem(), now: 1000}
+	w := &crashSim{t: t, rng: rng, trace: trace, mem: vfs.NewMem(), now: 1000}
 	w.pending.truncate, w.pending.restart, w.pending.start = -1, -1, -1
 	if err := w.mem.MkdirAll("/d"); err != nil {
 		t.Fatal(err)
@@ -668,8 +668,8 @@ func runWorld(t *testing.T, seed uint64, trace bool) {
 // TestCrashSimulation runs random operations on a disk that loses power at a sync, a rename, a removal or a
 // truncation, or between operations. After recovery, everything below the synced end must be present, the log must
 // be a prefix of what was appended, and indexes, epochs, snapshots and aborted transactions must agree with it.
-func TestCrash(t *testing.T) {
+func TestCrashSimulation(t *testing.T) {
 	for seed := range seeds.Each(t, *crashSeeds) {
-		t.Run("", func(t *testing.T) { runWorld(t, seed, seeds.Single()) })
+		t.Run("", func(t *testing.T) { runCrashSim(t, seed, seeds.Single()) })
 	}
 }

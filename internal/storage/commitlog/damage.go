@@ -73,8 +73,8 @@ func (l *Log) Damaged() []DamagedRange {
 	return all
 }
 
-// suspect asks the owner of the log to scrub a segment, and returns the error to report.
-func (l *Log) suspect(s *segment, reason error) error {
+// markSuspect asks the owner of the log to scrub a segment, and returns the error to report.
+func (l *Log) markSuspect(s *segment, reason error) error {
 	l.mu.Lock()
 	first := !s.health.suspect
 	s.health.suspect = true
@@ -89,7 +89,7 @@ func (l *Log) suspect(s *segment, reason error) error {
 // failure of the disk.
 func isMalformed(err error) bool {
 	return err != nil && (errors.Is(err, record.ErrShort) || errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrMagic) ||
-		errors.Is(err, errShape) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*Damage)))
+		errors.Is(err, errInvalidHeader) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*Damage)))
 }
 
 // unlessMalformed drops the error of a header scan whose partial result is good enough.
@@ -159,7 +159,7 @@ func (l *Log) checkOffsetSum(s *segment, size int64, m segmentSummary) (ok bool,
 // readIndexes returns all entries of a segment's offset index and time index.
 func (l *Log) readIndexes(s *segment) ([]IndexEntry, []TimeEntry, error) {
 	l.mu.Lock()
-	indexes := [...]sparse{s.offsets, s.times}
+	indexes := [...]sparseIndex{s.offsets, s.times}
 	l.mu.Unlock()
 	var raw [len(indexes)][]byte
 	for i, x := range indexes {

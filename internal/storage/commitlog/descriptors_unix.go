@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// descriptors returns the process's limit on open file descriptors.
-func descriptors() int {
+// descriptorLimit returns the process's limit on open file descriptors.
+func descriptorLimit() int {
 	var r syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil {
 		return math.MaxInt

@@ -32,9 +32,9 @@ type epochs struct {
 		lockorder.Mutex[lockorder.Epochs]
 		loaded bool
 		list   []EpochStart
-		// ahead is set if list has entries that the file lacks. The next recovery point writes them; recovery finds
+		// unflushed is set if list has entries that the file lacks. The next recovery point writes them; recovery finds
 		// later epochs in the batches.
-		ahead bool
+		unflushed bool
 		// stale is set if the file has epochs of records lost in a crash. The file is rewritten before a new epoch
 		// reuses their offsets.
 		stale bool
@@ -216,15 +216,15 @@ func (l *Log) AssignEpoch(e model.Epoch, start model.Offset) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	err := l.assign(EpochStart{e, start})
+	err := l.assignEpochs(EpochStart{e, start})
 	if err == nil {
-		err = l.keepEpochs()
+		err = l.flushEpochs()
 	}
 	return l.wrap("assign epoch", err)
 }
 
-// assign adds epochs that are above the newest.
-func (l *Log) assign(add ...EpochStart) error {
+// assignEpochs adds epochs that are above the newest.
+func (l *Log) assignEpochs(add ...EpochStart) error {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
 	if err := l.loadEpochsLocked(); err != nil {
@@ -242,19 +242,19 @@ func (l *Log) assign(add ...EpochStart) error {
 	case l.epochs.mu.stale:
 		return l.storeEpochsLocked(list)
 	}
-	l.epochs.mu.list, l.epochs.mu.ahead = list, true
+	l.epochs.mu.list, l.epochs.mu.unflushed = list, true
 	return nil
 }
 
-// keepEpochs brings the file up to date.
-func (l *Log) keepEpochs() error {
+// flushEpochs brings the file up to date.
+func (l *Log) flushEpochs() error {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
-	return l.keepEpochsLocked()
+	return l.flushEpochsLocked()
 }
 
-func (l *Log) keepEpochsLocked() error {
-	if !l.epochs.mu.ahead {
+func (l *Log) flushEpochsLocked() error {
+	if !l.epochs.mu.unflushed {
 		return nil
 	}
 	return l.storeEpochsLocked(l.epochs.mu.list)
@@ -266,12 +266,12 @@ func (l *Log) storeEpochsLocked(list []EpochStart) error {
 	if err := vfs.WriteFile(l.fs, l.epochFile(), FormatEpochs(list)); err != nil {
 		return err
 	}
-	l.epochs.mu.list, l.epochs.mu.ahead, l.epochs.mu.stale = list, false, false
+	l.epochs.mu.list, l.epochs.mu.unflushed, l.epochs.mu.stale = list, false, false
 	return nil
 }
 
-// noteEpochs assigns the new leader epochs found in appended batches.
-func (l *Log) noteEpochs(b []byte, in incoming) error {
+// assignBatchEpochs assigns the new leader epochs found in appended batches.
+func (l *Log) assignBatchEpochs(b []byte, in appendInfo) error {
 	last, err := l.lastEpochBefore(record.Batch(b).LeaderEpoch())
 	if err != nil || in.epoch <= last {
 		return err
@@ -288,7 +288,7 @@ func (l *Log) noteEpochs(b []byte, in incoming) error {
 		}
 		rest = tail
 	}
-	return l.assign(add...)
+	return l.assignEpochs(add...)
 }
 
 // lastEpochBefore returns the latest epoch before a batch of epoch next is appended. If the latest epoch is newer
@@ -309,9 +309,9 @@ func (l *Log) lastEpochBefore(next model.Epoch) (model.Epoch, error) {
 	return lastEpoch(l.epochs.mu.list), nil
 }
 
-// forgetEpochs drops the epochs of deleted records from the cache. The file is not rewritten until the next epoch,
+// dropDeletedEpochs drops the epochs of deleted records from the cache. The file is not rewritten until the next epoch,
 // because loading skips such entries anyway. Retention therefore neither waits for the write nor needs disk space.
-func (l *Log) forgetEpochs() error {
+func (l *Log) dropDeletedEpochs() error {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
 	if err := l.loadEpochsLocked(); err != nil {

@@ -9,7 +9,7 @@ import (
 
 // If retention deletes all records, the log continues at its old end offset wherever the power fails, so no offset
 // is assigned twice.
-func TestExpiredAtPowerCut(t *testing.T) {
+func TestExpiredLogKeepsEndOffsetAfterCrash(t *testing.T) {
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		mem, left := vfs.NewMem(), 1<<30
@@ -26,7 +26,7 @@ func TestExpiredAtPowerCut(t *testing.T) {
 			return nil
 		}), Options{})
 		mustAppend(t, l, makeBatch(4, 100, 1, 0), 0)
-		mark, err := l.Checkpoint(nil)
+		rp, err := l.Checkpoint(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +41,7 @@ func TestExpiredAtPowerCut(t *testing.T) {
 		if clone == nil {
 			clone = mem.CrashClone(rng)
 		}
-		if got := mustOpen(t, clone, Options{Mark: mark}); got.End() != 4 {
+		if got := mustOpen(t, clone, Options{RecoveryPoint: rp}); got.End() != 4 {
 			t.Fatalf("seed %d: the log is [%d,%d), it ended at 4", seed, got.Start(), got.End())
 		}
 	}

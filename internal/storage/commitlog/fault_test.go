@@ -23,7 +23,7 @@ func TestFullDisk(t *testing.T) {
 		l := mustOpen(t, mem, Options{SegmentBytes: 3000, IndexInterval: 300})
 		mem.SetCapacity(capacity)
 		var all []byte
-		refused := 0
+		rejected := 0
 		for i := range 150 {
 			b := makeBatch(2, 150, int64(i), byte(i))
 			_, end, err := l.Append(b, 0, testNow)
@@ -31,14 +31,14 @@ func TestFullDisk(t *testing.T) {
 			case err == nil:
 				all = append(all, b...)
 			case errors.Is(err, syscall.ENOSPC):
-				refused++
+				rejected++
 			default:
 				t.Fatalf("capacity %d: %v", capacity, err)
 			}
 			if err == nil && end != l.End() {
 				t.Fatalf("end %d, %d", end, l.End())
 			}
-			if refused == 3 {
+			if rejected == 3 {
 				mem.SetCapacity(0)
 			}
 		}
@@ -164,7 +164,7 @@ func TestRetention(t *testing.T) {
 }
 
 // Reads handle the offset gaps that compaction leaves between batches, between segments and at the end of a segment.
-func TestSparse(t *testing.T) {
+func TestReadAcrossOffsetGaps(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 1000, IndexInterval: 100})
 	var bases []model.Offset
 	at := model.Offset(0)

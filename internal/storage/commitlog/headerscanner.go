@@ -51,7 +51,7 @@ func (s *scanner) next() bool {
 	}
 	s.header = record.Batch((*s.buf)[s.pos-s.at:][:head])
 	if record.IsOld(s.header) {
-		return s.old()
+		return s.readLegacy()
 	}
 	if head < record.HeaderSize {
 		s.err = record.ErrShort
@@ -69,8 +69,8 @@ func (s *scanner) next() bool {
 	return true
 }
 
-// old reads a whole legacy message to derive its batch header.
-func (s *scanner) old() bool {
+// readLegacy reads a whole legacy message to derive its batch header.
+func (s *scanner) readLegacy() bool {
 	n := record.OldSize(s.header)
 	if int64(n) > s.end-s.pos {
 		s.err = record.ErrShort

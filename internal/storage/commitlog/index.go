@@ -19,14 +19,14 @@ const (
 	timeWidth   = 12 // int64 timestamp, int32 offset - base.
 	// indexBlock is how much of an index is written at once.
 	indexBlock = 4096
-	// hotBlock is how much of an index is read and cached at once. 2048 entries cover at least 8 MiB of batches, so
+	// cachedBlockBytes is how much of an index is read and cached at once. 2048 entries cover at least 8 MiB of batches, so
 	// only one in eight 1 MiB fetches reads the index.
-	hotBlock = 2048 * offsetWidth
+	cachedBlockBytes = 2048 * offsetWidth
 )
 
-// sparse is an index: a sorted file of fixed-size entries, the newest of which may still be in memory. The file is
+// sparseIndex is an index: a sorted file of fixed-size entries, the newest of which may still be in memory. The file is
 // not kept open. It is written once per block and read only when a reader's position is not cached.
-type sparse struct {
+type sparseIndex struct {
 	dir   string
 	base  model.Offset // The segment's base offset.
 	width int          // The entry size: offsetWidth or timeWidth.
@@ -41,15 +41,15 @@ type sparse struct {
 	floorKnown bool
 	// tail holds the encoded entries that follow those in the file.
 	tail []byte
-	// hot is the most recently read block, starting at entry hotFrom. It is replaced, never modified.
-	hot     []byte
-	hotFrom int
+	// cached is the most recently read block, starting at entry cachedFrom. It is replaced, never modified.
+	cached     []byte
+	cachedFrom int
 	// dirty is set if the file has unsynced writes.
 	dirty bool
 }
 
 // path builds the file name on demand, because most indexes are never opened.
-func (x *sparse) path() string {
+func (x *sparseIndex) path() string {
 	suffix := indexSuffix
 	if x.width == timeWidth {
 		suffix = timeSuffix
@@ -57,20 +57,20 @@ func (x *sparse) path() string {
 	return filepath.Join(x.dir, FileName(x.base, suffix))
 }
 
-func (x *sparse) count() int { return x.inFile + len(x.tail)/x.width }
+func (x *sparseIndex) count() int { return x.inFile + len(x.tail)/x.width }
 
-func (x *sparse) bytes() int { return x.count() * x.width }
+func (x *sparseIndex) bytes() int { return x.count() * x.width }
 
 // reset discards all entries except the first n in the file. It assumes that the file needs trimming, and that an
 // earlier owner's writes to it are not durable.
-func (x *sparse) reset(n int) {
+func (x *sparseIndex) reset(n int) {
 	x.inFile, x.unknown, x.untrimmed, x.dirty = n, false, true, true
-	x.tail, x.hot = nil, nil
+	x.tail, x.cached = nil, nil
 	x.floorKnown = false
 }
 
 // loadFloor finds the last timestamp in the file of a time index.
-func (x *sparse) loadFloor(fsys vfs.FS) error {
+func (x *sparseIndex) loadFloor(fsys vfs.FS) error {
 	if x.floorKnown {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (x *sparse) loadFloor(fsys vfs.FS) error {
 
 // load counts the entries in the file. ok distinguishes a valid entry from garbage and from the zeros of a
 // preallocated file. A missing file is treated as empty.
-func (x *sparse) load(fsys vfs.FS, ok func(entry, before []byte) bool) error {
+func (x *sparseIndex) load(fsys vfs.FS, ok func(entry, before []byte) bool) error {
 	if !x.unknown {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (x *sparse) load(fsys vfs.FS, ok func(entry, before []byte) bool) error {
 	if err != nil {
 		return err
 	}
-	n, err := x.soundEntries(f, int(size/int64(x.width)), ok)
+	n, err := x.countValidEntries(f, int(size/int64(x.width)), ok)
 	if err != nil {
 		return err
 	}
@@ -116,9 +116,9 @@ func (x *sparse) load(fsys vfs.FS, ok func(entry, before []byte) bool) error {
 	return nil
 }
 
-// soundEntries finds the number of entries before a file's trailing zeros by binary search. It need not validate
+// countValidEntries finds the number of entries before a file's trailing zeros by binary search. It need not validate
 // every entry, because a lookup only yields a position from which batch headers are read and checked.
-func (x *sparse) soundEntries(f vfs.File, n int, ok func(entry, before []byte) bool) (int, error) {
+func (x *sparseIndex) countValidEntries(f vfs.File, n int, ok func(entry, before []byte) bool) (int, error) {
 	if n == 0 {
 		return 0, nil
 	}
@@ -146,7 +146,7 @@ func (x *sparse) soundEntries(f vfs.File, n int, ok func(entry, before []byte) b
 // flush writes the tail to the file and gives the file its exact length. The
 // caller holds append; mu, which guards what readers see, is taken only to
 // publish the result.
-func (x *sparse) flush(fsys vfs.FS, mu sync.Locker) error {
+func (x *sparseIndex) flush(fsys vfs.FS, mu sync.Locker) error {
 	if len(x.tail) == 0 && !x.untrimmed {
 		return nil
 	}
@@ -165,7 +165,7 @@ func (x *sparse) flush(fsys vfs.FS, mu sync.Locker) error {
 	return nil
 }
 
-func (x *sparse) write(fsys vfs.FS) error {
+func (x *sparseIndex) write(fsys vfs.FS) error {
 	f, err := fsys.OpenWrite(x.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = fsys.Create(x.path())
@@ -187,7 +187,7 @@ func (x *sparse) write(fsys vfs.FS) error {
 
 // search returns how many entries come before the first one for which after is
 // true, as sort.Search does, and copies the one before that into floor.
-func (x *sparse) search(fsys vfs.FS, floor *[timeWidth]byte, after func(entry []byte) bool) (int, error) {
+func (x *sparseIndex) search(fsys vfs.FS, floor *[timeWidth]byte, after func(entry []byte) bool) (int, error) {
 	inTail := len(x.tail) / x.width
 	if inTail > 0 && !after(x.tail[:x.width]) {
 		i := searchBlock(x.tail, x.width, after)
@@ -197,7 +197,7 @@ func (x *sparse) search(fsys vfs.FS, floor *[timeWidth]byte, after func(entry []
 	if x.inFile == 0 {
 		return 0, nil
 	}
-	if n, ok := x.searchHot(floor, after); ok {
+	if n, ok := x.searchCached(floor, after); ok {
 		return n, nil
 	}
 	f, err := fsys.Open(x.path())
@@ -208,10 +208,10 @@ func (x *sparse) search(fsys vfs.FS, floor *[timeWidth]byte, after func(entry []
 	return x.searchFile(f, floor, after)
 }
 
-func (x *sparse) searchFile(f vfs.File, floor *[timeWidth]byte, after func(entry []byte) bool) (int, error) {
+func (x *sparseIndex) searchFile(f vfs.File, floor *[timeWidth]byte, after func(entry []byte) bool) (int, error) {
 	var e [timeWidth]byte
 	lo, hi := 0, x.inFile // The answer lies in [lo, hi].
-	for (hi-lo)*x.width > hotBlock {
+	for (hi-lo)*x.width > cachedBlockBytes {
 		mid := (lo + hi) / 2
 		if _, err := f.ReadAt(e[:x.width], int64(mid*x.width)); err != nil {
 			return 0, fmt.Errorf("commitlog: %s: %w", x.path(), noEOF(err))
@@ -223,12 +223,12 @@ func (x *sparse) searchFile(f vfs.File, floor *[timeWidth]byte, after func(entry
 		}
 	}
 	from := max(lo-1, 0) // Include the preceding entry, which may be the floor.
-	to := max(hi, min(x.inFile, from+hotBlock/x.width))
+	to := max(hi, min(x.inFile, from+cachedBlockBytes/x.width))
 	buf := make([]byte, (to-from)*x.width)
 	if n, err := f.ReadAt(buf, int64(from*x.width)); n < len(buf) {
 		return 0, fmt.Errorf("commitlog: %s: %w", x.path(), noEOF(err))
 	}
-	x.hot, x.hotFrom = buf, from
+	x.cached, x.cachedFrom = buf, from
 	i := searchBlock(buf, x.width, after)
 	if i > 0 {
 		copy(floor[:], buf[(i-1)*x.width:i*x.width])
@@ -236,20 +236,20 @@ func (x *sparse) searchFile(f vfs.File, floor *[timeWidth]byte, after func(entry
 	return from + i, nil
 }
 
-// searchHot searches the cached block, and reports false if the result is not in it. The caller has already ruled
+// searchCached searches the cached block, and reports false if the result is not in it. The caller has already ruled
 // out the tail.
-func (x *sparse) searchHot(floor *[timeWidth]byte, after func(entry []byte) bool) (int, bool) {
-	n := len(x.hot) / x.width
-	if n == 0 || after(x.hot[:x.width]) {
+func (x *sparseIndex) searchCached(floor *[timeWidth]byte, after func(entry []byte) bool) (int, bool) {
+	n := len(x.cached) / x.width
+	if n == 0 || after(x.cached[:x.width]) {
 		return 0, false
 	}
-	last := x.hot[(n-1)*x.width:]
-	if !after(last) && x.hotFrom+n != x.inFile {
+	last := x.cached[(n-1)*x.width:]
+	if !after(last) && x.cachedFrom+n != x.inFile {
 		return 0, false
 	}
-	i := searchBlock(x.hot, x.width, after)
-	copy(floor[:], x.hot[(i-1)*x.width:i*x.width])
-	return x.hotFrom + i, true
+	i := searchBlock(x.cached, x.width, after)
+	copy(floor[:], x.cached[(i-1)*x.width:i*x.width])
+	return x.cachedFrom + i, true
 }
 
 func searchBlock(b []byte, width int, after func([]byte) bool) int {
@@ -266,18 +266,18 @@ func searchBlock(b []byte, width int, after func([]byte) bool) int {
 }
 
 // last reads the newest entry into e; false if there is none.
-func (x *sparse) last(fsys vfs.FS, e *[timeWidth]byte) (bool, error) {
+func (x *sparseIndex) last(fsys vfs.FS, e *[timeWidth]byte) (bool, error) {
 	n, err := x.search(fsys, e, func([]byte) bool { return false })
 	return n > 0, err
 }
 
 // truncate drops the entries from n on.
-func (x *sparse) truncate(n int) {
+func (x *sparseIndex) truncate(n int) {
 	if n >= x.count() {
 		return
 	}
 	x.untrimmed = true
-	x.hot = nil
+	x.cached = nil
 	if n > x.inFile {
 		// A new slice: readers may hold the old one.
 		x.tail = append([]byte(nil), x.tail[:(n-x.inFile)*x.width]...)
@@ -289,16 +289,16 @@ func (x *sparse) truncate(n int) {
 }
 
 // push appends an entry. It leaves the existing bytes unchanged, because readers may hold them.
-func (x *sparse) push(e []byte) { x.tail = append(x.tail, e...) }
+func (x *sparseIndex) push(e []byte) { x.tail = append(x.tail, e...) }
 
-func (x *sparse) pushOffset(rel, pos uint32) {
+func (x *sparseIndex) pushOffset(rel, pos uint32) {
 	var e [offsetWidth]byte
 	binary.BigEndian.PutUint32(e[:], rel)
 	binary.BigEndian.PutUint32(e[4:], pos)
 	x.push(e[:])
 }
 
-func (x *sparse) pushTime(ts int64, rel uint32) {
+func (x *sparseIndex) pushTime(ts int64, rel uint32) {
 	var e [timeWidth]byte
 	binary.BigEndian.PutUint64(e[:], uint64(ts))
 	binary.BigEndian.PutUint32(e[8:], rel)
@@ -313,9 +313,9 @@ func entryTime(e []byte) (ts int64, rel uint32) {
 	return int64(binary.BigEndian.Uint64(e)), binary.BigEndian.Uint32(e[8:])
 }
 
-// soundOffset distinguishes an offset index entry from zeros. No entry has position 0, because the first batch is
+// isValidOffsetEntry distinguishes an offset index entry from zeros. No entry has position 0, because the first batch is
 // never indexed.
-func soundOffset(e, first []byte) bool {
+func isValidOffsetEntry(e, first []byte) bool {
 	_, pos := entryOffset(e)
 	if first == nil {
 		return pos != 0
@@ -325,8 +325,8 @@ func soundOffset(e, first []byte) bool {
 	return pos > pos0 && rel > rel0 || (rel == rel0 && pos == pos0)
 }
 
-// soundTime distinguishes a time index entry from zeros.
-func soundTime(e, first []byte) bool {
+// isValidTimeEntry distinguishes a time index entry from zeros.
+func isValidTimeEntry(e, first []byte) bool {
 	ts, _ := entryTime(e)
 	if first == nil {
 		return ts > 0

@@ -51,7 +51,7 @@ type TimeEntry struct {
 // file are left out.
 func ParseIndex(b []byte, base model.Offset) []IndexEntry {
 	var list []IndexEntry
-	for ; len(b) >= offsetWidth && soundOffset(b[:offsetWidth], nil); b = b[offsetWidth:] {
+	for ; len(b) >= offsetWidth && isValidOffsetEntry(b[:offsetWidth], nil); b = b[offsetWidth:] {
 		rel, pos := entryOffset(b)
 		list = append(list, IndexEntry{base + model.Offset(rel), int64(pos)})
 	}

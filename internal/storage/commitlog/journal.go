@@ -10,7 +10,7 @@ import (
 // JournalEntry holds the batches appended to a log since its last sync. A caller that writes the entries of many
 // logs to a durable journal can defer syncing the logs themselves. After a crash it passes the entries to
 // [Log.Restore].
-type Gain struct {
+type JournalEntry struct {
 	// From is the previous log end offset, and Epoch is the leader epoch of the record before it, or model.NoEpoch.
 	// Two logs that agree on both are identical up to From.
 	From    model.Offset
@@ -22,22 +22,22 @@ type Gain struct {
 // if they exceed maxBytes or cannot be read, or if a sealed segment is not yet synced. The caller must then sync the
 // files. Sealed segments must be synced because recovery may continue past a gap between segments, which no journal
 // entry could fill.
-func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
+func (s *PendingSync) JournalEntry(buf []byte, maxBytes int) (JournalEntry, bool) {
 	l := s.l
 	v, err := l.Read(s.from, s.end, maxBytes, false)
 	if err != nil {
-		return Gain{}, false
+		return JournalEntry{}, false
 	}
 	defer v.Close()
 	if v.End() != s.end {
-		return Gain{}, false
+		return JournalEntry{}, false
 	}
-	t := Gain{From: s.from, Batches: slices.Grow(buf, v.Size())[:len(buf)+v.Size()]}
+	t := JournalEntry{From: s.from, Batches: slices.Grow(buf, v.Size())[:len(buf)+v.Size()]}
 	if _, err := v.Bytes(t.Batches[len(buf):]); err != nil {
-		return Gain{}, false
+		return JournalEntry{}, false
 	}
 	if t.Epoch, err = l.EpochAt(s.from - 1); err != nil {
-		return Gain{}, false
+		return JournalEntry{}, false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -47,20 +47,20 @@ func (s *Syncing) Gain(buf []byte, maxBytes int) (Gain, bool) {
 
 // Journaled records that the entry is durable in the journal. FinishSync then advances SyncedEnd and leaves the
 // files to a later sync.
-func (s *Syncing) Journaled() { s.journaled = true }
+func (s *PendingSync) Journaled() { s.journaled = true }
 
-// Holds reports whether the log's own files are durable below an offset, so that the journal is no longer needed
+// IsSyncedBelow reports whether the log's own files are durable below an offset, so that the journal is no longer needed
 // for that range.
-func (l *Log) Holds(end model.Offset) bool {
+func (l *Log) IsSyncedBelow(end model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.synced >= min(end, l.mu.end)
 }
 
-// relies reports whether any record below an offset is durable only in the journal. Its segment must not be deleted
+// dependsOnJournal reports whether any record below an offset is durable only in the journal. Its segment must not be deleted
 // yet, because syncs would then skip it. A power failure could bring the segment back without its tail, and
 // recovery would drop everything after it.
-func (l *Log) relies(below model.Offset) bool {
+func (l *Log) dependsOnJournal(below model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.synced < min(l.mu.journaled, below)
@@ -70,9 +70,9 @@ func (l *Log) relies(below model.Offset) bool {
 // bytes. The entries must be in the order in which they were taken and may be of any age; those that do not continue
 // this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded
 // the truncation. The caller must keep the entries until the next sync.
-func (l *Log) Restore(gains []Gain) (bytes int, err error) {
-	var chain []Gain // One batch each.
-	for _, t := range gains {
+func (l *Log) Restore(entries []JournalEntry) (bytes int, err error) {
+	var chain []JournalEntry // One batch each.
+	for _, t := range entries {
 		// An entry that overlaps earlier ones was taken after a truncation.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {
 			chain = chain[:len(chain)-1]
@@ -82,8 +82,8 @@ func (l *Log) Restore(gains []Gain) (bytes int, err error) {
 			if err != nil {
 				return 0, l.wrap("restore", err)
 			}
-			chain = append(chain, Gain{t.From, t.Epoch, b})
-			t = Gain{b.End(), max(t.Epoch, b.LeaderEpoch()), rest}
+			chain = append(chain, JournalEntry{t.From, t.Epoch, b})
+			t = JournalEntry{b.End(), max(t.Epoch, b.LeaderEpoch()), rest}
 		}
 	}
 	if len(chain) > 0 {

@@ -16,24 +16,24 @@ import (
 )
 
 // journalSim is a log and its journal entries. Each batch is identified by its timestamp.
-type gainWorld struct {
-	t     *testing.T
-	rng   *rand.Rand
-	mem   *vfs.Mem
-	log   *Log
-	gains []Gain
-	epoch model.Epoch
+type journalSim struct {
+	t       *testing.T
+	rng     *rand.Rand
+	mem     *vfs.Mem
+	log     *Log
+	entries []JournalEntry
+	epoch   model.Epoch
 	// batchAt maps each offset to its batch, and predecessor maps each batch to the one it was appended after.
-	at     []int64
-	after  map[int64]int64
-	during func() // Called once, before the next rename.
+	batchAt     []int64
+	predecessor map[int64]int64
+	during      func() // Called once, before the next rename.
 }
 
 // After any appends, syncs, truncations and deletions and then a power failure, the log and its journal hold
 // everything that was reported durable, and each batch follows the batch that it was appended after.
-func TestGainWorlds(t *testing.T) {
+func TestJournalSimulation(t *testing.T) {
 	for seed := range seeds.Each(t, 300) {
-		w := &gainWorld{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), after: map[int64]int64{}}
+		w := &journalSim{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), predecessor: map[int64]int64{}}
 		if err := w.mem.MkdirAll("/d"); err != nil || w.mem.SyncDir("/") != nil {
 			t.Fatal(err)
 		}
@@ -56,14 +56,14 @@ func TestGainWorlds(t *testing.T) {
 	}
 }
 
-func (w *gainWorld) ok(err error) {
+func (w *journalSim) ok(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *gainWorld) step() {
+func (w *journalSim) step() {
 	l := w.log
 	switch w.rng.IntN(16) {
 	default:
@@ -73,9 +73,9 @@ func (w *gainWorld) step() {
 	case 4:
 		w.ok(l.Sync())
 	case 5:
-		w.cut()
+		w.truncate()
 	case 6:
-		w.sync(w.cut)
+		w.sync(w.truncate)
 	case 7:
 		w.during = func() {
 			w.append()
@@ -86,40 +86,40 @@ func (w *gainWorld) step() {
 		w.during = nil
 		w.ok(err)
 	case 8:
-		if l.Holds(l.SyncedEnd()) {
-			w.gains = nil
+		if l.IsSyncedBelow(l.SyncedEnd()) {
+			w.entries = nil
 		}
 	case 9, 10:
 		w.crash()
 	}
 }
 
-func (w *gainWorld) append() {
-	id, n := int64(len(w.after)+1), 1+w.rng.IntN(2)
-	if w.after[id] = 0; len(w.at) > 0 {
-		w.after[id] = w.at[len(w.at)-1]
+func (w *journalSim) append() {
+	id, n := int64(len(w.predecessor)+1), 1+w.rng.IntN(2)
+	if w.predecessor[id] = 0; len(w.batchAt) > 0 {
+		w.predecessor[id] = w.batchAt[len(w.batchAt)-1]
 	}
 	mustAppend(w.t, w.log, makeBatch(n, w.rng.IntN(200), id, 1), w.epoch)
-	w.at = append(w.at, slices.Repeat([]int64{id}, n)...)
+	w.batchAt = append(w.batchAt, slices.Repeat([]int64{id}, n)...)
 }
 
 // truncate truncates the log, as for a leader with diverging records.
-func (w *gainWorld) cut() {
+func (w *journalSim) truncate() {
 	w.ok(w.log.Truncate(max(w.log.Start(), w.log.End()-model.Offset(w.rng.IntN(6)))))
-	w.at = w.at[:w.log.End()]
+	w.batchAt = w.batchAt[:w.log.End()]
 	w.epoch++
 }
 
 // sync syncs the log, through a journal entry if possible. between is called after the entry is taken.
-func (w *gainWorld) sync(between func()) {
+func (w *journalSim) sync(between func()) {
 	s, err := w.log.BeginSync()
 	w.ok(err)
-	gain, ok := s.Gain(nil, 700)
+	journalEntry, ok := s.JournalEntry(nil, 700)
 	if between != nil {
 		between()
 	}
 	if ok {
-		w.gains = append(w.gains, gain)
+		w.entries = append(w.entries, journalEntry)
 		s.Journaled()
 	} else {
 		err = s.Flush()
@@ -128,11 +128,11 @@ func (w *gainWorld) sync(between func()) {
 }
 
 // crash checks what a power failure would leave now.
-func (w *gainWorld) crash() {
+func (w *journalSim) crash() {
 	l, err := Open(w.mem.CrashClone(w.rng), "/d", Options{})
 	w.ok(err)
 	defer l.Close()
-	_, err = l.Restore(w.gains)
+	_, err = l.Restore(w.entries)
 	w.ok(err)
 	durable := w.log.SyncedEnd()
 	if l.End() < durable || l.Start() > w.log.Start() {
@@ -141,7 +141,7 @@ func (w *gainWorld) crash() {
 	last := int64(-1)
 	w.ok(l.Scan(l.Start(), func(b record.Batch) error {
 		id := b.MaxTimestamp()
-		if b.BaseOffset() < durable && w.at[b.BaseOffset()] != id || last >= 0 && w.after[id] != last {
+		if b.BaseOffset() < durable && w.batchAt[b.BaseOffset()] != id || last >= 0 && w.predecessor[id] != last {
 			w.t.Errorf("batch %d is at %d, after batch %d", id, b.BaseOffset(), last)
 		}
 		last = id
@@ -150,20 +150,20 @@ func (w *gainWorld) crash() {
 }
 
 // syncToJournal syncs a log as the flusher does, and appends the journal entry, if any.
-func keepGain(t *testing.T, l *Log, gains []Gain) []Gain {
+func syncToJournal(t *testing.T, l *Log, entries []JournalEntry) []JournalEntry {
 	t.Helper()
-	w := &gainWorld{t: t, log: l, gains: gains}
+	w := &journalSim{t: t, log: l, entries: entries}
 	w.sync(nil)
-	return w.gains
+	return w.entries
 }
 
 // checkAfterCrashes verifies that an offset range survives many simulated power failures once the journal is
 // restored.
-func afterCuts(t *testing.T, mem *vfs.Mem, o Options, gains []Gain, from, to model.Offset) {
+func checkAfterCrashes(t *testing.T, mem *vfs.Mem, o Options, entries []JournalEntry, from, to model.Offset) {
 	t.Helper()
 	for seed := range uint64(100) {
 		l := mustOpen(t, mem.CrashClone(rand.New(rand.NewPCG(seed, 2))), o)
-		if _, err := l.Restore(gains); err != nil {
+		if _, err := l.Restore(entries); err != nil {
 			t.Fatal(err)
 		}
 		next := from
@@ -189,20 +189,20 @@ func durableDir(t *testing.T) *vfs.Mem {
 
 // The first sync after a roll must sync the files. Without a recovery point, recovery takes a gap between segments
 // for the result of compaction and continues past it, and no journal entry could fill it.
-func TestGainAfterRoll(t *testing.T) {
+func TestFirstSyncAfterRollBypassesJournal(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})
 	mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
-	gains := keepGain(t, l, nil)
+	entries := syncToJournal(t, l, nil)
 	if err := l.Roll(); err != nil {
 		t.Fatal(err)
 	}
 	mustAppend(t, l, makeBatch(1, 100, 2, 1), 0)
-	afterCuts(t, mem, Options{Foreign: true}, keepGain(t, l, gains), 0, 2)
+	checkAfterCrashes(t, mem, Options{WrittenByKafka: true}, syncToJournal(t, l, entries), 0, 2)
 }
 
 // A follower's next batch may be so far ahead that its segment does not begin at the old log end offset.
-func TestGainFarAhead(t *testing.T) {
+func TestJournalWithWideOffsetGap(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})
 	mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
@@ -211,16 +211,16 @@ func TestGainFarAhead(t *testing.T) {
 	if _, err := l.AppendAt(far); err != nil {
 		t.Fatal(err)
 	}
-	afterCuts(t, mem, Options{}, keepGain(t, l, nil), 1<<32, 1<<32+1)
+	checkAfterCrashes(t, mem, Options{}, syncToJournal(t, l, nil), 1<<32, 1<<32+1)
 }
 
 // Retention keeps a segment that depends on the journal, even one that was sealed after retention's first check.
-func TestRetainMeetsRoll(t *testing.T) {
+func TestRetainKeepsJournaledSegmentAfterRoll(t *testing.T) {
 	var (
-		mem   = durableDir(t)
-		l     *Log
-		gains []Gain
-		next  func(vfs.Op) bool // Called at each operation until it returns true.
+		mem     = durableDir(t)
+		l       *Log
+		entries []JournalEntry
+		next    func(vfs.Op) bool // Called at each operation until it returns true.
 	)
 	l = mustOpen(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
 		if f := next; f != nil {
@@ -237,7 +237,7 @@ func TestRetainMeetsRoll(t *testing.T) {
 	}), Options{})
 	seal := func() {
 		mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
-		gains = append(gains, Gain{From: l.End() - 1, Batches: readAll(t, l, l.End()-1, l.End(), 1000)})
+		entries = append(entries, JournalEntry{From: l.End() - 1, Batches: readAll(t, l, l.End()-1, l.End(), 1000)})
 		s, err := l.BeginSync()
 		s.Journaled()
 		if err := errors.Join(l.FinishSync(s, err), l.Roll()); err != nil {
@@ -256,7 +256,7 @@ func TestRetainMeetsRoll(t *testing.T) {
 			if err := l.Sync(); err != nil {
 				t.Error(err)
 			}
-			left = mem.CrashClone(rand.New(worst{}))
+			left = mem.CrashClone(rand.New(loseAllUnsynced{}))
 			return true
 		}
 		return true
@@ -264,13 +264,13 @@ func TestRetainMeetsRoll(t *testing.T) {
 	if _, err := l.Retain(testNow, Retention{All: true, Limit: 2}); err != nil || left == nil {
 		t.Fatalf("nothing was deleted (%v)", err)
 	}
-	afterCuts(t, left, Options{}, gains, 2, 3)
+	checkAfterCrashes(t, left, Options{}, entries, 2, 3)
 }
 
 // loseAllUnsynced is a random source that makes a crash keep only synced data.
-type worst struct{}
+type loseAllUnsynced struct{}
 
-func (worst) Uint64() uint64 { return 1<<53 - 1 }
+func (loseAllUnsynced) Uint64() uint64 { return 1<<53 - 1 }
 
 // cleanPages simulates a disk after a failed sync of its only segment. Readers get the bytes from the page cache,
 // but the pages are marked clean and reach the disk only if they are written again.
@@ -301,19 +301,19 @@ func (f cleanFile) ReadAt(b []byte, at int64) (int, error) {
 func TestRestoreAfterFailedSync(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})
-	var gains []Gain
+	var entries []JournalEntry
 	for range 3 {
 		mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
-		gains = keepGain(t, l, gains)
+		entries = syncToJournal(t, l, entries)
 	}
 	cache := readAll(t, l, 0, 3, 1000)
 	if err := errors.Join(l.Close(), vfs.WriteFile(mem, l.path(0, logSuffix), make([]byte, len(cache)))); err != nil {
 		t.Fatal(err)
 	}
 	l = mustOpen(t, cleanPages{mem, cache}, Options{})
-	n, err := l.Restore(gains)
+	n, err := l.Restore(entries)
 	if err := errors.Join(err, l.Sync()); err != nil || n > 0 {
 		t.Fatalf("%d bytes were missing (%v)", n, err)
 	}
-	afterCuts(t, mem, Options{}, nil, 0, 3)
+	checkAfterCrashes(t, mem, Options{}, nil, 0, 3)
 }

@@ -72,7 +72,7 @@ func TestKafkaIndexes(t *testing.T) {
 		if len(before) < 2 {
 			t.Fatal("no indexes")
 		}
-		mustOpen(t, fs, Options{IndexInterval: 300, Foreign: true, RecoveryPoint: 0}).Close()
+		mustOpen(t, fs, Options{IndexInterval: 300, WrittenByKafka: true, KafkaRecoveryPoint: 0}).Close()
 		for file, want := range before {
 			if got := read(t, fs, "/d/"+file); !bytes.Equal(got, want) {
 				t.Errorf("%s: %x, Kafka has %x", file, got, want)
@@ -83,7 +83,7 @@ func TestKafkaIndexes(t *testing.T) {
 
 // Kafka's directories open after a clean shutdown, and after a kill that leaves preallocated indexes with trailing
 // zeros.
-func TestKafkaTrusted(t *testing.T) {
+func TestOpenKafkaDirectories(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		for _, clean := range []bool{true, false} {
 			fs := loadKafka(t, name)
@@ -105,7 +105,7 @@ func TestKafkaTrusted(t *testing.T) {
 					}
 				}
 			}
-			l := mustOpen(t, fs, Options{Clean: clean, Foreign: true, IndexInterval: 300})
+			l := mustOpen(t, fs, Options{Clean: clean, WrittenByKafka: true, IndexInterval: 300})
 			if got := readAll(t, l, 0, l.End(), 200); !bytes.Equal(got, want) {
 				t.Fatalf("clean %v: %d bytes, want %d", clean, len(got), len(want))
 			}
@@ -125,12 +125,12 @@ func atEnd(l *Log, b record.Batch) record.Batch {
 }
 
 // Each record is found by its timestamp. The twelve batches begin a second apart, and their records are 10 ms apart.
-func TestKafkaTimes(t *testing.T) {
+func TestKafkaTimestampLookup(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		if name == "txn-0" {
 			return // Its timestamps are not unique.
 		}
-		l := mustOpen(t, loadKafka(t, name), Options{Clean: true, Foreign: true})
+		l := mustOpen(t, loadKafka(t, name), Options{Clean: true, WrittenByKafka: true})
 		const base = 1_700_000_000_000
 		check := func(ts int64, offset model.Offset, found int64) {
 			t.Helper()
@@ -166,7 +166,7 @@ func TestKafkaTimes(t *testing.T) {
 // Kafka's transaction index is read correctly.
 func TestKafkaAborted(t *testing.T) {
 	fs := loadKafka(t, "txn-0")
-	l := mustOpen(t, fs, Options{Clean: true, Foreign: true})
+	l := mustOpen(t, fs, Options{Clean: true, WrittenByKafka: true})
 	all, err := l.Aborted(0, l.End())
 	if err != nil || len(all) != 3 {
 		t.Fatalf("%+v %v", all, err)
@@ -192,7 +192,7 @@ func TestKafkaAborted(t *testing.T) {
 	if err := fs.Remove("/d/" + file); err != nil {
 		t.Fatal(err)
 	}
-	l = mustOpen(t, fs, Options{Clean: true, Foreign: true})
+	l = mustOpen(t, fs, Options{Clean: true, WrittenByKafka: true})
 	for range 2 {
 		for _, a := range want {
 			if err := l.AppendAborted(a); err != nil {

@@ -14,10 +14,10 @@ import (
 // testdata/kafka/old-0 is a log with message formats 0, 1 and 2 in all their codecs, written with Kafka's
 // MemoryRecordsBuilder. consumed.txt is what a Kafka 4.4.0 consumer printed for it, after an unclean broker restart.
 
-const oldLog = "/d/00000000000000000000.log"
+const legacyLog = "/d/00000000000000000000.log"
 
 // legacyRecords returns the records from an offset on, in the format of consumed.txt.
-func oldRecords(t *testing.T, l *Log, from model.Offset) string {
+func legacyRecords(t *testing.T, l *Log, from model.Offset) string {
 	t.Helper()
 	text := func(b []byte) string {
 		if b == nil {
@@ -52,24 +52,24 @@ func oldRecords(t *testing.T, l *Log, from model.Offset) string {
 
 // Legacy messages are served by offset and by timestamp, after both a clean shutdown and a kill, and the file is not
 // modified.
-func TestOldRecords(t *testing.T) {
-	for _, o := range []Options{{Clean: true}, {}, {RecoveryPoint: 39}} {
-		o.Foreign, o.IndexInterval = true, 100
+func TestLegacyMessages(t *testing.T) {
+	for _, o := range []Options{{Clean: true}, {}, {KafkaRecoveryPoint: 39}} {
+		o.WrittenByKafka, o.IndexInterval = true, 100
 		fs := loadKafka(t, "old-0")
-		was, consumed := read(t, fs, oldLog), string(read(t, fs, "/d/consumed.txt"))
+		was, consumed := read(t, fs, legacyLog), string(read(t, fs, "/d/consumed.txt"))
 		for range 2 { // The second time from a recovery point.
 			l := mustOpen(t, fs, o)
-			if got := oldRecords(t, l, 0); got != consumed || l.End() != 39 {
+			if got := legacyRecords(t, l, 0); got != consumed || l.End() != 39 {
 				t.Fatalf("%+v: end %d\n%s", o, l.End(), got)
 			}
 			for i, line := range strings.SplitAfter(strings.TrimSpace(consumed), "\n") {
 				var at model.Offset
 				fmt.Sscan(line, &at)
-				if got := oldRecords(t, l, at); !strings.HasPrefix(got, strings.TrimSpace(line)+"\n") {
+				if got := legacyRecords(t, l, at); !strings.HasPrefix(got, strings.TrimSpace(line)+"\n") {
 					t.Errorf("record %d, from offset %d: %.80s", i, at, got)
 				}
 			}
-			if got := readAll(t, l, 0, l.End(), 100); !bytes.Equal(got, was) || !bytes.Equal(read(t, fs, oldLog), was) {
+			if got := readAll(t, l, 0, l.End(), 100); !bytes.Equal(got, was) || !bytes.Equal(read(t, fs, legacyLog), was) {
 				t.Error("the bytes changed")
 			}
 			// Recorded from GetOffsetShell of Kafka 4.4.0.
@@ -82,12 +82,12 @@ func TestOldRecords(t *testing.T) {
 				t.Errorf("max timestamp: %+v %v", p, err)
 			}
 			mustBeUndamaged(t, l, true)
-			mark, err := l.Checkpoint(nil)
+			rp, err := l.Checkpoint(nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			l.Close()
-			o.Mark = mark
+			o.RecoveryPoint = rp
 		}
 		if r, err := Verify(fs, "/d"); err != nil || len(r.Problems) > 0 || r.Records != 36 || r.Bytes != int64(len(was)) {
 			t.Errorf("verify: %+v %v", r, err)
@@ -96,10 +96,10 @@ func TestOldRecords(t *testing.T) {
 }
 
 // Wherever a power failure tears a legacy log, only the torn part is truncated.
-func TestOldRecordsTorn(t *testing.T) {
-	whole := read(t, loadKafka(t, "old-0"), oldLog)
+func TestLegacyMessagesTornTail(t *testing.T) {
+	whole := read(t, loadKafka(t, "old-0"), legacyLog)
 	var ends []int64 // Of the batches.
-	if err := EachBatch(loadKafka(t, "old-0"), oldLog, func(pos, size int64, _ record.Batch) error {
+	if err := EachBatch(loadKafka(t, "old-0"), legacyLog, func(pos, size int64, _ record.Batch) error {
 		ends = append(ends, pos+size)
 		return nil
 	}); err != nil {
@@ -110,17 +110,17 @@ func TestOldRecordsTorn(t *testing.T) {
 			fs := vfs.NewMem()
 			fs.MkdirAll("/d")
 			torn := append(whole[:n:n], tail...)
-			if err := vfs.WriteFile(fs, oldLog, torn); err != nil {
+			if err := vfs.WriteFile(fs, legacyLog, torn); err != nil {
 				t.Fatal(err)
 			}
-			mustOpen(t, fs, Options{Foreign: true}).Close()
+			mustOpen(t, fs, Options{WrittenByKafka: true}).Close()
 			want := int64(0)
 			for _, end := range ends {
 				if end <= int64(len(torn)) && bytes.Equal(torn[:end], whole[:end]) {
 					want = end
 				}
 			}
-			if got := int64(len(read(t, fs, oldLog))); got != want {
+			if got := int64(len(read(t, fs, legacyLog))); got != want {
 				t.Fatalf("cut at %d with %d zeros: %d bytes stay, want %d", n, len(tail), got, want)
 			}
 		}
@@ -128,10 +128,10 @@ func TestOldRecordsTorn(t *testing.T) {
 }
 
 // Compaction reads legacy messages and writes the retained ones as record batches.
-func TestOldRecordsCompacted(t *testing.T) {
+func TestLegacyMessagesCompacted(t *testing.T) {
 	fs := loadKafka(t, "old-0")
 	consumed := string(read(t, fs, "/d/consumed.txt"))
-	l := mustOpen(t, fs, Options{Foreign: true})
+	l := mustOpen(t, fs, Options{WrittenByKafka: true})
 	if err := l.Roll(); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestOldRecordsCompacted(t *testing.T) {
 		}
 	}
 	mustClean(t, l)
-	got := oldRecords(t, l, 0)
+	got := legacyRecords(t, l, 0)
 	for key, line := range newest {
 		if strings.Count(got, "\t"+key+"\t") != 1 || !strings.Contains(got, line) {
 			t.Errorf("%s: want %s in\n%s", key, line, got)

@@ -29,8 +29,8 @@ type Log struct {
 	removal lockorder.Mutex[lockorder.Removal]
 	// append is held during every change to the log.
 	append lockorder.Mutex[lockorder.Append]
-	// markings counts the recovery points between BeginMark and Finish.
-	markings sync.WaitGroup
+	// pendingRecoveryPoints counts the recovery points between BeginRecoveryPoint and Finish.
+	pendingRecoveryPoints sync.WaitGroup
 	// cleaning tracks the running compaction pass.
 	cleaning cleaning
 
@@ -48,7 +48,7 @@ type Log struct {
 		dirChanges, dirSynced int64
 		// generation counts truncations. Cached positions and syncs from an older generation are invalid.
 		generation int64
-		places     places
+		positions  positionCache
 		// deleted are segments that retention renamed and DeleteExpired removes.
 		deleted []deletedSegment
 		// held are removed files that readers keep open.
@@ -67,14 +67,14 @@ type Log struct {
 	epochs epochs
 	// recoveryPoint is the recovery point at open. trustedEnd is the offset below which open did not have to recover,
 	// and recoveredEpochs holds the leader epochs of the recovered batches.
-	mark    Mark
-	kept    model.Offset // The log start offset that the caller stored.
-	vouched model.Offset
-	found   []EpochStart
+	recoveryPoint   RecoveryPoint
+	storedStart     model.Offset // The log start offset that the caller stored.
+	trustedEnd      model.Offset
+	recoveredEpochs []EpochStart
 	// previous is the epoch and base offset of the batch that recovery read last.
 	previous EpochStart
-	// marked is the offset of the latest recovery point's producer snapshot, if it has one. Guarded by append.
-	marked model.Offset
+	// snapshotOffset is the offset of the latest recovery point's producer snapshot, if it has one. Guarded by append.
+	snapshotOffset model.Offset
 	// truncations lists the truncations that may invalidate a stored recovery point. Guarded by append.
 	truncations []truncation
 	// activeReady is set once the state that appends need has been loaded for the active segment. lastNow is the
@@ -155,7 +155,7 @@ func (l *Log) Append(b []byte, epoch model.Epoch, now time.Time) (base, end mode
 	defer l.append.Unlock()
 	l.lastNow = now
 	base = l.End()
-	in, err := stamp(b, base, epoch)
+	in, err := assignOffsets(b, base, epoch)
 	if err != nil {
 		return 0, 0, l.wrap("append", err)
 	}
@@ -171,7 +171,7 @@ func (l *Log) Append(b []byte, epoch model.Epoch, now time.Time) (base, end mode
 func (l *Log) AppendAt(b []byte) (end model.Offset, err error) {
 	l.append.Lock()
 	defer l.append.Unlock()
-	in, err := inspect(b, l.End())
+	in, err := validateOffsets(b, l.End())
 	if err != nil {
 		return 0, l.wrap("append", err)
 	}
@@ -188,22 +188,22 @@ func (l *Log) wrap(what string, err error) error {
 	return fmt.Errorf("commitlog: %s %s: %w", what, l.dir, err)
 }
 
-// incoming summarizes the batches of an append.
-type incoming struct {
+// appendInfo summarizes the batches of an append.
+type appendInfo struct {
 	first, end model.Offset
 	maxTime    int64
 	epoch      model.Epoch // The highest leader epoch.
 }
 
-func stamp(b []byte, base model.Offset, epoch model.Epoch) (incoming, error) {
-	in := incoming{first: base, end: base, maxTime: record.NoTimestamp, epoch: epoch}
+func assignOffsets(b []byte, base model.Offset, epoch model.Epoch) (appendInfo, error) {
+	in := appendInfo{first: base, end: base, maxTime: record.NoTimestamp, epoch: epoch}
 	for rest := b; len(rest) > 0; {
 		batch, tail, err := record.Next(rest)
 		if err != nil {
 			return in, err
 		}
 		if batch.LastOffsetDelta() < 0 {
-			return in, errShape
+			return in, errInvalidHeader
 		}
 		batch.SetBaseOffset(in.end)
 		batch.SetLeaderEpoch(epoch)
@@ -214,15 +214,15 @@ func stamp(b []byte, base model.Offset, epoch model.Epoch) (incoming, error) {
 	return in, nil
 }
 
-func inspect(b []byte, end model.Offset) (incoming, error) {
-	in := incoming{end: end, maxTime: record.NoTimestamp, epoch: model.NoEpoch}
+func validateOffsets(b []byte, end model.Offset) (appendInfo, error) {
+	in := appendInfo{end: end, maxTime: record.NoTimestamp, epoch: model.NoEpoch}
 	for rest := b; len(rest) > 0; {
 		batch, tail, err := record.Next(rest)
 		if err != nil {
 			return in, err
 		}
 		if batch.LastOffsetDelta() < 0 {
-			return in, errShape
+			return in, errInvalidHeader
 		}
 		if batch.BaseOffset() < in.end {
 			return in, fmt.Errorf("%w: batch at %d, end %d", ErrNotNext, batch.BaseOffset(), in.end)
@@ -239,7 +239,7 @@ func inspect(b []byte, end model.Offset) (incoming, error) {
 }
 
 // appendBatches writes stamped batches. Caller holds append.
-func (l *Log) appendBatches(b []byte, in incoming) error {
+func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
@@ -250,7 +250,7 @@ func (l *Log) appendBatches(b []byte, in incoming) error {
 	if err != nil {
 		return err
 	}
-	if err := l.noteEpochs(b, in); err != nil {
+	if err := l.assignBatchEpochs(b, in); err != nil {
 		return err
 	}
 	h, err := l.openFile(s)
@@ -286,21 +286,21 @@ func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 	return err
 }
 
-func (l *Log) publish(s *segment, b []byte, in incoming) {
+func (l *Log) publish(s *segment, b []byte, in appendInfo) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	invariant.Must(in.first >= l.mu.end && in.end > in.first, "append below the log end offset")
-	l.mu.places.add(place{in.first, s.base, s.size})
+	l.mu.positions.add(cachedPosition{in.first, s.base, s.size})
 	for rest := b; len(rest) > 0; {
 		batch, tail, err := record.Next(rest)
 		if err != nil {
 			panic("commitlog: batch changed during append")
 		}
-		s.note(batch, s.size, l.opts.IndexInterval)
+		s.indexBatch(batch, s.size, l.opts.IndexInterval)
 		rest = tail
 	}
 	l.mu.end = in.end
-	l.mu.places.add(place{in.end, s.base, s.size})
+	l.mu.positions.add(cachedPosition{in.end, s.base, s.size})
 }
 
 // fail takes the log offline and returns the error to report.
@@ -327,16 +327,16 @@ func (l *Log) event(e Event) {
 func (l *Log) active() *segment { return l.mu.segments[len(l.mu.segments)-1] }
 
 // segmentFor returns the segment that takes an append, rolling if it must.
-func (l *Log) segmentFor(n int64, in incoming) (*segment, error) {
+func (l *Log) segmentFor(n int64, in appendInfo) (*segment, error) {
 	if n > l.opts.SegmentBytes {
 		return nil, fmt.Errorf("%w: %d bytes, segment.bytes %d", ErrTooLarge, n, l.opts.SegmentBytes)
 	}
 	s := l.active()
-	if err := l.readyActive(s); err != nil {
+	if err := l.loadActive(s); err != nil {
 		return nil, err
 	}
 	if in.end-1-in.first > maxRelative {
-		return nil, errShape // One append spans more than a segment can.
+		return nil, errInvalidHeader // One append spans more than a segment can.
 	}
 	far := in.end-1-s.base > maxRelative
 	if !far && (s.size == 0 || !l.mustRoll(s, n, in.maxTime)) {
@@ -367,13 +367,13 @@ func (l *Log) mustRoll(s *segment, n, maxTime int64) bool {
 // jitter returns the amount subtracted from a segment's maximum age. It is a hash of the segment's path, so it is
 // stable across restarts.
 func (l *Log) jitter(base model.Offset) time.Duration {
-	most := min(l.opts.SegmentJitter, l.opts.SegmentAge).Milliseconds()
-	if most <= 0 {
+	limit := min(l.opts.SegmentJitter, l.opts.SegmentAge).Milliseconds()
+	if limit <= 0 {
 		return 0
 	}
 	h := fnv.New64a()
 	io.WriteString(h, l.path(base, logSuffix))
-	return time.Duration(h.Sum64()%uint64(most)) * time.Millisecond
+	return time.Duration(h.Sum64()%uint64(limit)) * time.Millisecond
 }
 
 // age returns the milliseconds between the segment's first batch and maxTime. If that batch has no timestamp, it
@@ -391,8 +391,8 @@ func (l *Log) age(s *segment, maxTime int64) int64 {
 	return l.lastNow.Sub(s.created).Milliseconds()
 }
 
-// readyActive loads the state that appends need for an active segment that existed at open.
-func (l *Log) readyActive(s *segment) error {
+// loadActive loads the state that appends need for an active segment that existed at open.
+func (l *Log) loadActive(s *segment) error {
 	if l.activeReady {
 		return nil
 	}
@@ -422,7 +422,7 @@ func (l *Log) roll() error {
 	}
 	if s := l.active(); s.size == 0 {
 		return nil
-	} else if err := l.readyActive(s); err != nil {
+	} else if err := l.loadActive(s); err != nil {
 		return err
 	}
 	return l.rollTo(l.End())
@@ -432,8 +432,8 @@ func (l *Log) roll() error {
 func (l *Log) rollTo(base model.Offset) error {
 	old := l.active()
 	l.mu.Lock()
-	old.noteTime() // As in Kafka, the last entry of a sealed time index holds the largest timestamp.
-	if old.base == l.mark.Segment && old.size == l.mark.Position {
+	old.indexMaxTime() // As in Kafka, the last entry of a sealed time index holds the largest timestamp.
+	if old.base == l.recoveryPoint.Segment && old.size == l.recoveryPoint.Position {
 		// Open trusted this segment. But an earlier startup may have truncated it to this size and been killed
 		// before syncing. Include it in the next sync, or a power failure could bring the torn tail back in the
 		// middle of the log.
@@ -443,10 +443,10 @@ func (l *Log) rollTo(base model.Offset) error {
 	if err := l.flushIndexes(old); err != nil {
 		return err
 	}
-	if err := l.keepEpochs(); err != nil { // Kafka does not read sealed segments again.
+	if err := l.flushEpochs(); err != nil { // Kafka does not read sealed segments again.
 		return err
 	}
-	l.giveBack(old)
+	l.releasePreallocation(old)
 	if err := l.snapshotRolled(old); err != nil {
 		return err
 	}
@@ -456,7 +456,7 @@ func (l *Log) rollTo(base model.Offset) error {
 	}
 	empty := old.size == 0 && old.base != base
 	if empty {
-		if err := l.syncNames(); err != nil {
+		if err := l.syncDirEntries(); err != nil {
 			return err
 		}
 	}
@@ -477,7 +477,7 @@ func (l *Log) rollTo(base model.Offset) error {
 // snapshotRolled writes the producer snapshot at the end of a segment that is being sealed. It does not overwrite a
 // recovery point's snapshot, which is durable whereas this one would not be.
 func (l *Log) snapshotRolled(old *segment) error {
-	if l.opts.Snapshot == nil || old.size == 0 || l.marked == l.End() {
+	if l.opts.Snapshot == nil || old.size == 0 || l.snapshotOffset == l.End() {
 		return nil
 	}
 	if snap := l.opts.Snapshot(); snap != nil {
@@ -486,9 +486,9 @@ func (l *Log) snapshotRolled(old *segment) error {
 	return nil
 }
 
-// giveBack frees a segment's unused preallocated space. Errors are ignored, because deleting the segment frees the
+// releasePreallocation frees a segment's unused preallocated space. Errors are ignored, because deleting the segment frees the
 // space at the latest.
-func (l *Log) giveBack(s *segment) {
+func (l *Log) releasePreallocation(s *segment) {
 	if !s.reserved {
 		return
 	}
@@ -521,7 +521,7 @@ func (l *Log) createSegment(base model.Offset) (*segment, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.file, s.used, s.reserved = l.newHandle(f), true, l.opts.Preallocate
-	l.files.keep(s.file)
+	l.files.register(s.file)
 	l.mu.dirChanges++
 	return s, nil
 }
@@ -543,12 +543,12 @@ func (l *Log) Idle() {
 		if !s.used && !s.swapping {
 			s.closeLocked()
 			s.aborted, s.txnsKnown = nil, false
-			s.offsets.hot = nil
+			s.offsets.cached = nil
 		}
 		s.used = false
 	}
 	if idle {
-		l.mu.places.forget()
+		l.mu.positions.reset()
 	}
 	l.mu.Unlock()
 	if s := l.active(); idle && l.Err() == nil && len(s.offsets.tail)+len(s.times.tail) > 0 {
@@ -564,7 +564,7 @@ func (l *Log) Close() error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	err := l.close()
-	l.markings.Wait()
+	l.pendingRecoveryPoints.Wait()
 	return err
 }
 
@@ -579,7 +579,7 @@ func (l *Log) close() error {
 		err = l.closeIndexes()
 	}
 	if err == nil {
-		l.giveBack(l.active())
+		l.releasePreallocation(l.active())
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -596,7 +596,7 @@ func (l *Log) close() error {
 func (l *Log) closeIndexes() error {
 	s := l.active()
 	l.mu.Lock()
-	s.noteTime()
+	s.indexMaxTime()
 	l.mu.Unlock()
 	return l.flushIndexes(s)
 }

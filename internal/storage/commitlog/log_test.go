@@ -202,7 +202,7 @@ func verify(t testing.TB, l *Log) {
 	}
 }
 
-func entry(t testing.TB, l *Log, x *sparse, n int, e *[timeWidth]byte) {
+func entry(t testing.TB, l *Log, x *sparseIndex, n int, e *[timeWidth]byte) {
 	t.Helper()
 	if n >= x.inFile {
 		copy(e[:], x.tail[(n-x.inFile)*x.width:][:x.width])
@@ -232,7 +232,7 @@ func TestReopen(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			opts.Mark = m
+			opts.RecoveryPoint = m
 		}
 	}
 	l.Close()
@@ -277,7 +277,7 @@ func TestTruncate(t *testing.T) {
 
 // A recovery point's producer snapshot is durable. A roll at the same offset must not replace it with an unsynced
 // one.
-func TestRollLeavesSnapshotOfMark(t *testing.T) {
+func TestRollKeepsRecoveryPointSnapshot(t *testing.T) {
 	writes := 0
 	fs := vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		if o.Kind == vfs.OpWrite && strings.HasSuffix(o.Path, snapshotSuffix) {

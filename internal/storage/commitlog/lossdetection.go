@@ -18,12 +18,12 @@ const LostFile = "barnabas-lost"
 // committed is the checkpointed high watermark. Call it right after [Open], before a new recovery point is taken.
 func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 	file := filepath.Join(l.dir, LostFile)
-	had := max(l.mark.Offset, committed)
+	had := max(l.recoveryPoint.Offset, committed)
 	if end := l.End(); end < had {
 		text := fmt.Appendf(nil, "The log ended at offset %d, and recovery found it to end at %d.\n", had, end)
 		err := vfs.WriteFile(l.fs, file, text)
-		if err == nil && end < l.mark.Offset {
-			err = l.outdateLostMark()
+		if err == nil && end < l.recoveryPoint.Offset {
+			err = l.invalidateAfterLoss()
 		}
 		return true, l.wrap("record loss", err)
 	}
@@ -36,12 +36,12 @@ func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 
 // invalidateAfterLoss records the loss as a truncation. Otherwise, after a crash before the next recovery point, the
 // old one would wrongly cover whatever the log has fetched since.
-func (l *Log) outdateLostMark() error {
+func (l *Log) invalidateAfterLoss() error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	l.append.Lock()
 	defer l.append.Unlock()
-	if err := l.outdateMarks(truncation{offset: l.End(), segment: l.active().base}); err != nil {
+	if err := l.recordTruncation(truncation{offset: l.End(), segment: l.active().base}); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -52,22 +52,22 @@ func (l *Log) outdateLostMark() error {
 
 // hasCheckpointedIndexes reports whether the indexes of the recovery point's segment have the entries that it
 // counts.
-func (l *Log) hasMarkedIndexes() bool {
+func (l *Log) hasCheckpointedIndexes() bool {
 	for suffix, size := range map[string]int64{
-		indexSuffix: int64(l.mark.IndexEntries) * offsetWidth, timeSuffix: int64(l.mark.TimeEntries) * timeWidth,
+		indexSuffix: int64(l.recoveryPoint.IndexEntries) * offsetWidth, timeSuffix: int64(l.recoveryPoint.TimeEntries) * timeWidth,
 	} {
 		if size == 0 {
 			continue
 		}
-		if info, err := l.fs.Stat(l.path(l.mark.Segment, suffix)); err == nil && info.Size < size {
+		if info, err := l.fs.Stat(l.path(l.recoveryPoint.Segment, suffix)); err == nil && info.Size < size {
 			return false
 		}
 	}
 	return true
 }
 
-// ForgetLoss removes [LostFile].
-func (l *Log) ForgetLoss() error {
+// ClearLoss removes [LostFile].
+func (l *Log) ClearLoss() error {
 	err := l.fs.Remove(filepath.Join(l.dir, LostFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

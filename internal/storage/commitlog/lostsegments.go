@@ -8,20 +8,20 @@ import (
 // maxBatchSpan is how many offsets before the log start offset its batch is assumed to begin.
 const maxBatchSpan = 1 << 20
 
-// noteLostFirstSegments handles a log whose first segment begins above the stored log start
+// handleLostFirstSegments handles a log whose first segment begins above the stored log start
 // offset. Taking that for retention would make the followers of this replica delete the same
 // records. Instead an empty segment stands in for the missing ones and counts as damaged,
 // until a repair fills it or finds that the other replicas have deleted those records too.
-// retired is the result of hasRetired.
-func (l *Log) noteLostFirstSegments(retired bool) error {
+// retired is the result of hasDeletedSegments.
+func (l *Log) handleLostFirstSegments(retired bool) error {
 	if !l.opts.Replicated || len(l.mu.segments) == 0 {
 		return nil
 	}
 	first := l.mu.segments[0].base
-	if first <= l.kept || l.opts.Foreign && first > l.mark.Segment || retired {
+	if first <= l.storedStart || l.opts.WrittenByKafka && first > l.recoveryPoint.Segment || retired {
 		return nil
 	}
-	base := max(0, l.kept-maxBatchSpan)
+	base := max(0, l.storedStart-maxBatchSpan)
 	err := l.updateCompactionState(func(c *compactionState) {
 		c.segments = slices.DeleteFunc(c.segments, func(r segmentRecord) bool { return r.base < first })
 		c.segments = append(c.segments, segmentRecord{base: base, next: base})
@@ -37,9 +37,9 @@ func (l *Log) noteLostFirstSegments(retired bool) error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// standsIn reports whether a segment stands in for lost ones. The gap after it is for a repair to fill, so recovery
+// isPlaceholder reports whether a segment stands in for lost ones. The gap after it is for a repair to fill, so recovery
 // keeps the segments that follow.
-func (l *Log) standsIn(s *segment) bool {
+func (l *Log) isPlaceholder(s *segment) bool {
 	if s != l.mu.segments[0] || s.size > 0 {
 		return false
 	}
@@ -51,8 +51,8 @@ func (l *Log) standsIn(s *segment) bool {
 	return ok && r.next == s.base
 }
 
-// hasRetired reports whether retention was deleting segments when the log was last open.
-func (ls *listing) hasRetired() bool {
+// hasDeletedSegments reports whether retention was deleting segments when the log was last open.
+func (ls *dirListing) hasDeletedSegments() bool {
 	return len(ls.logs) > 0 && slices.ContainsFunc(ls.stale, func(name string) bool {
 		base, _, _ := ParseFileName(name)
 		return base < ls.logs[0] && strings.HasSuffix(name, logSuffix+deletedSuffix)

@@ -26,10 +26,10 @@ const (
 	truncationFile = "barnabas-truncation"
 )
 
-// besideSuffixes lists the index files of a segment, and segmentSuffixes all of its files. The .log file is deleted
+// indexSuffixes lists the index files of a segment, and segmentSuffixes all of its files. The .log file is deleted
 // first; the next startup removes any orphaned indexes.
 var (
-	besideSuffixes  = [...]string{indexSuffix, timeSuffix, txnSuffix}
+	indexSuffixes   = [...]string{indexSuffix, timeSuffix, txnSuffix}
 	segmentSuffixes = [...]string{logSuffix, indexSuffix, timeSuffix, txnSuffix}
 )
 

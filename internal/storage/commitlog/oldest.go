@@ -18,7 +18,7 @@ type Oldest struct {
 
 // Oldest describes the first segment. If it is the active segment, Time may still increase.
 func (l *Log) Oldest() (Oldest, error) {
-	o, err := again(l, l.oldest)
+	o, err := retryIfReplaced(l, l.oldest)
 	return o, l.wrap("oldest", err)
 }
 
@@ -42,7 +42,7 @@ func (l *Log) timeOf(s *segment) (int64, error) {
 	l.mu.Lock()
 	ts := s.maxTime
 	if ts < 0 {
-		ts = s.changed
+		ts = s.modTime
 	}
 	l.mu.Unlock()
 	if ts >= 0 {
@@ -55,8 +55,8 @@ func (l *Log) timeOf(s *segment) (int64, error) {
 	return info.ModTime, err
 }
 
-// Waiting returns the number of deleted segments that await DeleteExpired.
-func (l *Log) Waiting() int {
+// PendingDeletions returns the number of deleted segments that await DeleteExpired.
+func (l *Log) PendingDeletions() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.mu.deleted)
@@ -80,8 +80,8 @@ func (l *Log) holdLocked(removed []deletedSegment, now time.Time) {
 	}
 }
 
-// Held returns the size of the largest file that was removed after the given time and that a reader still has open.
-func (l *Log) Held(after time.Time) (bytes int64) {
+// HeldBytes returns the size of the largest file that was removed after the given time and that a reader still has open.
+func (l *Log) HeldBytes(after time.Time) (bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, d := range l.mu.held {

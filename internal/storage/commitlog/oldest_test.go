@@ -41,8 +41,8 @@ func TestOldest(t *testing.T) {
 	add(3000, 600)
 	f(Oldest{Time: 5000, Bytes: first, Sealed: true})
 	add(4000, 600)
-	if l.ActiveSize() == 0 || l.Waiting() != 0 {
-		t.Error(l.ActiveSize(), l.Waiting())
+	if l.ActiveSize() == 0 || l.PendingDeletions() != 0 {
+		t.Error(l.ActiveSize(), l.PendingDeletions())
 	}
 
 	v, err := l.Read(0, l.End(), 1<<20, true)
@@ -56,17 +56,17 @@ func TestOldest(t *testing.T) {
 	if n, err := l.Retain(now, Retention{Oldest: 1, Limit: l.End()}); n != 1 || err != nil || l.Start() != 1 {
 		t.Errorf("%d segments, start %d, %v", n, l.Start(), err)
 	}
-	if l.Waiting() != 1 || l.Held(time.Time{}) != 0 {
-		t.Errorf("%d deletions pending, %d bytes held", l.Waiting(), l.Held(time.Time{}))
+	if l.PendingDeletions() != 1 || l.HeldBytes(time.Time{}) != 0 {
+		t.Errorf("%d deletions pending, %d bytes held", l.PendingDeletions(), l.HeldBytes(time.Time{}))
 	}
 	if n, err := l.DeleteExpired(now, 0); n != 0 || err != nil {
 		t.Error(n, err)
 	}
-	if l.Held(time.Time{}) != first || l.Held(now) != 0 {
-		t.Errorf("%d bytes held, the reader has %d", l.Held(time.Time{}), first)
+	if l.HeldBytes(time.Time{}) != first || l.HeldBytes(now) != 0 {
+		t.Errorf("%d bytes held, the reader has %d", l.HeldBytes(time.Time{}), first)
 	}
 	v.Close()
-	if l.Held(time.Time{}) != 0 {
+	if l.HeldBytes(time.Time{}) != 0 {
 		t.Error("space is held without a reader")
 	}
 	if n, err := l.Retain(now, Retention{Oldest: 5, Limit: l.End()}); n != 1 || err != nil || l.Start() != 2 {

@@ -8,26 +8,26 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// listing is what a directory holds, by kind.
-type listing struct {
+// dirListing is what a directory holds, by kind.
+type dirListing struct {
 	logs      []model.Offset
 	snapshots []model.Offset
-	// beside is the set of existing index files.
-	beside  map[string]bool
-	swapped bool
-	stale   []string // Names to remove.
-	outdate bool     // There is a truncation file.
+	// indexFiles is the set of existing index files.
+	indexFiles        map[string]bool
+	swapped           bool
+	stale             []string // Names to remove.
+	hasTruncationFile bool     // There is a truncation file.
 }
 
 // Open opens an existing directory and recovers the data written since the recovery point. If the recovery point
 // matches the file sizes, only the directory listing is read.
 func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 	opts.setDefaults()
-	l := &Log{fs: fs, dir: dir, opts: opts, mark: opts.Mark, kept: opts.Mark.Start}
+	l := &Log{fs: fs, dir: dir, opts: opts, recoveryPoint: opts.RecoveryPoint, storedStart: opts.RecoveryPoint.Start}
 	l.files, _ = fs.(*Files)
 	l.cleanedAtOpen = max(0, opts.CleanedTo)
-	if l.mark.IsZero() {
-		l.kept = opts.Start
+	if l.recoveryPoint.IsZero() {
+		l.storedStart = opts.Start
 	}
 	if err := l.open(); err != nil {
 		for _, s := range l.mu.segments {
@@ -44,22 +44,22 @@ func (l *Log) open() error {
 	if err != nil {
 		return err
 	}
-	retired := ls.hasRetired()
+	retired := ls.hasDeletedSegments()
 	if ls.swapped || len(ls.stale) > 0 {
-		if ls, err = l.tidy(ls); err != nil {
+		if ls, err = l.finishInterruptedWork(ls); err != nil {
 			return err
 		}
 	}
-	if ls.outdate {
+	if ls.hasTruncationFile {
 		if err := l.applyTruncations(); err != nil {
 			return err
 		}
 	}
-	l.mu.generation = l.mark.Generation
-	l.marked = l.mark.Offset
+	l.mu.generation = l.recoveryPoint.Generation
+	l.snapshotOffset = l.recoveryPoint.Offset
 	for _, base := range ls.logs {
 		s := l.newSegment(base)
-		s.hasTxns = ls.beside[FileName(base, txnSuffix)]
+		s.hasTxns = ls.indexFiles[FileName(base, txnSuffix)]
 		info, err := l.fs.Stat(l.path(base, logSuffix))
 		if err != nil {
 			return err
@@ -67,30 +67,30 @@ func (l *Log) open() error {
 		s.size = info.Size
 		l.mu.segments = append(l.mu.segments, s)
 	}
-	if t, ok := l.interrupted(); ok {
+	if t, ok := l.pendingRestart(); ok {
 		return l.restartAt(t.offset)
 	}
-	if err := l.noteLostFirstSegments(retired); err != nil {
+	if err := l.handleLostFirstSegments(retired); err != nil {
 		return err
 	}
 	if err := l.recover(ls); err != nil {
 		return err
 	}
-	return l.agree(ls)
+	return l.reconcile(ls)
 }
 
-func (l *Log) list() (listing, error) {
+func (l *Log) list() (dirListing, error) {
 	infos, err := l.fs.ReadDir(l.dir)
 	if err != nil {
-		return listing{}, err
+		return dirListing{}, err
 	}
-	ls := listing{beside: make(map[string]bool, len(infos))}
+	ls := dirListing{indexFiles: make(map[string]bool, len(infos))}
 	for _, info := range infos {
 		ls.add(info)
 	}
 	slices.Sort(ls.logs)
 	slices.Sort(ls.snapshots)
-	for name := range ls.beside {
+	for name := range ls.indexFiles {
 		base, _, _ := ParseFileName(name)
 		if _, found := slices.BinarySearch(ls.logs, base); !found {
 			ls.stale = append(ls.stale, name) // An orphaned index, whose .log file was deleted.
@@ -100,9 +100,9 @@ func (l *Log) list() (listing, error) {
 	return ls, nil
 }
 
-func (ls *listing) add(info vfs.Info) {
+func (ls *dirListing) add(info vfs.Info) {
 	if info.Name == truncationFile {
-		ls.outdate = true
+		ls.hasTruncationFile = true
 	}
 	base, suffix, ok := ParseFileName(info.Name)
 	if !ok || info.Dir {
@@ -114,7 +114,7 @@ func (ls *listing) add(info vfs.Info) {
 	case snapshotSuffix:
 		ls.snapshots = append(ls.snapshots, base)
 	case indexSuffix, timeSuffix, txnSuffix:
-		ls.beside[info.Name] = true
+		ls.indexFiles[info.Name] = true
 	default:
 		switch filepath.Ext(suffix) {
 		case deletedSuffix, ".tmp":
@@ -126,13 +126,13 @@ func (ls *listing) add(info vfs.Info) {
 }
 
 // indexed reports that a segment has the indexes that it needs.
-func (ls *listing) indexed(s *segment) bool {
-	return s.size == 0 || ls.beside[FileName(s.base, indexSuffix)] && ls.beside[FileName(s.base, timeSuffix)]
+func (ls *dirListing) indexed(s *segment) bool {
+	return s.size == 0 || ls.indexFiles[FileName(s.base, indexSuffix)] && ls.indexFiles[FileName(s.base, timeSuffix)]
 }
 
-// tidy finishes the previous owner's interrupted work. It removes the files left by retention or an incomplete
+// finishInterruptedWork finishes the previous owner's interrupted work. It removes the files left by retention or an incomplete
 // compaction, and swaps in the result of a complete one.
-func (l *Log) tidy(ls listing) (listing, error) {
+func (l *Log) finishInterruptedWork(ls dirListing) (dirListing, error) {
 	for _, name := range ls.stale {
 		if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
 			return ls, err
@@ -150,7 +150,7 @@ func (l *Log) tidy(ls listing) (listing, error) {
 }
 
 // recover decides which segments are trusted, verifies the others, and drops those that do not continue the log.
-func (l *Log) recover(ls listing) error {
+func (l *Log) recover(ls dirListing) error {
 	segments := l.mu.segments
 	next := model.NoOffset // The end offset of the previous segment, if known.
 	good, changed := 0, false
@@ -158,9 +158,9 @@ func (l *Log) recover(ls listing) error {
 	var repeated []*segment
 	var err error
 	for i, s := range segments {
-		from := l.trusted(i, ls)
+		from := l.recoveryStart(i, ls)
 		if next > s.base {
-			again, err := l.repeats(s, next)
+			again, err := l.isRedundant(s, next)
 			if err != nil {
 				return err
 			}
@@ -170,7 +170,7 @@ func (l *Log) recover(ls listing) error {
 				continue
 			}
 		}
-		if next >= 0 && s.base != next && !l.mayGap(segments[i-1], s, from, next) {
+		if next >= 0 && s.base != next && !l.isGapAllowed(segments[i-1], s, from, next) {
 			l.event(Event{Kind: EventDropped, Segment: s.base, Offset: next, Bytes: s.size})
 			changed = true
 			break
@@ -178,15 +178,15 @@ func (l *Log) recover(ls listing) error {
 		good = i + 1
 		if from < 0 {
 			s.synced = s.size
-			if next, err = l.trust(s, ls); err != nil {
+			if next, err = l.acceptSegment(s, ls); err != nil {
 				return err
 			}
 			continue
 		}
 		if read == 0 {
-			l.vouched = s.base
+			l.trustedEnd = s.base
 			if from > 0 {
-				l.vouched = l.mark.Offset
+				l.trustedEnd = l.recoveryPoint.Offset
 			}
 		}
 		before := s.size
@@ -204,19 +204,19 @@ func (l *Log) recover(ls listing) error {
 			break
 		}
 	}
-	if err := l.drop(good, changed); err != nil {
+	if err := l.dropSegmentsFrom(good, changed); err != nil {
 		return err
 	}
-	if err := l.dropRepeated(repeated); err != nil {
+	if err := l.dropRedundant(repeated); err != nil {
 		return err
 	}
 	return l.findEnd(next, read)
 }
 
-// repeats reports whether a segment holds nothing past end, the end offset of the previous segment. This happens if
+// isRedundant reports whether a segment holds nothing past end, the end offset of the previous segment. This happens if
 // compaction merged the two while the directory was being copied, so that the copy has both the merged and the old
 // segment.
-func (l *Log) repeats(s *segment, end model.Offset) (bool, error) {
+func (l *Log) isRedundant(s *segment, end model.Offset) (bool, error) {
 	if s.size == 0 {
 		return false, nil // This was the active segment then, so what follows is lost.
 	}
@@ -236,7 +236,7 @@ func (l *Log) repeats(s *segment, end model.Offset) (bool, error) {
 	return sc.err == nil, nil
 }
 
-func (l *Log) dropRepeated(segments []*segment) error {
+func (l *Log) dropRedundant(segments []*segment) error {
 	if len(segments) == 0 {
 		return nil
 	}
@@ -250,52 +250,52 @@ func (l *Log) dropRepeated(segments []*segment) error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// trusted returns the position from which a segment must be recovered, or -1 if it needs no recovery.
-func (l *Log) trusted(i int, ls listing) int64 {
+// recoveryStart returns the position from which a segment must be recovered, or -1 if it needs no recovery.
+func (l *Log) recoveryStart(i int, ls dirListing) int64 {
 	s := l.mu.segments[i]
-	if !l.mark.IsZero() {
+	if !l.recoveryPoint.IsZero() {
 		switch {
-		case s.base < l.mark.Segment:
+		case s.base < l.recoveryPoint.Segment:
 			return -1
-		case s.base > l.mark.Segment:
+		case s.base > l.recoveryPoint.Segment:
 			return 0
 		case !ls.indexed(s):
 			return 0 // Retention was about to delete it.
-		case s.size >= l.mark.Position && !l.hasMarkedIndexes():
+		case s.size >= l.recoveryPoint.Position && !l.hasCheckpointedIndexes():
 			return 0
-		case s.size == l.mark.Position:
+		case s.size == l.recoveryPoint.Position:
 			return -1
-		case s.size < l.mark.Position:
-			l.event(Event{Kind: EventMarkLost, Segment: s.base, Offset: l.mark.Offset, Bytes: l.mark.Position - s.size})
+		case s.size < l.recoveryPoint.Position:
+			l.event(Event{Kind: EventSyncedDataLost, Segment: s.base, Offset: l.recoveryPoint.Offset, Bytes: l.recoveryPoint.Position - s.size})
 			return 0
 		}
-		return l.mark.Position
+		return l.recoveryPoint.Position
 	}
 	if l.opts.Clean {
 		return -1
 	}
-	if i+1 < len(l.mu.segments) && l.mu.segments[i+1].base <= l.opts.RecoveryPoint {
+	if i+1 < len(l.mu.segments) && l.mu.segments[i+1].base <= l.opts.KafkaRecoveryPoint {
 		return -1
 	}
 	return 0
 }
 
-// mayGap reports whether a segment may be kept although it does not begin where its predecessor ends. A gap means
+// isGapAllowed reports whether a segment may be kept although it does not begin where its predecessor ends. A gap means
 // data loss, unless Kafka's cleaner may have left it, or the offsets were too far apart for one segment, in which
 // case the predecessor was synced first.
-func (l *Log) mayGap(before, s *segment, from int64, end model.Offset) bool {
+func (l *Log) isGapAllowed(before, s *segment, from int64, end model.Offset) bool {
 	if s.base < end {
 		return false
 	}
-	return l.opts.Foreign || from < 0 || s.base-before.base > maxRelative || l.standsIn(before)
+	return l.opts.WrittenByKafka || from < 0 || s.base-before.base > maxRelative || l.isPlaceholder(before)
 }
 
-// trust accepts a segment without recovery and returns its end offset, if known. As in Kafka, it rebuilds missing
+// acceptSegment accepts a segment without recovery and returns its end offset, if known. As in Kafka, it rebuilds missing
 // indexes, without which reads would work but be slow.
-func (l *Log) trust(s *segment, ls listing) (model.Offset, error) {
-	if s.base == l.mark.Segment && !l.mark.IsZero() {
-		l.adoptMark(s)
-		return l.mark.Offset, l.recoverTxns(s, l.mark.Offset)
+func (l *Log) acceptSegment(s *segment, ls dirListing) (model.Offset, error) {
+	if s.base == l.recoveryPoint.Segment && !l.recoveryPoint.IsZero() {
+		l.adoptRecoveryPoint(s)
+		return l.recoveryPoint.Offset, l.recoverTxns(s, l.recoveryPoint.Offset)
 	}
 	if ls.indexed(s) {
 		return model.NoOffset, nil
@@ -303,19 +303,19 @@ func (l *Log) trust(s *segment, ls listing) (model.Offset, error) {
 	return model.NoOffset, l.rebuildIndexes(s)
 }
 
-// adoptMark takes the index state from the recovery point instead of reading the indexes.
-func (l *Log) adoptMark(s *segment) {
-	s.offsets.reset(int(l.mark.IndexEntries))
-	s.times.reset(int(l.mark.TimeEntries))
-	s.timesKnown, s.maxTime, s.maxTimeOffset = true, l.mark.MaxTimestamp, l.mark.MaxTimestampOffset
+// adoptRecoveryPoint takes the index state from the recovery point instead of reading the indexes.
+func (l *Log) adoptRecoveryPoint(s *segment) {
+	s.offsets.reset(int(l.recoveryPoint.IndexEntries))
+	s.times.reset(int(l.recoveryPoint.TimeEntries))
+	s.timesKnown, s.maxTime, s.maxTimeOffset = true, l.recoveryPoint.MaxTimestamp, l.recoveryPoint.MaxTimestampOffset
 }
 
-// drop removes the segments from index good on. If anything was truncated, it makes the removal durable before any
+// dropSegmentsFrom removes the segments from index good on. If anything was truncated, it makes the removal durable before any
 // append, so that dropped data cannot reappear after new records.
-func (l *Log) drop(good int, changed bool) error {
-	gone := l.mu.segments[good:]
+func (l *Log) dropSegmentsFrom(good int, changed bool) error {
+	dropped := l.mu.segments[good:]
 	l.mu.segments = slices.Clip(l.mu.segments[:good])
-	for _, s := range slices.Backward(gone) {
+	for _, s := range slices.Backward(dropped) {
 		if err := l.removeFiles(s.base); err != nil {
 			return err
 		}
@@ -328,7 +328,7 @@ func (l *Log) drop(good int, changed bool) error {
 
 // findEnd sets end and synced from the last segment.
 func (l *Log) findEnd(next model.Offset, read int64) error {
-	start := l.kept
+	start := l.storedStart
 	if len(l.mu.segments) == 0 {
 		s, err := l.createSegment(start)
 		if err != nil {
@@ -354,13 +354,13 @@ func (l *Log) findEnd(next model.Offset, read int64) error {
 	l.mu.start = max(start, l.mu.segments[0].base)
 	l.mu.synced = next
 	if last.synced < last.size || read > 0 {
-		l.mu.synced = min(next, max(l.mark.Offset, l.mu.segments[0].base))
+		l.mu.synced = min(next, max(l.recoveryPoint.Offset, l.mu.segments[0].base))
 		l.event(Event{Kind: EventRecovered, Segment: last.base, Offset: next, Bytes: read})
 	}
 	if read == 0 {
-		l.vouched = next
+		l.trustedEnd = next
 	}
-	if l.mark.IsZero() || last.base != l.mark.Segment || last.hasTxns {
+	if l.recoveryPoint.IsZero() || last.base != l.recoveryPoint.Segment || last.hasTxns {
 		l.mu.dirChanges++ // The directory entry of a file created after the recovery point may not be durable.
 	}
 	return nil
@@ -373,7 +373,7 @@ func (l *Log) readEnd(s *segment) (model.Offset, error) {
 		return 0, err
 	}
 	defer h.release()
-	r := reading{segment: s, base: s.base, size: s.size, offsets: s.offsets}
+	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets}
 	sc := newScanner(h, l.lookup(&r, func([]byte) bool { return false }), s.size)
 	defer sc.close()
 	end := s.base
@@ -383,8 +383,8 @@ func (l *Log) readEnd(s *segment) (model.Offset, error) {
 	return end, sc.err
 }
 
-// agree reconciles the log start offset, leader epochs and producer snapshots with the recovered data.
-func (l *Log) agree(ls listing) error {
+// reconcile reconciles the log start offset, leader epochs and producer snapshots with the recovered data.
+func (l *Log) reconcile(ls dirListing) error {
 	if l.mu.start > l.mu.end {
 		// The log start offset is past the last record that survived.
 		return l.restart(l.mu.start)
@@ -393,7 +393,7 @@ func (l *Log) agree(ls listing) error {
 	// snapshots, so that the caller replays the range and finds the aborted transactions again.
 	removed := false
 	for _, at := range ls.snapshots {
-		if at > min(l.vouched, l.mu.end) {
+		if at > min(l.trustedEnd, l.mu.end) {
 			removed = true
 			if err := l.fs.Remove(l.path(at, snapshotSuffix)); err != nil {
 				return err
@@ -411,10 +411,10 @@ func (l *Log) agree(ls listing) error {
 			return err
 		}
 	}
-	found := l.found
-	l.found = nil
+	found := l.recoveredEpochs
+	l.recoveredEpochs = nil
 	if len(found) == 0 {
 		return nil
 	}
-	return l.assign(found...)
+	return l.assignEpochs(found...)
 }

@@ -20,7 +20,7 @@ import (
 // the file.
 type Files struct {
 	vfs.FS
-	most int
+	limit int
 	// freed counts closed files, so that an operation that ran out of descriptors knows to retry.
 	freed atomic.Uint64
 	mu    struct {
@@ -32,66 +32,66 @@ type Files struct {
 
 // NewFiles limits the open segment files of all logs on fs. A limit of 0 means half of the process's descriptor
 // limit, which leaves the rest for connections.
-func NewFiles(fs vfs.FS, most int) *Files {
-	if most <= 0 {
-		most = descriptors() / 2
+func NewFiles(fs vfs.FS, limit int) *Files {
+	if limit <= 0 {
+		limit = descriptorLimit() / 2
 	}
-	return &Files{FS: fs, most: most}
+	return &Files{FS: fs, limit: limit}
 }
 
-// keep registers a file that a segment keeps open, and closes others if the limit is exceeded.
-func (f *Files) keep(h *handle) {
+// register registers a file that a segment keeps open, and closes others if the limit is exceeded.
+func (f *Files) register(h *handle) {
 	if f == nil {
 		return
 	}
 	f.mu.Lock()
-	h.place = f.mu.open.PushBack(h)
-	spare := f.spareLocked(f.mu.open.Len() - f.most)
+	h.element = f.mu.open.PushBack(h)
+	evicted := f.evictLocked(f.mu.open.Len() - f.limit)
 	f.mu.Unlock()
-	f.letGo(spare)
+	f.closeEvicted(evicted)
 }
 
-// letGo closes the files that spareLocked evicted.
-func (f *Files) letGo(spare []*handle) {
-	if len(spare) == 0 {
+// closeEvicted closes the files that evictLocked evicted.
+func (f *Files) closeEvicted(evicted []*handle) {
+	if len(evicted) == 0 {
 		return
 	}
-	for _, h := range spare {
-		h.letGo()
+	for _, h := range evicted {
+		h.releaseSegmentRef()
 	}
 	f.mu.Lock()
-	f.mu.closing -= len(spare)
+	f.mu.closing -= len(evicted)
 	f.mu.Unlock()
 }
 
-// spareLocked evicts up to n files that are not in use. A file that was used since the last scan gets a second
+// evictLocked evicts up to n files that are not in use. A file that was used since the last scan gets a second
 // chance.
-func (f *Files) spareLocked(n int) (spare []*handle) {
+func (f *Files) evictLocked(n int) (evicted []*handle) {
 	for range 2 * f.mu.open.Len() {
-		if len(spare) >= n {
+		if len(evicted) >= n {
 			break
 		}
 		e := f.mu.open.Front()
 		h := e.Value.(*handle)
-		if h.refs.Load() > 1 || h.wanted.Swap(false) {
+		if h.refs.Load() > 1 || h.recentlyUsed.Swap(false) {
 			f.mu.open.MoveToBack(e)
 			continue
 		}
 		f.mu.open.Remove(e)
-		h.place = nil
-		spare = append(spare, h)
+		h.element = nil
+		evicted = append(evicted, h)
 	}
-	f.mu.closing += len(spare)
-	return spare
+	f.mu.closing += len(evicted)
+	return evicted
 }
 
 // close closes a file that has no references left.
 func (f *Files) close(h *handle) {
 	if f != nil {
 		f.mu.Lock()
-		if h.place != nil {
-			f.mu.open.Remove(h.place)
-			h.place = nil
+		if h.element != nil {
+			f.mu.open.Remove(h.element)
+			h.element = nil
 		}
 		f.mu.Unlock()
 		defer f.freed.Add(1)
@@ -99,26 +99,28 @@ func (f *Files) close(h *handle) {
 	h.File.Close() // The error is ignored: durability depends on Sync, not on Close.
 }
 
-// makeSpace closes a quarter of the files and reports whether a retry may succeed. That is so if it closed any,
+// freeDescriptors closes a quarter of the files and reports whether a retry may succeed. That is so if it closed any,
 // another goroutine is closing some, or f.freed no longer equals freed.
-func (f *Files) makeSpace(freed uint64) bool {
+func (f *Files) freeDescriptors(freed uint64) bool {
 	f.mu.Lock()
-	spare := f.spareLocked(f.mu.open.Len()/4 + 1)
+	evicted := f.evictLocked(f.mu.open.Len()/4 + 1)
 	space := f.mu.closing > 0 || f.freed.Load() != freed
 	f.mu.Unlock()
-	f.letGo(spare)
+	f.closeEvicted(evicted)
 	return space
 }
 
-// isShort reports that the process, or the system, has too many files open.
-func isShort(err error) bool { return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) }
+// isOutOfDescriptors reports that the process, or the system, has too many files open.
+func isOutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
 
-// withSpare runs an operation that needs a descriptor. If none is left, it closes files and retries.
-func withSpare[T any](f *Files, do func() (T, error)) (T, error) {
+// withDescriptor runs an operation that needs a descriptor. If none is left, it closes files and retries.
+func withDescriptor[T any](f *Files, do func() (T, error)) (T, error) {
 	for {
 		freed := f.freed.Load()
 		x, err := do()
-		if !isShort(err) || !f.makeSpace(freed) {
+		if !isOutOfDescriptors(err) || !f.freeDescriptors(freed) {
 			return x, err
 		}
 	}
@@ -126,40 +128,40 @@ func withSpare[T any](f *Files, do func() (T, error)) (T, error) {
 
 // Open implements vfs.FS.
 func (f *Files) Open(name string) (vfs.File, error) {
-	return withSpare(f, func() (vfs.File, error) { return f.FS.Open(name) })
+	return withDescriptor(f, func() (vfs.File, error) { return f.FS.Open(name) })
 }
 
 // OpenWrite implements vfs.FS.
 func (f *Files) OpenWrite(name string) (vfs.File, error) {
-	return withSpare(f, func() (vfs.File, error) { return f.FS.OpenWrite(name) })
+	return withDescriptor(f, func() (vfs.File, error) { return f.FS.OpenWrite(name) })
 }
 
 // Create implements vfs.FS.
 func (f *Files) Create(name string) (vfs.File, error) {
-	return withSpare(f, func() (vfs.File, error) { return f.FS.Create(name) })
+	return withDescriptor(f, func() (vfs.File, error) { return f.FS.Create(name) })
 }
 
 // ReadDir implements vfs.FS.
 func (f *Files) ReadDir(name string) ([]vfs.Info, error) {
-	return withSpare(f, func() ([]vfs.Info, error) { return f.FS.ReadDir(name) })
+	return withDescriptor(f, func() ([]vfs.Info, error) { return f.FS.ReadDir(name) })
 }
 
 // SyncDir implements vfs.FS. It waits for a free descriptor, because a failed sync takes a log offline.
 func (f *Files) SyncDir(name string) error {
-	return patiently(func() error {
-		_, err := withSpare(f, func() (struct{}, error) { return struct{}{}, f.FS.SyncDir(name) })
+	return awaitDescriptor(func() error {
+		_, err := withDescriptor(f, func() (struct{}, error) { return struct{}{}, f.FS.SyncDir(name) })
 		return err
 	})
 }
 
-// maxShortage is how long a sync waits for a descriptor.
-const maxShortage = 30 * time.Second
+// descriptorWaitTimeout is how long a sync waits for a descriptor.
+const descriptorWaitTimeout = 30 * time.Second
 
-// patiently retries do for up to maxShortage while it fails for lack of descriptors.
-func patiently(do func() error) error {
+// awaitDescriptor retries do for up to descriptorWaitTimeout while it fails for lack of descriptors.
+func awaitDescriptor(do func() error) error {
 	const pause = 10 * time.Millisecond
-	for range maxShortage / pause {
-		if err := do(); !isShort(err) {
+	for range descriptorWaitTimeout / pause {
+		if err := do(); !isOutOfDescriptors(err) {
 			return err
 		}
 		time.Sleep(pause)

@@ -13,23 +13,23 @@ import (
 )
 
 // limitedFS is a file system with a limit on open files.
-type scarce struct {
+type limitedFS struct {
 	vfs.FS
-	most int
-	mu   sync.Mutex
-	open int
-	peak int
+	limit int
+	mu    sync.Mutex
+	open  int
+	peak  int
 }
 
-type scarceFile struct {
+type limitedFile struct {
 	vfs.File
-	from *scarce
+	from *limitedFS
 }
 
-func (s *scarce) take(do func() (vfs.File, error)) (vfs.File, error) {
+func (s *limitedFS) take(do func() (vfs.File, error)) (vfs.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open >= s.most {
+	if s.open >= s.limit {
 		return nil, syscall.EMFILE
 	}
 	f, err := do()
@@ -38,22 +38,22 @@ func (s *scarce) take(do func() (vfs.File, error)) (vfs.File, error) {
 	}
 	s.open++
 	s.peak = max(s.peak, s.open)
-	return &scarceFile{f, s}, nil
+	return &limitedFile{f, s}, nil
 }
 
-func (s *scarce) Open(name string) (vfs.File, error) {
+func (s *limitedFS) Open(name string) (vfs.File, error) {
 	return s.take(func() (vfs.File, error) { return s.FS.Open(name) })
 }
 
-func (s *scarce) OpenWrite(name string) (vfs.File, error) {
+func (s *limitedFS) OpenWrite(name string) (vfs.File, error) {
 	return s.take(func() (vfs.File, error) { return s.FS.OpenWrite(name) })
 }
 
-func (s *scarce) Create(name string) (vfs.File, error) {
+func (s *limitedFS) Create(name string) (vfs.File, error) {
 	return s.take(func() (vfs.File, error) { return s.FS.Create(name) })
 }
 
-func (s *scarce) SyncDir(name string) error {
+func (s *limitedFS) SyncDir(name string) error {
 	_, err := s.take(func() (vfs.File, error) { return nil, s.FS.SyncDir(name) })
 	if err == nil {
 		s.mu.Lock()
@@ -63,7 +63,7 @@ func (s *scarce) SyncDir(name string) error {
 	return err
 }
 
-func (f *scarceFile) Close() error {
+func (f *limitedFile) Close() error {
 	f.from.mu.Lock()
 	f.from.open--
 	f.from.mu.Unlock()
@@ -72,10 +72,10 @@ func (f *scarceFile) Close() error {
 
 // Many logs with many segments are written, read, synced and checkpointed concurrently with few descriptors. Nothing
 // fails, and the open files stay within the configured limit, or the system's if that is lower.
-func TestFiles(t *testing.T) {
+func TestOpenFileLimit(t *testing.T) {
 	for _, c := range []struct{ bound, system int }{{20, 1000}, {1000, 40}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			disk := &scarce{FS: vfs.NewMem(), most: c.system}
+			disk := &limitedFS{FS: vfs.NewMem(), limit: c.system}
 			files := NewFiles(disk, c.bound)
 			var all sync.WaitGroup
 			for i := range 8 {

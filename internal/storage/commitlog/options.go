@@ -49,19 +49,19 @@ type Options struct {
 	MaxIndexBytes int
 
 	// RecoveryPoint is the last recovery point that the caller stored for this directory.
-	Mark Mark
+	RecoveryPoint RecoveryPoint
 	// Start is the entry in Kafka's log-start-offset-checkpoint. It applies only if RecoveryPoint is zero, because a
 	// RecoveryPoint holds the log start offset and accounts for truncations. The log starts there or at its first
 	// segment, whichever is later.
 	Start model.Offset
 	// Clean is set if the previous owner shut down cleanly. It applies only if RecoveryPoint is zero.
 	Clean bool
-	// RecoveryPoint is the entry in recovery-point-offset-checkpoint of a directory that Kafka wrote. It applies
+	// KafkaRecoveryPoint is the entry in recovery-point-offset-checkpoint of a directory that Kafka wrote. It applies
 	// only if RecoveryPoint is zero.
-	RecoveryPoint model.Offset
-	// Foreign is set if Kafka wrote the directory. Its compaction may have left gaps between segments above the
+	KafkaRecoveryPoint model.Offset
+	// WrittenByKafka is set if Kafka wrote the directory. Its compaction may have left gaps between segments above the
 	// recovery point.
-	Foreign bool
+	WrittenByKafka bool
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
 	CleanedTo model.Offset
@@ -104,7 +104,7 @@ func (o *Options) setDefaults() {
 
 // Reconfigure applies the segment and index options, which may change while the log is open. It ignores the other fields
 // of o.
-func (l *Log) Tune(o Options) {
+func (l *Log) Reconfigure(o Options) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.opts.SegmentBytes, l.opts.SegmentAge, l.opts.SegmentJitter = o.SegmentBytes, o.SegmentAge, o.SegmentJitter
@@ -115,7 +115,7 @@ func (l *Log) Tune(o Options) {
 
 // RecoveryPoint is a recovery point: everything in the directory below this position is durable and verified. With the zero
 // RecoveryPoint, nothing is trusted.
-type Mark struct {
+type RecoveryPoint struct {
 	// Offset is the log end offset at the recovery point.
 	Offset model.Offset
 	// Segment is the base of the segment that was active, Position its size.
@@ -137,11 +137,11 @@ type Mark struct {
 }
 
 // IsZero reports whether m is the zero RecoveryPoint.
-func (m Mark) IsZero() bool { return m == Mark{} }
+func (m RecoveryPoint) IsZero() bool { return m == RecoveryPoint{} }
 
-// IsEnd reports whether the recovery point's segment still has the recorded size, in which case Open has next to
+// IsAtLogEnd reports whether the recovery point's segment still has the recorded size, in which case Open has next to
 // nothing to recover. It costs one stat call.
-func (m Mark) IsEnd(fs vfs.FS, dir string) bool {
+func (m RecoveryPoint) IsAtLogEnd(fs vfs.FS, dir string) bool {
 	if m.IsZero() {
 		return false
 	}
@@ -161,8 +161,8 @@ const (
 	// EventDropped: Open dropped a segment that did not continue its predecessor, because data written before it
 	// was lost.
 	EventDropped EventKind = "segment dropped"
-	// EventMarkLost: a file is shorter than the recovery point says, so synced data was lost.
-	EventMarkLost EventKind = "synced data missing"
+	// EventSyncedDataLost: a file is shorter than the recovery point says, so synced data was lost.
+	EventSyncedDataLost EventKind = "synced data missing"
 	// EventIndexRebuilt: a missing or corrupt index was rebuilt.
 	EventIndexRebuilt EventKind = "index rebuilt"
 	// EventRolled: a new segment begins at Offset.

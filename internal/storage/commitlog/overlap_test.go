@@ -9,7 +9,7 @@ import (
 )
 
 // logWithBatches writes batches of ten records, and returns the file system and the log.
-func segmentsOf(t *testing.T, batches int, segmentBytes int64) (fs *vfs.Mem, l *Log) {
+func logWithBatches(t *testing.T, batches int, segmentBytes int64) (fs *vfs.Mem, l *Log) {
 	t.Helper()
 	fs = vfs.NewMem()
 	l = mustOpen(t, fs, Options{SegmentBytes: segmentBytes})
@@ -21,10 +21,10 @@ func segmentsOf(t *testing.T, batches int, segmentBytes int64) (fs *vfs.Mem, l *
 
 // A backup taken while compaction merged segments may have both the merged segment and one of its originals. No
 // record is lost or duplicated.
-func TestCopyHasOldAndNewSegment(t *testing.T) {
+func TestBackupWithOriginalAndMergedSegment(t *testing.T) {
 	const batch = 161 // Bytes.
-	small, old := segmentsOf(t, 6, 2*batch)
-	large, all := segmentsOf(t, 4, 4*batch)
+	small, old := logWithBatches(t, 6, 2*batch)
+	large, all := logWithBatches(t, 4, 4*batch)
 	name := FileName(0, logSuffix)
 	whole, err := vfs.ReadFile(large, "/d/"+name, 1<<20)
 	if err != nil {
@@ -41,7 +41,7 @@ func TestCopyHasOldAndNewSegment(t *testing.T) {
 		t.Fatal(err)
 	}
 	var dropped []model.Offset
-	l := mustOpen(t, small, Options{Foreign: true, SegmentBytes: 2 * batch, Events: func(e Event) {
+	l := mustOpen(t, small, Options{WrittenByKafka: true, SegmentBytes: 2 * batch, Events: func(e Event) {
 		if e.Kind == EventDropped {
 			dropped = append(dropped, e.Segment)
 		}
@@ -58,8 +58,8 @@ func TestCopyHasOldAndNewSegment(t *testing.T) {
 // An overlapping segment that extends further cannot come from a backup, so it is dropped with all later segments.
 func TestOverlapIsDropped(t *testing.T) {
 	const batch = 161
-	small, old := segmentsOf(t, 6, 2*batch)
-	large, _ := segmentsOf(t, 3, 4*batch)
+	small, old := logWithBatches(t, 6, 2*batch)
+	large, _ := logWithBatches(t, 3, 4*batch)
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestOverlapIsDropped(t *testing.T) {
 	if err := vfs.WriteFile(small, "/d/"+FileName(0, logSuffix), whole); err != nil {
 		t.Fatal(err)
 	}
-	if l := mustOpen(t, small, Options{Foreign: true}); l.End() != 30 {
+	if l := mustOpen(t, small, Options{WrittenByKafka: true}); l.End() != 30 {
 		t.Errorf("ends at %d", l.End())
 	}
 }

@@ -4,45 +4,45 @@ import "github.com/barnabas-log/barnabas/model"
 
 // maxCachedPositions is the number of positions that a log caches. It covers a few tailing readers and the ends of
 // recent appends, including the high watermark. 32 positions take 768 bytes.
-const maxPlaces = 32
+const maxCachedPositions = 32
 
-// place is a cached file position. The first batch at or after offset begins at pos in the given segment.
-type place struct {
+// cachedPosition is a cached file position. The first batch at or after offset begins at pos in the given segment.
+type cachedPosition struct {
 	offset, segment model.Offset
 	pos             int64
 }
 
-// places caches where recent reads and appends ended, so that sequential readers need no index lookup. The oldest
+// positionCache caches where recent reads and appends ended, so that sequential readers need no index lookup. The oldest
 // entry is evicted first. An idle log has none.
-type places struct {
-	ring []place // Grows up to maxPlaces.
-	n    int     // The number of positions ever added; the latest is number n-1.
+type positionCache struct {
+	ring []cachedPosition // Grows up to maxCachedPositions.
+	n    int              // The number of positions ever added; the latest is number n-1.
 }
 
-func (p *places) add(at place) {
+func (p *positionCache) add(at cachedPosition) {
 	if p.n > 0 {
-		if last := &p.ring[(p.n-1)%maxPlaces]; last.offset == at.offset {
+		if last := &p.ring[(p.n-1)%maxCachedPositions]; last.offset == at.offset {
 			*last = at
 			return
 		}
 	}
-	if len(p.ring) < maxPlaces {
+	if len(p.ring) < maxCachedPositions {
 		p.ring = append(p.ring, at)
 	} else {
-		p.ring[p.n%maxPlaces] = at
+		p.ring[p.n%maxCachedPositions] = at
 	}
 	p.n++
 }
 
 // find returns the cached position of an offset, the newest if there are two.
-func (p *places) find(offset model.Offset) (place, bool) {
-	for i := p.n - 1; i >= max(0, p.n-maxPlaces); i-- {
-		if at := p.ring[i%maxPlaces]; at.offset == offset {
+func (p *positionCache) find(offset model.Offset) (cachedPosition, bool) {
+	for i := p.n - 1; i >= max(0, p.n-maxCachedPositions); i-- {
+		if at := p.ring[i%maxCachedPositions]; at.offset == offset {
 			return at, true
 		}
 	}
-	return place{}, false
+	return cachedPosition{}, false
 }
 
-// forget drops everything, after a truncation, or when the log is idle.
-func (p *places) forget() { *p = places{} }
+// reset drops everything, after a truncation, or when the log is idle.
+func (p *positionCache) reset() { *p = positionCache{} }

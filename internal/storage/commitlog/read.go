@@ -7,14 +7,14 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// reading is the state of one segment that a reader captured under mu.
-type reading struct {
+// readState is the state of one segment that a reader captured under mu.
+type readState struct {
 	file       *handle
 	segment    *segment
 	base       model.Offset
 	size       int64
 	end        model.Offset // An upper bound on the segment's end offset.
-	offsets    sparse
+	offsets    sparseIndex
 	start      int64 // Position of the first batch to read, -1 if not known.
 	stop       int64 // Position of the limit, -1 if not known.
 	generation int64
@@ -28,7 +28,7 @@ type reading struct {
 // Read returns ErrOutOfRange if from is below the log start offset or above the log end offset.
 func (l *Log) Read(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	for at := from; ; {
-		r, ok, err := l.noteReading(at, from, limit)
+		r, ok, err := l.captureReadState(at, from, limit)
 		if err != nil {
 			return View{}, l.wrap("read", err)
 		}
@@ -53,8 +53,8 @@ func (l *Log) Read(from, limit model.Offset, maxBytes int, minOneBatch bool) (Vi
 	}
 }
 
-// noteReading captures the segment that holds an offset. ok is false if there is nothing to read below the limit.
-func (l *Log) noteReading(at, from, limit model.Offset) (r reading, ok bool, err error) {
+// captureReadState captures the segment that holds an offset. ok is false if there is nothing to read below the limit.
+func (l *Log) captureReadState(at, from, limit model.Offset) (r readState, ok bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.err != nil {
@@ -68,7 +68,7 @@ func (l *Log) noteReading(at, from, limit model.Offset) (r reading, ok bool, err
 	}
 	i := l.segmentIndexLocked(at)
 	s := l.mu.segments[i]
-	r = reading{
+	r = readState{
 		segment: s, base: s.base, size: s.size, end: l.mu.end, offsets: s.offsets, start: -1, stop: -1,
 		generation: l.mu.generation, last: i == len(l.mu.segments)-1,
 	}
@@ -77,10 +77,10 @@ func (l *Log) noteReading(at, from, limit model.Offset) (r reading, ok bool, err
 	}
 	if at == s.base {
 		r.start = 0
-	} else if p, found := l.mu.places.find(at); found && p.segment == s.base {
+	} else if p, found := l.mu.positions.find(at); found && p.segment == s.base {
 		r.start = p.pos
 	}
-	if p, found := l.mu.places.find(limit); found && p.segment == s.base {
+	if p, found := l.mu.positions.find(limit); found && p.segment == s.base {
 		r.stop = p.pos
 	}
 	r.file, err = l.openLocked(s)
@@ -99,11 +99,11 @@ func (l *Log) segmentIndexLocked(o model.Offset) int {
 }
 
 // readSegment builds a view of one segment. A non-empty view takes over the reference to the file.
-func (l *Log) readSegment(r reading, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
+func (l *Log) readSegment(r readState, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	v := View{file: r.file, from: from, end: from}
 	start := r.start
 	if start < 0 {
-		sc := newScanner(r.file, l.floor(&r, from), r.size)
+		sc := newScanner(r.file, l.positionBefore(&r, from), r.size)
 		for sc.next() && sc.header.LastOffset() < from {
 		}
 		start = sc.pos
@@ -127,13 +127,13 @@ func (l *Log) readSegment(r reading, from, limit model.Offset, maxBytes int, min
 		return View{}, errGone // The index may have belonged to the replacement segment.
 	}
 	if l.mu.generation == r.generation && stop < r.size {
-		l.mu.places.add(place{end, r.base, stop})
+		l.mu.positions.add(cachedPosition{end, r.base, stop})
 	}
 	return v, nil
 }
 
 // findStop returns where a view that begins at start ends.
-func (l *Log) findStop(r reading, start int64, limit model.Offset, maxBytes int, minOneBatch bool) (int64, model.Offset, error) {
+func (l *Log) findStop(r readState, start int64, limit model.Offset, maxBytes int, minOneBatch bool) (int64, model.Offset, error) {
 	space := start + int64(max(maxBytes, 0))
 	if r.size <= space && limit >= r.end {
 		return r.size, r.end, nil
@@ -161,8 +161,8 @@ func (l *Log) findStop(r reading, start int64, limit model.Offset, maxBytes int,
 	return stop, end, sc.err
 }
 
-// floor returns a position at or before the batch that holds an offset.
-func (l *Log) floor(r *reading, o model.Offset) int64 {
+// positionBefore returns a position at or before the batch that holds an offset.
+func (l *Log) positionBefore(r *readState, o model.Offset) int64 {
 	rel := relative(r.base, o)
 	return l.lookup(r, func(e []byte) bool {
 		last, _ := entryOffset(e)
@@ -172,7 +172,7 @@ func (l *Log) floor(r *reading, o model.Offset) int64 {
 
 // lastBefore returns the position of the last indexed batch that ends below offset limit and begins before position
 // space.
-func (l *Log) lastBefore(r *reading, limit model.Offset, space int64) int64 {
+func (l *Log) lastBefore(r *readState, limit model.Offset, space int64) int64 {
 	rel := relative(r.base, limit)
 	return l.lookup(r, func(e []byte) bool {
 		last, pos := entryOffset(e)
@@ -188,9 +188,9 @@ func relative(base, o model.Offset) uint32 {
 
 // lookup returns the position in the last index entry for which after is false. An unreadable or wrong index costs
 // time, not correctness: the scan then begins at the start of the segment.
-func (l *Log) lookup(r *reading, after func(e []byte) bool) int64 {
+func (l *Log) lookup(r *readState, after func(e []byte) bool) int64 {
 	if r.offsets.unknown {
-		if err := l.loadIndex(&r.segment.offsets, soundOffset); err != nil {
+		if err := l.loadIndex(&r.segment.offsets, isValidOffsetEntry); err != nil {
 			return 0
 		}
 		l.mu.Lock()
@@ -198,14 +198,14 @@ func (l *Log) lookup(r *reading, after func(e []byte) bool) int64 {
 		l.mu.Unlock()
 	}
 	var e [timeWidth]byte
-	hot := r.offsets.hotFrom
-	had := r.offsets.hot != nil
+	hot := r.offsets.cachedFrom
+	had := r.offsets.cached != nil
 	n, err := r.offsets.search(l.fs, &e, after)
 	if err != nil || n == 0 {
 		return 0
 	}
-	if r.offsets.hot != nil && (!had || r.offsets.hotFrom != hot) {
-		l.keepHot(r)
+	if r.offsets.cached != nil && (!had || r.offsets.cachedFrom != hot) {
+		l.cacheIndexBlock(r)
 	}
 	if _, pos := entryOffset(e[:]); int64(pos) < r.size {
 		return int64(pos)
@@ -213,17 +213,17 @@ func (l *Log) lookup(r *reading, after func(e []byte) bool) int64 {
 	return 0
 }
 
-// keepHot caches an index block for the next reader, unless the log was truncated meanwhile.
-func (l *Log) keepHot(r *reading) {
+// cacheIndexBlock caches an index block for the next reader, unless the log was truncated meanwhile.
+func (l *Log) cacheIndexBlock(r *readState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.generation == r.generation {
-		r.segment.offsets.hot, r.segment.offsets.hotFrom = r.offsets.hot, r.offsets.hotFrom
+		r.segment.offsets.cached, r.segment.offsets.cachedFrom = r.offsets.cached, r.offsets.cachedFrom
 	}
 }
 
 // loadIndex counts the entries of an index file on first use. Callers need not hold a lock.
-func (l *Log) loadIndex(x *sparse, ok func(entry, first []byte) bool) error {
+func (l *Log) loadIndex(x *sparseIndex, ok func(entry, first []byte) bool) error {
 	l.mu.Lock()
 	c := *x
 	l.mu.Unlock()

@@ -40,9 +40,9 @@ func (l *Log) distrustLocked(below model.Offset) {
 // raises [EventSuspect].
 func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	for at := from; ; {
-		r, ok, err := l.noteReading(at, from, limit)
+		r, ok, err := l.captureReadState(at, from, limit)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = l.suspect(r.segment, errFileMissing)
+			err = l.markSuspect(r.segment, errFileMissing)
 		}
 		if err != nil || !ok {
 			return View{from: from, end: from}, l.wrap("read", err)
@@ -58,7 +58,7 @@ func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch b
 		switch {
 		case changed:
 		case isMalformed(err):
-			return View{}, l.wrap("read", l.suspect(r.segment, err))
+			return View{}, l.wrap("read", l.markSuspect(r.segment, err))
 		case err != nil || !v.past:
 			return View{from: from, end: from}, l.wrap("read", err)
 		default:
@@ -77,8 +77,8 @@ type intactPart struct {
 
 // intactPartAt finds where to read an offset. The part starts before the batch that holds
 // the offset, because a wrong base offset only shows next to the neighbouring batches.
-func (l *Log) intactPartAt(r *reading, from model.Offset, damage []DamagedRange) (intactPart, error) {
-	p := intactPart{position: l.floor(r, from-1), end: r.size, from: r.base, to: r.end}
+func (l *Log) intactPartAt(r *readState, from model.Offset, damage []DamagedRange) (intactPart, error) {
+	p := intactPart{position: l.positionBefore(r, from-1), end: r.size, from: r.base, to: r.end}
 	p.indexed = p.position > 0
 	for _, d := range damage {
 		switch {
@@ -102,7 +102,7 @@ func damagedAt(d DamagedRange) error {
 }
 
 // readVerified cuts a verified view out of one segment.
-func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
+func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	l.mu.Lock()
 	health := r.segment.health
 	l.mu.Unlock()
@@ -120,7 +120,7 @@ func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, mi
 	// The loop also checks the header of the first batch that does not fit the view.
 	buf := copyBuffers.Get().(*[]byte)
 	defer copyBuffers.Put(buf)
-	c := &checker{f: r.file, end: part.end, base: r.base, buf: (*buf)[:min(len(*buf), 2*scanBlock+min(max(maxBytes, 0), copyBlock))]}
+	c := &batchChecker{f: r.file, end: part.end, base: r.base, buf: (*buf)[:min(len(*buf), 2*scanBlock+min(max(maxBytes, 0), copyBlock))]}
 	sc := newScanner(checkerReader{c}, part.position, part.end)
 	defer sc.close()
 	skipped, next := int64(-1), part.from
@@ -128,7 +128,7 @@ func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, mi
 		b := sc.header
 		if b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= part.to ||
 			part.indexed && sc.pos == part.position && b.BaseOffset() >= from {
-			return bad(sc.pos, errShape)
+			return bad(sc.pos, errInvalidHeader)
 		}
 		next = b.End()
 		if b.LastOffset() < from {
@@ -179,7 +179,7 @@ func (l *Log) readVerified(r reading, from, limit model.Offset, maxBytes int, mi
 }
 
 // verify verifies the checksum of the batch at a position.
-func (c *checker) verify(pos int64) error {
+func (c *batchChecker) verify(pos int64) error {
 	c.pos, c.next = pos, c.base
 	_, bad, err := c.step()
 	if bad != nil {
@@ -189,7 +189,7 @@ func (c *checker) verify(pos int64) error {
 }
 
 // checkerReader lets a scanner read through the buffer of a checker, so that the file is read once.
-type checkerReader struct{ c *checker }
+type checkerReader struct{ c *batchChecker }
 
 func (r checkerReader) ReadAt(p []byte, off int64) (int, error) {
 	if len(p) <= len(r.c.buf) {

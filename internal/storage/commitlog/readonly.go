@@ -24,7 +24,7 @@ func OpenReadOnly(fsys vfs.FS, dir string) (*Log, error) {
 		if err != nil {
 			return nil, l.wrap("open", err)
 		}
-		s.size, s.hasTxns = info.Size, ls.beside[FileName(base, txnSuffix)]
+		s.size, s.hasTxns = info.Size, ls.indexFiles[FileName(base, txnSuffix)]
 		l.mu.segments = append(l.mu.segments, s)
 	}
 	// A copy of a running broker's directory may end with an incomplete batch.

@@ -20,9 +20,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // crcFrom is the position in a batch at which the checksummed part begins.
 const crcFrom = 21
 
-// checker iterates over the batches of a file like a scanner, but also verifies their checksums. Its memory use
+// batchChecker iterates over the batches of a file like a scanner, but also verifies their checksums. Its memory use
 // does not depend on their length fields.
-type checker struct {
+type batchChecker struct {
 	f        vfs.File
 	pos, end int64
 	next     model.Offset // The lowest offset allowed for the next batch.
@@ -35,13 +35,13 @@ type checker struct {
 
 // step verifies the batch at pos and advances past it. bad reports why the data is not a valid batch, and err
 // reports an I/O error.
-func (c *checker) step() (size int64, bad, err error) {
+func (c *batchChecker) step() (size int64, bad, err error) {
 	head, err := c.bytes(c.pos, int(min(record.HeaderSize, c.end-c.pos)))
 	if err != nil {
 		return 0, nil, err
 	}
 	if record.IsOld(head) {
-		return c.stepOld(int64(record.OldSize(head)))
+		return c.stepLegacy(int64(record.OldSize(head)))
 	}
 	if len(head) < record.HeaderSize {
 		return 0, record.ErrShort, nil
@@ -55,7 +55,7 @@ func (c *checker) step() (size int64, bad, err error) {
 	if size > c.end-c.pos {
 		return 0, record.ErrShort, nil
 	}
-	if bad := c.checkPlace(); bad != nil {
+	if bad := c.checkOffsets(); bad != nil {
 		return 0, bad, nil
 	}
 	crc, err := c.crc(castagnoli, c.pos+crcFrom, c.pos+size)
@@ -70,21 +70,21 @@ func (c *checker) step() (size int64, bad, err error) {
 	return size, nil, nil
 }
 
-// oldCRCFrom is the position in a legacy message at which the checksummed part begins. The checksum immediately
+// legacyCRCFrom is the position in a legacy message at which the checksummed part begins. The checksum immediately
 // precedes it.
-const oldCRCFrom = 16
+const legacyCRCFrom = 16
 
-// stepOld is step for a legacy message. It verifies the checksum before it trusts the length.
-func (c *checker) stepOld(size int64) (_ int64, bad, err error) {
+// stepLegacy is step for a legacy message. It verifies the checksum before it trusts the length.
+func (c *batchChecker) stepLegacy(size int64) (_ int64, bad, err error) {
 	if size > c.end-c.pos {
 		return 0, record.ErrShort, nil
 	}
-	head, err := c.bytes(c.pos, oldCRCFrom)
+	head, err := c.bytes(c.pos, legacyCRCFrom)
 	if err != nil {
 		return 0, nil, err
 	}
-	stored := binary.BigEndian.Uint32(head[oldCRCFrom-4:])
-	crc, err := c.crc(crc32.IEEETable, c.pos+oldCRCFrom, c.pos+size)
+	stored := binary.BigEndian.Uint32(head[legacyCRCFrom-4:])
+	crc, err := c.crc(crc32.IEEETable, c.pos+legacyCRCFrom, c.pos+size)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -100,7 +100,7 @@ func (c *checker) stepOld(size int64) (_ int64, bad, err error) {
 		return 0, bad, nil
 	}
 	c.header = append(c.header[:0], b[:record.HeaderSize]...)
-	if bad := c.checkPlace(); bad != nil {
+	if bad := c.checkOffsets(); bad != nil {
 		return 0, bad, nil
 	}
 	c.pos += size
@@ -108,17 +108,17 @@ func (c *checker) stepOld(size int64) (_ int64, bad, err error) {
 	return size, nil, nil
 }
 
-func (c *checker) checkPlace() error {
+func (c *batchChecker) checkOffsets() error {
 	b := c.header
 	if b.BaseOffset() < c.next || b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset() ||
 		b.LastOffset()-c.base > maxRelative {
-		return fmt.Errorf("%w: offsets %d+%d after %d", errShape, b.BaseOffset(), b.LastOffsetDelta(), c.next)
+		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), c.next)
 	}
 	return nil
 }
 
 // bytes returns [pos, pos+n) of the file, n no larger than a block.
-func (c *checker) bytes(pos int64, n int) ([]byte, error) {
+func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
 	if pos < c.at || pos+int64(n) > c.at+int64(c.filled) {
 		want := min(int64(len(c.buf)), c.end-pos)
 		got, err := c.f.ReadAt(c.buf[:want], pos)
@@ -130,7 +130,7 @@ func (c *checker) bytes(pos int64, n int) ([]byte, error) {
 	return c.buf[pos-c.at:][:n], nil
 }
 
-func (c *checker) crc(table *crc32.Table, from, to int64) (uint32, error) {
+func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
 	crc := uint32(0)
 	for from < to {
 		n := min(to-from, int64(len(c.buf)))
@@ -161,13 +161,13 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 	}
 	defer h.release()
 	size := s.size
-	c := &checker{f: h, pos: from, end: size, base: s.base, next: s.base}
+	c := &batchChecker{f: h, pos: from, end: size, base: s.base, next: s.base}
 	c.buf = make([]byte, min(checkBlock, max(size-from, record.HeaderSize)))
 	s.setEmpty()
 	if from > 0 {
-		l.adoptMark(s)
+		l.adoptRecoveryPoint(s)
 		s.size, s.synced = from, from
-		c.next = l.mark.Offset
+		c.next = l.recoveryPoint.Offset
 		if err := s.times.loadFloor(l.fs); err != nil {
 			return 0, false, err
 		}
@@ -181,19 +181,19 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 		if bad != nil {
 			break
 		}
-		s.noteHeader(c.header, pos, n, l.opts.IndexInterval)
+		s.indexHeader(c.header, pos, n, l.opts.IndexInterval)
 		l.foundEpoch(c.header.LeaderEpoch(), c.header.BaseOffset())
 	}
 	if c.pos < size {
 		cut = true
-		if err := cutFile(h, c.pos); err != nil {
+		if err := truncateFile(h, c.pos); err != nil {
 			return 0, false, err
 		}
 	}
-	if err := l.recoverTxns(s, min(c.next, l.vouched)); err != nil {
+	if err := l.recoverTxns(s, min(c.next, l.trustedEnd)); err != nil {
 		return 0, false, err
 	}
-	s.noteTime() // As in Kafka. A sealed segment needs this entry, and it is harmless for the active one.
+	s.indexMaxTime() // As in Kafka. A sealed segment needs this entry, and it is harmless for the active one.
 	err = l.flushIndexes(s)
 	s.closeLocked() // The log is not shared yet, so no lock is needed.
 	return c.next, cut, err
@@ -206,18 +206,18 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 func (l *Log) foundEpoch(e model.Epoch, start model.Offset) {
 	previous := l.previous
 	l.previous = EpochStart{e, start}
-	if next := l.opts.NextEpoch; next > 0 && e >= next && !l.opts.Foreign {
+	if next := l.opts.NextEpoch; next > 0 && e >= next && !l.opts.WrittenByKafka {
 		if previous.Epoch != e {
 			return
 		}
 		start = previous.Start
 	}
-	if n := len(l.found); e >= 0 && (n == 0 || e > l.found[n-1].Epoch) {
-		l.found = append(l.found, EpochStart{e, start})
+	if n := len(l.recoveredEpochs); e >= 0 && (n == 0 || e > l.recoveredEpochs[n-1].Epoch) {
+		l.recoveredEpochs = append(l.recoveredEpochs, EpochStart{e, start})
 	}
 }
 
-func cutFile(h *handle, size int64) error {
+func truncateFile(h *handle, size int64) error {
 	if err := h.Truncate(size); err != nil {
 		return err
 	}
@@ -236,13 +236,13 @@ func (l *Log) rebuildIndexes(s *segment) error {
 	defer sc.close()
 	s.setEmpty()
 	for sc.next() {
-		s.noteHeader(sc.header, sc.pos, sc.size, l.opts.IndexInterval)
+		s.indexHeader(sc.header, sc.pos, sc.size, l.opts.IndexInterval)
 	}
 	if err := unlessMalformed(sc.err); err != nil {
 		return err
 	}
 	s.size, s.synced = size, size
-	s.noteTime()
+	s.indexMaxTime()
 	l.event(Event{Kind: EventIndexRebuilt, Segment: s.base})
 	return l.flushIndexes(s)
 }

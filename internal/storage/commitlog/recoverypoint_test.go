@@ -7,7 +7,7 @@ import (
 )
 
 // A recovery point that is in progress during a truncation keeps nothing of the truncated records.
-func TestMarkOfCutRecords(t *testing.T) {
+func TestTruncationDuringRecoveryPoint(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		mem := vfs.NewMem()
 		l := mustOpen(t, mem, Options{})
@@ -15,12 +15,12 @@ func TestMarkOfCutRecords(t *testing.T) {
 			mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)
 		}
 		n := l.End()
-		m, err := l.BeginMark([]byte("producers of records that are cut"))
+		m, err := l.BeginRecoveryPoint([]byte("producers of records that are cut"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if together {
-			_, _ = FinishAll([]*Marking{m}, func() error {
+			_, _ = FinishAll([]*PendingRecoveryPoint{m}, func() error {
 				if l.End() == n {
 					if err := l.Truncate(9); err != nil {
 						t.Fatal(err)

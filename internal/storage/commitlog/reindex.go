@@ -62,14 +62,14 @@ func (l *Log) reindex(ctx context.Context, r *cleanReader, s *segment, aborted [
 			return err
 		}
 		size := r.pos - pos
-		fresh.noteHeader(b, pos, size, l.opts.IndexInterval)
+		fresh.indexHeader(b, pos, size, l.opts.IndexInterval)
 		done.Batches++
 		progress(int(size))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
-	fresh.noteTime()
+	fresh.indexMaxTime()
 	done.Segments++
 	done.Bytes += s.size
 	done.Offsets += int64(fresh.offsets.count())
@@ -102,7 +102,7 @@ func (l *Log) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
-	fresh.named()
+	fresh.finishSwap()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.offsets, s.times = fresh.offsets, fresh.times

@@ -54,7 +54,7 @@ type RepairOptions struct {
 	// from. If it is nil, only damage that needs no other replica is repaired.
 	Fetch func(ctx context.Context, from, to model.Offset) (Replacement, error)
 	// RecoveryPoint is the last recovery point that the caller has stored durably.
-	Mark Mark
+	RecoveryPoint RecoveryPoint
 	// Compacted must be set if the log is or was compacted.
 	Compacted bool
 	// Pace, if not nil, is called with the number of bytes written and may wait.
@@ -101,7 +101,7 @@ func (l *Log) Resync(ctx context.Context, from, to model.Offset, descending bool
 	if err != nil {
 		return l.wrap("resync", err)
 	}
-	segments := r.between(from, to)
+	segments := r.segmentsBetween(from, to)
 	if len(segments) > 0 && !r.mayRewrite(segments[len(segments)-1]) {
 		return l.wrap("resync", ErrNotSealed)
 	}
@@ -118,13 +118,13 @@ func (l *Log) Resync(ctx context.Context, from, to model.Offset, descending bool
 
 // repair borrows the segment list, the reader and the writer of a compaction pass.
 type repair struct {
-	*pass
+	*cleanPass
 	opts   RepairOptions
 	epochs epochHistory
 }
 
 func (l *Log) newRepair(o RepairOptions) (*repair, error) {
-	p, err := l.newPass(CleanOptions{CleanScope: CleanScope{Limit: math.MaxInt64, Mark: o.Mark}, Pace: o.Pace})
+	p, err := l.newPass(CleanOptions{CleanScope: CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, Pace: o.Pace})
 	return &repair{p, o, l.epochHistory()}, err
 }
 

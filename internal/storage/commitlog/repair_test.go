@@ -18,23 +18,23 @@ import (
 
 // storedLog is a closed log with a recovery point that covers all of it.
 type storedLog struct {
-	fs   *vfs.Mem
-	mark Mark
+	fs            *vfs.Mem
+	recoveryPoint RecoveryPoint
 }
 
 func store(t *testing.T, fs *vfs.Mem, l *Log) storedLog {
 	t.Helper()
-	mark, err := l.Checkpoint(nil)
+	rp, err := l.Checkpoint(nil)
 	if err = errors.Join(err, l.Close(), fs.SyncFS("/")); err != nil {
 		t.Fatal(err)
 	}
-	return storedLog{fs, mark}
+	return storedLog{fs, rp}
 }
 
-func (s storedLog) clone() storedLog { return storedLog{s.fs.KillClone(), s.mark} }
+func (s storedLog) clone() storedLog { return storedLog{s.fs.KillClone(), s.recoveryPoint} }
 
 func (s storedLog) open(t *testing.T) *Log {
-	return mustOpen(t, s.fs, Options{Mark: s.mark, IndexInterval: 100})
+	return mustOpen(t, s.fs, Options{RecoveryPoint: s.recoveryPoint, IndexInterval: 100})
 }
 
 func (s storedLog) edit(t *testing.T, name string, change func([]byte) []byte) {
@@ -71,7 +71,7 @@ func plainLog(t *testing.T) storedLog {
 		if i > 0 && i%4 == 0 {
 			seal(t, l)
 		}
-		b := keyed(t, record.BuilderOptions{}, int64(1000+i), fmt.Sprintf("a=%02d", i), fmt.Sprintf("b=%02d", i))
+		b := keyedBatch(t, record.BuilderOptions{}, int64(1000+i), fmt.Sprintf("a=%02d", i), fmt.Sprintf("b=%02d", i))
 		if len(b) != batchBytes {
 			t.Fatalf("batch of %d bytes", len(b))
 		}
@@ -149,7 +149,7 @@ func mustRepair(t *testing.T, l *Log, o RepairOptions) {
 			return
 		}
 		var err error
-		if o.Mark, err = l.Checkpoint(nil); err == nil {
+		if o.RecoveryPoint, err = l.Checkpoint(nil); err == nil {
 			err = l.Repair(t.Context(), o)
 		}
 		if errors.Is(err, ErrNotSealed) {
@@ -192,7 +192,7 @@ func TestRepairAnyFlippedBit(t *testing.T) {
 						t.Fatalf("a consumer got %d bytes and %v", len(got), err)
 					}
 				}
-				mustAppend(t, l, keyed(t, record.BuilderOptions{}, 2000, "c=1"), 4)
+				mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 2000, "c=1"), 4)
 				first := at.segment + model.Offset(2*at.batch)
 				if d := mustScrub(t, l); len(d) != 1 || d[0].From != first || d[0].To > first+4 {
 					t.Fatalf("damage: %+v", d)
@@ -261,7 +261,7 @@ func TestRepairLostSegments(t *testing.T) {
 					cuts = append(cuts, s.fs.CrashClone(rng), s.fs.KillClone())
 				}
 				return nil
-			}), Options{Mark: s.mark, IndexInterval: 100, SegmentBytes: 5 * batchBytes})
+			}), Options{RecoveryPoint: s.recoveryPoint, IndexInterval: 100, SegmentBytes: 5 * batchBytes})
 			if got, err := consume(l, 1<<20); !errors.Is(err, ErrDamaged) || !bytes.HasPrefix(want, got) {
 				t.Fatalf("a consumer got %d bytes and %v", len(got), err)
 			}
@@ -272,7 +272,7 @@ func TestRepairLostSegments(t *testing.T) {
 			mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
 			mustEqual(t, l, want)
 			for _, fs := range cuts {
-				l := storedLog{fs, s.mark}.open(t)
+				l := storedLog{fs, s.recoveryPoint}.open(t)
 				mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
 				mustEqual(t, l, want)
 			}
@@ -285,19 +285,19 @@ func transactionalLog(t *testing.T) storedLog {
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{IndexInterval: 100})
 	txn := record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}
-	mustAppend(t, l, keyed(t, txn, 1000, "a=1"), 0)
+	mustAppend(t, l, keyedBatch(t, txn, 1000, "a=1"), 0)
 	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Commit, 1001), 0)
-	mustAppend(t, l, keyed(t, txn, 1002, "a=2"), 0)
+	mustAppend(t, l, keyedBatch(t, txn, 1002, "a=2"), 0)
 	seal(t, l)
 	for i := range 3 {
-		mustAppend(t, l, keyed(t, txn, int64(1003+i), "b=1"), 0)
+		mustAppend(t, l, keyedBatch(t, txn, int64(1003+i), "b=1"), 0)
 	}
 	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1006), 0)
 	if err := l.AppendAborted(AbortedTxn{ProducerID: 1, First: 2, Last: 6, LastStable: 7}); err != nil {
 		t.Fatal(err)
 	}
 	seal(t, l)
-	mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1007, "c=1"), 0)
+	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1007, "c=1"), 0)
 	return store(t, fs, l)
 }
 
@@ -346,7 +346,7 @@ func TestRepairCompacted(t *testing.T) {
 	put(t, l, "c=1", "x=6")
 	dirty := store(t, fs, l)
 	compacted := dirty.clone()
-	l = mustOpen(t, compacted.fs, Options{Mark: dirty.mark, SegmentBytes: 300})
+	l = mustOpen(t, compacted.fs, Options{RecoveryPoint: dirty.recoveryPoint, SegmentBytes: 300})
 	mustClean(t, l)
 	compacted = store(t, compacted.fs, l)
 	const cleaned = "0:a=1 5:b=1 7:c=1 8:x=6"
@@ -391,7 +391,7 @@ func TestRepairWithoutReplica(t *testing.T) {
 		damage(t, s)
 		l := s.clone().open(t)
 		d := mustScrub(t, l)[0]
-		if err := l.Repair(t.Context(), RepairOptions{Mark: s.mark}); !errors.Is(err, ErrNoReplica) {
+		if err := l.Repair(t.Context(), RepairOptions{RecoveryPoint: s.recoveryPoint}); !errors.Is(err, ErrNoReplica) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		mustRepair(t, l, RepairOptions{Fetch: l.Placeholder})
@@ -404,7 +404,7 @@ func TestRepairWithoutReplica(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustScrub(t, l)
-		if err := l.Repair(t.Context(), RepairOptions{Mark: s.mark}); err != nil {
+		if err := l.Repair(t.Context(), RepairOptions{RecoveryPoint: s.recoveryPoint}); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		mustEqual(t, l, want[d.To/2*batchBytes:])
@@ -431,19 +431,19 @@ func TestScrubWithDamagedEpochCheckpoint(t *testing.T) {
 // The scrubber finds nothing in logs that Kafka wrote.
 func TestScrubKafkaLogs(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
-		mustBeUndamaged(t, mustOpen(t, loadKafka(t, name), Options{Clean: true, Foreign: true}), true)
+		mustBeUndamaged(t, mustOpen(t, loadKafka(t, name), Options{Clean: true, WrittenByKafka: true}), true)
 	})
 }
 
 // The producer snapshots of rolled segments survive a power failure after a recovery point.
-func TestSnapshotsBelowMarkAreDurable(t *testing.T) {
+func TestSnapshotsBelowRecoveryPointAreDurable(t *testing.T) {
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{Snapshot: func() []byte { return []byte("producers") }})
 	if err := fs.SyncDir("/"); err != nil {
 		t.Fatal(err)
 	}
 	put(t, l, "a=1")
-	mustAppend(t, l, keyed(t, record.BuilderOptions{}, 1000, "b=1"), 0)
+	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "b=1"), 0)
 	if _, err := l.Checkpoint([]byte("producers")); err != nil {
 		t.Fatal(err)
 	}
@@ -481,7 +481,7 @@ func TestRemovedEnd(t *testing.T) {
 }
 
 // A recovery point is not trusted for a segment that lost its end and grew again, nor for a shortened index.
-func TestOutdatedMarkIsNotTrusted(t *testing.T) {
+func TestOutdatedRecoveryPointIsNotTrusted(t *testing.T) {
 	for name, damage := range map[string]func(storedLog){
 		"regrown segment": func(s storedLog) {
 			s.edit(t, FileName(24, logSuffix), func(b []byte) []byte { return b[:batchBytes] })
@@ -490,7 +490,7 @@ func TestOutdatedMarkIsNotTrusted(t *testing.T) {
 				t.Fatal(lost, err)
 			}
 			for i := range 5 {
-				mustAppend(t, l, keyed(t, record.BuilderOptions{}, int64(2000+i), "a=1", "b=2"), 4)
+				mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, int64(2000+i), "a=1", "b=2"), 4)
 			}
 			if err := errors.Join(l.Sync(), l.Close()); err != nil {
 				t.Fatal(err)
@@ -501,7 +501,7 @@ func TestOutdatedMarkIsNotTrusted(t *testing.T) {
 		s := plainLog(t)
 		damage(s)
 		l := s.open(t)
-		mustAppend(t, l, keyed(t, record.BuilderOptions{}, 3000, "c=1"), 4)
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 3000, "c=1"), 4)
 		mustBeUndamaged(t, l, true)
 		if want := map[string]model.Offset{"regrown segment": 37, "shortened index": 33}[name]; l.End() != want {
 			t.Errorf("%s: the log ends at %d, want %d", name, l.End(), want)

@@ -103,7 +103,7 @@ func (x *segmentRewrite) copyIntact(ctx context.Context, s *segment, from, to in
 	for x.reader.open(h, s.base, from, to); x.reader.more(); {
 		b, err := x.reader.read()
 		if isMalformed(err) {
-			return x.l.suspect(s, err)
+			return x.l.markSuspect(s, err)
 		} else if err != nil {
 			return err
 		}
@@ -137,7 +137,7 @@ func (x *segmentRewrite) add(ctx context.Context, b record.Batch, txn *AbortedTx
 			x.w.aborted = append(x.w.aborted, AbortedTxn{ProducerID: id, First: txn.First, Last: at})
 		}
 	}
-	return x.w.take(ctx, b, 0, false)
+	return x.w.addBatch(ctx, b, 0, false)
 }
 
 // insertAfter adds a segment after s. The files take the same steps as in a swap, so that a
@@ -154,14 +154,14 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	}
 	suffixes := w.suffixes()
 	if err := l.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
-		return l.unswap(w, err)
+		return l.rollBackSwap(w, err)
 	}
 	added := w.sealed()
 	l.append.Lock()
 	l.mu.Lock()
 	i := slices.Index(l.mu.segments, s) + 1
 	l.mu.segments = slices.Concat(l.mu.segments[:i], []*segment{added}, l.mu.segments[i:])
-	l.mu.places.forget()
+	l.mu.positions.reset()
 	s.health.repairs++
 	s.health.damage, s.health.suspect = nil, true // Its indexes may refer to the lost batches.
 	l.mu.Unlock()

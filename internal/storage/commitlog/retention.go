@@ -58,64 +58,64 @@ func (l *Log) RollExpired(now time.Time, r Retention) error {
 func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if l.relies(l.ActiveBase()) {
+	if l.dependsOnJournal(l.ActiveBase()) {
 		if err := l.Sync(); err != nil {
 			return 0, err
 		}
 	}
-	gone, err := l.takeOut(now, r)
-	if err != nil || len(gone) == 0 {
+	dropped, err := l.detachDeletable(now, r)
+	if err != nil || len(dropped) == 0 {
 		return 0, l.wrap("retain", err)
 	}
-	if err := l.retire(gone); err != nil {
+	if err := l.renameToDeleted(dropped); err != nil {
 		return 0, l.wrap("retain", l.fail(err))
 	}
-	return len(gone), l.wrap("retain", l.forgetEpochs())
+	return len(dropped), l.wrap("retain", l.dropDeletedEpochs())
 }
 
-// takeOut removes the deletable segments from the in-memory list and returns them.
-func (l *Log) takeOut(now time.Time, r Retention) ([]*segment, error) {
+// detachDeletable removes the deletable segments from the in-memory list and returns them.
+func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.Err(); err != nil {
 		return nil, err
 	}
 	l.lastNow = now
-	n, err := l.retainable(now, r)
+	n, err := l.deletableCount(now, r)
 	if err != nil || n == 0 {
 		return nil, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	gone := l.mu.segments[:n]
+	dropped := l.mu.segments[:n]
 	l.mu.segments = slices.Clone(l.mu.segments[n:])
 	l.mu.start = max(l.mu.start, l.mu.segments[0].base)
-	for _, s := range gone {
+	for _, s := range dropped {
 		l.mu.deleted = append(l.mu.deleted, deletedSegment{s.base, now, s.file, s.size})
 		s.gone = true
 		s.closeLocked()
 	}
-	return gone, nil
+	return dropped, nil
 }
 
-// retainable returns how many of the oldest segments may be deleted.
-func (l *Log) retainable(now time.Time, r Retention) (int, error) {
+// deletableCount returns how many of the oldest segments may be deleted.
+func (l *Log) deletableCount(now time.Time, r Retention) (int, error) {
 	surplus := l.Size() - r.Bytes
 	sealed := len(l.mu.segments) - 1
 	for i, s := range l.mu.segments[:sealed] {
 		end := l.mu.segments[i+1].base
-		if end > r.Limit || l.relies(end) { // The segment may have been sealed since Retain checked.
+		if end > r.Limit || l.dependsOnJournal(end) { // The segment may have been sealed since Retain checked.
 			return i, nil
 		}
-		gone := r.All || end <= l.Start() || i < r.Oldest || r.Bytes > 0 && surplus >= s.size
-		if !gone && r.Age > 0 {
+		dropped := r.All || end <= l.Start() || i < r.Oldest || r.Bytes > 0 && surplus >= s.size
+		if !dropped && r.Age > 0 {
 			old, err := l.olderThan(s, now.Add(-r.Age))
 			if err != nil {
 				return i, err
 			}
-			gone = old
+			dropped = old
 		}
-		if !gone {
+		if !dropped {
 			return i, nil
 		}
 		surplus -= s.size
@@ -130,22 +130,22 @@ func (l *Log) olderThan(s *segment, t time.Time) (bool, error) {
 	return ts < t.UnixMilli(), err
 }
 
-// retire renames segment files to .deleted, oldest first. Renaming the .log file is what deletes a segment. That
+// renameToDeleted renames segment files to .deleted, oldest first. Renaming the .log file is what deletes a segment. That
 // rename is made durable before the indexes and the next segment follow, so a crash leaves neither a gap nor a
 // segment without its transaction index.
-func (l *Log) retire(gone []*segment) error {
-	if err := l.syncNames(); err != nil {
+func (l *Log) renameToDeleted(dropped []*segment) error {
+	if err := l.syncDirEntries(); err != nil {
 		return err
 	}
-	for _, s := range gone {
-		if err := l.retireFile(s, logSuffix); err != nil {
+	for _, s := range dropped {
+		if err := l.renameFileToDeleted(s, logSuffix); err != nil {
 			return err
 		}
 		if err := l.fs.SyncDir(l.dir); err != nil {
 			return err
 		}
-		for _, suffix := range besideSuffixes {
-			if err := l.retireFile(s, suffix); err != nil {
+		for _, suffix := range indexSuffixes {
+			if err := l.renameFileToDeleted(s, suffix); err != nil {
 				return err
 			}
 		}
@@ -154,10 +154,10 @@ func (l *Log) retire(gone []*segment) error {
 	return nil
 }
 
-// syncNames makes the directory entries of all segments durable. It must precede any segment deletion. Otherwise a
+// syncDirEntries makes the directory entries of all segments durable. It must precede any segment deletion. Otherwise a
 // power failure could keep the deletion and lose the following segment, and the shortened log would assign offsets
 // twice.
-func (l *Log) syncNames() error {
+func (l *Log) syncDirEntries() error {
 	l.mu.Lock()
 	changes, synced := l.mu.dirChanges, l.mu.dirSynced
 	l.mu.Unlock()
@@ -173,7 +173,7 @@ func (l *Log) syncNames() error {
 	return nil
 }
 
-func (l *Log) retireFile(s *segment, suffix string) error {
+func (l *Log) renameFileToDeleted(s *segment, suffix string) error {
 	path := l.path(s.base, suffix)
 	if err := l.fs.Rename(path, path+deletedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -194,12 +194,12 @@ func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, er
 	for due < len(l.mu.deleted) && now.Sub(l.mu.deleted[due].at) >= delay {
 		due++
 	}
-	gone := l.mu.deleted[:due]
+	dropped := l.mu.deleted[:due]
 	l.mu.deleted = l.mu.deleted[due:]
-	l.holdLocked(gone, now)
+	l.holdLocked(dropped, now)
 	waiting = len(l.mu.deleted)
 	l.mu.Unlock()
-	for _, d := range gone {
+	for _, d := range dropped {
 		for _, suffix := range segmentSuffixes {
 			rerr := l.fs.Remove(l.path(d.base, suffix) + deletedSuffix)
 			if rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {

@@ -81,7 +81,7 @@ type segmentScrub struct {
 	repairs    int64
 	epochs     epochHistory
 
-	checker checker
+	checker batchChecker
 	paced   int64 // The position up to which Pace has been called.
 	summary segmentSummary
 	indexes indexScrub
@@ -190,13 +190,13 @@ func (x *segmentScrub) walk() error {
 		case b.BaseOffset() < next && previous.gap:
 			// Either base offset may be the wrong one, unless the previous batch fills its
 			// gap exactly and this one fits what follows it.
-			x.addDamage(previous.position, previous.after, errShape)
+			x.addDamage(previous.position, previous.after, errInvalidHeader)
 			if previous.after+previous.offsets == b.BaseOffset() && x.baseAt(pos+size) == b.End() {
 				previous.gap = false
 				continue
 			}
 		case b.BaseOffset() < next:
-			x.addDamage(pos, next, errShape)
+			x.addDamage(pos, next, errInvalidHeader)
 		case !x.epochIsPlausible(pos+size, previous.epoch):
 			x.addDamage(pos, next, errLeaderEpoch)
 		default:
@@ -230,7 +230,7 @@ func (x *segmentScrub) batchAt(pos int64) (size int64, bad, err error) {
 		return 0, err, nil
 	}
 	if err == nil && bad == nil && c.header.LastOffset() >= x.end {
-		bad = errShape
+		bad = errInvalidHeader
 	}
 	if err == nil {
 		err = x.paceTo(pos + size)

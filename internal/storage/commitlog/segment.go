@@ -30,11 +30,11 @@ type segment struct {
 	gone, replaced, swapping bool
 	// reserved is set if disk space is preallocated beyond size. Guarded by append.
 	reserved bool
-	// changed is the modification time that a compacted segment inherited from its originals, in Unix milliseconds.
+	// modTime is the modification time that a compacted segment inherited from its originals, in Unix milliseconds.
 	// It is negative if unknown.
-	changed int64
+	modTime int64
 
-	offsets, times sparse
+	offsets, times sparseIndex
 	// sinceIndex is how many bytes were written since the last index entry.
 	sinceIndex int64
 
@@ -67,9 +67,9 @@ type handle struct {
 	refs atomic.Int32
 	// kept is set while the segment holds its reference. recentlyUsed is set if the file was acquired since the last
 	// eviction scan of Files.
-	kept, wanted atomic.Bool
-	files        *Files
-	place        *list.Element // The element in files, guarded by its lock.
+	kept, recentlyUsed atomic.Bool
+	files              *Files
+	element            *list.Element // The element in files, guarded by its lock.
 }
 
 func (l *Log) newHandle(f vfs.File) *handle {
@@ -83,8 +83,8 @@ func (l *Log) newHandle(f vfs.File) *handle {
 func (h *handle) acquire() *handle {
 	for n := h.refs.Load(); n > 0; n = h.refs.Load() {
 		if h.refs.CompareAndSwap(n, n+1) {
-			if !h.wanted.Load() {
-				h.wanted.Store(true)
+			if !h.recentlyUsed.Load() {
+				h.recentlyUsed.Store(true)
 			}
 			return h
 		}
@@ -98,8 +98,8 @@ func (h *handle) release() {
 	}
 }
 
-// letGo releases the segment's reference. It is idempotent.
-func (h *handle) letGo() {
+// releaseSegmentRef releases the segment's reference. It is idempotent.
+func (h *handle) releaseSegmentRef() {
 	if h.kept.CompareAndSwap(true, false) {
 		h.release()
 	}
@@ -108,10 +108,10 @@ func (h *handle) letGo() {
 func (l *Log) newSegment(base model.Offset) *segment {
 	return &segment{
 		base:    base,
-		offsets: sparse{dir: l.dir, base: base, width: offsetWidth, unknown: true},
-		times:   sparse{dir: l.dir, base: base, width: timeWidth, unknown: true},
+		offsets: sparseIndex{dir: l.dir, base: base, width: offsetWidth, unknown: true},
+		times:   sparseIndex{dir: l.dir, base: base, width: timeWidth, unknown: true},
 		maxTime: record.NoTimestamp,
-		changed: -1,
+		modTime: -1,
 	}
 }
 
@@ -143,7 +143,7 @@ func (l *Log) openLocked(s *segment) (*handle, error) {
 	}
 	s.file = l.newHandle(f)
 	h := s.file.acquire()
-	l.files.keep(h)
+	l.files.register(h)
 	return h, nil
 }
 
@@ -156,19 +156,19 @@ func (l *Log) openFile(s *segment) (*handle, error) {
 
 func (s *segment) closeLocked() {
 	if s.file != nil {
-		s.file.letGo()
+		s.file.releaseSegmentRef()
 		s.file = nil
 	}
 }
 
-// note records a batch that was written at pos, as Kafka does: the first batch
+// indexBatch records a batch that was written at pos, as Kafka does: the first batch
 // after each interval is indexed, by its last offset.
-func (s *segment) note(b record.Batch, pos int64, interval int) {
-	s.noteHeader(b, pos, int64(len(b)), interval)
+func (s *segment) indexBatch(b record.Batch, pos int64, interval int) {
+	s.indexHeader(b, pos, int64(len(b)), interval)
 }
 
 // indexHeader is indexBatch for a batch of which only the header is available.
-func (s *segment) noteHeader(b record.Batch, pos, size int64, interval int) {
+func (s *segment) indexHeader(b record.Batch, pos, size int64, interval int) {
 	last := b.LastOffset()
 	if pos == 0 {
 		s.firstKnown, s.firstTime = true, b.MaxTimestamp()
@@ -178,16 +178,16 @@ func (s *segment) noteHeader(b record.Batch, pos, size int64, interval int) {
 	}
 	if s.sinceIndex > int64(interval) {
 		s.offsets.pushOffset(uint32(last-s.base), uint32(pos))
-		s.noteTime()
+		s.indexMaxTime()
 		s.sinceIndex = 0
 	}
 	s.sinceIndex += size
 	s.size = pos + size
 }
 
-// noteTime adds the greatest timestamp so far to the time index, unless it is
+// indexMaxTime adds the greatest timestamp so far to the time index, unless it is
 // there already.
-func (s *segment) noteTime() {
+func (s *segment) indexMaxTime() {
 	if s.maxTime > s.lastIndexedTime() {
 		s.times.pushTime(s.maxTime, uint32(s.maxTimeOffset-s.base))
 	}
@@ -206,10 +206,10 @@ func (s *segment) lastIndexedTime() int64 {
 // loadIndexes makes the indexes of a segment that was not written by this
 // process usable. Caller holds append.
 func (l *Log) loadIndexes(s *segment) error {
-	if err := l.loadIndex(&s.offsets, soundOffset); err != nil {
+	if err := l.loadIndex(&s.offsets, isValidOffsetEntry); err != nil {
 		return err
 	}
-	if err := l.loadIndex(&s.times, soundTime); err != nil {
+	if err := l.loadIndex(&s.times, isValidTimeEntry); err != nil {
 		return err
 	}
 	return s.times.loadFloor(l.fs)
@@ -224,10 +224,10 @@ func (l *Log) loadTimes(s *segment) error {
 	if known {
 		return nil
 	}
-	if err := l.loadIndex(offsets, soundOffset); err != nil {
+	if err := l.loadIndex(offsets, isValidOffsetEntry); err != nil {
 		return err
 	}
-	if err := l.loadIndex(times, soundTime); err != nil {
+	if err := l.loadIndex(times, isValidTimeEntry); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -247,7 +247,7 @@ func (l *Log) loadTimes(s *segment) error {
 
 // findTimes returns the largest timestamp, from the last time index entry and the batches after the last indexed
 // one. Without a time index it scans all headers.
-func (l *Log) findTimes(s *segment, offsets, times sparse, size int64) (maxTime int64, at model.Offset, err error) {
+func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (maxTime int64, at model.Offset, err error) {
 	maxTime, at = record.NoTimestamp, s.base
 	pos := int64(0)
 	var e [timeWidth]byte
@@ -311,5 +311,5 @@ func firstTime(h *handle) (int64, error) {
 	return sc.header.MaxTimestamp(), nil
 }
 
-// errShape reports a batch header whose offsets are impossible at its position.
-var errShape = errors.New("commitlog: batch header is inconsistent with its position")
+// errInvalidHeader reports a batch header whose offsets are impossible at its position.
+var errInvalidHeader = errors.New("commitlog: batch header is inconsistent with its position")

@@ -11,35 +11,35 @@ import (
 // the whole file system. It is called once for file contents and once more for renames, whereas Finish syncs
 // several files per log. If sync is nil, because it is unavailable or not worthwhile, each log is finished
 // separately.
-func FinishAll(markings []*Marking, sync func() error) (marks []Mark, errs []error) {
-	marks, errs = make([]Mark, len(markings)), make([]error, len(markings))
+func FinishAll(pendingPoints []*PendingRecoveryPoint, sync func() error) (points []RecoveryPoint, errs []error) {
+	points, errs = make([]RecoveryPoint, len(pendingPoints)), make([]error, len(pendingPoints))
 	var err error
 	if sync != nil {
-		err = syncAll(markings, errs, sync)
+		err = syncAll(pendingPoints, errs, sync)
 	}
-	for i, m := range markings {
+	for i, m := range pendingPoints {
 		if sync != nil && err == nil {
-			marks[i], errs[i] = m.finishSynced(errs[i])
+			points[i], errs[i] = m.finishSynced(errs[i])
 			continue
 		}
-		mark, own := m.Finish() // If the shared sync failed, each log syncs its own files.
-		marks[i], errs[i] = mark, errors.Join(err, own)
+		rp, own := m.Finish() // If the shared sync failed, each log syncs its own files.
+		points[i], errs[i] = rp, errors.Join(err, own)
 	}
-	return marks, errs
+	return points, errs
 }
 
 // syncAll returns the error of the shared sync, and stores per-log errors in errs.
-func syncAll(markings []*Marking, errs []error, sync func() error) error {
-	for i, m := range markings {
+func syncAll(pendingPoints []*PendingRecoveryPoint, errs []error, sync func() error) error {
+	for i, m := range pendingPoints {
 		errs[i] = m.stage()
 	}
 	if err := sync(); err != nil {
 		return err
 	}
 	placed := false
-	for i, m := range markings {
+	for i, m := range pendingPoints {
 		if errs[i] == nil && (m.staged.snapshot || m.staged.epochs != nil) {
-			placed, errs[i] = true, m.place()
+			placed, errs[i] = true, m.renameStaged()
 		}
 	}
 	if !placed {
@@ -56,11 +56,11 @@ type staged struct {
 }
 
 // stage writes the leader epoch checkpoint and the producer snapshot to temporary files, without syncing.
-func (m *Marking) stage() error {
+func (m *PendingRecoveryPoint) stage() error {
 	l := m.l
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
-	if l.epochs.mu.ahead {
+	if l.epochs.mu.unflushed {
 		if err := vfs.WriteTemporary(l.fs, l.epochFile(), FormatEpochs(l.epochs.mu.list)); err != nil {
 			return l.wrap("mark", err)
 		}
@@ -73,8 +73,8 @@ func (m *Marking) stage() error {
 	return l.wrap("mark", vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot))
 }
 
-// place renames the staged files to their final names.
-func (m *Marking) place() error {
+// renameStaged renames the staged files to their final names.
+func (m *PendingRecoveryPoint) renameStaged() error {
 	l := m.l
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -88,16 +88,16 @@ func (m *Marking) place() error {
 	if !m.staged.snapshot {
 		return nil
 	}
-	return l.wrap("mark", m.placeSnapshotHeld())
+	return l.wrap("mark", m.renameSnapshotHeld())
 }
 
-// placeSnapshotHeld renames the snapshot to its final name. If the log was truncated since BeginMark, it discards
+// renameSnapshotHeld renames the snapshot to its final name. If the log was truncated since BeginRecoveryPoint, it discards
 // the snapshot, because other records may now have its offsets. The caller holds append, which excludes
 // truncations.
-func (m *Marking) placeSnapshotHeld() error {
+func (m *PendingRecoveryPoint) renameSnapshotHeld() error {
 	l := m.l
 	l.mu.Lock()
-	cut := l.mu.generation != m.mark.Generation
+	cut := l.mu.generation != m.recoveryPoint.Generation
 	l.mu.Unlock()
 	if cut {
 		return l.fs.Remove(m.snapshotFile() + ".tmp")
@@ -107,24 +107,26 @@ func (m *Marking) placeSnapshotHeld() error {
 
 // stagedEpochsLocked reports whether the staged leader epoch checkpoint is still usable. Any version written since
 // is newer.
-func (m *Marking) stagedEpochsLocked() bool {
+func (m *PendingRecoveryPoint) stagedEpochsLocked() bool {
 	return m.staged.epochs != nil && m.staged.stored == m.l.epochs.mu.stored
 }
 
 // finishSynced is Finish after a shared sync. stageErr is the error from staging and renaming this log's files.
-func (m *Marking) finishSynced(beside error) (Mark, error) {
+func (m *PendingRecoveryPoint) finishSynced(indexFiles error) (RecoveryPoint, error) {
 	l := m.l
-	defer l.markings.Done()
-	if err := l.FinishSync(m.sync, nil); err != nil || beside != nil {
-		return Mark{}, errors.Join(err, beside)
+	defer l.pendingRecoveryPoints.Done()
+	if err := l.FinishSync(m.sync, nil); err != nil || indexFiles != nil {
+		return RecoveryPoint{}, errors.Join(err, indexFiles)
 	}
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
 	if m.stagedEpochsLocked() {
-		l.epochs.mu.ahead = !slices.Equal(m.staged.epochs, l.epochs.mu.list)
-		return m.mark, nil
+		l.epochs.mu.unflushed = !slices.Equal(m.staged.epochs, l.epochs.mu.list)
+		return m.recoveryPoint, nil
 	}
-	return m.mark, l.wrap("mark", l.keepEpochsLocked())
+	return m.recoveryPoint, l.wrap("mark", l.flushEpochsLocked())
 }
 
-func (m *Marking) snapshotFile() string { return m.l.path(m.mark.Offset, snapshotSuffix) }
+func (m *PendingRecoveryPoint) snapshotFile() string {
+	return m.l.path(m.recoveryPoint.Offset, snapshotSuffix)
+}

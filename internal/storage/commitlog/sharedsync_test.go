@@ -22,7 +22,7 @@ func TestFinishAll(t *testing.T) {
 	})
 	const logs = 20
 	dir := func(i int) string { return fmt.Sprint("/", i) }
-	var markings []*Marking
+	var pendingPoints []*PendingRecoveryPoint
 	for i := range logs {
 		if err := mem.MkdirAll(dir(i)); err != nil {
 			t.Fatal(err)
@@ -32,15 +32,15 @@ func TestFinishAll(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)
-		m, err := l.BeginMark([]byte(dir(i)))
+		m, err := l.BeginRecoveryPoint([]byte(dir(i)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		markings = append(markings, m)
+		pendingPoints = append(pendingPoints, m)
 	}
 	// Meanwhile a newer epoch checkpoint is written for the first log, and the second log gains an epoch.
-	first, second, syncs := markings[0].l, markings[1].l, 0
-	marks, errs := FinishAll(markings, func() error {
+	first, second, syncs := pendingPoints[0].l, pendingPoints[1].l, 0
+	points, errs := FinishAll(pendingPoints, func() error {
 		if syncs++; syncs == 1 {
 			mustAppend(t, second, makeBatch(3, 10, 1, 1), 8)
 			return errors.Join(first.AssignEpoch(9, 3), mem.SyncFS("/"))
@@ -53,12 +53,12 @@ func TestFinishAll(t *testing.T) {
 	if alone != 2 { // The first log's epoch checkpoint and its directory entry.
 		t.Errorf("%d files were synced individually", alone)
 	}
-	if !second.epochs.mu.ahead {
+	if !second.epochs.mu.unflushed {
 		t.Error("an epoch that was added later counts as written")
 	}
 	crashed := mem.CrashClone(rand.New(rand.NewPCG(1, 1)))
-	for i, mark := range marks {
-		l, err := Open(crashed, dir(i), Options{Mark: mark, Events: func(e Event) {
+	for i, rp := range points {
+		l, err := Open(crashed, dir(i), Options{RecoveryPoint: rp, Events: func(e Event) {
 			if i != 1 {
 				t.Errorf("%s: %s", e.Dir, e.Kind)
 			}
@@ -73,7 +73,7 @@ func TestFinishAll(t *testing.T) {
 		if got, err := l.Epochs(); err != nil || !slices.Equal(got[:len(want)], want) {
 			t.Errorf("%s: epochs %v, %v", dir(i), got, err)
 		}
-		if _, b, _, err := l.LatestSnapshot(mark.Offset); string(b) != dir(i) || err != nil {
+		if _, b, _, err := l.LatestSnapshot(rp.Offset); string(b) != dir(i) || err != nil {
 			t.Errorf("%s: snapshot %q, %v", dir(i), b, err)
 		}
 	}
@@ -84,12 +84,12 @@ func TestFinishAllFails(t *testing.T) {
 	for failing := 1; failing <= 2; failing++ {
 		l := mustOpen(t, vfs.NewMem(), Options{})
 		mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)
-		m, err := l.BeginMark([]byte("x"))
+		m, err := l.BeginRecoveryPoint([]byte("x"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		syncs, broken := 0, errors.New("broken")
-		if _, errs := FinishAll([]*Marking{m}, func() error {
+		if _, errs := FinishAll([]*PendingRecoveryPoint{m}, func() error {
 			if syncs++; syncs == failing {
 				return broken
 			}
@@ -97,7 +97,7 @@ func TestFinishAllFails(t *testing.T) {
 		}); !errors.Is(errs[0], broken) {
 			t.Errorf("sync %d: %v", failing, errs[0])
 		}
-		if _, err := l.Checkpoint(nil); err != nil || l.epochs.mu.ahead {
+		if _, err := l.Checkpoint(nil); err != nil || l.epochs.mu.unflushed {
 			t.Errorf("sync %d: no recovery point afterwards: %v", failing, err)
 		}
 		if err := l.Close(); err != nil { // Waits for pending recovery points.

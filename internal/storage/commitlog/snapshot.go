@@ -86,7 +86,7 @@ func (l *Log) ReplayFrom(load func(snapshot []byte) error) (model.Offset, error)
 func (l *Log) RecoveredFrom() model.Offset {
 	l.append.Lock()
 	defer l.append.Unlock()
-	return max(l.vouched, l.Start())
+	return max(l.trustedEnd, l.Start())
 }
 
 // EmptyUntil returns the offset of the recovery point if the producer state was empty there. In that case no
@@ -94,7 +94,7 @@ func (l *Log) RecoveredFrom() model.Offset {
 func (l *Log) EmptyUntil() (at model.Offset, ok bool) {
 	l.append.Lock()
 	defer l.append.Unlock()
-	m := l.mark
+	m := l.recoveryPoint
 	return m.Offset, !m.IsZero() && !m.Producers && m.Offset >= l.Start() && m.Offset <= l.End()
 }
 
@@ -129,9 +129,9 @@ func (l *Log) removeSnapshots(above model.Offset) error {
 	return nil
 }
 
-// Kept tells the log that the caller has durably stored a recovery point, so the snapshots that only earlier ones
+// RecoveryPointStored tells the log that the caller has durably stored a recovery point, so the snapshots that only earlier ones
 // need can be deleted. Until then, a restart may find any recovery point since the last stored one.
-func (l *Log) Kept(m Mark) {
+func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	if l.Err() != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Syncing is a sync in progress. Between BeginSync and FinishSync, and without holding a lock, the caller makes the
+// PendingSync is a sync in progress. Between BeginSync and FinishSync, and without holding a lock, the caller makes the
 // files durable with Flush or with one vfs.FS.SyncFS for many logs.
-type Syncing struct {
+type PendingSync struct {
 	l          *Log
 	from, end  model.Offset // SyncedEnd before and after this sync.
 	generation int64
@@ -32,19 +32,19 @@ type syncTarget struct {
 }
 
 // End returns what SyncedEnd will be after this sync.
-func (s *Syncing) End() model.Offset { return s.end }
+func (s *PendingSync) End() model.Offset { return s.end }
 
 // Empty reports that there is nothing to sync.
-func (s *Syncing) Empty() bool { return s.first.s == nil && !s.dir }
+func (s *PendingSync) Empty() bool { return s.first.s == nil && !s.dir }
 
 // BeginSync captures what is not yet durable. FinishSync must follow.
-func (l *Log) BeginSync() (Syncing, error) {
+func (l *Log) BeginSync() (PendingSync, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.err != nil {
-		return Syncing{}, l.mu.err
+		return PendingSync{}, l.mu.err
 	}
-	s := Syncing{
+	s := PendingSync{
 		l: l, from: max(l.mu.synced, l.mu.journaled), end: l.mu.end, generation: l.mu.generation,
 		dir: l.mu.dirChanges > l.mu.dirSynced, dirSeq: l.mu.dirChanges,
 	}
@@ -62,7 +62,7 @@ func (l *Log) BeginSync() (Syncing, error) {
 	return s, nil
 }
 
-func (s *Syncing) add(t syncTarget) {
+func (s *PendingSync) add(t syncTarget) {
 	if s.first.s == nil {
 		s.first = t
 	} else {
@@ -70,7 +70,7 @@ func (s *Syncing) add(t syncTarget) {
 	}
 }
 
-func (s *Syncing) each(f func(*syncTarget)) {
+func (s *PendingSync) each(f func(*syncTarget)) {
 	if s.first.s != nil {
 		f(&s.first)
 	}
@@ -81,10 +81,10 @@ func (s *Syncing) each(f func(*syncTarget)) {
 
 // Flush makes this log's files durable. If it runs out of file descriptors it waits, because that is not a disk
 // failure.
-func (s *Syncing) Flush() (err error) {
+func (s *PendingSync) Flush() (err error) {
 	s.each(func(t *syncTarget) {
 		if err == nil {
-			err = patiently(func() error { return s.flushSegment(t.s) })
+			err = awaitDescriptor(func() error { return s.flushSegment(t.s) })
 		}
 	})
 	if err == nil && s.dir {
@@ -94,7 +94,7 @@ func (s *Syncing) Flush() (err error) {
 }
 
 // flushSegment syncs a segment file, unless the segment is gone or an intervening truncation has already synced it.
-func (s *Syncing) flushSegment(x *segment) error {
+func (s *PendingSync) flushSegment(x *segment) error {
 	h, err := s.open(x)
 	if h == nil || err != nil {
 		return err
@@ -104,7 +104,7 @@ func (s *Syncing) flushSegment(x *segment) error {
 }
 
 // open returns nil if there is nothing to sync any more.
-func (s *Syncing) open(x *segment) (*handle, error) {
+func (s *PendingSync) open(x *segment) (*handle, error) {
 	l := s.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,7 +129,7 @@ func (s *Syncing) open(x *segment) (*handle, error) {
 }
 
 // FinishSync reports the outcome of a sync. A nil error advances SyncedEnd, and any other takes the log offline.
-func (l *Log) FinishSync(s Syncing, err error) error {
+func (l *Log) FinishSync(s PendingSync, err error) error {
 	if err != nil {
 		return l.wrap("sync", l.fail(err))
 	}
@@ -163,27 +163,27 @@ func (l *Log) Sync() error {
 // syncHeld is Sync for callers that hold append.
 func (l *Log) syncHeld() error { return l.Sync() }
 
-// PendingRecoveryPoint is a recovery point in progress, between BeginMark and Finish.
-type Marking struct {
-	l        *Log
-	mark     Mark
-	snapshot []byte
-	sync     Syncing
-	indexes  []string
-	staged   staged
+// PendingRecoveryPoint is a recovery point in progress, between BeginRecoveryPoint and Finish.
+type PendingRecoveryPoint struct {
+	l             *Log
+	recoveryPoint RecoveryPoint
+	snapshot      []byte
+	sync          PendingSync
+	indexes       []string
+	staged        staged
 }
 
-// BeginMark captures the state for a new recovery point, without syncing anything. snapshot is the encoded producer
-// state at the log end offset, or nil if it is empty. The caller must not move the log end offset until BeginMark
+// BeginRecoveryPoint captures the state for a new recovery point, without syncing anything. snapshot is the encoded producer
+// state at the log end offset, or nil if it is empty. The caller must not move the log end offset until BeginRecoveryPoint
 // returns.
-func (l *Log) BeginMark(snapshot []byte) (*Marking, error) {
+func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.Err(); err != nil {
 		return nil, err
 	}
 	active := l.active()
-	if err := l.readyActive(active); err != nil {
+	if err := l.loadActive(active); err != nil {
 		return nil, l.wrap("mark", err)
 	}
 	if err := l.flushIndexes(active); err != nil {
@@ -193,29 +193,29 @@ func (l *Log) BeginMark(snapshot []byte) (*Marking, error) {
 	if err != nil {
 		return nil, l.wrap("mark", err)
 	}
-	m := &Marking{l: l, snapshot: slices.Clone(snapshot), sync: sync}
-	l.markings.Add(1)
+	m := &PendingRecoveryPoint{l: l, snapshot: slices.Clone(snapshot), sync: sync}
+	l.pendingRecoveryPoints.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m.mark = Mark{
+	m.recoveryPoint = RecoveryPoint{
 		Offset: l.mu.end, Segment: active.base, Position: active.size, Start: l.mu.start,
 		MaxTimestamp: active.maxTime, MaxTimestampOffset: active.maxTimeOffset,
 		IndexEntries: int32(active.offsets.count()), TimeEntries: int32(active.times.count()),
 		Producers: snapshot != nil, Generation: l.mu.generation,
 	}
 	m.collectIndexesLocked()
-	l.marked = model.NoOffset
+	l.snapshotOffset = model.NoOffset
 	if snapshot != nil {
-		l.marked = m.mark.Offset
+		l.snapshotOffset = m.recoveryPoint.Offset
 	}
 	return m, nil
 }
 
 // collectIndexesLocked lists the index files written since they were last
 // synced.
-func (m *Marking) collectIndexesLocked() {
+func (m *PendingRecoveryPoint) collectIndexesLocked() {
 	for _, s := range m.l.mu.segments {
-		for _, x := range [...]*sparse{&s.offsets, &s.times} {
+		for _, x := range [...]*sparseIndex{&s.offsets, &s.times} {
 			if x.dirty {
 				x.dirty = false
 				m.indexes = append(m.indexes, x.path())
@@ -235,27 +235,27 @@ func (m *Marking) collectIndexesLocked() {
 // Finish syncs the data, indexes and snapshot, and returns the recovery point for the caller to store. Earlier
 // recovery points stay valid until the caller calls [Log.RecoveryPointStored]. A log may have only one
 // PendingRecoveryPoint at a time, and each must be finished.
-func (m *Marking) Finish() (Mark, error) {
-	defer m.l.markings.Done()
-	beside := m.flushBeside()
+func (m *PendingRecoveryPoint) Finish() (RecoveryPoint, error) {
+	defer m.l.pendingRecoveryPoints.Done()
+	indexFiles := m.flushMetadataFiles()
 	if err := m.l.FinishSync(m.sync, m.sync.Flush()); err != nil {
-		return Mark{}, err
+		return RecoveryPoint{}, err
 	}
-	if beside != nil {
-		return Mark{}, m.l.wrap("mark", beside)
+	if indexFiles != nil {
+		return RecoveryPoint{}, m.l.wrap("mark", indexFiles)
 	}
-	return m.mark, nil
+	return m.recoveryPoint, nil
 }
 
-// flushBeside makes everything but the batches durable.
-func (m *Marking) flushBeside() error {
+// flushMetadataFiles makes everything but the batches durable.
+func (m *PendingRecoveryPoint) flushMetadataFiles() error {
 	l := m.l
 	for _, path := range m.indexes {
-		if err := patiently(func() error { return vfs.SyncFile(l.fs, path) }); err != nil {
+		if err := awaitDescriptor(func() error { return vfs.SyncFile(l.fs, path) }); err != nil {
 			return l.fail(fmt.Errorf("index: %w", err))
 		}
 	}
-	if err := l.keepEpochs(); err != nil || m.snapshot == nil {
+	if err := l.flushEpochs(); err != nil || m.snapshot == nil {
 		return err
 	}
 	if err := vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot); err != nil {
@@ -265,7 +265,7 @@ func (m *Marking) flushBeside() error {
 		return err
 	}
 	l.append.Lock()
-	err := m.placeSnapshotHeld()
+	err := m.renameSnapshotHeld()
 	l.append.Unlock()
 	if err != nil {
 		return err
@@ -273,11 +273,11 @@ func (m *Marking) flushBeside() error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// Checkpoint calls BeginMark and Finish. It makes everything durable and returns the recovery point.
-func (l *Log) Checkpoint(snapshot []byte) (Mark, error) {
-	m, err := l.BeginMark(snapshot)
+// Checkpoint calls BeginRecoveryPoint and Finish. It makes everything durable and returns the recovery point.
+func (l *Log) Checkpoint(snapshot []byte) (RecoveryPoint, error) {
+	m, err := l.BeginRecoveryPoint(snapshot)
 	if err != nil {
-		return Mark{}, err
+		return RecoveryPoint{}, err
 	}
 	return m.Finish()
 }

@@ -25,7 +25,7 @@ var errFound = errors.New("found")
 // OffsetForTime finds the first record at or after the start of the log whose
 // timestamp, in milliseconds since 1970, is not below ts.
 func (l *Log) OffsetForTime(ts int64) (TimePoint, error) {
-	p, err := again(l, func() (TimePoint, error) { return l.offsetForTime(ts) })
+	p, err := retryIfReplaced(l, func() (TimePoint, error) { return l.offsetForTime(ts) })
 	return p, l.wrap("offset for time", err)
 }
 
@@ -42,7 +42,7 @@ func (l *Log) offsetForTime(ts int64) (TimePoint, error) {
 // MaxTimestamp finds the record with the greatest timestamp, the first of them
 // if there are several.
 func (l *Log) MaxTimestamp() (TimePoint, error) {
-	p, err := again(l, l.maxTimestamp)
+	p, err := retryIfReplaced(l, l.maxTimestamp)
 	return p, l.wrap("max timestamp", err)
 }
 
@@ -122,14 +122,14 @@ func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 // walkSegment calls each for every batch header, starting with the batch that holds an offset.
 func (l *Log) walkSegment(s *segment, from model.Offset, each func(*scanner) error) error {
 	l.mu.Lock()
-	r := reading{segment: s, base: s.base, size: s.size, offsets: s.offsets}
+	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets}
 	h, err := l.openLocked(s)
 	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	defer h.release()
-	pos := l.floor(&r, from)
+	pos := l.positionBefore(&r, from)
 	if l.isReplaced(s) {
 		return errGone
 	}

@@ -30,17 +30,17 @@ func (l *Log) truncate(to model.Offset) error {
 	}
 	keep := l.segmentIndexOf(to - 1)
 	s := l.mu.segments[keep]
-	pos, end, err := l.cutPoint(s, to)
+	pos, end, err := l.truncationPoint(s, to)
 	if err != nil {
 		return err
 	}
-	if err := l.forgetSegments(end); err != nil {
+	if err := l.dropSegmentRecords(end); err != nil {
 		return err
 	}
-	if err := l.outdateMarks(truncation{offset: end, segment: s.base}); err != nil {
+	if err := l.recordTruncation(truncation{offset: end, segment: s.base}); err != nil {
 		return err
 	}
-	if err := l.cutSegments(keep+1, s, pos, end); err != nil {
+	if err := l.truncateSegments(keep+1, s, pos, end); err != nil {
 		return l.fail(err) // The truncation is half done. Only reopening the log recovers its state.
 	}
 	l.event(Event{Kind: EventTruncated, Segment: s.base, Offset: end})
@@ -53,15 +53,15 @@ func (l *Log) segmentIndexOf(o model.Offset) int {
 	return l.segmentIndexLocked(o)
 }
 
-// cutPoint returns the file position at which the batches below an offset end, and the end offset of the last of
+// truncationPoint returns the file position at which the batches below an offset end, and the end offset of the last of
 // them.
-func (l *Log) cutPoint(s *segment, to model.Offset) (pos int64, end model.Offset, err error) {
+func (l *Log) truncationPoint(s *segment, to model.Offset) (pos int64, end model.Offset, err error) {
 	h, err := l.openFile(s)
 	if err != nil {
 		return 0, 0, err
 	}
 	defer h.release()
-	r := reading{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: l.mu.generation}
+	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: l.mu.generation}
 	sc := newScanner(h, l.lastBefore(&r, to, s.size), s.size)
 	defer sc.close()
 	end = s.base
@@ -71,13 +71,13 @@ func (l *Log) cutPoint(s *segment, to model.Offset) (pos int64, end model.Offset
 	return sc.pos, end, sc.err
 }
 
-// cutSegments removes the segments from index gone on and shortens s.
-func (l *Log) cutSegments(gone int, s *segment, pos int64, end model.Offset) error {
-	removed := l.mu.segments[gone:]
+// truncateSegments removes the segments from index gone on and shortens s.
+func (l *Log) truncateSegments(dropped int, s *segment, pos int64, end model.Offset) error {
+	removed := l.mu.segments[dropped:]
 	l.mu.Lock()
-	l.mu.segments = slices.Clone(l.mu.segments[:gone])
+	l.mu.segments = slices.Clone(l.mu.segments[:dropped])
 	l.mu.generation++
-	l.mu.places.forget()
+	l.mu.positions.reset()
 	l.mu.end = end
 	l.mu.start, l.mu.synced, l.mu.journaled = min(l.mu.start, end), min(l.mu.synced, end), min(l.mu.journaled, end)
 	shrunk := pos < s.size
@@ -95,15 +95,15 @@ func (l *Log) cutSegments(gone int, s *segment, pos int64, end model.Offset) err
 		}
 	}
 	if shrunk {
-		if err := l.shorten(s, pos, end); err != nil {
+		if err := l.truncateSegment(s, pos, end); err != nil {
 			return err
 		}
 	}
-	if err := l.syncWhatIsLeft(); err != nil {
+	if err := l.syncAfterTruncation(); err != nil {
 		return err
 	}
-	if l.marked > end {
-		l.marked = model.NoOffset
+	if l.snapshotOffset > end {
+		l.snapshotOffset = model.NoOffset
 	}
 	if err := l.removeSnapshots(end); err != nil {
 		return err
@@ -115,14 +115,14 @@ func (l *Log) cutSegments(gone int, s *segment, pos int64, end model.Offset) err
 	return l.fs.SyncDir(l.dir)
 }
 
-// shorten truncates a segment file and its indexes.
-func (l *Log) shorten(s *segment, pos int64, end model.Offset) error {
+// truncateSegment truncates a segment file and its indexes.
+func (l *Log) truncateSegment(s *segment, pos int64, end model.Offset) error {
 	h, err := l.openFile(s)
 	if err != nil {
 		return err
 	}
 	defer h.release()
-	if err := cutFile(h, pos); err != nil {
+	if err := truncateFile(h, pos); err != nil {
 		return err
 	}
 	if err := l.loadIndexes(s); err != nil {
@@ -158,9 +158,9 @@ func (l *Log) shorten(s *segment, pos int64, end model.Offset) error {
 	return l.flushIndexes(s)
 }
 
-// syncWhatIsLeft makes everything below the truncation point durable, so that truncated data cannot reappear after
+// syncAfterTruncation makes everything below the truncation point durable, so that truncated data cannot reappear after
 // later appends.
-func (l *Log) syncWhatIsLeft() error {
+func (l *Log) syncAfterTruncation() error {
 	sync, err := l.BeginSync()
 	if err != nil {
 		return err
@@ -188,10 +188,10 @@ func (l *Log) TruncateFullyAndStartAt(o model.Offset) error {
 }
 
 func (l *Log) restart(o model.Offset) error {
-	if err := l.forgetSegments(0); err != nil {
+	if err := l.dropSegmentRecords(0); err != nil {
 		return err
 	}
-	if err := l.outdateMarks(truncation{offset: o, segment: o, restart: true, pending: true}); err != nil {
+	if err := l.recordTruncation(truncation{offset: o, segment: o, restart: true, pending: true}); err != nil {
 		return err
 	}
 	if err := l.restartAt(o); err != nil {
@@ -208,7 +208,7 @@ func (l *Log) restartAt(o model.Offset) error {
 		s.closeLocked()
 	}
 	l.mu.generation++
-	l.mu.places.forget()
+	l.mu.positions.reset()
 	l.mu.start, l.mu.end, l.mu.synced, l.mu.journaled = o, o, o, o
 	l.recentFrom.Store(int64(o))
 	l.mu.Unlock()
@@ -217,7 +217,7 @@ func (l *Log) restartAt(o model.Offset) error {
 			return err
 		}
 	}
-	l.marked = model.NoOffset
+	l.snapshotOffset = model.NoOffset
 	if err := l.removeSnapshots(-1); err != nil {
 		return err
 	}

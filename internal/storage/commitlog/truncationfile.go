@@ -51,8 +51,8 @@ func addTruncation(list []truncation, t truncation) []truncation {
 	return out
 }
 
-// outdateMarks durably records a truncation that is about to happen.
-func (l *Log) outdateMarks(t truncation) error {
+// recordTruncation durably records a truncation that is about to happen.
+func (l *Log) recordTruncation(t truncation) error {
 	l.mu.Lock()
 	t.generation = l.mu.generation + 1
 	l.mu.Unlock()
@@ -107,38 +107,38 @@ func (l *Log) applyTruncations() error {
 	if err != nil {
 		return err
 	}
-	generation := l.mark.Generation
+	generation := l.recoveryPoint.Generation
 	for _, t := range list {
 		if t.generation <= generation {
 			continue // The caller stored a later recovery point and will never pass an older one.
 		}
 		l.truncations = append(l.truncations, t)
-		l.mark = l.mark.after(t)
-		if l.kept = min(l.kept, t.offset); t.restart {
-			l.kept = t.offset
+		l.recoveryPoint = l.recoveryPoint.afterTruncation(t)
+		if l.storedStart = min(l.storedStart, t.offset); t.restart {
+			l.storedStart = t.offset
 		}
 	}
 	return nil
 }
 
-// interrupted returns a restart that has to be completed.
-func (l *Log) interrupted() (truncation, bool) {
+// pendingRestart returns a restart that has to be completed.
+func (l *Log) pendingRestart() (truncation, bool) {
 	if n := len(l.truncations); n > 0 && l.truncations[n-1].pending {
 		return l.truncations[n-1], true
 	}
 	return truncation{}, false
 }
 
-// after returns the recovery point that remains valid after a truncation.
-func (m Mark) after(t truncation) Mark {
+// afterTruncation returns the recovery point that remains valid after a truncation.
+func (m RecoveryPoint) afterTruncation(t truncation) RecoveryPoint {
 	switch {
 	case t.restart:
 		// All data that the recovery point covered is gone.
-		m = Mark{Producers: true}
+		m = RecoveryPoint{Producers: true}
 	case t.offset < m.Offset || t.segment < m.Segment:
 		// Everything below the truncation was durable, but the number of remaining index entries is unknown. That
 		// segment is active again, so recover all of it.
-		m = Mark{Offset: t.segment, Segment: t.segment, Producers: true}
+		m = RecoveryPoint{Offset: t.segment, Segment: t.segment, Producers: true}
 	}
 	m.Generation = t.generation
 	return m

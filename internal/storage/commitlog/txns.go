@@ -133,7 +133,7 @@ func (l *Log) loadAborted(s *segment) error {
 
 // Aborted returns the aborted transactions that overlap [from, upper), for read_committed consumers.
 func (l *Log) Aborted(from, upper model.Offset) ([]AbortedTxn, error) {
-	list, err := again(l, func() ([]AbortedTxn, error) { return l.abortedBetween(from, upper) })
+	list, err := retryIfReplaced(l, func() ([]AbortedTxn, error) { return l.abortedBetween(from, upper) })
 	return list, l.wrap("aborted", err)
 }
 
@@ -191,12 +191,12 @@ func (l *Log) truncateTxns(s *segment, end model.Offset) error {
 	if n < 0 {
 		n = len(s.aborted)
 	}
-	return l.cutTxns(s, n)
+	return l.truncateTxnFile(s, n)
 }
 
-// cutTxns durably truncates the transaction index to n entries. Another marker may reuse a removed entry's offset,
+// truncateTxnFile durably truncates the transaction index to n entries. Another marker may reuse a removed entry's offset,
 // and must not be mistaken for an abort after a crash.
-func (l *Log) cutTxns(s *segment, n int) error {
+func (l *Log) truncateTxnFile(s *segment, n int) error {
 	f, err := l.fs.OpenWrite(l.path(s.base, txnSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -220,7 +220,7 @@ func (l *Log) cutTxns(s *segment, n int) error {
 
 // recoverTxns keeps the valid entries below an offset. The caller's replay of the recovered range restores the
 // later ones.
-func (l *Log) recoverTxns(s *segment, vouched model.Offset) error {
+func (l *Log) recoverTxns(s *segment, trustedEnd model.Offset) error {
 	if !s.hasTxns {
 		return nil
 	}
@@ -231,10 +231,10 @@ func (l *Log) recoverTxns(s *segment, vouched model.Offset) error {
 	// transaction's first record.
 	n := 0
 	for i, t := range s.aborted {
-		if t.Last >= vouched || t.Last < s.base || t.First >= t.Last || i > 0 && t.Last <= s.aborted[i-1].Last {
+		if t.Last >= trustedEnd || t.Last < s.base || t.First >= t.Last || i > 0 && t.Last <= s.aborted[i-1].Last {
 			break
 		}
 		n++
 	}
-	return l.cutTxns(s, n)
+	return l.truncateTxnFile(s, n)
 }

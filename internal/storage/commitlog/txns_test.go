@@ -9,7 +9,7 @@ import (
 )
 
 // The cost of indexing an aborted transaction does not grow with their number in the segment.
-func TestManyAborted(t *testing.T) {
+func TestAppendAbortedCostIsConstant(t *testing.T) {
 	bytesEach := func(n int) uint64 {
 		l := mustOpen(t, vfs.NewMem(), Options{})
 		defer l.Close()

@@ -42,7 +42,7 @@ func TestViewWithoutSendfile(t *testing.T) {
 	}
 	defer dir.Close()
 	v.file = l.newHandle(unsendable{v.file.File, dir.Fd()})
-	ours, theirs := sockets(t)
+	ours, theirs := socketPair(t)
 	go func() {
 		defer ours.Close()
 		if n, err := v.WriteTo(ours); err != nil || n != int64(len(want)) {
@@ -55,7 +55,7 @@ func TestViewWithoutSendfile(t *testing.T) {
 }
 
 // socketPair returns the two ends of a Unix socket connection.
-func sockets(t *testing.T) (a, b net.Conn) {
+func socketPair(t *testing.T) (a, b net.Conn) {
 	t.Helper()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {

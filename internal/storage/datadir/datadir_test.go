@@ -105,7 +105,7 @@ func TestMarks(t *testing.T) {
 	check := func(want bool) {
 		t.Helper()
 		m, known, err := d.Marks()
-		if err != nil || known != want || known && m[p] != (commitlog.Mark{Offset: 9, Segment: 5, Position: 70, Start: 2, MaxTimestamp: -1, MaxTimestampOffset: 5, IndexEntries: 1, TimeEntries: 2, Producers: true, Generation: 4}) {
+		if err != nil || known != want || known && m[p] != (commitlog.RecoveryPoint{Offset: 9, Segment: 5, Position: 70, Start: 2, MaxTimestamp: -1, MaxTimestampOffset: 5, IndexEntries: 1, TimeEntries: 2, Producers: true, Generation: 4}) {
 			t.Fatalf("known %v, want %v: %+v %v", known, want, m, err)
 		}
 	}

@@ -23,7 +23,7 @@ type Dir struct {
 	lock io.Closer
 	meta Meta
 	// marks is held while MarksFile and RecoveryPointFile are replaced.
-	marks lockorder.Mutex[lockorder.MarksFile]
+	marks lockorder.Mutex[lockorder.RecoveryPointFile]
 	// apart is set if syncfs is unavailable, so that files must be synced individually.
 	apart atomic.Bool
 	space space

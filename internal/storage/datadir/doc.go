@@ -9,7 +9,7 @@
 //	log-start-offset-checkpoint        log start offset of each log
 //	replication-offset-checkpoint      high watermark of each log
 //	cleaner-offset-checkpoint          first dirty offset of each log
-//	barnabas-marks                     Barnabas only: the commitlog.Mark of each log
+//	barnabas-marks                     Barnabas only: the commitlog.RecoveryPoint of each log
 //	barnabas-reserve                   Barnabas only: reserved space for a full disk
 //	TOPIC-N                            the log of a partition
 //

@@ -41,10 +41,10 @@ func (f *Frame) Reset() { f.b = append(f.b[:0], make([]byte, frameBody)...) }
 func (f *Frame) Size() int { return len(f.b) }
 
 // Add adds the gain of a sync. It reports false if the gain is unavailable or exceeds maxBytes.
-func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.Syncing, maxBytes int) bool {
+func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.PendingSync, maxBytes int) bool {
 	at := len(f.b)
 	b := append(append(f.b, make([]byte, gainHead)...), p.Topic...)
-	t, ok := s.Gain(b, maxBytes)
+	t, ok := s.JournalEntry(b, maxBytes)
 	if !ok {
 		return false
 	}
@@ -159,7 +159,7 @@ type Journaled struct {
 }
 
 // ReadJournal returns the gains of each log, the oldest first.
-func (d *Dir) ReadJournal() (map[Journaled][]commitlog.Gain, error) {
+func (d *Dir) ReadJournal() (map[Journaled][]commitlog.JournalEntry, error) {
 	var files [2][]byte
 	for i := range files {
 		var err error
@@ -174,7 +174,7 @@ func (d *Dir) ReadJournal() (map[Journaled][]commitlog.Gain, error) {
 	return gains, nil
 }
 
-func parseJournal(files ...[]byte) (map[Journaled][]commitlog.Gain, error) {
+func parseJournal(files ...[]byte) (map[Journaled][]commitlog.JournalEntry, error) {
 	var frames [][]byte
 	for _, b := range files {
 		for len(b) >= frameBody {
@@ -190,7 +190,7 @@ func parseJournal(files ...[]byte) (map[Journaled][]commitlog.Gain, error) {
 	}
 	number := func(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHead+1:]) }
 	slices.SortFunc(frames, func(a, b []byte) int { return cmp.Compare(number(a), number(b)) })
-	all := map[Journaled][]commitlog.Gain{}
+	all := map[Journaled][]commitlog.JournalEntry{}
 	for _, frame := range frames {
 		for b := frame[frameBody:]; len(b) > 0; {
 			of, t, rest, ok := cutGain(b)
@@ -203,7 +203,7 @@ func parseJournal(files ...[]byte) (map[Journaled][]commitlog.Gain, error) {
 	return all, nil
 }
 
-func cutGain(b []byte) (of Journaled, t commitlog.Gain, rest []byte, ok bool) {
+func cutGain(b []byte) (of Journaled, t commitlog.JournalEntry, rest []byte, ok bool) {
 	if len(b) < gainHead {
 		return of, t, nil, false
 	}
@@ -213,6 +213,6 @@ func cutGain(b []byte) (of Journaled, t commitlog.Gain, rest []byte, ok bool) {
 		return of, t, nil, false
 	}
 	of = Journaled{model.Partition{Topic: string(b[gainHead:batches]), Index: int32(binary.BigEndian.Uint32(b[16:]))}, model.TopicID(b[:16])}
-	t = commitlog.Gain{From: model.Offset(binary.BigEndian.Uint64(b[20:])), Epoch: model.Epoch(binary.BigEndian.Uint32(b[28:])), Batches: b[batches:end]}
+	t = commitlog.JournalEntry{From: model.Offset(binary.BigEndian.Uint64(b[20:])), Epoch: model.Epoch(binary.BigEndian.Uint32(b[28:])), Batches: b[batches:end]}
 	return of, t, b[end:], true
 }

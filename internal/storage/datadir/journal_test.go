@@ -34,9 +34,9 @@ func TestParseJournal(t *testing.T) {
 		if err != nil && (wantErr == "" || !strings.Contains(err.Error(), wantErr)) || err == nil && wantErr != "" {
 			t.Fatalf("%v, want %q", err, wantErr)
 		}
-		var gains []commitlog.Gain
+		var gains []commitlog.JournalEntry
 		for _, n := range want {
-			gains = append(gains, commitlog.Gain{From: 9, Epoch: model.NoEpoch, Batches: []byte{n}})
+			gains = append(gains, commitlog.JournalEntry{From: 9, Epoch: model.NoEpoch, Batches: []byte{n}})
 		}
 		if diff := cmp.Diff(gains, got[Journaled{model.Partition{Topic: "x", Index: 3}, model.TopicID{0: 7, 15: 0xff}}]); diff != "" {
 			t.Error(diff)

@@ -13,7 +13,7 @@ import (
 )
 
 // Marks holds the recovery point of each log.
-type Marks map[model.Partition]commitlog.Mark
+type Marks map[model.Partition]commitlog.RecoveryPoint
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -86,7 +86,7 @@ func parseMarks(b []byte) (m Marks, w witness, err error) {
 	return m, w, nil
 }
 
-func parseMark(line []byte) (p model.Partition, k commitlog.Mark, err error) {
+func parseMark(line []byte) (p model.Partition, k commitlog.RecoveryPoint, err error) {
 	topic, rest, _ := bytes.Cut(line, []byte(" "))
 	p.Topic = string(topic)
 	var n [11]int64
@@ -98,7 +98,7 @@ func parseMark(line []byte) (p model.Partition, k commitlog.Mark, err error) {
 		}
 	}
 	p.Index = int32(n[0])
-	k = commitlog.Mark{
+	k = commitlog.RecoveryPoint{
 		Offset: model.Offset(n[1]), Segment: model.Offset(n[2]), Position: n[3], Start: model.Offset(n[4]),
 		MaxTimestamp: n[5], MaxTimestampOffset: model.Offset(n[6]),
 		IndexEntries: int32(n[7]), TimeEntries: int32(n[8]), Producers: n[9] == 1, Generation: n[10],

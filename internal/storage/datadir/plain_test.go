@@ -14,7 +14,7 @@ import (
 // refused when the disk is full, and taken again when there is space.
 func TestNoReserve(t *testing.T) {
 	mem := vfs.NewMem()
-	mem.SetPlain()
+	mem.SetLimitedFeatures()
 	mem.SetCapacity(64 << 20)
 	d := mustOpen(t, mem, Identity{Node: 1})
 	if d.Full() || d.HasReserve() {
@@ -42,7 +42,7 @@ func TestNoReserve(t *testing.T) {
 // each file synced.
 func TestSyncAllOnPlain(t *testing.T) {
 	mem := vfs.NewMem()
-	mem.SetPlain()
+	mem.SetLimitedFeatures()
 	d := mustOpen(t, mem, Identity{Node: 1})
 	for i := range int32(20) {
 		if err := d.CreateLog(model.Partition{Topic: "t", Index: i}, model.TopicID{7}, false); err != nil {

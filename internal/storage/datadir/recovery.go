@@ -74,12 +74,12 @@ func (d *Dir) readRecovery(dispensable func(r *Recovery, file string) bool) (r R
 func (r *Recovery) Options(p model.Partition, o commitlog.Options) commitlog.Options {
 	if r.Known {
 		// A log without a recovery point was created after the marks file was written.
-		o.Mark = r.Marks[p]
+		o.RecoveryPoint = r.Marks[p]
 		return o
 	}
 	o.Start = r.LogStarts[p]
 	o.Clean = r.Clean
-	o.RecoveryPoint = r.RecoveryPoints[p]
-	o.Foreign = true
+	o.KafkaRecoveryPoint = r.RecoveryPoints[p]
+	o.WrittenByKafka = true
 	return o
 }

@@ -67,7 +67,7 @@ func TestReplayKafka(t *testing.T) {
 	if diff := cmp.Diff(byID(loaded.Active()), byID(s.Active())); diff != "" {
 		t.Errorf("state (-Kafka's snapshot +our replay)\n%s", diff)
 	}
-	s.Committed(model.Offset(end))
+	s.SetHighWatermark(model.Offset(end))
 	have, _ := s.FirstUnstable()
 	want, open := loaded.FirstUnstable()
 	if !open || have != want || int64(want) >= end {
@@ -76,7 +76,7 @@ func TestReplayKafka(t *testing.T) {
 }
 
 // Loading and rewriting Kafka's snapshot yields the same bytes, with one entry per producer.
-func TestSnapshotLikeKafka(t *testing.T) {
+func TestKafkaSnapshotRoundTrip(t *testing.T) {
 	want := read(t, "kafka-4.4.0.snapshot")
 	s := New(Options{})
 	if err := s.Load(want); err != nil {
@@ -92,7 +92,7 @@ func byID(ps []Producer) []Producer {
 	return ps
 }
 
-func TestLoadRefuses(t *testing.T) {
+func TestLoadRejectsCorruptSnapshot(t *testing.T) {
 	good := read(t, "kafka-4.4.0.snapshot")
 	f := func(name string, bad []byte) {
 		t.Helper()
@@ -122,8 +122,8 @@ func TestLoadRefuses(t *testing.T) {
 func FuzzLoad(f *testing.F) {
 	f.Add(read(f, "kafka-4.4.0.snapshot"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if len(data) >= snapshotHead { // Let the fuzzer past the checksum.
-			data = seal(slices.Clone(data))
+		if len(data) >= snapshotHeaderSize { // Let the fuzzer past the checksum.
+			data = fixHeader(slices.Clone(data))
 		}
 		s := New(Options{MaxProducers: 100})
 		if s.Load(data) != nil {
@@ -136,16 +136,16 @@ func FuzzLoad(f *testing.F) {
 		if diff := cmp.Diff(s.Active(), again.Active()); diff != "" {
 			t.Fatal(diff)
 		}
-		s.Stable(100)
-		s.LogStart(50)
+		s.LastStable(100)
+		s.SetLogStart(50)
 	})
 }
 
 // fixHeader corrects the count and checksum of a snapshot.
-func seal(b []byte) []byte {
-	b = b[:len(b)-(len(b)-snapshotHead)%entrySize]
+func fixHeader(b []byte) []byte {
+	b = b[:len(b)-(len(b)-snapshotHeaderSize)%entrySize]
 	binary.BigEndian.PutUint16(b, snapshotVersion)
-	binary.BigEndian.PutUint32(b[snapshotBody:], uint32((len(b)-snapshotHead)/entrySize))
+	binary.BigEndian.PutUint32(b[snapshotBody:], uint32((len(b)-snapshotHeaderSize)/entrySize))
 	binary.BigEndian.PutUint32(b[snapshotCRC:], crc(b[snapshotBody:]))
 	return b
 }

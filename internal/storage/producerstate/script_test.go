@@ -47,7 +47,7 @@ func TestScripts(t *testing.T) {
 
 func run(t *testing.T, text string) string {
 	var out strings.Builder
-	m := player{t: t, s: New(Options{})}
+	m := scriptRunner{t: t, s: New(Options{})}
 	for i, block := range strings.Split(strings.TrimSuffix(text, "\n"), "\n\n") {
 		if i > 0 {
 			out.WriteString("\n")
@@ -58,7 +58,7 @@ func run(t *testing.T, text string) string {
 			}
 			out.WriteString(line + "\n")
 			if !strings.HasPrefix(line, "#") {
-				out.WriteString("----\n" + m.play(line) + "\n")
+				out.WriteString("----\n" + m.execute(line) + "\n")
 			}
 		}
 	}
@@ -66,7 +66,7 @@ func run(t *testing.T, text string) string {
 }
 
 // scriptRunner simulates a partition without a log.
-type player struct {
+type scriptRunner struct {
 	t      *testing.T
 	s      *State
 	end    model.Offset
@@ -74,7 +74,7 @@ type player struct {
 }
 
 // guardNumber returns the number by which scripts refer to a guard.
-func (p *player) call(g Guard) int {
+func (p *scriptRunner) guardNumber(g Guard) int {
 	if g == NoGuard {
 		return 0
 	}
@@ -85,7 +85,7 @@ func (p *player) call(g Guard) int {
 }
 
 // guard returns the guard that a command presents. An unknown number yields a guard that was never issued.
-func (p *player) guard(a args) Guard {
+func (p *scriptRunner) guard(a args) Guard {
 	n := int(a.num("guard", 0))
 	if n > 0 && n <= len(p.guards) {
 		return p.guards[n-1]
@@ -108,7 +108,7 @@ func (a args) num(key string, otherwise int64) int64 {
 	return n
 }
 
-func (p *player) play(line string) string {
+func (p *scriptRunner) execute(line string) string {
 	words := strings.Fields(line)
 	a := args{}
 	for _, w := range words[1:] {
@@ -125,13 +125,13 @@ func (p *player) play(line string) string {
 		if a["coordinator"] != "" {
 			o.Origin = Coordinator
 		}
-		return p.append(data(p.end, record.Producer{ID: id, Epoch: epoch, Sequence: int32(a.num("seq", 0))}, int(a.num("n", 1)), a["txn"] != "", a.num("at", 0)), o)
+		return p.append(dataBatch(p.end, record.Producer{ID: id, Epoch: epoch, Sequence: int32(a.num("seq", 0))}, int(a.num("n", 1)), a["txn"] != "", a.num("at", 0)), o)
 	case "verify":
 		g, err := p.s.Verify(millis(a.num("now", 0)), record.Producer{ID: id, Epoch: epoch, Sequence: int32(a.num("seq", 0))}, a["v2"] != "")
 		if err != nil {
 			return err.Error()
 		}
-		return fmt.Sprint("guard ", p.call(g))
+		return fmt.Sprint("guard ", p.guardNumber(g))
 	case "confirm":
 		p.s.Confirm(id, epoch, p.guard(a))
 		return "ok"
@@ -146,9 +146,9 @@ func (p *player) play(line string) string {
 		return p.append(marker(p.end, id, epoch, int32(a.num("coord", 0)), kind, a.num("at", 0)),
 			CheckOptions{Origin: Coordinator, TransactionVersion: int16(a.num("tv", 1))})
 	case "stable":
-		return fmt.Sprint(p.s.Stable(model.Offset(a.num("hw", int64(p.end)))))
+		return fmt.Sprint(p.s.LastStable(model.Offset(a.num("hw", int64(p.end)))))
 	case "committed":
-		p.s.Committed(model.Offset(a.num("hw", int64(p.end))))
+		p.s.SetHighWatermark(model.Offset(a.num("hw", int64(p.end))))
 		first, ok := p.s.FirstUnstable()
 		return fmt.Sprintf("first unstable %d %v", first, ok)
 	case "expire":
@@ -171,7 +171,7 @@ func (p *player) play(line string) string {
 	return ""
 }
 
-func (p *player) append(b record.Batch, o CheckOptions) string {
+func (p *scriptRunner) append(b record.Batch, o CheckOptions) string {
 	v, err := p.s.Check(b, o)
 	if err != nil {
 		return err.Error()

@@ -18,8 +18,8 @@ import (
 
 func crc(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// data is a batch of n records at base, as a log holds it.
-func data(base model.Offset, p record.Producer, n int, txn bool, timestamp int64) record.Batch {
+// dataBatch is a batch of n records at base, as a log holds it.
+func dataBatch(base model.Offset, p record.Producer, n int, txn bool, timestamp int64) record.Batch {
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: base, Producer: &p, Transactional: txn})
 	for range n {
 		if err := b.Add(record.Record{Timestamp: timestamp}); err != nil {
@@ -40,13 +40,13 @@ func marker(base model.Offset, id model.ProducerID, epoch int16, coordinator int
 }
 
 // referenceModel is a simple model of State that keeps every batch forever.
-type naive struct {
+type referenceModel struct {
 	batches []record.Batch
 	hw      model.Offset
 }
 
 // of returns a producer's state and the batches of its latest epoch.
-func (m *naive) of(id model.ProducerID) (epoch int16, coordinator int32, ours []record.Batch, open model.Offset, known bool) {
+func (m *referenceModel) of(id model.ProducerID) (epoch int16, coordinator int32, own []record.Batch, open model.Offset, known bool) {
 	epoch, coordinator, open = -1, -1, model.NoOffset
 	for _, b := range m.batches {
 		if b.ProducerID() != id {
@@ -54,23 +54,23 @@ func (m *naive) of(id model.ProducerID) (epoch int16, coordinator int32, ours []
 		}
 		known = true
 		if b.ProducerEpoch() != epoch {
-			epoch, ours = b.ProducerEpoch(), nil
+			epoch, own = b.ProducerEpoch(), nil
 		}
 		if b.IsControl() {
 			c, _ := b.Control()
 			coordinator, open = c.CoordinatorEpoch, model.NoOffset
 			continue
 		}
-		ours = append(ours, b)
+		own = append(own, b)
 		if b.IsTransactional() && open == model.NoOffset {
 			open = b.BaseOffset()
 		}
 	}
-	return epoch, coordinator, ours, open, known
+	return epoch, coordinator, own, open, known
 }
 
-func (m *naive) check(b record.Batch) (Verdict, error) {
-	epoch, coordinator, ours, open, known := m.of(b.ProducerID())
+func (m *referenceModel) check(b record.Batch) (Verdict, error) {
+	epoch, coordinator, own, open, known := m.of(b.ProducerID())
 	switch {
 	case !known:
 		return Verdict{}, nil
@@ -85,9 +85,9 @@ func (m *naive) check(b record.Batch) (Verdict, error) {
 		return Verdict{}, nil
 	}
 	last := int32(-1)
-	for i, o := range ours {
+	for i, o := range own {
 		last = o.LastSequence()
-		if i >= len(ours)-5 && b.ProducerEpoch() == epoch && o.BaseSequence() == b.BaseSequence() && o.LastSequence() == b.LastSequence() {
+		if i >= len(own)-5 && b.ProducerEpoch() == epoch && o.BaseSequence() == b.BaseSequence() && o.LastSequence() == b.LastSequence() {
 			return Verdict{Duplicate: true, BaseOffset: o.BaseOffset(), LastOffset: o.LastOffset(), Timestamp: o.MaxTimestamp()}, nil
 		}
 	}
@@ -103,7 +103,7 @@ func (m *naive) check(b record.Batch) (Verdict, error) {
 }
 
 // lastStable returns the first offset that a transaction holds back.
-func (m *naive) stable() model.Offset {
+func (m *referenceModel) lastStable() model.Offset {
 	type span struct{ first, marker model.Offset }
 	open, all := map[model.ProducerID]*span{}, []*span{}
 	for _, b := range m.batches {
@@ -128,50 +128,50 @@ func (m *naive) stable() model.Offset {
 
 // simulation applies valid and invalid batches and markers to a State and to the reference model, and occasionally
 // reloads the State from its snapshot. Verdicts, last stable offsets and state must always agree.
-type world struct {
+type simulation struct {
 	t   *testing.T
 	r   *rand.Rand
 	s   *State
-	m   naive
+	m   referenceModel
 	end model.Offset
 	now int64
 	// reloaded is set once a snapshot was loaded.
 	reloaded bool
 }
 
-func (w *world) step() {
+func (w *simulation) step() {
 	w.now++
 	switch w.r.IntN(12) {
 	case 0:
 		w.m.hw = w.m.hw + model.Offset(w.r.Int64N(int64(w.end-w.m.hw)+1))
-		w.s.Committed(w.m.hw)
+		w.s.SetHighWatermark(w.m.hw)
 	case 1:
 		w.reload()
 	case 2, 3:
 		kind := record.ControlType(w.r.IntN(2))
 		epoch, coordinator, _, _, _ := w.m.of(w.id())
-		w.try(marker(w.end, w.id(), epoch+int16(w.r.IntN(3)-1), max(0, coordinator+int32(w.r.IntN(3)-1)), kind, w.now), Coordinator)
+		w.checkAndApply(marker(w.end, w.id(), epoch+int16(w.r.IntN(3)-1), max(0, coordinator+int32(w.r.IntN(3)-1)), kind, w.now), Coordinator)
 	default:
-		w.try(w.anyBatch(), Client)
+		w.checkAndApply(w.randomBatch(), Client)
 	}
-	if got, want := w.s.Stable(w.m.hw), w.m.stable(); got != want {
+	if got, want := w.s.LastStable(w.m.hw), w.m.lastStable(); got != want {
 		w.t.Fatalf("last stable offset %d at high watermark %d, want %d", got, w.m.hw, want)
 	}
 }
 
-func (w *world) id() model.ProducerID { return model.ProducerID(w.r.IntN(4)) }
+func (w *simulation) id() model.ProducerID { return model.ProducerID(w.r.IntN(4)) }
 
 // randomBatch usually returns a producer's next batch, and sometimes a duplicate, a sequence gap or another epoch.
-func (w *world) anyBatch() record.Batch {
+func (w *simulation) randomBatch() record.Batch {
 	id := w.id()
-	epoch, _, ours, open, _ := w.m.of(id)
-	if len(ours) > 0 && w.r.IntN(4) == 0 {
-		repeat := append(record.Batch(nil), ours[max(0, len(ours)-1-w.r.IntN(7))]...)
+	epoch, _, own, open, _ := w.m.of(id)
+	if len(own) > 0 && w.r.IntN(4) == 0 {
+		repeat := append(record.Batch(nil), own[max(0, len(own)-1-w.r.IntN(7))]...)
 		return repeat
 	}
 	sequence := int32(math.MaxInt32 - w.r.IntN(12))
-	if len(ours) > 0 {
-		sequence = record.AddSequence(ours[len(ours)-1].LastSequence(), 1)
+	if len(own) > 0 {
+		sequence = record.AddSequence(own[len(own)-1].LastSequence(), 1)
 	} else if epoch >= 0 {
 		sequence = 0
 	}
@@ -188,10 +188,10 @@ func (w *world) anyBatch() record.Batch {
 	if w.r.IntN(10) == 0 {
 		txn = !txn
 	}
-	return data(w.end, record.Producer{ID: id, Epoch: epoch, Sequence: sequence}, 1+w.r.IntN(4), txn, w.now)
+	return dataBatch(w.end, record.Producer{ID: id, Epoch: epoch, Sequence: sequence}, 1+w.r.IntN(4), txn, w.now)
 }
 
-func (w *world) try(b record.Batch, o Origin) {
+func (w *simulation) checkAndApply(b record.Batch, o Origin) {
 	got, err := w.s.Check(b, CheckOptions{Origin: o, Unverified: true})
 	want, wantErr := w.m.check(b)
 	if w.reloaded { // The snapshot format has one timestamp for both a producer and its last batch.
@@ -216,9 +216,9 @@ func (w *world) try(b record.Batch, o Origin) {
 
 // reload restarts from a snapshot. Snapshots do not hold undecided transactions, so the simulation first advances
 // the high watermark to the end.
-func (w *world) reload() {
+func (w *simulation) reload() {
 	w.m.hw = w.end
-	w.s.Committed(w.end)
+	w.s.SetHighWatermark(w.end)
 	before := w.s.Active()
 	s := New(Options{})
 	if err := s.Load(w.s.Snapshot(nil)); err != nil {
@@ -230,21 +230,21 @@ func (w *world) reload() {
 	w.s, w.reloaded = s, true
 }
 
-var usual = flag.Int("producers.seeds", 1000, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
+var simulationSeeds = flag.Int("producers.seeds", 1000, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
 
-func TestWorlds(t *testing.T) {
-	for seed := range seeds.Each(t, *usual) {
-		playWorld(t, seed)
+func TestSimulation(t *testing.T) {
+	for seed := range seeds.Each(t, *simulationSeeds) {
+		runSimulation(t, seed)
 	}
 }
 
-func playWorld(t *testing.T, seed uint64) {
+func runSimulation(t *testing.T, seed uint64) {
 	defer func() {
 		if t.Failed() {
 			t.Logf("seed %d", seed)
 		}
 	}()
-	w := world{t: t, r: rand.New(rand.NewPCG(seed, 1)), s: New(Options{}), now: 1000}
+	w := simulation{t: t, r: rand.New(rand.NewPCG(seed, 1)), s: New(Options{}), now: 1000}
 	for range 200 {
 		w.step()
 	}
@@ -257,9 +257,9 @@ func playWorld(t *testing.T, seed uint64) {
 // never evicted.
 func TestMaxProducers(t *testing.T) {
 	s := New(Options{MaxProducers: 10})
-	s.Apply(data(0, record.Producer{ID: 1000}, 1, true, 5))
+	s.Apply(dataBatch(0, record.Producer{ID: 1000}, 1, true, 5))
 	for i := range 500 {
-		s.Apply(data(model.Offset(i+1), record.Producer{ID: model.ProducerID(i)}, 1, false, 5))
+		s.Apply(dataBatch(model.Offset(i+1), record.Producer{ID: model.ProducerID(i)}, 1, false, 5))
 	}
 	if s.Len() != 10 {
 		t.Errorf("%d producers", s.Len())
@@ -267,14 +267,14 @@ func TestMaxProducers(t *testing.T) {
 	if first, ok := s.FirstUnstable(); !ok || first != 0 {
 		t.Errorf("the producer with an open transaction was evicted")
 	}
-	if v, err := s.Check(data(600, record.Producer{ID: 499}, 1, false, 5), CheckOptions{}); err != nil || !v.Duplicate {
+	if v, err := s.Check(dataBatch(600, record.Producer{ID: 499}, 1, false, 5), CheckOptions{}); err != nil || !v.Duplicate {
 		t.Errorf("the most recent producer was evicted: %+v, %v", v, err)
 	}
 }
 
 func BenchmarkCheckApply(b *testing.B) {
 	s := New(Options{})
-	batch := data(0, record.Producer{ID: 1}, 10, false, 5)
+	batch := dataBatch(0, record.Producer{ID: 1}, 10, false, 5)
 	b.ReportAllocs()
 	sequence := int32(0)
 	for b.Loop() {
@@ -291,7 +291,7 @@ func millis(ms int64) time.Time { return time.UnixMilli(ms) }
 
 // A guard from an earlier State, for example from before the log moved to another directory, is invalid even if this
 // State has a pending verification. The coordinator's response for it may be just as stale.
-func TestGuardsOfAnotherState(t *testing.T) {
+func TestGuardFromEarlierStateIsRejected(t *testing.T) {
 	p := record.Producer{ID: 1, Sequence: 0}
 	before, now := New(Options{}), New(Options{})
 	old, err := before.Verify(time.UnixMilli(1000), p, false)
@@ -302,7 +302,7 @@ func TestGuardsOfAnotherState(t *testing.T) {
 	if err != nil || fresh == old {
 		t.Fatalf("guards %d and %d, %v", old, fresh, err)
 	}
-	b := data(0, p, 1, true, 5)
+	b := dataBatch(0, p, 1, true, 5)
 	if _, err := now.Check(b, CheckOptions{Guard: old}); !errors.Is(err, ErrInvalidTxnState) {
 		t.Errorf("the guard of the earlier State: %v", err)
 	}

@@ -15,11 +15,11 @@ var ErrSnapshot = errors.New("producers: bad snapshot")
 
 // Sizes of Kafka's .snapshot file, version 1.
 const (
-	snapshotVersion = 1
-	snapshotHead    = 2 + 4 + 4 // version, checksum, count
-	snapshotCRC     = 2         // position of the checksum
-	snapshotBody    = 6         // what the checksum covers begins here
-	entrySize       = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
+	snapshotVersion    = 1
+	snapshotHeaderSize = 2 + 4 + 4 // version, checksum, count
+	snapshotCRC        = 2         // position of the checksum
+	snapshotBody       = 6         // what the checksum covers begins here
+	entrySize          = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -38,7 +38,7 @@ func (s *State) Snapshot(dst []byte) []byte {
 			dst = p.appendEntry(dst, p.batches[i], p.batches[i].timestamp, model.NoOffset)
 			n++
 		}
-		last := written{lastOffset: model.NoOffset, lastSequence: record.NoSequence}
+		last := batchMetadata{lastOffset: model.NoOffset, lastSequence: record.NoSequence}
 		if p.count > 0 {
 			last = *p.last()
 		}
@@ -51,7 +51,7 @@ func (s *State) Snapshot(dst []byte) []byte {
 	return dst
 }
 
-func (p *producer) appendEntry(dst []byte, w written, timestamp int64, txnFirst model.Offset) []byte {
+func (p *producer) appendEntry(dst []byte, w batchMetadata, timestamp int64, txnFirst model.Offset) []byte {
 	be := binary.BigEndian
 	dst = be.AppendUint64(dst, uint64(p.id))
 	dst = be.AppendUint16(dst, uint16(p.epoch))
@@ -66,7 +66,7 @@ func (p *producer) appendEntry(dst []byte, w written, timestamp int64, txnFirst 
 // Load replaces the state with a snapshot written by Kafka or Barnabas. On failure it returns ErrSnapshot and
 // leaves the state unchanged.
 func (s *State) Load(snapshot []byte) error {
-	entries, err := open(snapshot)
+	entries, err := snapshotEntries(snapshot)
 	if err != nil {
 		return err
 	}
@@ -84,10 +84,10 @@ func (s *State) Load(snapshot []byte) error {
 	return nil
 }
 
-// open validates a snapshot's header and checksum and returns its entries.
-func open(snapshot []byte) ([]byte, error) {
+// snapshotEntries validates a snapshot's header and checksum and returns its entries.
+func snapshotEntries(snapshot []byte) ([]byte, error) {
 	be := binary.BigEndian
-	if len(snapshot) < snapshotHead {
+	if len(snapshot) < snapshotHeaderSize {
 		return nil, fmt.Errorf("%w: %d bytes", ErrSnapshot, len(snapshot))
 	}
 	if v := be.Uint16(snapshot); v != snapshotVersion {
@@ -96,7 +96,7 @@ func open(snapshot []byte) ([]byte, error) {
 	if have, want := crc32.Checksum(snapshot[snapshotBody:], castagnoli), be.Uint32(snapshot[snapshotCRC:]); have != want {
 		return nil, fmt.Errorf("%w: checksum %#x, computed %#x", ErrSnapshot, want, have)
 	}
-	entries, n := snapshot[snapshotHead:], int64(be.Uint32(snapshot[snapshotBody:]))
+	entries, n := snapshot[snapshotHeaderSize:], int64(be.Uint32(snapshot[snapshotBody:]))
 	if n*entrySize != int64(len(entries)) {
 		return nil, fmt.Errorf("%w: %d entries in %d bytes", ErrSnapshot, n, len(entries))
 	}
@@ -108,8 +108,8 @@ func open(snapshot []byte) ([]byte, error) {
 func (s *State) loadEntry(e []byte) {
 	be := binary.BigEndian
 	p := s.touch(model.ProducerID(be.Uint64(e)))
-	p.enter(int16(be.Uint16(e[8:])))
-	w := written{
+	p.setEpoch(int16(be.Uint16(e[8:])))
+	w := batchMetadata{
 		lastSequence: int32(be.Uint32(e[10:])), lastOffset: model.Offset(be.Uint64(e[14:])),
 		offsetDelta: int32(be.Uint32(e[22:])), timestamp: int64(be.Uint64(e[26:])),
 	}

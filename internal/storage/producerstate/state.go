@@ -22,9 +22,9 @@ var (
 	ErrCoordinatorFenced = errors.New("producers: transaction coordinator fenced")
 )
 
-// window is the number of batches cached per producer. Idempotent clients keep no more in flight
+// maxCachedBatches is the number of batches cached per producer. Idempotent clients keep no more in flight
 // (max.in.flight.requests.per.connection).
-const window = 5
+const maxCachedBatches = 5
 
 // DefaultMaxProducers limits the producers of one partition, each of which costs about 250 bytes. Beyond it the
 // least recently active one is evicted, as if its records had been deleted. This keeps a client that uses a new
@@ -73,15 +73,17 @@ type Verdict struct {
 	Timestamp  int64
 }
 
-// written is the metadata of one cached batch.
-type written struct {
+// batchMetadata is the metadata of one cached batch.
+type batchMetadata struct {
 	lastOffset   model.Offset
 	timestamp    int64
 	lastSequence int32
 	offsetDelta  int32
 }
 
-func (w *written) firstSequence() int32 { return record.AddSequence(w.lastSequence, -w.offsetDelta) }
+func (w *batchMetadata) firstSequence() int32 {
+	return record.AddSequence(w.lastSequence, -w.offsetDelta)
+}
 
 // producer is the state of one producer id. It is linked into State's list, which runs from least to most recently
 // active.
@@ -92,11 +94,11 @@ type producer struct {
 	coordinatorEpoch int32 // -1 before the first marker
 	epoch            int16
 	count            uint8 // valid entries of batches
-	batches          [window]written
+	batches          [maxCachedBatches]batchMetadata
 	older, newer     *producer
 }
 
-func (p *producer) last() *written { return &p.batches[p.count-1] }
+func (p *producer) last() *batchMetadata { return &p.batches[p.count-1] }
 
 // lastSequence is -1 when the epoch has no batch yet.
 func (p *producer) lastSequence() int32 {
@@ -113,8 +115,8 @@ func (p *producer) lastOffset() model.Offset {
 	return p.last().lastOffset
 }
 
-func (p *producer) add(w written) {
-	if p.count == window {
+func (p *producer) add(w batchMetadata) {
+	if p.count == maxCachedBatches {
 		copy(p.batches[:], p.batches[1:])
 		p.count--
 	}
@@ -122,8 +124,8 @@ func (p *producer) add(w written) {
 	p.count++
 }
 
-// enter switches to an epoch. Batches of another epoch are not duplicates, so it drops them.
-func (p *producer) enter(epoch int16) {
+// setEpoch switches to an epoch. Batches of another epoch are not duplicates, so it drops them.
+func (p *producer) setEpoch(epoch int16) {
 	if p.epoch != epoch {
 		p.epoch, p.count = epoch, 0
 	}
@@ -138,9 +140,9 @@ type State struct {
 	open           []txn // by first offset
 	undecided      []txn // by first offset; marker written but not yet below the high watermark
 	// Pending transaction verifications, which are not durable; see Verify.
-	verifying map[model.ProducerID]*verification
-	asked     []asked
-	guards    Guard // The last guard issued.
+	verifying         map[model.ProducerID]*verification
+	verificationQueue []queuedVerification
+	guards            Guard // The last guard issued.
 }
 
 // New returns an empty State.
@@ -164,7 +166,7 @@ func (s *State) Check(b record.Batch, o CheckOptions) (Verdict, error) {
 		return Verdict{}, checkMarker(p, b, o)
 	}
 	if p != nil && o.Origin == Client {
-		if v, ok := p.find(b); ok {
+		if v, ok := p.findDuplicate(b); ok {
 			return v, nil
 		}
 	}
@@ -231,8 +233,8 @@ func (s *State) checkSequence(p *producer, b record.Batch) error {
 	return p.checkSequence(b)
 }
 
-// find looks for a duplicate: a batch with the same epoch and the same first and last sequence.
-func (p *producer) find(b record.Batch) (Verdict, bool) {
+// findDuplicate looks for a duplicate: a batch with the same epoch and the same first and last sequence.
+func (p *producer) findDuplicate(b record.Batch) (Verdict, bool) {
 	if b.ProducerEpoch() != p.epoch {
 		return Verdict{}, false
 	}
@@ -257,7 +259,7 @@ func (p *producer) checkSequence(b record.Batch) error {
 		}
 		return nil
 	}
-	if last := p.lastSequence(); first != next(last) {
+	if last := p.lastSequence(); first != nextSequence(last) {
 		return fmt.Errorf("%w: producer %d at %d (incoming), %d (current end)", ErrOutOfOrderSequence, p.id, first, last)
 	}
 	return nil
@@ -266,7 +268,7 @@ func (p *producer) checkSequence(b record.Batch) error {
 // noEpoch marks an unknown producer epoch, after which Kafka accepts any sequence.
 const noEpoch = -1
 
-func next(sequence int32) int32 {
+func nextSequence(sequence int32) int32 {
 	if sequence == math.MaxInt32 {
 		return 0
 	}
@@ -302,31 +304,31 @@ func checkMarker(p *producer, b record.Batch, o CheckOptions) error {
 // Apply updates the state with an appended or replayed batch, in offset order. It rejects nothing, because the log
 // is authoritative. If the batch is a marker that ends a transaction with data, Apply returns the completed
 // transaction.
-func (s *State) Apply(b record.Batch) (Completed, bool) {
+func (s *State) Apply(b record.Batch) (CompletedTxn, bool) {
 	id := b.ProducerID()
 	if id == model.NoProducer {
-		return Completed{}, false
+		return CompletedTxn{}, false
 	}
 	if b.IsControl() {
 		c, err := b.Control()
 		if err != nil || c.Type > record.Commit {
-			return Completed{}, false // Emptied by compaction, or not a transaction marker.
+			return CompletedTxn{}, false // Emptied by compaction, or not a transaction marker.
 		}
-		s.endQuestion(b)
+		s.endVerification(b)
 		return s.applyMarker(b, c)
 	}
 	if b.IsTransactional() {
-		s.endQuestion(b)
+		s.endVerification(b)
 	}
 	p := s.touch(id)
-	p.enter(b.ProducerEpoch())
+	p.setEpoch(b.ProducerEpoch())
 	p.lastTimestamp = b.MaxTimestamp()
-	p.add(written{lastOffset: b.LastOffset(), timestamp: b.MaxTimestamp(), lastSequence: b.LastSequence(), offsetDelta: b.LastOffsetDelta()})
+	p.add(batchMetadata{lastOffset: b.LastOffset(), timestamp: b.MaxTimestamp(), lastSequence: b.LastSequence(), offsetDelta: b.LastOffsetDelta()})
 	if b.IsTransactional() && p.txnFirst == model.NoOffset {
 		p.txnFirst = b.BaseOffset()
 		s.open = insert(s.open, txn{producer: id, first: p.txnFirst, since: p.lastTimestamp})
 	}
-	return Completed{}, false
+	return CompletedTxn{}, false
 }
 
 // touch returns a producer, creating it if necessary, and marks it as the most recently active.
@@ -334,7 +336,7 @@ func (s *State) touch(id model.ProducerID) *producer {
 	p := s.producers[id]
 	if p == nil {
 		if len(s.producers) >= s.max {
-			s.forgetOne()
+			s.evictOldest()
 		}
 		p = &producer{id: id, txnFirst: model.NoOffset, epoch: noEpoch, coordinatorEpoch: -1, lastTimestamp: record.NoTimestamp}
 		s.producers[id] = p
@@ -364,15 +366,15 @@ func (s *State) unlink(p *producer) {
 	}
 }
 
-func (s *State) forget(p *producer) {
+func (s *State) remove(p *producer) {
 	s.unlink(p)
 	delete(s.producers, p.id)
 }
 
-func (s *State) forgetOne() {
+func (s *State) evictOldest() {
 	for p := s.oldest; p != nil; p = p.newer {
 		if p.txnFirst == model.NoOffset {
-			s.forget(p)
+			s.remove(p)
 			return
 		}
 	}
@@ -386,7 +388,7 @@ func (s *State) Expire(now time.Time, after time.Duration) int {
 	for p := s.oldest; p != nil; {
 		newer := p.newer
 		if p.txnFirst == model.NoOffset && p.lastTimestamp <= limit {
-			s.forget(p)
+			s.remove(p)
 			n++
 		}
 		p = newer

@@ -24,8 +24,8 @@ func insert(ts []txn, t txn) []txn {
 	return slices.Insert(ts, i, t)
 }
 
-// Completed is a transaction that a marker ended. If it was aborted, it becomes an entry of the .txnindex.
-type Completed struct {
+// CompletedTxn is a transaction that a marker ended. If it was aborted, it becomes an entry of the .txnindex.
+type CompletedTxn struct {
 	ProducerID  model.ProducerID
 	FirstOffset model.Offset
 	// LastOffset is the offset of the marker.
@@ -36,14 +36,14 @@ type Completed struct {
 	LastStable model.Offset
 }
 
-func (s *State) applyMarker(b record.Batch, c record.Control) (Completed, bool) {
+func (s *State) applyMarker(b record.Batch, c record.Control) (CompletedTxn, bool) {
 	p := s.touch(b.ProducerID())
-	p.enter(b.ProducerEpoch())
+	p.setEpoch(b.ProducerEpoch())
 	p.coordinatorEpoch, p.lastTimestamp = c.CoordinatorEpoch, b.MaxTimestamp()
 	if p.txnFirst == model.NoOffset {
-		return Completed{}, false // A transaction without data here, or a repeated marker.
+		return CompletedTxn{}, false // A transaction without data here, or a repeated marker.
 	}
-	done := Completed{
+	done := CompletedTxn{
 		ProducerID: p.id, FirstOffset: p.txnFirst, LastOffset: b.BaseOffset(), Aborted: c.Type == record.Abort,
 		LastStable: b.BaseOffset() + 1,
 	}
@@ -58,18 +58,18 @@ func (s *State) applyMarker(b record.Batch, c record.Control) (Completed, bool) 
 	return done, true
 }
 
-// Committed reports the high watermark. Transactions whose marker is below it no longer hold back the last stable
+// SetHighWatermark reports the high watermark. Transactions whose marker is below it no longer hold back the last stable
 // offset.
-func (s *State) Committed(hw model.Offset) {
+func (s *State) SetHighWatermark(hw model.Offset) {
 	if len(s.undecided) == 0 {
 		return
 	}
 	s.undecided = slices.DeleteFunc(s.undecided, func(t txn) bool { return t.marker < hw })
 }
 
-// LogStart reports a new log start offset. Producers are kept even if their records are gone, as in Kafka since
+// SetLogStart reports a new log start offset. Producers are kept even if their records are gone, as in Kafka since
 // KIP-360.
-func (s *State) LogStart(start model.Offset) { s.Committed(start) }
+func (s *State) SetLogStart(start model.Offset) { s.SetHighWatermark(start) }
 
 // FirstUnstable is the first offset of the oldest transaction that is open, or
 // whose marker [State.SetHighWatermark] has not passed.
@@ -85,8 +85,8 @@ func (s *State) FirstUnstable() (model.Offset, bool) {
 	return min(s.open[0].first, s.undecided[0].first), true
 }
 
-// Stable returns the last stable offset for the high watermark hw. Consumers with read_committed read below it.
-func (s *State) Stable(hw model.Offset) model.Offset {
+// LastStable returns the last stable offset for the high watermark hw. Consumers with read_committed read below it.
+func (s *State) LastStable(hw model.Offset) model.Offset {
 	stable := hw
 	if len(s.open) > 0 {
 		stable = min(stable, s.open[0].first)
@@ -99,9 +99,9 @@ func (s *State) Stable(hw model.Offset) model.Offset {
 	return stable
 }
 
-// Oldest is the open transaction with the lowest first offset. It holds back the last stable offset, indefinitely
+// OpenTxn is the open transaction with the lowest first offset. It holds back the last stable offset, indefinitely
 // if it is a hanging transaction.
-type Oldest struct {
+type OpenTxn struct {
 	ProducerID model.ProducerID
 	First      model.Offset
 	// Since is the timestamp of its first batch in Unix milliseconds. If the state was loaded from a snapshot, it
@@ -110,9 +110,9 @@ type Oldest struct {
 }
 
 // OldestOpen returns the oldest open transaction, if there is one.
-func (s *State) OldestOpen() (Oldest, bool) {
+func (s *State) OldestOpen() (OpenTxn, bool) {
 	if len(s.open) == 0 {
-		return Oldest{}, false
+		return OpenTxn{}, false
 	}
-	return Oldest{s.open[0].producer, s.open[0].first, s.open[0].since}, true
+	return OpenTxn{s.open[0].producer, s.open[0].first, s.open[0].since}, true
 }

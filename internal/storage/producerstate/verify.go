@@ -33,8 +33,8 @@ type verification struct {
 	startAtZero bool
 }
 
-// asked is an entry in the queue of verifications, oldest first. It may refer to one that has finished.
-type asked struct {
+// queuedVerification is an entry in the queue of verifications, oldest first. It may refer to one that has finished.
+type queuedVerification struct {
 	id    model.ProducerID
 	guard Guard
 }
@@ -54,7 +54,7 @@ func (s *State) Verify(now time.Time, p record.Producer, startAtZero bool) (Guar
 	v := s.verifying[p.ID]
 	switch {
 	case v == nil:
-		v = s.ask(now, p, startAtZero)
+		v = s.startVerification(now, p, startAtZero)
 	case p.Epoch > v.epoch:
 		// Kafka does not update startAtZero, so a version 1 transaction hangs if a version 2 verification preceded
 		// it.
@@ -65,9 +65,9 @@ func (s *State) Verify(now time.Time, p record.Producer, startAtZero bool) (Guar
 	return v.guard, nil
 }
 
-func (s *State) ask(now time.Time, p record.Producer, startAtZero bool) *verification {
+func (s *State) startVerification(now time.Time, p record.Producer, startAtZero bool) *verification {
 	for len(s.verifying) >= maxVerifying {
-		s.giveUpOldest()
+		s.dropOldestVerification()
 	}
 	// Guards derive from the clock, so that they differ from those of an earlier State, for example before the log
 	// was moved.
@@ -77,15 +77,15 @@ func (s *State) ask(now time.Time, p record.Producer, startAtZero bool) *verific
 		s.verifying = map[model.ProducerID]*verification{}
 	}
 	s.verifying[p.ID] = v
-	s.asked = append(s.asked, asked{p.ID, v.guard})
+	s.verificationQueue = append(s.verificationQueue, queuedVerification{p.ID, v.guard})
 	return v
 }
 
-// giveUpOldest drops the oldest pending verification, and any finished entries before it.
-func (s *State) giveUpOldest() {
-	for len(s.asked) > 0 {
-		oldest := s.asked[0]
-		s.asked = s.asked[1:]
+// dropOldestVerification drops the oldest pending verification, and any finished entries before it.
+func (s *State) dropOldestVerification() {
+	for len(s.verificationQueue) > 0 {
+		oldest := s.verificationQueue[0]
+		s.verificationQueue = s.verificationQueue[1:]
 		if v := s.verifying[oldest.id]; v != nil && v.guard == oldest.guard {
 			delete(s.verifying, oldest.id)
 			return
@@ -115,43 +115,43 @@ func (s *State) verified(b record.Batch, o CheckOptions) bool {
 	return v.guard == o.Guard
 }
 
-// endQuestion ends a producer's verification once its batch or marker is written. A marker does not end a
+// endVerification ends a producer's verification once its batch or marker is written. A marker does not end a
 // verification that belongs to the next transaction, which in version 2 has the marker's epoch.
-func (s *State) endQuestion(b record.Batch) {
+func (s *State) endVerification(b record.Batch) {
 	v := s.verifying[b.ProducerID()]
 	if v == nil || v.startAtZero && b.IsControl() && b.ProducerEpoch() == v.epoch {
 		return
 	}
 	delete(s.verifying, b.ProducerID())
 	if len(s.verifying) == 0 {
-		s.asked = nil
-	} else if len(s.asked) > 2*maxVerifying {
-		s.tidyAsked()
+		s.verificationQueue = nil
+	} else if len(s.verificationQueue) > 2*maxVerifying {
+		s.compactVerificationQueue()
 	}
 }
 
-// tidyAsked drops finished verifications from the queue.
-func (s *State) tidyAsked() {
-	rest := make([]asked, 0, len(s.verifying))
-	for _, a := range s.asked {
+// compactVerificationQueue drops finished verifications from the queue.
+func (s *State) compactVerificationQueue() {
+	rest := make([]queuedVerification, 0, len(s.verifying))
+	for _, a := range s.verificationQueue {
 		if v := s.verifying[a.id]; v != nil && v.guard == a.guard {
 			rest = append(rest, a)
 		}
 	}
-	s.asked = rest
+	s.verificationQueue = rest
 }
 
 // expireVerifying drops the verifications that started at or before limit.
 func (s *State) expireVerifying(limit int64) {
-	for len(s.asked) > 0 {
-		v := s.verifying[s.asked[0].id]
-		if v != nil && v.guard == s.asked[0].guard {
+	for len(s.verificationQueue) > 0 {
+		v := s.verifying[s.verificationQueue[0].id]
+		if v != nil && v.guard == s.verificationQueue[0].guard {
 			if v.since > limit {
 				return
 			}
-			delete(s.verifying, s.asked[0].id)
+			delete(s.verifying, s.verificationQueue[0].id)
 		}
-		s.asked = s.asked[1:]
+		s.verificationQueue = s.verificationQueue[1:]
 	}
-	s.asked = nil
+	s.verificationQueue = nil
 }

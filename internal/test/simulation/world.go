@@ -69,7 +69,7 @@ func NewWorld(seed uint64) *World {
 	w.dirs = [...]string{"/data", "/data,/more"}[w.rng.IntN(2)]
 	w.snapshot = [...]int{1, 2000, 20 << 20}[w.rng.IntN(3)]
 	if w.rng.IntN(4) == 0 {
-		w.disk.SetPlain()
+		w.disk.SetLimitedFeatures()
 	}
 	return w
 }
