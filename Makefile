@@ -11,42 +11,47 @@ SOAK      ?= 10m
 BYTES     ?= 1e9
 PKG       ?= ./...
 REPORT     = bin/testreport
-# Tests hold locks to their order: see internal/lib/lockorder.
-TEST       = $(GO) test -json -tags ranked -timeout 40m
+# The tag "ranked" checks the lock order: see internal/lib/lockorder. Vet has its own target.
+TEST       = $(GO) test -json -tags ranked -vet off -ldflags -w -timeout 40m
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags ranked,integration
-# Tests that start brokers and foreign clients: one package after the other.
-BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1
+# Tests that start brokers and other clients. They mostly wait, so two packages run at a time.
+BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 2
 SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
-# Each has its own dependencies, so that nobody links what they do not use.
+# These are separate modules, so that only the programs that use them get their dependencies.
 OBSERVERS  = observe/metrics observe/traces
 MODULES    = . tools tests $(OBSERVERS)
+# Tests of state machines start no goroutines, so the race detector has nothing to find in them.
+MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]*\*' | tr -d '*')
 
-.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race bench bench-go bench-kafka fuzz \
+# Releases need this flag. Using it everywhere lets all targets share one build cache.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+
+.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build bench bench-go bench-kafka fuzz \
 	test-worlds test-slow test-later test-cluster cluster soak record-kafka generate clean barnabas
 
 help:
 	@echo 'make run           build ./barnabas and start one broker on $(LISTEN), data in $(DATA)'
 	@echo 'make cluster       build ./barnabas and start three nodes on this machine'
 	@echo 'make static        build ./barnabas without a C library, for any Linux'
-	@echo 'make release       build what people install into $(DIST): archives, packages, images, checksums'
+	@echo 'make release       build archives, packages, images and checksums in $(DIST)'
 	@echo 'make test          the quick tests; they need only Go'
 	@echo 'make test-all      every test, with all seeds; needs root and the packages that .ci/run installs'
 	@echo 'make golden        regenerate golden files and generated pages'
 	@echo 'make check         what a commit has to pass: vet (here and for other systems), staticcheck, gofumpt, lint, tests, race detector'
-	@echo 'make bench         what a broker costs, beside what this machine can do at best'
+	@echo 'make bench         measure a broker against the limits of this machine'
 	@echo 'make bench-go      benchmarks of the hot paths (PKG=./record COUNT=10)'
-	@echo 'make bench-kafka   the same work done by Barnabas and by Apache Kafka; needs Java and Maven'
+	@echo 'make bench-kafka   run the same loads on Barnabas and Apache Kafka; needs Java and Maven'
 	@echo 'make fuzz          every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
 	@echo 'make test-worlds   the seeded tests with many more seeds'
 	@echo 'make test-slow     the black-box tests with many more rounds'
-	@echo 'make test-cluster  clusters of real processes, harmed a hundred times; needs root'
+	@echo 'make test-cluster  fault injection on clusters of real processes; needs root'
 	@echo 'make soak          the same for SOAK=$(SOAK) each'
 	@echo 'make test-later    run every test as if it were $(DAYS) days later; needs libfaketime'
-	@echo 'make record-kafka  record the answers of a real Apache Kafka anew; needs Java and Maven'
-	@echo 'make generate      write generated code anew; needs Java and Maven'
-	@echo 'make clean         remove what was built; data stays'
+	@echo 'make record-kafka  record the responses of a real Apache Kafka again; needs Java and Maven'
+	@echo 'make generate      regenerate the protocol code; needs Java and Maven'
+	@echo 'make clean         remove build output, but no data'
 
 # Binaries
 
@@ -55,11 +60,10 @@ build: barnabas
 barnabas:
 	@$(GO) build -o barnabas ./cmd/barnabas
 
-# One file without a C library, for any Linux and for an empty container.
+# A static binary, for any Linux and for a scratch container.
 static:
 	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w' -o barnabas ./cmd/barnabas
 
-# What people install, from a tag: archives, packages, images, checksums.
 release:
 	@cd tools/release && $(GO) run . -top $(CURDIR) -out $(abspath $(DIST)) $(if $(SYSTEMS),-systems "$(SYSTEMS)")
 
@@ -80,7 +84,7 @@ bin/staticcheck bin/gofumpt: tools/go.mod
 
 # One report at the end names every test that was not run.
 test: $(REPORT)
-	@{ $(TEST) ./... $(FAILED); \
+	@{ $(TEST) -p 4 ./... $(FAILED); \
 	for m in tools $(OBSERVERS); do (cd $$m && $(TEST) ./...) $(FAILED); done; \
 	($(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
 
@@ -110,32 +114,36 @@ soak:
 test-later: $(REPORT)
 	@tools/later $(DAYS) $(MAKE) test-all
 
-# Tests of settings start whole brokers by the hundred, one after the other: no
-# race is in them that other tests do not have. Each test
-# program has one processor: with more, timers in virtual time can crash the detector
-# itself (golang/go#78156). It finds races by order, not by chance. Nor does it need the second
-# that it waits at each exit, of which tests of commands have hundreds. Package raft has no
-# goroutine, and would take minutes.
-race: $(REPORT)
-	@{ $(TEST) -race -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' -skip 'Settings$$' \
-		$$($(GO) list $(PKG) | grep -v /internal/kraft/raft$$) $(FAILED); } 2>&1 | $(REPORT) -race
+# The race detector finds races by ordering, not by chance, so one seed and one processor are enough. With more
+# processors, virtual-time timers can crash the detector (golang/go#78156). The tests of settings start hundreds of
+# brokers in sequence, and cover no concurrency that other tests do not. The detector's one-second sleep at exit is
+# turned off, because the command tests start hundreds of processes.
+RACE_PKG = $$($(GO) list $(PKG) | grep -v -x $(MACHINES:%=-e github.com/barnabas-log/barnabas/%))
 
-# Rules
+race-build:
+	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
+
+race: $(REPORT)
+	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' -skip 'Settings$$' \
+		$(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
+
+# Checks
 
 check: vet cross staticcheck fmt tidy test race
 
 vet:
-	@for m in $(MODULES); do (cd $$m && $(GO) vet -tags integration ./...) || exit 1; done
+	@for m in $(MODULES); do (cd $$m && $(GO) vet $(ALL_TAGS) ./...) || exit 1; done
 
-# What other systems build differently.
+# Files that only other systems build.
 cross:
-	@for t in darwin/arm64 freebsd/amd64 linux/arm64; do GOOS=$${t%/*} GOARCH=$${t#*/} CGO_ENABLED=0 $(GO) vet ./... || exit 1; done
-	@GOOS=windows CGO_ENABLED=0 $(GO) vet ./cmd/barnabas
+	@cd tools && $(GO) build -o ../bin/ ./crosscheck
+	@bin/crosscheck "darwin/arm64 freebsd/amd64 linux/arm64" ./...
+	@bin/crosscheck windows/amd64 ./cmd/barnabas
 
 staticcheck: bin/staticcheck
-	@for m in $(MODULES); do (cd $$m && $(CURDIR)/bin/staticcheck -tags integration ./...) || exit 1; done
+	@for m in $(MODULES); do (cd $$m && $(CURDIR)/bin/staticcheck $(ALL_TAGS) ./...) || exit 1; done
 
-# Tables of settings have two lines a row; gofumpt would make four.
+# The tables of settings have two lines per row, which gofumpt would spread over four.
 fmt: bin/gofumpt
 	@out=$$(git ls-files -co --exclude-standard '*.go' | grep -v -e _gen.go -e 'internal/config/.*_keys' | xargs bin/gofumpt -l); \
 	if [ -n "$$out" ]; then echo "bin/gofumpt -w would change:"; echo "$$out"; exit 1; fi
@@ -172,7 +180,7 @@ fuzz:
 		done; \
 	done
 
-# Made from Apache Kafka
+# Generated from Apache Kafka
 
 record-kafka:
 	@cd tests && $(GO) test -tags integration ./differential -record -count 1 -timeout 30m
