@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -143,6 +144,7 @@ func anyRecord(t *rapid.T, offset model.Offset) record.Record {
 // What is built passes Check, with the findings that a naive look gives, reads
 // back the same, and survives being packed anew with any codec.
 func TestRoundTrip(t *testing.T) {
+	seeds.ForRapid(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		var want []record.Record
 		maxTime, maxDelta := int64(math.MinInt64), int32(0)

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-func seeds(f *testing.F) {
+func corpus(f *testing.F) {
 	for _, b := range javaBatches(f) {
 		f.Add([]byte(b))
 	}
@@ -30,7 +30,7 @@ func lastTab(s string) int {
 // What Check takes, Records reads: as many records, the same maximum, and Check
 // has nothing more to change the second time.
 func FuzzCheck(f *testing.F) {
-	seeds(f)
+	corpus(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, err := record.Single(data)
 		if err != nil {
@@ -71,7 +71,7 @@ func FuzzCheck(f *testing.F) {
 
 // No input makes Records panic or yield more than the header promises.
 func FuzzRecords(f *testing.F) {
-	seeds(f)
+	corpus(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, _, err := record.Next(data)
 		if err != nil {

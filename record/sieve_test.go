@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -110,6 +111,7 @@ func sameBatch(got, want record.Batch) string {
 // What is kept is what was there, at its offset and time, with its key, value
 // and headers; a second sieve that keeps all changes nothing.
 func TestSift(t *testing.T) {
+	seeds.ForRapid(t)
 	rapid.Check(t, func(t *rapid.T) {
 		o := record.BuilderOptions{
 			BaseOffset: model.Offset(rapid.Int64Range(0, 1<<40).Draw(t, "base")), Codec: record.Codec(rapid.IntRange(0, 4).Draw(t, "codec")),
@@ -183,7 +185,7 @@ func values(t *rapid.T, b record.Batch) func(func(record.Record) bool) {
 // No input makes a sieve panic; what it makes of a batch that Records reads can
 // be read, too.
 func FuzzSift(f *testing.F) {
-	seeds(f)
+	corpus(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, _, err := record.Next(data)
 		if err != nil || len(b) > 1<<20 {

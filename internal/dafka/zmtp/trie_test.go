@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
 // A trie does what a map and strings.HasPrefix do.
 func TestTrie(t *testing.T) {
 	words := rapid.StringMatching(`[abc]{0,5}`)
+	seeds.ForRapid(t)
 	rapid.Check(t, func(t *rapid.T) {
 		var tree trie[int]
 		model := map[string]int{}

@@ -2,6 +2,8 @@
 
 package lockorder
 
+//lint:file-ignore SA2001 These tests take locks only to check their order.
+
 import (
 	"strings"
 	"testing"

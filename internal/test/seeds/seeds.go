@@ -6,6 +6,7 @@
 package seeds
 
 import (
+	"flag"
 	"fmt"
 	"iter"
 	"os"
@@ -54,6 +55,13 @@ func One(t testing.TB) uint64 {
 		}
 	})
 	return seed
+}
+
+// ForRapid makes the next rapid.Check use the test's seed instead of a random one.
+func ForRapid(t testing.TB) {
+	if err := flag.Set("rapid.seed", strconv.FormatUint(One(t), 10)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func first(t testing.TB) uint64 {
