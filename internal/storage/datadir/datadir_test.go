@@ -52,7 +52,7 @@ func TestMeta(t *testing.T) {
 	if err != nil || m.Node != 1 || m.Cluster != "AAAAAAAAAAAAAAAAAAAAAQ" || m.Directory.String() != "tuJRPOPfhgcsNndXBB559g" {
 		t.Fatalf("%+v %v", m, err)
 	}
-	m.Cluster = `a=b:c\d#e!`
+	m.Cluster = " a=b:c\\d#e!\n"
 	if got, err := ParseMeta(m.Format()); err != nil || got != m {
 		t.Fatalf("%+v %v", got, err)
 	}
@@ -63,6 +63,7 @@ func TestMeta(t *testing.T) {
 		}
 	}
 	f("", "damaged, it has no version: restore it")
+	f("version=1\nnode.id=\\u00", "damaged, line 2")
 	f("version=0\nbroker.id=1", "migrate it to KRaft")
 	f("version=2\nnode.id=1\ncluster.id=x", `version "2", want 1`)
 	f("version=1\nnode.id=-1\ncluster.id=x", "node.id")

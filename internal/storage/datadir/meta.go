@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -39,14 +40,9 @@ type Meta struct {
 
 // ParseMeta reads a meta.properties of version 1, a Java properties file.
 func ParseMeta(b []byte) (Meta, error) {
-	props := map[string]string{}
-	for line := range strings.Lines(string(b)) {
-		line = strings.TrimLeft(strings.TrimRight(line, "\r\n"), " \t\f")
-		if line == "" || line[0] == '#' || line[0] == '!' {
-			continue
-		}
-		k, v := splitProperty(line)
-		props[k] = v
+	props, err := config.ParseProperties(b)
+	if err != nil {
+		return Meta{Node: model.NoNode}, fmt.Errorf("datadir: %s: damaged, %w: restore it from a backup", MetaFile, err)
 	}
 	m := Meta{Node: model.NoNode, Cluster: props["cluster.id"]}
 	switch v := props["version"]; v {
@@ -74,35 +70,9 @@ func ParseMeta(b []byte) (Meta, error) {
 	return m, nil
 }
 
-// splitProperty splits a line at the first unescaped '=', ':' or blank. A backslash escapes the next character.
-// Java's \uXXXX never occurs in the keys and ids of this file.
-func splitProperty(line string) (key, value string) {
-	var b strings.Builder
-	i := 0
-	for ; i < len(line) && !strings.ContainsRune("=: \t", rune(line[i])); i++ {
-		if line[i] == '\\' && i+1 < len(line) {
-			i++
-		}
-		b.WriteByte(line[i])
-	}
-	key = b.String()
-	rest := strings.TrimLeft(line[i:], " \t")
-	if rest != "" && (rest[0] == '=' || rest[0] == ':') {
-		rest = strings.TrimLeft(rest[1:], " \t")
-	}
-	b.Reset()
-	for i := 0; i < len(rest); i++ {
-		if rest[i] == '\\' && i+1 < len(rest) {
-			i++
-		}
-		b.WriteByte(rest[i])
-	}
-	return key, b.String()
-}
-
 // Format is the reverse of ParseMeta.
 func (m Meta) Format() []byte {
-	escape := strings.NewReplacer(`\`, `\\`, `=`, `\=`, `:`, `\:`, `#`, `\#`, `!`, `\!`)
+	escape := strings.NewReplacer(`\`, `\\`, `=`, `\=`, `:`, `\:`, `#`, `\#`, `!`, `\!`, " ", `\ `, "\t", `\t`, "\f", `\f`, "\n", `\n`, "\r", `\r`)
 	return fmt.Appendf(nil, "node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.Node, m.Directory, escape.Replace(m.Cluster))
 }
 
