@@ -19,18 +19,18 @@ func (b *Broker) startBridge() error {
 	if err != nil {
 		return fmt.Errorf("dafka.config: %w", err)
 	}
-	id := b.metadata.Meta().Directory
+	id := b.dirs.Metadata.Meta().Directory
 	x, err := bridge.Start(bridge.Options{
-		Config: mesh, Self: b.self(), Address: strings.ToUpper(hex.EncodeToString(id[:])), Partition: b.replicas.Load().PartitionOf,
+		Config: mesh, Self: b.NodeID(), Address: strings.ToUpper(hex.EncodeToString(id[:])), Partition: b.replicas.Load().PartitionOf,
 		Propose: b.quorum.Propose, Rules: b.rules(), MaxPartitions: b.config.Dafka.MaxPartitions, Now: b.opts.Now, Log: b.log("bridge"),
 	}, b.quorum.Image())
 	if err != nil {
 		return fmt.Errorf("dafka: %w", err)
 	}
-	b.bridge.Store(x)
-	b.acting.Lock()
-	b.hearers = append(b.hearers, x.Publish)
-	b.acting.Unlock()
+	b.bridge = x
+	b.publishing.Lock()
+	b.subscribers = append(b.subscribers, x.Publish)
+	b.publishing.Unlock()
 	x.Publish(nil, b.quorum.Image()) // The image may have changed since Start.
 	return nil
 }
@@ -51,7 +51,7 @@ func (b *Broker) meshConfig() (*dafka.Config, error) {
 }
 
 func (b *Broker) stopBridge(ctx context.Context) {
-	if x := b.bridge.Load(); x != nil {
-		x.Close(ctx)
+	if b.bridge != nil {
+		b.bridge.Close(ctx)
 	}
 }

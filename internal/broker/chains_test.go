@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"context"
-	"net"
 	"strings"
 	"testing"
 )
@@ -10,7 +8,6 @@ import (
 // Log, metrics and the page about the cluster say which role a node has in chains.
 func TestRoles(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		w.b.opts.Dial = func(_ context.Context, address string) (net.Conn, error) { return w.dialFrom(local, address).conn, nil }
 		w.createMany("other", 1)
 		if _, page := get(t, w.b, "/cluster"); strings.Contains(page, "chains") {
 			t.Errorf("there are none: %s", page)

@@ -1,135 +1,86 @@
 package broker
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"log"
-	"log/slog"
 	"net"
-	"net/http"
-	"net/http/pprof"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/server/httpapi"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/server/metrics"
+	"github.com/barnabas-log/barnabas/internal/storage/logdirs"
 )
 
-// serveHTTP serves /metrics, /live, /ready, /cluster and optionally Go's profiles, from the beginning of startup. A
-// port in use is an error only if http.listen was set explicitly.
-func (b *Broker) serveHTTP() error {
-	if b.config.HTTPListen == "" {
+// startHTTP opens the HTTP listener, if there is one.
+func (b *Broker) startHTTP() (err error) {
+	if b.http, err = httpapi.Listen(b.httpOptions()); b.http != nil {
+		b.running.Go(b.http.Run)
+	}
+	return err
+}
+
+func (b *Broker) httpOptions() httpapi.Options {
+	return httpapi.Options{
+		Config: b.config, Node: nodeStatus{b}, Collector: b.Collector(), Log: b.log("broker"),
+		CertificatesReloaded: func(err error) { b.listeners.renewed(config.HTTPListener, err) },
+	}
+}
+
+// HTTPAddr returns the address of the HTTP listener, or nil if there is none.
+func (b *Broker) HTTPAddr() net.Addr {
+	if b.http == nil {
 		return nil
 	}
-	l, err := net.Listen("tcp", b.config.HTTPListen)
-	if err != nil {
-		if b.config.HTTPListenGiven {
-			return fmt.Errorf("http: %w", explainListen(err, "http.listen"))
+	return b.http.Addr()
+}
+
+// Collector returns the Prometheus collector for the node's metrics.
+func (b *Broker) Collector() prometheus.Collector {
+	return metrics.NewCollector(nodeStatus{b}, b.opts.Now)
+}
+
+// nodeStatus implements [httpapi.Node] and [metrics.Node].
+type nodeStatus struct{ *Broker }
+
+func (b nodeStatus) DiskMonitor() *logdirs.Monitor { return b.diskMonitor.Load() }
+
+func (b nodeStatus) MetricSources() *metrics.Sources { return b.metricSources.Load() }
+
+func (b nodeStatus) FullDirs() (paths []string) {
+	for _, d := range b.dirs.All() {
+		if d.Refuses() {
+			paths = append(paths, d.Path())
 		}
-		b.log("broker").Warn("cannot serve metrics: the port is in use", "err", err)
-		return nil
 	}
-	if b.config.HTTPTLS {
-		keeper, err := keystore.Open(b.config.TLS(config.HTTPListener), func(err error) { b.doors.renewed(config.HTTPListener, err) })
-		if err != nil {
-			l.Close()
-			return fmt.Errorf("http.tls: %w", err)
-		}
-		l = tls.NewListener(l, keeper.Config())
-	}
-	b.http = pageServer(askLogin(b.config.HTTPLogin, b.pages()), b.log("broker"))
-	b.httpAddr = l.Addr()
-	b.running.Go(func() {
-		if err := b.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			b.log("broker").Error("HTTP server stopped", "err", err)
-		}
-	})
-	return nil
+	return paths
 }
 
-const (
-	// maxScrapes bounds concurrent scrapes. More indicate a misconfiguration or an attack.
-	maxScrapes = 4
-	// writeTimeout is how long a client may take to read a response, far more than Prometheus waits. Without it, a
-	// client that does not read would hold one of the maxScrapes slots. Profiles add their own duration.
-	writeTimeout = 30 * time.Second
-	// idleTimeout is how long a connection may be idle: a few scrape intervals.
-	idleTimeout = 5 * time.Minute
-)
-
-// pageServer returns an HTTP server with timeouts that bound how long any client can hold a connection.
-func pageServer(pages http.Handler, to *slog.Logger) *http.Server {
-	return &http.Server{
-		Handler: pages, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(pageLog{to}, "", 0),
+// StallReason returns why the node is not live, or "". It waits for twice the stall timeout, because a restart
+// costs more than moving leadership does.
+func (b nodeStatus) StallReason() string {
+	if dir := b.diskMonitor.Load().BlockedDir(2); dir != "" {
+		return stalledMessage(dir)
 	}
+	return b.watchdog.StallReason()
 }
 
-// pageLog routes the HTTP server's errors to the node's logger.
-type pageLog struct{ to *slog.Logger }
-
-func (p pageLog) Write(line []byte) (int, error) {
-	level := slog.LevelWarn
-	if bytes.Contains(line, []byte("TLS handshake error")) { // Any client can trigger this at will.
-		level = slog.LevelDebug
-	}
-	p.to.Log(context.Background(), level, "HTTP request failed", "err", string(bytes.TrimSpace(line)))
-	return len(line), nil
+func stalledMessage(dir string) string {
+	return "log directory " + dir + " is stalled: its disk does not complete writes"
 }
 
-// askLogin requires HTTP basic authentication, except for /live and /ready.
-func askLogin(want string, pages http.Handler) http.Handler {
-	if want == "" {
-		return pages
-	}
-	digest := func(text string) []byte {
-		sum := sha256.Sum256([]byte(text))
-		return sum[:]
-	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name, password, _ := r.BasicAuth()
-		if known := subtle.ConstantTimeCompare(digest(name+":"+password), digest(want)) == 1; !known && r.URL.Path != "/live" && r.URL.Path != "/ready" {
-			w.Header().Set("WWW-Authenticate", `Basic realm="barnabas"`)
-			http.Error(w, "authentication required", http.StatusUnauthorized)
-			return
-		}
-		pages.ServeHTTP(w, r)
-	})
-}
-
-// pages returns the HTTP handler. It avoids the default mux, on which any package can register handlers.
-func (b *Broker) pages() http.Handler {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), b.Collector())
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
-	mux.HandleFunc("GET /live", b.answerLive)
-	mux.HandleFunc("GET /ready", b.answerReady)
-	mux.HandleFunc("GET /cluster", b.answerCluster())
-	if b.config.HTTPPprof {
-		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
-		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	}
-	return mux
-}
-
-// notReady returns why the node is not ready, or "" if it is serving and has no offline partitions.
-func (b *Broker) notReady() string {
-	if why := b.stallReason(); why != "" {
+// NotReadyReason returns why the node is not ready, or "" if it is serving and has no offline partitions.
+func (b nodeStatus) NotReadyReason() string {
+	if why := b.StallReason(); why != "" {
 		return why // The checks below would block.
 	}
-	if dir := b.disks.monitor.Load().blockedDir(1); dir != "" {
+	if dir := b.diskMonitor.Load().BlockedDir(1); dir != "" {
 		return stalledMessage(dir)
 	}
 	if !b.ready.Load() {
@@ -141,35 +92,41 @@ func (b *Broker) notReady() string {
 	return ""
 }
 
-func (b *Broker) answerLive(w http.ResponseWriter, _ *http.Request) {
-	if why := b.stallReason(); why != "" {
-		http.Error(w, why, http.StatusServiceUnavailable)
-		return
+// ExamineCluster queries this node over an in-process connection, as a client of its first client listener.
+func (b nodeStatus) ExamineCluster(ctx context.Context) (*health.Cluster, error) {
+	if !b.ready.Load() {
+		return nil, errors.New("not ready")
 	}
-	io.WriteString(w, "live\n")
+	name, at := b.forClients()
+	ctx, cancel := context.WithCancel(ctx)
+	inProcess := listener.NewServer(listener.Options{
+		Budget: b.budget, MaxFrame: int(b.config.RequestMaxBytes), Idle: httpapi.ClusterTimeout, Name: name, Lane: kafkaapi.Lane,
+		Open: b.api.Inside(ctx, name, at), Dropped: b.dropped,
+	})
+	defer inProcess.Stop(ctx)
+	defer cancel()
+	c := conn.New("this node", conn.Options{ClientID: "barnabas-http", Dial: func(context.Context, string) (net.Conn, error) {
+		client, server := net.Pipe()
+		inProcess.Admit(server)
+		return client, nil
+	}})
+	defer c.Close()
+	return health.Examine(ctx, c, b.opts.Now())
 }
 
-func (b *Broker) answerReady(w http.ResponseWriter, _ *http.Request) {
-	if why := b.notReady(); why != "" {
-		http.Error(w, why, http.StatusServiceUnavailable)
-		return
-	}
-	io.WriteString(w, "ready\n")
-	for _, d := range b.allDirs() { // Reads and deletions still work, so the node stays ready.
-		if d.Refuses() {
-			fmt.Fprintf(w, "%s is full: records are refused until there is space\n", d.Path())
+// forClients returns the first listener that is not reserved for nodes, and its advertised address.
+func (b *Broker) forClients() (name string, at kafkaapi.Address) {
+	for _, l := range b.Bound() {
+		if b.config.Cluster.OwnListener && l.Name == b.config.Cluster.Listener {
+			continue
 		}
+		at = b.listeners.advertised()[l.Name]
+		if tcp, ok := l.Addr.(*net.TCPAddr); ok && at.Host == "" {
+			if at.Host = tcp.IP.String(); tcp.IP.IsUnspecified() {
+				at.Host = "localhost"
+			}
+		}
+		return l.Name, at
 	}
+	return "", at
 }
-
-// HTTPAddr is where metrics are served, nil if they are not.
-func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
-
-func (b *Broker) stopHTTP(ctx context.Context) {
-	if b.http != nil {
-		b.http.Shutdown(ctx)
-	}
-}
-
-// Collector returns the Prometheus collector for the node's metrics.
-func (b *Broker) Collector() prometheus.Collector { return &collector{b} }

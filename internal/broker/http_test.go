@@ -10,13 +10,15 @@ import (
 	"regexp"
 	"testing"
 	"testing/synctest"
+
+	"github.com/barnabas-log/barnabas/internal/server/httpapi"
 )
 
 // Who does not speak TLS to pages that want it is in the node's own log, at a level that is usually off.
 func TestPagesLogStrangers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var said bytes.Buffer
-		server := pageServer(http.NotFoundHandler(), slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: LowestLevel})))
+		server := httpapi.NewHTTPServer(http.NotFoundHandler(), slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: LowestLevel})))
 		l := &pipes{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
 		go server.Serve(tls.NewListener(l, new(tls.Config)))
 		defer server.Close()

@@ -10,9 +10,11 @@ import (
 	"reflect"
 	"slices"
 	"sync"
-	"syscall"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
@@ -23,9 +25,7 @@ import (
 type listeners struct {
 	b    *Broker
 	news chan struct{} // Signalled when wanted changes.
-	// machine supplies the address of wildcard listeners.
-	machine machine
-	mu      struct {
+	mu   struct {
 		sync.Mutex
 		open    []*door
 		wanted  *config.Broker // The desired configuration.
@@ -52,9 +52,9 @@ type Bound struct {
 
 // Bound returns the listeners and their bound addresses.
 func (b *Broker) Bound() (all []Bound) {
-	b.doors.mu.Lock()
-	defer b.doors.mu.Unlock()
-	for _, d := range b.doors.mu.open {
+	b.listeners.mu.Lock()
+	defer b.listeners.mu.Unlock()
+	for _, d := range b.listeners.mu.open {
 		all = append(all, Bound{d.Name, d.net.Addr(), d.Encrypted()})
 	}
 	return all
@@ -115,7 +115,7 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*door, error) {
 	}
 	n, err := l.b.opts.Listen("tcp", w.Address())
 	if err != nil {
-		return nil, fmt.Errorf("listener %s: %w", w.Name, explainListen(err, "listeners"))
+		return nil, fmt.Errorf("listener %s: %w", w.Name, listener.ExplainListenError(err, "listeners"))
 	}
 	if err := listener.SetBacklog(n, l.b.config.ListenBacklog); err != nil {
 		l.b.log("broker").Warn("cannot apply socket.listen.backlog.size", "listener", w.Name, "err", err)
@@ -141,19 +141,6 @@ func (l *listeners) renewed(name string, err error) {
 		return
 	}
 	l.b.log("broker").Info("certificates renewed", "listener", name)
-}
-
-// explainListen adds advice to a listen error. key is the setting that holds the address.
-func explainListen(err error, key string) error {
-	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("%w: stop the process that uses the port, or choose another port (%s)", err, key)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("%w: not an address of this machine; use a local address, or 0.0.0.0 (%s)", err, key)
-	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("%w: ports below 1024 require root privileges; choose another port (%s)", err, key)
-	}
-	return err
 }
 
 // advertised returns the advertised addresses by listener.
@@ -218,7 +205,7 @@ func (l *listeners) run(ctx context.Context, d *door, limits *limits) {
 		Budget: l.b.budget, MaxFrame: int(c.RequestMaxBytes), Idle: c.ConnectionsMaxIdle,
 		Name: d.Name, Gate: limits.gate,
 		SendBuffer: c.SendBufferBytes, ReceiveBuffer: c.ReceiveBufferBytes,
-		Lane: kafkaapi.Lane, TLS: d.config(), OptionalTLS: l.b.optionalTLS(d.Listener),
+		Lane: kafkaapi.Lane, TLS: d.config(), OptionalTLS: l.b.auth.OptionalTLS(d.Listener),
 		Open: l.b.receive(ctx, d.Listener, l.address(d)), Dropped: l.b.dropped,
 	})
 	limits.watch(d.server)
@@ -248,7 +235,7 @@ func (l *listeners) want(wanted *config.Broker) {
 	}
 }
 
-// follow opens, closes and reconfigures listeners to match the desired configuration.
+// follow opens, closes and changesBrokerConfig listeners to match the desired configuration.
 func (l *listeners) follow(ctx context.Context, limits *limits) {
 	l.mu.Lock()
 	c := l.mu.wanted
@@ -308,7 +295,7 @@ func (l *listeners) add(ctx context.Context, c *config.Broker, w config.Listener
 
 // stopAll stops listeners, giving their connections a few seconds to send pending responses.
 func stopAll(ctx context.Context, doors []*door) {
-	patience, cancel := context.WithTimeout(ctx, stopPatience)
+	patience, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	var stopping sync.WaitGroup
 	for _, d := range doors {
@@ -345,5 +332,69 @@ func (l *listeners) servers() iter.Seq2[string, *listener.Server] {
 				return
 			}
 		}
+	}
+}
+
+// Endpoints implements [lifecycle.Listeners].
+func (l *listeners) Endpoints() (all []metadata.Endpoint) {
+	for name, at := range l.advertised() {
+		if at.Host == "" {
+			at.Host = l.host(name)
+		}
+		all = append(all, metadata.Endpoint{Listener: name, Host: at.Host, Port: uint16(at.Port), Security: l.security(name)})
+	}
+	slices.SortFunc(all, func(x, y metadata.Endpoint) int { return l.order(x.Listener) - l.order(y.Listener) })
+	return all
+}
+
+// host returns the host of a listener without an advertised address: its bound address or, for a wildcard, an
+// address of this machine.
+func (l *listeners) host(name string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, d := range l.mu.open {
+		if d.Name == name {
+			return l.b.localAddress.HostOf(d.net.Addr())
+		}
+	}
+	return discovery.Loopback
+}
+
+// order returns a listener's index in the configuration.
+func (l *listeners) order(name string) int {
+	return slices.IndexFunc(l.b.config.Doors(), func(c config.Listener) bool { return c.Name == name })
+}
+
+// IsBoundTo reports whether a listener is bound to the given local address.
+func (l *listeners) IsBoundTo(name string, ip net.IP, port int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, d := range l.mu.open {
+		if tcp, ok := d.net.Addr().(*net.TCPAddr); ok && d.Name == name {
+			return tcp.Port == port && (tcp.IP.Equal(ip) || tcp.IP.IsUnspecified() && isLocalIP(ip))
+		}
+	}
+	return false
+}
+
+// isLocalIP reports whether an address belongs to this machine.
+func isLocalIP(ip net.IP) bool {
+	all, err := net.InterfaceAddrs()
+	return err == nil && slices.ContainsFunc(all, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(ip)
+	})
+}
+
+// interBrokerEndpoint returns where other nodes reach this one.
+func (l *listeners) interBrokerEndpoint() (name, host string, port uint16) {
+	e, _ := interbroker.FirstEndpoint(l.Endpoints(), l.b.config.Cluster.Ways())
+	return e.Listener, e.Host, e.Port
+}
+
+// DisconnectAll implements [lifecycle.Listeners].
+func (l *listeners) DisconnectAll(reason error) {
+	for _, server := range l.servers() {
+		server.CloseAll(reason)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/server/metrics"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -53,11 +54,11 @@ func TestGroupLagIsBounded(t *testing.T) {
 		w.create("t")
 		w.find(ofGroup, "g")
 		w.put("t", "a")
-		for i := range maxLags + 2 {
+		for i := range metrics.MaxLagSeries + 2 {
 			w.commitAt(fmt.Sprint("g", i), "t", int64(min(i, 1)))
 		}
 		_, page := get(t, w.b, "/metrics")
-		if n := strings.Count(page, "\nbarnabas_group_lag_records{"); n != maxLags {
+		if n := strings.Count(page, "\nbarnabas_group_lag_records{"); n != metrics.MaxLagSeries {
 			t.Errorf("%d series", n)
 		}
 		for _, want := range []string{`lag_records{group="g0",topic="t"} 1`, "lags_hidden 2"} {

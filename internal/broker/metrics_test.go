@@ -4,14 +4,12 @@ import (
 	"bufio"
 	"crypto/rand"
 	"encoding/binary"
-	"flag"
 	"fmt"
 	"io"
 	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,18 +19,17 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/server/httpapi"
 	"github.com/barnabas-log/barnabas/internal/server/quota"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write docs/operating/metrics.md anew")
-
 // get asks a broker for a page.
 func get(t testing.TB, b *Broker, path string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
-	b.pages().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+	httpapi.NewHandler(b.httpOptions()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 	body, err := io.ReadAll(w.Result().Body)
 	if err != nil {
 		t.Fatal(err)
@@ -88,33 +85,6 @@ func TestMetrics(t *testing.T) {
 			t.Error(err)
 		}
 	})
-}
-
-// What the cluster has decided shows as trouble.
-func TestHealth(t *testing.T) {
-	f := func(isr, replicas, minISR int, want condition) {
-		t.Helper()
-		p := &metadata.Partition{Leader: 1}
-		for range replicas {
-			p.Replicas = append(p.Replicas, 1)
-		}
-		p.ISR = p.Replicas[:isr]
-		var h condition
-		if h.look(p, 1, minISR); h != want {
-			t.Errorf("%d of %d, at least %d: %+v", isr, replicas, minISR, h)
-		}
-	}
-	f(1, 1, 1, condition{leaders: 1})
-	f(1, 1, 2, condition{leaders: 1}) // No more replicas than it has are asked for.
-	f(3, 3, 2, condition{leaders: 1})
-	f(2, 3, 2, condition{leaders: 1, underReplicated: 1, atMinISR: 1})
-	f(1, 3, 2, condition{leaders: 1, underReplicated: 1, underMinISR: 1})
-	var h condition
-	h.look(&metadata.Partition{Leader: -1}, 1, 1)
-	h.look(&metadata.Partition{Leader: 2}, 1, 1)
-	if h != (condition{leaderless: 1}) {
-		t.Errorf("%+v", h)
-	}
 }
 
 // Per-partition series come and go while the node runs.
@@ -204,7 +174,7 @@ func TestMixedClientMetrics(t *testing.T) {
 func TestSlowScrapesEnd(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		l := &pipes{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
-		server := pageServer(w.b.pages(), w.b.log("broker"))
+		server := httpapi.NewHTTPServer(httpapi.NewHandler(w.b.httpOptions()), w.b.log("broker"))
 		ended := make(chan error)
 		go func() { ended <- server.Serve(l) }()
 		scrape := func() net.Conn {
@@ -221,18 +191,18 @@ func TestSlowScrapesEnd(t *testing.T) {
 			return r.StatusCode
 		}
 		var all []net.Conn
-		for range maxScrapes {
+		for range httpapi.MaxScrapes {
 			all = append(all, scrape())
 		}
 		synctest.Wait()
 		all = append(all, scrape())
-		if code := status(all[maxScrapes]); code != http.StatusServiceUnavailable {
-			t.Errorf("more than %d scrapes at a time: %d", maxScrapes, code)
+		if code := status(all[httpapi.MaxScrapes]); code != http.StatusServiceUnavailable {
+			t.Errorf("more than %d scrapes at a time: %d", httpapi.MaxScrapes, code)
 		}
-		time.Sleep(writeTimeout + time.Second)
+		time.Sleep(httpapi.WriteTimeout + time.Second)
 		all = append(all, scrape())
-		if code := status(all[maxScrapes+1]); code != http.StatusOK {
-			t.Errorf("after others did not read for %v: %d", writeTimeout, code)
+		if code := status(all[httpapi.MaxScrapes+1]); code != http.StatusOK {
+			t.Errorf("after others did not read for %v: %d", httpapi.WriteTimeout, code)
 		}
 		for _, c := range all {
 			c.Close()
@@ -283,67 +253,6 @@ func TestQuotasReachMetrics(t *testing.T) {
 	})
 }
 
-// Every metric has a name as Prometheus wants it, a sentence, and one place.
-func TestMetricTables(t *testing.T) {
-	unit := regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
-	seen := map[string]bool{}
-	for _, m := range metrics() {
-		if seen[m.name] || !unit.MatchString(m.name) {
-			t.Errorf("%s: twice, or no name", m.name)
-		}
-		seen[m.name] = true
-		if !strings.HasSuffix(m.help, ".") || len(m.help) < 15 {
-			t.Errorf("%s: no sentence: %q", m.name, m.help)
-		}
-		// What it is, and behind it when to do what.
-		if what := strings.TrimSuffix(m.help, " Shown with metrics.partitions=true."); !strings.Contains(what, ". ") && !strings.Contains(what, ": ") {
-			t.Errorf("%s: its help does not say what to do: %q", m.name, m.help)
-		}
-		if total := strings.HasSuffix(m.name, "_total"); total != (m.kind == counter) {
-			t.Errorf("%s is a %s", m.name, m.kind)
-		}
-		if m.kind == times && !strings.HasSuffix(m.name, "_seconds") {
-			t.Errorf("%s is in seconds", m.name)
-		}
-	}
-}
-
-const metricsPage = "../../docs/operating/metrics.md"
-
-// TestMetricsPage: the page that operators read is made of the tables that the
-// broker runs by.
-func TestMetricsPage(t *testing.T) {
-	var b strings.Builder
-	b.WriteString(`# Metrics
-
-*Generated from the tables of internal/broker by its test (` + "`go test ./internal/broker -rewrite`" + `): change them, not this page.*
-
-` + "`http.listen`" + ` (127.0.0.1:9644) serves them at ` + "`/metrics`" + ` in Prometheus' text format, beside ` + "`/live`" + ` (the broker is not stalled) and ` + "`/ready`" + ` (it
-serves, and no partition is offline). ` + "`/cluster`" + ` is what ` + "`barnabas cluster status --json`" + ` says. Besides those below there are Go's own (` + "`go_*`" + `) and those of the process (` + "`process_*`" + `). No
-client id, user or address is in a label, and groups are only with their lag, the 1000 that are furthest behind. Series of single partitions are there with
-` + "`metrics.partitions=true`" + `. [dashboard.json](../../deploy/dashboard.json) is a Grafana dashboard, [alerts.yml](../../deploy/alerts.yml) has rules for Prometheus.
-
-Times are histograms in seconds with the bounds 50 µs to 30 s. What Kafka's operators know by other names: request times are
-` + "`api_request_seconds`" + ` (TotalTimeMs), ` + "`api_request_work_seconds`" + ` (LocalTimeMs), ` + "`api_request_wait_seconds`" + ` (RemoteTimeMs) and
-` + "`listener_send_seconds`" + ` (ResponseSendTimeMs); there is no request queue. Purgatory sizes are ` + "`api_parked_answers`" + `.
-
-| Metric | Type | Labels | What it says, and what to do |
-|---|---|---|---|
-`)
-	for _, m := range metrics() {
-		fmt.Fprintf(&b, "| %s%s | %s | %s | %s |\n", metricPrefix, m.name, m.kind, strings.Join(m.labels, ", "), m.help)
-	}
-	if *rewrite {
-		if err := os.WriteFile(metricsPage, []byte(b.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got, err := os.ReadFile(metricsPage)
-	if err != nil || string(got) != b.String() {
-		t.Errorf("docs/operating/metrics.md is not what the tables say: run go test ./internal/broker -rewrite (%v)", err)
-	}
-}
-
 // A scrape of a node with 10,000 partitions.
 func BenchmarkScrape(b *testing.B) {
 	for _, each := range []bool{false, true} {
@@ -355,7 +264,7 @@ func BenchmarkScrape(b *testing.B) {
 			for i := range 2 {
 				topics(b, n, fmt.Sprint("t", i), 5000)
 			}
-			pages := n.pages()
+			pages := httpapi.NewHandler(n.httpOptions())
 			b.ReportAllocs()
 			for b.Loop() {
 				w := httptest.NewRecorder()

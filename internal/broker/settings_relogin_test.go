@@ -25,7 +25,7 @@ func TestLoginEnds(t *testing.T) {
 			c.conn.SetDeadline(time.Now().Add(time.Minute))
 			return c.send(wire.NewMetadataRequest(), 9) && c.frame() != nil
 		}
-		if got := w.b.doors.security("USERS"); got != 2 {
+		if got := w.b.listeners.security("USERS"); got != 2 {
 			t.Errorf("SASL_PLAINTEXT is registered as %d", got)
 		}
 		old := w.dialFrom(local, "127.0.0.1:9093")

@@ -204,15 +204,15 @@ func TestPagesListen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.httpAddr != nil != want {
-			t.Errorf("%q: pages at %v", at, b.httpAddr)
+		if b.HTTPAddr() != nil != want {
+			t.Errorf("%q: pages at %v", at, b.HTTPAddr())
 		}
 		if want {
 			cl := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 			get := func(path, password string, status int) {
 				t.Helper()
 				scheme := map[bool]string{true: "https://", false: "http://"}[cfg.HTTPTLS]
-				q, err := http.NewRequestWithContext(t.Context(), http.MethodGet, scheme+b.httpAddr.String()+path, nil)
+				q, err := http.NewRequestWithContext(t.Context(), http.MethodGet, scheme+b.HTTPAddr().String()+path, nil)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"io"
 	"log/slog"
@@ -72,6 +73,7 @@ func (w *world) start() {
 	}
 	w.b, err = Start(Options{
 		Config: cfg, FS: vfs.NewFaulty(w.mem, w.op), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: LowestLevel})), Now: time.Now, Listen: w.listen,
+		Dial: func(_ context.Context, address string) (net.Conn, error) { return w.dialFrom(local, address).conn, nil },
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -1,0 +1,138 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/metrics"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// clusterAdapter implements [kafkaapi.Cluster], and routes inter-broker requests to the component that serves them.
+type clusterAdapter struct{ b *Broker }
+
+func (c clusterAdapter) Leads() bool { return c.b.client.IsController() }
+
+func (c clusterAdapter) BrokerEpoch() int64 { return c.b.client.BrokerEpoch() }
+
+func (c clusterAdapter) Status() quorum.Status { return c.b.quorum.Status() }
+
+func (c clusterAdapter) LocalImage() *metadata.Image { return c.b.quorum.HintImage() }
+
+func (c clusterAdapter) MetadataLoaded() bool { return c.b.quorum.HasCaughtUp() || c.b.serves() }
+
+func (c clusterAdapter) CatchUp(ctx context.Context) error { return c.b.client.CatchUp(ctx) }
+
+func (c clusterAdapter) CertificatePrincipal(listener string) string {
+	return c.b.auth.CertificatePrincipal(listener)
+}
+
+func (c clusterAdapter) Ask(ctx context.Context, req wire.Request) (wire.Response, error) {
+	return c.b.client.SendToController(ctx, req)
+}
+
+func (c clusterAdapter) AskNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	return c.b.client.SendToNode(ctx, id, req)
+}
+
+func (c clusterAdapter) Everywhere(ctx context.Context) error {
+	if !interbroker.HasOtherNodes(c.b.quorum.Image()) {
+		return nil
+	}
+	return c.b.controller.AwaitPropagation(ctx)
+}
+
+func (c clusterAdapter) Secure(ctx context.Context, to clustertls.Step, dryRun bool) error {
+	return c.b.controller.Secure(ctx, to, dryRun)
+}
+
+// Serve forwards registrations to the controller, because a joining node may know the address of any node.
+func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Response {
+	b := c.b
+	if envelope, ok := req.(*wire.EnvelopeRequest); ok {
+		return c.serveEnvelope(envelope)
+	}
+	if !interbroker.IsControllerRequest(req.Key()) {
+		return b.member.ServeQuorum(ctx, req)
+	}
+	if h, ok := req.(*wire.BrokerHeartbeatRequest); ok && h.LookAt >= 0 {
+		return b.client.ServeProbe(ctx, model.NodeID(h.LookAt))
+	}
+	if req.Key() == wire.BrokerRegistrationKey && !b.client.IsController() {
+		if resp, err := b.quorum.Ask(ctx, req); err == nil {
+			return resp
+		}
+	}
+	return b.controller.Serve(ctx, req)
+}
+
+// serveEnvelope handles the inter-broker messages that Kafka does not have.
+func (c clusterAdapter) serveEnvelope(req *wire.EnvelopeRequest) wire.Response {
+	switch {
+	case kafkaapi.IsLagQuery(req.RequestData):
+		return metrics.ServeLagQuery(c.b.replicas.Load(), req.RequestData)
+	case clustertls.IsQuestion(req.RequestData):
+		return &wire.EnvelopeResponse{ResponseData: c.b.member.HandleTLSRequest(req.RequestData)}
+	}
+	return c.b.member.ServeStatus(req)
+}
+
+// replicasAdapter adapts the replicas for the API.
+type replicasAdapter struct{ *replicas.Replicas }
+
+// Partition returns this node's replica, with errors that the API knows.
+func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, error) {
+	x, err := r.Replicas.Partition(p)
+	switch {
+	case errors.Is(err, replicas.ErrUnknown):
+		return nil, kafkaapi.ErrNoReplica
+	case errors.Is(err, replicas.ErrMissing):
+		return nil, fmt.Errorf("%w: %w", partition.ErrOffline, err)
+	}
+	return x, err
+}
+
+// rules returns this node's controller rules.
+func (b *Broker) rules() controller.Rules {
+	return controller.Rules{
+		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.diskReports.Storage,
+		Place: func(p model.Partition) model.UUID {
+			if r := b.replicas.Load(); r != nil {
+				return r.Place(p)
+			}
+			return model.UUID{} // The node reports the directory later.
+		},
+		Cordoned: func() bool {
+			r := b.replicas.Load()
+			return r != nil && r.Cordoned()
+		},
+	}
+}
+
+// allLogsCreated reports whether the data directories match the image. It is false until the replicas are open, because
+// logs that an earlier incarnation failed to create are still missing.
+func (b *Broker) allLogsCreated() bool {
+	r := b.replicas.Load()
+	return r != nil && r.AllCreated()
+}
+
+// logDirReport is the active controller's latest description of a broker's directories. Its own is
+// made on demand, because a single node sends no heartbeats.
+func (b *Broker) logDirReport(id model.NodeID) []byte {
+	if id == b.NodeID() {
+		return health.EncodeLogDirs(b.diskMonitor.Load().Report(b.replicas.Load()))
+	}
+	return b.diskReports.LogDirReport(id)
+}

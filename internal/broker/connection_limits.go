@@ -1,0 +1,155 @@
+package broker
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// limits applies the configured connection limits and IP quotas to the listeners' gate.
+type limits struct {
+	broker *Broker
+	gate   *listener.Gate
+	ctx    context.Context // Ends with the broker.
+
+	mu      sync.Mutex // Held while the gate is given new limits.
+	servers []*listener.Server
+	hosts   map[string][]netip.Addr
+	end     model.Offset // End offset of the latest image applied.
+}
+
+// newLimits makes the gate, with the limits of an image.
+func newLimits(ctx context.Context, b *Broker, image *metadata.Image) *limits {
+	w := quota.Window{Samples: b.config.QuotaSamples, Length: b.config.QuotaSample}
+	l := &limits{broker: b, ctx: ctx, gate: listener.NewGate(w, listener.NoLimits()), hosts: map[string][]netip.Addr{}}
+	l.set(image)
+	return l
+}
+
+// set applies the limits of an image, unless it is older than the last one. The caller may be the metadata
+// publisher, so host names are resolved in the background and take effect afterwards.
+func (l *limits) set(image *metadata.Image) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if image.End() < l.end {
+		return
+	}
+	l.end = image.End()
+	cfg := l.broker.configFor(image)
+	unknown := map[string]bool{}
+	excess := l.gate.Update(listener.Limits{
+		Connections: cfg.MaxConnections, PerAddress: cfg.MaxConnectionsPerIP, Rate: cfg.MaxConnectionRate,
+		Overrides: l.overrides(cfg, unknown), Listeners: listenerLimits(cfg), Addresses: l.addresses(image, unknown),
+	})
+	for _, s := range l.servers {
+		excess -= s.Shed(excess)
+	}
+	if len(unknown) > 0 {
+		l.broker.running.Go(func() {
+			l.lookUp(unknown)
+			l.set(image)
+		})
+	}
+}
+
+// watch registers a server that must shed connections when there are too many.
+func (l *limits) watch(s *listener.Server) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.servers = append(l.servers, s)
+}
+
+// unwatch undoes watch.
+func (l *limits) unwatch(s *listener.Server) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.servers = slices.DeleteFunc(l.servers, func(x *listener.Server) bool { return x == s })
+}
+
+func listenerLimits(cfg *config.Broker) map[string]listener.ListenerLimits {
+	out := map[string]listener.ListenerLimits{}
+	for name, l := range cfg.ListenerLimits {
+		out[name] = listener.ListenerLimits{Connections: l.MaxConnections, Rate: l.MaxConnectionRate}
+	}
+	return out
+}
+
+func (l *limits) overrides(cfg *config.Broker, unknown map[string]bool) map[netip.Addr]int {
+	out := map[netip.Addr]int{}
+	for host, n := range cfg.PerIPOverrides {
+		for _, a := range l.host(host, unknown) {
+			out[a] = n
+		}
+	}
+	return out
+}
+
+// addresses returns the connection rate quotas by IP address.
+func (l *limits) addresses(image *metadata.Image, unknown map[string]bool) quota.Limits {
+	bounds := map[quota.Part]float64{}
+	image.Quotas(func(q *metadata.Quota) bool {
+		v, ok := q.Values[quota.Connection.Key()]
+		if !ok || q.Entity.IP.Absent() {
+			return true
+		}
+		name, named := q.Entity.IP.Name()
+		if !named {
+			bounds[quota.Everybody()] = v
+		}
+		for _, a := range l.host(name, unknown) {
+			bounds[quota.Named(a.String())] = v
+		}
+		return true
+	})
+	return quota.Addresses(bounds)
+}
+
+// host returns a host's addresses. For an unresolved name it returns none and adds the name to unknown.
+func (l *limits) host(name string, unknown map[string]bool) []netip.Addr {
+	if name == "" {
+		return nil
+	}
+	if a, ok := quota.ParseAddress(name); ok {
+		return []netip.Addr{a.Unmap().WithZone("")}
+	}
+	a, ok := l.hosts[name]
+	if !ok {
+		unknown[name] = true
+	}
+	return a
+}
+
+// isHost reports whether a name has an address.
+func isHost(ctx context.Context, name string) bool {
+	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+	return err == nil && len(found) > 0
+}
+
+// lookUpTime is the timeout for resolving host names.
+const lookUpTime = 10 * time.Second
+
+func (l *limits) lookUp(names map[string]bool) {
+	ctx, cancel := context.WithTimeout(l.ctx, lookUpTime)
+	defer cancel()
+	for name := range names {
+		found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+		if err != nil {
+			l.broker.log("broker").Warn("cannot resolve host, ignoring its connection limit override", "host", name, "err", err)
+		}
+		for i := range found {
+			found[i] = found[i].Unmap().WithZone("")
+		}
+		l.mu.Lock()
+		l.hosts[name] = found
+		l.mu.Unlock()
+	}
+}

@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// subscriber is a callback that applies each new image to a component.
+type subscriber func(*metadata.Delta, *metadata.Image)
+
+// publish applies a new image to the node.
+func (b *Broker) publish(d *metadata.Delta, i *metadata.Image) {
+	b.publishing.Lock()
+	defer b.publishing.Unlock()
+	b.latestImage = i
+	b.controller.Publish(i)
+	b.member.Publish(d, i)
+	if d.Brokers || changesBrokerConfig(d) {
+		b.logChainRoles(i)
+	}
+	for _, apply := range b.subscribers {
+		apply(d, i)
+	}
+}
+
+// changesBrokerConfig reports whether settings of brokers have changed.
+func changesBrokerConfig(d *metadata.Delta) bool {
+	return slices.ContainsFunc(d.Configs, func(c metadata.Resource) bool { return c.Type == metadata.ResourceBroker })
+}
+
+// reconfigure hands new settings to the partitions and the listeners.
+func (b *Broker) reconfigure(d *metadata.Delta, i *metadata.Image) {
+	if changesBrokerConfig(d) {
+		cfg := b.configFor(i)
+		b.replicas.Load().Reconfigure(cfg)
+		b.listeners.want(cfg)
+	}
+}
+
+// applyLimitsAndACLs applies new connection limits, and triggers a heartbeat to tell the controller that new ACLs are
+// enforced.
+func (b *Broker) applyLimitsAndACLs(d *metadata.Delta, i *metadata.Image) {
+	if d.Quotas || changesBrokerConfig(d) {
+		b.limits.Load().set(i)
+	}
+	if d.ACLs {
+		b.member.HeartbeatAfter(i.End())
+	}
+}
+
+// logChainRoles logs changes of this node's role in the chains of cluster.chains: head, middle, tail or solo among the
+// live nodes, or none. Caller holds publishing.
+func (b *Broker) logChainRoles(image *metadata.Image) {
+	roles := map[string]string{}
+	for _, c := range b.configFor(image).Cluster.Chains {
+		up := slices.DeleteFunc(slices.Clone(c.Nodes), func(n int32) bool {
+			x := image.Broker(model.NodeID(n))
+			return x == nil || x.Fenced
+		})
+		if role := metadata.RoleIn(up, int32(b.NodeID())); role != "" {
+			roles[c.Name] = role
+		}
+	}
+	for name, role := range roles {
+		if b.chainRoles[name] != role {
+			b.log("broker").Info("chain role changed", "chain", name, "role", role)
+		}
+	}
+	for name := range b.chainRoles {
+		if roles[name] == "" {
+			b.log("broker").Info("chain role changed", "chain", name, "role", "none")
+		}
+	}
+	b.chainRoles = roles
+}

@@ -1,0 +1,309 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"path/filepath"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/housekeeping"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/lib/watchdog"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/lifecycle"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/security/nodeauth"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/server/loggers"
+	"github.com/barnabas-log/barnabas/internal/server/metrics"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/logdirs"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Start starts a node. It serves when Start returns, until Stop.
+func Start(o Options) (*Broker, error) {
+	if o.Listen == nil {
+		o.Listen = net.Listen
+	}
+	if o.Dial == nil {
+		o.Dial = dialTCP
+	}
+	if o.Alive == nil {
+		o.Alive = func() {}
+	}
+	registry, err := loggers.New(o.Log.Handler(), o.Config.LogLevels)
+	if err != nil {
+		return nil, fmt.Errorf("broker: %w", err)
+	}
+	disk := vfs.Watch(o.FS)
+	o.FS = commitlog.NewFiles(disk, 0)
+	b := &Broker{opts: o, config: o.Config, loggers: registry, disk: disk, fatal: make(chan error, 1), serving: make(chan struct{})}
+	b.watchdog = watchdog.New(disk, b.log("broker"), o.Alive)
+	b.listeners.init(b)
+	ctx, cancel := context.WithCancel(context.Background())
+	b.cancel = cancel
+	if err := b.start(ctx); err != nil {
+		b.abandon()
+		return nil, fmt.Errorf("broker: %w", err)
+	}
+	b.ready.Store(true)
+	return b, nil
+}
+
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+func (b *Broker) start(ctx context.Context) error {
+	b.running.Go(func() { b.watchdog.Run(ctx) })
+	// Start HTTP first, so that monitoring sees the node during startup, which may take minutes after a crash.
+	if err := b.startHTTP(); err != nil {
+		return err
+	}
+	newCluster, err := b.openDirs(ctx)
+	if err != nil {
+		return err
+	}
+	if err := b.openQuorum(); err != nil {
+		return err
+	}
+	b.createMember(ctx, newCluster)
+	if err := b.register(ctx); err != nil {
+		return err
+	}
+	if err := b.openReplicas(ctx); err != nil {
+		return err
+	}
+	if err := b.startBridge(); err != nil {
+		return err
+	}
+	b.member.StartHeartbeats(ctx)
+	b.startBackgroundTasks(ctx)
+	return nil
+}
+
+// openDirs determines the node's identity, which may need other nodes, and opens the data directories. It reports
+// whether the node starts a new cluster of its own.
+func (b *Broker) openDirs(ctx context.Context) (newCluster bool, err error) {
+	b.discovery, err = lifecycle.StartDiscovery(ctx, lifecycle.DiscoveryOptions{
+		Config: b.config, Resolver: b.opts.Resolver, LocalAddress: &b.localAddress, Go: b.running.Go, Log: b.log("broker"),
+	})
+	if err != nil {
+		return false, err
+	}
+	metadataDir, err := filepath.Abs(b.config.Disks.Metadata)
+	if err != nil {
+		return false, err
+	}
+	if err := b.checkDirs(metadataDir); err != nil {
+		return false, err
+	}
+	if err := b.createDialer(ctx, metadataDir); err != nil {
+		return false, err
+	}
+	id, newCluster, err := lifecycle.Identify(ctx, b.lifecycleOptions(), metadataDir)
+	if err != nil {
+		return false, err
+	}
+	if b.dirs, err = logdirs.Open(b.opts.FS, b.log("broker"), metadataDir, b.config.LogDirs, id); err != nil {
+		return false, err
+	}
+	b.discovery.SetClusterID(b.ClusterID())
+	b.config, err = b.config.WithNodeID(int32(b.NodeID()))
+	return newCluster, err
+}
+
+// checkDirs runs the checks that must precede any write to the data directories.
+func (b *Broker) checkDirs(metadataDir string) error {
+	if err := logdirs.CheckMetadataLocation(b.opts.FS, metadataDir, b.config.LogDirs); err != nil {
+		return err
+	}
+	if err := nodeauth.CheckPlugins(b.config, b.opts.FS, metadataDir); err != nil {
+		return err
+	}
+	return lifecycle.CheckNotWiped(b.opts.FS, metadataDir)
+}
+
+func (b *Broker) createDialer(ctx context.Context, metadataDir string) (err error) {
+	b.auth, err = nodeauth.Open(ctx, nodeauth.Options{
+		Config: b.config, FS: b.opts.FS, MetadataDir: metadataDir, Redial: func() { b.client.Redial() },
+		Go: b.running.Go, Now: b.opts.Now, Log: b.log("broker"),
+	})
+	if err != nil {
+		return err
+	}
+	b.dialer = interbroker.NewDialer(interbroker.DialerOptions{
+		Config: b.config, Dial: b.opts.Dial, Trust: b.auth.Trust, Mechanism: b.auth.Mechanism, TLS: b.listeners.secrets,
+	})
+	return nil
+}
+
+func (b *Broker) lifecycleOptions() lifecycle.Options {
+	return lifecycle.Options{
+		Config: b.config, FS: b.opts.FS, Log: b.log("broker"), Now: b.opts.Now, Listen: b.opts.Listen, Abort: b.opts.GiveUp,
+		LocalAddress: &b.localAddress, Discovery: b.discovery, Dialer: b.dialer, Auth: b.auth,
+	}
+}
+
+// openQuorum opens the metadata log. The callbacks that use b.member are not called before the quorum runs.
+func (b *Broker) openQuorum() error {
+	log, cluster := b.config.MetadataLog, &b.config.Cluster
+	initialVoters, err := lifecycle.InitialVoters(b.opts.FS, b.dirs)
+	if err != nil {
+		return err
+	}
+	b.client = interbroker.NewClient(b.NodeID(), b.config, b.dialer)
+	q, err := quorum.Open(quorum.Options{
+		Dir: b.dirs.Metadata, Self: b.NodeID(), Now: b.opts.Now, Log: b.log("quorum"), Publish: b.publish, AllLogsCreated: b.allLogsCreated,
+		SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval, SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge,
+		Synced: b.dirs.SyncedMetadataOffset(), FromBackup: replicas.IsCopiedDir(b.dirs.Metadata),
+		Peers: b.client.ControlPool(), InitialVoters: initialVoters, Join: cluster.Joins() || initialVoters != nil, Observer: cluster.Observer,
+		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
+		Endpoint: b.listeners.interBrokerEndpoint, CurrentAddress: b.discovery.GossipedAddress,
+		Seeds:   func() []string { return b.member.Seeds() },
+		MayVote: func(id model.NodeID) bool { return b.member.MayVote(id) },
+	}, controller.Bootstrap(b.config.Topic.MinISR))
+	if err != nil {
+		return err
+	}
+	b.quorum = q
+	if err := lifecycle.RemovePromise(b.opts.FS, b.dirs); err != nil {
+		return err
+	}
+	return controller.CheckLevel(q.Image())
+}
+
+// createMember creates the controller and the node's membership, and starts monitoring the disks.
+func (b *Broker) createMember(ctx context.Context, newCluster bool) {
+	cluster := &b.config.Cluster
+	b.configs = kafkaapi.NewConfigs(b.config, b.NodeID())
+	b.logReports = controller.NewLogReports(cluster.SessionTimeout)
+	b.controller = active.New(active.Options{
+		Quorum: b.quorum, Rules: b.rules(), Disks: &b.diskReports, Self: b.NodeID(), ClusterID: b.ClusterID(),
+		SessionTimeout: cluster.SessionTimeout, RebalanceInterval: cluster.Rebalance, UncleanInterval: cluster.UncleanInterval, ReplacementDelay: cluster.Replacement,
+		Probe: b.client.Probe, AcceptsPlaintext: b.client.AcceptsPlaintext, NewKey: b.auth.Trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
+		RequestTrust: func(ctx context.Context, id model.NodeID, request []byte) ([]byte, error) {
+			return b.member.SendTLSRequest(ctx, id, request)
+		},
+	})
+	b.client.Attach(b.quorum, b.controller.Serve)
+	disks := logdirs.NewMonitor(b.dirs, b.disk, b.config.LogDirStallTimeout)
+	b.member = lifecycle.NewMember(b.lifecycleOptions(), lifecycle.Components{
+		Dirs: b.dirs, Disks: disks, Quorum: b.quorum, Controller: b.controller, Client: b.client, Listeners: &b.listeners,
+		Replicas: b.replicas.Load, NewCluster: newCluster, Go: b.running.Go, Fail: b.fail,
+	})
+	b.diskMonitor.Store(disks)
+	b.running.Go(func() { disks.Run(ctx) })
+	b.running.Go(func() { b.member.WatchDisks(ctx) })
+}
+
+// register binds the listeners, starts the metadata quorum and the controller, and registers the node.
+func (b *Broker) register(ctx context.Context) error {
+	if err := b.member.CheckIdentity(ctx); err != nil {
+		return err
+	}
+	if err := b.listeners.openAll(b.configFor(b.quorum.Image())); err != nil {
+		return err
+	}
+	if err := b.member.AnnounceByGossip(); err != nil {
+		return err
+	}
+	b.running.Go(func() {
+		if err := b.quorum.Run(ctx); err != nil {
+			b.fail(fmt.Errorf("metadata log: %w", err))
+		}
+	})
+	b.running.Go(func() { b.controller.Run(ctx) })
+	if err := b.member.Register(ctx, func() { b.acceptConnections(ctx) }); err != nil {
+		return err
+	}
+	return b.member.ApplyTLSStep(b.quorum.Image())
+}
+
+// openReplicas opens the partitions and starts serving clients.
+func (b *Broker) openReplicas(ctx context.Context) error {
+	image := b.quorum.Image()
+	r, err := replicas.Open(replicas.Options{
+		Self: b.NodeID(), Dirs: b.dirs.Logs, Unusable: b.dirs.Unusable, MetadataDir: b.dirs.Metadata.Path(), Removed: b.quorum.TakeRemoved(),
+		SendToController: b.client.SendToController, SendToBroker: b.client.SendFetch, SendBulk: b.client.SendCatchUpFetch, BrokerEpoch: b.client.BrokerEpoch,
+		Config: b.configFor(image), RenameStrays: b.opts.PutAwayStrays, Heartbeat: b.member.HeartbeatSoon, Fatal: b.fail,
+		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader,
+	}, image)
+	if err != nil {
+		return err
+	}
+	b.publishing.Lock()
+	defer b.publishing.Unlock()
+	if b.latestImage != nil && b.latestImage != image {
+		r.Publish(metadata.Difference(image, b.latestImage), b.latestImage)
+		image = b.latestImage
+		r.Reconfigure(b.configFor(image))
+	}
+	b.replicas.Store(r)
+	b.running.Go(func() { r.Run(ctx) })
+	b.coordinators = shardhost.New(shardhost.Options{
+		Self: b.NodeID(), Config: b.config, Image: b.quorum.Image, ConfigFor: b.configFor, Replicas: r, SendToNode: b.client.SendToNode,
+		Go: b.running.Go, Now: b.opts.Now, Log: b.log("coordinator"),
+	})
+	b.serveClients(ctx, image)
+	audit := b.auth.NewAuditor(b.NodeID(), b.quorum.Image(), b.configFor)
+	audit(nil, image)
+	events := active.NewEventLog(b.log("broker"), b.client.IsController)
+	b.subscribers = append(b.subscribers, audit, r.Publish, b.reconfigure, b.api.Publish, b.coordinators.Publish, b.applyLimitsAndACLs, events.Publish)
+	return nil
+}
+
+// serveClients starts serving clients from the given image.
+func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
+	r := b.replicas.Load()
+	b.api = kafkaapi.New(kafkaapi.Options{
+		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
+		Replicas: replicasAdapter{r}, Disks: r, Busy: r.YieldTime, LogDirReport: b.logDirReport,
+		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions,
+		Cluster: clusterAdapter{b}, Trust: b.auth.Trust, Own: b.auth.Users, Severed: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
+		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isHost,
+	})
+	b.coordinators.Start(ctx, b.api, image)
+	b.api.Publish(nil, image)
+	close(b.serving)
+	if l := b.limits.Load(); l != nil { // The listeners already accept other nodes, with the limits of an older image.
+		l.set(image)
+		b.listeners.want(b.configFor(image))
+		return
+	}
+	b.acceptConnections(ctx)
+}
+
+// acceptConnections starts the servers of the open listeners.
+func (b *Broker) acceptConnections(ctx context.Context) {
+	b.budget = listener.NewBudget(b.config.InFlightBytes)
+	limits := newLimits(ctx, b, b.quorum.Image())
+	b.limits.Store(limits)
+	limits.set(b.quorum.Image())
+	b.listeners.serve(ctx, limits)
+}
+
+func (b *Broker) startBackgroundTasks(ctx context.Context) {
+	tasks := &housekeeping.Tasks{Config: b.config, Quorum: b.quorum, Rules: b.rules(), Go: b.running.Go, Now: b.opts.Now, Log: b.log("broker")}
+	tasks.ReconcileMinISR(ctx)
+	b.running.Go(func() { tasks.RemoveExpiredTokens(ctx) })
+	b.member.StartBackgroundTasks(ctx)
+	r := b.replicas.Load()
+	b.metricSources.Store(&metrics.Sources{
+		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
+		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge,
+	})
+	var steps []watchdog.Step
+	for _, s := range append(r.Probes(), replicas.LoopProbe("metadata log", b.quorum.Beat()), replicas.LoopProbe("metadata images", b.quorum.PublishBeat())) {
+		steps = append(steps, watchdog.Step{Name: s.Name, Disk: s.Disk, Pass: s.Run})
+	}
+	b.running.Go(func() { b.watchdog.Probe(ctx, steps) })
+}

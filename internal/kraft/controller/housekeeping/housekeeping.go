@@ -1,0 +1,28 @@
+// Package housekeeping runs the controller's background tasks that have nothing to do with brokers or partitions. The
+// records that they propose come from package controller.
+package housekeeping
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+)
+
+// Tasks holds what the background tasks need. Every node runs them, and they act while it is the active controller.
+type Tasks struct {
+	Config *config.Broker
+	Quorum *quorum.Quorum
+	Rules  controller.Rules
+	// Go starts a goroutine that the node waits for when it stops.
+	Go  func(func())
+	Now func() time.Time
+	Log *slog.Logger
+}
+
+func (t *Tasks) isController() bool {
+	_, leads := t.Quorum.Leads()
+	return leads
+}

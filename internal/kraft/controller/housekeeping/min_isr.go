@@ -1,0 +1,76 @@
+package housekeeping
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+)
+
+// firstRepairTimeout is how long startup waits for the repair.
+const firstRepairTimeout = 10 * time.Second
+
+// minISRCheckInterval is how often a node checks whether it has become the controller that can repair the
+// cluster-wide min.insync.replicas.
+const minISRCheckInterval = time.Second
+
+// ReconcileMinISR makes sure that min.insync.replicas in the configuration either takes effect or is reported as
+// overridden. If this node is the active controller, the value is repaired before the start completes.
+func (t *Tasks) ReconcileMinISR(ctx context.Context) {
+	if !t.Config.MinISRGiven {
+		return
+	}
+	first, cancel := context.WithTimeout(ctx, firstRepairTimeout)
+	defer cancel()
+	t.repairMinISR(first)
+	t.warnOfOverriddenMinISR()
+	t.Go(func() {
+		for ctx.Err() == nil && t.Rules.MinISRNeedsRepair(t.Quorum.Image()) {
+			backoff.Sleep(ctx, minISRCheckInterval)
+			t.repairMinISR(ctx)
+		}
+	})
+}
+
+// repairMinISR raises a cluster-wide min.insync.replicas that still has its bootstrap value. It does nothing unless
+// this node is the active controller, and the caller tries again after a failure.
+func (t *Tasks) repairMinISR(ctx context.Context) {
+	rules, log := t.Rules, t.Log
+	if !t.isController() || !rules.MinISRNeedsRepair(t.Quorum.Image()) {
+		return
+	}
+	// Earlier releases wrote no marker for an administrator's value, so the log is the only evidence.
+	explicit := false
+	complete, err := t.Quorum.History(func(batch []metadata.Record) { explicit = explicit || controller.IsExplicitMinISROne(batch) })
+	if err != nil {
+		log.Warn("cannot read the metadata log to check the cluster-wide min.insync.replicas", "err", err)
+		return
+	}
+	raised := false
+	err = t.Quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		switch {
+		case !rules.MinISRNeedsRepair(image):
+			return nil, nil
+		case explicit:
+			return []metadata.Record{controller.MinISRMarker()}, nil
+		}
+		raised = true
+		return rules.RepairMinISR(image), nil
+	})
+	if err == nil && raised {
+		log.Warn("raised the cluster-wide min.insync.replicas from its bootstrap value to the configured value",
+			"from", 1, "to", t.Config.Topic.MinISR, "metadata_history_complete", complete, "undo", minISRCommand+"1")
+	}
+}
+
+const minISRCommand = "barnabas config set broker --default min.insync.replicas="
+
+func (t *Tasks) warnOfOverriddenMinISR() {
+	configured, effective := t.Config.Topic.MinISR, controller.ClusterMinISR(t.Quorum.Image())
+	if effective != 0 && effective != configured {
+		t.Log.Warn("min.insync.replicas in this node's configuration is overridden by the cluster-wide value",
+			"configured", configured, "effective", effective, "change_with", minISRCommand+"N")
+	}
+}

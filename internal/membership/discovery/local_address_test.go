@@ -1,0 +1,38 @@
+package discovery
+
+import (
+	"net"
+	"testing"
+)
+
+// The interfaces are listed again only after Forget, or while the machine cidr only loopback.
+func TestLocalAddressIsCached(t *testing.T) {
+	lookups, cidr := 0, "127.0.0.1/8"
+	m := LocalAddress{interfaceAddrs: func() ([]net.Addr, error) {
+		lookups++
+		ip, network, err := net.ParseCIDR(cidr)
+		return []net.Addr{&net.IPNet{IP: ip, Mask: network.Mask}}, err
+	}}
+	f := func(want string, wantLookups int) {
+		t.Helper()
+		lookups = 0
+		for range 5 {
+			if got := m.HostOf(&net.TCPAddr{IP: net.IPv4zero}); got != want {
+				t.Errorf("host is %s, want %s", got, want)
+			}
+		}
+		if lookups != wantLookups {
+			t.Errorf("the interfaces were listed %d times, want %d", lookups, wantLookups)
+		}
+	}
+	f(Loopback, 5) // The machine may get an address at any time.
+	cidr = "10.0.0.1/24"
+	f("10.0.0.1", 1)
+	cidr = "10.0.0.2/24"
+	f("10.0.0.1", 0)
+	m.Forget()
+	f("10.0.0.2", 1)
+	if got := m.HostOf(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 9)}); got != "10.0.0.9" {
+		t.Errorf("a listener bound to one address cidr the host %s", got)
+	}
+}

@@ -1,0 +1,232 @@
+// Package interbroker sends a node's requests to the active controller and to other nodes. It finds their addresses in
+// the metadata and connects with the security settings of the listener. It serves no requests itself.
+package interbroker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Client sends requests to the active controller and to other nodes. A single node has no connections.
+type Client struct {
+	self   model.NodeID
+	config *config.Broker
+	dialer *Dialer
+	// control carries everything except replica fetches. Those long-poll and responses are ordered, so they use
+	// fetch. Replicas that are catching up use catchUp, so that their large fetches delay no others.
+	control, fetch, catchUp *peers.Peers
+	// monitoring carries lag queries, so that a slow one delays no other request.
+	monitoring *peers.Peers
+	epoch      atomic.Int64
+
+	// Set by Attach.
+	quorum       *quorum.Quorum
+	serveLocally func(context.Context, wire.Request) wire.Response
+}
+
+// RetryBackoff is the backoff before a request to the controller is retried.
+const RetryBackoff = 50 * time.Millisecond
+
+// NewClient returns a Client. Only ControlPool, Redial and Close may be called before Attach.
+func NewClient(self model.NodeID, cfg *config.Broker, dialer *Dialer) *Client {
+	o := dialer.PeerOptions(fmt.Sprintf("node-%d", self))
+	o.RequestTimeout = cfg.Cluster.Fetch.Timeout
+	c := &Client{self: self, config: cfg, dialer: dialer, control: peers.New(o), monitoring: peers.New(o)}
+	o.Reuse = true // Each node has a single replica fetcher.
+	c.fetch, c.catchUp = peers.New(o), peers.New(o)
+	c.epoch.Store(-1)
+	return c
+}
+
+// ControlPool returns the connections that the metadata quorum shares with the Client.
+func (c *Client) ControlPool() *peers.Peers { return c.control }
+
+// Attach completes the Client with the quorum, which is EnvelopePayload with ControlPool. serveLocally handles requests for the
+// controller while that is this node.
+func (c *Client) Attach(mq *quorum.Quorum, serveLocally func(context.Context, wire.Request) wire.Response) {
+	c.quorum, c.serveLocally = mq, serveLocally
+	c.dialer.quorum.Store(mq)
+}
+
+// Close closes all connections.
+func (c *Client) Close() {
+	for _, p := range c.pools() {
+		p.Close()
+	}
+}
+
+// Redial makes all later requests use new connections.
+func (c *Client) Redial() {
+	for _, p := range c.pools() {
+		p.Redial()
+	}
+}
+
+func (c *Client) pools() []*peers.Peers {
+	return []*peers.Peers{c.control, c.fetch, c.catchUp, c.monitoring}
+}
+
+// IsController reports whether this node is the active controller.
+func (c *Client) IsController() bool {
+	_, leads := c.quorum.Leads()
+	return leads
+}
+
+// BrokerEpoch returns the broker epoch, or a dedicated controller's registration offset. It is -1 until the node is
+// registered.
+func (c *Client) BrokerEpoch() int64 { return c.epoch.Load() }
+
+// SetBrokerEpoch records the result of a registration.
+func (c *Client) SetBrokerEpoch(epoch int64) { c.epoch.Store(epoch) }
+
+// IsControllerRequest reports whether the active controller serves this inter-broker request.
+func IsControllerRequest(k wire.Key) bool {
+	switch k {
+	case wire.BrokerRegistrationKey, wire.BrokerHeartbeatKey, wire.AlterPartitionKey, wire.AllocateProducerIDsKey, wire.AssignReplicasToDirsKey,
+		wire.ControllerRegistrationKey:
+		return true
+	}
+	return false
+}
+
+// errLocalController means that this node has become the controller and can handle the request locally.
+var errLocalController = errors.New("broker: this node is the controller")
+
+// SendToController sends a request to the active controller, retrying while there is none. The request may therefore
+// be executed twice.
+func (c *Client) SendToController(ctx context.Context, req wire.Request) (wire.Response, error) {
+	for {
+		resp, err := c.tryController(ctx, req)
+		if errors.Is(err, errLocalController) || err == nil && !hasNotControllerError(resp) {
+			return resp, err
+		}
+		if backoff.Sleep(ctx, RetryBackoff); ctx.Err() != nil {
+			return nil, cmp.Or(err, quorum.ErrNoLeader)
+		}
+	}
+}
+
+func (c *Client) tryController(ctx context.Context, req wire.Request) (wire.Response, error) {
+	switch {
+	case !c.IsController():
+		return c.quorum.Ask(ctx, req)
+	case IsControllerRequest(req.Key()):
+		return c.serveLocally(ctx, req), nil
+	}
+	return nil, errLocalController
+}
+
+// hasNotControllerError reports whether a response has a NOT_CONTROLLER error.
+func hasNotControllerError(resp wire.Response) (found bool) {
+	resp.EachError(func(e wire.ErrorCode) { found = found || e == wire.NotController })
+	return found
+}
+
+// SendToNode sends a request to another node.
+func (c *Client) SendToNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	return c.send(ctx, c.control, id, req)
+}
+
+// SendFetch sends a replica fetcher's request to a partition leader.
+func (c *Client) SendFetch(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	return c.send(ctx, c.fetch, id, req)
+}
+
+// SendCatchUpFetch is SendFetch for partitions that have to catch up.
+func (c *Client) SendCatchUpFetch(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	return c.send(ctx, c.catchUp, id, req)
+}
+
+// SendMonitoring sends a request that a metrics scrape needs.
+func (c *Client) SendMonitoring(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	return c.send(ctx, c.monitoring, id, req)
+}
+
+func (c *Client) send(ctx context.Context, pool *peers.Peers, id model.NodeID, req wire.Request) (wire.Response, error) {
+	address, err := c.address(id)
+	if err != nil {
+		return nil, err
+	}
+	return pool.Ask(ctx, address, req)
+}
+
+func (c *Client) address(id model.NodeID) (string, error) {
+	return NodeAddress(c.quorum.Image(), id, c.config.Cluster.Ways())
+}
+
+// ForgetRestarted cancels requests to nodes that have re-registered, possibly at another address. The old incarnation may
+// have died silently, and a replica fetcher would wait for it while the new one leads.
+func (c *Client) ForgetRestarted(before, after *metadata.Image) {
+	listeners := c.config.Cluster.Ways()
+	for _, old := range before.Brokers() {
+		at, err := NodeAddress(before, old.ID, listeners)
+		if next := after.Broker(old.ID); err != nil || next != nil && next.Epoch == old.Epoch {
+			continue
+		}
+		c.fetch.Forget(at)
+		c.catchUp.Forget(at)
+		c.monitoring.Forget(at)
+		if now, err := NodeAddress(after, old.ID, listeners); err != nil || now != at {
+			c.control.Forget(at)
+		}
+	}
+}
+
+// NodeAddress returns a node's address on the first of the given listeners that it has.
+func NodeAddress(image *metadata.Image, id model.NodeID, listeners []string) (string, error) {
+	if b := image.Node(id); b != nil {
+		if e, ok := FirstEndpoint(b.Endpoints, listeners); ok {
+			return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))), nil
+		}
+	}
+	return "", fmt.Errorf("broker: no address of node %d is known for the listeners %s", id, strings.Join(listeners, ", "))
+}
+
+// FirstEndpoint returns the endpoint of the first of the given listeners that exists.
+func FirstEndpoint(endpoints []metadata.Endpoint, listeners []string) (metadata.Endpoint, bool) {
+	for _, w := range listeners {
+		if i := slices.IndexFunc(endpoints, func(e metadata.Endpoint) bool { return e.Listener == w }); i >= 0 {
+			return endpoints[i], true
+		}
+	}
+	return metadata.Endpoint{}, false
+}
+
+// CatchUp waits until this node has applied everything that the active controller had committed at the time of the call.
+func (c *Client) CatchUp(ctx context.Context) error {
+	req := wire.NewDescribeQuorumRequest()
+	t := wire.Extend(&req.Topics)
+	t.TopicName = metadata.LogTopic
+	wire.Extend(&t.Partitions).PartitionIndex = 0
+	resp, err := c.SendToController(ctx, req)
+	if errors.Is(err, errLocalController) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	r, ok := resp.(*wire.DescribeQuorumResponse)
+	if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+		return errors.New("broker: the controller did not describe the quorum")
+	}
+	return c.quorum.AwaitOffset(ctx, model.Offset(r.Topics[0].Partitions[0].HighWatermark))
+}
+
+// HasOtherNodes reports whether a cluster has more than one node.
+func HasOtherNodes(image *metadata.Image) bool { return len(image.Nodes()) > 1 }

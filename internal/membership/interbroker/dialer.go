@@ -1,0 +1,131 @@
+package interbroker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/sasl"
+)
+
+// DialerOptions configure a Dialer.
+type DialerOptions struct {
+	Config *config.Broker
+	// Dial opens a plain connection to HOST:PORT.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Trust encrypts connections to PLAINTEXT listeners once the cluster is secured with its own key.
+	Trust *clustertls.Keeper
+	// Mechanism returns the SASL mechanism for a listener, or nil.
+	Mechanism func(listener string) sasl.Mechanism
+	// TLS returns the current TLS settings of a local listener, or nil if it is not open.
+	TLS func(listener string) *config.TLS
+}
+
+// Dialer connects to other nodes with the TLS and SASL settings of their listeners.
+type Dialer struct {
+	opts   DialerOptions
+	quorum atomic.Pointer[quorum.Quorum] // Nil until the metadata log is open.
+}
+
+// NewDialer returns a Dialer. It can be used before the node has an id or any metadata.
+func NewDialer(o DialerOptions) *Dialer { return &Dialer{opts: o} }
+
+// PeerOptions returns the options for a pool of inter-broker connections with the given client id.
+func (d *Dialer) PeerOptions(clientID string) peers.Options {
+	p := &poolDialer{Dialer: d}
+	p.mu.keystores = map[string]*keystore.Keeper{}
+	return peers.Options{ClientID: clientID, Dial: p.dial, Login: d.mechanismFor}
+}
+
+// poolDialer is a Dialer with the certificates that one pool has loaded.
+type poolDialer struct {
+	*Dialer
+	mu struct {
+		sync.Mutex
+		keystores map[string]*keystore.Keeper // By listener.
+	}
+}
+
+func (d *poolDialer) dial(ctx context.Context, address string) (net.Conn, error) {
+	nc, err := d.opts.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	l := d.listenerAt(address)
+	if !l.Encrypted() {
+		return d.opts.Trust.Call(ctx, nc)
+	}
+	k, err := d.keystoreFor(l.Name)
+	if err != nil {
+		nc.Close()
+		return nil, fmt.Errorf("listener %s: %w", l.Name, err)
+	}
+	return k.Call(ctx, nc, address)
+}
+
+// keystoreFor returns a listener's certificates under its current settings.
+func (d *poolDialer) keystoreFor(name string) (*keystore.Keeper, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	k, settings := d.mu.keystores[name], cmp.Or(d.opts.TLS(name), d.opts.Config.TLS(name))
+	if k != nil {
+		return k, k.Follow(settings)
+	}
+	k, err := keystore.OpenToCall(settings, func(error) {}) // The listener reports errors for the same files.
+	if err == nil {
+		d.mu.keystores[name] = k
+	}
+	return k, err
+}
+
+// mechanismFor returns the SASL mechanism for an address, or nil if its listener does not use SASL.
+func (d *Dialer) mechanismFor(address string) sasl.Mechanism {
+	return d.opts.Mechanism(d.listenerAt(address).Name)
+}
+
+// listenerAt returns the local listener with the same name as the one at an address. An unknown address is assumed to
+// be the controller listener or else the inter-broker listener.
+func (d *Dialer) listenerAt(address string) config.Listener {
+	listeners, name := d.opts.Config.Doors(), d.listenerNameAt(address)
+	if i := slices.IndexFunc(listeners, func(l config.Listener) bool { return l.Name == name }); i >= 0 {
+		return listeners[i]
+	}
+	if remote := d.opts.Config.Cluster.Remote; remote != nil && (remote.Name == name || !d.opts.Config.Cluster.ControllerOnly) {
+		return *remote
+	}
+	return d.opts.Config.NodeDoor()
+}
+
+// listenerNameAt returns the name of the listener at an address, or "". Voters are known before the metadata is.
+func (d *Dialer) listenerNameAt(address string) string {
+	q := d.quorum.Load()
+	if q == nil {
+		return ""
+	}
+	matches := func(host string, port uint16) bool { return net.JoinHostPort(host, strconv.Itoa(int(port))) == address }
+	for _, n := range q.Image().Nodes() {
+		for _, e := range n.Endpoints {
+			if matches(e.Host, e.Port) {
+				return e.Listener
+			}
+		}
+	}
+	for _, v := range q.Voters() {
+		for _, e := range v.Endpoints {
+			if matches(e.Host, e.Port) {
+				return e.Listener
+			}
+		}
+	}
+	return ""
+}

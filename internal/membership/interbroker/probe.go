@@ -1,0 +1,82 @@
+package interbroker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Probe connects to node target from node prober, which may be this node. ECONNREFUSED means that nothing is
+// listening.
+func (c *Client) Probe(ctx context.Context, prober, target model.NodeID) error {
+	if prober != c.self {
+		return c.requestProbe(ctx, prober, target)
+	}
+	address, err := c.address(target)
+	if err != nil {
+		return err
+	}
+	nc, err := c.dialer.opts.Dial(ctx, address)
+	if err == nil {
+		nc.Close()
+	}
+	return err
+}
+
+// probeRefused is the error code with which a node reports that the probed node refused its connection.
+const probeRefused = wire.BrokerNotAvailable
+
+// requestProbe asks another node to probe. Older releases do not support the request.
+func (c *Client) requestProbe(ctx context.Context, prober, target model.NodeID) error {
+	req := wire.NewBrokerHeartbeatRequest()
+	req.BrokerID, req.BrokerEpoch, req.LookAt = int32(c.self), c.BrokerEpoch(), int32(target)
+	resp, err := peers.As[*wire.BrokerHeartbeatResponse](c.SendToNode(ctx, prober, req))
+	switch {
+	case err != nil: // Do not wrap: a refusal by the prober says nothing about the target.
+		return fmt.Errorf("broker: request to node %d failed: %v", prober, err)
+	case resp.ErrorCode == int16(probeRefused):
+		return syscall.ECONNREFUSED
+	case resp.ErrorCode != 0:
+		return wire.ErrorCode(resp.ErrorCode)
+	}
+	return nil
+}
+
+// ServeProbe probes a node on behalf of the controller.
+func (c *Client) ServeProbe(ctx context.Context, target model.NodeID) wire.Response {
+	resp := wire.NewBrokerHeartbeatResponse()
+	switch err := c.Probe(ctx, c.self, target); {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		resp.ErrorCode = int16(probeRefused)
+	case err != nil:
+		resp.ErrorCode = int16(wire.NetworkException)
+	}
+	return resp
+}
+
+// AcceptsPlaintext reports whether a node accepts an unencrypted connection as coming from another node.
+func (c *Client) AcceptsPlaintext(ctx context.Context, id model.NodeID) (bool, error) {
+	at, err := c.address(id)
+	if err != nil {
+		return false, err
+	}
+	if err = CheckAccepted(ctx, peers.Options{ClientID: "plain", Dial: c.dialer.opts.Dial}, at); errors.Is(err, conn.ErrUnsupported) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// CheckAccepted checks whether an address accepts a caller with these options as a cluster node, and returns
+// [conn.ErrUnsupported] if not. Every node rejects the empty envelope, but only other nodes get that response.
+func CheckAccepted(ctx context.Context, o peers.Options, address string) error {
+	p := peers.New(o)
+	defer p.Close()
+	_, err := p.Ask(ctx, address, Envelope([]byte{}))
+	return err
+}

@@ -1,0 +1,254 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/logdirs"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// promiseFile records which cluster a node has agreed to bootstrap. It is in the metadata directory until the
+// metadata log exists.
+const promiseFile = "barnabas-founding"
+
+// maxPromiseBytes is far above what five members take.
+const maxPromiseBytes = 1 << 16
+
+// candidate is this node while it bootstraps a cluster with others. The state machine decides; candidate does the
+// network I/O and persists the promise.
+type candidate struct {
+	*node
+	dir          string
+	listenerName string
+	peers        *peers.Peers
+	mu           sync.Mutex // Guards machine.
+	machine      *bootstrap.Machine
+}
+
+// readPromise returns the persisted bootstrap promise, or nil.
+func readPromise(fsys vfs.FS, dir string) (*bootstrap.Promise, error) {
+	path := filepath.Join(dir, promiseFile)
+	b, err := vfs.ReadFile(fsys, path, maxPromiseBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	p := &bootstrap.Promise{}
+	if err == nil {
+		err = json.Unmarshal(b, p)
+	}
+	if err == nil && (p.Me < 0 || p.Me >= len(p.Members)) {
+		err = errors.New("it does not identify this node among the members")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: damaged, so this node cannot tell which cluster it agreed to bootstrap: empty the data directories of all bootstrapping nodes: %w", path, err)
+	}
+	return p, nil
+}
+
+// bootstrap bootstraps a cluster with other nodes. It returns the node's identity or, if a cluster already exists, its
+// address.
+func (n *node) bootstrap(ctx context.Context, dir string, promise *bootstrap.Promise, want datadir.Identity) (id datadir.Identity, cluster string, err error) {
+	size := n.Config.Cluster.Founders
+	if promise != nil {
+		size = len(promise.Members)
+	}
+	if size%2 == 0 {
+		return want, "", fmt.Errorf("cannot bootstrap a cluster with %d nodes: an even number tolerates no more failures than one node fewer, so use 1, 3 or 5, and let the others join", size)
+	}
+	lock, err := n.createAndLock(dir)
+	if err != nil {
+		return want, "", err
+	}
+	defer lock.Close()
+	c, stop, err := n.startCandidate(dir, bootstrap.Status{Node: want.Node, Founders: size, Promise: promise})
+	if err != nil {
+		return want, "", err
+	}
+	defer stop()
+	ctx, cancel := n.abortable(ctx)
+	defer cancel()
+	var failed error
+	err = n.retryUntilDone(ctx, "the other nodes that bootstrap the cluster", func(ctx context.Context) (why error) {
+		unknown := c.pollAll(ctx)
+		cluster, why, failed = c.next()
+		if why != nil && unknown != nil {
+			why = fmt.Errorf("%w; %w", why, unknown)
+		}
+		return why
+	})
+	if err = cmp.Or(err, failed); err != nil || cluster != "" {
+		return want, cluster, err
+	}
+	p := c.machine.Status().Promise
+	n.Log.Info("bootstrapping a new cluster", "cluster", p.Cluster, "nodes", len(p.Members))
+	want.Cluster, want.Node = p.Cluster, p.Members[p.Me].Node
+	want.Directory, err = model.ParseUUID(p.Members[p.Me].Directory)
+	return want, "", err
+}
+
+// startCandidate makes this node a candidate that responds to other nodes until stop is called.
+func (n *node) startCandidate(dir string, me bootstrap.Status) (c *candidate, stop func(), err error) {
+	l := n.Config.NodeDoor()
+	if l.Port == 0 {
+		return nil, nil, fmt.Errorf("listener %s needs a fixed port so that the other bootstrapping nodes can identify this node", l)
+	}
+	incarnation, err := model.NewUUID(rand.Reader)
+	if err != nil {
+		return nil, nil, err
+	}
+	open, err := n.Listen("tcp", l.Address())
+	if err != nil {
+		return nil, nil, fmt.Errorf("listener %s: %w", l.Name, listener.ExplainListenError(err, "listeners"))
+	}
+	me.Life, me.Listener, me.Address = incarnation.String(), l.Name, n.ownAddress()
+	o := n.Dialer.PeerOptions("founding")
+	o.RequestTimeout = time.Second
+	c = &candidate{node: n, dir: dir, listenerName: l.Name, machine: bootstrap.New(me), peers: peers.New(o)}
+	stopServing, err := c.serve(open, l)
+	if err != nil {
+		open.Close()
+		return nil, nil, err
+	}
+	return c, func() {
+		stopServing()
+		c.peers.Close()
+	}, nil
+}
+
+// createAndLock creates and locks a data directory.
+func (n *node) createAndLock(dir string) (interface{ Close() error }, error) {
+	if err := datadir.MakeDir(n.FS, dir); err != nil {
+		return nil, logdirs.ExplainError(dir, err)
+	}
+	lock, err := n.FS.Lock(filepath.Join(dir, datadir.LockFile))
+	return lock, logdirs.ExplainError(dir, err)
+}
+
+// pollAll queries the status of all known nodes and waits until each has responded or failed. The error lists names
+// that did not resolve.
+func (c *candidate) pollAll(ctx context.Context) (unknown error) {
+	all, unknown := c.Discovery.finder.Look(ctx)
+	c.mu.Lock()
+	all = slices.Concat(all, c.machine.Addresses())
+	c.mu.Unlock()
+	slices.Sort(all)
+	var asking sync.WaitGroup
+	for _, address := range slices.Compact(all) {
+		asking.Go(func() { c.poll(ctx, address) })
+	}
+	asking.Wait()
+	return unknown
+}
+
+func (c *candidate) poll(ctx context.Context, address string) {
+	c.mu.Lock()
+	question, me := c.machine.Ask(), c.machine.Status()
+	c.mu.Unlock()
+	s, err := exchangeStatus(ctx, c.peers, address, me)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil {
+		c.machine.Failed(address, err)
+		return
+	}
+	c.machine.Heard(question, address, s)
+}
+
+// exchangeStatus sends this node's status to a node and returns that node's status.
+func exchangeStatus(ctx context.Context, p *peers.Peers, address string, me bootstrap.Status) (s bootstrap.Status, err error) {
+	question, err := bootstrap.Question(me)
+	if err != nil {
+		return s, err
+	}
+	answer, err := interbroker.EnvelopePayload(p.Ask(ctx, address, interbroker.Envelope(question)))
+	if err != nil {
+		return s, explainNotAccepted(err, address)
+	}
+	return bootstrap.Answered(answer)
+}
+
+// next advances the state machine. It returns the address of an existing cluster, or why this node is waiting.
+// Failing to persist a promise is fatal, because only the next startup can tell whether it is on disk.
+func (c *candidate) next() (cluster string, why, failed error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for {
+		out, err := c.machine.Next(rand.Reader)
+		switch {
+		case err != nil:
+			return "", nil, err
+		case out.Promise == nil:
+			return out.Join, out.Why, nil
+		}
+		b, err := json.Marshal(out.Promise)
+		if err == nil {
+			err = vfs.WriteFile(c.FS, filepath.Join(c.dir, promiseFile), b)
+		}
+		if err != nil {
+			return "", nil, fmt.Errorf("cannot persist the agreement to bootstrap a cluster: %w", logdirs.ExplainError(c.dir, err))
+		}
+		c.machine.Promised(out.Promise)
+	}
+}
+
+// statusResponse responds to a status query from another node.
+func statusResponse(q *wire.EnvelopeRequest, me func(asker bootstrap.Status) bootstrap.Status) wire.Response {
+	r := wire.NewEnvelopeResponse()
+	asker, err := bootstrap.Asker(q.RequestData)
+	if err == nil {
+		r.ResponseData, err = bootstrap.Answer(me(asker))
+	}
+	if err != nil {
+		r.ErrorCode = int16(wire.InvalidRequest)
+	}
+	return r
+}
+
+// InitialVoters returns the initial voters from the bootstrap promise, or nil if there is no promise for this node's
+// cluster.
+func InitialVoters(fsys vfs.FS, dirs *logdirs.Set) ([]raft.Voter, error) {
+	p, err := readPromise(fsys, dirs.Metadata.Path())
+	if err != nil || p == nil || p.Cluster != dirs.ClusterID() {
+		return nil, err
+	}
+	voters := make([]raft.Voter, len(p.Members))
+	for i, m := range p.Members {
+		host, port, _ := net.SplitHostPort(m.Address)
+		n, err := strconv.ParseUint(port, 10, 16)
+		directory, err2 := model.ParseUUID(m.Directory)
+		if err := errors.Join(err, err2); err != nil {
+			return nil, fmt.Errorf("%s: damaged: %w", promiseFile, err)
+		}
+		voters[i] = raft.Voter{Replica: raft.Replica{ID: m.Node, Directory: directory}, Endpoints: []raft.Endpoint{{Listener: m.Listener, Host: host, Port: uint16(n)}}}
+	}
+	return voters, nil
+}
+
+// RemovePromise removes the promise file once the metadata log has its contents.
+func RemovePromise(fsys vfs.FS, dirs *logdirs.Set) error {
+	err := fsys.Remove(filepath.Join(dirs.Metadata.Path(), promiseFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,193 @@
+package lifecycle
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/security/authn"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/security/oauth"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// serve responds to other nodes until the returned function is called.
+func (c *candidate) serve(open net.Listener, l config.Listener) (stop func(), err error) {
+	var secret *tls.Config
+	if l.Encrypted() {
+		keeper, err := keystore.Open(c.Config.TLS(l.Name), func(error) {})
+		if err != nil {
+			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+		secret = keeper.Config()
+	}
+	asking, giveUp := context.WithCancel(context.Background())
+	first := candidateSession{candidate: c, logOnce: new(sync.Once), login: c.Config.NodeLogin(l), own: c.Auth.Users[l.Name]}
+	if first.login != nil {
+		first.users = c.usersFor(asking, l.Name)
+		first.own.AddTo(first.users)
+	}
+	server := listener.NewServer(listener.Options{
+		TLS: secret, OptionalTLS: c.Auth.OptionalTLS(l),
+		Budget: listener.NewBudget(c.Config.InFlightBytes), MaxFrame: maxPromiseBytes, Name: c.listenerName, Idle: time.Minute,
+		Open: func(conn *listener.Conn) listener.Session {
+			s := first
+			s.conn = conn
+			return &s
+		},
+		Dropped: func(net.Addr, error) {},
+	})
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Run(open) })
+	return func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		giveUp()
+		server.Stop(ctx)
+		serving.Wait()
+	}, nil
+}
+
+// usersFor returns the users that can authenticate on a listener before there is any metadata.
+func (c *candidate) usersFor(ctx context.Context, listener string) *authn.Users {
+	s := c.Config.Logins(listener)
+	u := &authn.Users{Plain: s.Plain, Secret: []byte(rand.Text())}
+	if s.Tokens != nil {
+		judge := oauth.New(s.Tokens, c.Now)
+		u.Token = func(text string) (string, time.Time, error) { return judge.User(ctx, text) }
+	}
+	return u
+}
+
+// candidateSession is a connection to a bootstrapping node. Besides the handshake, it serves only status queries
+// from other nodes.
+type candidateSession struct {
+	*candidate
+	conn    *listener.Conn
+	logOnce *sync.Once // Logs one token rejection across all connections.
+
+	// Nil if nodes do not use SASL.
+	login    *config.NodeLogin
+	own      *authn.InterBrokerUser
+	users    *authn.Users
+	dialogue *authn.Exchange // From the handshake on.
+	rejected bool
+}
+
+// isNode reports whether the peer is a cluster node. There are no ACLs yet.
+func (s *candidateSession) isNode() bool {
+	c := s.Config
+	switch {
+	case s.Auth.Trust.Step() == clustertls.RefusePlain:
+		return s.Auth.Trust.Vouches(s.conn.Certificate())
+	case s.login == nil:
+		return kafkaapi.IsNode(&c.Cluster, s.conn, s.listenerName)
+	case s.dialogue == nil || s.dialogue.User() == "":
+		return false
+	case c.Authorizer != nil:
+		return s.own.Is(s.dialogue.User()) || slices.Contains(c.Authorizer.Super, "User:"+s.dialogue.User())
+	}
+	return s.own.Is(s.dialogue.User()) || c.Cluster.IsForNodes(s.listenerName)
+}
+
+// authenticate allows one SASL authentication attempt per connection.
+func (s *candidateSession) authenticate(q wire.Request) wire.Response {
+	switch q := q.(type) {
+	case *wire.SaslHandshakeRequest:
+		if s.login == nil || s.dialogue != nil {
+			return nil
+		}
+		r := wire.NewSaslHandshakeResponse()
+		if r.Mechanisms = []string{s.login.Mechanism}; q.Mechanism != s.login.Mechanism {
+			r.ErrorCode = int16(wire.UnsupportedSaslMechanism)
+			return r
+		}
+		s.dialogue, _ = s.users.Begin(s.login.Mechanism) // The configuration accepts only supported mechanisms.
+		return r
+	case *wire.SaslAuthenticateRequest:
+		if s.dialogue == nil || s.rejected || s.dialogue.User() != "" {
+			return nil
+		}
+		r := wire.NewSaslAuthenticateResponse()
+		words, _, err := s.dialogue.Next(q.AuthBytes)
+		if why := s.dialogue.FailureCause(); why != nil {
+			s.logOnce.Do(func() { s.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why) })
+		}
+		if r.AuthBytes = append([]byte{}, words...); err != nil {
+			time.Sleep(s.Config.Logins(s.listenerName).Pause)
+			s.rejected, r.ErrorCode = true, int16(wire.SaslAuthenticationFailed)
+		}
+		return r
+	}
+	return nil
+}
+
+// Handle implements [listener.Session].
+func (s *candidateSession) Handle(frame []byte, a *listener.Answer) {
+	r := wire.NewReader(frame)
+	h, err := wire.ReadRequestHeader(r)
+	if err != nil {
+		a.Hangup()
+		return
+	}
+	q, err := wire.ReadRequest(r, h)
+	if err != nil {
+		a.Hangup()
+		return
+	}
+	answer := s.respond(q)
+	if answer == nil {
+		a.Hangup()
+		return
+	}
+	out, err := wire.AppendResponse(a.Buffer(), h.Version, h.CorrelationID, answer)
+	if err != nil {
+		a.Hangup()
+		return
+	}
+	a.Send(out)
+}
+
+func (s *candidateSession) respond(q wire.Request) wire.Response {
+	switch q := q.(type) {
+	case *wire.ApiVersionsRequest:
+		if q.ClientSoftwareName != peers.SoftwareName {
+			return nil // A disconnected client retries, but would give up on a response without the APIs it needs.
+		}
+		r := wire.NewApiVersionsResponse()
+		for _, k := range []wire.Key{wire.SaslHandshakeKey, wire.ApiVersionsKey, wire.SaslAuthenticateKey, wire.EnvelopeKey} {
+			if k == wire.EnvelopeKey && s.login == nil && !s.isNode() {
+				continue
+			}
+			known, _ := wire.LookupAPI(k)
+			x := wire.Extend(&r.ApiKeys)
+			x.ApiKey, x.MinVersion, x.MaxVersion = int16(k), known.MinVersion, known.MaxVersion
+		}
+		return r
+	case *wire.EnvelopeRequest:
+		if !s.isNode() {
+			return nil
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return statusResponse(q, func(asker bootstrap.Status) bootstrap.Status {
+			s.machine.Visited(asker)
+			return s.machine.Status()
+		})
+	}
+	return s.authenticate(q)
+}
+
+// Close implements [listener.Session].
+func (s *candidateSession) Close() {}

@@ -1,0 +1,51 @@
+package lifecycle
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// ApplyTLSStep applies the cluster's inter-broker TLS step. It ignores images from before this incarnation's
+// registration, which startup replays and which would roll the step back.
+func (m *Member) ApplyTLSStep(image *metadata.Image) error {
+	if epoch := m.Client.BrokerEpoch(); epoch < 0 || int64(image.End()) <= epoch {
+		return nil
+	}
+	return m.Auth.Trust.Follow(clustertls.Step(image.Feature(clustertls.Feature)), image.End())
+}
+
+// persistClusterKey persists the effect of cluster.key in the metadata, and so on every node. A cluster that started with
+// the setting must not fall back to plaintext if it is later missing.
+func (m *Member) persistClusterKey(ctx context.Context) {
+	for ; ctx.Err() == nil && m.Quorum.Image().Feature(clustertls.Feature) < int16(clustertls.RefusePlain); backoff.Sleep(ctx, time.Second) {
+		if !m.Client.IsController() {
+			continue
+		}
+		if err := m.Controller.Secure(ctx, clustertls.RefusePlain, false); err != nil {
+			m.Log.Debug("not all nodes have stored the cluster key yet", "err", err)
+		}
+	}
+}
+
+// HandleTLSRequest responds to the controller. It first retries a step that could not be persisted, and reports any
+// error.
+func (m *Member) HandleTLSRequest(request []byte) []byte {
+	if err := m.ApplyTLSStep(m.Quorum.Image()); err != nil {
+		return clustertls.Refusal(err)
+	}
+	return m.Auth.Trust.Answer(request, m.Quorum.Epoch())
+}
+
+// SendTLSRequest implements [active.Options.RequestTrust].
+func (m *Member) SendTLSRequest(ctx context.Context, id model.NodeID, request []byte) ([]byte, error) {
+	if id == m.self {
+		return m.HandleTLSRequest(request), nil
+	}
+	return interbroker.EnvelopePayload(m.Client.SendToNode(ctx, id, interbroker.Envelope(request)))
+}

@@ -1,0 +1,153 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// A dedicated controller (process.roles=controller) is assembled like any other node but never registers as a
+// broker, so replica placement and client APIs need not know about it. It registers as Kafka's controllers do
+// (KIP-919) and sends no heartbeats, because the quorum sees its fetches.
+
+// registerController registers this node as a dedicated controller.
+func (m *Member) registerController(ctx context.Context) error {
+	if err := m.checkController(ctx, m.Quorum.Image()); err != nil {
+		return err
+	}
+	q := wire.NewControllerRegistrationRequest()
+	// The request has no other field for the directory id, which distinguishes this node from another with the same
+	// node id.
+	q.ControllerID, q.IncarnationID = int32(m.self), m.Dirs.Metadata.Meta().Directory
+	for _, e := range m.Listeners.Endpoints() {
+		x := wire.Extend(&q.Listeners)
+		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
+	}
+	for _, f := range controller.SupportedFeatures(m.Config) {
+		x := wire.Extend(&q.Features)
+		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
+	}
+	err := m.retryUntilDone(ctx, "the active controller", func(ctx context.Context) error {
+		answer, err := peers.As[*wire.ControllerRegistrationResponse](m.Client.SendToController(ctx, q))
+		switch {
+		case err != nil:
+			return err
+		case answer.ErrorCode == int16(wire.InvalidRegistration): // It was assigned replicas after the check.
+			return hasReplicasError(m.self)
+		case answer.ErrorCode != 0:
+			return registrationError(wire.ErrorCode(answer.ErrorCode), m.self)
+		case m.Client.IsController(): // The response precedes the image, so wait for that.
+			return m.Quorum.Propose(ctx, func(*metadata.Image) ([]metadata.Record, error) { return nil, nil })
+		}
+		return m.Client.CatchUp(ctx)
+	})
+	if err == nil {
+		m.Client.SetBrokerEpoch(int64(m.Quorum.Image().End()) - 1)
+	}
+	return err
+}
+
+// checkController returns an error if this node would displace another, abandon replicas, or join a cluster whose
+// active controller may not support dedicated controllers.
+func (m *Member) checkController(ctx context.Context, image *metadata.Image) error {
+	isMine := func(id model.UUID) bool {
+		return slices.ContainsFunc(m.Dirs.Logs, func(d *datadir.Dir) bool { return d.Meta().Directory == id })
+	}
+	switch was := image.Broker(m.self); {
+	case was != nil && !slices.ContainsFunc(was.Directories, isMine):
+		return fmt.Errorf("%w: node.id %d belongs to a broker: start with another id and an empty data directory, or remove that broker first (barnabas cluster remove %[2]d)",
+			errRejected, m.self)
+	case was != nil && controller.ReplicaCount(image, m.self) > 0:
+		return hasReplicasError(m.self)
+	}
+	if was := image.Controller(m.self); was != nil {
+		at, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
+		if err != nil || was.Incarnation == m.Dirs.Metadata.Meta().Directory {
+			return nil
+		}
+		if s, err := m.queryStatus(ctx, at); err == nil && s.Life == was.Incarnation.String() {
+			return fmt.Errorf("%w: another node with node.id %d runs at %s: start with another id and an empty data directory, or stop that one", errRejected, m.self, at)
+		}
+		return nil // Its disk was replaced.
+	}
+	leader, _ := m.Quorum.Leader()
+	voters := []model.NodeID{leader} // The log does not list a voter that has always been the only one.
+	for _, v := range m.Quorum.Voters() {
+		voters = append(voters, v.ID)
+	}
+	for _, id := range voters {
+		if id != m.self && controller.PredatesDedicatedControllers(image.Broker(id)) {
+			return fmt.Errorf("%w: voter %d runs a release that does not support process.roles=controller: upgrade it first", errRejected, id)
+		}
+	}
+	return nil
+}
+
+func hasReplicasError(self model.NodeID) error {
+	return fmt.Errorf("%w: node %d has partition replicas, which process.roles=controller does not allow: start it with its former roles, drain it "+
+		"(barnabas cluster drain %[2]d), and then change its roles", errRejected, self)
+}
+
+// keepControllerRegistered registers again if this node is unregistered while it runs. It may become a voter again, and must
+// then receive the cluster key.
+func (m *Member) keepControllerRegistered(ctx context.Context) {
+	for backoff.Sleep(ctx, waitLogInterval); ctx.Err() == nil; backoff.Sleep(ctx, waitLogInterval) {
+		if m.Quorum.Image().Controller(m.self) != nil {
+			continue
+		}
+		m.Log.Warn("controller registration is no longer valid, registering again")
+		if err := m.registerController(ctx); err != nil && ctx.Err() == nil {
+			m.Fail(err)
+			return
+		}
+	}
+}
+
+// MayVote implements [quorum.Options.MayVote]. A dedicated controller asks to become a voter only after it has
+// registered, because a rejection would leave the quorum with a dead voter.
+func (m *Member) MayVote(id model.NodeID) bool {
+	if id == m.self {
+		return !m.Config.Cluster.ControllerOnly || m.Client.BrokerEpoch() >= 0
+	}
+	image := m.Quorum.Image()
+	return !image.HasControllers() || !controller.PredatesDedicatedControllers(image.Broker(id))
+}
+
+// controllerAddresses returns the addresses of all listeners of the dedicated controllers. A broker need not have a
+// listener of the same name.
+func controllerAddresses(image *metadata.Image) (all []string) {
+	for _, n := range image.Nodes() {
+		if image.Controller(n.ID) == nil {
+			continue
+		}
+		for _, e := range n.Endpoints {
+			all = append(all, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
+		}
+	}
+	return all
+}
+
+// highestController returns the highest controller id that a seed reports.
+func highestController(ctx context.Context, p *peers.Peers, seed string) (highest model.NodeID) {
+	q := wire.NewDescribeClusterRequest()
+	q.EndpointType = 2
+	r, err := peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
+	if err != nil {
+		return 0 // The id of a registered controller is still rejected.
+	}
+	for _, c := range r.Brokers {
+		highest = max(highest, model.NodeID(c.BrokerID))
+	}
+	return highest
+}

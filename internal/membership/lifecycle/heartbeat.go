@@ -1,0 +1,175 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// unfenceTimeout is how long startup waits for the broker to be unfenced, after which it can lead partitions.
+const unfenceTimeout = 30 * time.Second
+
+// StartHeartbeats starts the heartbeats and waits until the broker is unfenced.
+func (m *Member) StartHeartbeats(ctx context.Context) {
+	heartbeatCtx, cancel := context.WithCancel(ctx)
+	m.stopHeartbeats = cancel
+	if m.Config.Cluster.ControllerOnly {
+		m.Go(func() { m.keepControllerRegistered(heartbeatCtx) })
+		return
+	}
+	unfenced := make(chan struct{})
+	onUnfenced := sync.OnceFunc(func() { close(unfenced) })
+	m.Go(func() { m.runHeartbeats(heartbeatCtx, onUnfenced) })
+	select {
+	case <-unfenced:
+		if m.sendsHeartbeats() { // Until its own image shows it unfenced, the broker would omit itself from responses.
+			soon, cancel := context.WithTimeout(ctx, firstWaitLog)
+			defer cancel()
+			_ = m.Client.CatchUp(soon) // The broker is unfenced even if this times out.
+		}
+	case <-time.After(unfenceTimeout):
+		m.Log.Warn("the controller has not unfenced this broker yet")
+	case <-m.Abort: // Stop can be called from here on.
+	case <-ctx.Done():
+	}
+}
+
+// sendsHeartbeats reports whether this node is a broker that must send heartbeats. An observer's controllers may be
+// Kafka's, which the image does not list as nodes.
+func (m *Member) sendsHeartbeats() bool {
+	c := &m.Config.Cluster
+	return !c.ControllerOnly && (c.Observer && !m.Client.IsController() || interbroker.HasOtherNodes(m.Quorum.Image()))
+}
+
+// runHeartbeats sends heartbeats while there are other nodes, until ctx ends. It calls onUnfenced whenever the broker is unfenced.
+func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
+	for ctx.Err() == nil {
+		if m.sendsHeartbeats() {
+			_, epoch := m.Quorum.Leader()
+			m.waitForNextHeartbeat(ctx, m.heartbeatOnce(ctx, onUnfenced), epoch)
+			continue
+		}
+		onUnfenced()
+		select {
+		case <-m.otherNodes:
+			m.LocalAddress.Forget() // The cached address has gone untested while the node was alone.
+		case <-ctx.Done():
+		}
+	}
+}
+
+// heartbeatOnce sends one heartbeat and returns the delay until the next.
+func (m *Member) heartbeatOnce(ctx context.Context, onUnfenced func()) time.Duration {
+	answer, err := m.sendHeartbeat(ctx, false)
+	switch {
+	case ctx.Err() != nil:
+	case (errors.Is(err, wire.StaleBrokerEpoch) || errors.Is(err, wire.BrokerIDNotRegistered)) && !m.isRegistered():
+		if err := m.registerAgain(ctx); err != nil && ctx.Err() == nil {
+			m.Fail(err)
+			m.stopHeartbeats()
+		}
+		return 0
+	case err != nil:
+		m.Log.Warn("heartbeat to the controller failed", "err", err)
+	case answer.IsFenced:
+		return min(interbroker.RetryBackoff, m.Config.Cluster.HeartbeatInterval)
+	default:
+		onUnfenced()
+	}
+	return m.Config.Cluster.HeartbeatInterval
+}
+
+// sendHeartbeat sends a heartbeat to the active controller and returns the response.
+func (m *Member) sendHeartbeat(ctx context.Context, wantShutDown bool) (*wire.BrokerHeartbeatResponse, error) {
+	q := m.heartbeatRequest()
+	q.WantShutDown = wantShutDown
+	if r := m.Replicas(); r != nil && !q.DiskStalled { // A report needs the partition's lock, which a stalled disk can block.
+		q.ReplicaLogs = r.LogReports()
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout/2)
+	defer cancel()
+	sent := m.Now()
+	answer, err := peers.As[*wire.BrokerHeartbeatResponse](m.Client.SendToController(ctx, q))
+	if err == nil && answer.ErrorCode != 0 {
+		err = wire.ErrorCode(answer.ErrorCode)
+	}
+	switch {
+	case err != nil:
+		m.LocalAddress.Forget()
+	case !answer.IsFenced:
+		m.recordHeartbeat(ctx, sent)
+	}
+	return answer, err
+}
+
+// heartbeatRequest describes this broker to the controller. It must not wait for a disk.
+func (m *Member) heartbeatRequest() *wire.BrokerHeartbeatRequest {
+	q := wire.NewBrokerHeartbeatRequest()
+	q.BrokerID, q.BrokerEpoch = int32(m.self), m.Client.BrokerEpoch()
+	q.CurrentMetadataOffset = int64(m.Quorum.Image().End()) - 1
+	q.LogDirReport = health.EncodeLogDirs(m.Disks.Report(m.Replicas()))
+	for _, stalled := range m.Disks.Stalled() {
+		q.DiskStalled = q.DiskStalled || stalled
+	}
+	for _, d := range m.Dirs.Logs {
+		if d.OutOfSpace() {
+			q.FullLogDirs = append(q.FullLogDirs, d.Meta().Directory)
+		}
+	}
+	return q
+}
+
+// HeartbeatSoon sends the next heartbeat as soon as the node has acted on the newest metadata.
+func (m *Member) HeartbeatSoon() { m.HeartbeatAfter(m.Quorum.Image().End()) }
+
+// HeartbeatAfter sends the next heartbeat as soon as the node has applied the metadata up to an offset.
+func (m *Member) HeartbeatAfter(end model.Offset) {
+	select {
+	case m.heartbeatAfter <- end:
+	default:
+	}
+}
+
+// waitForNextHeartbeat waits until the next heartbeat is due. It returns early if a heartbeat is requested, or if the quorum epoch
+// has changed since the last one, because a new controller has no heartbeats yet.
+func (m *Member) waitForNextHeartbeat(ctx context.Context, d time.Duration, epoch model.Epoch) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	for {
+		if _, now := m.Quorum.Leader(); now != epoch {
+			return
+		}
+		select {
+		case <-m.otherNodes:
+		case end := <-m.heartbeatAfter:
+			_ = m.Quorum.AwaitOffset(ctx, end)
+			return
+		case <-t.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// IsIsolated reports whether this node is isolated: no controller has responded within the session timeout, so
+// leadership may have moved.
+func (m *Member) IsIsolated() bool {
+	lastResponse := m.lastHeartbeat.Load()
+	return lastResponse != nil && m.Now().Sub(*lastResponse) > m.Config.Cluster.SessionTimeout && m.sendsHeartbeats()
+}
+
+// recordHeartbeat records that the controller acknowledged a heartbeat and considers this node alive. An isolated node
+// must first catch up with the metadata before it leads again.
+func (m *Member) recordHeartbeat(ctx context.Context, sent time.Time) {
+	if !m.IsIsolated() || m.Client.CatchUp(ctx) == nil {
+		m.lastHeartbeat.Store(&sent)
+	}
+}

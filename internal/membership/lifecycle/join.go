@@ -1,0 +1,188 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Identify returns the identity with which to open the metadata directory. If the directory is new, the node first
+// bootstraps a cluster with others or joins the configured one. newCluster means that it does neither, and so will
+// start a cluster of its own.
+func Identify(ctx context.Context, o Options, dir string) (id datadir.Identity, newCluster bool, err error) {
+	id = datadir.Identity{Node: model.NoNode, DefaultNode: model.NodeID(o.Config.NodeID)}
+	if o.Config.NodeIDGiven {
+		id.Node = model.NodeID(o.Config.NodeID)
+	}
+	if contents, err := datadir.Look(o.FS, dir); err != nil || contents.Meta.Cluster != "" {
+		return id, false, nil // An error is reported when the directory is opened.
+	}
+	id, err = (&node{o}).bootstrapOrJoin(ctx, dir, id)
+	return id, id.Cluster == "", err
+}
+
+// bootstrapOrJoin determines the identity of a node with a new data directory. The node bootstraps a cluster, alone or
+// with others, or joins the configured one. A persisted bootstrap promise overrides the configuration.
+func (n *node) bootstrapOrJoin(ctx context.Context, dir string, want datadir.Identity) (datadir.Identity, error) {
+	promise, err := readPromise(n.FS, dir)
+	if err != nil {
+		return want, err
+	}
+	if err := n.Auth.CheckBootstrap(); err != nil && !n.joinsRunningCluster(ctx) {
+		return want, err
+	}
+	if promise != nil || n.Config.Cluster.Founders > 1 {
+		id, cluster, err := n.bootstrap(ctx, dir, promise, want)
+		if err != nil || cluster == "" {
+			return id, err
+		}
+		n.Discovery.finder.Hint(cluster)
+	}
+	if !n.Config.Cluster.Joins() {
+		return want, nil
+	}
+	return n.join(ctx, want)
+}
+
+// joinsRunningCluster reports whether a seed accepts this node, as it does if a node with a replaced disk returns.
+func (n *node) joinsRunningCluster(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, firstWaitLog)
+	defer cancel()
+	seeds, _ := n.Discovery.finder.Look(ctx)
+	return slices.ContainsFunc(seeds, func(at string) bool {
+		return interbroker.CheckAccepted(ctx, n.Dialer.PeerOptions("joining"), at) == nil
+	})
+}
+
+// join obtains a unique node id from an existing cluster. It never bootstraps one, but waits until a seed responds.
+//
+// The id is registered for the directory before anything is written, so nodes that join concurrently get different
+// ids. A crash in between leaves an unused registration.
+func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identity, error) {
+	directory, err := model.NewUUID(rand.Reader)
+	if err != nil {
+		return want, err
+	}
+	incarnation, err := model.NewUUID(rand.Reader)
+	if err != nil {
+		return want, err
+	}
+	p := peers.New(n.Dialer.PeerOptions("joining"))
+	defer p.Close()
+	ctx, cancel := n.abortable(ctx)
+	defer cancel()
+	want.Directory = directory
+	next, free := 0, model.NodeID(0)
+	err = n.retryUntilDone(ctx, "a node of the cluster at "+strings.Join(append(slices.Clone(n.Config.Cluster.Join), n.Config.Cluster.Gossip.Join...), ", ")+
+		" (cluster.join, controller.quorum.*: the first node of a cluster starts without them)", func(ctx context.Context) error {
+		seeds, unknown := n.Discovery.finder.Look(ctx)
+		if len(seeds) == 0 {
+			return cmp.Or(unknown, errNoGossipPeers)
+		}
+		seed := seeds[next%len(seeds)]
+		next++
+		cluster, highest, err := describeCluster(ctx, p, seed)
+		if err != nil {
+			return errors.Join(explainNotAccepted(err, seed), unknown)
+		}
+		if n.Config.Cluster.ControllerOnly { // It has a configured id, and registers once it has the metadata.
+			want.Cluster = cluster
+			return nil
+		}
+		q := wire.NewBrokerRegistrationRequest()
+		q.ClusterID, q.IncarnationID, q.LogDirs = cluster, incarnation, []model.UUID{directory}
+		if q.BrokerID = int32(want.Node); want.Node == model.NoNode {
+			if free == 0 || highest != free { // Otherwise the id may be this node's, from an attempt whose response was lost.
+				free = max(free, highest+1, highestController(ctx, p, seed)+1)
+			}
+			q.BrokerID = int32(free)
+		}
+		for _, l := range n.Config.Doors() { // Placeholders until the listeners are open. Port 0 would crash a Kafka controller.
+			x := wire.Extend(&q.Listeners)
+			x.Name, x.Host, x.Port = l.Name, cmp.Or(l.Host, "localhost"), uint16(max(l.Port, 1))
+		}
+		addFeatures(q, n.Config, nil)
+		answer, err := peers.As[*wire.BrokerRegistrationResponse](p.Ask(ctx, seed, q))
+		if err != nil {
+			return explainNotAccepted(err, seed)
+		}
+		err = registrationError(wire.ErrorCode(answer.ErrorCode), model.NodeID(q.BrokerID))
+		if answer.ErrorCode == int16(wire.DuplicateBrokerRegistration) && want.Node == model.NoNode {
+			free++
+			return errors.New("another node joined at the same time")
+		}
+		if err == nil {
+			want.Cluster, want.Node = cluster, model.NodeID(q.BrokerID)
+		}
+		return err
+	})
+	if err == nil {
+		n.Log.Info("joining a cluster", "cluster", want.Cluster, "node", want.Node)
+	}
+	return want, err
+}
+
+// explainNotAccepted adds advice to the error from a node that treats this one as a client.
+func explainNotAccepted(err error, address string) error {
+	if errors.Is(err, conn.ErrUnsupported) {
+		return fmt.Errorf("%s did not accept this node as a cluster member: a secured cluster requires its cluster.key; with authentication or an "+
+			"authorizer, nodes need that key, a principal that may act as a node, or a listener that only nodes use; nodes on different "+
+			"machines always need a dedicated listener (inter.broker.listener.name), and must join through it", address)
+	}
+	return err
+}
+
+// errNoGossipPeers means that gossip has found no address.
+var errNoGossipPeers = errors.New("no node found by gossip")
+
+// describeCluster asks a node for its cluster id and the highest node id in that cluster.
+func describeCluster(ctx context.Context, p *peers.Peers, seed string) (cluster string, highest model.NodeID, err error) {
+	q := wire.NewDescribeClusterRequest()
+	q.IncludeFencedBrokers = true
+	r, err := peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
+	if err == nil && r.ErrorCode == int16(wire.MismatchedEndpointType) { // A Kafka controller listener describes only controllers.
+		q.IncludeFencedBrokers, q.EndpointType = false, 2
+		r, err = peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
+	}
+	if err == nil && r.ErrorCode != 0 {
+		err = wire.ErrorCode(r.ErrorCode)
+	}
+	if err != nil {
+		return "", 0, err
+	}
+	for _, broker := range r.Brokers {
+		highest = max(highest, model.NodeID(broker.BrokerID))
+	}
+	return r.ClusterID, highest, nil
+}
+
+// warnOfForeignSeeds warns if the seeds belong to another cluster and checkCluster could not detect it, because they started
+// later or run Kafka. A serving node is not stopped for this.
+func (m *Member) warnOfForeignSeeds(ctx context.Context) {
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, waitLogInterval) {
+		m.Discovery.finder.Known()
+		for _, at := range m.Seeds() {
+			cluster, _, err := describeCluster(ctx, m.Client.ControlPool(), at)
+			if err != nil {
+				continue
+			}
+			if cluster != m.clusterID {
+				m.Log.Warn("not joining the configured cluster: the data directory belongs to another cluster; to join, start with an empty data directory",
+					"address", at, "cluster", cluster, "own", m.clusterID)
+			}
+			return
+		}
+	}
+}

@@ -1,0 +1,207 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Register registers this node with its cluster. Unless the node is alone, it first calls acceptNodes, because the
+// other nodes may need its vote to elect a controller.
+func (m *Member) Register(ctx context.Context, acceptNodes func()) error {
+	if m.isAlone() && !m.Config.Cluster.ControllerOnly {
+		return m.registerAlone(ctx)
+	}
+	acceptNodes()
+	ctx, cancel := m.abortable(ctx)
+	defer cancel()
+	if err := m.retryUntilDone(ctx, "the other voters of the metadata quorum", m.awaitQuorum); err != nil {
+		return err
+	}
+	if err := m.checkClock(ctx); err != nil {
+		return err
+	}
+	if m.Config.Cluster.ControllerOnly {
+		return m.registerController(ctx)
+	}
+	return m.registerBroker(ctx)
+}
+
+// awaitQuorum waits until this node has caught up with the metadata log. If that is slow, it diagnoses the cause,
+// because the quorum knows only that no response arrived.
+func (m *Member) awaitQuorum(ctx context.Context) error {
+	soon, cancel := context.WithTimeout(ctx, attemptTimeout/2)
+	defer cancel()
+	err := m.Quorum.AwaitCaughtUp(soon)
+	if err == nil {
+		return nil
+	}
+	soon, cancel = context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var why error
+	for _, v := range m.Quorum.Voters() {
+		if v.ID != m.self && len(v.Endpoints) > 0 {
+			at := net.JoinHostPort(v.Endpoints[0].Host, strconv.Itoa(int(v.Endpoints[0].Port)))
+			why = errors.Join(why, m.diagnoseVoter(soon, v.ID, at))
+		}
+	}
+	return cmp.Or(why, err)
+}
+
+// diagnoseVoter returns the reason why a voter does not respond, if it can find one.
+func (m *Member) diagnoseVoter(ctx context.Context, voter model.NodeID, at string) error {
+	if err := interbroker.CheckAccepted(ctx, m.Dialer.PeerOptions("starting"), at); err != nil {
+		return explainNotAccepted(err, at)
+	}
+	if s, err := m.queryStatus(ctx, at); err == nil && s.Cluster != "" && s.Cluster != m.clusterID {
+		return fmt.Errorf("node %d was at %s, where a node of another cluster now runs: restore its data directory, or see barnabas cluster recover", voter, at)
+	}
+	return nil
+}
+
+// registerAlone registers a single node and re-elects it for its partitions.
+func (m *Member) registerAlone(ctx context.Context) error {
+	me := metadata.Broker{ID: m.self, Rack: m.Config.Rack, Endpoints: m.Listeners.Endpoints(), Features: controller.SupportedFeatures(m.Config)}
+	if m.isDirect(ctx) {
+		me.Features = append(me.Features, directFeature)
+	}
+	for _, d := range m.Dirs.Logs {
+		me.Directories = append(me.Directories, d.Meta().Directory)
+	}
+	return m.Quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		records, err := controller.Register(image, me, rand.Reader)
+		m.Client.SetBrokerEpoch(int64(image.End()))
+		return append(records, controller.Restart(image, m.self, me.Directories)...), err
+	})
+}
+
+// registrationRequest builds this node's BrokerRegistration request.
+func (m *Member) registrationRequest(ctx context.Context, incarnation model.UUID) *wire.BrokerRegistrationRequest {
+	q := wire.NewBrokerRegistrationRequest()
+	q.BrokerID, q.ClusterID, q.IncarnationID, q.Rack = int32(m.self), m.clusterID, incarnation, m.Config.Rack
+	for _, e := range m.Listeners.Endpoints() {
+		x := wire.Extend(&q.Listeners)
+		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
+	}
+	addFeatures(q, m.Config, m.Dirs.Logs)
+	if m.isDirect(ctx) {
+		x := wire.Extend(&q.Features)
+		x.Name, x.MaxSupportedVersion = directFeature.Name, directFeature.Max
+	}
+	for i, d := range m.Dirs.Logs {
+		q.LogDirs = append(q.LogDirs, d.Meta().Directory)
+		if epoch := d.CleanEpoch(); i == 0 || epoch == q.PreviousBrokerEpoch {
+			q.PreviousBrokerEpoch = epoch
+		} else {
+			q.PreviousBrokerEpoch = -1 // The directories disagree about the last clean shutdown.
+		}
+	}
+	return q
+}
+
+// addFeatures adds this node's supported features to a registration.
+func addFeatures(q *wire.BrokerRegistrationRequest, c *config.Broker, dirs []*datadir.Dir) {
+	for _, f := range controller.SupportedFeatures(c) {
+		if f.Name == controller.SyncedVersion && slices.ContainsFunc(dirs, replicas.IsCopiedDir) {
+			continue // A backup is synced but may be incomplete.
+		}
+		x := wire.Extend(&q.Features)
+		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
+	}
+}
+
+// registerBroker registers this broker and returns once its image includes the registration. It waits indefinitely for a
+// controller.
+func (m *Member) registerBroker(ctx context.Context) error {
+	incarnation, err := model.NewUUID(rand.Reader)
+	if err != nil {
+		return err
+	}
+	q := m.registrationRequest(ctx, incarnation)
+	var answer *wire.BrokerRegistrationResponse
+	err = m.retryUntilDone(ctx, "the active controller", func(ctx context.Context) error {
+		var err error
+		if answer, err = peers.As[*wire.BrokerRegistrationResponse](m.Client.SendToController(ctx, q)); err != nil {
+			return err
+		}
+		return registrationError(wire.ErrorCode(answer.ErrorCode), m.self)
+	})
+	if err != nil {
+		return err
+	}
+	m.Client.SetBrokerEpoch(answer.BrokerEpoch)
+	return m.Quorum.AwaitOffset(ctx, model.Offset(answer.BrokerEpoch)+1)
+}
+
+// errRejected is a permanent rejection of a registration.
+var errRejected = errors.New("the cluster rejected this node")
+
+// errIDInUse means that another node has the id. If that is this node's previous incarnation on a replaced disk, its
+// session will expire.
+var errIDInUse = fmt.Errorf("%w yet", errRejected)
+
+// registrationError converts a registration error code to an error with advice.
+func registrationError(e wire.ErrorCode, self model.NodeID) error {
+	switch e {
+	case wire.None:
+		return nil
+	case wire.InconsistentClusterID: // This node has just heard from its own cluster, so the error is transient.
+		return errors.New("a node of another cluster runs at the controller's address")
+	case wire.DuplicateBrokerRegistration:
+		return fmt.Errorf("%w: another node with node.id %d is alive: give this node another id, or stop the other node", errIDInUse, self)
+	case wire.InvalidRegistration:
+		return fmt.Errorf("%w: one of its data directories is a copy of another node's: start with an empty one", errRejected)
+	case wire.UnsupportedVersion:
+		return fmt.Errorf("%w: the cluster uses features that this release does not support: install a newer release", errRejected)
+	}
+	return e
+}
+
+// isRegistered reports whether the image has this incarnation. While it does, a response that says otherwise is
+// ignored: it may come from another cluster's node at the controller's address.
+func (m *Member) isRegistered() bool {
+	me := m.Quorum.Image().Broker(m.self)
+	return me != nil && me.Epoch == m.Client.BrokerEpoch()
+}
+
+// registerAgain registers again after the cluster has dropped this incarnation.
+func (m *Member) registerAgain(ctx context.Context) error {
+	if err := m.checkDuplicateProcess(ctx, m.Quorum.Image()); err != nil {
+		return err
+	}
+	m.Log.Warn("stale broker epoch, registering again")
+	return m.registerBroker(ctx)
+}
+
+// directFeature is the feature of a node that is reached without a proxy: see [controller.DirectVersion].
+var directFeature = metadata.Feature{Name: controller.DirectVersion, Max: 1}
+
+// isDirect reports whether this node's advertised address is its bound address rather than a proxy. It returns
+// false if the host does not resolve quickly.
+func (m *Member) isDirect(ctx context.Context) bool {
+	name, host, port := m.interBrokerEndpoint()
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil || len(found) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(found, func(ip netip.Addr) bool { return !m.Listeners.IsBoundTo(name, net.IP(ip.Unmap().AsSlice()), int(port)) })
+}

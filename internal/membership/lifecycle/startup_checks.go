@@ -1,0 +1,157 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+)
+
+// Registration cannot detect three problems that make a node unfit for its cluster: a data directory copied from a
+// live node, a data directory of another cluster, and a clock that is far ahead. The node detects them by querying
+// the status of other nodes. A node that does not respond proves nothing and does not block startup.
+
+const (
+	// statusTimeout is the timeout for a status query. It is short because startup waits for it and the machine
+	// may be gone.
+	statusTimeout = time.Second
+	// maxClockSkew is how far a clock may be ahead of the others. It exceeds any time zone error, and is small compared
+	// with the default retention of a week.
+	maxClockSkew = 24 * time.Hour
+)
+
+// CheckIdentity returns an error if the data directory is a copy of a live node's or belongs to another cluster than
+// the seeds. It must run before this node votes, and before it could respond to its own status query.
+func (m *Member) CheckIdentity(ctx context.Context) error {
+	if err := m.checkDuplicateProcess(ctx, m.Quorum.HintImage()); err != nil {
+		return err
+	}
+	return m.checkCluster(ctx, m.Quorum.HintImage())
+}
+
+// queryStatus queries the status of the node at an address. It uses its own connection, because a failed one backs off
+// before it reconnects.
+func (m *Member) queryStatus(ctx context.Context, address string) (bootstrap.Status, error) {
+	o := m.Dialer.PeerOptions("inquiring")
+	o.ConnectTimeout, o.RequestTimeout = statusTimeout, statusTimeout
+	p := peers.New(o)
+	defer p.Close()
+	me := m.status()
+	me.Address = m.ownAddress() // The listener may not be open yet.
+	return exchangeStatus(ctx, p, address, me)
+}
+
+// opinion is what the status of another node says about this one.
+type opinion int
+
+const (
+	abstains opinion = iota
+	agrees
+	objects
+)
+
+// majorityObjection queries all addresses concurrently. If a majority objects and none agrees, it returns the status of one
+// that objects.
+func (m *Member) majorityObjection(ctx context.Context, addresses []string, judge func(bootstrap.Status) opinion) *bootstrap.Status {
+	queryCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	objections := make(chan bootstrap.Status, len(addresses))
+	var all sync.WaitGroup
+	for _, at := range addresses {
+		all.Go(func() {
+			s, err := m.queryStatus(queryCtx, at)
+			if err != nil {
+				return
+			}
+			switch judge(s) {
+			case agrees:
+				cancel()
+			case objects:
+				objections <- s
+			}
+		})
+	}
+	all.Wait()
+	if queryCtx.Err() != nil || 2*len(objections) <= len(addresses) {
+		return nil
+	}
+	return new(<-objections)
+}
+
+// checkDuplicateProcess returns an error if another process with this node's data directory, or a copy of it, runs at the
+// node's registered address. The two would keep replacing each other's registration and would share one vote. A
+// single node may be copied, which is how backups are tested.
+func (m *Member) checkDuplicateProcess(ctx context.Context, image *metadata.Image) error {
+	at, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
+	if err != nil || !interbroker.HasOtherNodes(image) || at == m.Config.NodeDoor().Address() { // Two processes cannot listen on the same address.
+		return nil
+	}
+	me := m.status()
+	if s, err := m.queryStatus(ctx, at); err != nil || s.Cluster != me.Cluster || s.Life != me.Life || s.Address == me.Address {
+		return nil
+	}
+	return fmt.Errorf("%w: node %d runs at %s, and one of the two data directories is a copy of the other: to add a node, start with an empty "+
+		"directory and --join; to move the node, stop it there first", errRejected, m.self, at)
+}
+
+// checkCluster returns an error if the seeds belong to a different cluster than the data directory. Seeds that the
+// image lists as this cluster's nodes are ignored: such a node has lost its disk, or is still in the cluster from
+// before a recovery.
+func (m *Member) checkCluster(ctx context.Context, image *metadata.Image) error {
+	soon, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	seeds, _ := m.Discovery.finder.Look(soon) // Names that DNS does not know prove nothing.
+	own, others := m.ownAddress(), append(m.otherBrokerAddresses(image), controllerAddresses(image)...)
+	seeds = slices.DeleteFunc(seeds, func(at string) bool { return at == own })
+	s := m.majorityObjection(ctx, seeds, func(s bootstrap.Status) opinion {
+		switch {
+		case s.Cluster == m.clusterID:
+			return agrees
+		case s.Cluster == "" || slices.Contains(others, s.Address):
+			return abstains
+		}
+		return objects
+	})
+	if s == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: its data directory belongs to cluster %s, and the node at %s to cluster %s: to join that one, start with an empty "+
+		"directory; to stay in this one, remove the other's addresses from cluster.join (--join), cluster.discover and "+
+		"controller.quorum.*", errRejected, m.clusterID, s.Address, s.Cluster)
+}
+
+// checkClock returns an error if this node's clock is far ahead of a majority of the others, and none agrees with
+// it. Retention would delete all its records, and on every replica those of the partitions that it leads.
+func (m *Member) checkClock(ctx context.Context) error {
+	asked := m.Now()
+	s := m.majorityObjection(ctx, m.otherBrokerAddresses(m.Quorum.Image()), func(s bootstrap.Status) opinion {
+		switch {
+		case s.Cluster != m.clusterID || s.Node == m.self || s.NowMillis == 0:
+			return abstains
+		case asked.Sub(time.UnixMilli(s.NowMillis)) > maxClockSkew:
+			return objects
+		}
+		return agrees
+	})
+	if s == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: its clock reads %s, but the other nodes' clocks read %s, so it would delete records too early: correct the wrong clock, and start again",
+		errRejected, asked.UTC().Format(time.RFC3339), time.UnixMilli(s.NowMillis).UTC().Format(time.RFC3339))
+}
+
+// otherBrokerAddresses returns the addresses that an image has for the other nodes.
+func (m *Member) otherBrokerAddresses(image *metadata.Image) (all []string) {
+	for _, n := range image.Brokers() {
+		if at, err := interbroker.NodeAddress(image, n.ID, m.Config.Cluster.Ways()); err == nil && n.ID != m.self {
+			all = append(all, at)
+		}
+	}
+	return all
+}

@@ -1,0 +1,81 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/barnabas-log/barnabas/internal/storage/logdirs"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// The first node of a cluster is often configured without seeds. If its disk is replaced, it bootstraps a new
+// cluster at the old address, and records that clients produce there never reach the real cluster. It cannot detect
+// this at startup, but the other nodes contact it immediately.
+
+// wipedFile records why the node stopped. It is needed because the directory is no longer new when systemd restarts
+// the node two seconds later.
+const wipedFile = "barnabas-wiped"
+
+// detectWipedDisk stops a single node that bootstrapped its cluster in this incarnation, if a request shows that
+// another cluster has a voter at its address. It does not stop a node with pre-existing data, or one on an
+// ephemeral port, where the match is a coincidence.
+func (m *Member) detectWipedDisk(q wire.Request) {
+	var cluster *string
+	switch q := q.(type) {
+	case *wire.VoteRequest:
+		cluster = q.ClusterID
+	case *wire.BeginQuorumEpochRequest:
+		cluster = q.ClusterID
+	}
+	if cluster == nil || *cluster == m.clusterID || m.Config.NodeDoor().Port == 0 || !m.isAlone() || !m.mayBeWiped.Swap(false) {
+		return
+	}
+	m.stopPermanently(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, so it bootstrapped a separate cluster", *cluster))
+}
+
+// detectRestoredBackup stops a node that has only ever been a sole voter, if a node of its own cluster addresses it as a
+// voter by its directory id. The directory was restored from a backup, and the node would act as a second
+// controller under the same cluster id.
+func (m *Member) detectRestoredBackup(q wire.Request, answer wire.Response) {
+	var directory model.UUID
+	switch a := answer.(type) {
+	case *wire.VoteResponse:
+		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet { // This error implies that the request has exactly one partition.
+			directory = q.(*wire.VoteRequest).Topics[0].Partitions[0].VoterDirectoryID
+		}
+	case *wire.BeginQuorumEpochResponse:
+		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet {
+			directory = q.(*wire.BeginQuorumEpochRequest).Topics[0].Partitions[0].VoterDirectoryID
+		}
+	}
+	if !directory.IsZero() && directory == m.Dirs.Metadata.Meta().Directory && !m.restored.Swap(true) {
+		m.stopPermanently("this node's data directory is from before other nodes voted in its cluster, so it would act as the controller without a majority")
+	}
+}
+
+// stopPermanently stops the node and blocks further startups on its directory.
+func (m *Member) stopPermanently(why string) {
+	file := filepath.Join(m.Dirs.Metadata.Path(), wipedFile)
+	m.Fail(errors.Join(wipedError(why, file), vfs.WriteFile(m.FS, file, []byte(why))))
+}
+
+// CheckNotWiped rejects a directory that stopPermanently has marked.
+func CheckNotWiped(fsys vfs.FS, dir string) error {
+	file := filepath.Join(dir, wipedFile)
+	why, err := vfs.ReadFile(fsys, file, 1<<20)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return logdirs.ExplainError(dir, err)
+	}
+	return wipedError(string(why), file)
+}
+
+func wipedError(why, file string) error {
+	return fmt.Errorf("%s: mount the old directory; or empty this one, and start with the old node.id and --join ANOTHER-NODE:PORT; to continue as a separate cluster, delete %s", why, file)
+}

@@ -1,0 +1,71 @@
+package nodeauth
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	anonymous = "ANONYMOUS"
+
+	nodeCredentialsAdvice = "use the cluster key (cluster.key, barnabas cluster secure), SASL between nodes, or a listener that only nodes use " +
+		"(inter.broker.listener.name, controller.listener.names)"
+)
+
+// lacksNodeCredentials reports whether access is restricted, and yet nodes have nothing that tells them from clients
+// on the inter-broker listener.
+func (a *Auth) lacksNodeCredentials(c *config.Broker) bool {
+	i := slices.IndexFunc(c.Listeners, func(l config.Listener) bool { return l.Name == c.Cluster.Listener })
+	if i < 0 || c.Listeners[i].Authenticated() || c.Cluster.IsForNodes(c.Cluster.Listener) || !c.RestrictsAccess() || a.Trust.Step() == clustertls.RefusePlain {
+		return false
+	}
+	return c.Authorizer == nil || !slices.Contains(c.Authorizer.Super, "User:"+a.CertificatePrincipal(c.Cluster.Listener))
+}
+
+// CheckBootstrap fails the bootstrap of a cluster whose nodes would reject each other.
+func (a *Auth) CheckBootstrap() error {
+	c := a.opts.Config
+	if c.Cluster.Founders <= 1 || len(c.NodeDoors) > 0 || !a.lacksNodeCredentials(c) || a.CertificatePrincipal(c.Cluster.Listener) != anonymous {
+		return nil
+	}
+	return &config.InvalidError{Message: "authentication or an authorizer is configured, but nodes have no credentials on listener " +
+		c.Cluster.Listener + ", which clients use too: " + nodeCredentialsAdvice}
+}
+
+// NewAuditor returns a function that examines each new image and logs, once each, the ways in which this node is more
+// open than its configuration suggests. configFor returns the effective configuration for an image.
+func (a *Auth) NewAuditor(self model.NodeID, current *metadata.Image, configFor func(*metadata.Image) *config.Broker) func(*metadata.Delta, *metadata.Image) {
+	a.reportAccessPlugins(configFor(current))
+	var reportedNodes, reportedSecrets bool
+	return func(_ *metadata.Delta, image *metadata.Image) {
+		c := configFor(image)
+		if !reportedNodes && a.lacksNodeCredentials(c) && kafkaapi.SharesListenerWithNodes(c, image, self) {
+			reportedNodes = true
+			a.opts.Log.Error("nodes have no credentials on a listener that clients use too, so clients can send node requests and read the metadata log",
+				"listener", c.Cluster.Listener, "action", nodeCredentialsAdvice)
+		}
+		if !reportedSecrets && !c.RestrictsAccess() && a.Trust.Step() != clustertls.RefusePlain && holdsSecrets(image) {
+			reportedSecrets = true
+			a.opts.Log.Warn("the metadata log holds secrets, and without authentication or an authorizer a client can fetch it by acting as a joining node",
+				"action", "run barnabas cluster secure, or configure authentication")
+		}
+	}
+}
+
+// holdsSecrets reports whether an image has SCRAM credentials, or passwords among the dynamic broker settings.
+func holdsSecrets(image *metadata.Image) bool {
+	_, users := image.ScramUsers()
+	found := len(users) > 0
+	image.Configs(metadata.ResourceBroker, func(_ string, values map[string]string) bool {
+		for name := range values {
+			found = found || config.IsSecret(name)
+		}
+		return !found
+	})
+	return found
+}

@@ -1,0 +1,130 @@
+// Package nodeauth holds the credentials with which a node authenticates to other nodes, and reports configurations in
+// which nodes cannot be told from clients. It opens no connections.
+package nodeauth
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/security/authn"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/security/oauth"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/sasl"
+)
+
+// Options configure an Auth.
+type Options struct {
+	Config *config.Broker
+	FS     vfs.FS
+	// MetadataDir holds the state of the cluster's own TLS.
+	MetadataDir string
+	// Redial is called when connections to other nodes must be replaced, because they start or stop using TLS.
+	Redial func()
+	// Go starts a goroutine that the node waits for when it stops.
+	Go  func(func())
+	Now func() time.Time
+	Log *slog.Logger
+}
+
+// Auth holds this node's credentials for inter-broker connections. Its fields do not change after Open.
+type Auth struct {
+	// Trust is the state of the cluster's own TLS (cluster.key, barnabas cluster secure).
+	Trust *clustertls.Keeper
+	// Users has this node's own SASL user by listener.
+	Users map[string]*authn.InterBrokerUser
+
+	opts       Options
+	mechanisms map[string]sasl.Mechanism // By listener.
+	// certificateUsers has the principal of this node's certificate on the listeners where that is what identifies it.
+	certificateUsers map[string]string
+}
+
+// Open loads the credentials, and refreshes OAUTHBEARER tokens until ctx ends. It must run before any other node is
+// contacted.
+func Open(ctx context.Context, o Options) (*Auth, error) {
+	a := &Auth{opts: o, Users: map[string]*authn.InterBrokerUser{}, mechanisms: map[string]sasl.Mechanism{}, certificateUsers: certificateUsers(o.Config)}
+	var err error
+	if a.Trust, err = clustertls.Open(clustertls.Options{FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now, Stepped: a.stepChanged}); err != nil {
+		return nil, err
+	}
+	if l := o.Config.NodeDoor(); a.Trust.Step() > clustertls.Plain && !l.Plain() {
+		return nil, fmt.Errorf("the cluster is secured with its own key, but the inter-broker listener %s uses %s: set it back to PLAINTEXT, and run barnabas cluster secure --off before you change it", l.Name, l.Protocol)
+	}
+	listeners := slices.Clone(o.Config.Doors())
+	if remote := o.Config.Cluster.Remote; remote != nil {
+		listeners = append(listeners, *remote)
+	}
+	for _, l := range listeners {
+		if credentials := o.Config.NodeLogin(l); credentials != nil {
+			a.Users[l.Name], a.mechanisms[l.Name] = a.startSASL(ctx, l.Name, credentials)
+		}
+	}
+	return a, nil
+}
+
+// Mechanism returns the SASL mechanism for connections to a listener, or nil if nodes do not use SASL there.
+func (a *Auth) Mechanism(listener string) sasl.Mechanism { return a.mechanisms[listener] }
+
+func (a *Auth) startSASL(ctx context.Context, listener string, l *config.NodeLogin) (*authn.InterBrokerUser, sasl.Mechanism) {
+	mechanism := sasl.Plain
+	switch l.Mechanism {
+	case authn.ScramSHA256:
+		mechanism = sasl.ScramSHA256
+	case authn.ScramSHA512:
+		mechanism = sasl.ScramSHA512
+	case authn.Bearer:
+		h := oauth.NewHolder(l.Grant, a.opts.Now)
+		a.opts.Go(func() {
+			h.Run(ctx, func(err error) {
+				a.opts.Log.Warn("cannot refresh the OAUTHBEARER token for inter-broker authentication", "listener", listener, "err", err)
+			})
+		})
+		return authn.InterBrokerTokenUser(h.User), sasl.OAuthBearer(h.Token, l.Grant.Extensions)
+	}
+	return authn.NewInterBrokerUser(l.Mechanism, l.User, l.Password), mechanism(l.User, l.Password)
+}
+
+func (a *Auth) stepChanged(from, to clustertls.Step) {
+	a.opts.Log.Info("inter-broker TLS mode changed", "step", to.String())
+	if from >= clustertls.DialTLS != (to >= clustertls.DialTLS) {
+		a.opts.Redial()
+	}
+}
+
+// OptionalTLS is [listener.Options.OptionalTLS] of a listener.
+func (a *Auth) OptionalTLS(l config.Listener) func() *tls.Config {
+	if !l.Plain() || !slices.Contains(a.opts.Config.Cluster.Ways(), l.Name) {
+		return nil
+	}
+	return a.Trust.Accepting
+}
+
+// CertificatePrincipal returns the user that this node is at other nodes on a listener without SASL.
+func (a *Auth) CertificatePrincipal(listener string) string {
+	if user, ok := a.certificateUsers[listener]; ok {
+		return user
+	}
+	return anonymous
+}
+
+// certificateUsers returns this node's principal on each inter-node listener where clients are known by certificate.
+// Errors in the keystore or the mapping rules are reported when the listener is opened.
+func certificateUsers(c *config.Broker) map[string]string {
+	users := map[string]string{}
+	for _, l := range c.Doors() {
+		if l.Authenticated() || !c.AuthenticatesClients(l) || !slices.Contains(c.Cluster.Ways(), l.Name) {
+			continue
+		}
+		if user, err := keystore.OwnUser(c.TLS(l.Name)); err == nil {
+			users[l.Name] = user
+		}
+	}
+	return users
+}

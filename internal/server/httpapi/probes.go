@@ -1,0 +1,30 @@
+package httpapi
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+)
+
+func liveHandler(node Node) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if reason := node.StallReason(); reason != "" {
+			http.Error(w, reason, http.StatusServiceUnavailable)
+			return
+		}
+		io.WriteString(w, "live\n")
+	}
+}
+
+func readyHandler(node Node) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if reason := node.NotReadyReason(); reason != "" {
+			http.Error(w, reason, http.StatusServiceUnavailable)
+			return
+		}
+		io.WriteString(w, "ready\n")
+		for _, path := range node.FullDirs() { // Reads and deletions still work, so the node stays ready.
+			fmt.Fprintf(w, "%s is full: records are refused until there is space\n", path)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/pprof"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+)
+
+// Node is what the routes need from a node. Its methods may be called from the beginning of startup.
+type Node interface {
+	// StallReason returns why the node should be restarted, or "".
+	StallReason() string
+	// NotReadyReason returns why the node is not ready, or "".
+	NotReadyReason() string
+	// FullDirs returns the data directories that reject records for lack of space. The node must be ready.
+	FullDirs() []string
+	// ExamineCluster returns the report of barnabas cluster status, or an error if the node cannot produce it.
+	ExamineCluster(ctx context.Context) (*health.Cluster, error)
+}
+
+// Options configure the HTTP listener and its routes.
+type Options struct {
+	Config    *config.Broker
+	Node      Node
+	Collector prometheus.Collector
+	// CertificatesReloaded receives the result of each reload of the listener's certificates.
+	CertificatesReloaded func(error)
+	Log                  *slog.Logger
+}
+
+// NewHandler returns all routes, without authentication. It avoids the default mux, on which any package can register handlers.
+func NewHandler(o Options) http.Handler {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), o.Collector)
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: MaxScrapes}))
+	mux.HandleFunc("GET /live", liveHandler(o.Node))
+	mux.HandleFunc("GET /ready", readyHandler(o.Node))
+	mux.HandleFunc("GET /cluster", clusterHandler(o.Node))
+	if o.Config.HTTPPprof {
+		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
+		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+	}
+	return mux
+}

@@ -1,0 +1,120 @@
+// Package httpapi serves a node's HTTP routes: metrics, health probes, the cluster status and Go's profiles. It sees the
+// node only through [Node].
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+)
+
+// Server is a node's HTTP listener.
+type Server struct {
+	http     *http.Server
+	listener net.Listener
+	log      *slog.Logger
+}
+
+// Listen opens the listener of http.listen. It returns nil if there is none. A port in use is an error only if
+// http.listen was set explicitly.
+func Listen(o Options) (*Server, error) {
+	c := o.Config
+	if c.HTTPListen == "" {
+		return nil, nil
+	}
+	l, err := net.Listen("tcp", c.HTTPListen)
+	if err != nil {
+		if c.HTTPListenGiven {
+			return nil, fmt.Errorf("http: %w", listener.ExplainListenError(err, "http.listen"))
+		}
+		o.Log.Warn("cannot serve metrics: the port is in use", "err", err)
+		return nil, nil
+	}
+	if c.HTTPTLS {
+		certificates, err := keystore.Open(c.TLS(config.HTTPListener), o.CertificatesReloaded)
+		if err != nil {
+			l.Close()
+			return nil, fmt.Errorf("http.tls: %w", err)
+		}
+		l = tls.NewListener(l, certificates.Config())
+	}
+	return &Server{http: NewHTTPServer(requireBasicAuth(c.HTTPLogin, NewHandler(o)), o.Log), listener: l, log: o.Log}, nil
+}
+
+// Run serves requests until Shutdown or Close.
+func (s *Server) Run() {
+	if err := s.http.Serve(s.listener); !errors.Is(err, http.ErrServerClosed) {
+		s.log.Error("HTTP server stopped", "err", err)
+	}
+}
+
+// Addr returns the address that the listener is bound to.
+func (s *Server) Addr() net.Addr { return s.listener.Addr() }
+
+// Shutdown closes the listener and waits for running requests until ctx ends.
+func (s *Server) Shutdown(ctx context.Context) { s.http.Shutdown(ctx) }
+
+// Close closes the listener and all connections.
+func (s *Server) Close() { s.http.Close() }
+
+const (
+	// MaxScrapes bounds concurrent scrapes. More indicate a misconfiguration or an attack.
+	MaxScrapes = 4
+	// WriteTimeout is how long a client may take to read a response, far more than Prometheus waits. Without it, a
+	// client that does not read would hold one of the MaxScrapes slots. Profiles add their own duration.
+	WriteTimeout = 30 * time.Second
+	// idleTimeout is how long a connection may be idle: a few scrape intervals.
+	idleTimeout = 5 * time.Minute
+)
+
+// NewHTTPServer returns an HTTP server with timeouts that bound how long any client can hold a connection.
+func NewHTTPServer(handler http.Handler, logger *slog.Logger) *http.Server {
+	return &http.Server{
+		Handler: handler, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: WriteTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(errorLog{logger}, "", 0),
+	}
+}
+
+// errorLog routes the HTTP server's errors to the node's logger.
+type errorLog struct{ logger *slog.Logger }
+
+func (e errorLog) Write(line []byte) (int, error) {
+	level := slog.LevelWarn
+	if bytes.Contains(line, []byte("TLS handshake error")) { // Any client can trigger this at will.
+		level = slog.LevelDebug
+	}
+	e.logger.Log(context.Background(), level, "HTTP request failed", "err", string(bytes.TrimSpace(line)))
+	return len(line), nil
+}
+
+// requireBasicAuth requires HTTP basic authentication, except for /live and /ready.
+func requireBasicAuth(want string, handler http.Handler) http.Handler {
+	if want == "" {
+		return handler
+	}
+	digest := func(text string) []byte {
+		sum := sha256.Sum256([]byte(text))
+		return sum[:]
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name, password, _ := r.BasicAuth()
+		if known := subtle.ConstantTimeCompare(digest(name+":"+password), digest(want)) == 1; !known && r.URL.Path != "/live" && r.URL.Path != "/ready" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="barnabas"`)
+			http.Error(w, "authentication required", http.StatusUnauthorized)
+			return
+		}
+		handler.ServeHTTP(w, r)
+	})
+}

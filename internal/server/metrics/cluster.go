@@ -1,0 +1,99 @@
+package metrics
+
+import (
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func clusterMetrics() []metric {
+	return []metric{
+		{"metadata_topics", gauge, "Topics of the cluster. Growing by itself: clients make them by mistake, so set auto.create.topics.enable=false.", nil},
+		{"metadata_partitions", gauge, "Partitions of the cluster. Tens of thousands make starts longer: let topics have fewer.", nil},
+		{"metadata_brokers", gauge, "Registered brokers, by state. Restart or unregister a fenced broker.", []string{"state"}},
+		{"metadata_offset", gauge, "End of the metadata log. It grows with every change of topics and configurations: when it never rests, find out who changes them.", nil},
+		{"metadata_epoch", gauge, "Leader epoch of the metadata log. It rises with every controller election, and with every start of a single node. If it keeps rising, look in the logs for restarts and network trouble.", nil},
+		{"metadata_controller", gauge, "1 on the active controller and 0 on all other nodes. If the sum over a cluster is not 1, check that a majority of voters is up and connected.", []string{"cluster"}},
+		{"metadata_leaders", gauge, "Partitions that this node leads. 0 in a cluster that works: it is fenced, or has just started.", nil},
+		{"metadata_leaderless_partitions", gauge, "Offline partitions, which have no leader. If not 0, start the brokers that have their replicas.", nil},
+		{"metadata_under_replicated_partitions", gauge, "Under-replicated partitions that this node leads. If it stays above 0, a broker is down or slow.", nil},
+		{"metadata_under_min_isr_partitions", gauge, "Partitions that this node leads with fewer in-sync replicas than min.insync.replicas. If not 0: acks=all is rejected, so bring replicas back.", nil},
+		{"metadata_at_min_isr_partitions", gauge, "Partitions that this node leads with just min.insync.replicas in sync, and more replicas. One more failure stops acks=all.", nil},
+		{"metadata_chain_partitions", gauge, "Partitions replicated in chains (replication.mode=chain) in which this node is in sync, by its role: solo, head, middle or " +
+			"tail. If many are solo, their other replicas are down or lagging: check cluster status.", []string{"role"}},
+	}
+}
+
+func (c *scrape) collectCluster(s sink) {
+	image := c.Quorum.Image()
+	s.gauge("metadata_topics", int64(image.TopicCount()))
+	s.gauge("metadata_partitions", int64(image.PartitionCount()))
+	live := len(image.Live())
+	s.gauge("metadata_brokers", int64(live), "live")
+	s.gauge("metadata_brokers", int64(len(image.Brokers())-live), "fenced")
+	s.gauge("metadata_offset", int64(image.End()))
+	s.gauge("metadata_epoch", int64(c.Quorum.Epoch()))
+	s.gauge("metadata_controller", boolToInt(c.Client.IsController()), c.Dirs.ClusterID())
+	h := c.countPartitions(image)
+	s.gauge("metadata_leaders", h.leaders)
+	s.gauge("metadata_leaderless_partitions", h.leaderless)
+	s.gauge("metadata_under_replicated_partitions", h.underReplicated)
+	s.gauge("metadata_under_min_isr_partitions", h.underMinISR)
+	s.gauge("metadata_at_min_isr_partitions", h.atMinISR)
+	s.gauge("metadata_chain_partitions", int64(h.roles.Solo), metadata.Solo)
+	s.gauge("metadata_chain_partitions", int64(h.roles.Head), metadata.Head)
+	s.gauge("metadata_chain_partitions", int64(h.roles.Middle), metadata.Middle)
+	s.gauge("metadata_chain_partitions", int64(h.roles.Tail), metadata.Tail)
+}
+
+// partitionCounts counts partitions by replication health.
+type partitionCounts struct {
+	leaders, leaderless, underReplicated, underMinISR, atMinISR int64
+	roles                                                       health.Roles
+}
+
+func (c *scrape) countPartitions(image *metadata.Image) (h partitionCounts) {
+	byDefault := c.ConfigFor(image).Topic
+	image.Topics("", func(t *metadata.Topic) bool {
+		minISR, chained := byDefault.MinISR, byDefault.Chain
+		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
+		if text, ok := own["min.insync.replicas"]; ok {
+			if n, err := config.ParseInt(text); err == nil {
+				minISR = int(n)
+			}
+		}
+		if mode, ok := own["replication.mode"]; ok {
+			chained = mode == "chain"
+		}
+		for _, p := range t.Partitions {
+			h.add(p, c.Dirs.NodeID(), minISR)
+			if chained {
+				h.roles.Add(metadata.RoleIn(p.Chain(), c.Dirs.NodeID()))
+			}
+		}
+		return true
+	})
+	return h
+}
+
+func (h *partitionCounts) add(p *metadata.Partition, self model.NodeID, minISR int) {
+	if p.Leader == model.NoNode {
+		h.leaderless++
+	}
+	if p.Leader != self {
+		return
+	}
+	h.leaders++
+	replicationFactor := p.ReplicationFactor() // Replicas that a reassignment is still adding do not count as missing, as in Kafka.
+	minISR = min(minISR, replicationFactor)
+	switch n := len(p.ISR); {
+	case n < minISR:
+		h.underMinISR++
+	case n == minISR && replicationFactor > minISR:
+		h.atMinISR++
+	}
+	if len(p.ISR) < replicationFactor {
+		h.underReplicated++
+	}
+}

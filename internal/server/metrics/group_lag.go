@@ -1,0 +1,193 @@
+package metrics
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// MaxLagSeries bounds the group and topic pairs whose lag is exported. Clients can create any number of groups, and each
+// series has a cost in Prometheus.
+const MaxLagSeries = 1000
+
+func groupMetrics() []metric {
+	labels := []string{"group", "topic"}
+	return []metric{
+		{"group_lag_records", gauge, "Consumer lag: records of a topic between the offsets that a group committed and the high watermarks, over all partitions " +
+			"whose leader responds. The group's coordinator reports it. If it grows: add consumers, or find out why they are slow. A " +
+			"group that nobody needs: delete it (barnabas group delete).", labels},
+		{"group_lag_seconds", gauge, "Age of the oldest record of a topic that a consumer group has not read, by the record's timestamp; 0 if it has read all. " +
+			"Growing by 1 a second: the group is stalled, so look whether its consumers run.", labels},
+		{"group_lags_hidden", gauge, "Groups, each with each of its topics, whose lag is not shown: only the 1000 that are furthest behind are. If not 0: delete groups that nobody needs; barnabas group lag --all has them all.", nil},
+	}
+}
+
+// lag is a group's consumer lag in one topic.
+type lag struct {
+	group, topic string
+	records      int64
+	behind       []lagProbe // The committed offsets of the partitions that have unread records.
+}
+
+// position is the offset at which a group resumes reading a partition.
+type position struct {
+	replica *partition.Partition
+	offset  model.Offset
+}
+
+func (c *scrape) collectGroups(s sink) {
+	lags := c.lags()
+	slices.SortFunc(lags, func(a, b lag) int {
+		return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
+	})
+	shown := lags[:min(len(lags), MaxLagSeries)]
+	probes := map[lagProbe]bool{}
+	for _, l := range shown {
+		for _, p := range l.behind {
+			probes[p] = true
+		}
+	}
+	timestamps := c.probeLeaders(probes)
+	for _, l := range shown {
+		var oldest int64
+		for _, p := range l.behind {
+			if at := timestamps[p].UnreadSince; at > 0 && (oldest == 0 || at < oldest) {
+				oldest = at
+			}
+		}
+		s.gauge("group_lag_records", l.records, escapeLabel(l.group), escapeLabel(l.topic))
+		s.send("group_lag_seconds", c.age(oldest), escapeLabel(l.group), escapeLabel(l.topic))
+	}
+	s.gauge("group_lags_hidden", int64(len(lags)-len(shown)))
+}
+
+// committedOffsets returns the offsets of the groups that this node coordinates.
+func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup) {
+	questions := map[int32]wire.Request{}
+	for _, shard := range c.Coordinators.Groups.Shards() {
+		questions[shard] = wire.NewListGroupsRequest()
+	}
+	lists := queryGroupShards[*wire.ListGroupsResponse](c, questions)
+	clear(questions)
+	for shard, list := range lists {
+		q := wire.NewOffsetFetchRequest()
+		for _, g := range list.Groups {
+			q.Groups = append(q.Groups, wire.OffsetFetchRequestGroup{GroupID: g.GroupID, MemberEpoch: -1})
+		}
+		questions[shard] = q
+	}
+	for _, offsets := range queryGroupShards[*wire.OffsetFetchResponse](c, questions) {
+		groups = append(groups, offsets.Groups...)
+	}
+	return groups
+}
+
+// lags compares the offsets of the groups that this node coordinates with the high watermarks at the partitions' leaders.
+func (c *scrape) lags() (all []lag) {
+	groups := c.committedOffsets()
+	probes := map[lagProbe]bool{}
+	for _, g := range groups {
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				probes[lagProbe{t.Name, p.PartitionIndex, model.NoOffset}] = true
+			}
+		}
+	}
+	ends := c.probeLeaders(probes)
+	for _, g := range groups {
+		for i := range g.Topics {
+			if l, ok := lagIn(g.GroupID, &g.Topics[i], ends); ok {
+				all = append(all, l)
+			}
+		}
+	}
+	return all
+}
+
+// lagIn returns a group's lag in a topic, if the high watermark of any of its partitions is known.
+func lagIn(group string, t *wire.OffsetFetchResponseTopics, ends map[lagProbe]lagResult) (l lag, ok bool) {
+	l.group, l.topic = group, t.Name
+	for _, p := range t.Partitions {
+		end := ends[lagProbe{t.Name, p.PartitionIndex, model.NoOffset}]
+		if !end.Known || p.CommittedOffset < 0 {
+			continue
+		}
+		ok = true
+		if n := int64(end.HighWatermark) - p.CommittedOffset; n > 0 {
+			l.records += n
+			l.behind = append(l.behind, lagProbe{t.Name, p.PartitionIndex, model.Offset(p.CommittedOffset)})
+		}
+	}
+	return l, ok
+}
+
+// maxMarkers bounds the transaction markers skipped to find a record. A group that has read everything may still
+// have a few ahead of it.
+const maxMarkers = 10
+
+// unreadSince returns the timestamp of the first unread record in Unix milliseconds, or 0 if there is none or it is
+// unknown. Within a batch, it uses the batch's first record.
+func (p position) unreadSince() int64 {
+	var header [record.HeaderSize]byte
+	for range maxMarkers {
+		r, err := p.replica.Read(partition.ReadRequest{From: p.offset, MaxBytes: 1, MinOneBatch: true, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch})
+		if err != nil || r.View.Size() < len(header) {
+			return 0
+		}
+		_, err = r.View.ReadAt(header[:], 0)
+		p.offset = r.View.End()
+		r.View.Close()
+		switch b := record.Batch(header[:]); {
+		case err != nil:
+			return 0
+		case b.IsControl():
+		case b.IsLogAppendTime() || b.HasDeleteHorizon(): // The base timestamp is not a record's timestamp here.
+			return b.MaxTimestamp()
+		default:
+			return b.BaseTimestamp()
+		}
+	}
+	return 0
+}
+
+// lagTimeout is how long a scrape waits for coordinators and for leaders. Those that do not respond are omitted.
+const lagTimeout = time.Second
+
+// offsetFetchVersion is the last OffsetFetch version that identifies topics by name.
+const offsetFetchVersion = 9
+
+// queryGroupShards sends each group shard its request and returns the responses that arrive in time.
+func queryGroupShards[R wire.Response](c *scrape, questions map[int32]wire.Request) map[int32]R {
+	type told struct {
+		shard  int32
+		answer any
+	}
+	answers := make(chan told, len(questions))
+	waiting := 0
+	for shard, q := range questions {
+		done := func(answer any, _ error) { answers <- told{shard, answer} }
+		if c.Coordinators.Groups.Submit(shard, group.Request{Body: q, Version: offsetFetchVersion}, done) == nil {
+			waiting++
+		}
+	}
+	late := time.NewTimer(lagTimeout)
+	defer late.Stop()
+	all := map[int32]R{}
+	for ; waiting > 0; waiting-- {
+		select {
+		case t := <-answers:
+			if r, ok := t.answer.(R); ok {
+				all[t.shard] = r
+			}
+		case <-late.C:
+			return all
+		}
+	}
+	return all
+}

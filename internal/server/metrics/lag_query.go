@@ -1,0 +1,151 @@
+package metrics
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// A group's coordinator knows the committed offsets, but only each partition's leader knows the high watermark and the
+// timestamps. So the coordinator sends the leaders a lag query, as JSON in an Envelope request. Kafka's own requests fit badly:
+// ListOffsets cannot find the timestamp at an offset, and Fetch would transfer a whole batch per group and partition.
+
+// lagProbe asks about one partition. With an offset other than model.NoOffset, it also asks for the timestamp there.
+type lagProbe struct {
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	Offset    model.Offset `json:"offset"`
+}
+
+// lagResult answers a lagProbe. The zero value means that the leader could not tell.
+type lagResult struct {
+	Known         bool         `json:"known"`
+	HighWatermark model.Offset `json:"highWatermark"`
+	UnreadSince   int64        `json:"unreadSince,omitempty"` // See position.unreadSince.
+}
+
+// probeLeaders sends each probe to the leader of its partition. Leaders that do not respond in time are left out.
+func (c *scrape) probeLeaders(probes map[lagProbe]bool) map[lagProbe]lagResult {
+	image := c.Quorum.Image()
+	byLeader := map[model.NodeID][]lagProbe{}
+	for p := range probes {
+		if t := image.Topic(p.Topic); t != nil && p.Partition >= 0 && int(p.Partition) < len(t.Partitions) {
+			leader := t.Partitions[p.Partition].Leader
+			byLeader[leader] = append(byLeader[leader], p)
+		}
+	}
+	delete(byLeader, model.NoNode)
+	ctx, cancel := context.WithTimeout(context.Background(), lagTimeout)
+	defer cancel()
+	type response struct {
+		probes  []lagProbe
+		results []lagResult
+	}
+	responses := make(chan response, len(byLeader))
+	var asking sync.WaitGroup
+	for leader, list := range byLeader {
+		asking.Go(func() { responses <- response{list, c.probeLeader(ctx, leader, list)} })
+	}
+	asking.Wait()
+	close(responses)
+	all := map[lagProbe]lagResult{}
+	for r := range responses {
+		for i := range min(len(r.probes), len(r.results)) {
+			all[r.probes[i]] = r.results[i]
+		}
+	}
+	return all
+}
+
+// probeLeader returns the results in the order of the probes, or none if the leader does not respond.
+func (c *scrape) probeLeader(ctx context.Context, leader model.NodeID, probes []lagProbe) (results []lagResult) {
+	if leader == c.Dirs.NodeID() {
+		return probeLocally(c.Replicas, probes)
+	}
+	query, _ := json.Marshal(probes) // Strings and numbers always encode.
+	data, err := interbroker.EnvelopePayload(c.Client.SendMonitoring(ctx, leader, interbroker.Envelope(append([]byte(kafkaapi.LagQueryPrefix), query...))))
+	switch {
+	case errors.As(err, new(wire.ErrorCode)), errors.Is(err, conn.ErrUnsupported):
+		return c.listHighWatermarks(ctx, leader, probes)
+	case err != nil || json.Unmarshal(data, &results) != nil:
+		return nil
+	}
+	return results
+}
+
+// listHighWatermarks is the fallback for leaders that do not know lag queries: Kafka, and older releases. It finds no timestamps.
+func (c *scrape) listHighWatermarks(ctx context.Context, leader model.NodeID, probes []lagProbe) []lagResult {
+	const latest = -1
+	q := wire.NewListOffsetsRequest()
+	q.ReplicaID = int32(model.NoNode)
+	topics, index := map[string]int{}, map[model.Partition]int{}
+	for i, p := range probes {
+		if p.Offset != model.NoOffset {
+			return nil
+		}
+		if _, listed := topics[p.Topic]; !listed {
+			topics[p.Topic] = len(q.Topics)
+			wire.Extend(&q.Topics).Name = p.Topic
+		}
+		x := wire.Extend(&q.Topics[topics[p.Topic]].Partitions)
+		x.PartitionIndex, x.Timestamp = p.Partition, latest
+		index[model.Partition{Topic: p.Topic, Index: p.Partition}] = i
+	}
+	r, err := peers.As[*wire.ListOffsetsResponse](c.Client.SendMonitoring(ctx, leader, q))
+	if err != nil {
+		return nil
+	}
+	results := make([]lagResult, len(probes))
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			if i, asked := index[model.Partition{Topic: t.Name, Index: p.PartitionIndex}]; asked && p.ErrorCode == 0 {
+				results[i] = lagResult{Known: true, HighWatermark: model.Offset(p.Offset)}
+			}
+		}
+	}
+	return results
+}
+
+// ServeLagQuery responds to another node's lag query. local is nil until the replicas are open.
+func ServeLagQuery(local *replicas.Replicas, query []byte) wire.Response {
+	r := wire.NewEnvelopeResponse()
+	var probes []lagProbe
+	if json.Unmarshal(bytes.TrimPrefix(query, []byte(kafkaapi.LagQueryPrefix)), &probes) != nil {
+		r.ErrorCode = int16(wire.InvalidRequest)
+		return r
+	}
+	r.ResponseData, _ = json.Marshal(probeLocally(local, probes)) // Numbers always encode.
+	return r
+}
+
+func probeLocally(local *replicas.Replicas, probes []lagProbe) []lagResult {
+	if local == nil {
+		return nil
+	}
+	results := make([]lagResult, len(probes))
+	for i, p := range probes {
+		replica, err := local.Partition(model.Partition{Topic: p.Topic, Index: p.Partition})
+		if err != nil {
+			continue
+		}
+		state, err := replica.State(model.NoEpoch)
+		if err != nil {
+			continue
+		}
+		results[i] = lagResult{Known: true, HighWatermark: state.HighWatermark}
+		if p.Offset != model.NoOffset {
+			results[i].UnreadSince = position{replica, max(state.Start, p.Offset)}.unreadSince()
+		}
+	}
+	return results
+}

@@ -1,0 +1,153 @@
+package metrics
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write docs/operating/metrics.md anew")
+
+// What the cluster has decided shows as trouble.
+func TestHealth(t *testing.T) {
+	f := func(isr, replicas, minISR int, want partitionCounts) {
+		t.Helper()
+		p := &metadata.Partition{Leader: 1}
+		for range replicas {
+			p.Replicas = append(p.Replicas, 1)
+		}
+		p.ISR = p.Replicas[:isr]
+		var h partitionCounts
+		if h.add(p, 1, minISR); h != want {
+			t.Errorf("%d of %d, at least %d: %+v", isr, replicas, minISR, h)
+		}
+	}
+	f(1, 1, 1, partitionCounts{leaders: 1})
+	f(1, 1, 2, partitionCounts{leaders: 1}) // No more replicas than it has are asked for.
+	f(3, 3, 2, partitionCounts{leaders: 1})
+	f(2, 3, 2, partitionCounts{leaders: 1, underReplicated: 1, atMinISR: 1})
+	f(1, 3, 2, partitionCounts{leaders: 1, underReplicated: 1, underMinISR: 1})
+	var h partitionCounts
+	h.add(&metadata.Partition{Leader: -1}, 1, 1)
+	h.add(&metadata.Partition{Leader: 2}, 1, 1)
+	if h != (partitionCounts{leaderless: 1}) {
+		t.Errorf("%+v", h)
+	}
+}
+
+// TestReassignmentIsNotUnderReplication covers a partition that grows from one replica to three.
+func TestReassignmentIsNotUnderReplication(t *testing.T) {
+	var h partitionCounts
+	h.add(&metadata.Partition{Leader: 1, Replicas: []model.NodeID{1, 2, 3}, Adding: []model.NodeID{2, 3}, ISR: []model.NodeID{1}}, 1, 2)
+	if h != (partitionCounts{leaders: 1}) {
+		t.Errorf("%+v", h)
+	}
+}
+
+func TestAge(t *testing.T) {
+	c := scrape{now: func() time.Time { return time.UnixMilli(10_500) }}
+	f := func(since int64, want float64) {
+		t.Helper()
+		if got := c.age(since); got != want {
+			t.Errorf("since %d: %v, want %v", since, got, want)
+		}
+	}
+	f(0, 0)
+	f(500, 10)
+	f(11_000, 0) // A client's clock is fast.
+}
+
+func TestLabelsStayDistinct(t *testing.T) {
+	seen := map[string]string{}
+	for _, name := range []string{"", "ü", "\xff", "\xfe", "\xff\xff", "\uFFFD", "\uFFFDFF", "\xef\xbf", "\xef", `\xff`} {
+		label := escapeLabel(name)
+		if other, taken := seen[label]; taken || !utf8.ValidString(label) {
+			t.Errorf("%q has the label %q, which is invalid or also belongs to %q", name, label, other)
+		}
+		seen[label] = name
+	}
+	if got := escapeLabel("größe"); got != "größe" {
+		t.Errorf("a valid name became %q", got)
+	}
+}
+
+func TestSinkEscapesEveryLabel(t *testing.T) {
+	out := make(chan prometheus.Metric, 2)
+	s := sink{out, descriptors()}
+	s.gauge("metadata_controller", 1, "cluster\xff")
+	s.summary("client_values", 1, 1, "\xff", "\xfe", "\xfd")
+	if len(out) != 2 {
+		t.Errorf("%d metrics were sent", len(out))
+	}
+}
+
+// Every metric has a name as Prometheus wants it, a sentence, and one place.
+func TestMetricTables(t *testing.T) {
+	unit := regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
+	seen := map[string]bool{}
+	for _, m := range allMetrics() {
+		if seen[m.name] || !unit.MatchString(m.name) {
+			t.Errorf("%s: twice, or no name", m.name)
+		}
+		seen[m.name] = true
+		if !strings.HasSuffix(m.help, ".") || len(m.help) < 15 {
+			t.Errorf("%s: no sentence: %q", m.name, m.help)
+		}
+		// What it is, and behind it when to do what.
+		if what := strings.TrimSuffix(m.help, " Shown with metrics.partitions=true."); !strings.Contains(what, ". ") && !strings.Contains(what, ": ") {
+			t.Errorf("%s: its help does not say what to do: %q", m.name, m.help)
+		}
+		if total := strings.HasSuffix(m.name, "_total"); total != (m.kind == counter) {
+			t.Errorf("%s is a %s", m.name, m.kind)
+		}
+		if m.kind == secondsHistogram && !strings.HasSuffix(m.name, "_seconds") {
+			t.Errorf("%s is in seconds", m.name)
+		}
+	}
+}
+
+const metricsPage = "../../../docs/operating/metrics.md"
+
+// TestMetricsPage: the page that operators read is made of the tables that the
+// broker runs by.
+func TestMetricsPage(t *testing.T) {
+	var b strings.Builder
+	b.WriteString(`# Metrics
+
+*Generated from the tables of internal/server/metrics by its test (` + "`go test ./internal/server/metrics -rewrite`" + `): change them, not this page.*
+
+` + "`http.listen`" + ` (127.0.0.1:9644) serves them at ` + "`/metrics`" + ` in Prometheus' text format, beside ` + "`/live`" + ` (the broker is not stalled) and ` + "`/ready`" + ` (it
+serves, and no partition is offline). ` + "`/cluster`" + ` is what ` + "`barnabas cluster status --json`" + ` says. Besides those below there are Go's own (` + "`go_*`" + `) and those of the process (` + "`process_*`" + `). No
+client id, user or address is in a label, and groups are only with their lag, the 1000 that are furthest behind. Series of single partitions are there with
+` + "`metrics.partitions=true`" + `. [dashboard.json](../../deploy/dashboard.json) is a Grafana dashboard, [alerts.yml](../../deploy/alerts.yml) has rules for Prometheus.
+
+Times are histograms in seconds with the bounds 50 µs to 30 s. What Kafka's operators know by other names: request times are
+` + "`api_request_seconds`" + ` (TotalTimeMs), ` + "`api_request_work_seconds`" + ` (LocalTimeMs), ` + "`api_request_wait_seconds`" + ` (RemoteTimeMs) and
+` + "`listener_send_seconds`" + ` (ResponseSendTimeMs); there is no request queue. Purgatory sizes are ` + "`api_parked_answers`" + `.
+
+| Metric | Type | Labels | What it says, and what to do |
+|---|---|---|---|
+`)
+	for _, m := range allMetrics() {
+		fmt.Fprintf(&b, "| %s%s | %s | %s | %s |\n", metricPrefix, m.name, m.kind, strings.Join(m.labels, ", "), m.help)
+	}
+	if *rewrite {
+		if err := os.WriteFile(metricsPage, []byte(b.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := os.ReadFile(metricsPage)
+	if err != nil || string(got) != b.String() {
+		t.Errorf("docs/operating/metrics.md is not what the tables say: run go test ./internal/server/metrics -rewrite (%v)", err)
+	}
+}

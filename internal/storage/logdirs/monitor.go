@@ -1,0 +1,177 @@
+package logdirs
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// tickInterval is how often the probes are evaluated.
+const tickInterval = time.Second
+
+// Monitor detects log directories that are full or stalled.
+//
+// The latency of real I/O cannot tell a hung disk from a busy one: syncing a large segment takes
+// many seconds on a healthy disk. A directory is therefore stalled only if one tiny operation of
+// its probe does not return within the timeout. Like the watchdog, the monitor counts ticks and not
+// time, so a suspended process does not blame its disk.
+type Monitor struct {
+	set     *Set
+	dirs    []*monitoredDir
+	calls   *vfs.Watched // Counts all I/O except the probes'.
+	timeout int          // In ticks.
+	log     *slog.Logger
+	changes chan struct{}
+}
+
+// monitoredDir is one directory and its probe.
+type monitoredDir struct {
+	*datadir.Dir
+	probe  *datadir.Probe
+	rounds chan bool // Starts a round, which writes if the value is true.
+	busy   atomic.Bool
+
+	// blocked is for how many ticks the probe has been in the same operation.
+	blocked atomic.Int64
+	// stalled is set when blocked reaches the timeout. It is cleared only after the probe has been
+	// fast for another timeout, so a disk at the threshold does not flap.
+	stalled atomic.Bool
+
+	// Only the monitor's goroutine uses these.
+	progress uint64
+	fast     int // Rounds completed since an operation last took more than half the timeout.
+	full     bool
+}
+
+// NewMonitor returns a Monitor for all directories of a Set.
+func NewMonitor(set *Set, calls *vfs.Watched, timeout time.Duration) *Monitor {
+	m := &Monitor{set: set, calls: calls, timeout: int((timeout + tickInterval - 1) / tickInterval), log: set.log, changes: make(chan struct{}, 1)}
+	for _, d := range set.All() {
+		m.dirs = append(m.dirs, &monitoredDir{Dir: d, probe: d.NewProbe(calls.Unwatched()), rounds: make(chan bool, 1)})
+	}
+	return m
+}
+
+// Run monitors the directories until ctx ends.
+func (m *Monitor) Run(ctx context.Context) {
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	for _, d := range m.dirs {
+		defer close(d.rounds)
+		probes.Go(func() {
+			for write := range d.rounds {
+				d.probe.Round(write)
+				d.busy.Store(false)
+			}
+		})
+	}
+	tick := time.NewTicker(tickInterval)
+	defer tick.Stop()
+	for wasWaiting := false; ; {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		// A hung device still accepts writes into the page cache, so only a sync exposes it. That
+		// costs I/O, and is done only while the broker seems to be waiting for a disk.
+		_, inProgress := m.calls.Calls()
+		suspect := inProgress > 0 && wasWaiting
+		wasWaiting = inProgress > 0
+		for _, d := range m.dirs {
+			m.check(d, suspect)
+		}
+	}
+}
+
+// check evaluates a directory's probe and starts its next round if the last one has ended.
+func (m *Monitor) check(d *monitoredDir, suspect bool) {
+	progress, idle := d.probe.Progress(), !d.busy.Load()
+	switch {
+	case idle:
+		d.blocked.Store(0)
+	case progress != d.progress:
+		d.blocked.Store(1)
+	default:
+		d.blocked.Add(1)
+	}
+	d.progress = progress
+	m.updateStalled(d)
+	m.updateFull(d)
+	if idle {
+		d.busy.Store(true)
+		d.rounds <- suspect || d.stalled.Load()
+	}
+}
+
+func (m *Monitor) updateStalled(d *monitoredDir) {
+	blocked := int(d.blocked.Load())
+	if blocked == 0 {
+		d.fast++
+	} else if blocked > m.timeout/2 {
+		d.fast = 0
+	}
+	switch {
+	case blocked == m.timeout:
+		if !d.stalled.Swap(true) {
+			m.log.Error("log directory is stalled: its disk does not complete writes", "dir", d.Path(), "timeout", time.Duration(m.timeout)*tickInterval)
+		}
+		m.notify()
+	case d.fast > m.timeout && d.stalled.Swap(false):
+		m.log.Info("log directory is no longer stalled", "dir", d.Path())
+		m.notify()
+	}
+}
+
+func (m *Monitor) updateFull(d *monitoredDir) {
+	if d.full == d.OutOfSpace() {
+		return
+	}
+	if d.full = !d.full; d.full {
+		m.log.Warn("log directory is full", "dir", d.Path())
+	} else {
+		m.log.Info("log directory is no longer full", "dir", d.Path())
+	}
+	m.notify()
+}
+
+// BlockedDir returns a directory whose probe has been blocked for a multiple of the timeout, or
+// "" if there is none. A nil Monitor has none.
+func (m *Monitor) BlockedDir(timeouts int) string {
+	if m == nil {
+		return ""
+	}
+	for _, d := range m.dirs {
+		if int(d.blocked.Load()) >= timeouts*m.timeout {
+			return d.Path()
+		}
+	}
+	return ""
+}
+
+// Changes is signalled after a directory has changed its state. It is for a single receiver.
+func (m *Monitor) Changes() <-chan struct{} { return m.changes }
+
+func (m *Monitor) notify() {
+	select {
+	case m.changes <- struct{}{}:
+	default:
+	}
+}
+
+// Stalled yields the path of each directory and whether it is stalled.
+func (m *Monitor) Stalled() iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		for _, d := range m.dirs {
+			if !yield(d.Path(), d.stalled.Load()) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package logdirs
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Report describes the directories for cluster status; r is nil until the replicas are open. It is called for every
+// heartbeat, so it must not wait for a disk or for a partition's lock.
+func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
+	for _, d := range m.dirs {
+		dir := health.LogDir{Path: d.Path(), State: health.DirOnline}
+		switch {
+		case r != nil && slices.Contains(m.set.Logs, d.Dir) && !r.Online(d.Path()):
+			dir.State = health.DirOffline
+		case d.stalled.Load():
+			dir.State = health.DirStalled
+		case d.OutOfSpace():
+			dir.State = health.DirFull
+		}
+		if r != nil {
+			addDamage(&dir, r.Damage())
+		}
+		dirs = append(dirs, dir)
+	}
+	for _, u := range m.set.Unusable {
+		dirs = append(dirs, health.LogDir{Path: u.Path, State: health.DirOffline})
+	}
+	return dirs
+}
+
+// addDamage adds the damage that lies in a directory to its description. all is sorted by partition.
+func addDamage(dir *health.LogDir, all []replicas.Damage) {
+	var last model.Partition
+	for _, d := range all {
+		if d.Dir != dir.Path {
+			continue
+		}
+		if d.Partition != last {
+			last = d.Partition
+			dir.DamagedPartitions++
+		}
+		damage := health.Damage{Topic: d.Topic, Partition: d.Index, FirstOffset: int64(d.From), LastOffset: int64(d.To - 1)}
+		if d.From == d.To {
+			damage.FirstOffset, damage.LastOffset = -1, -1
+		}
+		if len(dir.Damage) < health.MaxDamage {
+			dir.Damage = append(dir.Damage, damage)
+		}
+	}
+}
