@@ -43,7 +43,7 @@ func (t *Durations) Counts() Counts {
 	return c
 }
 
-// Counts is a snapshot of a Times.
+// Counts is a snapshot of a Durations.
 type Counts struct {
 	perBucket [len(bounds) + 1]uint64
 	Sum       time.Duration

@@ -88,7 +88,7 @@ func (u *Users) Begin(mechanism string) (*Exchange, error) {
 }
 
 // Next processes a client message and returns the response. done means that the client is authenticated; see User.
-// Errors are of type [*Refusal].
+// Errors are of type [*AuthError].
 func (d *Exchange) Next(message []byte) (response []byte, done bool, err error) {
 	if d.mechanism == Plain {
 		err := d.plain(message)

@@ -235,7 +235,7 @@ func (w *compactionSim) lastStable() model.Offset {
 
 func (w *compactionSim) checkpoint() {
 	rp, err := w.l.Checkpoint(nil)
-	if !w.succeeded(err, "mark") {
+	if !w.succeeded(err, "recovery point") {
 		return
 	}
 	w.recoveryPoint, w.synced = rp, w.l.SyncedEnd()

@@ -72,7 +72,7 @@ func (w *crashSim) logf(format string, args ...any) {
 
 func (w *crashSim) fatalf(format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("%s (end %d synced %d start %d mark %+v pending %+v)", fmt.Sprintf(format, args...), w.end, w.synced, w.start, w.recoveryPoint, w.pending)
+	w.t.Fatalf("%s (end %d synced %d start %d recovery point %+v pending %+v)", fmt.Sprintf(format, args...), w.end, w.synced, w.start, w.recoveryPoint, w.pending)
 }
 
 // hook crashes the disk at one of its durable operations.
@@ -333,7 +333,7 @@ func (w *crashSim) checkpoint() {
 		return
 	}
 	rp, err := w.finishRecoveryPoint(m)
-	if !w.succeeded(err, "mark") || l != w.l {
+	if !w.succeeded(err, "recovery point") || l != w.l {
 		return
 	}
 	w.synced = max(w.synced, w.l.SyncedEnd())

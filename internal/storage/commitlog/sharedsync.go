@@ -62,7 +62,7 @@ func (m *PendingRecoveryPoint) stage() error {
 	defer l.epochs.mu.Unlock()
 	if l.epochs.mu.unflushed {
 		if err := vfs.WriteTemporary(l.fs, l.epochFile(), FormatEpochs(l.epochs.mu.list)); err != nil {
-			return l.wrap("mark", err)
+			return l.wrap("recovery point", err)
 		}
 		m.staged.epochs, m.staged.stored = l.epochs.mu.list, l.epochs.mu.stored
 	}
@@ -70,7 +70,7 @@ func (m *PendingRecoveryPoint) stage() error {
 		return nil
 	}
 	m.staged.snapshot = true
-	return l.wrap("mark", vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot))
+	return l.wrap("recovery point", vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot))
 }
 
 // renameStaged renames the staged files to their final names.
@@ -82,13 +82,13 @@ func (m *PendingRecoveryPoint) renameStaged() error {
 	defer l.epochs.mu.Unlock()
 	if m.stagedEpochsLocked() {
 		if err := vfs.PlaceTemporary(l.fs, l.epochFile()); err != nil {
-			return l.wrap("mark", err)
+			return l.wrap("recovery point", err)
 		}
 	}
 	if !m.staged.snapshot {
 		return nil
 	}
-	return l.wrap("mark", m.renameSnapshotHeld())
+	return l.wrap("recovery point", m.renameSnapshotHeld())
 }
 
 // renameSnapshotHeld renames the snapshot to its final name. If the log was truncated since BeginRecoveryPoint, it discards
@@ -112,11 +112,11 @@ func (m *PendingRecoveryPoint) stagedEpochsLocked() bool {
 }
 
 // finishSynced is Finish after a shared sync. stageErr is the error from staging and renaming this log's files.
-func (m *PendingRecoveryPoint) finishSynced(indexFiles error) (RecoveryPoint, error) {
+func (m *PendingRecoveryPoint) finishSynced(stageErr error) (RecoveryPoint, error) {
 	l := m.l
 	defer l.pendingRecoveryPoints.Done()
-	if err := l.FinishSync(m.sync, nil); err != nil || indexFiles != nil {
-		return RecoveryPoint{}, errors.Join(err, indexFiles)
+	if err := l.FinishSync(m.sync, nil); err != nil || stageErr != nil {
+		return RecoveryPoint{}, errors.Join(err, stageErr)
 	}
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -124,7 +124,7 @@ func (m *PendingRecoveryPoint) finishSynced(indexFiles error) (RecoveryPoint, er
 		l.epochs.mu.unflushed = !slices.Equal(m.staged.epochs, l.epochs.mu.list)
 		return m.recoveryPoint, nil
 	}
-	return m.recoveryPoint, l.wrap("mark", l.flushEpochsLocked())
+	return m.recoveryPoint, l.wrap("recovery point", l.flushEpochsLocked())
 }
 
 func (m *PendingRecoveryPoint) snapshotFile() string {

@@ -184,14 +184,14 @@ func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error)
 	}
 	active := l.active()
 	if err := l.loadActive(active); err != nil {
-		return nil, l.wrap("mark", err)
+		return nil, l.wrap("recovery point", err)
 	}
 	if err := l.flushIndexes(active); err != nil {
-		return nil, l.wrap("mark", err)
+		return nil, l.wrap("recovery point", err)
 	}
 	sync, err := l.BeginSync()
 	if err != nil {
-		return nil, l.wrap("mark", err)
+		return nil, l.wrap("recovery point", err)
 	}
 	m := &PendingRecoveryPoint{l: l, snapshot: slices.Clone(snapshot), sync: sync}
 	l.pendingRecoveryPoints.Add(1)
@@ -237,12 +237,12 @@ func (m *PendingRecoveryPoint) collectIndexesLocked() {
 // PendingRecoveryPoint at a time, and each must be finished.
 func (m *PendingRecoveryPoint) Finish() (RecoveryPoint, error) {
 	defer m.l.pendingRecoveryPoints.Done()
-	indexFiles := m.flushMetadataFiles()
+	stageErr := m.flushMetadataFiles()
 	if err := m.l.FinishSync(m.sync, m.sync.Flush()); err != nil {
 		return RecoveryPoint{}, err
 	}
-	if indexFiles != nil {
-		return RecoveryPoint{}, m.l.wrap("mark", indexFiles)
+	if stageErr != nil {
+		return RecoveryPoint{}, m.l.wrap("recovery point", stageErr)
 	}
 	return m.recoveryPoint, nil
 }
