@@ -39,7 +39,7 @@ func checkPackages(t *Tree) (found []Finding) {
 			found = append(found, Finding{"doc", dir, 0, "has no package comment"})
 		}
 		if slices.Contains(emptyNames, path.Base(dir)) {
-			found = append(found, Finding{"name", dir, 0, "has a name that says nothing"})
+			found = append(found, Finding{"name", dir, 0, "has a name that does not describe its contents"})
 		}
 	}
 	return found
@@ -80,7 +80,7 @@ func checkTodo(f *File) (found []Finding) {
 	for _, group := range f.AST.Comments {
 		for _, c := range group.List {
 			if todo.MatchString(c.Text) && !todoIssue.MatchString(c.Text) {
-				found = append(found, Finding{"todo", f.Path, f.line(c), "has a promise without an issue: TODO(#number)"})
+				found = append(found, Finding{"todo", f.Path, f.line(c), "has a to-do comment without an issue: TODO(#number)"})
 			}
 		}
 	}
@@ -94,7 +94,7 @@ var wellKnown = []string{"Error", "String", "Unwrap", "Is", "As"}
 func checkDeclarations(f *File) (found []Finding) {
 	undocumented := func(id *ast.Ident) {
 		if id.IsExported() && f.AST.Name.Name != "main" {
-			found = append(found, Finding{"doc", f.Path + ":" + id.Name, f.line(id), "is exported and has no docstring"})
+			found = append(found, Finding{"doc", f.Path + ":" + id.Name, f.line(id), "is exported and has no doc comment"})
 		}
 	}
 	for _, d := range f.AST.Decls {

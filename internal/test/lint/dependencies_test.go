@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// TestDependencies: docs/dependencies.md names the modules that are required, and
-// no others.
+// docs/dependencies.md lists exactly the required modules.
 func TestDependencies(t *testing.T) {
 	required := map[string]bool{}
 	for _, file := range []string{"../../../go.mod", "../../../tests/go.mod", "../../../tools/go.mod", "../../../tools/release/go.mod", "../../../observe/metrics/go.mod", "../../../observe/traces/go.mod"} {

@@ -29,8 +29,8 @@ func (f Finding) String() string {
 }
 
 // Check applies every rule.
-func Check(t *Tree, floors Floors) []Finding {
-	found := slices.Concat(checkFloors(t, floors), checkMachines(t, floors), checkPackages(t), checkFiles(t), checkVariables(t), checkLocks(t))
+func Check(t *Tree, layers Layers) []Finding {
+	found := slices.Concat(checkLayers(t, layers), checkMachines(t, layers), checkPackages(t), checkFiles(t), checkVariables(t), checkLocks(t))
 	slices.SortFunc(found, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Rule, b.Rule), cmp.Compare(a.What, b.What))
 	})
@@ -60,7 +60,7 @@ func Excuse(found []Finding, exceptions string) ([]Finding, error) {
 			return f.Rule == words[0] && f.Place == words[1] && (limit == 0 || f.Line <= limit)
 		})
 		if len(found) == before {
-			found = append(found, Finding{"exception", words[1], 0, "is excused from " + words[0] + " and need not be, or not enough: internal/test/lint/exceptions.txt"})
+			found = append(found, Finding{"exception", words[1], 0, "has an exception from " + words[0] + " that is unnecessary or too low: internal/test/lint/exceptions.txt"})
 		}
 	}
 	return found, nil

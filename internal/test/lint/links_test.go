@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestLinks: what a page links to is there, and README.md names every page of docs.
+// Every link in the docs resolves, and README.md links to every page.
 func TestLinks(t *testing.T) {
 	const top = "../../../"
 	pages := []string{top + "README.md", top + "CONTRIBUTING.md"}
@@ -49,7 +49,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// hasHeading knows headings by what GitHub makes of them in links.
+// hasHeading reports whether a page has a heading with the given GitHub anchor.
 func hasHeading(page, link string) bool {
 	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(page, -1) {
 		name := regexp.MustCompile(`[^\p{L}\p{N}_ -]`).ReplaceAllString(strings.ToLower(m[1]), "")

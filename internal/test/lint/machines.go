@@ -25,9 +25,9 @@ var randomTypes = []string{"Rand", "Source", "New", "NewPCG", "NewChaCha8", "New
 
 // checkMachines looks for clocks, goroutines, locks, I/O and global randomness in state machine packages. Their
 // tests are exempt.
-func checkMachines(t *Tree, floors Floors) (found []Finding) {
+func checkMachines(t *Tree, layers Layers) (found []Finding) {
 	for dir, p := range t.Packages {
-		if !floors[dir].Machine {
+		if !layers[dir].Machine {
 			continue
 		}
 		for _, f := range p.Files {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// TestRulesHoldEverywhere: once a right is taken away, no node gives it any more.
+// Once the response to an ACL change is sent, no node grants the revoked access.
 func TestRulesHoldEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -44,7 +44,7 @@ func TestRulesHoldEverywhere(t *testing.T) {
 		w := c.writers[0]
 		for i := range 6 {
 			topic, deaf := fmt.Sprint("secret-", i), c.nodes[1+i%2].name
-			c.net.cut(way{c.nodes[0].name, deaf}) // It hears of the rule later, and clients reach it all the time.
+			c.net.cut(way{c.nodes[0].name, deaf}) // This node receives the ACL late, but clients can reach it throughout.
 			time.AfterFunc(3*time.Second, func() { c.net.mend(way{c.nodes[0].name, deaf}) })
 			q := wire.NewCreateAclsRequest()
 			x := wire.Extend(&q.Creations)
@@ -61,7 +61,7 @@ func TestRulesHoldEverywhere(t *testing.T) {
 					t.Fatal(err)
 				}
 				if e := wire.ErrorCode(answer.(*wire.MetadataResponse).Topics[0].ErrorCode); e != wire.TopicAuthorizationFailed {
-					t.Errorf("%s tells of %s: %v", n.name, topic, e)
+					t.Errorf("%s describes %s: %v", n.name, topic, e)
 				}
 			}
 		}

@@ -17,7 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// issuer has its public key and the token of nodes in files. Tokens live for half a minute.
+// issuer is an OAuth issuer that stores its public key and the nodes' token in files. Tokens are valid for 30
+// seconds.
 type issuer struct {
 	t   *testing.T
 	dir string
@@ -53,7 +54,8 @@ func (i *issuer) options() []string {
 	}
 }
 
-// Nodes found a cluster by tokens, go from one to the next without an election, and find together again after a time without any.
+// Nodes bootstrap a cluster with OAuth tokens, renew them without an election, and reconnect after a period without
+// valid tokens.
 func TestNodesShowTokens(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		i := newIssuer(t)
@@ -78,7 +80,7 @@ func TestNodesShowTokens(t *testing.T) {
 		}
 		time.Sleep(25 * time.Second)
 		if w.produce(0) == nil {
-			t.Error("nodes copy with tokens that have ended")
+			t.Error("nodes replicate with expired tokens")
 		}
 		for range 2 {
 			i.renew()
@@ -89,7 +91,8 @@ func TestNodesShowTokens(t *testing.T) {
 	})
 }
 
-// Where nodes and clients show tokens at one listener, a node is who has one for the same user, of the same issuer.
+// If nodes and clients present tokens on the same listener, only a token for the nodes' user from the same issuer
+// identifies a node.
 func TestTokensAmongUsers(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		const shared = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"
@@ -97,7 +100,7 @@ func TestTokensAmongUsers(t *testing.T) {
 		must(t, c.add(t, "", append(i.options(), shared)), c.add(t, "10.0.0.1:9092", append(i.options(), shared)))
 		_, err := peers.As[*wire.MetadataResponse](c.once(c.seeds[1], conn.Options{SASL: i.login("olga")}, wire.NewMetadataRequest()))
 		if must(t, err); c.passes(c.seeds[0], i.login("olga")) || !c.passes(c.seeds[0], i.login("node")) {
-			t.Error("the user does not decide who is a node")
+			t.Error("the token's user does not determine whether a client is a node")
 		}
 		c.staysOut(t, c.seeds[0], append(newIssuer(t).options(), shared)...)
 	})

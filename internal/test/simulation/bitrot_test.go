@@ -20,7 +20,7 @@ import (
 
 const scrubberOff = "log.scrub.bytes.per.second=0"
 
-// storedBatch is where a batch lies on a node's disk.
+// storedBatch is the location of a batch on a node's disk.
 type storedBatch struct {
 	path      string
 	position  int64

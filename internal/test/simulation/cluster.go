@@ -110,7 +110,7 @@ func (c *Cluster) Settle() error {
 			return nil
 		}
 		if time.Since(began) > healing {
-			return fmt.Errorf("not healed after %v: %w", healing, err)
+			return fmt.Errorf("not recovered after %v: %w", healing, err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -148,7 +148,7 @@ func isWhole(m *wire.MetadataResponse, nodes, partitions int) error {
 	}
 	for _, p := range t.Partitions {
 		if p.ErrorCode != 0 || len(p.IsrNodes) != len(p.ReplicaNodes) {
-			return fmt.Errorf("%s-%d: leader %d, replicas %v, in sync %v, %s",
+			return fmt.Errorf("%s-%d: leader %d, replicas %v, ISR %v, %s",
 				*t.Name, p.PartitionIndex, p.LeaderID, p.ReplicaNodes, p.IsrNodes, wire.ErrorCode(p.ErrorCode))
 		}
 	}
@@ -228,7 +228,7 @@ func (c *Cluster) compare() error {
 	for _, w := range c.writers {
 		for i := range w.parts {
 			if name := fmt.Sprintf("%s-%d", w.topic, i); copies[name] != 3 {
-				return fmt.Errorf("%s has %d copies", name, copies[name])
+				return fmt.Errorf("%s has %d replicas", name, copies[name])
 			}
 		}
 	}

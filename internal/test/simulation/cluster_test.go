@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// clusterLog is told what nodes say.
+// clusterLog returns the log handler for the nodes.
 func clusterLog(t *testing.T) slog.Handler {
 	if *logs {
 		return slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})
@@ -22,7 +22,7 @@ func clusterLog(t *testing.T) slog.Handler {
 	return slog.DiscardHandler
 }
 
-// Three nodes find each other, copy a topic to all of them, and stop.
+// Three nodes form a cluster, replicate a topic and shut down.
 func TestClusterForms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
@@ -46,8 +46,7 @@ func TestClusterForms(t *testing.T) {
 	})
 }
 
-// When a node dies others do its work soon after its session has ended. It comes back
-// and catches up.
+// When a node fails, others take over soon after its session expires. It then returns and catches up.
 func TestClusterGoesOn(t *testing.T) {
 	f := func(name string, how ending, find func(*Cluster) (*node, error)) {
 		t.Run(name, func(t *testing.T) {
@@ -60,7 +59,7 @@ func TestClusterGoesOn(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				w := c.writers[0] // Who asks that node waits for it, too.
+				w := c.writers[0] // A request to the failed node would add its timeout to the measurement.
 				w.seeds = slices.DeleteFunc(slices.Clone(c.seeds), func(at string) bool { return at == n.address() })
 				began := time.Now()
 				if how == stop {
@@ -72,9 +71,9 @@ func TestClusterGoesOn(t *testing.T) {
 					t.Fatal(err)
 				}
 				if took := time.Since(began); took > 30*time.Second {
-					t.Errorf("nothing could be written for %v", took)
+					t.Errorf("writes were unavailable for %v", took)
 				} else {
-					t.Logf("written again after %v", took)
+					t.Logf("writes resumed after %v", took)
 				}
 				n.start(1)
 				if err := cmp.Or(n.await(), c.Settle(), c.Finish()); err != nil {
@@ -93,8 +92,7 @@ func TestClusterGoesOn(t *testing.T) {
 	f("controller stops", stop, controller)
 }
 
-// A node that is cut off stops cleanly, though a client waits for what only the
-// controller decides.
+// An isolated node shuts down cleanly, even while a client's request waits for the controller.
 func TestStopsWithoutController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
@@ -109,7 +107,7 @@ func TestStopsWithoutController(t *testing.T) {
 			q := wire.NewCreateTopicsRequest()
 			wire.Extend(&q.Topics).Name = "a"
 			if _, err := c.writers[0].ask(n.address(), q); err == nil {
-				t.Error("a topic was made without a controller")
+				t.Error("a topic was created without a controller")
 			}
 		})
 		if err := n.stop(); err != nil {
@@ -124,11 +122,11 @@ func TestStopsWithoutController(t *testing.T) {
 	})
 }
 
-var stormy = flag.Int("clusters", 10, "how many clusters to put through a storm, times $BARNABAS_WORLDS")
+var stormy = flag.Int("clusters", 10, "number of seeds for TestClusterSurvivesRandomFaults, multiplied by $BARNABAS_WORLDS")
 
-// Nodes lose power, are killed and stopped while they work, start and stop, one after the
-// other, and the network is cut one way or both: what a client was told is kept, once and
-// in order. When it is over all copies are in sync, and the same.
+// One node after another loses power, is killed or is stopped, while it serves, starts or shuts down, and the
+// network is partitioned in one or both directions. Acknowledged records must be kept exactly once and in order, and
+// all replicas must end up in sync and identical.
 func TestClusterWeathersStorms(t *testing.T) {
 	for seed := range seeds.Each(t, *stormy) {
 		synctest.Test(t, func(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What is wrong with one resource is no other's fault, whichever node is asked: its own
-// settings a node judges itself, topics the controller.
+// An invalid resource does not fail the others in the request, on any node. A node validates its own settings, and
+// the controller validates topics.
 func TestEachResourceHasItsAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
@@ -46,7 +46,7 @@ func TestEachResourceHasItsAnswer(t *testing.T) {
 				k := wire.Extend(&x.Configs)
 				k.Name, k.Value = a.key, &a.value
 				if a.kind == metadata.ResourceBrokerLogger {
-					continue // The old request does not know them.
+					continue // The legacy AlterConfigs API does not support these.
 				}
 				y := wire.Extend(&old.Resources)
 				y.ResourceType, y.ResourceName = int8(a.kind), named(a.name)

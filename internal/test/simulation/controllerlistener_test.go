@@ -44,7 +44,7 @@ func TestControllersAreDescribedByListener(t *testing.T) {
 			r, err := peers.As[*wire.DescribeClusterResponse](c.once(fmt.Sprint("10.0.0.2:", port), conn.Options{}, &wire.DescribeClusterRequest{EndpointType: 2}))
 			must(t, err)
 			if len(r.Brokers) != 3 || slices.ContainsFunc(r.Brokers, func(b wire.DescribeClusterResponseDescribeClusterBroker) bool { return b.Port != port }) {
-				t.Errorf("asked at port %d: %+v", port, r.Brokers)
+				t.Errorf("request on port %d: %+v", port, r.Brokers)
 			}
 		}
 	})

@@ -139,7 +139,7 @@ func (c *Cluster) startAll(pause time.Duration, nodes ...*node) error {
 	return errors.Join(errs...)
 }
 
-// DataLossStorm lets clients work while one node after the other loses synced data. Half of the time the whole cluster
+// InjectDataLoss runs the clients while one node after another loses synced data. Half of the time the whole cluster
 // goes down with it. The cluster has to repair each loss before the next.
 func (c *Cluster) DataLossStorm(losses int) error {
 	for i := range losses {

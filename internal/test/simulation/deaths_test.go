@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// When a process crashes, others lead all that it led, and acknowledge records, long before its
-// session is over.
+// When a broker process crashes, other brokers take over its partitions and acknowledge records long before its
+// session expires.
 func TestCrashIsNoticedAtOnce(t *testing.T) {
 	f := func(name string, within time.Duration, controls bool) {
 		t.Run(name, func(t *testing.T) {
@@ -50,8 +50,8 @@ func TestCrashIsNoticedAtOnce(t *testing.T) {
 					}
 				}
 				took := time.Since(began)
-				if t.Logf("all can be written after %v", took); took > within {
-					t.Errorf("all can be written after %v", took)
+				if t.Logf("all partitions are writable after %v", took); took > within {
+					t.Errorf("all partitions are writable only after %v", took)
 				}
 				n.start(1)
 				if err := cmp.Or(n.await(), c.Settle(), c.Finish()); err != nil {
@@ -60,11 +60,11 @@ func TestCrashIsNoticedAtOnce(t *testing.T) {
 			})
 		})
 	}
-	f("broker", 2*time.Second, false) // Half a second, and what a client waits that asked too early.
+	f("broker", 2*time.Second, false) // Half a second, plus the backoff of a client that retried too early.
 	f("controller", 4*time.Second, true)
 }
 
-// ledWithout reports whether a node knows leaders of all partitions, of which one is gone.
+// checkLeadersExcept checks that a node knows a leader other than gone for every partition.
 func (w *writer) ledWithout(at *node, gone int32) error {
 	m, err := w.describe(at.address())
 	if err != nil {

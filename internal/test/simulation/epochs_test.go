@@ -31,7 +31,8 @@ func (n *node) storeQuorumEpoch(epoch int) error {
 	return vfs.WriteFile(n.disk, "/data/__cluster_metadata-0/quorum-state", []byte(state))
 }
 
-// If the metadata log itself has reached the last epoch, the node names the way out, and that way works.
+// If the metadata log itself has reached the last epoch, the node's error names the recovery command, and that
+// command works.
 func TestExhaustedEpochsAreRecovered(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		for _, n := range c.nodes {

@@ -59,7 +59,7 @@ func (w *writer) checkCommittedAt(at string, index int) error {
 	}
 	p := r.Topics[0].Partitions[0]
 	if p.ErrorCode == 0 && max(0, p.CommittedOffset) != int64(want) {
-		return wrong{fmt.Errorf("committed %d, and the group knows %d", want, p.CommittedOffset)}
+		return wrong{fmt.Errorf("committed %d, but the group has %d", want, p.CommittedOffset)}
 	}
 	return errorOf(p.ErrorCode)
 }
@@ -182,13 +182,13 @@ func (w *writer) checkOthers(at string) error {
 		names[*t.Name] = true
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 || len(p.IsrNodes) != 3 {
-				return fmt.Errorf("%s-%d: leader %d, in sync %v of %v, %s", *t.Name, p.PartitionIndex, p.LeaderID, p.IsrNodes, p.ReplicaNodes, wire.ErrorCode(p.ErrorCode))
+				return fmt.Errorf("%s-%d: leader %d, ISR %v of %v, %s", *t.Name, p.PartitionIndex, p.LeaderID, p.IsrNodes, p.ReplicaNodes, wire.ErrorCode(p.ErrorCode))
 			}
 		}
 	}
 	for name, there := range w.others {
 		if names[name] != there {
-			return fmt.Errorf("%s is there: %v, and should be: %v", name, names[name], there)
+			return fmt.Errorf("%s exists: %v, want %v", name, names[name], there)
 		}
 	}
 	return nil

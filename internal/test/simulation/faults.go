@@ -28,7 +28,7 @@ func (c *Cluster) Storm(ends int) error {
 			err = c.end(c.nodes[c.rng.IntN(len(c.nodes))], ending(c.rng.IntN(int(endings))))
 		}
 		if err != nil {
-			ended = fmt.Errorf("end %d: %w", i, err)
+			ended = fmt.Errorf("node failure %d: %w", i, err)
 		}
 	}
 	close(done)

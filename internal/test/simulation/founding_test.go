@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
-// names is a DNS that can change its answers.
+// fakeDNS is a resolver whose records a test can change.
 type names struct {
 	sync.Mutex
 	hosts map[string][]string
@@ -46,8 +46,8 @@ func (n *names) LookupSRV(_ context.Context, _, _, name string) (string, []*net.
 	return name, n.srv[name], nil
 }
 
-// A node waits for names that DNS does not know yet: of one record for all nodes
-// (cluster.discover), or of a host with several addresses.
+// A node waits for DNS names that do not resolve yet: an SRV record for all nodes (cluster.discover), or a host with
+// several addresses.
 func TestNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -84,8 +84,8 @@ func TestNames(t *testing.T) {
 	})
 }
 
-// Nodes with new disks that know each other found one cluster (cluster.bootstrap.expect),
-// and all vote, wherever their first starts are cut short. One that comes later joins.
+// Nodes with empty disks that know each other bootstrap a single cluster (cluster.bootstrap.expect) in which all are
+// voters, wherever their first start is interrupted. A node that starts later joins it.
 func TestFounders(t *testing.T) {
 	for seed := range seeds.Each(t, 5) {
 		synctest.Test(t, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestFounders(t *testing.T) {
 	}
 }
 
-// heard closes a channel when something is logged that begins with a text.
+// logWatcher closes a channel when a log message starts with a given text.
 type heard struct {
 	slog.Handler
 	text string
@@ -154,8 +154,8 @@ func (h heard) WithAttrs(a []slog.Attr) slog.Handler {
 	return h
 }
 
-// A node that has a cluster of its own is refused when it is told to join another. Where that one
-// comes up later, the node goes on and says so.
+// A node that has its own cluster fails to start if it is configured to join another. If the other cluster comes up
+// later, the node keeps running and logs the conflict.
 func TestOtherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -187,7 +187,7 @@ func TestOtherCluster(t *testing.T) {
 		select {
 		case <-h.done:
 		case <-time.After(time.Minute):
-			t.Error("nothing is said")
+			t.Error("the conflict was not logged")
 		}
 	})
 }

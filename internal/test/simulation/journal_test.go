@@ -20,13 +20,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var blackouts = flag.Int("blackouts", 2, "how many clusters lose all power again and again, times $BARNABAS_WORLDS")
+var blackouts = flag.Int("blackouts", 2, "number of seeds for TestJournalsSurvivePowerFailures, multiplied by $BARNABAS_WORLDS")
 
-// wide is enough partitions for the journal to take what one request brings them.
+// journalPartitions is enough partitions for one produce request to be synced through the journal.
 const wide = 30
 
-// The power of all nodes fails at once, while what was acknowledged last is in their journals only, and of one again while
-// it starts. No record is lost, one that is sent again is not stored twice, and transactions, open ones too, end as they were told.
+// All nodes lose power at once while the latest acknowledged records are only in their journals, and one loses power
+// again during startup. No record is lost, no retried record is duplicated, and transactions, including open ones,
+// end as requested.
 func TestJournalsInBlackouts(t *testing.T) {
 	// Syncs take no time here: with a core of its own the flusher might never find many logs dirty.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -47,11 +48,11 @@ func TestJournalsInBlackouts(t *testing.T) {
 		})
 	}
 	if restored.n.Load() == 0 {
-		t.Error("no start needed a journal, so this test shows nothing")
+		t.Error("no start restored records from a journal, so this test proves nothing")
 	}
 }
 
-// restores counts the starts that found records in a journal only.
+// restoreCounter counts the starts that restored records from a journal.
 type restores struct {
 	slog.Handler
 	n atomic.Int64
@@ -74,7 +75,7 @@ func writeInBlackouts(c *Cluster) error {
 	}
 	w, x := c.writers[0], &transactor{writer: c.writers[1]}
 	defer x.close()
-	c.writers = c.writers[:1] // Finish has no work for it.
+	c.writers = c.writers[:1] // Finish does not check this writer.
 	if err := x.begin(); err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func writeInBlackouts(c *Cluster) error {
 		for i := range w.parts {
 			w.parts[i].sent = append(w.parts[i].sent, fmt.Sprint("round ", round))
 		}
-		// One transaction ends before the blackout, the next is open in it.
+		// One transaction ends before the power failure, and the next is open during it.
 		if err := cmp.Or(w.produceToAll(round), x.writeToAll(), x.finish(round%2 == 0), x.writeToAll()); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
@@ -105,7 +106,7 @@ func writeInBlackouts(c *Cluster) error {
 	return nil
 }
 
-// cutAllPower is a blackout after which one node ends once more, while it starts.
+// cutAllPower cuts the power to all nodes, and then crashes one of them again during startup.
 func (c *Cluster) cutAllPower() error {
 	for _, n := range c.nodes {
 		n.crash(powerCut, 0)
@@ -123,7 +124,7 @@ func (c *Cluster) cutAllPower() error {
 	return err
 }
 
-// produceToAll sends each partition the value that it is to have at an offset, which it may have already.
+// produceToAll sends each partition the value for an offset, which may be a duplicate.
 func (w *writer) produceToAll(offset int) error {
 	o := record.BuilderOptions{Producer: &record.Producer{ID: model.ProducerID(w.pid), Sequence: int32(offset)}}
 	return w.sendToAll(o, w.parts[0].sent[offset], nil, func(r wire.ProduceResponsePartitionProduceResponse) error {

@@ -18,24 +18,24 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// command makes a topic, or deletes it.
+// command creates or deletes a topic.
 type command struct {
 	topic  string
 	create bool
 }
 
-// outcome is what a client heard of a command.
+// outcome is the result of a command as the client saw it.
 type outcome int
 
 const (
-	unheard outcome = iota // It may have happened, and may still happen.
+	unheard outcome = iota // The command may have taken effect, or may still do so.
 	done
 	needless
 )
 
-func (o outcome) String() string { return [...]string{"unheard", "done", "needless"}[o] }
+func (o outcome) String() string { return [...]string{"unknown", "done", "no-op"}[o] }
 
-// topics says what may follow from a command where a topic is there, or is not.
+// topicModel is the linearizability model of topic creation and deletion.
 func topics() porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Partition: func(history []porcupine.Operation) (byTopic [][]porcupine.Operation) {
@@ -56,7 +56,7 @@ func topics() porcupine.Model {
 			case output.(outcome) == unheard:
 				return []any{there, wanted}
 			case output.(outcome) == done && there == wanted:
-				return nil // Somebody else was told so, and nobody took it back.
+				return nil // Another client's command has already had this effect, and none has undone it.
 			case output.(outcome) == needless && there != wanted:
 				return nil
 			}
@@ -67,7 +67,7 @@ func topics() porcupine.Model {
 	return m.ToModel()
 }
 
-// order sends a command to some node.
+// sendCommand sends a command to a random node.
 func (w *writer) order(c command) outcome {
 	var code int16
 	if c.create {
@@ -99,7 +99,7 @@ func (w *writer) order(c command) outcome {
 	return unheard
 }
 
-// newest is how far a node's metadata is, -1 before it has any.
+// metadataEpoch returns the offset of a node's metadata, or -1 if it has none.
 func (w *writer) newest(at string) (epoch int64, answered bool) {
 	q := wire.NewApiVersionsRequest()
 	q.ClientSoftwareName, q.ClientSoftwareVersion = "test", "1"
@@ -110,9 +110,8 @@ func (w *writer) newest(at string) (epoch int64, answered bool) {
 	return answer.(*wire.ApiVersionsResponse).FinalizedFeaturesEpoch, true
 }
 
-// Commands to a cluster, by whichever node, take effect one after the other, each between
-// its request and its answer; twice only if it is under way when a controller dies. What a
-// node knows never gets older while it lives.
+// Topic commands are linearizable, whichever node receives them. A command takes effect twice only if it is in
+// flight when a controller fails. A running node's metadata never goes back in time.
 func TestCommandsHaveAnOrder(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
@@ -146,14 +145,14 @@ func commandInOrder(t *testing.T, c *Cluster) {
 				}
 				mu.Lock()
 				history = append(history, porcupine.Operation{ClientId: id, Input: in, Call: int64(call), Output: out, Return: int64(back)})
-				if deaths.Load() != died { // A node that heard nothing of the controller asks the next one, as Kafka's do.
+				if deaths.Load() != died { // A node that gets no response from the controller retries with the next one, as in Kafka.
 					history = append(history, porcupine.Operation{ClientId: id + 50, Input: in, Call: int64(call), Output: unheard, Return: int64(back)})
 				}
 				mu.Unlock()
-				if out == unheard { // A client has one command at a time.
+				if out == unheard { // A client has one command in flight at a time.
 					id += 100
 				}
-				// All come at about the same moments, or their commands would seldom meet.
+				// The clients send at about the same moments, because their commands would rarely overlap otherwise.
 				time.Sleep(beat - time.Since(began)%beat + time.Duration(w.rng.IntN(4000))*time.Microsecond)
 			}
 		})
@@ -166,9 +165,9 @@ func commandInOrder(t *testing.T, c *Cluster) {
 			at := w.anybody()
 			switch now, answered := w.newest(at); {
 			case !answered:
-				known[at] = -1 // It may be another life.
+				known[at] = -1 // The node may have restarted.
 			case now < known[at]:
-				t.Errorf("%s knew of %d, and now of %d", at, known[at], now)
+				t.Errorf("the metadata of %s went back from %d to %d", at, known[at], now)
 			default:
 				known[at] = now
 			}
@@ -198,11 +197,11 @@ func commandInOrder(t *testing.T, c *Cluster) {
 		}
 	}
 	if heard < len(history)/2 {
-		t.Errorf("%d of %d commands were answered", heard, len(history))
+		t.Errorf("only %d of %d commands got a response", heard, len(history))
 	}
 	for _, ofTopic := range topics().Partition(history) {
 		if !porcupine.CheckOperations(topics(), ofTopic) {
-			t.Errorf("seed %d: no order explains these answers:\n%s", c.seed, told(ofTopic))
+			t.Errorf("seed %d: the history is not linearizable:\n%s", c.seed, told(ofTopic))
 		}
 	}
 	if err := c.Stop(); err != nil {
@@ -210,7 +209,7 @@ func commandInOrder(t *testing.T, c *Cluster) {
 	}
 }
 
-// told is a history for people to read, in the order of the requests.
+// formatHistory formats a history in request order.
 func told(history []porcupine.Operation) string {
 	slices.SortFunc(history, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	var b strings.Builder

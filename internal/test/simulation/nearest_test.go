@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// fetchFrom asks a node for the first partition, as a client in a rack does.
+// fetchFrom fetches the first partition from a node, as a consumer in a rack.
 func (w *writer) fetchFrom(t *testing.T, at, rack string) wire.FetchResponsePartitionData {
 	t.Helper()
 	q := wire.NewFetchRequest()
@@ -28,7 +28,8 @@ func (w *writer) fetchFrom(t *testing.T, at, rack string) wire.FetchResponsePart
 	return answer.(*wire.FetchResponse).Responses[0].Partitions[0]
 }
 
-// A consumer is sent to the follower in its rack, if that is wanted. A follower answers whoever asks it.
+// With the rack-aware selector, a consumer is redirected to the follower in its rack. A follower serves any consumer
+// that fetches from it.
 func TestSelectorSettings(t *testing.T) {
 	f := func(selector string, near bool) {
 		t.Helper()
@@ -63,7 +64,7 @@ func TestSelectorSettings(t *testing.T) {
 				t.Fatal(err)
 			}
 			leader := m.Topics[0].Partitions[0].LeaderID
-			other := leader%3 + 1 // Node and rack.
+			other := leader%3 + 1 // Both the node id and the rack.
 			fetch := func(node int32) wire.FetchResponsePartitionData {
 				return w.fetchFrom(t, c.seeds[node-1], fmt.Sprint(other))
 			}
@@ -72,10 +73,10 @@ func TestSelectorSettings(t *testing.T) {
 			}
 			var a wire.FetchResponsePartitionData
 			for began := time.Now(); len(a.Records) == 0 && time.Since(began) < 5*time.Second; time.Sleep(100 * time.Millisecond) {
-				a = fetch(other) // It hears with its own fetches how far it may be read.
+				a = fetch(other) // The follower learns the high watermark from its own fetches.
 			}
 			if len(a.Records) == 0 {
-				t.Errorf("%q: the follower gives nothing, code %d", selector, a.ErrorCode)
+				t.Errorf("%q: the follower returns no records, code %d", selector, a.ErrorCode)
 			}
 		})
 	}

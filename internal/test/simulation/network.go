@@ -59,7 +59,7 @@ func (n *network) delay(most time.Duration) {
 	n.mu.slow = most
 }
 
-// pass blocks until bytes have crossed a link. It returns false if givenUp is closed while the link is cut.
+// traverse blocks until bytes have crossed a link. It returns false if cancelled is closed while the link is cut.
 func (n *network) pass(w way, givenUp <-chan struct{}) bool {
 	for {
 		cut, late := n.look(w)
@@ -101,8 +101,8 @@ type host struct {
 
 func (n *network) host(name string) *host { return &host{net: n, name: name} }
 
-// end closes the host's listeners and connections. If silent is set, peers notice nothing until the machine's next
-// incarnation calls mend.
+// shutDown closes the host's listeners and connections. If silent is set, peers notice nothing until the machine's
+// next incarnation calls heal.
 func (h *host) end(silent bool) {
 	if silent {
 		h.net.cut(way{h.name, ""})
@@ -117,7 +117,7 @@ func (h *host) end(silent bool) {
 	}
 }
 
-// mend restores the links that a silent end cut.
+// heal restores the links that a silent shutDown cut.
 func (h *host) mend() {
 	h.net.mend(way{h.name, ""})
 	h.net.mend(way{"", h.name})
@@ -208,7 +208,7 @@ func (h *host) carry(w way, from, to net.Conn) {
 	}
 }
 
-// door is a listener.
+// listener is a simulated net.Listener.
 type door struct {
 	host     *host
 	address  string

@@ -139,8 +139,8 @@ func TestOnlyNodesPassBeforeACLsAreLoaded(t *testing.T) {
 	})
 }
 
-// A cluster whose nodes already meet without credentials on a client listener stays available, logs an error, and
-// closes the hole with cluster secure.
+// A cluster whose nodes already connect without credentials on a client listener stays available and logs an error.
+// Running cluster secure closes the hole.
 func TestClusterWithoutNodeCredentials(t *testing.T) {
 	const report = "nodes have no credentials"
 	withNetwork(t, func(t *testing.T, c *Cluster) {

@@ -30,8 +30,7 @@ type node struct {
 	ahead   time.Duration      // Clock skew, applied from the next start.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
 	fault atomic.Pointer[func(vfs.Op) error]
-	// ghosts tracks crashed incarnations, which keep running for a while, cut off from the network and the node's
-	// disk.
+	// zombies tracks crashed incarnations, which keep running for a while, cut off from the network and the node's disk.
 	ghosts sync.WaitGroup
 }
 

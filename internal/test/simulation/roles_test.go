@@ -22,13 +22,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// asController are the lines of Kafka's controller.properties for a node.
+// controllerSettings returns the settings of Kafka's controller.properties for a node.
 func asController(n *node, id int) []string {
 	at := "CONTROLLER://" + n.name + ":9093"
 	return []string{"process.roles=controller", fmt.Sprint("node.id=", id), "listeners=" + at, "advertised.listeners=" + at, "controller.listener.names=CONTROLLER"}
 }
 
-// prepareController makes a node that is no broker, and has not started.
+// prepareController creates a dedicated controller without starting it.
 func (c *Cluster) prepareController(t *testing.T, id int, more ...string) *node {
 	n := c.prepare(t, nil)
 	c.seeds = c.seeds[:len(c.seeds)-1]
@@ -36,8 +36,8 @@ func (c *Cluster) prepareController(t *testing.T, id int, more ...string) *node 
 	return n
 }
 
-// apart starts brokers and controllers at the same time, as Kafka lays them out. The controllers are the
-// nodes 1 and up; the cluster gives the brokers their ids.
+// newDedicatedCluster starts brokers and dedicated controllers at the same time, in Kafka's layout. The controllers
+// have the ids 1 and up, and the cluster assigns the brokers' ids.
 func apart(t *testing.T, seed uint64, brokers, controllers int, more ...string) *Cluster {
 	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed), voters: controllers}
 	c.net.delay(time.Millisecond)
@@ -68,17 +68,17 @@ func apart(t *testing.T, seed uint64, brokers, controllers int, more ...string) 
 	return c
 }
 
-// withApart runs f beside such a cluster.
+// withDedicatedControllers runs f on a cluster with dedicated controllers.
 func withApart(t *testing.T, brokers, controllers int, f func(t *testing.T, c *Cluster), more ...string) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apart(t, 1, brokers, controllers, more...)
-		defer time.Sleep(time.Second) // For what is on its way in the network.
+		defer time.Sleep(time.Second) // Let messages in flight arrive.
 		defer func() { must(t, c.Stop()) }()
 		f(t, c)
 	})
 }
 
-// examine does what cluster status does.
+// clusterStatus returns what the cluster status command reports.
 func (c *Cluster) examine(t *testing.T, address string) *health.Cluster {
 	t.Helper()
 	x := conn.New(address, conn.Options{Dial: c.net.host("visitor").dial})
@@ -88,7 +88,7 @@ func (c *Cluster) examine(t *testing.T, address string) *health.Cluster {
 	return h
 }
 
-// shows waits until cluster status says so: controllers, brokers, and what is amiss. A star is a vote.
+// awaitStatus waits until cluster status reports the given controllers, brokers and problems. A star marks a voter.
 func (c *Cluster) shows(t *testing.T, want string) {
 	t.Helper()
 	names := func(nodes []*health.Node) (out []string) {
@@ -107,7 +107,7 @@ func (c *Cluster) shows(t *testing.T, want string) {
 	t.Fatalf("the cluster is %s, want %s", got, want)
 }
 
-// isRefused starts a node that must not, and holds it to its reason.
+// mustFailToStart starts a node and checks that it fails for the given reason.
 func isRefused(t *testing.T, n *node, why string) {
 	t.Helper()
 	n.start(1)
@@ -117,7 +117,8 @@ func isRefused(t *testing.T, n *node, why string) {
 	_ = n.stop() // The same error.
 }
 
-// Controllers (process.roles=controller) vote and get no copies, and no client is sent to one, whomever it asks.
+// Dedicated controllers (process.roles=controller) are voters and get no replicas, and no node directs a client to
+// one.
 func TestControllersApart(t *testing.T) {
 	f := func(brokers, controllers, copies int, want string) {
 		withApart(t, brokers, controllers, func(t *testing.T, c *Cluster) {
@@ -127,7 +128,7 @@ func TestControllersApart(t *testing.T) {
 			x.Name, x.NumPartitions, x.ReplicationFactor = "letters", 6, -1
 			made, err := peers.As[*wire.CreateTopicsResponse](c.once(c.seeds[0], conn.Options{}, create))
 			if must(t, err); made.Topics[0].ErrorCode != 0 || int(made.Topics[0].ReplicationFactor) != copies {
-				t.Fatalf("%+v, want %d copies", made.Topics[0], copies)
+				t.Fatalf("%+v, want %d replicas", made.Topics[0], copies)
 			}
 			isBroker := func(id int32) bool { return int(id) > controllers }
 			for _, at := range []string{c.seeds[0], c.nodes[brokers].name + ":9093"} {
@@ -151,10 +152,10 @@ func TestControllersApart(t *testing.T) {
 					}
 				}
 				if len(m.Brokers) != brokers || len(m.Topics) != 2 || !isBroker(slices.Min(named)) {
-					t.Errorf("%s tells of %d brokers and %d topics, on the nodes %v", at, len(m.Brokers), len(m.Topics), named)
+					t.Errorf("%s reports %d brokers and %d topics, on the nodes %v", at, len(m.Brokers), len(m.Topics), named)
 				}
 			}
-			// Kafka's tools with --bootstrap-controller ask so.
+			// Kafka's tools send this request with --bootstrap-controller.
 			q := wire.NewDescribeClusterRequest()
 			q.EndpointType = 2
 			r, err := peers.As[*wire.DescribeClusterResponse](c.once(c.nodes[brokers].name+":9093", conn.Options{}, q))
@@ -168,7 +169,7 @@ func TestControllersApart(t *testing.T) {
 	f(2, 3, 1, "[1* 2* 3*] [4 5] []")
 }
 
-// The only broker of a cluster is seen to die, and leads again when it is back.
+// The only broker of a cluster is fenced when it fails, and leads again when it returns.
 func TestOnlyBrokerOfControllers(t *testing.T) {
 	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
 		at := c.nodes[1].name + ":9093"
@@ -183,7 +184,7 @@ func TestOnlyBrokerOfControllers(t *testing.T) {
 	})
 }
 
-// A broker whose only controller has lost its disk waits for it, and is not told to empty its own.
+// A broker whose only controller has lost its disk waits for it, and is not asked to wipe its own.
 func TestOnlyControllerIsWiped(t *testing.T) {
 	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
 		broker, controller := c.nodes[0], c.nodes[1]
@@ -202,8 +203,9 @@ func TestOnlyControllerIsWiped(t *testing.T) {
 	})
 }
 
-// Crashes are noticed long before a session ends: that of the active controller, and that of a broker, at which
-// it has to look by a listener that it has not. No broker gets the vote of a dead controller.
+// Crashes are detected long before the session expires: that of the active controller, and that of a broker, which
+// the controller has to probe on a listener that it does not have itself. No broker replaces a dead controller as a
+// voter.
 func TestControllerDies(t *testing.T) {
 	withApart(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(3), c.Settle())
@@ -211,7 +213,7 @@ func TestControllerDies(t *testing.T) {
 		n, err := c.controller(w)
 		must(t, err)
 		dead, id := n.life.broker.NodeID(), int32(c.nodes[2].life.broker.NodeID())
-		began := time.Now() // Virtual.
+		began := time.Now() // Virtual time.
 		n.crash(kill, 0)
 		c.nodes[2].crash(kill, 0)
 		for err := w.ledWithout(c.nodes[0], id); err != nil; err = w.ledWithout(c.nodes[0], id) {
@@ -221,22 +223,22 @@ func TestControllerDies(t *testing.T) {
 		}
 		t.Logf("others lead after %v", time.Since(began))
 		c.nodes[2].start(1)
-		time.Sleep(2 * time.Minute) // After one it could be replaced.
+		time.Sleep(2 * time.Minute) // After one minute the voter could be replaced.
 		c.shows(t, fmt.Sprintf("[1* 2* 3*] [4 5 6] [node %d does not answer]", dead))
 
-		n.disk = vfs.NewMem() // With its id it is that node again.
+		n.disk = vfs.NewMem() // With the same id it is the same node again.
 		n.start(1)
 		must(t, n.await())
 		c.shows(t, "[1* 2* 3*] [4 5 6] []")
 		time.Sleep(10 * time.Second)
 		other := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
-		must(t, other.stop(), w.retry(func() error { _, err := w.quorum(); return err })) // So the new disk votes.
+		must(t, other.stop(), w.retry(func() error { _, err := w.quorum(); return err })) // This works only if the new disk is a voter.
 		other.start(1)
 		must(t, other.await(), c.Finish())
 	})
 }
 
-// Controllers join nodes that have both roles, and a node changes its roles where no copy is lost by that.
+// Dedicated controllers can join combined nodes, and a node can change its roles if no replica is lost.
 func TestRolesChange(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		both := func(n *node, more ...string) []string {
@@ -283,7 +285,8 @@ func TestRolesChange(t *testing.T) {
 	})
 }
 
-// A controller without a vote is shown, comes back if it is forgotten while it runs, and not if it is gone.
+// A non-voting controller is listed. If it is unregistered while running, it registers again; if it is down, it
+// stays unregistered.
 func TestControllerIsForgotten(t *testing.T) {
 	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
 		n := c.prepareController(t, 7, "cluster.join=10.0.0.2:9093")
@@ -305,7 +308,7 @@ func TestControllerIsForgotten(t *testing.T) {
 	})
 }
 
-// Controllers get the cluster's key with the brokers, and it is not made while one is away.
+// Controllers get the cluster key along with the brokers, and the cluster cannot be secured while one is down.
 func TestSecuresControllers(t *testing.T) {
 	withApart(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(1), c.Settle())
@@ -315,20 +318,20 @@ func TestSecuresControllers(t *testing.T) {
 		id := away.life.broker.NodeID()
 		must(t, away.stop())
 		if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), fmt.Sprint("because of node ", id)) {
-			t.Fatal("while a controller is away: ", err)
+			t.Fatal("while a controller is down: ", err)
 		}
 		away.start(1)
 		must(t, away.await(), c.secure(c.seeds[0], clustertls.RefusePlain))
 		for _, n := range c.nodes[3:] {
 			if c.passes(n.name+":9093", nil) {
-				t.Errorf("%s takes a node without the key", n.name)
+				t.Errorf("%s accepts a node without the key", n.name)
 			}
 		}
 		must(t, c.blackout(), c.Settle(), c.secure(c.seeds[0], clustertls.Plain), c.Finish())
 	})
 }
 
-// Rules of access are kept by controllers, and they judge what brokers pass on by them.
+// Dedicated controllers store ACLs and apply them to the requests that brokers forward.
 func TestControllersJudge(t *testing.T) {
 	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
 		deny := wire.NewCreateAclsRequest()
@@ -346,7 +349,8 @@ func TestControllersJudge(t *testing.T) {
 	}, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
 }
 
-// What TestClusterWeathersStorms holds, holds with controllers apart. They have no log but that of the metadata.
+// The guarantees of TestClusterSurvivesRandomFaults also hold with dedicated controllers, which store only the
+// metadata log.
 func TestControllersWeatherStorms(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {

@@ -26,7 +26,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// withNetwork runs f beside a cluster that has no nodes yet.
+// withNetwork runs f on a cluster that has no nodes yet.
 func withNetwork(t *testing.T, f func(t *testing.T, c *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -42,7 +42,7 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// once asks over a connection of its own.
+// requestOnce sends a request on a new connection.
 func (c *Cluster) once(address string, o conn.Options, q wire.Request) (wire.Response, error) {
 	o.Dial = c.net.host("visitor").dial
 	x := conn.New(address, o)
@@ -52,7 +52,7 @@ func (c *Cluster) once(address string, o conn.Options, q wire.Request) (wire.Res
 	return x.Do(ctx, q)
 }
 
-// secure does what the command does.
+// secure sends the request of the cluster secure command.
 func (c *Cluster) secure(address string, to clustertls.Step) error {
 	q := wire.NewUpdateFeaturesRequest()
 	u := wire.Extend(&q.FeatureUpdates)
@@ -67,13 +67,13 @@ func (c *Cluster) secure(address string, to clustertls.Step) error {
 	return err
 }
 
-// passes reports whether a client is served what only nodes may ask.
+// isTreatedAsNode reports whether a client is served a request that is reserved for nodes.
 func (c *Cluster) passes(address string, login sasl.Mechanism) bool {
 	_, err := c.once(address, conn.Options{SoftwareName: peers.SoftwareName, SASL: login}, wire.NewBrokerHeartbeatRequest())
 	return err == nil
 }
 
-// staysOut holds that a further node does not get in.
+// mustNotJoin checks that an additional node cannot join.
 func (c *Cluster) staysOut(t *testing.T, join string, options ...string) {
 	t.Helper()
 	n := c.prepare(t, options)
@@ -88,7 +88,7 @@ func (c *Cluster) staysOut(t *testing.T, join string, options ...string) {
 	must(t, n.stop())
 }
 
-// together starts all nodes at the same time.
+// startTogether starts all nodes at the same time.
 func (c *Cluster) together() (err error) {
 	for _, n := range c.nodes {
 		n.start(c.rng.Uint64())
@@ -99,7 +99,7 @@ func (c *Cluster) together() (err error) {
 	return err
 }
 
-// eavesdrop returns a function that tells what nodes have sent each other since it was last called.
+// eavesdrop returns a function that returns the inter-broker traffic since its last call.
 func (c *Cluster) eavesdrop() func() []byte {
 	var mu sync.Mutex
 	var heard []byte
@@ -126,8 +126,8 @@ func (n *node) key(t *testing.T) []byte {
 
 func keyOption(key []byte) string { return "cluster.key=" + base64.StdEncoding.EncodeToString(key) }
 
-// Who listens between the nodes reads records until the cluster is secured, and never the key; a node
-// needs that from then on. The way back forgets it.
+// An eavesdropper can read records until the cluster is secured, and never sees the key. From then on a node needs
+// the key. Reverting discards it.
 func TestSecure(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		heard := c.eavesdrop()
@@ -135,17 +135,17 @@ func TestSecure(t *testing.T) {
 		isOpen := func(want bool) {
 			t.Helper()
 			w := c.writers[0]
-			time.Sleep(time.Second) // Fetches that waited are answered where they were asked.
+			time.Sleep(time.Second) // Pending fetches are answered on their old connections.
 			heard()
 			must(t, w.produce(0))
 			time.Sleep(3 * time.Second)
 			all, sent := heard(), w.parts[0].sent
 			if record, name := bytes.Contains(all, []byte(sent[len(sent)-1])), bytes.Contains(all, []byte("node-")); record != want || name != want {
-				t.Errorf("a record is overheard: %t, a request: %t", record, name)
+				t.Errorf("a record is visible on the wire: %t, a request: %t", record, name)
 			}
 			for _, at := range c.seeds {
 				if c.passes(at, nil) != want {
-					t.Errorf("%s takes anybody for a node: %t", at, !want)
+					t.Errorf("%s treats any client as a node: %t", at, !want)
 				}
 			}
 		}
@@ -153,7 +153,7 @@ func TestSecure(t *testing.T) {
 		must(t, c.secure(c.seeds[1], clustertls.RefusePlain))
 		key := c.nodes[2].key(t)
 		if all := heard(); bytes.Contains(all, key) || bytes.Contains(all, base64.StdEncoding.AppendEncode(nil, key)) {
-			t.Error("the key is overheard")
+			t.Error("the key is visible on the wire")
 		}
 		isOpen(false)
 		must(t, c.secure(c.seeds[0], clustertls.RefusePlain), c.blackout(), c.Settle())
@@ -163,12 +163,12 @@ func TestSecure(t *testing.T) {
 		c.staysOut(t, c.seeds[0], keyOption(make([]byte, clustertls.KeyBytes)))
 		must(t, c.add(t, c.seeds[0], []string{keyOption(key)}))
 		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it has cluster.key") {
-			t.Errorf("back without a node that cannot: %v", err)
+			t.Errorf("reverting while a node has cluster.key: %v", err)
 		}
 		last := c.nodes[3]
 		must(t, last.stop())
 		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it is down") {
-			t.Errorf("back without a node that is away: %v", err)
+			t.Errorf("reverting while a node is down: %v", err)
 		}
 		last.options = nil
 		last.start(1)
@@ -183,7 +183,7 @@ func TestSecure(t *testing.T) {
 	})
 }
 
-// A node that reaches nobody stops without waiting until each of its connections has said farewell.
+// An isolated node shuts down without waiting for the TLS close of each connection.
 func TestSecuredNodeStops(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		err := errors.Join(c.secure(c.seeds[0], clustertls.RefusePlain), w.produce(0), w.commit(0))
@@ -196,8 +196,8 @@ func TestSecuredNodeStops(t *testing.T) {
 	})
 }
 
-// A cluster goes there and back all the time while nodes crash and ways are cut: none is ever left
-// outside, and nothing is lost.
+// The cluster is repeatedly secured and reverted while nodes crash and links are cut. No node is locked out, and no
+// record is lost.
 func TestSecureInStorms(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
@@ -216,7 +216,7 @@ func (c *Cluster) secureInStorm(rng *rand.Rand) error {
 	over := make(chan error, 1)
 	go func() { over <- c.Storm(5) }()
 	for len(over) == 0 {
-		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RefusePlain) // It may be cut short anywhere.
+		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RefusePlain) // A fault may interrupt it at any step.
 		time.Sleep(draw(rng, 4*time.Second))
 	}
 	if err := cmp.Or(<-over, c.Settle(), c.secure(c.seeds[0], clustertls.RefusePlain)); err != nil {
@@ -225,7 +225,7 @@ func (c *Cluster) secureInStorm(rng *rand.Rand) error {
 	return c.Finish()
 }
 
-// ownListener gives the next node a listener of a protocol, on port 9093, beside that of clients.
+// nodeListener gives the next node an inter-broker listener on port 9093, in addition to the client listener.
 func (c *Cluster) ownListener(protocol string, more ...string) []string {
 	both := fmt.Sprintf("CLIENTS://10.0.0.%d:9092,NODES://10.0.0.%[1]d:9093", len(c.nodes)+1)
 	return append([]string{"listeners=" + both, "advertised.listeners=" + both, "listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:" + protocol}, more...)
@@ -235,8 +235,8 @@ func threeFounders() []string {
 	return []string{"cluster.bootstrap.expect=3", "cluster.join=10.0.0.1:9093,10.0.0.2:9093,10.0.0.3:9093"}
 }
 
-// With cluster.key nodes found a cluster without a plain word, need no rule of access, and have their
-// listener to themselves.
+// With cluster.key, nodes bootstrap a cluster without any plaintext traffic, need no ACL, and keep clients off their
+// listener.
 func TestKeySettings(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		heard := c.eavesdrop()
@@ -246,16 +246,16 @@ func TestKeySettings(t *testing.T) {
 		}
 		must(t, c.together())
 		if all := heard(); len(all) == 0 || bytes.Contains(all, []byte(peers.SoftwareName)) {
-			t.Error("nodes are overheard")
+			t.Error("inter-broker traffic is in plaintext")
 		}
 		if m, err := peers.As[*wire.MetadataResponse](c.once(c.seeds[0], conn.Options{}, wire.NewMetadataRequest())); err != nil || len(m.Brokers) == 0 {
 			t.Errorf("a client: %v, %v", m, err)
 		}
 		if _, err := c.once("10.0.0.1:9093", conn.Options{}, wire.NewMetadataRequest()); err == nil {
-			t.Error("a client is served where nodes meet")
+			t.Error("a client is served on the inter-broker listener")
 		}
 		if err := c.secure(c.seeds[0], clustertls.Plain); !errors.Is(err, wire.ClusterAuthorizationFailed) {
-			t.Errorf("back for who may nothing: %v", err)
+			t.Errorf("reverting as an unauthorized client: %v", err)
 		}
 		time.Sleep(5 * time.Second)
 		for _, n := range c.nodes {
@@ -263,12 +263,13 @@ func TestKeySettings(t *testing.T) {
 		}
 		must(t, c.blackout())
 		if bytes.Contains(heard(), []byte(peers.SoftwareName)) {
-			t.Error("nodes are overheard once the setting is gone")
+			t.Error("inter-broker traffic is in plaintext after the setting was removed")
 		}
 	})
 }
 
-// No command leaves its giver outside, or nodes that only the key makes nodes. One that has lost it says so.
+// cluster secure locks out neither its own client nor nodes that only the key identifies. A node that has lost the
+// key logs that.
 func TestSecureLocksNobodyOut(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for range 3 {
@@ -277,16 +278,16 @@ func TestSecureLocksNobodyOut(t *testing.T) {
 		}
 		must(t, c.together(), c.AddWriter(1), c.Settle())
 		if err := c.secure("10.0.0.2:9093", clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "NODES would serve nodes alone") {
-			t.Errorf("secured by the listener that it closes: %v", err)
+			t.Errorf("securing through the listener that it would close: %v", err)
 		}
 		must(t, c.secure(c.seeds[0], clustertls.RefusePlain))
-		q := wire.NewCreateAclsRequest() // To alter the cluster, and so no longer to act for it.
+		q := wire.NewCreateAclsRequest() // An ACL for Alter on the cluster, which ends the implicit permission for ClusterAction.
 		x := wire.Extend(&q.Creations)
 		x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 4, "kafka-cluster", 3, "User:ANONYMOUS", "*", 7, 3
 		_, err := c.once(c.seeds[0], conn.Options{}, q)
 		must(t, err)
 		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), `stays at "refuse plain"`) {
-			t.Errorf("back to where nobody is a node: %v", err)
+			t.Errorf("reverting although the nodes could not recognize each other: %v", err)
 		}
 		must(t, c.blackout(), c.Settle(), c.writers[0].produce(0))
 
@@ -297,23 +298,23 @@ func TestSecureLocksNobodyOut(t *testing.T) {
 		n.start(1)
 		time.Sleep(15 * time.Second)
 		if must(t, n.stop()); !strings.Contains(said.String(), "requires its cluster.key") {
-			t.Errorf("it says: %s", &said)
+			t.Errorf("the node logged: %s", &said)
 		}
 	})
 }
 
-// Where nodes have to log in, nobody on their machine is one by a listener that asks nothing.
+// If nodes must authenticate, a local client on an unauthenticated listener is not treated as a node.
 func TestNoSideDoor(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		must(t, c.add(t, "", c.ownListener("SASL_PLAINTEXT", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256")))
 		if c.passes(c.seeds[0], nil) {
-			t.Error("a client passes for a node")
+			t.Error("a client is treated as a node")
 		}
 	})
 }
 
-// Nodes log in at each other when they found a cluster, join it, and come back all at once, and again
-// when their logins end.
+// Nodes authenticate to each other when they bootstrap a cluster, join it or restart together, and again when their
+// SASL sessions expire.
 func TestNodeLoginSettings(t *testing.T) {
 	f := func(mechanism string, as func(user, password string) sasl.Mechanism, way ...string) {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
@@ -325,7 +326,7 @@ func TestNodeLoginSettings(t *testing.T) {
 				c.prepare(t, append(threeFounders(), options("castle")...))
 			}
 			must(t, c.together())
-			q := wire.NewAlterUserScramCredentialsRequest() // Another password for their user keeps none of them out.
+			q := wire.NewAlterUserScramCredentialsRequest() // A different password for their user in the metadata locks none of them out.
 			u := wire.Extend(&q.Upsertions)
 			u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "node", 1, 4096, []byte("salt"), make([]byte, 32)
 			r, err := peers.As[*wire.AlterUserScramCredentialsResponse](c.once(c.seeds[0], conn.Options{}, q))
@@ -335,12 +336,12 @@ func TestNodeLoginSettings(t *testing.T) {
 			must(t, c.Settle(), c.writers[0].produce(0), c.writers[0].readAll(0))
 			const at = "10.0.0.1:9093"
 			if !c.passes(at, as("node", "castle")) || c.passes(at, as("node", "inn")) || c.passes(at, nil) {
-				t.Errorf("%s: the password does not decide who is a node", mechanism)
+				t.Errorf("%s: the password does not determine whether a client is a node", mechanism)
 			}
 			c.staysOut(t, at, options("inn")...)
 			must(t, c.add(t, at, options("castle")))
 			if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "not PLAINTEXT") {
-				t.Errorf("a key besides logins: %v", err)
+				t.Errorf("securing a cluster that uses SASL: %v", err)
 			}
 		})
 	}
@@ -348,7 +349,7 @@ func TestNodeLoginSettings(t *testing.T) {
 	f("SCRAM-SHA-256", sasl.ScramSHA256, "controller.listener.names=NODES", "sasl.mechanism.controller.protocol=SCRAM-SHA-256")
 }
 
-// Where nodes log in by the listener of clients, other users are no nodes.
+// If nodes authenticate on the client listener, other users are not treated as nodes.
 func TestNodesAmongUsers(t *testing.T) {
 	for _, rules := range [][]string{nil, {"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:node"}} {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
@@ -358,7 +359,7 @@ func TestNodesAmongUsers(t *testing.T) {
 			olga := sasl.Plain("olga", "inn")
 			_, err := c.once(c.seeds[1], conn.Options{SASL: olga}, wire.NewMetadataRequest())
 			if must(t, err); c.passes(c.seeds[0], olga) {
-				t.Errorf("%q: a user passes for a node", rules)
+				t.Errorf("%q: a user is treated as a node", rules)
 			}
 		})
 	}

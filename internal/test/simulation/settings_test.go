@@ -14,8 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// withNodes runs f beside three nodes with these options, key=value, and a topic of three
-// partitions.
+// withNodes runs f on three nodes with the given key=value settings, and a topic with three partitions.
 func withNodes(t *testing.T, options []string, f func(c *Cluster, w *writer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -48,7 +47,7 @@ func (c *Cluster) add(t *testing.T, join string, options []string) error {
 	return n.await()
 }
 
-// prepare makes a node that has not started.
+// prepare creates a node without starting it.
 func (c *Cluster) prepare(t *testing.T, options []string) *node {
 	n := &node{name: fmt.Sprintf("10.0.0.%d", len(c.nodes)+1), net: c.net, disk: vfs.NewMem(), options: options}
 	n.log = slog.New(clusterLog(t))
@@ -56,7 +55,7 @@ func (c *Cluster) prepare(t *testing.T, options []string) *node {
 	return n
 }
 
-// until returns after how long a node says so, or the limit.
+// timeUntil returns how long it takes until the metadata satisfies a condition, at most limit.
 func until(c *Cluster, w *writer, limit time.Duration, so func(*wire.MetadataResponse) bool) time.Duration {
 	began := time.Now()
 	for time.Since(began) < limit {
@@ -68,8 +67,7 @@ func until(c *Cluster, w *writer, limit time.Duration, so func(*wire.MetadataRes
 	return time.Since(began)
 }
 
-// A node that falls silent is away when its session is over; one whose heartbeats come too
-// seldom is away though it lives.
+// A silent node is fenced when its session expires, and so is a live node whose heartbeats are too infrequent.
 func TestSessionSettings(t *testing.T) {
 	dies := func(options ...string) (after time.Duration) {
 		withNodes(t, options, func(c *Cluster, w *writer) {
@@ -79,10 +77,10 @@ func TestSessionSettings(t *testing.T) {
 		return after
 	}
 	if usual := dies(); usual < 5*time.Second || usual > 12*time.Second {
-		t.Errorf("a dead node is away after %v, want 9 s from its last heartbeat", usual)
+		t.Errorf("a dead node is fenced after %v, want 9 s from its last heartbeat", usual)
 	}
 	if soon := dies("broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"); soon > 4*time.Second {
-		t.Errorf("with a session of 3 s a dead node is away after %v", soon)
+		t.Errorf("with a session of 3 s a dead node is fenced after %v", soon)
 	}
 	withNodes(t, []string{"broker.heartbeat.interval.ms=20000"}, func(c *Cluster, w *writer) {
 		// A broker whose partitions go offline sends a heartbeat at once, so the fencing may show only in the leader epoch.
@@ -92,12 +90,13 @@ func TestSessionSettings(t *testing.T) {
 			return len(m.Brokers) < 3 || m.Topics[0].Partitions[1].LeaderEpoch > before.Topics[0].Partitions[1].LeaderEpoch
 		}
 		if after := until(c, w, time.Minute, fenced); after >= time.Minute {
-			t.Error("nodes that send no heartbeat within their session are there all the time")
+			t.Error("nodes that send no heartbeat within their session were never fenced")
 		}
 	})
 }
 
-// Partitions go back to their first replicas, when it is time, if that is wanted.
+// If automatic leader rebalancing is enabled, leadership returns to the preferred replicas at the configured
+// interval.
 func TestRebalanceSettings(t *testing.T) {
 	preferred := func(m *wire.MetadataResponse) bool {
 		return len(m.Brokers) == 3 && !slices.ContainsFunc(m.Topics[0].Partitions, func(p wire.MetadataResponsePartition) bool {
@@ -124,11 +123,11 @@ func TestRebalanceSettings(t *testing.T) {
 		t.Errorf("leaders are back after %v, want 10 s", soon)
 	}
 	if never := back(7*time.Minute, "auto.leader.rebalance.enable=false"); never < 7*time.Minute {
-		t.Errorf("leaders are back after %v, though nobody wants them there", never)
+		t.Errorf("leaders are back after %v, although rebalancing is disabled", never)
 	}
 }
 
-// Nodes that have a listener to themselves are let in (cluster.join) by that one only.
+// With a dedicated inter-broker listener, nodes can join (cluster.join) only through that listener.
 func TestNodeListenerSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -158,15 +157,15 @@ func TestNodeListenerSettings(t *testing.T) {
 		stranger := add("10.0.0.1:9092")
 		select {
 		case <-stranger.life.started:
-			t.Error("a node is let in by the listener of clients")
+			t.Error("a node joined through the client listener")
 		case <-time.After(time.Minute):
 		}
 	})
 }
 
-// Kafka's keys make a cluster: nodes find the controllers (controller.quorum.voters,
-// controller.quorum.bootstrap.servers) by a listener that is not for clients
-// (controller.listener.names), and vote if they are to (process.roles).
+// Kafka's settings form a cluster. Nodes find the controllers (controller.quorum.voters,
+// controller.quorum.bootstrap.servers) on the controller listener (controller.listener.names), and vote according to
+// process.roles.
 func TestControllerSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -209,8 +208,7 @@ func TestControllerSettings(t *testing.T) {
 	})
 }
 
-// Copies of a node that does not come back are made anew where there are none, after a
-// while, and not before.
+// The replicas of a node that stays down are rebuilt on other nodes after the configured delay, and not before.
 func TestReplacementSettings(t *testing.T) {
 	anew := func(limit time.Duration, options ...string) (after time.Duration) {
 		withNodes(t, options, func(c *Cluster, w *writer) {
@@ -227,12 +225,12 @@ func TestReplacementSettings(t *testing.T) {
 		return after
 	}
 	if usual := anew(15 * time.Minute); usual < 10*time.Minute || usual > 11*time.Minute {
-		t.Errorf("all have three copies again after %v, want 10 min", usual)
+		t.Errorf("all partitions have three replicas again after %v, want 10 min", usual)
 	}
 	if soon := anew(time.Minute, "replica.replacement.delay.ms=5000"); soon > 30*time.Second {
-		t.Errorf("all have three copies again after %v, want 5 s from the end of a session", soon)
+		t.Errorf("all partitions have three replicas again after %v, want 5 s from the end of a session", soon)
 	}
 	if never := anew(15*time.Minute, "replica.replacement.delay.ms=-1"); never < 15*time.Minute {
-		t.Errorf("all have three copies again after %v, though nobody is to be replaced", never)
+		t.Errorf("all partitions have three replicas again after %v, although replacement is disabled", never)
 	}
 }

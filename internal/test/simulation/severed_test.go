@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// fetch asks one node for a partition from an offset on, and returns how many bytes came.
+// fetch fetches a partition from one node, and returns the number of bytes received.
 func (w *writer) fetch(at string, index, from int) (int, error) {
 	q := wire.NewFetchRequest()
 	q.MaxWaitMs, q.MinBytes, q.SessionEpoch = 500, 1, -1
@@ -28,9 +28,9 @@ func (w *writer) fetch(at string, index, from int) (int, error) {
 	return len(r.Records), errorOf(r.ErrorCode)
 }
 
-// A leader that is cut off from all others, but not from clients, sends these to look for
-// another one. What is committed it gives out all the same: perhaps there is no other. When
-// it is back it does as the controller says.
+// A leader that is isolated from the other nodes, but not from clients, makes its clients look for another leader.
+// It still serves committed records, because there may be no other leader. After reconnecting it follows the
+// controller.
 func TestSeveredLeader(t *testing.T) {
 	f := func(name string, find func(*Cluster) (*node, error)) {
 		t.Run(name, func(t *testing.T) {
@@ -66,16 +66,16 @@ func TestSeveredLeader(t *testing.T) {
 				began := time.Now()
 				for err == nil {
 					if time.Since(began) > healing {
-						t.Fatalf("after %v a reader is still told that there is nothing new", healing)
+						t.Fatalf("after %v a consumer still gets empty responses", healing)
 					}
 					_, err = w.fetch(n.address(), index, end)
 				}
 				if !errors.Is(err, wire.NotLeaderOrFollower) {
-					t.Errorf("a reader at the end is told %v", err)
+					t.Errorf("a consumer at the log end gets %v", err)
 				}
-				t.Logf("sent elsewhere after %v", time.Since(began))
+				t.Logf("redirected after %v", time.Since(began))
 				if n, err := w.fetch(n.address(), index, 0); n == 0 || err != nil {
-					t.Errorf("of what is committed a reader gets %d bytes, %v", n, err)
+					t.Errorf("a consumer of committed records gets %d bytes, %v", n, err)
 				}
 				w.seeds = slices.DeleteFunc(slices.Clone(c.seeds), func(at string) bool { return at == n.address() })
 				if err := w.produce(index); err != nil {
@@ -99,8 +99,8 @@ func TestSeveredLeader(t *testing.T) {
 	})
 }
 
-// Where all nodes have lost the controller nobody else can lead. What has all its copies that
-// are in sync is written and read as before.
+// Without a controller quorum no other leader can be elected, so a partition whose whole ISR is up stays writable
+// and readable.
 func TestLeadsWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 5, clusterLog(t))
@@ -122,7 +122,7 @@ func TestLeadsWithoutQuorum(t *testing.T) {
 				others = append(others, n)
 			}
 		}
-		// One of three copies goes first, and the others do without it.
+		// One of the three replicas fails first and leaves the ISR.
 		first := slices.IndexFunc(copies, func(n *node) bool { return int32(n.life.broker.NodeID()) != p.LeaderID })
 		w.seeds = nil
 		for i, n := range copies {
@@ -146,7 +146,7 @@ func TestLeadsWithoutQuorum(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, err := w.fetch(at, 0, w.parts[0].owed); n != 0 || err != nil {
-			t.Errorf("a reader at the end gets %d bytes, %v", n, err)
+			t.Errorf("a consumer at the log end gets %d bytes, %v", n, err)
 		}
 		for _, n := range append(others, copies[first]) {
 			n.start(1)
@@ -163,9 +163,8 @@ func TestLeadsWithoutQuorum(t *testing.T) {
 	})
 }
 
-// A node that is cut off does not know which topics there are by now: it does not say of
-// one that it is unknown, which who wants it deleted would take for done, nor that nothing
-// is moved.
+// An isolated node has stale metadata. It must not report a topic as unknown, which a client that deletes it would
+// take for success, nor report that no reassignment is in progress.
 func TestSeveredNodeDeletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
@@ -194,17 +193,17 @@ func TestSeveredNodeDeletes(t *testing.T) {
 			t.Fatal(err)
 		}
 		at := conn.New(n.address(), conn.Options{Dial: w.host.dial})
-		answer, err := at.Do(t.Context(), remove) // It looks for a controller for longer than the writer waits.
+		answer, err := at.Do(t.Context(), remove) // The node waits for a controller longer than the writer's timeout.
 		if err != nil {
 			t.Error(err)
 		} else if e := wire.ErrorCode(answer.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode); e != wire.NotController {
-			t.Errorf("a node that is cut off says %v", e)
+			t.Errorf("an isolated node returns %v", e)
 		}
 		answer, err = at.Do(t.Context(), wire.NewListPartitionReassignmentsRequest())
 		if err != nil {
 			t.Error(err)
 		} else if e := wire.ErrorCode(answer.(*wire.ListPartitionReassignmentsResponse).ErrorCode); e != wire.NotController {
-			t.Errorf("asked what moves, a node that is cut off says %v", e)
+			t.Errorf("listing reassignments on an isolated node returns %v", e)
 		}
 		at.Close()
 		for _, o := range c.nodes {
@@ -217,8 +216,8 @@ func TestSeveredNodeDeletes(t *testing.T) {
 	})
 }
 
-// withGroupOn runs f beside three nodes that vote and two that do not, 4 and 5, with a group that
-// has committed an offset. Its coordinator is node 4, and some others have copies.
+// withGroupOn runs f on three voters and two observers, 4 and 5, with a group that has committed an offset. Node 4
+// is its coordinator, and others returns the remaining replicas.
 func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *Cluster, w *writer, controller *node)) {
 	t.Helper()
 	withNodes(t, nil, func(c *Cluster, w *writer) {
@@ -249,16 +248,15 @@ func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *
 	})
 }
 
-// A group's coordinator that has lost the controller does not give out the offsets that it has when
-// another has taken newer ones: a consumer would read those records again. Its followers copy from it
-// until that moment.
+// A group coordinator that has lost the controller does not return its offsets once another coordinator has accepted
+// newer ones, because a consumer would read records twice. Its followers fetch from it until that moment.
 func TestSeveredGroup(t *testing.T) {
 	withGroupOn(t, func(controller int32) []int32 { return []int32{5, controller%3 + 1} }, func(c *Cluster, w *writer, controller *node) {
 		old := c.nodes[3]
 		between := way{old.name, controller.name}
 		c.net.cut(between)
 		defer c.net.mend(between)
-		err := w.askCoordinator(ofGroup, func(at string) error { // No longer than until there is another.
+		err := w.askCoordinator(ofGroup, func(at string) error { // Only until another coordinator exists.
 			if at == old.address() {
 				return wire.NotCoordinator
 			}
@@ -278,7 +276,7 @@ func TestSeveredGroup(t *testing.T) {
 	})
 }
 
-// Without a controller a group goes on as long as its copies do.
+// Without a controller quorum, a group stays available as long as its replicas are.
 func TestGroupWithoutQuorum(t *testing.T) {
 	withGroupOn(t, func(int32) []int32 { return []int32{5} }, func(c *Cluster, w *writer, _ *node) {
 		if err := w.produce(0); err != nil {

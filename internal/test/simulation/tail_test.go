@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// The head of a chain sends consumers that may read elsewhere to the tail, which gives
-// them what is committed; others it serves itself.
+// The head of a chain redirects consumers that support follower fetching to the tail, which serves committed
+// records. It serves other consumers itself.
 func TestTailServesReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
@@ -43,14 +43,14 @@ func TestTailServesReaders(t *testing.T) {
 			t.Errorf("sent to %d, the tail is %d", a.PreferredReadReplica, tail)
 		}
 		if a := fetch(p.LeaderID, ""); a.PreferredReadReplica != -1 || len(a.Records) == 0 {
-			t.Errorf("who names no rack is sent to %d, with %d bytes", a.PreferredReadReplica, len(a.Records))
+			t.Errorf("a consumer without a rack is redirected to %d, with %d bytes", a.PreferredReadReplica, len(a.Records))
 		}
 		var a wire.FetchResponsePartitionData
 		for began := time.Now(); len(a.Records) == 0 && time.Since(began) < 5*time.Second; time.Sleep(100 * time.Millisecond) {
-			a = fetch(tail, "anywhere") // It hears with its own fetches how far it may be read.
+			a = fetch(tail, "anywhere") // The tail learns the high watermark from its own fetches.
 		}
 		if len(a.Records) == 0 {
-			t.Errorf("the tail gives nothing, code %d", a.ErrorCode)
+			t.Errorf("the tail returns no records, code %d", a.ErrorCode)
 		}
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A follower that has much to catch up takes its time if its node, or the leader, is held to
-// a rate for that topic; else it does not. Nobody who is in sync is held up.
+// A follower that is far behind catches up slowly only if the topic is throttled on its node or on the leader.
+// In-sync replicas are never throttled.
 func TestThrottleSettings(t *testing.T) {
 	const work = 300
 	back := func(topic string, options ...string) (after time.Duration) {
@@ -23,7 +23,7 @@ func TestThrottleSettings(t *testing.T) {
 			if err := c.nodes[2].stop(); err != nil {
 				t.Fatal(err)
 			}
-			w.seeds = c.seeds[:2] // Who asks the third one waits for it, too.
+			w.seeds = c.seeds[:2] // A request to the stopped node would add its timeout to the measurement.
 			for i := range work {
 				if err := w.produce(i % 3); err != nil {
 					t.Fatal(err)
@@ -61,7 +61,7 @@ func TestThrottleSettings(t *testing.T) {
 	}
 }
 
-// configure sets a key of the writer's topic.
+// configure sets a config of the writer's topic.
 func (w *writer) configure(key, value string) error {
 	q := wire.NewIncrementalAlterConfigsRequest()
 	r := wire.Extend(&q.Resources)

@@ -16,10 +16,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var transacting = flag.Int("transactions", 2, "how many storms to write transactions in, times $BARNABAS_WORLDS")
+var transacting = flag.Int("transactions", 2, "number of seeds for TestTransactionsAreAtomic, multiplied by $BARNABAS_WORLDS")
 
-// In a storm, a transaction that was committed is in all of its partitions, once and in order, and of one
-// that is open or was aborted nothing is ever read. A producer that asks again gets on.
+// Under random faults, a committed transaction is in all of its partitions, once and in order, and nothing of an
+// open or aborted transaction is ever read. A producer that retries makes progress.
 func TestTransactionsAreWhole(t *testing.T) {
 	for seed := range seeds.Each(t, *transacting) {
 		synctest.Test(t, func(t *testing.T) {
@@ -40,7 +40,7 @@ func transactInStorm(c *Cluster) error {
 	}
 	x := &transactor{writer: c.writers[0]}
 	defer x.close()
-	c.writers = nil // The storm has no work for it.
+	c.writers = nil // InjectFaults must not run this writer.
 	if err := x.begin(); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func transactInStorm(c *Cluster) error {
 	return err
 }
 
-// A coordinator that is cut off from the other nodes does not tell a producer which went on with them that it was fenced.
+// An isolated transaction coordinator does not fence a producer that has continued with the other nodes.
 func TestSeveredCoordinator(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		x := &transactor{writer: w}
@@ -105,8 +105,8 @@ type transactor struct {
 	committed []string
 }
 
-// transactionErr is errorOf for who may have to wait for the end of the transaction before, or has met a
-// coordinator that does not know yet that it is none any more. A refusal that stays is an error at last.
+// transactionErr is errorOf for a producer that may have to wait for its previous transaction to end, or has reached
+// a stale coordinator. A persistent rejection eventually becomes an error.
 func transactionErr(code int16) error {
 	switch e := wire.ErrorCode(code); e {
 	case wire.ConcurrentTransactions, wire.ProducerFenced, wire.InvalidProducerEpoch, wire.InvalidTxnState, wire.TransactionAbortable:
@@ -177,7 +177,8 @@ func (x *transactor) end(commit bool) error {
 	})
 }
 
-// check reads a partition with read_committed: what it has begins what was committed, and is so many at least.
+// check reads a partition with read_committed. The result must be a prefix of the committed transactions, with at
+// least the given length.
 func (x *transactor) check(index, least int) error {
 	var read []string
 	from := 0
@@ -204,7 +205,8 @@ func (x *transactor) check(index, least int) error {
 	})
 }
 
-// appendCommitted takes of an answer what a consumer would, and says where to read on.
+// appendCommitted appends the values that a read_committed consumer would take from a response, and returns the next
+// fetch offset.
 func appendCommitted(values []string, a wire.FetchResponsePartitionData) (_ []string, end int, err error) {
 	for rest := a.Records; len(rest) > 0; {
 		var b record.Batch

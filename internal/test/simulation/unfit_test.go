@@ -13,12 +13,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// beside is a further machine with a disk, which is told to join.
+// extraNode returns an additional node with the given disk, configured to join the cluster.
 func beside(t *testing.T, c *Cluster, disk *vfs.Mem, options ...string) *node {
 	return &node{name: "10.0.0.9", join: c.seeds[0], net: c.net, disk: disk, options: options, log: slog.New(clusterLog(t))}
 }
 
-// refused starts a node that must not, and say so.
+// expectStartFailure starts a node and checks that it fails with the given message.
 func refused(t *testing.T, n *node, want string) {
 	t.Helper()
 	n.start(1)
@@ -31,7 +31,7 @@ func refused(t *testing.T, n *node, want string) {
 	}
 }
 
-// goesOn holds a cluster to being whole, and to having what it was given.
+// checkHealthy checks that the cluster is in sync and has all acknowledged records.
 func goesOn(t *testing.T, c *Cluster, w *writer) {
 	t.Helper()
 	if err := errors.Join(c.Settle(), w.produce(0), w.readAll(0)); err != nil {
@@ -39,7 +39,7 @@ func goesOn(t *testing.T, c *Cluster, w *writer) {
 	}
 }
 
-// Neither a copy of its disk nor its id makes a second one of a node that lives.
+// Neither a copy of a live node's disk nor its id lets a second node take its identity.
 func TestOneDirectoryOneNode(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		for _, n := range c.nodes {
@@ -50,7 +50,7 @@ func TestOneDirectoryOneNode(t *testing.T) {
 	})
 }
 
-// A copy takes the place of a node that does not answer. If that one comes back, one of the two ends.
+// A node with a copied disk replaces an unreachable original. If the original returns, one of the two stops.
 func TestTwinComesBack(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, _ *writer) {
 		old := c.nodes[2]
@@ -75,8 +75,9 @@ func TestTwinComesBack(t *testing.T) {
 	})
 }
 
-// The first node, which names no other, does not begin a second cluster at its address with a new disk. Told to join,
-// it is the old node again and has all that it had; a partition of which it had the only copy is not led empty.
+// The first node, which has no cluster.join, does not bootstrap a second cluster at its address after losing its
+// disk. With cluster.join it regains its identity and data. A partition whose only replica it had does not get an
+// empty leader.
 func TestWiped(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		n := c.nodes[0]
@@ -105,7 +106,7 @@ func TestWiped(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		other := c.nodes[2] // It joins by that address, and is right to stay where it is.
+		other := c.nodes[2] // This node joins through that address, and must stay in its cluster.
 		err = other.stop()
 		other.start(1)
 		if err := errors.Join(err, other.await()); err != nil {
@@ -132,8 +133,8 @@ func TestWiped(t *testing.T) {
 	})
 }
 
-// A node does not start with a clock that is years ahead. With one in the wrong time zone it does,
-// and one that is years behind keeps nobody else from starting.
+// A node does not start if its clock is years ahead. It starts with a wrong time zone, and a clock that is years
+// behind does not keep other nodes from starting.
 func TestClockAhead(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	withNodes(t, nil, func(c *Cluster, w *writer) {
@@ -163,8 +164,8 @@ func TestClockAhead(t *testing.T) {
 	})
 }
 
-// The first node is restored from a backup of the time when it was alone. It does not go on as a
-// second cluster with the id of the first.
+// The first node is restored from a backup of the time when it was standalone. It must not continue as a second
+// cluster with the same cluster id.
 func TestRestoredFromAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 1, clusterLog(t))
@@ -172,7 +173,7 @@ func TestRestoredFromAlone(t *testing.T) {
 			if err := c.Stop(); err != nil {
 				t.Error(err)
 			}
-			time.Sleep(time.Second) // What is on its way arrives.
+			time.Sleep(time.Second) // Let messages in flight arrive.
 		}()
 		n := c.nodes[0]
 		backup := n.disk.KillClone()
@@ -204,7 +205,7 @@ func TestRestoredFromAlone(t *testing.T) {
 	})
 }
 
-// Nodes come back each at the address of another, as containers do.
+// Nodes restart at each other's addresses, as containers may.
 func TestAddressesGoRound(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		if err := w.produce(0); err != nil {

@@ -9,15 +9,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A node that was given a partition when it was dead already, and hears of it by a snapshot, makes it. One
-// that it has had and lost stays offline.
+// A node creates a partition that was assigned to it while it was down, even if it learns of it from a snapshot. A
+// partition that it once had and has lost stays offline.
 func TestGivenWhileDead(t *testing.T) {
 	for operations := 0; operations < 40; operations += 4 {
 		givenWhileDead(t, operations)
 	}
 }
 
-// givenWhileDead cuts the first start short, after so many durable operations.
+// assignWhileDown crashes the first restart after the given number of durable operations.
 func givenWhileDead(t *testing.T, operations int) {
 	withNodes(t, []string{"metadata.log.max.record.bytes.between.snapshots=1"}, func(c *Cluster, w *writer) {
 		n := c.nodes[2]
@@ -45,7 +45,7 @@ func givenWhileDead(t *testing.T, operations int) {
 		}
 		for dir, want := range map[string]bool{"/data/new-0": true, "/data/lost-0": false} {
 			if _, err := n.disk.Stat(dir); (err == nil) != want {
-				t.Errorf("cut after %d: %s: %v, want it made: %t", operations, dir, err, want)
+				t.Errorf("crash after %d operations: %s: %v, want it created: %t", operations, dir, err, want)
 			}
 		}
 	})

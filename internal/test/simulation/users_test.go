@@ -20,8 +20,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// village is three nodes, of which the first is the controller, with a listener at which olga and pepi log in. Whoever
-// comes by another one is a super user, and so are the nodes.
+// saslCluster is three nodes, the first of which is the controller, with a SASL listener for the users olga and
+// pepi. Clients on other listeners, and the nodes, are super users.
 type village struct {
 	*Cluster
 	t  *testing.T
@@ -56,7 +56,7 @@ func (v *village) Write(line []byte) (int, error) {
 	return v.mu.log.Write(line)
 }
 
-// told holds that some line of a log has all of these.
+// expectLogged checks that some log line contains all of the parts.
 func (v *village) told(parts ...string) {
 	v.t.Helper()
 	v.mu.Lock()
@@ -70,10 +70,10 @@ func (v *village) told(parts ...string) {
 			return
 		}
 	}
-	v.t.Errorf("no log tells of %q", parts)
+	v.t.Errorf("no log line contains %q", parts)
 }
 
-// at is a connection to a node, by its id; without a login it is a super user's.
+// connect connects to a node by id. Without a SASL mechanism the client is a super user.
 func (v *village) at(node int, login sasl.Mechanism) *conn.Conn {
 	port := 9094
 	if login == nil {
@@ -86,7 +86,7 @@ func (v *village) at(node int, login sasl.Mechanism) *conn.Conn {
 
 func as(user string) sasl.Mechanism { return sasl.Plain(user, "inn") }
 
-// gets holds that a request is answered with an error, or with none.
+// expect checks that a request gets the given error code.
 func (v *village) gets(want wire.ErrorCode, c *conn.Conn, q wire.Request) wire.Response {
 	v.t.Helper()
 	r, err := c.Do(context.Background(), q)
@@ -110,7 +110,7 @@ func allowing(user string, o acl.Operation, t acl.ResourceType, prefix string) w
 	return q
 }
 
-// limit gives a user a quota, or each if it is nil.
+// setQuota sets a user's quota, or the default user quota if user is nil.
 func (v *village) limit(user *string, key string, value float64) {
 	q := wire.NewAlterClientQuotasRequest()
 	x := wire.Extend(&q.Entries)
@@ -132,7 +132,7 @@ func wanting(topic string) wire.Request {
 	return q
 }
 
-// What a node passes on is judged and noted down as its client's, though the node itself may do everything.
+// A forwarded request is authorized and audited as the client's, although the forwarding node is a super user.
 func TestForwardedAsTheClient(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *village) {
 		v.gets(wire.None, v.at(3, nil), allowing("olga", acl.All, acl.Topic, "letters"))
@@ -147,7 +147,7 @@ func TestForwardedAsTheClient(t *testing.T) {
 			v.told("access allowed", "user=olga", "api="+q.Key().String())
 		}
 		if v.passes("10.0.0.1:9094", as("olga")) {
-			t.Error("a user passes for a node")
+			t.Error("a user is treated as a node")
 		}
 		all := wire.NewDeleteAclsRequest()
 		all.Filters = []wire.DeleteAclsRequestDeleteAclsFilter{{ResourceTypeFilter: 1, PatternTypeFilter: 1, Operation: 1, PermissionType: 1}}
@@ -157,7 +157,8 @@ func TestForwardedAsTheClient(t *testing.T) {
 	})
 }
 
-// One who is refused all the time hides nobody else in the log, which says how much it has left out.
+// A user who is denied constantly does not crowd other users out of the audit log, which reports how many entries it
+// omitted.
 func TestRefusalsOfEachUser(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *village) {
 		pepi := v.at(2, as("pepi"))
@@ -169,7 +170,7 @@ func TestRefusalsOfEachUser(t *testing.T) {
 	})
 }
 
-// A user's quota of changes holds at a node that is not the controller.
+// A user's controller mutation quota is enforced on a node that is not the controller.
 func TestQuotaOfForwarded(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *village) {
 		v.gets(wire.None, v.at(1, nil), allowing("*", acl.All, acl.Topic, "letters"))
@@ -181,16 +182,16 @@ func TestQuotaOfForwarded(t *testing.T) {
 		v.gets(wire.UnknownTopicOrPartition, v.at(3, as("olga")), wanting("letters-2"))
 		v.gets(wire.None, v.at(2, as("pepi")), wanting("letters-3"))
 		if time.Since(began) >= wait {
-			t.Errorf("others wait for %v, she for %v", time.Since(began), wait)
+			t.Errorf("other users waited %v, the throttled user %v", time.Since(began), wait)
 		}
 		if v.gets(wire.None, olga, wanting("letters")); time.Since(began) < wait {
-			t.Errorf("told to wait for %v, and served after %v", wait, time.Since(began))
+			t.Errorf("throttled for %v, but served after %v", wait, time.Since(began))
 		}
 	})
 }
 
-// Waiting is no work: neither the pause after a wrong password, which all who have yet to log in would pay for, nor that for
-// other nodes to hear of a rule.
+// Waiting does not count towards the request quota: neither the delay after a wrong password, which would throttle
+// all unauthenticated clients, nor the wait for an ACL to reach other nodes.
 func TestWaitingCostsNoQuota(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *village) {
 		v.limit(nil, "request_percentage", 0.01)
@@ -199,18 +200,19 @@ func TestWaitingCostsNoQuota(t *testing.T) {
 		}
 		began := time.Now()
 		if v.gets(wire.None, v.at(2, as("pepi")), wire.NewDescribeClusterRequest()); time.Since(began) > 0 {
-			t.Errorf("a login takes %v", time.Since(began))
+			t.Errorf("authentication takes %v", time.Since(began))
 		}
 		deaf := way{"10.0.0.1", "10.0.0.3"}
 		v.net.cut(deaf)
 		time.AfterFunc(time.Second, func() { v.net.mend(deaf) })
 		if r := v.gets(wire.None, v.at(1, nil), allowing("olga", acl.Read, acl.Topic, "letters")).(*wire.CreateAclsResponse); r.ThrottleTimeMs > 0 {
-			t.Errorf("a rule costs %d ms", r.ThrottleTimeMs)
+			t.Errorf("creating an ACL is throttled for %d ms", r.ThrottleTimeMs)
 		}
 	})
 }
 
-// logInAgain renews the login of a connection by SCRAM, as Java's clients do. Ours make a new one.
+// reauthenticate repeats SCRAM authentication on a connection, as the Java client does. The Barnabas client
+// reconnects instead.
 func (v *village) logInAgain(c *conn.Conn, m sasl.Mechanism) {
 	v.gets(wire.None, c, &wire.SaslHandshakeRequest{Mechanism: m.Name()})
 	talk, err := m.Begin(v.t.Context())
@@ -223,7 +225,8 @@ func (v *village) logInAgain(c *conn.Conn, m sasl.Mechanism) {
 	}
 }
 
-// A delegation token is its owner's login at every node, begets no other one, and ends everywhere.
+// A delegation token authenticates its owner on every node, cannot be used to create another token, and expires on
+// all nodes.
 func TestDelegationEverywhere(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *village) {
 		password := wire.NewAlterUserScramCredentialsRequest()
@@ -255,7 +258,7 @@ func TestDelegationEverywhere(t *testing.T) {
 		time.Sleep(21 * time.Second)
 		for _, c := range all[1:] {
 			if _, err := peers.As[*wire.MetadataResponse](c.Do(t.Context(), wanting("letters-0"))); !errors.Is(err, conn.ErrAuthentication) {
-				t.Errorf("with a token that has ended: %v", err)
+				t.Errorf("with an expired token: %v", err)
 			}
 		}
 	})

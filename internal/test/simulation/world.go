@@ -20,9 +20,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// World is a seeded simulation of one broker, a few clients and a disk. Each incarnation of the broker ends at a
-// point that the seed decides, by a power cut, kill -9 or a clean shutdown. The next one starts from the resulting
-// disk.
+// SingleBroker is a seeded simulation of one broker, a few clients and a disk. Each incarnation of the broker ends
+// at a point that the seed decides, by a power cut, kill -9 or a clean shutdown. The next one starts from the
+// resulting disk.
 type World struct {
 	// Log receives the broker's logs after the first incarnation; nil discards them.
 	Log slog.Handler
@@ -58,7 +58,8 @@ const (
 // Lives is the number of incarnations in a simulation.
 const Lives = 5
 
-// long and short are limits on an incarnation's durable operations. A short one ends during startup or soon after.
+// longRun and shortRun are limits on an incarnation's durable operations. A short one ends during startup or soon
+// after.
 const long, short = 500, 25
 
 // NewWorld returns the simulation for a seed.
@@ -136,7 +137,7 @@ func (w *World) Run() error {
 	for w.life = range Lives {
 		how := ending(w.rng.IntN(int(endings)))
 		if err := w.live(how); err != nil {
-			return fmt.Errorf("life %d: %w", w.life, err)
+			return fmt.Errorf("incarnation %d: %w", w.life, err)
 		}
 	}
 	return w.verify(w.disk, w.mu.promises)
@@ -256,7 +257,7 @@ func check(ctx context.Context, c *conn.Conn, owed promises) error {
 	for _, t := range answer.(*wire.MetadataResponse).Topics {
 		there[t.TopicID] = t
 		if len(t.Partitions) == 0 {
-			return fmt.Errorf("topic %s has no partitions: it was made by halves", *t.Name)
+			return fmt.Errorf("topic %s has no partitions: it was created only in part", *t.Name)
 		}
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 {
@@ -268,10 +269,10 @@ func check(ctx context.Context, c *conn.Conn, owed promises) error {
 		gone, asked := owed.deleted[id]
 		_, found := there[id]
 		if gone && found {
-			return fmt.Errorf("topic %s was deleted and is there", t.name)
+			return fmt.Errorf("topic %s was deleted but still exists", t.name)
 		}
 		if !asked && !found {
-			return fmt.Errorf("topic %s was made and is gone", t.name)
+			return fmt.Errorf("topic %s was created but is gone", t.name)
 		}
 	}
 	return checkRecords(ctx, c, owed, there)
@@ -308,11 +309,11 @@ func checkRecords(ctx context.Context, c *conn.Conn, owed promises, there map[mo
 func checkStart(x *topic, index int32, start model.Offset) error {
 	switch {
 	case x == nil && start > 0:
-		return errors.New("nobody deleted records")
+		return errors.New("no records were deleted")
 	case x != nil && start < x.parts[index].trimmed:
 		return fmt.Errorf("records before %d were deleted", x.parts[index].trimmed)
 	case x != nil && start > x.parts[index].trimming && !x.retention:
-		return fmt.Errorf("only records before %d were to go", x.parts[index].trimming)
+		return fmt.Errorf("only the records before %d should have been deleted", x.parts[index].trimming)
 	}
 	return nil
 }

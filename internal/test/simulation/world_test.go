@@ -10,14 +10,13 @@ import (
 )
 
 var (
-	usual = flag.Int("worlds", 40, "how many worlds to run, times $BARNABAS_WORLDS")
+	usual = flag.Int("broker.seeds", 40, "number of seeds for TestAcknowledgedDataSurvivesCrashes, multiplied by $BARNABAS_WORLDS")
 	logs  = flag.Bool("logs", false, "show what the broker logs after the crash")
 )
 
-// Whatever the moment at which the power fails or the process is killed, while
-// it starts too: what was acknowledged is there after the restart, once where the
-// producer is idempotent, and topics are whole or not there at all. With
-// durability=os a power cut, and nothing else, may take acknowledged records.
+// Whenever the power fails or the process is killed, including during startup, everything acknowledged is present
+// after the restart, exactly once for idempotent producers, and topics are complete or absent. With durability=os,
+// only a power failure may lose acknowledged records.
 func TestPromisesSurvive(t *testing.T) {
 	for seed := range seeds.Each(t, *usual) {
 		synctest.Test(t, func(t *testing.T) {

@@ -151,7 +151,7 @@ func (w *writer) retry(try func() error) error {
 			return err
 		}
 		if i == retries {
-			return fmt.Errorf("in vain since %d tries: %w", retries, err)
+			return fmt.Errorf("still failing after %d attempts: %w", retries, err)
 		}
 		time.Sleep(time.Duration(50+w.rng.IntN(200)) * time.Millisecond)
 	}
