@@ -40,7 +40,7 @@ type World struct {
 		promises promises
 		left     int64 // Durable operations until the end.
 		next     *vfs.Mem
-		owed     promises // The model at the time of the crash.
+		ackedAtCrash     promises // The model at the time of the crash.
 		wrong    error    // The first invalid response.
 	}
 }
@@ -99,12 +99,12 @@ func (w *World) watch(how ending) func(vfs.Op) error {
 }
 
 func (w *World) endLocked(how ending) {
-	w.mu.owed = w.mu.promises.clone()
+	w.mu.ackedAtCrash = w.mu.promises.clone()
 	if how == kill {
 		w.mu.next = w.disk.KillClone()
 		return
 	}
-	w.mu.owed.powerCut()
+	w.mu.ackedAtCrash.powerCut()
 	w.mu.next = w.disk.CrashClone(w.mu.rng)
 }
 
@@ -167,7 +167,7 @@ func (w *World) live(how ending) error {
 	}
 	w.disk.SetCapacity(0)
 	if w.mu.next != nil {
-		w.disk, w.mu.promises = w.mu.next, w.mu.owed
+		w.disk, w.mu.promises = w.mu.next, w.mu.ackedAtCrash
 		w.disk.SetCapacity(0)
 		if w.rng.IntN(2) == 0 {
 			return w.loseSnapshots()
