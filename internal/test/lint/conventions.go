@@ -15,11 +15,11 @@ import (
 // maxLines is the length above which a file must be split.
 const maxLines = 800
 
-// emptyNames are package names that do not describe their contents.
-var emptyNames = []string{"util", "utils", "common", "helper", "helpers", "types", "base", "misc", "shared"}
+// vagueNames are package names that do not describe their contents.
+var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "types", "base", "misc", "shared"}
 
-// foreign lists modules that belong in tests/go.mod: third-party clients and test oracles.
-var foreign = []string{"github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/stretchr/", "github.com/golang/mock", "go.uber.org/mock"}
+// testOnlyModules lists modules that belong in tests/go.mod: third-party clients and test oracles.
+var testOnlyModules = []string{"github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/stretchr/", "github.com/golang/mock", "go.uber.org/mock"}
 
 // A to-do comment must reference an issue.
 var (
@@ -38,7 +38,7 @@ func checkPackages(t *Tree) (found []Finding) {
 		if !documented && !onlyTests {
 			found = append(found, Finding{"doc", dir, 0, "has no package comment"})
 		}
-		if slices.Contains(emptyNames, path.Base(dir)) {
+		if slices.Contains(vagueNames, path.Base(dir)) {
 			found = append(found, Finding{"name", dir, 0, "has a name that does not describe its contents"})
 		}
 	}
@@ -67,7 +67,7 @@ func checkFiles(t *Tree) (found []Finding) {
 
 func checkForeign(f *File) (found []Finding) {
 	for _, imported := range f.imports() {
-		for _, bad := range foreign {
+		for _, bad := range testOnlyModules {
 			if strings.HasPrefix(imported, bad) {
 				found = append(found, Finding{"foreign", f.Path, 0, "imports " + imported + ", which belongs to tests/go.mod"})
 			}
@@ -88,7 +88,7 @@ func checkTodo(f *File) (found []Finding) {
 }
 
 // Methods whose meaning the standard library's interfaces define.
-var wellKnown = []string{"Error", "String", "Unwrap", "Is", "As"}
+var wellKnownMethods = []string{"Error", "String", "Unwrap", "Is", "As"}
 
 // checkDeclarations requires doc comments on exported names and forbids init functions.
 func checkDeclarations(f *File) (found []Finding) {
@@ -103,7 +103,7 @@ func checkDeclarations(f *File) (found []Finding) {
 			if d.Recv == nil && d.Name.Name == "init" {
 				found = append(found, Finding{"init", f.Path, f.line(d), "has an init function"})
 			}
-			if d.Doc == nil && (d.Recv == nil || exportedReceiver(d) && !slices.Contains(wellKnown, d.Name.Name)) {
+			if d.Doc == nil && (d.Recv == nil || exportedReceiver(d) && !slices.Contains(wellKnownMethods, d.Name.Name)) {
 				undocumented(d.Name)
 			}
 		case *ast.GenDecl:
@@ -185,8 +185,8 @@ func checkPackageVariables(p *Package) (found []Finding) {
 			continue
 		}
 		ast.Inspect(f.AST, func(n ast.Node) bool {
-			for _, e := range written(n) {
-				id := root(e)
+			for _, e := range writtenExprs(n) {
+				id := rootVariable(e)
 				if id == nil || !declared[id.Name] {
 					continue
 				}
@@ -219,8 +219,8 @@ func isPool(t ast.Expr) bool {
 	return false
 }
 
-// written returns the expressions that n may change.
-func written(n ast.Node) []ast.Expr {
+// writtenExprs returns the expressions that n may change.
+func writtenExprs(n ast.Node) []ast.Expr {
 	switch n := n.(type) {
 	case *ast.AssignStmt:
 		if n.Tok != token.DEFINE {
@@ -244,8 +244,8 @@ func written(n ast.Node) []ast.Expr {
 	return nil
 }
 
-// root returns the variable x of an expression such as x.f[i].g.
-func root(e ast.Expr) *ast.Ident {
+// rootVariable returns the variable x of an expression such as x.f[i].g.
+func rootVariable(e ast.Expr) *ast.Ident {
 	for {
 		switch x := e.(type) {
 		case *ast.Ident:

@@ -6,10 +6,10 @@ import (
 )
 
 // Layers maps each package to its import layer.
-type Layers map[string]Place
+type Layers map[string]Layer
 
-// Place is a package's line in layers.txt.
-type Place struct {
+// Layer is a package's line in layers.txt.
+type Layer struct {
 	Height   int    // The number of layers below.
 	Name     string // The layer's name.
 	Machine  bool
@@ -26,7 +26,7 @@ func ParseLayers(text string) (Layers, error) {
 			continue
 		}
 		for _, w := range words[1:] {
-			p := Place{Height: height, Name: words[0], Machine: strings.HasSuffix(w, "*"), TestOnly: strings.HasSuffix(w, "!")}
+			p := Layer{Height: height, Name: words[0], Machine: strings.HasSuffix(w, "*"), TestOnly: strings.HasSuffix(w, "!")}
 			dir := strings.TrimRight(w, "*!")
 			if _, twice := layers[dir]; twice {
 				return nil, fmt.Errorf("lint: layers: %s is in two layers", dir)
@@ -59,20 +59,20 @@ func checkLayers(t *Tree, layers Layers) (found []Finding) {
 	return found
 }
 
-func checkImport(f *File, self Place, imported string, layers Layers) []Finding {
+func checkImport(f *File, self Layer, imported string, layers Layers) []Finding {
 	to, ok := inModule(imported)
 	if !ok {
 		return nil
 	}
-	place := layers[to] // A package without a layer is reported separately.
+	layer := layers[to] // A package without a layer is reported separately.
 	switch {
-	case place.TestOnly && !f.Test && !self.TestOnly:
+	case layer.TestOnly && !f.Test && !self.TestOnly:
 		return []Finding{{"layers", f.Path, 0, "imports " + to + ", which only tests may"}}
-	case place.Height < self.Height, f.Test && (place.Height == self.Height || place.TestOnly):
+	case layer.Height < self.Height, f.Test && (layer.Height == self.Height || layer.TestOnly):
 		return nil
 	case strings.HasSuffix(f.AST.Name.Name, "_test") && (to == "barnabastest" || to == "broker") &&
 		(strings.HasPrefix(f.Path, "cmd/") || strings.HasPrefix(f.Path, "internal/")):
 		return nil
 	}
-	return []Finding{{"layers", f.Path, 0, fmt.Sprintf("is in layer %s and imports %s of layer %s", self.Name, to, place.Name)}}
+	return []Finding{{"layers", f.Path, 0, fmt.Sprintf("is in layer %s and imports %s of layer %s", self.Name, to, layer.Name)}}
 }

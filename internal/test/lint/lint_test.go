@@ -18,7 +18,7 @@ func TestRepository(t *testing.T) {
 	if tree.Packages["internal/test/lint"] == nil || tree.Packages["wire"] == nil {
 		t.Fatal("the tree was not found")
 	}
-	found, err := Excuse(Check(tree, readLayers(t)), read(t, "exceptions.txt"))
+	found, err := ApplyExceptions(Check(tree, readLayers(t)), read(t, "exceptions.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,11 +108,11 @@ func TestRules(t *testing.T) {
 }
 
 // An exception removes exactly the findings that it names, and a stale exception is reported.
-func TestExcuse(t *testing.T) {
+func TestApplyExceptions(t *testing.T) {
 	found := []Finding{{"init", "a.go", 3, "has"}, {"long", "b.go", 900, "has"}}
 	f := func(exceptions string, want ...string) {
 		t.Helper()
-		left, err := Excuse(slices.Clone(found), exceptions)
+		left, err := ApplyExceptions(slices.Clone(found), exceptions)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,13 +130,13 @@ func TestExcuse(t *testing.T) {
 	f("long b.go 900 tables\n", "init")
 	f("long b.go 899 tables\n", "init", "long", "exception")
 	for _, bad := range []string{"init a.go", "long b.go many reasons"} {
-		if _, err := Excuse(found, bad); err == nil {
+		if _, err := ApplyExceptions(found, bad); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
 }
 
-func TestLayersTwice(t *testing.T) {
+func TestPackageInTwoLayersIsRejected(t *testing.T) {
 	if _, err := ParseLayers("0 a b\n1 b\n"); err == nil {
 		t.Error("a package in two layers was accepted")
 	}

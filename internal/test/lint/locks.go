@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-const ranked = Module + "/internal/lib/lockorder"
+const lockOrderPackage = Module + "/internal/lib/lockorder"
 
 // checkLocks requires every lock to be ranked in packages that use lock ranks. An unranked lock could be taken in
 // any order without a test noticing.
@@ -17,7 +17,7 @@ func checkLocks(t *Tree) (found []Finding) {
 				files = append(files, f)
 			}
 		}
-		if !slices.ContainsFunc(files, func(f *File) bool { return slices.Contains(f.imports(), ranked) }) {
+		if !slices.ContainsFunc(files, func(f *File) bool { return slices.Contains(f.imports(), lockOrderPackage) }) {
 			continue
 		}
 		for _, f := range files {

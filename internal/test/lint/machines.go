@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// impure lists packages that a state machine must not import, including their subpackages. net/netip is exempt
+// impurePackages lists packages that a state machine must not import, including their subpackages. net/netip is exempt
 // because it does no I/O.
-var impure = []string{
+var impurePackages = []string{
 	"context", "crypto/rand", "io/ioutil", "log", "net", "os", "sync", "syscall", "testing", "golang.org/x/sys", "golang.org/x/term",
 }
 
@@ -40,15 +40,15 @@ func checkMachines(t *Tree, layers Layers) (found []Finding) {
 }
 
 func checkMachine(f *File) (found []Finding) {
-	say := func(n ast.Node, format string, args ...any) {
+	report := func(n ast.Node, format string, args ...any) {
 		found = append(found, Finding{"machine", f.Path, f.line(n), fmt.Sprintf(format, args...)})
 	}
 	names := map[string]string{} // Import paths by local package name.
 	for _, s := range f.AST.Imports {
 		p := strings.Trim(s.Path.Value, `"`)
-		for _, bad := range impure {
+		for _, bad := range impurePackages {
 			if p != "net/netip" && (p == bad || strings.HasPrefix(p, bad+"/")) {
-				say(s, "imports %s", p)
+				report(s, "imports %s", p)
 			}
 		}
 		name := path.Base(strings.TrimSuffix(p, "/v2"))
@@ -60,18 +60,18 @@ func checkMachine(f *File) (found []Finding) {
 	ast.Inspect(f.AST, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.GoStmt:
-			say(n, "starts a goroutine")
+			report(n, "starts a goroutine")
 		case *ast.ChanType:
-			say(n, "has a channel")
+			report(n, "has a channel")
 		case *ast.SelectStmt:
-			say(n, "selects")
+			report(n, "selects")
 		case *ast.SelectorExpr:
 			x, ok := n.X.(*ast.Ident)
 			if !ok || x.Obj != nil { // A non-nil Obj is a local name that shadows the package.
 				return true
 			}
-			if p := names[x.Name]; banned(p, n.Sel.Name) {
-				say(n, "uses %s.%s", x.Name, n.Sel.Name)
+			if p := names[x.Name]; isBanned(p, n.Sel.Name) {
+				report(n, "uses %s.%s", x.Name, n.Sel.Name)
 			}
 		}
 		return true
@@ -79,7 +79,7 @@ func checkMachine(f *File) (found []Finding) {
 	return found
 }
 
-func banned(pkg, name string) bool {
+func isBanned(pkg, name string) bool {
 	if strings.HasPrefix(pkg, "math/rand") {
 		return !slices.Contains(randomTypes, name)
 	}

@@ -45,7 +45,7 @@ func Load(root string) (*Tree, error) {
 			return err
 		}
 		if d.IsDir() {
-			return enter(root, name, d)
+			return skipForeignDir(root, name, d)
 		}
 		if !strings.HasSuffix(name, ".go") {
 			return nil
@@ -63,8 +63,8 @@ func Load(root string) (*Tree, error) {
 	return t, err
 }
 
-// enter returns fs.SkipDir for a directory that is not part of the module.
-func enter(root, name string, d fs.DirEntry) error {
+// skipForeignDir returns fs.SkipDir for a directory that is not part of the module.
+func skipForeignDir(root, name string, d fs.DirEntry) error {
 	if name == root {
 		return nil
 	}

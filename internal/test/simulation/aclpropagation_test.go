@@ -14,7 +14,7 @@ import (
 )
 
 // Once the response to an ACL change is sent, no node grants the revoked access.
-func TestRulesHoldEverywhere(t *testing.T) {
+func TestACLChangeReachesAllNodesBeforeResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
 		defer func() {
@@ -43,24 +43,24 @@ func TestRulesHoldEverywhere(t *testing.T) {
 		}
 		w := c.writers[0]
 		for i := range 6 {
-			topic, deaf := fmt.Sprint("secret-", i), c.nodes[1+i%2].name
-			c.net.cut(way{c.nodes[0].name, deaf}) // This node receives the ACL late, but clients can reach it throughout.
-			time.AfterFunc(3*time.Second, func() { c.net.mend(way{c.nodes[0].name, deaf}) })
+			topic, delayed := fmt.Sprint("secret-", i), c.nodes[1+i%2].name
+			c.net.cut(link{c.nodes[0].name, delayed}) // This node receives the ACL late, but clients can reach it throughout.
+			time.AfterFunc(3*time.Second, func() { c.net.heal(link{c.nodes[0].name, delayed}) })
 			q := wire.NewCreateAclsRequest()
 			x := wire.Extend(&q.Creations)
 			x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 2, topic, 3, "User:ANONYMOUS", "*", 8, 2
-			answer, err := w.ask(c.nodes[0].address(), q)
-			if err != nil || answer.(*wire.CreateAclsResponse).Results[0].ErrorCode != 0 {
-				t.Fatal(answer, err)
+			resp, err := w.request(c.nodes[0].address(), q)
+			if err != nil || resp.(*wire.CreateAclsResponse).Results[0].ErrorCode != 0 {
+				t.Fatal(resp, err)
 			}
 			for _, n := range c.nodes {
 				q := wire.NewMetadataRequest()
 				wire.Extend(&q.Topics).Name, q.AllowAutoTopicCreation = &topic, false
-				answer, err := w.ask(n.address(), q)
+				resp, err := w.request(n.address(), q)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if e := wire.ErrorCode(answer.(*wire.MetadataResponse).Topics[0].ErrorCode); e != wire.TopicAuthorizationFailed {
+				if e := wire.ErrorCode(resp.(*wire.MetadataResponse).Topics[0].ErrorCode); e != wire.TopicAuthorizationFailed {
 					t.Errorf("%s describes %s: %v", n.name, topic, e)
 				}
 			}

@@ -11,29 +11,29 @@ import (
 
 // A node creates a partition that was assigned to it while it was down, even if it learns of it from a snapshot. A
 // partition that it once had and has lost stays offline.
-func TestGivenWhileDead(t *testing.T) {
+func TestPartitionAssignedWhileDown(t *testing.T) {
 	for operations := 0; operations < 40; operations += 4 {
-		givenWhileDead(t, operations)
+		assignWhileDown(t, operations)
 	}
 }
 
 // assignWhileDown crashes the first restart after the given number of durable operations.
-func givenWhileDead(t *testing.T, operations int) {
+func assignWhileDown(t *testing.T, operations int) {
 	withNodes(t, []string{"metadata.log.max.record.bytes.between.snapshots=1"}, func(c *Cluster, w *writer) {
 		n := c.nodes[2]
-		give := func(topic string) {
+		assign := func(topic string) {
 			q := wire.NewCreateTopicsRequest()
 			x := wire.Extend(&q.Topics)
 			x.Name, x.NumPartitions, x.ReplicationFactor = topic, -1, -1
 			wire.Extend(&x.Assignments).BrokerIDs = []int32{3}
-			if r, err := peers.As[*wire.CreateTopicsResponse](w.ask(c.seeds[0], q)); err != nil || r.Topics[0].ErrorCode != 0 {
+			if r, err := peers.As[*wire.CreateTopicsResponse](w.request(c.seeds[0], q)); err != nil || r.Topics[0].ErrorCode != 0 {
 				t.Errorf("%s: %v, %v", topic, r, err)
 			}
 			time.Sleep(15 * time.Second)
 		}
-		give("lost")
+		assign("lost")
 		n.crash(powerCut, 0)
-		give("new")
+		assign("new")
 		if err := errors.Join(n.disk.RemoveAll("/data/lost-0"), n.disk.SyncDir("/data")); err != nil {
 			t.Error(err)
 		}

@@ -107,29 +107,29 @@ func (c *Cluster) leaderOf(t *testing.T, w *writer) *node {
 	return c.nodes[slices.Index(c.seeds, at)]
 }
 
-// messages collects what a node logs.
-type messages struct {
+// logBuffer collects what a node logs.
+type logBuffer struct {
 	sync.Mutex
 	text bytes.Buffer
 }
 
-func (m *messages) Write(b []byte) (int, error) {
+func (m *logBuffer) Write(b []byte) (int, error) {
 	m.Lock()
 	defer m.Unlock()
 	return m.text.Write(b)
 }
 
-func (m *messages) String() string {
+func (m *logBuffer) String() string {
 	m.Lock()
 	defer m.Unlock()
 	return m.text.String()
 }
 
 // restartLogging restarts a node and returns what it logs from then on.
-func (n *node) restartLogging(t *testing.T) *messages {
+func (n *node) restartLogging(t *testing.T) *logBuffer {
 	t.Helper()
 	must(t, n.stop())
-	m := &messages{}
+	m := &logBuffer{}
 	n.log = slog.New(slog.NewTextHandler(m, nil))
 	n.start(3)
 	must(t, n.await())
@@ -167,7 +167,7 @@ func TestEveryReplicaDamaged(t *testing.T) {
 					}
 				})
 				time.Sleep(20 * time.Second)
-				c.shows(t, "[] [1* 2* 3*] []")
+				c.awaitStatus(t, "[] [1* 2* 3*] []")
 				must(t, c.Finish())
 				for _, n := range c.nodes {
 					if !n.isIntact(t, "t-0-0") {
@@ -183,7 +183,7 @@ func TestEveryReplicaDamaged(t *testing.T) {
 // then catches up. The batch is so recent that the leader serves it unread.
 func TestFollowerReportsCorruption(t *testing.T) {
 	withTopic(t, "isr", []string{scrubberOff}, func(t *testing.T, c *Cluster, w *writer) {
-		logs := []*messages{c.nodes[0].restartLogging(t), c.nodes[1].restartLogging(t)}
+		logs := []*logBuffer{c.nodes[0].restartLogging(t), c.nodes[1].restartLogging(t)}
 		must(t, cmp.Or(c.Settle(), c.nodes[2].stop()))
 		w.seeds = c.seeds[:2]
 		w.fillSegments(t)
@@ -212,7 +212,7 @@ func TestFirstSegmentLost(t *testing.T) {
 	for _, onAll := range []bool{false, true} {
 		withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
 			w.fillSegments(t)
-			must(t, w.trim(0, 1)) // The log start offset may be inside a batch.
+			must(t, w.deleteRecords(0, 1)) // The log start offset may be inside a batch.
 			time.Sleep(10 * time.Second)
 			leader, second := c.leaderOf(t, w), 0
 			c.restartAll(t, func() {
@@ -231,9 +231,9 @@ func TestFirstSegmentLost(t *testing.T) {
 			})
 			must(t, cmp.Or(c.Settle(), w.produce(0)))
 			time.Sleep(20 * time.Second)
-			c.shows(t, "[] [1* 2* 3*] []")
+			c.awaitStatus(t, "[] [1* 2* 3*] []")
 			if onAll {
-				must(t, w.trim(0, second))
+				must(t, w.deleteRecords(0, second))
 			} else if got := leader.segmentsOf(t, "t-0-0")[0][0].from; got > 1 {
 				t.Errorf("the log of %s begins at %d", leader.name, got)
 			}
@@ -282,7 +282,7 @@ func TestDamageWithoutOtherReplica(t *testing.T) {
 		n.flip(t, damaged, inRecords)
 		time.Sleep(15 * time.Second)
 
-		h := c.examine(t, c.seeds[0])
+		h := c.clusterStatus(t, c.seeds[0])
 		want := health.Damage{Topic: "sole", FirstOffset: int64(damaged.from), LastOffset: int64(damaged.end - 1)}
 		if d := h.Node(2).LogDirs[0]; d.DamagedPartitions != 1 || !slices.Equal(d.Damage, []health.Damage{want}) || !strings.Contains(fmt.Sprint(h.Problems), want.String()) {
 			t.Errorf("cluster status reports %+v and %q, want %v", d, h.Problems, want)
@@ -295,9 +295,9 @@ func TestDamageWithoutOtherReplica(t *testing.T) {
 			t.Errorf("a consumer got %d bytes of the damaged batch", len(r.Records))
 		}
 
-		must(t, sole.trim(0, int(damaged.end)))
+		must(t, sole.deleteRecords(0, int(damaged.end)))
 		time.Sleep(15 * time.Second)
-		if h := c.examine(t, c.seeds[0]); len(h.Problems) > 0 {
+		if h := c.clusterStatus(t, c.seeds[0]); len(h.Problems) > 0 {
 			t.Errorf("after DeleteRecords: %q", h.Problems)
 		}
 		must(t, sole.read(0, int(damaged.end)))

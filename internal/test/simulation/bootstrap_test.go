@@ -17,14 +17,14 @@ import (
 )
 
 // fakeDNS is a resolver whose records a test can change.
-type names struct {
+type fakeDNS struct {
 	sync.Mutex
 	hosts map[string][]string
 	srv   map[string][]*net.SRV
 }
 
 // LookupNetIP implements discovery.Resolver.
-func (n *names) LookupNetIP(_ context.Context, _, host string) (all []netip.Addr, err error) {
+func (n *fakeDNS) LookupNetIP(_ context.Context, _, host string) (all []netip.Addr, err error) {
 	n.Lock()
 	defer n.Unlock()
 	for _, a := range n.hosts[host] {
@@ -37,7 +37,7 @@ func (n *names) LookupNetIP(_ context.Context, _, host string) (all []netip.Addr
 }
 
 // LookupSRV implements discovery.Resolver.
-func (n *names) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
+func (n *fakeDNS) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
 	n.Lock()
 	defer n.Unlock()
 	if n.srv[name] == nil {
@@ -48,7 +48,7 @@ func (n *names) LookupSRV(_ context.Context, _, _, name string) (string, []*net.
 
 // A node waits for DNS names that do not resolve yet: an SRV record for all nodes (cluster.discover), or a host with
 // several addresses.
-func TestNames(t *testing.T) {
+func TestDNSDiscovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
 		defer func() {
@@ -59,18 +59,18 @@ func TestNames(t *testing.T) {
 		if err := c.add(t, "", nil); err != nil {
 			t.Fatal(err)
 		}
-		dns := &names{hosts: map[string][]string{}, srv: map[string][]*net.SRV{}}
+		dns := &fakeDNS{hosts: map[string][]string{}, srv: map[string][]*net.SRV{}}
 		second, third := c.prepare(t, []string{"cluster.discover=srv:_barnabas._tcp.example.com"}), c.prepare(t, []string{"cluster.join=kafka-headless:9092"})
 		for _, n := range []*node{second, third} {
-			n.names = dns
+			n.resolver = dns
 			n.start(c.rng.Uint64())
 		}
 		time.Sleep(time.Minute)
 		select {
-		case <-second.life.started:
-			t.Fatal("started without its cluster: ", second.life.err)
-		case <-third.life.started:
-			t.Fatal("started without its cluster: ", third.life.err)
+		case <-second.current.started:
+			t.Fatal("started without its cluster: ", second.current.err)
+		case <-third.current.started:
+			t.Fatal("started without its cluster: ", third.current.err)
 		default:
 		}
 		dns.Lock()
@@ -86,7 +86,7 @@ func TestNames(t *testing.T) {
 
 // Nodes with empty disks that know each other bootstrap a single cluster (cluster.bootstrap.expect) in which all are
 // voters, wherever their first start is interrupted. A node that starts later joins it.
-func TestFounders(t *testing.T) {
+func TestBootstrapWithSeveralNodes(t *testing.T) {
 	for seed := range seeds.Each(t, 5) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &Cluster{rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}
@@ -105,7 +105,7 @@ func TestFounders(t *testing.T) {
 					for range rng.IntN(3) {
 						time.Sleep(time.Duration(rng.IntN(5000)) * time.Millisecond)
 						n.start(rng.Uint64())
-						n.crash([]ending{kill, powerCut}[rng.IntN(2)], 1+rng.IntN(12))
+						n.crash([]stopKind{kill, powerCut}[rng.IntN(2)], 1+rng.IntN(12))
 					}
 					n.start(rng.Uint64())
 				})
@@ -127,7 +127,7 @@ func TestFounders(t *testing.T) {
 }
 
 // logWatcher closes a channel when a log message starts with a given text.
-type heard struct {
+type logWatcher struct {
 	slog.Handler
 	text string
 	once *sync.Once
@@ -135,10 +135,10 @@ type heard struct {
 }
 
 // Enabled implements slog.Handler.
-func (heard) Enabled(context.Context, slog.Level) bool { return true }
+func (logWatcher) Enabled(context.Context, slog.Level) bool { return true }
 
 // Handle implements slog.Handler.
-func (h heard) Handle(ctx context.Context, r slog.Record) error {
+func (h logWatcher) Handle(ctx context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, h.text) {
 		h.once.Do(func() { close(h.done) })
 	}
@@ -149,14 +149,14 @@ func (h heard) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // WithAttrs implements slog.Handler.
-func (h heard) WithAttrs(a []slog.Attr) slog.Handler {
+func (h logWatcher) WithAttrs(a []slog.Attr) slog.Handler {
 	h.Handler = h.Handler.WithAttrs(a)
 	return h
 }
 
 // A node that has its own cluster fails to start if it is configured to join another. If the other cluster comes up
 // later, the node keeps running and logs the conflict.
-func TestOtherCluster(t *testing.T) {
+func TestJoiningAnotherClusterIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
 		defer func() {
@@ -172,12 +172,12 @@ func TestOtherCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.join = other.address()
-		refused(t, n, "and the node at "+other.address()+" to cluster")
+		expectStartFailure(t, n, "and the node at "+other.address()+" to cluster")
 
 		if err := other.stop(); err != nil {
 			t.Fatal(err)
 		}
-		h := heard{clusterLog(t), "not joining the configured cluster", new(sync.Once), make(chan struct{})}
+		h := logWatcher{clusterLog(t), "not joining the configured cluster", new(sync.Once), make(chan struct{})}
 		n.log = slog.New(h)
 		n.start(1)
 		if err := n.await(); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // The head of a chain redirects consumers that support follower fetching to the tail, which serves committed
 // records. It serves other consumers itself.
-func TestTailServesReaders(t *testing.T) {
+func TestChainTailServesConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
 		defer func() {
@@ -23,7 +23,7 @@ func TestTailServesReaders(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := c.writers[0]
-		if err := cmp.Or(w.copyBy("chain"), w.produce(0), c.Settle()); err != nil {
+		if err := cmp.Or(w.setReplicationMode("chain"), w.produce(0), c.Settle()); err != nil {
 			t.Fatal(err)
 		}
 		m, err := w.describe(c.seeds[0])

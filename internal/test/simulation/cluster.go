@@ -28,7 +28,7 @@ type Cluster struct {
 // NewCluster starts a cluster of size nodes.
 func NewCluster(seed uint64, size int, log slog.Handler) (*Cluster, error) {
 	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}
-	c.net.delay(time.Millisecond)
+	c.net.setMaxLatency(time.Millisecond)
 	snapshots := fmt.Sprintf("metadata.log.max.record.bytes.between.snapshots=%d", [...]int{1, 2000, 20 << 20}[c.rng.IntN(3)])
 	for i := range size {
 		n := &node{name: fmt.Sprintf("10.0.0.%d", i+1), net: c.net, disk: vfs.NewMem(), options: []string{snapshots}}
@@ -74,17 +74,17 @@ func (w *writer) work(done <-chan struct{}) error {
 	for {
 		i := w.rng.IntN(len(w.parts))
 		err := w.produce(i)
-		if owed := w.parts[i].owed; err == nil && owed > 0 && w.rng.IntN(3) == 0 {
-			err = w.read(i, max(w.parts[i].start, w.rng.IntN(owed)))
+		if acked := w.parts[i].acked; err == nil && acked > 0 && w.rng.IntN(3) == 0 {
+			err = w.read(i, max(w.parts[i].start, w.rng.IntN(acked)))
 		}
-		if err == nil && w.trims && w.rng.IntN(8) == 0 {
-			err = w.trim(i, max(0, w.parts[i].owed-1-w.rng.IntN(8)))
+		if err == nil && w.deletesRecords && w.rng.IntN(8) == 0 {
+			err = w.deleteRecords(i, max(0, w.parts[i].acked-1-w.rng.IntN(8)))
 		}
 		if err == nil && w.rng.IntN(4) == 0 {
 			err = w.commit(i)
 		}
 		if err == nil && w.rng.IntN(10) == 0 {
-			err = w.change()
+			err = w.randomAdminOperation()
 		}
 		if err != nil {
 			return err
@@ -97,9 +97,9 @@ func (w *writer) work(done <-chan struct{}) error {
 	}
 }
 
-// healing is how long a cluster may take to get back in sync after the faults end, allowing for session timeouts,
+// recoveryTimeout is how long a cluster may take to get back in sync after the faults end, allowing for session timeouts,
 // elections and replication.
-const healing = 2 * time.Minute
+const recoveryTimeout = 2 * time.Minute
 
 // Settle waits until the quorum has the expected voters and every broker reports a full ISR for every partition.
 func (c *Cluster) Settle() error {
@@ -109,8 +109,8 @@ func (c *Cluster) Settle() error {
 		if err == nil {
 			return nil
 		}
-		if time.Since(began) > healing {
-			return fmt.Errorf("not recovered after %v: %w", healing, err)
+		if time.Since(began) > recoveryTimeout {
+			return fmt.Errorf("not recovered after %v: %w", recoveryTimeout, err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -130,10 +130,10 @@ func (c *Cluster) inSync() error {
 			if err != nil {
 				return fmt.Errorf("%s: %s: %w", at, w.topic, err)
 			}
-			if err := isWhole(m, len(c.seeds), len(w.parts)); err != nil {
+			if err := checkFullISR(m, len(c.seeds), len(w.parts)); err != nil {
 				return fmt.Errorf("%s: %w", at, err)
 			}
-			if err := w.checkOthers(at); err != nil {
+			if err := w.checkExtraTopics(at); err != nil {
 				return fmt.Errorf("%s: %w", at, err)
 			}
 		}
@@ -141,7 +141,7 @@ func (c *Cluster) inSync() error {
 	return nil
 }
 
-func isWhole(m *wire.MetadataResponse, nodes, partitions int) error {
+func checkFullISR(m *wire.MetadataResponse, nodes, partitions int) error {
 	t := m.Topics[0]
 	if len(m.Brokers) != nodes || len(t.Partitions) != partitions {
 		return fmt.Errorf("%d brokers, %s with %d partitions", len(m.Brokers), *t.Name, len(t.Partitions))
@@ -171,20 +171,20 @@ func (c *Cluster) Finish() error {
 	if err := c.Stop(); err != nil {
 		return err
 	}
-	return c.compare()
+	return c.compareReplicas()
 }
 
 // readAll reads all acknowledged records.
 func (w *writer) readAll(index int) error {
 	s := &w.parts[index]
-	owed := s.owed
-	for s.owed = s.start; s.owed < owed; {
-		before := s.owed
+	acked := s.acked
+	for s.acked = s.start; s.acked < acked; {
+		before := s.acked
 		if err := w.read(index, before); err != nil {
 			return err
 		}
-		if s.owed == before {
-			return fmt.Errorf("%s-%d ends at %d, and %d records were acknowledged", w.topic, index, before, owed)
+		if s.acked == before {
+			return fmt.Errorf("%s-%d ends at %d, and %d records were acknowledged", w.topic, index, before, acked)
 		}
 	}
 	return nil
@@ -200,17 +200,17 @@ func (c *Cluster) Stop() error {
 		errs = append(errs, n.stop())
 	}
 	for _, n := range c.nodes {
-		n.ghosts.Wait()
-		n.net.host(n.name).mend()
+		n.zombies.Wait()
+		n.net.host(n.name).heal()
 	}
 	return errors.Join(errs...)
 }
 
-// compare checks that all replicas of a partition hold the same bytes.
-func (c *Cluster) compare() error {
+// compareReplicas checks that all replicas of a partition hold the same bytes.
+func (c *Cluster) compareReplicas() error {
 	type copied struct{ at, log string }
 	first := map[string]copied{}
-	copies := map[string]int{}
+	replicaCount := map[string]int{}
 	for _, n := range c.nodes {
 		logs, err := n.logs()
 		if err != nil {
@@ -222,13 +222,13 @@ func (c *Cluster) compare() error {
 				return fmt.Errorf("%s differs: %d bytes at %s, %d at %s", name, len(one.log), one.at, len(log), n.name)
 			}
 			first[name] = copied{n.name, log}
-			copies[name]++
+			replicaCount[name]++
 		}
 	}
 	for _, w := range c.writers {
 		for i := range w.parts {
-			if name := fmt.Sprintf("%s-%d", w.topic, i); copies[name] != 3 {
-				return fmt.Errorf("%s has %d replicas", name, copies[name])
+			if name := fmt.Sprintf("%s-%d", w.topic, i); replicaCount[name] != 3 {
+				return fmt.Errorf("%s has %d replicas", name, replicaCount[name])
 			}
 		}
 	}

@@ -47,8 +47,8 @@ func TestClusterForms(t *testing.T) {
 }
 
 // When a node fails, others take over soon after its session expires. It then returns and catches up.
-func TestClusterGoesOn(t *testing.T) {
-	f := func(name string, how ending, find func(*Cluster) (*node, error)) {
+func TestFailover(t *testing.T) {
+	f := func(name string, how stopKind, find func(*Cluster) (*node, error)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, err := NewCluster(1, 3, clusterLog(t))
@@ -101,12 +101,12 @@ func TestStopsWithoutController(t *testing.T) {
 		}
 		n := c.nodes[2]
 		for _, o := range c.nodes {
-			c.net.cut(way{n.name, o.name})
+			c.net.cut(link{n.name, o.name})
 		}
 		time.AfterFunc(500*time.Millisecond, func() {
 			q := wire.NewCreateTopicsRequest()
 			wire.Extend(&q.Topics).Name = "a"
-			if _, err := c.writers[0].ask(n.address(), q); err == nil {
+			if _, err := c.writers[0].request(n.address(), q); err == nil {
 				t.Error("a topic was created without a controller")
 			}
 		})
@@ -114,7 +114,7 @@ func TestStopsWithoutController(t *testing.T) {
 			t.Error(err)
 		}
 		for _, o := range c.nodes {
-			c.net.mend(way{n.name, o.name})
+			c.net.heal(link{n.name, o.name})
 		}
 		if err := c.Stop(); err != nil {
 			t.Error(err)
@@ -122,15 +122,15 @@ func TestStopsWithoutController(t *testing.T) {
 	})
 }
 
-var stormy = flag.Int("clusters", 10, "number of seeds for TestClusterSurvivesRandomFaults, multiplied by $BARNABAS_WORLDS")
+var faultSeeds = flag.Int("clusters", 10, "number of seeds for TestClusterSurvivesRandomFaults, multiplied by $BARNABAS_WORLDS")
 
 // One node after another loses power, is killed or is stopped, while it serves, starts or shuts down, and the
 // network is partitioned in one or both directions. Acknowledged records must be kept exactly once and in order, and
 // all replicas must end up in sync and identical.
-func TestClusterWeathersStorms(t *testing.T) {
-	for seed := range seeds.Each(t, *stormy) {
+func TestClusterSurvivesRandomFaults(t *testing.T) {
+	for seed := range seeds.Each(t, *faultSeeds) {
 		synctest.Test(t, func(t *testing.T) {
-			if err := storm(seed, clusterLog(t)); err != nil {
+			if err := runFaultSimulation(seed, clusterLog(t)); err != nil {
 				t.Errorf("seed %d: %v", seed, err)
 			}
 		})
@@ -140,14 +140,14 @@ func TestClusterWeathersStorms(t *testing.T) {
 	}
 }
 
-func storm(seed uint64, log slog.Handler) error {
+func runFaultSimulation(seed uint64, log slog.Handler) error {
 	c, err := NewCluster(seed, 3+2*int(seed%2), log)
 	for range 2 {
 		err = cmp.Or(err, c.AddWriter(2))
 	}
 	if err == nil {
-		c.writers[0].trims = true
-		err = c.Storm(8)
+		c.writers[0].deletesRecords = true
+		err = c.InjectFaults(8)
 	}
 	if err == nil {
 		err = c.Settle()

@@ -34,7 +34,7 @@ func withBrokerSettings(t *testing.T, settings func(i int) []string, f func(t *t
 			}
 			c.prepareController(t, 1, voters)
 			c.voters = 1
-			must(t, c.together())
+			must(t, c.startTogether())
 			f(t, c)
 		})
 	})
@@ -44,10 +44,10 @@ func onEveryBroker(settings ...string) func(int) []string {
 	return func(int) []string { return slices.Clone(settings) }
 }
 
-// ask sends a request to the broker at index i.
-func ask[R wire.Response](t *testing.T, c *Cluster, i int, q wire.Request) R {
+// request sends a request to the broker at index i.
+func request[R wire.Response](t *testing.T, c *Cluster, i int, q wire.Request) R {
 	t.Helper()
-	r, err := peers.As[R](c.once(c.seeds[i], conn.Options{}, q))
+	r, err := peers.As[R](c.requestOnce(c.seeds[i], conn.Options{}, q))
 	must(t, err)
 	return r
 }
@@ -55,10 +55,10 @@ func ask[R wire.Response](t *testing.T, c *Cluster, i int, q wire.Request) R {
 // partitionsOf describes a topic, and creates it if the broker does that automatically.
 func (c *Cluster) partitionsOf(t *testing.T, topic string) []wire.MetadataResponsePartition {
 	t.Helper()
-	return ask[*wire.MetadataResponse](t, c, 1, wanting(topic)).Topics[0].Partitions
+	return request[*wire.MetadataResponse](t, c, 1, metadataRequest(topic)).Topics[0].Partitions
 }
 
-func (c *Cluster) idOf(i int) int32 { return int32(c.nodes[i].life.broker.NodeID()) }
+func (c *Cluster) idOf(i int) int32 { return int32(c.nodes[i].current.broker.NodeID()) }
 
 // As in Kafka, the broker that needs a topic decides its partition count and replication factor.
 func TestAutomaticTopicSettingsOnBrokers(t *testing.T) {
@@ -67,7 +67,7 @@ func TestAutomaticTopicSettingsOnBrokers(t *testing.T) {
 		"transaction.state.log.num.partitions=5", "transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=3",
 	), func(t *testing.T, c *Cluster) {
 		for _, kind := range []int8{0, 1} {
-			ask[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{KeyType: kind, CoordinatorKeys: []string{"key"}})
+			request[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{KeyType: kind, CoordinatorKeys: []string{"key"}})
 		}
 		for topic, want := range map[string][2]int{"automatic": {4, 2}, controller.OffsetsTopic: {3, 2}, controller.TransactionsTopic: {5, 3}} {
 			p := c.partitionsOf(t, topic)
@@ -77,11 +77,11 @@ func TestAutomaticTopicSettingsOnBrokers(t *testing.T) {
 		}
 		must(t, c.nodes[2].stop())
 		time.Sleep(time.Second)
-		found := ask[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{KeyType: 1, CoordinatorKeys: []string{"key"}})
+		found := request[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{KeyType: 1, CoordinatorKeys: []string{"key"}})
 		q := wire.NewInitProducerIDRequest()
 		q.TransactionalID, q.TransactionTimeoutMs = new("key"), 10_000
 		coordinator := slices.Index(c.seeds, found.Coordinators[0].Host+":9092")
-		if ask[*wire.InitProducerIDResponse](t, c, coordinator, q).ErrorCode == 0 {
+		if request[*wire.InitProducerIDResponse](t, c, coordinator, q).ErrorCode == 0 {
 			t.Error("the transaction log is written with two of transaction.state.log.min.isr=3 replicas")
 		}
 	})
@@ -91,12 +91,12 @@ func TestTopicProtectionSettings(t *testing.T) {
 	inBothLayouts(t, []string{"auto.create.topics.enable=false", "delete.topic.enable=false"}, func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)
 		for i := range c.seeds {
-			if e := ask[*wire.MetadataResponse](t, c, i, wanting("absent")).Topics[0].ErrorCode; wire.ErrorCode(e) != wire.UnknownTopicOrPartition {
+			if e := request[*wire.MetadataResponse](t, c, i, metadataRequest("absent")).Topics[0].ErrorCode; wire.ErrorCode(e) != wire.UnknownTopicOrPartition {
 				t.Errorf("Metadata for an absent topic at %s: %v", c.seeds[i], wire.ErrorCode(e))
 			}
 			q := wire.NewDeleteTopicsRequest()
 			q.TimeoutMs, wire.Extend(&q.Topics).Name = 10_000, &w.topic
-			if e := ask[*wire.DeleteTopicsResponse](t, c, i, q).Responses[0].ErrorCode; wire.ErrorCode(e) != wire.TopicDeletionDisabled {
+			if e := request[*wire.DeleteTopicsResponse](t, c, i, q).Responses[0].ErrorCode; wire.ErrorCode(e) != wire.TopicDeletionDisabled {
 				t.Errorf("DeleteTopics at %s: %v", c.seeds[i], wire.ErrorCode(e))
 			}
 		}
@@ -105,9 +105,9 @@ func TestTopicProtectionSettings(t *testing.T) {
 
 func (c *Cluster) createTopic(t *testing.T, topic string, partitions int32, replicas int16) []wire.MetadataResponsePartition {
 	t.Helper()
-	q := creating(topic, partitions).(*wire.CreateTopicsRequest)
+	q := createTopicRequest(topic, partitions).(*wire.CreateTopicsRequest)
 	q.Topics[0].ReplicationFactor = replicas
-	must(t, errorOf(ask[*wire.CreateTopicsResponse](t, c, 1, q).Topics[0].ErrorCode))
+	must(t, errorOf(request[*wire.CreateTopicsResponse](t, c, 1, q).Topics[0].ErrorCode))
 	return c.partitionsOf(t, topic)
 }
 
@@ -151,7 +151,7 @@ func (c *Cluster) alterBroker(address, broker, key, value string) error {
 	x := wire.Extend(&q.Resources)
 	k := wire.Extend(&x.Configs)
 	x.ResourceType, x.ResourceName, k.Name, k.Value = int8(metadata.ResourceBroker), broker, key, &value
-	r, err := peers.As[*wire.IncrementalAlterConfigsResponse](c.once(address, conn.Options{}, q))
+	r, err := peers.As[*wire.IncrementalAlterConfigsResponse](c.requestOnce(address, conn.Options{}, q))
 	if err != nil {
 		return err
 	}
@@ -163,8 +163,8 @@ func TestReplicaLagSettingOnBrokers(t *testing.T) {
 	withBrokerSettings(t, onEveryBroker("replica.lag.time.max.ms=4000"), func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 3, nil)
 		led := slices.IndexFunc(c.partitionsOf(t, w.topic), func(p wire.MetadataResponsePartition) bool { return p.LeaderID == c.idOf(1) })
-		c.net.cut(way{c.nodes[2].name, c.nodes[1].name})
-		defer c.net.mend(way{c.nodes[2].name, c.nodes[1].name})
+		c.net.cut(link{c.nodes[2].name, c.nodes[1].name})
+		defer c.net.heal(link{c.nodes[2].name, c.nodes[1].name})
 		began := time.Now() // Virtual time.
 		must(t, w.produce(led))
 		if took := time.Since(began); took < 2*time.Second || took > 10*time.Second {
@@ -180,7 +180,7 @@ func TestFailureDetectionSettings(t *testing.T) {
 		w, failed := c.addPlainWriter(t, 1, nil), c.idOf(2)
 		c.createTopic(t, "pairs", 3, 2)
 		c.nodes[2].crash(powerCut, 0)
-		if after := until(c, w, time.Minute, func(m *wire.MetadataResponse) bool { return len(m.Brokers) < 3 }); after > 4*time.Second {
+		if after := timeUntil(c, w, time.Minute, func(m *wire.MetadataResponse) bool { return len(m.Brokers) < 3 }); after > 4*time.Second {
 			t.Errorf("the broker was fenced after %v, want 3 s", after)
 		}
 		time.Sleep(30 * time.Second)
@@ -212,8 +212,8 @@ func TestControlledShutdownSetting(t *testing.T) {
 			c.addPlainWriter(t, 3, nil)
 			logs := c.restartWith(t)
 			n := c.nodes[2]
-			c.net.cut(way{n.name, ""})
-			defer c.net.mend(way{n.name, ""})
+			c.net.cut(link{n.name, ""})
+			defer c.net.heal(link{n.name, ""})
 			time.Sleep(5 * time.Second)
 			if must(t, n.stop()); (logs.count("controlled shutdown did not complete") > 0) != enabled {
 				t.Errorf("controlled.shutdown.enable=%t has no effect", enabled)
@@ -233,7 +233,7 @@ func TestFlushSettingsSurvivePowerFailure(t *testing.T) {
 			for _, n := range c.nodes {
 				n.crash(powerCut, 0)
 			}
-			must(t, c.together(), c.Settle(), writers[0].readAll(0), writers[1].readAll(0))
+			must(t, c.startTogether(), c.Settle(), writers[0].readAll(0), writers[1].readAll(0))
 		})
 	}
 }
@@ -283,7 +283,7 @@ func TestSecuritySettingsInBothLayouts(t *testing.T) {
 		c.restartWith(t)
 		for _, n := range c.nodes[:3] {
 			create := func(user string) error {
-				r, err := peers.As[*wire.CreateTopicsResponse](c.once(n.name+":9094", conn.Options{SASL: as(user)}, creating("by-"+n.name, 1)))
+				r, err := peers.As[*wire.CreateTopicsResponse](c.requestOnce(n.name+":9094", conn.Options{SASL: plainAuth(user)}, createTopicRequest("by-"+n.name, 1)))
 				if err != nil {
 					return err
 				}

@@ -12,14 +12,14 @@ import (
 
 // An invalid resource does not fail the others in the request, on any node. A node validates its own settings, and
 // the controller validates topics.
-func TestEachResourceHasItsAnswer(t *testing.T) {
+func TestAlterConfigsResultsPerResource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
 		if err = cmp.Or(err, c.AddWriter(1), c.Settle()); err != nil {
 			t.Fatal(err)
 		}
 		w := c.writers[0]
-		asked := []struct {
+		requested := []struct {
 			kind             metadata.ResourceType
 			name, key, value string
 			want             wire.ErrorCode
@@ -32,7 +32,7 @@ func TestEachResourceHasItsAnswer(t *testing.T) {
 			{metadata.ResourceBrokerLogger, "self", "nobody", "INFO", wire.InvalidConfig},
 		}
 		for _, n := range c.nodes {
-			self := strconv.Itoa(int(n.life.broker.NodeID()))
+			self := strconv.Itoa(int(n.current.broker.NodeID()))
 			named := func(name string) string {
 				if name == "self" {
 					return self
@@ -40,7 +40,7 @@ func TestEachResourceHasItsAnswer(t *testing.T) {
 				return name
 			}
 			q, old := wire.NewIncrementalAlterConfigsRequest(), wire.NewAlterConfigsRequest()
-			for _, a := range asked {
+			for _, a := range requested {
 				x := wire.Extend(&q.Resources)
 				x.ResourceType, x.ResourceName = int8(a.kind), named(a.name)
 				k := wire.Extend(&x.Configs)
@@ -53,20 +53,20 @@ func TestEachResourceHasItsAnswer(t *testing.T) {
 				l := wire.Extend(&y.Configs)
 				l.Name, l.Value = a.key, &a.value
 			}
-			answer, err := w.ask(n.address(), q)
+			resp, err := w.request(n.address(), q)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for i, r := range answer.(*wire.IncrementalAlterConfigsResponse).Responses {
-				if a := asked[i]; wire.ErrorCode(r.ErrorCode) != a.want || r.ResourceName != named(a.name) || (r.ErrorMessage == nil) != (a.want == wire.None) {
+			for i, r := range resp.(*wire.IncrementalAlterConfigsResponse).Responses {
+				if a := requested[i]; wire.ErrorCode(r.ErrorCode) != a.want || r.ResourceName != named(a.name) || (r.ErrorMessage == nil) != (a.want == wire.None) {
 					t.Errorf("node %s, %s of %q: %v", self, a.key, r.ResourceName, wire.ErrorCode(r.ErrorCode))
 				}
 			}
-			if answer, err = w.ask(n.address(), old); err != nil {
+			if resp, err = w.request(n.address(), old); err != nil {
 				t.Fatal(err)
 			}
-			for i, r := range answer.(*wire.AlterConfigsResponse).Responses {
-				if a := asked[i]; wire.ErrorCode(r.ErrorCode) != a.want {
+			for i, r := range resp.(*wire.AlterConfigsResponse).Responses {
+				if a := requested[i]; wire.ErrorCode(r.ErrorCode) != a.want {
 					t.Errorf("node %s, all of %q: %v", self, r.ResourceName, wire.ErrorCode(r.ErrorCode))
 				}
 			}

@@ -13,7 +13,7 @@ import (
 
 // When a broker process crashes, other brokers take over its partitions and acknowledge records long before its
 // session expires.
-func TestCrashIsNoticedAtOnce(t *testing.T) {
+func TestCrashIsDetectedBeforeSessionTimeout(t *testing.T) {
 	f := func(name string, within time.Duration, controls bool) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -29,7 +29,7 @@ func TestCrashIsNoticedAtOnce(t *testing.T) {
 				if !controls {
 					n = c.nodes[(slices.Index(c.nodes, n)+1)%len(c.nodes)]
 				}
-				id := int32(n.life.broker.NodeID())
+				id := int32(n.current.broker.NodeID())
 				n.crash(kill, 0)
 				began := time.Now()
 				w.seeds = slices.DeleteFunc(slices.Clone(c.seeds), func(at string) bool { return at == n.address() })
@@ -37,8 +37,8 @@ func TestCrashIsNoticedAtOnce(t *testing.T) {
 					if other == n {
 						continue
 					}
-					for err := w.ledWithout(other, id); err != nil; err = w.ledWithout(other, id) {
-						if time.Since(began) > healing {
+					for err := w.checkLeadersExcept(other, id); err != nil; err = w.checkLeadersExcept(other, id) {
+						if time.Since(began) > recoveryTimeout {
 							t.Fatal(err)
 						}
 						time.Sleep(time.Millisecond)
@@ -65,7 +65,7 @@ func TestCrashIsNoticedAtOnce(t *testing.T) {
 }
 
 // checkLeadersExcept checks that a node knows a leader other than gone for every partition.
-func (w *writer) ledWithout(at *node, gone int32) error {
+func (w *writer) checkLeadersExcept(at *node, gone int32) error {
 	m, err := w.describe(at.address())
 	if err != nil {
 		return err

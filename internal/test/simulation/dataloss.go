@@ -35,8 +35,8 @@ func (d dataLoss) String() string {
 	}[d]
 }
 
-// lose applies a data loss to every partition of the writers' topics on a stopped node. earlier is its disk at an earlier time.
-func (c *Cluster) lose(n *node, how dataLoss, earlier *vfs.Mem) error {
+// loseData applies a data loss to every partition of the writers' topics on a stopped node. earlier is its disk at an earlier time.
+func (c *Cluster) loseData(n *node, how dataLoss, earlier *vfs.Mem) error {
 	switch how {
 	case restoreBackup:
 		// The recovery points are tied to the directory's inode, so they are void in a copy.
@@ -106,8 +106,8 @@ func damageLog(disk *vfs.Mem, dir string, how dataLoss, rng *rand.Rand) error {
 	return vfs.WriteFile(disk, last, content)
 }
 
-// endAll stops or crashes nodes at the same moment.
-func endAll(nodes []*node, how ending) error {
+// stopAll stops or crashes nodes at the same moment.
+func stopAll(nodes []*node, how stopKind) error {
 	errs := make([]error, len(nodes))
 	var stopping sync.WaitGroup
 	for i, n := range nodes {
@@ -130,10 +130,10 @@ func (c *Cluster) startAll(pause time.Duration, nodes ...*node) error {
 	var errs []error
 	for _, n := range nodes {
 		select {
-		case <-n.life.started:
+		case <-n.current.started:
 			errs = append(errs, n.await())
-		case <-time.After(healing):
-			errs = append(errs, fmt.Errorf("%s has not started after %v", n.name, healing))
+		case <-time.After(recoveryTimeout):
+			errs = append(errs, fmt.Errorf("%s has not started after %v", n.name, recoveryTimeout))
 		}
 	}
 	return errors.Join(errs...)
@@ -141,9 +141,9 @@ func (c *Cluster) startAll(pause time.Duration, nodes ...*node) error {
 
 // InjectDataLoss runs the clients while one node after another loses synced data. Half of the time the whole cluster
 // goes down with it. The cluster has to repair each loss before the next.
-func (c *Cluster) DataLossStorm(losses int) error {
+func (c *Cluster) InjectDataLoss(losses int) error {
 	for i := range losses {
-		victim, how, end := c.nodes[c.rng.IntN(len(c.nodes))], dataLoss(c.rng.IntN(int(dataLosses))), ending(c.rng.IntN(int(endings)))
+		victim, how, end := c.nodes[c.rng.IntN(len(c.nodes))], dataLoss(c.rng.IntN(int(dataLosses))), stopKind(c.rng.IntN(int(stopKinds)))
 		down := []*node{victim}
 		if c.rng.IntN(2) == 0 {
 			down = slices.Clone(c.nodes)
@@ -156,15 +156,15 @@ func (c *Cluster) DataLossStorm(losses int) error {
 	return nil
 }
 
-func (c *Cluster) loseUnderLoad(victim *node, how dataLoss, down []*node, end ending) error {
+func (c *Cluster) loseUnderLoad(victim *node, how dataLoss, down []*node, end stopKind) error {
 	earlier := victim.disk.KillClone()
 	done := make(chan struct{})
 	worked := make(chan error)
 	go func() { worked <- c.Work(done) }()
-	c.wait(10 * time.Second)
-	err := cmp.Or(endAll(down, end), c.lose(victim, how, earlier))
+	c.sleepRandom(10 * time.Second)
+	err := cmp.Or(stopAll(down, end), c.loseData(victim, how, earlier))
 	if err == nil {
-		err = c.startAll(draw(c.rng, time.Second), down...)
+		err = c.startAll(randomDuration(c.rng, time.Second), down...)
 	}
 	close(done)
 	if err = errors.Join(err, <-worked); err != nil {

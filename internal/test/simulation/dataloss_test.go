@@ -67,7 +67,7 @@ func without(nodes []*node, gone ...*node) []*node {
 // others keep their records and it fetches what it lacks.
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	for how := range dataLosses {
-		for _, end := range []ending{stop, kill} {
+		for _, end := range []stopKind{stop, kill} {
 			// The settings vary with the case instead of multiplying the cases.
 			configs := map[string]string{"min.insync.replicas": fmt.Sprint(1 + (int(how)+int(end))%2)}
 			if how%3 == 0 {
@@ -78,7 +78,7 @@ func TestDamagedReplicaDoesNotLead(t *testing.T) {
 					for _, victim := range c.nodes {
 						must(t, w.produceAll(4))
 						earlier := victim.disk.KillClone()
-						must(t, w.produceAll(4), endAll(c.nodes, end), c.lose(victim, how, earlier))
+						must(t, w.produceAll(4), stopAll(c.nodes, end), c.loseData(victim, how, earlier))
 						must(t, c.startAll(time.Second, append([]*node{victim}, without(c.nodes, victim)...)...))
 						must(t, c.settleAfter(how), w.readAll(0), w.readAll(1), w.readAll(2))
 					}
@@ -111,7 +111,7 @@ func TestRestoredBackupDoesNotLead(t *testing.T) {
 	for _, order := range [][]int{{1, 2, 0}, {0, 1, 2}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem) {
-				must(t, replicas[2].stop(), replicas[1].stop(), replicas[0].stop(), c.lose(replicas[0], restoreBackup, earlier))
+				must(t, replicas[2].stop(), replicas[1].stop(), replicas[0].stop(), c.loseData(replicas[0], restoreBackup, earlier))
 				must(t, c.startAll(time.Minute, replicas[order[0]], replicas[order[1]], replicas[order[2]]))
 			})
 		})
@@ -125,8 +125,8 @@ func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
 		time.Sleep(10 * time.Second) // The followers learn the high watermark.
 		must(t, replicas[2].stop(), replicas[1].stop())
 		replicas[0].crash(powerCut, 0)
-		must(t, c.lose(replicas[0], rollBackSnapshot, earlier), c.startAll(time.Minute, replicas[0]))
-		if got, want := w.leaderID(t, replicas[0]), int32(replicas[0].life.broker.NodeID()); got != want {
+		must(t, c.loseData(replicas[0], rollBackSnapshot, earlier), c.startAll(time.Minute, replicas[0]))
+		if got, want := w.leaderID(t, replicas[0]), int32(replicas[0].current.broker.NodeID()); got != want {
 			t.Fatalf("the leader is %d, want %d", got, want)
 		}
 		must(t, c.startAll(time.Second, replicas[1], replicas[2]))
@@ -136,7 +136,7 @@ func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
 // A loss is remembered over restarts, although each start writes a new recovery point.
 func TestLossSurvivesRestarts(t *testing.T) {
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
-		must(t, replicas[2].stop(), replicas[1].stop(), replicas[0].stop(), c.lose(replicas[0], shortenSegment, nil))
+		must(t, replicas[2].stop(), replicas[1].stop(), replicas[0].stop(), c.loseData(replicas[0], shortenSegment, nil))
 		for range 2 {
 			must(t, c.startAll(time.Minute, replicas[0]))
 			if leader := w.leaderID(t, replicas[0]); leader != -1 {
@@ -150,11 +150,11 @@ func TestLossSurvivesRestarts(t *testing.T) {
 
 // The last live replica serves the committed records after a restart, although it cannot commit any.
 func TestHighWatermarkSurvivesRestart(t *testing.T) {
-	for _, end := range []ending{stop, powerCut} {
+	for _, end := range []stopKind{stop, powerCut} {
 		withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 			must(t, replicas[2].stop(), replicas[1].stop())
 			time.Sleep(10 * time.Second) // The checkpoint is written every five seconds.
-			must(t, endAll(replicas[:1], end), c.startAll(time.Minute, replicas[0]), w.readAll(0))
+			must(t, stopAll(replicas[:1], end), c.startAll(time.Minute, replicas[0]), w.readAll(0))
 			must(t, c.startAll(0, replicas[1:]...))
 		})
 	}
@@ -166,7 +166,7 @@ func TestPartialReturnAfterPowerFailure(t *testing.T) {
 		withReplicatedTopic(t, 5, 10, map[string]string{"min.insync.replicas": minISR}, nil, func(c *Cluster, w *writer) {
 			must(t, w.produceAll(2))
 			time.Sleep(10 * time.Second)
-			must(t, endAll(c.nodes, powerCut), c.startAll(time.Second, c.nodes[:3]...))
+			must(t, stopAll(c.nodes, powerCut), c.startAll(time.Second, c.nodes[:3]...))
 			for i := range w.parts {
 				must(t, w.readAll(i))
 			}
@@ -188,9 +188,9 @@ func TestClusterRestoredFromBackups(t *testing.T) {
 			}
 			backups = append(backups, n.disk.KillClone())
 		}
-		must(t, endAll(c.nodes, powerCut))
+		must(t, stopAll(c.nodes, powerCut))
 		for i, n := range c.nodes {
-			must(t, c.lose(n, restoreBackup, backups[i]))
+			must(t, c.loseData(n, restoreBackup, backups[i]))
 		}
 		must(t, c.startAll(20*time.Second, c.nodes...))
 	})
@@ -202,7 +202,7 @@ func TestClusterRepairsDataLoss(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3+2*int(seed%2), clusterLog(t))
 			if err = cmp.Or(err, c.AddWriter(2), c.AddWriter(2), c.Settle()); err == nil {
-				err = c.DataLossStorm(5)
+				err = c.InjectDataLoss(5)
 			}
 			if err == nil {
 				err = c.Finish()
@@ -230,10 +230,10 @@ func TestUncleanElectionSettings(t *testing.T) {
 		resource.ResourceType, resource.ResourceName = int8(metadata.ResourceTopic), w.topic
 		setting := wire.Extend(&resource.Configs)
 		setting.Name, setting.Value = "unclean.leader.election.enable", new("true")
-		_, err := w.ask(replicas[1].address(), q)
+		_, err := w.request(replicas[1].address(), q)
 		must(t, err)
 		time.Sleep(6 * time.Second)
-		if got, want := w.leaderID(t, replicas[1]), int32(replicas[2].life.broker.NodeID()); got != want {
+		if got, want := w.leaderID(t, replicas[1]), int32(replicas[2].current.broker.NodeID()); got != want {
 			t.Fatalf("the leader is %d, want %d", got, want)
 		}
 		w.parts[0] = kept
@@ -247,7 +247,7 @@ func TestReplacedNodeReturnsAfterTopicDeletion(t *testing.T) {
 	withLastInSync(t, map[string]string{}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		gone := newWriter(c.net, 1, c.rng, c.seeds)
 		defer gone.close()
-		must(t, gone.create(6, nil), gone.produceAll(1), replicas[2].stop(), w.remove(gone.topic))
+		must(t, gone.create(6, nil), gone.produceAll(1), replicas[2].stop(), w.deleteTopic(gone.topic))
 		time.Sleep(2 * time.Minute)
 		must(t, c.startAll(0, replicas[2]), replicas[2].stop(), c.startAll(0, replicas[2]))
 	})
@@ -256,7 +256,7 @@ func TestReplacedNodeReturnsAfterTopicDeletion(t *testing.T) {
 // A node with a new disk waits for the others, however long they take, and then for the session of its old incarnation.
 func TestWipedNodeStartsFirst(t *testing.T) {
 	withReplicatedTopic(t, 3, 1, map[string]string{}, nil, func(c *Cluster, w *writer) {
-		must(t, w.produceAll(2), endAll(c.nodes, powerCut), c.lose(c.nodes[2], wipeDisk, nil))
+		must(t, w.produceAll(2), stopAll(c.nodes, powerCut), c.loseData(c.nodes[2], wipeDisk, nil))
 		must(t, c.startAll(time.Minute, c.nodes[2], c.nodes[0], c.nodes[1]))
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// trim deletes the records of a partition before an offset, and returns when that is acknowledged.
-func (w *writer) trim(index, to int) error {
+// deleteRecords deletes the records of a partition before an offset, and returns when that is acknowledged.
+func (w *writer) deleteRecords(index, to int) error {
 	s := &w.parts[index]
 	s.start = max(s.start, to)
 	err := w.retry(func() error {
@@ -23,11 +23,11 @@ func (w *writer) trim(index, to int) error {
 		t.Name = w.topic
 		p := wire.Extend(&t.Partitions)
 		p.PartitionIndex, p.Offset = int32(index), int64(to)
-		answer, err := w.ask(at, q)
+		resp, err := w.request(at, q)
 		if err != nil {
 			return err
 		}
-		if err := errorOf(answer.(*wire.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode); err != nil {
+		if err := errorOf(resp.(*wire.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode); err != nil {
 			return err
 		}
 		// Below min.insync.replicas, a replica that is down can be elected without the new start.
@@ -47,7 +47,7 @@ func (w *writer) trim(index, to int) error {
 // checkStart fails if a leader's log start offset exposes records whose deletion was acknowledged.
 func (s *stream) checkStart(start int64) error {
 	if start < int64(s.deleted) {
-		return wrong{fmt.Errorf("the log starts at %d, although the records before %d were deleted", start, s.deleted)}
+		return invalidResponse{fmt.Errorf("the log starts at %d, although the records before %d were deleted", start, s.deleted)}
 	}
 	return nil
 }

@@ -33,8 +33,8 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 				}))
 			}
 		}
-		to := w.parts[0].owed - 1
-		must(t, w.trim(0, to))
+		to := w.parts[0].acked - 1
+		must(t, w.deleteRecords(0, to))
 		for _, n := range c.nodes {
 			n.crash(powerCut, 0)
 			n.fault.Store(nil)
@@ -59,12 +59,12 @@ func TestFollowerCatchesUpFromInsideBatch(t *testing.T) {
 		absent, err := c.leader(w, 0)
 		must(t, cmp.Or(err, absent.stop()))
 		s := &w.parts[0]
-		for before := s.owed; s.owed-before < 2; { // Until the last batch has several records.
-			before = s.owed
+		for before := s.acked; s.acked-before < 2; { // Until the last batch has several records.
+			before = s.acked
 			must(t, w.produce(0))
 		}
-		to := s.owed - 1
-		must(t, w.trim(0, to))
+		to := s.acked - 1
+		must(t, w.deleteRecords(0, to))
 		absent.start(1)
 		must(t, cmp.Or(absent.await(), c.Settle()))
 
@@ -85,8 +85,8 @@ func TestDeleteRecordsReachesFullFollower(t *testing.T) {
 		full, err := c.leader(w, 0)
 		must(t, err)
 		defer exhaustQuota(full)()
-		to := w.parts[0].owed
-		must(t, cmp.Or(w.produce(0), w.trim(0, to)))
+		to := w.parts[0].acked
+		must(t, cmp.Or(w.produce(0), w.deleteRecords(0, to)))
 		time.Sleep(3 * time.Second)
 		if got, want := w.listOffset(full.address(), debuggingReplica, -1, earliestOffset), fmt.Sprint("offset ", to); got != want {
 			t.Errorf("the log of the full follower starts at %s, want %s", got, want)

@@ -38,12 +38,12 @@ func TestExhaustedEpochsAreRecovered(t *testing.T) {
 		for _, n := range c.nodes {
 			must(t, n.stop(), n.storeQuorumEpoch(math.MaxInt32-2))
 		}
-		must(t, c.together(), c.Settle())
+		must(t, c.startTogether(), c.Settle())
 		for _, n := range c.nodes {
 			must(t, n.stop())
 		}
 		n := c.nodes[0]
-		isRefused(t, n, "barnabas cluster recover")
+		mustFailToStart(t, n, "barnabas cluster recover")
 		dir, err := datadir.OpenAsIs(n.disk, "/data")
 		must(t, err)
 		_, err = quorum.Recover(dir, []model.NodeID{99}, time.Now())

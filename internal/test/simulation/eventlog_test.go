@@ -8,7 +8,7 @@ import (
 )
 
 func TestControllerLogsOfflinePartitionsAndRecovery(t *testing.T) {
-	monitored(t, "isr", func(t *testing.T, c *Cluster, w *writer, log *capturedLog) {
+	withMonitoredCluster(t, "isr", func(t *testing.T, c *Cluster, w *writer, log *capturedLog) {
 		w.createAssigned(t, c.seeds[0], "single", 1, 3)
 		time.Sleep(time.Second)
 		expect := func(when string, want ...string) {

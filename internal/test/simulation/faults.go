@@ -11,21 +11,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Storm runs the clients while nodes fail and the network is partitioned. Nodes fail one at a time, except for
+// InjectFaults runs the clients while nodes fail and the network is partitioned. Nodes fail one at a time, except for
 // occasional cluster-wide power cuts. All faults are healed when it returns.
-func (c *Cluster) Storm(ends int) error {
+func (c *Cluster) InjectFaults(ends int) error {
 	done := make(chan struct{})
 	var work, ended error
 	var others sync.WaitGroup
 	others.Go(func() { work = c.Work(done) })
-	others.Go(func() { c.disturb(done) })
+	others.Go(func() { c.injectNetworkFaults(done) })
 	for i := 0; i < ends && ended == nil; i++ {
-		c.wait(5 * time.Second)
+		c.sleepRandom(5 * time.Second)
 		err := error(nil)
 		if c.rng.IntN(12) == 0 {
-			err = c.blackout()
+			err = c.powerFailure()
 		} else {
-			err = c.end(c.nodes[c.rng.IntN(len(c.nodes))], ending(c.rng.IntN(int(endings))))
+			err = c.restartNode(c.nodes[c.rng.IntN(len(c.nodes))], stopKind(c.rng.IntN(int(stopKinds))))
 		}
 		if err != nil {
 			ended = fmt.Errorf("node failure %d: %w", i, err)
@@ -36,15 +36,15 @@ func (c *Cluster) Storm(ends int) error {
 	return errors.Join(ended, work)
 }
 
-// wait sleeps for a random time, biased towards short ones.
-func (c *Cluster) wait(most time.Duration) { time.Sleep(draw(c.rng, most)) }
+// sleepRandom sleeps for a random time, biased towards short ones.
+func (c *Cluster) sleepRandom(limit time.Duration) { time.Sleep(randomDuration(c.rng, limit)) }
 
-func draw(rng *rand.Rand, most time.Duration) time.Duration {
-	return time.Duration(rng.Int64N(int64(most)>>rng.IntN(6)) + 1)
+func randomDuration(rng *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(rng.Int64N(int64(limit)>>rng.IntN(6)) + 1)
 }
 
-// end stops or crashes a node and restarts it after a while.
-func (c *Cluster) end(n *node, how ending) error {
+// restartNode stops or crashes a node and restarts it after a while.
+func (c *Cluster) restartNode(n *node, how stopKind) error {
 	if how == stop {
 		if err := n.stop(); err != nil {
 			return err
@@ -52,22 +52,22 @@ func (c *Cluster) end(n *node, how ending) error {
 	} else {
 		n.crash(how, 1+c.rng.IntN(30))
 	}
-	c.wait(20 * time.Second)
+	c.sleepRandom(20 * time.Second)
 	for c.rng.IntN(4) == 0 { // Crash again during startup.
 		n.start(c.rng.Uint64())
-		n.crash(ending(c.rng.IntN(int(stop))), 1+c.rng.IntN(60))
+		n.crash(stopKind(c.rng.IntN(int(stop))), 1+c.rng.IntN(60))
 	}
 	n.start(c.rng.Uint64())
 	return n.await()
 }
 
-// blackout cuts the power to all nodes at once. Acknowledged records have been synced, so they must survive.
-func (c *Cluster) blackout() error {
+// powerFailure cuts the power to all nodes at once. Acknowledged records have been synced, so they must survive.
+func (c *Cluster) powerFailure() error {
 	for _, n := range c.nodes {
 		n.crash(powerCut, 0)
 	}
 	for _, n := range c.nodes {
-		c.wait(5 * time.Second)
+		c.sleepRandom(5 * time.Second)
 		n.start(c.rng.Uint64())
 	}
 	var errs []error
@@ -77,51 +77,51 @@ func (c *Cluster) blackout() error {
 	return errors.Join(errs...)
 }
 
-// disturb injects temporary network partitions and latency until done is closed.
-func (c *Cluster) disturb(done <-chan struct{}) {
+// injectNetworkFaults injects temporary network partitions and latency until done is closed.
+func (c *Cluster) injectNetworkFaults(done <-chan struct{}) {
 	rng := rand.New(rand.NewPCG(c.seed, 13))
 	for {
 		select {
 		case <-done:
 			return
-		case <-time.After(draw(rng, 20*time.Second)):
+		case <-time.After(randomDuration(rng, 20*time.Second)):
 		}
-		cuts := c.cuts(rng)
+		cuts := c.randomCuts(rng)
 		for _, w := range cuts {
 			c.net.cut(w)
 		}
 		if rng.IntN(4) == 0 {
-			c.net.delay(time.Duration(rng.IntN(400)) * time.Millisecond)
+			c.net.setMaxLatency(time.Duration(rng.IntN(400)) * time.Millisecond)
 		}
 		select {
 		case <-done:
-		case <-time.After(draw(rng, 20*time.Second)):
+		case <-time.After(randomDuration(rng, 20*time.Second)):
 		}
 		for _, w := range cuts {
-			c.net.mend(w)
+			c.net.heal(w)
 		}
-		c.net.delay(time.Millisecond)
+		c.net.setMaxLatency(time.Millisecond)
 	}
 }
 
-// cuts returns the links that one random fault cuts. Clients can still reach all nodes.
-func (c *Cluster) cuts(rng *rand.Rand) (cuts []way) {
+// randomCuts returns the links that one random fault cuts. Clients can still reach all nodes.
+func (c *Cluster) randomCuts(rng *rand.Rand) (cuts []link) {
 	n, other := c.nodes[rng.IntN(len(c.nodes))].name, c.nodes[rng.IntN(len(c.nodes))].name
 	switch rng.IntN(6) {
 	case 0:
 		return nil
 	case 1:
-		return []way{{n, other}}
+		return []link{{n, other}}
 	case 2:
-		return []way{{n, other}, {other, n}}
+		return []link{{n, other}, {other, n}}
 	}
 	in, out := rng.IntN(3) > 0, rng.IntN(3) > 0
 	for _, o := range c.nodes {
 		if in {
-			cuts = append(cuts, way{o.name, n})
+			cuts = append(cuts, link{o.name, n})
 		}
 		if out {
-			cuts = append(cuts, way{n, o.name})
+			cuts = append(cuts, link{n, o.name})
 		}
 	}
 	return cuts
@@ -146,7 +146,7 @@ func (c *Cluster) controller(w *writer) (n *node, err error) {
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.life != nil && int32(n.life.broker.NodeID()) == q.LeaderID })
+		i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.current != nil && int32(n.current.broker.NodeID()) == q.LeaderID })
 		if i < 0 {
 			return wire.LeaderNotAvailable
 		}

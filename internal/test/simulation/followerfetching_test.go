@@ -21,11 +21,11 @@ func (w *writer) fetchFrom(t *testing.T, at, rack string) wire.FetchResponsePart
 	x := wire.Extend(&q.Topics)
 	x.Topic, x.TopicID = w.topic, w.id
 	wire.Extend(&x.Partitions).PartitionMaxBytes = 1 << 20
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer.(*wire.FetchResponse).Responses[0].Partitions[0]
+	return resp.(*wire.FetchResponse).Responses[0].Partitions[0]
 }
 
 // With the rack-aware selector, a consumer is redirected to the follower in its rack. A follower serves any consumer

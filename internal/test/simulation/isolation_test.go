@@ -20,18 +20,18 @@ func (w *writer) fetch(at string, index, from int) (int, error) {
 	t.TopicID = w.id
 	p := wire.Extend(&t.Partitions)
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(index), int64(from), 1<<20
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		return 0, err
 	}
-	r := answer.(*wire.FetchResponse).Responses[0].Partitions[0]
+	r := resp.(*wire.FetchResponse).Responses[0].Partitions[0]
 	return len(r.Records), errorOf(r.ErrorCode)
 }
 
 // A leader that is isolated from the other nodes, but not from clients, makes its clients look for another leader.
 // It still serves committed records, because there may be no other leader. After reconnecting it follows the
 // controller.
-func TestSeveredLeader(t *testing.T) {
+func TestIsolatedLeader(t *testing.T) {
 	f := func(name string, find func(*Cluster) (*node, error)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -53,20 +53,20 @@ func TestSeveredLeader(t *testing.T) {
 				if index < 0 {
 					t.Fatal("the node leads nothing")
 				}
-				end := w.parts[index].owed
+				end := w.parts[index].acked
 				if n, err := w.fetch(n.address(), index, end); n != 0 || err != nil {
 					t.Errorf("at the end there are %d bytes, %v", n, err)
 				}
 				for _, o := range c.nodes {
 					if o != n {
-						c.net.cut(way{n.name, o.name})
-						c.net.cut(way{o.name, n.name})
+						c.net.cut(link{n.name, o.name})
+						c.net.cut(link{o.name, n.name})
 					}
 				}
 				began := time.Now()
 				for err == nil {
-					if time.Since(began) > healing {
-						t.Fatalf("after %v a consumer still gets empty responses", healing)
+					if time.Since(began) > recoveryTimeout {
+						t.Fatalf("after %v a consumer still gets empty responses", recoveryTimeout)
 					}
 					_, err = w.fetch(n.address(), index, end)
 				}
@@ -82,8 +82,8 @@ func TestSeveredLeader(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, o := range c.nodes {
-					c.net.mend(way{n.name, o.name})
-					c.net.mend(way{o.name, n.name})
+					c.net.heal(link{n.name, o.name})
+					c.net.heal(link{o.name, n.name})
 				}
 				if err := cmp.Or(c.Settle(), c.Finish()); err != nil {
 					t.Error(err)
@@ -113,24 +113,24 @@ func TestLeadsWithoutQuorum(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := m.Topics[0].Partitions[0]
-		has := func(n *node) bool { return slices.Contains(p.ReplicaNodes, int32(n.life.broker.NodeID())) }
-		var copies, others []*node
+		has := func(n *node) bool { return slices.Contains(p.ReplicaNodes, int32(n.current.broker.NodeID())) }
+		var replicaCount, others []*node
 		for _, n := range c.nodes {
 			if has(n) {
-				copies = append(copies, n)
+				replicaCount = append(replicaCount, n)
 			} else {
 				others = append(others, n)
 			}
 		}
 		// One of the three replicas fails first and leaves the ISR.
-		first := slices.IndexFunc(copies, func(n *node) bool { return int32(n.life.broker.NodeID()) != p.LeaderID })
+		first := slices.IndexFunc(replicaCount, func(n *node) bool { return int32(n.current.broker.NodeID()) != p.LeaderID })
 		w.seeds = nil
-		for i, n := range copies {
+		for i, n := range replicaCount {
 			if i != first {
 				w.seeds = append(w.seeds, n.address())
 			}
 		}
-		copies[first].crash(powerCut, 0)
+		replicaCount[first].crash(powerCut, 0)
 		if err := w.produce(0); err != nil {
 			t.Fatal(err)
 		}
@@ -145,10 +145,10 @@ func TestLeadsWithoutQuorum(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n, err := w.fetch(at, 0, w.parts[0].owed); n != 0 || err != nil {
+		if n, err := w.fetch(at, 0, w.parts[0].acked); n != 0 || err != nil {
 			t.Errorf("a consumer at the log end gets %d bytes, %v", n, err)
 		}
-		for _, n := range append(others, copies[first]) {
+		for _, n := range append(others, replicaCount[first]) {
 			n.start(1)
 		}
 		w.seeds = c.seeds
@@ -165,7 +165,7 @@ func TestLeadsWithoutQuorum(t *testing.T) {
 
 // An isolated node has stale metadata. It must not report a topic as unknown, which a client that deletes it would
 // take for success, nor report that no reassignment is in progress.
-func TestSeveredNodeDeletes(t *testing.T) {
+func TestIsolatedNodeRejectsAdminRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
 		if err = cmp.Or(err, c.AddWriter(1), c.Settle()); err != nil {
@@ -173,8 +173,8 @@ func TestSeveredNodeDeletes(t *testing.T) {
 		}
 		w, n := c.writers[0], c.nodes[2]
 		for _, o := range c.nodes {
-			c.net.cut(way{n.name, o.name})
-			c.net.cut(way{o.name, n.name})
+			c.net.cut(link{n.name, o.name})
+			c.net.cut(link{o.name, n.name})
 		}
 		w.seeds = slices.DeleteFunc(slices.Clone(c.seeds), func(at string) bool { return at == n.address() })
 		create, remove := wire.NewCreateTopicsRequest(), wire.NewDeleteTopicsRequest()
@@ -183,32 +183,32 @@ func TestSeveredNodeDeletes(t *testing.T) {
 		topic.Name, topic.NumPartitions, topic.ReplicationFactor = name, 1, 2
 		wire.Extend(&remove.Topics).Name = &name
 		err = w.retry(func() error {
-			answer, err := w.ask(w.anybody(), create)
+			resp, err := w.request(w.randomBroker(), create)
 			if err != nil {
 				return err
 			}
-			return errorOf(answer.(*wire.CreateTopicsResponse).Topics[0].ErrorCode)
+			return errorOf(resp.(*wire.CreateTopicsResponse).Topics[0].ErrorCode)
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		at := conn.New(n.address(), conn.Options{Dial: w.host.dial})
-		answer, err := at.Do(t.Context(), remove) // The node waits for a controller longer than the writer's timeout.
+		resp, err := at.Do(t.Context(), remove) // The node waits for a controller longer than the writer's timeout.
 		if err != nil {
 			t.Error(err)
-		} else if e := wire.ErrorCode(answer.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode); e != wire.NotController {
+		} else if e := wire.ErrorCode(resp.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode); e != wire.NotController {
 			t.Errorf("an isolated node returns %v", e)
 		}
-		answer, err = at.Do(t.Context(), wire.NewListPartitionReassignmentsRequest())
+		resp, err = at.Do(t.Context(), wire.NewListPartitionReassignmentsRequest())
 		if err != nil {
 			t.Error(err)
-		} else if e := wire.ErrorCode(answer.(*wire.ListPartitionReassignmentsResponse).ErrorCode); e != wire.NotController {
+		} else if e := wire.ErrorCode(resp.(*wire.ListPartitionReassignmentsResponse).ErrorCode); e != wire.NotController {
 			t.Errorf("listing reassignments on an isolated node returns %v", e)
 		}
 		at.Close()
 		for _, o := range c.nodes {
-			c.net.mend(way{n.name, o.name})
-			c.net.mend(way{o.name, n.name})
+			c.net.heal(link{n.name, o.name})
+			c.net.heal(link{o.name, n.name})
 		}
 		if err := c.Stop(); err != nil {
 			t.Error(err)
@@ -226,16 +226,16 @@ func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *
 		if err := cmp.Or(err, w.produce(0), w.commit(0), c.add(t, c.seeds[0], never), c.add(t, c.seeds[0], never)); err != nil {
 			t.Fatal(err)
 		}
-		for _, to := range [][]int32{{4}, append([]int32{4}, others(int32(controller.life.broker.NodeID()))...)} {
+		for _, to := range [][]int32{{4}, append([]int32{4}, others(int32(controller.current.broker.NodeID()))...)} {
 			q := wire.NewAlterPartitionReassignmentsRequest()
 			topic := wire.Extend(&q.Topics)
 			topic.Name = "__consumer_offsets"
 			topic.Partitions = []wire.AlterPartitionReassignmentsRequestReassignablePartition{{PartitionIndex: 0, Replicas: to}, {PartitionIndex: 1, Replicas: to}}
-			answer, err := w.ask(controller.address(), q)
+			resp, err := w.request(controller.address(), q)
 			if err != nil {
 				t.Fatal(err)
 			}
-			answer.EachError(func(e wire.ErrorCode) { err = cmp.Or(err, errorOf(int16(e))) })
+			resp.EachError(func(e wire.ErrorCode) { err = cmp.Or(err, errorOf(int16(e))) })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -250,13 +250,13 @@ func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *
 
 // A group coordinator that has lost the controller does not return its offsets once another coordinator has accepted
 // newer ones, because a consumer would read records twice. Its followers fetch from it until that moment.
-func TestSeveredGroup(t *testing.T) {
+func TestIsolatedGroupCoordinator(t *testing.T) {
 	withGroupOn(t, func(controller int32) []int32 { return []int32{5, controller%3 + 1} }, func(c *Cluster, w *writer, controller *node) {
 		old := c.nodes[3]
-		between := way{old.name, controller.name}
+		between := link{old.name, controller.name}
 		c.net.cut(between)
-		defer c.net.mend(between)
-		err := w.askCoordinator(ofGroup, func(at string) error { // Only until another coordinator exists.
+		defer c.net.heal(between)
+		err := w.withCoordinator(groupCoordinator, func(at string) error { // Only until another coordinator exists.
 			if at == old.address() {
 				return wire.NotCoordinator
 			}

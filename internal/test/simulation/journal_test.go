@@ -20,24 +20,24 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var blackouts = flag.Int("blackouts", 2, "number of seeds for TestJournalsSurvivePowerFailures, multiplied by $BARNABAS_WORLDS")
+var powerFailureSeeds = flag.Int("blackouts", 2, "number of seeds for TestJournalsSurvivePowerFailures, multiplied by $BARNABAS_WORLDS")
 
 // journalPartitions is enough partitions for one produce request to be synced through the journal.
-const wide = 30
+const journalPartitions = 30
 
 // All nodes lose power at once while the latest acknowledged records are only in their journals, and one loses power
 // again during startup. No record is lost, no retried record is duplicated, and transactions, including open ones,
 // end as requested.
-func TestJournalsInBlackouts(t *testing.T) {
+func TestJournalsSurvivePowerFailures(t *testing.T) {
 	// Syncs take no time here: with a core of its own the flusher might never find many logs dirty.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	restored := &restores{}
-	for seed := range seeds.Each(t, *blackouts) {
+	restored := &restoreCounter{}
+	for seed := range seeds.Each(t, *powerFailureSeeds) {
 		synctest.Test(t, func(t *testing.T) {
 			restored.Handler = clusterLog(t)
 			c, err := NewCluster(seed, 3, restored)
 			if err == nil {
-				err = writeInBlackouts(c)
+				err = writeDuringPowerFailures(c)
 			}
 			if err == nil {
 				err = c.Finish()
@@ -53,24 +53,24 @@ func TestJournalsInBlackouts(t *testing.T) {
 }
 
 // restoreCounter counts the starts that restored records from a journal.
-type restores struct {
+type restoreCounter struct {
 	slog.Handler
 	n atomic.Int64
 }
 
-func (r *restores) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
+func (r *restoreCounter) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
 
-func (r *restores) WithAttrs([]slog.Attr) slog.Handler { return r }
+func (r *restoreCounter) WithAttrs([]slog.Attr) slog.Handler { return r }
 
-func (r *restores) Handle(ctx context.Context, x slog.Record) error {
+func (r *restoreCounter) Handle(ctx context.Context, x slog.Record) error {
 	if x.Message == "records restored from the journal" {
 		r.n.Add(1)
 	}
 	return r.Handler.Handle(ctx, x)
 }
 
-func writeInBlackouts(c *Cluster) error {
-	if err := cmp.Or(c.AddWriter(wide), c.AddWriter(wide), c.Settle()); err != nil {
+func writeDuringPowerFailures(c *Cluster) error {
+	if err := cmp.Or(c.AddWriter(journalPartitions), c.AddWriter(journalPartitions), c.Settle()); err != nil {
 		return err
 	}
 	w, x := c.writers[0], &transactor{writer: c.writers[1]}
@@ -92,7 +92,7 @@ func writeInBlackouts(c *Cluster) error {
 		}
 		var err error
 		for i := range w.parts {
-			w.parts[i].owed = round + 1
+			w.parts[i].acked = round + 1
 			err = cmp.Or(err, w.readAll(i))
 		}
 		err = cmp.Or(err, w.produceToAll(round), x.finish(round < 2))
@@ -115,7 +115,7 @@ func (c *Cluster) cutAllPower() error {
 	for _, n := range c.nodes {
 		n.start(c.rng.Uint64())
 	}
-	again.crash(ending(c.rng.IntN(int(stop))), 1+c.rng.IntN(100))
+	again.crash(stopKind(c.rng.IntN(int(stop))), 1+c.rng.IntN(100))
 	again.start(c.rng.Uint64())
 	var err error
 	for _, n := range c.nodes {
@@ -129,7 +129,7 @@ func (w *writer) produceToAll(offset int) error {
 	o := record.BuilderOptions{Producer: &record.Producer{ID: model.ProducerID(w.pid), Sequence: int32(offset)}}
 	return w.sendToAll(o, w.parts[0].sent[offset], nil, func(r wire.ProduceResponsePartitionProduceResponse) error {
 		if r.ErrorCode == 0 && r.BaseOffset != int64(offset) {
-			return wrong{fmt.Errorf("partition %d: acknowledged at offset %d, not %d", r.Index, r.BaseOffset, offset)}
+			return invalidResponse{fmt.Errorf("partition %d: acknowledged at offset %d, not %d", r.Index, r.BaseOffset, offset)}
 		}
 		return errorOf(r.ErrorCode)
 	})
@@ -150,7 +150,7 @@ func (x *transactor) finish(commit bool) error {
 }
 
 // sendToAll sends one record to all partitions, with one request for each leader, until all have acknowledged it.
-func (w *writer) sendToAll(o record.BuilderOptions, value string, transaction *string, judge func(wire.ProduceResponsePartitionProduceResponse) error) error {
+func (w *writer) sendToAll(o record.BuilderOptions, value string, transaction *string, validate func(wire.ProduceResponsePartitionProduceResponse) error) error {
 	b := record.NewBuilder(o)
 	if err := b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(value)}); err != nil {
 		return err
@@ -173,12 +173,12 @@ func (w *writer) sendToAll(o record.BuilderOptions, value string, transaction *s
 			q.Acks, q.TimeoutMs, q.TransactionalID = -1, 3000, transaction
 			t := wire.Extend(&q.TopicData)
 			t.TopicID, t.PartitionData = w.id, parts
-			answer, err := w.ask(at, q)
+			resp, err := w.request(at, q)
 			if err != nil {
 				return err
 			}
-			for _, r := range answer.(*wire.ProduceResponse).Responses[0].PartitionResponses {
-				err = cmp.Or(err, judge(r))
+			for _, r := range resp.(*wire.ProduceResponse).Responses[0].PartitionResponses {
+				err = cmp.Or(err, validate(r))
 			}
 			if err != nil {
 				return err

@@ -28,15 +28,15 @@ type command struct {
 type outcome int
 
 const (
-	unheard outcome = iota // The command may have taken effect, or may still do so.
-	done
-	needless
+	outcomeUnknown outcome = iota // The command may have taken effect, or may still do so.
+	outcomeDone
+	outcomeNoOp
 )
 
 func (o outcome) String() string { return [...]string{"unknown", "done", "no-op"}[o] }
 
 // topicModel is the linearizability model of topic creation and deletion.
-func topics() porcupine.Model {
+func topicModel() porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Partition: func(history []porcupine.Operation) (byTopic [][]porcupine.Operation) {
 			at := map[string]int{}
@@ -51,13 +51,13 @@ func topics() porcupine.Model {
 		},
 		Init: func() []any { return []any{false} },
 		Step: func(state, input, output any) []any {
-			there, wanted := state.(bool), input.(command).create
+			existing, wanted := state.(bool), input.(command).create
 			switch {
-			case output.(outcome) == unheard:
-				return []any{there, wanted}
-			case output.(outcome) == done && there == wanted:
+			case output.(outcome) == outcomeUnknown:
+				return []any{existing, wanted}
+			case output.(outcome) == outcomeDone && existing == wanted:
 				return nil // Another client's command has already had this effect, and none has undone it.
-			case output.(outcome) == needless && there != wanted:
+			case output.(outcome) == outcomeNoOp && existing != wanted:
 				return nil
 			}
 			return []any{wanted}
@@ -68,66 +68,66 @@ func topics() porcupine.Model {
 }
 
 // sendCommand sends a command to a random node.
-func (w *writer) order(c command) outcome {
+func (w *writer) sendCommand(c command) outcome {
 	var code int16
 	if c.create {
 		q := wire.NewCreateTopicsRequest()
 		q.TimeoutMs = 3000
 		t := wire.Extend(&q.Topics)
 		t.Name, t.NumPartitions, t.ReplicationFactor = c.topic, 1, 3
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
-			return unheard
+			return outcomeUnknown
 		}
-		code = answer.(*wire.CreateTopicsResponse).Topics[0].ErrorCode
+		code = resp.(*wire.CreateTopicsResponse).Topics[0].ErrorCode
 	} else {
 		q := wire.NewDeleteTopicsRequest()
 		q.TimeoutMs = 3000
 		wire.Extend(&q.Topics).Name = &c.topic
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
-			return unheard
+			return outcomeUnknown
 		}
-		code = answer.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode
+		code = resp.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode
 	}
 	switch wire.ErrorCode(code) {
 	case wire.None:
-		return done
+		return outcomeDone
 	case wire.TopicAlreadyExists, wire.UnknownTopicOrPartition:
-		return needless
+		return outcomeNoOp
 	}
-	return unheard
+	return outcomeUnknown
 }
 
 // metadataEpoch returns the offset of a node's metadata, or -1 if it has none.
-func (w *writer) newest(at string) (epoch int64, answered bool) {
+func (w *writer) metadataEpoch(at string) (epoch int64, responded bool) {
 	q := wire.NewApiVersionsRequest()
 	q.ClientSoftwareName, q.ClientSoftwareVersion = "test", "1"
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		return 0, false
 	}
-	return answer.(*wire.ApiVersionsResponse).FinalizedFeaturesEpoch, true
+	return resp.(*wire.ApiVersionsResponse).FinalizedFeaturesEpoch, true
 }
 
 // Topic commands are linearizable, whichever node receives them. A command takes effect twice only if it is in
 // flight when a controller fails. A running node's metadata never goes back in time.
-func TestCommandsHaveAnOrder(t *testing.T) {
+func TestTopicCommandsAreLinearizable(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))
 			must(t, err)
-			commandInOrder(t, c)
+			checkLinearizable(t, c)
 		})
 	}
-	withApart(t, 3, 3, commandInOrder)
+	withDedicatedControllers(t, 3, 3, checkLinearizable)
 }
 
-func commandInOrder(t *testing.T, c *Cluster) {
+func checkLinearizable(t *testing.T, c *Cluster) {
 	must(t, c.AddWriter(1), c.Settle())
 	const beat = 400 * time.Millisecond
 	began := time.Now()
-	var deaths atomic.Int32
+	var failovers atomic.Int32
 	var mu sync.Mutex // Guards history.
 	var history []porcupine.Operation
 	var working sync.WaitGroup
@@ -137,19 +137,19 @@ func commandInOrder(t *testing.T, c *Cluster) {
 			defer w.close()
 			for range 40 {
 				in := command{fmt.Sprint("topic-", w.rng.IntN(3)), w.rng.IntN(2) == 0}
-				call, died := time.Since(began), deaths.Load()
-				out := w.order(in)
+				call, failoversBefore := time.Since(began), failovers.Load()
+				out := w.sendCommand(in)
 				back := time.Since(began)
-				if out == unheard {
+				if out == outcomeUnknown {
 					back = 24 * time.Hour
 				}
 				mu.Lock()
 				history = append(history, porcupine.Operation{ClientId: id, Input: in, Call: int64(call), Output: out, Return: int64(back)})
-				if deaths.Load() != died { // A node that gets no response from the controller retries with the next one, as in Kafka.
-					history = append(history, porcupine.Operation{ClientId: id + 50, Input: in, Call: int64(call), Output: unheard, Return: int64(back)})
+				if failovers.Load() != failoversBefore { // A node that gets no response from the controller retries with the next one, as in Kafka.
+					history = append(history, porcupine.Operation{ClientId: id + 50, Input: in, Call: int64(call), Output: outcomeUnknown, Return: int64(back)})
 				}
 				mu.Unlock()
-				if out == unheard { // A client has one command in flight at a time.
+				if out == outcomeUnknown { // A client has one command in flight at a time.
 					id += 100
 				}
 				// The clients send at about the same moments, because their commands would rarely overlap otherwise.
@@ -162,9 +162,9 @@ func commandInOrder(t *testing.T, c *Cluster) {
 		defer w.close()
 		known := map[string]int64{}
 		for time.Since(began) < 20*time.Second {
-			at := w.anybody()
-			switch now, answered := w.newest(at); {
-			case !answered:
+			at := w.randomBroker()
+			switch now, responded := w.metadataEpoch(at); {
+			case !responded:
 				known[at] = -1 // The node may have restarted.
 			case now < known[at]:
 				t.Errorf("the metadata of %s went back from %d to %d", at, known[at], now)
@@ -181,7 +181,7 @@ func commandInOrder(t *testing.T, c *Cluster) {
 			t.Fatal(err)
 		}
 		time.Sleep(beat - time.Since(began)%beat + time.Duration(c.rng.IntN(6000))*time.Microsecond)
-		deaths.Add(1)
+		failovers.Add(1)
 		n.crash(kill, 1)
 		time.Sleep(3 * time.Second)
 		n.start(1)
@@ -190,18 +190,18 @@ func commandInOrder(t *testing.T, c *Cluster) {
 		}
 	}
 	working.Wait()
-	heard := 0
+	observed := 0
 	for _, o := range history {
-		if o.Output != unheard {
-			heard++
+		if o.Output != outcomeUnknown {
+			observed++
 		}
 	}
-	if heard < len(history)/2 {
-		t.Errorf("only %d of %d commands got a response", heard, len(history))
+	if observed < len(history)/2 {
+		t.Errorf("only %d of %d commands got a response", observed, len(history))
 	}
-	for _, ofTopic := range topics().Partition(history) {
-		if !porcupine.CheckOperations(topics(), ofTopic) {
-			t.Errorf("seed %d: the history is not linearizable:\n%s", c.seed, told(ofTopic))
+	for _, ofTopic := range topicModel().Partition(history) {
+		if !porcupine.CheckOperations(topicModel(), ofTopic) {
+			t.Errorf("seed %d: the history is not linearizable:\n%s", c.seed, formatHistory(ofTopic))
 		}
 	}
 	if err := c.Stop(); err != nil {
@@ -210,7 +210,7 @@ func commandInOrder(t *testing.T, c *Cluster) {
 }
 
 // formatHistory formats a history in request order.
-func told(history []porcupine.Operation) string {
+func formatHistory(history []porcupine.Operation) string {
 	slices.SortFunc(history, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	var b strings.Builder
 	for _, o := range history {

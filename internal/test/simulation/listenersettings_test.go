@@ -56,7 +56,7 @@ func TestTLSSettingsOnEveryBroker(t *testing.T) {
 			"disabled cipher suite": {Certificates: trusted, CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}},
 		} {
 			config.InsecureSkipVerify = true // The broker's checks are under test, not the client's.
-			if _, err := c.once(address, conn.Options{TLS: config}, wire.NewMetadataRequest()); (err == nil) != (name == "trusted") {
+			if _, err := c.requestOnce(address, conn.Options{TLS: config}, wire.NewMetadataRequest()); (err == nil) != (name == "trusted") {
 				t.Errorf("%s at %s: %v", name, address, err)
 			}
 		}
@@ -69,11 +69,11 @@ func TestOAuthSettingsOnEveryBroker(t *testing.T) {
 		withSecondListener(t, "SASL_PLAINTEXT", func(*testing.T) []string {
 			return slices.DeleteFunc(append(i.options(), other), func(s string) bool { return s == "" })
 		}, func(t *testing.T, c *Cluster, address string) {
-			passes := func(login sasl.Mechanism) bool {
-				_, err := c.once(address, conn.Options{SASL: login}, wire.NewMetadataRequest())
+			passes := func(auth sasl.Mechanism) bool {
+				_, err := c.requestOnce(address, conn.Options{SASL: auth}, wire.NewMetadataRequest())
 				return err == nil
 			}
-			if valid, forged := passes(i.login("olga")), passes(unknown.login("olga")); valid != (other == "") || forged {
+			if valid, forged := passes(i.mechanism("olga")), passes(unknown.mechanism("olga")); valid != (other == "") || forged {
 				t.Errorf("%s with %q accepts the issuer's token: %t, a token with an unknown key: %t", address, other, valid, forged)
 			}
 		})
@@ -107,7 +107,7 @@ func TestConnectionLimitsOnEveryBroker(t *testing.T) {
 // As in Kafka, the controller's min.insync.replicas becomes the cluster-wide value, which takes precedence over the
 // brokers' files. Each broker warns about that, and a topic with three replicas still gets a minimum of two.
 func TestMinISROnlyOnBrokers(t *testing.T) {
-	withApart(t, 3, 1, func(t *testing.T, c *Cluster) {
+	withDedicatedControllers(t, 3, 1, func(t *testing.T, c *Cluster) {
 		must(t, c.Settle())
 		for _, n := range c.nodes[:3] {
 			n.options = append(slices.Clone(n.options), "min.insync.replicas=2")

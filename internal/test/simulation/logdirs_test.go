@@ -11,10 +11,10 @@ func (w *writer) dirsOf(t *testing.T, at string) map[string]int {
 	t.Helper()
 	q := wire.NewDescribeLogDirsRequest()
 	q.Topics = nil
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	must(t, err)
 	counts := map[string]int{}
-	for _, dir := range answer.(*wire.DescribeLogDirsResponse).Results {
+	for _, dir := range resp.(*wire.DescribeLogDirsResponse).Results {
 		for _, topic := range dir.Topics {
 			if topic.Name == w.topic {
 				counts[dir.LogDir] += len(topic.Partitions)
@@ -41,7 +41,7 @@ func TestPlacementInLogDirs(t *testing.T) {
 			if got := spread.dirsOf(t, at); got["/data"] != 6 || got["/second"] != 6 {
 				t.Errorf("%s has placed the replicas in %v, want six in each directory", at, got)
 			}
-			_, err := w.ask(at, q)
+			_, err := w.request(at, q)
 			must(t, err)
 		}
 		preferred := w.createAssigned(t, c.seeds[0], "preferred", 3)

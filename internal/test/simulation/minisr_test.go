@@ -26,7 +26,7 @@ func inBothLayouts(t *testing.T, settings []string, f func(t *testing.T, c *Clus
 			f(t, c)
 		})
 	})
-	t.Run("separate controller", func(t *testing.T) { withApart(t, 3, 1, f, settings...) })
+	t.Run("separate controller", func(t *testing.T) { withDedicatedControllers(t, 3, 1, f, settings...) })
 }
 
 // addPlainWriter creates a topic with three replicas and only the given topic settings.
@@ -63,7 +63,7 @@ func (c *Cluster) setClusterDefault(t *testing.T, key, value string) {
 	x := wire.Extend(&q.Resources)
 	k := wire.Extend(&x.Configs)
 	x.ResourceType, k.Name, k.Value = int8(metadata.ResourceBroker), key, &value
-	r, err := peers.As[*wire.IncrementalAlterConfigsResponse](c.once(c.seeds[0], conn.Options{}, q))
+	r, err := peers.As[*wire.IncrementalAlterConfigsResponse](c.requestOnce(c.seeds[0], conn.Options{}, q))
 	must(t, err)
 	must(t, errorOf(r.Responses[0].ErrorCode))
 }
@@ -73,8 +73,8 @@ func (c *Cluster) brokerSetting(t *testing.T, i int, key string) string {
 	t.Helper()
 	q := wire.NewDescribeConfigsRequest()
 	x := wire.Extend(&q.Resources)
-	x.ResourceType, x.ResourceName, x.ConfigurationKeys = int8(metadata.ResourceBroker), fmt.Sprint(c.nodes[i].life.broker.NodeID()), []string{key}
-	r, err := peers.As[*wire.DescribeConfigsResponse](c.once(c.seeds[i], conn.Options{}, q))
+	x.ResourceType, x.ResourceName, x.ConfigurationKeys = int8(metadata.ResourceBroker), fmt.Sprint(c.nodes[i].current.broker.NodeID()), []string{key}
+	r, err := peers.As[*wire.DescribeConfigsResponse](c.requestOnce(c.seeds[i], conn.Options{}, q))
 	must(t, err)
 	must(t, errorOf(r.Results[0].ErrorCode))
 	return *r.Results[0].Configs[0].Value
@@ -108,7 +108,7 @@ func (c *Cluster) restartWith(t *testing.T, settings ...string) *logCapture {
 		n.options = append(n.options[:len(n.options):len(n.options)], settings...)
 		n.log = slog.New(slog.NewTextHandler(logs, nil))
 	}
-	must(t, err, c.together(), c.Settle())
+	must(t, err, c.startTogether(), c.Settle())
 	time.Sleep(5 * time.Second)
 	return logs
 }

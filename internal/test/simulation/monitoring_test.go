@@ -41,11 +41,11 @@ func (l *capturedLog) take() string {
 	return l.text.String()
 }
 
-// monitored runs f on three nodes with a topic of six partitions, each of which has records. Node i has the id i+1.
-func monitored(t *testing.T, mode string, f func(t *testing.T, c *Cluster, w *writer, log *capturedLog)) {
+// withMonitoredCluster runs f on three nodes with a topic of six partitions, each of which has records. Node i has the id i+1.
+func withMonitoredCluster(t *testing.T, mode string, f func(t *testing.T, c *Cluster, w *writer, log *capturedLog)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, log := &Cluster{seed: 1, rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}, new(capturedLog)
-		c.net.delay(time.Millisecond)
+		c.net.setMaxLatency(time.Millisecond)
 		defer func() {
 			must(t, c.Stop())
 			time.Sleep(time.Second)
@@ -81,11 +81,11 @@ type samples []sample
 func scrapeAll(t *testing.T, c *Cluster) (all samples) {
 	t.Helper()
 	for i, n := range c.nodes {
-		if n.life == nil {
+		if n.current == nil {
 			continue
 		}
 		registry := prometheus.NewRegistry()
-		registry.MustRegister(n.life.broker.Collector())
+		registry.MustRegister(n.current.broker.Collector())
 		families, err := registry.Gather()
 		must(t, err)
 		for _, f := range families {
@@ -144,7 +144,7 @@ func (w *writer) commitPartitions(t *testing.T, group string, offset func(partit
 		p.PartitionIndex, p.CommittedOffset = int32(i), offset(i)
 	}
 	must(t, w.retry(func() error {
-		found, err := w.ask(w.anybody(), find)
+		found, err := w.request(w.randomBroker(), find)
 		if err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func (w *writer) commitPartitions(t *testing.T, group string, offset func(partit
 		if at.ErrorCode != 0 {
 			return wire.ErrorCode(at.ErrorCode)
 		}
-		r, err := w.ask(fmt.Sprintf("%s:%d", at.Host, at.Port), q)
+		r, err := w.request(fmt.Sprintf("%s:%d", at.Host, at.Port), q)
 		if err == nil {
 			r.EachError(func(code wire.ErrorCode) { err = code })
 		}
@@ -165,7 +165,7 @@ func TestMetricsOnThreeNodes(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/operating/metrics.md")
 	must(t, err)
 	for _, mode := range []string{"isr", "chain"} {
-		monitored(t, mode, func(t *testing.T, c *Cluster, w *writer, _ *capturedLog) {
+		withMonitoredCluster(t, mode, func(t *testing.T, c *Cluster, w *writer, _ *capturedLog) {
 			all, records := scrapeAll(t, c), w.recordsSent()
 			onDemand := regexp.MustCompile(`^(group_lag_|client_counts|client_values)`) // These need a group or client telemetry.
 			// No series may report trouble, or activity that did not happen.
@@ -218,7 +218,7 @@ func TestMetricsOnThreeNodes(t *testing.T) {
 }
 
 func TestGroupLagCoversAllPartitions(t *testing.T) {
-	monitored(t, "isr", func(t *testing.T, c *Cluster, w *writer, _ *capturedLog) {
+	withMonitoredCluster(t, "isr", func(t *testing.T, c *Cluster, w *writer, _ *capturedLog) {
 		names := []string{"g", "bad\xfe", "bad\xff", "bad\uFFFD"}
 		for range 3 { // Enough similar names for two to share a coordinator.
 			names = append(names, names[len(names)-1]+"\x80")
@@ -255,7 +255,7 @@ func TestGroupLagCoversAllPartitions(t *testing.T) {
 
 // TestAutoCreationRaceIsQuiet has several clients ask each node for the same missing topic at the same moment.
 func TestAutoCreationRaceIsQuiet(t *testing.T) {
-	monitored(t, "isr", func(t *testing.T, c *Cluster, w *writer, log *capturedLog) {
+	withMonitoredCluster(t, "isr", func(t *testing.T, c *Cluster, w *writer, log *capturedLog) {
 		log.take()
 		var clients sync.WaitGroup
 		for i := range 9 {

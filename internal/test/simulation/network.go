@@ -15,27 +15,27 @@ import (
 type network struct {
 	mu struct {
 		sync.Mutex
-		rng   *rand.Rand
-		doors map[string]*door
-		cuts  map[way]chan struct{} // Closed when the link heals.
-		slow  time.Duration         // Maximum latency.
+		rng       *rand.Rand
+		listeners map[string]*listener
+		cuts      map[link]chan struct{} // Closed when the link heals.
+		slow      time.Duration          // Maximum latency.
 	}
 	// tap sees all bytes. It must be set before the first host is created.
-	tap func(way, []byte)
+	tap func(link, []byte)
 }
 
-// way is a one-directional link between hosts. An empty name matches all hosts.
-type way struct{ from, to string }
+// link is a one-directional link between hosts. An empty name matches all hosts.
+type link struct{ from, to string }
 
 func newNetwork(seed uint64) *network {
 	n := &network{}
 	n.mu.rng = rand.New(rand.NewPCG(seed, 9))
-	n.mu.doors, n.mu.cuts = map[string]*door{}, map[way]chan struct{}{}
+	n.mu.listeners, n.mu.cuts = map[string]*listener{}, map[link]chan struct{}{}
 	return n
 }
 
 // cut blocks a link in one direction.
-func (n *network) cut(w way) {
+func (n *network) cut(w link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.mu.cuts[w] == nil {
@@ -43,7 +43,7 @@ func (n *network) cut(w way) {
 	}
 }
 
-func (n *network) mend(w way) {
+func (n *network) heal(w link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if c := n.mu.cuts[w]; c != nil {
@@ -52,34 +52,34 @@ func (n *network) mend(w way) {
 	}
 }
 
-// delay sets the maximum latency of all links.
-func (n *network) delay(most time.Duration) {
+// setMaxLatency sets the maximum latency of all links.
+func (n *network) setMaxLatency(limit time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.mu.slow = most
+	n.mu.slow = limit
 }
 
 // traverse blocks until bytes have crossed a link. It returns false if cancelled is closed while the link is cut.
-func (n *network) pass(w way, givenUp <-chan struct{}) bool {
+func (n *network) traverse(w link, cancelled <-chan struct{}) bool {
 	for {
-		cut, late := n.look(w)
+		cut, late := n.linkState(w)
 		if cut == nil {
 			time.Sleep(late)
 			return true
 		}
 		select {
 		case <-cut:
-		case <-givenUp:
+		case <-cancelled:
 			return false
 		}
 	}
 }
 
-// look returns a channel that is closed when the link heals or, if the link is not cut, its latency.
-func (n *network) look(w way) (cut chan struct{}, late time.Duration) {
+// linkState returns a channel that is closed when the link heals or, if the link is not cut, its latency.
+func (n *network) linkState(w link) (cut chan struct{}, late time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, w := range []way{w, {w.from, ""}, {"", w.to}} {
+	for _, w := range []link{w, {w.from, ""}, {"", w.to}} {
 		if c := n.mu.cuts[w]; c != nil {
 			return c, 0
 		}
@@ -103,10 +103,10 @@ func (n *network) host(name string) *host { return &host{net: n, name: name} }
 
 // shutDown closes the host's listeners and connections. If silent is set, peers notice nothing until the machine's
 // next incarnation calls heal.
-func (h *host) end(silent bool) {
+func (h *host) shutDown(silent bool) {
 	if silent {
-		h.net.cut(way{h.name, ""})
-		h.net.cut(way{"", h.name})
+		h.net.cut(link{h.name, ""})
+		h.net.cut(link{"", h.name})
 	}
 	h.mu.Lock()
 	open := h.mu.open
@@ -118,13 +118,13 @@ func (h *host) end(silent bool) {
 }
 
 // heal restores the links that a silent shutDown cut.
-func (h *host) mend() {
-	h.net.mend(way{h.name, ""})
-	h.net.mend(way{"", h.name})
+func (h *host) heal() {
+	h.net.heal(link{h.name, ""})
+	h.net.heal(link{"", h.name})
 }
 
-// own registers c to be closed when the host ends. It returns false if the host has already ended.
-func (h *host) own(c interface{ Close() error }) bool {
+// track registers c to be closed when the host ends. It returns false if the host has already ended.
+func (h *host) track(c interface{ Close() error }) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.mu.gone {
@@ -142,16 +142,16 @@ func (h *host) isSilent() bool {
 
 // listen is the brokers' Listen function.
 func (h *host) listen(_, address string) (net.Listener, error) {
-	d := &door{host: h, address: address, accepted: make(chan net.Conn), closed: make(chan struct{})}
-	if !h.own(d) {
+	d := &listener{host: h, address: address, accepted: make(chan net.Conn), closed: make(chan struct{})}
+	if !h.track(d) {
 		return nil, syscall.ENETDOWN
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	if h.net.mu.doors[address] != nil {
+	if h.net.mu.listeners[address] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	h.net.mu.doors[address] = d
+	h.net.mu.listeners[address] = d
 	return d, nil
 }
 
@@ -161,19 +161,19 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	there, back := way{h.name, to}, way{to, h.name}
-	if !h.net.pass(there, ctx.Done()) || !h.net.pass(back, ctx.Done()) {
+	existing, back := link{h.name, to}, link{to, h.name}
+	if !h.net.traverse(existing, ctx.Done()) || !h.net.traverse(back, ctx.Done()) {
 		return nil, context.Cause(ctx)
 	}
 	h.net.mu.Lock()
-	d := h.net.mu.doors[address]
+	d := h.net.mu.listeners[address]
 	h.net.mu.Unlock()
 	if d == nil {
 		return nil, syscall.ECONNREFUSED
 	}
 	near, out := net.Pipe()
 	in, far := net.Pipe()
-	if !h.own(near) || !d.host.own(far) {
+	if !h.track(near) || !d.host.track(far) {
 		return nil, syscall.ECONNRESET
 	}
 	select {
@@ -183,19 +183,19 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	go h.carry(there, out, in)
-	go d.host.carry(back, in, out)
+	go h.forward(existing, out, in)
+	go d.host.forward(back, in, out)
 	return near, nil
 }
 
-// carry forwards one direction of a connection, including its close.
-func (h *host) carry(w way, from, to net.Conn) {
+// forward forwards one direction of a connection, including its close.
+func (h *host) forward(w link, from, to net.Conn) {
 	defer to.Close()
 	defer from.Close()
 	b := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(b)
-		h.net.pass(w, nil)
+		h.net.traverse(w, nil)
 		if err != nil || h.isSilent() {
 			return
 		}
@@ -209,7 +209,7 @@ func (h *host) carry(w way, from, to net.Conn) {
 }
 
 // listener is a simulated net.Listener.
-type door struct {
+type listener struct {
 	host     *host
 	address  string
 	accepted chan net.Conn
@@ -218,7 +218,7 @@ type door struct {
 }
 
 // Accept implements net.Listener.
-func (d *door) Accept() (net.Conn, error) {
+func (d *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-d.accepted:
 		return c, nil
@@ -228,18 +228,18 @@ func (d *door) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (d *door) Close() error {
+func (d *listener) Close() error {
 	d.once.Do(func() {
 		close(d.closed)
 		d.host.net.mu.Lock()
 		defer d.host.net.mu.Unlock()
-		delete(d.host.net.mu.doors, d.address)
+		delete(d.host.net.mu.listeners, d.address)
 	})
 	return nil
 }
 
 // Addr implements net.Listener.
-func (d *door) Addr() net.Addr {
+func (d *listener) Addr() net.Addr {
 	host, port, _ := net.SplitHostPort(d.address)
 	p, _ := strconv.Atoi(port)
 	return &net.TCPAddr{IP: net.ParseIP(host), Port: p}

@@ -30,12 +30,12 @@ func (c *Cluster) withSASLListener() []string {
 }
 
 // servesMetadataLog reports whether a Fetch of the metadata log reaches the quorum. A client gets UNKNOWN_TOPIC_ID.
-func (c *Cluster) servesMetadataLog(t *testing.T, address string, login sasl.Mechanism) bool {
+func (c *Cluster) servesMetadataLog(t *testing.T, address string, auth sasl.Mechanism) bool {
 	t.Helper()
 	q := wire.NewFetchRequest()
 	x := wire.Extend(&q.Topics)
 	q.SessionEpoch, x.TopicID, wire.Extend(&x.Partitions).PartitionMaxBytes = -1, model.UUID(metadata.LogTopicID()), 1<<20
-	r, err := peers.As[*wire.FetchResponse](c.once(address, conn.Options{SoftwareName: peers.SoftwareName, SASL: login}, q))
+	r, err := peers.As[*wire.FetchResponse](c.requestOnce(address, conn.Options{SoftwareName: peers.SoftwareName, SASL: auth}, q))
 	must(t, err)
 	return len(r.Responses) == 0 || wire.ErrorCode(r.Responses[0].Partitions[0].ErrorCode) != wire.UnknownTopicID
 }
@@ -43,9 +43,9 @@ func (c *Cluster) servesMetadataLog(t *testing.T, address string, login sasl.Mec
 // denyTopic denies a user all operations on a topic.
 func (c *Cluster) denyTopic(t *testing.T, user, topic string) {
 	t.Helper()
-	q := allowing(user, acl.All, acl.Topic, topic).(*wire.CreateAclsRequest)
+	q := allowRequest(user, acl.All, acl.Topic, topic).(*wire.CreateAclsRequest)
 	q.Creations[0].PermissionType = int8(acl.Deny)
-	r, err := peers.As[*wire.CreateAclsResponse](c.once(c.seeds[0], conn.Options{}, q))
+	r, err := peers.As[*wire.CreateAclsResponse](c.requestOnce(c.seeds[0], conn.Options{}, q))
 	must(t, err)
 	must(t, errorOf(r.Results[0].ErrorCode))
 }
@@ -54,7 +54,7 @@ func (c *Cluster) denyTopic(t *testing.T, user, topic string) {
 func (c *Cluster) expectDenied(t *testing.T, topic string) {
 	t.Helper()
 	for _, at := range c.seeds {
-		r, err := peers.As[*wire.MetadataResponse](c.once(at, conn.Options{SoftwareName: peers.SoftwareName}, wanting(topic)))
+		r, err := peers.As[*wire.MetadataResponse](c.requestOnce(at, conn.Options{SoftwareName: peers.SoftwareName}, metadataRequest(topic)))
 		if must(t, err); wire.ErrorCode(r.Topics[0].ErrorCode) != wire.TopicAuthorizationFailed {
 			t.Errorf("%s describes a denied topic: %v", at, wire.ErrorCode(r.Topics[0].ErrorCode))
 		}
@@ -71,10 +71,10 @@ func TestClientIsNotANode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withNetwork(t, func(t *testing.T, c *Cluster) {
 				must(t, c.add(t, "", settings(c)))
-				if c.servesMetadataLog(t, c.seeds[0], nil) || c.passes(c.seeds[0], nil) {
+				if c.servesMetadataLog(t, c.seeds[0], nil) || c.isTreatedAsNode(c.seeds[0], nil) {
 					t.Fatal("a client is treated as a node")
 				}
-				c.staysOut(t, c.seeds[0], settings(c)...)
+				c.mustNotJoin(t, c.seeds[0], settings(c)...)
 				must(t, c.secure(c.seeds[0], clustertls.RefusePlain))
 				for range 2 {
 					must(t, c.add(t, c.seeds[0], append(settings(c), keyOption(c.nodes[0].key(t)))))
@@ -89,9 +89,9 @@ func TestClientIsNotANode(t *testing.T) {
 func TestClientListenerIsNotForNodes(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for range 3 {
-			c.prepare(t, slices.Concat(threeFounders(), openAuthorizer(), c.ownListener("PLAINTEXT", "controller.listener.names=NODES")))
+			c.prepare(t, slices.Concat(threeNodeBootstrap(), openAuthorizer(), c.nodeListener("PLAINTEXT", "controller.listener.names=NODES")))
 		}
-		must(t, c.together(), c.AddWriter(1), c.Settle(), c.blackout(), c.Settle())
+		must(t, c.startTogether(), c.AddWriter(1), c.Settle(), c.powerFailure(), c.Settle())
 		w := c.writers[0]
 		must(t, w.produce(0))
 		leader, err := w.leader(0)
@@ -106,7 +106,7 @@ func TestClientListenerIsNotForNodes(t *testing.T) {
 		q := wire.NewFetchRequest()
 		x := wire.Extend(&q.Topics)
 		q.SessionEpoch, q.ReplicaState.ReplicaID, x.TopicID, wire.Extend(&x.Partitions).PartitionMaxBytes = -1, 2, w.id, 1<<20
-		r, err := peers.As[*wire.FetchResponse](c.once(leader, conn.Options{}, q))
+		r, err := peers.As[*wire.FetchResponse](c.requestOnce(leader, conn.Options{}, q))
 		if must(t, err); wire.ErrorCode(r.Responses[0].Partitions[0].ErrorCode) != wire.TopicAuthorizationFailed {
 			t.Errorf("a client fetches as a replica: %v", wire.ErrorCode(r.Responses[0].Partitions[0].ErrorCode))
 		}
@@ -117,18 +117,18 @@ func TestClientListenerIsNotForNodes(t *testing.T) {
 func TestOnlyNodesPassBeforeACLsAreLoaded(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for range 3 {
-			c.prepare(t, slices.Concat(threeFounders(), openAuthorizer("super.users=User:admin"), c.ownListener("SASL_PLAINTEXT",
+			c.prepare(t, slices.Concat(threeNodeBootstrap(), openAuthorizer("super.users=User:admin"), c.nodeListener("SASL_PLAINTEXT",
 				"controller.listener.names=NODES", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.controller.protocol=PLAIN",
 				"listener.name.nodes.plain.sasl.jaas.config=x required username=node password=inn user_node=inn user_admin=inn user_olga=inn;")))
 		}
-		must(t, c.together(), c.AddWriter(1), c.Settle())
+		must(t, c.startTogether(), c.AddWriter(1), c.Settle())
 		for _, n := range c.nodes {
 			must(t, n.stop())
 		}
 		c.nodes[0].start(1)
 		time.Sleep(2 * time.Second)
 		for user, want := range map[string]bool{"node": true, "admin": true, "olga": false} {
-			_, err := c.once("10.0.0.1:9093", conn.Options{SoftwareName: peers.SoftwareName, SASL: as(user)}, wire.NewVoteRequest())
+			_, err := c.requestOnce("10.0.0.1:9093", conn.Options{SoftwareName: peers.SoftwareName, SASL: plainAuth(user)}, wire.NewVoteRequest())
 			if (err == nil) != want {
 				t.Errorf("Vote from %s: %v", user, err)
 			}
@@ -151,7 +151,7 @@ func TestClusterWithoutNodeCredentials(t *testing.T) {
 		c.denyTopic(t, "ANONYMOUS", "secret")
 		c.expectDenied(t, "secret")
 		must(t, c.writers[0].produce(0), c.secure(c.seeds[0], clustertls.RefusePlain))
-		if c.restartWith(t).count(report) > 0 || c.passes(c.seeds[0], nil) {
+		if c.restartWith(t).count(report) > 0 || c.isTreatedAsNode(c.seeds[0], nil) {
 			t.Error("the cluster is still open after cluster secure")
 		}
 	})
@@ -162,7 +162,7 @@ func TestBootstrapNeedsNodeCredentials(t *testing.T) {
 		n := c.prepare(t, openAuthorizer("cluster.bootstrap.expect=3", "cluster.join=10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"))
 		n.start(1)
 		select {
-		case <-n.life.started:
+		case <-n.current.started:
 		case <-time.After(5 * time.Second):
 		}
 		if err := n.stop(); !errors.As(err, new(*config.InvalidError)) {
@@ -180,7 +180,7 @@ func TestSecretsInOpenClusterWarn(t *testing.T) {
 		q := wire.NewAlterUserScramCredentialsRequest()
 		u := wire.Extend(&q.Upsertions)
 		u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "olga", 1, 4096, []byte("salt"), bytes.Repeat([]byte{1}, 32)
-		_, err := c.once(c.seeds[0], conn.Options{}, q)
+		_, err := c.requestOnce(c.seeds[0], conn.Options{}, q)
 		must(t, err)
 		time.Sleep(time.Second)
 		if stored, restarted := logs.count(warning), c.restartWith(t).count(warning); before != 0 || stored != 3 || restarted != 3 {
@@ -195,6 +195,6 @@ func TestAccessPluginSettings(t *testing.T) {
 		if n := c.restartWith(t, plugin).count("level=ERROR msg=\"an authentication or policy plugin"); n != 3 {
 			t.Errorf("%d of 3 existing nodes log an error", n)
 		}
-		isRefused(t, c.prepare(t, []string{plugin}), plugin)
+		mustFailToStart(t, c.prepare(t, []string{plugin}), plugin)
 	})
 }

@@ -18,35 +18,35 @@ import (
 
 // node is a machine with a disk. Each incarnation starts from the disk that the previous one left.
 type node struct {
-	name string
-	join string // The cluster.join address; "" for the node that bootstraps the cluster.
-	net  *network
-	log  *slog.Logger
-	disk *vfs.Mem
-	life *life // Nil while it is down.
+	name    string
+	join    string // The cluster.join address; "" for the node that bootstraps the cluster.
+	net     *network
+	log     *slog.Logger
+	disk    *vfs.Mem
+	current *incarnation // Nil while it is down.
 	// options are further settings, key=value.
-	options []string
-	names   discovery.Resolver // Nil uses the system resolver.
-	ahead   time.Duration      // Clock skew, applied from the next start.
+	options   []string
+	resolver  discovery.Resolver // Nil uses the system resolver.
+	clockSkew time.Duration      // Clock skew, applied from the next start.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
 	fault atomic.Pointer[func(vfs.Op) error]
 	// zombies tracks crashed incarnations, which keep running for a while, cut off from the network and the node's disk.
-	ghosts sync.WaitGroup
+	zombies sync.WaitGroup
 }
 
-// life is one incarnation of a broker.
-type life struct {
-	host    *host
-	giveUp  chan struct{}
-	started chan struct{} // Closed when broker or err is set.
-	broker  *broker.Broker
-	err     error
+// incarnation is one incarnation of a broker.
+type incarnation struct {
+	host        *host
+	cancelStart chan struct{}
+	started     chan struct{} // Closed when broker or err is set.
+	broker      *broker.Broker
+	err         error
 
 	mu struct {
 		sync.Mutex
 		rng   *rand.Rand
 		left  int // Durable operations until the crash; 0 means none is scheduled.
-		how   ending
+		how   stopKind
 		ended chan struct{} // Closed when next is set.
 		next  *vfs.Mem
 	}
@@ -56,16 +56,16 @@ func (n *node) address() string { return n.name + ":9092" }
 
 // start begins a new incarnation without waiting for it to serve.
 func (n *node) start(seed uint64) {
-	l := &life{host: n.net.host(n.name), giveUp: make(chan struct{}), started: make(chan struct{})}
+	l := &incarnation{host: n.net.host(n.name), cancelStart: make(chan struct{}), started: make(chan struct{})}
 	l.mu.rng, l.mu.ended = rand.New(rand.NewPCG(seed, 10)), make(chan struct{})
-	n.life = l
-	l.host.mend()
+	n.current = l
+	l.host.heal()
 	disk := n.disk
 	go func() {
 		defer close(l.started)
 		l.broker, l.err = n.boot(l, vfs.NewFaulty(disk, func(op vfs.Op) error {
 			if op.Durable() {
-				l.count(disk)
+				l.countOperation(disk)
 			}
 			if fault := n.fault.Load(); fault != nil {
 				return (*fault)(op)
@@ -75,7 +75,7 @@ func (n *node) start(seed uint64) {
 	}()
 }
 
-func (n *node) boot(l *life, fs vfs.FS) (*broker.Broker, error) {
+func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 	flags := map[string]string{"http.listen": ""}
 	options := []string{
 		"log.dirs=/data", "listeners=PLAINTEXT://" + n.address(), "advertised.listeners=PLAINTEXT://" + n.address(),
@@ -89,24 +89,24 @@ func (n *node) boot(l *life, fs vfs.FS) (*broker.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	ahead := n.ahead
+	ahead := n.clockSkew
 	now := func() time.Time { return time.Now().Add(ahead) }
 	return broker.Start(broker.Options{
-		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.names, GiveUp: l.giveUp,
+		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.resolver, GiveUp: l.cancelStart,
 	})
 }
 
 // await returns when the node serves.
 func (n *node) await() error {
-	<-n.life.started
-	if n.life.err != nil {
-		return fmt.Errorf("%s: start: %w", n.name, n.life.err)
+	<-n.current.started
+	if n.current.err != nil {
+		return fmt.Errorf("%s: start: %w", n.name, n.current.err)
 	}
 	return nil
 }
 
-// count counts a durable operation and crashes the incarnation at the chosen one.
-func (l *life) count(disk *vfs.Mem) {
+// countOperation counts a durable operation and crashes the incarnation at the chosen one.
+func (l *incarnation) countOperation(disk *vfs.Mem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.left > 0 {
@@ -118,11 +118,11 @@ func (l *life) count(disk *vfs.Mem) {
 
 // endLocked takes the node off the network and then snapshots its disk, so that the snapshot reflects everything
 // the node has acknowledged.
-func (l *life) endLocked(disk *vfs.Mem) {
+func (l *incarnation) endLocked(disk *vfs.Mem) {
 	if l.mu.next != nil {
 		return
 	}
-	l.host.end(l.mu.how == powerCut)
+	l.host.shutDown(l.mu.how == powerCut)
 	if l.mu.how == kill {
 		l.mu.next = disk.KillClone()
 	} else {
@@ -132,8 +132,8 @@ func (l *life) endLocked(disk *vfs.Mem) {
 }
 
 // crash crashes the node after the given number of durable operations or a timeout. For 0 it crashes immediately.
-func (n *node) crash(how ending, operations int) {
-	l := n.life
+func (n *node) crash(how stopKind, operations int) {
+	l := n.current
 	l.mu.Lock()
 	l.mu.how, l.mu.left = how, operations
 	l.mu.Unlock()
@@ -146,9 +146,9 @@ func (n *node) crash(how ending, operations int) {
 	l.mu.Lock()
 	l.endLocked(n.disk)
 	l.mu.Unlock()
-	n.disk, n.life = l.mu.next, nil
-	close(l.giveUp)
-	n.ghosts.Go(func() {
+	n.disk, n.current = l.mu.next, nil
+	close(l.cancelStart)
+	n.zombies.Go(func() {
 		if <-l.started; l.err == nil {
 			_ = l.broker.Stop() // It is off the network, and its disk is discarded.
 		}
@@ -157,12 +157,12 @@ func (n *node) crash(how ending, operations int) {
 
 // stop shuts the node down cleanly.
 func (n *node) stop() error {
-	l := n.life
+	l := n.current
 	if l == nil {
 		return nil
 	}
-	n.life = nil
-	close(l.giveUp)
+	n.current = nil
+	close(l.cancelStart)
 	<-l.started
 	err := l.err
 	switch {
@@ -171,7 +171,7 @@ func (n *node) stop() error {
 	case errors.Is(err, broker.ErrGivenUp):
 		err = nil
 	}
-	l.host.end(false)
+	l.host.shutDown(false)
 	if err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}

@@ -43,7 +43,7 @@ func (i *issuer) renew() {
 	must(i.t, os.WriteFile(filepath.Join(i.dir, "token"), []byte(i.token("node")), 0o600))
 }
 
-func (i *issuer) login(user string) sasl.Mechanism {
+func (i *issuer) mechanism(user string) sasl.Mechanism {
 	return sasl.OAuthBearer(func(context.Context) (string, error) { return i.token(user), nil }, nil)
 }
 
@@ -56,13 +56,13 @@ func (i *issuer) options() []string {
 
 // Nodes bootstrap a cluster with OAuth tokens, renew them without an election, and reconnect after a period without
 // valid tokens.
-func TestNodesShowTokens(t *testing.T) {
+func TestNodesAuthenticateWithOAuth(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		i := newIssuer(t)
 		for range 3 {
-			c.prepare(t, slices.Concat(threeFounders(), i.options(), c.ownListener("SASL_PLAINTEXT", "inter.broker.listener.name=NODES")))
+			c.prepare(t, slices.Concat(threeNodeBootstrap(), i.options(), c.nodeListener("SASL_PLAINTEXT", "inter.broker.listener.name=NODES")))
 		}
-		must(t, c.together(), c.AddWriter(3), c.Settle())
+		must(t, c.startTogether(), c.AddWriter(3), c.Settle())
 		w := c.writers[0]
 		leaders := func() string {
 			m, err := w.describe(c.seeds[0])
@@ -93,15 +93,15 @@ func TestNodesShowTokens(t *testing.T) {
 
 // If nodes and clients present tokens on the same listener, only a token for the nodes' user from the same issuer
 // identifies a node.
-func TestTokensAmongUsers(t *testing.T) {
+func TestOAuthNodesOnClientListener(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		const shared = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"
 		i := newIssuer(t)
 		must(t, c.add(t, "", append(i.options(), shared)), c.add(t, "10.0.0.1:9092", append(i.options(), shared)))
-		_, err := peers.As[*wire.MetadataResponse](c.once(c.seeds[1], conn.Options{SASL: i.login("olga")}, wire.NewMetadataRequest()))
-		if must(t, err); c.passes(c.seeds[0], i.login("olga")) || !c.passes(c.seeds[0], i.login("node")) {
+		_, err := peers.As[*wire.MetadataResponse](c.requestOnce(c.seeds[1], conn.Options{SASL: i.mechanism("olga")}, wire.NewMetadataRequest()))
+		if must(t, err); c.isTreatedAsNode(c.seeds[0], i.mechanism("olga")) || !c.isTreatedAsNode(c.seeds[0], i.mechanism("node")) {
 			t.Error("the token's user does not determine whether a client is a node")
 		}
-		c.staysOut(t, c.seeds[0], append(newIssuer(t).options(), shared)...)
+		c.mustNotJoin(t, c.seeds[0], append(newIssuer(t).options(), shared)...)
 	})
 }

@@ -32,11 +32,11 @@ func (w *writer) listOffset(at string, replica, epoch int32, timestamp int64) st
 	t.Name = w.topic
 	p := wire.Extend(&t.Partitions)
 	p.CurrentLeaderEpoch, p.Timestamp = epoch, timestamp
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		return err.Error()
 	}
-	r := answer.(*wire.ListOffsetsResponse).Topics[0].Partitions[0]
+	r := resp.(*wire.ListOffsetsResponse).Topics[0].Partitions[0]
 	return resultText(r.ErrorCode, "offset ", r.Offset)
 }
 
@@ -59,9 +59,9 @@ func (w *writer) produceUnreplicated(t *testing.T, at string) {
 	topic := wire.Extend(&q.TopicData)
 	topic.TopicID = w.id
 	wire.Extend(&topic.PartitionData).Records = batch
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	must(t, err)
-	must(t, errorOf(answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode))
+	must(t, errorOf(resp.(*wire.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode))
 }
 
 // While a record cannot be committed, ListOffsets returns the high watermark promptly: both
@@ -79,13 +79,13 @@ func TestListOffsetsWhileDegraded(t *testing.T) {
 				c.nodes[(slices.Index(c.nodes, leader)+1)%3].crash(powerCut, 0)
 				w.produceUnreplicated(t, leader.address())
 				for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(time.Second) {
-					asked := time.Now()
-					got, want := w.listOffset(leader.address(), consumerReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].owed)
-					if took := time.Since(asked); got != want || took > 500*time.Millisecond {
+					requested := time.Now()
+					got, want := w.listOffset(leader.address(), consumerReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].acked)
+					if took := time.Since(requested); got != want || took > 500*time.Millisecond {
 						t.Fatalf("got %s after %v, want %s", got, took, want)
 					}
 				}
-				if got, want := w.listOffset(leader.address(), debuggingReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].owed+1); got != want {
+				if got, want := w.listOffset(leader.address(), debuggingReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].acked+1); got != want {
 					t.Errorf("replica id -2 gets %s, want the log end, %s", got, want)
 				}
 			})
@@ -113,7 +113,7 @@ func TestListOffsetsAtNewLeader(t *testing.T) {
 		last.start(1)
 		must(t, last.await())
 		must(t, c.Settle())
-		if got, want := w.listOffset(next.address(), consumerReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].owed+1); got != want {
+		if got, want := w.listOffset(next.address(), consumerReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].acked+1); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})
@@ -192,9 +192,9 @@ func replicaResponses(t *testing.T, w *writer) string {
 		q := wire.NewDescribeProducersRequest()
 		topic := wire.Extend(&q.Topics)
 		topic.Name, topic.PartitionIndexes = w.topic, []int32{0}
-		answer, err := w.ask(n.at, q)
+		resp, err := w.request(n.at, q)
 		must(t, err)
-		p := answer.(*wire.DescribeProducersResponse).Topics[0].Partitions[0]
+		p := resp.(*wire.DescribeProducersResponse).Topics[0].Partitions[0]
 		fmt.Fprintf(&out, "%s, DescribeProducers: %s\n", n.role, resultText(p.ErrorCode, "producers ", len(p.ActiveProducers)))
 	}
 	return out.String()
@@ -211,9 +211,9 @@ func (w *writer) electNextReplica(t *testing.T) {
 	elected := wire.Extend(&elect.TopicPartitions)
 	elected.Topic, elected.Partitions = w.topic, []int32{0}
 	for _, q := range []wire.Request{reassign, elect} {
-		answer, err := w.ask(w.seeds[0], q)
+		resp, err := w.request(w.seeds[0], q)
 		must(t, err)
-		answer.EachError(func(e wire.ErrorCode) { must(t, errorOf(int16(e))) })
+		resp.EachError(func(e wire.ErrorCode) { must(t, errorOf(int16(e))) })
 	}
 	time.Sleep(3 * time.Second) // Until every node knows the new leader.
 }
@@ -224,8 +224,8 @@ func (w *writer) endOfFirstEpoch(t *testing.T, at string, replica, epoch int32) 
 	topic := wire.Extend(&q.Topics)
 	topic.Topic = w.topic
 	wire.Extend(&topic.Partitions).CurrentLeaderEpoch = epoch
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	must(t, err)
-	p := answer.(*wire.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
+	p := resp.(*wire.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
 	return resultText(p.ErrorCode, "offset ", p.EndOffset)
 }

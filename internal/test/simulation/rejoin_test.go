@@ -20,7 +20,7 @@ func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
 		must(t, replicas[2].stop(), replicas[1].stop())
 		must(t, w.configure("cleanup.policy", "compact"), w.configure("min.cleanable.dirty.ratio", "0"), w.configure("segment.ms", "1000"))
 		w.keepCompacting(t, 20*time.Second)
-		must(t, c.lose(replicas[1], deletePartitionDirectory, nil), c.startAll(20*time.Second, replicas[1]))
+		must(t, c.loseData(replicas[1], deletePartitionDirectory, nil), c.startAll(20*time.Second, replicas[1]))
 		must(t, replicas[0].stop(), c.startAll(time.Minute, replicas[2], replicas[0]), c.Settle())
 		c.writers = nil // The final check expects records that were not compacted.
 		w.close()
@@ -33,7 +33,7 @@ func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 	for _, at := range []int64{inLeaderEpoch - 2, inLeaderEpoch} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
-				must(t, endAll(replicas, kill))
+				must(t, stopAll(replicas, kill))
 				segments := replicas[0].segmentsOf(t, "t-0-0")
 				last := segments[len(segments)-1]
 				replicas[0].flip(t, last[len(last)-1], at)
@@ -47,11 +47,11 @@ func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 // After truncating, it learns the new log start offset and joins the ISR, although no records arrive.
 func TestLongerLogDoesNotUndoDeleteRecords(t *testing.T) {
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
-		must(t, endAll(replicas[1:], kill))
+		must(t, stopAll(replicas[1:], kill))
 		w.produceUnreplicated(t, replicas[0].address())
-		must(t, endAll(replicas[:1], kill), c.startAll(20*time.Second, replicas[1:]...))
-		to := w.parts[0].owed - 1
-		must(t, w.trim(0, to), endAll(replicas[1:], kill), c.startAll(time.Second, replicas...), c.Settle())
+		must(t, stopAll(replicas[:1], kill), c.startAll(20*time.Second, replicas[1:]...))
+		to := w.parts[0].acked - 1
+		must(t, w.deleteRecords(0, to), stopAll(replicas[1:], kill), c.startAll(time.Second, replicas...), c.Settle())
 		if got, want := w.listOffset(c.leaderOf(t, w).address(), -1, -1, earliestOffset), fmt.Sprint("offset ", to); got != want {
 			t.Fatalf("the log starts at %s, want %s", got, want)
 		}

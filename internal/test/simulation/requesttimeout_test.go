@@ -15,7 +15,7 @@ func TestRequestTimeoutSetting(t *testing.T) {
 	withBrokerSettings(t, onEveryBroker("request.timeout.ms=700"), func(t *testing.T, c *Cluster) {
 		x := &transactor{writer: c.addPlainWriter(t, 3, nil)}
 		var coordinator int
-		must(t, x.begin(), x.transact(true), x.askCoordinator(ofTransactions, func(at string) error {
+		must(t, x.begin(), x.transact(true), x.withCoordinator(txnCoordinator, func(at string) error {
 			coordinator = slices.Index(c.seeds, at)
 			return nil
 		}))
@@ -26,9 +26,9 @@ func TestRequestTimeoutSetting(t *testing.T) {
 		must(t, b.Add(record.Record{Timestamp: time.Now().UnixMilli()}))
 		_, batch, err := b.Build(nil)
 		must(t, err)
-		link := way{c.nodes[leader].name, c.nodes[coordinator].name}
+		link := link{c.nodes[leader].name, c.nodes[coordinator].name}
 		c.net.cut(link)
-		defer c.net.mend(link)
+		defer c.net.heal(link)
 		began := time.Now() // Virtual time.
 		r, err := x.send(led, batch, &x.topic)
 		if took := time.Since(began); err != nil || !wire.ErrorCode(r.ErrorCode).Retriable() || took > 1500*time.Millisecond {

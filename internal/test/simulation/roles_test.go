@@ -23,7 +23,7 @@ import (
 )
 
 // controllerSettings returns the settings of Kafka's controller.properties for a node.
-func asController(n *node, id int) []string {
+func controllerSettings(n *node, id int) []string {
 	at := "CONTROLLER://" + n.name + ":9093"
 	return []string{"process.roles=controller", fmt.Sprint("node.id=", id), "listeners=" + at, "advertised.listeners=" + at, "controller.listener.names=CONTROLLER"}
 }
@@ -32,15 +32,15 @@ func asController(n *node, id int) []string {
 func (c *Cluster) prepareController(t *testing.T, id int, more ...string) *node {
 	n := c.prepare(t, nil)
 	c.seeds = c.seeds[:len(c.seeds)-1]
-	n.options = append(asController(n, id), more...)
+	n.options = append(controllerSettings(n, id), more...)
 	return n
 }
 
 // newDedicatedCluster starts brokers and dedicated controllers at the same time, in Kafka's layout. The controllers
 // have the ids 1 and up, and the cluster assigns the brokers' ids.
-func apart(t *testing.T, seed uint64, brokers, controllers int, more ...string) *Cluster {
+func newDedicatedCluster(t *testing.T, seed uint64, brokers, controllers int, more ...string) *Cluster {
 	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed), voters: controllers}
-	c.net.delay(time.Millisecond)
+	c.net.setMaxLatency(time.Millisecond)
 	var voters, servers []string
 	for i := range controllers {
 		at := fmt.Sprintf("10.0.0.%d:9093", brokers+i+1)
@@ -69,9 +69,9 @@ func apart(t *testing.T, seed uint64, brokers, controllers int, more ...string) 
 }
 
 // withDedicatedControllers runs f on a cluster with dedicated controllers.
-func withApart(t *testing.T, brokers, controllers int, f func(t *testing.T, c *Cluster), more ...string) {
+func withDedicatedControllers(t *testing.T, brokers, controllers int, f func(t *testing.T, c *Cluster), more ...string) {
 	synctest.Test(t, func(t *testing.T) {
-		c := apart(t, 1, brokers, controllers, more...)
+		c := newDedicatedCluster(t, 1, brokers, controllers, more...)
 		defer time.Sleep(time.Second) // Let messages in flight arrive.
 		defer func() { must(t, c.Stop()) }()
 		f(t, c)
@@ -79,7 +79,7 @@ func withApart(t *testing.T, brokers, controllers int, f func(t *testing.T, c *C
 }
 
 // clusterStatus returns what the cluster status command reports.
-func (c *Cluster) examine(t *testing.T, address string) *health.Cluster {
+func (c *Cluster) clusterStatus(t *testing.T, address string) *health.Cluster {
 	t.Helper()
 	x := conn.New(address, conn.Options{Dial: c.net.host("visitor").dial})
 	defer x.Close()
@@ -89,7 +89,7 @@ func (c *Cluster) examine(t *testing.T, address string) *health.Cluster {
 }
 
 // awaitStatus waits until cluster status reports the given controllers, brokers and problems. A star marks a voter.
-func (c *Cluster) shows(t *testing.T, want string) {
+func (c *Cluster) awaitStatus(t *testing.T, want string) {
 	t.Helper()
 	names := func(nodes []*health.Node) (out []string) {
 		for _, n := range nodes {
@@ -98,8 +98,8 @@ func (c *Cluster) shows(t *testing.T, want string) {
 		return out
 	}
 	got := ""
-	for began := time.Now(); time.Since(began) < healing; time.Sleep(time.Second) {
-		h := c.examine(t, c.seeds[0])
+	for began := time.Now(); time.Since(began) < recoveryTimeout; time.Sleep(time.Second) {
+		h := c.clusterStatus(t, c.seeds[0])
 		if got = fmt.Sprint(names(h.Controllers), names(h.Nodes), h.Problems); got == want {
 			return
 		}
@@ -108,7 +108,7 @@ func (c *Cluster) shows(t *testing.T, want string) {
 }
 
 // mustFailToStart starts a node and checks that it fails for the given reason.
-func isRefused(t *testing.T, n *node, why string) {
+func mustFailToStart(t *testing.T, n *node, why string) {
 	t.Helper()
 	n.start(1)
 	if err := n.await(); err == nil || !strings.Contains(err.Error(), why) {
@@ -119,28 +119,28 @@ func isRefused(t *testing.T, n *node, why string) {
 
 // Dedicated controllers (process.roles=controller) are voters and get no replicas, and no node directs a client to
 // one.
-func TestControllersApart(t *testing.T) {
-	f := func(brokers, controllers, copies int, want string) {
-		withApart(t, brokers, controllers, func(t *testing.T, c *Cluster) {
-			c.shows(t, want)
+func TestDedicatedControllers(t *testing.T) {
+	f := func(brokers, controllers, replicaCount int, want string) {
+		withDedicatedControllers(t, brokers, controllers, func(t *testing.T, c *Cluster) {
+			c.awaitStatus(t, want)
 			create := wire.NewCreateTopicsRequest()
 			x := wire.Extend(&create.Topics)
 			x.Name, x.NumPartitions, x.ReplicationFactor = "letters", 6, -1
-			made, err := peers.As[*wire.CreateTopicsResponse](c.once(c.seeds[0], conn.Options{}, create))
-			if must(t, err); made.Topics[0].ErrorCode != 0 || int(made.Topics[0].ReplicationFactor) != copies {
-				t.Fatalf("%+v, want %d replicas", made.Topics[0], copies)
+			created, err := peers.As[*wire.CreateTopicsResponse](c.requestOnce(c.seeds[0], conn.Options{}, create))
+			if must(t, err); created.Topics[0].ErrorCode != 0 || int(created.Topics[0].ReplicationFactor) != replicaCount {
+				t.Fatalf("%+v, want %d replicas", created.Topics[0], replicaCount)
 			}
 			isBroker := func(id int32) bool { return int(id) > controllers }
 			for _, at := range []string{c.seeds[0], c.nodes[brokers].name + ":9093"} {
 				find := wire.NewFindCoordinatorRequest()
 				find.CoordinatorKeys = []string{"readers"}
-				found, err := peers.As[*wire.FindCoordinatorResponse](c.once(at, conn.Options{}, find))
+				found, err := peers.As[*wire.FindCoordinatorResponse](c.requestOnce(at, conn.Options{}, find))
 				if must(t, err); !isBroker(found.Coordinators[0].NodeID) {
 					t.Errorf("%s names the coordinator %+v", at, found.Coordinators[0])
 				}
 				all := wire.NewMetadataRequest()
 				all.Topics = nil
-				m, err := peers.As[*wire.MetadataResponse](c.once(at, conn.Options{}, all))
+				m, err := peers.As[*wire.MetadataResponse](c.requestOnce(at, conn.Options{}, all))
 				must(t, err)
 				named := []int32{m.ControllerID}
 				for _, b := range m.Brokers {
@@ -158,8 +158,8 @@ func TestControllersApart(t *testing.T) {
 			// Kafka's tools send this request with --bootstrap-controller.
 			q := wire.NewDescribeClusterRequest()
 			q.EndpointType = 2
-			r, err := peers.As[*wire.DescribeClusterResponse](c.once(c.nodes[brokers].name+":9093", conn.Options{}, q))
-			if must(t, err); len(r.Brokers) != controllers || model.NodeID(r.ControllerID) != c.examine(t, c.seeds[0]).Controller {
+			r, err := peers.As[*wire.DescribeClusterResponse](c.requestOnce(c.nodes[brokers].name+":9093", conn.Options{}, q))
+			if must(t, err); len(r.Brokers) != controllers || model.NodeID(r.ControllerID) != c.clusterStatus(t, c.seeds[0]).Controller {
 				t.Errorf("the controllers are %+v", r)
 			}
 		})
@@ -170,23 +170,23 @@ func TestControllersApart(t *testing.T) {
 }
 
 // The only broker of a cluster is fenced when it fails, and leads again when it returns.
-func TestOnlyBrokerOfControllers(t *testing.T) {
-	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+func TestSoleBrokerWithDedicatedController(t *testing.T) {
+	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
 		at := c.nodes[1].name + ":9093"
 		c.nodes[0].crash(powerCut, 0)
 		time.Sleep(time.Minute)
-		if h := c.examine(t, at); !h.Nodes[0].Fenced {
+		if h := c.clusterStatus(t, at); !h.Nodes[0].Fenced {
 			t.Errorf("%+v", h.Nodes[0])
 		}
 		c.nodes[0].start(1)
 		must(t, c.nodes[0].await())
-		c.shows(t, "[1*] [2] []")
+		c.awaitStatus(t, "[1*] [2] []")
 	})
 }
 
 // A broker whose only controller has lost its disk waits for it, and is not asked to wipe its own.
 func TestOnlyControllerIsWiped(t *testing.T) {
-	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
 		broker, controller := c.nodes[0], c.nodes[1]
 		must(t, broker.stop(), controller.stop())
 		kept := controller.disk
@@ -199,24 +199,24 @@ func TestOnlyControllerIsWiped(t *testing.T) {
 		controller.disk = kept
 		controller.start(1)
 		must(t, controller.await(), broker.await())
-		c.shows(t, "[1*] [2] []")
+		c.awaitStatus(t, "[1*] [2] []")
 	})
 }
 
 // Crashes are detected long before the session expires: that of the active controller, and that of a broker, which
 // the controller has to probe on a listener that it does not have itself. No broker replaces a dead controller as a
 // voter.
-func TestControllerDies(t *testing.T) {
-	withApart(t, 3, 3, func(t *testing.T, c *Cluster) {
+func TestDedicatedControllerFailover(t *testing.T) {
+	withDedicatedControllers(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(3), c.Settle())
 		w := c.writers[0]
 		n, err := c.controller(w)
 		must(t, err)
-		dead, id := n.life.broker.NodeID(), int32(c.nodes[2].life.broker.NodeID())
+		dead, id := n.current.broker.NodeID(), int32(c.nodes[2].current.broker.NodeID())
 		began := time.Now() // Virtual time.
 		n.crash(kill, 0)
 		c.nodes[2].crash(kill, 0)
-		for err := w.ledWithout(c.nodes[0], id); err != nil; err = w.ledWithout(c.nodes[0], id) {
+		for err := w.checkLeadersExcept(c.nodes[0], id); err != nil; err = w.checkLeadersExcept(c.nodes[0], id) {
 			if time.Sleep(10 * time.Millisecond); time.Since(began) > 5*time.Second {
 				t.Fatal(err)
 			}
@@ -224,12 +224,12 @@ func TestControllerDies(t *testing.T) {
 		t.Logf("others lead after %v", time.Since(began))
 		c.nodes[2].start(1)
 		time.Sleep(2 * time.Minute) // After one minute the voter could be replaced.
-		c.shows(t, fmt.Sprintf("[1* 2* 3*] [4 5 6] [node %d does not answer]", dead))
+		c.awaitStatus(t, fmt.Sprintf("[1* 2* 3*] [4 5 6] [node %d does not answer]", dead))
 
 		n.disk = vfs.NewMem() // With the same id it is the same node again.
 		n.start(1)
 		must(t, n.await())
-		c.shows(t, "[1* 2* 3*] [4 5 6] []")
+		c.awaitStatus(t, "[1* 2* 3*] [4 5 6] []")
 		time.Sleep(10 * time.Second)
 		other := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
 		must(t, other.stop(), w.retry(func() error { _, err := w.quorum(); return err })) // This works only if the new disk is a voter.
@@ -252,97 +252,97 @@ func TestRolesChange(t *testing.T) {
 			n.start(1)
 			must(t, n.await())
 		}
-		c.shows(t, "[3*] [1* 2*] []")
+		c.awaitStatus(t, "[3*] [1* 2*] []")
 
-		stranger := c.prepareController(t, 3, join)
-		isRefused(t, stranger, "another node with node.id 3 runs at 10.0.0.3:9093")
-		stranger.disk, stranger.options = vfs.NewMem(), append(asController(stranger, 2), join)
-		isRefused(t, stranger, "node.id 2 belongs to a broker")
-		stranger.disk, stranger.options = vfs.NewMem(), both(stranger, join, "node.id=3")
-		isRefused(t, stranger, "another node with node.id 3")
+		newcomer := c.prepareController(t, 3, join)
+		mustFailToStart(t, newcomer, "another node with node.id 3 runs at 10.0.0.3:9093")
+		newcomer.disk, newcomer.options = vfs.NewMem(), append(controllerSettings(newcomer, 2), join)
+		mustFailToStart(t, newcomer, "node.id 2 belongs to a broker")
+		newcomer.disk, newcomer.options = vfs.NewMem(), both(newcomer, join, "node.id=3")
+		mustFailToStart(t, newcomer, "another node with node.id 3")
 
 		create := wire.NewCreateTopicsRequest()
 		x := wire.Extend(&create.Topics)
 		x.Name, x.NumPartitions, x.ReplicationFactor = "letters", -1, -1
 		wire.Extend(&x.Assignments).BrokerIDs = []int32{1}
-		_, err := c.once(c.seeds[0], conn.Options{}, create)
+		_, err := c.requestOnce(c.seeds[0], conn.Options{}, create)
 		must(t, err, first.stop())
-		first.options = asController(first, 1)
-		isRefused(t, first, "barnabas cluster drain 1")
+		first.options = controllerSettings(first, 1)
+		mustFailToStart(t, first, "barnabas cluster drain 1")
 		first.options = both(first)
 		first.start(1)
 		must(t, first.await(), second.stop())
-		second.options = append(asController(second, 2), join)
+		second.options = append(controllerSettings(second, 2), join)
 		second.start(1)
 		must(t, second.await())
-		c.shows(t, "[2* 3*] [1*] []")
+		c.awaitStatus(t, "[2* 3*] [1*] []")
 
 		must(t, third.stop())
 		third.options = both(third, join)
 		third.start(1)
 		must(t, third.await())
-		c.shows(t, "[2*] [1* 3*] []")
+		c.awaitStatus(t, "[2*] [1* 3*] []")
 	})
 }
 
 // A non-voting controller is listed. If it is unregistered while running, it registers again; if it is down, it
 // stays unregistered.
-func TestControllerIsForgotten(t *testing.T) {
-	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+func TestUnregisterController(t *testing.T) {
+	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
 		n := c.prepareController(t, 7, "cluster.join=10.0.0.2:9093")
 		n.start(1)
 		must(t, n.await())
 		forget := func() {
 			q := wire.NewUnregisterControllerRequest()
 			q.ControllerID = 7
-			r, err := peers.As[*wire.UnregisterControllerResponse](c.once(c.seeds[0], conn.Options{}, q))
+			r, err := peers.As[*wire.UnregisterControllerResponse](c.requestOnce(c.seeds[0], conn.Options{}, q))
 			must(t, err, errorOf(r.ErrorCode))
 		}
-		c.shows(t, "[1* 7] [2] []")
+		c.awaitStatus(t, "[1* 7] [2] []")
 		forget()
-		c.shows(t, "[1* 7] [2] []")
+		c.awaitStatus(t, "[1* 7] [2] []")
 		must(t, n.stop())
-		c.shows(t, "[1* 7] [2] [node 7 does not answer]")
+		c.awaitStatus(t, "[1* 7] [2] [node 7 does not answer]")
 		forget()
-		c.shows(t, "[1*] [2] []")
+		c.awaitStatus(t, "[1*] [2] []")
 	})
 }
 
 // Controllers get the cluster key along with the brokers, and the cluster cannot be secured while one is down.
 func TestSecuresControllers(t *testing.T) {
-	withApart(t, 3, 3, func(t *testing.T, c *Cluster) {
+	withDedicatedControllers(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(1), c.Settle())
 		n, err := c.controller(c.writers[0])
 		must(t, err)
-		away := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
-		id := away.life.broker.NodeID()
-		must(t, away.stop())
+		stopped := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
+		id := stopped.current.broker.NodeID()
+		must(t, stopped.stop())
 		if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), fmt.Sprint("because of node ", id)) {
 			t.Fatal("while a controller is down: ", err)
 		}
-		away.start(1)
-		must(t, away.await(), c.secure(c.seeds[0], clustertls.RefusePlain))
+		stopped.start(1)
+		must(t, stopped.await(), c.secure(c.seeds[0], clustertls.RefusePlain))
 		for _, n := range c.nodes[3:] {
-			if c.passes(n.name+":9093", nil) {
+			if c.isTreatedAsNode(n.name+":9093", nil) {
 				t.Errorf("%s accepts a node without the key", n.name)
 			}
 		}
-		must(t, c.blackout(), c.Settle(), c.secure(c.seeds[0], clustertls.Plain), c.Finish())
+		must(t, c.powerFailure(), c.Settle(), c.secure(c.seeds[0], clustertls.Plain), c.Finish())
 	})
 }
 
 // Dedicated controllers store ACLs and apply them to the requests that brokers forward.
-func TestControllersJudge(t *testing.T) {
-	withApart(t, 1, 1, func(t *testing.T, c *Cluster) {
+func TestDedicatedControllersEnforceACLs(t *testing.T) {
+	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
 		deny := wire.NewCreateAclsRequest()
 		x := wire.Extend(&deny.Creations)
 		x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 2, "secret", 3, "User:ANONYMOUS", "*", 2, 2
-		ruled, err := peers.As[*wire.CreateAclsResponse](c.once(c.seeds[0], conn.Options{}, deny))
+		created, err := peers.As[*wire.CreateAclsResponse](c.requestOnce(c.seeds[0], conn.Options{}, deny))
 		must(t, err)
-		must(t, errorOf(ruled.Results[0].ErrorCode))
+		must(t, errorOf(created.Results[0].ErrorCode))
 		q := wire.NewDeleteTopicsRequest()
 		q.TimeoutMs, wire.Extend(&q.Topics).Name = 10_000, new("secret")
-		r, err := peers.As[*wire.DeleteTopicsResponse](c.once(c.seeds[0], conn.Options{}, q))
+		r, err := peers.As[*wire.DeleteTopicsResponse](c.requestOnce(c.seeds[0], conn.Options{}, q))
 		if must(t, err); wire.ErrorCode(r.Responses[0].ErrorCode) != wire.TopicAuthorizationFailed {
 			t.Errorf("%+v", r.Responses[0])
 		}
@@ -351,12 +351,12 @@ func TestControllersJudge(t *testing.T) {
 
 // The guarantees of TestClusterSurvivesRandomFaults also hold with dedicated controllers, which store only the
 // metadata log.
-func TestControllersWeatherStorms(t *testing.T) {
+func TestDedicatedControllersSurviveRandomFaults(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
-			c := apart(t, seed, 3, [...]int{3, 1, 3}[seed%3])
+			c := newDedicatedCluster(t, seed, 3, [...]int{3, 1, 3}[seed%3])
 			defer time.Sleep(time.Second)
-			err := cmp.Or(c.AddWriter(2), c.Storm(8), c.Settle(), c.Finish())
+			err := cmp.Or(c.AddWriter(2), c.InjectFaults(8), c.Settle(), c.Finish())
 			for _, n := range c.nodes[3:] {
 				if logs, _ := n.logs(); len(logs) > 0 {
 					err = errors.Join(err, fmt.Errorf("%s has %d logs", n.name, len(logs)))

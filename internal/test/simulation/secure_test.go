@@ -43,7 +43,7 @@ func must(t *testing.T, errs ...error) {
 }
 
 // requestOnce sends a request on a new connection.
-func (c *Cluster) once(address string, o conn.Options, q wire.Request) (wire.Response, error) {
+func (c *Cluster) requestOnce(address string, o conn.Options, q wire.Request) (wire.Response, error) {
 	o.Dial = c.net.host("visitor").dial
 	x := conn.New(address, o)
 	defer x.Close()
@@ -60,7 +60,7 @@ func (c *Cluster) secure(address string, to clustertls.Step) error {
 	if to == clustertls.Plain {
 		u.UpgradeType = int8(controller.SafeDowngrade)
 	}
-	r, err := peers.As[*wire.UpdateFeaturesResponse](c.once(address, conn.Options{}, q))
+	r, err := peers.As[*wire.UpdateFeaturesResponse](c.requestOnce(address, conn.Options{}, q))
 	if err == nil && r.ErrorCode != 0 {
 		err = fmt.Errorf("%w: %s", wire.ErrorCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new("")))
 	}
@@ -68,28 +68,28 @@ func (c *Cluster) secure(address string, to clustertls.Step) error {
 }
 
 // isTreatedAsNode reports whether a client is served a request that is reserved for nodes.
-func (c *Cluster) passes(address string, login sasl.Mechanism) bool {
-	_, err := c.once(address, conn.Options{SoftwareName: peers.SoftwareName, SASL: login}, wire.NewBrokerHeartbeatRequest())
+func (c *Cluster) isTreatedAsNode(address string, auth sasl.Mechanism) bool {
+	_, err := c.requestOnce(address, conn.Options{SoftwareName: peers.SoftwareName, SASL: auth}, wire.NewBrokerHeartbeatRequest())
 	return err == nil
 }
 
 // mustNotJoin checks that an additional node cannot join.
-func (c *Cluster) staysOut(t *testing.T, join string, options ...string) {
+func (c *Cluster) mustNotJoin(t *testing.T, join string, options ...string) {
 	t.Helper()
 	n := c.prepare(t, options)
 	c.nodes, c.seeds = c.nodes[:len(c.nodes)-1], c.seeds[:len(c.seeds)-1]
 	n.join = join
 	n.start(1)
 	select {
-	case <-n.life.started:
-		t.Errorf("a node with %q has started: %v", options, n.life.err)
+	case <-n.current.started:
+		t.Errorf("a node with %q has started: %v", options, n.current.err)
 	case <-time.After(5 * time.Second):
 	}
 	must(t, n.stop())
 }
 
 // startTogether starts all nodes at the same time.
-func (c *Cluster) together() (err error) {
+func (c *Cluster) startTogether() (err error) {
 	for _, n := range c.nodes {
 		n.start(c.rng.Uint64())
 	}
@@ -102,18 +102,18 @@ func (c *Cluster) together() (err error) {
 // eavesdrop returns a function that returns the inter-broker traffic since its last call.
 func (c *Cluster) eavesdrop() func() []byte {
 	var mu sync.Mutex
-	var heard []byte
-	c.net.tap = func(w way, b []byte) {
+	var observed []byte
+	c.net.tap = func(w link, b []byte) {
 		mu.Lock()
 		defer mu.Unlock()
 		if strings.HasPrefix(w.from, "10.") && strings.HasPrefix(w.to, "10.") {
-			heard = append(heard, b...)
+			observed = append(observed, b...)
 		}
 	}
 	return func() (all []byte) {
 		mu.Lock()
 		defer mu.Unlock()
-		all, heard = heard, nil
+		all, observed = observed, nil
 		return all
 	}
 }
@@ -130,21 +130,21 @@ func keyOption(key []byte) string { return "cluster.key=" + base64.StdEncoding.E
 // the key. Reverting discards it.
 func TestSecure(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
-		heard := c.eavesdrop()
+		observed := c.eavesdrop()
 		must(t, c.add(t, "", nil), c.add(t, "10.0.0.1:9092", nil), c.add(t, "10.0.0.1:9092", nil), c.AddWriter(1), c.Settle())
 		isOpen := func(want bool) {
 			t.Helper()
 			w := c.writers[0]
 			time.Sleep(time.Second) // Pending fetches are answered on their old connections.
-			heard()
+			observed()
 			must(t, w.produce(0))
 			time.Sleep(3 * time.Second)
-			all, sent := heard(), w.parts[0].sent
+			all, sent := observed(), w.parts[0].sent
 			if record, name := bytes.Contains(all, []byte(sent[len(sent)-1])), bytes.Contains(all, []byte("node-")); record != want || name != want {
 				t.Errorf("a record is visible on the wire: %t, a request: %t", record, name)
 			}
 			for _, at := range c.seeds {
-				if c.passes(at, nil) != want {
+				if c.isTreatedAsNode(at, nil) != want {
 					t.Errorf("%s treats any client as a node: %t", at, !want)
 				}
 			}
@@ -152,15 +152,15 @@ func TestSecure(t *testing.T) {
 		isOpen(true)
 		must(t, c.secure(c.seeds[1], clustertls.RefusePlain))
 		key := c.nodes[2].key(t)
-		if all := heard(); bytes.Contains(all, key) || bytes.Contains(all, base64.StdEncoding.AppendEncode(nil, key)) {
+		if all := observed(); bytes.Contains(all, key) || bytes.Contains(all, base64.StdEncoding.AppendEncode(nil, key)) {
 			t.Error("the key is visible on the wire")
 		}
 		isOpen(false)
-		must(t, c.secure(c.seeds[0], clustertls.RefusePlain), c.blackout(), c.Settle())
+		must(t, c.secure(c.seeds[0], clustertls.RefusePlain), c.powerFailure(), c.Settle())
 		isOpen(false)
 
-		c.staysOut(t, c.seeds[0])
-		c.staysOut(t, c.seeds[0], keyOption(make([]byte, clustertls.KeyBytes)))
+		c.mustNotJoin(t, c.seeds[0])
+		c.mustNotJoin(t, c.seeds[0], keyOption(make([]byte, clustertls.KeyBytes)))
 		must(t, c.add(t, c.seeds[0], []string{keyOption(key)}))
 		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it has cluster.key") {
 			t.Errorf("reverting while a node has cluster.key: %v", err)
@@ -179,7 +179,7 @@ func TestSecure(t *testing.T) {
 		isOpen(true)
 		must(t, c.secure(c.seeds[2], clustertls.AcceptBoth), c.add(t, c.seeds[0], nil), c.secure(c.seeds[4], clustertls.RefusePlain), c.Settle())
 		isOpen(false)
-		c.staysOut(t, c.seeds[0], keyOption(key))
+		c.mustNotJoin(t, c.seeds[0], keyOption(key))
 	})
 }
 
@@ -187,7 +187,7 @@ func TestSecure(t *testing.T) {
 func TestSecuredNodeStops(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		err := errors.Join(c.secure(c.seeds[0], clustertls.RefusePlain), w.produce(0), w.commit(0))
-		c.net.cut(way{c.nodes[1].name, ""})
+		c.net.cut(link{c.nodes[1].name, ""})
 		time.Sleep(time.Second)
 		began := time.Now()
 		if err := errors.Join(err, c.nodes[1].stop()); err != nil || time.Since(began) > 10*time.Second {
@@ -198,12 +198,12 @@ func TestSecuredNodeStops(t *testing.T) {
 
 // The cluster is repeatedly secured and reverted while nodes crash and links are cut. No node is locked out, and no
 // record is lost.
-func TestSecureInStorms(t *testing.T) {
+func TestSecureUnderRandomFaults(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))
 			if err = cmp.Or(err, c.AddWriter(2)); err == nil {
-				err = c.secureInStorm(rand.New(rand.NewPCG(seed, 14)))
+				err = c.secureUnderFaults(rand.New(rand.NewPCG(seed, 14)))
 			}
 			if err != nil {
 				t.Errorf("seed %d: %v", seed, errors.Join(err, c.Stop()))
@@ -212,12 +212,12 @@ func TestSecureInStorms(t *testing.T) {
 	}
 }
 
-func (c *Cluster) secureInStorm(rng *rand.Rand) error {
+func (c *Cluster) secureUnderFaults(rng *rand.Rand) error {
 	over := make(chan error, 1)
-	go func() { over <- c.Storm(5) }()
+	go func() { over <- c.InjectFaults(5) }()
 	for len(over) == 0 {
 		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RefusePlain) // A fault may interrupt it at any step.
-		time.Sleep(draw(rng, 4*time.Second))
+		time.Sleep(randomDuration(rng, 4*time.Second))
 	}
 	if err := cmp.Or(<-over, c.Settle(), c.secure(c.seeds[0], clustertls.RefusePlain)); err != nil {
 		return err
@@ -226,12 +226,12 @@ func (c *Cluster) secureInStorm(rng *rand.Rand) error {
 }
 
 // nodeListener gives the next node an inter-broker listener on port 9093, in addition to the client listener.
-func (c *Cluster) ownListener(protocol string, more ...string) []string {
+func (c *Cluster) nodeListener(protocol string, more ...string) []string {
 	both := fmt.Sprintf("CLIENTS://10.0.0.%d:9092,NODES://10.0.0.%[1]d:9093", len(c.nodes)+1)
 	return append([]string{"listeners=" + both, "advertised.listeners=" + both, "listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:" + protocol}, more...)
 }
 
-func threeFounders() []string {
+func threeNodeBootstrap() []string {
 	return []string{"cluster.bootstrap.expect=3", "cluster.join=10.0.0.1:9093,10.0.0.2:9093,10.0.0.3:9093"}
 }
 
@@ -239,19 +239,19 @@ func threeFounders() []string {
 // listener.
 func TestKeySettings(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
-		heard := c.eavesdrop()
+		observed := c.eavesdrop()
 		for range 3 {
-			c.prepare(t, append(threeFounders(), c.ownListener("PLAINTEXT", "inter.broker.listener.name=NODES", keyOption(bytes.Repeat([]byte("K"), clustertls.KeyBytes)),
+			c.prepare(t, append(threeNodeBootstrap(), c.nodeListener("PLAINTEXT", "inter.broker.listener.name=NODES", keyOption(bytes.Repeat([]byte("K"), clustertls.KeyBytes)),
 				"authorizer.class.name="+config.StandardAuthorizer)...))
 		}
-		must(t, c.together())
-		if all := heard(); len(all) == 0 || bytes.Contains(all, []byte(peers.SoftwareName)) {
+		must(t, c.startTogether())
+		if all := observed(); len(all) == 0 || bytes.Contains(all, []byte(peers.SoftwareName)) {
 			t.Error("inter-broker traffic is in plaintext")
 		}
-		if m, err := peers.As[*wire.MetadataResponse](c.once(c.seeds[0], conn.Options{}, wire.NewMetadataRequest())); err != nil || len(m.Brokers) == 0 {
+		if m, err := peers.As[*wire.MetadataResponse](c.requestOnce(c.seeds[0], conn.Options{}, wire.NewMetadataRequest())); err != nil || len(m.Brokers) == 0 {
 			t.Errorf("a client: %v, %v", m, err)
 		}
-		if _, err := c.once("10.0.0.1:9093", conn.Options{}, wire.NewMetadataRequest()); err == nil {
+		if _, err := c.requestOnce("10.0.0.1:9093", conn.Options{}, wire.NewMetadataRequest()); err == nil {
 			t.Error("a client is served on the inter-broker listener")
 		}
 		if err := c.secure(c.seeds[0], clustertls.Plain); !errors.Is(err, wire.ClusterAuthorizationFailed) {
@@ -261,8 +261,8 @@ func TestKeySettings(t *testing.T) {
 		for _, n := range c.nodes {
 			n.options = slices.DeleteFunc(n.options, func(o string) bool { return strings.HasPrefix(o, "cluster.key=") })
 		}
-		must(t, c.blackout())
-		if bytes.Contains(heard(), []byte(peers.SoftwareName)) {
+		must(t, c.powerFailure())
+		if bytes.Contains(observed(), []byte(peers.SoftwareName)) {
 			t.Error("inter-broker traffic is in plaintext after the setting was removed")
 		}
 	})
@@ -273,10 +273,10 @@ func TestKeySettings(t *testing.T) {
 func TestSecureLocksNobodyOut(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for range 3 {
-			c.prepare(t, append(threeFounders(), c.ownListener("PLAINTEXT", "inter.broker.listener.name=NODES",
+			c.prepare(t, append(threeNodeBootstrap(), c.nodeListener("PLAINTEXT", "inter.broker.listener.name=NODES",
 				"authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true")...))
 		}
-		must(t, c.together(), c.AddWriter(1), c.Settle())
+		must(t, c.startTogether(), c.AddWriter(1), c.Settle())
 		if err := c.secure("10.0.0.2:9093", clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "NODES would serve nodes alone") {
 			t.Errorf("securing through the listener that it would close: %v", err)
 		}
@@ -284,30 +284,30 @@ func TestSecureLocksNobodyOut(t *testing.T) {
 		q := wire.NewCreateAclsRequest() // An ACL for Alter on the cluster, which ends the implicit permission for ClusterAction.
 		x := wire.Extend(&q.Creations)
 		x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 4, "kafka-cluster", 3, "User:ANONYMOUS", "*", 7, 3
-		_, err := c.once(c.seeds[0], conn.Options{}, q)
+		_, err := c.requestOnce(c.seeds[0], conn.Options{}, q)
 		must(t, err)
 		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), `stays at "refuse plain"`) {
 			t.Errorf("reverting although the nodes could not recognize each other: %v", err)
 		}
-		must(t, c.blackout(), c.Settle(), c.writers[0].produce(0))
+		must(t, c.powerFailure(), c.Settle(), c.writers[0].produce(0))
 
 		n := c.nodes[2]
 		must(t, n.stop(), n.disk.Remove("/data/barnabas-cluster.key"))
-		var said bytes.Buffer
-		n.log = slog.New(slog.NewTextHandler(&said, nil))
+		var output bytes.Buffer
+		n.log = slog.New(slog.NewTextHandler(&output, nil))
 		n.start(1)
 		time.Sleep(15 * time.Second)
-		if must(t, n.stop()); !strings.Contains(said.String(), "requires its cluster.key") {
-			t.Errorf("the node logged: %s", &said)
+		if must(t, n.stop()); !strings.Contains(output.String(), "requires its cluster.key") {
+			t.Errorf("the node logged: %s", &output)
 		}
 	})
 }
 
 // If nodes must authenticate, a local client on an unauthenticated listener is not treated as a node.
-func TestNoSideDoor(t *testing.T) {
+func TestUnauthenticatedListenerIsNotForNodes(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
-		must(t, c.add(t, "", c.ownListener("SASL_PLAINTEXT", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256")))
-		if c.passes(c.seeds[0], nil) {
+		must(t, c.add(t, "", c.nodeListener("SASL_PLAINTEXT", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256")))
+		if c.isTreatedAsNode(c.seeds[0], nil) {
 			t.Error("a client is treated as a node")
 		}
 	})
@@ -316,29 +316,29 @@ func TestNoSideDoor(t *testing.T) {
 // Nodes authenticate to each other when they bootstrap a cluster, join it or restart together, and again when their
 // SASL sessions expire.
 func TestNodeLoginSettings(t *testing.T) {
-	f := func(mechanism string, as func(user, password string) sasl.Mechanism, way ...string) {
+	f := func(mechanism string, as func(user, password string) sasl.Mechanism, settings ...string) {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
 			options := func(password string) []string {
-				return slices.Concat(way, c.ownListener("SASL_PLAINTEXT", "sasl.enabled.mechanisms="+mechanism, "connections.max.reauth.ms=20000",
+				return slices.Concat(settings, c.nodeListener("SASL_PLAINTEXT", "sasl.enabled.mechanisms="+mechanism, "connections.max.reauth.ms=20000",
 					fmt.Sprintf(`listener.name.nodes.%s.sasl.jaas.config=x required username="node" password=%q user_node=%[2]q;`, strings.ToLower(mechanism), password)))
 			}
 			for range 3 {
-				c.prepare(t, append(threeFounders(), options("castle")...))
+				c.prepare(t, append(threeNodeBootstrap(), options("castle")...))
 			}
-			must(t, c.together())
+			must(t, c.startTogether())
 			q := wire.NewAlterUserScramCredentialsRequest() // A different password for their user in the metadata locks none of them out.
 			u := wire.Extend(&q.Upsertions)
 			u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "node", 1, 4096, []byte("salt"), make([]byte, 32)
-			r, err := peers.As[*wire.AlterUserScramCredentialsResponse](c.once(c.seeds[0], conn.Options{}, q))
+			r, err := peers.As[*wire.AlterUserScramCredentialsResponse](c.requestOnce(c.seeds[0], conn.Options{}, q))
 			must(t, err)
-			must(t, errorOf(r.Results[0].ErrorCode), c.AddWriter(1), c.Settle(), c.writers[0].produce(0), c.blackout())
+			must(t, errorOf(r.Results[0].ErrorCode), c.AddWriter(1), c.Settle(), c.writers[0].produce(0), c.powerFailure())
 			time.Sleep(30 * time.Second)
 			must(t, c.Settle(), c.writers[0].produce(0), c.writers[0].readAll(0))
 			const at = "10.0.0.1:9093"
-			if !c.passes(at, as("node", "castle")) || c.passes(at, as("node", "inn")) || c.passes(at, nil) {
+			if !c.isTreatedAsNode(at, as("node", "castle")) || c.isTreatedAsNode(at, as("node", "inn")) || c.isTreatedAsNode(at, nil) {
 				t.Errorf("%s: the password does not determine whether a client is a node", mechanism)
 			}
-			c.staysOut(t, at, options("inn")...)
+			c.mustNotJoin(t, at, options("inn")...)
 			must(t, c.add(t, at, options("castle")))
 			if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "not PLAINTEXT") {
 				t.Errorf("securing a cluster that uses SASL: %v", err)
@@ -350,16 +350,16 @@ func TestNodeLoginSettings(t *testing.T) {
 }
 
 // If nodes authenticate on the client listener, other users are not treated as nodes.
-func TestNodesAmongUsers(t *testing.T) {
-	for _, rules := range [][]string{nil, {"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:node"}} {
+func TestSASLNodesOnClientListener(t *testing.T) {
+	for _, authorizer := range [][]string{nil, {"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:node"}} {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
-			options := append(rules, "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+			options := append(authorizer, "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 				`listener.name.plaintext.plain.sasl.jaas.config=x required username=node password=castle user_node=castle user_olga=inn;`)
 			must(t, c.add(t, "", options), c.add(t, "10.0.0.1:9092", options))
 			olga := sasl.Plain("olga", "inn")
-			_, err := c.once(c.seeds[1], conn.Options{SASL: olga}, wire.NewMetadataRequest())
-			if must(t, err); c.passes(c.seeds[0], olga) {
-				t.Errorf("%q: a user is treated as a node", rules)
+			_, err := c.requestOnce(c.seeds[1], conn.Options{SASL: olga}, wire.NewMetadataRequest())
+			if must(t, err); c.isTreatedAsNode(c.seeds[0], olga) {
+				t.Errorf("%q: a user is treated as a node", authorizer)
 			}
 		})
 	}

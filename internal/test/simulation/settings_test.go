@@ -56,10 +56,10 @@ func (c *Cluster) prepare(t *testing.T, options []string) *node {
 }
 
 // timeUntil returns how long it takes until the metadata satisfies a condition, at most limit.
-func until(c *Cluster, w *writer, limit time.Duration, so func(*wire.MetadataResponse) bool) time.Duration {
+func timeUntil(c *Cluster, w *writer, limit time.Duration, condition func(*wire.MetadataResponse) bool) time.Duration {
 	began := time.Now()
 	for time.Since(began) < limit {
-		if m, err := w.describe(c.seeds[0]); err == nil && so(m) {
+		if m, err := w.describe(c.seeds[0]); err == nil && condition(m) {
 			break
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -69,17 +69,17 @@ func until(c *Cluster, w *writer, limit time.Duration, so func(*wire.MetadataRes
 
 // A silent node is fenced when its session expires, and so is a live node whose heartbeats are too infrequent.
 func TestSessionSettings(t *testing.T) {
-	dies := func(options ...string) (after time.Duration) {
+	timeToFence := func(options ...string) (after time.Duration) {
 		withNodes(t, options, func(c *Cluster, w *writer) {
 			c.nodes[2].crash(powerCut, 1)
-			after = until(c, w, time.Minute, func(m *wire.MetadataResponse) bool { return len(m.Brokers) < 3 })
+			after = timeUntil(c, w, time.Minute, func(m *wire.MetadataResponse) bool { return len(m.Brokers) < 3 })
 		})
 		return after
 	}
-	if usual := dies(); usual < 5*time.Second || usual > 12*time.Second {
-		t.Errorf("a dead node is fenced after %v, want 9 s from its last heartbeat", usual)
+	if byDefault := timeToFence(); byDefault < 5*time.Second || byDefault > 12*time.Second {
+		t.Errorf("a dead node is fenced after %v, want 9 s from its last heartbeat", byDefault)
 	}
-	if soon := dies("broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"); soon > 4*time.Second {
+	if soon := timeToFence("broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"); soon > 4*time.Second {
 		t.Errorf("with a session of 3 s a dead node is fenced after %v", soon)
 	}
 	withNodes(t, []string{"broker.heartbeat.interval.ms=20000"}, func(c *Cluster, w *writer) {
@@ -89,7 +89,7 @@ func TestSessionSettings(t *testing.T) {
 		fenced := func(m *wire.MetadataResponse) bool {
 			return len(m.Brokers) < 3 || m.Topics[0].Partitions[1].LeaderEpoch > before.Topics[0].Partitions[1].LeaderEpoch
 		}
-		if after := until(c, w, time.Minute, fenced); after >= time.Minute {
+		if after := timeUntil(c, w, time.Minute, fenced); after >= time.Minute {
 			t.Error("nodes that send no heartbeat within their session were never fenced")
 		}
 	})
@@ -112,12 +112,12 @@ func TestRebalanceSettings(t *testing.T) {
 			if err := errors.Join(c.nodes[2].await(), c.Settle()); err != nil {
 				t.Fatal(err)
 			}
-			after = until(c, w, limit, preferred)
+			after = timeUntil(c, w, limit, preferred)
 		})
 		return after
 	}
-	if usual := back(7 * time.Minute); usual < time.Minute || usual > 6*time.Minute {
-		t.Errorf("leaders are back after %v, want 5 min", usual)
+	if byDefault := back(7 * time.Minute); byDefault < time.Minute || byDefault > 6*time.Minute {
+		t.Errorf("leaders are back after %v, want 5 min", byDefault)
 	}
 	if soon := back(time.Minute, "leader.imbalance.check.interval.seconds=10"); soon > 15*time.Second {
 		t.Errorf("leaders are back after %v, want 10 s", soon)
@@ -154,9 +154,9 @@ func TestNodeListenerSettings(t *testing.T) {
 		if err := errors.Join(c.AddWriter(3), c.Settle(), c.writers[0].produce(0)); err != nil {
 			t.Error(err)
 		}
-		stranger := add("10.0.0.1:9092")
+		newcomer := add("10.0.0.1:9092")
 		select {
-		case <-stranger.life.started:
+		case <-newcomer.current.started:
 			t.Error("a node joined through the client listener")
 		case <-time.After(time.Minute):
 		}
@@ -190,7 +190,7 @@ func TestControllerSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		var ids []int32
-		for began := time.Now(); !slices.Equal(ids, []int32{1, 2, 4}) && time.Since(began) < healing; time.Sleep(time.Second) {
+		for began := time.Now(); !slices.Equal(ids, []int32{1, 2, 4}) && time.Since(began) < recoveryTimeout; time.Sleep(time.Second) {
 			ids = nil
 			if q, err := c.writers[0].quorum(); err == nil {
 				for _, v := range q.CurrentVoters {
@@ -210,13 +210,13 @@ func TestControllerSettings(t *testing.T) {
 
 // The replicas of a node that stays down are rebuilt on other nodes after the configured delay, and not before.
 func TestReplacementSettings(t *testing.T) {
-	anew := func(limit time.Duration, options ...string) (after time.Duration) {
+	timeToRebuild := func(limit time.Duration, options ...string) (after time.Duration) {
 		withNodes(t, options, func(c *Cluster, w *writer) {
 			if err := c.add(t, c.seeds[0], options); err != nil {
 				t.Fatal(err)
 			}
 			c.nodes[2].crash(powerCut, 1)
-			after = until(c, w, limit, func(m *wire.MetadataResponse) bool {
+			after = timeUntil(c, w, limit, func(m *wire.MetadataResponse) bool {
 				return !slices.ContainsFunc(m.Topics[0].Partitions, func(p wire.MetadataResponsePartition) bool {
 					return len(p.IsrNodes) < 3 || slices.Contains(p.IsrNodes, 3)
 				})
@@ -224,13 +224,13 @@ func TestReplacementSettings(t *testing.T) {
 		})
 		return after
 	}
-	if usual := anew(15 * time.Minute); usual < 10*time.Minute || usual > 11*time.Minute {
-		t.Errorf("all partitions have three replicas again after %v, want 10 min", usual)
+	if byDefault := timeToRebuild(15 * time.Minute); byDefault < 10*time.Minute || byDefault > 11*time.Minute {
+		t.Errorf("all partitions have three replicas again after %v, want 10 min", byDefault)
 	}
-	if soon := anew(time.Minute, "replica.replacement.delay.ms=5000"); soon > 30*time.Second {
+	if soon := timeToRebuild(time.Minute, "replica.replacement.delay.ms=5000"); soon > 30*time.Second {
 		t.Errorf("all partitions have three replicas again after %v, want 5 s from the end of a session", soon)
 	}
-	if never := anew(15*time.Minute, "replica.replacement.delay.ms=-1"); never < 15*time.Minute {
+	if never := timeToRebuild(15*time.Minute, "replica.replacement.delay.ms=-1"); never < 15*time.Minute {
 		t.Errorf("all partitions have three replicas again after %v, although replacement is disabled", never)
 	}
 }

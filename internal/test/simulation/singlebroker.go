@@ -23,50 +23,50 @@ import (
 // SingleBroker is a seeded simulation of one broker, a few clients and a disk. Each incarnation of the broker ends
 // at a point that the seed decides, by a power cut, kill -9 or a clean shutdown. The next one starts from the
 // resulting disk.
-type World struct {
+type SingleBroker struct {
 	// Log receives the broker's logs after the first incarnation; nil discards them.
 	Log slog.Handler
 
-	rng  *rand.Rand
-	disk *vfs.Mem
-	life int
+	rng         *rand.Rand
+	disk        *vfs.Mem
+	incarnation int
 	// dirs is log.dirs, and snapshot the metadata log bytes between snapshots.
 	dirs     string
 	snapshot int
 
 	mu struct {
 		sync.Mutex
-		rng      *rand.Rand // The clients' random source.
-		promises promises
-		left     int64 // Durable operations until the end.
-		next     *vfs.Mem
-		ackedAtCrash     promises // The model at the time of the crash.
-		wrong    error    // The first invalid response.
+		rng          *rand.Rand // The clients' random source.
+		acked        ackedState
+		left         int64 // Durable operations until the end.
+		next         *vfs.Mem
+		ackedAtCrash ackedState // The model at the time of the crash.
+		violation    error      // The first invalid response.
 	}
 }
 
-// ending is how an incarnation ends.
-type ending int
+// stopKind is how an incarnation ends.
+type stopKind int
 
 const (
-	powerCut ending = iota
+	powerCut stopKind = iota
 	kill
 	stop
-	endings
+	stopKinds
 )
 
-// Lives is the number of incarnations in a simulation.
-const Lives = 5
+// Incarnations is the number of incarnations in a simulation.
+const Incarnations = 5
 
 // longRun and shortRun are limits on an incarnation's durable operations. A short one ends during startup or soon
 // after.
-const long, short = 500, 25
+const longRun, shortRun = 500, 25
 
-// NewWorld returns the simulation for a seed.
-func NewWorld(seed uint64) *World {
-	w := &World{disk: vfs.NewMem(), rng: rand.New(rand.NewPCG(seed, 7))}
+// NewSingleBroker returns the simulation for a seed.
+func NewSingleBroker(seed uint64) *SingleBroker {
+	w := &SingleBroker{disk: vfs.NewMem(), rng: rand.New(rand.NewPCG(seed, 7))}
 	w.mu.rng = rand.New(rand.NewPCG(seed, 8))
-	w.mu.promises = newPromises()
+	w.mu.acked = newAckedState()
 	w.dirs = [...]string{"/data", "/data,/more"}[w.rng.IntN(2)]
 	w.snapshot = [...]int{1, 2000, 20 << 20}[w.rng.IntN(3)]
 	if w.rng.IntN(4) == 0 {
@@ -76,15 +76,15 @@ func NewWorld(seed uint64) *World {
 }
 
 // intN draws from the clients' source.
-func (w *World) intN(n int) int {
+func (w *SingleBroker) intN(n int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.rng.IntN(n)
 }
 
-// watch counts durable operations. At the chosen one it snapshots the disk as a crash would leave it, along with
+// crashHook counts durable operations. At the chosen one it snapshots the disk as a crash would leave it, along with
 // the model. The broker keeps running, but its later work is discarded.
-func (w *World) watch(how ending) func(vfs.Op) error {
+func (w *SingleBroker) crashHook(how stopKind) func(vfs.Op) error {
 	return func(op vfs.Op) error {
 		if !op.Durable() {
 			return nil
@@ -98,8 +98,8 @@ func (w *World) watch(how ending) func(vfs.Op) error {
 	}
 }
 
-func (w *World) endLocked(how ending) {
-	w.mu.ackedAtCrash = w.mu.promises.clone()
+func (w *SingleBroker) endLocked(how stopKind) {
+	w.mu.ackedAtCrash = w.mu.acked.clone()
 	if how == kill {
 		w.mu.next = w.disk.KillClone()
 		return
@@ -108,18 +108,18 @@ func (w *World) endLocked(how ending) {
 	w.mu.next = w.disk.CrashClone(w.mu.rng)
 }
 
-// only is the address of the only broker.
+// brokerAddress is the address of the only broker.
 const (
-	onlyHost = "10.0.0.1"
-	only     = onlyHost + ":9092"
+	brokerHost    = "10.0.0.1"
+	brokerAddress = brokerHost + ":9092"
 )
 
 // boot starts a broker.
-func (w *World) boot(fs vfs.FS, n *host, log slog.Handler) (*broker.Broker, error) {
+func (w *SingleBroker) boot(fs vfs.FS, n *host, log slog.Handler) (*broker.Broker, error) {
 	cfg, _, err := config.Load(config.Sources{
 		Flags: map[string]string{"log.dirs": w.dirs, "http.listen": ""},
 		Options: []string{
-			"listeners=PLAINTEXT://" + only,
+			"listeners=PLAINTEXT://" + brokerAddress,
 			"log.segment.bytes=1048576", "log.retention.check.interval.ms=7000", "log.flush.offset.checkpoint.interval.ms=9000",
 			fmt.Sprintf("metadata.log.max.record.bytes.between.snapshots=%d", w.snapshot),
 		},
@@ -133,41 +133,41 @@ func (w *World) boot(fs vfs.FS, n *host, log slog.Handler) (*broker.Broker, erro
 
 // Run repeatedly runs the clients, ends the broker and restarts it on the resulting disk. It returns the first
 // violated guarantee.
-func (w *World) Run() error {
-	for w.life = range Lives {
-		how := ending(w.rng.IntN(int(endings)))
-		if err := w.live(how); err != nil {
-			return fmt.Errorf("incarnation %d: %w", w.life, err)
+func (w *SingleBroker) Run() error {
+	for w.incarnation = range Incarnations {
+		how := stopKind(w.rng.IntN(int(stopKinds)))
+		if err := w.runIncarnation(how); err != nil {
+			return fmt.Errorf("incarnation %d: %w", w.incarnation, err)
 		}
 	}
-	return w.verify(w.disk, w.mu.promises)
+	return w.verify(w.disk, w.mu.acked)
 }
 
-// live runs one incarnation, which first verifies what earlier ones acknowledged.
-func (w *World) live(how ending) error {
-	w.mu.left, w.mu.next = 1+w.rng.Int64N([...]int64{long, short}[w.rng.IntN(2)]), nil
-	n := newNetwork(0).host(onlyHost)
+// runIncarnation runs one incarnation, which first verifies what earlier ones acknowledged.
+func (w *SingleBroker) runIncarnation(how stopKind) error {
+	w.mu.left, w.mu.next = 1+w.rng.Int64N([...]int64{longRun, shortRun}[w.rng.IntN(2)]), nil
+	n := newNetwork(0).host(brokerHost)
 	log := w.Log
-	if log == nil || w.life == 0 {
+	if log == nil || w.incarnation == 0 {
 		log = slog.DiscardHandler
 	}
-	b, err := w.boot(vfs.NewFaulty(w.disk, w.watch(how)), n, log)
+	b, err := w.boot(vfs.NewFaulty(w.disk, w.crashHook(how)), n, log)
 	if err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
-	c := conn.New(only, conn.Options{Dial: n.dial})
-	err = check(context.Background(), c, w.mu.promises)
+	c := conn.New(brokerAddress, conn.Options{Dial: n.dial})
+	err = check(context.Background(), c, w.mu.acked)
 	c.Close()
 	if err == nil {
 		w.work(n)
-		err = w.mu.wrong
+		err = w.mu.violation
 	}
 	if err := errors.Join(err, b.Stop()); err != nil {
 		return err
 	}
 	w.disk.SetCapacity(0)
 	if w.mu.next != nil {
-		w.disk, w.mu.promises = w.mu.next, w.mu.ackedAtCrash
+		w.disk, w.mu.acked = w.mu.next, w.mu.ackedAtCrash
 		w.disk.SetCapacity(0)
 		if w.rng.IntN(2) == 0 {
 			return w.loseSnapshots()
@@ -178,7 +178,7 @@ func (w *World) live(how ending) error {
 
 // loseSnapshots deletes or empties each partition's newest producer snapshot. Losing one, to an operator or a disk
 // fault, must only cost recovery time.
-func (w *World) loseSnapshots() error {
+func (w *SingleBroker) loseSnapshots() error {
 	for _, dir := range strings.Split(w.dirs, ",") {
 		logs, err := w.disk.ReadDir(dir)
 		if err != nil {
@@ -193,7 +193,7 @@ func (w *World) loseSnapshots() error {
 	return nil
 }
 
-func (w *World) loseSnapshot(log string) error {
+func (w *SingleBroker) loseSnapshot(log string) error {
 	files, err := w.disk.ReadDir(log)
 	if err != nil {
 		return nil // Not a directory.
@@ -214,24 +214,24 @@ func (w *World) loseSnapshot(log string) error {
 }
 
 // failLocked records the first invalid response.
-func (w *World) failLocked(err error) {
-	if w.mu.wrong == nil {
-		w.mu.wrong = err
+func (w *SingleBroker) failLocked(err error) {
+	if w.mu.violation == nil {
+		w.mu.violation = err
 	}
 }
 
 // work runs the clients of this incarnation.
-func (w *World) work(n *host) {
+func (w *SingleBroker) work(n *host) {
 	var clients sync.WaitGroup
 	for i := range 3 {
-		clients.Go(func() { w.client(n, i) })
+		clients.Go(func() { w.runClient(n, i) })
 	}
 	clients.Wait()
 }
 
 // verify starts a broker on a disk and checks everything that was acknowledged.
-func (w *World) verify(disk *vfs.Mem, owed promises) error {
-	n := newNetwork(0).host(onlyHost)
+func (w *SingleBroker) verify(disk *vfs.Mem, acked ackedState) error {
+	n := newNetwork(0).host(brokerHost)
 	log := w.Log
 	if log == nil {
 		log = slog.DiscardHandler
@@ -240,22 +240,22 @@ func (w *World) verify(disk *vfs.Mem, owed promises) error {
 	if err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
-	c := conn.New(only, conn.Options{Dial: n.dial})
-	err = check(context.Background(), c, owed)
+	c := conn.New(brokerAddress, conn.Options{Dial: n.dial})
+	err = check(context.Background(), c, acked)
 	c.Close()
 	return errors.Join(err, b.Stop())
 }
 
-func check(ctx context.Context, c *conn.Conn, owed promises) error {
+func check(ctx context.Context, c *conn.Conn, acked ackedState) error {
 	q := wire.NewMetadataRequest()
 	q.Topics, q.AllowAutoTopicCreation = nil, false
-	answer, err := c.Do(ctx, q)
+	resp, err := c.Do(ctx, q)
 	if err != nil {
 		return err
 	}
-	there := map[model.TopicID]wire.MetadataResponseTopic{}
-	for _, t := range answer.(*wire.MetadataResponse).Topics {
-		there[t.TopicID] = t
+	existing := map[model.TopicID]wire.MetadataResponseTopic{}
+	for _, t := range resp.(*wire.MetadataResponse).Topics {
+		existing[t.TopicID] = t
 		if len(t.Partitions) == 0 {
 			return fmt.Errorf("topic %s has no partitions: it was created only in part", *t.Name)
 		}
@@ -265,27 +265,27 @@ func check(ctx context.Context, c *conn.Conn, owed promises) error {
 			}
 		}
 	}
-	for id, t := range owed.topics {
-		gone, asked := owed.deleted[id]
-		_, found := there[id]
+	for id, t := range acked.topics {
+		gone, requested := acked.deleted[id]
+		_, found := existing[id]
 		if gone && found {
 			return fmt.Errorf("topic %s was deleted but still exists", t.name)
 		}
-		if !asked && !found {
+		if !requested && !found {
 			return fmt.Errorf("topic %s was created but is gone", t.name)
 		}
 	}
-	return checkRecords(ctx, c, owed, there)
+	return checkRecords(ctx, c, acked, existing)
 }
 
-func checkRecords(ctx context.Context, c *conn.Conn, owed promises, there map[model.TopicID]wire.MetadataResponseTopic) error {
-	for id, t := range there {
+func checkRecords(ctx context.Context, c *conn.Conn, acked ackedState, existing map[model.TopicID]wire.MetadataResponseTopic) error {
+	for id, t := range existing {
 		for _, p := range t.Partitions {
 			have, start, err := readAll(ctx, c, id, p.PartitionIndex)
 			if err != nil {
 				return fmt.Errorf("read %s-%d: %w", *t.Name, p.PartitionIndex, err)
 			}
-			if err := checkStart(owed.topics[id], p.PartitionIndex, start); err != nil {
+			if err := checkStart(acked.topics[id], p.PartitionIndex, start); err != nil {
 				return fmt.Errorf("%s-%d starts at %d: %w", *t.Name, p.PartitionIndex, start, err)
 			}
 			values := map[string]model.Offset{}
@@ -295,7 +295,7 @@ func checkRecords(ctx context.Context, c *conn.Conn, owed promises, there map[mo
 				}
 				values[v] = o
 			}
-			for at, v := range owed.records {
+			for at, v := range acked.records {
 				if at.topic == id && at.index == p.PartitionIndex && at.offset >= start && have[at.offset] != v {
 					return fmt.Errorf("%s-%d offset %d: acknowledged %.20q, found %.20q", *t.Name, at.index, at.offset, v, have[at.offset])
 				}
@@ -329,11 +329,11 @@ func readAll(ctx context.Context, c *conn.Conn, id model.TopicID, index int32) (
 		t.TopicID = id
 		p := wire.Extend(&t.Partitions)
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, int64(next), 4096
-		answer, err := c.Do(ctx, q)
+		resp, err := c.Do(ctx, q)
 		if err != nil {
 			return nil, 0, err
 		}
-		r := answer.(*wire.FetchResponse).Responses[0].Partitions[0]
+		r := resp.(*wire.FetchResponse).Responses[0].Partitions[0]
 		if wire.ErrorCode(r.ErrorCode) == wire.OffsetOutOfRange { // The log start offset has advanced.
 			if start, err = earliest(ctx, c, id, index); err != nil || start <= next {
 				return nil, 0, errors.Join(err, wire.OffsetOutOfRange)
@@ -372,19 +372,19 @@ func readAll(ctx context.Context, c *conn.Conn, id model.TopicID, index int32) (
 func earliest(ctx context.Context, c *conn.Conn, id model.TopicID, index int32) (model.Offset, error) {
 	names := wire.NewMetadataRequest()
 	wire.Extend(&names.Topics).TopicID = id
-	answer, err := c.Do(ctx, names)
+	resp, err := c.Do(ctx, names)
 	if err != nil {
 		return 0, err
 	}
 	q := wire.NewListOffsetsRequest()
 	t := wire.Extend(&q.Topics)
-	t.Name = *answer.(*wire.MetadataResponse).Topics[0].Name
+	t.Name = *resp.(*wire.MetadataResponse).Topics[0].Name
 	p := wire.Extend(&t.Partitions)
 	p.PartitionIndex, p.Timestamp = index, -2
-	if answer, err = c.Do(ctx, q); err != nil {
+	if resp, err = c.Do(ctx, q); err != nil {
 		return 0, err
 	}
-	r := answer.(*wire.ListOffsetsResponse).Topics[0].Partitions[0]
+	r := resp.(*wire.ListOffsetsResponse).Topics[0].Partitions[0]
 	if r.ErrorCode != 0 {
 		return 0, wire.ErrorCode(r.ErrorCode)
 	}

@@ -13,15 +13,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// promises is the model of what the broker has acknowledged and what clients still have in flight.
-type promises struct {
+// ackedState is the model of what the broker has acknowledged and what clients still have in flight.
+type ackedState struct {
 	topics  map[model.TopicID]*topic // Topics whose creation was acknowledged.
 	deleted map[model.TopicID]bool   // True if the deletion was acknowledged, false if only requested.
-	records map[place]string         // Acknowledged by acks=all.
+	records map[recordKey]string     // Acknowledged by acks=all.
 	values  int                      // Counter that makes each value unique.
 }
 
-type place struct {
+type recordKey struct {
 	topic  model.TopicID
 	index  int32
 	offset model.Offset
@@ -29,30 +29,30 @@ type place struct {
 
 // topic is one topic, used by one client.
 type topic struct {
-	name      string
-	id        model.TopicID
-	owner     int
-	os        bool // durability=os: a power cut may lose acknowledged records.
-	retention bool // Retention may delete its oldest records.
-	pid       int64
-	parts     []part
+	name         string
+	id           model.TopicID
+	owner        int
+	osDurability bool // durability=os: a power cut may lose acknowledged records.
+	retention    bool // Retention may delete its oldest records.
+	pid          int64
+	parts        []partitionState
 }
 
-// part is an idempotent producer's state for a partition. An unacknowledged batch is resent, across restarts too,
+// partitionState is an idempotent producer's state for a partition. An unacknowledged batch is resent, across restarts too,
 // until it is acknowledged.
-type part struct {
+type partitionState struct {
 	sequence int32
 	pending  []string
 	// Records before trimmed are deleted; those before trimming may be.
 	trimmed, trimming model.Offset
 }
 
-func newPromises() promises {
-	return promises{topics: map[model.TopicID]*topic{}, deleted: map[model.TopicID]bool{}, records: map[place]string{}}
+func newAckedState() ackedState {
+	return ackedState{topics: map[model.TopicID]*topic{}, deleted: map[model.TopicID]bool{}, records: map[recordKey]string{}}
 }
 
-func (p promises) clone() promises {
-	c := promises{map[model.TopicID]*topic{}, maps.Clone(p.deleted), maps.Clone(p.records), p.values}
+func (p ackedState) clone() ackedState {
+	c := ackedState{map[model.TopicID]*topic{}, maps.Clone(p.deleted), maps.Clone(p.records), p.values}
 	for id, t := range p.topics {
 		x := *t
 		x.parts = slices.Clone(t.parts)
@@ -63,31 +63,31 @@ func (p promises) clone() promises {
 
 // powerCut removes from the model the records that a power cut may lose. Producers of those topics cannot resume
 // their sequences.
-func (p promises) powerCut() {
+func (p ackedState) powerCut() {
 	for _, t := range p.topics {
-		if t.os {
+		if t.osDurability {
 			t.pid = -1
 			for i := range t.parts {
 				t.parts[i].sequence, t.parts[i].pending = 0, nil
 			}
 		}
 	}
-	maps.DeleteFunc(p.records, func(at place, _ string) bool { return p.topics[at.topic] != nil && p.topics[at.topic].os })
+	maps.DeleteFunc(p.records, func(at recordKey, _ string) bool { return p.topics[at.topic] != nil && p.topics[at.topic].osDurability })
 }
 
-// user is a client that works on its own topics.
-type user struct {
-	world  *World
+// simClient is a client that works on its own topics.
+type simClient struct {
+	sim    *SingleBroker
 	conn   *conn.Conn
 	number int
 }
 
-// client creates and deletes topics, produces and deletes records, and temporarily fills the disk.
-func (w *World) client(n *host, number int) {
-	c := conn.New(only, conn.Options{Dial: n.dial})
+// runClient creates and deletes topics, produces and deletes records, and temporarily fills the disk.
+func (w *SingleBroker) runClient(n *host, number int) {
+	c := conn.New(brokerAddress, conn.Options{Dial: n.dial})
 	defer c.Close()
 	ctx := context.Background()
-	u := &user{world: w, conn: c, number: number}
+	u := &simClient{sim: w, conn: c, number: number}
 	for range 10 + w.intN(30) {
 		topics := u.topics()
 		switch k := w.intN(40); {
@@ -98,9 +98,9 @@ func (w *World) client(n *host, number int) {
 		case k == 4:
 			time.Sleep(time.Duration(w.intN(20_000)) * time.Millisecond)
 		case k == 5 && number == 0:
-			w.fill()
+			w.fillDisk()
 		case k < 10:
-			u.trim(ctx, topics[w.intN(len(topics))])
+			u.deleteRecords(ctx, topics[w.intN(len(topics))])
 		default:
 			u.produce(ctx, topics[w.intN(len(topics))])
 		}
@@ -108,8 +108,8 @@ func (w *World) client(n *host, number int) {
 	w.disk.SetCapacity(0)
 }
 
-// fill leaves the disk almost full for a while.
-func (w *World) fill() {
+// fillDisk leaves the disk almost full for a while.
+func (w *SingleBroker) fillDisk() {
 	u, err := w.disk.DiskUsage("/")
 	if err != nil {
 		return
@@ -120,13 +120,13 @@ func (w *World) fill() {
 }
 
 // topics returns this client's topics that are not being deleted, in a deterministic order.
-func (u *user) topics() []*topic {
-	w := u.world
+func (u *simClient) topics() []*topic {
+	w := u.sim
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var mine []*topic
-	for id, t := range w.mu.promises.topics {
-		if _, asked := w.mu.promises.deleted[id]; t.owner == u.number && !asked {
+	for id, t := range w.mu.acked.topics {
+		if _, requested := w.mu.acked.deleted[id]; t.owner == u.number && !requested {
 			mine = append(mine, t)
 		}
 	}
@@ -134,12 +134,12 @@ func (u *user) topics() []*topic {
 	return mine
 }
 
-func (u *user) create(ctx context.Context) {
-	w := u.world
-	x := &topic{owner: u.number, pid: -1, os: w.intN(3) == 0, retention: w.intN(3) == 0}
+func (u *simClient) create(ctx context.Context) {
+	w := u.sim
+	x := &topic{owner: u.number, pid: -1, osDurability: w.intN(3) == 0, retention: w.intN(3) == 0}
 	q := wire.NewCreateTopicsRequest()
 	t := wire.Extend(&q.Topics)
-	x.parts = make([]part, 1+w.intN(6))
+	x.parts = make([]partitionState, 1+w.intN(6))
 	// Use few names, so that deleted topics are recreated under the same name.
 	t.Name, t.NumPartitions, t.ReplicationFactor = fmt.Sprintf("t-%d-%d", u.number, w.intN(6)), int32(len(x.parts)), 1
 	set := func(key, value string) {
@@ -149,21 +149,21 @@ func (u *user) create(ctx context.Context) {
 	if w.intN(2) == 0 {
 		set("internal.segment.bytes", "16000")
 	}
-	if x.os {
+	if x.osDurability {
 		set("durability", "os")
 	}
 	if x.retention {
 		set("retention.bytes", "20000")
 	}
-	answer, err := u.conn.Do(ctx, q)
+	resp, err := u.conn.Do(ctx, q)
 	if err != nil {
 		return
 	}
-	made := answer.(*wire.CreateTopicsResponse).Topics[0]
-	if made.ErrorCode != 0 {
+	created := resp.(*wire.CreateTopicsResponse).Topics[0]
+	if created.ErrorCode != 0 {
 		return
 	}
-	x.name, x.id = made.Name, made.TopicID
+	x.name, x.id = created.Name, created.TopicID
 	if w.intN(2) == 0 {
 		q := wire.NewInitProducerIDRequest()
 		q.TransactionalID = nil
@@ -172,43 +172,43 @@ func (u *user) create(ctx context.Context) {
 		}
 	}
 	w.mu.Lock()
-	w.mu.promises.topics[x.id] = x
+	w.mu.acked.topics[x.id] = x
 	w.mu.Unlock()
 }
 
-func (u *user) delete(ctx context.Context, x *topic) {
-	w := u.world
+func (u *simClient) delete(ctx context.Context, x *topic) {
+	w := u.sim
 	w.mu.Lock()
-	w.mu.promises.deleted[x.id] = false // Requested: the topic may or may not exist.
+	w.mu.acked.deleted[x.id] = false // Requested: the topic may or may not exist.
 	w.mu.Unlock()
 	q := wire.NewDeleteTopicsRequest()
 	wire.Extend(&q.Topics).TopicID = x.id
-	answer, err := u.conn.Do(ctx, q)
-	if err != nil || answer.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode != 0 {
+	resp, err := u.conn.Do(ctx, q)
+	if err != nil || resp.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode != 0 {
 		return
 	}
 	w.mu.Lock()
-	w.mu.promises.deleted[x.id] = true
+	w.mu.acked.deleted[x.id] = true
 	w.mu.Unlock()
 }
 
-// trim sends DeleteRecords for a prefix of each partition's acknowledged records.
-func (u *user) trim(ctx context.Context, x *topic) {
+// deleteRecords sends DeleteRecords for a prefix of each partition's acknowledged records.
+func (u *simClient) deleteRecords(ctx context.Context, x *topic) {
 	q := wire.NewDeleteRecordsRequest()
 	q.TimeoutMs = 30_000
 	t := wire.Extend(&q.Topics)
 	t.Name = x.name
-	for i, to := range u.world.trims(x) {
+	for i, to := range u.sim.deleteRecordsOffsets(x) {
 		p := wire.Extend(&t.Partitions)
 		p.PartitionIndex, p.Offset = int32(i), int64(to)
 	}
-	answer, err := u.conn.Do(ctx, q)
+	resp, err := u.conn.Do(ctx, q)
 	if err != nil {
 		return
 	}
-	u.world.mu.Lock()
-	defer u.world.mu.Unlock()
-	for _, r := range answer.(*wire.DeleteRecordsResponse).Topics[0].Partitions {
+	u.sim.mu.Lock()
+	defer u.sim.mu.Unlock()
+	for _, r := range resp.(*wire.DeleteRecordsResponse).Topics[0].Partitions {
 		if r.ErrorCode == 0 {
 			p := &x.parts[r.PartitionIndex]
 			p.trimmed = max(p.trimmed, model.Offset(r.LowWatermark))
@@ -216,12 +216,12 @@ func (u *user) trim(ctx context.Context, x *topic) {
 	}
 }
 
-// trims picks a random DeleteRecords offset for each partition.
-func (w *World) trims(x *topic) []model.Offset {
+// deleteRecordsOffsets picks a random DeleteRecords offset for each partition.
+func (w *SingleBroker) deleteRecordsOffsets(x *topic) []model.Offset {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	to := make([]model.Offset, len(x.parts))
-	for at := range w.mu.promises.records {
+	for at := range w.mu.acked.records {
 		if at.topic == x.id {
 			to[at.index] = max(to[at.index], at.offset+1)
 		}
@@ -235,22 +235,22 @@ func (w *World) trims(x *topic) []model.Offset {
 
 // values returns the values to send to a partition: the unacknowledged batch if it can be resent, and otherwise new
 // ones.
-func (w *World) values(x *topic, index int) []string {
+func (w *SingleBroker) values(x *topic, index int) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := &x.parts[index]
 	if p.pending == nil || x.pid < 0 {
 		p.pending = make([]string, 1+w.mu.rng.IntN(4))
 		for i := range p.pending {
-			w.mu.promises.values++
-			p.pending[i] = fmt.Sprintf("%d.%d/%d/%0*d", w.life, x.owner, w.mu.promises.values, w.mu.rng.IntN(3000), 0)
+			w.mu.acked.values++
+			p.pending[i] = fmt.Sprintf("%d.%d/%d/%0*d", w.incarnation, x.owner, w.mu.acked.values, w.mu.rng.IntN(3000), 0)
 		}
 	}
 	return p.pending
 }
 
-func (u *user) produce(ctx context.Context, x *topic) {
-	w := u.world
+func (u *simClient) produce(ctx context.Context, x *topic) {
+	w := u.sim
 	index := w.intN(len(x.parts))
 	values := w.values(x, index)
 	o := record.BuilderOptions{}
@@ -273,11 +273,11 @@ func (u *user) produce(ctx context.Context, x *topic) {
 	t.TopicID = x.id
 	p := wire.Extend(&t.PartitionData)
 	p.Index, p.Records = int32(index), batch
-	answer, err := u.conn.Do(ctx, q)
+	resp, err := u.conn.Do(ctx, q)
 	if err != nil {
 		return
 	}
-	r := answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0]
+	r := resp.(*wire.ProduceResponse).Responses[0].PartitionResponses[0]
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch wire.ErrorCode(r.ErrorCode) {
@@ -291,6 +291,6 @@ func (u *user) produce(ctx context.Context, x *topic) {
 	x.parts[index].sequence += int32(len(values))
 	x.parts[index].pending = nil
 	for i, v := range values {
-		w.mu.promises.records[place{x.id, int32(index), model.Offset(r.BaseOffset) + model.Offset(i)}] = v
+		w.mu.acked.records[recordKey{x.id, int32(index), model.Offset(r.BaseOffset) + model.Offset(i)}] = v
 	}
 }

@@ -14,16 +14,16 @@ import (
 )
 
 // extraNode returns an additional node with the given disk, configured to join the cluster.
-func beside(t *testing.T, c *Cluster, disk *vfs.Mem, options ...string) *node {
+func extraNode(t *testing.T, c *Cluster, disk *vfs.Mem, options ...string) *node {
 	return &node{name: "10.0.0.9", join: c.seeds[0], net: c.net, disk: disk, options: options, log: slog.New(clusterLog(t))}
 }
 
 // expectStartFailure starts a node and checks that it fails with the given message.
-func refused(t *testing.T, n *node, want string) {
+func expectStartFailure(t *testing.T, n *node, want string) {
 	t.Helper()
 	n.start(1)
 	select {
-	case <-n.life.started:
+	case <-n.current.started:
 	case <-time.After(time.Minute):
 	}
 	if err := n.stop(); err == nil || !strings.Contains(err.Error(), want) {
@@ -32,7 +32,7 @@ func refused(t *testing.T, n *node, want string) {
 }
 
 // checkHealthy checks that the cluster is in sync and has all acknowledged records.
-func goesOn(t *testing.T, c *Cluster, w *writer) {
+func checkHealthy(t *testing.T, c *Cluster, w *writer) {
 	t.Helper()
 	if err := errors.Join(c.Settle(), w.produce(0), w.readAll(0)); err != nil {
 		t.Error(err)
@@ -40,33 +40,33 @@ func goesOn(t *testing.T, c *Cluster, w *writer) {
 }
 
 // Neither a copy of a live node's disk nor its id lets a second node take its identity.
-func TestOneDirectoryOneNode(t *testing.T) {
+func TestDuplicateNodeIsRejected(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		for _, n := range c.nodes {
-			refused(t, beside(t, c, n.disk.KillClone()), "runs at "+n.address())
+			expectStartFailure(t, extraNode(t, c, n.disk.KillClone()), "runs at "+n.address())
 		}
-		refused(t, beside(t, c, vfs.NewMem(), "node.id=2"), "another node with node.id 2 is alive")
-		goesOn(t, c, w)
+		expectStartFailure(t, extraNode(t, c, vfs.NewMem(), "node.id=2"), "another node with node.id 2 is alive")
+		checkHealthy(t, c, w)
 	})
 }
 
 // A node with a copied disk replaces an unreachable original. If the original returns, one of the two stops.
-func TestTwinComesBack(t *testing.T) {
+func TestOriginalReturnsAfterClonedNode(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, _ *writer) {
 		old := c.nodes[2]
-		c.net.cut(way{old.name, ""})
-		c.net.cut(way{"", old.name})
-		twin := beside(t, c, old.disk.KillClone())
+		c.net.cut(link{old.name, ""})
+		c.net.cut(link{"", old.name})
+		twin := extraNode(t, c, old.disk.KillClone())
 		c.nodes = append(c.nodes, twin)
 		twin.start(1)
 		err := twin.await()
 		if err != nil {
 			t.Fatal(err)
 		}
-		old.life.host.mend()
+		old.current.host.heal()
 		select {
-		case err = <-old.life.broker.Fatal():
-		case err = <-twin.life.broker.Fatal():
+		case err = <-old.current.broker.Fatal():
+		case err = <-twin.current.broker.Fatal():
 		case <-time.After(time.Minute):
 		}
 		if err == nil || !strings.Contains(err.Error(), "is a copy of the other") {
@@ -78,7 +78,7 @@ func TestTwinComesBack(t *testing.T) {
 // The first node, which has no cluster.join, does not bootstrap a second cluster at its address after losing its
 // disk. With cluster.join it regains its identity and data. A partition whose only replica it had does not get an
 // empty leader.
-func TestWiped(t *testing.T) {
+func TestFirstNodeWithWipedDisk(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		n := c.nodes[0]
 		q := wire.NewCreateTopicsRequest()
@@ -87,7 +87,7 @@ func TestWiped(t *testing.T) {
 			Name: "single", NumPartitions: -1, ReplicationFactor: -1,
 			Assignments: []wire.CreateTopicsRequestCreatableReplicaAssignment{{BrokerIDs: []int32{1}}},
 		}}
-		_, err := w.ask(n.address(), q)
+		_, err := w.request(n.address(), q)
 		if err := errors.Join(err, w.produce(0), w.produce(1), w.produce(2)); err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +99,7 @@ func TestWiped(t *testing.T) {
 		}
 		const want = "has a node at this address, whose data directory was empty"
 		select {
-		case err = <-n.life.broker.Fatal():
+		case err = <-n.current.broker.Fatal():
 		case <-time.After(10 * time.Second):
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -114,7 +114,7 @@ func TestWiped(t *testing.T) {
 		}
 
 		n.crash(kill, 0)
-		refused(t, n, want)
+		expectStartFailure(t, n, want)
 
 		n.disk, n.join, n.options = vfs.NewMem(), c.seeds[1], []string{"node.id=1"}
 		n.start(1)
@@ -127,7 +127,7 @@ func TestWiped(t *testing.T) {
 		if m, err := single.describe(n.address()); err != nil || m.Topics[0].Partitions[0].LeaderID != -1 {
 			t.Errorf("%+v, %v", m, err)
 		}
-		if err := errors.Join(w.remove("single"), c.Finish()); err != nil {
+		if err := errors.Join(w.deleteTopic("single"), c.Finish()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -141,7 +141,7 @@ func TestClockAhead(t *testing.T) {
 		restart := func(n *node, ahead time.Duration) {
 			t.Helper()
 			err := n.stop()
-			n.ahead = ahead
+			n.clockSkew = ahead
 			n.start(1)
 			if err := errors.Join(err, n.await()); err != nil {
 				t.Fatal(err)
@@ -151,10 +151,10 @@ func TestClockAhead(t *testing.T) {
 		if err := errors.Join(w.produce(0), n.stop()); err != nil {
 			t.Fatal(err)
 		}
-		n.ahead = years
-		refused(t, n, "its clock reads")
+		n.clockSkew = years
+		expectStartFailure(t, n, "its clock reads")
 		restart(n, 14*time.Hour)
-		goesOn(t, c, w)
+		checkHealthy(t, c, w)
 
 		restart(n, -years)
 		if err := c.nodes[0].stop(); err != nil {
@@ -166,7 +166,7 @@ func TestClockAhead(t *testing.T) {
 
 // The first node is restored from a backup of the time when it was standalone. It must not continue as a second
 // cluster with the same cluster id.
-func TestRestoredFromAlone(t *testing.T) {
+func TestNodeRestoredFromStandaloneBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 1, clusterLog(t))
 		defer func() {
@@ -187,26 +187,26 @@ func TestRestoredFromAlone(t *testing.T) {
 		}
 		const want = "is from before other nodes voted"
 		select {
-		case err = <-n.life.broker.Fatal():
+		case err = <-n.current.broker.Fatal():
 		case <-time.After(10 * time.Second):
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatal(err)
 		}
 		n.crash(kill, 0)
-		refused(t, n, want)
+		expectStartFailure(t, n, want)
 
 		n.disk, n.join, n.options = vfs.NewMem(), c.seeds[1], []string{"node.id=1"}
 		n.start(1)
 		if err := n.await(); err != nil {
 			t.Fatal(err)
 		}
-		goesOn(t, c, c.writers[0])
+		checkHealthy(t, c, c.writers[0])
 	})
 }
 
 // Nodes restart at each other's addresses, as containers may.
-func TestAddressesGoRound(t *testing.T) {
+func TestNodesSwapAddresses(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		if err := w.produce(0); err != nil {
 			t.Fatal(err)
@@ -218,6 +218,6 @@ func TestAddressesGoRound(t *testing.T) {
 		for _, n := range c.nodes {
 			n.start(1)
 		}
-		goesOn(t, c, w)
+		checkHealthy(t, c, w)
 	})
 }

@@ -69,12 +69,12 @@ func (w *writer) configure(key, value string) error {
 	c := wire.Extend(&r.Configs)
 	c.Name, c.Value = key, &value
 	return w.retry(func() error {
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
 			return err
 		}
-		var refused error
-		answer.EachError(func(e wire.ErrorCode) { refused = errors.Join(refused, errorOf(int16(e))) })
-		return refused
+		var rejected error
+		resp.EachError(func(e wire.ErrorCode) { rejected = errors.Join(rejected, errorOf(int16(e))) })
+		return rejected
 	})
 }

@@ -55,15 +55,15 @@ func (w *writer) keepCompacting(t *testing.T, d time.Duration) {
 	}
 }
 
-// table is what a consumer of a replica ends up with.
-type table struct {
+// compactedState is what a consumer of a replica ends up with.
+type compactedState struct {
 	keys       []string
 	tombstones int
 	// open is set if a transaction has records and no marker.
 	open bool
 }
 
-func (n *node) table(t *testing.T) (x table) {
+func (n *node) compactedState(t *testing.T) (x compactedState) {
 	t.Helper()
 	snapshot := &node{disk: n.disk.KillClone()} // The cleaner may be running.
 	live := map[string]bool{}
@@ -94,14 +94,14 @@ func (n *node) table(t *testing.T) (x table) {
 func (c *Cluster) allHaveKeys(t *testing.T, want ...string) {
 	t.Helper()
 	for _, n := range c.nodes {
-		if got := n.table(t); !slices.Equal(got.keys, want) || got.open {
+		if got := n.compactedState(t); !slices.Equal(got.keys, want) || got.open {
 			t.Errorf("%s has %+v, want the keys %q", n.name, got, want)
 		}
 	}
 }
 
-// aFollower returns a node that does not lead partition 0, and makes the writer avoid it.
-func (c *Cluster) aFollower(t *testing.T, w *writer) *node {
+// pickFollower returns a node that does not lead partition 0, and makes the writer avoid it.
+func (c *Cluster) pickFollower(t *testing.T, w *writer) *node {
 	t.Helper()
 	i := (slices.Index(c.nodes, c.leaderOf(t, w)) + 2) % 3
 	w.seeds = slices.Delete(slices.Clone(c.seeds), i, i+1)
@@ -148,10 +148,10 @@ func TestMissedTombstones(t *testing.T) {
 			t.Run(name+"/"+mode, func(t *testing.T) {
 				withCompactedTopic(t, mode, nil, func(t *testing.T, c *Cluster, w *writer) {
 					w.put(t, "deleted=1", "kept=1")
-					end := absence(t, c, w, c.aFollower(t, w))
+					end := absence(t, c, w, c.pickFollower(t, w))
 					w.put(t, "deleted")
 					w.keepCompacting(t, 30*time.Second)
-					if got := c.leaderOf(t, w).table(t); got.tombstones > 0 {
+					if got := c.leaderOf(t, w).compactedState(t); got.tombstones > 0 {
 						t.Fatalf("the leader still has %+v", got)
 					}
 					end()
@@ -177,7 +177,7 @@ func TestMissedTransactionMarker(t *testing.T) {
 			r, err := x.send(0, batch, &x.topic)
 			return cmp.Or(err, transactionErr(r.ErrorCode))
 		}))
-		n := c.aFollower(t, w)
+		n := c.pickFollower(t, w)
 		must(t, cmp.Or(n.stop(), x.end(false)))
 		w.keepCompacting(t, 30*time.Second)
 		n.start(2)
@@ -194,7 +194,7 @@ func TestSlowRebuildFinishes(t *testing.T) {
 		for i := range 30 {
 			w.put(t, fmt.Sprintf("k%d=%0900d", i, 0))
 		}
-		n := c.aFollower(t, w)
+		n := c.pickFollower(t, w)
 		must(t, n.stop())
 		churn := func(rounds int) {
 			for i := range rounds {
@@ -206,8 +206,8 @@ func TestSlowRebuildFinishes(t *testing.T) {
 		n.start(2)
 		must(t, n.await())
 		churn(70)
-		if p := w.partitionsAt(t, w.seeds[0])[0]; len(p.IsrNodes) != 3 || len(n.table(t).keys) != 30 {
-			t.Errorf("ISR %v, the follower has %+v", p.IsrNodes, n.table(t))
+		if p := w.partitionsAt(t, w.seeds[0])[0]; len(p.IsrNodes) != 3 || len(n.compactedState(t).keys) != 30 {
+			t.Errorf("ISR %v, the follower has %+v", p.IsrNodes, n.compactedState(t))
 		}
 	})
 }
@@ -241,7 +241,7 @@ func TestRepairFromDifferentlyCompactedReplicas(t *testing.T) {
 				})
 				must(t, c.Settle())
 				time.Sleep(20 * time.Second)
-				c.shows(t, "[] [1* 2* 3*] []")
+				c.awaitStatus(t, "[] [1* 2* 3*] []")
 				c.allHaveKeys(t, "early", "filler", "late", "middle")
 			})
 		})

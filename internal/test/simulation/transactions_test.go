@@ -16,16 +16,16 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-var transacting = flag.Int("transactions", 2, "number of seeds for TestTransactionsAreAtomic, multiplied by $BARNABAS_WORLDS")
+var transactionSeeds = flag.Int("transactions", 2, "number of seeds for TestTransactionsAreAtomic, multiplied by $BARNABAS_WORLDS")
 
 // Under random faults, a committed transaction is in all of its partitions, once and in order, and nothing of an
 // open or aborted transaction is ever read. A producer that retries makes progress.
-func TestTransactionsAreWhole(t *testing.T) {
-	for seed := range seeds.Each(t, *transacting) {
+func TestTransactionsAreAtomic(t *testing.T) {
+	for seed := range seeds.Each(t, *transactionSeeds) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3+2*int(seed%2), clusterLog(t))
 			if err == nil {
-				err = transactInStorm(c)
+				err = transactUnderFaults(c)
 			}
 			if err := errors.Join(err, c.Stop()); err != nil {
 				t.Errorf("seed %d: %v", seed, err)
@@ -34,7 +34,7 @@ func TestTransactionsAreWhole(t *testing.T) {
 	}
 }
 
-func transactInStorm(c *Cluster) error {
+func transactUnderFaults(c *Cluster) error {
 	if err := cmp.Or(c.AddWriter(3), c.Settle()); err != nil {
 		return err
 	}
@@ -45,11 +45,11 @@ func transactInStorm(c *Cluster) error {
 		return err
 	}
 	over := make(chan error, 1)
-	go func() { over <- c.Storm(8) }()
+	go func() { over <- c.InjectFaults(8) }()
 	var err error
 	for err == nil && len(over) == 0 {
 		err = x.transact(x.rng.IntN(3) > 0)
-		time.Sleep(draw(x.rng, time.Second))
+		time.Sleep(randomDuration(x.rng, time.Second))
 	}
 	if err := errors.Join(err, <-over); err != nil {
 		return err
@@ -62,11 +62,11 @@ func transactInStorm(c *Cluster) error {
 }
 
 // An isolated transaction coordinator does not fence a producer that has continued with the other nodes.
-func TestSeveredCoordinator(t *testing.T) {
+func TestIsolatedTransactionCoordinator(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		x := &transactor{writer: w}
 		var old *node
-		err := cmp.Or(x.begin(), x.transact(true), c.Settle(), x.askCoordinator(ofTransactions, func(at string) error {
+		err := cmp.Or(x.begin(), x.transact(true), c.Settle(), x.withCoordinator(txnCoordinator, func(at string) error {
 			old = c.nodes[slices.Index(c.seeds, at)]
 			return nil
 		}))
@@ -78,9 +78,9 @@ func TestSeveredCoordinator(t *testing.T) {
 		for _, n := range c.nodes {
 			if n != old {
 				w.seeds = append(w.seeds, n.address())
-				for _, between := range []way{{n.name, old.name}, {old.name, n.name}} {
+				for _, between := range []link{{n.name, old.name}, {old.name, n.name}} {
 					c.net.cut(between)
-					defer c.net.mend(between)
+					defer c.net.heal(between)
 				}
 			}
 		}
@@ -88,9 +88,9 @@ func TestSeveredCoordinator(t *testing.T) {
 		if err := x.transact(true); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := x.ask(old.address(), &wire.EndTxnRequest{TransactionalID: x.topic, ProducerID: x.pid, ProducerEpoch: x.epoch})
+		resp, err := x.request(old.address(), &wire.EndTxnRequest{TransactionalID: x.topic, ProducerID: x.pid, ProducerEpoch: x.epoch})
 		if err == nil {
-			err = errorOf(answer.(*wire.EndTxnResponse).ErrorCode)
+			err = errorOf(resp.(*wire.EndTxnResponse).ErrorCode)
 		}
 		if !errors.Is(err, wire.NotCoordinator) {
 			t.Error(err)
@@ -116,14 +116,14 @@ func transactionErr(code int16) error {
 }
 
 func (x *transactor) begin() error {
-	return x.askCoordinator(ofTransactions, func(at string) error {
+	return x.withCoordinator(txnCoordinator, func(at string) error {
 		q := wire.NewInitProducerIDRequest()
 		q.TransactionalID, q.TransactionTimeoutMs = &x.topic, 900_000
-		answer, err := x.ask(at, q)
+		resp, err := x.request(at, q)
 		if err != nil {
 			return err
 		}
-		r := answer.(*wire.InitProducerIDResponse)
+		r := resp.(*wire.InitProducerIDResponse)
 		x.pid, x.epoch = r.ProducerID, r.ProducerEpoch
 		return transactionErr(r.ErrorCode)
 	})
@@ -164,12 +164,12 @@ func (x *transactor) write(index int, value string) error {
 }
 
 func (x *transactor) end(commit bool) error {
-	return x.askCoordinator(ofTransactions, func(at string) error {
-		answer, err := x.ask(at, &wire.EndTxnRequest{TransactionalID: x.topic, ProducerID: x.pid, ProducerEpoch: x.epoch, Committed: commit})
+	return x.withCoordinator(txnCoordinator, func(at string) error {
+		resp, err := x.request(at, &wire.EndTxnRequest{TransactionalID: x.topic, ProducerID: x.pid, ProducerEpoch: x.epoch, Committed: commit})
 		if err != nil {
 			return err
 		}
-		r := answer.(*wire.EndTxnResponse)
+		r := resp.(*wire.EndTxnResponse)
 		if r.ErrorCode == 0 {
 			x.pid, x.epoch = r.ProducerID, r.ProducerEpoch
 		}
@@ -192,11 +192,11 @@ func (x *transactor) check(index, least int) error {
 				break
 			}
 			if read, from, err = appendCommitted(read, r); err != nil {
-				return wrong{err}
+				return invalidResponse{err}
 			}
 		}
 		if !slices.Equal(read, x.committed[:min(len(read), len(x.committed))]) {
-			return wrong{fmt.Errorf("partition %d has %q, committed were %q", index, read, x.committed)}
+			return invalidResponse{fmt.Errorf("partition %d has %q, committed were %q", index, read, x.committed)}
 		}
 		if len(read) < least {
 			return fmt.Errorf("partition %d has %d of %d transactions", index, len(read), least)

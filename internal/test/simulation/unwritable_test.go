@@ -22,7 +22,7 @@ import (
 func withTopic(t *testing.T, mode string, options []string, f func(t *testing.T, c *Cluster, w *writer)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{seed: 1, rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
-		c.net.delay(time.Millisecond)
+		c.net.setMaxLatency(time.Millisecond)
 		defer func() {
 			for _, n := range c.nodes {
 				n.fault.Store(nil)
@@ -67,9 +67,9 @@ func (w *writer) createAssigned(t *testing.T, at, name string, replicationFactor
 		x.NumPartitions, x.ReplicationFactor = -1, -1
 		wire.Extend(&x.Assignments).BrokerIDs = replicas
 	}
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	must(t, err)
-	created := answer.(*wire.CreateTopicsResponse).Topics[0]
+	created := resp.(*wire.CreateTopicsResponse).Topics[0]
 	must(t, errorOf(created.ErrorCode))
 	other := *w
 	other.topic, other.id, other.parts = name, created.TopicID, make([]stream, created.NumPartitions)
@@ -158,11 +158,11 @@ func TestUnwritableDisk(t *testing.T) {
 					}
 					time.Sleep(time.Second)
 				}
-				sole.parts[0].owed = 0
-				if must(t, sole.read(0, 0)); sole.parts[0].owed == 0 {
+				sole.parts[0].acked = 0
+				if must(t, sole.read(0, 0)); sole.parts[0].acked == 0 {
 					t.Error("the sole replica serves no records")
 				}
-				h := c.examine(t, healthy)
+				h := c.clusterStatus(t, healthy)
 				if want := fmt.Sprintf("log directory /data of node %d is %s", id, state); !slices.Contains(h.Problems, want) || h.Node(id).LogDirs[0].State != state {
 					t.Errorf("cluster status reports %q, want %q", h.Problems, want)
 				}
@@ -178,9 +178,9 @@ func TestUnwritableDisk(t *testing.T) {
 				}
 
 				repair()
-				must(t, cmp.Or(w.remove("sole"), w.remove("two"))) // Settle expects three replicas.
+				must(t, cmp.Or(w.deleteTopic("sole"), w.deleteTopic("two"))) // Settle expects three replicas.
 				must(t, c.Settle())
-				c.shows(t, "[] [1* 2* 3*] []")
+				c.awaitStatus(t, "[] [1* 2* 3*] []")
 				must(t, c.Finish())
 			})
 		})

@@ -19,25 +19,25 @@ import (
 
 // writer is an idempotent producer of one topic in a cluster, which also reads it.
 type writer struct {
-	host  *host
-	rng   *rand.Rand
-	seeds []string
-	conns map[string]*conn.Conn
-	topic string
-	id    model.TopicID
-	pid   int64
-	parts []stream
-	trims bool // Whether its work includes DeleteRecords.
-	// others maps each extra topic to whether it should exist.
-	others    map[string]bool
-	removable []string // Extra topics that no delayed request can recreate.
+	host           *host
+	rng            *rand.Rand
+	seeds          []string
+	conns          map[string]*conn.Conn
+	topic          string
+	id             model.TopicID
+	pid            int64
+	parts          []stream
+	deletesRecords bool // Whether its work includes DeleteRecords.
+	// extraTopics maps each extra topic to whether it should exist.
+	extraTopics map[string]bool
+	removable   []string // Extra topics that no delayed request can recreate.
 }
 
 // stream is what a writer has sent to one partition. Batches are sent one at a time and retried until acknowledged,
 // so the log holds exactly these records.
 type stream struct {
-	sent []string
-	owed int // Number of records acknowledged or read.
+	sent  []string
+	acked int // Number of records acknowledged or read.
 	// start is the highest offset before which the writer has asked to delete records, and deleted
 	// the highest before which they must never be served again.
 	start, deleted int
@@ -46,35 +46,35 @@ type stream struct {
 	epoch     int32 // The highest leader epoch seen.
 }
 
-// patience is the client's request timeout.
-const patience = 4 * time.Second
+// requestTimeout is the client's request timeout.
+const requestTimeout = 4 * time.Second
 
 func newWriter(n *network, number int, rng *rand.Rand, seeds []string) *writer {
 	name := fmt.Sprintf("client-%d", number)
-	return &writer{host: n.host(name), rng: rng, seeds: seeds, conns: map[string]*conn.Conn{}, others: map[string]bool{}, topic: fmt.Sprintf("t-%d", number)}
+	return &writer{host: n.host(name), rng: rng, seeds: seeds, conns: map[string]*conn.Conn{}, extraTopics: map[string]bool{}, topic: fmt.Sprintf("t-%d", number)}
 }
 
 func (w *writer) close() {
 	for _, c := range w.conns {
 		c.Close()
 	}
-	w.host.end(false)
+	w.host.shutDown(false)
 }
 
-// ask sends a request to one node.
-func (w *writer) ask(address string, q wire.Request) (wire.Response, error) {
+// request sends a request to one node.
+func (w *writer) request(address string, q wire.Request) (wire.Response, error) {
 	c := w.conns[address]
 	if c == nil {
 		c = conn.New(address, conn.Options{Dial: w.host.dial})
 		w.conns[address] = c
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	return c.Do(ctx, q)
 }
 
-// anybody returns the address of a random broker.
-func (w *writer) anybody() string { return w.seeds[w.rng.IntN(len(w.seeds))] }
+// randomBroker returns the address of a random broker.
+func (w *writer) randomBroker() string { return w.seeds[w.rng.IntN(len(w.seeds))] }
 
 // create creates the topic and obtains a producer ID.
 func (w *writer) create(partitions int, configs map[string]string) error {
@@ -87,14 +87,14 @@ func (w *writer) create(partitions int, configs map[string]string) error {
 		c.Name, c.Value = k, &v
 	}
 	err := w.retry(func() error {
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
 			return err
 		}
-		if e := wire.ErrorCode(answer.(*wire.CreateTopicsResponse).Topics[0].ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
+		if e := wire.ErrorCode(resp.(*wire.CreateTopicsResponse).Topics[0].ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
 			return e
 		}
-		m, err := w.describe(w.anybody())
+		m, err := w.describe(w.randomBroker())
 		if err == nil {
 			w.id = m.Topics[0].TopicID
 		}
@@ -107,11 +107,11 @@ func (w *writer) create(partitions int, configs map[string]string) error {
 	return w.retry(func() error {
 		q := wire.NewInitProducerIDRequest()
 		q.TransactionalID = nil
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
 			return err
 		}
-		r := answer.(*wire.InitProducerIDResponse)
+		r := resp.(*wire.InitProducerIDResponse)
 		w.pid = r.ProducerID
 		return errorOf(r.ErrorCode)
 	})
@@ -124,14 +124,14 @@ func errorOf(code int16) error {
 	return nil
 }
 
-// wrong is an invalid response, which is never retried.
-type wrong struct{ error }
+// invalidResponse is an invalid response, which is never retried.
+type invalidResponse struct{ error }
 
-// mayPass reports whether err is retriable.
-func mayPass(err error) bool {
+// isRetriable reports whether err is retriable.
+func isRetriable(err error) bool {
 	e, ok := errors.AsType[wire.ErrorCode](err)
 	if !ok {
-		return !errors.As(err, new(wrong)) // The connection broke.
+		return !errors.As(err, new(invalidResponse)) // The connection broke.
 	}
 	return slices.Contains([]wire.ErrorCode{
 		wire.NotLeaderOrFollower, wire.LeaderNotAvailable, wire.NotEnoughReplicas, wire.NotEnoughReplicasAfterAppend, wire.RequestTimedOut,
@@ -141,17 +141,17 @@ func mayPass(err error) bool {
 	}, e)
 }
 
-// retries is the client's retry limit, which outlasts any injected fault.
-const retries = 600
+// maxRetries is the client's retry limit, which outlasts any injected fault.
+const maxRetries = 600
 
 func (w *writer) retry(try func() error) error {
 	for i := 0; ; i++ {
 		err := try()
-		if err == nil || !mayPass(err) {
+		if err == nil || !isRetriable(err) {
 			return err
 		}
-		if i == retries {
-			return fmt.Errorf("still failing after %d attempts: %w", retries, err)
+		if i == maxRetries {
+			return fmt.Errorf("still failing after %d attempts: %w", maxRetries, err)
 		}
 		time.Sleep(time.Duration(50+w.rng.IntN(200)) * time.Millisecond)
 	}
@@ -162,11 +162,11 @@ func (w *writer) describe(address string) (*wire.MetadataResponse, error) {
 	q := wire.NewMetadataRequest()
 	q.AllowAutoTopicCreation = false
 	wire.Extend(&q.Topics).Name = &w.topic
-	answer, err := w.ask(address, q)
+	resp, err := w.request(address, q)
 	if err != nil {
 		return nil, err
 	}
-	m := answer.(*wire.MetadataResponse)
+	m := resp.(*wire.MetadataResponse)
 	return m, errorOf(m.Topics[0].ErrorCode)
 }
 
@@ -176,11 +176,11 @@ func (w *writer) quorum() (*wire.DescribeQuorumResponsePartitionData, error) {
 	t := wire.Extend(&q.Topics)
 	t.TopicName = metadata.LogTopic
 	wire.Extend(&t.Partitions).PartitionIndex = 0
-	answer, err := w.ask(w.anybody(), q)
+	resp, err := w.request(w.randomBroker(), q)
 	if err != nil {
 		return nil, err
 	}
-	r := answer.(*wire.DescribeQuorumResponse)
+	r := resp.(*wire.DescribeQuorumResponse)
 	if r.ErrorCode != 0 {
 		return nil, errorOf(r.ErrorCode)
 	}
@@ -191,7 +191,7 @@ func (w *writer) quorum() (*wire.DescribeQuorumResponsePartitionData, error) {
 // leader returns the address of a partition's leader according to a random broker. Like Kafka clients, it ignores
 // metadata with a stale leader epoch.
 func (w *writer) leader(index int) (string, error) {
-	m, err := w.describe(w.anybody())
+	m, err := w.describe(w.randomBroker())
 	if err != nil {
 		return "", err
 	}
@@ -231,14 +231,14 @@ func (w *writer) produce(index int) error {
 			return err
 		}
 		if r.ErrorCode == 0 && r.BaseOffset != int64(first) {
-			return wrong{fmt.Errorf("acknowledged at offset %d, not %d", r.BaseOffset, first)}
+			return invalidResponse{fmt.Errorf("acknowledged at offset %d, not %d", r.BaseOffset, first)}
 		}
 		return errorOf(r.ErrorCode)
 	})
 	if err != nil {
 		return fmt.Errorf("produce to %s-%d at %d: %w", w.topic, index, first, err)
 	}
-	s.owed = len(s.sent)
+	s.acked = len(s.sent)
 	return nil
 }
 
@@ -254,11 +254,11 @@ func (w *writer) send(index int, batch []byte, transaction *string) (r wire.Prod
 	t.TopicID = w.id
 	p := wire.Extend(&t.PartitionData)
 	p.Index, p.Records = int32(index), slices.Clone(batch)
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		return r, err
 	}
-	return answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0], nil
+	return resp.(*wire.ProduceResponse).Responses[0].PartitionResponses[0], nil
 }
 
 // read fetches a partition from an offset. Records that were read once must never be lost.
@@ -298,11 +298,11 @@ func (w *writer) poll(index, from int, isolation int8) (r wire.FetchResponsePart
 	t.TopicID = w.id
 	p := wire.Extend(&t.Partitions)
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(index), int64(from), 1<<20
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		return r, err
 	}
-	r = answer.(*wire.FetchResponse).Responses[0].Partitions[0]
+	r = resp.(*wire.FetchResponse).Responses[0].Partitions[0]
 	return r, errorOf(r.ErrorCode)
 }
 
@@ -311,17 +311,17 @@ func (s *stream) compare(records []byte, from int) error {
 	for len(records) > 0 {
 		b, rest, err := record.Next(records)
 		if err != nil {
-			return wrong{err}
+			return invalidResponse{err}
 		}
 		for r, err := range b.Records(0) {
 			switch at := int(r.Offset); {
 			case err != nil:
-				return wrong{err}
+				return invalidResponse{err}
 			case at < from: // The batch began earlier.
 			case at >= len(s.sent) || string(r.Value) != s.sent[at]:
-				return wrong{fmt.Errorf("offset %d holds %.20q, which was not sent there", at, r.Value)}
+				return invalidResponse{fmt.Errorf("offset %d holds %.20q, which was not sent there", at, r.Value)}
 			default:
-				s.owed = max(s.owed, at+1)
+				s.acked = max(s.acked, at+1)
 			}
 		}
 		records = rest

@@ -12,19 +12,19 @@ import (
 
 // commit commits the writer's offset in a partition for its consumer group.
 func (w *writer) commit(index int) error {
-	offset := w.parts[index].owed
-	err := w.askCoordinator(ofGroup, func(at string) error {
+	offset := w.parts[index].acked
+	err := w.withCoordinator(groupCoordinator, func(at string) error {
 		q := wire.NewOffsetCommitRequest()
 		q.GroupID = w.topic
 		t := wire.Extend(&q.Topics)
 		t.Name, t.TopicID = w.topic, w.id
 		p := wire.Extend(&t.Partitions)
 		p.PartitionIndex, p.CommittedOffset, p.CommittedMetadata = int32(index), int64(offset), new("")
-		answer, err := w.ask(at, q)
+		resp, err := w.request(at, q)
 		if err != nil {
 			return err
 		}
-		return errorOf(answer.(*wire.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+		return errorOf(resp.(*wire.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 	})
 	if err != nil {
 		return fmt.Errorf("commit of %s-%d: %w", w.topic, index, err)
@@ -35,7 +35,7 @@ func (w *writer) commit(index int) error {
 
 // checkCommitted checks that the group has the last acknowledged offset commit.
 func (w *writer) checkCommitted(index int) error {
-	if err := w.askCoordinator(ofGroup, func(at string) error { return w.checkCommittedAt(at, index) }); err != nil {
+	if err := w.withCoordinator(groupCoordinator, func(at string) error { return w.checkCommittedAt(at, index) }); err != nil {
 		return fmt.Errorf("offset of %s-%d: %w", w.topic, index, err)
 	}
 	return nil
@@ -49,37 +49,37 @@ func (w *writer) checkCommittedAt(at string, index int) error {
 	g.GroupID = w.topic
 	t := wire.Extend(&g.Topics)
 	t.Name, t.TopicID, t.PartitionIndexes = w.topic, w.id, []int32{int32(index)}
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		return err
 	}
-	r := answer.(*wire.OffsetFetchResponse).Groups[0]
+	r := resp.(*wire.OffsetFetchResponse).Groups[0]
 	if r.ErrorCode != 0 {
 		return errorOf(r.ErrorCode)
 	}
 	p := r.Topics[0].Partitions[0]
 	if p.ErrorCode == 0 && max(0, p.CommittedOffset) != int64(want) {
-		return wrong{fmt.Errorf("committed %d, but the group has %d", want, p.CommittedOffset)}
+		return invalidResponse{fmt.Errorf("committed %d, but the group has %d", want, p.CommittedOffset)}
 	}
 	return errorOf(p.ErrorCode)
 }
 
 // Kinds of coordinators.
 const (
-	ofGroup int8 = iota
-	ofTransactions
+	groupCoordinator int8 = iota
+	txnCoordinator
 )
 
-// askCoordinator finds the writer's group or transaction coordinator and calls ask with its address, with retries.
-func (w *writer) askCoordinator(kind int8, ask func(at string) error) error {
+// withCoordinator finds the writer's group or transaction coordinator and calls ask with its address, with retries.
+func (w *writer) withCoordinator(kind int8, ask func(at string) error) error {
 	return w.retry(func() error {
 		q := wire.NewFindCoordinatorRequest()
 		q.KeyType, q.CoordinatorKeys = kind, []string{w.topic}
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
 			return err
 		}
-		c := answer.(*wire.FindCoordinatorResponse).Coordinators[0]
+		c := resp.(*wire.FindCoordinatorResponse).Coordinators[0]
 		if c.ErrorCode != 0 {
 			return errorOf(c.ErrorCode)
 		}
@@ -87,19 +87,19 @@ func (w *writer) askCoordinator(kind int8, ask func(at string) error) error {
 	})
 }
 
-// change creates an extra topic, deletes one, or changes the replication mode.
-func (w *writer) change() error {
+// randomAdminOperation creates an extra topic, deletes one, or changes the replication mode.
+func (w *writer) randomAdminOperation() error {
 	if w.rng.IntN(4) == 0 {
-		return w.copyBy([]string{"isr", "chain"}[w.rng.IntN(2)])
+		return w.setReplicationMode([]string{"isr", "chain"}[w.rng.IntN(2)])
 	}
 	if len(w.removable) > 0 && w.rng.IntN(2) == 0 {
 		name := w.removable[0]
 		w.removable = w.removable[1:]
-		w.others[name] = false
-		return w.remove(name)
+		w.extraTopics[name] = false
+		return w.deleteTopic(name)
 	}
-	name := fmt.Sprintf("%s-other-%d", w.topic, len(w.others))
-	w.others[name] = true
+	name := fmt.Sprintf("%s-other-%d", w.topic, len(w.extraTopics))
+	w.extraTopics[name] = true
 	tries, began := 0, time.Now()
 	err := w.retry(func() error {
 		tries++
@@ -107,11 +107,11 @@ func (w *writer) change() error {
 		q.TimeoutMs = 3000
 		t := wire.Extend(&q.Topics)
 		t.Name, t.NumPartitions, t.ReplicationFactor = name, int32(1+w.rng.IntN(3)), 3
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
 			return err
 		}
-		if e := wire.ErrorCode(answer.(*wire.CreateTopicsResponse).Topics[0].ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
+		if e := wire.ErrorCode(resp.(*wire.CreateTopicsResponse).Topics[0].ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
 			return e
 		}
 		return nil
@@ -125,19 +125,19 @@ func (w *writer) change() error {
 	return nil
 }
 
-// copyBy sets the topic's replication.mode.
-func (w *writer) copyBy(mode string) error {
+// setReplicationMode sets the topic's replication.mode.
+func (w *writer) setReplicationMode(mode string) error {
 	err := w.retry(func() error {
 		q := wire.NewIncrementalAlterConfigsRequest()
 		r := wire.Extend(&q.Resources)
 		r.ResourceType, r.ResourceName = int8(metadata.ResourceTopic), w.topic
 		c := wire.Extend(&r.Configs)
 		c.Name, c.Value = "replication.mode", &mode
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
 			return err
 		}
-		if e := wire.ErrorCode(answer.(*wire.IncrementalAlterConfigsResponse).Responses[0].ErrorCode); e != wire.None {
+		if e := wire.ErrorCode(resp.(*wire.IncrementalAlterConfigsResponse).Responses[0].ErrorCode); e != wire.None {
 			return e
 		}
 		return nil
@@ -148,16 +148,16 @@ func (w *writer) copyBy(mode string) error {
 	return nil
 }
 
-func (w *writer) remove(name string) error {
+func (w *writer) deleteTopic(name string) error {
 	err := w.retry(func() error {
 		q := wire.NewDeleteTopicsRequest()
 		q.TimeoutMs = 3000
 		wire.Extend(&q.Topics).Name = &name
-		answer, err := w.ask(w.anybody(), q)
+		resp, err := w.request(w.randomBroker(), q)
 		if err != nil {
 			return err
 		}
-		if e := wire.ErrorCode(answer.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode); e != wire.None && e != wire.UnknownTopicOrPartition {
+		if e := wire.ErrorCode(resp.(*wire.DeleteTopicsResponse).Responses[0].ErrorCode); e != wire.None && e != wire.UnknownTopicOrPartition {
 			return e
 		}
 		return nil
@@ -168,17 +168,17 @@ func (w *writer) remove(name string) error {
 	return nil
 }
 
-// checkOthers checks that a node's metadata has exactly the extra topics that should exist, and that every ISR is
+// checkExtraTopics checks that a node's metadata has exactly the extra topics that should exist, and that every ISR is
 // full.
-func (w *writer) checkOthers(at string) error {
+func (w *writer) checkExtraTopics(at string) error {
 	q := wire.NewMetadataRequest()
 	q.Topics, q.AllowAutoTopicCreation = nil, false
-	answer, err := w.ask(at, q)
+	resp, err := w.request(at, q)
 	if err != nil {
 		return err
 	}
 	names := map[string]bool{}
-	for _, t := range answer.(*wire.MetadataResponse).Topics {
+	for _, t := range resp.(*wire.MetadataResponse).Topics {
 		names[*t.Name] = true
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 || len(p.IsrNodes) != 3 {
@@ -186,9 +186,9 @@ func (w *writer) checkOthers(at string) error {
 			}
 		}
 	}
-	for name, there := range w.others {
-		if names[name] != there {
-			return fmt.Errorf("%s exists: %v, want %v", name, names[name], there)
+	for name, existing := range w.extraTopics {
+		if names[name] != existing {
+			return fmt.Errorf("%s exists: %v, want %v", name, names[name], existing)
 		}
 	}
 	return nil
