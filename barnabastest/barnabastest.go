@@ -24,8 +24,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// quick removes the initial rebalance delay and keeps the internal topics small.
-var quick = map[string]string{
+// testSettings removes the initial rebalance delay and keeps the internal topics small.
+var testSettings = map[string]string{
 	"group.initial.rebalance.delay.ms":      "0",
 	"group.consumer.assignment.interval.ms": "0",
 	"offsets.topic.num.partitions":          "1",
@@ -59,7 +59,7 @@ func Cluster(t testing.TB, nodes int, settings ...string) []*broker.Broker {
 		all, join = append(all, b), append(join, b.Address())
 	}
 	for _, b := range all {
-		for knows(t, b) < nodes {
+		for liveBrokerCount(t, b) < nodes {
 			time.Sleep(time.Millisecond)
 		}
 	}
@@ -84,8 +84,8 @@ func awaitVoters(t testing.TB, b *broker.Broker, nodes int) {
 	}
 }
 
-// knows returns the number of live brokers in a broker's metadata.
-func knows(t testing.TB, b *broker.Broker) int {
+// liveBrokerCount returns the number of live brokers in a broker's metadata.
+func liveBrokerCount(t testing.TB, b *broker.Broker) int {
 	t.Helper()
 	c := conn.New(b.Address(), conn.Options{})
 	defer c.Close()
@@ -98,7 +98,7 @@ func knows(t testing.TB, b *broker.Broker) int {
 
 func start(t testing.TB, join, settings []string) *broker.Broker {
 	t.Helper()
-	o := broker.Options{Join: join, Settings: maps.Clone(quick), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	o := broker.Options{Join: join, Settings: maps.Clone(testSettings), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	for _, s := range settings {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {

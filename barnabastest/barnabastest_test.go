@@ -57,8 +57,8 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// BenchmarkHundred says how long a hundred tests wait that begin at once.
-func BenchmarkHundred(b *testing.B) {
+// BenchmarkHundredBrokers says how long a hundred tests wait that begin at once.
+func BenchmarkHundredBrokers(b *testing.B) {
 	for b.Loop() {
 		var all sync.WaitGroup
 		for range 100 {

@@ -34,7 +34,7 @@ func Scripted(t testing.TB, script Script, settings ...string) (address string) 
 			if err != nil {
 				return
 			}
-			all.Go(func() { script.play(ctx, client, b.Address()) })
+			all.Go(func() { script.proxy(ctx, client, b.Address()) })
 		}
 	})
 	t.Cleanup(func() {
@@ -45,8 +45,8 @@ func Scripted(t testing.TB, script Script, settings ...string) (address string) 
 	return address
 }
 
-// play proxies one connection until either side closes it or ctx ends.
-func (s Script) play(ctx context.Context, client net.Conn, address string) {
+// proxy proxies one connection until either side closes it or ctx ends.
+func (s Script) proxy(ctx context.Context, client net.Conn, address string) {
 	defer client.Close()
 	broker, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -62,9 +62,9 @@ func (s Script) play(ctx context.Context, client net.Conn, address string) {
 		if err != nil {
 			return
 		}
-		answer, err := s.answer(frame, broker)
+		response, err := s.respond(frame, broker)
 		if err == nil {
-			_, err = client.Write(answer)
+			_, err = client.Write(response)
 		}
 		if err != nil {
 			return
@@ -72,8 +72,8 @@ func (s Script) play(ctx context.Context, client net.Conn, address string) {
 	}
 }
 
-// answer returns the script's response, or else the broker's. A Produce request with acks=0 gets none.
-func (s Script) answer(frame []byte, broker net.Conn) ([]byte, error) {
+// respond returns the script's response, or else the broker's. A Produce request with acks=0 gets none.
+func (s Script) respond(frame []byte, broker net.Conn) ([]byte, error) {
 	r := wire.NewReader(frame[wire.FrameSizeBytes:])
 	h, err := wire.ReadRequestHeader(r)
 	if err != nil {

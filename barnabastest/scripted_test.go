@@ -11,14 +11,14 @@ import (
 )
 
 // A client that is refused, and then cut off, gets its record through, once.
-func TestScripted(t *testing.T) {
-	var asked atomic.Int32
+func TestScriptedErrorsAreRetried(t *testing.T) {
+	var attempts atomic.Int32
 	address := barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
 		q, ok := req.(*wire.ProduceRequest)
 		if !ok {
 			return nil, nil
 		}
-		switch asked.Add(1) {
+		switch attempts.Add(1) {
 		case 1:
 			resp := wire.NewProduceResponse()
 			a := wire.Extend(&resp.Responses)
@@ -38,7 +38,7 @@ func TestScripted(t *testing.T) {
 	if err := cl.Produce(t.Context(), barnabas.Record{Topic: "letters", Value: []byte("once")}); err != nil {
 		t.Fatal(err)
 	}
-	if n := asked.Load(); n != 3 {
+	if n := attempts.Load(); n != 3 {
 		t.Errorf("it was sent %d times", n)
 	}
 	for r, err := range cl.Consume(t.Context(), "letters") {

@@ -47,7 +47,7 @@ type Options struct {
 // Broker is a running broker.
 type Broker struct {
 	node  *node.Broker
-	pipes *pipes // Nil unless the broker is private.
+	pipes *pipeListener // Nil unless the broker is private.
 	stop  func() error
 }
 
@@ -66,18 +66,18 @@ func Start(ctx context.Context, o Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	b := new(Broker)
-	to := node.Options{Config: cfg, FS: vfs.OS{}, Log: o.Log, Now: time.Now, GiveUp: ctx.Done()}
+	nodeOptions := node.Options{Config: cfg, FS: vfs.OS{}, Log: o.Log, Now: time.Now, GiveUp: ctx.Done()}
 	if o.Dir == "" {
-		to.FS = memory{vfs.NewMem()}
+		nodeOptions.FS = memoryFS{vfs.NewMem()}
 	}
 	if o.Private {
-		b.pipes = newPipes()
+		b.pipes = newPipeListener()
 		o.Listener = b.pipes
 	}
 	if o.Listener != nil {
-		to.Listen = func(string, string) (net.Listener, error) { return o.Listener, nil }
+		nodeOptions.Listen = func(string, string) (net.Listener, error) { return o.Listener, nil }
 	}
-	if b.node, err = node.Start(to); err != nil {
+	if b.node, err = node.Start(nodeOptions); err != nil {
 		return nil, errors.Join(err, ctx.Err())
 	}
 	b.stop = sync.OnceValue(b.node.Stop)

@@ -24,43 +24,43 @@ func start(t *testing.T, o Options) *Broker {
 	return b
 }
 
-// ask sends a request over the broker's own way in.
-func ask(t *testing.T, b *Broker, q wire.Request) wire.Response {
+// send sends a request over the broker's own way in.
+func send(t *testing.T, b *Broker, req wire.Request) wire.Response {
 	t.Helper()
 	c := conn.New(b.Address(), conn.Options{Dial: func(ctx context.Context, address string) (net.Conn, error) {
 		return b.DialContext(ctx, "tcp", address)
 	}})
 	defer c.Close()
-	r, err := c.Do(t.Context(), q)
+	r, err := c.Do(t.Context(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func create(t *testing.T, b *Broker, topic string) {
+func createTopic(t *testing.T, b *Broker, topic string) {
 	t.Helper()
-	q := wire.NewCreateTopicsRequest()
-	x := wire.Extend(&q.Topics)
+	req := wire.NewCreateTopicsRequest()
+	x := wire.Extend(&req.Topics)
 	x.Name, x.NumPartitions, x.ReplicationFactor = topic, -1, -1
-	if r := ask(t, b, q).(*wire.CreateTopicsResponse).Topics[0]; r.ErrorCode != 0 {
+	if r := send(t, b, req).(*wire.CreateTopicsResponse).Topics[0]; r.ErrorCode != 0 {
 		t.Fatal(wire.ErrorCode(r.ErrorCode))
 	}
 }
 
-// partitions are those of the only topic, if it has that name.
-func partitions(t *testing.T, b *Broker, topic string) int {
+// partitionCount are those of the only topic, if it has that name.
+func partitionCount(t *testing.T, b *Broker, topic string) int {
 	t.Helper()
-	q := wire.NewMetadataRequest()
-	q.Topics = nil
-	m := ask(t, b, q).(*wire.MetadataResponse)
+	req := wire.NewMetadataRequest()
+	req.Topics = nil
+	m := send(t, b, req).(*wire.MetadataResponse)
 	if len(m.Topics) != 1 || *m.Topics[0].Name != topic {
 		return 0
 	}
 	return len(m.Topics[0].Partitions)
 }
 
-func TestBroker(t *testing.T) {
+func TestStartWithEachListenerOption(t *testing.T) {
 	dir := t.TempDir()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -69,8 +69,8 @@ func TestBroker(t *testing.T) {
 	for _, o := range []Options{{}, {Dir: dir}, {Listener: l}, {Private: true}} {
 		o.Settings = map[string]string{"num.partitions": "3", "log.segment.bytes": "2MiB"}
 		b := start(t, o)
-		create(t, b, "letters")
-		if n := partitions(t, b, "letters"); n != 3 {
+		createTopic(t, b, "letters")
+		if n := partitionCount(t, b, "letters"); n != 3 {
 			t.Errorf("%+v: %d partitions", o, n)
 		}
 		registry := prometheus.NewRegistry()
@@ -85,7 +85,7 @@ func TestBroker(t *testing.T) {
 		}
 	}
 	b := start(t, Options{Dir: dir})
-	if n := partitions(t, b, "letters"); n != 3 {
+	if n := partitionCount(t, b, "letters"); n != 3 {
 		t.Errorf("%d partitions after a restart", n)
 	}
 	if err := b.Close(); err != nil {
@@ -93,7 +93,7 @@ func TestBroker(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	f := func(o Options, want string) {
 		t.Helper()
 		if _, err := Start(t.Context(), o); err == nil || !strings.Contains(err.Error(), want) {
@@ -106,7 +106,7 @@ func TestMistakes(t *testing.T) {
 	f(Options{Settings: map[string]string{"num.partitons": "3"}}, "num.partitions")
 	f(Options{Settings: map[string]string{"num.partitions": "many"}}, "num.partitions")
 	f(Options{Listen: "nowhere"}, "nowhere")
-	l := newPipes()
+	l := newPipeListener()
 	f(Options{Listener: l, Private: true}, "only one of")
 	select {
 	case <-l.closed:
@@ -116,7 +116,7 @@ func TestMistakes(t *testing.T) {
 }
 
 // A start that waits for other nodes ends with its context.
-func TestGivenUp(t *testing.T) {
+func TestCanceledContextAbortsJoin(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -22,11 +22,11 @@ func ExampleStart() {
 
 	c := conn.New(b.Address(), conn.Options{})
 	defer c.Close()
-	answer, err := c.Do(ctx, wire.NewDescribeClusterRequest())
+	resp, err := c.Do(ctx, wire.NewDescribeClusterRequest())
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(len(answer.(*wire.DescribeClusterResponse).Brokers), "broker")
+	fmt.Println(len(resp.(*wire.DescribeClusterResponse).Brokers), "broker")
 	// Output: 1 broker
 }
 

@@ -6,21 +6,21 @@ import (
 	"sync"
 )
 
-// pipes is an in-memory listener.
-type pipes struct {
+// pipeListener is an in-memory listener.
+type pipeListener struct {
 	waiting chan net.Conn
 	closed  chan struct{}
 	close   func()
 }
 
-func newPipes() *pipes {
-	p := &pipes{waiting: make(chan net.Conn), closed: make(chan struct{})}
+func newPipeListener() *pipeListener {
+	p := &pipeListener{waiting: make(chan net.Conn), closed: make(chan struct{})}
 	p.close = sync.OnceFunc(func() { close(p.closed) })
 	return p
 }
 
 // Accept returns the next connection.
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.waiting:
 		return c, nil
@@ -30,21 +30,21 @@ func (p *pipes) Accept() (net.Conn, error) {
 }
 
 // Close closes the listener.
-func (p *pipes) Close() error {
+func (p *pipeListener) Close() error {
 	p.close()
 	return nil
 }
 
 // Addr returns a placeholder loopback address. Clients get it in metadata and dial it through the program.
-func (p *pipes) Addr() net.Addr { return inside }
+func (p *pipeListener) Addr() net.Addr { return pipeAddress }
 
-var inside = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}
+var pipeAddress = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}
 
-func (p *pipes) dial(ctx context.Context) (net.Conn, error) {
-	here, there := net.Pipe()
+func (p *pipeListener) dial(ctx context.Context) (net.Conn, error) {
+	client, server := net.Pipe()
 	select {
-	case p.waiting <- pipe{there}:
-		return pipe{here}, nil
+	case p.waiting <- pipeConn{server}:
+		return pipeConn{client}, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-p.closed:
@@ -52,11 +52,11 @@ func (p *pipes) dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// pipe is an in-memory connection that reports loopback addresses.
-type pipe struct{ net.Conn }
+// pipeConn is an in-memory connection that reports loopback addresses.
+type pipeConn struct{ net.Conn }
 
 // LocalAddr returns the listener's address.
-func (pipe) LocalAddr() net.Addr { return inside }
+func (pipeConn) LocalAddr() net.Addr { return pipeAddress }
 
 // RemoteAddr also returns the listener's address.
-func (pipe) RemoteAddr() net.Addr { return inside }
+func (pipeConn) RemoteAddr() net.Addr { return pipeAddress }

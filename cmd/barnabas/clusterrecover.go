@@ -131,7 +131,7 @@ func (r *recovery) beginAnew(cmd *cobra.Command, dirs []*datadir.Dir) error {
 func (r *recovery) adopt(dirs []*datadir.Dir, cluster string) error {
 	r.Cluster = cluster
 	for i := len(dirs) - 1; i >= 0; i-- {
-		if err := dirs[i].Adopt(cluster); err != nil {
+		if err := dirs[i].SetClusterID(cluster); err != nil {
 			return err
 		}
 	}

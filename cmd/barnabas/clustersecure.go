@@ -43,7 +43,7 @@ cluster again.`,
 func (f *clientFlags) secure(cmd *cobra.Command, on bool) error {
 	change, to, text := (*admin.Client).Downgrade, clustertls.Plain, "all nodes now connect without TLS, and have deleted the key\n"
 	if on {
-		change, to, text = (*admin.Client).Upgrade, clustertls.RefusePlain, "all nodes now connect with mutual TLS, and reject plaintext from nodes\nnew nodes need the key: barnabas cluster key\n"
+		change, to, text = (*admin.Client).Upgrade, clustertls.RejectPlain, "all nodes now connect with mutual TLS, and reject plaintext from nodes\nnew nodes need the key: barnabas cluster key\n"
 	}
 	err := f.with(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 		return change(admin.New(m), ctx, map[string]int16{clustertls.Feature: int16(to)})
@@ -63,7 +63,7 @@ func (f *clientFlags) secure(cmd *cobra.Command, on bool) error {
 // isSecured reports whether the directory's node rejects peers without the cluster key.
 func isSecured(dir string) bool {
 	s, err := clustertls.Read(vfs.OS{}, dir)
-	return err == nil && s.Step == clustertls.RefusePlain
+	return err == nil && s.Step == clustertls.RejectPlain
 }
 
 func newClusterKeyCmd(f *clientFlags) *cobra.Command {

@@ -76,7 +76,7 @@ func TestServeOtherDirectories(t *testing.T) {
 		}
 		for _, log := range logs {
 			l, _ := datadir.ParseLogDir(filepath.Base(log))
-			if err := os.Rename(log, filepath.Join(disk, datadir.Rename(l.Partition, datadir.Stray, model.UUID{byte(i)}))); err != nil {
+			if err := os.Rename(log, filepath.Join(disk, datadir.DirName(l.Partition, datadir.Stray, model.UUID{byte(i)}))); err != nil {
 				t.Fatal(err)
 			}
 		}

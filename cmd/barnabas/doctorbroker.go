@@ -82,7 +82,7 @@ func (d *doctor) checkNode(ctx context.Context, s *statusRun, n *seenNode) {
 	_ = d.within(ctx, func(ctx context.Context) (err error) {
 		settings := settingsAndSecrets(ctx, s.m, n.ID)
 		features, _ := admin.New(s.m).Features(ctx) // Without features, the cluster counts as unsecured.
-		d.checkAccess(check, settings, features[clustertls.Feature].Level == int16(clustertls.RefusePlain))
+		d.checkAccess(check, settings, features[clustertls.Feature].Level == int16(clustertls.RejectPlain))
 		n.metrics, err = nodeMetrics(ctx, &n.nodeStatus, settings)
 		return err // Missing metrics are not a finding, because many operators hide them.
 	})

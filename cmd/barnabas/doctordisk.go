@@ -55,7 +55,7 @@ func (d *doctor) checkDir(dir string) {
 		return
 	}
 	if measured.noReserve {
-		d.note("disk reserve "+dir, "watch the free space, or set log.retention.disk.percent", "%s", datadir.NoReserve)
+		d.note("disk reserve "+dir, "watch the free space, or set log.retention.disk.percent", "%s", datadir.NoReserveWarning)
 	}
 	d.checkSpeed(dir, measured)
 	d.checkHonesty(dir, disk, measured)

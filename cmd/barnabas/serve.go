@@ -179,7 +179,7 @@ func serve(cmd *cobra.Command, f *serveFlags) error {
 		os.Exit(1) // A second signal skips the clean shutdown.
 	})()
 	b, err := broker.Start(broker.Options{
-		Config: cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, PutAwayStrays: f.putAwayStrays, Alive: tellSupervisor(), GiveUp: told,
+		Config: cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.putAwayStrays, Alive: tellSupervisor(), GiveUp: told,
 	})
 	if errors.Is(err, broker.ErrGivenUp) {
 		return nil

@@ -31,7 +31,7 @@ func (c clusterAdapter) Status() quorum.Status { return c.b.quorum.Status() }
 
 func (c clusterAdapter) LocalImage() *metadata.Image { return c.b.quorum.HintImage() }
 
-func (c clusterAdapter) MetadataLoaded() bool { return c.b.quorum.HasCaughtUp() || c.b.serves() }
+func (c clusterAdapter) MetadataLoaded() bool { return c.b.quorum.HasCaughtUp() || c.b.isServing() }
 
 func (c clusterAdapter) CatchUp(ctx context.Context) error { return c.b.client.CatchUp(ctx) }
 
@@ -83,7 +83,7 @@ func (c clusterAdapter) serveEnvelope(req *wire.EnvelopeRequest) wire.Response {
 	switch {
 	case kafkaapi.IsLagQuery(req.RequestData):
 		return metrics.ServeLagQuery(c.b.replicas.Load(), req.RequestData)
-	case clustertls.IsQuestion(req.RequestData):
+	case clustertls.IsRequest(req.RequestData):
 		return &wire.EnvelopeResponse{ResponseData: c.b.member.HandleTLSRequest(req.RequestData)}
 	}
 	return c.b.member.ServeStatus(req)

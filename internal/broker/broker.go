@@ -46,8 +46,8 @@ type Options struct {
 	Resolver discovery.Resolver
 	// Closing GiveUp aborts a startup that is waiting for other nodes. It may be nil.
 	GiveUp <-chan struct{}
-	// PutAwayStrays is [replicas.Options.PutAwayStrays].
-	PutAwayStrays bool
+	// RenameStrays is [replicas.Options.RenameStrays].
+	RenameStrays bool
 	// Alive is called about once a second, including during startup, unless the broker is stalled. It may be nil.
 	Alive func()
 }
@@ -78,7 +78,7 @@ type Broker struct {
 	controller    *active.Controller
 	member        *lifecycle.Member
 	budget        *listener.Budget
-	limits        atomic.Pointer[limits]
+	limits        atomic.Pointer[connectionLimits]
 	replicas      atomic.Pointer[replicas.Replicas]
 	coordinators  *shardhost.Host
 	api           *kafkaapi.API
@@ -162,8 +162,8 @@ func (b *Broker) stop() error {
 	return errors.Join(b.quorum.Close(), b.replicas.Load().Close(b.client.BrokerEpoch()), b.dirs.CloseMetadata())
 }
 
-// abandon releases the resources of a failed startup.
-func (b *Broker) abandon() {
+// abortStartup releases the resources of a failed startup.
+func (b *Broker) abortStartup() {
 	b.cancel()
 	if b.http != nil {
 		b.http.Close()

@@ -21,12 +21,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// shortLived makes a key and a certificate that count from now on, also as PEM. Without a signer it is an authority's.
-func shortLived(t testing.TB, name string, life time.Duration, signer *tls.Certificate) (tls.Certificate, []byte) {
+// shortLivedCertificate makes a key and a certificate that count from now on, also as PEM. Without a signer it is an authority's.
+func shortLivedCertificate(t testing.TB, name string, lifetime time.Duration, signer *tls.Certificate) (tls.Certificate, []byte) {
 	t.Helper()
 	public, key, _ := ed25519.GenerateKey(nil) // The system's randomness does not fail.
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotBefore: time.Now(), NotAfter: time.Now().Add(life), IsCA: signer == nil, BasicConstraintsValid: true,
+		Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotBefore: time.Now(), NotAfter: time.Now().Add(lifetime), IsCA: signer == nil, BasicConstraintsValid: true,
 	}
 	if signer == nil {
 		signer = &tls.Certificate{Leaf: template, PrivateKey: key}
@@ -48,7 +48,7 @@ func shortLived(t testing.TB, name string, life time.Duration, signer *tls.Certi
 // on, and new ones get in exactly while both are good, also those who resume a session.
 func TestCertificatesExpire(t *testing.T) {
 	dir := t.TempDir()
-	inWorld(t, nil, func(w *world) {
+	withBroker(t, nil, func(w *fixture) {
 		write := func(name string, text []byte) string {
 			file := filepath.Join(dir, name)
 			if err := errors.Join(os.WriteFile(file, text, 0o600), os.Chtimes(file, time.Now(), time.Now())); err != nil {
@@ -56,29 +56,29 @@ func TestCertificatesExpire(t *testing.T) {
 			}
 			return file
 		}
-		authority, text := shortLived(w.t, "count", time.Hour, nil)
+		authority, text := shortLivedCertificate(w.t, "count", time.Hour, nil)
 		renew := func() string {
-			_, text := shortLived(w.t, "castle", time.Minute, &authority)
+			_, text := shortLivedCertificate(w.t, "castle", time.Minute, &authority)
 			return write("broker.pem", text)
 		}
 		const ssl = "listener.name.ssl.ssl."
-		w.alter(ofBroker, "1", ssl+"keystore.location="+renew(), ssl+"truststore.location="+write("ca.pem", text), ssl+"client.auth=required")
-		w.alter(ofBroker, "1", "listeners=PLAINTEXT://"+usual+",SSL://127.0.0.1:9093")
-		w.create("letters")
+		w.alterConfigs(brokerResource, "1", ssl+"keystore.location="+renew(), ssl+"truststore.location="+write("ca.pem", text), ssl+"client.auth=required")
+		w.alterConfigs(brokerResource, "1", "listeners=PLAINTEXT://"+defaultListener+",SSL://127.0.0.1:9093")
+		w.createTopic("letters")
 		synctest.Wait()
 
-		olga, _ := shortLived(w.t, "olga", 165*time.Second, &authority)
+		olga, _ := shortLivedCertificate(w.t, "olga", 165*time.Second, &authority)
 		o := &tls.Config{ServerName: "castle", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{olga}, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 		o.RootCAs.AddCert(authority.Leaf)
 		dial := func() *client {
-			c := w.dialFrom(local, "127.0.0.1:9093")
-			c.conn = tls.Client(readAhead(c.conn), o)
+			c := w.dialFrom(clientIP, "127.0.0.1:9093")
+			c.conn = tls.Client(bufferedPipe(c.conn), o)
 			return c
 		}
 		next := int64(0)
 		produce := func(c *client) {
-			q := produceTo("letters", w.records(record.BuilderOptions{}, strings.Repeat("v", 40_000)))
-			if r := askAt[*wire.ProduceResponse](c, q, 9).Responses[0].PartitionResponses[0]; r.ErrorCode != 0 || r.BaseOffset != next {
+			req := produceRequest("letters", w.batch(record.BuilderOptions{}, strings.Repeat("v", 40_000)))
+			if r := roundTripVersion[*wire.ProduceResponse](c, req, 9).Responses[0].PartitionResponses[0]; r.ErrorCode != 0 || r.BaseOffset != next {
 				w.t.Fatalf("record %d: %+v", next, r)
 			}
 			next++
@@ -86,14 +86,14 @@ func TestCertificatesExpire(t *testing.T) {
 		first := dial()
 		defer first.conn.Close()
 		produce(first)
-		during := func(steps int, getsIn bool, what string) {
+		during := func(steps int, accepted bool, what string) {
 			for i := range steps {
 				time.Sleep(7 * time.Second)
 				produce(first)
 				c := dial()
-				if c.lives() != getsIn {
-					w.t.Fatalf("%s, step %d: gets in: %t", what, i, !getsIn)
-				} else if getsIn {
+				if c.isAlive() != accepted {
+					w.t.Fatalf("%s, step %d: gets in: %t", what, i, !accepted)
+				} else if accepted {
 					produce(c)
 				}
 				c.conn.Close()
@@ -108,13 +108,13 @@ func TestCertificatesExpire(t *testing.T) {
 		renew()
 		during(6, true, "renewed late")
 		during(1, false, "the client's has ended")
-		o.Certificates[0], _ = shortLived(w.t, "olga", time.Minute, &authority)
+		o.Certificates[0], _ = shortLivedCertificate(w.t, "olga", time.Minute, &authority)
 		during(1, true, "the client's is renewed")
 	})
 }
 
-// readAhead gives a pipe what a socket has: both sides may write at once, as they do when a handshake fails.
-func readAhead(c net.Conn) net.Conn {
+// bufferedPipe gives a pipe what a socket has: both sides may write at once, as they do when a handshake fails.
+func bufferedPipe(c net.Conn) net.Conn {
 	near, far := net.Pipe()
 	go func() { _, _ = io.Copy(c, far); c.Close() }()
 	go func() { _, _ = io.Copy(far, c); far.Close() }()

@@ -6,21 +6,21 @@ import (
 )
 
 // Log, metrics and the page about the cluster say which role a node has in chains.
-func TestRoles(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		w.createMany("other", 1)
-		if _, page := get(t, w.b, "/cluster"); strings.Contains(page, "chains") {
+func TestChainRolesAreReported(t *testing.T) {
+	withBroker(t, nil, func(w *fixture) {
+		w.createPartitionedTopic("other", 1)
+		if _, page := httpGet(t, w.b, "/cluster"); strings.Contains(page, "chains") {
 			t.Errorf("there are none: %s", page)
 		}
-		w.setFor("", "cluster.chains=early:1::n")
-		w.createMany("few", 3)
-		if _, page := get(t, w.b, "/cluster"); !strings.Contains(page, `"chains":{"solo":3,"head":0,"middle":0,"tail":0}`) {
+		w.setBrokerConfig("", "cluster.chains=early:1::n")
+		w.createPartitionedTopic("few", 3)
+		if _, page := httpGet(t, w.b, "/cluster"); !strings.Contains(page, `"chains":{"solo":3,"head":0,"middle":0,"tail":0}`) {
 			t.Errorf("%s", page)
 		}
-		if _, page := get(t, w.b, "/metrics"); !strings.Contains(page, `barnabas_metadata_chain_partitions{role="solo"} 3`) {
+		if _, page := httpGet(t, w.b, "/metrics"); !strings.Contains(page, `barnabas_metadata_chain_partitions{role="solo"} 3`) {
 			t.Error("the metrics do not tell")
 		}
-		w.setFor("", "cluster.chains=")
+		w.setBrokerConfig("", "cluster.chains=")
 		for _, role := range []string{"solo", "none"} {
 			if n := strings.Count(w.log.String(), "chain=early role="+role); n != 1 {
 				t.Errorf("%s is told %d times", role, n)

@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// limits applies the configured connection limits and IP quotas to the listeners' gate.
-type limits struct {
+// connectionLimits applies the configured connection limits and IP quotas to the listeners' gate.
+type connectionLimits struct {
 	broker *Broker
 	gate   *listener.Gate
 	ctx    context.Context // Ends with the broker.
@@ -27,17 +27,17 @@ type limits struct {
 	end     model.Offset // End offset of the latest image applied.
 }
 
-// newLimits makes the gate, with the limits of an image.
-func newLimits(ctx context.Context, b *Broker, image *metadata.Image) *limits {
+// newConnectionLimits makes the gate, with the limits of an image.
+func newConnectionLimits(ctx context.Context, b *Broker, image *metadata.Image) *connectionLimits {
 	w := quota.Window{Samples: b.config.QuotaSamples, Length: b.config.QuotaSample}
-	l := &limits{broker: b, ctx: ctx, gate: listener.NewGate(w, listener.NoLimits()), hosts: map[string][]netip.Addr{}}
-	l.set(image)
+	l := &connectionLimits{broker: b, ctx: ctx, gate: listener.NewGate(w, listener.NoLimits()), hosts: map[string][]netip.Addr{}}
+	l.apply(image)
 	return l
 }
 
-// set applies the limits of an image, unless it is older than the last one. The caller may be the metadata
+// apply applies the limits of an image, unless it is older than the last one. The caller may be the metadata
 // publisher, so host names are resolved in the background and take effect afterwards.
-func (l *limits) set(image *metadata.Image) {
+func (l *connectionLimits) apply(image *metadata.Image) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if image.End() < l.end {
@@ -48,28 +48,28 @@ func (l *limits) set(image *metadata.Image) {
 	unknown := map[string]bool{}
 	excess := l.gate.Update(listener.Limits{
 		Connections: cfg.MaxConnections, PerAddress: cfg.MaxConnectionsPerIP, Rate: cfg.MaxConnectionRate,
-		Overrides: l.overrides(cfg, unknown), Listeners: listenerLimits(cfg), Addresses: l.addresses(image, unknown),
+		Overrides: l.perIPOverrides(cfg, unknown), Listeners: listenerLimits(cfg), Addresses: l.ipQuotas(image, unknown),
 	})
 	for _, s := range l.servers {
 		excess -= s.Shed(excess)
 	}
 	if len(unknown) > 0 {
 		l.broker.running.Go(func() {
-			l.lookUp(unknown)
-			l.set(image)
+			l.resolve(unknown)
+			l.apply(image)
 		})
 	}
 }
 
-// watch registers a server that must shed connections when there are too many.
-func (l *limits) watch(s *listener.Server) {
+// addServer registers a server that must shed connections when there are too many.
+func (l *connectionLimits) addServer(s *listener.Server) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.servers = append(l.servers, s)
 }
 
-// unwatch undoes watch.
-func (l *limits) unwatch(s *listener.Server) {
+// removeServer undoes watch.
+func (l *connectionLimits) removeServer(s *listener.Server) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.servers = slices.DeleteFunc(l.servers, func(x *listener.Server) bool { return x == s })
@@ -83,29 +83,29 @@ func listenerLimits(cfg *config.Broker) map[string]listener.ListenerLimits {
 	return out
 }
 
-func (l *limits) overrides(cfg *config.Broker, unknown map[string]bool) map[netip.Addr]int {
+func (l *connectionLimits) perIPOverrides(cfg *config.Broker, unknown map[string]bool) map[netip.Addr]int {
 	out := map[netip.Addr]int{}
 	for host, n := range cfg.PerIPOverrides {
-		for _, a := range l.host(host, unknown) {
+		for _, a := range l.addressesOf(host, unknown) {
 			out[a] = n
 		}
 	}
 	return out
 }
 
-// addresses returns the connection rate quotas by IP address.
-func (l *limits) addresses(image *metadata.Image, unknown map[string]bool) quota.Limits {
+// ipQuotas returns the connection rate quotas by IP address.
+func (l *connectionLimits) ipQuotas(image *metadata.Image, unknown map[string]bool) quota.Limits {
 	bounds := map[quota.Part]float64{}
-	image.Quotas(func(q *metadata.Quota) bool {
-		v, ok := q.Values[quota.Connection.Key()]
-		if !ok || q.Entity.IP.Absent() {
+	image.Quotas(func(req *metadata.Quota) bool {
+		v, ok := req.Values[quota.Connection.Key()]
+		if !ok || req.Entity.IP.Absent() {
 			return true
 		}
-		name, named := q.Entity.IP.Name()
+		name, named := req.Entity.IP.Name()
 		if !named {
 			bounds[quota.Everybody()] = v
 		}
-		for _, a := range l.host(name, unknown) {
+		for _, a := range l.addressesOf(name, unknown) {
 			bounds[quota.Named(a.String())] = v
 		}
 		return true
@@ -113,8 +113,8 @@ func (l *limits) addresses(image *metadata.Image, unknown map[string]bool) quota
 	return quota.Addresses(bounds)
 }
 
-// host returns a host's addresses. For an unresolved name it returns none and adds the name to unknown.
-func (l *limits) host(name string, unknown map[string]bool) []netip.Addr {
+// addressesOf returns a host's addresses. For an unresolved name it returns none and adds the name to unknown.
+func (l *connectionLimits) addressesOf(name string, unknown map[string]bool) []netip.Addr {
 	if name == "" {
 		return nil
 	}
@@ -128,17 +128,17 @@ func (l *limits) host(name string, unknown map[string]bool) []netip.Addr {
 	return a
 }
 
-// isHost reports whether a name has an address.
-func isHost(ctx context.Context, name string) bool {
+// isResolvable reports whether a name has an address.
+func isResolvable(ctx context.Context, name string) bool {
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 	return err == nil && len(found) > 0
 }
 
-// lookUpTime is the timeout for resolving host names.
-const lookUpTime = 10 * time.Second
+// resolveTimeout is the timeout for resolving host names.
+const resolveTimeout = 10 * time.Second
 
-func (l *limits) lookUp(names map[string]bool) {
-	ctx, cancel := context.WithTimeout(l.ctx, lookUpTime)
+func (l *connectionLimits) resolve(names map[string]bool) {
+	ctx, cancel := context.WithTimeout(l.ctx, resolveTimeout)
 	defer cancel()
 	for name := range names {
 		found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)

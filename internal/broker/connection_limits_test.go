@@ -12,20 +12,20 @@ import (
 // Limits change while the broker runs: who is too many then is closed, who
 // waited is let in.
 func TestConnectionLimitsChange(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		w.main()
+	withBroker(t, nil, func(w *fixture) {
+		w.mainClient()
 		for range 3 {
 			w.dial()
 		}
 		synctest.Wait() // Until the last one is let in.
-		w.set("max.connections=2")
+		w.setClusterConfig("max.connections=2")
 		if n := w.b.listeners.mu.open[0].server.Stats().Open.Load(); n != 2 {
 			t.Errorf("%d connections are open, at most 2", n)
 		}
 		w.client = nil // It may be one of those that were closed.
 		waiting := make(chan bool)
 		c := w.dial()
-		go func() { waiting <- c.lives() }()
+		go func() { waiting <- c.isAlive() }()
 		synctest.Wait()
 		if n := w.b.listeners.mu.open[0].server.Stats().Open.Load(); n != 2 {
 			t.Errorf("%d connections are open, at most 2", n)
@@ -38,7 +38,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 }
 
 // propose changes the cluster, whatever the API would say.
-func (w *world) propose(m wire.MetadataRecord) {
+func (w *fixture) propose(m wire.MetadataRecord) {
 	w.t.Helper()
 	err := w.b.quorum.Propose(w.t.Context(), func(*metadata.Image) ([]metadata.Record, error) { return []metadata.Record{{Message: m}}, nil })
 	if err != nil {
@@ -47,8 +47,8 @@ func (w *world) propose(m wire.MetadataRecord) {
 }
 
 // A quota of an address bounds how often it connects, and of no other one.
-func TestAddressQuota(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
+func TestConnectionRateQuotaPerIP(t *testing.T) {
+	withBroker(t, nil, func(w *fixture) {
 		limit := func(p quota.Part, v float64) {
 			t.Helper()
 			w.propose(metadata.QuotaRecord(quota.Entity{IP: p}, quota.Connection.Key(), &v))
@@ -58,7 +58,7 @@ func TestAddressQuota(t *testing.T) {
 		limit(quota.Named("::ffff:10.0.0.9"), 3)
 		for ip, want := range map[string]int{"10.0.0.7": 10, "10.0.0.8": 20, "10.0.0.9": 30} {
 			n := 0
-			for w.dialFrom(ip, usual).lives() {
+			for w.dialFrom(ip, defaultListener).isAlive() {
 				n++
 			}
 			if n != want {

@@ -15,23 +15,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// change decides about the cluster as a request does.
-func (b *Broker) change(t *testing.T, decide func(controller.Rules, *metadata.Image) ([]metadata.Record, error)) {
+// proposeWithRules decides about the cluster as a request does.
+func (b *Broker) proposeWithRules(t *testing.T, decide func(controller.Rules, *metadata.Image) ([]metadata.Record, error)) {
 	t.Helper()
-	rules := controller.Rules{Config: b.config, Place: b.replicas.Load().Place, Random: testRandom{}}
+	rules := controller.Rules{Config: b.config, Place: b.replicas.Load().Place, Random: counterReader{}}
 	err := b.quorum.Propose(t.Context(), func(i *metadata.Image) ([]metadata.Record, error) { return decide(rules, i) })
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// testRandom is no source of chance: each test makes one topic of each name.
-type testRandom struct{}
+// counterReader is no source of chance: each test makes one topic of each name.
+type counterReader struct{}
 
-var testRandoms atomic.Uint32
+var counterReads atomic.Uint32
 
-func (testRandom) Read(b []byte) (int, error) {
-	n := testRandoms.Add(1)
+func (counterReader) Read(b []byte) (int, error) {
+	n := counterReads.Add(1)
 	for i := range b {
 		b[i] = byte(n >> (8 * (i % 3)))
 	}
@@ -40,7 +40,7 @@ func (testRandom) Read(b []byte) (int, error) {
 
 func (b *Broker) createTopic(t *testing.T, name string) {
 	t.Helper()
-	b.change(t, func(r controller.Rules, i *metadata.Image) ([]metadata.Record, error) {
+	b.proposeWithRules(t, func(r controller.Rules, i *metadata.Image) ([]metadata.Record, error) {
 		records, created, err := r.CreateTopics(i, []controller.TopicSpec{{Name: name, Partitions: 1, Replication: 1}})
 		if err == nil {
 			err = created[0].Err
@@ -49,14 +49,14 @@ func (b *Broker) createTopic(t *testing.T, name string) {
 	})
 }
 
-// set gives a broker, or all of them, a config; an empty value takes it away.
-func (b *Broker) set(t *testing.T, broker, key, value string) {
+// setBrokerConfig gives a broker, or all of them, a config; an empty value takes it away.
+func (b *Broker) setBrokerConfig(t *testing.T, broker, key, value string) {
 	t.Helper()
 	op := controller.SetConfig
 	if value == "" {
 		op = controller.DeleteConfig
 	}
-	b.change(t, func(r controller.Rules, i *metadata.Image) ([]metadata.Record, error) {
+	b.proposeWithRules(t, func(r controller.Rules, i *metadata.Image) ([]metadata.Record, error) {
 		records, errs, err := r.AlterConfigs(i, []controller.ConfigChange{{
 			Resource: metadata.Resource{Type: metadata.ResourceBroker, Name: broker},
 			Keys:     []controller.KeyChange{{Name: key, Op: op, Value: value}},
@@ -91,22 +91,22 @@ func TestDynamicConfigs(t *testing.T) {
 			}
 		}
 		f("old", time.Hour, 1000)
-		b.set(t, "", "log.retention.ms", "60000")
-		b.set(t, "1", "message.max.bytes", "2000")
+		b.setBrokerConfig(t, "", "log.retention.ms", "60000")
+		b.setBrokerConfig(t, "1", "message.max.bytes", "2000")
 		f("old", time.Minute, 2000)
 		b.createTopic(t, "new")
 		f("new", time.Minute, 2000)
-		b.set(t, "1", "log.retention.ms", "1000")
+		b.setBrokerConfig(t, "1", "log.retention.ms", "1000")
 		f("old", time.Second, 2000)
 		if err := b.Stop(); err != nil {
 			t.Fatal(err)
 		}
 		b = mustStart(t, mem, "log.retention.hours=1", "message.max.bytes=1000")
 		f("old", time.Second, 2000)
-		b.set(t, "1", "log.retention.ms", "")
-		b.set(t, "1", "message.max.bytes", "")
+		b.setBrokerConfig(t, "1", "log.retention.ms", "")
+		b.setBrokerConfig(t, "1", "message.max.bytes", "")
 		f("new", time.Minute, 1000)
-		b.set(t, "", "log.retention.ms", "")
+		b.setBrokerConfig(t, "", "log.retention.ms", "")
 		f("new", time.Hour, 1000)
 		if err := b.Stop(); err != nil {
 			t.Error(err)
@@ -115,7 +115,7 @@ func TestDynamicConfigs(t *testing.T) {
 }
 
 // The rack of a node is what the cluster knows of it.
-func TestRack(t *testing.T) {
+func TestRackIsRegistered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem(), "broker.rack=cellar")
 		if rack := b.quorum.Image().Broker(1).Rack; rack == nil || *rack != "cellar" {
@@ -129,7 +129,7 @@ func TestRack(t *testing.T) {
 
 // A clock that jumps by years, forth and back, while the node runs and between
 // its runs, loses nothing of the cluster and stops nothing.
-func TestClockJumps(t *testing.T) {
+func TestClockJumpsLoseNoMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		var years atomic.Int64
@@ -143,7 +143,7 @@ func TestClockJumps(t *testing.T) {
 			}
 			b, err := Start(Options{
 				Config: cfg, FS: mem, Log: slog.New(slog.DiscardHandler), Now: now,
-				Listen: func(string, string) (net.Listener, error) { return quiet{make(chan struct{})}, nil },
+				Listen: func(string, string) (net.Listener, error) { return idleListener{make(chan struct{})}, nil },
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -156,7 +156,7 @@ func TestClockJumps(t *testing.T) {
 			years.Store(to)
 			name := string(rune('a' + i))
 			b.createTopic(t, name)
-			b.set(t, "1", "log.retention.bytes", "100000")
+			b.setBrokerConfig(t, "1", "log.retention.bytes", "100000")
 			want++
 			time.Sleep(time.Minute) // The keeper works on.
 			if i%2 == 1 {

@@ -28,8 +28,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// world is a node whose disk, network and clock are a test's.
-type world struct {
+// fixture is a node whose disk, network and clock are a test's.
+type fixture struct {
 	t       testing.TB
 	b       *Broker
 	mem     *vfs.Mem
@@ -39,30 +39,30 @@ type world struct {
 
 	mu struct {
 		sync.Mutex
-		listeners map[string]*pipes // By address.
+		listeners map[string]*pipeListener // By address.
 		ops       []vfs.Op
 		hook      func(vfs.Op) error
 	}
 }
 
-// inWorld runs f beside a node with these options, key=value.
-func inWorld(t *testing.T, options []string, f func(w *world)) {
+// withBroker runs f beside a node with these options, key=value.
+func withBroker(t *testing.T, options []string, f func(w *fixture)) {
 	t.Helper()
 	// What pools keep of an earlier bubble cannot be used in this one: the second
 	// collection empties them.
 	runtime.GC()
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, mem: vfs.NewMem(), options: options}
+		w := &fixture{t: t, mem: vfs.NewMem(), options: options}
 		w.start()
 		defer w.stop()
 		f(w)
 	})
 }
 
-func (w *world) start() {
+func (w *fixture) start() {
 	w.t.Helper()
-	w.mu.listeners = map[string]*pipes{}
+	w.mu.listeners = map[string]*pipeListener{}
 	options := append([]string{"connections.max.idle.ms=-1"}, w.options...)
 	if !slices.ContainsFunc(w.options, func(o string) bool { return strings.HasPrefix(o, "log.dirs=") || strings.HasPrefix(o, "log.dir=") }) {
 		options = append(options, "log.dirs=/a")
@@ -72,8 +72,10 @@ func (w *world) start() {
 		w.t.Fatal(err)
 	}
 	w.b, err = Start(Options{
-		Config: cfg, FS: vfs.NewFaulty(w.mem, w.op), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: LowestLevel})), Now: time.Now, Listen: w.listen,
-		Dial: func(_ context.Context, address string) (net.Conn, error) { return w.dialFrom(local, address).conn, nil },
+		Config: cfg, FS: vfs.NewFaulty(w.mem, w.recordDiskOp), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: LowestLevel})), Now: time.Now, Listen: w.listen,
+		Dial: func(_ context.Context, address string) (net.Conn, error) {
+			return w.dialFrom(clientIP, address).conn, nil
+		},
 	})
 	if err != nil {
 		w.t.Fatal(err)
@@ -81,8 +83,8 @@ func (w *world) start() {
 	w.client = nil
 }
 
-// main is the connection of who need only one.
-func (w *world) main() *client {
+// mainClient is the connection of who need only one.
+func (w *fixture) mainClient() *client {
 	w.t.Helper()
 	if w.client == nil {
 		w.client = w.dial()
@@ -90,21 +92,21 @@ func (w *world) main() *client {
 	return w.client
 }
 
-func (w *world) stop() {
+func (w *fixture) stop() {
 	w.t.Helper()
 	if err := w.b.Stop(); err != nil {
 		w.t.Error(err)
 	}
 }
 
-func (w *world) restart() {
+func (w *fixture) restart() {
 	w.t.Helper()
 	w.stop()
 	w.start()
 }
 
-// op sees each operation on the disk.
-func (w *world) op(o vfs.Op) error {
+// recordDiskOp sees each operation on the disk.
+func (w *fixture) recordDiskOp(o vfs.Op) error {
 	w.mu.Lock()
 	w.mu.ops = append(w.mu.ops, o)
 	hook := w.mu.hook
@@ -115,9 +117,9 @@ func (w *world) op(o vfs.Op) error {
 	return nil
 }
 
-// hinder makes operations on files of a pattern take time, and counts how many
+// delayDiskOps makes operations on files of a pattern take time, and counts how many
 // there are at most at the same time.
-func (w *world) hinder(kind vfs.OpKind, pattern string, d time.Duration) (most *atomic.Int64) {
+func (w *fixture) delayDiskOps(kind vfs.OpKind, pattern string, d time.Duration) (most *atomic.Int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var now atomic.Int64
@@ -133,9 +135,9 @@ func (w *world) hinder(kind vfs.OpKind, pattern string, d time.Duration) (most *
 	return most
 }
 
-// count is how often something was done since the last forget to files of a
+// countDiskOps is how often something was done since the last forget to files of a
 // pattern.
-func (w *world) count(kind vfs.OpKind, pattern string) (n int) {
+func (w *fixture) countDiskOps(kind vfs.OpKind, pattern string) (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, o := range w.mu.ops {
@@ -146,14 +148,14 @@ func (w *world) count(kind vfs.OpKind, pattern string) (n int) {
 	return n
 }
 
-func (w *world) forget() {
+func (w *fixture) resetDiskOps() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.ops = nil
 }
 
 // files are those of a directory whose names end in suffix.
-func (w *world) files(dir, suffix string) (names []string) {
+func (w *fixture) files(dir, suffix string) (names []string) {
 	w.t.Helper()
 	infos, err := w.mem.ReadDir(dir)
 	if err != nil {
@@ -167,7 +169,7 @@ func (w *world) files(dir, suffix string) (names []string) {
 	return names
 }
 
-func (w *world) fileSize(name string) int64 {
+func (w *fixture) fileSize(name string) int64 {
 	w.t.Helper()
 	i, err := w.mem.Stat(name)
 	if err != nil {
@@ -176,8 +178,8 @@ func (w *world) fileSize(name string) int64 {
 	return i.Size
 }
 
-// pipes is a listener whose connections are in memory.
-type pipes struct {
+// pipeListener is a listener whose connections are in memory.
+type pipeListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
@@ -185,12 +187,12 @@ type pipes struct {
 }
 
 // listen is net.Listen for a world in which somebody else has port 6666.
-func (w *world) listen(_, address string) (net.Listener, error) {
+func (w *fixture) listen(_, address string) (net.Listener, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return nil, err
 	}
-	p := &pipes{conns: make(chan net.Conn), closed: make(chan struct{}), at: net.TCPAddrFromAddrPort(at)}
+	p := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{}), at: net.TCPAddrFromAddrPort(at)}
 	if strings.HasSuffix(address, ":6666") {
 		return nil, syscall.EADDRINUSE
 	}
@@ -200,7 +202,7 @@ func (w *world) listen(_, address string) (net.Listener, error) {
 	return p, nil
 }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		return c, nil
@@ -209,20 +211,20 @@ func (p *pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *pipes) Close() error {
+func (p *pipeListener) Close() error {
 	p.once.Do(func() { close(p.closed) })
 	return nil
 }
 
-func (p *pipes) Addr() net.Addr { return p.at }
+func (p *pipeListener) Addr() net.Addr { return p.at }
 
-// from is a connection that comes from an address.
-type from struct {
+// connFromIP is a connection that comes from an address.
+type connFromIP struct {
 	net.Conn
 	ip string
 }
 
-func (f from) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(f.ip), Port: 50000} }
+func (f connFromIP) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(f.ip), Port: 50000} }
 
 // client is one connection.
 type client struct {
@@ -232,15 +234,15 @@ type client struct {
 }
 
 const (
-	usual = "127.0.0.1:9092" // Where a node listens unless it is told to listen elsewhere.
-	local = "10.0.0.1"       // Whence clients come.
+	defaultListener = "127.0.0.1:9092" // Where a node listens unless it is told to listen elsewhere.
+	clientIP        = "10.0.0.1"       // Whence clients come.
 )
 
-func (w *world) dial() *client { return w.dialFrom(local, usual) }
+func (w *fixture) dial() *client { return w.dialFrom(clientIP, defaultListener) }
 
 // dialFrom connects an address to a listener. If nobody takes the connection
 // for a minute the client is one whose connection is closed.
-func (w *world) dialFrom(ip, listener string) *client {
+func (w *fixture) dialFrom(ip, listener string) *client {
 	w.t.Helper()
 	w.mu.Lock()
 	l := w.mu.listeners[listener]
@@ -248,22 +250,22 @@ func (w *world) dialFrom(ip, listener string) *client {
 	if l == nil {
 		w.t.Fatalf("nobody listens at %s, but %v", listener, slices.Collect(maps.Keys(w.mu.listeners)))
 	}
-	ours, theirs := net.Pipe()
+	clientEnd, serverEnd := net.Pipe()
 	select {
-	case l.conns <- from{theirs, ip}:
+	case l.conns <- connFromIP{serverEnd, ip}:
 	case <-time.After(time.Minute):
-		theirs.Close()
+		serverEnd.Close()
 	}
-	w.t.Cleanup(func() { ours.Close() })
-	return &client{t: w.t, conn: ours}
+	w.t.Cleanup(func() { clientEnd.Close() })
+	return &client{t: w.t, conn: clientEnd}
 }
 
 // send sends a request; false if the connection is closed.
-func (c *client) send(q wire.Request, version int16) bool {
+func (c *client) send(req wire.Request, version int16) bool {
 	c.t.Helper()
 	c.next++
 	id := "test"
-	frame, err := wire.AppendRequest(nil, wire.RequestHeader{Version: version, CorrelationID: c.next, ClientID: &id}, q)
+	frame, err := wire.AppendRequest(nil, wire.RequestHeader{Version: version, CorrelationID: c.next, ClientID: &id}, req)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -271,8 +273,8 @@ func (c *client) send(q wire.Request, version int16) bool {
 	return err == nil
 }
 
-// frame is one answer, nil if the connection ends.
-func (c *client) frame() []byte {
+// readFrame is one answer, nil if the connection ends.
+func (c *client) readFrame() []byte {
 	size := make([]byte, wire.FrameSizeBytes)
 	if _, err := io.ReadFull(c.conn, size); err != nil {
 		return nil
@@ -284,81 +286,84 @@ func (c *client) frame() []byte {
 	return b
 }
 
-// lives reports whether the node still answers on a connection.
-func (c *client) lives() bool {
+// isAlive reports whether the node still answers on a connection.
+func (c *client) isAlive() bool {
 	c.t.Helper()
 	c.conn.SetDeadline(time.Now().Add(time.Minute))
-	return c.send(wire.NewApiVersionsRequest(), 0) && c.frame() != nil
+	return c.send(wire.NewApiVersionsRequest(), 0) && c.readFrame() != nil
 }
 
-// ask sends a request in the newest version and returns its answer.
-func ask[R wire.Response](c *client, q wire.Request) R {
+// roundTrip sends a request in the newest version and returns its answer.
+func roundTrip[R wire.Response](c *client, req wire.Request) R {
 	c.t.Helper()
-	api, _ := wire.LookupAPI(q.Key())
-	return askAt[R](c, q, api.MaxVersion)
+	api, _ := wire.LookupAPI(req.Key())
+	return roundTripVersion[R](c, req, api.MaxVersion)
 }
 
-func askAt[R wire.Response](c *client, q wire.Request, version int16) R {
+func roundTripVersion[R wire.Response](c *client, req wire.Request, version int16) R {
 	c.t.Helper()
-	if !c.send(q, version) {
-		c.t.Fatalf("%s: the connection is closed", q.Key())
+	if !c.send(req, version) {
+		c.t.Fatalf("%s: the connection is closed", req.Key())
 	}
-	f := c.frame()
+	f := c.readFrame()
 	if f == nil {
-		c.t.Fatalf("%s: the connection was closed", q.Key())
+		c.t.Fatalf("%s: the connection was closed", req.Key())
 	}
 	r := wire.NewReader(f)
-	if _, err := wire.ReadResponseHeader(r, q.Key(), version); err != nil {
+	if _, err := wire.ReadResponseHeader(r, req.Key(), version); err != nil {
 		c.t.Fatal(err)
 	}
-	resp := q.NewResponse().(R)
+	resp := req.NewResponse().(R)
 	if err := wire.ReadExactly(r, resp, version); err != nil {
 		c.t.Fatal(err)
 	}
 	return resp
 }
 
-// create makes a topic of one partition with configs, key=value.
-func (w *world) create(topic string, configs ...string) {
+// createTopic makes a topic of one partition with configs, key=value.
+func (w *fixture) createTopic(topic string, configs ...string) {
 	w.t.Helper()
-	w.createMany(topic, 1, configs...)
+	w.createPartitionedTopic(topic, 1, configs...)
 }
 
-func (w *world) createMany(topic string, partitions int32, configs ...string) {
+func (w *fixture) createPartitionedTopic(topic string, partitions int32, configs ...string) {
 	w.t.Helper()
 	t := wire.CreateTopicsRequestCreatableTopic{Name: topic, NumPartitions: partitions, ReplicationFactor: 1}
 	for _, c := range configs {
 		name, value, _ := strings.Cut(c, "=")
 		t.Configs = append(t.Configs, wire.CreateTopicsRequestCreatableTopicConfig{Name: name, Value: &value})
 	}
-	q := wire.NewCreateTopicsRequest()
-	q.Topics = []wire.CreateTopicsRequestCreatableTopic{t}
-	for _, t := range ask[*wire.CreateTopicsResponse](w.main(), q).Topics {
+	req := wire.NewCreateTopicsRequest()
+	req.Topics = []wire.CreateTopicsRequestCreatableTopic{t}
+	for _, t := range roundTrip[*wire.CreateTopicsResponse](w.mainClient(), req).Topics {
 		if t.ErrorCode != 0 {
 			w.t.Fatalf("%s: %d %s", topic, t.ErrorCode, *t.ErrorMessage)
 		}
 	}
 }
 
-// set gives a config, key=value, to all brokers while they run.
-func (w *world) set(setting string) {
+// setClusterConfig gives a config, key=value, to all brokers while they run.
+func (w *fixture) setClusterConfig(setting string) {
 	w.t.Helper()
-	w.setFor("", setting)
+	w.setBrokerConfig("", setting)
 }
 
-func (w *world) setFor(broker, setting string) { w.t.Helper(); w.alter(ofBroker, broker, setting) }
-
-// alter gives configs, key=value, to a resource of a type while the node runs,
-// or takes them away: key alone.
-func (w *world) alter(kind int8, resource string, settings ...string) {
+func (w *fixture) setBrokerConfig(broker, setting string) {
 	w.t.Helper()
-	if refusal := w.tryAlter(kind, resource, settings...); refusal != "" {
-		w.t.Fatalf("%v: %s", settings, refusal)
+	w.alterConfigs(brokerResource, broker, setting)
+}
+
+// alterConfigs gives configs, key=value, to a resource of a type while the node runs,
+// or takes them away: key alone.
+func (w *fixture) alterConfigs(kind int8, resource string, settings ...string) {
+	w.t.Helper()
+	if rejection := w.tryAlterConfigs(kind, resource, settings...); rejection != "" {
+		w.t.Fatalf("%v: %s", settings, rejection)
 	}
 }
 
-// tryAlter is alter, and returns why it was refused.
-func (w *world) tryAlter(kind int8, resource string, settings ...string) (refusal string) {
+// tryAlterConfigs is alter, and returns why it was refused.
+func (w *fixture) tryAlterConfigs(kind int8, resource string, settings ...string) (rejection string) {
 	w.t.Helper()
 	x := wire.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: kind, ResourceName: resource}
 	for _, s := range settings {
@@ -369,9 +374,9 @@ func (w *world) tryAlter(kind int8, resource string, settings ...string) (refusa
 		}
 		x.Configs = append(x.Configs, c)
 	}
-	q := wire.NewIncrementalAlterConfigsRequest()
-	q.Resources = []wire.IncrementalAlterConfigsRequestAlterConfigsResource{x}
-	for _, r := range ask[*wire.IncrementalAlterConfigsResponse](w.main(), q).Responses {
+	req := wire.NewIncrementalAlterConfigsRequest()
+	req.Resources = []wire.IncrementalAlterConfigsRequestAlterConfigsResource{x}
+	for _, r := range roundTrip[*wire.IncrementalAlterConfigsResponse](w.mainClient(), req).Responses {
 		if r.ErrorCode != 0 {
 			return wire.ErrorCode(r.ErrorCode).Error() + ": " + *r.ErrorMessage
 		}
@@ -380,7 +385,7 @@ func (w *world) tryAlter(kind int8, resource string, settings ...string) (refusa
 	return ""
 }
 
-func (w *world) part(topic string, index int32) *partition.Partition {
+func (w *fixture) partition(topic string, index int32) *partition.Partition {
 	w.t.Helper()
 	p, err := w.b.replicas.Load().Partition(model.Partition{Topic: topic, Index: index})
 	if err != nil {
@@ -389,14 +394,14 @@ func (w *world) part(topic string, index int32) *partition.Partition {
 	return p
 }
 
-// records are a batch of this moment; "key=value" has a key, and
+// batch are a batch of this moment; "key=value" has a key, and
 // "delete key" deletes one.
-func (w *world) records(o record.BuilderOptions, values ...string) record.Batch {
+func (w *fixture) batch(o record.BuilderOptions, values ...string) record.Batch {
 	w.t.Helper()
-	return w.recordsAt(time.Now(), o, values...)
+	return w.batchAt(time.Now(), o, values...)
 }
 
-func (w *world) recordsAt(at time.Time, o record.BuilderOptions, values ...string) record.Batch {
+func (w *fixture) batchAt(at time.Time, o record.BuilderOptions, values ...string) record.Batch {
 	w.t.Helper()
 	b := record.NewBuilder(o)
 	for _, v := range values {
@@ -418,23 +423,23 @@ func (w *world) recordsAt(at time.Time, o record.BuilderOptions, values ...strin
 }
 
 // produce appends a batch with acks=all to partition 0 and returns its answer.
-func (w *world) produce(topic string, b record.Batch) wire.ProduceResponsePartitionProduceResponse {
+func (w *fixture) produce(topic string, b record.Batch) wire.ProduceResponsePartitionProduceResponse {
 	w.t.Helper()
-	return askAt[*wire.ProduceResponse](w.main(), produceTo(topic, b), 9).Responses[0].PartitionResponses[0]
+	return roundTripVersion[*wire.ProduceResponse](w.mainClient(), produceRequest(topic, b), 9).Responses[0].PartitionResponses[0]
 }
 
-func produceTo(topic string, b record.Batch) *wire.ProduceRequest {
-	q := wire.NewProduceRequest()
-	q.Acks, q.TimeoutMs = -1, 1000
-	q.TopicData = []wire.ProduceRequestTopicProduceData{{Name: topic, PartitionData: []wire.ProduceRequestPartitionProduceData{{Records: b}}}}
-	return q
+func produceRequest(topic string, b record.Batch) *wire.ProduceRequest {
+	req := wire.NewProduceRequest()
+	req.Acks, req.TimeoutMs = -1, 1000
+	req.TopicData = []wire.ProduceRequestTopicProduceData{{Name: topic, PartitionData: []wire.ProduceRequestPartitionProduceData{{Records: b}}}}
+	return req
 }
 
-// put appends values, each in a batch of its own, to partition 0.
-func (w *world) put(topic string, values ...string) {
+// produceValues appends values, each in a batch of its own, to partition 0.
+func (w *fixture) produceValues(topic string, values ...string) {
 	w.t.Helper()
 	for _, v := range values {
-		if y := w.produce(topic, w.records(record.BuilderOptions{}, v)); y.ErrorCode != 0 {
+		if y := w.produce(topic, w.batch(record.BuilderOptions{}, v)); y.ErrorCode != 0 {
 			w.t.Fatalf("produced to %s: error %d", topic, y.ErrorCode)
 		}
 	}
@@ -442,15 +447,15 @@ func (w *world) put(topic string, values ...string) {
 
 // fetchAll is what the first fetch from the start of partition 0 of topics
 // brings.
-func (w *world) fetchAll(topics ...string) *wire.FetchResponse {
+func (w *fixture) fetchAll(topics ...string) *wire.FetchResponse {
 	w.t.Helper()
-	q := wire.NewFetchRequest()
-	q.MaxBytes, q.MinBytes = 1<<30, 1
+	req := wire.NewFetchRequest()
+	req.MaxBytes, req.MinBytes = 1<<30, 1
 	for _, t := range topics {
 		p := wire.FetchRequestFetchPartition{}
 		p.Reset()
-		p.FetchOffset, p.PartitionMaxBytes = int64(w.part(t, 0).Log().Start()), 1<<30
-		q.Topics = append(q.Topics, wire.FetchRequestFetchTopic{Topic: t, Partitions: []wire.FetchRequestFetchPartition{p}})
+		p.FetchOffset, p.PartitionMaxBytes = int64(w.partition(t, 0).Log().Start()), 1<<30
+		req.Topics = append(req.Topics, wire.FetchRequestFetchTopic{Topic: t, Partitions: []wire.FetchRequestFetchPartition{p}})
 	}
-	return askAt[*wire.FetchResponse](w.main(), q, 12)
+	return roundTripVersion[*wire.FetchResponse](w.mainClient(), req, 12)
 }

@@ -29,7 +29,7 @@ func (b *Broker) startHTTP() (err error) {
 func (b *Broker) httpOptions() httpapi.Options {
 	return httpapi.Options{
 		Config: b.config, Node: nodeStatus{b}, Collector: b.Collector(), Log: b.log("broker"),
-		CertificatesReloaded: func(err error) { b.listeners.renewed(config.HTTPListener, err) },
+		CertificatesReloaded: func(err error) { b.listeners.logReload(config.HTTPListener, err) },
 	}
 }
 
@@ -55,7 +55,7 @@ func (b nodeStatus) MetricSources() *metrics.Sources { return b.metricSources.Lo
 
 func (b nodeStatus) FullDirs() (paths []string) {
 	for _, d := range b.dirs.All() {
-		if d.Refuses() {
+		if d.RejectsAppends() {
 			paths = append(paths, d.Path())
 		}
 	}
@@ -77,8 +77,8 @@ func stalledMessage(dir string) string {
 
 // NotReadyReason returns why the node is not ready, or "" if it is serving and has no offline partitions.
 func (b nodeStatus) NotReadyReason() string {
-	if why := b.StallReason(); why != "" {
-		return why // The checks below would block.
+	if reason := b.StallReason(); reason != "" {
+		return reason // The checks below would block.
 	}
 	if dir := b.diskMonitor.Load().BlockedDir(1); dir != "" {
 		return stalledMessage(dir)
@@ -97,11 +97,11 @@ func (b nodeStatus) ExamineCluster(ctx context.Context) (*health.Cluster, error)
 	if !b.ready.Load() {
 		return nil, errors.New("not ready")
 	}
-	name, at := b.forClients()
+	name, at := b.clientListener()
 	ctx, cancel := context.WithCancel(ctx)
 	inProcess := listener.NewServer(listener.Options{
 		Budget: b.budget, MaxFrame: int(b.config.RequestMaxBytes), Idle: httpapi.ClusterTimeout, Name: name, Lane: kafkaapi.Lane,
-		Open: b.api.Inside(ctx, name, at), Dropped: b.dropped,
+		Open: b.api.Inside(ctx, name, at), Dropped: b.connectionDropped,
 	})
 	defer inProcess.Stop(ctx)
 	defer cancel()
@@ -114,8 +114,8 @@ func (b nodeStatus) ExamineCluster(ctx context.Context) (*health.Cluster, error)
 	return health.Examine(ctx, c, b.opts.Now())
 }
 
-// forClients returns the first listener that is not reserved for nodes, and its advertised address.
-func (b *Broker) forClients() (name string, at kafkaapi.Address) {
+// clientListener returns the first listener that is not reserved for nodes, and its advertised address.
+func (b *Broker) clientListener() (name string, at kafkaapi.Address) {
 	for _, l := range b.Bound() {
 		if b.config.Cluster.OwnListener && l.Name == b.config.Cluster.Listener {
 			continue

@@ -10,11 +10,11 @@ import (
 )
 
 // The page about the cluster is what a client finds out.
-func TestClusterPage(t *testing.T) {
-	inWorld(t, []string{"broker.rack=r"}, func(w *world) {
-		w.createMany("t", 3)
-		w.setFor("", "cluster.maintenance=1:99999999999999")
-		code, body := get(t, w.b, "/cluster")
+func TestClusterRoute(t *testing.T) {
+	withBroker(t, []string{"broker.rack=r"}, func(w *fixture) {
+		w.createPartitionedTopic("t", 3)
+		w.setBrokerConfig("", "cluster.maintenance=1:99999999999999")
+		code, body := httpGet(t, w.b, "/cluster")
 		var h health.Cluster
 		if err := json.Unmarshal([]byte(body), &h); err != nil || code != http.StatusOK {
 			t.Fatalf("%d, %v: %s", code, err, body)
@@ -29,18 +29,18 @@ func TestClusterPage(t *testing.T) {
 }
 
 // The page is there, too, where clients have to show who they are and what nobody may is denied.
-func TestClusterPageBehindLocks(t *testing.T) {
+func TestClusterRouteWithSecuredListeners(t *testing.T) {
 	rules := []string{"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:admin"}
 	for _, options := range [][]string{
 		{"listeners=PLAINTEXT://127.0.0.1:9092"},
 		{
-			"listeners=SSL://127.0.0.1:9092", "ssl.keystore.location=" + certificatesOfTests + "server.pem",
-			"ssl.client.auth=required", "ssl.truststore.location=" + certificatesOfTests + "server.pem",
+			"listeners=SSL://127.0.0.1:9092", "ssl.keystore.location=" + testCertificates + "server.pem",
+			"ssl.client.auth=required", "ssl.truststore.location=" + testCertificates + "server.pem",
 		},
 		{"listeners=SASL_PLAINTEXT://127.0.0.1:9092", "sasl.enabled.mechanisms=SCRAM-SHA-512"},
 	} {
-		inWorld(t, append(options, rules...), func(w *world) {
-			code, body := get(t, w.b, "/cluster")
+		withBroker(t, append(options, rules...), func(w *fixture) {
+			code, body := httpGet(t, w.b, "/cluster")
 			var h health.Cluster
 			if err := json.Unmarshal([]byte(body), &h); err != nil || code != http.StatusOK || len(h.Nodes) != 1 || h.Nodes[0].Address != "127.0.0.1:9092" {
 				t.Errorf("%s: %d: %s", options[0], code, body)

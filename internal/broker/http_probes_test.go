@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-func TestLive(t *testing.T) {
+func TestStallFailsProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem())
 		f := func(page string, code int, want string) {

@@ -15,20 +15,20 @@ import (
 )
 
 // Who does not speak TLS to pages that want it is in the node's own log, at a level that is usually off.
-func TestPagesLogStrangers(t *testing.T) {
+func TestHTTPHandshakeErrorsAreLoggedAtDebug(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var said bytes.Buffer
-		server := httpapi.NewHTTPServer(http.NotFoundHandler(), slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: LowestLevel})))
-		l := &pipes{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
+		var logged bytes.Buffer
+		server := httpapi.NewHTTPServer(http.NotFoundHandler(), slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: LowestLevel})))
+		l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
 		go server.Serve(tls.NewListener(l, new(tls.Config)))
 		defer server.Close()
-		ours, theirs := net.Pipe()
-		l.conns <- theirs
-		io.WriteString(ours, "GET /metrics HTTP/1.1\r\n\r\n")
-		io.Copy(io.Discard, ours)
+		clientEnd, serverEnd := net.Pipe()
+		l.conns <- serverEnd
+		io.WriteString(clientEnd, "GET /metrics HTTP/1.1\r\n\r\n")
+		io.Copy(io.Discard, clientEnd)
 		synctest.Wait()
-		if !regexp.MustCompile(`^\S+ level=DEBUG .*TLS handshake error.*\n$`).Match(said.Bytes()) {
-			t.Errorf("%q", said.String())
+		if !regexp.MustCompile(`^\S+ level=DEBUG .*TLS handshake error.*\n$`).Match(logged.Bytes()) {
+			t.Errorf("%q", logged.String())
 		}
 	})
 }

@@ -23,44 +23,44 @@ import (
 // listeners holds the node's static and dynamically added listeners. As in Kafka, a listener is identified by name,
 // so a new address for an existing name takes effect only after a restart.
 type listeners struct {
-	b    *Broker
-	news chan struct{} // Signalled when wanted changes.
-	mu   struct {
+	b       *Broker
+	changed chan struct{} // Signalled when wanted changes.
+	mu      struct {
 		sync.Mutex
-		open    []*door
+		open    []*openListener
 		wanted  *config.Broker // The desired configuration.
 		stopped bool
 	}
 }
 
-// door is one listener and its server.
-type door struct {
+// openListener is one listener and its server.
+type openListener struct {
 	config.Listener
-	net    net.Listener
-	keeper *keystore.Keeper // Nil without TLS.
-	tls    *config.TLS      // The keeper's current settings.
-	server *listener.Server // Nil until connections are accepted.
-	giveUp func()           // Cancels waiting requests.
+	socket         net.Listener
+	certificates   *keystore.Keeper // Nil without TLS.
+	tls            *config.TLS      // The keeper's current settings.
+	server         *listener.Server // Nil until connections are accepted.
+	cancelRequests func()           // Cancels waiting requests.
 }
 
-// Bound is a listener and the address it got.
-type Bound struct {
+// BoundListener is a listener and the address it got.
+type BoundListener struct {
 	Name string
 	Addr net.Addr
 	TLS  bool
 }
 
 // Bound returns the listeners and their bound addresses.
-func (b *Broker) Bound() (all []Bound) {
+func (b *Broker) Bound() (all []BoundListener) {
 	b.listeners.mu.Lock()
 	defer b.listeners.mu.Unlock()
 	for _, d := range b.listeners.mu.open {
-		all = append(all, Bound{d.Name, d.net.Addr(), d.Encrypted()})
+		all = append(all, BoundListener{d.Name, d.socket.Addr(), d.Encrypted()})
 	}
 	return all
 }
 
-func (l *listeners) init(b *Broker) { l.b, l.news = b, make(chan struct{}, 1) }
+func (l *listeners) init(b *Broker) { l.b, l.changed = b, make(chan struct{}, 1) }
 
 // openAll opens the configured listeners at startup. A dynamic setting must not prevent startup, because it could
 // then never be reverted. If such a listener fails to open, the static listener of that name is opened instead, and
@@ -76,11 +76,11 @@ func (l *listeners) openAll(wanted *config.Broker) error {
 			l.b.log("broker").Warn("cannot open listener, other nodes cannot join through it", "listener", w.String(), "err", err)
 			continue
 		}
-		secrets := wanted.TLS(w.Name)
-		changed := !reflect.DeepEqual(secrets, l.b.config.TLS(w.Name))
+		tlsSettings := wanted.TLS(w.Name)
+		changed := !reflect.DeepEqual(tlsSettings, l.b.config.TLS(w.Name))
 		if err != nil && (own < 0 || l.b.config.Doors()[own] != w || changed) {
 			l.b.log("broker").Error("cannot open listener", "listener", w.String(), "err", err)
-			if own < 0 || w.Encrypted() && changed && secrets.ClientAuth == "required" || weaker(l.b.config.Doors()[own], w) {
+			if own < 0 || w.Encrypted() && changed && tlsSettings.ClientAuth == "required" || isLessSecure(l.b.config.Doors()[own], w) {
 				continue
 			}
 			d, err = l.bind(l.b.config, l.b.config.Doors()[own])
@@ -96,20 +96,20 @@ func (l *listeners) openAll(wanted *config.Broker) error {
 	return nil
 }
 
-// weaker reports whether a lacks encryption or authentication that b requires.
-func weaker(a, b config.Listener) bool {
+// isLessSecure reports whether a lacks encryption or authentication that b requires.
+func isLessSecure(a, b config.Listener) bool {
 	return b.Encrypted() && !a.Encrypted() || b.Authenticated() && !a.Authenticated()
 }
 
-func (l *listeners) bind(c *config.Broker, w config.Listener) (*door, error) {
-	d := &door{Listener: w}
+func (l *listeners) bind(c *config.Broker, w config.Listener) (*openListener, error) {
+	d := &openListener{Listener: w}
 	if w.Encrypted() {
 		var err error
 		d.tls = c.TLS(w.Name)
 		if _, err = keystore.ParseNames(d.tls.Names); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", w.Name, err)
 		}
-		if d.keeper, err = keystore.Open(d.tls, func(err error) { l.renewed(w.Name, err) }); err != nil {
+		if d.certificates, err = keystore.Open(d.tls, func(err error) { l.logReload(w.Name, err) }); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", w.Name, err)
 		}
 	}
@@ -120,22 +120,22 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*door, error) {
 	if err := listener.SetBacklog(n, l.b.config.ListenBacklog); err != nil {
 		l.b.log("broker").Warn("cannot apply socket.listen.backlog.size", "listener", w.Name, "err", err)
 	}
-	d.net = n
+	d.socket = n
 	return d, nil
 }
 
-// secrets returns a listener's TLS settings, or nil if it is not open.
-func (l *listeners) secrets(name string) *config.TLS {
+// tlsSettings returns a listener's TLS settings, or nil if it is not open.
+func (l *listeners) tlsSettings(name string) *config.TLS {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := slices.IndexFunc(l.mu.open, func(d *door) bool { return d.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(l.mu.open, func(d *openListener) bool { return d.Name == name }); i >= 0 {
 		return l.mu.open[i].tls
 	}
 	return nil
 }
 
-// renewed logs the result of a certificate reload.
-func (l *listeners) renewed(name string, err error) {
+// logReload logs the result of a certificate reload.
+func (l *listeners) logReload(name string, err error) {
 	if err != nil {
 		l.b.log("broker").Error("cannot load changed certificates, keeping the old ones", "listener", name, "err", err)
 		return
@@ -149,29 +149,29 @@ func (l *listeners) advertised() map[string]kafkaapi.Address {
 	defer l.mu.Unlock()
 	out := map[string]kafkaapi.Address{}
 	for _, d := range l.mu.open {
-		out[d.Name] = l.address(d)
+		out[d.Name] = l.advertisedAddress(d)
 	}
 	return out
 }
 
-// address returns a listener's advertised address. An empty host means the address that the client connected to.
-func (l *listeners) address(d *door) kafkaapi.Address {
+// advertisedAddress returns a listener's advertised address. An empty host means the address that the client connected to.
+func (l *listeners) advertisedAddress(d *openListener) kafkaapi.Address {
 	for _, a := range slices.Concat(l.b.config.Advertised, l.b.config.AdvertisedNodes) {
 		if a.Name == d.Name {
 			return kafkaapi.Address{Host: a.Host, Port: int32(a.Port)}
 		}
 	}
-	if tcp, ok := d.net.Addr().(*net.TCPAddr); ok {
+	if tcp, ok := d.socket.Addr().(*net.TCPAddr); ok {
 		return kafkaapi.Address{Host: l.b.config.ControllerHost(d.Name), Port: int32(tcp.Port)}
 	}
 	return kafkaapi.Address{Port: int32(d.Port)}
 }
 
-// security is Kafka's number for the protocol of a listener.
-func (l *listeners) security(name string) int16 {
+// securityProtocol is Kafka's number for the protocol of a listener.
+func (l *listeners) securityProtocol(name string) int16 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i := slices.IndexFunc(l.mu.open, func(d *door) bool { return d.Name == name })
+	i := slices.IndexFunc(l.mu.open, func(d *openListener) bool { return d.Name == name })
 	if i < 0 {
 		return 0
 	}
@@ -179,17 +179,17 @@ func (l *listeners) security(name string) int16 {
 }
 
 // serve starts accepting connections, and applies listener changes until ctx ends.
-func (l *listeners) serve(ctx context.Context, limits *limits) {
+func (l *listeners) serve(ctx context.Context, limits *connectionLimits) {
 	l.mu.Lock()
 	for _, d := range l.mu.open {
-		l.run(ctx, d, limits)
+		l.startServer(ctx, d, limits)
 	}
 	l.mu.Unlock()
 	l.b.running.Go(func() {
 		for {
 			select {
-			case <-l.news:
-				l.follow(ctx, limits)
+			case <-l.changed:
+				l.reconcile(ctx, limits)
 			case <-ctx.Done():
 				return
 			}
@@ -197,68 +197,68 @@ func (l *listeners) serve(ctx context.Context, limits *limits) {
 	})
 }
 
-// run starts a listener's server. Caller holds mu.
-func (l *listeners) run(ctx context.Context, d *door, limits *limits) {
+// startServer starts a listener's server. Caller holds mu.
+func (l *listeners) startServer(ctx context.Context, d *openListener, limits *connectionLimits) {
 	c := l.b.config
-	ctx, d.giveUp = context.WithCancel(ctx)
+	ctx, d.cancelRequests = context.WithCancel(ctx)
 	d.server = listener.NewServer(listener.Options{
 		Budget: l.b.budget, MaxFrame: int(c.RequestMaxBytes), Idle: c.ConnectionsMaxIdle,
 		Name: d.Name, Gate: limits.gate,
 		SendBuffer: c.SendBufferBytes, ReceiveBuffer: c.ReceiveBufferBytes,
-		Lane: kafkaapi.Lane, TLS: d.config(), OptionalTLS: l.b.auth.OptionalTLS(d.Listener),
-		Open: l.b.receive(ctx, d.Listener, l.address(d)), Dropped: l.b.dropped,
+		Lane: kafkaapi.Lane, TLS: d.tlsConfig(), OptionalTLS: l.b.auth.OptionalTLS(d.Listener),
+		Open: l.b.sessionFactory(ctx, d.Listener, l.advertisedAddress(d)), Dropped: l.b.connectionDropped,
 	})
-	limits.watch(d.server)
+	limits.addServer(d.server)
 	l.b.running.Go(func() {
-		if err := d.server.Run(d.net); err != nil {
+		if err := d.server.Run(d.socket); err != nil {
 			l.b.fail(fmt.Errorf("listener %s: %w", d.Name, err))
 		}
 	})
 }
 
-// config returns the listener's TLS config, or nil without TLS.
-func (d *door) config() *tls.Config {
-	if d.keeper == nil {
+// tlsConfig returns the listener's TLS config, or nil without TLS.
+func (d *openListener) tlsConfig() *tls.Config {
+	if d.certificates == nil {
 		return nil
 	}
-	return d.keeper.Config()
+	return d.certificates.Config()
 }
 
-// want sets the desired listeners and certificates.
-func (l *listeners) want(wanted *config.Broker) {
+// reconfigure sets the desired listeners and certificates.
+func (l *listeners) reconfigure(wanted *config.Broker) {
 	l.mu.Lock()
 	l.mu.wanted = wanted
 	l.mu.Unlock()
 	select {
-	case l.news <- struct{}{}:
+	case l.changed <- struct{}{}:
 	default:
 	}
 }
 
-// follow opens, closes and changesBrokerConfig listeners to match the desired configuration.
-func (l *listeners) follow(ctx context.Context, limits *limits) {
+// reconcile opens, closes and changesBrokerConfig listeners to match the desired configuration.
+func (l *listeners) reconcile(ctx context.Context, limits *connectionLimits) {
 	l.mu.Lock()
 	c := l.mu.wanted
 	wanted := c.Doors()
 	missing := missingFrom(wanted, l.mu.open)
-	var surplus []*door
-	l.mu.open = slices.DeleteFunc(l.mu.open, func(d *door) bool {
+	var surplus []*openListener
+	l.mu.open = slices.DeleteFunc(l.mu.open, func(d *openListener) bool {
 		unwanted := !slices.ContainsFunc(wanted, func(w config.Listener) bool { return w.Name == d.Name })
 		if unwanted {
 			surplus = append(surplus, d)
-		} else if s := c.TLS(d.Name); d.keeper != nil && !reflect.DeepEqual(s, d.tls) {
-			err := d.keeper.Set(s)
+		} else if s := c.TLS(d.Name); d.certificates != nil && !reflect.DeepEqual(s, d.tls) {
+			err := d.certificates.Set(s)
 			if err == nil { // On failure, the next config change retries.
 				d.tls = s
 			}
-			l.renewed(d.Name, err)
+			l.logReload(d.Name, err)
 		}
 		return unwanted
 	})
 	l.mu.Unlock()
 	stopAll(ctx, surplus)
 	for _, d := range surplus {
-		limits.unwatch(d.server)
+		limits.removeServer(d.server)
 		l.b.log("broker").Info("listener closed", "listener", d.Name)
 	}
 	for _, w := range missing {
@@ -266,9 +266,9 @@ func (l *listeners) follow(ctx context.Context, limits *limits) {
 	}
 }
 
-func missingFrom(wanted []config.Listener, open []*door) (missing []config.Listener) {
+func missingFrom(wanted []config.Listener, open []*openListener) (missing []config.Listener) {
 	for _, w := range wanted {
-		if !slices.ContainsFunc(open, func(d *door) bool { return d.Name == w.Name }) {
+		if !slices.ContainsFunc(open, func(d *openListener) bool { return d.Name == w.Name }) {
 			missing = append(missing, w)
 		}
 	}
@@ -276,7 +276,7 @@ func missingFrom(wanted []config.Listener, open []*door) (missing []config.Liste
 }
 
 // add opens a listener while the node runs.
-func (l *listeners) add(ctx context.Context, c *config.Broker, w config.Listener, limits *limits) {
+func (l *listeners) add(ctx context.Context, c *config.Broker, w config.Listener, limits *connectionLimits) {
 	d, err := l.bind(c, w)
 	if err != nil {
 		l.b.log("broker").Error("cannot open listener", "listener", w.Name, "err", err)
@@ -285,28 +285,28 @@ func (l *listeners) add(ctx context.Context, c *config.Broker, w config.Listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.stopped {
-		d.net.Close()
+		d.socket.Close()
 		return
 	}
 	l.mu.open = append(l.mu.open, d)
-	l.run(ctx, d, limits)
-	l.b.log("broker").Info("listener opened", "listener", d.Name, "address", d.net.Addr().String())
+	l.startServer(ctx, d, limits)
+	l.b.log("broker").Info("listener opened", "listener", d.Name, "address", d.socket.Addr().String())
 }
 
 // stopAll stops listeners, giving their connections a few seconds to send pending responses.
-func stopAll(ctx context.Context, doors []*door) {
-	patience, cancel := context.WithTimeout(ctx, drainTimeout)
+func stopAll(ctx context.Context, listeners []*openListener) {
+	drain, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	var stopping sync.WaitGroup
-	for _, d := range doors {
+	for _, d := range listeners {
 		if d.server == nil {
-			d.net.Close()
+			d.socket.Close()
 			continue
 		}
 		stopping.Go(func() {
-			defer d.giveUp()
-			defer context.AfterFunc(patience, d.giveUp)()
-			d.server.Stop(patience)
+			defer d.cancelRequests()
+			defer context.AfterFunc(drain, d.cancelRequests)()
+			d.server.Stop(drain)
 		})
 	}
 	stopping.Wait()
@@ -339,29 +339,29 @@ func (l *listeners) servers() iter.Seq2[string, *listener.Server] {
 func (l *listeners) Endpoints() (all []metadata.Endpoint) {
 	for name, at := range l.advertised() {
 		if at.Host == "" {
-			at.Host = l.host(name)
+			at.Host = l.boundHost(name)
 		}
-		all = append(all, metadata.Endpoint{Listener: name, Host: at.Host, Port: uint16(at.Port), Security: l.security(name)})
+		all = append(all, metadata.Endpoint{Listener: name, Host: at.Host, Port: uint16(at.Port), Security: l.securityProtocol(name)})
 	}
-	slices.SortFunc(all, func(x, y metadata.Endpoint) int { return l.order(x.Listener) - l.order(y.Listener) })
+	slices.SortFunc(all, func(x, y metadata.Endpoint) int { return l.configIndex(x.Listener) - l.configIndex(y.Listener) })
 	return all
 }
 
-// host returns the host of a listener without an advertised address: its bound address or, for a wildcard, an
+// boundHost returns the host of a listener without an advertised address: its bound address or, for a wildcard, an
 // address of this machine.
-func (l *listeners) host(name string) string {
+func (l *listeners) boundHost(name string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, d := range l.mu.open {
 		if d.Name == name {
-			return l.b.localAddress.HostOf(d.net.Addr())
+			return l.b.localAddress.HostOf(d.socket.Addr())
 		}
 	}
 	return discovery.Loopback
 }
 
-// order returns a listener's index in the configuration.
-func (l *listeners) order(name string) int {
+// configIndex returns a listener's index in the configuration.
+func (l *listeners) configIndex(name string) int {
 	return slices.IndexFunc(l.b.config.Doors(), func(c config.Listener) bool { return c.Name == name })
 }
 
@@ -370,7 +370,7 @@ func (l *listeners) IsBoundTo(name string, ip net.IP, port int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, d := range l.mu.open {
-		if tcp, ok := d.net.Addr().(*net.TCPAddr); ok && d.Name == name {
+		if tcp, ok := d.socket.Addr().(*net.TCPAddr); ok && d.Name == name {
 			return tcp.Port == port && (tcp.IP.Equal(ip) || tcp.IP.IsUnspecified() && isLocalIP(ip))
 		}
 	}

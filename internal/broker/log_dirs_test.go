@@ -15,26 +15,26 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// quiet is a listener to which nobody comes.
-type quiet struct {
+// idleListener is a listener to which nobody comes.
+type idleListener struct {
 	closed chan struct{}
 }
 
-func (q quiet) Accept() (net.Conn, error) {
-	<-q.closed
+func (req idleListener) Accept() (net.Conn, error) {
+	<-req.closed
 	return nil, net.ErrClosed
 }
 
-func (q quiet) Close() error {
+func (req idleListener) Close() error {
 	select {
-	case <-q.closed:
+	case <-req.closed:
 	default:
-		close(q.closed)
+		close(req.closed)
 	}
 	return nil
 }
 
-func (q quiet) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
+func (req idleListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
 
 func start(fs vfs.FS, options ...string) (*Broker, error) {
 	cfg, _, err := config.Load(config.Sources{
@@ -45,7 +45,7 @@ func start(fs vfs.FS, options ...string) (*Broker, error) {
 	}
 	return Start(Options{
 		Config: cfg, FS: fs, Log: slog.New(slog.DiscardHandler), Now: time.Now,
-		Listen: func(string, string) (net.Listener, error) { return quiet{make(chan struct{})}, nil },
+		Listen: func(string, string) (net.Listener, error) { return idleListener{make(chan struct{})}, nil },
 	})
 }
 
@@ -61,7 +61,7 @@ func mustStart(t *testing.T, fs vfs.FS, options ...string) *Broker {
 // A node keeps its identity, is elected anew at each start, and gives back all
 // it holds when it stops, or does not start: synctest would see a goroutine
 // that stays.
-func TestIdentity(t *testing.T) {
+func TestNodeKeepsIdentityAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		b := mustStart(t, mem, "node.id=7")
@@ -105,7 +105,7 @@ func copyMeta(t *testing.T, fs vfs.FS, from, to string) {
 
 // Two directories belong to one node; the second may be missing, the first,
 // with the metadata log, may not.
-func TestTwoDirectories(t *testing.T) {
+func TestOnlyMetadataDirectoryIsRequired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		broken := ""
@@ -139,7 +139,7 @@ func TestTwoDirectories(t *testing.T) {
 }
 
 // What keeps a node from its directory is one sentence that says what to do.
-func TestDirectoryRefused(t *testing.T) {
+func TestUnusableDirectoryErrorsGiveAdvice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := func(fs vfs.FS, want string, options ...string) {
 			t.Helper()
@@ -191,7 +191,7 @@ func TestDirectoryRefused(t *testing.T) {
 // A node whose data directories are named in another order, or not all of them,
 // would begin anew beside its logs. It does not start, and the next start finds
 // all as it was.
-func TestDirectoryOrder(t *testing.T) {
+func TestReorderedLogDirsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		f := func(dirs, want string, more ...string) {

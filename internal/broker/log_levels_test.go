@@ -9,13 +9,13 @@ import (
 )
 
 // Levels are changed and described as Kafka's tools do it (KIP-412).
-func TestLoggersOverTheWire(t *testing.T) {
-	inWorld(t, []string{"log.level=warn,quorum=error"}, func(w *world) {
+func TestAlterAndDescribeBrokerLoggers(t *testing.T) {
+	withBroker(t, []string{"log.level=warn,quorum=error"}, func(w *fixture) {
 		described := func(name string) (level string) {
 			t.Helper()
-			q := wire.NewDescribeConfigsRequest()
-			q.Resources = []wire.DescribeConfigsRequestDescribeConfigsResource{{ResourceType: int8(metadata.ResourceBrokerLogger), ResourceName: "1"}}
-			for _, c := range ask[*wire.DescribeConfigsResponse](w.main(), q).Results[0].Configs {
+			req := wire.NewDescribeConfigsRequest()
+			req.Resources = []wire.DescribeConfigsRequestDescribeConfigsResource{{ResourceType: int8(metadata.ResourceBrokerLogger), ResourceName: "1"}}
+			for _, c := range roundTrip[*wire.DescribeConfigsResponse](w.mainClient(), req).Results[0].Configs {
 				if c.Name == name {
 					level = *c.Value
 				}
@@ -24,12 +24,12 @@ func TestLoggersOverTheWire(t *testing.T) {
 		}
 		alter := func(name string, op int8, level string) {
 			t.Helper()
-			q := wire.NewIncrementalAlterConfigsRequest()
-			q.Resources = []wire.IncrementalAlterConfigsRequestAlterConfigsResource{{
+			req := wire.NewIncrementalAlterConfigsRequest()
+			req.Resources = []wire.IncrementalAlterConfigsRequestAlterConfigsResource{{
 				ResourceType: int8(metadata.ResourceBrokerLogger), ResourceName: "1",
 				Configs: []wire.IncrementalAlterConfigsRequestAlterableConfig{{Name: name, ConfigOperation: op, Value: &level}},
 			}}
-			if r := ask[*wire.IncrementalAlterConfigsResponse](w.main(), q).Responses[0]; r.ErrorCode != 0 {
+			if r := roundTrip[*wire.IncrementalAlterConfigsResponse](w.mainClient(), req).Responses[0]; r.ErrorCode != 0 {
 				t.Fatalf("%s=%s: %d %s", name, level, r.ErrorCode, *r.ErrorMessage)
 			}
 		}

@@ -12,12 +12,12 @@ import (
 )
 
 // commitAt commits an offset of partition 0 of a topic for a group.
-func (w *world) commitAt(group, topic string, offset int64) {
+func (w *fixture) commitAt(group, topic string, offset int64) {
 	w.t.Helper()
-	q := wire.NewOffsetCommitRequest()
-	q.GroupID, q.GenerationIDOrMemberEpoch = group, -1
-	q.Topics = []wire.OffsetCommitRequestTopic{{Name: topic, Partitions: []wire.OffsetCommitRequestPartition{{CommittedOffset: offset, CommittedLeaderEpoch: -1}}}}
-	r := askAt[*wire.OffsetCommitResponse](w.main(), q, 8)
+	req := wire.NewOffsetCommitRequest()
+	req.GroupID, req.GenerationIDOrMemberEpoch = group, -1
+	req.Topics = []wire.OffsetCommitRequestTopic{{Name: topic, Partitions: []wire.OffsetCommitRequestPartition{{CommittedOffset: offset, CommittedLeaderEpoch: -1}}}}
+	r := roundTripVersion[*wire.OffsetCommitResponse](w.mainClient(), req, 8)
 	if code := r.Topics[0].Partitions[0].ErrorCode; code != 0 {
 		w.t.Fatalf("commit: %v", wire.ErrorCode(code))
 	}
@@ -25,17 +25,17 @@ func (w *world) commitAt(group, topic string, offset int64) {
 
 // How far a group is behind is told in records, and as the age of the first of them.
 func TestGroupLag(t *testing.T) {
-	inWorld(t, []string{"offsets.topic.num.partitions=3"}, func(w *world) {
-		w.create("t")
-		w.find(ofGroup, "g")
-		w.put("t", "a", "b")
+	withBroker(t, []string{"offsets.topic.num.partitions=3"}, func(w *fixture) {
+		w.createTopic("t")
+		w.awaitCoordinator(groupCoordinator, "g")
+		w.produceValues("t", "a", "b")
 		time.Sleep(time.Hour)
-		w.put("t", "c", "d")
+		w.produceValues("t", "c", "d")
 		time.Sleep(time.Minute)
 		f := func(offset int64, records, seconds string) {
 			t.Helper()
 			w.commitAt("g", "t", offset)
-			_, page := get(t, w.b, "/metrics")
+			_, page := httpGet(t, w.b, "/metrics")
 			for _, want := range []string{`lag_records{group="g",topic="t"} ` + records, `lag_seconds{group="g",topic="t"} ` + seconds, "lags_hidden 0"} {
 				if !strings.Contains(page, "\nbarnabas_group_"+want) {
 					t.Errorf("at %d there is no %s", offset, want)
@@ -50,14 +50,14 @@ func TestGroupLag(t *testing.T) {
 
 // Clients make groups as they like, and /metrics has the worst of them.
 func TestGroupLagIsBounded(t *testing.T) {
-	inWorld(t, []string{"offsets.topic.num.partitions=1"}, func(w *world) {
-		w.create("t")
-		w.find(ofGroup, "g")
-		w.put("t", "a")
+	withBroker(t, []string{"offsets.topic.num.partitions=1"}, func(w *fixture) {
+		w.createTopic("t")
+		w.awaitCoordinator(groupCoordinator, "g")
+		w.produceValues("t", "a")
 		for i := range metrics.MaxLagSeries + 2 {
 			w.commitAt(fmt.Sprint("g", i), "t", int64(min(i, 1)))
 		}
-		_, page := get(t, w.b, "/metrics")
+		_, page := httpGet(t, w.b, "/metrics")
 		if n := strings.Count(page, "\nbarnabas_group_lag_records{"); n != metrics.MaxLagSeries {
 			t.Errorf("%d series", n)
 		}
@@ -70,17 +70,17 @@ func TestGroupLagIsBounded(t *testing.T) {
 }
 
 // The end of a transaction is counted, as Kafka does, but is no record that somebody has yet to read.
-func TestMarkersAreNoDelay(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		w.create("t")
-		w.find(ofGroup, "g")
+func TestTransactionMarkersAddNoTimeLag(t *testing.T) {
+	withBroker(t, nil, func(w *fixture) {
+		w.createTopic("t")
+		w.awaitCoordinator(groupCoordinator, "g")
 		marker := partition.Marker{ProducerID: 1, Committed: true}
-		if _, err := w.part("t", 0).AppendMarker(marker, time.Now()); err != nil {
+		if _, err := w.partition("t", 0).AppendMarker(marker, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		w.commitAt("g", "t", 0)
-		if _, page := get(t, w.b, "/metrics"); !strings.Contains(page, `lag_records{group="g",topic="t"} 1`) || !strings.Contains(page, `lag_seconds{group="g",topic="t"} 0`) {
+		if _, page := httpGet(t, w.b, "/metrics"); !strings.Contains(page, `lag_records{group="g",topic="t"} 1`) || !strings.Contains(page, `lag_seconds{group="g",topic="t"} 0`) {
 			t.Error("a marker is taken for a record")
 		}
 	})

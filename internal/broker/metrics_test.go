@@ -25,8 +25,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// get asks a broker for a page.
-func get(t testing.TB, b *Broker, path string) (int, string) {
+// httpGet asks a broker for a page.
+func httpGet(t testing.TB, b *Broker, path string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
 	httpapi.NewHandler(b.httpOptions()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
@@ -37,8 +37,8 @@ func get(t testing.TB, b *Broker, path string) (int, string) {
 	return w.Code, string(body)
 }
 
-// topics makes topics of so many partitions.
-func topics(t testing.TB, b *Broker, name string, partitions int32) {
+// createTopicDirectly makes topics of so many partitions.
+func createTopicDirectly(t testing.TB, b *Broker, name string, partitions int32) {
 	t.Helper()
 	err := b.quorum.Propose(t.Context(), func(i *metadata.Image) ([]metadata.Record, error) {
 		rules := controller.Rules{Config: b.config, Place: b.replicas.Load().Place, Random: rand.Reader}
@@ -54,12 +54,12 @@ func topics(t testing.TB, b *Broker, name string, partitions int32) {
 }
 
 // Every number that a node can have at rest is there, and says what it should.
-func TestMetrics(t *testing.T) {
+func TestMetricsOfIdleNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem(), "metrics.partitions=true")
-		topics(t, b, "t", 3)
+		createTopicDirectly(t, b, "t", 3)
 		synctest.Wait()
-		_, page := get(t, b, "/metrics")
+		_, page := httpGet(t, b, "/metrics")
 		f := func(want string) {
 			t.Helper()
 			if !slices.Contains(strings.Split(page, "\n"), want) {
@@ -89,22 +89,22 @@ func TestMetrics(t *testing.T) {
 
 // Per-partition series come and go while the node runs.
 func TestPartitionMetrics(t *testing.T) {
-	decidesBroker(t, "metrics.partitions=true", false, true, func(w *world) bool {
-		w.create("t")
-		_, page := get(t, w.b, "/metrics")
+	checkBrokerSetting(t, "metrics.partitions=true", false, true, func(w *fixture) bool {
+		w.createTopic("t")
+		_, page := httpGet(t, w.b, "/metrics")
 		return strings.Contains(page, `barnabas_partition_end_offset{partition="0",topic="t"} 0`)
 	})
 }
 
 // Per-partition series are there only for who asks for them.
-func TestPartitionMetricsAreOff(t *testing.T) {
+func TestPartitionMetricsAreOffByDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem())
-		topics(t, b, "secret", 1)
-		if _, page := get(t, b, "/metrics"); strings.Contains(page, "secret") {
+		createTopicDirectly(t, b, "secret", 1)
+		if _, page := httpGet(t, b, "/metrics"); strings.Contains(page, "secret") {
 			t.Error("a topic is named")
 		}
-		if code, _ := get(t, b, "/debug/pprof/"); code != http.StatusNotFound {
+		if code, _ := httpGet(t, b, "/debug/pprof/"); code != http.StatusNotFound {
 			t.Errorf("profiles: %d", code)
 		}
 		if err := b.Stop(); err != nil {
@@ -117,7 +117,7 @@ func TestProfiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem(), "http.pprof=true")
 		for _, path := range []string{"/debug/pprof/", "/debug/pprof/cmdline", "/debug/pprof/heap", "/debug/pprof/symbol"} {
-			if code, _ := get(t, b, path); code != http.StatusOK {
+			if code, _ := httpGet(t, b, path); code != http.StatusOK {
 				t.Errorf("%s: %d", path, code)
 			}
 		}
@@ -130,9 +130,9 @@ func TestProfiles(t *testing.T) {
 // Whatever clients push, /metrics is a page that Prometheus takes: one name for
 // metrics of several kinds must not make two series of one.
 func TestMixedClientMetrics(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
+	withBroker(t, nil, func(w *fixture) {
 		w.subscribe("s", "metrics=*")
-		get1 := ask[*wire.GetTelemetrySubscriptionsResponse](w.main(), wire.NewGetTelemetrySubscriptionsRequest())
+		subscription := roundTrip[*wire.GetTelemetrySubscriptionsResponse](w.mainClient(), wire.NewGetTelemetrySubscriptionsRequest())
 		field := func(number byte, fields ...[]byte) []byte {
 			body := slices.Concat(fields...)
 			return append([]byte{number<<3 | 2, byte(len(body))}, body...)
@@ -143,17 +143,17 @@ func TestMixedClientMetrics(t *testing.T) {
 		varint := func(number, v byte) []byte { return []byte{number << 3, v} }
 		value := field(1, fixed(4, math.Float64bits(2)))
 		name := field(1, []byte("x"))
-		q := wire.NewPushTelemetryRequest()
-		q.ClientInstanceID, q.SubscriptionID, q.Terminating = get1.ClientInstanceID, get1.SubscriptionID, true
-		q.Metrics = field(1, field(2,
+		req := wire.NewPushTelemetryRequest()
+		req.ClientInstanceID, req.SubscriptionID, req.Terminating = subscription.ClientInstanceID, subscription.SubscriptionID, true
+		req.Metrics = field(1, field(2,
 			field(2, name, field(5, value)),
 			field(2, name, field(7, value, varint(2, 1), varint(3, 1))),
 			field(2, name, field(9, field(1, fixed(4, 3), fixed(5, math.Float64bits(6))), varint(2, 1))),
 		))
-		if code := ask[*wire.PushTelemetryResponse](w.main(), q).ErrorCode; code != 0 {
+		if code := roundTrip[*wire.PushTelemetryResponse](w.mainClient(), req).ErrorCode; code != 0 {
 			t.Fatal(code)
 		}
-		code, page := get(t, w.b, "/metrics")
+		code, page := httpGet(t, w.b, "/metrics")
 		if code != http.StatusOK {
 			t.Fatalf("%d: %s", code, page)
 		}
@@ -171,17 +171,17 @@ func TestMixedClientMetrics(t *testing.T) {
 
 // Who asks for metrics and does not read them keeps others out for a while, not
 // for ever.
-func TestSlowScrapesEnd(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		l := &pipes{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
+func TestSlowScrapesTimeOut(t *testing.T) {
+	withBroker(t, nil, func(w *fixture) {
+		l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
 		server := httpapi.NewHTTPServer(httpapi.NewHandler(w.b.httpOptions()), w.b.log("broker"))
 		ended := make(chan error)
 		go func() { ended <- server.Serve(l) }()
 		scrape := func() net.Conn {
-			ours, theirs := net.Pipe()
-			l.conns <- theirs
-			io.WriteString(ours, "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
-			return ours
+			clientEnd, serverEnd := net.Pipe()
+			l.conns <- serverEnd
+			io.WriteString(clientEnd, "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
+			return clientEnd
 		}
 		status := func(c net.Conn) int {
 			r, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -213,9 +213,9 @@ func TestSlowScrapesEnd(t *testing.T) {
 }
 
 // A directory that has only the metadata log fills as others do.
-func TestMetadataDirectoryIsShown(t *testing.T) {
-	inWorld(t, []string{"log.dirs=/a", "metadata.log.dir=/m"}, func(w *world) {
-		_, page := get(t, w.b, "/metrics")
+func TestMetadataDirectoryHasMetrics(t *testing.T) {
+	withBroker(t, []string{"log.dirs=/a", "metadata.log.dir=/m"}, func(w *fixture) {
+		_, page := httpGet(t, w.b, "/metrics")
 		for _, want := range []string{`datadir_online{dir="/m"} 1`, `datadir_full{dir="/m"} 0`, `datadir_free_bytes{dir="/m"} `, `datadir_used_ratio{dir="/m"} `, `datadir_online{dir="/a"} 1`} {
 			if n := strings.Count(page, "\nbarnabas_"+want); n != 1 {
 				t.Errorf("%s: %d times", want, n)
@@ -225,9 +225,9 @@ func TestMetadataDirectoryIsShown(t *testing.T) {
 }
 
 // A path may have any bytes, a label may not: no reason to end.
-func TestOddDirectory(t *testing.T) {
-	inWorld(t, []string{"log.dirs=/a\xff"}, func(w *world) {
-		if code, page := get(t, w.b, "/metrics"); code != http.StatusOK || !strings.Contains(page, "barnabas_datadir_online{dir=\"/a\uFFFDFF\"} 1\n") {
+func TestInvalidUTF8InDirectoryLabel(t *testing.T) {
+	withBroker(t, []string{"log.dirs=/a\xff"}, func(w *fixture) {
+		if code, page := httpGet(t, w.b, "/metrics"); code != http.StatusOK || !strings.Contains(page, "barnabas_datadir_online{dir=\"/a\uFFFDFF\"} 1\n") {
 			t.Errorf("%d: %s", code, page)
 		}
 	})
@@ -244,7 +244,7 @@ func TestQuotasReachMetrics(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, page := get(t, b, "/metrics"); !strings.Contains(page, `barnabas_quota_entities{key="connection_creation_rate"} 1`) {
+		if _, page := httpGet(t, b, "/metrics"); !strings.Contains(page, `barnabas_quota_entities{key="connection_creation_rate"} 1`) {
 			t.Error("the quota is not shown")
 		}
 		if err := b.Stop(); err != nil {
@@ -262,7 +262,7 @@ func BenchmarkScrape(b *testing.B) {
 				b.Fatal(err)
 			}
 			for i := range 2 {
-				topics(b, n, fmt.Sprint("t", i), 5000)
+				createTopicDirectly(b, n, fmt.Sprint("t", i), 5000)
 			}
 			pages := httpapi.NewHandler(n.httpOptions())
 			b.ReportAllocs()

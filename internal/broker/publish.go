@@ -35,7 +35,7 @@ func (b *Broker) reconfigure(d *metadata.Delta, i *metadata.Image) {
 	if changesBrokerConfig(d) {
 		cfg := b.configFor(i)
 		b.replicas.Load().Reconfigure(cfg)
-		b.listeners.want(cfg)
+		b.listeners.reconfigure(cfg)
 	}
 }
 
@@ -43,7 +43,7 @@ func (b *Broker) reconfigure(d *metadata.Delta, i *metadata.Image) {
 // enforced.
 func (b *Broker) applyLimitsAndACLs(d *metadata.Delta, i *metadata.Image) {
 	if d.Quotas || changesBrokerConfig(d) {
-		b.limits.Load().set(i)
+		b.limits.Load().apply(i)
 	}
 	if d.ACLs {
 		b.member.HeartbeatAfter(i.End())

@@ -13,24 +13,24 @@ func TestApiVersionsDuringSASL(t *testing.T) {
 		"listeners=PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms=PLAIN",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config=x required user_olga=a;",
 	}
-	inWorld(t, options, func(w *world) {
-		c := w.dialFrom(local, "127.0.0.1:9093")
-		if !c.lives() || c.lives() {
+	withBroker(t, options, func(w *fixture) {
+		c := w.dialFrom(clientIP, "127.0.0.1:9093")
+		if !c.isAlive() || c.isAlive() {
 			t.Error("want exactly one response before the handshake")
 		}
 
-		c = w.dialFrom(local, "127.0.0.1:9093")
-		ask[*wire.SaslHandshakeResponse](c, &wire.SaslHandshakeRequest{Mechanism: "PLAIN"})
-		if code := wire.ErrorCode(askAt[*wire.ApiVersionsResponse](c, wire.NewApiVersionsRequest(), 2).ErrorCode); code != wire.IllegalSaslState {
+		c = w.dialFrom(clientIP, "127.0.0.1:9093")
+		roundTrip[*wire.SaslHandshakeResponse](c, &wire.SaslHandshakeRequest{Mechanism: "PLAIN"})
+		if code := wire.ErrorCode(roundTripVersion[*wire.ApiVersionsResponse](c, wire.NewApiVersionsRequest(), 2).ErrorCode); code != wire.IllegalSaslState {
 			t.Errorf("after the handshake: %v", code)
 		}
-		if c.send(&wire.SaslAuthenticateRequest{AuthBytes: []byte("\x00olga\x00a")}, 1) && c.frame() != nil {
+		if c.send(&wire.SaslAuthenticateRequest{AuthBytes: []byte("\x00olga\x00a")}, 1) && c.readFrame() != nil {
 			t.Error("authentication continues after ILLEGAL_SASL_STATE")
 		}
 
-		c = w.dialFrom(local, "127.0.0.1:9093")
-		if _, refusal := c.logIn(sasl.Plain("olga", "a")); refusal != "" || !c.lives() || !c.lives() {
-			t.Errorf("after authentication: %q", refusal)
+		c = w.dialFrom(clientIP, "127.0.0.1:9093")
+		if _, rejection := c.authenticate(sasl.Plain("olga", "a")); rejection != "" || !c.isAlive() || !c.isAlive() {
+			t.Errorf("after authentication: %q", rejection)
 		}
 	})
 }

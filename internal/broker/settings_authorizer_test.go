@@ -17,16 +17,16 @@ func TestAuthorizerSettings(t *testing.T) {
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:olga; User:ANONYMOUS",
 			"allow.everyone.if.no.acl.found=" + open,
 		}
-		inWorld(t, options, func(w *world) {
+		withBroker(t, options, func(w *fixture) {
 			create := func(user, topic string) wire.ErrorCode {
-				c := w.dialFrom(local, "127.0.0.1:9093")
-				if _, refused := c.logIn(sasl.Plain(user, "a")); refused != "" {
-					t.Fatal(refused)
+				c := w.dialFrom(clientIP, "127.0.0.1:9093")
+				if _, rejection := c.authenticate(sasl.Plain(user, "a")); rejection != "" {
+					t.Fatal(rejection)
 				}
-				q := wire.NewCreateTopicsRequest()
-				x := wire.Extend(&q.Topics)
-				x.Name, x.NumPartitions, x.ReplicationFactor, q.TimeoutMs = topic, 1, 1, 10_000
-				return wire.ErrorCode(ask[*wire.CreateTopicsResponse](c, q).Topics[0].ErrorCode)
+				req := wire.NewCreateTopicsRequest()
+				x := wire.Extend(&req.Topics)
+				x.Name, x.NumPartitions, x.ReplicationFactor, req.TimeoutMs = topic, 1, 1, 10_000
+				return wire.ErrorCode(roundTrip[*wire.CreateTopicsResponse](c, req).Topics[0].ErrorCode)
 			}
 			if e := create("olga", "a"); e != wire.None {
 				t.Errorf("a super user: %v", e)
@@ -37,27 +37,27 @@ func TestAuthorizerSettings(t *testing.T) {
 			if !strings.Contains(w.log.String(), `msg="access allowed" room=api user=olga host=10.0.0.1 operation=CREATE type=TOPIC name=a api=CreateTopics`) {
 				t.Errorf("the log does not tell who made a topic:\n%s", w.log.String())
 			}
-			said := strings.Contains(w.log.String(), `msg="access denied" room=api user=pepi host=10.0.0.1 operation=CREATE type=TOPIC name=b api=CreateTopics`)
-			if said != (want != wire.None) {
+			logged := strings.Contains(w.log.String(), `msg="access denied" room=api user=pepi host=10.0.0.1 operation=CREATE type=TOPIC name=b api=CreateTopics`)
+			if logged != (want != wire.None) {
 				t.Errorf("the log has, with %s:\n%s", open, w.log.String())
 			}
 		})
 	}
 }
 
-// TestStrangerIsNoNode: with rules of access nobody is taken for a node because of the listener he came by.
-func TestStrangerIsNoNode(t *testing.T) {
+// TestUnauthenticatedClientIsNotANode: with rules of access nobody is taken for a node because of the listener he came by.
+func TestUnauthenticatedClientIsNotANode(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093", "controller.listener.names=CONTROLLER",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 	}
-	inWorld(t, options, func(w *world) {
+	withBroker(t, options, func(w *fixture) {
 		for _, port := range []string{"9092", "9093"} {
-			for _, q := range []wire.Request{wire.NewEnvelopeRequest(), wire.NewFetchSnapshotRequest(), wire.NewBrokerHeartbeatRequest(), wire.NewVoteRequest()} {
-				c := w.dialFrom(local, "127.0.0.1:"+port)
-				api, _ := wire.LookupAPI(q.Key())
-				if c.send(q, api.MaxVersion) && c.frame() != nil {
-					t.Errorf("%s by %s is answered to a stranger", q.Key(), port)
+			for _, req := range []wire.Request{wire.NewEnvelopeRequest(), wire.NewFetchSnapshotRequest(), wire.NewBrokerHeartbeatRequest(), wire.NewVoteRequest()} {
+				c := w.dialFrom(clientIP, "127.0.0.1:"+port)
+				api, _ := wire.LookupAPI(req.Key())
+				if c.send(req, api.MaxVersion) && c.readFrame() != nil {
+					t.Errorf("%s by %s is answered to a stranger", req.Key(), port)
 				}
 			}
 		}

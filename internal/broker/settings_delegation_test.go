@@ -11,25 +11,25 @@ import (
 func TestDelegationSettings(t *testing.T) {
 	create := func(want wire.ErrorCode, options ...string) (r *wire.CreateDelegationTokenResponse, again []byte) {
 		t.Helper()
-		inWorld(t, append(options, "listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT",
-			"sasl.enabled.mechanisms=PLAIN", `listener.name.users.plain.sasl.jaas.config=PlainLoginModule required user_olga=a;`), func(w *world) {
-			logIn := func() *client {
-				c := w.dialFrom(local, "127.0.0.1:9093")
-				if _, refused := c.logIn(sasl.Plain("olga", "a")); refused != "" {
-					t.Fatal(refused)
+		withBroker(t, append(options, "listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT",
+			"sasl.enabled.mechanisms=PLAIN", `listener.name.users.plain.sasl.jaas.config=PlainLoginModule required user_olga=a;`), func(w *fixture) {
+			authenticate := func() *client {
+				c := w.dialFrom(clientIP, "127.0.0.1:9093")
+				if _, rejection := c.authenticate(sasl.Plain("olga", "a")); rejection != "" {
+					t.Fatal(rejection)
 				}
 				return c
 			}
-			q := wire.NewCreateDelegationTokenRequest()
-			q.MaxLifetimeMs = -1
-			if r = ask[*wire.CreateDelegationTokenResponse](logIn(), q); wire.ErrorCode(r.ErrorCode) != want {
+			req := wire.NewCreateDelegationTokenRequest()
+			req.MaxLifetimeMs = -1
+			if r = roundTrip[*wire.CreateDelegationTokenResponse](authenticate(), req); wire.ErrorCode(r.ErrorCode) != want {
 				t.Errorf("%q: %v, want %v", options, wire.ErrorCode(r.ErrorCode), want)
 			}
 			if want == wire.None { // It is there after a restart.
 				w.restart()
 				all := wire.NewDescribeDelegationTokenRequest()
 				all.Owners = nil
-				if got := ask[*wire.DescribeDelegationTokenResponse](logIn(), all); len(got.Tokens) == 1 {
+				if got := roundTrip[*wire.DescribeDelegationTokenResponse](authenticate(), all); len(got.Tokens) == 1 {
 					again = got.Tokens[0].Hmac
 				}
 			}

@@ -11,18 +11,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// served is how many of some connections are answered, from each of addresses
+// countServed is how many of some connections are answered, from each of addresses
 // one after the other and all kept open.
-func (w *world) served(n int, addresses ...string) (served int) {
+func (w *fixture) countServed(n int, addresses ...string) (served int) {
 	w.t.Helper()
 	var all []*client
 	for range n {
 		for _, ip := range addresses {
-			all = append(all, w.dialFrom(ip, usual))
+			all = append(all, w.dialFrom(ip, defaultListener))
 		}
 	}
 	for _, c := range all {
-		if c.lives() {
+		if c.isAlive() {
 			served++
 		}
 	}
@@ -30,35 +30,35 @@ func (w *world) served(n int, addresses ...string) (served int) {
 }
 
 func TestConnectionSettings(t *testing.T) {
-	decidesBroker(t, "connections.max.idle.ms=5000", true, false, func(w *world) bool {
+	checkBrokerSetting(t, "connections.max.idle.ms=5000", true, false, func(w *fixture) bool {
 		c := w.dial()
-		alive := c.lives()
+		alive := c.isAlive()
 		time.Sleep(time.Minute)
-		return alive && c.lives()
+		return alive && c.isAlive()
 	})
-	four := func(w *world) int {
-		w.hangUp()
-		return w.served(2, "10.0.0.1", "10.0.0.2")
+	four := func(w *fixture) int {
+		w.disconnect()
+		return w.countServed(2, "10.0.0.1", "10.0.0.2")
 	}
-	decidesBroker(t, "max.connections=3", 4, 3, four)
-	decidesBroker(t, "listener.name.plaintext.max.connections=3", 4, 3, four)
-	decidesBroker(t, "max.connections.per.ip=1", 4, 2, four)
-	decidesBroker(t, "max.connections.per.ip.overrides=10.0.0.2:1", 4, 3, four)
-	rate := func(w *world) bool {
-		w.hangUp()
+	checkBrokerSetting(t, "max.connections=3", 4, 3, four)
+	checkBrokerSetting(t, "listener.name.plaintext.max.connections=3", 4, 3, four)
+	checkBrokerSetting(t, "max.connections.per.ip=1", 4, 2, four)
+	checkBrokerSetting(t, "max.connections.per.ip.overrides=10.0.0.2:1", 4, 3, four)
+	rate := func(w *fixture) bool {
+		w.disconnect()
 		began := time.Now()
-		w.served(30, local)
+		w.countServed(30, clientIP)
 		return time.Since(began) > 15*time.Second
 	}
-	decidesBroker(t, "max.connection.creation.rate=1", false, true, rate)
-	decidesBroker(t, "listener.name.plaintext.max.connection.creation.rate=1", false, true, rate)
+	checkBrokerSetting(t, "max.connection.creation.rate=1", false, true, rate)
+	checkBrokerSetting(t, "listener.name.plaintext.max.connection.creation.rate=1", false, true, rate)
 	// More samples let more connections come at once.
-	decidesBroker(t, "quota.window.num=31", true, false, rate, "max.connection.creation.rate=1")
-	decidesBroker(t, "quota.window.size.seconds=31", true, false, rate, "max.connection.creation.rate=1")
+	checkBrokerSetting(t, "quota.window.num=31", true, false, rate, "max.connection.creation.rate=1")
+	checkBrokerSetting(t, "quota.window.size.seconds=31", true, false, rate, "max.connection.creation.rate=1")
 }
 
-// hangUp ends the connection of main.
-func (w *world) hangUp() {
+// disconnect ends the connection of main.
+func (w *fixture) disconnect() {
 	if w.client != nil {
 		w.client.conn.Close()
 	}
@@ -68,53 +68,53 @@ func (w *world) hangUp() {
 
 func TestQuotaWindowSettings(t *testing.T) {
 	// How many topics may be made at once when one a second is allowed.
-	made := func(w *world) (n int) {
-		q := wire.NewAlterClientQuotasRequest()
-		q.Entries = []wire.AlterClientQuotasRequestEntryData{{
+	countCreated := func(w *fixture) (n int) {
+		req := wire.NewAlterClientQuotasRequest()
+		req.Entries = []wire.AlterClientQuotasRequestEntryData{{
 			Entity: []wire.AlterClientQuotasRequestEntityData{{EntityType: "client-id"}},
 			Ops:    []wire.AlterClientQuotasRequestOpData{{Key: "controller_mutation_rate", Value: 1}},
 		}}
-		for _, e := range ask[*wire.AlterClientQuotasResponse](w.main(), q).Entries {
+		for _, e := range roundTrip[*wire.AlterClientQuotasResponse](w.mainClient(), req).Entries {
 			if e.ErrorCode != 0 {
 				t.Fatal(*e.ErrorMessage)
 			}
 		}
 		for n = 0; n < 100; n++ {
-			q := wire.NewCreateTopicsRequest()
-			q.Topics = []wire.CreateTopicsRequestCreatableTopic{{Name: fmt.Sprint("t", n), NumPartitions: 1, ReplicationFactor: 1}}
-			if ask[*wire.CreateTopicsResponse](w.main(), q).Topics[0].ErrorCode != 0 {
+			req := wire.NewCreateTopicsRequest()
+			req.Topics = []wire.CreateTopicsRequestCreatableTopic{{Name: fmt.Sprint("t", n), NumPartitions: 1, ReplicationFactor: 1}}
+			if roundTrip[*wire.CreateTopicsResponse](w.mainClient(), req).Topics[0].ErrorCode != 0 {
 				break
 			}
 		}
 		return n
 	}
-	decidesBroker(t, "controller.quota.window.num=3", 12, 4, made)
-	decidesBroker(t, "controller.quota.window.size.seconds=2", 12, 23, made)
+	checkBrokerSetting(t, "controller.quota.window.num=3", 12, 4, countCreated)
+	checkBrokerSetting(t, "controller.quota.window.size.seconds=2", 12, 23, countCreated)
 }
 
 func TestTelemetrySettings(t *testing.T) {
-	decidesBroker(t, "telemetry.max.bytes=1000", int16(0), int16(wire.TelemetryTooLarge), func(w *world) int16 {
-		get := ask[*wire.GetTelemetrySubscriptionsResponse](w.main(), wire.NewGetTelemetrySubscriptionsRequest())
-		q := wire.NewPushTelemetryRequest()
-		q.ClientInstanceID, q.SubscriptionID = get.ClientInstanceID, get.SubscriptionID
-		q.Metrics = append([]byte{15<<3 | 2, 998&127 | 128, 998 >> 7}, make([]byte, 998)...) // A field that nobody knows.
-		q.Terminating = true                                                                 // Or it would be too early.
-		return ask[*wire.PushTelemetryResponse](w.main(), q).ErrorCode
+	checkBrokerSetting(t, "telemetry.max.bytes=1000", int16(0), int16(wire.TelemetryTooLarge), func(w *fixture) int16 {
+		get := roundTrip[*wire.GetTelemetrySubscriptionsResponse](w.mainClient(), wire.NewGetTelemetrySubscriptionsRequest())
+		req := wire.NewPushTelemetryRequest()
+		req.ClientInstanceID, req.SubscriptionID = get.ClientInstanceID, get.SubscriptionID
+		req.Metrics = append([]byte{15<<3 | 2, 998&127 | 128, 998 >> 7}, make([]byte, 998)...) // A field that nobody knows.
+		req.Terminating = true                                                                 // Or it would be too early.
+		return roundTrip[*wire.PushTelemetryResponse](w.mainClient(), req).ErrorCode
 	})
 }
 
 // subscribe makes a subscription to client metrics.
-func (w *world) subscribe(name string, settings ...string) {
-	w.alter(ofClientMetrics, name, settings...)
+func (w *fixture) subscribe(name string, settings ...string) {
+	w.alterConfigs(clientMetricsResource, name, settings...)
 }
 
 // TestSubscriptions: clients are asked for what subscriptions say.
 func TestSubscriptions(t *testing.T) {
 	f := func(every int32, metrics string, settings ...string) {
 		t.Helper()
-		inWorld(t, nil, func(w *world) {
+		withBroker(t, nil, func(w *fixture) {
 			w.subscribe("s", settings...)
-			got := ask[*wire.GetTelemetrySubscriptionsResponse](w.main(), wire.NewGetTelemetrySubscriptionsRequest())
+			got := roundTrip[*wire.GetTelemetrySubscriptionsResponse](w.mainClient(), wire.NewGetTelemetrySubscriptionsRequest())
 			if got.PushIntervalMs != every || fmt.Sprint(got.RequestedMetrics) != metrics {
 				t.Errorf("%v: each %d ms %v", settings, got.PushIntervalMs, got.RequestedMetrics)
 			}
@@ -129,17 +129,17 @@ func TestSubscriptions(t *testing.T) {
 }
 
 func TestListenerSettings(t *testing.T) {
-	told := func(w *world, at string) string {
-		c := w.dialFrom(local, at)
-		b := ask[*wire.MetadataResponse](c, wire.NewMetadataRequest()).Brokers[0]
+	advertised := func(w *fixture, at string) string {
+		c := w.dialFrom(clientIP, at)
+		b := roundTrip[*wire.MetadataResponse](c, wire.NewMetadataRequest()).Brokers[0]
 		return fmt.Sprint(b.Host, ":", b.Port)
 	}
 	two := []string{
 		"listeners=IN://127.0.0.1:1111,OUT://127.0.0.1:2222", "listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT",
 		"inter.broker.listener.name=IN",
 	}
-	inWorld(t, append(two, "advertised.listeners=IN://in.example:1,OUT://out.example:2"), func(w *world) {
-		if in, out := told(w, "127.0.0.1:1111"), told(w, "127.0.0.1:2222"); in != "in.example:1" || out != "out.example:2" {
+	withBroker(t, append(two, "advertised.listeners=IN://in.example:1,OUT://out.example:2"), func(w *fixture) {
+		if in, out := advertised(w, "127.0.0.1:1111"), advertised(w, "127.0.0.1:2222"); in != "in.example:1" || out != "out.example:2" {
 			t.Error(in, out)
 		}
 	})
@@ -156,19 +156,19 @@ func TestListenerSettings(t *testing.T) {
 // TestListenersChange: listeners come and go while the node runs, and what is
 // set survives; what cannot be opened does no harm.
 func TestListenersChange(t *testing.T) {
-	at := func(w *world, address string) string {
+	at := func(w *fixture, address string) string {
 		w.mu.Lock()
 		l := w.mu.listeners[address]
 		w.mu.Unlock()
 		switch {
 		case l == nil:
 			return "absent"
-		case !w.dialFrom(local, address).lives():
+		case !w.dialFrom(clientIP, address).isAlive():
 			return "closed"
 		}
 		return "open"
 	}
-	inWorld(t, []string{"inter.broker.listener.name=PLAINTEXT"}, func(w *world) {
+	withBroker(t, []string{"inter.broker.listener.name=PLAINTEXT"}, func(w *fixture) {
 		f := func(when, first, added string) {
 			t.Helper()
 			synctest.Wait()
@@ -180,22 +180,22 @@ func TestListenersChange(t *testing.T) {
 			}
 		}
 		f("at first", "open", "absent")
-		w.alter(ofBroker, "1", "listeners=PLAINTEXT://127.0.0.1:9092,NEW://127.0.0.1:1234,BAD://127.0.0.1:6666",
+		w.alterConfigs(brokerResource, "1", "listeners=PLAINTEXT://127.0.0.1:9092,NEW://127.0.0.1:1234,BAD://127.0.0.1:6666",
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,NEW:PLAINTEXT,BAD:PLAINTEXT")
 		f("added", "open", "open")
-		c := w.dialFrom(local, "127.0.0.1:1234")
-		if b := ask[*wire.MetadataResponse](c, wire.NewMetadataRequest()).Brokers[0]; b.Port != 1234 {
+		c := w.dialFrom(clientIP, "127.0.0.1:1234")
+		if b := roundTrip[*wire.MetadataResponse](c, wire.NewMetadataRequest()).Brokers[0]; b.Port != 1234 {
 			t.Errorf("told to go to port %d", b.Port)
 		}
 		w.restart()
 		f("started anew", "open", "open")
-		c = w.dialFrom(local, "127.0.0.1:1234")
-		w.setFor("1", "listeners=PLAINTEXT://127.0.0.1:9092")
+		c = w.dialFrom(clientIP, "127.0.0.1:1234")
+		w.setBrokerConfig("1", "listeners=PLAINTEXT://127.0.0.1:9092")
 		f("taken away", "open", "closed")
-		if c.lives() {
+		if c.isAlive() {
 			t.Error("a connection to a closed listener lives")
 		}
-		w.setFor("1", "listeners=PLAINTEXT://127.0.0.1:6666")
+		w.setBrokerConfig("1", "listeners=PLAINTEXT://127.0.0.1:6666")
 		w.restart()
 		f("moved to where it cannot be", "open", "absent")
 	})

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func TestTokenSettings(t *testing.T) {
+func TestOAuthSettings(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestTokenSettings(t *testing.T) {
 		prefix + "sasl.oauthbearer.clock.skew.seconds=1", "sasl.oauthbearer.allow.unverified.issuer=true", "sasl.oauthbearer.allow.unverified.audience=true",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:olga;User:ANONYMOUS",
 	}
-	inWorld(t, options, func(w *world) {
+	withBroker(t, options, func(w *fixture) {
 		f := func(port string, claims map[string]any, want wire.ErrorCode) *client {
 			t.Helper()
 			claims["iat"] = time.Now().Unix()
@@ -52,19 +52,19 @@ func TestTokenSettings(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := w.dialFrom(local, "127.0.0.1:"+port)
-			life, refused := c.logIn(sasl.OAuthBearer(func(context.Context) (string, error) { return token, nil }, nil))
+			c := w.dialFrom(clientIP, "127.0.0.1:"+port)
+			lifetime, rejection := c.authenticate(sasl.OAuthBearer(func(context.Context) (string, error) { return token, nil }, nil))
 			if want == wire.SaslAuthenticationFailed {
-				if !strings.Contains(refused, "the broker refuses the token") {
-					t.Errorf("%v: %q", claims, refused)
+				if !strings.Contains(rejection, "the broker refuses the token") {
+					t.Errorf("%v: %q", claims, rejection)
 				}
 				return c
 			}
-			if refused != "" || life <= 0 || life > time.Minute {
-				t.Errorf("%v: %q, for %v", claims, refused, life)
+			if rejection != "" || lifetime <= 0 || lifetime > time.Minute {
+				t.Errorf("%v: %q, for %v", claims, rejection, lifetime)
 			}
-			q := wire.NewDescribeLogDirsRequest()
-			if e := wire.ErrorCode(ask[*wire.DescribeLogDirsResponse](c, q).ErrorCode); e != want {
+			req := wire.NewDescribeLogDirsRequest()
+			if e := wire.ErrorCode(roundTrip[*wire.DescribeLogDirsResponse](c, req).ErrorCode); e != want {
 				t.Errorf("%v: %v", claims, e)
 			}
 			return c
@@ -81,13 +81,13 @@ func TestTokenSettings(t *testing.T) {
 		}
 
 		// Another issuer is named while the broker runs: the old one is believed no more.
-		w.alter(ofBroker, "1", prefix+"sasl.oauthbearer.expected.issuer=village")
+		w.alterConfigs(brokerResource, "1", prefix+"sasl.oauthbearer.expected.issuer=village")
 		f("9093", map[string]any{"iss": "castle", "aud": "letters", "name": "olga", "exp": soon}, wire.SaslAuthenticationFailed)
 		f("9093", map[string]any{"iss": "village", "aud": "letters", "name": "olga", "exp": soon}, wire.None)
 
 		// The login ends with the token.
 		time.Sleep(time.Minute + time.Second)
-		if c.conn.SetDeadline(time.Now().Add(time.Minute)); c.send(wire.NewMetadataRequest(), 9) && c.frame() != nil {
+		if c.conn.SetDeadline(time.Now().Add(time.Minute)); c.send(wire.NewMetadataRequest(), 9) && c.readFrame() != nil {
 			t.Error("a login outlives its token")
 		}
 		// An old key counts no longer than the issuer has it.

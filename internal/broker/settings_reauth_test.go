@@ -11,8 +11,8 @@ import (
 
 const plainModule = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 
-// TestLoginEnds: whatever version a client speaks, its login ends, and who renews it needs the password of now.
-func TestLoginEnds(t *testing.T) {
+// TestSASLSessionExpires: whatever version a client speaks, its login ends, and who renews it needs the password of now.
+func TestSASLSessionExpires(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093,OTHERS://127.0.0.1:9094",
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT,OTHERS:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
@@ -20,84 +20,84 @@ func TestLoginEnds(t *testing.T) {
 		"listener.name.users.plain.sasl.jaas.config=" + plainModule + "user_olga='castle';",
 		"listener.name.others.plain.sasl.jaas.config=" + plainModule + `user_olga="castle";`,
 	}
-	inWorld(t, options, func(w *world) {
-		knows := func(c *client) bool {
+	withBroker(t, options, func(w *fixture) {
+		getsMetadata := func(c *client) bool {
 			c.conn.SetDeadline(time.Now().Add(time.Minute))
-			return c.send(wire.NewMetadataRequest(), 9) && c.frame() != nil
+			return c.send(wire.NewMetadataRequest(), 9) && c.readFrame() != nil
 		}
-		if got := w.b.listeners.security("USERS"); got != 2 {
+		if got := w.b.listeners.securityProtocol("USERS"); got != 2 {
 			t.Errorf("SASL_PLAINTEXT is registered as %d", got)
 		}
-		old := w.dialFrom(local, "127.0.0.1:9093")
+		old := w.dialFrom(clientIP, "127.0.0.1:9093")
 		h := wire.NewSaslHandshakeRequest()
 		h.Mechanism = "PLAIN"
-		ask[*wire.SaslHandshakeResponse](old, h)
-		q := wire.NewSaslAuthenticateRequest()
-		q.AuthBytes = []byte("\x00olga\x00castle")
-		if r := askAt[*wire.SaslAuthenticateResponse](old, q, 0); r.ErrorCode != 0 || !knows(old) {
+		roundTrip[*wire.SaslHandshakeResponse](old, h)
+		req := wire.NewSaslAuthenticateRequest()
+		req.AuthBytes = []byte("\x00olga\x00castle")
+		if r := roundTripVersion[*wire.SaslAuthenticateResponse](old, req, 0); r.ErrorCode != 0 || !getsMetadata(old) {
 			t.Errorf("%d", r.ErrorCode)
 		}
 		time.Sleep(61 * time.Second)
-		if knows(old) {
+		if getsMetadata(old) {
 			t.Error("the login of a client that speaks version 0 counts for ever")
 		}
 
-		other := w.dialFrom(local, "127.0.0.1:9094")
-		if life, refusal := other.logIn(sasl.Plain("olga", "castle")); life != 30*time.Second || refusal != "" {
-			t.Errorf("the life of a mechanism's logins: %v, %q", life, refusal)
+		other := w.dialFrom(clientIP, "127.0.0.1:9094")
+		if lifetime, rejection := other.authenticate(sasl.Plain("olga", "castle")); lifetime != 30*time.Second || rejection != "" {
+			t.Errorf("the life of a mechanism's logins: %v, %q", lifetime, rejection)
 		}
 
-		c := w.dialFrom(local, "127.0.0.1:9093")
-		if _, refusal := c.logIn(sasl.Plain("olga", "castle")); refusal != "" {
-			t.Error(refusal)
+		c := w.dialFrom(clientIP, "127.0.0.1:9093")
+		if _, rejection := c.authenticate(sasl.Plain("olga", "castle")); rejection != "" {
+			t.Error(rejection)
 		}
-		w.setFor("1", "listener.name.users.plain.sasl.jaas.config="+plainModule+`user_olga="village";`)
-		if _, refusal := w.dialFrom(local, "127.0.0.1:9093").logIn(sasl.Plain("olga", "village")); refusal != "" {
-			t.Errorf("new password: %s", refusal)
+		w.setBrokerConfig("1", "listener.name.users.plain.sasl.jaas.config="+plainModule+`user_olga="village";`)
+		if _, rejection := w.dialFrom(clientIP, "127.0.0.1:9093").authenticate(sasl.Plain("olga", "village")); rejection != "" {
+			t.Errorf("new password: %s", rejection)
 		}
-		if _, refusal := c.logIn(sasl.Plain("olga", "castle")); !strings.Contains(refusal, "Invalid username") {
-			t.Errorf("a login is renewed with the password of before: %q", refusal)
+		if _, rejection := c.authenticate(sasl.Plain("olga", "castle")); !strings.Contains(rejection, "Invalid username") {
+			t.Errorf("a login is renewed with the password of before: %q", rejection)
 		}
 	})
 }
 
-// TestLoginOfOldClients: those that know no SaslAuthenticate send the bare words of the mechanism.
-func TestLoginOfOldClients(t *testing.T) {
+// TestSASLHandshakeV0: those that know no SaslAuthenticate send the bare words of the mechanism.
+func TestSASLHandshakeV0(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093",
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
 		"listener.name.users.plain.sasl.jaas.config=" + plainModule + `user_olga="castle" "user_K., =ö"="ä ,=\"";`,
 	}
-	inWorld(t, options, func(w *world) {
-		for words, want := range map[string]bool{"\x00olga\x00castle": true, "\x00K., =ö\x00ä ,=\"": true, "\x00olga\x00village": false, "x": false} {
-			c := w.dialFrom(local, "127.0.0.1:9093")
+	withBroker(t, options, func(w *fixture) {
+		for token, want := range map[string]bool{"\x00olga\x00castle": true, "\x00K., =ö\x00ä ,=\"": true, "\x00olga\x00village": false, "x": false} {
+			c := w.dialFrom(clientIP, "127.0.0.1:9093")
 			h := wire.NewSaslHandshakeRequest()
 			h.Mechanism = "PLAIN"
-			askAt[*wire.SaslHandshakeResponse](c, h, 0)
-			if _, err := c.conn.Write(append([]byte{0, 0, 0, byte(len(words))}, words...)); err != nil {
+			roundTripVersion[*wire.SaslHandshakeResponse](c, h, 0)
+			if _, err := c.conn.Write(append([]byte{0, 0, 0, byte(len(token))}, token...)); err != nil {
 				t.Fatal(err)
 			}
-			if in := c.frame() != nil && c.send(wire.NewMetadataRequest(), 9) && c.frame() != nil; in != want {
-				t.Errorf("%q: let in: %v", words, in)
+			if in := c.readFrame() != nil && c.send(wire.NewMetadataRequest(), 9) && c.readFrame() != nil; in != want {
+				t.Errorf("%q: let in: %v", token, in)
 			}
 		}
 	})
 }
 
-// TestLoginKeepsMechanism: a login is renewed by the mechanism that it began with.
-func TestLoginKeepsMechanism(t *testing.T) {
+// TestReauthenticationKeepsMechanism: a login is renewed by the mechanism that it began with.
+func TestReauthenticationKeepsMechanism(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "connections.max.reauth.ms=60000",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config=" + plainModule + `user_olga="castle";`,
 	}
-	inWorld(t, options, func(w *world) {
-		c := w.dialFrom(local, "127.0.0.1:9093")
-		if _, refusal := c.logIn(sasl.Plain("olga", "castle")); refusal != "" {
-			t.Error(refusal)
+	withBroker(t, options, func(w *fixture) {
+		c := w.dialFrom(clientIP, "127.0.0.1:9093")
+		if _, rejection := c.authenticate(sasl.Plain("olga", "castle")); rejection != "" {
+			t.Error(rejection)
 		}
 		h := wire.NewSaslHandshakeRequest()
 		h.Mechanism = "SCRAM-SHA-256"
-		if r := ask[*wire.SaslHandshakeResponse](c, h); r.ErrorCode != 0 || c.lives() {
+		if r := roundTrip[*wire.SaslHandshakeResponse](c, h); r.ErrorCode != 0 || c.isAlive() {
 			t.Errorf("error %d, or the connection stays", r.ErrorCode)
 		}
 	})

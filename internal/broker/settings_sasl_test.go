@@ -11,41 +11,41 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// logIn has a client prove who it is, and returns how long that counts, or the refusal.
-func (c *client) logIn(m sasl.Mechanism) (life time.Duration, refusal string) {
+// authenticate has a client prove who it is, and returns how long that counts, or the refusal.
+func (c *client) authenticate(m sasl.Mechanism) (lifetime time.Duration, rejection string) {
 	c.t.Helper()
 	h := wire.NewSaslHandshakeRequest()
 	h.Mechanism = m.Name()
-	if r := ask[*wire.SaslHandshakeResponse](c, h); r.ErrorCode != 0 {
+	if r := roundTrip[*wire.SaslHandshakeResponse](c, h); r.ErrorCode != 0 {
 		return 0, wire.ErrorCode(r.ErrorCode).Error()
 	}
-	talk, err := m.Begin(c.t.Context())
+	exchange, err := m.Begin(c.t.Context())
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	for said := []byte(nil); ; {
-		words, done, err := talk.Next(said)
+	for logged := []byte(nil); ; {
+		token, done, err := exchange.Next(logged)
 		if err != nil { // It is told in words of the mechanism.
 			return 0, err.Error()
 		}
-		if done && len(words) == 0 {
-			return life, ""
+		if done && len(token) == 0 {
+			return lifetime, ""
 		}
-		q := wire.NewSaslAuthenticateRequest()
-		q.AuthBytes = words
-		r := ask[*wire.SaslAuthenticateResponse](c, q)
+		req := wire.NewSaslAuthenticateRequest()
+		req.AuthBytes = token
+		r := roundTrip[*wire.SaslAuthenticateResponse](c, req)
 		if r.ErrorCode != 0 {
 			return 0, *r.ErrorMessage
 		}
-		life = time.Duration(r.SessionLifetimeMs) * time.Millisecond
-		if said = r.AuthBytes; done && len(said) == 0 {
-			return life, ""
+		lifetime = time.Duration(r.SessionLifetimeMs) * time.Millisecond
+		if logged = r.AuthBytes; done && len(logged) == 0 {
+			return lifetime, ""
 		}
 	}
 }
 
-// TestLoginSettings: who has to log in can do nothing before, and is the one whose password it is.
-func TestLoginSettings(t *testing.T) {
+// TestSASLSettings: who has to log in can do nothing before, and is the one whose password it is.
+func TestSASLSettings(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093,SCRAM://127.0.0.1:9094",
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT,SCRAM:SASL_PLAINTEXT",
@@ -53,20 +53,20 @@ func TestLoginSettings(t *testing.T) {
 		`listener.name.users.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="x" password="y" user_olga="ca\"stle" user_pepi=village;`,
 		"listener.name.scram.connections.max.reauth.ms=60000", "sasl.server.max.receive.size=1000", "connection.failed.authentication.delay.ms=700",
 	}
-	inWorld(t, options, func(w *world) {
-		users := func() *client { return w.dialFrom(local, "127.0.0.1:9093") }
-		scram := func() *client { return w.dialFrom(local, "127.0.0.1:9094") }
-		knows := func(c *client) bool {
+	withBroker(t, options, func(w *fixture) {
+		users := func() *client { return w.dialFrom(clientIP, "127.0.0.1:9093") }
+		scram := func() *client { return w.dialFrom(clientIP, "127.0.0.1:9094") }
+		getsMetadata := func(c *client) bool {
 			c.t.Helper()
 			c.conn.SetDeadline(time.Now().Add(time.Minute))
-			return c.send(wire.NewMetadataRequest(), 9) && c.frame() != nil
+			return c.send(wire.NewMetadataRequest(), 9) && c.readFrame() != nil
 		}
 		f := func(c *client, m sasl.Mechanism, want string) {
 			t.Helper()
-			if _, refusal := c.logIn(m); !strings.Contains(refusal, want) || want == "" && refusal != "" {
-				t.Errorf("%s: %q, want %q", m.Name(), refusal, want)
+			if _, rejection := c.authenticate(m); !strings.Contains(rejection, want) || want == "" && rejection != "" {
+				t.Errorf("%s: %q, want %q", m.Name(), rejection, want)
 			}
-			if in := knows(c); in != (want == "") {
+			if in := getsMetadata(c); in != (want == "") {
 				t.Errorf("%s, %q: answered afterwards: %v", m.Name(), want, in)
 			}
 		}
@@ -87,11 +87,11 @@ func TestLoginSettings(t *testing.T) {
 			wire.NewAlterUserScramCredentialsRequest(), wire.NewBrokerHeartbeatRequest(), wire.NewVoteRequest(), wire.NewDescribeConfigsRequest(),
 		} {
 			c := users()
-			if !c.lives() {
+			if !c.isAlive() {
 				t.Error("ApiVersions is not answered")
 			}
 			api, _ := wire.LookupAPI(op.Key())
-			if c.send(op, api.MaxVersion) && c.frame() != nil {
+			if c.send(op, api.MaxVersion) && c.readFrame() != nil {
 				t.Errorf("%s is answered to a stranger", op.Key())
 			}
 		}
@@ -100,18 +100,18 @@ func TestLoginSettings(t *testing.T) {
 		f(scram(), sasl.ScramSHA512("olga", "forest"), "invalid credentials")
 		password := func(c *client, user string) {
 			t.Helper()
-			q := wire.NewAlterUserScramCredentialsRequest()
-			u := wire.Extend(&q.Upsertions)
+			req := wire.NewAlterUserScramCredentialsRequest()
+			u := wire.Extend(&req.Upsertions)
 			u.Name, u.Mechanism, u.Iterations, u.Salt = user, 2, 4096, []byte("salt of olga")
 			var err error
 			if u.SaltedPassword, err = pbkdf2.Key(sha512.New, "forest", u.Salt, 4096, sha512.Size); err != nil {
 				t.Fatal(err)
 			}
-			if r := ask[*wire.AlterUserScramCredentialsResponse](c, q); len(r.Results) != 1 || r.Results[0].ErrorCode != 0 {
+			if r := roundTrip[*wire.AlterUserScramCredentialsResponse](c, req); len(r.Results) != 1 || r.Results[0].ErrorCode != 0 {
 				t.Errorf("%+v", r)
 			}
 		}
-		password(w.main(), "olga")
+		password(w.mainClient(), "olga")
 		f(scram(), sasl.ScramSHA512("olga", "forest"), "")
 		f(scram(), sasl.ScramSHA512("olga", "Forest"), "invalid credentials")
 		f(users(), sasl.ScramSHA256("olga", "forest"), "invalid credentials") // Another mechanism has other keys.
@@ -121,53 +121,53 @@ func TestLoginSettings(t *testing.T) {
 		f(c, sasl.ScramSHA512("olga", "forest"), "")
 
 		// A login ends, unless it is renewed, by the same user.
-		password(w.main(), "frieda")
-		life, refusal := c.logIn(sasl.ScramSHA512("olga", "forest"))
-		if life != time.Minute || refusal != "" {
-			t.Errorf("for %v, %q", life, refusal)
+		password(w.mainClient(), "frieda")
+		lifetime, rejection := c.authenticate(sasl.ScramSHA512("olga", "forest"))
+		if lifetime != time.Minute || rejection != "" {
+			t.Errorf("for %v, %q", lifetime, rejection)
 		}
 		time.Sleep(50 * time.Second)
-		if _, refusal := c.logIn(sasl.ScramSHA512("olga", "forest")); refusal != "" || !knows(c) {
-			t.Errorf("%q", refusal)
+		if _, rejection := c.authenticate(sasl.ScramSHA512("olga", "forest")); rejection != "" || !getsMetadata(c) {
+			t.Errorf("%q", rejection)
 		}
 		time.Sleep(50 * time.Second)
-		if !knows(c) {
+		if !getsMetadata(c) {
 			t.Error("a renewed login has ended")
 		}
 		other := scram()
 		f(other, sasl.ScramSHA512("olga", "forest"), "")
 		f(other, sasl.ScramSHA512("frieda", "forest"), "another user")
 		time.Sleep(11 * time.Second)
-		if knows(c) {
+		if getsMetadata(c) {
 			t.Error("a login counts for ever")
 		}
 
 		// Strangers get little, and not for long.
 		big := users()
-		q := wire.NewSaslAuthenticateRequest()
-		q.AuthBytes = make([]byte, 1000)
-		if big.send(q, 2) && big.frame() != nil {
+		req := wire.NewSaslAuthenticateRequest()
+		req.AuthBytes = make([]byte, 1000)
+		if big.send(req, 2) && big.readFrame() != nil {
 			t.Error("a stranger's request of more than sasl.server.max.receive.size is read")
 		}
 		silent, slow := users(), users()
 		time.Sleep(20 * time.Second)
-		if !slow.lives() {
+		if !slow.isAlive() {
 			t.Error("gone after 20 s")
 		}
 		time.Sleep(11 * time.Second)
-		if slow.lives() || silent.lives() {
+		if slow.isAlive() || silent.isAlive() {
 			t.Error("a stranger stays for ever")
 		}
 		known := users()
 		f(known, sasl.Plain("pepi", "village"), "")
 		time.Sleep(5 * time.Minute)
-		if !knows(known) {
+		if !getsMetadata(known) {
 			t.Error("who is known had to go")
 		}
 
 		// Where nobody has to log in, nobody can.
-		if _, refusal := w.main().logIn(sasl.Plain("olga", "x")); refusal != "ILLEGAL_SASL_STATE" {
-			t.Errorf("%q", refusal)
+		if _, rejection := w.mainClient().authenticate(sasl.Plain("olga", "x")); rejection != "ILLEGAL_SASL_STATE" {
+			t.Errorf("%q", rejection)
 		}
 	})
 }

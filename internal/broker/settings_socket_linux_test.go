@@ -18,13 +18,13 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// spied is a listener that shows the node's end of its connections.
-type spied struct {
+// recordingListener is a listener that shows the node's end of its connections.
+type recordingListener struct {
 	net.Listener
 	conns chan net.Conn
 }
 
-func (s spied) Accept() (net.Conn, error) {
+func (s recordingListener) Accept() (net.Conn, error) {
 	c, err := s.Listener.Accept()
 	if err == nil {
 		s.conns <- c
@@ -32,8 +32,8 @@ func (s spied) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// peek reads something of a socket.
-func peek(t *testing.T, c syscall.Conn, f func(fd int) (int, error)) (got int) {
+// readSocketOption reads something of a socket.
+func readSocketOption(t *testing.T, c syscall.Conn, f func(fd int) (int, error)) (got int) {
 	t.Helper()
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -64,7 +64,7 @@ func TestSocketSettings(t *testing.T) {
 			Listen: func(string, string) (net.Listener, error) {
 				l, err := net.Listen("tcp", "127.0.0.1:0")
 				if real = l; spy {
-					return spied{l, conns}, err
+					return recordingListener{l, conns}, err
 				}
 				return l, err
 			},
@@ -81,11 +81,11 @@ func TestSocketSettings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ours := <-conns
+		clientEnd := <-conns
 		// The sizes are set after the connection was accepted, and doubled by Linux.
 		var got int
 		for range 1000 {
-			got = peek(t, ours.(*net.TCPConn), func(fd int) (int, error) { return unix.GetsockoptInt(fd, unix.SOL_SOCKET, option) })
+			got = readSocketOption(t, clientEnd.(*net.TCPConn), func(fd int) (int, error) { return unix.GetsockoptInt(fd, unix.SOL_SOCKET, option) })
 			if got == 60000 {
 				break
 			}
@@ -102,7 +102,7 @@ func TestSocketSettings(t *testing.T) {
 	buffer("socket.send.buffer.bytes", unix.SO_SNDBUF)
 	buffer("socket.receive.buffer.bytes", unix.SO_RCVBUF)
 	b, l := started(false, "socket.listen.backlog.size=7")
-	got := peek(t, l, func(fd int) (int, error) {
+	got := readSocketOption(t, l, func(fd int) (int, error) {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err != nil {
 			return 0, err
@@ -117,8 +117,8 @@ func TestSocketSettings(t *testing.T) {
 	}
 }
 
-// TestPagesWhileStarting: a node whose start takes long says that it lives, and is not ready.
-func TestPagesWhileStarting(t *testing.T) {
+// TestHTTPDuringStartup: a node whose start takes long says that it lives, and is not ready.
+func TestHTTPDuringStartup(t *testing.T) {
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -129,10 +129,10 @@ func TestPagesWhileStarting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	began, goOn := make(chan struct{}), make(chan struct{})
+	began, resume := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	slow := vfs.NewFaulty(vfs.NewMem(), func(vfs.Op) error {
-		once.Do(func() { close(began); <-goOn })
+		once.Do(func() { close(began); <-resume })
 		return nil
 	})
 	type started struct {
@@ -143,7 +143,7 @@ func TestPagesWhileStarting(t *testing.T) {
 	go func() {
 		b, err := Start(Options{
 			Config: cfg, FS: slow, Log: slog.New(slog.DiscardHandler), Now: time.Now,
-			Listen: func(string, string) (net.Listener, error) { return quiet{make(chan struct{})}, nil },
+			Listen: func(string, string) (net.Listener, error) { return idleListener{make(chan struct{})}, nil },
 		})
 		done <- started{b, err}
 	}()
@@ -174,7 +174,7 @@ func TestPagesWhileStarting(t *testing.T) {
 	}
 	<-began
 	f("while it starts", http.StatusServiceUnavailable, "barnabas_ready 0", "barnabas_build_info")
-	close(goOn)
+	close(resume)
 	s := <-done
 	if s.err != nil {
 		t.Fatal(s.err)
@@ -186,9 +186,9 @@ func TestPagesWhileStarting(t *testing.T) {
 	}
 }
 
-// TestPagesListen: the pages for those who operate the node are where http.listen
+// TestHTTPListener: the pages for those who operate the node are where http.listen
 // says, or nowhere.
-func TestPagesListen(t *testing.T) {
+func TestHTTPListener(t *testing.T) {
 	f := func(at string, want bool, options ...string) {
 		t.Helper()
 		cfg, _, err := config.Load(config.Sources{
@@ -199,7 +199,7 @@ func TestPagesListen(t *testing.T) {
 		}
 		b, err := Start(Options{
 			Config: cfg, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler), Now: time.Now,
-			Listen: func(string, string) (net.Listener, error) { return quiet{make(chan struct{})}, nil },
+			Listen: func(string, string) (net.Listener, error) { return idleListener{make(chan struct{})}, nil },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -212,12 +212,12 @@ func TestPagesListen(t *testing.T) {
 			get := func(path, password string, status int) {
 				t.Helper()
 				scheme := map[bool]string{true: "https://", false: "http://"}[cfg.HTTPTLS]
-				q, err := http.NewRequestWithContext(t.Context(), http.MethodGet, scheme+b.HTTPAddr().String()+path, nil)
+				req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, scheme+b.HTTPAddr().String()+path, nil)
 				if err != nil {
 					t.Fatal(err)
 				}
-				q.SetBasicAuth("olga", password)
-				r, err := cl.Do(q)
+				req.SetBasicAuth("olga", password)
+				r, err := cl.Do(req)
 				if err != nil || r.StatusCode != status {
 					t.Errorf("%s with %v: %v, %v", path, options, r, err)
 				} else {
@@ -238,5 +238,5 @@ func TestPagesListen(t *testing.T) {
 	f("127.0.0.1:0", true)
 	f("", false)
 	f("127.0.0.1:0", true, "http.login=olga:castle")
-	f("127.0.0.1:0", true, "http.tls=true", "listener.name.http.ssl.keystore.location="+certificatesOfTests+"server.pem")
+	f("127.0.0.1:0", true, "http.tls=true", "listener.name.http.ssl.keystore.location="+testCertificates+"server.pem")
 }

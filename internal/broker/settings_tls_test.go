@@ -12,18 +12,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-const certificatesOfTests = "../security/keystore/testdata/"
+const testCertificates = "../security/keystore/testdata/"
 
-// encrypted dials a listener as a client that trusts the certificate of tests.
-func (w *world) encrypted(listener string, o *tls.Config) *client {
+// dialTLS dials a listener as a client that trusts the certificate of tests.
+func (w *fixture) dialTLS(listener string, o *tls.Config) *client {
 	w.t.Helper()
-	text, err := os.ReadFile(certificatesOfTests + "server.pem")
+	text, err := os.ReadFile(testCertificates + "server.pem")
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	o.ServerName, o.RootCAs = "castle", x509.NewCertPool()
 	o.RootCAs.AppendCertsFromPEM(text)
-	c := w.dialFrom(local, listener)
+	c := w.dialFrom(clientIP, listener)
 	c.conn = tls.Client(c.conn, o)
 	return c
 }
@@ -31,7 +31,7 @@ func (w *world) encrypted(listener string, o *tls.Config) *client {
 // TestTLSSettings: listeners encrypt, each as its own settings or those of all say.
 func TestTLSSettings(t *testing.T) {
 	file := func(name string) string {
-		b, err := os.ReadFile(certificatesOfTests + name)
+		b, err := os.ReadFile(testCertificates + name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,69 +41,69 @@ func TestTLSSettings(t *testing.T) {
 	options := []string{
 		"listeners=CLIENTS://127.0.0.1:9093,PROVEN://127.0.0.1:9094,OLD://127.0.0.1:9095,TEXT://127.0.0.1:9096,PLAINTEXT://127.0.0.1:9092",
 		"listener.security.protocol.map=CLIENTS:SSL,PROVEN:SSL,OLD:SSL,TEXT:SSL,PLAINTEXT:PLAINTEXT",
-		"ssl.keystore.location=" + certificatesOfTests + "server.jks", "ssl.keystore.password=castle1", "ssl.key.password=village2",
+		"ssl.keystore.location=" + testCertificates + "server.jks", "ssl.keystore.password=castle1", "ssl.key.password=village2",
 		"ssl.keystore.type=PEM", "listener.name.proven.ssl.truststore.type=JKS", // Seen in the files.
 		"listener.name.proven.ssl.client.auth=required",
-		"listener.name.proven.ssl.truststore.location=" + certificatesOfTests + "trust.p12", "listener.name.proven.ssl.truststore.password=castle1",
+		"listener.name.proven.ssl.truststore.location=" + testCertificates + "trust.p12", "listener.name.proven.ssl.truststore.password=castle1",
 		"listener.name.old.ssl.enabled.protocols=TLSv1.2", "listener.name.old.ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
 		"listener.name.text.ssl.keystore.location=", "listener.name.text.ssl.keystore.key=" + key, "listener.name.text.ssl.keystore.certificate.chain=-----BEGIN CERT" + chain,
 		"listener.name.text.ssl.client.auth=requested", "listener.name.text.ssl.truststore.certificates=" + file("client.crt"),
 	}
-	inWorld(t, options, func(w *world) {
-		olga, err := tls.LoadX509KeyPair(certificatesOfTests+"client.pem", certificatesOfTests+"client.pem")
+	withBroker(t, options, func(w *fixture) {
+		olga, err := tls.LoadX509KeyPair(testCertificates+"client.pem", testCertificates+"client.pem")
 		if err != nil {
 			t.Fatal(err)
 		}
-		stranger, err := tls.LoadX509KeyPair(certificatesOfTests+"server.pem", certificatesOfTests+"server.pem")
+		untrusted, err := tls.LoadX509KeyPair(testCertificates+"server.pem", testCertificates+"server.pem")
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := func(listener string, o *tls.Config, lives bool) {
+		f := func(listener string, o *tls.Config, wantAlive bool) {
 			t.Helper()
-			c := w.encrypted(listener, o)
-			if is := c.lives(); is != lives {
-				t.Errorf("%s: %v, want %v", listener, is, lives)
+			c := w.dialTLS(listener, o)
+			if is := c.isAlive(); is != wantAlive {
+				t.Errorf("%s: %v, want %v", listener, is, wantAlive)
 			}
 			c.conn.Close()
 		}
 		f("127.0.0.1:9093", &tls.Config{}, true)
 		f("127.0.0.1:9094", &tls.Config{}, false)
-		f("127.0.0.1:9094", &tls.Config{Certificates: []tls.Certificate{stranger}}, false)
+		f("127.0.0.1:9094", &tls.Config{Certificates: []tls.Certificate{untrusted}}, false)
 		f("127.0.0.1:9094", &tls.Config{Certificates: []tls.Certificate{olga}}, true)
 		f("127.0.0.1:9095", &tls.Config{MinVersion: tls.VersionTLS13}, false)
 		f("127.0.0.1:9095", &tls.Config{CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}, MaxVersion: tls.VersionTLS12}, false)
 		f("127.0.0.1:9095", &tls.Config{}, true)
 		f("127.0.0.1:9096", &tls.Config{}, true)
-		f("127.0.0.1:9096", &tls.Config{GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &stranger, nil }}, false)
-		if w.dialFrom(local, "127.0.0.1:9093").lives() {
+		f("127.0.0.1:9096", &tls.Config{GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &untrusted, nil }}, false)
+		if w.dialFrom(clientIP, "127.0.0.1:9093").isAlive() {
 			t.Error("who does not encrypt is answered")
 		}
-		if !w.dialFrom(local, "127.0.0.1:9092").lives() {
+		if !w.dialFrom(clientIP, "127.0.0.1:9092").isAlive() {
 			t.Error("the listener without TLS is closed")
 		}
 
 		// Metadata names the listener that a client came by, and large answers come whole.
-		c := w.encrypted("127.0.0.1:9093", &tls.Config{})
-		w.createMany("many", 3000)
-		q := wire.NewMetadataRequest()
-		q.Topics = nil // All.
-		m := ask[*wire.MetadataResponse](c, q)
+		c := w.dialTLS("127.0.0.1:9093", &tls.Config{})
+		w.createPartitionedTopic("many", 3000)
+		req := wire.NewMetadataRequest()
+		req.Topics = nil // All.
+		m := roundTrip[*wire.MetadataResponse](c, req)
 		if m.Brokers[0].Port != 9093 || len(m.Topics[0].Partitions) != 3000 {
 			t.Errorf("told to go to port %d; %d partitions", m.Brokers[0].Port, len(m.Topics[0].Partitions))
 		}
 
 		// Another key while it runs, and after a restart.
-		w.alter(ofBroker, "1", "listener.name.proven.ssl.client.auth=none")
+		w.alterConfigs(brokerResource, "1", "listener.name.proven.ssl.client.auth=none")
 		synctest.Wait()
 		f("127.0.0.1:9094", &tls.Config{}, true)
 		w.restart()
 		f("127.0.0.1:9094", &tls.Config{}, true)
 		// What cannot be read any more does not keep the listener from opening at the next start.
 		lost := filepath.Join(t.TempDir(), "lost")
-		if err := os.CopyFS(lost, os.DirFS(certificatesOfTests)); err != nil {
+		if err := os.CopyFS(lost, os.DirFS(testCertificates)); err != nil {
 			t.Fatal(err)
 		}
-		w.alter(ofBroker, "1", "listener.name.clients.ssl.keystore.location="+filepath.Join(lost, "server.pem"))
+		w.alterConfigs(brokerResource, "1", "listener.name.clients.ssl.keystore.location="+filepath.Join(lost, "server.pem"))
 		if err := os.RemoveAll(lost); err != nil {
 			t.Fatal(err)
 		}
@@ -114,24 +114,24 @@ func TestTLSSettings(t *testing.T) {
 }
 
 // A keystore that is set while the broker runs is refused, as by Kafka, if it cannot be read or is somebody else's.
-func TestOtherKeystoreSettings(t *testing.T) {
-	f := func(setting, refusal, met string, options ...string) {
-		inWorld(t, append(options, "listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location="+certificatesOfTests+"server.pem"), func(w *world) {
-			got := w.tryAlter(ofBroker, "1", "listener.name.ssl."+setting)
-			if !strings.Contains(got, refusal) || strings.Contains(got, "INVALID_REQUEST") != (refusal != "") {
-				t.Errorf("%s: %q, want %q", setting, got, refusal)
+func TestDynamicKeystoreSettings(t *testing.T) {
+	f := func(setting, rejection, wantName string, options ...string) {
+		withBroker(t, append(options, "listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location="+testCertificates+"server.pem"), func(w *fixture) {
+			got := w.tryAlterConfigs(brokerResource, "1", "listener.name.ssl."+setting)
+			if !strings.Contains(got, rejection) || strings.Contains(got, "INVALID_REQUEST") != (rejection != "") {
+				t.Errorf("%s: %q, want %q", setting, got, rejection)
 			}
-			c := w.encrypted("127.0.0.1:9093", &tls.Config{InsecureSkipVerify: true})
+			c := w.dialTLS("127.0.0.1:9093", &tls.Config{InsecureSkipVerify: true})
 			defer c.conn.Close()
-			if !c.lives() {
+			if !c.isAlive() {
 				t.Fatal("closed")
 			}
-			if got := c.conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName; got != met {
-				t.Errorf("%s: met %s, want %s", setting, got, met)
+			if got := c.conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName; got != wantName {
+				t.Errorf("%s: met %s, want %s", setting, got, wantName)
 			}
 		})
 	}
-	const other = "ssl.keystore.location=" + certificatesOfTests + "client.pem"
+	const other = "ssl.keystore.location=" + testCertificates + "client.pem"
 	f("ssl.keystore.location=/nowhere", "/nowhere", "castle")
 	f("ssl.truststore.location=/nowhere", "/nowhere", "castle")
 	f(other, "ssl.allow.dn.changes", "castle")
@@ -140,8 +140,8 @@ func TestOtherKeystoreSettings(t *testing.T) {
 }
 
 // Who asked for certificates of clients gets no listener without, whatever became of the files.
-func TestLostTruststore(t *testing.T) {
-	text, err := os.ReadFile(certificatesOfTests + "client.crt")
+func TestLostTruststoreKeepsListenerClosed(t *testing.T) {
+	text, err := os.ReadFile(testCertificates + "client.crt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,10 +149,10 @@ func TestLostTruststore(t *testing.T) {
 	if err := os.WriteFile(trusted, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	inWorld(t, []string{"listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location=" + certificatesOfTests + "server.pem"}, func(w *world) {
-		w.alter(ofBroker, "1", "listener.name.ssl.ssl.client.auth=required", "listener.name.ssl.ssl.truststore.location="+trusted)
+	withBroker(t, []string{"listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location=" + testCertificates + "server.pem"}, func(w *fixture) {
+		w.alterConfigs(brokerResource, "1", "listener.name.ssl.ssl.client.auth=required", "listener.name.ssl.ssl.truststore.location="+trusted)
 		synctest.Wait()
-		if w.encrypted("127.0.0.1:9093", &tls.Config{}).lives() {
+		if w.dialTLS("127.0.0.1:9093", &tls.Config{}).isAlive() {
 			t.Error("let in without a certificate")
 		}
 		if err := os.Remove(trusted); err != nil {
@@ -164,42 +164,42 @@ func TestLostTruststore(t *testing.T) {
 				t.Error("the listener is open to everybody")
 			}
 		}
-		if !w.dialFrom(local, "127.0.0.1:9092").lives() {
+		if !w.dialFrom(clientIP, "127.0.0.1:9092").isAlive() {
 			t.Error("the other listener is closed")
 		}
 	})
 }
 
 // Rules of names that are set while the broker runs count, for a listener that is added with them, too.
-func TestNamesChange(t *testing.T) {
-	olga, err := tls.LoadX509KeyPair(certificatesOfTests+"client.pem", certificatesOfTests+"client.pem")
+func TestPrincipalMappingRulesChange(t *testing.T) {
+	olga, err := tls.LoadX509KeyPair(testCertificates+"client.pem", testCertificates+"client.pem")
 	if err != nil {
 		t.Fatal(err)
 	}
 	const listeners, rules = "listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", ".ssl.principal.mapping.rules="
 	options := []string{
-		listeners, "listener.security.protocol.map=SSL:SSL,PLAINTEXT:PLAINTEXT,NEW:SSL", "ssl.keystore.location=" + certificatesOfTests + "server.pem",
-		"ssl.client.auth=required", "ssl.truststore.location=" + certificatesOfTests + "client.crt",
+		listeners, "listener.security.protocol.map=SSL:SSL,PLAINTEXT:PLAINTEXT,NEW:SSL", "ssl.keystore.location=" + testCertificates + "server.pem",
+		"ssl.client.auth=required", "ssl.truststore.location=" + testCertificates + "client.crt",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS;User:OLGA",
 	}
-	inWorld(t, options, func(w *world) {
+	withBroker(t, options, func(w *fixture) {
 		f := func(listener string, want wire.ErrorCode) {
 			t.Helper()
 			synctest.Wait()
-			c := w.encrypted(listener, &tls.Config{Certificates: []tls.Certificate{olga}})
+			c := w.dialTLS(listener, &tls.Config{Certificates: []tls.Certificate{olga}})
 			defer c.conn.Close()
-			if e := wire.ErrorCode(ask[*wire.DescribeLogDirsResponse](c, wire.NewDescribeLogDirsRequest()).ErrorCode); e != want {
+			if e := wire.ErrorCode(roundTrip[*wire.DescribeLogDirsResponse](c, wire.NewDescribeLogDirsRequest()).ErrorCode); e != want {
 				t.Errorf("%s: %v, want %v", listener, e, want)
 			}
 		}
 		const capitals = "RULE:^.*CN=([a-z]*).*$/$1/U"
-		w.alter(ofBroker, "1", listeners+",NEW://127.0.0.1:9094", "listener.name.new"+rules+capitals)
+		w.alterConfigs(brokerResource, "1", listeners+",NEW://127.0.0.1:9094", "listener.name.new"+rules+capitals)
 		f("127.0.0.1:9094", wire.None)
 		f("127.0.0.1:9093", wire.ClusterAuthorizationFailed)
-		w.alter(ofBroker, "1", "listener.name.ssl"+rules+capitals)
+		w.alterConfigs(brokerResource, "1", "listener.name.ssl"+rules+capitals)
 		f("127.0.0.1:9093", wire.None)
 		// With these the listener would not open at the next start.
-		if got := w.tryAlter(ofBroker, "1", "listener.name.ssl"+rules+"RULE:("); !strings.Contains(got, "want RULE:PATTERN") {
+		if got := w.tryAlterConfigs(brokerResource, "1", "listener.name.ssl"+rules+"RULE:("); !strings.Contains(got, "want RULE:PATTERN") {
 			t.Errorf("rules that cannot be read: %q", got)
 		}
 		w.restart()

@@ -51,7 +51,7 @@ func Start(o Options) (*Broker, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	b.cancel = cancel
 	if err := b.start(ctx); err != nil {
-		b.abandon()
+		b.abortStartup()
 		return nil, fmt.Errorf("broker: %w", err)
 	}
 	b.ready.Store(true)
@@ -141,7 +141,7 @@ func (b *Broker) createDialer(ctx context.Context, metadataDir string) (err erro
 		return err
 	}
 	b.dialer = interbroker.NewDialer(interbroker.DialerOptions{
-		Config: b.config, Dial: b.opts.Dial, Trust: b.auth.Trust, Mechanism: b.auth.Mechanism, TLS: b.listeners.secrets,
+		Config: b.config, Dial: b.opts.Dial, Trust: b.auth.Trust, Mechanism: b.auth.Mechanism, TLS: b.listeners.tlsSettings,
 	})
 	return nil
 }
@@ -161,7 +161,7 @@ func (b *Broker) openQuorum() error {
 		return err
 	}
 	b.client = interbroker.NewClient(b.NodeID(), b.config, b.dialer)
-	q, err := quorum.Open(quorum.Options{
+	req, err := quorum.Open(quorum.Options{
 		Dir: b.dirs.Metadata, Self: b.NodeID(), Now: b.opts.Now, Log: b.log("quorum"), Publish: b.publish, AllLogsCreated: b.allLogsCreated,
 		SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval, SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge,
 		Synced: b.dirs.SyncedMetadataOffset(), FromBackup: replicas.IsCopiedDir(b.dirs.Metadata),
@@ -174,11 +174,11 @@ func (b *Broker) openQuorum() error {
 	if err != nil {
 		return err
 	}
-	b.quorum = q
+	b.quorum = req
 	if err := lifecycle.RemovePromise(b.opts.FS, b.dirs); err != nil {
 		return err
 	}
-	return controller.CheckLevel(q.Image())
+	return controller.CheckLevel(req.Image())
 }
 
 // createMember creates the controller and the node's membership, and starts monitoring the disks.
@@ -234,7 +234,7 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 	r, err := replicas.Open(replicas.Options{
 		Self: b.NodeID(), Dirs: b.dirs.Logs, Unusable: b.dirs.Unusable, MetadataDir: b.dirs.Metadata.Path(), Removed: b.quorum.TakeRemoved(),
 		SendToController: b.client.SendToController, SendToBroker: b.client.SendFetch, SendBulk: b.client.SendCatchUpFetch, BrokerEpoch: b.client.BrokerEpoch,
-		Config: b.configFor(image), RenameStrays: b.opts.PutAwayStrays, Heartbeat: b.member.HeartbeatSoon, Fatal: b.fail,
+		Config: b.configFor(image), RenameStrays: b.opts.RenameStrays, Heartbeat: b.member.HeartbeatSoon, Fatal: b.fail,
 		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader,
 	}, image)
 	if err != nil {
@@ -269,14 +269,14 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Replicas: replicasAdapter{r}, Disks: r, Busy: r.YieldTime, LogDirReport: b.logDirReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions,
 		Cluster: clusterAdapter{b}, Trust: b.auth.Trust, Own: b.auth.Users, Severed: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
-		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isHost,
+		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)
 	close(b.serving)
 	if l := b.limits.Load(); l != nil { // The listeners already accept other nodes, with the limits of an older image.
-		l.set(image)
-		b.listeners.want(b.configFor(image))
+		l.apply(image)
+		b.listeners.reconfigure(b.configFor(image))
 		return
 	}
 	b.acceptConnections(ctx)
@@ -285,9 +285,9 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 // acceptConnections starts the servers of the open listeners.
 func (b *Broker) acceptConnections(ctx context.Context) {
 	b.budget = listener.NewBudget(b.config.InFlightBytes)
-	limits := newLimits(ctx, b, b.quorum.Image())
+	limits := newConnectionLimits(ctx, b, b.quorum.Image())
 	b.limits.Store(limits)
-	limits.set(b.quorum.Image())
+	limits.apply(b.quorum.Image())
 	b.listeners.serve(ctx, limits)
 }
 

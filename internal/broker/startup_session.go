@@ -16,40 +16,40 @@ import (
 // A node in a multi-node cluster must serve other nodes before it can serve clients. They need its vote to elect a
 // controller, and it needs the controller to learn its partitions.
 
-// earlyPatience is how long a client waits during startup before it is disconnected and has to retry.
-const earlyPatience = 10 * time.Second
+// startupWaitTimeout is how long a client waits during startup before it is disconnected and has to retry.
+const startupWaitTimeout = 10 * time.Second
 
-// early is the session of a connection accepted before clients are served.
-type early struct {
-	ctx     context.Context
-	conn    *listener.Conn
-	serving <-chan struct{}
-	whole   func(*listener.Conn) listener.Session
-	nodes   listener.Session
-	session listener.Session // Nil until clients are served.
+// startupSession is the session of a connection accepted before clients are served.
+type startupSession struct {
+	ctx         context.Context
+	conn        *listener.Conn
+	serving     <-chan struct{}
+	openFull    func(*listener.Conn) listener.Session
+	nodeSession listener.Session
+	fullSession listener.Session // Nil until clients are served.
 }
 
-// receive returns the session factory for a listener.
-func (b *Broker) receive(ctx context.Context, by config.Listener, at kafkaapi.Address) func(*listener.Conn) listener.Session {
+// sessionFactory returns the session factory for a listener.
+func (b *Broker) sessionFactory(ctx context.Context, by config.Listener, at kafkaapi.Address) func(*listener.Conn) listener.Session {
 	serving := sync.OnceValue(func() func(*listener.Conn) listener.Session { return b.api.Serving(ctx, by, at) })
-	whole := func(c *listener.Conn) listener.Session { return serving()(c) }
+	openFull := func(c *listener.Conn) listener.Session { return serving()(c) }
 	var nodes func(*listener.Conn) listener.Session
-	if !b.serves() {
+	if !b.isServing() {
 		nodes = kafkaapi.New(kafkaapi.Options{
 			Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: noReplicas{}, Rules: b.rules(),
 			Now: b.opts.Now, Log: b.log("api"), Cluster: clusterAdapter{b}, Trust: b.auth.Trust, Own: b.auth.Users,
 		}).Serving(ctx, by, at)
 	}
 	return func(c *listener.Conn) listener.Session {
-		if b.serves() {
-			return whole(c)
+		if b.isServing() {
+			return openFull(c)
 		}
-		return &early{ctx: ctx, conn: c, serving: b.serving, whole: whole, nodes: nodes(c)}
+		return &startupSession{ctx: ctx, conn: c, serving: b.serving, openFull: openFull, nodeSession: nodes(c)}
 	}
 }
 
-// serves reports whether the node serves clients yet.
-func (b *Broker) serves() bool {
+// isServing reports whether the node serves clients yet.
+func (b *Broker) isServing() bool {
 	select {
 	case <-b.serving:
 		return true
@@ -59,42 +59,42 @@ func (b *Broker) serves() bool {
 }
 
 // Handle implements [listener.Session]. Inter-broker requests are served immediately, and others wait for startup.
-func (e *early) Handle(frame []byte, a *listener.Answer) {
-	if e.session == nil {
+func (e *startupSession) Handle(frame []byte, a *listener.Answer) {
+	if e.fullSession == nil {
 		select {
 		case <-e.serving:
 		default:
-			if kafkaapi.IsEarly(e.nodes, frame) {
-				e.nodes.Handle(frame, a)
+			if kafkaapi.IsEarly(e.nodeSession, frame) {
+				e.nodeSession.Handle(frame, a)
 				return
 			}
 		}
 		select {
 		case <-e.serving:
-			e.session = e.whole(e.conn)
-			kafkaapi.Introduce(e.session, e.nodes)
+			e.fullSession = e.openFull(e.conn)
+			kafkaapi.Introduce(e.fullSession, e.nodeSession)
 		case <-e.ctx.Done():
 			a.Hangup()
 			return
-		case <-time.After(earlyPatience): // Only a read would detect a disconnected client.
+		case <-time.After(startupWaitTimeout): // Only a read would detect a disconnected client.
 			a.Hangup()
 			return
 		}
 	}
-	e.session.Handle(frame, a)
+	e.fullSession.Handle(frame, a)
 }
 
 // Close implements [listener.Session].
-func (e *early) Close() {
-	e.nodes.Close()
-	if e.session != nil {
-		e.session.Close()
+func (e *startupSession) Close() {
+	e.nodeSession.Close()
+	if e.fullSession != nil {
+		e.fullSession.Close()
 	}
 }
 
-// dropped reports a connection that ended with an error.
-func (b *Broker) dropped(remote net.Addr, err error) {
-	if b.serves() {
+// connectionDropped reports a connection that ended with an error.
+func (b *Broker) connectionDropped(remote net.Addr, err error) {
+	if b.isServing() {
 		b.api.Dropped(remote, err)
 	}
 }

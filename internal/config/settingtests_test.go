@@ -39,17 +39,17 @@ func proofs() map[string]string {
 		"replication/replicas.TestChainLeaderSendsEachRecordOnce": "replication.mode",
 		"kraft/quorum.TestElectionAndFetchTimeouts":               "controller.quorum.election.timeout.ms controller.quorum.fetch.timeout.ms",
 		"broker.TestSocketSettings":                               "socket.send.buffer.bytes socket.receive.buffer.bytes socket.listen.backlog.size",
-		"broker.TestPagesListen":                                  "http.listen http.tls http.login",
-		"broker.TestLoginSettings":                                "sasl.enabled.mechanisms connections.max.reauth.ms sasl.server.max.receive.size sasl.jaas.config connection.failed.authentication.delay.ms",
+		"broker.TestHTTPListener":                                 "http.listen http.tls http.login",
+		"broker.TestSASLSettings":                                 "sasl.enabled.mechanisms connections.max.reauth.ms sasl.server.max.receive.size sasl.jaas.config connection.failed.authentication.delay.ms",
 		"broker.TestDelegationSettings":                           "delegation.token.secret.key delegation.token.expiry.time.ms delegation.token.max.lifetime.ms",
-		"broker.TestTokenSettings": "sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.expected.issuer sasl.oauthbearer.expected.audience " +
+		"broker.TestOAuthSettings": "sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.expected.issuer sasl.oauthbearer.expected.audience " +
 			"sasl.oauthbearer.sub.claim.name sasl.oauthbearer.clock.skew.seconds sasl.oauthbearer.allow.unverified.issuer sasl.oauthbearer.allow.unverified.audience",
 		"security/oauth.TestGrantSettings": "sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.client.credentials.client.secret " +
 			"sasl.oauthbearer.scope",
 		"security/oauth.TestRenewalSettings": "sasl.login.refresh.window.factor sasl.login.retry.backoff.ms sasl.login.retry.backoff.max.ms",
 		"security/keystore.TestNameSettings": "ssl.principal.mapping.rules",
 		"security/keystore.TestCallSettings": "ssl.endpoint.identification.algorithm",
-		"broker.TestOtherKeystoreSettings":   "ssl.allow.dn.changes ssl.allow.san.changes",
+		"broker.TestDynamicKeystoreSettings": "ssl.allow.dn.changes ssl.allow.san.changes",
 		"config.TestProtocolOfNodes":         "security.inter.broker.protocol",
 		"broker.TestAuthorizerSettings":      "authorizer.class.name super.users allow.everyone.if.no.acl.found",
 		"broker.TestTLSSettings": "ssl.keystore.type ssl.truststore.type ssl.keystore.location ssl.keystore.key ssl.keystore.certificate.chain ssl.keystore.password ssl.key.password " +
@@ -108,7 +108,7 @@ func proofs() map[string]string {
 			"group.consumer.session.timeout.ms group.consumer.min.session.timeout.ms group.consumer.max.session.timeout.ms " +
 			"group.consumer.migration.policy group.consumer.assignment.interval.ms group.consumer.min.assignment.interval.ms " +
 			"group.consumer.max.assignment.interval.ms group.consumer.regex.refresh.interval.ms",
-		"broker.TestGroupsOwnSettings":    "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
+		"broker.TestPerGroupSettings":     "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
 		"server/kafkaapi.TestAddPatience": "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
 		"tests/dafka.TestBridge":          "dafka.enable dafka.config dafka.producers",
 		"tests/dafka.TestMostPartitions":  "dafka.max.partitions",

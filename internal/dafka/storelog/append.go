@@ -32,7 +32,7 @@ type appender struct {
 	touched []*Partition
 	bad     map[rfc46.Partition]bool // Partitions that failed in this call.
 	madeDir bool
-	choice  datadir.SyncChoice
+	choice  datadir.SyncStrategy
 	refusal refusal
 }
 
@@ -87,7 +87,7 @@ func (l *Logs) numberAll(runs []rfc46.Run) error {
 	}
 	l.mu.RUnlock()
 	clear(l.a.bad)
-	if len(fresh) > 0 && l.dir.Full() {
+	if len(fresh) > 0 && l.dir.ReserveSpent() {
 		return errFull
 	}
 	return l.number(fresh)
@@ -104,7 +104,7 @@ func (l *Logs) appendRun(r *rfc46.Run, unnumbered error) Outcome {
 		out.Err = unnumbered
 	case a.bad[r.Partition]:
 		out.Err = commitlog.ErrNotNext
-	case l.dir.Full():
+	case l.dir.ReserveSpent():
 		out.Err = errFull
 	default:
 		out.Err = l.write(p, r)
@@ -220,7 +220,7 @@ func (l *Logs) finish(runs []rfc46.Run) {
 	a := &l.a
 	var lost error
 	if l.o.Sync && a.madeDir {
-		lost = l.dir.SyncNames()
+		lost = l.dir.SyncEntries()
 	}
 	if l.o.Sync && lost == nil {
 		l.sync(a.touched) // An error takes the log offline and leaves its stored end unchanged.
@@ -301,7 +301,7 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 	}
 	l.stat.syncs.Add(1)
 	began := l.o.Now()
-	together := l.dir.SyncsTogether() && l.a.choice.Together(len(syncs))
+	together := l.dir.HasSyncFS() && l.a.choice.UseSyncFS(len(syncs))
 	var all error
 	if together {
 		all = l.dir.SyncAll()
@@ -315,7 +315,7 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 			failed = append(failed, err)
 		}
 	}
-	l.a.choice.Took(together, len(syncs), l.o.Now().Sub(began))
+	l.a.choice.Observe(together, len(syncs), l.o.Now().Sub(began))
 	return failed
 }
 

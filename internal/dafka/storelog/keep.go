@@ -29,7 +29,7 @@ const (
 // keeper is the state of Keep.
 type keeper struct {
 	// Used only by Keep's goroutine.
-	marks                datadir.Marks
+	marks                datadir.RecoveryPoints
 	nextMark, complained time.Time
 
 	opened atomic.Int64 // Partitions that were used since the last sweep.
@@ -86,7 +86,7 @@ func (l *Logs) Tick() {
 	now := l.o.Now()
 	l.retain(now)
 	l.relieve()
-	l.dir.Restore()
+	l.dir.RestoreReserve()
 	if now.Before(l.keep.nextMark) {
 		return
 	}
@@ -150,7 +150,7 @@ func (l *Logs) mark() error {
 	}
 	take(manifestName, l.manifest)
 	if changed {
-		if err := l.dir.WriteMarks(fresh, false); err != nil {
+		if err := l.dir.WriteRecoveryPoints(fresh, false); err != nil {
 			k.mu.Lock()
 			maps.Copy(k.mu.unmarked, unmarked)
 			k.mu.Unlock()

@@ -117,7 +117,7 @@ func Open(path string, o Options) (*Logs, error) {
 		return nil, fmt.Errorf("storelog: %w", err)
 	}
 	if !dir.HasReserve() {
-		o.Log.Warn(datadir.NoReserve, "dir", path)
+		o.Log.Warn(datadir.NoReserveWarning, "dir", path)
 	}
 	l := &Logs{o: o, dir: dir}
 	l.mu.known = map[rfc46.Partition]*Partition{}
@@ -135,9 +135,9 @@ func (l *Logs) recover() error {
 	if err != nil {
 		return fmt.Errorf("storelog: %w", err)
 	}
-	l.keep.marks = datadir.Marks{}
-	if r.Known {
-		maps.Copy(l.keep.marks, r.Marks)
+	l.keep.marks = datadir.RecoveryPoints{}
+	if r.HasPoints {
+		maps.Copy(l.keep.marks, r.Points)
 	}
 	if err := l.openManifest(&r); err != nil {
 		return fmt.Errorf("storelog: %w", err)
@@ -228,7 +228,7 @@ func (l *Logs) syncRecovered() error {
 			dirty = append(dirty, p)
 		}
 	}
-	if err := l.dir.SyncNames(); err != nil {
+	if err := l.dir.SyncEntries(); err != nil {
 		return err
 	}
 	if err := l.dir.SyncAhead(len(dirty)); err != nil {
@@ -285,7 +285,7 @@ func (l *Logs) Close() error {
 	err := l.mark()
 	err = errors.Join(err, l.closeLogs())
 	if err == nil {
-		err = l.dir.WriteClean(-1)
+		err = l.dir.WriteCleanShutdown(-1)
 	}
 	return errors.Join(err, l.dir.Close())
 }
@@ -315,5 +315,5 @@ type Stats struct {
 // Stats returns the counters.
 func (l *Logs) Stats() Stats {
 	s := &l.stat
-	return Stats{s.records.Load(), s.bytes.Load(), s.syncs.Load(), s.refused.Load(), s.dropped.Load(), l.dir.Full()}
+	return Stats{s.records.Load(), s.bytes.Load(), s.syncs.Load(), s.refused.Load(), s.dropped.Load(), l.dir.ReserveSpent()}
 }

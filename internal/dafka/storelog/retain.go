@@ -29,7 +29,7 @@ func (l *Logs) retain(now time.Time) {
 
 func (l *Logs) retainOne(now time.Time, p *Partition, log *commitlog.Log) {
 	r := commitlog.Retention{Age: l.o.Age, Bytes: l.o.Bytes, Limit: model.Offset(p.stored.Load())}
-	err := l.dir.Spend(func() error { return log.RollExpired(now, r) })
+	err := l.dir.WithReserve(func() error { return log.RollExpired(now, r) })
 	if err == nil {
 		err = l.delete(now, p, log, r)
 	}
@@ -54,7 +54,7 @@ func (l *Logs) dueAgain(now time.Time, log *commitlog.Log) time.Time {
 // delete deletes segments and notifies watchers of the new log start offset.
 func (l *Logs) delete(now time.Time, p *Partition, log *commitlog.Log, r commitlog.Retention) error {
 	gone := 0
-	err := l.dir.Spend(func() (err error) { gone, err = log.Retain(now, r); return err })
+	err := l.dir.WithReserve(func() (err error) { gone, err = log.Retain(now, r); return err })
 	if gone == 0 {
 		return err
 	}
@@ -262,7 +262,7 @@ func (l *Logs) sealLargest() bool {
 	if largest == nil {
 		return false
 	}
-	err := l.dir.Spend(largest.Roll)
+	err := l.dir.WithReserve(largest.Roll)
 	l.failed(err)
 	return err == nil
 }

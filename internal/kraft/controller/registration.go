@@ -30,7 +30,7 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 		out = append(out, metadata.Feature{Name: CordonedVersion, Max: 1})
 	}
 	if b.NodeDoor().Plain() {
-		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RefusePlain)})
+		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
 	}
 	return out
 }

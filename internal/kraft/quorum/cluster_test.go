@@ -70,8 +70,8 @@ func transmit(from, to wire.Message, k wire.Key) error {
 	return wire.ReadExactly(wire.NewReader(b), to, latestVersion(k))
 }
 
-// Ask implements Peers for one node.
-func (m *clusterNode) Ask(ctx context.Context, address string, r wire.Request) (wire.Response, error) {
+// Send implements Peers for one node.
+func (m *clusterNode) Send(ctx context.Context, address string, r wire.Request) (wire.Response, error) {
 	var at int
 	if _, err := fmt.Sscanf(address, "node-%d:9092", &at); err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ const noSpaceRetryInterval = 500 * time.Millisecond
 func (q *Quorum) writeWithSpaceRetry(f func() error) error {
 	isOther := func(v raft.Voter) bool { return v.ID != q.opts.Self }
 	for {
-		err := q.opts.Dir.Spend(f)
+		err := q.opts.Dir.WithReserve(f)
 		if !vfs.IsNoSpace(err) || q.stopping == nil || !slices.ContainsFunc(q.raft.Voters(), isOther) {
 			if q.noSpace.Swap(false) && err == nil {
 				q.opts.Log.Info("the metadata log has space again", "dir", q.dir)

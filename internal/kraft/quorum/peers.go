@@ -23,9 +23,9 @@ var ErrNoLeader = errors.New("quorum: no leader is known")
 
 // Peers sends requests to other nodes.
 type Peers interface {
-	// Ask sends a request to HOST:PORT and returns the response. An error means that no response arrived; the
+	// Send sends a request to HOST:PORT and returns the response. An error means that no response arrived; the
 	// request may still have been served.
-	Ask(ctx context.Context, address string, q wire.Request) (wire.Response, error)
+	Send(ctx context.Context, address string, q wire.Request) (wire.Response, error)
 }
 
 // address is where a node is.
@@ -181,7 +181,7 @@ func (q *Quorum) Ask(ctx context.Context, r wire.Request) (wire.Response, error)
 		case <-requestCtx.Done():
 		}
 	}()
-	resp, err := q.opts.Peers.Ask(requestCtx, at, r)
+	resp, err := q.opts.Peers.Send(requestCtx, at, r)
 	if err != nil && context.Cause(requestCtx) == ErrLeadershipLost {
 		err = ErrLeadershipLost
 	}

@@ -197,7 +197,7 @@ func (q *Quorum) open() error {
 		return err
 	}
 	// Recovery writes indexes: a full disk must not keep the node down.
-	err = q.opts.Dir.Spend(func() (err error) {
+	err = q.opts.Dir.WithReserve(func() (err error) {
 		q.log, err = commitlog.Open(q.fs, q.dir, commitlog.Options{
 			Start: s.Offset, SegmentBytes: q.opts.SegmentBytes, SegmentAge: q.opts.SegmentAge,
 		})

@@ -470,8 +470,8 @@ func TestDiskFull(t *testing.T) {
 			full = 0 // A smaller one fitted.
 		}
 	}
-	if full == 0 || !n.dir.Full() {
-		t.Fatalf("never full; reserve spent: %v", n.dir.Full())
+	if full == 0 || !n.dir.ReserveSpent() {
+		t.Fatalf("never full; reserve spent: %v", n.dir.ReserveSpent())
 	}
 	mem.SetCapacity(0)
 	n.mustCreate(t, "after", 1)

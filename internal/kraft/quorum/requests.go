@@ -44,7 +44,7 @@ func (q *Quorum) send(ctx context.Context, r raft.Request) {
 		q.inFlight.Go(func() {
 			requestCtx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			resp, err := q.opts.Peers.Ask(requestCtx, at, message)
+			resp, err := q.opts.Peers.Send(requestCtx, at, message)
 			q.runOnLoop(ctx, func() error { return q.handleResponse(ctx, r, at, resp, err) })
 		})
 	}
@@ -121,7 +121,7 @@ func (q *Quorum) resign() error {
 			q.inFlight.Go(func() {
 				ctx, cancel := context.WithTimeout(context.Background(), q.opts.ElectionTimeout/2)
 				defer cancel()
-				_, _ = q.opts.Peers.Ask(ctx, at, q.encodeRequest(r)) // A voter that misses this times out instead.
+				_, _ = q.opts.Peers.Send(ctx, at, q.encodeRequest(r)) // A voter that misses this times out instead.
 			})
 		}
 	}
@@ -238,7 +238,7 @@ func (q *Quorum) fetchSnapshot(ctx context.Context, r raft.Request, at raft.Posi
 	var b []byte
 	for {
 		requestCtx, cancel := context.WithTimeout(ctx, q.opts.FetchTimeout)
-		resp, err := q.opts.Peers.Ask(requestCtx, from, q.snapshotRequest(r, at, int64(len(b))))
+		resp, err := q.opts.Peers.Send(requestCtx, from, q.snapshotRequest(r, at, int64(len(b))))
 		cancel()
 		if err != nil {
 			return nil, err
@@ -270,7 +270,7 @@ func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	if err := q.saveCreationOffsets(s); err != nil {
 		return err
 	}
-	if err := q.opts.Dir.Spend(func() error { return vfs.WriteFile(q.fs, q.path(name), b) }); err != nil {
+	if err := q.opts.Dir.WithReserve(func() error { return vfs.WriteFile(q.fs, q.path(name), b) }); err != nil {
 		return err
 	}
 	if err := q.log.TruncateFullyAndStartAt(at.Offset); err != nil {
@@ -314,7 +314,7 @@ func (q *Quorum) maintainVoters(ctx context.Context) error {
 	q.inFlight.Go(func() {
 		requestCtx, cancel := context.WithTimeout(ctx, voterCheckInterval)
 		defer cancel()
-		if _, err := q.opts.Peers.Ask(requestCtx, at, message); err != nil {
+		if _, err := q.opts.Peers.Send(requestCtx, at, message); err != nil {
 			q.opts.Log.Debug("cannot send AddRaftVoter or UpdateRaftVoter to the quorum leader", "err", err)
 		}
 	})

@@ -62,7 +62,7 @@ func (q *Quorum) bootstrapVoters() error {
 	}
 	q.lastPublished = pendingChange{image: metadata.Empty(), voters: q.opts.InitialVoters}
 	defer q.trimmed.Store(nil)
-	return q.opts.Dir.Spend(q.writeSnapshot)
+	return q.opts.Dir.WithReserve(q.writeSnapshot)
 }
 
 // snapshotName returns Kafka's file name for a snapshot with the given end offset and epoch.
@@ -186,10 +186,10 @@ func (q *Quorum) maybeSnapshot() error {
 		return nil
 	}
 	q.bytesReadAtSnapshot, q.snapshotAt = q.lastPublished.bytesRead, now
-	err := q.opts.Dir.Spend(q.writeSnapshot)
+	err := q.opts.Dir.WithReserve(q.writeSnapshot)
 	if err == nil {
 		q.snapshotted = q.lastPublished.image.End()
-		err = q.opts.Dir.Spend(q.trim)
+		err = q.opts.Dir.WithReserve(q.trim)
 	}
 	if err != nil {
 		q.opts.Log.Error("cannot write metadata snapshot", "dir", q.dir, "err", err)

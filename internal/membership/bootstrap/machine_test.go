@@ -10,20 +10,20 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// TestWhy: who cannot found a cluster says why, and what to do.
-func TestWhy(t *testing.T) {
+// TestWaitingNodeExplainsWhy: who cannot found a cluster says why, and what to do.
+func TestWaitingNodeExplainsWhy(t *testing.T) {
 	status := func(n int) bootstrap.Status {
-		return bootstrap.Status{Life: fmt.Sprint(n), Address: fmt.Sprintf("10.0.0.%d:9092", n), Node: model.NoNode, Founders: 3}
+		return bootstrap.Status{Incarnation: fmt.Sprint(n), Address: fmt.Sprintf("10.0.0.%d:9092", n), Node: model.NoNode, Size: 3}
 	}
 	f := func(want string, others ...bootstrap.Status) {
 		t.Helper()
 		m := bootstrap.New(status(1))
 		for i, o := range others {
-			m.Heard(m.Ask(), fmt.Sprintf("10.0.0.%d:9092", i+2), o)
+			m.HandleResponse(m.NextRequest(), fmt.Sprintf("10.0.0.%d:9092", i+2), o)
 		}
-		m.Failed("10.0.0.9:9092", errLost)
+		m.HandleFailure("10.0.0.9:9092", errLost)
 		out, err := m.Next(rand.Reader)
-		if got := fmt.Sprint(out.Why, out.Join, err); !strings.Contains(got, want) {
+		if got := fmt.Sprint(out.WaitingFor, out.Join, err); !strings.Contains(got, want) {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
@@ -34,7 +34,7 @@ func TestWhy(t *testing.T) {
 	}
 	f("1 of 3 nodes are there: 10.0.0.1:9092; no answer")
 	f("4 nodes want to found a cluster of 3: 10.0.0.1:9092, 10.0.0.2:9092, 10.0.0.3:9092, 10.0.0.4:9092; stop 1 of them", status(2), status(3), status(4))
-	f("wants to found a cluster of 5 nodes, and this one a cluster of 3", as(2, func(s *bootstrap.Status) { s.Founders = 5 }))
+	f("wants to found a cluster of 5 nodes, and this one a cluster of 3", as(2, func(s *bootstrap.Status) { s.Size = 5 }))
 	seven := func(s *bootstrap.Status) { s.Node = 7 }
 	f("10.0.0.2:9092 and 10.0.0.3:9092 both have node.id 7", as(2, seven), as(3, seven))
 	f("the node at 10.0.0.2:9092 says that it is reached at 10.0.0.1:9092, as this one does", as(2, func(s *bootstrap.Status) { s.Address = "10.0.0.1:9092" }))
@@ -44,18 +44,18 @@ func TestWhy(t *testing.T) {
 	f("10.0.0.2:9092", as(2, func(s *bootstrap.Status) { s.Cluster = "x" }))
 }
 
-// TestQuestion: what nodes ask each other arrives, and what makes no sense is refused.
-func TestQuestion(t *testing.T) {
-	me := bootstrap.Status{Life: "a", Address: "10.0.0.1:9092", Promise: &bootstrap.Promise{Cluster: "x", Me: 2}}
-	q, err := bootstrap.Question(me)
-	if err != nil || !bootstrap.IsQuestion(q) {
+// TestRequestEncoding: what nodes ask each other arrives, and what makes no sense is refused.
+func TestRequestEncoding(t *testing.T) {
+	me := bootstrap.Status{Incarnation: "a", Address: "10.0.0.1:9092", Promise: &bootstrap.Promise{Cluster: "x", Self: 2}}
+	q, err := bootstrap.EncodeRequest(me)
+	if err != nil || !bootstrap.IsRequest(q) {
 		t.Fatalf("%s: %v", q, err)
 	}
-	if s, err := bootstrap.Asker(q); err != nil || s.Promise.Me != 2 || s.Address != me.Address {
+	if s, err := bootstrap.DecodeRequest(q); err != nil || s.Promise.Self != 2 || s.Address != me.Address {
 		t.Errorf("%+v, %v", s, err)
 	}
 	for _, bad := range []string{"", "{}", "founding {}", "founding", `founding {"life":1}`} {
-		if _, err := bootstrap.Asker([]byte(bad)); err == nil {
+		if _, err := bootstrap.DecodeRequest([]byte(bad)); err == nil {
 			t.Errorf("%q is understood", bad)
 		}
 	}

@@ -13,47 +13,47 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-var worldSeeds = flag.Int("world.seeds", 300, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var simulationSeeds = flag.Int("world.seeds", 300, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 
-// world is nodes on a network that loses and delays, with disks that are replaced.
-type world struct {
-	rng    *rand.Rand
-	now    int
-	nodes  []*node
-	mail   []letter
-	faulty bool
-	wipes  bool
-	voted  map[string]bool // Ids of disks that were in a cluster when another founder was.
+// simulation is nodes on a network that loses and delays, with disks that are replaced.
+type simulation struct {
+	rng      *rand.Rand
+	now      int
+	nodes    []*node
+	inFlight []message
+	faulty   bool
+	wipes    bool
+	voted    map[string]bool // Ids of disks that were in a cluster when another founder was.
 }
 
 type node struct {
-	address string
-	seeds   []string
-	down    int                // Until then.
-	life    int                // Counts starts.
-	disk    *bootstrap.Promise // What is on it.
-	cluster string             // That it founded or joined.
-	founder bool
-	machine *bootstrap.Machine // Nil while it is down, or in a cluster.
-	told    bool               // The machine was told something.
+	address      string
+	seeds        []string
+	down         int                // Until then.
+	incarnation  int                // Counts starts.
+	disk         *bootstrap.Promise // What is on it.
+	cluster      string             // That it founded or joined.
+	bootstrapped bool
+	machine      *bootstrap.Machine // Nil while it is down, or in a cluster.
+	hasInput     bool               // The machine was told something.
 }
 
-// letter is a question or its answer.
-type letter struct {
-	due      int
-	from, to int
-	life     int // Of who asked.
-	question int
-	address  string
-	answer   bool
-	lost     bool
-	status   bootstrap.Status
+// message is a question or its answer.
+type message struct {
+	due         int
+	from, to    int
+	incarnation int // Of who asked.
+	requestID   int
+	address     string
+	isResponse  bool
+	lost        bool
+	status      bootstrap.Status
 }
 
 var errLost = errors.New("no answer")
 
-func newWorld(seed uint64, founders, size int, wipes bool) *world {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 5)), faulty: true, wipes: wipes, voted: map[string]bool{}}
+func newSimulation(seed uint64, voters, size int, wipes bool) *simulation {
+	w := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), faulty: true, wipes: wipes, voted: map[string]bool{}}
 	for i := range size {
 		w.nodes = append(w.nodes, &node{address: fmt.Sprintf("10.0.0.%d:9092", i+1), down: 1 + w.rng.IntN(200)})
 	}
@@ -68,12 +68,12 @@ func newWorld(seed uint64, founders, size int, wipes bool) *world {
 	return w
 }
 
-func (w *world) start(i, founders int) {
+func (w *simulation) start(i, voters int) {
 	n := w.nodes[i]
-	n.life++
-	n.machine, n.told = nil, true
+	n.incarnation++
+	n.machine, n.hasInput = nil, true
 	if n.cluster == "" {
-		n.machine = bootstrap.New(bootstrap.Status{Life: fmt.Sprint(i, "/", n.life), Address: n.address, Node: model.NoNode, Founders: founders, Promise: n.disk})
+		n.machine = bootstrap.New(bootstrap.Status{Incarnation: fmt.Sprint(i, "/", n.incarnation), Address: n.address, Node: model.NoNode, Size: voters, Promise: n.disk})
 	}
 }
 
@@ -87,24 +87,24 @@ func (r random) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (w *world) post(l letter) {
+func (w *simulation) send(l message) {
 	l.due, l.lost = w.now+1+w.rng.IntN(3), false
 	if w.faulty {
 		l.due, l.lost = w.now+1+w.rng.IntN(40), w.rng.IntN(5) == 0
 	}
-	w.mail = append(w.mail, l)
+	w.inFlight = append(w.inFlight, l)
 }
 
-func (w *world) at(address string) int {
+func (w *simulation) indexOf(address string) int {
 	return slices.IndexFunc(w.nodes, func(n *node) bool { return n.address == address })
 }
 
 // step is a moment of all nodes.
-func (w *world) step(founders int) error {
+func (w *simulation) step(voters int) error {
 	w.now++
 	for i, n := range w.nodes {
 		if n.down == w.now {
-			w.start(i, founders)
+			w.start(i, voters)
 		}
 		if n.down >= w.now {
 			continue
@@ -113,21 +113,21 @@ func (w *world) step(founders int) error {
 			w.crash(n)
 			continue
 		}
-		if n.machine != nil && n.told {
-			n.told = false
-			if err := w.act(n); err != nil {
+		if n.machine != nil && n.hasInput {
+			n.hasInput = false
+			if err := w.advance(n); err != nil {
 				return err
 			}
 		}
 		if n.machine != nil && w.rng.IntN(15) == 0 {
-			w.ask(i)
+			w.pollPeers(i)
 		}
 	}
-	mail := w.mail
-	w.mail = nil
-	for _, l := range mail {
+	due := w.inFlight
+	w.inFlight = nil
+	for _, l := range due {
 		if l.due > w.now {
-			w.mail = append(w.mail, l)
+			w.inFlight = append(w.inFlight, l)
 		} else {
 			w.deliver(l)
 		}
@@ -135,15 +135,15 @@ func (w *world) step(founders int) error {
 	return w.check()
 }
 
-func (w *world) crash(n *node) {
+func (w *simulation) crash(n *node) {
 	n.machine, n.down = nil, w.now+1+w.rng.IntN(100)
 	if w.wipes && w.rng.IntN(3) == 0 {
-		n.disk, n.cluster, n.founder = nil, "", false
+		n.disk, n.cluster, n.bootstrapped = nil, "", false
 	}
 }
 
-// act lets a node do what follows.
-func (w *world) act(n *node) error {
+// advance lets a node do what follows.
+func (w *simulation) advance(n *node) error {
 	out, err := n.machine.Next(random{w.rng})
 	switch {
 	case err != nil:
@@ -158,133 +158,133 @@ func (w *world) act(n *node) error {
 			return nil
 		}
 		n.machine.Promised(out.Promise)
-		n.told = true
-	case out.Found:
-		return w.found(n)
+		n.hasInput = true
+	case out.Bootstrap:
+		return w.bootstrapCluster(n)
 	case out.Join != "":
 		// A cluster takes nodes once most of its members are there.
-		if o := w.nodes[w.at(out.Join)]; o.down < w.now && o.cluster != "" && w.alive(o.cluster) {
+		if o := w.nodes[w.indexOf(out.Join)]; o.down < w.now && o.cluster != "" && w.hasMajority(o.cluster) {
 			n.cluster, n.machine = o.cluster, nil
 		}
-	case out.Why == nil:
+	case out.WaitingFor == nil:
 		return fmt.Errorf("%s does nothing, and does not say why", n.address)
 	}
 	return nil
 }
 
-// ask lets a node ask all others that it knows.
-func (w *world) ask(i int) {
+// pollPeers lets a node ask all others that it knows.
+func (w *simulation) pollPeers(i int) {
 	n := w.nodes[i]
 	for _, to := range slices.Compact(slices.Sorted(slices.Values(append(n.machine.Addresses(), n.seeds...)))) {
-		w.post(letter{from: i, to: w.at(to), life: n.life, question: n.machine.Ask(), address: to, status: n.machine.Status()})
+		w.send(message{from: i, to: w.indexOf(to), incarnation: n.incarnation, requestID: n.machine.NextRequest(), address: to, status: n.machine.Status()})
 	}
 }
 
-func (w *world) found(n *node) error {
+func (w *simulation) bootstrapCluster(n *node) error {
 	p := n.disk
-	me := p.Members[p.Me].Directory
+	me := p.Members[p.Self].Directory
 	if w.voted[me] {
 		return fmt.Errorf("%s founds %s anew with the id of a disk that may have voted", n.address, p.Cluster)
 	}
 	for _, o := range w.nodes {
-		if o.founder && o.cluster == p.Cluster {
-			w.voted[me], w.voted[o.disk.Members[o.disk.Me].Directory] = true, true
+		if o.bootstrapped && o.cluster == p.Cluster {
+			w.voted[me], w.voted[o.disk.Members[o.disk.Self].Directory] = true, true
 		}
 	}
-	n.cluster, n.founder, n.machine = p.Cluster, true, nil
+	n.cluster, n.bootstrapped, n.machine = p.Cluster, true, nil
 	return nil
 }
 
-// alive reports whether most members of a cluster have founded it, and have their disks.
-func (w *world) alive(cluster string) bool {
+// hasMajority reports whether most members of a cluster have founded it, and have their disks.
+func (w *simulation) hasMajority(cluster string) bool {
 	have, want := 0, 0
 	for _, n := range w.nodes {
-		if n.founder && n.cluster == cluster {
+		if n.bootstrapped && n.cluster == cluster {
 			have, want = have+1, len(n.disk.Members)/2+1
 		}
 	}
 	return have >= want && have > 0
 }
 
-func (w *world) deliver(l letter) {
+func (w *simulation) deliver(l message) {
 	from := w.nodes[l.from]
-	if l.answer {
+	if l.isResponse {
 		switch {
-		case from.machine == nil || from.life != l.life:
+		case from.machine == nil || from.incarnation != l.incarnation:
 			return
-		case l.lost || l.status.Life == "":
-			from.machine.Failed(l.address, errLost)
+		case l.lost || l.status.Incarnation == "":
+			from.machine.HandleFailure(l.address, errLost)
 		default:
-			from.machine.Heard(l.question, l.address, l.status)
+			from.machine.HandleResponse(l.requestID, l.address, l.status)
 		}
-		from.told = true
+		from.hasInput = true
 		return
 	}
 	to := w.nodes[l.to]
-	l.answer = true
+	l.isResponse = true
 	if l.lost || to.down >= w.now {
 		l.status = bootstrap.Status{}
-		w.post(l)
+		w.send(l)
 		return
 	}
-	s := bootstrap.Status{Life: fmt.Sprint(l.to, "/", to.life), Address: to.address, Cluster: to.cluster}
+	s := bootstrap.Status{Incarnation: fmt.Sprint(l.to, "/", to.incarnation), Address: to.address, Cluster: to.cluster}
 	if to.machine != nil {
-		to.machine.Visited(l.status)
-		to.told = true
+		to.machine.HandleRequest(l.status)
+		to.hasInput = true
 		s = to.machine.Status()
 	}
 	l.status = s
-	w.post(l)
+	w.send(l)
 }
 
 // check says whether there are two clusters. One that has lost most of its disks is none.
-func (w *world) check() error {
-	there := map[string]bool{}
+func (w *simulation) check() error {
+	clusters := map[string]bool{}
 	for _, n := range w.nodes {
-		if n.founder && (!w.wipes || w.alive(n.cluster)) {
-			there[n.cluster] = true
+		if n.bootstrapped && (!w.wipes || w.hasMajority(n.cluster)) {
+			clusters[n.cluster] = true
 		}
 	}
-	if len(there) > 1 {
-		return fmt.Errorf("there are %d clusters", len(there))
+	if len(clusters) > 1 {
+		return fmt.Errorf("there are %d clusters", len(clusters))
 	}
 	return nil
 }
 
 // settled reports whether all nodes are in the same cluster.
-func (w *world) settled() bool {
-	return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.cluster == "" || n.cluster != w.nodes[0].cluster }) && w.alive(w.nodes[0].cluster)
+func (w *simulation) settled() bool {
+	return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.cluster == "" || n.cluster != w.nodes[0].cluster }) && w.hasMajority(w.nodes[0].cluster)
 }
 
-// lost reports whether a cluster was founded and then lost most of its disks: only an
+// lostMajority reports whether a cluster was founded and then lost most of its disks: only an
 // administrator can say that nothing was in it.
-func (w *world) lost() bool {
-	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.cluster != "" && !w.alive(n.cluster) })
+func (w *simulation) lostMajority() bool {
+	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.cluster != "" && !w.hasMajority(n.cluster) })
 }
 
-// TestWorlds: nodes that found a cluster never make two, and always one once the faults
+// TestSimulation: nodes that found a cluster never make two, and always one once the faults
 // are over and all live.
-func TestWorlds(t *testing.T) {
+func TestSimulation(t *testing.T) {
 	t.Parallel()
 	abandoned := 0
-	for seed := range seeds.Each(t, *worldSeeds) {
-		founders := []int{3, 3, 5}[seed%3]
-		size := founders + []int{0, 0, 0, 1, 2}[seed%5]
-		w := newWorld(seed, founders, size, seed%2 == 0 && size == founders)
+	for seed := range seeds.Each(t, *simulationSeeds) {
+		voters := []int{3, 3, 5}[seed%3]
+		size := voters + []int{0, 0, 0, 1, 2}[seed%5]
+		w := newSimulation(seed, voters, size, seed%2 == 0 && size == voters)
 		for range 100 + w.rng.IntN(600) {
-			if err := w.step(founders); err != nil {
+			if err := w.step(voters); err != nil {
 				t.Fatalf("world %d, moment %d: %v", seed, w.now, err)
 			}
 		}
 		w.faulty = false
 		for until := w.now + 800; w.now < until && !w.settled(); {
-			if err := w.step(founders); err != nil {
+			if err := w.step(voters); err != nil {
 				t.Fatalf("world %d, moment %d: %v", seed, w.now, err)
 			}
 		}
 		switch {
-		case w.settled() || size > founders: // Too many may be refused.
-		case w.wipes && w.lost():
+		case w.settled() || size > voters: // Too many may be refused.
+		case w.wipes && w.lostMajority():
 			abandoned++
 		default:
 			for _, n := range w.nodes {
@@ -292,13 +292,13 @@ func TestWorlds(t *testing.T) {
 					out, _ := n.machine.Next(random{w.rng})
 					t.Log(n.address, n.machine.Status(), out)
 				} else {
-					t.Log(n.address, n.cluster, n.founder)
+					t.Log(n.address, n.cluster, n.bootstrapped)
 				}
 			}
 			t.Fatalf("world %d: no cluster after all faults", seed)
 		}
 	}
-	if n := seeds.Count(*worldSeeds); abandoned > n/20+1 {
+	if n := seeds.Count(*simulationSeeds); abandoned > n/20+1 {
 		t.Errorf("%d of %d clusters had lost most disks: too many to learn from", abandoned, n)
 	}
 }

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// pause is the minimum interval between lookups, however many connection attempts occur.
-	pause = time.Second
-	// patience is the timeout of one lookup.
-	patience = 5 * time.Second
+	// minLookupInterval is the minimum interval between lookups, however many connection attempts occur.
+	minLookupInterval = time.Second
+	// lookupTimeout is the timeout of one lookup.
+	lookupTimeout = 5 * time.Second
 	// maxAddresses limits the results. It exceeds the size of any one cluster.
 	maxAddresses = 200
 )
@@ -35,25 +35,25 @@ type Resolver interface {
 
 // Options configure a Finder.
 type Options struct {
-	// Places are HOST:PORT, where a host may have several addresses, or srv:NAME.
-	Places   []string
+	// Seeds are HOST:PORT, where a host may have several addresses, or srv:NAME.
+	Seeds    []string
 	Resolver Resolver // Nil selects the system resolver.
 	// Heard, if not nil, returns additional addresses. It must not block.
-	Heard func() []string
+	Gossiped func() []string
 }
 
 // Finder finds node addresses. It is safe for concurrent use.
 type Finder struct {
 	opts   Options
-	found  atomic.Pointer[found]
+	last   atomic.Pointer[lookupResult]
 	hints  atomic.Pointer[[]string]
 	wanted chan struct{}
 }
 
-// found is the result of a lookup.
-type found struct {
+// lookupResult is the result of a lookup.
+type lookupResult struct {
 	addresses []string
-	why       error // Errors for the places that did not resolve.
+	err       error // Errors for the places that did not resolve.
 	at        time.Time
 }
 
@@ -63,7 +63,7 @@ func New(o Options) *Finder {
 		o.Resolver = net.DefaultResolver
 	}
 	f := &Finder{opts: o, wanted: make(chan struct{}, 1)}
-	f.found.Store(&found{})
+	f.last.Store(&lookupResult{})
 	f.hints.Store(new([]string))
 	return f
 }
@@ -74,12 +74,12 @@ func (f *Finder) Hint(addresses ...string) {
 	f.hints.Store(&addresses)
 }
 
-// with adds the hinted and gossiped addresses to a lookup result.
-func (f *Finder) with(all []string) []string {
+// withHints adds the hinted and gossiped addresses to a lookup result.
+func (f *Finder) withHints(all []string) []string {
 	all = slices.Clone(all)
 	more := *f.hints.Load()
-	if f.opts.Heard != nil {
-		more = slices.Concat(more, f.opts.Heard())
+	if f.opts.Gossiped != nil {
+		more = slices.Concat(more, f.opts.Gossiped())
 	}
 	for _, h := range more {
 		if !slices.Contains(all, h) {
@@ -89,18 +89,18 @@ func (f *Finder) with(all []string) []string {
 	return all
 }
 
-// Look returns all current addresses as HOST:PORT, and an error for the places that did not resolve.
-func (f *Finder) Look(ctx context.Context) ([]string, error) {
-	last := f.found.Load()
-	if !last.at.IsZero() && time.Since(last.at) < pause {
-		return f.with(last.addresses), last.why
+// Lookup returns all current addresses as HOST:PORT, and an error for the places that did not resolve.
+func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
+	last := f.last.Load()
+	if !last.at.IsZero() && time.Since(last.at) < minLookupInterval {
+		return f.withHints(last.addresses), last.err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	now := &found{}
+	now := &lookupResult{}
 	var errs []error
-	for _, place := range f.opts.Places {
-		some, err := f.look(ctx, place)
+	for _, seed := range f.opts.Seeds {
+		some, err := f.resolveSeed(ctx, seed)
 		if err != nil {
 			errs = append(errs, err)
 		}
@@ -110,41 +110,41 @@ func (f *Finder) Look(ctx context.Context) ([]string, error) {
 			}
 		}
 	}
-	now.why, now.at = errors.Join(errs...), time.Now()
-	f.found.Store(now)
-	return f.with(now.addresses), now.why
+	now.err, now.at = errors.Join(errs...), time.Now()
+	f.last.Store(now)
+	return f.withHints(now.addresses), now.err
 }
 
-func (f *Finder) look(ctx context.Context, place string) ([]string, error) {
-	name, isSRV := strings.CutPrefix(place, SRV)
+func (f *Finder) resolveSeed(ctx context.Context, seed string) ([]string, error) {
+	name, isSRV := strings.CutPrefix(seed, SRV)
 	if !isSRV {
-		host, port, err := net.SplitHostPort(place)
+		host, port, err := net.SplitHostPort(seed)
 		if err != nil {
 			return nil, err
 		}
-		return f.addresses(ctx, host, port)
+		return f.resolveHost(ctx, host, port)
 	}
 	_, records, err := f.opts.Resolver.LookupSRV(ctx, "", "", name)
 	if err != nil {
-		return nil, unknown(name, err)
+		return nil, lookupError(name, err)
 	}
 	var all []string
 	var errs []error
 	for _, r := range records[:min(len(records), maxAddresses)] {
-		some, err := f.addresses(ctx, strings.TrimSuffix(r.Target, "."), strconv.Itoa(int(r.Port)))
+		some, err := f.resolveHost(ctx, strings.TrimSuffix(r.Target, "."), strconv.Itoa(int(r.Port)))
 		all, errs = append(all, some...), append(errs, err)
 	}
 	return all, errors.Join(errs...)
 }
 
-// addresses resolves a host to HOST:PORT addresses.
-func (f *Finder) addresses(ctx context.Context, host, port string) ([]string, error) {
+// resolveHost resolves a host to HOST:PORT addresses.
+func (f *Finder) resolveHost(ctx context.Context, host, port string) ([]string, error) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return []string{net.JoinHostPort(host, port)}, nil
 	}
 	ips, err := f.opts.Resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return nil, unknown(host, err)
+		return nil, lookupError(host, err)
 	}
 	all := make([]string, len(ips))
 	for i, ip := range ips {
@@ -153,9 +153,9 @@ func (f *Finder) addresses(ctx context.Context, host, port string) ([]string, er
 	return all, nil
 }
 
-// unknown returns the error for a failed lookup. The name may resolve later, because DNS records are often created
+// lookupError returns the error for a failed lookup. The name may resolve later, because DNS records are often created
 // together with the nodes.
-func unknown(name string, err error) error {
+func lookupError(name string, err error) error {
 	var e *net.DNSError
 	if errors.As(err, &e) && e.IsNotFound {
 		return fmt.Errorf("DNS does not know %s yet", name)
@@ -163,13 +163,13 @@ func unknown(name string, err error) error {
 	return fmt.Errorf("DNS: %w", err)
 }
 
-// Known returns the addresses from the last lookup without blocking, and asks Run to refresh them.
-func (f *Finder) Known() []string {
+// Cached returns the addresses from the last lookup without blocking, and asks Run to refresh them.
+func (f *Finder) Cached() []string {
 	select {
 	case f.wanted <- struct{}{}:
 	default:
 	}
-	return f.with(f.found.Load().addresses)
+	return f.withHints(f.last.Load().addresses)
 }
 
 // Run performs the lookups that Known requests, until ctx ends.
@@ -177,7 +177,7 @@ func (f *Finder) Run(ctx context.Context) {
 	for {
 		select {
 		case <-f.wanted:
-			_, _ = f.Look(ctx) // Callers that wait for an address report the error.
+			_, _ = f.Lookup(ctx) // Callers that wait for an address report the error.
 		case <-ctx.Done():
 			return
 		}

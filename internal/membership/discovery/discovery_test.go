@@ -14,15 +14,15 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 )
 
-// zone is what DNS says.
-type zone struct {
+// fakeDNS is what DNS says.
+type fakeDNS struct {
 	hosts   map[string][]string
 	records map[string][]*net.SRV
-	asked   int
+	lookups int
 }
 
-func (z *zone) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
-	z.asked++
+func (z *fakeDNS) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
+	z.lookups++
 	var all []netip.Addr
 	for _, a := range z.hosts[host] {
 		all = append(all, netip.MustParseAddr(a))
@@ -33,7 +33,7 @@ func (z *zone) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, err
 	return all, nil
 }
 
-func (z *zone) LookupSRV(_ context.Context, service, proto, name string) (string, []*net.SRV, error) {
+func (z *fakeDNS) LookupSRV(_ context.Context, service, proto, name string) (string, []*net.SRV, error) {
 	if service != "" || proto != "" {
 		return "", nil, fmt.Errorf("asked for %q %q", service, proto)
 	}
@@ -43,23 +43,23 @@ func (z *zone) LookupSRV(_ context.Context, service, proto, name string) (string
 	return name, z.records[name], nil
 }
 
-// TestNames: a place stands for all addresses that it has, and one that DNS does not know
+// TestSeedsResolveToAllAddresses: a place stands for all addresses that it has, and one that DNS does not know
 // hides no other.
-func TestNames(t *testing.T) {
-	z := &zone{
+func TestSeedsResolveToAllAddresses(t *testing.T) {
+	z := &fakeDNS{
 		hosts: map[string][]string{"kafka-headless": {"10.0.0.1", "::ffff:10.0.0.2", "fd00::3"}, "a.example.com": {"10.0.0.7"}, "b.example.com": {"10.0.0.8"}},
 		records: map[string][]*net.SRV{"_barnabas._tcp.example.com": {
 			{Target: "a.example.com.", Port: 9093}, {Target: "b.example.com.", Port: 9094}, {Target: "c.example.com.", Port: 9095},
 		}},
 	}
-	f := func(want, unknown string, places ...string) {
+	f := func(want, unknown string, seeds ...string) {
 		t.Helper()
-		got, err := discovery.New(discovery.Options{Places: places, Resolver: z}).Look(t.Context())
+		got, err := discovery.New(discovery.Options{Seeds: seeds, Resolver: z}).Lookup(t.Context())
 		if strings.Join(got, " ") != want {
-			t.Errorf("%q: got %q, want %s", places, got, want)
+			t.Errorf("%q: got %q, want %s", seeds, got, want)
 		}
 		if unknown == "" && err != nil || unknown != "" && (err == nil || !strings.Contains(err.Error(), unknown)) {
-			t.Errorf("%q: error %v, want %q", places, err, unknown)
+			t.Errorf("%q: error %v, want %q", seeds, err, unknown)
 		}
 	}
 	f("10.0.0.5:9092 [::1]:9092", "", "10.0.0.5:9092", "[::1]:9092", "10.0.0.5:9092")
@@ -69,18 +69,18 @@ func TestNames(t *testing.T) {
 	f("", "DNS does not know _x._tcp.example.com yet", "srv:_x._tcp.example.com")
 }
 
-// TestChanges: names are looked up anew, though not for each of many tries in a second.
-func TestChanges(t *testing.T) {
+// TestLookupsAreRateLimited: names are looked up anew, though not for each of many tries in a second.
+func TestLookupsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		z := &zone{hosts: map[string][]string{}}
-		f := discovery.New(discovery.Options{Places: []string{"kafka:9092"}, Resolver: z})
+		z := &fakeDNS{hosts: map[string][]string{}}
+		f := discovery.New(discovery.Options{Seeds: []string{"kafka:9092"}, Resolver: z})
 		ctx, cancel := context.WithCancel(t.Context())
 		go f.Run(ctx)
 		known := func(want ...string) {
 			t.Helper()
-			f.Known()
+			f.Cached()
 			synctest.Wait()
-			if got := f.Known(); !slices.Equal(got, want) {
+			if got := f.Cached(); !slices.Equal(got, want) {
 				t.Errorf("known: %q, want %q", got, want)
 			}
 			synctest.Wait()
@@ -93,8 +93,8 @@ func TestChanges(t *testing.T) {
 		z.hosts["kafka"] = []string{"10.0.0.2"}
 		time.Sleep(time.Second)
 		known("10.0.0.2:9092")
-		if z.asked != 3 {
-			t.Errorf("DNS was asked %d times, want 3", z.asked)
+		if z.lookups != 3 {
+			t.Errorf("DNS was asked %d times, want 3", z.lookups)
 		}
 		cancel()
 	})

@@ -21,13 +21,13 @@ import (
 const (
 	// gossipLabel separates this gossip from that of other programs on the same network.
 	gossipLabel = "barnabas"
-	// farewell is the timeout for announcing that this node leaves.
-	farewell = 200 * time.Millisecond
+	// leaveTimeout is the timeout for announcing that this node leaves.
+	leaveTimeout = 200 * time.Millisecond
 	// maxMembers limits the remembered members. It exceeds the size of any one cluster.
 	maxMembers = 200
-	// rejoin is how often a node contacts configured peers that are not gossip members. search replaces it while
+	// rejoinInterval is how often a node contacts configured peers that are not gossip members. search replaces it while
 	// the node knows no members.
-	rejoin, search = 5 * time.Second, 300 * time.Millisecond
+	rejoinInterval, searchInterval = 5 * time.Second, 300 * time.Millisecond
 )
 
 // Tags are the metadata that a node gossips, at most memberlist.MetaMaxSize bytes.
@@ -52,20 +52,20 @@ type GossipOptions struct {
 // Gossip learns the addresses of all nodes from any one of them, and announces this node's. The addresses are only
 // hints: the node reached there identifies itself.
 type Gossip struct {
-	opts    GossipOptions
-	list    *memberlist.Memberlist
-	tags    atomic.Pointer[[]byte] // This node's encoded tags.
-	others  others
-	unclear atomic.Bool // The warning about multiple clusters has been logged.
+	opts             GossipOptions
+	list             *memberlist.Memberlist
+	tags             atomic.Pointer[[]byte] // This node's encoded tags.
+	members          memberSet
+	warnedOfClusters atomic.Bool // The warning about multiple clusters has been logged.
 }
 
 // NewGossip starts gossiping.
 func NewGossip(o GossipOptions) (*Gossip, error) {
 	g := &Gossip{opts: o}
-	g.others.self = o.Name
-	g.others.by = map[string]member{}
-	g.others.all.Store(new([]member))
-	if err := g.keep(o.Tags); err != nil {
+	g.members.self = o.Name
+	g.members.byName = map[string]member{}
+	g.members.all.Store(new([]member))
+	if err := g.setTags(o.Tags); err != nil {
 		return nil, err
 	}
 	host, text, err := net.SplitHostPort(o.Listen)
@@ -88,7 +88,7 @@ func NewGossip(o GossipOptions) (*Gossip, error) {
 			c.BindAddr = "0.0.0.0"
 		}
 	}
-	c.Delegate, c.Alive, c.Events = tagger{g}, &g.others, &g.others
+	c.Delegate, c.Alive, c.Events = tagDelegate{g}, &g.members, &g.members
 	c.Logger = slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug)
 	if g.list, err = memberlist.Create(c); err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", o.Listen, err)
@@ -96,7 +96,7 @@ func NewGossip(o GossipOptions) (*Gossip, error) {
 	return g, nil
 }
 
-func (g *Gossip) keep(t Tags) error {
+func (g *Gossip) setTags(t Tags) error {
 	b, err := json.Marshal(t)
 	if err == nil && len(b) > memberlist.MetaMaxSize {
 		err = fmt.Errorf("gossip: the address %s is too long", t.Address)
@@ -107,9 +107,9 @@ func (g *Gossip) keep(t Tags) error {
 	return err
 }
 
-// Tell announces this node's new tags.
-func (g *Gossip) Tell(t Tags) error {
-	if err := g.keep(t); err != nil {
+// Announce announces this node's new tags.
+func (g *Gossip) Announce(t Tags) error {
+	if err := g.setTags(t); err != nil {
 		return err
 	}
 	_ = g.list.UpdateNode(time.Second) // Nodes that miss the update get it in the next exchange.
@@ -120,9 +120,9 @@ func (g *Gossip) Tell(t Tags) error {
 func (g *Gossip) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		g.join(ctx)
-		wait := rejoin
-		if len(*g.others.all.Load()) == 0 {
-			wait = search
+		wait := rejoinInterval
+		if len(*g.members.all.Load()) == 0 {
+			wait = searchInterval
 		}
 		t := time.NewTimer(wait)
 		select {
@@ -131,23 +131,23 @@ func (g *Gossip) Run(ctx context.Context) {
 			t.Stop()
 		}
 	}
-	_ = g.list.Leave(farewell) // Nodes that miss this detect the departure themselves.
+	_ = g.list.Leave(leaveTimeout) // Nodes that miss this detect the departure themselves.
 	_ = g.list.Shutdown()
 }
 
 // join contacts the configured peers that are not members. They may be new, or behind a network partition that has
 // healed.
 func (g *Gossip) join(ctx context.Context) {
-	peers, why := g.opts.Peers.Look(ctx)
-	for _, m := range *g.others.all.Load() {
-		peers = slices.DeleteFunc(peers, func(p string) bool { return p == m.at })
+	peers, lookupErr := g.opts.Peers.Lookup(ctx)
+	for _, m := range *g.members.all.Load() {
+		peers = slices.DeleteFunc(peers, func(p string) bool { return p == m.gossipAddress })
 	}
 	if len(peers) > 0 {
 		_, err := g.list.Join(peers)
-		why = errors.Join(why, err)
+		lookupErr = errors.Join(lookupErr, err)
 	}
-	if why != nil {
-		g.opts.Log.Debug("cannot reach all gossip peers", "err", why)
+	if lookupErr != nil {
+		g.opts.Log.Debug("cannot reach all gossip peers", "err", lookupErr)
 	}
 }
 
@@ -155,7 +155,7 @@ func (g *Gossip) join(ctx context.Context) {
 // returns nil if several clusters are visible, because the intended one is unknown.
 func (g *Gossip) Addresses(cluster string) (all []string) {
 	var clusters []string
-	for _, t := range *g.others.all.Load() {
+	for _, t := range *g.members.all.Load() {
 		if t.Address == "" {
 			continue
 		}
@@ -167,7 +167,7 @@ func (g *Gossip) Addresses(cluster string) (all []string) {
 		}
 	}
 	if cluster == "" && len(clusters) > 1 {
-		if !g.unclear.Swap(true) {
+		if !g.warnedOfClusters.Swap(true) {
 			g.opts.Log.Warn("nodes of different clusters are gossiping with each other: give each cluster its own cluster.gossip.key", "clusters", clusters)
 		}
 		return nil
@@ -178,7 +178,7 @@ func (g *Gossip) Addresses(cluster string) (all []string) {
 
 // Address returns the current address of a node in a cluster, or "" if unknown.
 func (g *Gossip) Address(cluster string, id model.NodeID) string {
-	for _, t := range *g.others.all.Load() {
+	for _, t := range *g.members.all.Load() {
 		if t.Cluster == cluster && t.Node == id {
 			return t.Address
 		}
@@ -186,71 +186,71 @@ func (g *Gossip) Address(cluster string, id model.NodeID) string {
 	return ""
 }
 
-// tagger is a memberlist.Delegate that supplies only this node's tags.
-type tagger struct{ g *Gossip }
+// tagDelegate is a memberlist.Delegate that supplies only this node's tags.
+type tagDelegate struct{ g *Gossip }
 
 // NodeMeta implements memberlist.Delegate.
-func (t tagger) NodeMeta(int) []byte { return *t.g.tags.Load() }
+func (t tagDelegate) NodeMeta(int) []byte { return *t.g.tags.Load() }
 
 // NotifyMsg implements memberlist.Delegate.
-func (tagger) NotifyMsg([]byte) {}
+func (tagDelegate) NotifyMsg([]byte) {}
 
 // GetBroadcasts implements memberlist.Delegate.
-func (tagger) GetBroadcasts(int, int) [][]byte { return nil }
+func (tagDelegate) GetBroadcasts(int, int) [][]byte { return nil }
 
 // LocalState implements memberlist.Delegate.
-func (tagger) LocalState(bool) []byte { return nil }
+func (tagDelegate) LocalState(bool) []byte { return nil }
 
 // MergeRemoteState implements memberlist.Delegate.
-func (tagger) MergeRemoteState([]byte, bool) {}
+func (tagDelegate) MergeRemoteState([]byte, bool) {}
 
-// others holds the live members by name. Memberlist updates it under its own lock. It is capped at maxMembers so
+// memberSet holds the live members by name. Memberlist updates it under its own lock. It is capped at maxMembers so
 // that unauthenticated peers cannot exhaust memory.
-type others struct {
-	self string
-	by   map[string]member
-	all  atomic.Pointer[[]member]
+type memberSet struct {
+	self   string
+	byName map[string]member
+	all    atomic.Pointer[[]member]
 }
 
 // member is another node's tags and gossip address.
 type member struct {
 	Tags
-	at string
+	gossipAddress string
 }
 
-var errCrowd = errors.New("gossip: too many members")
+var errTooManyMembers = errors.New("gossip: too many members")
 
 // NotifyAlive implements memberlist.AliveDelegate.
-func (o *others) NotifyAlive(n *memberlist.Node) error {
-	if _, known := o.by[n.Name]; !known && len(o.by) >= maxMembers {
-		return errCrowd
+func (o *memberSet) NotifyAlive(n *memberlist.Node) error {
+	if _, known := o.byName[n.Name]; !known && len(o.byName) >= maxMembers {
+		return errTooManyMembers
 	}
 	return nil
 }
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (o *others) NotifyJoin(n *memberlist.Node) { o.NotifyUpdate(n) }
+func (o *memberSet) NotifyJoin(n *memberlist.Node) { o.NotifyUpdate(n) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (o *others) NotifyUpdate(n *memberlist.Node) {
+func (o *memberSet) NotifyUpdate(n *memberlist.Node) {
 	if n.Name == o.self {
 		return
 	}
-	m := member{at: n.Address()}
+	m := member{gossipAddress: n.Address()}
 	if json.Unmarshal(n.Meta, &m.Tags) != nil {
 		m.Tags = Tags{} // The member exists, but its tags are unusable.
 	}
-	o.by[n.Name] = m
-	o.show()
+	o.byName[n.Name] = m
+	o.publish()
 }
 
 // NotifyLeave implements memberlist.EventDelegate.
-func (o *others) NotifyLeave(n *memberlist.Node) {
-	delete(o.by, n.Name)
-	o.show()
+func (o *memberSet) NotifyLeave(n *memberlist.Node) {
+	delete(o.byName, n.Name)
+	o.publish()
 }
 
-func (o *others) show() {
-	all := slices.Collect(maps.Values(o.by))
+func (o *memberSet) publish() {
+	all := slices.Collect(maps.Values(o.byName))
 	o.all.Store(&all)
 }

@@ -20,43 +20,43 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// air carries gossip. Node n is at 127.0.0.1:n.
-type air struct {
+// fakeNetwork carries gossip. Node n is at 127.0.0.1:n.
+type fakeNetwork struct {
 	sync.Mutex
-	ears map[string]*ear
+	transports map[string]*fakeTransport
 }
 
-// ear is the end of one node. What nobody takes in time is lost, as by UDP.
-type ear struct {
-	air     *air
+// fakeTransport is the end of one node. What nobody takes in time is lost, as by UDP.
+type fakeTransport struct {
+	network *fakeNetwork
 	port    int
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 }
 
-func (a *air) newEar() *ear {
+func (a *fakeNetwork) newTransport() *fakeTransport {
 	a.Lock()
 	defer a.Unlock()
-	e := &ear{a, len(a.ears) + 1, make(chan *memberlist.Packet, 100), make(chan net.Conn)}
-	a.ears[fmt.Sprint("127.0.0.1:", e.port)] = e
+	e := &fakeTransport{a, len(a.transports) + 1, make(chan *memberlist.Packet, 100), make(chan net.Conn)}
+	a.transports[fmt.Sprint("127.0.0.1:", e.port)] = e
 	return e
 }
 
-func (a *air) at(address string) *ear {
+func (a *fakeNetwork) transportAt(address string) *fakeTransport {
 	a.Lock()
 	defer a.Unlock()
-	return a.ears[address]
+	return a.transports[address]
 }
 
 // FinalAdvertiseAddr implements memberlist.Transport.
-func (e *ear) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (e *fakeTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.IPv4(127, 0, 0, 1), e.port, nil
 }
 
 // WriteTo implements memberlist.Transport.
-func (e *ear) WriteTo(b []byte, address string) (time.Time, error) {
+func (e *fakeTransport) WriteTo(b []byte, address string) (time.Time, error) {
 	now := time.Now()
-	if to := e.air.at(address); to != nil {
+	if to := e.network.transportAt(address); to != nil {
 		select {
 		case to.packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: e.port}, Timestamp: now}:
 		default:
@@ -66,11 +66,11 @@ func (e *ear) WriteTo(b []byte, address string) (time.Time, error) {
 }
 
 // PacketCh implements memberlist.Transport.
-func (e *ear) PacketCh() <-chan *memberlist.Packet { return e.packets }
+func (e *fakeTransport) PacketCh() <-chan *memberlist.Packet { return e.packets }
 
 // DialTimeout implements memberlist.Transport.
-func (e *ear) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
-	to := e.air.at(address)
+func (e *fakeTransport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
+	to := e.network.transportAt(address)
 	if to == nil {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -84,22 +84,22 @@ func (e *ear) DialTimeout(address string, timeout time.Duration) (net.Conn, erro
 }
 
 // StreamCh implements memberlist.Transport.
-func (e *ear) StreamCh() <-chan net.Conn { return e.streams }
+func (e *fakeTransport) StreamCh() <-chan net.Conn { return e.streams }
 
 // Shutdown implements memberlist.Transport.
-func (e *ear) Shutdown() error {
-	e.air.Lock()
-	defer e.air.Unlock()
-	e.air.ears[fmt.Sprint("127.0.0.1:", e.port)] = nil
+func (e *fakeTransport) Shutdown() error {
+	e.network.Lock()
+	defer e.network.Unlock()
+	e.network.transports[fmt.Sprint("127.0.0.1:", e.port)] = nil
 	return nil
 }
 
-// gossips starts a node that knows the address by which the first one gossips.
-func gossips(t *testing.T, a *air, name string, key []byte, tags discovery.Tags) (*discovery.Gossip, func()) {
+// startGossip starts a node that knows the address by which the first one gossips.
+func startGossip(t *testing.T, a *fakeNetwork, name string, key []byte, tags discovery.Tags) (*discovery.Gossip, func()) {
 	t.Helper()
 	g, err := discovery.NewGossip(discovery.GossipOptions{
-		Listen: "127.0.0.1:1", Key: key, Name: name, Tags: tags, Log: slog.New(slog.DiscardHandler), Transport: a.newEar(),
-		Peers: discovery.New(discovery.Options{Places: []string{"127.0.0.1:1"}}),
+		Listen: "127.0.0.1:1", Key: key, Name: name, Tags: tags, Log: slog.New(slog.DiscardHandler), Transport: a.newTransport(),
+		Peers: discovery.New(discovery.Options{Seeds: []string{"127.0.0.1:1"}}),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -113,18 +113,18 @@ func gossips(t *testing.T, a *air, name string, key []byte, tags discovery.Tags)
 	}
 }
 
-// TestGossip: nodes hear where the others are by now, and nothing from who has another key.
-func TestGossip(t *testing.T) {
+// TestGossipSpreadsAddresses: nodes hear where the others are by now, and nothing from who has another key.
+func TestGossipSpreadsAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network, key := &air{ears: map[string]*ear{}}, make([]byte, 32)
+		network, key := &fakeNetwork{transports: map[string]*fakeTransport{}}, make([]byte, 32)
 		at := func(address string, id model.NodeID, cluster string) discovery.Tags {
 			return discovery.Tags{Address: address, Node: id, Cluster: cluster}
 		}
-		one, stop1 := gossips(t, network, "a", key, at("10.0.0.1:9092", 1, "x"))
-		two, stop2 := gossips(t, network, "b", key, at("10.0.0.2:9092", 2, "x"))
-		three, stop3 := gossips(t, network, "c", key, at("10.0.0.3:9092", model.NoNode, ""))
-		stranger, stop4 := gossips(t, network, "d", []byte("0123456789abcdef"), at("10.0.0.4:9092", 4, "x"))
-		hears := func(g *discovery.Gossip, cluster string, want ...string) {
+		one, stop1 := startGossip(t, network, "a", key, at("10.0.0.1:9092", 1, "x"))
+		two, stop2 := startGossip(t, network, "b", key, at("10.0.0.2:9092", 2, "x"))
+		three, stop3 := startGossip(t, network, "c", key, at("10.0.0.3:9092", model.NoNode, ""))
+		wrongKey, stop4 := startGossip(t, network, "d", []byte("0123456789abcdef"), at("10.0.0.4:9092", 4, "x"))
+		awaitAddresses := func(g *discovery.Gossip, cluster string, want ...string) {
 			t.Helper()
 			for range 60 {
 				if slices.Equal(g.Addresses(cluster), want) {
@@ -134,19 +134,19 @@ func TestGossip(t *testing.T) {
 			}
 			t.Errorf("%s: hears of %q, want %q", cluster, g.Addresses(cluster), want)
 		}
-		hears(one, "x", "10.0.0.2:9092")
-		hears(two, "x", "10.0.0.1:9092")
-		hears(three, "", "10.0.0.1:9092", "10.0.0.2:9092")
-		if got := stranger.Addresses("x"); len(got) > 0 {
+		awaitAddresses(one, "x", "10.0.0.2:9092")
+		awaitAddresses(two, "x", "10.0.0.1:9092")
+		awaitAddresses(three, "", "10.0.0.1:9092", "10.0.0.2:9092")
+		if got := wrongKey.Addresses("x"); len(got) > 0 {
 			t.Errorf("who has another key hears of %q", got)
 		}
-		if err := three.Tell(at("10.0.0.3:9092", 3, "y")); err != nil {
+		if err := three.Announce(at("10.0.0.3:9092", 3, "y")); err != nil {
 			t.Error(err)
 		}
 		stop2()
-		moved, stop5 := gossips(t, network, "e", key, at("10.0.0.9:9092", 2, "x"))
-		hears(moved, "") // Of two clusters.
-		hears(one, "x", "10.0.0.9:9092")
+		moved, stop5 := startGossip(t, network, "e", key, at("10.0.0.9:9092", 2, "x"))
+		awaitAddresses(moved, "") // Of two clusters.
+		awaitAddresses(one, "x", "10.0.0.9:9092")
 		if got := one.Address("x", 2) + one.Address("x", 3); got != "10.0.0.9:9092" {
 			t.Errorf("node 2 is at %q", got)
 		}
@@ -158,8 +158,8 @@ func TestGossip(t *testing.T) {
 	})
 }
 
-// TestLongTags: what does not fit into a datagram is refused.
-func TestLongTags(t *testing.T) {
+// TestOversizedTagsAreRejected: what does not fit into a datagram is refused.
+func TestOversizedTagsAreRejected(t *testing.T) {
 	_, err := discovery.NewGossip(discovery.GossipOptions{Listen: "127.0.0.1:1", Tags: discovery.Tags{Address: fmt.Sprintf("%500d:1", 1)}})
 	if err == nil {
 		t.Error("500 bytes of address are taken")

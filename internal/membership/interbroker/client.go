@@ -163,7 +163,7 @@ func (c *Client) send(ctx context.Context, pool *peers.Peers, id model.NodeID, r
 	if err != nil {
 		return nil, err
 	}
-	return pool.Ask(ctx, address, req)
+	return pool.Send(ctx, address, req)
 }
 
 func (c *Client) address(id model.NodeID) (string, error) {
@@ -175,15 +175,15 @@ func (c *Client) address(id model.NodeID) (string, error) {
 func (c *Client) ForgetRestarted(before, after *metadata.Image) {
 	listeners := c.config.Cluster.Ways()
 	for _, old := range before.Brokers() {
-		at, err := NodeAddress(before, old.ID, listeners)
+		address, err := NodeAddress(before, old.ID, listeners)
 		if next := after.Broker(old.ID); err != nil || next != nil && next.Epoch == old.Epoch {
 			continue
 		}
-		c.fetch.Forget(at)
-		c.catchUp.Forget(at)
-		c.monitoring.Forget(at)
-		if now, err := NodeAddress(after, old.ID, listeners); err != nil || now != at {
-			c.control.Forget(at)
+		c.fetch.Forget(address)
+		c.catchUp.Forget(address)
+		c.monitoring.Forget(address)
+		if now, err := NodeAddress(after, old.ID, listeners); err != nil || now != address {
+			c.control.Forget(address)
 		}
 	}
 }

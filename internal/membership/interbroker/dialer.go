@@ -24,7 +24,7 @@ type DialerOptions struct {
 	// Dial opens a plain connection to HOST:PORT.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Trust encrypts connections to PLAINTEXT listeners once the cluster is secured with its own key.
-	Trust *clustertls.Keeper
+	Trust *clustertls.Manager
 	// Mechanism returns the SASL mechanism for a listener, or nil.
 	Mechanism func(listener string) sasl.Mechanism
 	// TLS returns the current TLS settings of a local listener, or nil if it is not open.
@@ -44,7 +44,7 @@ func NewDialer(o DialerOptions) *Dialer { return &Dialer{opts: o} }
 func (d *Dialer) PeerOptions(clientID string) peers.Options {
 	p := &poolDialer{Dialer: d}
 	p.mu.keystores = map[string]*keystore.Keeper{}
-	return peers.Options{ClientID: clientID, Dial: p.dial, Login: d.mechanismFor}
+	return peers.Options{ClientID: clientID, Dial: p.dial, SASL: d.mechanismFor}
 }
 
 // poolDialer is a Dialer with the certificates that one pool has loaded.
@@ -63,7 +63,7 @@ func (d *poolDialer) dial(ctx context.Context, address string) (net.Conn, error)
 	}
 	l := d.listenerAt(address)
 	if !l.Encrypted() {
-		return d.opts.Trust.Call(ctx, nc)
+		return d.opts.Trust.WrapClient(ctx, nc)
 	}
 	k, err := d.keystoreFor(l.Name)
 	if err != nil {

@@ -62,11 +62,11 @@ func (c *Client) ServeProbe(ctx context.Context, target model.NodeID) wire.Respo
 
 // AcceptsPlaintext reports whether a node accepts an unencrypted connection as coming from another node.
 func (c *Client) AcceptsPlaintext(ctx context.Context, id model.NodeID) (bool, error) {
-	at, err := c.address(id)
+	address, err := c.address(id)
 	if err != nil {
 		return false, err
 	}
-	if err = CheckAccepted(ctx, peers.Options{ClientID: "plain", Dial: c.dialer.opts.Dial}, at); errors.Is(err, conn.ErrUnsupported) {
+	if err = CheckAccepted(ctx, peers.Options{ClientID: "plain", Dial: c.dialer.opts.Dial}, address); errors.Is(err, conn.ErrUnsupported) {
 		return false, nil
 	}
 	return err == nil, err
@@ -77,6 +77,6 @@ func (c *Client) AcceptsPlaintext(ctx context.Context, id model.NodeID) (bool, e
 func CheckAccepted(ctx context.Context, o peers.Options, address string) error {
 	p := peers.New(o)
 	defer p.Close()
-	_, err := p.Ask(ctx, address, Envelope([]byte{}))
+	_, err := p.Send(ctx, address, Envelope([]byte{}))
 	return err
 }

@@ -56,7 +56,7 @@ func readPromise(fsys vfs.FS, dir string) (*bootstrap.Promise, error) {
 	if err == nil {
 		err = json.Unmarshal(b, p)
 	}
-	if err == nil && (p.Me < 0 || p.Me >= len(p.Members)) {
+	if err == nil && (p.Self < 0 || p.Self >= len(p.Members)) {
 		err = errors.New("it does not identify this node among the members")
 	}
 	if err != nil {
@@ -80,7 +80,7 @@ func (n *node) bootstrap(ctx context.Context, dir string, promise *bootstrap.Pro
 		return want, "", err
 	}
 	defer lock.Close()
-	c, stop, err := n.startCandidate(dir, bootstrap.Status{Node: want.Node, Founders: size, Promise: promise})
+	c, stop, err := n.startCandidate(dir, bootstrap.Status{Node: want.Node, Size: size, Promise: promise})
 	if err != nil {
 		return want, "", err
 	}
@@ -88,26 +88,26 @@ func (n *node) bootstrap(ctx context.Context, dir string, promise *bootstrap.Pro
 	ctx, cancel := n.abortable(ctx)
 	defer cancel()
 	var failed error
-	err = n.retryUntilDone(ctx, "the other nodes that bootstrap the cluster", func(ctx context.Context) (why error) {
-		unknown := c.pollAll(ctx)
-		cluster, why, failed = c.next()
-		if why != nil && unknown != nil {
-			why = fmt.Errorf("%w; %w", why, unknown)
+	err = n.retryUntilDone(ctx, "the other nodes that bootstrap the cluster", func(ctx context.Context) (reason error) {
+		lookupErr := c.pollAll(ctx)
+		cluster, reason, failed = c.next()
+		if reason != nil && lookupErr != nil {
+			reason = fmt.Errorf("%w; %w", reason, lookupErr)
 		}
-		return why
+		return reason
 	})
 	if err = cmp.Or(err, failed); err != nil || cluster != "" {
 		return want, cluster, err
 	}
 	p := c.machine.Status().Promise
 	n.Log.Info("bootstrapping a new cluster", "cluster", p.Cluster, "nodes", len(p.Members))
-	want.Cluster, want.Node = p.Cluster, p.Members[p.Me].Node
-	want.Directory, err = model.ParseUUID(p.Members[p.Me].Directory)
+	want.Cluster, want.Node = p.Cluster, p.Members[p.Self].Node
+	want.Directory, err = model.ParseUUID(p.Members[p.Self].Directory)
 	return want, "", err
 }
 
 // startCandidate makes this node a candidate that responds to other nodes until stop is called.
-func (n *node) startCandidate(dir string, me bootstrap.Status) (c *candidate, stop func(), err error) {
+func (n *node) startCandidate(dir string, self bootstrap.Status) (c *candidate, stop func(), err error) {
 	l := n.Config.NodeDoor()
 	if l.Port == 0 {
 		return nil, nil, fmt.Errorf("listener %s needs a fixed port so that the other bootstrapping nodes can identify this node", l)
@@ -116,17 +116,17 @@ func (n *node) startCandidate(dir string, me bootstrap.Status) (c *candidate, st
 	if err != nil {
 		return nil, nil, err
 	}
-	open, err := n.Listen("tcp", l.Address())
+	socket, err := n.Listen("tcp", l.Address())
 	if err != nil {
 		return nil, nil, fmt.Errorf("listener %s: %w", l.Name, listener.ExplainListenError(err, "listeners"))
 	}
-	me.Life, me.Listener, me.Address = incarnation.String(), l.Name, n.ownAddress()
+	self.Incarnation, self.Listener, self.Address = incarnation.String(), l.Name, n.ownAddress()
 	o := n.Dialer.PeerOptions("founding")
 	o.RequestTimeout = time.Second
-	c = &candidate{node: n, dir: dir, listenerName: l.Name, machine: bootstrap.New(me), peers: peers.New(o)}
-	stopServing, err := c.serve(open, l)
+	c = &candidate{node: n, dir: dir, listenerName: l.Name, machine: bootstrap.New(self), peers: peers.New(o)}
+	stopServing, err := c.serve(socket, l)
 	if err != nil {
-		open.Close()
+		socket.Close()
 		return nil, nil, err
 	}
 	return c, func() {
@@ -146,50 +146,50 @@ func (n *node) createAndLock(dir string) (interface{ Close() error }, error) {
 
 // pollAll queries the status of all known nodes and waits until each has responded or failed. The error lists names
 // that did not resolve.
-func (c *candidate) pollAll(ctx context.Context) (unknown error) {
-	all, unknown := c.Discovery.finder.Look(ctx)
+func (c *candidate) pollAll(ctx context.Context) (lookupErr error) {
+	all, lookupErr := c.Discovery.finder.Lookup(ctx)
 	c.mu.Lock()
 	all = slices.Concat(all, c.machine.Addresses())
 	c.mu.Unlock()
 	slices.Sort(all)
-	var asking sync.WaitGroup
+	var polling sync.WaitGroup
 	for _, address := range slices.Compact(all) {
-		asking.Go(func() { c.poll(ctx, address) })
+		polling.Go(func() { c.poll(ctx, address) })
 	}
-	asking.Wait()
-	return unknown
+	polling.Wait()
+	return lookupErr
 }
 
 func (c *candidate) poll(ctx context.Context, address string) {
 	c.mu.Lock()
-	question, me := c.machine.Ask(), c.machine.Status()
+	request, self := c.machine.NextRequest(), c.machine.Status()
 	c.mu.Unlock()
-	s, err := exchangeStatus(ctx, c.peers, address, me)
+	s, err := exchangeStatus(ctx, c.peers, address, self)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		c.machine.Failed(address, err)
+		c.machine.HandleFailure(address, err)
 		return
 	}
-	c.machine.Heard(question, address, s)
+	c.machine.HandleResponse(request, address, s)
 }
 
 // exchangeStatus sends this node's status to a node and returns that node's status.
-func exchangeStatus(ctx context.Context, p *peers.Peers, address string, me bootstrap.Status) (s bootstrap.Status, err error) {
-	question, err := bootstrap.Question(me)
+func exchangeStatus(ctx context.Context, p *peers.Peers, address string, self bootstrap.Status) (s bootstrap.Status, err error) {
+	request, err := bootstrap.EncodeRequest(self)
 	if err != nil {
 		return s, err
 	}
-	answer, err := interbroker.EnvelopePayload(p.Ask(ctx, address, interbroker.Envelope(question)))
+	resp, err := interbroker.EnvelopePayload(p.Send(ctx, address, interbroker.Envelope(request)))
 	if err != nil {
 		return s, explainNotAccepted(err, address)
 	}
-	return bootstrap.Answered(answer)
+	return bootstrap.DecodeResponse(resp)
 }
 
 // next advances the state machine. It returns the address of an existing cluster, or why this node is waiting.
 // Failing to persist a promise is fatal, because only the next startup can tell whether it is on disk.
-func (c *candidate) next() (cluster string, why, failed error) {
+func (c *candidate) next() (cluster string, reason, failed error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
@@ -198,7 +198,7 @@ func (c *candidate) next() (cluster string, why, failed error) {
 		case err != nil:
 			return "", nil, err
 		case out.Promise == nil:
-			return out.Join, out.Why, nil
+			return out.Join, out.WaitingFor, nil
 		}
 		b, err := json.Marshal(out.Promise)
 		if err == nil {
@@ -212,11 +212,11 @@ func (c *candidate) next() (cluster string, why, failed error) {
 }
 
 // statusResponse responds to a status query from another node.
-func statusResponse(q *wire.EnvelopeRequest, me func(asker bootstrap.Status) bootstrap.Status) wire.Response {
+func statusResponse(req *wire.EnvelopeRequest, self func(sender bootstrap.Status) bootstrap.Status) wire.Response {
 	r := wire.NewEnvelopeResponse()
-	asker, err := bootstrap.Asker(q.RequestData)
+	sender, err := bootstrap.DecodeRequest(req.RequestData)
 	if err == nil {
-		r.ResponseData, err = bootstrap.Answer(me(asker))
+		r.ResponseData, err = bootstrap.EncodeResponse(self(sender))
 	}
 	if err != nil {
 		r.ErrorCode = int16(wire.InvalidRequest)

@@ -23,37 +23,37 @@ import (
 )
 
 // serve responds to other nodes until the returned function is called.
-func (c *candidate) serve(open net.Listener, l config.Listener) (stop func(), err error) {
-	var secret *tls.Config
+func (c *candidate) serve(socket net.Listener, l config.Listener) (stop func(), err error) {
+	var tlsConfig *tls.Config
 	if l.Encrypted() {
-		keeper, err := keystore.Open(c.Config.TLS(l.Name), func(error) {})
+		certificates, err := keystore.Open(c.Config.TLS(l.Name), func(error) {})
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 		}
-		secret = keeper.Config()
+		tlsConfig = certificates.Config()
 	}
-	asking, giveUp := context.WithCancel(context.Background())
-	first := candidateSession{candidate: c, logOnce: new(sync.Once), login: c.Config.NodeLogin(l), own: c.Auth.Users[l.Name]}
-	if first.login != nil {
-		first.users = c.usersFor(asking, l.Name)
-		first.own.AddTo(first.users)
+	polling, cancelAuth := context.WithCancel(context.Background())
+	template := candidateSession{candidate: c, logOnce: new(sync.Once), sasl: c.Config.NodeLogin(l), ownUser: c.Auth.Users[l.Name]}
+	if template.sasl != nil {
+		template.users = c.usersFor(polling, l.Name)
+		template.ownUser.AddTo(template.users)
 	}
 	server := listener.NewServer(listener.Options{
-		TLS: secret, OptionalTLS: c.Auth.OptionalTLS(l),
+		TLS: tlsConfig, OptionalTLS: c.Auth.OptionalTLS(l),
 		Budget: listener.NewBudget(c.Config.InFlightBytes), MaxFrame: maxPromiseBytes, Name: c.listenerName, Idle: time.Minute,
 		Open: func(conn *listener.Conn) listener.Session {
-			s := first
+			s := template
 			s.conn = conn
 			return &s
 		},
 		Dropped: func(net.Addr, error) {},
 	})
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Run(open) })
+	serving.Go(func() { _ = server.Run(socket) })
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		giveUp()
+		cancelAuth()
 		server.Stop(ctx)
 		serving.Wait()
 	}, nil
@@ -78,10 +78,10 @@ type candidateSession struct {
 	logOnce *sync.Once // Logs one token rejection across all connections.
 
 	// Nil if nodes do not use SASL.
-	login    *config.NodeLogin
-	own      *authn.InterBrokerUser
+	sasl     *config.NodeLogin
+	ownUser  *authn.InterBrokerUser
 	users    *authn.Users
-	dialogue *authn.Exchange // From the handshake on.
+	exchange *authn.Exchange // From the handshake on.
 	rejected bool
 }
 
@@ -89,42 +89,42 @@ type candidateSession struct {
 func (s *candidateSession) isNode() bool {
 	c := s.Config
 	switch {
-	case s.Auth.Trust.Step() == clustertls.RefusePlain:
-		return s.Auth.Trust.Vouches(s.conn.Certificate())
-	case s.login == nil:
+	case s.Auth.Trust.Step() == clustertls.RejectPlain:
+		return s.Auth.Trust.IsNodeCertificate(s.conn.Certificate())
+	case s.sasl == nil:
 		return kafkaapi.IsNode(&c.Cluster, s.conn, s.listenerName)
-	case s.dialogue == nil || s.dialogue.User() == "":
+	case s.exchange == nil || s.exchange.User() == "":
 		return false
 	case c.Authorizer != nil:
-		return s.own.Is(s.dialogue.User()) || slices.Contains(c.Authorizer.Super, "User:"+s.dialogue.User())
+		return s.ownUser.Is(s.exchange.User()) || slices.Contains(c.Authorizer.Super, "User:"+s.exchange.User())
 	}
-	return s.own.Is(s.dialogue.User()) || c.Cluster.IsForNodes(s.listenerName)
+	return s.ownUser.Is(s.exchange.User()) || c.Cluster.IsForNodes(s.listenerName)
 }
 
 // authenticate allows one SASL authentication attempt per connection.
-func (s *candidateSession) authenticate(q wire.Request) wire.Response {
-	switch q := q.(type) {
+func (s *candidateSession) authenticate(req wire.Request) wire.Response {
+	switch q := req.(type) {
 	case *wire.SaslHandshakeRequest:
-		if s.login == nil || s.dialogue != nil {
+		if s.sasl == nil || s.exchange != nil {
 			return nil
 		}
 		r := wire.NewSaslHandshakeResponse()
-		if r.Mechanisms = []string{s.login.Mechanism}; q.Mechanism != s.login.Mechanism {
+		if r.Mechanisms = []string{s.sasl.Mechanism}; q.Mechanism != s.sasl.Mechanism {
 			r.ErrorCode = int16(wire.UnsupportedSaslMechanism)
 			return r
 		}
-		s.dialogue, _ = s.users.Begin(s.login.Mechanism) // The configuration accepts only supported mechanisms.
+		s.exchange, _ = s.users.Begin(s.sasl.Mechanism) // The configuration accepts only supported mechanisms.
 		return r
 	case *wire.SaslAuthenticateRequest:
-		if s.dialogue == nil || s.rejected || s.dialogue.User() != "" {
+		if s.exchange == nil || s.rejected || s.exchange.User() != "" {
 			return nil
 		}
 		r := wire.NewSaslAuthenticateResponse()
-		words, _, err := s.dialogue.Next(q.AuthBytes)
-		if why := s.dialogue.FailureCause(); why != nil {
-			s.logOnce.Do(func() { s.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why) })
+		token, _, err := s.exchange.Next(q.AuthBytes)
+		if reason := s.exchange.FailureCause(); reason != nil {
+			s.logOnce.Do(func() { s.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", reason) })
 		}
-		if r.AuthBytes = append([]byte{}, words...); err != nil {
+		if r.AuthBytes = append([]byte{}, token...); err != nil {
 			time.Sleep(s.Config.Logins(s.listenerName).Pause)
 			s.rejected, r.ErrorCode = true, int16(wire.SaslAuthenticationFailed)
 		}
@@ -141,17 +141,17 @@ func (s *candidateSession) Handle(frame []byte, a *listener.Answer) {
 		a.Hangup()
 		return
 	}
-	q, err := wire.ReadRequest(r, h)
+	req, err := wire.ReadRequest(r, h)
 	if err != nil {
 		a.Hangup()
 		return
 	}
-	answer := s.respond(q)
-	if answer == nil {
+	resp := s.respond(req)
+	if resp == nil {
 		a.Hangup()
 		return
 	}
-	out, err := wire.AppendResponse(a.Buffer(), h.Version, h.CorrelationID, answer)
+	out, err := wire.AppendResponse(a.Buffer(), h.Version, h.CorrelationID, resp)
 	if err != nil {
 		a.Hangup()
 		return
@@ -159,15 +159,15 @@ func (s *candidateSession) Handle(frame []byte, a *listener.Answer) {
 	a.Send(out)
 }
 
-func (s *candidateSession) respond(q wire.Request) wire.Response {
-	switch q := q.(type) {
+func (s *candidateSession) respond(req wire.Request) wire.Response {
+	switch q := req.(type) {
 	case *wire.ApiVersionsRequest:
 		if q.ClientSoftwareName != peers.SoftwareName {
 			return nil // A disconnected client retries, but would give up on a response without the APIs it needs.
 		}
 		r := wire.NewApiVersionsResponse()
 		for _, k := range []wire.Key{wire.SaslHandshakeKey, wire.ApiVersionsKey, wire.SaslAuthenticateKey, wire.EnvelopeKey} {
-			if k == wire.EnvelopeKey && s.login == nil && !s.isNode() {
+			if k == wire.EnvelopeKey && s.sasl == nil && !s.isNode() {
 				continue
 			}
 			known, _ := wire.LookupAPI(k)
@@ -181,12 +181,12 @@ func (s *candidateSession) respond(q wire.Request) wire.Response {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return statusResponse(q, func(asker bootstrap.Status) bootstrap.Status {
-			s.machine.Visited(asker)
+		return statusResponse(q, func(sender bootstrap.Status) bootstrap.Status {
+			s.machine.HandleRequest(sender)
 			return s.machine.Status()
 		})
 	}
-	return s.authenticate(q)
+	return s.authenticate(req)
 }
 
 // Close implements [listener.Session].

@@ -17,17 +17,17 @@ func (m *Member) ApplyTLSStep(image *metadata.Image) error {
 	if epoch := m.Client.BrokerEpoch(); epoch < 0 || int64(image.End()) <= epoch {
 		return nil
 	}
-	return m.Auth.Trust.Follow(clustertls.Step(image.Feature(clustertls.Feature)), image.End())
+	return m.Auth.Trust.Apply(clustertls.Step(image.Feature(clustertls.Feature)), image.End())
 }
 
 // persistClusterKey persists the effect of cluster.key in the metadata, and so on every node. A cluster that started with
 // the setting must not fall back to plaintext if it is later missing.
 func (m *Member) persistClusterKey(ctx context.Context) {
-	for ; ctx.Err() == nil && m.Quorum.Image().Feature(clustertls.Feature) < int16(clustertls.RefusePlain); backoff.Sleep(ctx, time.Second) {
+	for ; ctx.Err() == nil && m.Quorum.Image().Feature(clustertls.Feature) < int16(clustertls.RejectPlain); backoff.Sleep(ctx, time.Second) {
 		if !m.Client.IsController() {
 			continue
 		}
-		if err := m.Controller.Secure(ctx, clustertls.RefusePlain, false); err != nil {
+		if err := m.Controller.Secure(ctx, clustertls.RejectPlain, false); err != nil {
 			m.Log.Debug("not all nodes have stored the cluster key yet", "err", err)
 		}
 	}
@@ -37,9 +37,9 @@ func (m *Member) persistClusterKey(ctx context.Context) {
 // error.
 func (m *Member) HandleTLSRequest(request []byte) []byte {
 	if err := m.ApplyTLSStep(m.Quorum.Image()); err != nil {
-		return clustertls.Refusal(err)
+		return clustertls.ErrorResponse(err)
 	}
-	return m.Auth.Trust.Answer(request, m.Quorum.Epoch())
+	return m.Auth.Trust.Handle(request, m.Quorum.Epoch())
 }
 
 // SendTLSRequest implements [active.Options.RequestTrust].

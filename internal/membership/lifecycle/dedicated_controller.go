@@ -26,27 +26,27 @@ func (m *Member) registerController(ctx context.Context) error {
 	if err := m.checkController(ctx, m.Quorum.Image()); err != nil {
 		return err
 	}
-	q := wire.NewControllerRegistrationRequest()
+	req := wire.NewControllerRegistrationRequest()
 	// The request has no other field for the directory id, which distinguishes this node from another with the same
 	// node id.
-	q.ControllerID, q.IncarnationID = int32(m.self), m.Dirs.Metadata.Meta().Directory
+	req.ControllerID, req.IncarnationID = int32(m.self), m.Dirs.Metadata.Meta().Directory
 	for _, e := range m.Listeners.Endpoints() {
-		x := wire.Extend(&q.Listeners)
+		x := wire.Extend(&req.Listeners)
 		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
 	}
 	for _, f := range controller.SupportedFeatures(m.Config) {
-		x := wire.Extend(&q.Features)
+		x := wire.Extend(&req.Features)
 		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
 	}
 	err := m.retryUntilDone(ctx, "the active controller", func(ctx context.Context) error {
-		answer, err := peers.As[*wire.ControllerRegistrationResponse](m.Client.SendToController(ctx, q))
+		resp, err := peers.As[*wire.ControllerRegistrationResponse](m.Client.SendToController(ctx, req))
 		switch {
 		case err != nil:
 			return err
-		case answer.ErrorCode == int16(wire.InvalidRegistration): // It was assigned replicas after the check.
+		case resp.ErrorCode == int16(wire.InvalidRegistration): // It was assigned replicas after the check.
 			return hasReplicasError(m.self)
-		case answer.ErrorCode != 0:
-			return registrationError(wire.ErrorCode(answer.ErrorCode), m.self)
+		case resp.ErrorCode != 0:
+			return registrationError(wire.ErrorCode(resp.ErrorCode), m.self)
 		case m.Client.IsController(): // The response precedes the image, so wait for that.
 			return m.Quorum.Propose(ctx, func(*metadata.Image) ([]metadata.Record, error) { return nil, nil })
 		}
@@ -64,20 +64,20 @@ func (m *Member) checkController(ctx context.Context, image *metadata.Image) err
 	isMine := func(id model.UUID) bool {
 		return slices.ContainsFunc(m.Dirs.Logs, func(d *datadir.Dir) bool { return d.Meta().Directory == id })
 	}
-	switch was := image.Broker(m.self); {
-	case was != nil && !slices.ContainsFunc(was.Directories, isMine):
+	switch registered := image.Broker(m.self); {
+	case registered != nil && !slices.ContainsFunc(registered.Directories, isMine):
 		return fmt.Errorf("%w: node.id %d belongs to a broker: start with another id and an empty data directory, or remove that broker first (barnabas cluster remove %[2]d)",
 			errRejected, m.self)
-	case was != nil && controller.ReplicaCount(image, m.self) > 0:
+	case registered != nil && controller.ReplicaCount(image, m.self) > 0:
 		return hasReplicasError(m.self)
 	}
-	if was := image.Controller(m.self); was != nil {
-		at, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
-		if err != nil || was.Incarnation == m.Dirs.Metadata.Meta().Directory {
+	if registered := image.Controller(m.self); registered != nil {
+		address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
+		if err != nil || registered.Incarnation == m.Dirs.Metadata.Meta().Directory {
 			return nil
 		}
-		if s, err := m.queryStatus(ctx, at); err == nil && s.Life == was.Incarnation.String() {
-			return fmt.Errorf("%w: another node with node.id %d runs at %s: start with another id and an empty data directory, or stop that one", errRejected, m.self, at)
+		if s, err := m.queryStatus(ctx, address); err == nil && s.Incarnation == registered.Incarnation.String() {
+			return fmt.Errorf("%w: another node with node.id %d runs at %s: start with another id and an empty data directory, or stop that one", errRejected, m.self, address)
 		}
 		return nil // Its disk was replaced.
 	}
@@ -140,9 +140,9 @@ func controllerAddresses(image *metadata.Image) (all []string) {
 
 // highestController returns the highest controller id that a seed reports.
 func highestController(ctx context.Context, p *peers.Peers, seed string) (highest model.NodeID) {
-	q := wire.NewDescribeClusterRequest()
-	q.EndpointType = 2
-	r, err := peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
+	req := wire.NewDescribeClusterRequest()
+	req.EndpointType = 2
+	r, err := peers.As[*wire.DescribeClusterResponse](p.Send(ctx, seed, req))
 	if err != nil {
 		return 0 // The id of a registered controller is still rejected.
 	}

@@ -37,7 +37,7 @@ func StartDiscovery(ctx context.Context, o DiscoveryOptions) (*Discovery, error)
 	if err := d.startGossip(ctx, o); err != nil {
 		return nil, err
 	}
-	d.finder = discovery.New(discovery.Options{Places: o.Config.Cluster.Join, Resolver: o.Resolver, Heard: d.gossipedAddresses})
+	d.finder = discovery.New(discovery.Options{Seeds: o.Config.Cluster.Join, Resolver: o.Resolver, Gossiped: d.gossipedAddresses})
 	o.Go(func() { d.finder.Run(ctx) })
 	return d, nil
 }
@@ -57,7 +57,7 @@ func (d *Discovery) startGossip(ctx context.Context, o DiscoveryOptions) error {
 	}
 	d.gossip, err = discovery.NewGossip(discovery.GossipOptions{
 		Listen: c.Listen, Key: c.Key, Name: incarnation.String(), Log: o.Log, Tags: tags,
-		Peers: discovery.New(discovery.Options{Places: c.Join, Resolver: o.Resolver}),
+		Peers: discovery.New(discovery.Options{Seeds: c.Join, Resolver: o.Resolver}),
 	})
 	if err != nil {
 		return listener.ExplainListenError(err, "cluster.gossip.listen")

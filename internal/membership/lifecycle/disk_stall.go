@@ -52,9 +52,9 @@ func (m *Member) waitOutStall(ctx context.Context) {
 	for ; ctx.Err() == nil && (m.Disks.BlockedDir(1) != "" || m.Quorum.OutOfSpace()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
 		m.heartbeatVoters(ctx)
 	}
-	soon, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout)
+	shortCtx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout)
 	defer cancel()
-	_ = m.Client.CatchUp(soon) // Without a controller, the rules for an isolated node apply.
+	_ = m.Client.CatchUp(shortCtx) // Without a controller, the rules for an isolated node apply.
 }
 
 // heartbeatVoters sends a heartbeat to every other voter; all but the active controller reject it.

@@ -30,9 +30,9 @@ func (m *Member) StartHeartbeats(ctx context.Context) {
 	select {
 	case <-unfenced:
 		if m.sendsHeartbeats() { // Until its own image shows it unfenced, the broker would omit itself from responses.
-			soon, cancel := context.WithTimeout(ctx, firstWaitLog)
+			shortCtx, cancel := context.WithTimeout(ctx, firstWaitLog)
 			defer cancel()
-			_ = m.Client.CatchUp(soon) // The broker is unfenced even if this times out.
+			_ = m.Client.CatchUp(shortCtx) // The broker is unfenced even if this times out.
 		}
 	case <-time.After(unfenceTimeout):
 		m.Log.Warn("the controller has not unfenced this broker yet")
@@ -67,7 +67,7 @@ func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
 
 // heartbeatOnce sends one heartbeat and returns the delay until the next.
 func (m *Member) heartbeatOnce(ctx context.Context, onUnfenced func()) time.Duration {
-	answer, err := m.sendHeartbeat(ctx, false)
+	resp, err := m.sendHeartbeat(ctx, false)
 	switch {
 	case ctx.Err() != nil:
 	case (errors.Is(err, wire.StaleBrokerEpoch) || errors.Is(err, wire.BrokerIDNotRegistered)) && !m.isRegistered():
@@ -78,7 +78,7 @@ func (m *Member) heartbeatOnce(ctx context.Context, onUnfenced func()) time.Dura
 		return 0
 	case err != nil:
 		m.Log.Warn("heartbeat to the controller failed", "err", err)
-	case answer.IsFenced:
+	case resp.IsFenced:
 		return min(interbroker.RetryBackoff, m.Config.Cluster.HeartbeatInterval)
 	default:
 		onUnfenced()
@@ -88,42 +88,42 @@ func (m *Member) heartbeatOnce(ctx context.Context, onUnfenced func()) time.Dura
 
 // sendHeartbeat sends a heartbeat to the active controller and returns the response.
 func (m *Member) sendHeartbeat(ctx context.Context, wantShutDown bool) (*wire.BrokerHeartbeatResponse, error) {
-	q := m.heartbeatRequest()
-	q.WantShutDown = wantShutDown
-	if r := m.Replicas(); r != nil && !q.DiskStalled { // A report needs the partition's lock, which a stalled disk can block.
-		q.ReplicaLogs = r.LogReports()
+	req := m.heartbeatRequest()
+	req.WantShutDown = wantShutDown
+	if r := m.Replicas(); r != nil && !req.DiskStalled { // A report needs the partition's lock, which a stalled disk can block.
+		req.ReplicaLogs = r.LogReports()
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout/2)
 	defer cancel()
 	sent := m.Now()
-	answer, err := peers.As[*wire.BrokerHeartbeatResponse](m.Client.SendToController(ctx, q))
-	if err == nil && answer.ErrorCode != 0 {
-		err = wire.ErrorCode(answer.ErrorCode)
+	resp, err := peers.As[*wire.BrokerHeartbeatResponse](m.Client.SendToController(ctx, req))
+	if err == nil && resp.ErrorCode != 0 {
+		err = wire.ErrorCode(resp.ErrorCode)
 	}
 	switch {
 	case err != nil:
 		m.LocalAddress.Forget()
-	case !answer.IsFenced:
+	case !resp.IsFenced:
 		m.recordHeartbeat(ctx, sent)
 	}
-	return answer, err
+	return resp, err
 }
 
 // heartbeatRequest describes this broker to the controller. It must not wait for a disk.
 func (m *Member) heartbeatRequest() *wire.BrokerHeartbeatRequest {
-	q := wire.NewBrokerHeartbeatRequest()
-	q.BrokerID, q.BrokerEpoch = int32(m.self), m.Client.BrokerEpoch()
-	q.CurrentMetadataOffset = int64(m.Quorum.Image().End()) - 1
-	q.LogDirReport = health.EncodeLogDirs(m.Disks.Report(m.Replicas()))
+	req := wire.NewBrokerHeartbeatRequest()
+	req.BrokerID, req.BrokerEpoch = int32(m.self), m.Client.BrokerEpoch()
+	req.CurrentMetadataOffset = int64(m.Quorum.Image().End()) - 1
+	req.LogDirReport = health.EncodeLogDirs(m.Disks.Report(m.Replicas()))
 	for _, stalled := range m.Disks.Stalled() {
-		q.DiskStalled = q.DiskStalled || stalled
+		req.DiskStalled = req.DiskStalled || stalled
 	}
 	for _, d := range m.Dirs.Logs {
 		if d.OutOfSpace() {
-			q.FullLogDirs = append(q.FullLogDirs, d.Meta().Directory)
+			req.FullLogDirs = append(req.FullLogDirs, d.Meta().Directory)
 		}
 	}
-	return q
+	return req
 }
 
 // HeartbeatSoon sends the next heartbeat as soon as the node has acted on the newest metadata.

@@ -26,7 +26,7 @@ func Identify(ctx context.Context, o Options, dir string) (id datadir.Identity, 
 	if o.Config.NodeIDGiven {
 		id.Node = model.NodeID(o.Config.NodeID)
 	}
-	if contents, err := datadir.Look(o.FS, dir); err != nil || contents.Meta.Cluster != "" {
+	if contents, err := datadir.Inspect(o.FS, dir); err != nil || contents.Meta.Cluster != "" {
 		return id, false, nil // An error is reported when the directory is opened.
 	}
 	id, err = (&node{o}).bootstrapOrJoin(ctx, dir, id)
@@ -60,9 +60,9 @@ func (n *node) bootstrapOrJoin(ctx context.Context, dir string, want datadir.Ide
 func (n *node) joinsRunningCluster(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, firstWaitLog)
 	defer cancel()
-	seeds, _ := n.Discovery.finder.Look(ctx)
-	return slices.ContainsFunc(seeds, func(at string) bool {
-		return interbroker.CheckAccepted(ctx, n.Dialer.PeerOptions("joining"), at) == nil
+	seeds, _ := n.Discovery.finder.Lookup(ctx)
+	return slices.ContainsFunc(seeds, func(address string) bool {
+		return interbroker.CheckAccepted(ctx, n.Dialer.PeerOptions("joining"), address) == nil
 	})
 }
 
@@ -87,44 +87,44 @@ func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identit
 	next, free := 0, model.NodeID(0)
 	err = n.retryUntilDone(ctx, "a node of the cluster at "+strings.Join(append(slices.Clone(n.Config.Cluster.Join), n.Config.Cluster.Gossip.Join...), ", ")+
 		" (cluster.join, controller.quorum.*: the first node of a cluster starts without them)", func(ctx context.Context) error {
-		seeds, unknown := n.Discovery.finder.Look(ctx)
+		seeds, lookupErr := n.Discovery.finder.Lookup(ctx)
 		if len(seeds) == 0 {
-			return cmp.Or(unknown, errNoGossipPeers)
+			return cmp.Or(lookupErr, errNoGossipPeers)
 		}
 		seed := seeds[next%len(seeds)]
 		next++
 		cluster, highest, err := describeCluster(ctx, p, seed)
 		if err != nil {
-			return errors.Join(explainNotAccepted(err, seed), unknown)
+			return errors.Join(explainNotAccepted(err, seed), lookupErr)
 		}
 		if n.Config.Cluster.ControllerOnly { // It has a configured id, and registers once it has the metadata.
 			want.Cluster = cluster
 			return nil
 		}
-		q := wire.NewBrokerRegistrationRequest()
-		q.ClusterID, q.IncarnationID, q.LogDirs = cluster, incarnation, []model.UUID{directory}
-		if q.BrokerID = int32(want.Node); want.Node == model.NoNode {
+		req := wire.NewBrokerRegistrationRequest()
+		req.ClusterID, req.IncarnationID, req.LogDirs = cluster, incarnation, []model.UUID{directory}
+		if req.BrokerID = int32(want.Node); want.Node == model.NoNode {
 			if free == 0 || highest != free { // Otherwise the id may be this node's, from an attempt whose response was lost.
 				free = max(free, highest+1, highestController(ctx, p, seed)+1)
 			}
-			q.BrokerID = int32(free)
+			req.BrokerID = int32(free)
 		}
 		for _, l := range n.Config.Doors() { // Placeholders until the listeners are open. Port 0 would crash a Kafka controller.
-			x := wire.Extend(&q.Listeners)
+			x := wire.Extend(&req.Listeners)
 			x.Name, x.Host, x.Port = l.Name, cmp.Or(l.Host, "localhost"), uint16(max(l.Port, 1))
 		}
-		addFeatures(q, n.Config, nil)
-		answer, err := peers.As[*wire.BrokerRegistrationResponse](p.Ask(ctx, seed, q))
+		addFeatures(req, n.Config, nil)
+		resp, err := peers.As[*wire.BrokerRegistrationResponse](p.Send(ctx, seed, req))
 		if err != nil {
 			return explainNotAccepted(err, seed)
 		}
-		err = registrationError(wire.ErrorCode(answer.ErrorCode), model.NodeID(q.BrokerID))
-		if answer.ErrorCode == int16(wire.DuplicateBrokerRegistration) && want.Node == model.NoNode {
+		err = registrationError(wire.ErrorCode(resp.ErrorCode), model.NodeID(req.BrokerID))
+		if resp.ErrorCode == int16(wire.DuplicateBrokerRegistration) && want.Node == model.NoNode {
 			free++
 			return errors.New("another node joined at the same time")
 		}
 		if err == nil {
-			want.Cluster, want.Node = cluster, model.NodeID(q.BrokerID)
+			want.Cluster, want.Node = cluster, model.NodeID(req.BrokerID)
 		}
 		return err
 	})
@@ -149,12 +149,12 @@ var errNoGossipPeers = errors.New("no node found by gossip")
 
 // describeCluster asks a node for its cluster id and the highest node id in that cluster.
 func describeCluster(ctx context.Context, p *peers.Peers, seed string) (cluster string, highest model.NodeID, err error) {
-	q := wire.NewDescribeClusterRequest()
-	q.IncludeFencedBrokers = true
-	r, err := peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
+	req := wire.NewDescribeClusterRequest()
+	req.IncludeFencedBrokers = true
+	r, err := peers.As[*wire.DescribeClusterResponse](p.Send(ctx, seed, req))
 	if err == nil && r.ErrorCode == int16(wire.MismatchedEndpointType) { // A Kafka controller listener describes only controllers.
-		q.IncludeFencedBrokers, q.EndpointType = false, 2
-		r, err = peers.As[*wire.DescribeClusterResponse](p.Ask(ctx, seed, q))
+		req.IncludeFencedBrokers, req.EndpointType = false, 2
+		r, err = peers.As[*wire.DescribeClusterResponse](p.Send(ctx, seed, req))
 	}
 	if err == nil && r.ErrorCode != 0 {
 		err = wire.ErrorCode(r.ErrorCode)
@@ -172,15 +172,15 @@ func describeCluster(ctx context.Context, p *peers.Peers, seed string) (cluster 
 // later or run Kafka. A serving node is not stopped for this.
 func (m *Member) warnOfForeignSeeds(ctx context.Context) {
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, waitLogInterval) {
-		m.Discovery.finder.Known()
-		for _, at := range m.Seeds() {
-			cluster, _, err := describeCluster(ctx, m.Client.ControlPool(), at)
+		m.Discovery.finder.Cached()
+		for _, address := range m.Seeds() {
+			cluster, _, err := describeCluster(ctx, m.Client.ControlPool(), address)
 			if err != nil {
 				continue
 			}
 			if cluster != m.clusterID {
 				m.Log.Warn("not joining the configured cluster: the data directory belongs to another cluster; to join, start with an empty data directory",
-					"address", at, "cluster", cluster, "own", m.clusterID)
+					"address", address, "cluster", cluster, "own", m.clusterID)
 			}
 			return
 		}

@@ -120,7 +120,7 @@ func (m *Member) ServeStatus(req *wire.EnvelopeRequest) wire.Response {
 func (m *Member) status() bootstrap.Status {
 	name, host, port := m.interBrokerEndpoint()
 	return bootstrap.Status{
-		Life: m.Dirs.Metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
+		Incarnation: m.Dirs.Metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
 		Node: m.self, Cluster: m.clusterID, NowMillis: m.Now().UnixMilli(),
 	}
 }
@@ -141,7 +141,7 @@ func (m *Member) AnnounceByGossip() error {
 	if m.Discovery.gossip == nil {
 		return nil
 	}
-	return m.Discovery.gossip.Tell(discovery.Tags{Address: m.status().Address, Node: m.self, Cluster: m.clusterID})
+	return m.Discovery.gossip.Announce(discovery.Tags{Address: m.status().Address, Node: m.self, Cluster: m.clusterID})
 }
 
 // Seeds returns the possible addresses of other nodes. It filters out this node, to which a shared DNS name also
@@ -149,5 +149,5 @@ func (m *Member) AnnounceByGossip() error {
 func (m *Member) Seeds() []string {
 	_, host, port := m.interBrokerEndpoint()
 	self := net.JoinHostPort(host, strconv.Itoa(int(port)))
-	return slices.DeleteFunc(slices.Clone(m.Discovery.finder.Known()), func(a string) bool { return a == self })
+	return slices.DeleteFunc(slices.Clone(m.Discovery.finder.Cached()), func(a string) bool { return a == self })
 }

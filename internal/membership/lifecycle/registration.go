@@ -47,82 +47,82 @@ func (m *Member) Register(ctx context.Context, acceptNodes func()) error {
 // awaitQuorum waits until this node has caught up with the metadata log. If that is slow, it diagnoses the cause,
 // because the quorum knows only that no response arrived.
 func (m *Member) awaitQuorum(ctx context.Context) error {
-	soon, cancel := context.WithTimeout(ctx, attemptTimeout/2)
+	shortCtx, cancel := context.WithTimeout(ctx, attemptTimeout/2)
 	defer cancel()
-	err := m.Quorum.AwaitCaughtUp(soon)
+	err := m.Quorum.AwaitCaughtUp(shortCtx)
 	if err == nil {
 		return nil
 	}
-	soon, cancel = context.WithTimeout(ctx, time.Second)
+	shortCtx, cancel = context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	var why error
+	var reason error
 	for _, v := range m.Quorum.Voters() {
 		if v.ID != m.self && len(v.Endpoints) > 0 {
-			at := net.JoinHostPort(v.Endpoints[0].Host, strconv.Itoa(int(v.Endpoints[0].Port)))
-			why = errors.Join(why, m.diagnoseVoter(soon, v.ID, at))
+			address := net.JoinHostPort(v.Endpoints[0].Host, strconv.Itoa(int(v.Endpoints[0].Port)))
+			reason = errors.Join(reason, m.diagnoseVoter(shortCtx, v.ID, address))
 		}
 	}
-	return cmp.Or(why, err)
+	return cmp.Or(reason, err)
 }
 
 // diagnoseVoter returns the reason why a voter does not respond, if it can find one.
-func (m *Member) diagnoseVoter(ctx context.Context, voter model.NodeID, at string) error {
-	if err := interbroker.CheckAccepted(ctx, m.Dialer.PeerOptions("starting"), at); err != nil {
-		return explainNotAccepted(err, at)
+func (m *Member) diagnoseVoter(ctx context.Context, voter model.NodeID, address string) error {
+	if err := interbroker.CheckAccepted(ctx, m.Dialer.PeerOptions("starting"), address); err != nil {
+		return explainNotAccepted(err, address)
 	}
-	if s, err := m.queryStatus(ctx, at); err == nil && s.Cluster != "" && s.Cluster != m.clusterID {
-		return fmt.Errorf("node %d was at %s, where a node of another cluster now runs: restore its data directory, or see barnabas cluster recover", voter, at)
+	if s, err := m.queryStatus(ctx, address); err == nil && s.Cluster != "" && s.Cluster != m.clusterID {
+		return fmt.Errorf("node %d was at %s, where a node of another cluster now runs: restore its data directory, or see barnabas cluster recover", voter, address)
 	}
 	return nil
 }
 
 // registerAlone registers a single node and re-elects it for its partitions.
 func (m *Member) registerAlone(ctx context.Context) error {
-	me := metadata.Broker{ID: m.self, Rack: m.Config.Rack, Endpoints: m.Listeners.Endpoints(), Features: controller.SupportedFeatures(m.Config)}
+	self := metadata.Broker{ID: m.self, Rack: m.Config.Rack, Endpoints: m.Listeners.Endpoints(), Features: controller.SupportedFeatures(m.Config)}
 	if m.isDirect(ctx) {
-		me.Features = append(me.Features, directFeature)
+		self.Features = append(self.Features, directFeature)
 	}
 	for _, d := range m.Dirs.Logs {
-		me.Directories = append(me.Directories, d.Meta().Directory)
+		self.Directories = append(self.Directories, d.Meta().Directory)
 	}
 	return m.Quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
-		records, err := controller.Register(image, me, rand.Reader)
+		records, err := controller.Register(image, self, rand.Reader)
 		m.Client.SetBrokerEpoch(int64(image.End()))
-		return append(records, controller.Restart(image, m.self, me.Directories)...), err
+		return append(records, controller.Restart(image, m.self, self.Directories)...), err
 	})
 }
 
 // registrationRequest builds this node's BrokerRegistration request.
 func (m *Member) registrationRequest(ctx context.Context, incarnation model.UUID) *wire.BrokerRegistrationRequest {
-	q := wire.NewBrokerRegistrationRequest()
-	q.BrokerID, q.ClusterID, q.IncarnationID, q.Rack = int32(m.self), m.clusterID, incarnation, m.Config.Rack
+	req := wire.NewBrokerRegistrationRequest()
+	req.BrokerID, req.ClusterID, req.IncarnationID, req.Rack = int32(m.self), m.clusterID, incarnation, m.Config.Rack
 	for _, e := range m.Listeners.Endpoints() {
-		x := wire.Extend(&q.Listeners)
+		x := wire.Extend(&req.Listeners)
 		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
 	}
-	addFeatures(q, m.Config, m.Dirs.Logs)
+	addFeatures(req, m.Config, m.Dirs.Logs)
 	if m.isDirect(ctx) {
-		x := wire.Extend(&q.Features)
+		x := wire.Extend(&req.Features)
 		x.Name, x.MaxSupportedVersion = directFeature.Name, directFeature.Max
 	}
 	for i, d := range m.Dirs.Logs {
-		q.LogDirs = append(q.LogDirs, d.Meta().Directory)
-		if epoch := d.CleanEpoch(); i == 0 || epoch == q.PreviousBrokerEpoch {
-			q.PreviousBrokerEpoch = epoch
+		req.LogDirs = append(req.LogDirs, d.Meta().Directory)
+		if epoch := d.CleanShutdownEpoch(); i == 0 || epoch == req.PreviousBrokerEpoch {
+			req.PreviousBrokerEpoch = epoch
 		} else {
-			q.PreviousBrokerEpoch = -1 // The directories disagree about the last clean shutdown.
+			req.PreviousBrokerEpoch = -1 // The directories disagree about the last clean shutdown.
 		}
 	}
-	return q
+	return req
 }
 
 // addFeatures adds this node's supported features to a registration.
-func addFeatures(q *wire.BrokerRegistrationRequest, c *config.Broker, dirs []*datadir.Dir) {
+func addFeatures(req *wire.BrokerRegistrationRequest, c *config.Broker, dirs []*datadir.Dir) {
 	for _, f := range controller.SupportedFeatures(c) {
 		if f.Name == controller.SyncedVersion && slices.ContainsFunc(dirs, replicas.IsCopiedDir) {
 			continue // A backup is synced but may be incomplete.
 		}
-		x := wire.Extend(&q.Features)
+		x := wire.Extend(&req.Features)
 		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
 	}
 }
@@ -134,20 +134,20 @@ func (m *Member) registerBroker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	q := m.registrationRequest(ctx, incarnation)
-	var answer *wire.BrokerRegistrationResponse
+	req := m.registrationRequest(ctx, incarnation)
+	var resp *wire.BrokerRegistrationResponse
 	err = m.retryUntilDone(ctx, "the active controller", func(ctx context.Context) error {
 		var err error
-		if answer, err = peers.As[*wire.BrokerRegistrationResponse](m.Client.SendToController(ctx, q)); err != nil {
+		if resp, err = peers.As[*wire.BrokerRegistrationResponse](m.Client.SendToController(ctx, req)); err != nil {
 			return err
 		}
-		return registrationError(wire.ErrorCode(answer.ErrorCode), m.self)
+		return registrationError(wire.ErrorCode(resp.ErrorCode), m.self)
 	})
 	if err != nil {
 		return err
 	}
-	m.Client.SetBrokerEpoch(answer.BrokerEpoch)
-	return m.Quorum.AwaitOffset(ctx, model.Offset(answer.BrokerEpoch)+1)
+	m.Client.SetBrokerEpoch(resp.BrokerEpoch)
+	return m.Quorum.AwaitOffset(ctx, model.Offset(resp.BrokerEpoch)+1)
 }
 
 // errRejected is a permanent rejection of a registration.
@@ -177,8 +177,8 @@ func registrationError(e wire.ErrorCode, self model.NodeID) error {
 // isRegistered reports whether the image has this incarnation. While it does, a response that says otherwise is
 // ignored: it may come from another cluster's node at the controller's address.
 func (m *Member) isRegistered() bool {
-	me := m.Quorum.Image().Broker(m.self)
-	return me != nil && me.Epoch == m.Client.BrokerEpoch()
+	self := m.Quorum.Image().Broker(m.self)
+	return self != nil && self.Epoch == m.Client.BrokerEpoch()
 }
 
 // registerAgain registers again after the cluster has dropped this incarnation.

@@ -31,9 +31,9 @@ func (m *Member) controlledShutdown() {
 	defer cancel()
 	for lastResponse := m.Now(); ctx.Err() == nil && m.Now().Sub(lastResponse) < controllerSilenceTimeout; backoff.Sleep(ctx, interbroker.RetryBackoff) {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
-		answer, err := m.sendHeartbeat(attempt, true)
+		resp, err := m.sendHeartbeat(attempt, true)
 		cancel()
-		if err == nil && answer.ShouldShutDown {
+		if err == nil && resp.ShouldShutDown {
 			return
 		}
 		if err == nil {

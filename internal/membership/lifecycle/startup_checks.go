@@ -42,37 +42,37 @@ func (m *Member) queryStatus(ctx context.Context, address string) (bootstrap.Sta
 	o.ConnectTimeout, o.RequestTimeout = statusTimeout, statusTimeout
 	p := peers.New(o)
 	defer p.Close()
-	me := m.status()
-	me.Address = m.ownAddress() // The listener may not be open yet.
-	return exchangeStatus(ctx, p, address, me)
+	self := m.status()
+	self.Address = m.ownAddress() // The listener may not be open yet.
+	return exchangeStatus(ctx, p, address, self)
 }
 
-// opinion is what the status of another node says about this one.
-type opinion int
+// verdict is what the status of another node says about this one.
+type verdict int
 
 const (
-	abstains opinion = iota
-	agrees
-	objects
+	abstain verdict = iota
+	agree
+	object
 )
 
 // majorityObjection queries all addresses concurrently. If a majority objects and none agrees, it returns the status of one
 // that objects.
-func (m *Member) majorityObjection(ctx context.Context, addresses []string, judge func(bootstrap.Status) opinion) *bootstrap.Status {
+func (m *Member) majorityObjection(ctx context.Context, addresses []string, judge func(bootstrap.Status) verdict) *bootstrap.Status {
 	queryCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	objections := make(chan bootstrap.Status, len(addresses))
 	var all sync.WaitGroup
-	for _, at := range addresses {
+	for _, address := range addresses {
 		all.Go(func() {
-			s, err := m.queryStatus(queryCtx, at)
+			s, err := m.queryStatus(queryCtx, address)
 			if err != nil {
 				return
 			}
 			switch judge(s) {
-			case agrees:
+			case agree:
 				cancel()
-			case objects:
+			case object:
 				objections <- s
 			}
 		})
@@ -88,35 +88,35 @@ func (m *Member) majorityObjection(ctx context.Context, addresses []string, judg
 // node's registered address. The two would keep replacing each other's registration and would share one vote. A
 // single node may be copied, which is how backups are tested.
 func (m *Member) checkDuplicateProcess(ctx context.Context, image *metadata.Image) error {
-	at, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
-	if err != nil || !interbroker.HasOtherNodes(image) || at == m.Config.NodeDoor().Address() { // Two processes cannot listen on the same address.
+	address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
+	if err != nil || !interbroker.HasOtherNodes(image) || address == m.Config.NodeDoor().Address() { // Two processes cannot listen on the same address.
 		return nil
 	}
-	me := m.status()
-	if s, err := m.queryStatus(ctx, at); err != nil || s.Cluster != me.Cluster || s.Life != me.Life || s.Address == me.Address {
+	self := m.status()
+	if s, err := m.queryStatus(ctx, address); err != nil || s.Cluster != self.Cluster || s.Incarnation != self.Incarnation || s.Address == self.Address {
 		return nil
 	}
 	return fmt.Errorf("%w: node %d runs at %s, and one of the two data directories is a copy of the other: to add a node, start with an empty "+
-		"directory and --join; to move the node, stop it there first", errRejected, m.self, at)
+		"directory and --join; to move the node, stop it there first", errRejected, m.self, address)
 }
 
 // checkCluster returns an error if the seeds belong to a different cluster than the data directory. Seeds that the
 // image lists as this cluster's nodes are ignored: such a node has lost its disk, or is still in the cluster from
 // before a recovery.
 func (m *Member) checkCluster(ctx context.Context, image *metadata.Image) error {
-	soon, cancel := context.WithTimeout(ctx, statusTimeout)
+	shortCtx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	seeds, _ := m.Discovery.finder.Look(soon) // Names that DNS does not know prove nothing.
+	seeds, _ := m.Discovery.finder.Lookup(shortCtx) // Names that DNS does not know prove nothing.
 	own, others := m.ownAddress(), append(m.otherBrokerAddresses(image), controllerAddresses(image)...)
-	seeds = slices.DeleteFunc(seeds, func(at string) bool { return at == own })
-	s := m.majorityObjection(ctx, seeds, func(s bootstrap.Status) opinion {
+	seeds = slices.DeleteFunc(seeds, func(address string) bool { return address == own })
+	s := m.majorityObjection(ctx, seeds, func(s bootstrap.Status) verdict {
 		switch {
 		case s.Cluster == m.clusterID:
-			return agrees
+			return agree
 		case s.Cluster == "" || slices.Contains(others, s.Address):
-			return abstains
+			return abstain
 		}
-		return objects
+		return object
 	})
 	if s == nil {
 		return nil
@@ -129,28 +129,28 @@ func (m *Member) checkCluster(ctx context.Context, image *metadata.Image) error 
 // checkClock returns an error if this node's clock is far ahead of a majority of the others, and none agrees with
 // it. Retention would delete all its records, and on every replica those of the partitions that it leads.
 func (m *Member) checkClock(ctx context.Context) error {
-	asked := m.Now()
-	s := m.majorityObjection(ctx, m.otherBrokerAddresses(m.Quorum.Image()), func(s bootstrap.Status) opinion {
+	queriedAt := m.Now()
+	s := m.majorityObjection(ctx, m.otherBrokerAddresses(m.Quorum.Image()), func(s bootstrap.Status) verdict {
 		switch {
 		case s.Cluster != m.clusterID || s.Node == m.self || s.NowMillis == 0:
-			return abstains
-		case asked.Sub(time.UnixMilli(s.NowMillis)) > maxClockSkew:
-			return objects
+			return abstain
+		case queriedAt.Sub(time.UnixMilli(s.NowMillis)) > maxClockSkew:
+			return object
 		}
-		return agrees
+		return agree
 	})
 	if s == nil {
 		return nil
 	}
 	return fmt.Errorf("%w: its clock reads %s, but the other nodes' clocks read %s, so it would delete records too early: correct the wrong clock, and start again",
-		errRejected, asked.UTC().Format(time.RFC3339), time.UnixMilli(s.NowMillis).UTC().Format(time.RFC3339))
+		errRejected, queriedAt.UTC().Format(time.RFC3339), time.UnixMilli(s.NowMillis).UTC().Format(time.RFC3339))
 }
 
 // otherBrokerAddresses returns the addresses that an image has for the other nodes.
 func (m *Member) otherBrokerAddresses(image *metadata.Image) (all []string) {
 	for _, n := range image.Brokers() {
-		if at, err := interbroker.NodeAddress(image, n.ID, m.Config.Cluster.Ways()); err == nil && n.ID != m.self {
-			all = append(all, at)
+		if address, err := interbroker.NodeAddress(image, n.ID, m.Config.Cluster.Ways()); err == nil && n.ID != m.self {
+			all = append(all, address)
 		}
 	}
 	return all

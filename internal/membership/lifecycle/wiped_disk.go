@@ -23,9 +23,9 @@ const wipedFile = "barnabas-wiped"
 // detectWipedDisk stops a single node that bootstrapped its cluster in this incarnation, if a request shows that
 // another cluster has a voter at its address. It does not stop a node with pre-existing data, or one on an
 // ephemeral port, where the match is a coincidence.
-func (m *Member) detectWipedDisk(q wire.Request) {
+func (m *Member) detectWipedDisk(req wire.Request) {
 	var cluster *string
-	switch q := q.(type) {
+	switch q := req.(type) {
 	case *wire.VoteRequest:
 		cluster = q.ClusterID
 	case *wire.BeginQuorumEpochRequest:
@@ -40,16 +40,16 @@ func (m *Member) detectWipedDisk(q wire.Request) {
 // detectRestoredBackup stops a node that has only ever been a sole voter, if a node of its own cluster addresses it as a
 // voter by its directory id. The directory was restored from a backup, and the node would act as a second
 // controller under the same cluster id.
-func (m *Member) detectRestoredBackup(q wire.Request, answer wire.Response) {
+func (m *Member) detectRestoredBackup(req wire.Request, resp wire.Response) {
 	var directory model.UUID
-	switch a := answer.(type) {
+	switch a := resp.(type) {
 	case *wire.VoteResponse:
 		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet { // This error implies that the request has exactly one partition.
-			directory = q.(*wire.VoteRequest).Topics[0].Partitions[0].VoterDirectoryID
+			directory = req.(*wire.VoteRequest).Topics[0].Partitions[0].VoterDirectoryID
 		}
 	case *wire.BeginQuorumEpochResponse:
 		if wire.ErrorCode(a.ErrorCode) == wire.InconsistentVoterSet {
-			directory = q.(*wire.BeginQuorumEpochRequest).Topics[0].Partitions[0].VoterDirectoryID
+			directory = req.(*wire.BeginQuorumEpochRequest).Topics[0].Partitions[0].VoterDirectoryID
 		}
 	}
 	if !directory.IsZero() && directory == m.Dirs.Metadata.Meta().Directory && !m.restored.Swap(true) {
@@ -58,24 +58,24 @@ func (m *Member) detectRestoredBackup(q wire.Request, answer wire.Response) {
 }
 
 // stopPermanently stops the node and blocks further startups on its directory.
-func (m *Member) stopPermanently(why string) {
+func (m *Member) stopPermanently(reason string) {
 	file := filepath.Join(m.Dirs.Metadata.Path(), wipedFile)
-	m.Fail(errors.Join(wipedError(why, file), vfs.WriteFile(m.FS, file, []byte(why))))
+	m.Fail(errors.Join(wipedError(reason, file), vfs.WriteFile(m.FS, file, []byte(reason))))
 }
 
 // CheckNotWiped rejects a directory that stopPermanently has marked.
 func CheckNotWiped(fsys vfs.FS, dir string) error {
 	file := filepath.Join(dir, wipedFile)
-	why, err := vfs.ReadFile(fsys, file, 1<<20)
+	reason, err := vfs.ReadFile(fsys, file, 1<<20)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return logdirs.ExplainError(dir, err)
 	}
-	return wipedError(string(why), file)
+	return wipedError(string(reason), file)
 }
 
-func wipedError(why, file string) error {
-	return fmt.Errorf("%s: mount the old directory; or empty this one, and start with the old node.id and --join ANOTHER-NODE:PORT; to continue as a separate cluster, delete %s", why, file)
+func wipedError(reason, file string) error {
+	return fmt.Errorf("%s: mount the old directory; or empty this one, and start with the old node.id and --join ANOTHER-NODE:PORT; to continue as a separate cluster, delete %s", reason, file)
 }

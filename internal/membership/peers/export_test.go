@@ -1,7 +1,7 @@
 package peers
 
-// Known is how many addresses are remembered.
-func (p *Peers) Known() int {
+// AddressCount is how many addresses are remembered.
+func (p *Peers) AddressCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.mu.peers)

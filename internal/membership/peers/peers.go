@@ -21,10 +21,10 @@ import (
 
 // Errors of Ask, besides those of package conn.
 var (
-	// ErrAway means that the request was not sent because the peer failed recently.
-	ErrAway = errors.New("peers: no answer from there lately")
-	// ErrElsewhere means that Forget was called while the request was in flight.
-	ErrElsewhere = errors.New("peers: the node is not there any more")
+	// ErrBackoff means that the request was not sent because the peer failed recently.
+	ErrBackoff = errors.New("peers: no answer from there lately")
+	// ErrPeerMoved means that Forget was called while the request was in flight.
+	ErrPeerMoved = errors.New("peers: the node is not there any more")
 	// ErrClosed says that Close was called.
 	ErrClosed = errors.New("peers: closed")
 )
@@ -35,9 +35,9 @@ type Options struct {
 	ClientID, SoftwareVersion string
 	// Dial opens a connection; nil means TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Login returns the SASL mechanism for an address and must not block. A nil function or result disables
+	// SASL returns the SASL mechanism for an address and must not block. A nil function or result disables
 	// authentication.
-	Login func(address string) sasl.Mechanism
+	SASL func(address string) sasl.Mechanism
 	// ConnectTimeout limits dialing and the initial handshake; 0 means 10 s.
 	ConnectTimeout time.Duration
 	// RequestTimeout limits the total duration of Ask; 0 means 30 s, as in Kafka. A timeout counts as a peer
@@ -73,14 +73,14 @@ type Peers struct {
 
 // peer is the state of one address. It is guarded by the lock of Peers.
 type peer struct {
-	lanes    [lanes]*conn.Conn
-	used     time.Time   // When the last request ended.
-	failures int         // Consecutive failures.
-	until    time.Time   // End of the backoff.
-	trying   [lanes]bool // A probe request is in flight.
-	why      error       // Error of the last failure.
-	// asking holds the cancel functions of the requests in flight.
-	asking map[*context.CancelCauseFunc]struct{}
+	lanes        [laneCount]*conn.Conn
+	lastUsed     time.Time       // When the last request ended.
+	failures     int             // Consecutive failures.
+	backoffUntil time.Time       // End of the backoff.
+	probing      [laneCount]bool // A probe request is in flight.
+	lastErr      error           // Error of the last failure.
+	// inFlight holds the cancel functions of the requests in flight.
+	inFlight map[*context.CancelCauseFunc]struct{}
 }
 
 // New returns Peers without connections.
@@ -99,25 +99,25 @@ func New(o Options) *Peers {
 	return p
 }
 
-// Ask sends a request and returns the response. After an error the peer may or may not have acted, except after
-// ErrAway, when nothing was sent. A peer responds in order, so requests that may block there use separate
+// Send sends a request and returns the response. After an error the peer may or may not have acted, except after
+// ErrBackoff, when nothing was sent. A peer responds in order, so requests that may block there use separate
 // connections; see laneOf.
-func (p *Peers) Ask(ctx context.Context, address string, q wire.Request) (wire.Response, error) {
-	l := laneOf(q)
-	asking, giveUp := context.WithCancelCause(ctx)
-	defer giveUp(nil)
-	x, err := p.begin(address, l, &giveUp)
+func (p *Peers) Send(ctx context.Context, address string, req wire.Request) (wire.Response, error) {
+	l := laneOf(req)
+	requestCtx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	x, err := p.begin(address, l, &abort)
 	if err != nil {
 		return nil, err
 	}
-	late, cancel := context.WithTimeout(asking, p.opts.RequestTimeout)
+	timeoutCtx, cancel := context.WithTimeout(requestCtx, p.opts.RequestTimeout)
 	defer cancel()
-	answer, err := x.lanes[l].Do(late, q)
-	p.end(late, x, l, &giveUp, err)
-	if err != nil && errors.Is(context.Cause(asking), ErrElsewhere) {
-		err = ErrElsewhere
+	resp, err := x.lanes[l].Do(timeoutCtx, req)
+	p.end(timeoutCtx, x, l, &abort, err)
+	if err != nil && errors.Is(context.Cause(requestCtx), ErrPeerMoved) {
+		err = ErrPeerMoved
 	}
-	return answer, err
+	return resp, err
 }
 
 // Forget closes all connections to an address and fails the requests in flight. Call it when the node has moved or
@@ -130,8 +130,8 @@ func (p *Peers) Forget(address string) {
 		if at != address {
 			continue
 		}
-		for giveUp := range x.asking {
-			(*giveUp)(ErrElsewhere)
+		for abort := range x.inFlight {
+			(*abort)(ErrPeerMoved)
 		}
 		p.dropLocked(x)
 	}
@@ -152,7 +152,7 @@ func (p *Peers) retireLocked(address string) {
 		return
 	}
 	delete(p.mu.peers, address)
-	if p.mu.retired[x] = address; len(x.asking) == 0 {
+	if p.mu.retired[x] = address; len(x.inFlight) == 0 {
 		p.dropLocked(x)
 	}
 }
@@ -166,48 +166,48 @@ func (p *Peers) dropLocked(x *peer) {
 }
 
 // As converts a response to the type that matches the request.
-func As[A wire.Response](a wire.Response, err error) (answer A, _ error) {
+func As[A wire.Response](a wire.Response, err error) (resp A, _ error) {
 	if err != nil {
-		return answer, err
+		return resp, err
 	}
-	answer, ok := a.(A)
+	resp, ok := a.(A)
 	if !ok {
 		err = fmt.Errorf("peers: answered with %T", a)
 	}
-	return answer, err
+	return resp, err
 }
 
 // lane selects which of a peer's connections a request uses. Each is dialed on first use.
 type lane int
 
 const (
-	soon       lane = iota // Heartbeats, votes, and requests that wait at most for the metadata log.
-	copying                // Fetches that wait for records.
-	reporting              // Offset reports, sent while the replica fetcher waits for records.
-	clients                // Requests made on behalf of clients.
-	committing             // Transaction markers, which wait until they are committed.
-	verifying              // Requests that wait for a transaction coordinator.
-	lanes
+	controlLane lane = iota // Heartbeats, votes, and requests that wait at most for the metadata log.
+	fetchLane               // Fetches that wait for records.
+	reportLane              // Offset reports, sent while the replica fetcher waits for records.
+	forwardLane             // Requests made on behalf of clients.
+	markerLane              // Transaction markers, which wait until they are committed.
+	verifyLane              // Requests that wait for a transaction coordinator.
+	laneCount
 )
 
-func laneOf(q wire.Request) lane {
-	switch q.Key() {
+func laneOf(req wire.Request) lane {
+	switch req.Key() {
 	case wire.FetchKey:
 		// A fetch without topics must follow the waiting fetch on its connection, to end that wait.
-		if f, ok := q.(*wire.FetchRequest); ok && f.MaxWaitMs <= 0 && f.SessionEpoch < 0 && len(f.Topics) > 0 {
-			return reporting
+		if f, ok := req.(*wire.FetchRequest); ok && f.MaxWaitMs <= 0 && f.SessionEpoch < 0 && len(f.Topics) > 0 {
+			return reportLane
 		}
-		return copying
+		return fetchLane
 	case wire.FetchSnapshotKey:
-		return copying
+		return fetchLane
 	case wire.EnvelopeKey, wire.MetadataKey, wire.FindCoordinatorKey:
-		return clients
+		return forwardLane
 	case wire.WriteTxnMarkersKey:
-		return committing
+		return markerLane
 	case wire.AddPartitionsToTxnKey:
-		return verifying
+		return verifyLane
 	}
-	return soon
+	return controlLane
 }
 
 // Close closes all connections and fails the requests in flight. It returns when the connections' goroutines have
@@ -226,15 +226,15 @@ func (p *Peers) Close() {
 }
 
 func (p *Peers) connect(address string) *peer {
-	x := &peer{asking: map[*context.CancelCauseFunc]struct{}{}}
-	var login sasl.Mechanism
-	if p.opts.Login != nil {
-		login = p.opts.Login(address)
+	x := &peer{inFlight: map[*context.CancelCauseFunc]struct{}{}}
+	var mechanism sasl.Mechanism
+	if p.opts.SASL != nil {
+		mechanism = p.opts.SASL(address)
 	}
 	for i := range x.lanes {
 		x.lanes[i] = conn.New(address, conn.Options{
 			ClientID: p.opts.ClientID, SoftwareName: SoftwareName, SoftwareVersion: p.opts.SoftwareVersion,
-			Dial: p.opts.Dial, SASL: login, ConnectTimeout: p.opts.ConnectTimeout, Reuse: p.opts.Reuse && lane(i) == copying,
+			Dial: p.opts.Dial, SASL: mechanism, ConnectTimeout: p.opts.ConnectTimeout, Reuse: p.opts.Reuse && lane(i) == fetchLane,
 		})
 	}
 	return x
@@ -247,7 +247,7 @@ func (x *peer) close() {
 }
 
 // begin registers a request and returns its peer, unless the address is in backoff.
-func (p *Peers) begin(address string, l lane, giveUp *context.CancelCauseFunc) (*peer, error) {
+func (p *Peers) begin(address string, l lane, abort *context.CancelCauseFunc) (*peer, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.closed {
@@ -255,29 +255,29 @@ func (p *Peers) begin(address string, l lane, giveUp *context.CancelCauseFunc) (
 	}
 	x := p.mu.peers[address]
 	if x == nil {
-		p.forgetLocked()
+		p.evictIdleLocked()
 		x = p.connect(address)
 		p.mu.peers[address] = x
 	}
 	if x.failures > 0 {
-		if x.trying[l] || time.Now().Before(x.until) {
-			return nil, fmt.Errorf("%w: %s: %w", ErrAway, address, x.why)
+		if x.probing[l] || time.Now().Before(x.backoffUntil) {
+			return nil, fmt.Errorf("%w: %s: %w", ErrBackoff, address, x.lastErr)
 		}
-		x.trying[l] = true
+		x.probing[l] = true
 	}
-	x.asking[giveUp] = struct{}{}
+	x.inFlight[abort] = struct{}{}
 	return x, nil
 }
 
-// forgetLocked makes room for one more address by evicting the least recently used idle one. Idle connections are
+// evictIdleLocked makes room for one more address by evicting the least recently used idle one. Idle connections are
 // eventually closed by the peer anyway.
-func (p *Peers) forgetLocked() {
+func (p *Peers) evictIdleLocked() {
 	if len(p.mu.peers) < maxIdle {
 		return
 	}
 	oldest := ""
 	for address, x := range p.mu.peers {
-		if len(x.asking) == 0 && (oldest == "" || x.used.Before(p.mu.peers[oldest].used)) {
+		if len(x.inFlight) == 0 && (oldest == "" || x.lastUsed.Before(p.mu.peers[oldest].lastUsed)) {
 			oldest = address
 		}
 	}
@@ -285,24 +285,24 @@ func (p *Peers) forgetLocked() {
 }
 
 // end updates a peer's failure state from the outcome of a request.
-func (p *Peers) end(ctx context.Context, x *peer, l lane, giveUp *context.CancelCauseFunc, err error) {
+func (p *Peers) end(ctx context.Context, x *peer, l lane, abort *context.CancelCauseFunc, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if delete(x.asking, giveUp); len(x.asking) == 0 {
+	if delete(x.inFlight, abort); len(x.inFlight) == 0 {
 		p.dropLocked(x)
 	}
-	x.used = now
-	x.trying[l] = false
+	x.lastUsed = now
+	x.probing[l] = false
 	switch {
 	case err == nil || errors.Is(err, conn.ErrUnsupported):
-		x.failures, x.why = 0, nil
+		x.failures, x.lastErr = 0, nil
 	case errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, conn.ErrClosed):
 		// Canceled locally, which says nothing about the peer.
-	case now.Before(x.until): // Concurrent failures count once.
+	case now.Before(x.backoffUntil): // Concurrent failures count once.
 	default:
-		x.until = now.Add(min(p.opts.MaxBackoff, p.opts.Backoff<<min(x.failures, 16)))
+		x.backoffUntil = now.Add(min(p.opts.MaxBackoff, p.opts.Backoff<<min(x.failures, 16)))
 		x.failures++
-		x.why = err
+		x.lastErr = err
 	}
 }

@@ -26,19 +26,19 @@ type network struct {
 type state int
 
 const (
-	refuses state = iota
-	answers
+	refusing state = iota
+	responding
 	silent // Takes connections and never answers.
-	vanishes
+	unreachable
 )
 
-func (n *network) is(address string, s state) {
+func (n *network) setState(address string, s state) {
 	n.Lock()
 	defer n.Unlock()
 	n.state[address] = s
 }
 
-func (n *network) now(address string) state {
+func (n *network) stateOf(address string) state {
 	n.Lock()
 	defer n.Unlock()
 	return n.state[address]
@@ -54,10 +54,10 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 	n.Lock()
 	n.dials[address]++
 	n.Unlock()
-	switch n.now(address) {
-	case refuses:
+	switch n.stateOf(address) {
+	case refusing:
 		return nil, errors.New("connection refused")
-	case vanishes:
+	case unreachable:
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -86,14 +86,14 @@ func (n *network) serve(address string, nc net.Conn) {
 		if err != nil {
 			return
 		}
-		q, err := wire.ReadRequest(r, h)
-		if f, ok := q.(*wire.FetchRequest); ok && f.MaxWaitMs > 0 {
+		req, err := wire.ReadRequest(r, h)
+		if f, ok := req.(*wire.FetchRequest); ok && f.MaxWaitMs > 0 {
 			waits = true
 		}
-		if err != nil || n.now(address) == silent || waits {
+		if err != nil || n.stateOf(address) == silent || waits {
 			continue
 		}
-		a := q.NewResponse()
+		a := req.NewResponse()
 		if v, ok := a.(*wire.ApiVersionsResponse); ok {
 			for _, k := range []wire.Key{wire.ApiVersionsKey, wire.BrokerHeartbeatKey, wire.FetchKey} {
 				api, _ := wire.LookupAPI(k)
@@ -110,8 +110,8 @@ func (n *network) serve(address string, nc net.Conn) {
 	}
 }
 
-// in runs a test in a bubble, and holds Close to leaving nothing behind.
-func in(t *testing.T, do func(*testing.T, *network, *peers.Peers)) {
+// withPeers runs a test in a bubble, and holds Close to leaving nothing behind.
+func withPeers(t *testing.T, do func(*testing.T, *network, *peers.Peers)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{state: map[string]state{}, dials: map[string]int{}}
@@ -119,29 +119,29 @@ func in(t *testing.T, do func(*testing.T, *network, *peers.Peers)) {
 		do(t, n, p)
 		p.Close()
 		n.all.Wait()
-		if _, err := p.Ask(t.Context(), "a", wire.NewBrokerHeartbeatRequest()); !errors.Is(err, peers.ErrClosed) {
+		if _, err := p.Send(t.Context(), "a", wire.NewBrokerHeartbeatRequest()); !errors.Is(err, peers.ErrClosed) {
 			t.Errorf("asked after Close: %v", err)
 		}
 	})
 }
 
-func ask(t *testing.T, p *peers.Peers, address string) error {
-	_, err := p.Ask(t.Context(), address, wire.NewBrokerHeartbeatRequest())
+func sendHeartbeat(t *testing.T, p *peers.Peers, address string) error {
+	_, err := p.Send(t.Context(), address, wire.NewBrokerHeartbeatRequest())
 	return err
 }
 
 // Who waits for a node that is elsewhere by now is told, and the address is as good as new.
-func TestForget(t *testing.T) {
-	in(t, func(t *testing.T, n *network, p *peers.Peers) {
-		for _, s := range []state{vanishes, silent} {
-			n.is("a", s)
+func TestForgetFailsRequestsInFlight(t *testing.T) {
+	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
+		for _, s := range []state{unreachable, silent} {
+			n.setState("a", s)
 			time.AfterFunc(time.Second, func() { p.Forget("a") })
 			began := time.Now()
-			if err := ask(t, p, "a"); !errors.Is(err, peers.ErrElsewhere) || time.Since(began) != time.Second {
+			if err := sendHeartbeat(t, p, "a"); !errors.Is(err, peers.ErrPeerMoved) || time.Since(began) != time.Second {
 				t.Errorf("%v after %v", err, time.Since(began))
 			}
-			n.is("a", answers)
-			if err := ask(t, p, "a"); err != nil {
+			n.setState("a", responding)
+			if err := sendHeartbeat(t, p, "a"); err != nil {
 				t.Error(err)
 			}
 			p.Forget("a")
@@ -150,22 +150,22 @@ func TestForget(t *testing.T) {
 }
 
 // New requests take new connections, and those under way keep theirs until the node is elsewhere.
-func TestRedial(t *testing.T) {
-	in(t, func(t *testing.T, n *network, p *peers.Peers) {
-		n.is("a", silent)
+func TestRedialKeepsRequestsInFlight(t *testing.T) {
+	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
+		n.setState("a", silent)
 		old := make(chan error, 1)
-		go func() { old <- ask(t, p, "a") }()
+		go func() { old <- sendHeartbeat(t, p, "a") }()
 		synctest.Wait()
 		p.Redial()
-		n.is("a", answers)
-		if err := ask(t, p, "a"); err != nil || n.dialled("a") != 2 {
+		n.setState("a", responding)
+		if err := sendHeartbeat(t, p, "a"); err != nil || n.dialled("a") != 2 {
 			t.Errorf("%v after %d calls", err, n.dialled("a"))
 		}
 		if synctest.Wait(); len(old) > 0 {
 			t.Fatal("a request under way was ended:", <-old)
 		}
 		p.Forget("a")
-		if err := <-old; !errors.Is(err, peers.ErrElsewhere) {
+		if err := <-old; !errors.Is(err, peers.ErrPeerMoved) {
 			t.Error(err)
 		}
 	})
@@ -173,15 +173,15 @@ func TestRedial(t *testing.T) {
 
 // An address that refused is left alone for a while that doubles, and who asks
 // meanwhile is told at once; when it is back it is as good as any.
-func TestLeftAlone(t *testing.T) {
-	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+func TestFailedAddressBacksOff(t *testing.T) {
+	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		wait := 50 * time.Millisecond
 		for i := range 8 {
-			if err := ask(t, p, "a"); err == nil || errors.Is(err, peers.ErrAway) {
+			if err := sendHeartbeat(t, p, "a"); err == nil || errors.Is(err, peers.ErrBackoff) {
 				t.Fatalf("attempt %d: %v", i, err)
 			}
 			time.Sleep(wait - 1)
-			if err := ask(t, p, "a"); !errors.Is(err, peers.ErrAway) {
+			if err := sendHeartbeat(t, p, "a"); !errors.Is(err, peers.ErrBackoff) {
 				t.Fatalf("attempt %d, asked too early: %v", i, err)
 			}
 			time.Sleep(time.Nanosecond)
@@ -190,9 +190,9 @@ func TestLeftAlone(t *testing.T) {
 		if got := n.dialled("a"); got != 8 {
 			t.Errorf("dialled %d times, want 8", got)
 		}
-		n.is("a", answers)
+		n.setState("a", responding)
 		for range 3 {
-			if err := ask(t, p, "a"); err != nil {
+			if err := sendHeartbeat(t, p, "a"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -204,28 +204,28 @@ func TestLeftAlone(t *testing.T) {
 
 // While one looks whether a node is back that does not even refuse, nobody else
 // waits for it.
-func TestOneLooks(t *testing.T) {
-	for name, s := range map[string]state{"vanished": vanishes, "silent": silent} {
+func TestOnlyOneRequestProbes(t *testing.T) {
+	for name, s := range map[string]state{"vanished": unreachable, "silent": silent} {
 		t.Run(name, func(t *testing.T) {
-			in(t, func(t *testing.T, n *network, p *peers.Peers) {
-				n.is("a", s)
-				n.is("b", answers)
-				if err := ask(t, p, "a"); err == nil {
+			withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
+				n.setState("a", s)
+				n.setState("b", responding)
+				if err := sendHeartbeat(t, p, "a"); err == nil {
 					t.Fatal("answered")
 				}
 				time.Sleep(time.Second)
 				var one sync.WaitGroup
 				one.Go(func() {
-					if err := ask(t, p, "a"); err == nil || errors.Is(err, peers.ErrAway) {
+					if err := sendHeartbeat(t, p, "a"); err == nil || errors.Is(err, peers.ErrBackoff) {
 						t.Errorf("the one who looks: %v", err)
 					}
 				})
 				synctest.Wait()
 				began := time.Now()
-				if err := ask(t, p, "a"); !errors.Is(err, peers.ErrAway) {
+				if err := sendHeartbeat(t, p, "a"); !errors.Is(err, peers.ErrBackoff) {
 					t.Errorf("another: %v", err)
 				}
-				if err := ask(t, p, "b"); err != nil {
+				if err := sendHeartbeat(t, p, "b"); err != nil {
 					t.Error(err)
 				}
 				if took := time.Since(began); took != 0 {
@@ -239,20 +239,20 @@ func TestOneLooks(t *testing.T) {
 
 // Who gives up says nothing about the peer; one who looked whether it is back lets
 // the next one look.
-func TestGivenUp(t *testing.T) {
-	in(t, func(t *testing.T, n *network, p *peers.Peers) {
-		if err := ask(t, p, "a"); err == nil {
+func TestCancellationIsNotAPeerFailure(t *testing.T) {
+	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
+		if err := sendHeartbeat(t, p, "a"); err == nil {
 			t.Fatal("answered")
 		}
 		time.Sleep(time.Second)
-		n.is("a", vanishes)
+		n.setState("a", unreachable)
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Millisecond, cancel)
-		if _, err := p.Ask(ctx, "a", wire.NewBrokerHeartbeatRequest()); !errors.Is(err, context.Canceled) {
+		if _, err := p.Send(ctx, "a", wire.NewBrokerHeartbeatRequest()); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		n.is("a", answers)
-		if err := ask(t, p, "a"); err != nil {
+		n.setState("a", responding)
+		if err := sendHeartbeat(t, p, "a"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -260,20 +260,20 @@ func TestGivenUp(t *testing.T) {
 
 // A fetch that waits at the peer delays no heartbeat, and no report of what is here: it
 // is given up at last.
-func TestFetchWaitsAlone(t *testing.T) {
-	in(t, func(t *testing.T, n *network, p *peers.Peers) {
-		n.is("a", answers)
+func TestWaitingFetchDelaysNoOtherRequest(t *testing.T) {
+	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
+		n.setState("a", responding)
 		var fetch sync.WaitGroup
 		fetch.Go(func() {
-			q := wire.NewFetchRequest()
-			q.MaxWaitMs = 500
-			if _, err := p.Ask(t.Context(), "a", q); !errors.Is(err, context.DeadlineExceeded) {
+			req := wire.NewFetchRequest()
+			req.MaxWaitMs = 500
+			if _, err := p.Send(t.Context(), "a", req); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("fetch: %v", err)
 			}
 		})
 		synctest.Wait()
 		began := time.Now()
-		if err := ask(t, p, "a"); err != nil {
+		if err := sendHeartbeat(t, p, "a"); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(began); took != 0 {
@@ -281,7 +281,7 @@ func TestFetchWaitsAlone(t *testing.T) {
 		}
 		report := wire.NewFetchRequest()
 		wire.Extend(&report.Topics)
-		if _, err := p.Ask(t.Context(), "a", report); err != nil {
+		if _, err := p.Send(t.Context(), "a", report); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(began); took != 0 {
@@ -295,18 +295,18 @@ func TestFetchWaitsAlone(t *testing.T) {
 }
 
 // Addresses that nobody uses any more are forgotten at last.
-func TestForgotten(t *testing.T) {
-	in(t, func(t *testing.T, n *network, p *peers.Peers) {
+func TestIdleAddressesAreEvicted(t *testing.T) {
+	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		for i := range 600 {
 			address := "a" + string(rune('a'+i%26)) + string(rune('a'+i/26))
-			n.is(address, answers)
-			if err := ask(t, p, address); err != nil {
+			n.setState(address, responding)
+			if err := sendHeartbeat(t, p, address); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Millisecond)
 		}
 		synctest.Wait()
-		if got := p.Known(); got > 256 {
+		if got := p.AddressCount(); got > 256 {
 			t.Errorf("%d addresses are remembered", got)
 		}
 	})

@@ -233,7 +233,7 @@ func (h *Cluster) askSecure(ctx context.Context, b cluster.Broker) error {
 }
 
 // IsSecured reports whether every node must authenticate with the cluster key.
-func (h *Cluster) IsSecured() bool { return h.Secure == clustertls.RefusePlain.String() }
+func (h *Cluster) IsSecured() bool { return h.Secure == clustertls.RejectPlain.String() }
 
 // controllerPatience is the timeout for the controller's responses. A failover, if one is possible, takes less.
 const controllerPatience = 5 * time.Second

@@ -37,7 +37,7 @@ func ResetAppliedOffset(d *datadir.Dir) error {
 
 // readApplied returns the applied offset stored in d, and whether d is a copy of the directory that stored it.
 func readApplied(d *datadir.Dir) (end model.Offset, copied bool) {
-	_, known, err := d.Marks()
+	_, known, err := d.ReadRecoveryPoints()
 	if err != nil {
 		return 0, false
 	}

@@ -332,7 +332,7 @@ const compactionFreeBytes = 64 << 20
 // had displaced all topics with cleanup.policy=delete.
 func (d *disk) hasSpaceToCompact(ctx context.Context, bytes int64) bool {
 	free, _, err := d.dir.Free()
-	if err != nil || d.dir.Full() || free-bytes < compactionFreeBytes {
+	if err != nil || d.dir.ReserveSpent() || free-bytes < compactionFreeBytes {
 		return false
 	}
 	return d.trimmer.percent.Load() == 0 || d.trimmer.stuck.Load() || d.trimmer.awaitSpace(ctx, bytes)

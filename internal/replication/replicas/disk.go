@@ -70,7 +70,7 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	for _, err := range k.recovery.Damaged {
 		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
 	}
-	k.recoveryPoints.load(k, k.recovery.Marks)
+	k.recoveryPoints.load(k, k.recovery.Points)
 	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
 	k.loadCleanerCheckpoint()
 	offsets, err := d.Checkpoint(appliedFile)
@@ -214,8 +214,8 @@ func (d *disk) renameForDeletion(p model.Partition) error {
 	d.checkpoints.markStale(p)
 	d.removeCleanedOffset(p)
 	var name string
-	err := d.dir.Spend(func() (err error) {
-		name, err = d.dir.RetireLog(p, datadir.Deleted, d.owner.opts.Random)
+	err := d.dir.WithReserve(func() (err error) {
+		name, err = d.dir.RenameLog(p, datadir.Deleted, d.owner.opts.Random)
 		return err
 	})
 	if err != nil {
@@ -253,7 +253,7 @@ func (d *disk) close(brokerEpoch int64) error {
 	err = errors.Join(err, d.journal.close())
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
 	if err == nil && failed == nil && d.failure() == nil {
-		err = d.dir.WriteClean(brokerEpoch)
+		err = d.dir.WriteCleanShutdown(brokerEpoch)
 	}
 	if err = errors.Join(err, d.dir.Close()); err != nil {
 		return fmt.Errorf("close %s: %w", d.dir.Path(), err)

@@ -17,7 +17,7 @@ func (d *disk) LogGrew(p *partition.Partition) {
 }
 
 // Full implements [partition.Disk].
-func (d *disk) Full() bool { return d.dir.Full() }
+func (d *disk) Full() bool { return d.dir.ReserveSpent() }
 
 // OutOfSpace implements [partition.Disk].
 func (d *disk) OutOfSpace() { d.dir.NoteNoSpace() }

@@ -18,8 +18,8 @@ func (d *disk) retryLater(p model.Partition, found bool) {
 // opened.
 func (d *disk) recoverFromFullDisk() error {
 	switch {
-	case !d.dir.Full():
-	case d.dir.Restore():
+	case !d.dir.ReserveSpent():
+	case d.dir.RestoreReserve():
 		d.owner.opts.Log.Info("disk has space again", "dir", d.dir.Path())
 		d.loggedFull = false
 	case !d.loggedFull:
@@ -29,7 +29,7 @@ func (d *disk) recoverFromFullDisk() error {
 	d.mu.Lock()
 	waiting := len(d.mu.retryable)
 	d.mu.Unlock()
-	if waiting == 0 || d.dir.Full() || d.dir.Low() {
+	if waiting == 0 || d.dir.ReserveSpent() || d.dir.LowOnSpace() {
 		return nil
 	}
 	return d.retryPartitions()

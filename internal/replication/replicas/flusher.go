@@ -21,7 +21,7 @@ type flusher struct {
 	}
 	wake      chan struct{}
 	heartbeat chan struct{} // See LoopProbe.
-	choice    datadir.SyncChoice
+	choice    datadir.SyncStrategy
 	// Reused for the next group.
 	group []*partition.Partition
 	syncs []pendingSync
@@ -123,7 +123,7 @@ func (f *flusher) syncFiles(some []pendingSync) {
 		return
 	}
 	began := f.disk.owner.opts.Now()
-	together := f.disk.dir.SyncsTogether() && f.choice.Together(len(some))
+	together := f.disk.dir.HasSyncFS() && f.choice.UseSyncFS(len(some))
 	var err error
 	if together {
 		err = f.disk.dir.SyncAll()
@@ -135,5 +135,5 @@ func (f *flusher) syncFiles(some []pendingSync) {
 		}
 		x.p.FinishSync(x.s, err)
 	}
-	f.choice.Took(together, len(some), f.disk.owner.opts.Now().Sub(began))
+	f.choice.Observe(together, len(some), f.disk.owner.opts.Now().Sub(began))
 }

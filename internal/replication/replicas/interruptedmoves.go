@@ -100,10 +100,10 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bo
 	assignedDir := r.assignedDir(t.Partitions[p.Index])
 	if d := r.diskByID(from); moved && d != nil && d.loadErr == nil {
 		// The old log was renamed, but after a kill the rename may not be durable.
-		if err := d.dir.SyncNames(); err != nil {
+		if err := d.dir.SyncEntries(); err != nil {
 			d.failUnlessTransient("sync", err)
 		} else {
-			f.disk.failUnlessTransient("forget", f.disk.dir.ForgetMovedFrom(p))
+			f.disk.failUnlessTransient("forget", f.disk.dir.ClearMovedFrom(p))
 		}
 		return true
 	}
@@ -183,13 +183,13 @@ func (d *disk) offsetRange(f foundLog) (start, end model.Offset, err error) {
 
 // syncLog makes a log's contents and directory name durable.
 func (d *disk) syncLog(f foundLog) error {
-	return errors.Join(d.withLog(f, (*commitlog.Log).Sync), d.dir.SyncNames())
+	return errors.Join(d.withLog(f, (*commitlog.Log).Sync), d.dir.SyncEntries())
 }
 
 // withLog opens a log, calls do and closes it.
 func (d *disk) withLog(f foundLog, do func(*commitlog.Log) error) error {
 	var l *commitlog.Log
-	err := d.dir.Spend(func() (err error) {
+	err := d.dir.WithReserve(func() (err error) {
 		l, err = commitlog.Open(d.dir.FS(), f.path(), d.logOptions(f.Partition, true))
 		return err
 	})
@@ -201,11 +201,11 @@ func (d *disk) withLog(f foundLog, do func(*commitlog.Log) error) error {
 
 // raiseStart durably raises the log start offset with which a log will be opened.
 func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
-	if !d.recovery.Known {
+	if !d.recovery.HasPoints {
 		d.recovery.LogStarts[p] = max(d.recovery.LogStarts[p], start)
 		return nil
 	}
-	m := d.recovery.Marks[p]
+	m := d.recovery.Points[p]
 	if m.Start >= start {
 		return nil
 	}
@@ -213,7 +213,7 @@ func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 		m = commitlog.RecoveryPoint{MaxTimestamp: record.NoTimestamp, Producers: true}
 	}
 	m.Start = start
-	d.recovery.Marks[p] = m
+	d.recovery.Points[p] = m
 	d.recoveryPoints.set(p, m)
 	return d.recoveryPoints.write(false)
 }
@@ -228,7 +228,7 @@ func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 		}
 	}
 	f.disk.recoveryPoints.forget(p)
-	name, err := f.disk.dir.RetireLog(p, kind, r.opts.Random)
+	name, err := f.disk.dir.RenameLog(p, kind, r.opts.Random)
 	if err != nil {
 		r.opts.Log.Error("cannot rename duplicate partition directory", "dir", f.path(), "err", err)
 		return
@@ -248,7 +248,7 @@ func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLo
 		switch {
 		case err == nil && known && t != nil && id == t.ID && home == nil:
 			r.opts.Log.Warn("keeping a directory of an offline partition unchanged", "dir", f.path())
-		case err == nil && known && t != nil && id == t.ID && home != f.disk && f.disk.recovery.Known && !taken:
+		case err == nil && known && t != nil && id == t.ID && home != f.disk && f.disk.recovery.HasPoints && !taken:
 			taken = true
 			r.enqueueMove(&move{p: p, to: f.disk, name: f.Name})
 		default:

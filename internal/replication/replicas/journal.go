@@ -40,7 +40,7 @@ type journal struct {
 	// These are written only at startup. incomplete means that not all entries could be restored, so the files are left
 	// unchanged for the next startup. unrestored holds those entries.
 	incomplete bool
-	unrestored map[datadir.Journaled][]commitlog.JournalEntry
+	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
 	rotatedAt  time.Time // Owned by the maintenance loop: the earliest time at which the current half began to fill.
 	// Owned by the flusher.
 	frame  datadir.Frame
@@ -111,7 +111,7 @@ func (j *journal) begin(group []pendingSync) *journalHalf {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	h := j.mu.current
-	if j.incomplete || j.disk.dir.Full() || h.file.Size() > datadir.MaxJournalBytes-2*maxFrame ||
+	if j.incomplete || j.disk.dir.ReserveSpent() || h.file.Size() > datadir.MaxJournalBytes-2*maxFrame ||
 		small < cmp.Or(j.disk.owner.opts.JournalMinLogs, journalMinLogs) && !h.used && !j.mu.old.used {
 		return nil
 	}
@@ -180,7 +180,7 @@ func (j *journal) release(h *journalHalf) error {
 	if forget(); len(h.ends) > 0 || j.disk.failure() != nil {
 		return nil
 	}
-	err := h.file.Empty()
+	err := h.file.Truncate()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	h.used = false

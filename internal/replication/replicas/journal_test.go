@@ -285,7 +285,7 @@ func TestInterruptedMoveWaitsForSourceJournal(t *testing.T) {
 			to := w.disks[1].dir
 			copied, err := to.CreateFuture(partitionX0(), w.id("x"), w.random)
 			w.ok(err)
-			w.ok(to.Promote(copied, partitionX0(), w.disks[0].id()))
+			w.ok(to.PromoteFuture(copied, partitionX0(), w.disks[0].id()))
 			w.fault = fault
 			w.powerCut()
 			if p, err := w.Partition(partitionX0()); err == nil {

@@ -46,7 +46,7 @@ func (j *journal) restore() (err error) {
 
 // hasUnrestoredEntries reports whether a log has journal entries that startup could not restore.
 func (j *journal) hasUnrestoredEntries(p model.Partition, topic model.TopicID) bool {
-	return j.unrestored[datadir.Journaled{Partition: p, TopicID: topic}] != nil
+	return j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}] != nil
 }
 
 // restoreRemaining replays a log's remaining journal entries. An existing log must not be opened until this succeeds.
@@ -55,7 +55,7 @@ func (j *journal) restoreRemaining(p model.Partition) error {
 		return nil
 	}
 	id, _, err := j.disk.dir.TopicID(p.String())
-	of := datadir.Journaled{Partition: p, TopicID: id}
+	of := datadir.JournalKey{Partition: p, TopicID: id}
 	if gains := j.unrestored[of]; err == nil && gains != nil {
 		_, err = j.restoreOne(of, gains, true)
 	}
@@ -65,13 +65,13 @@ func (j *journal) restoreRemaining(p model.Partition) error {
 	return nil
 }
 
-func (j *journal) restoreOne(of datadir.Journaled, gains []commitlog.JournalEntry, sync bool) (bytes int, err error) {
+func (j *journal) restoreOne(of datadir.JournalKey, gains []commitlog.JournalEntry, sync bool) (bytes int, err error) {
 	d, name := j.disk, of.Partition.String()
 	if id, known, err := d.dir.TopicID(name); err != nil || !known || id != of.TopicID {
 		return 0, err // If err is nil, the log was deleted or moved to another disk.
 	}
 	err = d.withLog(foundLog{d, datadir.LogDir{Name: name, Partition: of.Partition}}, func(l *commitlog.Log) error {
-		err := d.dir.Spend(func() error {
+		err := d.dir.WithReserve(func() error {
 			n, err := l.Restore(gains)
 			bytes += n
 			return err

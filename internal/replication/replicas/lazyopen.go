@@ -27,14 +27,14 @@ type deferredLog struct {
 // deferOpen defers opening a log that needs no recovery. Replicated partitions are never deferred, because other
 // brokers wait for them.
 func (d *disk) deferOpen(t *metadata.Topic, l datadir.LogDir) bool {
-	if l.Kind != datadir.Live || t == nil || !d.recovery.Known {
+	if l.Kind != datadir.Live || t == nil || !d.recovery.HasPoints {
 		return false
 	}
 	p := t.Partitions[l.Partition.Index]
 	if len(p.Replicas) > 1 || !d.shouldExist(p.Created) || d.owner.assignedDir(p) != d.id() {
 		return false
 	}
-	if !d.recovery.Marks[l.Partition].IsAtLogEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
+	if !d.recovery.Points[l.Partition].IsAtLogEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
 		return false
 	}
 	r := d.owner

@@ -71,7 +71,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created):
 		// The power failed during its creation, so it never held a record.
 		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
-		if name, err := d.dir.RetireLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
+		if name, err := d.dir.RenameLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
 			d.retention.removeLater(name)
 		}
 	case err != nil:
@@ -106,7 +106,7 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) {
 	if known && d.owner.wasRemoved(id) {
 		kind = datadir.Deleted
 	}
-	name, err := d.dir.RetireLog(l.Partition, kind, d.owner.opts.Random)
+	name, err := d.dir.RenameLog(l.Partition, kind, d.owner.opts.Random)
 	switch {
 	case err != nil:
 		log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
@@ -120,7 +120,7 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) {
 
 // renameReassigned renames to -stray the directory of a partition that was reassigned to other brokers.
 func (d *disk) renameReassigned(l datadir.LogDir) {
-	if _, err := d.dir.RetireLog(l.Partition, datadir.Stray, d.owner.opts.Random); err != nil {
+	if _, err := d.dir.RenameLog(l.Partition, datadir.Stray, d.owner.opts.Random); err != nil {
 		d.owner.opts.Log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		return
 	}
@@ -129,7 +129,7 @@ func (d *disk) renameReassigned(l datadir.LogDir) {
 
 // dropUnassignedRecoveryPoints drops the recovery points of partitions that the image does not assign here.
 func (d *disk) dropUnassignedRecoveryPoints(assigned map[model.Partition]*metadata.Topic) {
-	for p := range d.recovery.Marks {
+	for p := range d.recovery.Points {
 		if assigned[p] == nil {
 			d.recoveryPoints.forget(p)
 		}

@@ -47,7 +47,7 @@ func (d *disk) describe() LogDir {
 	if l.Usage, l.Err = d.dir.Usage(); l.Err != nil {
 		return l
 	}
-	if d.dir.Refuses() {
+	if d.dir.RejectsAppends() {
 		l.Usage.Free = 0 // The remaining space is not available for records.
 	}
 	l.Cordoned = d.cordoned(d.owner.config.Load())

@@ -114,7 +114,7 @@ func (r *Replicas) Move(p model.Partition, path string) error {
 
 // targetDisk returns the disk at path, or an error if the partition cannot move there.
 func (r *Replicas) targetDisk(p model.Partition, path string) (*disk, error) {
-	if !datadir.FutureFits(p) {
+	if !datadir.FutureNameFits(p) {
 		return nil, ErrLongName
 	}
 	for _, d := range r.disks {
@@ -351,7 +351,7 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 			return err
 		}
 		piece := r.moveStepSize()
-		if piece == 0 || m.to.dir.Full() || m.to.dir.Low() {
+		if piece == 0 || m.to.dir.ReserveSpent() || m.to.dir.LowOnSpace() {
 			if piece > 0 && !logged {
 				logged = true
 				r.opts.Log.Warn("log directory move is waiting for disk space", "topic", m.p.Topic, "partition", m.p.Index, "dir", m.to.dir.Path())
@@ -432,13 +432,13 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 		return errCancelled
 	}
 	live := m.to.dir.LogPath(m.p.String())
-	err = f.Reopen(live, point, func() error { return m.to.dir.Promote(m.name, m.p, x.disk.id()) })
+	err = f.Reopen(live, point, func() error { return m.to.dir.PromoteFuture(m.name, m.p, x.disk.id()) })
 	if err != nil {
 		return err
 	}
 	left, err := r.swapLogs(m, f, point)
 	if err != nil {
-		return errors.Join(err, m.to.dir.Demote(m.p, m.name))
+		return errors.Join(err, m.to.dir.DemoteToFuture(m.p, m.name))
 	}
 	y := &replica{Partition: x.Partition, id: x.id, disk: m.to}
 	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
@@ -500,7 +500,7 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.retireOldLog(m)
-	return m.to.dir.ForgetMovedFrom(m.p)
+	return m.to.dir.ClearMovedFrom(m.p)
 }
 
 // assignedDirOf returns the log directory that the cluster metadata records for a partition.

@@ -164,11 +164,11 @@ func (o *OfflineLog) takeRecoveryPoint() (commitlog.RecoveryPoint, error) {
 }
 
 func (o *OfflineLog) writeRecoveryPoint(m commitlog.RecoveryPoint) error {
-	if o.data == nil || !o.recovery.Known {
+	if o.data == nil || !o.recovery.HasPoints {
 		return nil
 	}
-	o.recovery.Marks[o.ID] = m
-	return o.data.WriteMarks(o.recovery.Marks, o.recovery.Clean)
+	o.recovery.Points[o.ID] = m
+	return o.data.WriteRecoveryPoints(o.recovery.Points, o.recovery.Clean)
 }
 
 // writeCleanedOffset stores where a compaction pass ended.

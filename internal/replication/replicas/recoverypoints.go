@@ -24,9 +24,9 @@ type recoveryPoints struct {
 	bytesSince atomic.Int64
 	mu         struct {
 		lockorder.Mutex[lockorder.RecoveryPoints]
-		newest datadir.Marks
+		newest datadir.RecoveryPoints
 		// written are the recovery points in the file.
-		written datadir.Marks
+		written datadir.RecoveryPoints
 		// forgotten are removed partitions that still have a recovery point in the file.
 		forgotten map[model.Partition]struct{}
 		// grown are the partitions with data above their recovery point. The maintenance loop examines only these, regardless
@@ -37,7 +37,7 @@ type recoveryPoints struct {
 }
 
 // load adopts the recovery points from the file. Each is valid until its log has a newer one.
-func (m *recoveryPoints) load(d *disk, found datadir.Marks) {
+func (m *recoveryPoints) load(d *disk, found datadir.RecoveryPoints) {
 	m.disk = d
 	m.mu.newest, m.mu.written = maps.Clone(found), maps.Clone(found)
 	m.mu.forgotten, m.mu.grown, m.mu.starts = map[model.Partition]struct{}{}, map[*partition.Partition]struct{}{}, pendingLogStarts{}
@@ -47,7 +47,7 @@ func (m *recoveryPoints) load(d *disk, found datadir.Marks) {
 // on, a log without a recovery point was created by Barnabas, so recovery need not allow for the offset gaps that
 // Kafka's cleaner leaves and does not accept them.
 func (m *recoveryPoints) adoptLogs() error {
-	if m.disk.recovery.Known {
+	if m.disk.recovery.HasPoints {
 		return nil
 	}
 	var all []*replica
@@ -211,7 +211,7 @@ func (m *recoveryPoints) write(recoveryPoints bool) error {
 	newest := maps.Clone(m.mu.newest)
 	forgotten := slices.Collect(maps.Keys(m.mu.forgotten))
 	m.mu.Unlock()
-	if err := m.disk.dir.WriteMarks(newest, recoveryPoints); err != nil {
+	if err := m.disk.dir.WriteRecoveryPoints(newest, recoveryPoints); err != nil {
 		return err
 	}
 	for x, point := range m.noteWritten(newest, forgotten) {
@@ -221,7 +221,7 @@ func (m *recoveryPoints) write(recoveryPoints bool) error {
 }
 
 // noteWritten records the file's new contents and returns the replicas whose durable recovery point changed.
-func (m *recoveryPoints) noteWritten(all datadir.Marks, forgotten []model.Partition) map[*replica]commitlog.RecoveryPoint {
+func (m *recoveryPoints) noteWritten(all datadir.RecoveryPoints, forgotten []model.Partition) map[*replica]commitlog.RecoveryPoint {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	changed := map[*replica]commitlog.RecoveryPoint{}

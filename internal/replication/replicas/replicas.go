@@ -404,7 +404,7 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 		byDisk[m.disk] = append(byDisk[m.disk], m)
 	}
 	for d, some := range byDisk {
-		each := len(some) <= maxSyncedSingly || !d.dir.SyncsTogether()
+		each := len(some) <= maxSyncedSingly || !d.dir.HasSyncFS()
 		for _, m := range some {
 			err := d.failure()
 			if err == nil {
@@ -491,7 +491,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		err = d.journal.restoreRemaining(p)
 	}
 	if err == nil {
-		err = d.dir.Spend(func() (err error) { // Recovery writes indexes.
+		err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes.
 			x, err = partition.Open(options)
 			return err
 		})

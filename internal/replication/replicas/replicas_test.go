@@ -331,7 +331,7 @@ func TestFullDisk(t *testing.T) {
 	w.flush()
 	big := w.highWatermark("big", 0)
 	// The metadata log uses the reserve.
-	w.ok(w.dirs[0].Spend(func() error {
+	w.ok(w.dirs[0].WithReserve(func() error {
 		return vfs.WriteFile(mem, "/a/metadata", make([]byte, 1<<20))
 	}))
 	if err := w.append("small", 0, 10); !errors.Is(err, partition.ErrDiskFull) {
@@ -344,7 +344,7 @@ func TestFullDisk(t *testing.T) {
 	w.Replicas.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
 	w.ok(w.disks[0].recoverFromFullDisk())
 	w.ok(w.disks[0].recoverFromFullDisk())
-	if !w.dirs[0].Full() {
+	if !w.dirs[0].ReserveSpent() {
 		t.Error("the reserve came back without space")
 	}
 	if strings.Count(logged.String(), "disk full, records are refused") != 1 {

@@ -208,7 +208,7 @@ func (r *retention) remove() error {
 	if deleting, directories := r.pendingRemovals(); len(deleting)+directories == 0 {
 		return nil
 	}
-	return r.removeNow(r.disk.dir.Low())
+	return r.removeNow(r.disk.dir.LowOnSpace())
 }
 
 // removeNow implements remove. atOnce skips the delay.

@@ -119,7 +119,7 @@ func (f foundLog) mayHoldRecords(topic model.TopicID) bool {
 	if err != nil || known && id != topic {
 		return err != nil
 	}
-	if f.disk.recovery.Marks[f.Partition].Offset > 0 {
+	if f.disk.recovery.Points[f.Partition].Offset > 0 {
 		return true
 	}
 	_, end, err := f.disk.offsetRange(f)
@@ -133,7 +133,7 @@ func (r *Replicas) readClaims(image *metadata.Image, claims []*strayClaim) {
 	for range max(r.config.Load().RecoveryThreads, 1) {
 		workers.Go(func() {
 			for c := range todo {
-				c.err = c.disk.dir.Spend(func() error { return r.readClaim(image, c) })
+				c.err = c.disk.dir.WithReserve(func() error { return r.readClaim(image, c) })
 			}
 		})
 	}
@@ -176,28 +176,28 @@ func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 		}
 		mine = append(mine, c)
 		d.removeCleanedOffset(p)
-		if d.recovery.Known {
-			d.recovery.Marks[p] = c.mark
+		if d.recovery.HasPoints {
+			d.recovery.Points[p] = c.mark
 			d.recoveryPoints.set(p, c.mark)
 		}
 	}
 	if len(mine) == 0 {
 		return
 	}
-	if d.recovery.Known {
+	if d.recovery.HasPoints {
 		if err := d.recoveryPoints.write(false); err != nil {
 			d.failUnlessTransient("marks", err)
 			return
 		}
 	}
 	for _, c := range mine {
-		if err := d.dir.TakeBack(c.Name, c.p, d.owner.opts.Random); err != nil {
+		if err := d.dir.RestoreLogName(c.Name, c.p, d.owner.opts.Random); err != nil {
 			log.Error("cannot restore stray log", "dir", c.path(), "err", err)
 			continue
 		}
 		log.Warn("restored stray log, which belongs to a topic again", "topic", c.p.Topic, "partition", c.p.Index, "dir", c.path())
 	}
-	d.failUnlessTransient("take back", d.dir.SyncNames())
+	d.failUnlessTransient("take back", d.dir.SyncEntries())
 }
 
 // displace renames the directories that have the partition's name, and reports whether the name is free.

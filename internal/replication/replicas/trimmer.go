@@ -453,7 +453,7 @@ func (t *trimmer) rollLargest() bool {
 	if largest == nil {
 		return false
 	}
-	err := t.disk.dir.Spend(largest.Roll)
+	err := t.disk.dir.WithReserve(largest.Roll)
 	t.handleError(ignoreClosed(err))
 	return err == nil
 }

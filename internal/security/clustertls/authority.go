@@ -18,8 +18,8 @@ const (
 	// nodeName is the name in every certificate, instead of addresses, which change. It proves only cluster
 	// membership.
 	nodeName = "node.barnabas.invalid"
-	// renewal is how long a node uses a certificate.
-	renewal = 24 * time.Hour
+	// renewalInterval is how long a node uses a certificate.
+	renewalInterval = 24 * time.Hour
 	// validity is how long a certificate is valid before and after its creation, so that a clock that is days off
 	// does not split the cluster.
 	validity = 30 * 24 * time.Hour
@@ -27,11 +27,11 @@ const (
 
 // authority is the cluster CA. It signs this node's certificates and verifies those of its peers.
 type authority struct {
-	key   ed25519.PrivateKey
-	root  *x509.Certificate
-	roots *x509.CertPool
-	now   func() time.Time
-	own   atomic.Pointer[tls.Certificate]
+	key     ed25519.PrivateKey
+	root    *x509.Certificate
+	roots   *x509.CertPool
+	now     func() time.Time
+	current atomic.Pointer[tls.Certificate]
 }
 
 // newAuthority derives the CA from the cluster key, identically on every node.
@@ -52,8 +52,8 @@ func newAuthority(key []byte, now func() time.Time) (*authority, error) {
 	return a, nil
 }
 
-func (a *authority) sign(c *x509.Certificate, of ed25519.PrivateKey) (*x509.Certificate, error) {
-	der, err := x509.CreateCertificate(rand.Reader, c, a.root, of.Public(), a.key)
+func (a *authority) sign(c *x509.Certificate, subjectKey ed25519.PrivateKey) (*x509.Certificate, error) {
+	der, err := x509.CreateCertificate(rand.Reader, c, a.root, subjectKey.Public(), a.key)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (a *authority) sign(c *x509.Certificate, of ed25519.PrivateKey) (*x509.Cert
 // process.
 func (a *authority) certificate() (*tls.Certificate, error) {
 	now := a.now()
-	if c := a.own.Load(); c != nil && now.Sub(c.Leaf.NotBefore.Add(validity)).Abs() < renewal {
+	if c := a.current.Load(); c != nil && now.Sub(c.Leaf.NotBefore.Add(validity)).Abs() < renewalInterval {
 		return c, nil
 	}
 	_, key, err := ed25519.GenerateKey(nil)
@@ -79,7 +79,7 @@ func (a *authority) certificate() (*tls.Certificate, error) {
 		return nil, err
 	}
 	c := &tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
-	a.own.Store(c)
+	a.current.Store(c)
 	return c, nil
 }
 
@@ -93,12 +93,12 @@ func (a *authority) config() *tls.Config {
 	}
 }
 
-// call performs the client TLS handshake with another node. It closes the connection on failure.
-func (a *authority) call(ctx context.Context, c net.Conn) (net.Conn, error) {
-	secret := tls.Client(c, a.config())
-	err := secret.HandshakeContext(ctx)
+// handshake performs the client TLS handshake with another node. It closes the connection on failure.
+func (a *authority) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
+	tlsConn := tls.Client(c, a.config())
+	err := tlsConn.HandshakeContext(ctx)
 	if err == nil {
-		return secret, nil
+		return tlsConn, nil
 	}
 	c.Close()
 	switch {

@@ -19,7 +19,7 @@ import (
 
 func keyOf(b byte) []byte { return bytes.Repeat([]byte{b}, KeyBytes) }
 
-func open(t testing.TB, o Options) *Keeper {
+func open(t testing.TB, o Options) *Manager {
 	t.Helper()
 	if o.FS == nil {
 		o.FS, o.Dir = vfs.NewMem(), "/"
@@ -27,7 +27,7 @@ func open(t testing.TB, o Options) *Keeper {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	o.Stepped = func(_, _ Step) {}
+	o.StepChanged = func(_, _ Step) {}
 	k, err := Open(o)
 	must(t, err)
 	return k
@@ -40,76 +40,78 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// lineTo is that of the controller of epoch 1.
-func lineTo(k *Keeper) Line { return func(q []byte) ([]byte, error) { return k.Answer(q, 1), nil } }
+// senderTo is that of the controller of epoch 1.
+func senderTo(k *Manager) Sender {
+	return func(q []byte) ([]byte, error) { return k.Handle(q, 1), nil }
+}
 
 // accept returns one end of a connection to a node, and what that is shown by it: nil if it refuses.
-func accept(k *Keeper) (net.Conn, <-chan *x509.Certificate) {
+func accept(k *Manager) (net.Conn, <-chan *x509.Certificate) {
 	near, out := net.Pipe()
 	in, far := net.Pipe()
 	go func() { io.Copy(in, out); in.Close() }() // Both ends write at once where one refuses.
 	go func() { io.Copy(out, in); out.Close() }()
-	shown := make(chan *x509.Certificate, 1)
+	presented := make(chan *x509.Certificate, 1)
 	go func() {
 		defer far.Close()
-		defer close(shown)
-		if s := tls.Server(far, k.Accepting()); s.Handshake() == nil {
-			shown <- s.ConnectionState().VerifiedChains[0][0]
+		defer close(presented)
+		if s := tls.Server(far, k.ServerConfig()); s.Handshake() == nil {
+			presented <- s.ConnectionState().VerifiedChains[0][0]
 		}
 	}()
-	return near, shown
+	return near, presented
 }
 
-func meet(t *testing.T, from, to *Keeper) (*x509.Certificate, error) {
-	c, shown := accept(to)
+func handshake(t *testing.T, from, to *Manager) (*x509.Certificate, error) {
+	c, presented := accept(to)
 	defer c.Close()
-	_, err := from.Call(t.Context(), c)
-	return <-shown, err
+	_, err := from.WrapClient(t.Context(), c)
+	return <-presented, err
 }
 
-func TestOnlyTheKeyLetsIn(t *testing.T) {
+func TestOnlyNodesWithTheKeyConnect(t *testing.T) {
 	a, b, other := open(t, Options{Key: keyOf(1)}), open(t, Options{Key: keyOf(1)}), open(t, Options{Key: keyOf(2)})
-	if shown, err := meet(t, a, b); err != nil || !b.Vouches(shown) || other.Vouches(shown) {
+	if presented, err := handshake(t, a, b); err != nil || !b.IsNodeCertificate(presented) || other.IsNodeCertificate(presented) {
 		t.Errorf("the same key: %v", err)
 	}
-	if _, err := meet(t, a, other); err == nil || !strings.Contains(err.Error(), "another cluster.key") {
+	if _, err := handshake(t, a, other); err == nil || !strings.Contains(err.Error(), "another cluster.key") {
 		t.Errorf("another key: %v", err)
 	}
-	for _, careless := range []*tls.Config{{}, other.Accepting()} {
-		careless.InsecureSkipVerify = true
-		c, shown := accept(b)
-		_ = tls.Client(c, careless).Handshake() // It hears of a refusal later.
-		if <-shown != nil {
+	for _, unverified := range []*tls.Config{{}, other.ServerConfig()} {
+		unverified.InsecureSkipVerify = true
+		c, presented := accept(b)
+		_ = tls.Client(c, unverified).Handshake() // It hears of a refusal later.
+		if <-presented != nil {
 			t.Error("a client without the key is let in")
 		}
 		c.Close()
 	}
 }
 
-func TestCertificatesRenewThemselves(t *testing.T) {
+func TestCertificatesAreRenewed(t *testing.T) {
 	const day = 24 * time.Hour
-	now, off := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), time.Duration(0)
+	now, skew := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), time.Duration(0)
 	a := open(t, Options{Key: keyOf(1), Now: func() time.Time { return now }})
-	b := open(t, Options{Key: keyOf(1), Now: func() time.Time { return now.Add(off) }})
-	last, err := meet(t, a, b)
+	b := open(t, Options{Key: keyOf(1), Now: func() time.Time { return now.Add(skew) }})
+	last, err := handshake(t, a, b)
 	must(t, err)
-	f := func(passes time.Duration, renewed bool) {
+	f := func(elapsed time.Duration, renewed bool) {
 		t.Helper()
-		now = now.Add(passes)
-		shown, err := meet(t, a, b)
-		if err != nil || shown == nil || shown.Equal(last) == renewed {
-			t.Fatalf("after %v: %v, want renewed: %t", passes, err, renewed)
+		now = now.Add(elapsed)
+		presented, err := handshake(t, a, b)
+		if err != nil || presented == nil || presented.Equal(last) == renewed {
+			t.Fatalf("after %v: %v, want renewed: %t", elapsed, err, renewed)
 		}
-		last = shown
+		last = presented
 	}
 	f(time.Hour, false)
 	f(day, true)
 	f(5000*day, true)
 	f(-5000*day, true)
-	off = 20 * day
+	skew = 20 * day
 	f(0, false)
-	off = 40 * day
-	if _, err := meet(t, a, b); err == nil || !strings.Contains(err.Error(), "clock") {
+	skew = 40 * day
+	if _, err := handshake(t, a, b); err == nil || !strings.Contains(err.Error(), "clock") {
 		t.Errorf("clocks far apart: %v", err)
 	}
 }
@@ -119,16 +121,16 @@ func TestStepsAreStored(t *testing.T) {
 	dir := t.TempDir()
 	o := Options{Dir: dir, FS: vfs.NewFaulty(vfs.OS{}, func(vfs.Op) error { return full })}
 	k := open(t, o)
-	if err := k.Follow(DialTLS, 1); !errors.Is(err, ErrNoKey) {
+	if err := k.Apply(DialTLS, 1); !errors.Is(err, ErrNoKey) {
 		t.Errorf("TLS without a key: %v", err)
 	}
-	must(t, lineTo(k).HandOver(1, keyOf(1)), k.Follow(Plain, 2), k.Follow(DialTLS, 4), k.Follow(Plain, 3))
-	if i, err := os.Stat(filepath.Join(dir, file)); err != nil || i.Mode().Perm() != 0o600 {
+	must(t, senderTo(k).SendKey(1, keyOf(1)), k.Apply(Plain, 2), k.Apply(DialTLS, 4), k.Apply(Plain, 3))
+	if i, err := os.Stat(filepath.Join(dir, keyFile)); err != nil || i.Mode().Perm() != 0o600 {
 		t.Errorf("others may read the key: %v, %v", i, err)
 	}
 	full = syscall.ENOSPC
-	err := k.Follow(RefusePlain, 5)
-	if s, _ := lineTo(k).Status(1); err == nil || s.Step != DialTLS {
+	err := k.Apply(RejectPlain, 5)
+	if s, _ := senderTo(k).Status(1); err == nil || s.Step != DialTLS {
 		t.Errorf("%v is confirmed on a full disk: %v", s.Step, err)
 	}
 	full = nil
@@ -136,14 +138,14 @@ func TestStepsAreStored(t *testing.T) {
 		t.Error("a setting replaces the key that is in use")
 	}
 	k = open(t, o)
-	shown, err := meet(t, k, open(t, Options{Key: keyOf(1)}))
-	must(t, err, k.Follow(Plain, 6))
-	if s, err := Read(o.FS, dir); err != nil || s.Key != nil || k.Accepting() != nil || k.Vouches(shown) {
+	presented, err := handshake(t, k, open(t, Options{Key: keyOf(1)}))
+	must(t, err, k.Apply(Plain, 6))
+	if s, err := Read(o.FS, dir); err != nil || s.Key != nil || k.ServerConfig() != nil || k.IsNodeCertificate(presented) {
 		t.Errorf("the key is not forgotten: %v", err)
 	}
 }
 
-func TestHandOverIsRefused(t *testing.T) {
+func TestInvalidKeyTransferIsRejected(t *testing.T) {
 	f := func(err error, want string) {
 		t.Helper()
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -151,27 +153,27 @@ func TestHandOverIsRefused(t *testing.T) {
 		}
 	}
 	k := open(t, Options{})
-	f(lineTo(k).HandOver(0, keyOf(1)), "epoch 1, not 0")
-	f(lineTo(k).HandOver(1, []byte("short")), "cannot open")
-	var late []byte
-	must(t, Line(func(q []byte) ([]byte, error) { late = q; return k.Answer(q, 1), nil }).HandOver(1, keyOf(1)), lineTo(k).HandOver(1, keyOf(2)))
-	_, err := k.answer(late, 1)
+	f(senderTo(k).SendKey(0, keyOf(1)), "epoch 1, not 0")
+	f(senderTo(k).SendKey(1, []byte("short")), "cannot open")
+	var replayed []byte
+	must(t, Sender(func(q []byte) ([]byte, error) { replayed = q; return k.Handle(q, 1), nil }).SendKey(1, keyOf(1)), senderTo(k).SendKey(1, keyOf(2)))
+	_, err := k.handle(replayed, 1)
 	f(err, "cannot open")
-	must(t, k.Follow(DialTLS, 1))
-	f(lineTo(k).HandOver(1, keyOf(3)), "in use")
-	f(lineTo(open(t, Options{Key: keyOf(1)})).HandOver(1, keyOf(2)), "another cluster.key")
+	must(t, k.Apply(DialTLS, 1))
+	f(senderTo(k).SendKey(1, keyOf(3)), "in use")
+	f(senderTo(open(t, Options{Key: keyOf(1)})).SendKey(1, keyOf(2)), "another cluster.key")
 }
 
 const fileOfVersion1 = `{"version":1,"step":3,"key":"AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE="}`
 
 // A file that cannot be read never makes a node plain.
-func TestFile(t *testing.T) {
+func TestDamagedKeyFileIsAnError(t *testing.T) {
 	f := func(text, want string) {
 		t.Helper()
 		disk := vfs.NewMem()
 		must(t, vfs.WriteFile(disk, "/barnabas-cluster.key", []byte(text)))
 		s, err := Read(disk, "/")
-		if want == "" && (s.Step != RefusePlain || !bytes.Equal(s.Key, keyOf(1))) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if want == "" && (s.Step != RejectPlain || !bytes.Equal(s.Key, keyOf(1))) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v, %v", text, s, err)
 		}
 	}
@@ -183,12 +185,12 @@ func TestFile(t *testing.T) {
 	f(`{"version":2}`, "newer release")
 }
 
-func FuzzAnswer(f *testing.F) {
+func FuzzHandle(f *testing.F) {
 	f.Add([]byte(`trust {"epoch":1}`))
 	f.Add([]byte(`trust {"epoch":1,"sealed":"AAAA"}`))
 	k := open(f, Options{})
-	f.Fuzz(func(t *testing.T, question []byte) {
-		if k.Answer(question, 1); k.mu.stored.Key != nil {
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		if k.Handle(payload, 1); k.mu.stored.Key != nil {
 			t.Error("a key was taken that nobody sealed")
 		}
 	})

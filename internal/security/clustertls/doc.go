@@ -7,7 +7,7 @@
 //
 // A running cluster migrates in steps, in either direction:
 //
-//	Plain ⇄ AcceptBoth ⇄ DialTLS ⇄ RefusePlain
+//	Plain ⇄ AcceptBoth ⇄ DialTLS ⇄ RejectPlain
 //
 // Nodes that are one step apart can communicate. The next step begins when every node has confirmed the previous
 // one, which it does once that step is on its disk. Nodes are thus never more than one step apart, even after

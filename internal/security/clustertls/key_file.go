@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// file is stored next to the metadata log, because a node needs it to reach the peers from which it fetches
+	// keyFile is stored next to the metadata log, because a node needs it to reach the peers from which it fetches
 	// that log.
-	file        = "barnabas-cluster" + vfs.SecretSuffix
-	fileVersion = 1
-	maxFile     = 1 << 12 // The file has about 80 bytes.
+	keyFile      = "barnabas-cluster" + vfs.SecretSuffix
+	fileVersion  = 1
+	maxFileBytes = 1 << 12 // The file has about 80 bytes.
 )
 
 // Stored is the state kept in a data directory. The zero value describes a cluster that was never secured.
@@ -31,8 +31,8 @@ type versioned struct {
 
 // Read returns the state stored in the metadata log's directory. The node may be running.
 func Read(fsys vfs.FS, dir string) (Stored, error) {
-	path := filepath.Join(dir, file)
-	b, err := vfs.ReadFile(fsys, path, maxFile)
+	path := filepath.Join(dir, keyFile)
+	b, err := vfs.ReadFile(fsys, path, maxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Stored{}, nil
 	}
@@ -44,14 +44,14 @@ func Read(fsys vfs.FS, dir string) (Stored, error) {
 	switch {
 	case v.Version > fileVersion:
 		return Stored{}, fmt.Errorf("trust: %s is of version %d: install a newer release", path, v.Version)
-	case err != nil || v.Version != fileVersion || !v.isSound():
+	case err != nil || v.Version != fileVersion || !v.isValid():
 		return Stored{}, fmt.Errorf("trust: %s is damaged: copy that of another node", path)
 	}
 	return v.Stored, nil
 }
 
-func (s Stored) isSound() bool {
-	return s.Step >= Plain && s.Step <= RefusePlain && (len(s.Key) == KeyBytes || s.Key == nil && s.Step < DialTLS)
+func (s Stored) isValid() bool {
+	return s.Step >= Plain && s.Step <= RejectPlain && (len(s.Key) == KeyBytes || s.Key == nil && s.Step < DialTLS)
 }
 
 func (s Stored) write(fsys vfs.FS, dir string) error {
@@ -59,5 +59,5 @@ func (s Stored) write(fsys vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(fsys, filepath.Join(dir, file), append(b, '\n'))
+	return vfs.WriteFile(fsys, filepath.Join(dir, keyFile), append(b, '\n'))
 }

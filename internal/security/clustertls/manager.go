@@ -34,12 +34,12 @@ const (
 	Plain       Step = iota // Nodes are recognized by their listener or address.
 	AcceptBoth              // Nodes have the key and accept both TLS and plaintext.
 	DialTLS                 // Nodes connect with TLS.
-	RefusePlain             // Only TLS peers are accepted as nodes.
+	RejectPlain             // Only TLS peers are accepted as nodes.
 )
 
 // String returns the step's name for messages.
 func (s Step) String() string {
-	if s < Plain || s > RefusePlain {
+	if s < Plain || s > RejectPlain {
 		return fmt.Sprintf("step %d", int16(s))
 	}
 	return [...]string{"plain", "accept both", "dial TLS", "refuse plain"}[s]
@@ -52,17 +52,17 @@ var ErrNoKey = errors.New("trust: the cluster is secured, and this node lacks it
 type Options struct {
 	FS  vfs.FS
 	Dir string // The metadata log's directory. It must exist before the first write.
-	// Key is the configured cluster.key, or nil. It pins the node to RefusePlain.
+	// Key is the configured cluster.key, or nil. It pins the node to RejectPlain.
 	Key []byte
 	Now func() time.Time
-	// Stepped is called for each step change before the node confirms it.
-	Stepped func(from, to Step)
+	// StepChanged is called for each step change before the node confirms it.
+	StepChanged func(from, to Step)
 }
 
-// Keeper holds this node's cluster key and step. It is safe for concurrent use.
-type Keeper struct {
+// Manager holds this node's cluster key and step. It is safe for concurrent use.
+type Manager struct {
 	opts    Options
-	current atomic.Pointer[standing]
+	current atomic.Pointer[activeState]
 	mu      struct { // Held while the file is written.
 		sync.Mutex
 		stored Stored
@@ -71,42 +71,42 @@ type Keeper struct {
 	}
 }
 
-// standing is the state that applies to connections.
-type standing struct {
+// activeState is the state that applies to connections.
+type activeState struct {
 	step      Step
 	authority *authority // Nil at Plain, and without a key.
 }
 
 // Open reads the node's stored step and key. It writes nothing.
-func Open(o Options) (*Keeper, error) {
-	k := &Keeper{opts: o}
+func Open(o Options) (*Manager, error) {
+	k := &Manager{opts: o}
 	var err error
 	if k.mu.stored, err = Read(o.FS, o.Dir); err != nil {
 		return nil, err
 	}
 	if s := k.mu.stored; o.Key != nil && s.Step >= DialTLS && !sameKey(o.Key, s.Key) {
-		return nil, fmt.Errorf("trust: cluster.key is not the key of this node's cluster: leave it out, or delete %s if all nodes are to have the new one", filepath.Join(o.Dir, file))
+		return nil, fmt.Errorf("trust: cluster.key is not the key of this node's cluster: leave it out, or delete %s if all nodes are to have the new one", filepath.Join(o.Dir, keyFile))
 	}
-	return k, k.act(k.mu.stored)
+	return k, k.activate(k.mu.stored)
 }
 
-func (k *Keeper) act(s Stored) (err error) {
+func (k *Manager) activate(s Stored) (err error) {
 	if k.opts.Key != nil {
-		s = Stored{RefusePlain, k.opts.Key}
+		s = Stored{RejectPlain, k.opts.Key}
 	}
-	next := &standing{step: s.Step}
+	next := &activeState{step: s.Step}
 	if s.Step > Plain && s.Key != nil {
 		if next.authority, err = newAuthority(s.Key, k.opts.Now); err != nil {
 			return fmt.Errorf("trust: %w", err)
 		}
 	}
 	if was := k.current.Swap(next); was != nil && was.step != next.step {
-		k.opts.Stepped(was.step, next.step)
+		k.opts.StepChanged(was.step, next.step)
 	}
 	return nil
 }
 
-func (k *Keeper) storeLocked(s Stored) error {
+func (k *Manager) storeLocked(s Stored) error {
 	if s.Step == k.mu.stored.Step && sameKey(s.Key, k.mu.stored.Key) {
 		return nil
 	}
@@ -114,14 +114,14 @@ func (k *Keeper) storeLocked(s Stored) error {
 		return fmt.Errorf("trust: %w", err)
 	}
 	k.mu.stored = s
-	return k.act(s)
+	return k.activate(s)
 }
 
 func sameKey(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 
-// Follow applies the step from the image that ends at end, unless it has seen a newer image. On error the node's
+// Apply applies the step from the image that ends at end, unless it has seen a newer image. On error the node's
 // step is unchanged.
-func (k *Keeper) Follow(step Step, end model.Offset) error {
+func (k *Manager) Apply(step Step, end model.Offset) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if end < k.mu.end {
@@ -135,7 +135,7 @@ func (k *Keeper) Follow(step Step, end model.Offset) error {
 	case step > Plain && k.opts.Key != nil:
 		next.Key = k.opts.Key // Store the key, so that the setting is needed only for the first startup.
 	}
-	if !next.isSound() {
+	if !next.isValid() {
 		return ErrNoKey
 	}
 	return k.storeLocked(next)
@@ -143,7 +143,7 @@ func (k *Keeper) Follow(step Step, end model.Offset) error {
 
 // NewKey returns the key with which to secure a cluster: the configured one, or a new random one. It never reuses a
 // key that was handed over, because before the cluster is secured anyone could have sent one.
-func (k *Keeper) NewKey() []byte {
+func (k *Manager) NewKey() []byte {
 	if k.opts.Key != nil {
 		return k.opts.Key
 	}
@@ -153,32 +153,32 @@ func (k *Keeper) NewKey() []byte {
 }
 
 // Step returns the step in effect on this node. A nil Keeper is at Plain.
-func (k *Keeper) Step() Step {
+func (k *Manager) Step() Step {
 	if k == nil {
 		return Plain
 	}
 	return k.current.Load().step
 }
 
-// Accepting returns the TLS config for an incoming handshake, or nil if this node accepts none yet.
-func (k *Keeper) Accepting() *tls.Config {
+// ServerConfig returns the TLS config for an incoming handshake, or nil if this node accepts none yet.
+func (k *Manager) ServerConfig() *tls.Config {
 	if a := k.current.Load().authority; a != nil {
 		return a.config()
 	}
 	return nil
 }
 
-// Call wraps a new connection to another node in TLS, from step DialTLS on. It closes the connection on error.
-func (k *Keeper) Call(ctx context.Context, c net.Conn) (net.Conn, error) {
+// WrapClient wraps a new connection to another node in TLS, from step DialTLS on. It closes the connection on error.
+func (k *Manager) WrapClient(ctx context.Context, c net.Conn) (net.Conn, error) {
 	if s := k.current.Load(); s.step >= DialTLS {
-		return s.authority.call(ctx, c)
+		return s.authority.handshake(ctx, c)
 	}
 	return c, nil
 }
 
-// Vouches reports whether a certificate that passed an Accepting handshake still authenticates a node. A connection
+// IsNodeCertificate reports whether a certificate that passed an Accepting handshake still authenticates a node. A connection
 // may outlive the key.
-func (k *Keeper) Vouches(c *x509.Certificate) bool {
+func (k *Manager) IsNodeCertificate(c *x509.Certificate) bool {
 	if c == nil {
 		return false
 	}

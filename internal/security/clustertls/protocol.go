@@ -14,8 +14,8 @@ import (
 // with its API key, and no API key matches these bytes. No request makes a node reveal the cluster key.
 const prefix = "trust "
 
-// question is a request for a node's status.
-type question struct {
+// request is a request for a node's status.
+type request struct {
 	// Epoch is the controller epoch. It keeps a deposed controller from handing over its key after its successor
 	// has.
 	Epoch model.Epoch `json:"epoch"`
@@ -29,28 +29,28 @@ type Status struct {
 	Step Step `json:"step"`
 	// Pinned means that the key is in the node's configuration, so the node never steps back.
 	Pinned bool `json:"pinned"`
-	// Seal is a public key for HPKE (RFC 9180). It is valid only for the next request.
-	Seal []byte `json:"seal"`
-	// Refusal is the error message if the request failed. The other fields are then unset.
-	Refusal string `json:"refusal,omitempty"`
+	// PublicKey is a public key for HPKE (RFC 9180). It is valid only for the next request.
+	PublicKey []byte `json:"seal"`
+	// Error is the error message if the request failed. The other fields are then unset.
+	Error string `json:"refusal,omitempty"`
 }
 
-// IsQuestion reports whether an envelope holds a request of this package.
-func IsQuestion(b []byte) bool { return bytes.HasPrefix(b, []byte(prefix)) }
+// IsRequest reports whether an envelope holds a request of this package.
+func IsRequest(b []byte) bool { return bytes.HasPrefix(b, []byte(prefix)) }
 
-// Line sends a request to one node and returns the result of its [Keeper.Answer].
-type Line func(question []byte) (answer []byte, err error)
+// Sender sends a request to one node and returns the result of its [Keeper.Answer].
+type Sender func(payload []byte) (response []byte, err error)
 
 // Status requests the node's status.
-func (l Line) Status(epoch model.Epoch) (Status, error) { return l.ask(question{Epoch: epoch}) }
+func (l Sender) Status(epoch model.Epoch) (Status, error) { return l.send(request{Epoch: epoch}) }
 
-// HandOver sends the node a key and returns once it is on the node's disk. An eavesdropper learns nothing.
-func (l Line) HandOver(epoch model.Epoch, key []byte) error {
+// SendKey sends the node a key and returns once it is on the node's disk. An eavesdropper learns nothing.
+func (l Sender) SendKey(epoch model.Epoch, key []byte) error {
 	s, err := l.Status(epoch)
 	if err != nil {
 		return err
 	}
-	to, err := hpke.MLKEM768X25519().NewPublicKey(s.Seal)
+	to, err := hpke.MLKEM768X25519().NewPublicKey(s.PublicKey)
 	if err != nil {
 		return err
 	}
@@ -58,39 +58,39 @@ func (l Line) HandOver(epoch model.Epoch, key []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = l.ask(question{epoch, sealed})
+	_, err = l.send(request{epoch, sealed})
 	return err
 }
 
-func (l Line) ask(q question) (s Status, err error) {
+func (l Sender) send(q request) (s Status, err error) {
 	b, _ := json.Marshal(q) // Numbers and bytes always encode.
 	if b, err = l(append([]byte(prefix), b...)); err != nil {
 		return s, err
 	}
-	if err = json.Unmarshal(b, &s); err == nil && s.Refusal != "" {
-		err = errors.New(s.Refusal)
+	if err = json.Unmarshal(b, &s); err == nil && s.Error != "" {
+		err = errors.New(s.Error)
 	}
 	return s, err
 }
 
-// Answer responds to a request, provided that it comes from the controller of the given epoch.
-func (k *Keeper) Answer(text []byte, epoch model.Epoch) []byte {
-	s, err := k.answer(text, epoch)
+// Handle responds to a request, provided that it comes from the controller of the given epoch.
+func (k *Manager) Handle(text []byte, epoch model.Epoch) []byte {
+	s, err := k.handle(text, epoch)
 	if err != nil {
-		return Refusal(err)
+		return ErrorResponse(err)
 	}
 	b, _ := json.Marshal(s) // Numbers and bytes always encode.
 	return b
 }
 
-// Refusal encodes the response of a node that cannot take part.
-func Refusal(why error) []byte {
-	b, _ := json.Marshal(Status{Refusal: why.Error()}) // A string always encodes.
+// ErrorResponse encodes the response of a node that cannot take part.
+func ErrorResponse(cause error) []byte {
+	b, _ := json.Marshal(Status{Error: cause.Error()}) // A string always encodes.
 	return b
 }
 
-func (k *Keeper) answer(text []byte, epoch model.Epoch) (s Status, err error) {
-	var q question
+func (k *Manager) handle(text []byte, epoch model.Epoch) (s Status, err error) {
+	var q request
 	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte(prefix)), &q); err != nil {
 		return s, err
 	}
@@ -100,17 +100,17 @@ func (k *Keeper) answer(text []byte, epoch model.Epoch) (s Status, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if q.Sealed != nil {
-		if err := k.takeLocked(q.Sealed); err != nil {
+		if err := k.storeSealedKeyLocked(q.Sealed); err != nil {
 			return s, err
 		}
 	}
 	if k.mu.opener, err = hpke.MLKEM768X25519().GenerateKey(); err != nil {
 		return s, err
 	}
-	return Status{Step: k.mu.stored.Step, Pinned: k.opts.Key != nil, Seal: k.mu.opener.PublicKey().Bytes()}, nil
+	return Status{Step: k.mu.stored.Step, Pinned: k.opts.Key != nil, PublicKey: k.mu.opener.PublicKey().Bytes()}, nil
 }
 
-func (k *Keeper) takeLocked(sealed []byte) error {
+func (k *Manager) storeSealedKeyLocked(sealed []byte) error {
 	if k.mu.opener == nil {
 		return errors.New("it has started anew")
 	}

@@ -21,7 +21,7 @@ const (
 // on the inter-broker listener.
 func (a *Auth) lacksNodeCredentials(c *config.Broker) bool {
 	i := slices.IndexFunc(c.Listeners, func(l config.Listener) bool { return l.Name == c.Cluster.Listener })
-	if i < 0 || c.Listeners[i].Authenticated() || c.Cluster.IsForNodes(c.Cluster.Listener) || !c.RestrictsAccess() || a.Trust.Step() == clustertls.RefusePlain {
+	if i < 0 || c.Listeners[i].Authenticated() || c.Cluster.IsForNodes(c.Cluster.Listener) || !c.RestrictsAccess() || a.Trust.Step() == clustertls.RejectPlain {
 		return false
 	}
 	return c.Authorizer == nil || !slices.Contains(c.Authorizer.Super, "User:"+a.CertificatePrincipal(c.Cluster.Listener))
@@ -49,7 +49,7 @@ func (a *Auth) NewAuditor(self model.NodeID, current *metadata.Image, configFor 
 			a.opts.Log.Error("nodes have no credentials on a listener that clients use too, so clients can send node requests and read the metadata log",
 				"listener", c.Cluster.Listener, "action", nodeCredentialsAdvice)
 		}
-		if !reportedSecrets && !c.RestrictsAccess() && a.Trust.Step() != clustertls.RefusePlain && holdsSecrets(image) {
+		if !reportedSecrets && !c.RestrictsAccess() && a.Trust.Step() != clustertls.RejectPlain && holdsSecrets(image) {
 			reportedSecrets = true
 			a.opts.Log.Warn("the metadata log holds secrets, and without authentication or an authorizer a client can fetch it by acting as a joining node",
 				"action", "run barnabas cluster secure, or configure authentication")

@@ -36,7 +36,7 @@ type Options struct {
 // Auth holds this node's credentials for inter-broker connections. Its fields do not change after Open.
 type Auth struct {
 	// Trust is the state of the cluster's own TLS (cluster.key, barnabas cluster secure).
-	Trust *clustertls.Keeper
+	Trust *clustertls.Manager
 	// Users has this node's own SASL user by listener.
 	Users map[string]*authn.InterBrokerUser
 
@@ -51,7 +51,7 @@ type Auth struct {
 func Open(ctx context.Context, o Options) (*Auth, error) {
 	a := &Auth{opts: o, Users: map[string]*authn.InterBrokerUser{}, mechanisms: map[string]sasl.Mechanism{}, certificateUsers: certificateUsers(o.Config)}
 	var err error
-	if a.Trust, err = clustertls.Open(clustertls.Options{FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now, Stepped: a.stepChanged}); err != nil {
+	if a.Trust, err = clustertls.Open(clustertls.Options{FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now, StepChanged: a.stepChanged}); err != nil {
 		return nil, err
 	}
 	if l := o.Config.NodeDoor(); a.Trust.Step() > clustertls.Plain && !l.Plain() {
@@ -103,7 +103,7 @@ func (a *Auth) OptionalTLS(l config.Listener) func() *tls.Config {
 	if !l.Plain() || !slices.Contains(a.opts.Config.Cluster.Ways(), l.Name) {
 		return nil
 	}
-	return a.Trust.Accepting
+	return a.Trust.ServerConfig
 }
 
 // CertificatePrincipal returns the user that this node is at other nodes on a listener without SASL.

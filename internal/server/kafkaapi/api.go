@@ -74,7 +74,7 @@ type Options struct {
 	// Cluster reaches the other nodes; nil if there will never be any.
 	Cluster Cluster
 	// Trust authenticates nodes by the cluster key. It is nil if there is no key.
-	Trust *clustertls.Keeper
+	Trust *clustertls.Manager
 	// Own holds this node's SASL identity for each listener on which nodes authenticate.
 	Own map[string]*authn.InterBrokerUser
 	// Severed reports whether this node is isolated: no controller has acknowledged its heartbeats for a session

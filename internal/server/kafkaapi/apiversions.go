@@ -105,7 +105,7 @@ func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 	features := append(controller.Features(), kraft)
 	step := s.opts.Trust.Step()
 	if step > clustertls.Plain {
-		features = append(features, controller.Feature{Name: clustertls.Feature, Max: int16(clustertls.RefusePlain)})
+		features = append(features, controller.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
 	}
 	for _, f := range features {
 		if c.Version >= 4 || f.Min > 0 { // Older clients refuse a minimum of 0 (KAFKA-17011).

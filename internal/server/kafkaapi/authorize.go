@@ -127,7 +127,7 @@ func (s *session) clusterRights(c *call) int32 {
 // node with the cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
 func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Decision {
 	j := s.judge()
-	if j == nil || c.envelope == nil && (s.opts.Trust.Vouches(s.member) || isSentByNodes(c.Key, name) && s.isNode()) {
+	if j == nil || c.envelope == nil && (s.opts.Trust.IsNodeCertificate(s.member) || isSentByNodes(c.Key, name) && s.isNode()) {
 		return acl.Decision{Allowed: true}
 	}
 	return j.Authorize(c.who(), o, t, name)

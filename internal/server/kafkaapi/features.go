@@ -63,8 +63,8 @@ func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
 	}
 	to, at := clustertls.Step(u.Level), image.Feature(u.Name)
 	switch {
-	case to < clustertls.Plain || to > clustertls.RefusePlain:
-		return invalidRequest("Feature %s has the levels %d to %d.", u.Name, clustertls.Plain, clustertls.RefusePlain)
+	case to < clustertls.Plain || to > clustertls.RejectPlain:
+		return invalidRequest("Feature %s has the levels %d to %d.", u.Name, clustertls.Plain, clustertls.RejectPlain)
 	case u.Level < at && u.Type != controller.SafeDowngrade && u.Type != controller.UnsafeDowngrade:
 		return invalidRequest("Feature %s is at level %d: a lower one is a downgrade.", u.Name, at)
 	}
@@ -76,7 +76,7 @@ func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
 // shutsOutAsker rejects a request to secure the cluster if it arrives on the listener that would then serve only
 // nodes. The request itself shows that clients use that listener.
 func (s *session) shutsOutAsker(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
-	secures := len(q.FeatureUpdates) == 1 && q.FeatureUpdates[0].Feature == clustertls.Feature && q.FeatureUpdates[0].MaxVersionLevel == int16(clustertls.RefusePlain)
+	secures := len(q.FeatureUpdates) == 1 && q.FeatureUpdates[0].Feature == clustertls.Feature && q.FeatureUpdates[0].MaxVersionLevel == int16(clustertls.RejectPlain)
 	if !secures || c.envelope != nil || s.listener != s.nodeDoor.Name || !s.claimsNode() {
 		return nil
 	}

@@ -172,7 +172,7 @@ func (s *session) serveEnvelope(c *call) {
 		s.malformed(c.a, c.RequestHeader, err)
 		return
 	}
-	if bootstrap.IsQuestion(q.RequestData) || clustertls.IsQuestion(q.RequestData) || IsLagQuery(q.RequestData) {
+	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) {
 		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
 		return
 	}

@@ -80,7 +80,7 @@ func (s *session) isForControllersOnly(k wire.Key) bool {
 		return false
 	case k == wire.EnvelopeKey, k == wire.BrokerHeartbeatKey: // Brokers also query each other with these.
 		return false
-	case !s.restrictsAccess() || s.opts.Trust.Vouches(s.member) || s.hasOwnPrincipal():
+	case !s.restrictsAccess() || s.opts.Trust.IsNodeCertificate(s.member) || s.hasOwnPrincipal():
 		return false
 	case c.Authorizer == nil:
 		return true

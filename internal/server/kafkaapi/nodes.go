@@ -26,9 +26,9 @@ func (s *session) isPeer() bool {
 	switch {
 	case s.opts.Cluster == nil:
 		return false
-	case s.opts.Trust.Vouches(s.member):
+	case s.opts.Trust.IsNodeCertificate(s.member):
 		return true
-	case s.opts.Trust.Step() == clustertls.RefusePlain:
+	case s.opts.Trust.Step() == clustertls.RejectPlain:
 		return false
 	case s.login != nil && (s.own == nil || !s.login.known || s.byToken):
 		return false
@@ -55,7 +55,7 @@ var errShutOut = errors.New("api: the cluster is secured, and its nodes have the
 // uses the nodes' own listener. Other listeners configured for nodes are exempt, because clients may share them and
 // nodes do not use them.
 func (s *session) isShutOut() bool {
-	return s.opts.Trust.Step() == clustertls.RefusePlain && !s.isPeer() &&
+	return s.opts.Trust.Step() == clustertls.RejectPlain && !s.isPeer() &&
 		(s.software.name == peers.SoftwareName || s.listener == s.nodeDoor.Name && s.claimsNode())
 }
 

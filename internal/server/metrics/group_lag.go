@@ -69,20 +69,20 @@ func (c *scrape) collectGroups(s sink) {
 
 // committedOffsets returns the offsets of the groups that this node coordinates.
 func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup) {
-	questions := map[int32]wire.Request{}
+	requests := map[int32]wire.Request{}
 	for _, shard := range c.Coordinators.Groups.Shards() {
-		questions[shard] = wire.NewListGroupsRequest()
+		requests[shard] = wire.NewListGroupsRequest()
 	}
-	lists := queryGroupShards[*wire.ListGroupsResponse](c, questions)
-	clear(questions)
+	lists := queryGroupShards[*wire.ListGroupsResponse](c, requests)
+	clear(requests)
 	for shard, list := range lists {
-		q := wire.NewOffsetFetchRequest()
+		req := wire.NewOffsetFetchRequest()
 		for _, g := range list.Groups {
-			q.Groups = append(q.Groups, wire.OffsetFetchRequestGroup{GroupID: g.GroupID, MemberEpoch: -1})
+			req.Groups = append(req.Groups, wire.OffsetFetchRequestGroup{GroupID: g.GroupID, MemberEpoch: -1})
 		}
-		questions[shard] = q
+		requests[shard] = req
 	}
-	for _, offsets := range queryGroupShards[*wire.OffsetFetchResponse](c, questions) {
+	for _, offsets := range queryGroupShards[*wire.OffsetFetchResponse](c, requests) {
 		groups = append(groups, offsets.Groups...)
 	}
 	return groups
@@ -163,29 +163,29 @@ const lagTimeout = time.Second
 const offsetFetchVersion = 9
 
 // queryGroupShards sends each group shard its request and returns the responses that arrive in time.
-func queryGroupShards[R wire.Response](c *scrape, questions map[int32]wire.Request) map[int32]R {
-	type told struct {
-		shard  int32
-		answer any
+func queryGroupShards[R wire.Response](c *scrape, requests map[int32]wire.Request) map[int32]R {
+	type shardResponse struct {
+		shard int32
+		resp  any
 	}
-	answers := make(chan told, len(questions))
+	responses := make(chan shardResponse, len(requests))
 	waiting := 0
-	for shard, q := range questions {
-		done := func(answer any, _ error) { answers <- told{shard, answer} }
-		if c.Coordinators.Groups.Submit(shard, group.Request{Body: q, Version: offsetFetchVersion}, done) == nil {
+	for shard, req := range requests {
+		done := func(resp any, _ error) { responses <- shardResponse{shard, resp} }
+		if c.Coordinators.Groups.Submit(shard, group.Request{Body: req, Version: offsetFetchVersion}, done) == nil {
 			waiting++
 		}
 	}
-	late := time.NewTimer(lagTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(lagTimeout)
+	defer timeout.Stop()
 	all := map[int32]R{}
 	for ; waiting > 0; waiting-- {
 		select {
-		case t := <-answers:
-			if r, ok := t.answer.(R); ok {
+		case t := <-responses:
+			if r, ok := t.resp.(R); ok {
 				all[t.shard] = r
 			}
-		case <-late.C:
+		case <-timeout.C:
 			return all
 		}
 	}

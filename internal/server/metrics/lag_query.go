@@ -52,11 +52,11 @@ func (c *scrape) probeLeaders(probes map[lagProbe]bool) map[lagProbe]lagResult {
 		results []lagResult
 	}
 	responses := make(chan response, len(byLeader))
-	var asking sync.WaitGroup
+	var probing sync.WaitGroup
 	for leader, list := range byLeader {
-		asking.Go(func() { responses <- response{list, c.probeLeader(ctx, leader, list)} })
+		probing.Go(func() { responses <- response{list, c.probeLeader(ctx, leader, list)} })
 	}
-	asking.Wait()
+	probing.Wait()
 	close(responses)
 	all := map[lagProbe]lagResult{}
 	for r := range responses {
@@ -86,29 +86,29 @@ func (c *scrape) probeLeader(ctx context.Context, leader model.NodeID, probes []
 // listHighWatermarks is the fallback for leaders that do not know lag queries: Kafka, and older releases. It finds no timestamps.
 func (c *scrape) listHighWatermarks(ctx context.Context, leader model.NodeID, probes []lagProbe) []lagResult {
 	const latest = -1
-	q := wire.NewListOffsetsRequest()
-	q.ReplicaID = int32(model.NoNode)
+	req := wire.NewListOffsetsRequest()
+	req.ReplicaID = int32(model.NoNode)
 	topics, index := map[string]int{}, map[model.Partition]int{}
 	for i, p := range probes {
 		if p.Offset != model.NoOffset {
 			return nil
 		}
 		if _, listed := topics[p.Topic]; !listed {
-			topics[p.Topic] = len(q.Topics)
-			wire.Extend(&q.Topics).Name = p.Topic
+			topics[p.Topic] = len(req.Topics)
+			wire.Extend(&req.Topics).Name = p.Topic
 		}
-		x := wire.Extend(&q.Topics[topics[p.Topic]].Partitions)
+		x := wire.Extend(&req.Topics[topics[p.Topic]].Partitions)
 		x.PartitionIndex, x.Timestamp = p.Partition, latest
 		index[model.Partition{Topic: p.Topic, Index: p.Partition}] = i
 	}
-	r, err := peers.As[*wire.ListOffsetsResponse](c.Client.SendMonitoring(ctx, leader, q))
+	r, err := peers.As[*wire.ListOffsetsResponse](c.Client.SendMonitoring(ctx, leader, req))
 	if err != nil {
 		return nil
 	}
 	results := make([]lagResult, len(probes))
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
-			if i, asked := index[model.Partition{Topic: t.Name, Index: p.PartitionIndex}]; asked && p.ErrorCode == 0 {
+			if i, probed := index[model.Partition{Topic: t.Name, Index: p.PartitionIndex}]; probed && p.ErrorCode == 0 {
 				results[i] = lagResult{Known: true, HighWatermark: model.Offset(p.Offset)}
 			}
 		}

@@ -19,7 +19,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write docs/operating/metrics.md anew")
 
 // What the cluster has decided shows as trouble.
-func TestHealth(t *testing.T) {
+func TestPartitionCounts(t *testing.T) {
 	f := func(isr, replicas, minISR int, want partitionCounts) {
 		t.Helper()
 		p := &metadata.Partition{Leader: 1}
@@ -54,7 +54,7 @@ func TestReassignmentIsNotUnderReplication(t *testing.T) {
 	}
 }
 
-func TestAge(t *testing.T) {
+func TestAgeInSeconds(t *testing.T) {
 	c := scrape{now: func() time.Time { return time.UnixMilli(10_500) }}
 	f := func(since int64, want float64) {
 		t.Helper()
@@ -92,7 +92,7 @@ func TestSinkEscapesEveryLabel(t *testing.T) {
 }
 
 // Every metric has a name as Prometheus wants it, a sentence, and one place.
-func TestMetricTables(t *testing.T) {
+func TestMetricNamesAndHelp(t *testing.T) {
 	unit := regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
 	seen := map[string]bool{}
 	for _, m := range allMetrics() {

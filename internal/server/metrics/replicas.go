@@ -106,6 +106,6 @@ func (c *scrape) collectDisks(s sink) {
 		s.gauge("datadir_free_bytes", u.Free, dir)
 		s.gauge("datadir_size_bytes", u.Total, dir)
 		s.send("datadir_used_ratio", u.Percent()/100, dir)
-		s.gauge("datadir_full", boolToInt(d.Refuses()), dir)
+		s.gauge("datadir_full", boolToInt(d.RejectsAppends()), dir)
 	}
 }

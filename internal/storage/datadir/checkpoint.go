@@ -56,13 +56,13 @@ func ParseOffsets(b []byte) (Offsets, error) {
 // Format is the inverse of ParseOffsets. It sorts the lines by partition.
 func (o Offsets) Format() []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(o))
-	for _, p := range sorted(o) {
+	for _, p := range sortedPartitions(o) {
 		b = fmt.Appendf(b, "%s %d %d\n", p.Topic, p.Index, o[p])
 	}
 	return b
 }
 
-func sorted[V any](m map[model.Partition]V) []model.Partition {
+func sortedPartitions[V any](m map[model.Partition]V) []model.Partition {
 	keys := make([]model.Partition, 0, len(m))
 	for p := range m {
 		keys = append(keys, p)
@@ -92,7 +92,7 @@ func (d *Dir) Checkpoint(file string) (Offsets, error) {
 
 // WriteCheckpoint replaces one of the checkpoint files, durably.
 func (d *Dir) WriteCheckpoint(file string, o Offsets) error {
-	return d.Spend(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, file), o.Format()) })
+	return d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, file), o.Format()) })
 }
 
 // readText returns the content of a file, nil if it is missing.

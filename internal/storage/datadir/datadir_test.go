@@ -24,7 +24,7 @@ func mustOpen(t *testing.T, fs vfs.FS, want Identity) *Dir {
 	return d
 }
 
-func TestIdentity(t *testing.T) {
+func TestOpenChecksIdentity(t *testing.T) {
 	fs := vfs.NewMem()
 	d := mustOpen(t, fs, Identity{Node: model.NoNode, DefaultNode: 7})
 	if d.Meta().Node != 7 || d.Meta().Cluster == "" || d.Meta().Directory.IsZero() {
@@ -46,8 +46,8 @@ func TestIdentity(t *testing.T) {
 	}
 }
 
-// TestMeta reads what Kafka 4.4.0 wrote, and values that Java escapes.
-func TestMeta(t *testing.T) {
+// TestParseMeta reads what Kafka 4.4.0 wrote, and values that Java escapes.
+func TestParseMeta(t *testing.T) {
 	m, err := ParseMeta([]byte("#\n#Sat Nov 21 09:33:47 UTC 2026\nnode.id=1\ndirectory.id=tuJRPOPfhgcsNndXBB559g\nversion=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\n"))
 	if err != nil || m.Node != 1 || m.Cluster != "AAAAAAAAAAAAAAAAAAAAAQ" || m.Directory.String() != "tuJRPOPfhgcsNndXBB559g" {
 		t.Fatalf("%+v %v", m, err)
@@ -90,28 +90,28 @@ func TestParseLogDir(t *testing.T) {
 	check("a-delete", "", 0, Live, false)
 	check("a-delete-3", "a-delete", 3, Live, true)
 	long := model.Partition{Topic: strings.Repeat("x", 249), Index: 12}
-	name := Rename(long, Deleted, model.UUID{1})
+	name := DirName(long, Deleted, model.UUID{1})
 	if l, ok := ParseLogDir(name); len(name) != 255 || !ok || l.Partition.Index != 12 || l.Kind != Deleted {
 		t.Errorf("%q (%d) is %+v", name, len(name), l)
 	}
 }
 
-func TestMarks(t *testing.T) {
+func TestRecoveryPointsAreInvalidAfterKafkaRan(t *testing.T) {
 	d := mustOpen(t, vfs.NewMem(), Identity{Node: 1})
-	if _, known, err := d.Marks(); known || err != nil {
+	if _, known, err := d.ReadRecoveryPoints(); known || err != nil {
 		t.Fatalf("no file: %v %v", known, err)
 	}
 	p := model.Partition{Topic: "t", Index: 3}
-	want := Marks{p: {Offset: 9, Segment: 5, Position: 70, Start: 2, MaxTimestamp: -1, MaxTimestampOffset: 5, IndexEntries: 1, TimeEntries: 2, Producers: true, Generation: 4}}
+	want := RecoveryPoints{p: {Offset: 9, Segment: 5, Position: 70, Start: 2, MaxTimestamp: -1, MaxTimestampOffset: 5, IndexEntries: 1, TimeEntries: 2, Producers: true, Generation: 4}}
 	check := func(want bool) {
 		t.Helper()
-		m, known, err := d.Marks()
+		m, known, err := d.ReadRecoveryPoints()
 		if err != nil || known != want || known && m[p] != (commitlog.RecoveryPoint{Offset: 9, Segment: 5, Position: 70, Start: 2, MaxTimestamp: -1, MaxTimestampOffset: 5, IndexEntries: 1, TimeEntries: 2, Producers: true, Generation: 4}) {
 			t.Fatalf("known %v, want %v: %+v %v", known, want, m, err)
 		}
 	}
 	for _, points := range []bool{false, true, true, false} {
-		if err := d.WriteMarks(want, points); err != nil {
+		if err := d.WriteRecoveryPoints(want, points); err != nil {
 			t.Fatal(err)
 		}
 		check(true)
@@ -123,38 +123,38 @@ func TestMarks(t *testing.T) {
 	check(false)
 }
 
-// TestMarksCrash stops between the two writes of marks and recovery points.
-func TestMarksCrash(t *testing.T) {
+// TestCrashBetweenRecoveryPointFiles stops between the two writes of marks and recovery points.
+func TestCrashBetweenRecoveryPointFiles(t *testing.T) {
 	mem := vfs.NewMem()
 	p := model.Partition{Topic: "t"}
 	mustOpen(t, mem, Identity{Node: 1}).Close()
 	faulty := vfs.NewFaulty(mem, vfs.FailAt(vfs.OpCreate, RecoveryPointFile+".tmp", 1, syscall.EIO))
 	d := mustOpen(t, faulty, Identity{Node: 1})
-	if err := d.WriteMarks(Marks{p: {Offset: 5}}, true); !errors.Is(err, syscall.EIO) {
+	if err := d.WriteRecoveryPoints(RecoveryPoints{p: {Offset: 5}}, true); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
-	if _, known, err := d.Marks(); !known || err != nil {
+	if _, known, err := d.ReadRecoveryPoints(); !known || err != nil {
 		t.Fatalf("%v %v", known, err)
 	}
 }
 
-func TestClean(t *testing.T) {
+func TestCleanShutdownFileIsConsumed(t *testing.T) {
 	d := mustOpen(t, vfs.NewMem(), Identity{Node: 1})
 	check := func(epoch int64, want bool) {
 		t.Helper()
-		if e, ok, err := d.TakeClean(); e != epoch || ok != want || err != nil {
+		if e, ok, err := d.ConsumeCleanShutdown(); e != epoch || ok != want || err != nil {
 			t.Fatalf("%d %v %v", e, ok, err)
 		}
 	}
 	check(-1, false)
-	if err := d.WriteClean(42); err != nil {
+	if err := d.WriteCleanShutdown(42); err != nil {
 		t.Fatal(err)
 	}
 	check(42, true)
 	check(-1, false)
 }
 
-func TestOffsets(t *testing.T) {
+func TestOffsetCheckpointFormat(t *testing.T) {
 	o := Offsets{{Topic: "b", Index: 2}: 7, {Topic: "a", Index: 10}: 5, {Topic: "a", Index: 9}: 6}
 	b := o.Format()
 	if want := "0\n3\na 9 6\na 10 5\nb 2 7\n"; string(b) != want {
@@ -171,7 +171,7 @@ func TestOffsets(t *testing.T) {
 	}
 }
 
-func TestLogs(t *testing.T) {
+func TestCreateRenameAndRemoveLog(t *testing.T) {
 	d := mustOpen(t, vfs.NewMem(), Identity{Node: 1})
 	p := model.Partition{Topic: "t", Index: 1}
 	id := model.TopicID{1}
@@ -183,7 +183,7 @@ func TestLogs(t *testing.T) {
 	if err := d.CreateLog(p, model.TopicID{2}, true); !errors.Is(err, ErrTopicID) {
 		t.Fatal(err)
 	}
-	name, err := d.RetireLog(p, Deleted, rand.Reader)
+	name, err := d.RenameLog(p, Deleted, rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,9 +201,9 @@ func TestLogs(t *testing.T) {
 	}
 }
 
-// TestReserve fills a disk: checkpoints go on, and the reserve comes back with
+// TestReserveIsSpentAndRestored fills a disk: checkpoints go on, and the reserve comes back with
 // the space.
-func TestReserve(t *testing.T) {
+func TestReserveIsSpentAndRestored(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetCapacity(64 << 20)
 	d := mustOpen(t, mem, Identity{Node: 1})
@@ -214,22 +214,22 @@ func TestReserve(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 64<<20), 0); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
-	if d.Full() {
+	if d.ReserveSpent() {
 		t.Fatal("full before anybody needed the reserve")
 	}
 	if err := d.WriteCheckpoint(LogStartFile, Offsets{{Topic: "t"}: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if !d.Full() || d.Restore() {
+	if !d.ReserveSpent() || d.RestoreReserve() {
 		t.Fatal("not full")
 	}
-	if err := d.WriteMarks(Marks{}, true); err != nil {
+	if err := d.WriteRecoveryPoints(RecoveryPoints{}, true); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Truncate(0); err != nil {
 		t.Fatal(err)
 	}
-	if !d.Restore() || d.Full() {
+	if !d.RestoreReserve() || d.ReserveSpent() {
 		t.Fatal("still full")
 	}
 }
@@ -237,7 +237,7 @@ func TestReserve(t *testing.T) {
 func FuzzFiles(f *testing.F) {
 	f.Add([]byte("0\n1\nt 0 5\n"))
 	f.Add(Meta{1, "c", model.UUID{1}}.Format())
-	f.Add(formatMarks(Marks{{Topic: "t"}: {Offset: 1}}, witness{[2]uint32{1, 2}, 3}))
+	f.Add(formatRecoveryPoints(RecoveryPoints{{Topic: "t"}: {Offset: 1}}, fingerprint{[2]uint32{1, 2}, 3}))
 	f.Add(FormatTopicID(model.UUID{5}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if o, err := ParseOffsets(b); err == nil && len(b) > 0 {
@@ -250,8 +250,8 @@ func FuzzFiles(f *testing.F) {
 				t.Fatalf("%+v: %v", m, err)
 			}
 		}
-		if m, w, err := parseMarks(b); err == nil {
-			if again, _, err := parseMarks(formatMarks(m, w)); err != nil || len(again) != len(m) {
+		if m, w, err := parseRecoveryPoints(b); err == nil {
+			if again, _, err := parseRecoveryPoints(formatRecoveryPoints(m, w)); err != nil || len(again) != len(m) {
 				t.Fatalf("%v: %v", m, err)
 			}
 		}
@@ -268,7 +268,7 @@ func TestDamagedCheckpoints(t *testing.T) {
 		d := mustOpen(t, fs, Identity{Node: 1})
 		defer d.Close()
 		if known {
-			if err := d.WriteMarks(Marks{{Topic: "t"}: {Offset: 9}}, true); err != nil {
+			if err := d.WriteRecoveryPoints(RecoveryPoints{{Topic: "t"}: {Offset: 9}}, true); err != nil {
 				t.Fatal(err)
 			}
 		} else if err := fs.Remove("/data/" + MarksFile); err != nil && !errors.Is(err, iofs.ErrNotExist) {
@@ -282,7 +282,7 @@ func TestDamagedCheckpoints(t *testing.T) {
 			t.Errorf("%s, known %v: who changes nothing is told %v", file, known, err)
 		}
 		r, err := d.TakeRecovery()
-		if want != "" && (err == nil || !strings.Contains(err.Error(), want)) || want == "" && (err != nil || len(r.Damaged) != 1 || r.Known != known) {
+		if want != "" && (err == nil || !strings.Contains(err.Error(), want)) || want == "" && (err != nil || len(r.Damaged) != 1 || r.HasPoints != known) {
 			t.Errorf("%s, known %v: %v, %+v", file, known, err, r)
 		}
 	}

@@ -22,11 +22,11 @@ type Dir struct {
 	path string
 	lock io.Closer
 	meta Meta
-	// marks is held while MarksFile and RecoveryPointFile are replaced.
-	marks lockorder.Mutex[lockorder.RecoveryPointFile]
-	// apart is set if syncfs is unavailable, so that files must be synced individually.
-	apart atomic.Bool
-	space space
+	// recoveryPointsMu is held while MarksFile and RecoveryPointFile are replaced.
+	recoveryPointsMu lockorder.Mutex[lockorder.RecoveryPointFile]
+	// noSyncFS is set if syncfs is unavailable, so that files must be synced individually.
+	noSyncFS atomic.Bool
+	space    space
 	// reserve is the state of the reserve file. Its lock is held while the file is created or removed.
 	reserve struct {
 		lockorder.Mutex[lockorder.Reserve]
@@ -49,10 +49,10 @@ func Open(fs vfs.FS, path string, want Identity, random io.Reader) (*Dir, error)
 		return nil, fmt.Errorf("datadir: %w", err)
 	}
 	d := &Dir{fs: fs, path: path, lock: lock}
-	d.apart.Store(!fs.SyncsFS(path))
+	d.noSyncFS.Store(!fs.SyncsFS(path))
 	err = d.checkOwner(want.Store)
 	if err == nil {
-		err = d.identify(want, random)
+		err = d.loadOrWriteMeta(want, random)
 	}
 	if err != nil {
 		lock.Close()
@@ -80,7 +80,7 @@ func (d *Dir) checkOwner(store bool) error {
 	case used && store && !isStore:
 		return fmt.Errorf("%w: %s has no %s, so it is the data directory of a broker", ErrIdentity, d.path, StoreLog)
 	case store && !isStore: // Create it before meta.properties, so that a crash in between does not leave a broker directory.
-		return errors.Join(d.fs.MkdirAll(log), d.SyncNames())
+		return errors.Join(d.fs.MkdirAll(log), d.SyncEntries())
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func (d *Dir) FS() vfs.FS { return d.fs }
 // Meta is the identity found or written at Open.
 func (d *Dir) Meta() Meta { return d.meta }
 
-// Close unlocks the directory. It does not record a clean shutdown; WriteClean does.
+// Close unlocks the directory. It does not record a clean shutdown; WriteCleanShutdown does.
 func (d *Dir) Close() error { return d.lock.Close() }
 
 // Check verifies that the directory still exists and has the same directory id. An error means that the disk was
@@ -173,25 +173,25 @@ func (d *Dir) Free() (free, total int64, err error) {
 // Usage returns the usage of the file system that holds the directory.
 func (d *Dir) Usage() (vfs.Usage, error) { return d.fs.DiskUsage(d.path) }
 
-// clean is the content of Kafka's clean shutdown file.
-type clean struct {
+// cleanShutdown is the content of Kafka's clean shutdown file.
+type cleanShutdown struct {
 	Version     int   `json:"version"`
 	BrokerEpoch int64 `json:"brokerEpoch"`
 }
 
-// CleanEpoch returns the broker epoch in the clean shutdown file, or -1 if there is no such file or it has no
+// CleanShutdownEpoch returns the broker epoch in the clean shutdown file, or -1 if there is no such file or it has no
 // epoch.
-func (d *Dir) CleanEpoch() int64 {
+func (d *Dir) CleanShutdownEpoch() int64 {
 	b, err := d.readText(CleanFile)
-	if c := (clean{BrokerEpoch: -1}); err == nil && json.Unmarshal(b, &c) == nil {
+	if c := (cleanShutdown{BrokerEpoch: -1}); err == nil && json.Unmarshal(b, &c) == nil {
 		return c.BrokerEpoch
 	}
 	return -1
 }
 
-// TakeClean reports whether the previous owner shut down cleanly, and its broker epoch (-1 if unknown). It durably
+// ConsumeCleanShutdown reports whether the previous owner shut down cleanly, and its broker epoch (-1 if unknown). It durably
 // removes the clean shutdown file. Call it before any write, so that a later crash is detected.
-func (d *Dir) TakeClean() (brokerEpoch int64, wasClean bool, err error) {
+func (d *Dir) ConsumeCleanShutdown() (brokerEpoch int64, wasClean bool, err error) {
 	b, err := d.readText(CleanFile)
 	if err != nil {
 		return -1, false, err
@@ -206,21 +206,21 @@ func (d *Dir) TakeClean() (brokerEpoch int64, wasClean bool, err error) {
 	if err != nil {
 		return -1, false, fmt.Errorf("datadir: %w", err)
 	}
-	c := clean{BrokerEpoch: -1}
+	c := cleanShutdown{BrokerEpoch: -1}
 	if json.Unmarshal(b, &c) != nil {
 		c.BrokerEpoch = -1 // Kafka before 3.8 left an empty file.
 	}
 	return c.BrokerEpoch, true, nil
 }
 
-// WriteClean writes the clean shutdown file. It must be the owner's last write, after all logs have a recovery
+// WriteCleanShutdown writes the clean shutdown file. It must be the owner's last write, after all logs have a recovery
 // point and are closed.
-func (d *Dir) WriteClean(brokerEpoch int64) error {
-	b, err := json.Marshal(clean{0, brokerEpoch})
+func (d *Dir) WriteCleanShutdown(brokerEpoch int64) error {
+	b, err := json.Marshal(cleanShutdown{0, brokerEpoch})
 	if err != nil {
 		return err
 	}
-	return d.Spend(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, CleanFile), b) })
+	return d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, CleanFile), b) })
 }
 
 // Logs lists the partition directories, excluding the metadata log.
@@ -248,7 +248,7 @@ func (d *Dir) LogPath(name string) string { return filepath.Join(d.path, name) }
 // otherwise the caller syncs after creating many. An existing directory keeps its contents, but yields ErrTopicID
 // if it has a different topic id.
 func (d *Dir) CreateLog(p model.Partition, id model.TopicID, sync bool) error {
-	return d.Spend(func() error { return d.createLog(p, id, sync) })
+	return d.WithReserve(func() error { return d.createLog(p, id, sync) })
 }
 
 func (d *Dir) createLog(p model.Partition, id model.TopicID, sync bool) error {
@@ -269,7 +269,7 @@ func (d *Dir) createLog(p model.Partition, id model.TopicID, sync bool) error {
 	if !sync {
 		return nil
 	}
-	return d.SyncNames()
+	return d.SyncEntries()
 }
 
 func (d *Dir) writeTopicID(dir string, id model.TopicID, sync bool) error {
@@ -288,30 +288,30 @@ func (d *Dir) writeTopicID(dir string, id model.TopicID, sync bool) error {
 	return err
 }
 
-// SyncNames makes the entries of the data directory durable.
-func (d *Dir) SyncNames() error {
+// SyncEntries makes the entries of the data directory durable.
+func (d *Dir) SyncEntries() error {
 	if err := d.fs.SyncDir(d.path); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
 	return nil
 }
 
-// RetireLog durably renames a partition directory to the name that Rename gives it, and returns that name.
+// RenameLog durably renames a partition directory to the name that Rename gives it, and returns that name.
 // RemoveLog may follow at any time.
-func (d *Dir) RetireLog(p model.Partition, kind DirKind, random io.Reader) (name string, err error) {
+func (d *Dir) RenameLog(p model.Partition, kind DirKind, random io.Reader) (name string, err error) {
 	id, err := model.NewUUID(random)
 	if err != nil {
 		return "", err
 	}
-	name = Rename(p, kind, id)
+	name = DirName(p, kind, id)
 	if err := d.rename(p.String(), name, random); err != nil {
 		return "", err
 	}
-	return name, d.SyncNames()
+	return name, d.SyncEntries()
 }
 
-// TakeBack restores the original name of a retired log. SyncNames makes that durable.
-func (d *Dir) TakeBack(name string, p model.Partition, random io.Reader) error {
+// RestoreLogName restores the original name of a retired log. SyncEntries makes that durable.
+func (d *Dir) RestoreLogName(name string, p model.Partition, random io.Reader) error {
 	return d.rename(name, p.String(), random)
 }
 

@@ -22,29 +22,29 @@ func (d *Dir) CreateFuture(p model.Partition, id model.TopicID, random io.Reader
 	if err != nil {
 		return "", err
 	}
-	name = Rename(p, Future, unique)
-	err = d.Spend(func() error {
+	name = DirName(p, Future, unique)
+	err = d.WithReserve(func() error {
 		if err := d.fs.MkdirAll(d.LogPath(name)); err != nil {
 			return fmt.Errorf("datadir: %w", err)
 		}
 		return d.writeTopicID(d.LogPath(name), id, true)
 	})
 	if err == nil {
-		err = d.SyncNames()
+		err = d.SyncEntries()
 	}
 	return name, err
 }
 
-// FutureFits reports whether the directory name of a future replica fits the file name limit. Kafka does not move
+// FutureNameFits reports whether the directory name of a future replica fits the file name limit. Kafka does not move
 // partitions of topics with longer names.
-func FutureFits(p model.Partition) bool {
+func FutureNameFits(p model.Partition) bool {
 	return len(p.String())+1+hexDigits+len(futureSuffix) <= maxFileName
 }
 
-// Promote durably renames a future replica to the partition's name, and records the data directory that the log
+// PromoteFuture durably renames a future replica to the partition's name, and records the data directory that the log
 // came from.
-func (d *Dir) Promote(name string, p model.Partition, from model.UUID) error {
-	err := d.Spend(func() error {
+func (d *Dir) PromoteFuture(name string, p model.Partition, from model.UUID) error {
+	err := d.WithReserve(func() error {
 		return vfs.WriteFile(d.fs, filepath.Join(d.LogPath(name), MovedFile), []byte(from.String()))
 	})
 	if err != nil {
@@ -53,15 +53,15 @@ func (d *Dir) Promote(name string, p model.Partition, from model.UUID) error {
 	if err := d.fs.Rename(d.LogPath(name), d.LogPath(p.String())); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
-	return d.SyncNames()
+	return d.SyncEntries()
 }
 
-// Demote undoes Promote for a future replica that could not replace the current log.
-func (d *Dir) Demote(p model.Partition, name string) error {
+// DemoteToFuture undoes Promote for a future replica that could not replace the current log.
+func (d *Dir) DemoteToFuture(p model.Partition, name string) error {
 	if err := d.fs.Rename(d.LogPath(p.String()), d.LogPath(name)); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
-	return d.SyncNames()
+	return d.SyncEntries()
 }
 
 // MovedFrom returns the data directory that a log was moved from, if the old log may still exist there.
@@ -74,8 +74,8 @@ func (d *Dir) MovedFrom(p model.Partition) (from model.UUID, ok bool, err error)
 	return from, err == nil, err
 }
 
-// ForgetMovedFrom records that the old log is gone. The change is not synced; if a crash undoes it, it is repeated.
-func (d *Dir) ForgetMovedFrom(p model.Partition) error {
+// ClearMovedFrom records that the old log is gone. The change is not synced; if a crash undoes it, it is repeated.
+func (d *Dir) ClearMovedFrom(p model.Partition) error {
 	err := d.fs.Remove(filepath.Join(d.LogPath(p.String()), MovedFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("datadir: %w", err)

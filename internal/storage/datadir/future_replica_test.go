@@ -13,7 +13,7 @@ import (
 
 // A copy becomes the log, durably, and says where it comes from until it is told that
 // the move is over.
-func TestPromote(t *testing.T) {
+func TestPromoteFutureIsDurable(t *testing.T) {
 	mem := vfs.NewMem()
 	random := rand.NewChaCha8([32]byte{9})
 	d, err := Open(mem, "/d", Identity{Node: 1}, random)
@@ -43,27 +43,27 @@ func TestPromote(t *testing.T) {
 	if _, is := moved(mem); is {
 		t.Error("a log that is not there has moved")
 	}
-	ok(d.Promote(name, p, from))
+	ok(d.PromoteFuture(name, p, from))
 	lost := mem.CrashClone(rand.New(rand.NewPCG(1, 1)))
 	if got, is := moved(lost); got != from || !is {
 		t.Error("a power cut took the name, or the note", got, is)
 	}
-	ok(d.Demote(p, name))
-	ok(d.Promote(name, p, from))
-	ok(d.ForgetMovedFrom(p))
-	ok(d.ForgetMovedFrom(p))
+	ok(d.DemoteToFuture(p, name))
+	ok(d.PromoteFuture(name, p, from))
+	ok(d.ClearMovedFrom(p))
+	ok(d.ClearMovedFrom(p))
 	if _, is := moved(mem); is {
 		t.Error("moved for ever")
 	}
 }
 
 // Kafka does not move partitions whose copy would have too long a name.
-func TestFutureFits(t *testing.T) {
+func TestFutureNameFits(t *testing.T) {
 	f := func(length int, want bool) {
 		t.Helper()
 		p := model.Partition{Topic: strings.Repeat("n", length)}
-		whole := strings.HasPrefix(Rename(p, Future, model.UUID{}), p.String()+".") // Not shortened.
-		if got := FutureFits(p); got != want || got != whole {
+		whole := strings.HasPrefix(DirName(p, Future, model.UUID{}), p.String()+".") // Not shortened.
+		if got := FutureNameFits(p); got != want || got != whole {
 			t.Errorf("%d: fits %v, whole %v", length, got, whole)
 		}
 	}
@@ -75,7 +75,7 @@ func TestFutureFits(t *testing.T) {
 
 // Check tells a directory that works from one that was taken away, replaced or
 // broke.
-func TestCheck(t *testing.T) {
+func TestCheckDetectsFailedOrReplacedDirectory(t *testing.T) {
 	mem := vfs.NewMem()
 	random := rand.NewChaCha8([32]byte{9})
 	var broken error

@@ -20,8 +20,8 @@ type Contents struct {
 	Used bool
 }
 
-// Look inspects a data directory without changing it. A missing directory is treated as empty.
-func Look(fsys vfs.FS, path string) (Contents, error) {
+// Inspect inspects a data directory without changing it. A missing directory is treated as empty.
+func Inspect(fsys vfs.FS, path string) (Contents, error) {
 	var c Contents
 	infos, err := fsys.ReadDir(path)
 	if errors.Is(err, fs.ErrNotExist) {

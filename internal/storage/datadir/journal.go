@@ -22,11 +22,11 @@ import (
 const (
 	journalFile    = "barnabas-journal-"
 	journalVersion = 1
-	// frameHead is the size of a frame's length and checksum. frameBody is where its gains begin, after the version
+	// frameHeaderBytes is the size of a frame's length and checksum. frameEntriesOffset is where its gains begin, after the version
 	// and frame number.
-	frameHead, frameBody = 8, 17
-	// gainHead is the size of the header before a gain's topic name and batches.
-	gainHead = 16 + 4 + 8 + 4 + 2 + 4
+	frameHeaderBytes, frameEntriesOffset = 8, 17
+	// entryHeaderBytes is the size of the header before a gain's topic name and batches.
+	entryHeaderBytes = 16 + 4 + 8 + 4 + 2 + 4
 	// MaxJournalBytes limits each of the two files, and hence how much startup reads into memory.
 	MaxJournalBytes = 64 << 20
 )
@@ -35,7 +35,7 @@ const (
 type Frame struct{ b []byte }
 
 // Reset empties the frame. It must be called before the first Add.
-func (f *Frame) Reset() { f.b = append(f.b[:0], make([]byte, frameBody)...) }
+func (f *Frame) Reset() { f.b = append(f.b[:0], make([]byte, frameEntriesOffset)...) }
 
 // Size returns the frame's size in bytes.
 func (f *Frame) Size() int { return len(f.b) }
@@ -43,7 +43,7 @@ func (f *Frame) Size() int { return len(f.b) }
 // Add adds the gain of a sync. It reports false if the gain is unavailable or exceeds maxBytes.
 func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.PendingSync, maxBytes int) bool {
 	at := len(f.b)
-	b := append(append(f.b, make([]byte, gainHead)...), p.Topic...)
+	b := append(append(f.b, make([]byte, entryHeaderBytes)...), p.Topic...)
 	t, ok := s.JournalEntry(b, maxBytes)
 	if !ok {
 		return false
@@ -82,10 +82,10 @@ func (j *JournalFile) Write(f *Frame, number uint64) error {
 	if err := j.create(); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
-	f.b[frameHead] = journalVersion
-	binary.BigEndian.PutUint64(f.b[frameHead+1:], number)
-	binary.BigEndian.PutUint32(f.b, uint32(len(f.b)-frameHead))
-	binary.BigEndian.PutUint32(f.b[4:], crc32.Checksum(f.b[frameHead:], castagnoli))
+	f.b[frameHeaderBytes] = journalVersion
+	binary.BigEndian.PutUint64(f.b[frameHeaderBytes+1:], number)
+	binary.BigEndian.PutUint32(f.b, uint32(len(f.b)-frameHeaderBytes))
+	binary.BigEndian.PutUint32(f.b[4:], crc32.Checksum(f.b[frameHeaderBytes:], castagnoli))
 	_, err := j.file.WriteAt(f.b, j.size)
 	if err == nil {
 		err = j.file.Sync()
@@ -113,9 +113,9 @@ func (j *JournalFile) create() error {
 	return nil
 }
 
-// Empty discards all frames. It keeps the file, because a vanishing file would break a concurrent copy of the
+// Truncate discards all frames. It keeps the file, because a vanishing file would break a concurrent copy of the
 // directory.
-func (j *JournalFile) Empty() error {
+func (j *JournalFile) Truncate() error {
 	if j.file == nil {
 		return nil
 	}
@@ -148,18 +148,18 @@ func (d *Dir) RemoveJournal() error {
 	if !removed {
 		return nil
 	}
-	return d.SyncNames()
+	return d.SyncEntries()
 }
 
-// Journaled identifies a log in the journal. The topic id distinguishes it from earlier or later topics of the same
+// JournalKey identifies a log in the journal. The topic id distinguishes it from earlier or later topics of the same
 // name.
-type Journaled struct {
+type JournalKey struct {
 	model.Partition
 	TopicID model.TopicID
 }
 
 // ReadJournal returns the gains of each log, the oldest first.
-func (d *Dir) ReadJournal() (map[Journaled][]commitlog.JournalEntry, error) {
+func (d *Dir) ReadJournal() (map[JournalKey][]commitlog.JournalEntry, error) {
 	var files [2][]byte
 	for i := range files {
 		var err error
@@ -167,52 +167,52 @@ func (d *Dir) ReadJournal() (map[Journaled][]commitlog.JournalEntry, error) {
 			return nil, fmt.Errorf("datadir: %w", err)
 		}
 	}
-	gains, err := parseJournal(files[:]...)
+	entries, err := parseJournal(files[:]...)
 	if err != nil {
 		return nil, fmt.Errorf("datadir: %s: %w", filepath.Join(d.path, journalFile+"*"), err)
 	}
-	return gains, nil
+	return entries, nil
 }
 
-func parseJournal(files ...[]byte) (map[Journaled][]commitlog.JournalEntry, error) {
+func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, error) {
 	var frames [][]byte
 	for _, b := range files {
-		for len(b) >= frameBody {
-			n := frameHead + int64(binary.BigEndian.Uint32(b))
-			if n < frameBody || n > int64(len(b)) || crc32.Checksum(b[frameHead:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
+		for len(b) >= frameEntriesOffset {
+			n := frameHeaderBytes + int64(binary.BigEndian.Uint32(b))
+			if n < frameEntriesOffset || n > int64(len(b)) || crc32.Checksum(b[frameHeaderBytes:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
 				break // A crash tore this frame, so it was never acknowledged.
 			}
-			if b[frameHead] != journalVersion {
-				return nil, fmt.Errorf("unknown version %d: start the release that wrote it", b[frameHead])
+			if b[frameHeaderBytes] != journalVersion {
+				return nil, fmt.Errorf("unknown version %d: start the release that wrote it", b[frameHeaderBytes])
 			}
 			frames, b = append(frames, b[:n]), b[n:]
 		}
 	}
-	number := func(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHead+1:]) }
+	number := func(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHeaderBytes+1:]) }
 	slices.SortFunc(frames, func(a, b []byte) int { return cmp.Compare(number(a), number(b)) })
-	all := map[Journaled][]commitlog.JournalEntry{}
+	all := map[JournalKey][]commitlog.JournalEntry{}
 	for _, frame := range frames {
-		for b := frame[frameBody:]; len(b) > 0; {
-			of, t, rest, ok := cutGain(b)
+		for b := frame[frameEntriesOffset:]; len(b) > 0; {
+			key, t, rest, ok := cutEntry(b)
 			if !ok {
 				return nil, ErrDamaged
 			}
-			all[of], b = append(all[of], t), rest
+			all[key], b = append(all[key], t), rest
 		}
 	}
 	return all, nil
 }
 
-func cutGain(b []byte) (of Journaled, t commitlog.JournalEntry, rest []byte, ok bool) {
-	if len(b) < gainHead {
-		return of, t, nil, false
+func cutEntry(b []byte) (key JournalKey, t commitlog.JournalEntry, rest []byte, ok bool) {
+	if len(b) < entryHeaderBytes {
+		return key, t, nil, false
 	}
-	batches := gainHead + int64(binary.BigEndian.Uint16(b[32:]))
+	batches := entryHeaderBytes + int64(binary.BigEndian.Uint16(b[32:]))
 	end := batches + int64(binary.BigEndian.Uint32(b[34:]))
 	if end > int64(len(b)) {
-		return of, t, nil, false
+		return key, t, nil, false
 	}
-	of = Journaled{model.Partition{Topic: string(b[gainHead:batches]), Index: int32(binary.BigEndian.Uint32(b[16:]))}, model.TopicID(b[:16])}
+	key = JournalKey{model.Partition{Topic: string(b[entryHeaderBytes:batches]), Index: int32(binary.BigEndian.Uint32(b[16:]))}, model.TopicID(b[:16])}
 	t = commitlog.JournalEntry{From: model.Offset(binary.BigEndian.Uint64(b[20:])), Epoch: model.Epoch(binary.BigEndian.Uint32(b[28:])), Batches: b[batches:end]}
-	return of, t, b[end:], true
+	return key, t, b[end:], true
 }

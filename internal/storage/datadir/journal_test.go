@@ -34,11 +34,11 @@ func TestParseJournal(t *testing.T) {
 		if err != nil && (wantErr == "" || !strings.Contains(err.Error(), wantErr)) || err == nil && wantErr != "" {
 			t.Fatalf("%v, want %q", err, wantErr)
 		}
-		var gains []commitlog.JournalEntry
+		var entries []commitlog.JournalEntry
 		for _, n := range want {
-			gains = append(gains, commitlog.JournalEntry{From: 9, Epoch: model.NoEpoch, Batches: []byte{n}})
+			entries = append(entries, commitlog.JournalEntry{From: 9, Epoch: model.NoEpoch, Batches: []byte{n}})
 		}
-		if diff := cmp.Diff(gains, got[Journaled{model.Partition{Topic: "x", Index: 3}, model.TopicID{0: 7, 15: 0xff}}]); diff != "" {
+		if diff := cmp.Diff(entries, got[JournalKey{model.Partition{Topic: "x", Index: 3}, model.TopicID{0: 7, 15: 0xff}}]); diff != "" {
 			t.Error(diff)
 		}
 	}
@@ -49,19 +49,19 @@ func TestParseJournal(t *testing.T) {
 		f([]byte{1}, "", slices.Concat(one, two[:n], make([]byte, 100)))
 	}
 	f(nil, "unknown version 2", frameOf("02", "01"))
-	f(nil, ErrDamaged.Error(), framed(one[frameHead:len(one)-1]))
+	f(nil, ErrDamaged.Error(), framed(one[frameHeaderBytes:len(one)-1]))
 }
 
 // No journal, with checksums that are right or not, gives more than it has.
 func FuzzJournal(f *testing.F) {
-	f.Add(frameOf("01", "01")[frameHead:])
+	f.Add(frameOf("01", "01")[frameHeaderBytes:])
 	f.Add(frameOf("01", "01"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		all, _ := parseJournal(framed(b), b)
 		n := 0
-		for of, gains := range all {
-			for _, gain := range gains {
-				n += gainHead + len(of.Topic) + len(gain.Batches)
+		for key, entries := range all {
+			for _, entry := range entries {
+				n += entryHeaderBytes + len(key.Topic) + len(entry.Batches)
 			}
 		}
 		if n > 2*len(b) {

@@ -10,15 +10,15 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// TestNoReserve: where no space can be set aside, records are taken all the same,
+// TestFullDiskWithoutPreallocation: where no space can be set aside, records are taken all the same,
 // refused when the disk is full, and taken again when there is space.
-func TestNoReserve(t *testing.T) {
+func TestFullDiskWithoutPreallocation(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetLimitedFeatures()
 	mem.SetCapacity(64 << 20)
 	d := mustOpen(t, mem, Identity{Node: 1})
-	if d.Full() || d.HasReserve() {
-		t.Fatalf("full %v, has a reserve %v", d.Full(), d.HasReserve())
+	if d.ReserveSpent() || d.HasReserve() {
+		t.Fatalf("full %v, has a reserve %v", d.ReserveSpent(), d.HasReserve())
 	}
 	f, err := mem.Create("/data/big")
 	if err != nil {
@@ -27,20 +27,20 @@ func TestNoReserve(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 64<<20), 0); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
-	if err := d.WriteMarks(Marks{}, true); !errors.Is(err, syscall.ENOSPC) || !d.Full() || d.Restore() {
-		t.Fatalf("%v, full %v", err, d.Full())
+	if err := d.WriteRecoveryPoints(RecoveryPoints{}, true); !errors.Is(err, syscall.ENOSPC) || !d.ReserveSpent() || d.RestoreReserve() {
+		t.Fatalf("%v, full %v", err, d.ReserveSpent())
 	}
 	if err := f.Truncate(0); err != nil {
 		t.Fatal(err)
 	}
-	if !d.Restore() || d.Full() {
+	if !d.RestoreReserve() || d.ReserveSpent() {
 		t.Fatal("still full")
 	}
 }
 
-// TestSyncAllOnPlain: a file system whose one call for all does nothing gets
+// TestSyncAllWithoutSyncFS: a file system whose one call for all does nothing gets
 // each file synced.
-func TestSyncAllOnPlain(t *testing.T) {
+func TestSyncAllWithoutSyncFS(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetLimitedFeatures()
 	d := mustOpen(t, mem, Identity{Node: 1})

@@ -76,8 +76,8 @@ func (m Meta) Format() []byte {
 	return fmt.Appendf(nil, "node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.Node, m.Directory, escape.Replace(m.Cluster))
 }
 
-// identify reads meta.properties, or writes it.
-func (d *Dir) identify(want Identity, random io.Reader) error {
+// loadOrWriteMeta reads meta.properties, or writes it.
+func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) error {
 	path := filepath.Join(d.path, MetaFile)
 	b, err := d.readText(MetaFile)
 	if err != nil {
@@ -87,7 +87,7 @@ func (d *Dir) identify(want Identity, random io.Reader) error {
 		if d.meta, err = ParseMeta(b); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		if err := d.meta.agree(want, path); err != nil || !d.meta.Directory.IsZero() {
+		if err := d.meta.checkIdentity(want, path); err != nil || !d.meta.Directory.IsZero() {
 			return err
 		}
 	} else if err := d.checkNew(); err != nil {
@@ -119,8 +119,8 @@ func (d *Dir) checkNew() error {
 	return nil
 }
 
-// Adopt changes the directory's cluster id. Its node must be stopped.
-func (d *Dir) Adopt(cluster string) error {
+// SetClusterID changes the directory's cluster id. Its node must be stopped.
+func (d *Dir) SetClusterID(cluster string) error {
 	m := d.meta
 	m.Cluster = cluster
 	if err := vfs.WriteFile(d.fs, filepath.Join(d.path, MetaFile), m.Format()); err != nil {
@@ -130,7 +130,7 @@ func (d *Dir) Adopt(cluster string) error {
 	return nil
 }
 
-func (m Meta) agree(want Identity, path string) error {
+func (m Meta) checkIdentity(want Identity, path string) error {
 	if want.Node != model.NoNode && want.Node != m.Node {
 		return fmt.Errorf("%w node: %s has node.id %d, but the configuration has %d: set node.id to %d, or use another directory",
 			ErrIdentity, path, m.Node, want.Node, m.Node)

@@ -81,9 +81,9 @@ const (
 	hexDigits   = 32 // The length of a UUID in hexadecimal.
 )
 
-// Rename returns the directory name for a log of the given kind. unique avoids collisions if a topic is created and
+// DirName returns the directory name for a log of the given kind. unique avoids collisions if a topic is created and
 // deleted repeatedly.
-func Rename(p model.Partition, kind DirKind, unique model.UUID) string {
+func DirName(p model.Partition, kind DirKind, unique model.UUID) string {
 	suffix := [...]string{Deleted: deleteSuffix, Future: futureSuffix, Stray: straySuffix}[kind]
 	if kind == Live {
 		return p.String()

@@ -71,7 +71,7 @@ func (p *Probe) checkSpace() (low bool) {
 	ample := !known || u.Free >= min(2*reserveBytes, u.Total/10)
 	s.overQuota.Store((rejected || s.exhausted.Load()) && ample && !p.canAllocate())
 	switch {
-	case rejected || p.dir.Full() || known && u.Free < leastFree:
+	case rejected || p.dir.ReserveSpent() || known && u.Free < minFreeBytes:
 		p.clear = 0
 		s.exhausted.Store(true)
 	case !s.exhausted.Load():
@@ -88,7 +88,7 @@ func (p *Probe) checkSpace() (low bool) {
 func (p *Probe) canAllocate() bool {
 	f, err := p.fs.Create(p.path(probeFile))
 	if err == nil {
-		err = f.Allocate(leastFree)
+		err = f.Allocate(minFreeBytes)
 		f.Close()
 		_ = p.fs.Remove(p.path(probeFile)) // The next round tries again.
 	}

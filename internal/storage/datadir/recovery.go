@@ -15,11 +15,11 @@ type Recovery struct {
 	// Clean and BrokerEpoch come from the clean shutdown file.
 	Clean       bool
 	BrokerEpoch int64
-	// Known is set if the marks file is valid for this directory.
-	Known bool
-	Marks Marks
-	// RecoveryPoints, LogStarts and HighWatermarks are Kafka's checkpoints.
-	RecoveryPoints, LogStarts, HighWatermarks Offsets
+	// HasPoints is set if the marks file is valid for this directory.
+	HasPoints bool
+	Points    RecoveryPoints
+	// KafkaRecoveryPoints, LogStarts and HighWatermarks are Kafka's checkpoints.
+	KafkaRecoveryPoints, LogStarts, HighWatermarks Offsets
 	// Damaged holds the errors of corrupt checkpoints that startup does not need. The next checkpoints replace
 	// them.
 	Damaged []error
@@ -28,12 +28,12 @@ type Recovery struct {
 // TakeRecovery reads the marks file and the checkpoints, and removes the clean shutdown file. A corrupt checkpoint
 // is not an error if the marks file supersedes it or if losing it only costs time.
 func (d *Dir) TakeRecovery() (Recovery, error) {
-	r, err := d.readRecovery(func(r *Recovery, file string) bool { return r.Known || file != LogStartFile })
+	r, err := d.readRecovery(func(r *Recovery, file string) bool { return r.HasPoints || file != LogStartFile })
 	if errors.Is(err, ErrDamaged) {
 		err = fmt.Errorf("%w: restore it, or delete it, in which case records removed by DeleteRecords may reappear", err)
 	}
 	if err == nil {
-		r.BrokerEpoch, r.Clean, err = d.TakeClean()
+		r.BrokerEpoch, r.Clean, err = d.ConsumeCleanShutdown()
 	}
 	return r, err
 }
@@ -53,11 +53,11 @@ func (d *Dir) PeekRecovery() (Recovery, error) {
 }
 
 func (d *Dir) readRecovery(dispensable func(r *Recovery, file string) bool) (r Recovery, err error) {
-	if r.Marks, r.Known, err = d.Marks(); err != nil {
+	if r.Points, r.HasPoints, err = d.ReadRecoveryPoints(); err != nil {
 		return r, err
 	}
 	for file, to := range map[string]*Offsets{
-		RecoveryPointFile: &r.RecoveryPoints, LogStartFile: &r.LogStarts, HighWatermarkFile: &r.HighWatermarks,
+		RecoveryPointFile: &r.KafkaRecoveryPoints, LogStartFile: &r.LogStarts, HighWatermarkFile: &r.HighWatermarks,
 	} {
 		switch *to, err = d.Checkpoint(file); {
 		case err == nil:
@@ -72,14 +72,14 @@ func (d *Dir) readRecovery(dispensable func(r *Recovery, file string) bool) (r R
 
 // Options fills in the recovery options for commitlog.Open of one log.
 func (r *Recovery) Options(p model.Partition, o commitlog.Options) commitlog.Options {
-	if r.Known {
+	if r.HasPoints {
 		// A log without a recovery point was created after the marks file was written.
-		o.RecoveryPoint = r.Marks[p]
+		o.RecoveryPoint = r.Points[p]
 		return o
 	}
 	o.Start = r.LogStarts[p]
 	o.Clean = r.Clean
-	o.KafkaRecoveryPoint = r.RecoveryPoints[p]
+	o.KafkaRecoveryPoint = r.KafkaRecoveryPoints[p]
 	o.WrittenByKafka = true
 	return o
 }

@@ -12,41 +12,41 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Marks holds the recovery point of each log.
-type Marks map[model.Partition]commitlog.RecoveryPoint
+// RecoveryPoints holds the recovery point of each log.
+type RecoveryPoints map[model.Partition]commitlog.RecoveryPoint
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errMarks reports a malformed or corrupt marks file. Every log is then recovered in full, which is slow but
+// errDamagedPoints reports a malformed or corrupt marks file. Every log is then recovered in full, which is slow but
 // correct.
-var errMarks = errors.New("datadir: marks file damaged")
+var errDamagedPoints = errors.New("datadir: marks file damaged")
 
-// marksVersion begins the first line. A file of another version is ignored,
+// pointsFileHeader begins the first line. A file of another version is ignored,
 // which costs a full recovery.
-const marksVersion = "barnabas-marks 2"
+const pointsFileHeader = "barnabas-marks 2"
 
-// witness detects whether the marks file still describes the directory that it is in.
-type witness struct {
-	// points holds two CRC-32C checksums of recovery-point-offset-checkpoint: its content when the marks were
+// fingerprint detects whether the marks file still describes the directory that it is in.
+type fingerprint struct {
+	// checksums holds two CRC-32C checksums of recovery-point-offset-checkpoint: its content when the marks were
 	// written, and the content about to replace it. If the file matches neither, Kafka has run on the directory
 	// since. The marks are then invalid, because Kafka may have truncated, appended to or compacted the logs.
-	points [2]uint32
+	checksums [2]uint32
 	// birth identifies the directory (vfs.FS.Birth). The marks are invalid in a copy: if it was taken while a
 	// broker ran, they may be older or newer than the logs and cover data that the copy lacks.
 	birth uint64
 }
 
-func (w witness) saw(recoveryPoints []byte, birth uint64) bool {
+func (w fingerprint) matches(recoveryPoints []byte, birth uint64) bool {
 	sum := crc32.Checksum(recoveryPoints, castagnoli)
-	return (sum == w.points[0] || sum == w.points[1]) && w.birth == birth
+	return (sum == w.checksums[0] || sum == w.checksums[1]) && w.birth == birth
 }
 
-// formatMarks returns the file: a line with name, version and witness, one with
+// formatRecoveryPoints returns the file: a line with name, version and witness, one with
 // the count, one for each log, and the CRC-32C, in hexadecimal, of everything
 // before it.
-func formatMarks(m Marks, w witness) []byte {
-	b := fmt.Appendf(nil, "%s %08x %08x %016x\n%d\n", marksVersion, w.points[0], w.points[1], w.birth, len(m))
-	for _, p := range sorted(m) {
+func formatRecoveryPoints(m RecoveryPoints, w fingerprint) []byte {
+	b := fmt.Appendf(nil, "%s %08x %08x %016x\n%d\n", pointsFileHeader, w.checksums[0], w.checksums[1], w.birth, len(m))
+	for _, p := range sortedPartitions(m) {
 		k := m[p]
 		producers := 0
 		if k.Producers {
@@ -58,26 +58,26 @@ func formatMarks(m Marks, w witness) []byte {
 	return fmt.Appendf(b, "%08x\n", crc32.Checksum(b, castagnoli))
 }
 
-// parseMarks is the reverse of formatMarks.
-func parseMarks(b []byte) (m Marks, w witness, err error) {
+// parseRecoveryPoints is the reverse of formatRecoveryPoints.
+func parseRecoveryPoints(b []byte) (m RecoveryPoints, w fingerprint, err error) {
 	const sumLen = 9
 	if len(b) < sumLen {
-		return nil, w, errMarks
+		return nil, w, errDamagedPoints
 	}
 	body, sum := b[:len(b)-sumLen], b[len(b)-sumLen:]
 	if fmt.Sprintf("%08x\n", crc32.Checksum(body, castagnoli)) != string(sum) {
-		return nil, w, errMarks
+		return nil, w, errDamagedPoints
 	}
 	lines := bytes.Split(bytes.TrimSuffix(body, []byte("\n")), []byte("\n"))
 	if len(lines) < 2 || string(lines[1]) != fmt.Sprint(len(lines)-2) {
-		return nil, w, errMarks
+		return nil, w, errDamagedPoints
 	}
-	if n, err := fmt.Sscanf(string(lines[0]), marksVersion+" %08x %08x %016x", &w.points[0], &w.points[1], &w.birth); n != 3 || err != nil {
-		return nil, w, errMarks
+	if n, err := fmt.Sscanf(string(lines[0]), pointsFileHeader+" %08x %08x %016x", &w.checksums[0], &w.checksums[1], &w.birth); n != 3 || err != nil {
+		return nil, w, errDamagedPoints
 	}
-	m = make(Marks, len(lines)-2)
+	m = make(RecoveryPoints, len(lines)-2)
 	for _, line := range lines[2:] {
-		p, k, err := parseMark(line)
+		p, k, err := parseRecoveryPoint(line)
 		if err != nil {
 			return nil, w, err
 		}
@@ -86,7 +86,7 @@ func parseMarks(b []byte) (m Marks, w witness, err error) {
 	return m, w, nil
 }
 
-func parseMark(line []byte) (p model.Partition, k commitlog.RecoveryPoint, err error) {
+func parseRecoveryPoint(line []byte) (p model.Partition, k commitlog.RecoveryPoint, err error) {
 	topic, rest, _ := bytes.Cut(line, []byte(" "))
 	p.Topic = string(topic)
 	var n [11]int64
@@ -94,7 +94,7 @@ func parseMark(line []byte) (p model.Partition, k commitlog.RecoveryPoint, err e
 		var field []byte
 		field, rest, _ = bytes.Cut(rest, []byte(" "))
 		if n[i], err = parseInt(field); err != nil {
-			return p, k, errMarks
+			return p, k, errDamagedPoints
 		}
 	}
 	p.Index = int32(n[0])
@@ -113,17 +113,17 @@ func parseInt(b []byte) (int64, error) {
 		b = b[1:]
 	}
 	if len(b) == 0 || len(b) > 19 {
-		return 0, errMarks
+		return 0, errDamagedPoints
 	}
 	var n uint64
 	for _, c := range b {
 		if c < '0' || c > '9' {
-			return 0, errMarks
+			return 0, errDamagedPoints
 		}
 		n = n*10 + uint64(c-'0')
 	}
 	if n > 1<<63-1 {
-		return 0, errMarks
+		return 0, errDamagedPoints
 	}
 	if neg {
 		return -int64(n), nil
@@ -131,34 +131,34 @@ func parseInt(b []byte) (int64, error) {
 	return int64(n), nil
 }
 
-// Marks reads the recovery points. known is false if the marks file is missing or corrupt, the directory is a copy,
+// ReadRecoveryPoints reads the recovery points. known is false if the marks file is missing or corrupt, the directory is a copy,
 // or Kafka has run on it since. Kafka's checkpoints and clean shutdown file then decide what is trusted.
-func (d *Dir) Marks() (m Marks, known bool, err error) {
+func (d *Dir) ReadRecoveryPoints() (m RecoveryPoints, known bool, err error) {
 	b, err := d.readText(MarksFile)
 	if err != nil || len(b) == 0 {
-		return Marks{}, false, err
+		return RecoveryPoints{}, false, err
 	}
 	recovery, err := d.readText(RecoveryPointFile)
 	if err != nil {
-		return Marks{}, false, err
+		return RecoveryPoints{}, false, err
 	}
 	birth, err := d.fs.Birth(d.path)
 	if err != nil {
-		return Marks{}, false, fmt.Errorf("datadir: %w", err)
+		return RecoveryPoints{}, false, fmt.Errorf("datadir: %w", err)
 	}
-	m, w, err := parseMarks(b)
-	if err != nil || !w.saw(recovery, birth) {
-		return Marks{}, false, nil
+	m, w, err := parseRecoveryPoints(b)
+	if err != nil || !w.matches(recovery, birth) {
+		return RecoveryPoints{}, false, nil
 	}
 	return m, true, nil
 }
 
-// WriteMarks durably replaces the marks file. With recoveryPoints it also writes recovery-point-offset-checkpoint.
+// WriteRecoveryPoints durably replaces the marks file. With recoveryPoints it also writes recovery-point-offset-checkpoint.
 // That matters only if Kafka takes over the directory, so callers request it at a clean shutdown and occasionally
 // in between.
-func (d *Dir) WriteMarks(m Marks, recoveryPoints bool) error {
-	d.marks.Lock()
-	defer d.marks.Unlock()
+func (d *Dir) WriteRecoveryPoints(m RecoveryPoints, recoveryPoints bool) error {
+	d.recoveryPointsMu.Lock()
+	defer d.recoveryPointsMu.Unlock()
 	old, err := d.readText(RecoveryPointFile)
 	if err != nil {
 		return err
@@ -167,16 +167,16 @@ func (d *Dir) WriteMarks(m Marks, recoveryPoints bool) error {
 	if err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
-	w := witness{[2]uint32{crc32.Checksum(old, castagnoli), crc32.Checksum(old, castagnoli)}, birth}
+	w := fingerprint{[2]uint32{crc32.Checksum(old, castagnoli), crc32.Checksum(old, castagnoli)}, birth}
 	points := Offsets{}
 	if recoveryPoints {
 		for p, k := range m {
 			points[p] = k.Offset
 		}
-		w.points[1] = crc32.Checksum(points.Format(), castagnoli)
+		w.checksums[1] = crc32.Checksum(points.Format(), castagnoli)
 	}
 	path := filepath.Join(d.path, MarksFile)
-	if err := d.Spend(func() error { return vfs.WriteFile(d.fs, path, formatMarks(m, w)) }); err != nil {
+	if err := d.WithReserve(func() error { return vfs.WriteFile(d.fs, path, formatRecoveryPoints(m, w)) }); err != nil {
 		return fmt.Errorf("datadir: marks: %w", err)
 	}
 	if !recoveryPoints {

@@ -12,7 +12,7 @@ import (
 
 // Marks are about one directory, under whatever name; what they say of a copy
 // may be too much.
-func TestMarksOfACopy(t *testing.T) {
+func TestRecoveryPointsAreInvalidInACopy(t *testing.T) {
 	at := filepath.Join(t.TempDir(), "data")
 	known := func(path string, want bool) {
 		t.Helper()
@@ -21,7 +21,7 @@ func TestMarksOfACopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer d.Close()
-		if _, got, err := d.Marks(); got != want || err != nil {
+		if _, got, err := d.ReadRecoveryPoints(); got != want || err != nil {
 			t.Errorf("%s: known %v, %v; want %v", path, got, err, want)
 		}
 	}
@@ -29,7 +29,7 @@ func TestMarksOfACopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.WriteMarks(Marks{model.Partition{Topic: "t"}: {Offset: 9}}, true); err != nil {
+	if err := d.WriteRecoveryPoints(RecoveryPoints{model.Partition{Topic: "t"}: {Offset: 9}}, true); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.Close(); err != nil {

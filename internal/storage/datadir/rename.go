@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// rename renames a partition directory; SyncNames makes that durable. In containers, overlayfs cannot rename
+// rename renames a partition directory; SyncEntries makes that durable. In containers, overlayfs cannot rename
 // directories that came with the image (EXDEV). The log is then copied, or simply removed if it was being renamed
 // for deletion.
 func (d *Dir) rename(from, to string, random io.Reader) error {
@@ -23,7 +23,7 @@ func (d *Dir) rename(from, to string, random io.Reader) error {
 			err = nil
 		}
 		if err == nil {
-			err = d.removeWhole(from)
+			err = d.removeLogDir(from)
 		}
 	}
 	if err != nil {
@@ -40,24 +40,24 @@ func (d *Dir) copyLog(from, to string, random io.Reader) error {
 		return err
 	}
 	l, _ := ParseLogDir(to)
-	half := d.LogPath(Rename(l.Partition, Deleted, unique))
-	if err := d.fs.MkdirAll(half); err != nil {
+	partial := d.LogPath(DirName(l.Partition, Deleted, unique))
+	if err := d.fs.MkdirAll(partial); err != nil {
 		return err
 	}
 	files, err := d.fs.ReadDir(d.LogPath(from))
 	for _, f := range files {
 		if err == nil {
-			err = copyFile(d.fs, filepath.Join(d.LogPath(from), f.Name), filepath.Join(half, f.Name))
+			err = copyFile(d.fs, filepath.Join(d.LogPath(from), f.Name), filepath.Join(partial, f.Name))
 		}
 	}
 	if err == nil {
-		err = d.fs.SyncDir(half)
+		err = d.fs.SyncDir(partial)
 	}
 	if err == nil {
-		err = d.fs.Rename(half, d.LogPath(to))
+		err = d.fs.Rename(partial, d.LogPath(to))
 	}
 	if err != nil {
-		return errors.Join(err, d.fs.RemoveAll(half))
+		return errors.Join(err, d.fs.RemoveAll(partial))
 	}
 	return d.fs.SyncDir(d.path)
 }
@@ -86,9 +86,9 @@ func copyFile(fs vfs.FS, from, to string) error {
 	return fs.SetModTime(to, info.ModTime) // Compaction and retention use the modification time.
 }
 
-// removeWhole removes a partition directory. It removes the topic id last, so that the remains after a power
+// removeLogDir removes a partition directory. It removes the topic id last, so that the remains after a power
 // failure cannot be mistaken for the log of another topic of that name.
-func (d *Dir) removeWhole(name string) error {
+func (d *Dir) removeLogDir(name string) error {
 	files, err := d.fs.ReadDir(d.LogPath(name))
 	if err != nil {
 		return err

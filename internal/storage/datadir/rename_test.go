@@ -13,7 +13,7 @@ import (
 
 // A file system that does not rename the directory of a log (overlayfs, for what
 // came with the image) loses nothing of it, wherever the power is cut.
-func TestRenameRefused(t *testing.T) {
+func TestRenameFallsBackToCopy(t *testing.T) {
 	p, id := model.Partition{Topic: "x"}, model.TopicID{7}
 	content := bytes.Repeat([]byte("x"), 300_000)
 	f := func(kind DirKind) {
@@ -21,14 +21,14 @@ func TestRenameRefused(t *testing.T) {
 		mem := vfs.NewMem()
 		r := rand.New(rand.NewPCG(1, uint64(kind)))
 		random := rand.NewChaCha8([32]byte{1})
-		refused := false
-		var cuts []*vfs.Mem
+		failed := false
+		var crashes []*vfs.Mem
 		d, err := Open(vfs.NewFaulty(mem, func(op vfs.Op) error {
-			if refused && op.Durable() {
-				cuts = append(cuts, mem.CrashClone(r))
+			if failed && op.Durable() {
+				crashes = append(crashes, mem.CrashClone(r))
 			}
-			if l, ok := ParseLogDir(filepath.Base(op.Path)); ok && op.Kind == vfs.OpRename && l.Kind == kind && !refused {
-				refused = true
+			if l, ok := ParseLogDir(filepath.Base(op.Path)); ok && op.Kind == vfs.OpRename && l.Kind == kind && !failed {
+				failed = true
 				return syscall.EXDEV
 			}
 			return nil
@@ -45,21 +45,21 @@ func TestRenameRefused(t *testing.T) {
 		if err := mem.SetModTime("/d/x-0/00000000000000000000.log", 5000); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := d.RetireLog(p, kind, random); err != nil || !refused {
-			t.Fatal(err, refused)
+		if _, err := d.RenameLog(p, kind, random); err != nil || !failed {
+			t.Fatal(err, failed)
 		}
 		if _, err := mem.Stat("/d/x-0"); err == nil {
 			t.Error("the log is still there")
 		}
-		for i, cut := range append(cuts, mem.CrashClone(r)) {
-			d := &Dir{fs: cut, path: "/d"}
+		for i, crashed := range append(crashes, mem.CrashClone(r)) {
+			d := &Dir{fs: crashed, path: "/d"}
 			logs, err := d.Logs()
 			if err != nil {
 				t.Fatal(err)
 			}
 			whole := 0
 			for _, l := range logs {
-				b, _ := vfs.ReadFile(cut, d.LogPath(l.Name)+"/00000000000000000000.log", 1<<20)
+				b, _ := vfs.ReadFile(crashed, d.LogPath(l.Name)+"/00000000000000000000.log", 1<<20)
 				have, known, err := d.TopicID(l.Name)
 				if l.Kind != Deleted && bytes.Equal(b, content) && have == id {
 					whole++

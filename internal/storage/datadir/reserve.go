@@ -35,28 +35,28 @@ func (d *Dir) makeReserve() error {
 	return err
 }
 
-// NoReserve is the warning for the operator if HasReserve is false.
-const NoReserve = "this file system cannot reserve space: when it is full, deletions and checkpoints may also fail"
+// NoReserveWarning is the warning for the operator if HasReserve is false.
+const NoReserveWarning = "this file system cannot reserve space: when it is full, deletions and checkpoints may also fail"
 
 // HasReserve reports whether the file system can preallocate space. NFS before 4.2, for example, cannot.
 func (d *Dir) HasReserve() bool { return !d.reserve.none.Load() }
 
-// Spend runs an operation that must succeed on a full disk: a metadata or checkpoint write, a truncation or a
+// WithReserve runs an operation that must succeed on a full disk: a metadata or checkpoint write, a truncation or a
 // deletion. If f runs out of space, Spend frees the reserve and calls f again, so f must be safe to repeat. Full
 // then reports true, and record appends must stop so that they do not consume the freed space.
-func (d *Dir) Spend(f func() error) error {
+func (d *Dir) WithReserve(f func() error) error {
 	err := f()
 	if !vfs.IsNoSpace(err) {
 		return err
 	}
-	if !d.giveUpReserve() {
+	if !d.freeReserve() {
 		return err
 	}
 	return f()
 }
 
-// giveUpReserve frees the reserve; false if there is none to free.
-func (d *Dir) giveUpReserve() bool {
+// freeReserve frees the reserve; false if there is none to free.
+func (d *Dir) freeReserve() bool {
 	d.reserve.Lock()
 	defer d.reserve.Unlock()
 	d.reserve.spent.Store(true)
@@ -64,35 +64,35 @@ func (d *Dir) giveUpReserve() bool {
 	return !errors.Is(err, fs.ErrNotExist) && err == nil
 }
 
-// Full reports whether the reserve has been spent. Appends are rejected until Restore finds space again.
-func (d *Dir) Full() bool { return d.reserve.spent.Load() }
+// ReserveSpent reports whether the reserve has been spent. Appends are rejected until Restore finds space again.
+func (d *Dir) ReserveSpent() bool { return d.reserve.spent.Load() }
 
-// leastFree is the default maximum batch size in bytes (message.max.bytes).
-const leastFree = 1 << 20
+// minFreeBytes is the default maximum batch size in bytes (message.max.bytes).
+const minFreeBytes = 1 << 20
 
-// Refuses reports whether the disk is too full for appends: the reserve is spent, a quota is exhausted, or a batch
+// RejectsAppends reports whether the disk is too full for appends: the reserve is spent, a quota is exhausted, or a batch
 // of the default maximum size would not fit.
-func (d *Dir) Refuses() bool {
-	if d.Full() || d.space.overQuota.Load() {
+func (d *Dir) RejectsAppends() bool {
+	if d.ReserveSpent() || d.space.overQuota.Load() {
 		return true
 	}
 	free, _, err := d.Free()
-	return err == nil && free < leastFree
+	return err == nil && free < minFreeBytes
 }
 
-// Low reports whether there is less free space than Restore requires, in which case deletions should not be
+// LowOnSpace reports whether there is less free space than Restore requires, in which case deletions should not be
 // delayed.
-func (d *Dir) Low() bool {
+func (d *Dir) LowOnSpace() bool {
 	free, _, err := d.Free()
 	return err == nil && free < 2*reserveBytes
 }
 
-// Restore recreates a spent reserve if twice its size is free, and reports whether the reserve is in place. Call it
+// RestoreReserve recreates a spent reserve if twice its size is free, and reports whether the reserve is in place. Call it
 // every few seconds and after every deletion.
-func (d *Dir) Restore() bool {
+func (d *Dir) RestoreReserve() bool {
 	d.reserve.Lock()
 	defer d.reserve.Unlock()
-	if !d.Full() {
+	if !d.ReserveSpent() {
 		return true
 	}
 	// With less, the next appends would fill the disk again at once.
@@ -100,5 +100,5 @@ func (d *Dir) Restore() bool {
 		return false
 	}
 	d.reserve.spent.Store(d.makeReserve() != nil)
-	return !d.Full()
+	return !d.ReserveSpent()
 }

@@ -8,29 +8,29 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// SyncsTogether reports whether SyncAll is a single system call. Otherwise SyncAll opens every file, and a caller
+// HasSyncFS reports whether SyncAll is a single system call. Otherwise SyncAll opens every file, and a caller
 // with few files should sync them individually.
-func (d *Dir) SyncsTogether() bool { return !d.apart.Load() }
+func (d *Dir) HasSyncFS() bool { return !d.noSyncFS.Load() }
 
 // SyncAll makes everything in the directory durable. It is for callers that created or wrote many logs without
 // syncing each.
 func (d *Dir) SyncAll() error {
-	if d.SyncsTogether() {
+	if d.HasSyncFS() {
 		err := d.syncFS()
 		if !errors.Is(err, errors.ErrUnsupported) {
 			return err
 		}
-		d.apart.Store(true) // A sandbox blocks syncfs.
+		d.noSyncFS.Store(true) // A sandbox blocks syncfs.
 	}
 	return d.syncEach()
 }
 
-// manyDirty is the number of logs from which a syncfs pays off.
-const manyDirty = 8
+// syncFSThreshold is the number of logs from which a syncfs pays off.
+const syncFSThreshold = 8
 
 // SyncFor returns SyncAll if that is cheaper than syncing the files of n logs individually, and nil otherwise.
 func (d *Dir) SyncFor(n int) func() error {
-	if n < manyDirty || !d.SyncsTogether() {
+	if n < syncFSThreshold || !d.HasSyncFS() {
 		return nil
 	}
 	return d.SyncAll
@@ -65,7 +65,7 @@ func (d *Dir) syncEach() error {
 			}
 		}
 	}
-	return d.SyncNames()
+	return d.SyncEntries()
 }
 
 func (d *Dir) syncLog(dir string) error {

@@ -6,10 +6,10 @@ import (
 )
 
 // The cheaper way is found, and found again when it changes.
-func TestSyncChoiceFollowsTheDisk(t *testing.T) {
+func TestSyncStrategyAdaptsToTheDisk(t *testing.T) {
 	f := func(name string, n int, each, all time.Duration, want bool) {
 		t.Helper()
-		var c SyncChoice
+		var c SyncStrategy
 		used := map[bool]int{}
 		for i := range 4000 {
 			if i == 2000 { // Another disk, in effect: forget what was counted, not what was learned.
@@ -19,12 +19,12 @@ func TestSyncChoiceFollowsTheDisk(t *testing.T) {
 			if i < 2000 {
 				e, a = time.Millisecond, time.Millisecond
 			}
-			together := c.Together(n)
+			together := c.UseSyncFS(n)
 			used[together]++
 			if together {
-				c.Took(true, n, a)
+				c.Observe(true, n, a)
 			} else {
-				c.Took(false, n, time.Duration(n)*e)
+				c.Observe(false, n, time.Duration(n)*e)
 			}
 		}
 		if share := float64(used[want]) / 2000; share < 0.9 {
@@ -39,12 +39,12 @@ func TestSyncChoiceFollowsTheDisk(t *testing.T) {
 }
 
 // Nobody waits for thousands of syncs that are made to see what one costs.
-func TestNoTrialOfThousands(t *testing.T) {
-	var c SyncChoice
+func TestLargeGroupsAreNotUsedForTrials(t *testing.T) {
+	var c SyncStrategy
 	for i := range 1000 {
-		if !c.Together(3000) {
+		if !c.UseSyncFS(3000) {
 			t.Fatalf("group %d is synced file by file", i)
 		}
-		c.Took(true, 3000, 100*time.Millisecond)
+		c.Observe(true, 3000, 100*time.Millisecond)
 	}
 }

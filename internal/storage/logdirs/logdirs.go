@@ -97,7 +97,7 @@ func (s *Set) checkDuplicateID(d *datadir.Dir) error {
 func (s *Set) openDir(path string, want datadir.Identity) (*datadir.Dir, error) {
 	d, err := datadir.Open(s.fs, path, want, rand.Reader)
 	if err == nil && !d.HasReserve() {
-		s.log.Warn(datadir.NoReserve, "dir", path)
+		s.log.Warn(datadir.NoReserveWarning, "dir", path)
 	}
 	return d, ExplainError(path, err)
 }
@@ -156,7 +156,7 @@ func (s *Set) Abandon() {
 // metadata log would have no topics, so every log would be treated as a stray. The check runs before any write,
 // leaving the directories unchanged.
 func CheckMetadataLocation(fsys vfs.FS, metadataDir string, logDirs []string) error {
-	expected, err := datadir.Look(fsys, metadataDir)
+	expected, err := datadir.Inspect(fsys, metadataDir)
 	if err != nil {
 		return ExplainError(metadataDir, err)
 	}
@@ -169,7 +169,7 @@ func CheckMetadataLocation(fsys vfs.FS, metadataDir string, logDirs []string) er
 		if err != nil {
 			return err
 		}
-		c, err := datadir.Look(fsys, path)
+		c, err := datadir.Inspect(fsys, path)
 		if err != nil || path == metadataDir {
 			continue // Errors are handled when the directory is opened.
 		}

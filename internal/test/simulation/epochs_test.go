@@ -47,7 +47,7 @@ func TestExhaustedEpochsAreRecovered(t *testing.T) {
 		dir, err := datadir.OpenAsIs(n.disk, "/data")
 		must(t, err)
 		_, err = quorum.Recover(dir, []model.NodeID{99}, time.Now())
-		must(t, err, dir.Adopt(model.UUID{7}.String()), dir.Close())
+		must(t, err, dir.SetClusterID(model.UUID{7}.String()), dir.Close())
 		n.start(1)
 		must(t, n.await())
 		_, err = w.describe(n.address())

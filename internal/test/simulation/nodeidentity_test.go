@@ -75,7 +75,7 @@ func TestClientIsNotANode(t *testing.T) {
 					t.Fatal("a client is treated as a node")
 				}
 				c.mustNotJoin(t, c.seeds[0], settings(c)...)
-				must(t, c.secure(c.seeds[0], clustertls.RefusePlain))
+				must(t, c.secure(c.seeds[0], clustertls.RejectPlain))
 				for range 2 {
 					must(t, c.add(t, c.seeds[0], append(settings(c), keyOption(c.nodes[0].key(t)))))
 				}
@@ -150,7 +150,7 @@ func TestClusterWithoutNodeCredentials(t *testing.T) {
 		}
 		c.denyTopic(t, "ANONYMOUS", "secret")
 		c.expectDenied(t, "secret")
-		must(t, c.writers[0].produce(0), c.secure(c.seeds[0], clustertls.RefusePlain))
+		must(t, c.writers[0].produce(0), c.secure(c.seeds[0], clustertls.RejectPlain))
 		if c.restartWith(t).count(report) > 0 || c.isTreatedAsNode(c.seeds[0], nil) {
 			t.Error("the cluster is still open after cluster secure")
 		}

@@ -317,11 +317,11 @@ func TestSecuresControllers(t *testing.T) {
 		stopped := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
 		id := stopped.current.broker.NodeID()
 		must(t, stopped.stop())
-		if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), fmt.Sprint("because of node ", id)) {
+		if err := c.secure(c.seeds[0], clustertls.RejectPlain); err == nil || !strings.Contains(err.Error(), fmt.Sprint("because of node ", id)) {
 			t.Fatal("while a controller is down: ", err)
 		}
 		stopped.start(1)
-		must(t, stopped.await(), c.secure(c.seeds[0], clustertls.RefusePlain))
+		must(t, stopped.await(), c.secure(c.seeds[0], clustertls.RejectPlain))
 		for _, n := range c.nodes[3:] {
 			if c.isTreatedAsNode(n.name+":9093", nil) {
 				t.Errorf("%s accepts a node without the key", n.name)

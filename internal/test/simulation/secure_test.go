@@ -150,13 +150,13 @@ func TestSecure(t *testing.T) {
 			}
 		}
 		isOpen(true)
-		must(t, c.secure(c.seeds[1], clustertls.RefusePlain))
+		must(t, c.secure(c.seeds[1], clustertls.RejectPlain))
 		key := c.nodes[2].key(t)
 		if all := observed(); bytes.Contains(all, key) || bytes.Contains(all, base64.StdEncoding.AppendEncode(nil, key)) {
 			t.Error("the key is visible on the wire")
 		}
 		isOpen(false)
-		must(t, c.secure(c.seeds[0], clustertls.RefusePlain), c.powerFailure(), c.Settle())
+		must(t, c.secure(c.seeds[0], clustertls.RejectPlain), c.powerFailure(), c.Settle())
 		isOpen(false)
 
 		c.mustNotJoin(t, c.seeds[0])
@@ -177,7 +177,7 @@ func TestSecure(t *testing.T) {
 
 		must(t, c.secure(c.seeds[2], clustertls.Plain))
 		isOpen(true)
-		must(t, c.secure(c.seeds[2], clustertls.AcceptBoth), c.add(t, c.seeds[0], nil), c.secure(c.seeds[4], clustertls.RefusePlain), c.Settle())
+		must(t, c.secure(c.seeds[2], clustertls.AcceptBoth), c.add(t, c.seeds[0], nil), c.secure(c.seeds[4], clustertls.RejectPlain), c.Settle())
 		isOpen(false)
 		c.mustNotJoin(t, c.seeds[0], keyOption(key))
 	})
@@ -186,7 +186,7 @@ func TestSecure(t *testing.T) {
 // An isolated node shuts down without waiting for the TLS close of each connection.
 func TestSecuredNodeStops(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
-		err := errors.Join(c.secure(c.seeds[0], clustertls.RefusePlain), w.produce(0), w.commit(0))
+		err := errors.Join(c.secure(c.seeds[0], clustertls.RejectPlain), w.produce(0), w.commit(0))
 		c.net.cut(link{c.nodes[1].name, ""})
 		time.Sleep(time.Second)
 		began := time.Now()
@@ -216,10 +216,10 @@ func (c *Cluster) secureUnderFaults(rng *rand.Rand) error {
 	over := make(chan error, 1)
 	go func() { over <- c.InjectFaults(5) }()
 	for len(over) == 0 {
-		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RefusePlain) // A fault may interrupt it at any step.
+		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RejectPlain) // A fault may interrupt it at any step.
 		time.Sleep(randomDuration(rng, 4*time.Second))
 	}
-	if err := cmp.Or(<-over, c.Settle(), c.secure(c.seeds[0], clustertls.RefusePlain)); err != nil {
+	if err := cmp.Or(<-over, c.Settle(), c.secure(c.seeds[0], clustertls.RejectPlain)); err != nil {
 		return err
 	}
 	return c.Finish()
@@ -277,10 +277,10 @@ func TestSecureLocksNobodyOut(t *testing.T) {
 				"authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true")...))
 		}
 		must(t, c.startTogether(), c.AddWriter(1), c.Settle())
-		if err := c.secure("10.0.0.2:9093", clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "NODES would serve nodes alone") {
+		if err := c.secure("10.0.0.2:9093", clustertls.RejectPlain); err == nil || !strings.Contains(err.Error(), "NODES would serve nodes alone") {
 			t.Errorf("securing through the listener that it would close: %v", err)
 		}
-		must(t, c.secure(c.seeds[0], clustertls.RefusePlain))
+		must(t, c.secure(c.seeds[0], clustertls.RejectPlain))
 		q := wire.NewCreateAclsRequest() // An ACL for Alter on the cluster, which ends the implicit permission for ClusterAction.
 		x := wire.Extend(&q.Creations)
 		x.ResourceType, x.ResourceName, x.ResourcePatternType, x.Principal, x.Host, x.Operation, x.PermissionType = 4, "kafka-cluster", 3, "User:ANONYMOUS", "*", 7, 3
@@ -340,7 +340,7 @@ func TestNodeLoginSettings(t *testing.T) {
 			}
 			c.mustNotJoin(t, at, options("inn")...)
 			must(t, c.add(t, at, options("castle")))
-			if err := c.secure(c.seeds[0], clustertls.RefusePlain); err == nil || !strings.Contains(err.Error(), "not PLAINTEXT") {
+			if err := c.secure(c.seeds[0], clustertls.RejectPlain); err == nil || !strings.Contains(err.Error(), "not PLAINTEXT") {
 				t.Errorf("securing a cluster that uses SASL: %v", err)
 			}
 		})

@@ -70,7 +70,7 @@ func stepOf(image *metadata.Image) clustertls.Step {
 
 // confirm returns when all nodes have taken the step of an image.
 func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) error {
-	return w.forEachNode(ctx, image, func(b *metadata.Broker, l clustertls.Line) error {
+	return w.forEachNode(ctx, image, func(b *metadata.Broker, l clustertls.Sender) error {
 		switch {
 		case !b.Supports(clustertls.Feature):
 			return permanentError{errors.New("it runs an older release or Kafka, or its inter-broker listener is not PLAINTEXT")}
@@ -81,7 +81,7 @@ func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) erro
 		switch {
 		case err != nil:
 			return err
-		case s.Pinned && w.to < clustertls.RefusePlain:
+		case s.Pinned && w.to < clustertls.RejectPlain:
 			return permanentError{errors.New("it has cluster.key: start it without that setting")}
 		case s.Step != stepOf(image):
 			return fmt.Errorf("it is at %q", s.Step)
@@ -93,10 +93,10 @@ func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) erro
 // checkPlaintextWorks rolls back if the nodes can recognize each other only by the key. One step further, no controller could
 // undo the change.
 func (w *tlsTransition) checkPlaintextWorks(ctx context.Context, image *metadata.Image) error {
-	return w.forEachNode(ctx, image, func(b *metadata.Broker, _ clustertls.Line) error {
+	return w.forEachNode(ctx, image, func(b *metadata.Broker, _ clustertls.Sender) error {
 		accepts, err := w.opts.AcceptsPlaintext(ctx, b.ID)
 		if err == nil && !accepts {
-			w.to, w.rollbackCause = clustertls.RefusePlain, transitionError(clustertls.RefusePlain, b.ID,
+			w.to, w.rollbackCause = clustertls.RejectPlain, transitionError(clustertls.RejectPlain, b.ID,
 				errors.New("without the key it could not recognize the other nodes: they need a dedicated listener and, if ACLs are enforced, must be in super.users"))
 		}
 		return err
@@ -108,7 +108,7 @@ func (w *tlsTransition) step(ctx context.Context, confirmed *metadata.Image) err
 	at := stepOf(confirmed)
 	next := at + clustertls.Step(cmp.Compare(w.to, at))
 	if next > at && next <= clustertls.DialTLS { // Repeat before the second step, because nodes can join without the key until then.
-		if err := w.forEachNode(ctx, confirmed, func(_ *metadata.Broker, l clustertls.Line) error { return l.HandOver(w.epoch, w.key) }); err != nil {
+		if err := w.forEachNode(ctx, confirmed, func(_ *metadata.Broker, l clustertls.Sender) error { return l.SendKey(w.epoch, w.key) }); err != nil {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (w *tlsTransition) leads() bool {
 type permanentError struct{ error }
 
 // forEachNode calls try for every node, retrying until it succeeds.
-func (w *tlsTransition) forEachNode(ctx context.Context, image *metadata.Image, try func(*metadata.Broker, clustertls.Line) error) error {
+func (w *tlsTransition) forEachNode(ctx context.Context, image *metadata.Image, try func(*metadata.Broker, clustertls.Sender) error) error {
 	for _, b := range image.Nodes() {
 		line := func(request []byte) ([]byte, error) { return w.opts.RequestTrust(ctx, b.ID, request) }
 		for {
