@@ -48,7 +48,7 @@ func TestClusterOnDisk(t *testing.T) {
 	}
 }
 
-// BenchmarkStart says how long a test waits for its broker.
+// BenchmarkStart measures how long a test waits for its broker.
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
 		if err := Start(b).Close(); err != nil {
@@ -57,7 +57,7 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// BenchmarkHundredBrokers says how long a hundred tests wait that begin at once.
+// BenchmarkHundredBrokers measures how long a hundred tests wait that start at once.
 func BenchmarkHundredBrokers(b *testing.B) {
 	for b.Loop() {
 		var all sync.WaitGroup

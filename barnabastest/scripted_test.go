@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A client that is refused, and then cut off, gets its record through, once.
+// After an error response and then a broken connection, the client's record is stored exactly once.
 func TestScriptedErrorsAreRetried(t *testing.T) {
 	var attempts atomic.Int32
 	address := barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {

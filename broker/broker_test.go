@@ -24,7 +24,7 @@ func start(t *testing.T, o Options) *Broker {
 	return b
 }
 
-// send sends a request over the broker's own way in.
+// send sends a request over the broker's own DialContext.
 func send(t *testing.T, b *Broker, req wire.Request) wire.Response {
 	t.Helper()
 	c := conn.New(b.Address(), conn.Options{Dial: func(ctx context.Context, address string) (net.Conn, error) {
@@ -48,7 +48,7 @@ func createTopic(t *testing.T, b *Broker, topic string) {
 	}
 }
 
-// partitionCount are those of the only topic, if it has that name.
+// partitionCount returns the number of partitions of the only topic, if it has that name.
 func partitionCount(t *testing.T, b *Broker, topic string) int {
 	t.Helper()
 	req := wire.NewMetadataRequest()

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A broker in memory, and a question to it.
+// Start an in-memory broker and send it a request.
 func ExampleStart() {
 	ctx := context.Background()
 	b, err := broker.Start(ctx, broker.Options{})
@@ -30,10 +30,10 @@ func ExampleStart() {
 	// Output: 1 broker
 }
 
-// Records go in and come out without a socket.
+// Produce and consume without a socket.
 func ExampleBroker_Dial() {
 	ctx := context.Background()
-	b, err := broker.Start(ctx, broker.Options{Private: true}) // With a Dir it keeps its records.
+	b, err := broker.Start(ctx, broker.Options{Private: true}) // Set Dir to store the records on disk.
 	if err != nil {
 		log.Fatal(err)
 	}

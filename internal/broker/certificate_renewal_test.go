@@ -21,7 +21,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// shortLivedCertificate makes a key and a certificate that count from now on, also as PEM. Without a signer it is an authority's.
+// shortLivedCertificate creates a key and a certificate that is valid from now on, and also returns both as PEM.
+// Without a signer it is a CA certificate.
 func shortLivedCertificate(t testing.TB, name string, lifetime time.Duration, signer *tls.Certificate) (tls.Certificate, []byte) {
 	t.Helper()
 	public, key, _ := ed25519.GenerateKey(nil) // The system's randomness does not fail.
@@ -35,7 +36,7 @@ func shortLivedCertificate(t testing.TB, name string, lifetime time.Duration, si
 	if err != nil {
 		t.Fatal(err)
 	}
-	private, _ := x509.MarshalPKCS8PrivateKey(key) // It is read again below.
+	private, _ := x509.MarshalPKCS8PrivateKey(key) // X509KeyPair checks the result below.
 	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	c, err := tls.X509KeyPair(text, text)
 	if err != nil {
@@ -44,8 +45,8 @@ func shortLivedCertificate(t testing.TB, name string, lifetime time.Duration, si
 	return c, text
 }
 
-// TestCertificatesExpire: while certificates of both sides end and are renewed, a producer of the first hour writes
-// on, and new ones get in exactly while both are good, also those who resume a session.
+// While server and client certificates expire and are renewed, an existing producer connection keeps working. New
+// connections, including resumed sessions, are accepted only while both certificates are valid.
 func TestCertificatesExpire(t *testing.T) {
 	dir := t.TempDir()
 	withBroker(t, nil, func(w *fixture) {
@@ -113,7 +114,7 @@ func TestCertificatesExpire(t *testing.T) {
 	})
 }
 
-// bufferedPipe gives a pipe what a socket has: both sides may write at once, as they do when a handshake fails.
+// bufferedPipe lets both ends of a pipe write at once, as on a socket. They do that when a handshake fails.
 func bufferedPipe(c net.Conn) net.Conn {
 	near, far := net.Pipe()
 	go func() { _, _ = io.Copy(c, far); c.Close() }()

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Log, metrics and the page about the cluster say which role a node has in chains.
+// The log, the metrics and /cluster report a node's role in replication chains.
 func TestChainRolesAreReported(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.createPartitionedTopic("other", 1)

@@ -9,15 +9,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Limits change while the broker runs: who is too many then is closed, who
-// waited is let in.
+// Lowering max.connections closes the excess connections, and raising it accepts those that wait.
 func TestConnectionLimitsChange(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.mainClient()
 		for range 3 {
 			w.dial()
 		}
-		synctest.Wait() // Until the last one is let in.
+		synctest.Wait() // Wait until the last connection is accepted.
 		w.setClusterConfig("max.connections=2")
 		if n := w.b.listeners.mu.open[0].server.Stats().Open.Load(); n != 2 {
 			t.Errorf("%d connections are open, at most 2", n)
@@ -37,7 +36,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 	})
 }
 
-// propose changes the cluster, whatever the API would say.
+// propose appends a metadata record without the validation of the API.
 func (w *fixture) propose(m wire.MetadataRecord) {
 	w.t.Helper()
 	err := w.b.quorum.Propose(w.t.Context(), func(*metadata.Image) ([]metadata.Record, error) { return []metadata.Record{{Message: m}}, nil })
@@ -46,7 +45,7 @@ func (w *fixture) propose(m wire.MetadataRecord) {
 	}
 }
 
-// A quota of an address bounds how often it connects, and of no other one.
+// An IP quota limits the connection rate of that address only.
 func TestConnectionRateQuotaPerIP(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		limit := func(p quota.Part, v float64) {

@@ -40,8 +40,8 @@ func (w *fixture) deleteTopic(topic string) {
 	}
 }
 
-// A topic that is deleted under a transaction takes nothing along: the
-// transaction ends, what it wrote elsewhere is committed, and the next begins.
+// Deleting a topic does not break an open transaction that wrote to it: the transaction completes, and the next one
+// works.
 func TestTransactionOverDeletedTopic(t *testing.T) {
 	f := func(end func(w *fixture, p record.Producer), want string, restart bool) {
 		t.Helper()
@@ -67,7 +67,7 @@ func TestTransactionOverDeletedTopic(t *testing.T) {
 			if got := w.describeTxn(); got.TransactionState != want || len(got.Topics) > 0 {
 				t.Errorf("%+v, want %s", got, want)
 			}
-			w.createTopic("t") // Another of its name, with which the transaction has nothing to do.
+			w.createTopic("t") // A new topic of the same name is not part of the transaction.
 			if p, _ = w.initProducer(10 * time.Second); w.addPartitionToTxn(p) != 0 || w.produceInTxn("t", p, "kept") != 0 || w.endTxn(p, true) != 0 {
 				t.Error("the next transaction cannot be")
 			}
@@ -88,7 +88,7 @@ func TestTransactionOverDeletedTopic(t *testing.T) {
 	f(func(*fixture, record.Producer) {}, "CompleteAbort", false) // It times out.
 }
 
-// Ids as long as a string can be work as others do, also after a restart.
+// Group and transactional ids of the maximum string length work, also after a restart.
 func TestMaximumLengthIDs(t *testing.T) {
 	id := strings.Repeat("x", 1<<15-1)
 	withBroker(t, nil, func(w *fixture) {
@@ -126,8 +126,8 @@ func TestMaximumLengthIDs(t *testing.T) {
 	})
 }
 
-// One client that joins and joins, by itself and in ever other groups, is told
-// so many ids as there is space for, and other groups notice nothing.
+// A client that floods one group and many new groups with JoinGroup requests gets member ids only up to the limit,
+// and other groups are unaffected.
 func TestJoinFloodDoesNotAffectOtherGroups(t *testing.T) {
 	withBroker(t, []string{"group.initial.rebalance.delay.ms=0"}, func(w *fixture) {
 		good := w.joinGroup(10 * time.Second)
@@ -162,8 +162,8 @@ func TestJoinFloodDoesNotAffectOtherGroups(t *testing.T) {
 	})
 }
 
-// Patterns that engines with backtracking never come to an end with are matched
-// like others, or refused; bad ones are told as such.
+// Patterns that are exponential for a backtracking engine are matched normally or rejected. Invalid patterns get
+// INVALID_REGULAR_EXPRESSION.
 func TestListTransactionsByPattern(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.initProducer(10 * time.Second)
@@ -187,8 +187,7 @@ func TestListTransactionsByPattern(t *testing.T) {
 	})
 }
 
-// A request that waits for others holds no more than what it says: the rest of
-// its frame, as fields that nobody knows, is let go.
+// A waiting JoinGroup request retains only its decoded fields, not its frame with any unknown tagged fields.
 func TestWaitingJoinsHoldNoFrames(t *testing.T) {
 	const joins, junk = 20, 4 << 20
 	withBroker(t, nil, func(w *fixture) {
@@ -215,7 +214,7 @@ func TestWaitingJoinsHoldNoFrames(t *testing.T) {
 			if _, err := c.conn.Write(frame); err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait() // What waits for a shard is bounded, in bytes, too.
+			synctest.Wait() // A shard's queue is also bounded in bytes.
 		}
 		if grown := int64(heap() - before); grown > joins*junk/4 {
 			t.Errorf("%d joins that wait hold %d MiB", joins, grown>>20)
@@ -228,8 +227,7 @@ func TestWaitingJoinsHoldNoFrames(t *testing.T) {
 	})
 }
 
-// Offsets that a transaction commits for a topic which is deleted before its end
-// are gone with the topic; they are none of another topic of its name.
+// Pending transactional offsets are deleted with their topic, and do not apply to a new topic of the same name.
 func TestPendingOffsetsOfDeletedTopic(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.createTopic("t")
@@ -267,8 +265,8 @@ func TestPendingOffsetsOfDeletedTopic(t *testing.T) {
 	})
 }
 
-// Who names a thing a thousand times is told of it once: a small request must
-// not have an answer of gigabytes.
+// A resource that a request names a thousand times is described once, so that a small request cannot cause a
+// response of gigabytes.
 func TestDuplicateNamesAreDescribedOnce(t *testing.T) {
 	const times = 1000
 	withBroker(t, nil, func(w *fixture) {

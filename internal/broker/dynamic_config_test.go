@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// proposeWithRules decides about the cluster as a request does.
+// proposeWithRules commits the records that a controller decision returns, as a request would.
 func (b *Broker) proposeWithRules(t *testing.T, decide func(controller.Rules, *metadata.Image) ([]metadata.Record, error)) {
 	t.Helper()
 	rules := controller.Rules{Config: b.config, Place: b.replicas.Load().Place, Random: counterReader{}}
@@ -25,7 +25,7 @@ func (b *Broker) proposeWithRules(t *testing.T, decide func(controller.Rules, *m
 	}
 }
 
-// counterReader is no source of chance: each test makes one topic of each name.
+// counterReader is a deterministic source of distinct topic ids.
 type counterReader struct{}
 
 var counterReads atomic.Uint32
@@ -49,7 +49,7 @@ func (b *Broker) createTopic(t *testing.T, name string) {
 	})
 }
 
-// setBrokerConfig gives a broker, or all of them, a config; an empty value takes it away.
+// setBrokerConfig sets a dynamic config for one broker, or for all if broker is "". An empty value deletes it.
 func (b *Broker) setBrokerConfig(t *testing.T, broker, key, value string) {
 	t.Helper()
 	op := controller.SetConfig
@@ -77,8 +77,8 @@ func (b *Broker) topicConfig(t *testing.T, topic string) *config.Topic {
 	return p.Config()
 }
 
-// What is set for a broker while it runs holds at once, for what is there and
-// for what is made later, wins over what it was started with, and survives.
+// A dynamic broker config applies at once to existing and new topics, overrides the static one, and survives a
+// restart.
 func TestDynamicConfigs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -114,7 +114,7 @@ func TestDynamicConfigs(t *testing.T) {
 	})
 }
 
-// The rack of a node is what the cluster knows of it.
+// The registration of a broker has its broker.rack.
 func TestRackIsRegistered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem(), "broker.rack=cellar")
@@ -127,8 +127,8 @@ func TestRackIsRegistered(t *testing.T) {
 	})
 }
 
-// A clock that jumps by years, forth and back, while the node runs and between
-// its runs, loses nothing of the cluster and stops nothing.
+// Clock jumps of years in both directions, while the node runs and between restarts, lose no metadata and stop
+// nothing.
 func TestClockJumpsLoseNoMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -158,7 +158,7 @@ func TestClockJumpsLoseNoMetadata(t *testing.T) {
 			b.createTopic(t, name)
 			b.setBrokerConfig(t, "1", "log.retention.bytes", "100000")
 			want++
-			time.Sleep(time.Minute) // The keeper works on.
+			time.Sleep(time.Minute) // Let the periodic tasks run.
 			if i%2 == 1 {
 				if err := b.Stop(); err != nil {
 					t.Fatal(err)

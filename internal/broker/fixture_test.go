@@ -28,14 +28,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// fixture is a node whose disk, network and clock are a test's.
+// fixture is a node with an in-memory disk and network, in virtual time.
 type fixture struct {
 	t       testing.TB
 	b       *Broker
 	mem     *vfs.Mem
 	options []string
 	client  *client
-	log     bytes.Buffer // What it says, once it is stopped.
+	log     bytes.Buffer // The node's log. Read it only while the node is idle or stopped.
 
 	mu struct {
 		sync.Mutex
@@ -45,11 +45,11 @@ type fixture struct {
 	}
 }
 
-// withBroker runs f beside a node with these options, key=value.
+// withBroker runs f against a node with the given key=value settings.
 func withBroker(t *testing.T, options []string, f func(w *fixture)) {
 	t.Helper()
-	// What pools keep of an earlier bubble cannot be used in this one: the second
-	// collection empties them.
+	// Objects that a sync.Pool keeps from an earlier synctest bubble cannot be used in this one. Two collections empty
+	// the pools.
 	runtime.GC()
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
@@ -83,7 +83,7 @@ func (w *fixture) start() {
 	w.client = nil
 }
 
-// mainClient is the connection of who need only one.
+// mainClient returns a shared connection, for tests that need only one.
 func (w *fixture) mainClient() *client {
 	w.t.Helper()
 	if w.client == nil {
@@ -105,7 +105,7 @@ func (w *fixture) restart() {
 	w.start()
 }
 
-// recordDiskOp sees each operation on the disk.
+// recordDiskOp records each disk operation and applies the test's hook.
 func (w *fixture) recordDiskOp(o vfs.Op) error {
 	w.mu.Lock()
 	w.mu.ops = append(w.mu.ops, o)
@@ -117,8 +117,8 @@ func (w *fixture) recordDiskOp(o vfs.Op) error {
 	return nil
 }
 
-// delayDiskOps makes operations on files of a pattern take time, and counts how many
-// there are at most at the same time.
+// delayDiskOps delays operations on files that match a pattern, and returns the maximum number that were in progress
+// at once.
 func (w *fixture) delayDiskOps(kind vfs.OpKind, pattern string, d time.Duration) (most *atomic.Int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -135,8 +135,7 @@ func (w *fixture) delayDiskOps(kind vfs.OpKind, pattern string, d time.Duration)
 	return most
 }
 
-// countDiskOps is how often something was done since the last forget to files of a
-// pattern.
+// countDiskOps counts the operations since resetDiskOps on files that match a pattern.
 func (w *fixture) countDiskOps(kind vfs.OpKind, pattern string) (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -154,7 +153,7 @@ func (w *fixture) resetDiskOps() {
 	w.mu.ops = nil
 }
 
-// files are those of a directory whose names end in suffix.
+// files returns the names in a directory that end in suffix.
 func (w *fixture) files(dir, suffix string) (names []string) {
 	w.t.Helper()
 	infos, err := w.mem.ReadDir(dir)
@@ -186,7 +185,7 @@ type pipeListener struct {
 	at     net.Addr
 }
 
-// listen is net.Listen for a world in which somebody else has port 6666.
+// listen replaces net.Listen. Port 6666 is always in use.
 func (w *fixture) listen(_, address string) (net.Listener, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -218,7 +217,7 @@ func (p *pipeListener) Close() error {
 
 func (p *pipeListener) Addr() net.Addr { return p.at }
 
-// connFromIP is a connection that comes from an address.
+// connFromIP is a connection with a given remote address.
 type connFromIP struct {
 	net.Conn
 	ip string
@@ -234,14 +233,14 @@ type client struct {
 }
 
 const (
-	defaultListener = "127.0.0.1:9092" // Where a node listens unless it is told to listen elsewhere.
-	clientIP        = "10.0.0.1"       // Whence clients come.
+	defaultListener = "127.0.0.1:9092" // The default of listeners.
+	clientIP        = "10.0.0.1"       // The default remote address of clients.
 )
 
 func (w *fixture) dial() *client { return w.dialFrom(clientIP, defaultListener) }
 
-// dialFrom connects an address to a listener. If nobody takes the connection
-// for a minute the client is one whose connection is closed.
+// dialFrom connects from an IP address to a listener. If the connection is not accepted within a minute, the client
+// gets a closed one.
 func (w *fixture) dialFrom(ip, listener string) *client {
 	w.t.Helper()
 	w.mu.Lock()
@@ -260,7 +259,7 @@ func (w *fixture) dialFrom(ip, listener string) *client {
 	return &client{t: w.t, conn: clientEnd}
 }
 
-// send sends a request; false if the connection is closed.
+// send sends a request, and returns false if the connection is closed.
 func (c *client) send(req wire.Request, version int16) bool {
 	c.t.Helper()
 	c.next++
@@ -273,7 +272,7 @@ func (c *client) send(req wire.Request, version int16) bool {
 	return err == nil
 }
 
-// readFrame is one answer, nil if the connection ends.
+// readFrame returns the next response, or nil if the connection is closed.
 func (c *client) readFrame() []byte {
 	size := make([]byte, wire.FrameSizeBytes)
 	if _, err := io.ReadFull(c.conn, size); err != nil {
@@ -286,14 +285,14 @@ func (c *client) readFrame() []byte {
 	return b
 }
 
-// isAlive reports whether the node still answers on a connection.
+// isAlive reports whether the node still responds on the connection.
 func (c *client) isAlive() bool {
 	c.t.Helper()
 	c.conn.SetDeadline(time.Now().Add(time.Minute))
 	return c.send(wire.NewApiVersionsRequest(), 0) && c.readFrame() != nil
 }
 
-// roundTrip sends a request in the newest version and returns its answer.
+// roundTrip sends a request in its latest version and returns the response.
 func roundTrip[R wire.Response](c *client, req wire.Request) R {
 	c.t.Helper()
 	api, _ := wire.LookupAPI(req.Key())
@@ -320,7 +319,7 @@ func roundTripVersion[R wire.Response](c *client, req wire.Request, version int1
 	return resp
 }
 
-// createTopic makes a topic of one partition with configs, key=value.
+// createTopic creates a topic with one partition and the given key=value configs.
 func (w *fixture) createTopic(topic string, configs ...string) {
 	w.t.Helper()
 	w.createPartitionedTopic(topic, 1, configs...)
@@ -342,7 +341,7 @@ func (w *fixture) createPartitionedTopic(topic string, partitions int32, configs
 	}
 }
 
-// setClusterConfig gives a config, key=value, to all brokers while they run.
+// setClusterConfig sets a key=value config as the dynamic default of all brokers.
 func (w *fixture) setClusterConfig(setting string) {
 	w.t.Helper()
 	w.setBrokerConfig("", setting)
@@ -353,8 +352,7 @@ func (w *fixture) setBrokerConfig(broker, setting string) {
 	w.alterConfigs(brokerResource, broker, setting)
 }
 
-// alterConfigs gives configs, key=value, to a resource of a type while the node runs,
-// or takes them away: key alone.
+// alterConfigs sets key=value configs of a resource, or deletes those that are given as a key alone.
 func (w *fixture) alterConfigs(kind int8, resource string, settings ...string) {
 	w.t.Helper()
 	if rejection := w.tryAlterConfigs(kind, resource, settings...); rejection != "" {
@@ -362,7 +360,7 @@ func (w *fixture) alterConfigs(kind int8, resource string, settings ...string) {
 	}
 }
 
-// tryAlterConfigs is alter, and returns why it was refused.
+// tryAlterConfigs is like alterConfigs, but returns the error message of a rejection.
 func (w *fixture) tryAlterConfigs(kind int8, resource string, settings ...string) (rejection string) {
 	w.t.Helper()
 	x := wire.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: kind, ResourceName: resource}
@@ -394,8 +392,7 @@ func (w *fixture) partition(topic string, index int32) *partition.Partition {
 	return p
 }
 
-// batch are a batch of this moment; "key=value" has a key, and
-// "delete key" deletes one.
+// batch builds a batch with the current time. "key=value" is a record with a key, and "delete key" is a tombstone.
 func (w *fixture) batch(o record.BuilderOptions, values ...string) record.Batch {
 	w.t.Helper()
 	return w.batchAt(time.Now(), o, values...)
@@ -422,7 +419,7 @@ func (w *fixture) batchAt(at time.Time, o record.BuilderOptions, values ...strin
 	return x
 }
 
-// produce appends a batch with acks=all to partition 0 and returns its answer.
+// produce appends a batch to partition 0 with acks=all and returns the response.
 func (w *fixture) produce(topic string, b record.Batch) wire.ProduceResponsePartitionProduceResponse {
 	w.t.Helper()
 	return roundTripVersion[*wire.ProduceResponse](w.mainClient(), produceRequest(topic, b), 9).Responses[0].PartitionResponses[0]
@@ -445,8 +442,7 @@ func (w *fixture) produceValues(topic string, values ...string) {
 	}
 }
 
-// fetchAll is what the first fetch from the start of partition 0 of topics
-// brings.
+// fetchAll sends one fetch from the log start offset of partition 0 of each topic.
 func (w *fixture) fetchAll(topics ...string) *wire.FetchResponse {
 	w.t.Helper()
 	req := wire.NewFetchRequest()

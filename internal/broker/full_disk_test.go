@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// While a disk is too full for records everybody who looks is told, from the first refused record on. The node stays ready:
-// reading and deleting go on, and nobody may be kept from them.
+// From the first rejected record on, /ready, /metrics and DescribeLogDirs report a full disk. The node stays ready,
+// because reads and deletions still work.
 func TestFullDiskIsReported(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.createTopic("t")

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
-// The page about the cluster is what a client finds out.
+// /cluster returns the same status that a client would gather.
 func TestClusterRoute(t *testing.T) {
 	withBroker(t, []string{"broker.rack=r"}, func(w *fixture) {
 		w.createPartitionedTopic("t", 3)
@@ -28,7 +28,7 @@ func TestClusterRoute(t *testing.T) {
 	})
 }
 
-// The page is there, too, where clients have to show who they are and what nobody may is denied.
+// /cluster also works if clients must authenticate and the authorizer denies by default.
 func TestClusterRouteWithSecuredListeners(t *testing.T) {
 	rules := []string{"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:admin"}
 	for _, options := range [][]string{

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/httpapi"
 )
 
-// Who does not speak TLS to pages that want it is in the node's own log, at a level that is usually off.
+// A plaintext request to an HTTPS listener appears in the node's log, at DEBUG level.
 func TestHTTPHandshakeErrorsAreLoggedAtDebug(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged bytes.Buffer

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// idleListener is a listener to which nobody comes.
+// idleListener is a listener that never gets a connection.
 type idleListener struct {
 	closed chan struct{}
 }
@@ -58,9 +58,8 @@ func mustStart(t *testing.T, fs vfs.FS, options ...string) *Broker {
 	return b
 }
 
-// A node keeps its identity, is elected anew at each start, and gives back all
-// it holds when it stops, or does not start: synctest would see a goroutine
-// that stays.
+// A node keeps its identity across restarts and starts a new quorum epoch each time. It releases everything when it
+// stops or fails to start; synctest would report a leaked goroutine.
 func TestNodeKeepsIdentityAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -103,8 +102,7 @@ func copyMeta(t *testing.T, fs vfs.FS, from, to string) {
 	}
 }
 
-// Two directories belong to one node; the second may be missing, the first,
-// with the metadata log, may not.
+// A node starts with a failed second directory, but not with a failed metadata directory.
 func TestOnlyMetadataDirectoryIsRequired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -134,11 +132,11 @@ func TestOnlyMetadataDirectoryIsRequired(t *testing.T) {
 		f("/x", "/x,/y", false)
 		f("", "/x,/y", true)
 		f("", "/z", true)
-		f("", "/x,/z", false) // Of another cluster.
+		f("", "/x,/z", false) // /z belongs to another cluster.
 	})
 }
 
-// What keeps a node from its directory is one sentence that says what to do.
+// If a data directory cannot be used, the error is one line that says what to do.
 func TestUnusableDirectoryErrorsGiveAdvice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := func(fs vfs.FS, want string, options ...string) {
@@ -188,9 +186,8 @@ func TestUnusableDirectoryErrorsGiveAdvice(t *testing.T) {
 	})
 }
 
-// A node whose data directories are named in another order, or not all of them,
-// would begin anew beside its logs. It does not start, and the next start finds
-// all as it was.
+// If log.dirs is reordered or incomplete, the node would start a new metadata log beside its partitions. It fails to
+// start instead, and changes nothing.
 func TestReorderedLogDirsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -222,7 +219,7 @@ func TestReorderedLogDirsAreRejected(t *testing.T) {
 		ok("/b,/a", "metadata.log.dir=/a")
 		ok("/a,/new,/b")
 		ok("/c")
-		f("/a,/c", "remove it from log.dirs") // Of another cluster.
+		f("/a,/c", "remove it from log.dirs") // /c belongs to another cluster.
 		if err := mem.MkdirAll("/b/__cluster_metadata-0"); err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ func (w *fixture) commitAt(group, topic string, offset int64) {
 	}
 }
 
-// How far a group is behind is told in records, and as the age of the first of them.
+// Consumer lag is reported in records, and as the age of the first unread record.
 func TestGroupLag(t *testing.T) {
 	withBroker(t, []string{"offsets.topic.num.partitions=3"}, func(w *fixture) {
 		w.createTopic("t")
@@ -48,7 +48,7 @@ func TestGroupLag(t *testing.T) {
 	})
 }
 
-// Clients make groups as they like, and /metrics has the worst of them.
+// Clients can create any number of groups, so /metrics has only those with the most lag.
 func TestGroupLagIsBounded(t *testing.T) {
 	withBroker(t, []string{"offsets.topic.num.partitions=1"}, func(w *fixture) {
 		w.createTopic("t")
@@ -69,7 +69,7 @@ func TestGroupLagIsBounded(t *testing.T) {
 	})
 }
 
-// The end of a transaction is counted, as Kafka does, but is no record that somebody has yet to read.
+// A transaction marker counts as lag in records, as in Kafka, but not as lag in seconds.
 func TestTransactionMarkersAddNoTimeLag(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.createTopic("t")

@@ -25,7 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// httpGet asks a broker for a page.
+// httpGet returns the status and body of one of a broker's HTTP routes.
 func httpGet(t testing.TB, b *Broker, path string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -37,7 +37,7 @@ func httpGet(t testing.TB, b *Broker, path string) (int, string) {
 	return w.Code, string(body)
 }
 
-// createTopicDirectly makes topics of so many partitions.
+// createTopicDirectly creates a topic through the controller, without a client connection.
 func createTopicDirectly(t testing.TB, b *Broker, name string, partitions int32) {
 	t.Helper()
 	err := b.quorum.Propose(t.Context(), func(i *metadata.Image) ([]metadata.Record, error) {
@@ -53,7 +53,7 @@ func createTopicDirectly(t testing.TB, b *Broker, name string, partitions int32)
 	}
 }
 
-// Every number that a node can have at rest is there, and says what it should.
+// The metrics of an idle node are present and have the right values.
 func TestMetricsOfIdleNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem(), "metrics.partitions=true")
@@ -87,7 +87,7 @@ func TestMetricsOfIdleNode(t *testing.T) {
 	})
 }
 
-// Per-partition series come and go while the node runs.
+// Per-partition series can be switched on and off while the node runs.
 func TestPartitionMetrics(t *testing.T) {
 	checkBrokerSetting(t, "metrics.partitions=true", false, true, func(w *fixture) bool {
 		w.createTopic("t")
@@ -96,7 +96,7 @@ func TestPartitionMetrics(t *testing.T) {
 	})
 }
 
-// Per-partition series are there only for who asks for them.
+// Per-partition series and profiles are opt-in.
 func TestPartitionMetricsAreOffByDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem())
@@ -127,8 +127,8 @@ func TestProfiles(t *testing.T) {
 	})
 }
 
-// Whatever clients push, /metrics is a page that Prometheus takes: one name for
-// metrics of several kinds must not make two series of one.
+// Client metrics of different kinds with the same name must not produce duplicate series, which would fail the
+// scrape.
 func TestMixedClientMetrics(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.subscribe("s", "metrics=*")
@@ -169,8 +169,7 @@ func TestMixedClientMetrics(t *testing.T) {
 	})
 }
 
-// Who asks for metrics and does not read them keeps others out for a while, not
-// for ever.
+// Scrapers that do not read their responses block other scrapes only until the write timeout.
 func TestSlowScrapesTimeOut(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
@@ -212,7 +211,7 @@ func TestSlowScrapesTimeOut(t *testing.T) {
 	})
 }
 
-// A directory that has only the metadata log fills as others do.
+// A directory that holds only the metadata log can fill up too, so it has the same metrics.
 func TestMetadataDirectoryHasMetrics(t *testing.T) {
 	withBroker(t, []string{"log.dirs=/a", "metadata.log.dir=/m"}, func(w *fixture) {
 		_, page := httpGet(t, w.b, "/metrics")
@@ -224,7 +223,7 @@ func TestMetadataDirectoryHasMetrics(t *testing.T) {
 	})
 }
 
-// A path may have any bytes, a label may not: no reason to end.
+// A path may contain any bytes, but a label must be valid UTF-8.
 func TestInvalidUTF8InDirectoryLabel(t *testing.T) {
 	withBroker(t, []string{"log.dirs=/a\xff"}, func(w *fixture) {
 		if code, page := httpGet(t, w.b, "/metrics"); code != http.StatusOK || !strings.Contains(page, "barnabas_datadir_online{dir=\"/a\uFFFDFF\"} 1\n") {
@@ -233,7 +232,7 @@ func TestInvalidUTF8InDirectoryLabel(t *testing.T) {
 	})
 }
 
-// A quota of an address is seen by whoever looks.
+// An IP quota appears in the metrics.
 func TestQuotasReachMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustStart(t, vfs.NewMem())

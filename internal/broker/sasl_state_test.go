@@ -7,7 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Kafka 4.4.0 answers one ApiVersions before the SASL handshake, none during authentication, and any number after it.
+// Kafka 4.4.0 responds to one ApiVersions request before the SASL handshake, to none during authentication, and to
+// any number after it.
 func TestApiVersionsDuringSASL(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms=PLAIN",

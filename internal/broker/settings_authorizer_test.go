@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// TestAuthorizerSettings: who is no super user may do what rules say, or what none is about.
+// Super users may do anything. Without ACLs, other users are allowed only with allow.everyone.if.no.acl.found.
 func TestAuthorizerSettings(t *testing.T) {
 	for open, want := range map[string]wire.ErrorCode{"false": wire.TopicAuthorizationFailed, "true": wire.None} {
 		options := []string{
@@ -45,7 +45,7 @@ func TestAuthorizerSettings(t *testing.T) {
 	}
 }
 
-// TestUnauthenticatedClientIsNotANode: with rules of access nobody is taken for a node because of the listener he came by.
+// With an authorizer, no listener makes an unauthenticated client a node.
 func TestUnauthenticatedClientIsNotANode(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093", "controller.listener.names=CONTROLLER",

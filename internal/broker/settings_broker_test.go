@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// checkBrokerSetting checks that what f sees depends on a setting of the broker,
-// key=value: in its file and, where Kafka can change it then, while it runs.
+// checkBrokerSetting checks that f returns unset without a key=value broker setting and set with it, both as a
+// static setting and, if Kafka allows that, as a dynamic one.
 func checkBrokerSetting[T comparable](t *testing.T, option string, unset, set T, f func(w *fixture) T, with ...string) {
 	t.Helper()
 	name, _, _ := strings.Cut(option, "=")
@@ -32,7 +32,7 @@ func checkBrokerSetting[T comparable](t *testing.T, option string, unset, set T,
 	run("with "+option, []string{option}, nothing, set)
 	k, _ := config.LookupBrokerKey(name)
 	update := k.Update
-	if strings.HasPrefix(name, "listener.name.") { // The limits of one listener.
+	if strings.HasPrefix(name, "listener.name.") { // Per-listener connection limits.
 		update = config.ClusterWide
 	}
 	switch update {
@@ -49,8 +49,7 @@ func checkBrokerSetting[T comparable](t *testing.T, option string, unset, set T,
 	}
 }
 
-// sendPartialFrame sends the size of a frame and so many bytes of it; false if the
-// connection is closed.
+// sendPartialFrame sends a frame's size and its first bytes. It returns false if the connection is closed.
 func (c *client) sendPartialFrame(size, bytes int) bool {
 	frame := binary.BigEndian.AppendUint32(nil, uint32(size))
 	_, err := c.conn.Write(append(frame, make([]byte, bytes)...))
@@ -63,7 +62,7 @@ func TestRequestSettings(t *testing.T) {
 		if c.sendPartialFrame(3000, 0) {
 			time.Sleep(time.Second)
 		}
-		return c.sendPartialFrame(0, 1000) // More of the frame, if it is wanted.
+		return c.sendPartialFrame(0, 1000) // This succeeds only if the broker is still reading the frame.
 	})
 	checkBrokerSetting(t, "fetch.max.bytes=1024", true, false, func(w *fixture) bool {
 		for _, topic := range []string{"x", "y"} {
@@ -75,8 +74,8 @@ func TestRequestSettings(t *testing.T) {
 	})
 	checkBrokerSetting(t, "queued.max.request.bytes=1000000", true, false, func(w *fixture) bool {
 		w.createTopic("t")
-		for range 2 { // One may have more than there is, for all would wait for each other else.
-			w.dial().sendPartialFrame(600_000, 500_000) // And never the rest.
+		for range 2 { // One request may exceed the limit, because otherwise all could wait for each other.
+			w.dial().sendPartialFrame(600_000, 500_000) // The rest is never sent.
 		}
 		b := w.batch(record.BuilderOptions{}, strings.Repeat("x", 600_000))
 		responded := make(chan bool)
@@ -118,7 +117,7 @@ func TestTopicCreationSettings(t *testing.T) {
 		req.Topics = []wire.CreateTopicsRequestCreatableTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: -1}}
 		return roundTrip[*wire.CreateTopicsResponse](w.mainClient(), req).Topics[0].ErrorCode
 	})
-	// Clients are told nothing of why, as Kafka's are; who looks at the log is.
+	// As in Kafka, clients do not get the reason for a failed automatic creation. The log has it.
 	checkBrokerSetting(t, "default.replication.factor=2", false, true, func(w *fixture) bool {
 		metadata(w)
 		w.stop()
@@ -162,7 +161,7 @@ func TestCheckpointSettings(t *testing.T) {
 	})
 	checkBrokerSetting(t, "log.flush.start.offset.checkpoint.interval.ms=600000", true, false, func(w *fixture) bool {
 		w.createTopic("t", "retention.ms=1000")
-		time.Sleep(31 * time.Second) // The first looks.
+		time.Sleep(31 * time.Second) // Wait for the first run of the periodic tasks.
 		w.produceValues("t", "x")
 		w.resetDiskOps()
 		time.Sleep(150 * time.Second)
@@ -170,8 +169,7 @@ func TestCheckpointSettings(t *testing.T) {
 	}, "log.retention.check.interval.ms=70000")
 }
 
-// What is read at the start counts at the next one if it was changed while the
-// node ran.
+// A dynamic change of a setting that is read at startup applies at the next startup.
 func TestRecoverySettings(t *testing.T) {
 	checkBrokerSetting(t, "num.recovery.threads.per.data.dir=4", 2, 4, func(w *fixture) int64 {
 		w.createPartitionedTopic("t", 8)

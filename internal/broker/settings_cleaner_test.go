@@ -10,10 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// TestCleanerMemorySettings: how many keys a pass of compaction holds, and how
-// much it reads at a time, is what the settings say.
+// The settings determine how many keys a compaction pass holds and how much it reads at a time.
 func TestCleanerMemorySettings(t *testing.T) {
-	// compacted has some thousands of keys compacted.
+	// compacted produces some thousands of keys and waits for compaction.
 	compacted := func(w *fixture) {
 		w.createTopic("t", "cleanup.policy=compact", "internal.segment.bytes=40000", "min.cleanable.dirty.ratio=0.01")
 		for i := range 6 {
@@ -46,10 +45,9 @@ func TestCleanerMemorySettings(t *testing.T) {
 	})
 }
 
-// TestCleanerRunSettings: what the cleaner is told while it runs holds, and what
-// it is told no more does not.
+// Dynamic changes of the log cleaner's settings take effect, and so does deleting them.
 func TestCleanerRunSettings(t *testing.T) {
-	// dirty is what waits for compaction: 300 records of one key.
+	// dirty creates a topic that needs compaction: 30 records with the same key.
 	dirty := func(w *fixture, topic string) {
 		w.createTopic(topic, "cleanup.policy=compact", "internal.segment.bytes=5000", "min.cleanable.dirty.ratio=0.01")
 		for range 30 {
@@ -67,7 +65,7 @@ func TestCleanerRunSettings(t *testing.T) {
 		return st.Passes.Load(), st.Busy.Load()
 	}
 	checkBrokerSetting(t, "log.cleaner.backoff.ms=300000", true, false, func(w *fixture) bool {
-		time.Sleep(301 * time.Second) // It rests as long as it was told to by now.
+		time.Sleep(301 * time.Second) // By now the cleaner uses the new backoff.
 		dirty(w, "x")
 		return seconds(func() bool { n, _ := stats(w); return n > 0 }) < 60
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Kinds of coordinators.
+// The key types of FindCoordinator.
 const (
 	groupCoordinator = 0
 	txnCoordinator   = 1
@@ -24,7 +24,7 @@ func (w *fixture) awaitCoordinator(kind int8, key string) {
 		req := wire.NewFindCoordinatorRequest()
 		req.KeyType, req.CoordinatorKeys = kind, []string{key}
 		if roundTrip[*wire.FindCoordinatorResponse](w.mainClient(), req).Coordinators[0].ErrorCode == 0 {
-			time.Sleep(time.Second) // It loads.
+			time.Sleep(time.Second) // Let the coordinator load.
 			return
 		}
 		time.Sleep(time.Second)
@@ -32,15 +32,14 @@ func (w *fixture) awaitCoordinator(kind int8, key string) {
 	w.t.Fatalf("no coordinator for %s", key)
 }
 
-// joinGroup asks to be a member of group g, in the protocol of KIP-848's
-// predecessors, on a connection of its own.
+// joinGroup joins group g with the classic protocol, on a new connection.
 func (w *fixture) joinGroup(session time.Duration) *wire.JoinGroupResponse {
 	w.t.Helper()
 	w.awaitCoordinator(groupCoordinator, "g")
 	c := w.dial()
 	req := wire.NewJoinGroupRequest()
 	req.GroupID, req.ProtocolType, req.SessionTimeoutMs, req.RebalanceTimeoutMs = "g", "consumer", int32(session.Milliseconds()), 60_000
-	subscription := []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 255, 255, 255, 255} // Of a consumer to topic t.
+	subscription := []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 255, 255, 255, 255} // A consumer subscription to topic t.
 	req.Protocols = []wire.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription}}
 	r := roundTrip[*wire.JoinGroupResponse](c, req)
 	if r.ErrorCode == int16(wire.MemberIDRequired) {
@@ -50,7 +49,7 @@ func (w *fixture) joinGroup(session time.Duration) *wire.JoinGroupResponse {
 	return r
 }
 
-// createAndCommit makes topic t and commits offset 5 of its partition 0 for group g.
+// createAndCommit creates topic t and commits offset 5 of its partition 0 for group g.
 func (w *fixture) createAndCommit(metadata string) int16 {
 	w.t.Helper()
 	w.createTopic("t")
@@ -91,8 +90,7 @@ func TestOffsetSettings(t *testing.T) {
 	})
 }
 
-// TestCommitTimeoutSettings: a commit waits for a disk that hangs, but not for
-// ever.
+// An offset commit on a hanging disk fails after offsets.commit.timeout.ms.
 func TestCommitTimeoutSettings(t *testing.T) {
 	checkBrokerSetting(t, "offsets.commit.timeout.ms=20000", 5*time.Second, 20*time.Second, func(w *fixture) time.Duration {
 		w.createAndCommit("")
@@ -134,7 +132,7 @@ func TestClassicGroupSettings(t *testing.T) {
 	})
 }
 
-// joiningHeartbeat is that of a consumer who joins group g.
+// joiningHeartbeat returns the first heartbeat of a consumer that joins group g.
 func joiningHeartbeat(member string) *wire.ConsumerGroupHeartbeatRequest {
 	req := wire.NewConsumerGroupHeartbeatRequest()
 	req.GroupID, req.MemberID, req.RebalanceTimeoutMs = "g", member, 60_000
@@ -148,7 +146,7 @@ func (w *fixture) sendHeartbeat(req *wire.ConsumerGroupHeartbeatRequest) *wire.C
 	return roundTrip[*wire.ConsumerGroupHeartbeatResponse](w.mainClient(), req)
 }
 
-// setGroupConfig gives group g a config and returns the error.
+// setGroupConfig sets a config of group g and returns the error code.
 func (w *fixture) setGroupConfig(key, value string) int16 {
 	w.t.Helper()
 	req := wire.NewIncrementalAlterConfigsRequest()
@@ -158,7 +156,7 @@ func (w *fixture) setGroupConfig(key, value string) int16 {
 	return roundTrip[*wire.IncrementalAlterConfigsResponse](w.mainClient(), req).Responses[0].ErrorCode
 }
 
-// Two members.
+// Two member ids.
 const memberOne, memberTwo = "AAAAAAAAAAAAAAAAAAAAAQ", "AAAAAAAAAAAAAAAAAAAAAg"
 
 func (w *fixture) describeGroup() wire.ConsumerGroupDescribeResponseDescribedGroup {
@@ -168,8 +166,7 @@ func (w *fixture) describeGroup() wire.ConsumerGroupDescribeResponseDescribedGro
 	return roundTrip[*wire.ConsumerGroupDescribeResponse](w.mainClient(), req).Groups[0]
 }
 
-// membersAfter is how many members a group has when its only one was silent
-// for a while.
+// membersAfter returns a function that counts a group's members after its only member has been silent for d.
 func membersAfter(d time.Duration) func(w *fixture) int {
 	return func(w *fixture) int {
 		w.sendHeartbeat(joiningHeartbeat(memberOne))
@@ -178,8 +175,7 @@ func membersAfter(d time.Duration) func(w *fixture) int {
 	}
 }
 
-// assignedSoon reports whether a second member gets its share a few seconds
-// after the first one had all.
+// assignedSoon reports whether the group computes a new assignment within a few seconds after a second member joins.
 func assignedSoon(w *fixture) bool {
 	w.createTopic("t")
 	w.sendHeartbeat(joiningHeartbeat(memberOne))
@@ -232,7 +228,7 @@ func TestConsumerGroupSettings(t *testing.T) {
 			req.MemberEpoch = w.sendHeartbeat(req).MemberEpoch
 			time.Sleep(4 * time.Second)
 			if i == 5 {
-				at = written() // Joined and assigned.
+				at = written() // By now the member has joined and has its assignment.
 			}
 		}
 		return written() > at
@@ -249,8 +245,7 @@ func TestConsumerGroupSettings(t *testing.T) {
 	checkBrokerSetting(t, "group.consumer.max.assignment.interval.ms=30000", bad, 0, bound("consumer.assignment.interval.ms", "20000"))
 }
 
-// TestPerGroupSettings: what is set for a group counts for it, and before what
-// is set for brokers.
+// A group's own config applies to it, and overrides the broker setting.
 func TestPerGroupSettings(t *testing.T) {
 	own := func(w *fixture, key, value string) {
 		w.t.Helper()
@@ -259,7 +254,7 @@ func TestPerGroupSettings(t *testing.T) {
 		}
 	}
 	withBroker(t, []string{"group.consumer.heartbeat.interval.ms=6000"}, func(w *fixture) {
-		own(w, "consumer.heartbeat.interval.ms", " 7000 ") // Stored as it came, as Kafka does.
+		own(w, "consumer.heartbeat.interval.ms", " 7000 ") // The value is stored untrimmed, as in Kafka.
 		if got := w.sendHeartbeat(joiningHeartbeat(memberOne)).HeartbeatIntervalMs; got != 7000 {
 			t.Errorf("heartbeats each %d ms", got)
 		}
@@ -278,7 +273,7 @@ func TestPerGroupSettings(t *testing.T) {
 	})
 }
 
-// initProducer makes transactional id x a producer.
+// initProducer obtains a producer id for transactional id x.
 func (w *fixture) initProducer(timeout time.Duration) (record.Producer, int16) {
 	w.t.Helper()
 	w.awaitCoordinator(txnCoordinator, "x")
@@ -328,7 +323,7 @@ func TestTransactionSettings(t *testing.T) {
 	checkBrokerSetting(t, "transaction.remove.expired.transaction.cleanup.interval.ms=36000000", gone, 0, after(2*time.Hour+5*time.Minute), "transactional.id.expiration.ms=60000")
 	checkBrokerSetting(t, "transaction.abort.timed.out.transaction.cleanup.interval.ms=600000", "CompleteAbort", "Ongoing", func(w *fixture) string {
 		w.createTopic("t")
-		time.Sleep(time.Minute) // The first look.
+		time.Sleep(time.Minute) // Wait for the first timeout check.
 		p, _ := w.initProducer(10 * time.Second)
 		if code := w.addPartitionToTxn(p); code != 0 {
 			t.Errorf("enlisted: error %d", code)
@@ -347,7 +342,7 @@ func TestTransactionSettings(t *testing.T) {
 	})
 }
 
-// Without memory for more, groups that are not there yet are not made.
+// At the coordinator memory limit, new groups are rejected.
 func TestCoordinatorMemory(t *testing.T) {
 	checkBrokerSetting(t, "coordinator.memory.max.bytes=1300", [2]int16{}, [2]int16{0, int16(wire.InvalidCommitOffsetSize)}, func(w *fixture) (codes [2]int16) {
 		codes[0] = w.createAndCommit("")

@@ -25,7 +25,7 @@ func TestDelegationSettings(t *testing.T) {
 			if r = roundTrip[*wire.CreateDelegationTokenResponse](authenticate(), req); wire.ErrorCode(r.ErrorCode) != want {
 				t.Errorf("%q: %v, want %v", options, wire.ErrorCode(r.ErrorCode), want)
 			}
-			if want == wire.None { // It is there after a restart.
+			if want == wire.None { // The token must survive a restart.
 				w.restart()
 				all := wire.NewDescribeDelegationTokenRequest()
 				all.Owners = nil

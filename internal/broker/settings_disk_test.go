@@ -17,7 +17,7 @@ func (w *fixture) fileExists(name string) bool {
 	return err == nil
 }
 
-// alterLogDir sends partition 0 of topics to a directory.
+// alterLogDir moves partition 0 of each topic to a log directory.
 func (w *fixture) alterLogDir(dir string, topics ...string) {
 	w.t.Helper()
 	d := wire.AlterReplicaLogDirsRequestAlterReplicaLogDir{Path: dir}
@@ -87,7 +87,7 @@ func TestDiskPercent(t *testing.T) {
 	})
 }
 
-// A node that cannot tell the cluster that a disk failed ends, in time.
+// A node that cannot report a failed disk to the controller stops after log.dir.failure.timeout.ms.
 func TestDirectoryFailureSettings(t *testing.T) {
 	checkBrokerSetting(t, "log.dir.failure.timeout.ms=5000", 30*time.Second, 5*time.Second, func(w *fixture) time.Duration {
 		w.createPartitionedTopic("t", 2)

@@ -11,8 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// countServed is how many of some connections are answered, from each of addresses
-// one after the other and all kept open.
+// countServed opens n connections from each address, keeps all of them open, and returns how many get a response.
 func (w *fixture) countServed(n int, addresses ...string) (served int) {
 	w.t.Helper()
 	var all []*client
@@ -52,22 +51,22 @@ func TestConnectionSettings(t *testing.T) {
 	}
 	checkBrokerSetting(t, "max.connection.creation.rate=1", false, true, rate)
 	checkBrokerSetting(t, "listener.name.plaintext.max.connection.creation.rate=1", false, true, rate)
-	// More samples let more connections come at once.
+	// A longer quota window allows a larger burst of connections.
 	checkBrokerSetting(t, "quota.window.num=31", true, false, rate, "max.connection.creation.rate=1")
 	checkBrokerSetting(t, "quota.window.size.seconds=31", true, false, rate, "max.connection.creation.rate=1")
 }
 
-// disconnect ends the connection of main.
+// disconnect closes the connection of mainClient.
 func (w *fixture) disconnect() {
 	if w.client != nil {
 		w.client.conn.Close()
 	}
 	w.client = nil
-	time.Sleep(time.Minute) // What the rate of connections remembers.
+	time.Sleep(time.Minute) // Let the connection rate's window expire.
 }
 
 func TestQuotaWindowSettings(t *testing.T) {
-	// How many topics may be made at once when one a second is allowed.
+	// countCreated returns how many topics can be created in a burst with a quota of one per second.
 	countCreated := func(w *fixture) (n int) {
 		req := wire.NewAlterClientQuotasRequest()
 		req.Entries = []wire.AlterClientQuotasRequestEntryData{{
@@ -97,18 +96,18 @@ func TestTelemetrySettings(t *testing.T) {
 		get := roundTrip[*wire.GetTelemetrySubscriptionsResponse](w.mainClient(), wire.NewGetTelemetrySubscriptionsRequest())
 		req := wire.NewPushTelemetryRequest()
 		req.ClientInstanceID, req.SubscriptionID = get.ClientInstanceID, get.SubscriptionID
-		req.Metrics = append([]byte{15<<3 | 2, 998&127 | 128, 998 >> 7}, make([]byte, 998)...) // A field that nobody knows.
-		req.Terminating = true                                                                 // Or it would be too early.
+		req.Metrics = append([]byte{15<<3 | 2, 998&127 | 128, 998 >> 7}, make([]byte, 998)...) // An unknown protobuf field.
+		req.Terminating = true                                                                 // Otherwise the push would be rejected as too early.
 		return roundTrip[*wire.PushTelemetryResponse](w.mainClient(), req).ErrorCode
 	})
 }
 
-// subscribe makes a subscription to client metrics.
+// subscribe creates a client metrics subscription.
 func (w *fixture) subscribe(name string, settings ...string) {
 	w.alterConfigs(clientMetricsResource, name, settings...)
 }
 
-// TestSubscriptions: clients are asked for what subscriptions say.
+// Clients get the metrics and the push interval of the subscriptions that match them.
 func TestSubscriptions(t *testing.T) {
 	f := func(every int32, metrics string, settings ...string) {
 		t.Helper()
@@ -153,8 +152,8 @@ func TestListenerSettings(t *testing.T) {
 	}
 }
 
-// TestListenersChange: listeners come and go while the node runs, and what is
-// set survives; what cannot be opened does no harm.
+// Listeners can be added and removed dynamically, and the change survives a restart. A listener that cannot be
+// opened does not affect the others.
 func TestListenersChange(t *testing.T) {
 	at := func(w *fixture, address string) string {
 		w.mu.Lock()

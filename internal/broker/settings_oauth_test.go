@@ -80,17 +80,17 @@ func TestOAuthSettings(t *testing.T) {
 			t.Errorf("the log does not say why:\n%s", w.log.String())
 		}
 
-		// Another issuer is named while the broker runs: the old one is believed no more.
+		// After a dynamic change of the issuer, tokens of the old one are rejected.
 		w.alterConfigs(brokerResource, "1", prefix+"sasl.oauthbearer.expected.issuer=village")
 		f("9093", map[string]any{"iss": "castle", "aud": "letters", "name": "olga", "exp": soon}, wire.SaslAuthenticationFailed)
 		f("9093", map[string]any{"iss": "village", "aud": "letters", "name": "olga", "exp": soon}, wire.None)
 
-		// The login ends with the token.
+		// The session expires with the token.
 		time.Sleep(time.Minute + time.Second)
 		if c.conn.SetDeadline(time.Now().Add(time.Minute)); c.send(wire.NewMetadataRequest(), 9) && c.readFrame() != nil {
 			t.Error("a login outlives its token")
 		}
-		// An old key counts no longer than the issuer has it.
+		// A key that the issuer no longer publishes is not accepted.
 		if err := os.WriteFile(file, []byte(strings.Replace(string(text), `"kid":"1"`, `"kid":"2"`, 1)), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 
 const plainModule = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 
-// TestSASLSessionExpires: whatever version a client speaks, its login ends, and who renews it needs the password of now.
+// A SASL session expires whichever request version the client uses, and reauthentication needs the current password.
 func TestSASLSessionExpires(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093,OTHERS://127.0.0.1:9094",
@@ -61,7 +61,7 @@ func TestSASLSessionExpires(t *testing.T) {
 	})
 }
 
-// TestSASLHandshakeV0: those that know no SaslAuthenticate send the bare words of the mechanism.
+// After SaslHandshake v0, clients send raw SASL tokens instead of SaslAuthenticate requests.
 func TestSASLHandshakeV0(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093",
@@ -84,7 +84,7 @@ func TestSASLHandshakeV0(t *testing.T) {
 	})
 }
 
-// TestReauthenticationKeepsMechanism: a login is renewed by the mechanism that it began with.
+// Reauthentication must use the original mechanism.
 func TestReauthenticationKeepsMechanism(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "connections.max.reauth.ms=60000",

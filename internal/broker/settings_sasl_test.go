@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// authenticate has a client prove who it is, and returns how long that counts, or the refusal.
+// authenticate performs SASL authentication, and returns the session lifetime or the error message.
 func (c *client) authenticate(m sasl.Mechanism) (lifetime time.Duration, rejection string) {
 	c.t.Helper()
 	h := wire.NewSaslHandshakeRequest()
@@ -25,7 +25,7 @@ func (c *client) authenticate(m sasl.Mechanism) (lifetime time.Duration, rejecti
 	}
 	for logged := []byte(nil); ; {
 		token, done, err := exchange.Next(logged)
-		if err != nil { // It is told in words of the mechanism.
+		if err != nil { // The mechanism reports the failure in its own messages.
 			return 0, err.Error()
 		}
 		if done && len(token) == 0 {
@@ -44,7 +44,7 @@ func (c *client) authenticate(m sasl.Mechanism) (lifetime time.Duration, rejecti
 	}
 }
 
-// TestSASLSettings: who has to log in can do nothing before, and is the one whose password it is.
+// On a SASL listener, a client can do nothing until it has authenticated with the right password.
 func TestSASLSettings(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093,SCRAM://127.0.0.1:9094",
@@ -81,7 +81,7 @@ func TestSASLSettings(t *testing.T) {
 		f(users(), sasl.Plain("klamm", "x"), "Invalid username or password")
 		f(scram(), sasl.Plain("olga", `ca"stle`), "UNSUPPORTED_SASL_MECHANISM")
 
-		// Every request but those that a login needs ends the connection.
+		// Before authentication, any request that it does not need closes the connection.
 		for _, op := range []wire.Request{
 			wire.NewMetadataRequest(), wire.NewProduceRequest(), wire.NewFetchRequest(), wire.NewCreateTopicsRequest(), wire.NewEnvelopeRequest(),
 			wire.NewAlterUserScramCredentialsRequest(), wire.NewBrokerHeartbeatRequest(), wire.NewVoteRequest(), wire.NewDescribeConfigsRequest(),
@@ -96,7 +96,7 @@ func TestSASLSettings(t *testing.T) {
 			}
 		}
 
-		// Passwords of SCRAM come and go while the node runs, and stay when it starts again.
+		// SCRAM credentials can be added at runtime, and survive a restart.
 		f(scram(), sasl.ScramSHA512("olga", "forest"), "invalid credentials")
 		password := func(c *client, user string) {
 			t.Helper()
@@ -114,13 +114,13 @@ func TestSASLSettings(t *testing.T) {
 		password(w.mainClient(), "olga")
 		f(scram(), sasl.ScramSHA512("olga", "forest"), "")
 		f(scram(), sasl.ScramSHA512("olga", "Forest"), "invalid credentials")
-		f(users(), sasl.ScramSHA256("olga", "forest"), "invalid credentials") // Another mechanism has other keys.
+		f(users(), sasl.ScramSHA256("olga", "forest"), "invalid credentials") // Credentials are per mechanism.
 		w.restart()
 		w.client = nil
 		c := scram()
 		f(c, sasl.ScramSHA512("olga", "forest"), "")
 
-		// A login ends, unless it is renewed, by the same user.
+		// A session expires unless the same user reauthenticates.
 		password(w.mainClient(), "frieda")
 		lifetime, rejection := c.authenticate(sasl.ScramSHA512("olga", "forest"))
 		if lifetime != time.Minute || rejection != "" {
@@ -142,7 +142,7 @@ func TestSASLSettings(t *testing.T) {
 			t.Error("a login counts for ever")
 		}
 
-		// Strangers get little, and not for long.
+		// Unauthenticated clients are limited in request size and in time.
 		big := users()
 		req := wire.NewSaslAuthenticateRequest()
 		req.AuthBytes = make([]byte, 1000)
@@ -165,7 +165,7 @@ func TestSASLSettings(t *testing.T) {
 			t.Error("who is known had to go")
 		}
 
-		// Where nobody has to log in, nobody can.
+		// A listener without SASL rejects the handshake.
 		if _, rejection := w.mainClient().authenticate(sasl.Plain("olga", "x")); rejection != "ILLEGAL_SASL_STATE" {
 			t.Errorf("%q", rejection)
 		}

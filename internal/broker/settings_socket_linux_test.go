@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// recordingListener is a listener that shows the node's end of its connections.
+// recordingListener exposes the node's end of each connection.
 type recordingListener struct {
 	net.Listener
 	conns chan net.Conn
@@ -32,7 +32,7 @@ func (s recordingListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// readSocketOption reads something of a socket.
+// readSocketOption calls f with the socket's file descriptor.
 func readSocketOption(t *testing.T, c syscall.Conn, f func(fd int) (int, error)) (got int) {
 	t.Helper()
 	raw, err := c.SyscallConn()
@@ -46,7 +46,7 @@ func readSocketOption(t *testing.T, c syscall.Conn, f func(fd int) (int, error))
 	return got
 }
 
-// TestSocketSettings looks at real sockets.
+// The socket settings reach real sockets.
 func TestSocketSettings(t *testing.T) {
 	conns := make(chan net.Conn, 1)
 	started := func(spy bool, option string) (*Broker, *net.TCPListener) {
@@ -107,7 +107,7 @@ func TestSocketSettings(t *testing.T) {
 		if err != nil {
 			return 0, err
 		}
-		return int(info.Sacked), nil // Of a socket that listens, the longest queue.
+		return int(info.Sacked), nil // For a listening socket, this field holds the backlog.
 	})
 	if got != 7 {
 		t.Errorf("socket.listen.backlog.size=7: %d", got)
@@ -117,7 +117,7 @@ func TestSocketSettings(t *testing.T) {
 	}
 }
 
-// TestHTTPDuringStartup: a node whose start takes long says that it lives, and is not ready.
+// During a long startup, the node is live but not ready.
 func TestHTTPDuringStartup(t *testing.T) {
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -186,8 +186,7 @@ func TestHTTPDuringStartup(t *testing.T) {
 	}
 }
 
-// TestHTTPListener: the pages for those who operate the node are where http.listen
-// says, or nowhere.
+// The HTTP listener follows http.listen, http.login and http.tls.
 func TestHTTPListener(t *testing.T) {
 	f := func(at string, want bool, options ...string) {
 		t.Helper()

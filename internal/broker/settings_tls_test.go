@@ -14,7 +14,7 @@ import (
 
 const testCertificates = "../security/keystore/testdata/"
 
-// dialTLS dials a listener as a client that trusts the certificate of tests.
+// dialTLS connects to a listener as a client that trusts the test certificate.
 func (w *fixture) dialTLS(listener string, o *tls.Config) *client {
 	w.t.Helper()
 	text, err := os.ReadFile(testCertificates + "server.pem")
@@ -28,7 +28,7 @@ func (w *fixture) dialTLS(listener string, o *tls.Config) *client {
 	return c
 }
 
-// TestTLSSettings: listeners encrypt, each as its own settings or those of all say.
+// Each TLS listener uses its own settings, or else the broker-wide ones.
 func TestTLSSettings(t *testing.T) {
 	file := func(name string) string {
 		b, err := os.ReadFile(testCertificates + name)
@@ -42,7 +42,7 @@ func TestTLSSettings(t *testing.T) {
 		"listeners=CLIENTS://127.0.0.1:9093,PROVEN://127.0.0.1:9094,OLD://127.0.0.1:9095,TEXT://127.0.0.1:9096,PLAINTEXT://127.0.0.1:9092",
 		"listener.security.protocol.map=CLIENTS:SSL,PROVEN:SSL,OLD:SSL,TEXT:SSL,PLAINTEXT:PLAINTEXT",
 		"ssl.keystore.location=" + testCertificates + "server.jks", "ssl.keystore.password=castle1", "ssl.key.password=village2",
-		"ssl.keystore.type=PEM", "listener.name.proven.ssl.truststore.type=JKS", // Seen in the files.
+		"ssl.keystore.type=PEM", "listener.name.proven.ssl.truststore.type=JKS", // The types are wrong on purpose: they are detected from the files.
 		"listener.name.proven.ssl.client.auth=required",
 		"listener.name.proven.ssl.truststore.location=" + testCertificates + "trust.p12", "listener.name.proven.ssl.truststore.password=castle1",
 		"listener.name.old.ssl.enabled.protocols=TLSv1.2", "listener.name.old.ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
@@ -82,23 +82,23 @@ func TestTLSSettings(t *testing.T) {
 			t.Error("the listener without TLS is closed")
 		}
 
-		// Metadata names the listener that a client came by, and large answers come whole.
+		// Metadata returns the address of the client's listener, and large responses arrive complete.
 		c := w.dialTLS("127.0.0.1:9093", &tls.Config{})
 		w.createPartitionedTopic("many", 3000)
 		req := wire.NewMetadataRequest()
-		req.Topics = nil // All.
+		req.Topics = nil // All topics.
 		m := roundTrip[*wire.MetadataResponse](c, req)
 		if m.Brokers[0].Port != 9093 || len(m.Topics[0].Partitions) != 3000 {
 			t.Errorf("told to go to port %d; %d partitions", m.Brokers[0].Port, len(m.Topics[0].Partitions))
 		}
 
-		// Another key while it runs, and after a restart.
+		// A dynamic change applies at once and after a restart.
 		w.alterConfigs(brokerResource, "1", "listener.name.proven.ssl.client.auth=none")
 		synctest.Wait()
 		f("127.0.0.1:9094", &tls.Config{}, true)
 		w.restart()
 		f("127.0.0.1:9094", &tls.Config{}, true)
-		// What cannot be read any more does not keep the listener from opening at the next start.
+		// If a dynamically set keystore has become unreadable, the listener still opens at the next startup.
 		lost := filepath.Join(t.TempDir(), "lost")
 		if err := os.CopyFS(lost, os.DirFS(testCertificates)); err != nil {
 			t.Fatal(err)
@@ -113,7 +113,7 @@ func TestTLSSettings(t *testing.T) {
 	})
 }
 
-// A keystore that is set while the broker runs is refused, as by Kafka, if it cannot be read or is somebody else's.
+// As in Kafka, a dynamically set keystore is rejected if it is unreadable or has another subject or other SANs.
 func TestDynamicKeystoreSettings(t *testing.T) {
 	f := func(setting, rejection, wantName string, options ...string) {
 		withBroker(t, append(options, "listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location="+testCertificates+"server.pem"), func(w *fixture) {
@@ -139,7 +139,8 @@ func TestDynamicKeystoreSettings(t *testing.T) {
 	f(other, "", "olga", "ssl.allow.dn.changes=true", "ssl.allow.san.changes=true")
 }
 
-// Who asked for certificates of clients gets no listener without, whatever became of the files.
+// If the truststore is lost, a listener that requires client certificates stays closed instead of opening without
+// them.
 func TestLostTruststoreKeepsListenerClosed(t *testing.T) {
 	text, err := os.ReadFile(testCertificates + "client.crt")
 	if err != nil {
@@ -170,7 +171,7 @@ func TestLostTruststoreKeepsListenerClosed(t *testing.T) {
 	})
 }
 
-// Rules of names that are set while the broker runs count, for a listener that is added with them, too.
+// Dynamically set principal mapping rules apply, also to a listener that is added with them.
 func TestPrincipalMappingRulesChange(t *testing.T) {
 	olga, err := tls.LoadX509KeyPair(testCertificates+"client.pem", testCertificates+"client.pem")
 	if err != nil {
@@ -198,7 +199,7 @@ func TestPrincipalMappingRulesChange(t *testing.T) {
 		f("127.0.0.1:9093", wire.ClusterAuthorizationFailed)
 		w.alterConfigs(brokerResource, "1", "listener.name.ssl"+rules+capitals)
 		f("127.0.0.1:9093", wire.None)
-		// With these the listener would not open at the next start.
+		// With invalid rules the listener would not open at the next startup.
 		if got := w.tryAlterConfigs(brokerResource, "1", "listener.name.ssl"+rules+"RULE:("); !strings.Contains(got, "want RULE:PATTERN") {
 			t.Errorf("rules that cannot be read: %q", got)
 		}

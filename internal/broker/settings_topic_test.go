@@ -13,19 +13,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// topicSetting is a config of topics, key=value, and the broker's that give its
-// default the same value.
+// topicSetting is a key=value topic config, and the broker settings that give its default the same value.
 type topicSetting struct {
 	topic          string
 	brokerDefaults []string
-	// brokerOptions are other configs of the broker, its topics those of the topic.
+	// Other broker settings and topic configs that every run has.
 	brokerOptions, topicConfigs []string
 }
 
-// checkTopicSetting checks that what f sees depends on a setting, in whichever way a
-// topic comes to it: by its own config, given at its birth or later, by the file
-// of the broker, and while the broker runs, where Kafka can change it then, for
-// all brokers or for one; and that what is taken away has no effect any more.
+// checkTopicSetting checks that f returns unset without a setting and set with it, however the topic gets it: as its
+// own config at creation or later, as a static broker default, or as a dynamic default for one or all brokers if
+// Kafka allows that. It also checks that a deleted setting no longer applies.
 func checkTopicSetting[T comparable](t *testing.T, s topicSetting, unset, set T, f func(w *fixture) T) {
 	t.Helper()
 	run := func(how string, options, configs []string, change func(w *fixture), want T) {
@@ -67,7 +65,7 @@ func checkTopicSetting[T comparable](t *testing.T, s topicSetting, unset, set T,
 	}
 }
 
-// Kafka's types of resources.
+// Kafka's config resource types.
 const (
 	topicResource         = 2
 	brokerResource        = 4
@@ -105,7 +103,7 @@ func TestRetentionSettings(t *testing.T) {
 				return "all"
 			case size > 12000 && size <= 16000:
 				return "most"
-			case size > 3000 && size <= 6000: // Its segments are of the time when it had more.
+			case size > 3000 && size <= 6000: // The segments were rolled when the partition's share was larger.
 				return "less"
 			default:
 				return fmt.Sprint(size)
@@ -134,7 +132,7 @@ func TestRetentionSettings(t *testing.T) {
 	checkTopicSetting(t, topicSetting{
 		brokerDefaults: []string{"log.retention.check.interval.ms=3600000"}, topicConfigs: []string{"retention.ms=1000"},
 	}, true, false, func(w *fixture) bool {
-		time.Sleep(31 * time.Second) // The first look.
+		time.Sleep(31 * time.Second) // Wait for the first retention check.
 		w.produceValues("t", "x")
 		time.Sleep(10 * time.Minute)
 		return w.partition("t", 0).Log().Start() > 0
@@ -176,7 +174,7 @@ func TestSegmentSettings(t *testing.T) {
 		}
 		return segments(w)
 	})
-	// Whatever the chance, not all of twenty segments live as long as they may.
+	// With jitter, it is practically impossible that all segments reach segment.ms.
 	checkTopicSetting(t, topicSetting{
 		topic: "segment.jitter.ms=3600000", brokerDefaults: []string{"log.roll.jitter.ms=3600000", "log.roll.jitter.hours=1"}, topicConfigs: []string{"segment.ms=3600000"},
 	}, true, false, func(w *fixture) bool {
@@ -193,7 +191,7 @@ func TestSegmentSettings(t *testing.T) {
 		topic: "index.interval.bytes=0", brokerDefaults: []string{"log.index.interval.bytes=0"},
 	}, 0, 16, func(w *fixture) int {
 		w.produceValues("t", "a", "b", "c")
-		time.Sleep(2 * time.Minute) // Indexes are written when nobody writes to them any more.
+		time.Sleep(2 * time.Minute) // Indexes are written once the partition is idle.
 		return int(w.fileSize("/a/t-0/00000000000000000000.index"))
 	})
 	checkTopicSetting(t, topicSetting{
@@ -206,7 +204,7 @@ func TestSegmentSettings(t *testing.T) {
 	})
 }
 
-// syncCount is how often a partition's log was synced since the last forget.
+// syncCount returns how often partition t-0 was synced since resetDiskOps.
 func (w *fixture) syncCount() int {
 	return w.countDiskOps(vfs.OpSync, "/a/t-0/*.log") + w.countDiskOps(vfs.OpSyncFS, "/a*")
 }
@@ -217,7 +215,7 @@ func TestFlushSettings(t *testing.T) {
 		return func(w *fixture) bool {
 			time.Sleep(time.Minute)
 			w.produceValues("t", "first")
-			time.Sleep(7 * time.Second) // It is marked, which comes seldom.
+			time.Sleep(7 * time.Second) // Wait until its recovery point is written, which happens rarely.
 			w.resetDiskOps()
 			w.produceValues("t", "a", "b", "c")
 			time.Sleep(d)
@@ -226,7 +224,7 @@ func TestFlushSettings(t *testing.T) {
 	}
 	checkTopicSetting(t, topicSetting{topic: "flush.messages=3", brokerDefaults: []string{"log.flush.interval.messages=3"}, brokerOptions: lazy}, false, true, within(time.Second))
 	checkTopicSetting(t, topicSetting{topic: "flush.messages=4", brokerOptions: lazy}, false, false, within(time.Second))
-	safe := func(w *fixture) bool { // What was answered with acks=1.
+	safe := func(w *fixture) bool { // safe reports whether a record that was acknowledged with acks=1 is durable.
 		req := produceRequest("t", w.batch(record.BuilderOptions{}, "x"))
 		req.Acks = 1
 		roundTripVersion[*wire.ProduceResponse](w.mainClient(), req, 9)
@@ -249,7 +247,7 @@ func TestFlushSettings(t *testing.T) {
 		brokerDefaults: []string{"log.flush.offset.checkpoint.interval.ms=10000"}, brokerOptions: lazy,
 	}, false, true, within(20*time.Second))
 	checkTopicSetting(t, topicSetting{topic: "durability=os", brokerDefaults: lazy}, true, false, func(w *fixture) bool {
-		time.Sleep(time.Minute + time.Second) // Not when marks are taken.
+		time.Sleep(time.Minute + time.Second) // Avoid the moment at which recovery points are written.
 		w.resetDiskOps()
 		w.produceValues("t", "a")
 		return w.syncCount() > 0
@@ -280,7 +278,7 @@ func TestCompressionSettings(t *testing.T) {
 	}
 }
 
-// Errors of Kafka.
+// Kafka's error codes.
 const (
 	messageTooLarge  = 10
 	invalidTimestamp = 32
@@ -321,7 +319,7 @@ func TestMessageSettings(t *testing.T) {
 		code(func(w *fixture) record.Batch { return w.batch(record.BuilderOptions{}, "no key") }))
 	checkTopicSetting(t, topicSetting{topic: "record.validation=header"}, invalidRecord, 0, code(func(w *fixture) record.Batch {
 		b := w.batch(record.BuilderOptions{}, "x")
-		b[len(b)-1] = 77 // Headers that are not there.
+		b[len(b)-1] = 77 // The record claims headers that it does not have.
 		b.UpdateCRC()
 		return b
 	}))

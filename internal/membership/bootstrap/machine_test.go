@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// TestWaitingNodeExplainsWhy: who cannot found a cluster says why, and what to do.
+// A node that cannot bootstrap a cluster says why, and what to do.
 func TestWaitingNodeExplainsWhy(t *testing.T) {
 	status := func(n int) bootstrap.Status {
 		return bootstrap.Status{Incarnation: fmt.Sprint(n), Address: fmt.Sprintf("10.0.0.%d:9092", n), Node: model.NoNode, Size: 3}
@@ -44,7 +44,7 @@ func TestWaitingNodeExplainsWhy(t *testing.T) {
 	f("10.0.0.2:9092", as(2, func(s *bootstrap.Status) { s.Cluster = "x" }))
 }
 
-// TestRequestEncoding: what nodes ask each other arrives, and what makes no sense is refused.
+// A status request survives encoding, and a malformed one is rejected.
 func TestRequestEncoding(t *testing.T) {
 	me := bootstrap.Status{Incarnation: "a", Address: "10.0.0.1:9092", Promise: &bootstrap.Promise{Cluster: "x", Self: 2}}
 	q, err := bootstrap.EncodeRequest(me)

@@ -15,7 +15,7 @@ import (
 
 var simulationSeeds = flag.Int("world.seeds", 300, "worlds of TestWorlds, times $BARNABAS_WORLDS")
 
-// simulation is nodes on a network that loses and delays, with disks that are replaced.
+// simulation is a set of nodes on a network that loses and delays messages, with disks that get replaced.
 type simulation struct {
 	rng      *rand.Rand
 	now      int
@@ -23,26 +23,26 @@ type simulation struct {
 	inFlight []message
 	faulty   bool
 	wipes    bool
-	voted    map[string]bool // Ids of disks that were in a cluster when another founder was.
+	voted    map[string]bool // Directory ids that were in a cluster together with another initial voter.
 }
 
 type node struct {
 	address      string
 	seeds        []string
-	down         int                // Until then.
-	incarnation  int                // Counts starts.
-	disk         *bootstrap.Promise // What is on it.
-	cluster      string             // That it founded or joined.
+	down         int                // The node is down until this tick.
+	incarnation  int                // The number of starts.
+	disk         *bootstrap.Promise // The promise on its disk.
+	cluster      string             // The cluster that it bootstrapped or joined.
 	bootstrapped bool
 	machine      *bootstrap.Machine // Nil while it is down, or in a cluster.
-	hasInput     bool               // The machine was told something.
+	hasInput     bool               // The machine has received something since its last step.
 }
 
-// message is a question or its answer.
+// message is a status request or its response.
 type message struct {
 	due         int
 	from, to    int
-	incarnation int // Of who asked.
+	incarnation int // The incarnation of the requester.
 	requestID   int
 	address     string
 	isResponse  bool
@@ -60,7 +60,7 @@ func newSimulation(seed uint64, voters, size int, wipes bool) *simulation {
 	all := w.rng.IntN(2) == 0
 	for i, n := range w.nodes {
 		for j, o := range w.nodes {
-			if i != j && (all || j == 0 || i == 0 && j == 1) { // All know all, or one.
+			if i != j && (all || j == 0 || i == 0 && j == 1) { // Every node has all others as seeds, or only one.
 				n.seeds = append(n.seeds, o.address)
 			}
 		}
@@ -77,7 +77,7 @@ func (w *simulation) start(i, voters int) {
 	}
 }
 
-// random draws ids.
+// random is the source of generated ids.
 type random struct{ *rand.Rand }
 
 func (r random) Read(b []byte) (int, error) {
@@ -99,7 +99,7 @@ func (w *simulation) indexOf(address string) int {
 	return slices.IndexFunc(w.nodes, func(n *node) bool { return n.address == address })
 }
 
-// step is a moment of all nodes.
+// step advances all nodes by one tick.
 func (w *simulation) step(voters int) error {
 	w.now++
 	for i, n := range w.nodes {
@@ -142,7 +142,7 @@ func (w *simulation) crash(n *node) {
 	}
 }
 
-// advance lets a node do what follows.
+// advance performs the next step of a node's state machine.
 func (w *simulation) advance(n *node) error {
 	out, err := n.machine.Next(random{w.rng})
 	switch {
@@ -162,7 +162,7 @@ func (w *simulation) advance(n *node) error {
 	case out.Bootstrap:
 		return w.bootstrapCluster(n)
 	case out.Join != "":
-		// A cluster takes nodes once most of its members are there.
+		// A cluster accepts nodes once a majority of its voters is up.
 		if o := w.nodes[w.indexOf(out.Join)]; o.down < w.now && o.cluster != "" && w.hasMajority(o.cluster) {
 			n.cluster, n.machine = o.cluster, nil
 		}
@@ -172,7 +172,7 @@ func (w *simulation) advance(n *node) error {
 	return nil
 }
 
-// pollPeers lets a node ask all others that it knows.
+// pollPeers sends a status request to every node that node i knows.
 func (w *simulation) pollPeers(i int) {
 	n := w.nodes[i]
 	for _, to := range slices.Compact(slices.Sorted(slices.Values(append(n.machine.Addresses(), n.seeds...)))) {
@@ -195,7 +195,7 @@ func (w *simulation) bootstrapCluster(n *node) error {
 	return nil
 }
 
-// hasMajority reports whether most members of a cluster have founded it, and have their disks.
+// hasMajority reports whether a majority of a cluster's voters have bootstrapped it and still have their disks.
 func (w *simulation) hasMajority(cluster string) bool {
 	have, want := 0, 0
 	for _, n := range w.nodes {
@@ -237,7 +237,7 @@ func (w *simulation) deliver(l message) {
 	w.send(l)
 }
 
-// check says whether there are two clusters. One that has lost most of its disks is none.
+// check fails if there are two clusters. One that has lost a majority of its disks does not count.
 func (w *simulation) check() error {
 	clusters := map[string]bool{}
 	for _, n := range w.nodes {
@@ -256,14 +256,13 @@ func (w *simulation) settled() bool {
 	return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.cluster == "" || n.cluster != w.nodes[0].cluster }) && w.hasMajority(w.nodes[0].cluster)
 }
 
-// lostMajority reports whether a cluster was founded and then lost most of its disks: only an
-// administrator can say that nothing was in it.
+// lostMajority reports whether a cluster was bootstrapped and then lost a majority of its disks. Only an
+// administrator can decide that it held no data.
 func (w *simulation) lostMajority() bool {
 	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.cluster != "" && !w.hasMajority(n.cluster) })
 }
 
-// TestSimulation: nodes that found a cluster never make two, and always one once the faults
-// are over and all live.
+// Bootstrapping nodes never form two clusters, and always form one once the faults end and all nodes are up.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	abandoned := 0
@@ -283,7 +282,7 @@ func TestSimulation(t *testing.T) {
 			}
 		}
 		switch {
-		case w.settled() || size > voters: // Too many may be refused.
+		case w.settled() || size > voters: // With too many nodes, bootstrapping may be rejected.
 		case w.wipes && w.lostMajority():
 			abandoned++
 		default:

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 )
 
-// fakeDNS is what DNS says.
+// fakeDNS is a Resolver with fixed records.
 type fakeDNS struct {
 	hosts   map[string][]string
 	records map[string][]*net.SRV
@@ -43,8 +43,7 @@ func (z *fakeDNS) LookupSRV(_ context.Context, service, proto, name string) (str
 	return name, z.records[name], nil
 }
 
-// TestSeedsResolveToAllAddresses: a place stands for all addresses that it has, and one that DNS does not know
-// hides no other.
+// A seed resolves to all of its addresses, and an unknown name does not hide the others.
 func TestSeedsResolveToAllAddresses(t *testing.T) {
 	z := &fakeDNS{
 		hosts: map[string][]string{"kafka-headless": {"10.0.0.1", "::ffff:10.0.0.2", "fd00::3"}, "a.example.com": {"10.0.0.7"}, "b.example.com": {"10.0.0.8"}},
@@ -69,7 +68,7 @@ func TestSeedsResolveToAllAddresses(t *testing.T) {
 	f("", "DNS does not know _x._tcp.example.com yet", "srv:_x._tcp.example.com")
 }
 
-// TestLookupsAreRateLimited: names are looked up anew, though not for each of many tries in a second.
+// Names are resolved again, but at most once a second.
 func TestLookupsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		z := &fakeDNS{hosts: map[string][]string{}}

@@ -26,7 +26,7 @@ type fakeNetwork struct {
 	transports map[string]*fakeTransport
 }
 
-// fakeTransport is the end of one node. What nobody takes in time is lost, as by UDP.
+// fakeTransport is one node's end of a fakeNetwork. As with UDP, packets are lost if its queue is full.
 type fakeTransport struct {
 	network *fakeNetwork
 	port    int
@@ -94,7 +94,7 @@ func (e *fakeTransport) Shutdown() error {
 	return nil
 }
 
-// startGossip starts a node that knows the address by which the first one gossips.
+// startGossip starts a node that knows the gossip address of the first node.
 func startGossip(t *testing.T, a *fakeNetwork, name string, key []byte, tags discovery.Tags) (*discovery.Gossip, func()) {
 	t.Helper()
 	g, err := discovery.NewGossip(discovery.GossipOptions{
@@ -113,7 +113,7 @@ func startGossip(t *testing.T, a *fakeNetwork, name string, key []byte, tags dis
 	}
 }
 
-// TestGossipSpreadsAddresses: nodes hear where the others are by now, and nothing from who has another key.
+// Nodes learn each other's current addresses, and exchange nothing with a node that has another key.
 func TestGossipSpreadsAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, key := &fakeNetwork{transports: map[string]*fakeTransport{}}, make([]byte, 32)
@@ -145,7 +145,7 @@ func TestGossipSpreadsAddresses(t *testing.T) {
 		}
 		stop2()
 		moved, stop5 := startGossip(t, network, "e", key, at("10.0.0.9:9092", 2, "x"))
-		awaitAddresses(moved, "") // Of two clusters.
+		awaitAddresses(moved, "") // It sees two clusters, so it returns no address.
 		awaitAddresses(one, "x", "10.0.0.9:9092")
 		if got := one.Address("x", 2) + one.Address("x", 3); got != "10.0.0.9:9092" {
 			t.Errorf("node 2 is at %q", got)
@@ -154,11 +154,11 @@ func TestGossipSpreadsAddresses(t *testing.T) {
 		stop3()
 		stop4()
 		stop5()
-		time.Sleep(time.Minute) // Memberlist's last questions wait for their answers.
+		time.Sleep(time.Minute) // Let memberlist's last probes time out.
 	})
 }
 
-// TestOversizedTagsAreRejected: what does not fit into a datagram is refused.
+// Tags that do not fit into a gossip packet are rejected.
 func TestOversizedTagsAreRejected(t *testing.T) {
 	_, err := discovery.NewGossip(discovery.GossipOptions{Listen: "127.0.0.1:1", Tags: discovery.Tags{Address: fmt.Sprintf("%500d:1", 1)}})
 	if err == nil {

@@ -1,6 +1,6 @@
 package peers
 
-// AddressCount is how many addresses are remembered.
+// AddressCount returns how many addresses are remembered.
 func (p *Peers) AddressCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// network is nodes at the other end of pipes, by address.
+// network simulates nodes at the other end of pipes, by address.
 type network struct {
 	sync.Mutex
 	state map[string]state
@@ -28,7 +28,7 @@ type state int
 const (
 	refusing state = iota
 	responding
-	silent // Takes connections and never answers.
+	silent // Accepts connections and never responds.
 	unreachable
 )
 
@@ -69,8 +69,8 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 	return ours, nil
 }
 
-// serve answers in order; fetches that may wait do it for ever, and so does what comes
-// behind them. Of a node that is silent it reads on.
+// serve responds in order. A long-polling fetch never gets a response, and neither does any request after it. A
+// silent node keeps reading.
 func (n *network) serve(address string, nc net.Conn) {
 	for waits := false; ; {
 		var size [4]byte
@@ -110,7 +110,7 @@ func (n *network) serve(address string, nc net.Conn) {
 	}
 }
 
-// withPeers runs a test in a bubble, and holds Close to leaving nothing behind.
+// withPeers runs a test in a synctest bubble, and checks that Close leaves nothing running.
 func withPeers(t *testing.T, do func(*testing.T, *network, *peers.Peers)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -130,7 +130,7 @@ func sendHeartbeat(t *testing.T, p *peers.Peers, address string) error {
 	return err
 }
 
-// Who waits for a node that is elsewhere by now is told, and the address is as good as new.
+// Forget fails the requests in flight, and the address can be used again without backoff.
 func TestForgetFailsRequestsInFlight(t *testing.T) {
 	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		for _, s := range []state{unreachable, silent} {
@@ -149,7 +149,7 @@ func TestForgetFailsRequestsInFlight(t *testing.T) {
 	})
 }
 
-// New requests take new connections, and those under way keep theirs until the node is elsewhere.
+// After Redial, new requests use new connections. Requests in flight keep theirs until Forget.
 func TestRedialKeepsRequestsInFlight(t *testing.T) {
 	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		n.setState("a", silent)
@@ -171,8 +171,7 @@ func TestRedialKeepsRequestsInFlight(t *testing.T) {
 	})
 }
 
-// An address that refused is left alone for a while that doubles, and who asks
-// meanwhile is told at once; when it is back it is as good as any.
+// A failed address has an exponential backoff, during which requests fail at once. A success resets it.
 func TestFailedAddressBacksOff(t *testing.T) {
 	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		wait := 50 * time.Millisecond
@@ -202,8 +201,7 @@ func TestFailedAddressBacksOff(t *testing.T) {
 	})
 }
 
-// While one looks whether a node is back that does not even refuse, nobody else
-// waits for it.
+// While one request probes an unreachable node, no other request waits for that node.
 func TestOnlyOneRequestProbes(t *testing.T) {
 	for name, s := range map[string]state{"vanished": unreachable, "silent": silent} {
 		t.Run(name, func(t *testing.T) {
@@ -237,8 +235,7 @@ func TestOnlyOneRequestProbes(t *testing.T) {
 	}
 }
 
-// Who gives up says nothing about the peer; one who looked whether it is back lets
-// the next one look.
+// A canceled request does not count as a failure of the peer, and a canceled probe lets the next request probe.
 func TestCancellationIsNotAPeerFailure(t *testing.T) {
 	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		if err := sendHeartbeat(t, p, "a"); err == nil {
@@ -258,8 +255,7 @@ func TestCancellationIsNotAPeerFailure(t *testing.T) {
 	})
 }
 
-// A fetch that waits at the peer delays no heartbeat, and no report of what is here: it
-// is given up at last.
+// A long-polling fetch delays neither heartbeats nor offset reports, and eventually times out.
 func TestWaitingFetchDelaysNoOtherRequest(t *testing.T) {
 	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		n.setState("a", responding)
@@ -294,7 +290,7 @@ func TestWaitingFetchDelaysNoOtherRequest(t *testing.T) {
 	})
 }
 
-// Addresses that nobody uses any more are forgotten at last.
+// The number of remembered idle addresses is bounded.
 func TestIdleAddressesAreEvicted(t *testing.T) {
 	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		for i := range 600 {

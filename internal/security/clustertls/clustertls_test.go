@@ -40,16 +40,17 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// senderTo is that of the controller of epoch 1.
+// senderTo returns the Sender of the controller of epoch 1.
 func senderTo(k *Manager) Sender {
 	return func(q []byte) ([]byte, error) { return k.Handle(q, 1), nil }
 }
 
-// accept returns one end of a connection to a node, and what that is shown by it: nil if it refuses.
+// accept returns the client end of a connection to a node, and the certificate that the node verifies on it, or nil
+// if it rejects the client.
 func accept(k *Manager) (net.Conn, <-chan *x509.Certificate) {
 	near, out := net.Pipe()
 	in, far := net.Pipe()
-	go func() { io.Copy(in, out); in.Close() }() // Both ends write at once where one refuses.
+	go func() { io.Copy(in, out); in.Close() }() // Both ends write at once when one rejects the handshake.
 	go func() { io.Copy(out, in); out.Close() }()
 	presented := make(chan *x509.Certificate, 1)
 	go func() {
@@ -80,7 +81,7 @@ func TestOnlyNodesWithTheKeyConnect(t *testing.T) {
 	for _, unverified := range []*tls.Config{{}, other.ServerConfig()} {
 		unverified.InsecureSkipVerify = true
 		c, presented := accept(b)
-		_ = tls.Client(c, unverified).Handshake() // It hears of a refusal later.
+		_ = tls.Client(c, unverified).Handshake() // In TLS 1.3, the client learns of a rejection only later.
 		if <-presented != nil {
 			t.Error("a client without the key is let in")
 		}
@@ -166,7 +167,7 @@ func TestInvalidKeyTransferIsRejected(t *testing.T) {
 
 const fileOfVersion1 = `{"version":1,"step":3,"key":"AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE="}`
 
-// A file that cannot be read never makes a node plain.
+// A damaged key file is an error, and never makes a node fall back to plaintext.
 func TestDamagedKeyFileIsAnError(t *testing.T) {
 	f := func(text, want string) {
 		t.Helper()

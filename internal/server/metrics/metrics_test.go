@@ -18,7 +18,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write docs/operating/metrics.md anew")
 
-// What the cluster has decided shows as trouble.
+// Partitions are counted as under-replicated, at or under min ISR, or leaderless from their metadata.
 func TestPartitionCounts(t *testing.T) {
 	f := func(isr, replicas, minISR int, want partitionCounts) {
 		t.Helper()
@@ -33,7 +33,7 @@ func TestPartitionCounts(t *testing.T) {
 		}
 	}
 	f(1, 1, 1, partitionCounts{leaders: 1})
-	f(1, 1, 2, partitionCounts{leaders: 1}) // No more replicas than it has are asked for.
+	f(1, 1, 2, partitionCounts{leaders: 1}) // min.insync.replicas is capped at the replication factor.
 	f(3, 3, 2, partitionCounts{leaders: 1})
 	f(2, 3, 2, partitionCounts{leaders: 1, underReplicated: 1, atMinISR: 1})
 	f(1, 3, 2, partitionCounts{leaders: 1, underReplicated: 1, underMinISR: 1})
@@ -91,7 +91,7 @@ func TestSinkEscapesEveryLabel(t *testing.T) {
 	}
 }
 
-// Every metric has a name as Prometheus wants it, a sentence, and one place.
+// Every metric has a unique name that follows Prometheus' conventions, and a help text.
 func TestMetricNamesAndHelp(t *testing.T) {
 	unit := regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
 	seen := map[string]bool{}
@@ -103,7 +103,7 @@ func TestMetricNamesAndHelp(t *testing.T) {
 		if !strings.HasSuffix(m.help, ".") || len(m.help) < 15 {
 			t.Errorf("%s: no sentence: %q", m.name, m.help)
 		}
-		// What it is, and behind it when to do what.
+		// The help says what the metric is, and then what to do about it.
 		if what := strings.TrimSuffix(m.help, " Shown with metrics.partitions=true."); !strings.Contains(what, ". ") && !strings.Contains(what, ": ") {
 			t.Errorf("%s: its help does not say what to do: %q", m.name, m.help)
 		}
@@ -118,8 +118,7 @@ func TestMetricNamesAndHelp(t *testing.T) {
 
 const metricsPage = "../../../docs/operating/metrics.md"
 
-// TestMetricsPage: the page that operators read is made of the tables that the
-// broker runs by.
+// docs/operating/metrics.md is generated from the metric tables.
 func TestMetricsPage(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(`# Metrics

@@ -116,14 +116,14 @@ func TestRecoveryPointsAreInvalidAfterKafkaRan(t *testing.T) {
 		}
 		check(true)
 	}
-	// Kafka ran here: it writes its recovery points when it stops.
+	// Kafka has run on the directory: it writes its recovery points at shutdown.
 	if err := d.WriteCheckpoint(RecoveryPointFile, Offsets{p: 10}); err != nil {
 		t.Fatal(err)
 	}
 	check(false)
 }
 
-// TestCrashBetweenRecoveryPointFiles stops between the two writes of marks and recovery points.
+// A failure between writing barnabas-marks and Kafka's checkpoint leaves the recovery points valid.
 func TestCrashBetweenRecoveryPointFiles(t *testing.T) {
 	mem := vfs.NewMem()
 	p := model.Partition{Topic: "t"}
@@ -201,8 +201,7 @@ func TestCreateRenameAndRemoveLog(t *testing.T) {
 	}
 }
 
-// TestReserveIsSpentAndRestored fills a disk: checkpoints go on, and the reserve comes back with
-// the space.
+// On a full disk, checkpoints use the reserve, which is restored once there is space.
 func TestReserveIsSpentAndRestored(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetCapacity(64 << 20)
@@ -260,7 +259,7 @@ func FuzzFiles(f *testing.F) {
 	})
 }
 
-// A damaged checkpoint ends a start only where nothing else knows what it said.
+// A damaged checkpoint fails the startup only if no other file has its information.
 func TestDamagedCheckpoints(t *testing.T) {
 	fs := vfs.NewMem()
 	f := func(file string, known bool, want string) {

@@ -11,8 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A copy becomes the log, durably, and says where it comes from until it is told that
-// the move is over.
+// A future replica durably becomes the log, and records its source directory until the move is complete.
 func TestPromoteFutureIsDurable(t *testing.T) {
 	mem := vfs.NewMem()
 	random := rand.NewChaCha8([32]byte{9})
@@ -57,7 +56,7 @@ func TestPromoteFutureIsDurable(t *testing.T) {
 	}
 }
 
-// Kafka does not move partitions whose copy would have too long a name.
+// Kafka does not move a partition if the name of its future replica would be too long.
 func TestFutureNameFits(t *testing.T) {
 	f := func(length int, want bool) {
 		t.Helper()
@@ -73,8 +72,7 @@ func TestFutureNameFits(t *testing.T) {
 	f(249, false)
 }
 
-// Check tells a directory that works from one that was taken away, replaced or
-// broke.
+// Check detects a directory that has failed, was replaced or was removed.
 func TestCheckDetectsFailedOrReplacedDirectory(t *testing.T) {
 	mem := vfs.NewMem()
 	random := rand.NewChaCha8([32]byte{9})

@@ -14,13 +14,14 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// framed puts length and checksum before a body.
+// framed prefixes a body with its length and checksum.
 func framed(body []byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
 	return append(binary.BigEndian.AppendUint32(b, crc32.Checksum(body, castagnoli)), body...)
 }
 
-// frameOf is a frame as docs/formats says it: a version, a number, and for x-3 a gain of one byte, which is that number.
+// frameOf builds a frame as docs/formats specifies it: a version, a number, and a one-byte entry for x-3 that holds
+// that number.
 func frameOf(version, number string) []byte {
 	body, _ := hex.DecodeString(version + "00000000000000" + number +
 		"070000000000000000000000000000ff" + "00000003" + "0000000000000009" + "ffffffff" + "0001" + "00000001" + "78" + number)
@@ -52,7 +53,7 @@ func TestParseJournal(t *testing.T) {
 	f(nil, ErrDamaged.Error(), framed(one[frameHeaderBytes:len(one)-1]))
 }
 
-// No journal, with checksums that are right or not, gives more than it has.
+// Whether or not its checksums are right, a journal never yields more bytes than it has.
 func FuzzJournal(f *testing.F) {
 	f.Add(frameOf("01", "01")[frameHeaderBytes:])
 	f.Add(frameOf("01", "01"))

@@ -10,8 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// TestFullDiskWithoutPreallocation: where no space can be set aside, records are taken all the same,
-// refused when the disk is full, and taken again when there is space.
+// Without preallocation there is no reserve, but a full disk is still detected, and so is new space.
 func TestFullDiskWithoutPreallocation(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetLimitedFeatures()
@@ -38,8 +37,7 @@ func TestFullDiskWithoutPreallocation(t *testing.T) {
 	}
 }
 
-// TestSyncAllWithoutSyncFS: a file system whose one call for all does nothing gets
-// each file synced.
+// If the file system has no working syncfs, SyncAll syncs each file.
 func TestSyncAllWithoutSyncFS(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetLimitedFeatures()

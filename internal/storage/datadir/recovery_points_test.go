@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Marks are about one directory, under whatever name; what they say of a copy
-// may be too much.
+// Recovery points stay valid if the directory is renamed. In a copy they are invalid, because they may cover data
+// that it lacks.
 func TestRecoveryPointsAreInvalidInACopy(t *testing.T) {
 	at := filepath.Join(t.TempDir(), "data")
 	known := func(path string, want bool) {

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A file system that does not rename the directory of a log (overlayfs, for what
-// came with the image) loses nothing of it, wherever the power is cut.
+// If the file system cannot rename a log's directory (overlayfs, for directories of the image), no data is lost at
+// any crash point.
 func TestRenameFallsBackToCopy(t *testing.T) {
 	p, id := model.Partition{Topic: "x"}, model.TopicID{7}
 	content := bytes.Repeat([]byte("x"), 300_000)

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// The cheaper way is found, and found again when it changes.
+// The strategy finds the cheaper method, and adapts when the costs change.
 func TestSyncStrategyAdaptsToTheDisk(t *testing.T) {
 	f := func(name string, n int, each, all time.Duration, want bool) {
 		t.Helper()
 		var c SyncStrategy
 		used := map[bool]int{}
 		for i := range 4000 {
-			if i == 2000 { // Another disk, in effect: forget what was counted, not what was learned.
+			if i == 2000 { // The disk's costs change here. Reset the counts, but not the strategy.
 				clear(used)
 			}
 			e, a := each, all
@@ -38,7 +38,7 @@ func TestSyncStrategyAdaptsToTheDisk(t *testing.T) {
 	f("a disk that syncs for free", 16, time.Microsecond, 200*time.Microsecond, false)
 }
 
-// Nobody waits for thousands of syncs that are made to see what one costs.
+// A group of thousands of files is never synced file by file just to measure the cost.
 func TestLargeGroupsAreNotUsedForTrials(t *testing.T) {
 	var c SyncStrategy
 	for i := range 1000 {
