@@ -310,7 +310,7 @@ func (c *Config) Check() error {
 		{c.Producer.HighWatermark <= 0 || c.Consumer.HighWatermark <= 0 || c.Store.HighWatermark <= 0, "producer/high_watermark, consumer/high_watermark and store/high_watermark must be above 0"},
 		{c.Producer.MinAcks < -1, "producer/min_acks must be -1, for none, or more"},
 		{c.Producer.MaxRecords <= 0 || c.Producer.MaxBytes <= 0, "producer/max_unacked_records and max_unacked_bytes must be above 0"},
-		{c.Consumer.Positions != "" && c.Consumer.Group != "", "consumer/positions and consumer/group keep the same: one of them is enough"},
+		{c.Consumer.Positions != "" && c.Consumer.Group != "", "consumer/positions and consumer/group both store the positions: set only one of them"},
 		{c.Store.DiskPercent < 0 || c.Store.DiskPercent > 99, "store/retention_disk_percent must be from 0, for off, to 99"},
 		{c.Store.SegmentBytes < 1<<20 || c.Store.SegmentBytes > 1<<31-1, "store/segment_bytes must be from 1 MiB to below 2 GiB"},
 		{c.Store.RetentionSize < 0, "store/retention_bytes must be 0, for all, or more"},

@@ -49,7 +49,7 @@ nobody
 		t.Error(diff)
 	}
 	if want := []string{"beacon/colour", "nobody/knows"}; !slices.Equal(got.Unknown(), want) {
-		t.Errorf("unknown are %v", got.Unknown())
+		t.Errorf("unknown keys: %v", got.Unknown())
 	}
 }
 
@@ -57,11 +57,12 @@ nobody
 func TestConfigWithMark(t *testing.T) {
 	got, err := ParseConfig([]byte("\ufeffbeacon\r\n    interval = 50\r\n"))
 	if err != nil || got.Beacon.Interval != 50*time.Millisecond || len(got.Unknown()) > 0 {
-		t.Errorf("the interval is %v, unknown are %q, %v", got.Beacon.Interval, got.Unknown(), err)
+		t.Errorf("the interval is %v, unknown keys: %q, %v", got.Beacon.Interval, got.Unknown(), err)
 	}
 }
 
-// Times and sizes are numbers, or have units. A month in milliseconds is more than C's numbers hold.
+// Durations and sizes are plain numbers or have units. A month in milliseconds overflows the C implementation's
+// integers.
 func TestConfigUnits(t *testing.T) {
 	c := DefaultConfig()
 	for _, set := range [][2]string{
@@ -125,15 +126,15 @@ func TestConfigErrors(t *testing.T) {
 	c := DefaultConfig()
 	for _, pair := range [][2]string{{public, secret}, {public, ""}, {"", secret}, {"short", secret}, {public, strings.Repeat("~", 40)}} {
 		if c.Public, c.Secret = pair[0], pair[1]; !errors.Is(c.Check(), ErrConfig) {
-			t.Errorf("%q are the keys of a mesh", pair)
+			t.Errorf("%q were accepted as mesh keys", pair)
 		}
 	}
 	if _, err := LoadConfig(t.TempDir() + "/none"); !errors.Is(err, ErrConfig) || !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a file that is not there: %v", err)
+		t.Errorf("missing file: %v", err)
 	}
 }
 
-// Each key is in the documentation.
+// Every key is documented.
 func TestKeysAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/dafka.md")
 	if err != nil {
@@ -141,12 +142,12 @@ func TestKeysAreDocumented(t *testing.T) {
 	}
 	for _, k := range DefaultConfig().keys() {
 		if k.path != "test/verbose" && !strings.Contains(string(page), k.path) {
-			t.Errorf("docs/dafka.md does not tell of %s", k.path)
+			t.Errorf("docs/dafka.md does not mention %s", k.path)
 		}
 	}
 }
 
-// FuzzParseConfig: whatever a file says, it is refused or makes sense.
+// FuzzParseConfig checks that any input is either rejected or yields a valid configuration.
 func FuzzParseConfig(f *testing.F) {
 	f.Add([]byte("beacon\n    interval = 50\n"))
 	f.Add([]byte("curve\n    public_key = x\n"))
@@ -154,7 +155,7 @@ func FuzzParseConfig(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		c, err := ParseConfig(text)
 		if err == nil && (c.Check() != nil || c.Beacon.Interval <= 0) {
-			t.Errorf("%q makes %+v", text, c)
+			t.Errorf("%q yields %+v", text, c)
 		}
 	})
 }

@@ -74,7 +74,7 @@ type Consumer struct {
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
-	closed  func(context.Context) error // Runs end once.
+	closed  func(context.Context) error // Runs shutDown once.
 }
 
 // inletOfRecords is the index of a consumer's only inlet.

@@ -57,7 +57,7 @@ func openOutbox(dir, topic string, sync bool) (*outbox, string, *rfc46.ProducerS
 	}
 	lock, err := vfs.OS{}.Lock(filepath.Join(dir, ".lock"))
 	if err != nil {
-		return nil, "", nil, fmt.Errorf("%w: %s: another producer has it, or: %w", ErrDir, dir, err)
+		return nil, "", nil, fmt.Errorf("%w: %s: cannot lock it, another producer may be using it: %w", ErrDir, dir, err)
 	}
 	o := &outbox{lock: lock, sync: sync, build: record.NewBuilder(record.BuilderOptions{})}
 	address, state, err := o.open(dir, topic)

@@ -10,8 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// TestObserverIsBounded: strangers who come and go, and say much, do not make an
-// observer remember ever more.
+// An observer's memory stays bounded, however many untrusted peers connect and subscribe.
 func TestObserverIsBounded(t *testing.T) {
 	c := alone()
 	o, err := Observe(c, nil)
@@ -32,10 +31,10 @@ func TestObserverIsBounded(t *testing.T) {
 		topics += len(s.topics)
 	}
 	if len(o.heard) > 200 || topics != o.topics {
-		t.Errorf("%d connections that have ended are remembered, %d topics, counted %d", len(o.heard), topics, o.topics)
+		t.Errorf("%d closed connections are retained, %d topics, counted %d", len(o.heard), topics, o.topics)
 	}
 	m := rfc46.Message{Kind: rfc46.DirectHead, Subject: []byte("a"), Address: []byte("b"), Sequence: 6}
-	o.headLocked(&m, "") // Nobody knows who.
+	o.headLocked(&m, "") // The sender is unknown.
 	for i := range 1000 {
 		o.headLocked(&m, strconv.Itoa(i))
 	}
@@ -45,7 +44,7 @@ func TestObserverIsBounded(t *testing.T) {
 	}
 }
 
-// alone is a configuration without a tower.
+// configWithoutTower returns a configuration without a tower.
 func alone() *Config {
 	c := DefaultConfig()
 	c.Beacon.Sub, c.Beacon.Pub, c.Beacon.Bind = []string{"tcp://127.0.0.1:1"}, []string{"tcp://127.0.0.1:1"}, "tcp://127.0.0.1:*"

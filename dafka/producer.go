@@ -58,7 +58,7 @@ type Producer struct {
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
-	closed  func(context.Context) error // Runs end once.
+	closed  func(context.Context) error // Runs shutDown once.
 }
 
 // NewProducer joins a mesh. No other node has to be running yet. The producer gets a new address, and therefore a

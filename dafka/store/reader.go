@@ -20,7 +20,7 @@ import (
 // readBytes limits one read of a log, so that requests take turns.
 const readBytes = 512 << 10
 
-// reader is the node that serves fetches; see [mesh.Desk].
+// reader is the node that serves fetches; see [mesh.FetchServer].
 type reader struct {
 	*mesh.Desk
 	logs *storelog.Logs

@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// TestHeldIsBounded: while the disk stands still, a store takes in as much as it
-// may hold, and no more, whatever is published; then it goes on.
+// While the disk is stalled, a store buffers no more than its backlog limit, however much is published. It resumes
+// when the disk does.
 func TestHeldIsBounded(t *testing.T) {
 	c := dafka.DefaultConfig()
 	c.Tower.Sub, c.Tower.Pub, c.Beacon.Bind, c.Beacon.Address = "tcp://127.0.0.1:*", "tcp://127.0.0.1:*", "tcp://127.0.0.1:*", "127.0.0.1"
@@ -67,7 +67,7 @@ func TestHeldIsBounded(t *testing.T) {
 		s.writer.mu.Unlock()
 	}
 	if n := s.Stats().Records; n != 0 {
-		t.Errorf("%d records are stored on a disk that stands still", n)
+		t.Errorf("%d records are stored although the disk is stalled", n)
 	}
 	close(goes)
 	if err := p.Close(ctx); err != nil {
@@ -78,8 +78,7 @@ func TestHeldIsBounded(t *testing.T) {
 	}
 }
 
-// TestTooManyProducers: a store that has no space for another producer says so,
-// and not at each of its records.
+// A store that has reached its partition limit logs that, but not for every record.
 func TestTooManyProducers(t *testing.T) {
 	logs, err := storelog.Open("/store", storelog.Options{FS: vfs.NewMem()})
 	if err != nil {
@@ -99,15 +98,15 @@ func TestTooManyProducers(t *testing.T) {
 	}
 	publish("A", 0)
 	if n := told(); n != 0 {
-		t.Error("said with space for all")
+		t.Error("logged although the limit is not reached")
 	}
 	publish("B", 0)
 	publish("B", 1)
 	if n := told(); n != 1 {
-		t.Errorf("said %d times: %s", n, &said)
+		t.Errorf("logged %d times: %s", n, &said)
 	}
 	publish("B", 2)
 	if n := told(); n != 1 {
-		t.Errorf("said %d times within a minute", n)
+		t.Errorf("logged %d times within a minute", n)
 	}
 }

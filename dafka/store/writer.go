@@ -33,7 +33,7 @@ type writer struct {
 	work     rfc46.Work
 	storing  []*zmtp.Batch
 	outcomes []storelog.Outcome
-	// turnedAway is the number of rejected messages when that was last logged, at turnedAwayAt.
+	// rejectedLogged is the number of rejected messages when that was last logged, at rejectedLoggedAt.
 	turnedAway   uint64
 	turnedAwayAt time.Time
 }

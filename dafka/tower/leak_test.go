@@ -13,10 +13,10 @@ import (
 	"github.com/barnabas-log/barnabas/dafka/tower"
 )
 
-// TestMain looks for goroutines that Close, or an error, left behind.
+// TestMain checks for goroutines that Close, or a failed constructor, left behind.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestNothingIsLeft: nodes of all roles end with Close, in whatever they are.
+// Close stops all goroutines of every role, whatever state the node is in.
 func TestNothingIsLeft(t *testing.T) {
 	c := dafka.DefaultConfig()
 	const local = "tcp://127.0.0.1:*"
@@ -34,7 +34,7 @@ func TestNothingIsLeft(t *testing.T) {
 	p, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: c})
 	must(t, err)
 	var consumers []*dafka.Consumer
-	for range 2 { // One reads, the other does not, and is full.
+	for range 2 { // One consumer reads. The other does not, so its queue fills up.
 		x, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: c})
 		must(t, err)
 		must(t, x.Subscribe("letters"))
@@ -58,7 +58,7 @@ func TestNothingIsLeft(t *testing.T) {
 	refused(t, c)
 }
 
-// refused makes nodes that cannot be.
+// checkFailedStarts creates nodes whose constructors must fail.
 func refused(t *testing.T, c *dafka.Config) {
 	taken, err := tower.New(c, nil)
 	must(t, err)
@@ -73,11 +73,11 @@ func refused(t *testing.T, c *dafka.Config) {
 	_, w := tower.New(&bad, nil)
 	for _, err := range []error{p, x, o, s, w} {
 		if err == nil {
-			t.Error("two listen at one endpoint")
+			t.Error("two towers listen on one endpoint")
 		}
 	}
 	bad.Beacon.Bind, bad.Tower.Pub = "tcp://127.0.0.1:*", "tcp://127.0.0.1:*"
-	again, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: &bad}) // The directory is free.
+	again, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: &bad}) // The failed producer has released the directory.
 	must(t, err)
 	must(t, again.Close(t.Context()))
 }

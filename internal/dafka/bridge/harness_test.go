@@ -20,8 +20,8 @@ import (
 
 var now = time.UnixMilli(1_700_000_000_000)
 
-// cluster is a metadata image that changes by what the controller decides, and
-// partitions in memory that follow it.
+// testCluster is a metadata image to which the controller's records are applied, and in-memory partitions that
+// follow it.
 type cluster struct {
 	*testing.T
 	config *config.Broker
@@ -60,14 +60,14 @@ func (c *cluster) apply(records []metadata.Record, err error) {
 	}
 }
 
-// producers tells the cluster of Dafka producers.
+// addProducers registers Dafka producers for a topic.
 func (c *cluster) producers(topic string, addresses ...string) {
 	c.Helper()
 	records, errs := c.rules.DafkaProducers(c.image(), []controller.DafkaTopic{{Name: topic, Producers: addresses}}, 1000)
 	c.apply(records, errs[0])
 }
 
-// topic makes one of Kafka's, with configs in pairs.
+// createTopic creates a Kafka topic. configs holds key and value pairs.
 func (c *cluster) topic(name string, partitions int32, configs ...string) {
 	c.Helper()
 	s := controller.TopicSpec{Name: name, Partitions: partitions, Replication: 1}
@@ -98,7 +98,7 @@ func (c *cluster) delete(topic string) {
 	c.apply(records, errs[0])
 }
 
-// find gives a partition, and makes it if need be, as replicas do.
+// find returns a partition and creates it if needed, as the replica manager does.
 func (c *cluster) find(id model.TopicID, p model.Partition) (*partition.Partition, error) {
 	if c.missing[p] {
 		return nil, partition.ErrOffline
@@ -145,7 +145,7 @@ func (c *cluster) open(dir string, p model.Partition, overrides map[string]strin
 	return x
 }
 
-// bridge is one without a mesh.
+// bridge returns a bridge that is not connected to a mesh.
 func (c *cluster) bridge() *Bridge {
 	b := &Bridge{o: Options{
 		Config: dafka.DefaultConfig(), Self: 1, Partition: c.find, Rules: c.rules, MaxPartitions: 1000,

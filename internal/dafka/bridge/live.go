@@ -30,7 +30,7 @@ type feed struct {
 	l    *live
 	part *part
 	next uint64               // Next sequence to publish; owned by run.
-	need *partition.FetchWait // The registered wait for data, or nil; used by run and forget.
+	need *partition.FetchWait // The registered wait for data, or nil; used by run and stopAll.
 	due  bool                 // It is in live.due.
 	over bool                 // No longer published.
 }
@@ -131,7 +131,7 @@ func (l *live) take() []*feed {
 func (l *live) publish(f *feed) {
 	seen, err := f.part.replica.State(model.NoEpoch)
 	if err != nil || l.isOver(f) {
-		return // heads retries the feed unless it has ended.
+		return // publishHeads retries the feed unless it has ended.
 	}
 	end := uint64(seen.LastStable)
 	f.next = max(f.next, uint64(seen.Start))

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// published is a partition with what consumers of the mesh must see of it.
+// published is a published partition and the records that mesh consumers must see.
 type published struct {
 	*cluster
 	part *part
@@ -35,7 +35,7 @@ func (p *published) plain(codec record.Codec, values ...string) {
 	p.want = append(p.want, values...)
 }
 
-// transaction appends a batch; what it is worth shows later.
+// transaction appends a transactional batch, whose outcome is decided later.
 func (p *published) transaction(id model.ProducerID, sequence int32, values ...string) {
 	p.Helper()
 	pr := &record.Producer{ID: id, Sequence: sequence}
@@ -77,13 +77,12 @@ func (p *published) read(s *pages, from, to int) (got []string) {
 	return got
 }
 
-// TestPages: consumers of the mesh see a published partition without holes, and
-// nothing of transactions that are open or were aborted. Seeded.
+// Mesh consumers see a published partition without gaps, and no records of open or aborted transactions.
 func TestPages(t *testing.T) {
 	for seed := range uint64(12) {
 		p := newPublished(t)
 		r := rand.New(rand.NewPCG(seed, 1))
-		open := map[model.ProducerID][]int{} // The sequences of transactions.
+		open := map[model.ProducerID][]int{} // The sequences written by each open transaction.
 		wrote := map[model.ProducerID]int32{}
 		for i := range 200 {
 			id := model.ProducerID(1 + r.IntN(3))
@@ -124,8 +123,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// TestPagesOfProducers: what a Dafka producer left out for good is a hole, and what
-// retention took is out of range.
+// Records that a Dafka producer has permanently lost are a gap, and those that retention deleted are out of range.
 func TestPagesOfProducers(t *testing.T) {
 	c := newCluster(t)
 	c.producers("letters", "A")
@@ -168,11 +166,10 @@ func TestPagesOfProducers(t *testing.T) {
 	f(6, 10, "g", 0, nil)
 }
 
-// TestPagesOfCompacted: what compaction removed comes as empty records, also where
-// a read begins or ends in it.
+// Compacted records are sent as empty records, even if a read begins or ends among them.
 func TestPagesOfCompacted(t *testing.T) {
 	c := newCluster(t)
-	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "dafka.producers": "A"}) // It takes records with holes between.
+	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "dafka.producers": "A"}) // This partition accepts records with offset gaps.
 	p := &published{c, &part{replica: x, published: true}, nil}
 	for _, first := range []model.Offset{2, 4, 7, 20} {
 		p.want = append(p.want, make([]string, int(first)-len(p.want))...)
@@ -192,8 +189,8 @@ func TestPagesOfCompacted(t *testing.T) {
 	}
 }
 
-// TestKeep: runs are committed when keep returns, once each, and what cannot be
-// stored is refused with all behind it.
+// Runs are committed exactly once when appendRuns returns. A run that cannot be stored is rejected along with all
+// later ones.
 func TestKeep(t *testing.T) {
 	c := newCluster(t)
 	c.producers("letters", "A", "B")
@@ -209,11 +206,11 @@ func TestKeep(t *testing.T) {
 		}
 		o := k.keep(t.Context(), b.mu.table, []rfc46.Run{r})[0]
 		if o.number != 3 || o.end != end || !refused && o.committed != end || refused != (o.err != nil) {
-			t.Errorf("%d from %d: %+v; want end %d, refused %v", n, first, o, end, refused)
+			t.Errorf("%d from %d: %+v; want end %d, rejected %v", n, first, o, end, refused)
 		}
 	}
 	f(a, 0, 10, 10, false)
-	f(a, 0, 5, 10, false) // A crash came between: it is there.
+	f(a, 0, 5, 10, false) // After a crash, the records are already in the log.
 	f(a, 8, 40_000, 40_008, false)
 	f(other, 0, 1, 1, false)
 	f(rfc46.Partition{Subject: "letters", Address: "?"}, 0, 1, 0, true)

@@ -13,13 +13,13 @@ import (
 // lookEvery is the interval between refreshes of log start offsets, which retention advances.
 const lookEvery = 5 * time.Second
 
-// reader is the node that serves fetches and publishes topics; see [mesh.Desk].
+// reader is the node that serves fetches and publishes topics; see [mesh.FetchServer].
 type reader struct {
 	*mesh.Desk
 	b *Bridge
 	o rfc46.ReaderOptions
 
-	// Guarded by the Desk's lock.
+	// Guarded by the FetchServer's lock.
 	table  *table
 	places map[*part]int // Index in table, which is the state machine's partition number.
 

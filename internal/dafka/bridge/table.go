@@ -49,7 +49,7 @@ func (p *part) holds() (start, end uint64) {
 
 // table is the immutable set of mesh partitions in a metadata image.
 type table struct {
-	parts []*part // Indexes are stable across tables unless anew is set.
+	parts []*part // Indexes are stable across tables unless rebuilt is set.
 	by    map[rfc46.Partition]*part
 	// anew is set if parts of the previous table were removed or replaced.
 	anew bool

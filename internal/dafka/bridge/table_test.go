@@ -12,8 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// TestTable: the partitions of the mesh are those that the image says, and keep
-// their places while none is gone.
+// The table has the partitions of the image, and their indexes are stable unless one is removed.
 func TestTable(t *testing.T) {
 	c := newCluster(t)
 	at := &table{}
@@ -36,7 +35,7 @@ func TestTable(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s-%d %s%s", p.Subject, p.index, kind, address))
 		}
 		if !slices.Equal(got, want) || at.anew != anew {
-			t.Errorf("%q, anew %v; want %q, %v", got, at.anew, want, anew)
+			t.Errorf("%q, rebuilt %v; want %q, %v", got, at.anew, want, anew)
 		}
 	}
 	f(false)
@@ -63,8 +62,7 @@ func topicID(c *cluster, name string) model.TopicID { return c.image().Topic(nam
 
 func id(c *cluster, name string) string { return topicID(c, name).String() }
 
-// TestAddress: partitions are published under addresses like those of C's
-// producers, no two the same.
+// Partitions are published under distinct addresses in the format of C producers.
 func TestAddress(t *testing.T) {
 	id := model.TopicID{0: 0xab, 12: 0xff, 15: 1}
 	for index, want := range map[int32]string{
@@ -76,8 +74,8 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// TestAdmits: who has no partition is given one before it is heard, or is refused
-// for a while, alone; and what is remembered of strangers is bounded.
+// A new producer gets a partition before its messages are handled, or is rejected for a while without affecting
+// others. The set of rejected producers is bounded.
 func TestAdmits(t *testing.T) {
 	c := newCluster(t)
 	b := c.bridge()
@@ -94,27 +92,27 @@ func TestAdmits(t *testing.T) {
 	}
 	fresh := b.writer.fresh(batch)
 	if len(fresh) != 6 || hear("letters", "A") {
-		t.Errorf("new are %v", fresh)
+		t.Errorf("new producers: %v", fresh)
 	}
 	b.admits.admit(t.Context(), fresh)
 	b.Publish(nil, c.image())
 	for _, p := range fresh {
 		if want := p.Subject == "letters" && p.Address != "C,"; hear(p.Subject, p.Address) != want {
-			t.Errorf("%v is heard: %v", p, !want)
+			t.Errorf("%v is admitted: %v", p, !want)
 		}
 	}
 	if fresh := b.writer.fresh(batch); len(fresh) != 0 {
-		t.Errorf("who was refused is asked about again: %v", fresh)
+		t.Errorf("a rejected producer is proposed again: %v", fresh)
 	}
 	for i := range 2 * maxRefused {
 		b.admits.refuse(rfc46.Partition{Subject: "many", Address: fmt.Sprint(i)}, errNoPart)
 	}
 	if n := len(b.admits.mu.refused); n > maxRefused {
-		t.Errorf("%d refused", n)
+		t.Errorf("%d rejected", n)
 	}
 }
 
-// TestAdmitsEnds: who waits for a decision waits no longer than the bridge runs.
+// A wait for admission ends when the bridge stops.
 func TestAdmitsEnds(t *testing.T) {
 	b := newCluster(t).bridge()
 	ctx, cancel := context.WithCancel(t.Context())

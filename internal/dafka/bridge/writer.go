@@ -36,7 +36,7 @@ type writer struct {
 	work    rfc46.Work
 	storing []*zmtp.Batch
 	from    *table // The table that work.Runs belong to.
-	fromAge int    // The value of age when they were drained.
+	fromAge int    // The value of generation when they were drained.
 	keeper  keeper
 }
 

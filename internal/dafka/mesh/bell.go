@@ -1,12 +1,12 @@
 package mesh
 
-// Bell wakes the goroutine that receives from it. Pending rings coalesce into one.
+// Signal wakes the goroutine that receives from it. Pending notifications coalesce into one.
 type Bell chan struct{}
 
-// NewBell returns a bell.
+// NewSignal returns a Signal.
 func NewBell() Bell { return make(Bell, 1) }
 
-// Ring signals the bell without blocking.
+// Notify fires the signal without blocking.
 func (b Bell) Ring() {
 	select {
 	case b <- struct{}{}:

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// answeredRecords is the number of records sent to one requester per turn. sentAtOnce is the number passed to
-	// the socket per call.
+	// recordsPerTurn is the number of records sent to one requester per turn. sendChunk is the number passed to the
+	// socket per call.
 	answeredRecords = 1 << 14
 	sentAtOnce      = 512
 	// headsAtOnce is the number of partitions scanned for head requests per turn.
@@ -21,8 +21,8 @@ const (
 	slow = 10 * time.Millisecond
 )
 
-// Desk drives a [rfc46.Reader], the store node that serves requests. Its inlet feeds requests to the state machine.
-// When Bell rings, the owner of the records calls Turn until no work remains.
+// FetchServer drives a [rfc46.Reader], the store node that serves requests. Its inlet feeds requests to the state
+// machine. When Wakeup fires, the owner of the records calls Turn until no work remains.
 type Desk struct {
 	sync.Mutex // Guards Machine and the owner's related state.
 	Machine    *rfc46.Reader
@@ -35,7 +35,7 @@ type Desk struct {
 	stalled int // Consecutive turns in which the requester accepted nothing.
 }
 
-// NewDesk returns the desk of a node that has not joined yet.
+// NewFetchServer returns the fetch server of a node that has not joined yet.
 func NewDesk(m *rfc46.Reader) *Desk { return &Desk{Machine: m, Bell: NewBell()} }
 
 // Join joins a mesh.

@@ -1,6 +1,6 @@
 // Package mesh makes a program a node of a Dafka mesh. It owns the sockets, announces the node to towers, connects
 // to the peers that towers report, and disconnects from peers whose beacons stop. The node's owner decides what to
-// send and handles what is received. [Backlog] and [Desk] are shared by all kinds of store and do not depend on
+// send and handles what is received. [Backlog] and [FetchServer] are shared by all kinds of store and do not depend on
 // where records are kept.
 //
 //	owner ──Publish──▶ publisher ─ ─ ─▶ subscribers

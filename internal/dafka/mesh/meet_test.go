@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// tower is one whose two halves start when a test wants it.
+// tower is a fake tower whose two sockets start when a test chooses.
 type tower struct {
 	*testing.T
 	ctx       context.Context
@@ -24,7 +24,7 @@ func newTower(t *testing.T) *tower {
 	w := &tower{T: t, ctx: ctx}
 	w.to = w.open(zmtp.Options{Kind: zmtp.XSub})
 	w.from = w.open(zmtp.Options{Kind: zmtp.XPub, Welcome: rfc46.Welcome()})
-	for i, s := range []*zmtp.Socket{w.to, w.from} { // The ports are free, and known.
+	for i, s := range []*zmtp.Socket{w.to, w.from} { // Reserve free ports.
 		w.endpoints[i] = w.bind(s, "tcp://127.0.0.1:*")
 		if err := s.Unbind(w.endpoints[i]); err != nil {
 			t.Fatal(err)
@@ -48,8 +48,8 @@ func (w *tower) bind(s *zmtp.Socket, endpoint string) string {
 	return endpoint
 }
 
-// TestIntroduction: peers answer the first beacon that they hear. It is not sent
-// before the node can hear the answers.
+// Peers reply only to the first beacon that they receive, so a node does not send it before it can receive the
+// replies.
 func TestIntroduction(t *testing.T) {
 	for _, speaksFirst := range []bool{false, true} {
 		w := newTower(t)
@@ -72,13 +72,13 @@ func TestIntroduction(t *testing.T) {
 		defer n.Close(context.Background())
 		early, cancel := context.WithTimeout(w.ctx, 200*time.Millisecond)
 		if b, err := w.to.Receive(early); err == nil {
-			t.Errorf("introduced before the tower speaks: %q", b.Messages)
+			t.Errorf("the beacon was sent before the tower publishes: %q", b.Messages)
 		}
 		cancel()
 		w.bind(sockets[halves[1]], w.endpoints[halves[1]])
 		b, err := w.to.Receive(w.ctx)
 		if err != nil {
-			t.Fatal("not introduced: ", err)
+			t.Fatal("no beacon was sent: ", err)
 		}
 		if string(b.Messages[0][1]) != n.Address() {
 			t.Errorf("%q", b.Messages)

@@ -2,8 +2,7 @@ package mesh
 
 import "testing"
 
-// TestNextPort: a second node of the same owner binds beside the first, if that
-// has a fixed port.
+// An owner's second node binds to the next port if the first has a fixed port.
 func TestNextPort(t *testing.T) {
 	for bind, want := range map[string]string{
 		"tcp://*:*": "tcp://*:*", "tcp://10.0.0.1:7000": "tcp://10.0.0.1:7001", "tcp://[::1]:7000": "tcp://[::1]:7001",
@@ -15,7 +14,7 @@ func TestNextPort(t *testing.T) {
 	}
 }
 
-// Only this machine reaches a node that listens on its loopback.
+// A node that listens on a loopback address advertises that address.
 func TestLoopback(t *testing.T) {
 	f := func(endpoint, want string) {
 		t.Helper()

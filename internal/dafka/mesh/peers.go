@@ -111,7 +111,7 @@ func (n *Node) meet(ctx context.Context, heard <-chan rfc46.Peer, listening, wel
 	}
 }
 
-// turn applies change to the state machine and carries out the effects. Only meet calls it.
+// update applies change to the state machine and carries out the effects. Only runDiscovery calls it.
 func (n *Node) turn(change func()) {
 	n.peers.Lock()
 	change()

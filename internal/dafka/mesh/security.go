@@ -19,7 +19,7 @@ func (s *Security) server() *zmtp.Curve {
 	}
 	return &zmtp.Curve{Server: true, Secret: s.Secret, Authenticate: func(client zmtp.Key, _ net.Addr) error {
 		if client != s.Public {
-			return errors.New("not of this mesh")
+			return errors.New("the client's key does not belong to this mesh")
 		}
 		return nil
 	}}
@@ -39,7 +39,7 @@ func (s *Security) Listening(o zmtp.Options) zmtp.Options { o.Curve = s.server()
 func (s *Security) Dialling(o zmtp.Options) zmtp.Options { o.Curve = s.client(); return o }
 
 // ErrKeys reports invalid mesh keys.
-var ErrKeys = errors.New("bad keys of the mesh")
+var ErrKeys = errors.New("invalid mesh keys")
 
 // ParseSecurity parses the two keys, each 40 characters of Z85. If both are empty, security is off and it returns
 // nil.
@@ -56,7 +56,7 @@ func ParseSecurity(public, secret string) (*Security, error) {
 		return nil, fmt.Errorf("%w: secret: %w", ErrKeys, err)
 	}
 	if s.Public() != p {
-		return nil, fmt.Errorf("%w: they do not belong together", ErrKeys)
+		return nil, fmt.Errorf("%w: the public key does not match the secret key", ErrKeys)
 	}
 	return &Security{p, s}, nil
 }

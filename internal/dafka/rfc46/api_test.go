@@ -8,9 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Two records are published before the store is there, one after. The producer
-// ends when they are acknowledged; a consumer that comes later gets all three
-// from the store.
+// Two records are published before the store starts, and one after. The producer finishes when they are
+// acknowledged, and a later consumer gets all three from the store.
 func TestStoreAPI(t *testing.T) {
 	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "hello"})
 	for _, content := range []string{"1", "2"} {
@@ -18,10 +17,10 @@ func TestStoreAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.Drain() // Nobody listens.
+	p.Drain() // There is no subscriber yet.
 	p.Terminate()
 	if p.Done() {
-		t.Fatal("the producer ends although nobody has its records")
+		t.Fatal("the producer finished although no store has its records")
 	}
 	p.ending = false
 
@@ -50,7 +49,7 @@ func TestStoreAPI(t *testing.T) {
 	}
 	p.Terminate()
 	if !p.Done() {
-		t.Error("the producer does not end")
+		t.Error("the producer does not finish")
 	}
 
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
@@ -77,8 +76,8 @@ func TestStoreAPI(t *testing.T) {
 	c.does(`deliver hello/P 0 "1"`, `deliver hello/P 1 "2"`, `deliver hello/P 2 "3"`)
 }
 
-// A node that says where it is, is found there, until it says nothing more; one
-// that does not say it is found where the tower saw it.
+// A node is reached at its advertised host until its beacons stop. Without an advertised host, it is reached at the
+// address that the tower saw.
 func TestBeaconAPI(t *testing.T) {
 	tower := Tower{Own: netip.MustParseAddr("192.0.2.1")}
 	loopback := netip.MustParseAddr("127.0.0.1")

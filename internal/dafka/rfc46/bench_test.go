@@ -10,7 +10,7 @@ const batch = 1000
 // benchContent is a record of 100 bytes.
 func benchContent() []byte { return bytes.Repeat([]byte("x"), 100) }
 
-// benchRecords calls f with the records of a partition, one after the other.
+// benchRecords calls f with consecutive records of a partition.
 func benchRecords(b *testing.B, kind Kind, topic string, f func(m *Message, content []byte, last bool)) {
 	content := benchContent()
 	frame := Append(nil, record(kind, topic, producerID, "letters", 0))
@@ -26,7 +26,7 @@ func benchRecords(b *testing.B, kind Kind, topic string, f func(m *Message, cont
 	}
 }
 
-// A record is published, encoded, and acknowledged with a thousand others.
+// Each iteration publishes and encodes one record. Records are acknowledged a thousand at a time.
 func BenchmarkProducer(b *testing.B) {
 	p := NewProducer(morning, ProducerOptions{Address: producerID, Topic: "letters"})
 	content := benchContent()
@@ -51,7 +51,7 @@ func BenchmarkProducer(b *testing.B) {
 	}
 }
 
-// A record comes and is delivered.
+// Each iteration receives and delivers one record.
 func BenchmarkConsumer(b *testing.B) {
 	c := NewConsumer(ConsumerOptions{Address: consumerID, Reset: Earliest})
 	c.Subscribe(morning, "letters")
@@ -66,8 +66,7 @@ func BenchmarkConsumer(b *testing.B) {
 	}
 }
 
-// A record comes while others are being caught up with, from many partitions by
-// turns.
+// Each iteration receives one record while the consumer catches up on many partitions in turn.
 func BenchmarkConsumerCatchUp(b *testing.B) {
 	c := NewConsumer(ConsumerOptions{Address: consumerID, Reset: Earliest})
 	c.Subscribe(morning, "letters")
@@ -89,7 +88,7 @@ func BenchmarkConsumerCatchUp(b *testing.B) {
 	})
 }
 
-// A record comes, is stored with a thousand others, and acknowledged.
+// Each iteration receives one record. Records are stored and acknowledged a thousand at a time.
 func BenchmarkWriter(b *testing.B) {
 	w := NewWriter(morning, WriterOptions{Address: "W", Reader: "R"}, nil, nil)
 	benchRecords(b, Record, "letters", func(m *Message, content []byte, last bool) {
@@ -107,7 +106,7 @@ func BenchmarkWriter(b *testing.B) {
 	}
 }
 
-// A record is answered: its first frame is made.
+// Each iteration encodes the first frame of one record in a fetch response.
 func BenchmarkReader(b *testing.B) {
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
 	r.Holds(0, Partition{"letters", producerID}, 0, 0, 1<<60)

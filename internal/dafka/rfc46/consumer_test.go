@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A user gets three records in order: one from before it subscribed, one that
-// makes it fetch, one live. With latest, it gets the second.
+// A consumer delivers three records in order: one from before it subscribed, one that triggers a fetch, and one
+// live. With the latest policy, it starts at the second.
 func TestConsumerAPI(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
 	c.Subscribe(morning, "hello")
@@ -18,7 +18,7 @@ func TestConsumerAPI(t *testing.T) {
 	c.does(`F P from C hello 0 +100000`)
 	c.comes(0, record(DirectRecord, "C", "P", "hello", 0))
 	c.comes(0, record(DirectRecord, "C", "P", "hello", 1))
-	c.comes(0, record(DirectRecord, "C", "P", "hello", 1)) // From a store, too.
+	c.comes(0, record(DirectRecord, "C", "P", "hello", 1)) // A duplicate from a store.
 	c.comes(0, record(Record, "hello", "P", "hello", 2))
 	c.does(`deliver hello/P 0 "0"`, `deliver hello/P 1 "1"`, `deliver hello/P 2 "2"`)
 
@@ -49,7 +49,7 @@ func TestReset(t *testing.T) {
 	f(ConsumerOptions{Reset: AfterLatest}, direct)
 	f(ConsumerOptions{}, direct)
 
-	// With positions, stores are asked, but only what has a position goes on.
+	// A consumer with positions requests heads from stores, but resumes only the partitions that have a position.
 	at := ConsumerOptions{Positions: map[Partition]uint64{{"t", "P"}: 2}}
 	f(at, head, `F P from C t 2 +99998`)
 	f(at, direct, `F P from C t 2 +99998`)
@@ -66,23 +66,23 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// Who began with the latest and misses the end of a partition, whose producer is
-// gone, hears of it from stores. A world found it (seed 3923).
+// A consumer with the latest policy that misses the tail of a partition, whose producer is gone, learns of it from
+// the stores. The simulation found this case (seed 3923).
 func TestLatestEnd(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{AskHeads: time.Minute})
 	c.Subscribe(morning, "t")
 	c.Tick(after(time.Minute))
-	c.does() // It follows nothing yet.
+	c.does() // It tracks no partition yet.
 	c.comes(0, record(Record, "t", "P", "t", 2))
 	c.does(`deliver t/P 2 "2"`)
 	c.Tick(after(2 * time.Minute))
 	c.does(`G t from C`)
 	c.comes(0, record(DirectHead, "C", "P", "t", 6))
-	c.comes(0, record(DirectHead, "C", "Q", "t", 6)) // Long ago.
+	c.comes(0, record(DirectHead, "C", "Q", "t", 6)) // An old partition.
 	c.does(`F P from C t 3 +99997`)
 }
 
-// Topics that start with a subscribed one come by the same subscription.
+// A subscription also receives the topics that start with the subscribed one.
 func TestSiblings(t *testing.T) {
 	f := func(o ConsumerOptions, topic string, want ...string) {
 		t.Helper()
@@ -93,7 +93,7 @@ func TestSiblings(t *testing.T) {
 		}
 		c.does(want...)
 		if n := len(c.Positions()); n != len(want) {
-			t.Errorf("it remembers %d partitions", n)
+			t.Errorf("it tracks %d partitions", n)
 		}
 	}
 	f(ConsumerOptions{}, "id", `deliver id/P 0 "0"`)
@@ -129,8 +129,8 @@ func TestUnsubscribe(t *testing.T) {
 	}
 }
 
-// A fetch that nobody answers is sent again, later and later; a store that has
-// it brings it back to pace; what comes slowly is not asked for twice.
+// An unanswered fetch is retried with growing backoff, which a store's head resets. A fetch that makes slow progress
+// is not repeated.
 func TestRetry(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, AskHeads: time.Hour})
 	c.Subscribe(morning, "t")
@@ -161,7 +161,7 @@ func TestRetry(t *testing.T) {
 	c.comes(33*time.Second, record(DirectRecord, "C", "P", "t", 0))
 	c.does(`deliver t/P 0 "0"`)
 	c.Tick(c.Deadline())
-	c.does() // It has come further.
+	c.does() // The fetch has made progress.
 	c.Tick(c.Deadline())
 	c.does(`F P from C t 1 +99999`)
 	for i := range uint64(10) {
@@ -169,13 +169,13 @@ func TestRetry(t *testing.T) {
 	}
 	c.Drain()
 	if d := c.Deadline(); !d.Equal(after(time.Hour)) {
-		t.Errorf("all is here, and yet something is due at %v", d)
+		t.Errorf("the consumer has caught up, but a timer is due at %v", d)
 	}
 	c.Tick(c.Deadline())
 	c.does(`G t from C`)
 }
 
-// More than a chunk is missing: one fetch follows the other without a head.
+// If more than one chunk is missing, each fetch follows the last without waiting for a head.
 func TestChunks(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
 	c.Subscribe(morning, "t")
@@ -200,8 +200,7 @@ func TestChunks(t *testing.T) {
 	}
 }
 
-// Records that retention took are left out, with a word, after nobody has had
-// them for a while.
+// Records that retention deleted are skipped, with a notification, once no node has served them within the timeout.
 func TestSkip(t *testing.T) {
 	start := func(o ConsumerOptions) consumerTest {
 		o.Reset = Earliest
@@ -230,7 +229,7 @@ func TestSkip(t *testing.T) {
 	c.comes(6*time.Second, record(DirectRecord, "C", "P", "t", 500))
 	c.does(`deliver t/P 500 "500"`)
 
-	// Somebody has them after all.
+	// Another node has them after all.
 	c = start(ConsumerOptions{})
 	c.comes(0, gone(500, 999))
 	c.Drain()
@@ -240,7 +239,7 @@ func TestSkip(t *testing.T) {
 	c.Tick(after(6 * time.Second))
 	c.does(`F P from C t 1 +99999`)
 
-	// It was said once, and not repeated: the one who said it may be gone.
+	// A single report that is not repeated is not enough, because its sender may be gone.
 	c = start(ConsumerOptions{})
 	c.comes(0, gone(500, 999))
 	for c.Deadline().Before(after(20 * time.Second)) {
@@ -253,7 +252,7 @@ func TestSkip(t *testing.T) {
 	c.Tick(c.Deadline())
 	c.does(`F P from C t 500 +99500`, `skip t/P 0 to 500`)
 
-	// A producer that does not have them any more says nothing about stores.
+	// A producer that no longer has the records says nothing about the stores.
 	c = start(ConsumerOptions{})
 	c.Handle(morning, gone(500, 999), nil, "P")
 	for range 10 {
@@ -263,7 +262,7 @@ func TestSkip(t *testing.T) {
 		t.Errorf("it skipped %d times", n)
 	}
 
-	// All is gone: there is nothing to fetch, but a place to go on from.
+	// All records are gone, so there is nothing to fetch, only a position to continue from.
 	c = start(ConsumerOptions{})
 	c.comes(0, gone(1000, 999))
 	c.Drain()
@@ -278,7 +277,7 @@ func TestSkip(t *testing.T) {
 	}
 }
 
-// There is space for so many partitions, and strangers' messages are for others.
+// A consumer tracks at most MaxPartitions partitions, and ignores messages addressed to other nodes.
 func TestConsumerBounds(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, MaxPartitions: 2})
 	c.Subscribe(morning, "")
@@ -288,7 +287,7 @@ func TestConsumerBounds(t *testing.T) {
 	}
 	c.does(`deliver t/P0 0 "0"`, `deliver t/P1 0 "0"`)
 	if c.Strangers() != 1 {
-		t.Errorf("%d strangers", c.Strangers())
+		t.Errorf("%d messages over the partition limit", c.Strangers())
 	}
 	c.comes(0, record(DirectRecord, "D", "P0", "t", 1))
 	c.comes(0, record(DirectHead, "D", "P0", "t", 1))

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// choices are bytes that decide what a stranger says.
+// choices is fuzzer input that decides what an untrusted peer sends.
 type choices []byte
 
 func (c *choices) of(n int) int {
@@ -31,7 +31,7 @@ func (c *choices) sequence() uint64 {
 	return MaxSequence - uint64(c.of(3))
 }
 
-// message is any that can be parsed.
+// message returns an arbitrary well-formed message.
 func (c *choices) message() *Message {
 	m := &Message{
 		Kind:  []Kind{Record, DirectRecord, Fetch, Ack, Head, DirectHead, GetHeads, ConsumerHello, StoreHello}[c.of(9)],
@@ -45,8 +45,8 @@ func (c *choices) message() *Message {
 	return m
 }
 
-// Strangers say what they like, in whatever order: machines keep their bounds,
-// do not panic, and what was due is not due again at once.
+// For arbitrary messages in any order, the state machines stay within their limits, do not panic, and do not
+// reschedule a timer that has just fired for the same instant.
 func FuzzMachines(f *testing.F) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
@@ -72,7 +72,7 @@ func FuzzMachines(f *testing.F) {
 			act(t, &c, &now, p, cons, w, r)
 			if len(cons.known) > 3 || len(cons.heap) > 3 || len(w.parts) > 3 || len(w.heap) > 3 || len(r.asks.ring) > 3 || len(r.heads) > 3 ||
 				len(p.asks.ring) > 3 || len(p.asks.known) != len(p.asks.ring) || len(r.asks.known) != len(r.asks.ring) {
-				t.Fatal("a bound is broken")
+				t.Fatal("a limit was exceeded")
 			}
 			if n, bytes := p.Unacked(); n > 5 || bytes > 20 {
 				t.Fatalf("%d records of %d bytes are kept", n, bytes)
@@ -81,7 +81,7 @@ func FuzzMachines(f *testing.F) {
 	})
 }
 
-// act lets users, disks and time do something.
+// act performs a random application call, disk event or clock step.
 func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, w *Writer, r *Reader) {
 	switch c.of(12) {
 	case 0:
@@ -121,7 +121,7 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 		cons.Tick(*now)
 		w.Tick(*now)
 	}
-	t.Fatal("something is due for ever")
+	t.Fatal("a timer stays due forever")
 }
 
 func obey(c *choices, now time.Time, w *Writer, r *Reader) {
@@ -154,10 +154,10 @@ func serve(t *testing.T, c *choices, p *Producer, r *Reader) {
 			return
 		}
 	}
-	t.Fatal("answers have no end")
+	t.Fatal("responses never end")
 }
 
-// drainAll empties what has gathered, which is as much as came in.
+// drainAll drains the pending effects, whose number must be bounded by the input.
 func drainAll(t *testing.T, p *Producer, cons *Consumer, r *Reader) {
 	out := cons.Drain()
 	if n := len(p.Drain()) + len(out.Sends) + len(r.Drain()); n > 600 {

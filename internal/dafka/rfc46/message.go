@@ -40,12 +40,12 @@ const MaxSequence = math.MaxInt64 - 1
 
 // Errors for malformed messages, which the receiver drops and counts.
 var (
-	ErrTruncated = errors.New("fabric: message is cut off")
-	ErrKind      = errors.New("fabric: unknown kind of message")
-	ErrVersion   = errors.New("fabric: message of another version")
-	ErrName      = errors.New("fabric: name is missing, too long, or has a zero byte")
-	ErrSequence  = errors.New("fabric: sequence out of range")
-	ErrFrames    = errors.New("fabric: wrong number of frames")
+	ErrTruncated = errors.New("rfc46: truncated message")
+	ErrKind      = errors.New("rfc46: unknown message kind")
+	ErrVersion   = errors.New("rfc46: unsupported message version")
+	ErrName      = errors.New("rfc46: name is missing, too long, or has a zero byte")
+	ErrSequence  = errors.New("rfc46: sequence out of range")
+	ErrFrames    = errors.New("rfc46: wrong number of frames")
 )
 
 // Message is the first frame of a message. What a field means, and whether it

@@ -27,7 +27,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// What C sends, as it was captured, is what we write, and we read it.
+// Messages captured from the C implementation are encoded and parsed byte for byte.
 func TestCapturedMessages(t *testing.T) {
 	const (
 		producer = "4530303441433442314543413445343341434436383232373238303246333445"
@@ -66,8 +66,7 @@ func TestCapturedMessages(t *testing.T) {
 		Message{Kind: ConsumerHello, Topic: []byte("F727EC95F7B14A4C8E9AC5D72C8A2847"), Address: []byte("AD6266C393A04131A3F410AFCF1564E9"), Topics: MakeTopics("hello")})
 }
 
-// The sizes of the frames that were captured, in case the bytes above were
-// shortened in both places.
+// The sizes of the captured frames are checked separately, in case the bytes above were shortened by mistake.
 func TestCapturedSizes(t *testing.T) {
 	f := func(size int, m Message) {
 		t.Helper()
@@ -89,7 +88,7 @@ func TestCapturedSizes(t *testing.T) {
 	f(0x33, Message{Kind: Record, Topic: []byte("emp"), Address: id, Subject: []byte("emp"), Sequence: 1})
 }
 
-// plain is a message that can be compared: empty is nil.
+// normalized returns a message in a form that treats empty and nil slices alike.
 func plain(m Message) map[string]any {
 	return map[string]any{
 		"kind": string(m.Kind), "topic": string(m.Topic), "address": string(m.Address), "subject": string(m.Subject),
@@ -114,7 +113,7 @@ func TestFirst(t *testing.T) {
 	m.First = 0
 	without := Append(nil, &m)
 	if err := read.Parse(append(without, 1, 2, 3, 4, 5, 6, 7)); err != nil || read.First != 0 {
-		t.Errorf("seven bytes too much: %+v, %v", read, err)
+		t.Errorf("seven trailing bytes: %+v, %v", read, err)
 	}
 	if err := read.Parse(append(without, 0xff, 2, 3, 4, 5, 6, 7, 8)); err != ErrSequence {
 		t.Errorf("an impossible first: %+v, %v", read, err)
@@ -203,7 +202,7 @@ func TestBeacons(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if !IsWelcome([][]byte{Welcome()}) || IsWelcome(p.Frames()) || IsWelcome(nil) {
-		t.Error("welcome is not told from others")
+		t.Error("a welcome is not distinguished from other messages")
 	}
 	f := func(frames ...string) {
 		t.Helper()
@@ -275,8 +274,7 @@ func TestPrefixes(t *testing.T) {
 	}
 }
 
-// What can be read is written again as it was, but for what is behind it; and
-// nothing that is read is longer than the frame.
+// A parsed message encodes to the same bytes, except for trailing ones, and no field is longer than the frame.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("Mt\x00\x01\x01a\x01t\x00\x00\x00\x00\x00\x00\x00\x01"))
 	f.Add([]byte("Et\x00\x01\x01a\x01t\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01"))
@@ -315,7 +313,7 @@ func FuzzBeacons(f *testing.F) {
 				t.Errorf("%+v became %+v, %v", node, again, err)
 			}
 			if _, err := ParsePeer(Tower{}.Rewrite(node, netip.Addr{}).Frames()); err != nil {
-				t.Errorf("%+v cannot be told: %v", node, err)
+				t.Errorf("%+v cannot be announced: %v", node, err)
 			}
 		}
 	})

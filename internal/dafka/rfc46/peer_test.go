@@ -6,11 +6,10 @@ import (
 	"time"
 )
 
-// cConsumer does what C's consumer does with a partition when it begins with the
-// earliest, bugs included.
+// cConsumer mimics the C implementation's consumer with the earliest policy, including its bugs.
 type cConsumer struct {
 	last     uint64             // The last that was delivered; math.MaxUint64 for none.
-	asked    map[[2]uint64]bool // Chunk and second.
+	asked    map[[2]uint64]bool // The chunk and second of each fetch sent.
 	received int
 }
 
@@ -41,8 +40,8 @@ func (c *cConsumer) handle(now time.Time, m *Message) *Message {
 	return fetch("P", "C", "t", first, uint32((part+1)*chunkSize-first))
 }
 
-// A consumer of C gets all records of a partition whose producer is gone, which
-// C's store stops after 100,001 of. It asks only if it is told that there is more.
+// A C consumer gets all records of a partition whose producer is gone, where a C store stops after 100,001. The
+// consumer fetches more only after a head.
 func TestCConsumerCatchesUp(t *testing.T) {
 	const all = 250_000
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
@@ -73,8 +72,7 @@ func TestCConsumerCatchesUp(t *testing.T) {
 	}
 }
 
-// A store of C answers one record more than it is asked for, says hello twice,
-// and nothing about what comes after.
+// A C store returns one record more than requested, sends its hello twice, and sends no head after a response.
 func TestCStore(t *testing.T) {
 	const all = 250_000
 	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
@@ -105,8 +103,7 @@ func TestCStore(t *testing.T) {
 	}
 }
 
-// A producer of C forgets to ask again, and its ACK was lost: our store repeats
-// it with the next HEAD, so that it can end.
+// If an ACK to a C producer is lost, the store repeats it on the next HEAD, so that the producer can exit.
 func TestCProducerEnds(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
 	w.comes(0, record(Record, "t", "P", "t", 0), "P")
@@ -117,7 +114,7 @@ func TestCProducerEnds(t *testing.T) {
 	w.does(`K P t 0`)
 }
 
-// What jdafka says is dropped, whichever message it is.
+// Every kind of message from jdafka is dropped.
 func TestJdafka(t *testing.T) {
 	const id = "550e8400-e29b-41d4-a716-446655440000"
 	for _, frame := range []string{

@@ -12,11 +12,11 @@ import (
 var (
 	// ErrFull reports that the buffer of unacknowledged records is full. The condition clears when stores
 	// acknowledge.
-	ErrFull = errors.New("fabric: too many records are not acknowledged")
+	ErrFull = errors.New("rfc46: too many unacknowledged records")
 	// ErrTooLarge reports a record larger than the whole buffer.
-	ErrTooLarge = errors.New("fabric: record is larger than all that may be unacknowledged")
+	ErrTooLarge = errors.New("rfc46: record exceeds the limit on unacknowledged bytes")
 	// ErrTerminated reports a Publish after Terminate.
-	ErrTerminated = errors.New("fabric: producer is terminated")
+	ErrTerminated = errors.New("rfc46: producer is terminated")
 )
 
 // NoAcks is the MinAcks of a producer that needs no store. It keeps the newest records to serve fetches.
@@ -201,7 +201,7 @@ func (p *Producer) fetch(m *Message) {
 	}
 }
 
-// Serve responds to fetches with at most most records and reports whether work remains. The caller paces its calls
+// Serve responds to fetches with at most limit records and reports whether work remains. The caller paces its calls
 // to the rate at which subscribers read.
 func (p *Producer) Serve(most int) bool {
 	const turn = 256 // Records per requester per turn.

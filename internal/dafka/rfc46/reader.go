@@ -162,7 +162,7 @@ func (r *Reader) head(asker []byte, h *held) {
 	}})
 }
 
-// Next returns the next read, of at most most records, or false if no fetch is pending. Fetches are served
+// Next returns the next read, of at most limit records, or false if no fetch is pending. Fetches are served
 // round-robin. The driver must complete each Read with [Reader.Served] before it calls Next again.
 func (r *Reader) Next(most int) (Read, bool) {
 	for {
@@ -228,7 +228,7 @@ func (r *Reader) Gap(read Read, to uint64) {
 	}})
 }
 
-// ServeHeads serves head requests, doing roughly the work of most heads, and reports whether work remains.
+// ServeHeads serves head requests, doing roughly the work of limit heads, and reports whether work remains.
 func (r *Reader) ServeHeads(most int) bool {
 	for most > 0 && len(r.heads) > 0 {
 		q := &r.heads[0]

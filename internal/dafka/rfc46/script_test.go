@@ -14,7 +14,7 @@ var morning = time.UnixMilli(1_700_000_000_000)
 
 func after(d time.Duration) time.Time { return morning.Add(d) }
 
-// show is a message in one line.
+// show formats a message on one line.
 func show(s *Send) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%c %s", s.Kind, s.Topic)
@@ -74,7 +74,7 @@ func storeHello(to, reader string) *Message {
 	return &Message{Kind: StoreHello, Topic: []byte(to), Address: []byte(reader)}
 }
 
-// consumerTest is a consumer, and what it did since the last look.
+// consumerTest wraps a consumer to check its effects.
 type consumerTest struct {
 	t *testing.T
 	*Consumer
@@ -98,12 +98,12 @@ func (c consumerTest) does(want ...string) {
 	expect(c.t, got, want...)
 }
 
-// comes lets a record come whose content is its sequence.
+// receive delivers a message whose content is its sequence number.
 func (c consumerTest) comes(at time.Duration, m *Message) {
 	c.Handle(after(at), m, fmt.Append(nil, m.Sequence), "")
 }
 
-// The scenarios 1 to 5 of the C project's features.
+// These are scenarios 1 to 5 of the C project's feature files.
 func TestConsumerFeatures(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
 	c.comes(0, storeHello("C", "S"))
@@ -134,10 +134,10 @@ func TestConsumerFeatures(t *testing.T) {
 	c.comes(0, record(Record, "hello", "P", "hello", 2))
 	c.does(`deliver hello/P 2 "2"`)
 	c.comes(0, storeHello("C", "S"))
-	c.does(`W S from C ["hello"]`) // To get the rest, should the producer die.
+	c.does(`W S from C ["hello"]`) // So that it gets the rest if the producer fails.
 }
 
-// The scenarios 6 and 7.
+// These are scenarios 6 and 7 of the C project's feature files.
 func TestProducerFeatures(t *testing.T) {
 	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "hello", HeadInterval: 100 * time.Millisecond, TerminateUnacked: true})
 	p.Tick(after(time.Hour))
@@ -175,7 +175,7 @@ func TestProducerFeatures(t *testing.T) {
 	}
 }
 
-// What C's own test of the unacknowledged records does, contents looked at.
+// This is the C implementation's test of unacknowledged records, with the contents checked too.
 func TestUnacked(t *testing.T) {
 	const million = 1_000_000
 	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 2 * million})
@@ -236,7 +236,7 @@ func TestUnacked(t *testing.T) {
 	fetched(million+200_000, 5, 1)
 }
 
-// Who is asked for more than there is, or for something else, stays calm.
+// A producer handles fetches past its last record and for other partitions.
 func TestProducerFetch(t *testing.T) {
 	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MaxAskers: 2})
 	for i := range 1000 {
@@ -256,9 +256,9 @@ func TestProducerFetch(t *testing.T) {
 	f(fetch("P", "C", "t", 0, 0))
 	f(fetch("P", "C", "t", MaxSequence, 1<<32-1))
 	f(fetch("P", "C", "t", 998, 1<<32-1), `D C from P t 998 "998"`, `D C from P t 999 "999"`)
-	// There is more behind what was asked for: one who asks as C does learns it.
+	// More records follow the requested range, and a head tells a C consumer so.
 	f(fetch("P", "C", "t", 0, 1), `D C from P t 0 "0"`, `E C from P t 999`)
-	// What could not be sent is served again, also when the question was over.
+	// Records that could not be sent are served again, even if the request had been completed.
 	again := func(first int, want ...string) {
 		t.Helper()
 		p.Unserved(slices.Clone(p.Drain())[first:])
@@ -278,7 +278,7 @@ func TestProducerFetch(t *testing.T) {
 	f(ack("P", "t", 5))
 	f(fetch("P", "C", "t", 5, 1), `E C from P t 999 none before 6`)
 
-	// Three ask; there is space for two, who take turns.
+	// Three peers fetch. Two requests fit, and they are served in turn.
 	p.Handle(fetch("P", "C1", "t", 6, 600), "")
 	p.Handle(fetch("P", "C2", "t", 100, 2), "")
 	p.Handle(fetch("P", "C3", "t", 6, 1), "")
@@ -290,13 +290,13 @@ func TestProducerFetch(t *testing.T) {
 	p.Drain()
 	expect(t, turns, "C1 100", "C2 101", "C1 100", "C1 100", "C1 100", "C1 100")
 
-	// What is acknowledged while it is being fetched is the stores' to answer.
+	// Records that are acknowledged during a fetch are left to the stores.
 	p.Handle(fetch("P", "C1", "t", 6, 600), "")
 	p.Serve(10)
 	p.Drain()
 	p.Handle(ack("P", "t", 500), "S")
 	if p.Serve(10) {
-		t.Error("goes on with what it has no more")
+		t.Error("it continues to serve records that it no longer has")
 	}
 	expect(t, showAll(p.Drain()))
 }
@@ -335,7 +335,7 @@ func TestBackPressure(t *testing.T) {
 	}
 }
 
-// Records are kept until so many different stores have them.
+// Records are kept until MinAcks distinct stores have acknowledged them.
 func TestMinAcks(t *testing.T) {
 	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MinAcks: 2})
 	for range 10 {
@@ -386,6 +386,6 @@ func TestResume(t *testing.T) {
 
 	p = NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{}})
 	if d := p.Deadline(); !d.IsZero() {
-		t.Errorf("a head is due at %v, of nothing", d)
+		t.Errorf("a head is due at %v, although there are no records", d)
 	}
 }

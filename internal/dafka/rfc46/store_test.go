@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// writerTest is a writer, and what it did since the last look.
+// writerTest wraps a writer to check its effects.
 type writerTest struct {
 	t *testing.T
 	*Writer
@@ -39,8 +39,8 @@ func (w writerTest) comes(at time.Duration, m *Message, from string) {
 	w.Handle(after(at), m, fmt.Append(nil, m.Sequence), from)
 }
 
-// Two records were published before the store was there, a third after. It
-// fetches, appends what came in one go, and acknowledges what is stored.
+// Two records were published before the store started, and a third after. The writer fetches them, appends them in
+// one run, and acknowledges what is stored.
 func TestWriter(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
 	w.comes(0, record(Record, "t", "P", "t", 2), "P")
@@ -60,14 +60,14 @@ func TestWriter(t *testing.T) {
 	}
 	w.comes(0, record(Record, "t", "P", "t", 2), "P")
 	w.comes(0, record(Head, "t", "P", "t", 3), "P")
-	w.does() // It is on its way, but not stored.
+	w.does() // The record is in a run, but not stored yet.
 	w.Stored(0, 4)
 	w.Stored(1, 1)
 	w.does(`K P t 3`, `K Q t 0`)
 	w.Stored(0, 4)
 	w.does()
 
-	// Who did not hear it hears it again, once for all.
+	// A producer that missed the ACK gets it again, once for all records.
 	w.comes(0, record(Head, "t", "P", "t", 3), "P")
 	w.comes(0, record(Record, "t", "P", "t", 2), "P")
 	w.comes(0, record(DirectRecord, "W", "P", "t", 1), "P")
@@ -76,7 +76,7 @@ func TestWriter(t *testing.T) {
 	w.does()
 }
 
-// A store that starts anew goes on where its logs end.
+// A restarted store continues at the end of its logs.
 func TestWriterRestart(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, []Partition{{"t", "P"}, {"t", "Q"}}, []uint64{4, 0})
 	w.comes(0, record(Head, "t", "P", "t", 3), "P")
@@ -89,8 +89,8 @@ func TestWriterRestart(t *testing.T) {
 	}
 }
 
-// What the disk does not take is fetched again after a while; what comes in the
-// meantime at the end of the log is taken.
+// Records that could not be stored are fetched again after a delay. A record for the log end that arrives meanwhile
+// is accepted.
 func TestRefused(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
 	for i := range uint64(3) {
@@ -113,7 +113,7 @@ func TestRefused(t *testing.T) {
 	w.does(`append to 0 t/P 1 [1]`)
 }
 
-// Stores ask each other, and greet each other, but not themselves.
+// Stores greet each other and request each other's heads, but not their own.
 func TestStoresMeet(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{AskHeads: time.Minute}, nil, nil)
 	w.comes(0, storeHello("W", "R"), "R")
@@ -136,8 +136,8 @@ func TestStoresMeet(t *testing.T) {
 	expect(t, showAll(r.Drain()), `L W2 from R`, `L C from R`)
 }
 
-// The producer's answers are not taken as long as another store may have the
-// record: C's producers answer with wrong contents.
+// A producer's responses are ignored while another store may have the record, because C producers respond with wrong
+// contents.
 func TestStoresArePreferred(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{AskHeads: time.Hour}, nil, nil)
 	w.comes(0, record(DirectHead, "W", "P", "t", 1), "R2")
@@ -149,22 +149,22 @@ func TestStoresArePreferred(t *testing.T) {
 	w.comes(0, record(DirectRecord, "W", "P", "t", 1), "P")
 	w.does()
 	w.Tick(after(time.Second))
-	w.does() // It came further than it was a second ago.
+	w.does() // The fetch has made progress in the last second.
 	w.Tick(after(2 * time.Second))
 	w.does(`F P from W t 1 +99999`)
 	w.comes(0, record(DirectRecord, "W", "P", "t", 1), "P")
-	w.does(`append to 0 t/P 1 [1]`) // No store answered.
+	w.does(`append to 0 t/P 1 [1]`) // No store responded.
 	// No store has the next one.
 	w.comes(0, record(Head, "t", "P", "t", 2), "P")
 	w.comes(0, record(DirectRecord, "W", "P", "t", 2), "P")
 	w.does(`F P from W t 2 +99998`, `append to 0 t/P 2 [2]`)
-	// What is published live is right.
+	// Live records have the right contents.
 	w.comes(0, record(DirectHead, "W", "P", "t", 3), "R2")
 	w.comes(0, record(Record, "t", "P", "t", 3), "P")
 	w.does(`F P from W t 3 +99997`, `append to 0 t/P 3 [3]`)
 }
 
-// A store that missed what is gone everywhere begins behind it.
+// A store that missed records which no node has any more starts after them.
 func TestAdopt(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{AskHeads: time.Hour}, nil, nil)
 	w.comes(0, record(Head, "t", "P", "t", 20), "P")
@@ -212,7 +212,7 @@ func TestWriterBounds(t *testing.T) {
 	w.comes(0, fetch("P", "C", "t", 0, 1), "")
 	w.does()
 	if w.Strangers() != 1 {
-		t.Errorf("%d strangers", w.Strangers())
+		t.Errorf("%d messages over the partition limit", w.Strangers())
 	}
 }
 
@@ -222,7 +222,7 @@ type readerTest struct {
 	*Reader
 }
 
-// does what the reader wants, some records at a time.
+// expectEffects serves the reader's requests, a few records at a time, and checks the messages.
 func (r readerTest) does(most int, want ...string) {
 	r.t.Helper()
 	for r.ServeHeads(most) {
@@ -251,7 +251,7 @@ func TestReader(t *testing.T) {
 	r.Holds(3, Partition{"x", "Q"}, 3, 3, 5)
 	r.does(1)
 
-	// As many as were asked for, and a word if there are more.
+	// Exactly the requested records, and a head if there are more.
 	r.Handle(fetch("P", "C", "id", 3, 2))
 	r.does(100, `D C from P id 3 "3"`, `D C from P id 4 "4"`)
 	r.Handle(fetch("P", "C", "id", 1, 2))
@@ -264,18 +264,18 @@ func TestReader(t *testing.T) {
 	r.Handle(fetch("Q", "C", "id", 4, 1))
 	r.does(100)
 
-	// What retention deleted is told; what was never here is others' business.
+	// Records that retention deleted are reported. Those that this store never had are left to other stores.
 	r.Handle(fetch("P", "C", "idle", 0, 1))
 	r.does(100, `E C from P idle 4 none before 3`)
 	r.Handle(fetch("Q", "C", "x", 0, 1))
 	r.does(100)
 
-	// Askers take turns, and there is space for three.
+	// Requesters are served in turn, and three requests fit.
 	r.Handle(fetch("P", "C1", "id", 0, 100))
 	r.Handle(fetch("P", "C2", "id", 0, 1))
 	r.Handle(fetch("P", "C3", "id", 4, 1))
 	r.Handle(fetch("P", "C4", "id", 4, 1))
-	r.Handle(fetch("P", "C1", "id", 3, 100)) // It has asked before.
+	r.Handle(fetch("P", "C1", "id", 3, 100)) // This replaces its earlier request.
 	r.does(1, `D C1 from P id 3 "3"`, `D C2 from P id 0 "0"`, `E C2 from P id 4`, `D C3 from P id 4 "4"`, `D C1 from P id 4 "4"`)
 
 	head := func(asker string, topics ...string) {
@@ -298,7 +298,7 @@ func TestReader(t *testing.T) {
 	r.does(1, `E C0 from Q x 4`, `E C1 from Q x 4`, `E C2 from Q x 4`)
 }
 
-// The log changes while an answer is under way.
+// The log changes while a response is in progress.
 func TestReaderMeanwhile(t *testing.T) {
 	r := readerTest{t, NewReader(ReaderOptions{Address: "R", Writer: "W"})}
 	r.Holds(0, Partition{"t", "P"}, 0, 0, 5)
@@ -313,14 +313,14 @@ func TestReaderMeanwhile(t *testing.T) {
 	r.Handle(fetch("P", "C", "t", 4, 10))
 	r.does(1, `D C from P t 4 "4"`, `D C from P t 5 "5"`)
 
-	// It asked anew while its answer was read.
+	// The requester sent a new fetch while its response was being read.
 	r.Handle(fetch("P", "C", "t", 5, 1))
 	read, _ = r.Next(2)
 	r.Handle(fetch("P", "C", "t", 4, 1))
 	r.Served(read, 6)
 	r.does(1, `D C from P t 4 "4"`, `E C from P t 5 none before 4`)
 
-	// There is a gap, or the disk does not give it.
+	// The log has a gap, or cannot be read.
 	r.Handle(fetch("P", "C", "t", 4, 1))
 	read, _ = r.Next(2)
 	r.Served(read, 4)

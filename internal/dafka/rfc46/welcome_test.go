@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Who subscribes to heads hears of what was published before, when the producer
-// has had time to hear it; those who follow each other share a HEAD.
+// A new subscriber to heads gets a HEAD for the earlier records, after the producer has had time to connect to it.
+// Subscribers that arrive close together share one HEAD.
 func TestHeadForNewcomers(t *testing.T) {
 	begin := time.Unix(1000, 0)
 	p := NewProducer(begin, ProducerOptions{Address: "A", Topic: "letters"})
@@ -36,27 +36,26 @@ func TestHeadForNewcomers(t *testing.T) {
 		ms := func(n int) time.Time { return begin.Add(time.Duration(n) * time.Millisecond) }
 		for due := p.Deadline(); !due.After(ms(x.at)); due = p.Deadline() {
 			if p.Tick(due); p.Welcomes() {
-				t.Errorf("%s: the HEAD before is not told", x.name)
+				t.Errorf("%s: the previous HEAD was not sent", x.name)
 			}
 		}
 		for range 100 {
 			p.Subscribed(ms(x.at), x.prefix)
 		}
 		if p.Deadline() != ms(x.until) || p.Welcomes() != (x.until != 1000) {
-			t.Errorf("%s: told at %v", x.name, p.Deadline())
+			t.Errorf("%s: the HEAD is due at %v", x.name, p.Deadline())
 		}
 	}
 	p.Drain()
 	for at := begin.Add(1500 * time.Millisecond); len(p.Drain()) == 0; at = at.Add(10 * time.Millisecond) {
 		if p.Subscribed(at, Head.Prefix("")); at.After(begin.Add(2500 * time.Millisecond)) {
-			t.Fatal("newcomers keep it from telling anything")
+			t.Fatal("new subscribers postpone the HEAD indefinitely")
 		}
 		p.Tick(at)
 	}
 }
 
-// Who begins to listen to fetches has missed those of a moment ago, and gets them
-// once more: not again and again, and not those for others.
+// A new subscriber to fetches has missed the latest ones, so they are resent once. Fetches for other nodes are not.
 func TestFetchForNewcomers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
@@ -82,7 +81,7 @@ func TestFetchForNewcomers(t *testing.T) {
 		want   int
 	}{
 		{"not to fetches", Ack.Prefix("P1"), 20 * time.Millisecond, 0},
-		{"somebody else", Fetch.Prefix("P3"), 20 * time.Millisecond, 0},
+		{"another producer", Fetch.Prefix("P3"), 20 * time.Millisecond, 0},
 		{"one of them", Fetch.Prefix("P1"), 20 * time.Millisecond, 1},
 		{"the same again", Fetch.Prefix("P1"), 40 * time.Millisecond, 0},
 		{"a store", Fetch.Prefix(""), 50 * time.Millisecond, 1},

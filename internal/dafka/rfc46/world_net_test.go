@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// A world of nodes that publish and subscribe as ZeroMQ does: a lane for each
-// connection keeps its order, loses what is too much, and loses all when it
-// breaks. Towers tell nodes of each other, when there is one.
+// simulation is a set of nodes that publish and subscribe as in ZeroMQ. Each connection preserves order, drops
+// messages when its queue is full, and loses all queued messages when it breaks. A tower, while it is up, announces
+// nodes to each other.
 
 type world struct {
 	tally
@@ -20,25 +20,25 @@ type world struct {
 	rng  *rand.Rand
 	now  time.Time
 
-	nodes []*node  // Those alive.
-	free  []string // Endpoints that nodes left, and others may come to.
+	nodes []*node  // The running nodes.
+	free  []string // Endpoints that stopped nodes have freed for reuse.
 	lanes []*lane
 	tower bool
-	// quiet says that no more disasters happen.
+	// faultsStopped is set once no more faults are injected.
 	quiet  bool
-	lives  int // To name nodes.
-	space  int // Of a lane, in messages.
+	lives  int // A counter for node names.
+	space  int // The queue limit of a connection, in messages.
 	frames []byte
 
 	stores    []*store
 	producers []*producer
 	consumers []*consumer
 	truth     map[Partition][]string // What was published.
-	trimmed   map[Partition]uint64   // How far some store has deleted it, ever.
+	trimmed   map[Partition]uint64   // The highest log start offset that any store has had.
 	topics    []string
 	minAcks   int
 	retention bool
-	// loss is the chance of a message to be lost, in thousandths.
+	// loss is the probability that a message is lost, in thousandths.
 	loss int
 }
 
@@ -48,10 +48,10 @@ type node struct {
 	address  string
 	endpoint string
 	peers    *Peers
-	lanes    map[string]*lane // Where it subscribes, by endpoint.
+	lanes    map[string]*lane // Its subscriber connections, by endpoint.
 	stalled  bool             // It does not read at present.
 	prefixes func() [][]byte
-	// subscribed is nil for those who do not see subscriptions.
+	// subscribed is nil for nodes that do not see subscriptions.
 	subscribed func(prefix []byte)
 	handle     func(m *Message, content []byte, from string)
 	tick       func()
@@ -59,11 +59,11 @@ type node struct {
 	gone       func(address string)
 }
 
-// lane is a connection: to subscribes at an endpoint, from publishes there.
+// connection links the subscriber to with the publisher from at an endpoint.
 type lane struct {
 	to       *node
 	endpoint string
-	peer     string // Who was there according to the beacon.
+	peer     string // The publisher's address according to its beacon.
 	from     *node  // Nil while there is no connection.
 	letters  []letter
 }
@@ -75,7 +75,7 @@ func (w *world) fatalf(format string, args ...any) {
 	w.t.Fatalf("seed %d: %s", w.seed, fmt.Sprintf(format, args...))
 }
 
-// disaster is true one time in n, as long as disasters happen.
+// shouldFail returns true one time in n, while faults are injected.
 func (w *world) disaster(n int) bool { return !w.quiet && w.rng.IntN(n) == 0 }
 
 func (w *world) newNode(kind, address string) *node {
@@ -92,7 +92,7 @@ func (w *world) newNode(kind, address string) *node {
 	return n
 }
 
-// kill ends a node without a word.
+// kill stops a node without notifying its peers.
 func (w *world) kill(n *node) {
 	w.nodes = slices.DeleteFunc(w.nodes, func(o *node) bool { return o == n })
 	w.free = append(w.free, n.endpoint)
@@ -147,7 +147,7 @@ func (n *node) wants(frame []byte) bool {
 	return slices.ContainsFunc(n.prefixes(), func(p []byte) bool { return bytes.HasPrefix(frame, p) })
 }
 
-// connect makes a connection if somebody is there.
+// connect establishes a connection if a node listens at the endpoint.
 func (w *world) connect(l *lane) {
 	if l.from = w.at(l.endpoint); l.from == nil {
 		return
@@ -163,7 +163,7 @@ func (n *node) sees(prefix []byte) {
 	}
 }
 
-// deliver hands over the oldest message of a lane.
+// deliver delivers the oldest message of a connection.
 func (w *world) deliver(l *lane) {
 	it := l.letters[0]
 	l.letters = l.letters[1:]
@@ -185,7 +185,7 @@ func (w *world) deliver(l *lane) {
 	l.to.handle(&m, content, l.peer)
 }
 
-// beat does what is due at a node, and obeys its peers.
+// runTimers runs a node's due timers and applies its peer effects.
 func (n *node) beat() {
 	n.peers.Tick(n.w.now)
 	n.obeyPeers()
@@ -218,7 +218,7 @@ func (n *node) obeyPeers() {
 	}
 }
 
-// tell lets the tower tell all nodes of one.
+// announce makes the tower announce a node to all nodes.
 func (w *world) tell(p Peer) {
 	for _, n := range slices.Clone(w.nodes) {
 		if w.at(n.endpoint) == n && !w.disaster(10) {
@@ -228,7 +228,7 @@ func (w *world) tell(p Peer) {
 	}
 }
 
-// breakLane ends a connection, and what is on its way with it.
+// breakConnection closes a random connection and drops its queued messages.
 func (w *world) breakLane() {
 	if len(w.lanes) > 0 {
 		l := w.lanes[w.rng.IntN(len(w.lanes))]
@@ -237,7 +237,7 @@ func (w *world) breakLane() {
 	}
 }
 
-// step lets one thing happen.
+// step performs one random action.
 func (w *world) step() {
 	switch w.rng.IntN(10) {
 	case 0, 1, 2, 3, 4, 5:
@@ -253,7 +253,7 @@ func (w *world) step() {
 	}
 }
 
-// someLane moves a few messages of a lane, or connects it.
+// stepConnection delivers a few messages of a random connection, or establishes it.
 func (w *world) someLane() {
 	first := w.rng.IntN(len(w.lanes) + 1)
 	for i := range w.lanes {
@@ -278,7 +278,7 @@ func (w *world) pass(d time.Duration) {
 	}
 }
 
-// rest lets everything arrive, in quiet, for so long.
+// runQuietly delivers all messages, without faults, for the given time.
 func (w *world) rest(d time.Duration) {
 	for until := w.now.Add(d); w.now.Before(until); {
 		for w.settle() {
@@ -291,8 +291,7 @@ func (w *world) rest(d time.Duration) {
 	}
 }
 
-// settle moves all messages that are on their way, and reports whether there
-// were any.
+// settle delivers all queued messages and reports whether there were any.
 func (w *world) settle() (moved bool) {
 	for _, l := range slices.Clone(w.lanes) {
 		if l.from == nil {

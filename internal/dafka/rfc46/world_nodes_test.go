@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// producer is one that a user starts again when it crashes.
+// producer is a simulated producer, which is restarted after a crash.
 type producer struct {
 	w       *world
 	topic   string
@@ -14,7 +14,7 @@ type producer struct {
 	ending  bool
 	node    *node // Nil while it is down.
 	machine *Producer
-	// What a durable one has on its disk.
+	// The persistent state of a durable producer.
 	address string
 	first   uint64
 }
@@ -45,7 +45,7 @@ func (p *producer) start() {
 		p.released(before)
 		p.drain()
 	}
-	if w.rng.IntN(2) == 0 { // C's have a socket that does not tell.
+	if w.rng.IntN(2) == 0 { // The socket of a C producer does not report subscriptions.
 		n.subscribed = func(prefix []byte) { p.machine.Subscribed(w.now, prefix) }
 	}
 	n.tick = func() { p.machine.Tick(w.now); p.drain() }
@@ -54,7 +54,7 @@ func (p *producer) start() {
 	n.beat()
 }
 
-// released looks whether what is forgotten is stored.
+// checkReleased verifies that every released record is stored.
 func (p *producer) released(from uint64) {
 	w := p.w
 	need := w.minAcks
@@ -64,11 +64,11 @@ func (p *producer) released(from uint64) {
 	for s := from; s < p.machine.First(); s++ {
 		w.released++
 		if n := w.copies(p.partition(), s); n < need {
-			w.fatalf("%v: record %d is in %d stores, and forgotten", p.partition(), s, n)
+			w.fatalf("%v: record %d was released, but is in only %d stores", p.partition(), s, n)
 		}
 	}
 	if p.durable && w.rng.IntN(4) == 0 {
-		p.first = p.machine.First() // Written down at times.
+		p.first = p.machine.First() // Persisted occasionally.
 	}
 }
 
@@ -110,7 +110,7 @@ func (p *producer) crash() {
 	p.w.producerCrashes++
 }
 
-// terminate ends one, after which another begins.
+// terminate shuts the producer down, after which a new one starts.
 func (p *producer) terminate() {
 	if p.node != nil && !p.durable {
 		p.machine.Terminate()
@@ -118,7 +118,7 @@ func (p *producer) terminate() {
 	}
 }
 
-// end lets another begin if this one is done.
+// restartIfDone starts a new producer if this one has finished.
 func (p *producer) end() {
 	if p.machine.Done() {
 		p.w.terminated++
@@ -127,7 +127,7 @@ func (p *producer) end() {
 	}
 }
 
-// store is both halves, and a disk that may lose what is not synced.
+// store is a writer and a reader, with a disk that may lose unsynced data.
 type store struct {
 	w             *world
 	id            string
@@ -184,7 +184,7 @@ func (s *store) start() {
 	s.rNode.beat()
 }
 
-// drain appends what the writer has gathered.
+// drain appends the writer's pending runs.
 func (s *store) drain() {
 	out := s.writer.Drain()
 	s.wNode.publish(out.Sends)
@@ -215,7 +215,7 @@ func (s *store) drain() {
 	}
 }
 
-// check looks whether what is to be stored was published like that.
+// check verifies that a run matches what was published.
 func (s *store) check(r *Run) {
 	truth := s.w.truth[r.Partition]
 	for i, content := range r.Contents {
@@ -262,7 +262,7 @@ func (s *store) tellReader(number int) {
 	s.reader.Holds(number, s.order[number], d.begin, d.start, d.end)
 }
 
-// serve answers what the reader was asked.
+// serve serves the reader's pending requests.
 func (s *store) serve() {
 	w := s.w
 	for more := true; more; {
@@ -284,7 +284,7 @@ func (s *store) serve() {
 	}
 }
 
-// trim is what retention does.
+// trim simulates retention.
 func (s *store) trim() {
 	if !s.w.retention || s.writer == nil || len(s.order) == 0 {
 		return
@@ -323,7 +323,7 @@ func (s *store) crashOrStart() {
 	}
 }
 
-// judge looks whether the store has what any store has.
+// verify checks that the store has every record that any store has.
 func (s *store) judge() {
 	w := s.w
 	for _, p := range w.partitions() {
@@ -336,7 +336,7 @@ func (s *store) judge() {
 			w.fatalf("store %s has %v up to %+v, another up to %d", s.id, p, it, end)
 		}
 		if w.retention {
-			continue // It may have come when records were deleted already.
+			continue // The store may have joined after records were deleted.
 		}
 		d := s.disk[p]
 		if d.start != 0 || d.end != end || len(d.has) != int(end) {
@@ -345,7 +345,7 @@ func (s *store) judge() {
 	}
 }
 
-// consumer is one whose user keeps its positions.
+// consumer is a simulated consumer whose application stores its positions.
 type consumer struct {
 	w       *world
 	reset   Reset
@@ -408,7 +408,7 @@ func (c *consumer) deliver(d *Delivery) {
 	c.next[d.Partition] = d.Sequence + 1
 }
 
-// skip looks whether some store has really deleted what is left out.
+// skip verifies that some store has really deleted the skipped records.
 func (c *consumer) skip(s Skip) {
 	w := c.w
 	w.skips++
@@ -419,7 +419,7 @@ func (c *consumer) skip(s Skip) {
 	c.next[s.Partition] = s.To
 }
 
-// judge looks whether the consumer has everything that can be had.
+// verify checks that the consumer has received every available record.
 func (c *consumer) judge() {
 	w := c.w
 	for _, p := range w.partitions() {

@@ -12,14 +12,13 @@ import (
 )
 
 var (
-	usual = flag.Int("fabric.worlds", 100, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-	trace = flag.Bool("fabric.trace", false, "log all messages of TestWorlds")
+	usual = flag.Int("rfc46.seeds", 100, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
+	trace = flag.Bool("rfc46.trace", false, "log all messages of TestSimulation")
 )
 
-// Producers, consumers, stores and a tower that crash, stall and lose what they
-// say: records of a partition are delivered in order, each once, with the right
-// content; what was acknowledged is in as many stores as it took; and when the
-// disasters end, everything arrives, and nobody asks any more.
+// Producers, consumers, stores and a tower crash, stall and lose messages. The records of a partition must be
+// delivered in order, once and with the right content, and an acknowledged record must be in the required number of
+// stores. Once the faults stop, every record arrives and all fetches end.
 func TestWorlds(t *testing.T) {
 	n := seeds.Count(*usual)
 	var total tally
@@ -45,7 +44,7 @@ func playWorld(t testing.TB, seed uint64) tally {
 	return w.tally
 }
 
-// tally counts what happened, lest a world in which nothing happens passes.
+// eventCounts counts what happened, so that a simulation in which nothing happens cannot pass.
 type tally struct {
 	published, refused, delivered, released int
 	lost, dropped, doubled, broken          int
@@ -159,7 +158,7 @@ func (w *world) someDisaster() {
 	}
 }
 
-// quiesce ends the disasters, lets those who can come back, and waits.
+// quiesce stops the faults, restarts the nodes that can return, and waits.
 func (w *world) quiesce() {
 	w.quiet, w.tower, w.loss = true, true, 0
 	for _, n := range w.nodes {
@@ -189,7 +188,7 @@ func (w *world) judge() {
 	}
 	for _, p := range w.producers {
 		if n, _ := p.machine.Unacked(); n > 0 {
-			w.fatalf("producer %s has %d records that nobody acknowledged", p.node.address, n)
+			w.fatalf("producer %s has %d unacknowledged records", p.node.address, n)
 		}
 		if p.machine.Next() != uint64(len(w.truth[p.partition()])) {
 			w.fatalf("producer %s is at %d of %d", p.node.address, p.machine.Next(), len(w.truth[p.partition()]))
@@ -210,7 +209,7 @@ func (w *world) stored(p Partition) (end uint64) {
 	return end
 }
 
-// copies is how many stores have a record, or had it until retention took it.
+// replicaCount returns how many stores have a record, or had it until retention deleted it.
 func (w *world) copies(p Partition, sequence uint64) (n int) {
 	for _, s := range w.stores {
 		if d := s.disk[p]; d != nil && (d.has[sequence] || d.trimmed > sequence) {
@@ -220,7 +219,7 @@ func (w *world) copies(p Partition, sequence uint64) (n int) {
 	return n
 }
 
-// partitions are all there were, in order.
+// partitions returns every partition that has existed, in order.
 func (w *world) partitions() []Partition {
 	var all []Partition
 	for p := range w.truth {

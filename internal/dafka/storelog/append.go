@@ -53,7 +53,7 @@ type Outcome struct {
 	Err error
 }
 
-var errFull = fmt.Errorf("storelog: no space is left but the reserve: %w", syscall.ENOSPC)
+var errFull = fmt.Errorf("storelog: the disk is full except for the reserve: %w", syscall.ENOSPC)
 
 // Append appends runs to their partitions and, with Options.Sync, makes them durable. Runs of one partition must be
 // in order; if one is rejected, so are the later ones. Run numbers are only passed through. The outcomes, one per

@@ -29,8 +29,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkPartitions makes partitions of one record, and opens them again: one
-// iteration is one of them.
+// BenchmarkPartitions creates partitions with one record each and reopens them. One iteration is one partition.
 func BenchmarkPartitions(b *testing.B) {
 	dir := b.TempDir()
 	l, err := Open(dir, Options{})

@@ -25,14 +25,13 @@ func scanRecords(each func(value []byte)) func(record.Batch) error {
 	}
 }
 
-// promise is what a store has said of a partition.
+// ackedPartition is what a store has acknowledged for a partition.
 type promise struct {
 	number int
 	end    uint64
 }
 
-// TestCrashes appends to partitions, and looks after power cuts, and after the
-// end of the process, that what was promised is there.
+// Acknowledged records survive power failures and process kills.
 func TestCrashes(t *testing.T) {
 	for seed := range 9 {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
@@ -65,7 +64,7 @@ func crash(t *testing.T, seed uint64) {
 			if rng.IntN(2) == 0 {
 				c.disk = h.mem.CrashClone(rng)
 				if !synced {
-					c.promised = nil // It starts, and what it has is right.
+					c.promised = nil // Only check that it starts and that its contents are valid.
 				}
 			}
 			cuts = append(cuts, c)
@@ -98,10 +97,10 @@ func crash(t *testing.T, seed uint64) {
 		n := h.on(c.disk)
 		for p, want := range c.promised {
 			if it := n.find(p); it.Number != want.number || it.End() < want.end {
-				t.Fatalf("%v is number %d up to %d, promised %+v", p, it.Number, it.End(), want)
+				t.Fatalf("%v is number %d up to %d, acknowledged %+v", p, it.Number, it.End(), want)
 			}
 		}
-		// What is found counts as stored, and must be as safe as what is appended.
+		// Recovered records count as stored, so they must be as durable as appended ones.
 		ends := n.ends()
 		n = n.cutAgain(rng)
 		n.haveAll(ends)
@@ -137,13 +136,13 @@ func (h *harness) ends() map[rfc46.Partition]promise {
 	return ends
 }
 
-// haveAll looks that all partitions are there up to these ends at least.
+// expectAtLeast checks that all partitions reach at least these end offsets.
 func (h *harness) haveAll(ends map[rfc46.Partition]promise) {
 	h.Helper()
 	for p, want := range ends {
 		it := h.find(p)
 		if it.End() < want.end {
-			h.Fatalf("%v ends at %d, promised %d", p, it.End(), want.end)
+			h.Fatalf("%v ends at %d, acknowledged %d", p, it.End(), want.end)
 		}
 		h.expect(p, want.number, 0, it.End())
 	}

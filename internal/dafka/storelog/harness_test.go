@@ -48,7 +48,7 @@ func (h *harness) restart() {
 	h.open()
 }
 
-// on goes on with what another disk has.
+// reopenOn returns a harness on another disk.
 func (h *harness) on(mem *vfs.Mem) *harness {
 	h.Helper()
 	n := &harness{TB: h.TB, mem: mem, fs: mem, now: h.now, o: h.o}
@@ -73,7 +73,7 @@ func run(p rfc46.Partition, first uint64, n int) rfc46.Run {
 	return r
 }
 
-// append appends runs that must be taken.
+// append appends runs that must be accepted.
 func (h *harness) append(runs ...rfc46.Run) {
 	h.Helper()
 	for i, o := range h.logs.Append(runs) {
@@ -94,7 +94,7 @@ func (h *harness) find(p rfc46.Partition) *Partition {
 	return nil
 }
 
-// contents are the sequences that a partition has; each has its own content.
+// contents returns a partition's sequences and checks the content of each.
 func (h *harness) contents(p *Partition) (sequences []uint64) {
 	h.Helper()
 	log := h.logs.Log(p)
@@ -122,7 +122,7 @@ func (h *harness) contents(p *Partition) (sequences []uint64) {
 	return sequences
 }
 
-// expect looks that a partition has what is from start to end, and nothing else.
+// expect checks that a partition has exactly the records from start to end.
 func (h *harness) expect(p rfc46.Partition, number int, start, end uint64) {
 	h.Helper()
 	it := h.find(p)
@@ -135,7 +135,7 @@ func (h *harness) expect(p rfc46.Partition, number int, start, end uint64) {
 	}
 	for i, s := range have {
 		if s != start+uint64(i) {
-			h.Fatalf("%v has %d where %d was due", p, s, start+uint64(i))
+			h.Fatalf("%v has %d, want %d", p, s, start+uint64(i))
 		}
 	}
 }

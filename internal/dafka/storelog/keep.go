@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// tickInterval is how often the keeper checks disk usage and runs due work.
+	// tickInterval is how often maintenance checks disk usage and runs due work.
 	tickInterval = time.Second
-	// markInterval is the interval between recovery point checkpoints, which bounds what recovery must read. It is
-	// added again for every markedAtOnce partitions, because all recovery points share one file.
+	// checkpointInterval is the interval between recovery point checkpoints, which bounds what recovery must read. It is
+	// added again for every partitionsPerInterval partitions, because all recovery points share one file.
 	markInterval = 5 * time.Second
 	markedAtOnce = 20_000
 	// maxOpen is the approximate limit on partitions with open files.
@@ -26,9 +26,9 @@ const (
 	complainInterval = time.Minute
 )
 
-// keeper is the state of Keep.
+// maintenance is the state of Maintain.
 type keeper struct {
-	// Used only by Keep's goroutine.
+	// Used only by Maintain's goroutine.
 	marks                datadir.RecoveryPoints
 	nextMark, complained time.Time
 
@@ -36,8 +36,7 @@ type keeper struct {
 	wake   chan struct{}
 	mu     struct {
 		lockorder.Mutex[lockorder.StoreMaintenance]
-		// unmarked holds partitions that may have changed since the last checkpoint; open holds those that may have
-		// open files.
+		// dirty holds partitions that may have changed since the last checkpoint; open holds those that may have open files.
 		unmarked, open map[*Partition]struct{}
 	}
 }
@@ -81,7 +80,7 @@ func (l *Logs) Keep(ctx context.Context) {
 	}
 }
 
-// Tick is one step of Keep, for tests.
+// Tick is one step of Maintain, for tests.
 func (l *Logs) Tick() {
 	now := l.o.Now()
 	l.retain(now)

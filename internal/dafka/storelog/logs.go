@@ -55,7 +55,7 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Logs is a directory of partitions. Its methods are safe for concurrent use, except that Append and Keep each
+// Logs is a directory of partitions. Its methods are safe for concurrent use, except that Append and Maintain each
 // allow only one goroutine.
 type Logs struct {
 	o        Options
@@ -82,8 +82,8 @@ type Partition struct {
 	name   model.Partition
 	log    atomic.Pointer[commitlog.Log] // Nil before the first record.
 	stored atomic.Int64                  // Records below it are stored.
-	used   atomic.Bool                   // Set if used since the keeper's last sweep.
-	due    time.Time                     // Next retention check; owned by the keeper.
+	used   atomic.Bool                   // Set if used since the last sweep.
+	due    time.Time                     // Next retention check; owned by Maintain.
 }
 
 // Start returns the log start offset.
@@ -278,7 +278,7 @@ func (l *Logs) changed(p *Partition) {
 	}
 }
 
-// Close syncs the logs, checkpoints their recovery points and releases the directory. Append and Keep must have
+// Close syncs the logs, checkpoints their recovery points and releases the directory. Append and Maintain must have
 // returned.
 func (l *Logs) Close() error {
 	l.sweep()

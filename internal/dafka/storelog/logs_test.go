@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// TestNumbers: a partition keeps its number, whatever its topic is named.
+// A partition keeps its number, whatever its topic name.
 func TestNumbers(t *testing.T) {
 	h := newHarness(t, Options{Sync: true})
 	topics := []string{"a", "a b", "a_b", "..", ".", "", "__cluster_metadata", "ümläut", strings.Repeat("z", 255), string([]byte{1, 0xff}), "x-0", "x"}
@@ -41,7 +41,7 @@ func TestNumbers(t *testing.T) {
 	}
 }
 
-// TestFormat: what is written is what Kafka's tools, and ours, call a sound log.
+// The written logs are valid in Kafka's format.
 func TestFormat(t *testing.T) {
 	h := newHarness(t, Options{SegmentBytes: 4096})
 	p := part("letters", "P")
@@ -58,7 +58,7 @@ func TestFormat(t *testing.T) {
 	}
 }
 
-// TestGap: a log begins where its first record is, and may leave some out.
+// A log starts at its first record and may have gaps.
 func TestGap(t *testing.T) {
 	h := newHarness(t, Options{Sync: true})
 	p := part("letters", "P")
@@ -83,7 +83,7 @@ func span(from, to uint64) (s []uint64) {
 	return s
 }
 
-// TestLarge: a record may be larger than a segment, and be the only one of it.
+// A record may be larger than a segment, and then gets a segment of its own.
 func TestLarge(t *testing.T) {
 	h := newHarness(t, Options{SegmentBytes: 1 << 20})
 	large := bytes.Repeat([]byte("0123456789"), 500_000)
@@ -102,8 +102,7 @@ func TestLarge(t *testing.T) {
 	}
 }
 
-// TestSegmentBytes: no segment is larger than it may be, however much comes at
-// once and however small the records are.
+// No segment exceeds its size limit, however large an append and however small its records.
 func TestSegmentBytes(t *testing.T) {
 	const most = 1 << 20
 	f := func(size, n int) {
@@ -142,7 +141,7 @@ func TestSegmentBytes(t *testing.T) {
 	f(1<<19+1, 9)
 }
 
-// TestOwner: a directory has one owner, and is no broker's.
+// A directory has one owner, and a store and a broker cannot open each other's.
 func TestOwner(t *testing.T) {
 	h := newHarness(t, Options{})
 	if _, err := Open("/store", h.o); !errors.Is(err, vfs.ErrLocked) {
@@ -156,23 +155,23 @@ func TestOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open("/broker", h.o); !errors.Is(err, datadir.ErrIdentity) {
-		t.Errorf("a broker's directory is taken: %v", err)
+		t.Errorf("a store opened a broker's directory: %v", err)
 	}
 	if err := h.logs.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := datadir.Open(h.mem, "/store", datadir.Identity{Node: 1}, rand.Reader); !errors.Is(err, datadir.ErrIdentity) {
-		t.Errorf("a store's directory is taken: %v", err)
+		t.Errorf("a broker opened a store's directory: %v", err)
 	}
 	h.open()
 	id := h.logs.Directory()
 	h.restart()
 	if h.logs.Directory() != id {
-		t.Error("it is another directory now")
+		t.Error("the directory id has changed")
 	}
 }
 
-// TestManifestLost: numbers are not given again if nobody knows which were.
+// If the manifest is lost, Open fails instead of reusing partition numbers.
 func TestManifestLost(t *testing.T) {
 	h := newHarness(t, Options{})
 	h.append(run(part("a", "P"), 0, 1), run(part("b", "P"), 0, 1))
@@ -193,8 +192,7 @@ func TestManifestLost(t *testing.T) {
 	}
 }
 
-// TestDirectoryLost: a partition whose directory is gone begins anew, with its
-// number.
+// A partition whose directory is lost starts empty, and keeps its number.
 func TestDirectoryLost(t *testing.T) {
 	h := newHarness(t, Options{})
 	h.append(run(part("a", "P"), 0, 5), run(part("b", "P"), 0, 5))
@@ -212,8 +210,7 @@ func TestDirectoryLost(t *testing.T) {
 	h.expect(part("b", "P"), 1, 0, 5)
 }
 
-// TestFullDisk: nothing is stored on a full disk, nothing that was is lost, and
-// it goes on when there is space.
+// A full disk rejects appends and loses nothing, and appends resume when there is space.
 func TestFullDisk(t *testing.T) {
 	for _, sync := range []bool{true, false} {
 		t.Run(fmt.Sprint(sync), func(t *testing.T) {
@@ -240,7 +237,7 @@ func TestFullDisk(t *testing.T) {
 			h.append(run(b, 10, 1))
 			for _, line := range []string{"cannot store records", "storing records again"} {
 				if n := strings.Count(said.String(), line); n != 1 {
-					t.Errorf("%q is said %d times:\n%s", line, n, &said)
+					t.Errorf("%q is logged %d times:\n%s", line, n, &said)
 				}
 			}
 			h.restart()
@@ -250,8 +247,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestFailedSync: what could not be made durable is not stored, of this partition
-// and no other, and stays so.
+// Records whose sync failed never count as stored, and other partitions are unaffected.
 func TestFailedSync(t *testing.T) {
 	h := newHarness(t, Options{Sync: true})
 	a, b := part("a", "P"), part("b", "P")
@@ -278,7 +274,7 @@ func TestFailedSync(t *testing.T) {
 	h.expect(b, 1, 0, 30)
 }
 
-// TestRetention: age and size move the start, and watchers hear of it.
+// Time and size retention advance the log start offset and notify watchers.
 func TestRetention(t *testing.T) {
 	for name, o := range map[string]Options{"age": {Age: time.Hour}, "bytes": {Bytes: 64 << 10}, "percent": {DiskPercent: 50}} {
 		t.Run(name, func(t *testing.T) {
@@ -303,11 +299,11 @@ func TestRetention(t *testing.T) {
 			}
 			it := h.find(p)
 			if it.Start() == 0 || it.Start() == end || starts[p] != it.Start() {
-				t.Errorf("%d to %d, told of %d", it.Start(), it.End(), starts[p])
+				t.Errorf("%d to %d, watchers saw %d", it.Start(), it.End(), starts[p])
 			}
 			h.expect(p, 1, it.Start(), end)
 			if name == "age" {
-				h.expect(q, 0, 10, 10) // All of it is gone, but not where it ended.
+				h.expect(q, 0, 10, 10) // All records are gone, but the end offset stays.
 				h.now = h.now.Add(2 * time.Hour)
 				h.logs.Tick()
 				h.restart()
@@ -323,8 +319,7 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestManyOpen: files of partitions that nobody uses are closed, and opened when
-// somebody does.
+// The files of idle partitions are closed, and reopened on use.
 func TestManyOpen(t *testing.T) {
 	h := newHarness(t, Options{})
 	var runs []rfc46.Run

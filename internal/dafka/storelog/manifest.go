@@ -48,7 +48,7 @@ func (l *Logs) readManifest(b record.Batch) error {
 		case err != nil:
 			return fmt.Errorf("%w: %w", ErrManifest, err)
 		case r.Offset != model.Offset(len(l.mu.parts)):
-			return fmt.Errorf("%w: partition %d where %d was due", ErrManifest, r.Offset, len(l.mu.parts))
+			return fmt.Errorf("%w: found partition %d, expected %d", ErrManifest, r.Offset, len(l.mu.parts))
 		}
 		l.addLocked(rfc46.Partition{Subject: string(r.Key), Address: string(r.Value)})
 	}

@@ -76,8 +76,8 @@ func (l *Logs) failed(err error) {
 	}
 }
 
-// brim enforces DiskPercent. Above the limit it deletes the oldest sealed segments across all partitions, and if
-// none is left, it rolls the largest active segment. The keeper checks every second. The appender also checks once
+// diskLimit enforces DiskPercent. Above the limit it deletes the oldest sealed segments across all partitions, and
+// if none is left, it rolls the largest active segment. Maintain checks every second. The appender also checks once
 // it has used up the headroom, so that fast producers cannot outrun retention.
 type brim struct {
 	mu   lockorder.Mutex[lockorder.StoreTrim]

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// What one message costs from Send to Receive over loopback TCP, with publisher
-// and subscriber in this process: 100 bytes, and 57+100 in two frames as a Dafka
-// RECORD has. tests/zmtp has the same with libzmq.
+// BenchmarkPublish measures one message from Send to Receive over loopback TCP, with both sockets in this process:
+// 100 bytes, and 57+100 bytes in two frames like a Dafka RECORD. tests/zmtp has the same benchmark for libzmq.
 func BenchmarkPublish(b *testing.B) {
 	one := Message{bytes.Repeat([]byte("m"), 100)}
 	two := Message{bytes.Repeat([]byte("m"), 57), bytes.Repeat([]byte("x"), 100)}

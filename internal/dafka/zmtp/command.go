@@ -77,12 +77,12 @@ func parseProperties(b []byte) (socketType string, err error) {
 	for len(b) > 0 {
 		name := int(b[0])
 		if name == 0 || len(b) < 1+name+4 {
-			return "", fmt.Errorf("%w: a property is cut off", ErrMalformed)
+			return "", fmt.Errorf("%w: truncated property", ErrMalformed)
 		}
 		key, rest := b[1:1+name], b[1+name:]
 		size := binary.BigEndian.Uint32(rest)
 		if uint64(size) > uint64(len(rest)-4) {
-			return "", fmt.Errorf("%w: property %q is cut off", ErrMalformed, key)
+			return "", fmt.Errorf("%w: truncated property %q", ErrMalformed, key)
 		}
 		if strings.EqualFold(string(key), "Socket-Type") {
 			socketType = string(rest[4 : 4+size])

@@ -103,7 +103,7 @@ func (c *Curve) mechanism(metadata []byte, remote net.Addr) mechanism {
 
 // errBox reports a decryption failure, caused by a wrong key or tampering.
 func errBox(command string) error {
-	return fmt.Errorf("%w: the box of %s does not open", ErrMalformed, command)
+	return fmt.Errorf("%w: cannot decrypt %s", ErrMalformed, command)
 }
 
 // errStep reports a command that is out of order or has the wrong size.
@@ -320,7 +320,7 @@ func (c *curveSession) seal(dst []byte, flags byte, body []byte) []byte {
 func (c *curveSession) open(body []byte) (frame, error) {
 	name, rest, err := parseCommand(body)
 	if err != nil || name != curveMessage || len(rest) < shortNonce+box.Overhead+1 {
-		return frame{}, fmt.Errorf("%w: a frame in the clear", ErrMalformed)
+		return frame{}, fmt.Errorf("%w: unencrypted frame", ErrMalformed)
 	}
 	n := binary.BigEndian.Uint64(rest)
 	if n <= c.got {

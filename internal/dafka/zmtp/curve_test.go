@@ -20,7 +20,7 @@ func curvePair() (server, client *Curve) {
 	return &Curve{Server: true, Secret: secret}, &Curve{Secret: clientSecret, ServerKey: public}
 }
 
-// Messages pass in both roles; both know whom they talk to.
+// Messages pass whichever side is the CURVE server, and each side knows the other's key.
 func TestCurve(t *testing.T) {
 	server, client := curvePair()
 	for _, pubIsServer := range []bool{true, false} {
@@ -47,8 +47,7 @@ func TestCurve(t *testing.T) {
 	}
 }
 
-// Who has the wrong key for the server, or is not known to it, or speaks in the
-// clear, does not come in.
+// A client is rejected if it has the wrong server key, is not authorized, or does not use CURVE.
 func TestCurveRefuses(t *testing.T) {
 	server, client := curvePair()
 	known := client.Secret.Public()
@@ -70,7 +69,7 @@ func TestCurveRefuses(t *testing.T) {
 		for pub.Stats().Malformed == before {
 			runtime.Gosched()
 		}
-		if c != nil && c.Secret == stranger { // It is told.
+		if c != nil && c.Secret == stranger { // The client receives the reason.
 			for sub.Stats().Malformed == 0 {
 				runtime.Gosched()
 			}
@@ -86,8 +85,7 @@ func TestCurveRefuses(t *testing.T) {
 	expectEvents(t, pub, "+a 1")
 }
 
-// handshakes runs both sides of a handshake without a network, and lets change
-// touch each command on its way.
+// runHandshake runs both sides of a handshake without a network. change may modify each command in transit.
 func handshakes(change func(step int, name string, rest []byte) []byte) (server, client *agreement, err error) {
 	sc, cc := curvePair()
 	metadata := appendProperty(nil, "Socket-Type", []byte("SUB"))
@@ -113,7 +111,7 @@ func handshakes(change func(step int, name string, rest []byte) []byte) (server,
 
 func unchanged(_ int, _ string, rest []byte) []byte { return rest }
 
-// Every byte of every command is protected, but for the padding of HELLO.
+// Every byte of every command is authenticated, except for the padding of HELLO.
 func TestCurveTampering(t *testing.T) {
 	if s, c, err := handshakes(unchanged); err != nil || s.socketType != "SUB" || c.socketType != "SUB" {
 		t.Fatal(s, c, err)
@@ -136,7 +134,7 @@ func TestCurveTampering(t *testing.T) {
 	}
 }
 
-// A vouch is good for one connection to one server, and the counter goes on.
+// A vouch is valid for one connection to one server, and the nonce must increase.
 func TestCurveVouch(t *testing.T) {
 	stranger, _ := GenerateKey()
 	f := func(want bool, about, to *Key, nonce uint64) {
@@ -173,7 +171,7 @@ func TestCurveVouch(t *testing.T) {
 	f(false, nil, nil, 1)
 }
 
-// What is sealed opens once, in order, and nowhere else.
+// An encrypted frame can be decrypted once, in order, and only by the peer.
 func TestCurveMessages(t *testing.T) {
 	s, c, err := handshakes(unchanged)
 	if err != nil {
@@ -214,8 +212,7 @@ func TestCurveMessages(t *testing.T) {
 	}
 }
 
-// FuzzCurve: no command stops either side of a handshake, or gets it further than
-// it should.
+// FuzzCurve checks that no command crashes either side of a handshake or advances it illegitimately.
 func FuzzCurve(f *testing.F) {
 	f.Add(byte(0), appendCommand(nil, curveHello, make([]byte, helloSize)))
 	f.Add(byte(1), appendCommand(nil, curveWelcome, make([]byte, welcomeSize)))
@@ -230,7 +227,7 @@ func FuzzCurve(f *testing.F) {
 		server, client := curvePair()
 		sides := [2]mechanism{server.mechanism(nil, nil), client.mechanism(nil, nil)}
 		reply := sides[1].first()
-		for step := byte(0); step < at%4; step++ { // What is due before it.
+		for step := byte(0); step < at%4; step++ { // Run the preceding steps.
 			n, r, err := parseCommand(reply)
 			if err == nil {
 				reply, _, err = sides[step%2].handle(n, r)
@@ -254,7 +251,7 @@ func FuzzCurve(f *testing.F) {
 	})
 }
 
-// A stream in the clear after a CURVE handshake ends the connection.
+// An unencrypted frame after a CURVE handshake closes the connection.
 func TestCurveClear(t *testing.T) {
 	server, client := curvePair()
 	sub := open(t, Options{Kind: Sub, Curve: server})

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// FuzzGreeting: whatever stands in a greeting, it is refused or understood.
+// FuzzGreeting checks that any greeting is either rejected or parsed correctly.
 func FuzzGreeting(f *testing.F) {
 	f.Add(greeting(0))
 	f.Add(greeting(1))
@@ -34,8 +34,8 @@ func FuzzGreeting(f *testing.F) {
 	})
 }
 
-// FuzzFrames: a stream is cut in the same frames, however it comes, and what is
-// cut is what was there.
+// FuzzFrames checks that a stream yields the same frames however it is split into reads, and no more bytes than it
+// has.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte{}, 3)
 	f.Add(bytes.Join([][]byte{message(1, "a"), message(0, ""), command("PING", "\x00\x00"), {2, 0, 0, 0, 0, 0, 0, 1, 0}, make([]byte, 256)}, nil), 5)
@@ -53,8 +53,7 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// cut reads all frames of a stream that comes in steps, and writes them in short
-// form.
+// readFrames reads all frames of a stream that arrives in steps, and returns them in short form.
 func cut(stream []byte, step int) (bodies []byte, err error) {
 	r := reader{conn: &steps{rest: stream, step: step}, limit: 1 << 20}
 	for {
@@ -66,7 +65,7 @@ func cut(stream []byte, step int) (bodies []byte, err error) {
 	}
 }
 
-// steps is a connection from which a few bytes can be read at a time.
+// chunkedConn is a connection that returns a few bytes per read.
 type steps struct {
 	net.Conn
 	rest []byte
@@ -82,7 +81,7 @@ func (s *steps) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// FuzzCommand: names and properties are inside what came.
+// FuzzCommand checks that parsed names and properties lie within the input.
 func FuzzCommand(f *testing.F) {
 	for _, seed := range []string{
 		"", "\x00", "\x05READY", "\x05READY\x0bSocket-Type\x00\x00\x00\x03SUB", "\x05READY\x0bsocket-type\x00\x00\x00\x04XSUB\x08Identity\x00\x00\x00\x00",
@@ -109,8 +108,7 @@ func FuzzCommand(f *testing.F) {
 	})
 }
 
-// FuzzSubscriber and FuzzPublisher: nothing that comes after a handshake stops a
-// socket.
+// FuzzSubscriber and FuzzPublisher check that no input after the handshake crashes or blocks a socket.
 func FuzzSubscriber(f *testing.F) { fuzzPeer(f, Sub, "PUB") }
 
 // FuzzPublisher is described above.
@@ -129,14 +127,14 @@ func fuzzPeer(f *testing.F, kind Kind, other string) {
 		_ = there.SetDeadline(time.Now().Add(patience))
 		_, _ = there.Write(append(append(greeting(1), ready(other)...), stream...))
 		_ = there.Close()
-		s.running.Wait() // The connection has ended; nothing is left of it.
+		s.running.Wait() // The connection has closed and must leave no state behind.
 		if s.accepted != 0 || len(s.subscriptions.root.children) != 0 || s.subscriptions.root.used || s.wantsSize != 0 {
 			t.Errorf("%d connections and %d bytes of subscriptions stayed", s.accepted, s.wantsSize)
 		}
 	})
 }
 
-// FuzzKey: every key can be read again, and nothing else is a key.
+// FuzzKey checks that every accepted key text round-trips.
 func FuzzKey(f *testing.F) {
 	f.Add("rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7")
 	f.Add("JTKVSB%%)wK0E.X)V>+}o?pNmC{O&4W4b!Ni{Lh6")
@@ -148,7 +146,7 @@ func FuzzKey(f *testing.F) {
 	})
 }
 
-// The example of RFC 32, and the key pairs in the manual of libzmq.
+// The keys are from the example in RFC 32 and from the libzmq manual.
 func TestKeyText(t *testing.T) {
 	public, secret := "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7", "JTKVSB%%)wK0E.X)V>+}o?pNmC{O&4W4b!Ni{Lh6"
 	k, err := ParseKey(secret)

@@ -36,7 +36,7 @@ const (
 	reasonSocketType = "Incompatible socket type"
 	reasonNotAllowed = "400" // The status that libzmq's authenticators use (RFC 27).
 
-	// farewell is how long a rejected peer has to read the reason.
+	// rejectLinger is how long a rejected peer has to read the reason.
 	farewell = time.Second
 )
 
@@ -65,7 +65,7 @@ func checkSignature(b []byte) error {
 func parseGreeting(b []byte) (minor byte, mechanism string, err error) {
 	major, minor := b[0], b[1]
 	if major < versionMajor {
-		return 0, "", fmt.Errorf("%w: ZMTP %d.%d, at least 3.0 is spoken here", ErrMalformed, major, minor)
+		return 0, "", fmt.Errorf("%w: ZMTP %d.%d, but at least 3.0 is required", ErrMalformed, major, minor)
 	}
 	if major > versionMajor {
 		minor = versionMinor // A newer peer must downgrade to this version.
@@ -174,7 +174,7 @@ func (p *Peer) readGreeting() (mechanism, error) {
 		ours, m = "CURVE", o.Curve.mechanism(metadata, p.remote)
 	}
 	if theirs != ours {
-		return nil, fmt.Errorf("%w: mechanism %q, %s is spoken here", errNotAllowed, theirs, ours)
+		return nil, fmt.Errorf("%w: mechanism %q, but this socket uses %s", errNotAllowed, theirs, ours)
 	}
 	return m, nil
 }
@@ -226,7 +226,7 @@ func (p *Peer) refuse(err error) {
 // peerError converts an ERROR command, a length-prefixed reason, to an error.
 func peerError(rest []byte) error {
 	if len(rest) == 0 || len(rest) < 1+int(rest[0]) {
-		return fmt.Errorf("%w: the peer ended it without a reason", errNotAllowed)
+		return fmt.Errorf("%w: the peer sent an error without a reason", errNotAllowed)
 	}
 	return fmt.Errorf("%w: the peer says %q", errNotAllowed, rest[1:1+int(rest[0])])
 }

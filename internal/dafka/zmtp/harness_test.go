@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is far more than anything here takes, also on a busy machine.
+// testTimeout is far longer than any step takes, even on a busy machine.
 const patience = time.Minute
 
 func patient(t testing.TB) context.Context {

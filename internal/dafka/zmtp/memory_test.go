@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 )
 
-// memory is a network without ports: pipes between what listens and what dials,
-// for tests in virtual time. A pipe holds nothing: who writes waits for a reader.
+// memoryNetwork connects dialers and listeners with pipes, for tests in virtual time. A pipe has no buffer, so a
+// write waits for the reader.
 type memory struct {
 	mu        sync.Mutex
 	listeners map[string]*memoryListener
-	dials     atomic.Int64 // Tried, also in vain.
+	dials     atomic.Int64 // Includes failed attempts.
 }
 
 func newMemory() *memory { return &memory{listeners: map[string]*memoryListener{}} }

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestBatchMemory: what is copied into a batch stays what it was while the batch
-// grows, and is copied once when it is known how much comes.
+// Frames copied into a batch stay intact while it grows, and are copied only once if the total size is known.
 func TestBatchMemory(t *testing.T) {
 	var sizes []int
 	for i := range 60 {
@@ -32,8 +31,7 @@ func TestBatchMemory(t *testing.T) {
 	}
 }
 
-// TestBatchSpace: a new batch gets the space that the last one needed, and one that
-// was given back has it.
+// A new batch is preallocated to the size of the last one, and a reused batch keeps its capacity.
 func TestBatchSpace(t *testing.T) {
 	b := new(Batch)
 	b.expect(0)

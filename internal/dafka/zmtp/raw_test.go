@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// raw is a peer that is no socket but a test's bytes.
+// rawPeer is a peer that a test drives with raw bytes.
 type raw struct {
 	t    testing.TB
 	conn net.Conn
 }
 
-// dial connects to a socket of ours.
+// dial connects a raw peer to a socket.
 func dial(t testing.TB, endpoint string) raw {
 	t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(endpoint, "tcp://"))
@@ -65,7 +65,7 @@ func (r raw) expectEnd() {
 	_ = r.conn.Close()
 }
 
-// greet shakes hands as a socket of that type and of ZMTP 3.minor.
+// greet performs the handshake as a socket of the given type and ZMTP 3 minor version.
 func (r raw) greet(socketType string, minor byte) {
 	r.t.Helper()
 	r.write(greeting(minor), ready(socketType))
@@ -75,7 +75,7 @@ func (r raw) greet(socketType string, minor byte) {
 	}
 }
 
-// greeting is written out here, and not taken from the code that it tests.
+// greeting is spelled out here, so that it does not depend on the code under test.
 func greeting(minor byte) []byte {
 	return []byte("\xff\x00\x00\x00\x00\x00\x00\x00\x01\x7f\x03" + string([]byte{minor}) + "NULL" + strings.Repeat("\x00", 16) + "\x00" + strings.Repeat("\x00", 31))
 }
@@ -84,7 +84,7 @@ func ready(socketType string) []byte {
 	return command("READY", "\x0bSocket-Type\x00\x00\x00"+string([]byte{byte(len(socketType))})+socketType)
 }
 
-// command is a short command in its frame, message a frame of a message.
+// command returns a short command frame, and message a message frame.
 func command(name, rest string) []byte {
 	return append([]byte{4, byte(1 + len(name) + len(rest)), byte(len(name))}, name+rest...)
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// What is published reaches who has subscribed, whoever binds.
+// Published messages reach their subscribers, whichever side binds.
 func TestPublish(t *testing.T) {
 	for _, subscriberBinds := range []bool{false, true} {
 		pub := open(t, Options{Kind: XPub})
@@ -38,8 +38,7 @@ func TestPublish(t *testing.T) {
 	}
 }
 
-// One of several prefixes is enough, and two bring a message once. Who subscribes
-// to nothing gets nothing.
+// One matching prefix is enough, and two deliver a message only once. A peer without subscriptions gets nothing.
 func TestPrefixes(t *testing.T) {
 	pub := open(t, Options{Kind: XPub})
 	endpoint := bind(t, pub)
@@ -71,7 +70,7 @@ func TestPrefixes(t *testing.T) {
 	expectMessages(t, subs[2], "abc", "x")
 }
 
-// A peer says by which endpoint it was connected, and from where it came.
+// A peer reports the endpoint that was dialed and its remote address.
 func TestPeers(t *testing.T) {
 	pub, sub := open(t, Options{Kind: XPub}), open(t, Options{Kind: XSub})
 	endpoint := bind(t, pub)
@@ -103,7 +102,7 @@ func TestSendHighWater(t *testing.T) {
 			r.write(command("SUBSCRIBE", "a"))
 			expectEvents(t, pub, "+a 1")
 			sent, dropped := 0, 0
-			for dropped < 1000 { // The kernel has taken what it wanted, and then nothing more.
+			for dropped < 1000 { // The kernel's buffers are full, and accept nothing more.
 				s, d := pub.SendBatch([]Message{m, m, m})
 				if s+d != 3 {
 					t.Fatalf("%d sent, %d dropped", s, d)
@@ -140,8 +139,7 @@ func TestSendHighWater(t *testing.T) {
 	f("bytes", Options{SendHighWater: 1 << 30, SendHighWaterBytes: 50 * sizeOf(small)}, small)
 }
 
-// SendWait waits in place of dropping, until its context is done or the peer has
-// gone.
+// SendWait blocks instead of dropping, until its context ends or the peer disconnects.
 func TestSendWait(t *testing.T) {
 	pub := open(t, Options{Kind: XPub, SendHighWater: 10})
 	r := dial(t, bind(t, pub))
@@ -167,7 +165,7 @@ func TestSendWait(t *testing.T) {
 		for range 50 {
 			r.expect(message(1, "a"), appendHeader(nil, 0, 1<<20), make([]byte, 1<<20))
 		}
-		_ = r.conn.Close() // For nobody there is always space.
+		_ = r.conn.Close() // Without subscribers, SendWait never blocks.
 	}()
 	if n, err := pub.SendWait(patient(t), messages[done:]); err != nil || done+n != len(messages) {
 		t.Errorf("then %d were sent, %v", n, err)
@@ -181,8 +179,7 @@ func TestSendWait(t *testing.T) {
 	}
 }
 
-// A full inbox stops the readers, which loses nothing; the oldest batch comes
-// first, and no peer is shut out.
+// A full inbox blocks the readers without losing messages. The oldest batch is delivered first, and no peer starves.
 func TestReceiveHighWater(t *testing.T) {
 	const publishers, each = 3, 20_000
 	sub := open(t, Options{Kind: Sub, ReceiveHighWater: 100})
@@ -227,7 +224,7 @@ func TestReceiveHighWater(t *testing.T) {
 	}
 }
 
-// A batch longer than what is queued at once is sent whole and in order.
+// A batch larger than sendChunk is sent completely and in order.
 func TestLongBatch(t *testing.T) {
 	const count = 3*sentAtOnce + 1
 	pub := open(t, Options{Kind: XPub, SendHighWater: count})
@@ -251,7 +248,7 @@ func TestLongBatch(t *testing.T) {
 	expectMessages(t, sub, want...)
 }
 
-// A batch that was not released stays as it is.
+// A batch is not modified until it is released.
 func TestBatchIsTheReceivers(t *testing.T) {
 	pub, sub := open(t, Options{Kind: XPub}), open(t, Options{Kind: Sub})
 	subscribe(t, sub, "")
@@ -291,7 +288,7 @@ func TestBatchIsTheReceivers(t *testing.T) {
 	}
 }
 
-// Receive ends with its context, and with the socket.
+// Receive returns when its context ends or the socket closes.
 func TestReceiveEnds(t *testing.T) {
 	sub := open(t, Options{Kind: Sub})
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -318,7 +315,7 @@ func TestReceiveEnds(t *testing.T) {
 	_, bound := sub.Bind("tcp://127.0.0.1:*")
 	connected := sub.Connect("tcp://127.0.0.1:1")
 	if !errors.Is(bound, ErrClosed) || !errors.Is(connected, ErrClosed) || sub.Close(patient(t)) != nil {
-		t.Errorf("a closed socket answers %v and %v", bound, connected)
+		t.Errorf("a closed socket returns %v and %v", bound, connected)
 	}
 }
 
@@ -360,7 +357,7 @@ func TestEndpoints(t *testing.T) {
 	}
 }
 
-// Too many connections are closed at once, and there is space again when one ends.
+// Connections beyond MaxPeers are closed immediately, and a closed connection frees its slot.
 func TestMaxPeers(t *testing.T) {
 	pub := open(t, Options{Kind: XPub, MaxPeers: 2})
 	endpoint := bind(t, pub)
@@ -382,8 +379,7 @@ func TestMaxPeers(t *testing.T) {
 	dial(t, endpoint).greet("SUB", 1)
 }
 
-// Senders, subscribers and connections that come and go do not get into each
-// other's way.
+// Concurrent senders, subscribers and reconnections do not interfere with each other.
 func TestTurmoil(t *testing.T) {
 	pub := open(t, Options{Kind: XPub})
 	endpoint := bind(t, pub)

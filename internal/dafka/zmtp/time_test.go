@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// inTime runs a test in virtual time, with a network in memory.
+// inVirtualTime runs a test in virtual time, with an in-memory network.
 func inTime(t *testing.T, f func(t *testing.T, m *memory)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(t, newMemory()) })
@@ -34,7 +34,7 @@ func closeNow(t *testing.T, s *Socket) {
 	}
 }
 
-// Who is known to be back is dialled at once.
+// A second Connect redials immediately instead of waiting for the backoff.
 func TestConnectAgain(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		sub := New(m.options(Options{Kind: Sub, ReconnectMin: time.Hour, ReconnectMax: time.Hour}))
@@ -59,7 +59,7 @@ func TestConnectAgain(t *testing.T) {
 	})
 }
 
-// Nobody there: the pauses double up to their maximum, and a little by chance.
+// Without a listener, the reconnect backoff doubles up to its maximum, with some jitter.
 func TestBackOff(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		sub := New(m.options(Options{Kind: Sub, ReconnectMin: 100 * time.Millisecond, ReconnectMax: 2 * time.Second}))
@@ -87,7 +87,7 @@ func TestBackOff(t *testing.T) {
 		defer closeNow(t, pub)
 		bindAt(t, pub, somewhere)
 		expectEvents(t, pub, "+a 1")
-		begin := time.Now() // It was there: the first pause is due again.
+		begin := time.Now() // A successful connection resets the backoff.
 		for _, p := range pub.Peers() {
 			p.sever()
 		}
@@ -98,7 +98,7 @@ func TestBackOff(t *testing.T) {
 	})
 }
 
-// Who does not shake hands in time is cut off.
+// A peer that does not complete the handshake in time is disconnected.
 func TestHandshakeTimeout(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		pub := New(m.options(Options{Kind: Pub}))
@@ -118,8 +118,7 @@ func TestHandshakeTimeout(t *testing.T) {
 	})
 }
 
-// A peer that is silent for an interval and the timeout is cut off; one that
-// answers PINGs is not.
+// A peer that is silent for the interval plus the timeout is disconnected. One that responds to PINGs is not.
 func TestHeartbeat(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		pub := New(m.options(Options{Kind: XPub, Heartbeat: Heartbeat{Interval: time.Second, Timeout: 3 * time.Second, TTL: 5 * time.Second}}))
@@ -142,7 +141,7 @@ func TestHeartbeat(t *testing.T) {
 		}
 		begin := time.Now()
 		r := raw{t, conn}
-		// It wants more patience with itself than we have, in vain.
+		// The peer's longer TTL does not extend the timeout.
 		go conn.Write(slices.Concat(greeting(1), ready("SUB"), command("PING", "\xff\xff")))
 		r.expect([]byte("\xff\x00\x00\x00\x00\x00\x00\x00\x00"), greeting(1)[9:], ready("XPUB"), command("PONG", ""))
 		for range 3 {
@@ -155,7 +154,7 @@ func TestHeartbeat(t *testing.T) {
 	})
 }
 
-// A PING may ask to be taken for dead when nothing follows it.
+// A peer is disconnected if nothing follows its PING within the TTL.
 func TestTimeToLive(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		sub := New(m.options(Options{Kind: Sub}))
@@ -167,7 +166,7 @@ func TestTimeToLive(t *testing.T) {
 		}
 		go func() {
 			conn.Write(append(greeting(1), ready("PUB")...))
-			time.Sleep(time.Hour) // Without a PING there is no hurry.
+			time.Sleep(time.Hour) // Without a PING there is no timeout.
 			conn.Write(command("PING", "\x00\x0f"))
 		}()
 		begin := time.Now()
@@ -178,7 +177,7 @@ func TestTimeToLive(t *testing.T) {
 	})
 }
 
-// Close waits for queues as long as it may, and says what was lost.
+// Close waits for the queues up to the linger time, and reports lost messages.
 func TestLinger(t *testing.T) {
 	f := func(linger, patience, want time.Duration, lost bool) {
 		t.Helper()
@@ -214,7 +213,7 @@ func TestLinger(t *testing.T) {
 	f(10*time.Second, time.Minute, 2*time.Second, false)
 }
 
-// A publisher that is disconnected sends what waits; a subscriber is cut at once.
+// On Disconnect a publisher first sends its queue, and a subscriber closes immediately.
 func TestDisconnect(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		sub := New(m.options(Options{Kind: XSub}))
@@ -225,7 +224,7 @@ func TestDisconnect(t *testing.T) {
 		defer closeNow(t, pub)
 		for range 3 {
 			connect(t, pub, somewhere)
-			connect(t, pub, somewhere) // Is connected.
+			connect(t, pub, somewhere) // Already connected.
 			expectEvents(t, pub, "+a 1")
 			send(pub, "a", "1")
 			send(pub, "a", "2")
@@ -245,7 +244,7 @@ func TestDisconnect(t *testing.T) {
 	})
 }
 
-// IPv6 addresses stand in brackets; what is bound can be connected to.
+// IPv6 addresses are in brackets, and a bound endpoint can be connected to.
 func TestIPv6(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		const endpoint = "tcp://[fe80::1%eth0]:5556"
@@ -263,8 +262,7 @@ func TestIPv6(t *testing.T) {
 	})
 }
 
-// A subscriber that does not read holds a Disconnect up for the linger time, and
-// no longer.
+// A subscriber that does not read delays Disconnect for the linger time, and no longer.
 func TestDisconnectStalled(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		l, err := m.listen("tcp", "somewhere:1")
@@ -325,7 +323,7 @@ func TestDisconnectFullInbox(t *testing.T) {
 	})
 }
 
-// A failing accept is not the end of the listener.
+// A listener keeps accepting after Accept fails.
 func TestAcceptFails(t *testing.T) {
 	inTime(t, func(t *testing.T, m *memory) {
 		o := m.options(Options{Kind: XPub})

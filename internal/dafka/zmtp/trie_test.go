@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
-// A trie does what a map and strings.HasPrefix do.
+// The trie agrees with a map and strings.HasPrefix.
 func TestTrie(t *testing.T) {
 	words := rapid.StringMatching(`[abc]{0,5}`)
 	seeds.ForRapid(t)
@@ -47,7 +47,7 @@ func TestTrie(t *testing.T) {
 				t.Fatalf("get %q: %v in %v", topic, place, model)
 			}
 			if !tight(&tree.root) {
-				t.Fatalf("a node is of no use for %v", model)
+				t.Fatalf("the trie has a redundant node for %v", model)
 			}
 		}
 		for w := range model {
@@ -59,7 +59,7 @@ func TestTrie(t *testing.T) {
 	})
 }
 
-// tight reports whether each node below n is a prefix in use, or a branch.
+// isCompact reports whether each node below n is a prefix in use or a branch.
 func tight(n *node[int]) bool {
 	for _, c := range n.children {
 		if !c.used && len(c.children) < 2 || !tight(c) {

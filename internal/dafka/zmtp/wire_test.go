@@ -8,13 +8,12 @@ import (
 	"testing"
 )
 
-// A socket says all 64 bytes of its greeting before it has heard one: libzmq waits
-// for them.
+// A socket sends all 64 bytes of its greeting before receiving one, because libzmq waits for them.
 func TestGreetingAtOnce(t *testing.T) {
 	pub := open(t, Options{Kind: Pub})
 	r := dial(t, bind(t, pub))
 	ours := greeting(1)
-	ours[8] = 0 // The signature's padding is ours to choose.
+	ours[8] = 0 // The signature's padding is arbitrary.
 	r.expect(ours)
 	r.write(greeting(1)[:10])
 	r.write(greeting(1)[10:])
@@ -31,7 +30,7 @@ func TestBothForms(t *testing.T) {
 		r.expect(ready("XPUB"), message(0, "W"))
 		all := bytes.Join([][]byte{
 			command("SUBSCRIBE", "a"), message(0, "\x01a"), message(0, "\x01b"), command("SUBSCRIBE", ""),
-			message(1, "\x01no"), message(0, "\x01no"), message(0, ""), message(0, "\x02x"), // Messages that ask for nothing.
+			message(1, "\x01no"), message(0, "\x01no"), message(0, ""), message(0, "\x02x"), // Messages that are not subscriptions.
 			command("CANCEL", "a"), message(0, "\x00a"), message(0, "\x00a"), command("CANCEL", "never"),
 		}, nil)
 		for _, b := range all {
@@ -50,7 +49,7 @@ func TestBothForms(t *testing.T) {
 	}
 }
 
-// A subscriber tells a publisher of ZMTP 3.0 in messages, one of 3.1 in commands.
+// A subscriber uses messages for a ZMTP 3.0 publisher, and commands for a 3.1 publisher.
 func TestForms(t *testing.T) {
 	for minor := range byte(2) {
 		sub := open(t, Options{Kind: Sub})
@@ -66,7 +65,7 @@ func TestForms(t *testing.T) {
 			r.expect(command("SUBSCRIBE", "a"), command("SUBSCRIBE", "b"))
 		}
 		subscribe(t, sub, "c")
-		for range 2 { // Only the second is told.
+		for range 2 { // Only the second Unsubscribe sends a cancel.
 			if err := sub.Unsubscribe([]byte("a")); err != nil {
 				t.Fatal(err)
 			}
@@ -75,7 +74,7 @@ func TestForms(t *testing.T) {
 			t.Error("a third Unsubscribe was accepted")
 		}
 		r.expect(on, off)
-		// What comes anyway is sifted out.
+		// Messages that still arrive are filtered out.
 		r.write(message(0, "a"), message(1, "b"), message(0, "1"), message(0, ""), message(0, "x"), message(0, "c"))
 		expectMessages(t, sub, "b|1", "c")
 		if s := sub.Stats(); s.Received != 2 || s.Filtered != 3 {
@@ -84,8 +83,7 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// PING is answered with its context, by every kind of socket; what is unknown is
-// ignored.
+// Every socket type responds to PING with its context, and ignores unknown commands.
 func TestCommands(t *testing.T) {
 	for _, kind := range []Kind{Pub, Sub, XPub, XSub} {
 		s := open(t, Options{Kind: kind})
@@ -105,8 +103,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// Who breaks the protocol is cut off and counted; who is there meanwhile does not
-// notice.
+// A peer that violates the protocol is disconnected and counted, without affecting other peers.
 func TestMalformed(t *testing.T) {
 	pub := open(t, Options{Kind: Pub})
 	sub := open(t, Options{Kind: Sub, MaxMessage: 1000})
@@ -135,17 +132,17 @@ func TestMalformed(t *testing.T) {
 		f(at, greeting(1), message(0, "no command"))                                                         // In the handshake.
 		f(at, greeting(1), command("HELLO", ""))                                                             // Of another mechanism.
 		f(at, greeting(1), command("ERROR", "\x00"))                                                         // Without a reason.
-		f(at, greeting(1), command("READY", "\x0bSocket-Type\x00\x00\x00\xffSUB"))                           // A value that is not there.
+		f(at, greeting(1), command("READY", "\x0bSocket-Type\x00\x00\x00\xffSUB"))                           // A truncated value.
 		f(at, greeting(1), command("READY", "\x00"))                                                         // A property without a name.
-		f(at, greeting(1), ready("DEALER"))                                                                  // Wrong company.
+		f(at, greeting(1), ready("DEALER"))                                                                  // Incompatible socket types.
 		f(at, greeting(1), ready("REQ"))                                                                     //
 		f(at, greeting(1), command("READY", ""))                                                             // No socket type.
 		f(at, greeting(1), []byte("\x06\x00\x00\x00\x00\x00\x01\x00\x00"))                                   // 64 KiB in a handshake.
 		f(at, greeting(1), ready(other), []byte("\x08\x00"))                                                 // A reserved flag.
-		f(at, greeting(1), ready(other), []byte("\x05\x04\x03abc"))                                          // A command with more.
+		f(at, greeting(1), ready(other), []byte("\x05\x04\x03abc"))                                          // A command with the MORE flag.
 		f(at, greeting(1), ready(other), []byte("\x04\x00"))                                                 // A command without a name.
-		f(at, greeting(1), ready(other), []byte("\x04\x02\x09x"))                                            // A name that is not there.
-		f(at, greeting(1), ready(other), command("PING", "\x00"))                                            // Half a time to live.
+		f(at, greeting(1), ready(other), []byte("\x04\x02\x09x"))                                            // A truncated name.
+		f(at, greeting(1), ready(other), command("PING", "\x00"))                                            // A truncated TTL.
 		f(at, greeting(1), ready(other), []byte("\x02\xff\xff\xff\xff\xff\xff\xff\xff"))                     // 2⁶⁴-1 bytes.
 		f(at, greeting(1), ready(other), []byte("\x02\x00\x00\x00\x00\x7f\xff\xff\xff"))                     // 2 GiB.
 	}
@@ -159,7 +156,7 @@ func TestMalformed(t *testing.T) {
 	expectMessages(t, good, "a|fine")
 }
 
-// Who is refused without having broken a rule is told why.
+// A peer that is rejected without violating the protocol receives the reason.
 func TestRefusal(t *testing.T) {
 	pub := open(t, Options{Kind: Pub})
 	r := dial(t, bind(t, pub))
@@ -168,7 +165,7 @@ func TestRefusal(t *testing.T) {
 	r.expectEnd()
 }
 
-// A length costs nothing until its bytes are here.
+// A claimed frame length allocates no memory until its bytes arrive.
 func TestClaims(t *testing.T) {
 	sub := open(t, Options{Kind: Sub, MaxMessage: 1 << 30})
 	subscribe(t, sub, "")
@@ -189,7 +186,7 @@ func TestClaims(t *testing.T) {
 	}
 }
 
-// A message of many frames is bounded by their number, too.
+// The number of frames in a message is limited too.
 func TestManyFrames(t *testing.T) {
 	sub := open(t, Options{Kind: Sub})
 	subscribe(t, sub, "")
@@ -204,7 +201,7 @@ func TestManyFrames(t *testing.T) {
 	r.expectEnd()
 }
 
-// MaxMessage is about all frames of a message, and about nothing else.
+// MaxMessage limits the total size of one message's frames, and nothing else.
 func TestMaxMessage(t *testing.T) {
 	sub := open(t, Options{Kind: Sub, MaxMessage: 400})
 	subscribe(t, sub, "")
@@ -221,7 +218,7 @@ func TestMaxMessage(t *testing.T) {
 	r.expectEnd()
 }
 
-// Who asks for signs of life and does not read them costs nothing.
+// A peer that sends PINGs and does not read the PONGs uses no extra memory.
 func TestPingsUnread(t *testing.T) {
 	sub := open(t, Options{Kind: Sub})
 	subscribe(t, sub, "")
@@ -239,7 +236,7 @@ func TestPingsUnread(t *testing.T) {
 	}
 }
 
-// A peer may subscribe to much, but not to everything there is.
+// The total size of a peer's subscriptions is limited.
 func TestSubscriptionsAreBounded(t *testing.T) {
 	pub := open(t, Options{Kind: Pub})
 	r := dial(t, bind(t, pub))
@@ -249,7 +246,7 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 	for n := range maxSubscriptions/60_000 + 1 {
 		binary.BigEndian.PutUint32(body[10:], uint32(n))
 		if _, err := r.conn.Write(append(prefix[:9:9], body...)); err != nil {
-			break // It has gone.
+			break // The socket has closed the connection.
 		}
 	}
 	r.expectEnd()
@@ -258,7 +255,7 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 	}
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
-	for pub.wantsSize > 0 { // It goes out in pieces.
+	for pub.wantsSize > 0 { // Subscriptions are cancelled in chunks.
 		pub.mu.Unlock()
 		runtime.Gosched()
 		pub.mu.Lock()

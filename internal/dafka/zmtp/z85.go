@@ -33,7 +33,7 @@ func ParseKey(text string) (k Key, err error) {
 		for _, c := range []byte(text[:5]) {
 			digit := strings.IndexByte(z85, c)
 			if digit < 0 {
-				return Key{}, fmt.Errorf("zmtp: %q is no character of a key", c)
+				return Key{}, fmt.Errorf("zmtp: %q is not a valid character in a key", c)
 			}
 			n = 85*n + uint64(digit)
 		}
