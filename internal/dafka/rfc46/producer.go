@@ -54,7 +54,7 @@ type ProducerState struct {
 //	           Publish: RECORD                    all acknowledged
 //	empty ─────────────────────▶ unacknowledged ──────────────────▶ empty
 //	  │ Terminate                    │ Terminate                      │
-//	  ▼                              ▼  HEAD, answers go on           │
+//	  ▼                              ▼  HEAD, fetchqueue.go on           │
 //	done ◀─────────────────────── ending ◀─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ┘
 //
 // Outgoing messages accumulate until [Producer.Drain].
