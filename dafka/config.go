@@ -141,9 +141,9 @@ func ParseConfig(text []byte) (*Config, error) {
 // Unknown returns the file's unrecognized keys, so that a program can warn about them. C ignores them too.
 func (c *Config) Unknown() []string { return c.unknown }
 
-func unknownKeys(s *zpl.Section, above string, known map[string]bool) (unknown []string) {
+func unknownKeys(s *zpl.Section, parent string, known map[string]bool) (unknown []string) {
 	for _, child := range s.Children {
-		path := strings.TrimPrefix(above+"/"+child.Name, "/")
+		path := strings.TrimPrefix(parent+"/"+child.Name, "/")
 		if child.Value != "" && !known[path] {
 			unknown = append(unknown, path)
 		}
@@ -173,48 +173,48 @@ type key struct {
 
 func (c *Config) keys() []key {
 	return []key{
-		{"tower/verbose", flag(&c.Tower.Verbose)},
-		{"tower/sub_address", text(&c.Tower.Sub)},
-		{"tower/pub_address", text(&c.Tower.Pub)},
-		{"beacon/verbose", flag(&c.Beacon.Verbose)},
-		{"beacon/timeout", millis(&c.Beacon.Timeout)},
-		{"beacon/interval", millis(&c.Beacon.Interval)},
-		{"beacon/sub_address", list(&c.Beacon.Sub)},
-		{"beacon/pub_address", list(&c.Beacon.Pub)},
-		{"beacon/address", text(&c.Beacon.Address)},
-		{"beacon/bind", text(&c.Beacon.Bind)},
-		{"producer/verbose", flag(&c.Producer.Verbose)},
-		{"producer/terminate_unacked", flag(&c.Producer.TerminateUnacked)},
-		{"producer/head_interval", millis(&c.Producer.HeadInterval)},
-		{"producer/high_watermark", number(&c.Producer.HighWatermark)},
-		{"producer/min_acks", number(&c.Producer.MinAcks)},
-		{"producer/max_unacked_records", number(&c.Producer.MaxRecords)},
-		{"producer/max_unacked_bytes", size(&c.Producer.MaxBytes)},
-		{"producer/back_pressure", flag(&c.Producer.BackPressure)},
-		{"producer/dir", text(&c.Producer.Dir)},
-		{"producer/fsync", flag(&c.Producer.Sync)},
-		{"consumer/verbose", flag(&c.Consumer.Verbose)},
-		{"consumer/high_watermark", number(&c.Consumer.HighWatermark)},
-		{"consumer/offset/reset", c.reset},
-		{"consumer/siblings", flag(&c.Consumer.Siblings)},
-		{"consumer/positions", text(&c.Consumer.Positions)},
-		{"consumer/group", text(&c.Consumer.Group)},
-		{"consumer/brokers", list(&c.Consumer.Brokers)},
-		{"store/verbose", flag(&c.Store.Verbose)},
-		{"store/db", text(&c.Store.DB)},
-		{"store/high_watermark", number(&c.Store.HighWatermark)},
-		{"store/fsync", flag(&c.Store.Sync)},
-		{"store/retention_ms", millis(&c.Store.RetentionTime)},
-		{"store/retention_bytes", size(&c.Store.RetentionSize)},
-		{"store/retention_disk_percent", number(&c.Store.DiskPercent)},
-		{"store/segment_bytes", size(&c.Store.SegmentBytes)},
-		{"curve/public_key", text(&c.Public)},
-		{"curve/secret_key", text(&c.Secret)},
-		{"test/verbose", flag(new(bool))}, // Used by the C implementation's tests.
+		{"tower/verbose", boolSetter(&c.Tower.Verbose)},
+		{"tower/sub_address", stringSetter(&c.Tower.Sub)},
+		{"tower/pub_address", stringSetter(&c.Tower.Pub)},
+		{"beacon/verbose", boolSetter(&c.Beacon.Verbose)},
+		{"beacon/timeout", durationSetter(&c.Beacon.Timeout)},
+		{"beacon/interval", durationSetter(&c.Beacon.Interval)},
+		{"beacon/sub_address", listSetter(&c.Beacon.Sub)},
+		{"beacon/pub_address", listSetter(&c.Beacon.Pub)},
+		{"beacon/address", stringSetter(&c.Beacon.Address)},
+		{"beacon/bind", stringSetter(&c.Beacon.Bind)},
+		{"producer/verbose", boolSetter(&c.Producer.Verbose)},
+		{"producer/terminate_unacked", boolSetter(&c.Producer.TerminateUnacked)},
+		{"producer/head_interval", durationSetter(&c.Producer.HeadInterval)},
+		{"producer/high_watermark", numberSetter(&c.Producer.HighWatermark)},
+		{"producer/min_acks", numberSetter(&c.Producer.MinAcks)},
+		{"producer/max_unacked_records", numberSetter(&c.Producer.MaxRecords)},
+		{"producer/max_unacked_bytes", sizeSetter(&c.Producer.MaxBytes)},
+		{"producer/back_pressure", boolSetter(&c.Producer.BackPressure)},
+		{"producer/dir", stringSetter(&c.Producer.Dir)},
+		{"producer/fsync", boolSetter(&c.Producer.Sync)},
+		{"consumer/verbose", boolSetter(&c.Consumer.Verbose)},
+		{"consumer/high_watermark", numberSetter(&c.Consumer.HighWatermark)},
+		{"consumer/offset/reset", c.setReset},
+		{"consumer/siblings", boolSetter(&c.Consumer.Siblings)},
+		{"consumer/positions", stringSetter(&c.Consumer.Positions)},
+		{"consumer/group", stringSetter(&c.Consumer.Group)},
+		{"consumer/brokers", listSetter(&c.Consumer.Brokers)},
+		{"store/verbose", boolSetter(&c.Store.Verbose)},
+		{"store/db", stringSetter(&c.Store.DB)},
+		{"store/high_watermark", numberSetter(&c.Store.HighWatermark)},
+		{"store/fsync", boolSetter(&c.Store.Sync)},
+		{"store/retention_ms", durationSetter(&c.Store.RetentionTime)},
+		{"store/retention_bytes", sizeSetter(&c.Store.RetentionSize)},
+		{"store/retention_disk_percent", numberSetter(&c.Store.DiskPercent)},
+		{"store/segment_bytes", sizeSetter(&c.Store.SegmentBytes)},
+		{"curve/public_key", stringSetter(&c.Public)},
+		{"curve/secret_key", stringSetter(&c.Secret)},
+		{"test/verbose", boolSetter(new(bool))}, // Used by the C implementation's tests.
 	}
 }
 
-func (c *Config) reset(v string) error {
+func (c *Config) setReset(v string) error {
 	switch r := Reset(v); r {
 	case Latest, AfterLatest:
 		c.Consumer.Reset = r
@@ -224,11 +224,11 @@ func (c *Config) reset(v string) error {
 	return nil
 }
 
-func text(to *string) func(string) error {
+func stringSetter(to *string) func(string) error {
 	return func(v string) error { *to = v; return nil }
 }
 
-func list(to *[]string) func(string) error {
+func listSetter(to *[]string) func(string) error {
 	return func(v string) error {
 		*to = nil
 		for e := range strings.SplitSeq(v, ",") {
@@ -240,8 +240,8 @@ func list(to *[]string) func(string) error {
 	}
 }
 
-// flag accepts a boolean word or, as in C, any number, where only 0 is false.
-func flag(to *bool) func(string) error {
+// boolSetter accepts a boolean word or, as in C, any number, where only 0 is false.
+func boolSetter(to *bool) func(string) error {
 	return func(v string) error {
 		if n, err := strconv.Atoi(v); err == nil {
 			*to = n != 0
@@ -253,7 +253,7 @@ func flag(to *bool) func(string) error {
 	}
 }
 
-func number[N int | int64](to *N) func(string) error {
+func numberSetter[N int | int64](to *N) func(string) error {
 	return func(v string) error {
 		n, err := strconv.ParseInt(v, 10, 64)
 		*to = N(n)
@@ -261,10 +261,10 @@ func number[N int | int64](to *N) func(string) error {
 	}
 }
 
-// size is a number of bytes, and may have a unit, as in 64MiB.
-func size[N int | int64](to *N) func(string) error {
+// sizeSetter is a number of bytes, and may have a unit, as in 64MiB.
+func sizeSetter[N int | int64](to *N) func(string) error {
 	return func(v string) error {
-		if number(to)(v) == nil {
+		if numberSetter(to)(v) == nil {
 			return nil
 		}
 		n, err := units.ParseBytes(v)
@@ -276,8 +276,8 @@ func size[N int | int64](to *N) func(string) error {
 	}
 }
 
-// millis is a number of milliseconds, and may have another unit, as in 7d.
-func millis(to *time.Duration) func(string) error {
+// durationSetter is a number of milliseconds, and may have another unit, as in 7d.
+func durationSetter(to *time.Duration) func(string) error {
 	return func(v string) error {
 		n, err := strconv.ParseInt(v, 10, 64)
 		d := time.Duration(n) * time.Millisecond
@@ -328,8 +328,8 @@ func GenerateKeys() (public, secret string) {
 	return p.String(), s.String()
 }
 
-// node returns the mesh options that all roles share.
-func (c *Config) node(log *slog.Logger) (mesh.Options, error) {
+// meshOptions returns the mesh options that all roles share.
+func (c *Config) meshOptions(log *slog.Logger) (mesh.Options, error) {
 	if err := c.Check(); err != nil {
 		return mesh.Options{}, err
 	}

@@ -57,35 +57,35 @@ type Consumer struct {
 	node   *mesh.Node
 	log    *slog.Logger
 
-	mu      sync.Mutex
-	machine *rfc46.Consumer
-	done    map[rfc46.Partition]uint64 // The positions after the records that Next, Receive and Sink delivered.
-	held    map[rfc46.Partition]uint64 // The start of the records that the last Next or Receive returned.
-	saved   bool                       // The stored positions are up to date.
-	ended   bool                       // Set by Close, after which no record is returned.
-	keeper  keeper                     // Nil if positions are not stored.
+	mu            sync.Mutex
+	machine       *rfc46.Consumer
+	delivered     map[rfc46.Partition]uint64 // The positions after the records that Next, Receive and Sink delivered.
+	held          map[rfc46.Partition]uint64 // The start of the records that the last Next or Receive returned.
+	saved         bool                       // The stored positions are up to date.
+	ended         bool                       // Set by Close, after which no record is returned.
+	positionStore positionStore              // Nil if positions are not stored.
 
 	records chan []Record
 	pending struct { // Records that Next has not returned yet.
 		sync.Mutex
 		records []Record
 	}
-	wake    mesh.Bell
+	wake    mesh.Signal
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
 	closed  func(context.Context) error // Runs shutDown once.
 }
 
-// inletOfRecords is the index of a consumer's only inlet.
-const inletOfRecords = 0
+// recordsInlet is the index of a consumer's only inlet.
+const recordsInlet = 0
 
 // NewConsumer joins a mesh. No other node has to be running yet.
 func NewConsumer(o ConsumerOptions) (*Consumer, error) {
 	c := &Consumer{
-		config: orDefault(o.Config), o: o, log: orSilent(o.Log),
-		done: map[rfc46.Partition]uint64{}, held: map[rfc46.Partition]uint64{}, saved: true,
-		records: make(chan []Record, 16), wake: mesh.NewBell(),
+		config: orDefault(o.Config), o: o, log: orDiscard(o.Log),
+		delivered: map[rfc46.Partition]uint64{}, held: map[rfc46.Partition]uint64{}, saved: true,
+		records: make(chan []Record, 16), wake: mesh.NewSignal(),
 	}
 	if err := c.config.Check(); err != nil {
 		return nil, err
@@ -94,28 +94,28 @@ func NewConsumer(o ConsumerOptions) (*Consumer, error) {
 		return nil, err
 	}
 	if err := c.join(); err != nil {
-		return nil, errors.Join(err, c.closeKeeper())
+		return nil, errors.Join(err, c.closePositionStore())
 	}
-	c.closed = once(c.end)
+	c.closed = once(c.shutDown)
 	c.running.Go(c.run)
-	c.running.Go(c.keep)
+	c.running.Go(c.savePeriodically)
 	return c, nil
 }
 
-func (c *Consumer) closeKeeper() error {
-	if c.keeper == nil {
+func (c *Consumer) closePositionStore() error {
+	if c.positionStore == nil {
 		return nil
 	}
-	return c.keeper.close()
+	return c.positionStore.close()
 }
 
 func (c *Consumer) join() error {
 	x := &c.config.Consumer
 	address := mesh.NewAddress()
 	resets := map[Reset]rfc46.Reset{Latest: rfc46.Latest, AfterLatest: rfc46.AfterLatest, Earliest: rfc46.Earliest}
-	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: maps.Clone(c.done)})
+	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: maps.Clone(c.delivered)})
 	c.closing, c.close = context.WithCancel(context.Background())
-	mo, err := c.config.node(c.log)
+	mo, err := c.config.meshOptions(c.log)
 	if err != nil {
 		return err
 	}
@@ -145,12 +145,12 @@ func (c *Consumer) Subscribe(topic string) error {
 		return nil
 	}
 	for _, prefix := range rfc46.TopicPrefixes(topic) {
-		if err := c.node.Subscribe(inletOfRecords, prefix); err != nil {
+		if err := c.node.Subscribe(recordsInlet, prefix); err != nil {
 			return errors.Join(ErrClosed, err)
 		}
 	}
 	c.machine.Subscribe(time.Now(), topic)
-	c.turnLocked()
+	c.applyEffectsLocked()
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (c *Consumer) Unsubscribe(topic string) error {
 	c.machine.Unsubscribe(topic)
 	var err error
 	for _, prefix := range rfc46.TopicPrefixes(topic) {
-		err = errors.Join(err, c.node.Unsubscribe(inletOfRecords, prefix))
+		err = errors.Join(err, c.node.Unsubscribe(recordsInlet, prefix))
 	}
 	return err
 }
@@ -180,7 +180,7 @@ func (c *Consumer) Subscription() []string {
 func (c *Consumer) Lag() map[Partition]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return exported(c.machine.Lag())
+	return exportPositions(c.machine.Lag())
 }
 
 // Positions returns the next sequence of each partition, after the records that Next, Receive and Sink have
@@ -188,10 +188,10 @@ func (c *Consumer) Lag() map[Partition]uint64 {
 func (c *Consumer) Positions() map[Partition]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return exported(c.done)
+	return exportPositions(c.delivered)
 }
 
-func exported(m map[rfc46.Partition]uint64) map[Partition]uint64 {
+func exportPositions(m map[rfc46.Partition]uint64) map[Partition]uint64 {
 	out := make(map[Partition]uint64, len(m))
 	for p, n := range m {
 		out[Partition{p.Subject, p.Address}] = n
@@ -229,7 +229,7 @@ func (c *Consumer) ReceiveMost(ctx context.Context, most int) ([]Record, error) 
 		records, rest = records[:most:most], records[most:]
 	}
 	c.pending.records = rest
-	if !c.passed(records, true) {
+	if !c.markDelivered(records, true) {
 		return nil, ErrClosed
 	}
 	return records, nil
@@ -251,9 +251,9 @@ func (c *Consumer) take(ctx context.Context) ([]Record, error) {
 	}
 }
 
-// passed advances the positions past delivered records. If they are held, the stored positions stay before them
+// markDelivered advances the positions past delivered records. If they are held, the stored positions stay before them
 // until release. It returns false if the consumer is closed.
-func (c *Consumer) passed(records []Record, held bool) bool {
+func (c *Consumer) markDelivered(records []Record, held bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ended {
@@ -265,26 +265,26 @@ func (c *Consumer) passed(records []Record, held bool) bool {
 			continue
 		}
 		if i > 0 {
-			c.passLocked(&records[i-1])
+			c.advanceLocked(&records[i-1])
 		}
-		if at := (rfc46.Partition{Subject: r.Topic, Address: r.Producer}); held && c.keeper != nil {
+		if at := (rfc46.Partition{Subject: r.Topic, Address: r.Producer}); held && c.positionStore != nil {
 			if _, ok := c.held[at]; !ok {
 				c.held[at] = r.Sequence
 			}
 		}
 	}
-	c.passLocked(&records[len(records)-1])
+	c.advanceLocked(&records[len(records)-1])
 	return true
 }
 
-func (c *Consumer) passLocked(last *Record) {
-	c.done[rfc46.Partition{Subject: last.Topic, Address: last.Producer}] = last.Sequence + 1
+func (c *Consumer) advanceLocked(last *Record) {
+	c.delivered[rfc46.Partition{Subject: last.Topic, Address: last.Producer}] = last.Sequence + 1
 	c.saved = false
 }
 
 // release marks the last returned records as processed.
 func (c *Consumer) release() {
-	if c.keeper == nil {
+	if c.positionStore == nil {
 		return
 	}
 	c.mu.Lock()
@@ -299,7 +299,7 @@ func (c *Consumer) release() {
 // the rest. Further calls wait for the first and return its result.
 func (c *Consumer) Close(ctx context.Context) error { return c.closed(ctx) }
 
-func (c *Consumer) end(ctx context.Context) error {
+func (c *Consumer) shutDown(ctx context.Context) error {
 	c.close()
 	err := c.node.Close(ctx)
 	c.running.Wait()
@@ -307,7 +307,7 @@ func (c *Consumer) end(ctx context.Context) error {
 	c.mu.Lock()
 	c.ended = true
 	c.mu.Unlock()
-	return errors.Join(c.savePositions(context.WithoutCancel(ctx)), c.closeKeeper(), err)
+	return errors.Join(c.savePositions(context.WithoutCancel(ctx)), c.closePositionStore(), err)
 }
 
 // receive handles records, heads and messages from stores.
@@ -323,9 +323,9 @@ func (c *Consumer) receive(b *zmtp.Batch, from string) {
 		}
 		c.machine.Handle(now, &m, content, from)
 	}
-	records, _ := c.turnLocked()
+	records, _ := c.applyEffectsLocked()
 	c.mu.Unlock()
-	c.wake.Ring() // The deadline may have changed.
+	c.wake.Notify() // The deadline may have changed.
 	if len(records) == 0 {
 		b.Release()
 		return
@@ -337,7 +337,7 @@ func (c *Consumer) receive(b *zmtp.Batch, from string) {
 func (c *Consumer) deliver(records []Record) {
 	if c.o.Sink != nil {
 		c.o.Sink(records)
-		c.passed(records, false)
+		c.markDelivered(records, false)
 		return
 	}
 	select {
@@ -349,26 +349,26 @@ func (c *Consumer) deliver(records []Record) {
 func (c *Consumer) subscribed(prefix []byte) {
 	c.mu.Lock()
 	c.machine.Subscribed(prefix)
-	c.turnLocked()
+	c.applyEffectsLocked()
 	c.mu.Unlock()
-	c.wake.Ring() // The deadline may have changed.
+	c.wake.Notify() // The deadline may have changed.
 }
 
 // run handles the state machine's deadlines.
 func (c *Consumer) run() {
-	alarm := time.NewTimer(time.Hour)
-	defer alarm.Stop()
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
 	for {
 		select {
 		case <-c.closing.Done():
 			return
 		case <-c.wake:
-		case <-alarm.C:
+		case <-timer.C:
 			c.mu.Lock()
 			c.machine.Tick(time.Now())
-			_, skips := c.turnLocked() // A tick delivers nothing.
+			_, skips := c.applyEffectsLocked() // A tick delivers nothing.
 			c.mu.Unlock()
-			c.tell(skips)
+			c.reportSkips(skips)
 		}
 		c.mu.Lock()
 		at := c.machine.Deadline()
@@ -376,12 +376,12 @@ func (c *Consumer) run() {
 		if at.IsZero() {
 			at = time.Now().Add(time.Hour)
 		}
-		alarm.Reset(time.Until(at))
+		timer.Reset(time.Until(at))
 	}
 }
 
-// turnLocked performs the state machine's effects, and returns the records to deliver and the skipped ranges.
-func (c *Consumer) turnLocked() (records []Record, skips []rfc46.Skip) {
+// applyEffectsLocked performs the state machine's effects, and returns the records to deliver and the skipped ranges.
+func (c *Consumer) applyEffectsLocked() (records []Record, skips []rfc46.Skip) {
 	e := c.machine.Drain()
 	c.node.Publish(e.Sends)
 	if len(e.Deliveries) > 0 {
@@ -395,8 +395,8 @@ func (c *Consumer) turnLocked() (records []Record, skips []rfc46.Skip) {
 	return records, slices.Clone(e.Skips)
 }
 
-// tell reports gaps. It runs without the lock, because the callback may call the consumer.
-func (c *Consumer) tell(skips []rfc46.Skip) {
+// reportSkips reports gaps. It runs without the lock, because the callback may call the consumer.
+func (c *Consumer) reportSkips(skips []rfc46.Skip) {
 	for _, s := range skips {
 		c.log.Warn("skipping records that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 		if c.o.Skipped != nil {

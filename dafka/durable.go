@@ -125,8 +125,8 @@ func (id identity) write(name string) error {
 	return vfs.WriteFile(vfs.OS{}, name, append(text, '\n'))
 }
 
-// keep writes the new records among sends, and returns when they would survive a crash.
-func (o *outbox) keep(sends []rfc46.Send) error {
+// persist writes the new records among sends, and returns when they would survive a crash.
+func (o *outbox) persist(sends []rfc46.Send) error {
 	end := o.log.End()
 	for i := range sends {
 		s := &sends[i]
@@ -161,9 +161,9 @@ func (o *outbox) write() (err error) {
 	return err
 }
 
-// forget deletes acknowledged records. Only whole segments are deleted, so some are published again after a crash,
+// deleteAcked deletes acknowledged records. Only whole segments are deleted, so some are published again after a crash,
 // and stores drop the duplicates.
-func (o *outbox) forget(first uint64, log *slog.Logger) {
+func (o *outbox) deleteAcked(first uint64, log *slog.Logger) {
 	if model.Offset(first) < o.log.Start()+1 || model.Offset(first) > o.log.End() {
 		return
 	}

@@ -54,11 +54,11 @@ func (p *PartitionInfo) Lag(store string) uint64 {
 type Observer struct {
 	node *mesh.Node
 
-	mu         sync.Mutex
-	heard      map[*zmtp.Peer]*subscriber
-	topics     int // The total over all subscribers.
-	prune      int // The size of heard at which closed connections are removed.
-	partitions map[Partition]*PartitionInfo
+	mu          sync.Mutex
+	subscribers map[*zmtp.Peer]*subscriber
+	topics      int // The total over all subscribers.
+	pruneAt     int // The size of heard at which closed connections are removed.
+	partitions  map[Partition]*PartitionInfo
 }
 
 // subscriber holds the subscriptions of one connection.
@@ -78,8 +78,8 @@ const (
 
 // Observe joins a mesh to inspect it. Its view is complete after one or two beacon intervals.
 func Observe(c *Config, log *slog.Logger) (*Observer, error) {
-	o := &Observer{heard: map[*zmtp.Peer]*subscriber{}, partitions: map[Partition]*PartitionInfo{}}
-	mo, err := orDefault(c).node(orSilent(log))
+	o := &Observer{subscribers: map[*zmtp.Peer]*subscriber{}, partitions: map[Partition]*PartitionInfo{}}
+	mo, err := orDefault(c).meshOptions(orDiscard(log))
 	if err != nil {
 		return nil, err
 	}
@@ -104,13 +104,13 @@ func (o *Observer) Close(ctx context.Context) error { return o.node.Close(ctx) }
 func (o *Observer) subscribed(prefix []byte, by *zmtp.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	s := o.heard[by]
+	s := o.subscribers[by]
 	if s == nil {
-		if o.pruneLocked(); len(o.heard) >= maxObserved {
+		if o.pruneLocked(); len(o.subscribers) >= maxObserved {
 			return
 		}
 		s = &subscriber{}
-		o.heard[by] = s
+		o.subscribers[by] = s
 	}
 	if len(prefix) == 0 {
 		return
@@ -130,29 +130,29 @@ func (o *Observer) subscribed(prefix []byte, by *zmtp.Peer) {
 			o.topics++
 		}
 	case rfc46.GetHeads:
-		o.askLocked()
+		o.requestHeadsLocked()
 	}
 }
 
 // pruneLocked occasionally removes closed connections.
 func (o *Observer) pruneLocked() {
-	if len(o.heard) < o.prune {
+	if len(o.subscribers) < o.pruneAt {
 		return
 	}
 	live := map[*zmtp.Peer]bool{}
-	for _, p := range o.node.Listeners() {
+	for _, p := range o.node.Subscribers() {
 		live[p] = true
 	}
-	for p, s := range o.heard {
+	for p, s := range o.subscribers {
 		if !live[p] {
 			o.topics -= len(s.topics)
-			delete(o.heard, p)
+			delete(o.subscribers, p)
 		}
 	}
-	o.prune = 2*len(o.heard) + 64
+	o.pruneAt = 2*len(o.subscribers) + 64
 }
 
-func (o *Observer) askLocked() {
+func (o *Observer) requestHeadsLocked() {
 	o.node.Publish([]rfc46.Send{{Message: rfc46.Message{Kind: rfc46.GetHeads, Address: []byte(o.node.Address())}}})
 }
 
@@ -170,7 +170,7 @@ func (o *Observer) receive(b *zmtp.Batch, from string) {
 		case rfc46.Head, rfc46.DirectHead:
 			o.headLocked(&m, from)
 		case rfc46.StoreHello:
-			o.askLocked()
+			o.requestHeadsLocked()
 		}
 	}
 }
@@ -213,7 +213,7 @@ func (o *Observer) Nodes() []NodeInfo {
 
 func (o *Observer) rolesLocked() map[string]NodeInfo {
 	roles := map[string]NodeInfo{}
-	for _, s := range o.heard {
+	for _, s := range o.subscribers {
 		switch {
 		case s.producer != "":
 			roles[s.producer] = NodeInfo{Role: RoleProducer}

@@ -12,7 +12,7 @@ import (
 
 // An observer's memory stays bounded, however many untrusted peers connect and subscribe.
 func TestObserverIsBounded(t *testing.T) {
-	c := alone()
+	c := configWithoutTower()
 	o, err := Observe(c, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -27,11 +27,11 @@ func TestObserverIsBounded(t *testing.T) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	topics := 0
-	for _, s := range o.heard {
+	for _, s := range o.subscribers {
 		topics += len(s.topics)
 	}
-	if len(o.heard) > 200 || topics != o.topics {
-		t.Errorf("%d closed connections are retained, %d topics, counted %d", len(o.heard), topics, o.topics)
+	if len(o.subscribers) > 200 || topics != o.topics {
+		t.Errorf("%d closed connections are retained, %d topics, counted %d", len(o.subscribers), topics, o.topics)
 	}
 	m := rfc46.Message{Kind: rfc46.DirectHead, Subject: []byte("a"), Address: []byte("b"), Sequence: 6}
 	o.headLocked(&m, "") // The sender is unknown.
@@ -45,7 +45,7 @@ func TestObserverIsBounded(t *testing.T) {
 }
 
 // configWithoutTower returns a configuration without a tower.
-func alone() *Config {
+func configWithoutTower() *Config {
 	c := DefaultConfig()
 	c.Beacon.Sub, c.Beacon.Pub, c.Beacon.Bind = []string{"tcp://127.0.0.1:1"}, []string{"tcp://127.0.0.1:1"}, "tcp://127.0.0.1:*"
 	return c

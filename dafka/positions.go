@@ -20,22 +20,22 @@ import (
 // positions holds the next sequence of each partition.
 type positions map[rfc46.Partition]uint64
 
-// keeper stores positions across restarts of a consumer.
-type keeper interface {
+// positionStore stores positions across restarts of a consumer.
+type positionStore interface {
 	load(context.Context) (positions, error)
 	save(context.Context, positions) error
 	close() error
 }
 
 const (
-	// keepInterval is how often the positions are stored.
-	keepInterval = time.Second
-	// keepPatience is the timeout for loading and storing them.
-	keepPatience = 10 * time.Second
+	// saveInterval is how often the positions are stored.
+	saveInterval = time.Second
+	// positionStoreTimeout is the timeout for loading and storing them.
+	positionStoreTimeout = 10 * time.Second
 )
 
-// keeperOf returns nil if positions are not stored.
-func keeperOf(c *Config) keeper {
+// newPositionStore returns nil if positions are not stored.
+func newPositionStore(c *Config) positionStore {
 	x := &c.Consumer
 	switch {
 	case x.Positions != "":
@@ -49,24 +49,24 @@ func keeperOf(c *Config) keeper {
 // loadPositions fills c.done. Stored positions take precedence over the options.
 func (c *Consumer) loadPositions() error {
 	for p, next := range c.o.Positions {
-		c.done[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = next
+		c.delivered[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = next
 	}
-	if c.keeper = keeperOf(c.config); c.keeper == nil {
+	if c.positionStore = newPositionStore(c.config); c.positionStore == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), keepPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), positionStoreTimeout)
 	defer cancel()
-	kept, err := c.keeper.load(ctx)
+	kept, err := c.positionStore.load(ctx)
 	if err != nil {
-		return errors.Join(err, c.keeper.close())
+		return errors.Join(err, c.positionStore.close())
 	}
-	maps.Copy(c.done, kept)
+	maps.Copy(c.delivered, kept)
 	return nil
 }
 
-// keep stores the positions periodically until the consumer is closed.
-func (c *Consumer) keep() {
-	tick := time.NewTicker(keepInterval)
+// savePeriodically stores the positions periodically until the consumer is closed.
+func (c *Consumer) savePeriodically() {
+	tick := time.NewTicker(saveInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -83,17 +83,17 @@ func (c *Consumer) keep() {
 // savePositions stores the positions if they have changed.
 func (c *Consumer) savePositions(ctx context.Context) error {
 	c.mu.Lock()
-	if c.keeper == nil || c.saved {
+	if c.positionStore == nil || c.saved {
 		c.mu.Unlock()
 		return nil
 	}
-	done := maps.Clone(c.done)
+	done := maps.Clone(c.delivered)
 	maps.Copy(done, c.held)
 	c.saved = true
 	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, keepPatience)
+	ctx, cancel := context.WithTimeout(ctx, positionStoreTimeout)
 	defer cancel()
-	err := c.keeper.save(ctx, done)
+	err := c.positionStore.save(ctx, done)
 	if err != nil {
 		c.mu.Lock()
 		c.saved = false

@@ -37,8 +37,8 @@ func newPositionsGroup(group string, brokers []string) *positionsGroup {
 
 func (g *positionsGroup) close() error { return g.cluster.Close() }
 
-// learn fetches the topics and their producers.
-func (g *positionsGroup) learn(ctx context.Context) error {
+// refreshProducers fetches the topics and their producers.
+func (g *positionsGroup) refreshProducers(ctx context.Context) error {
 	topics, err := g.admin.Topics(ctx)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (g *positionsGroup) learn(ctx context.Context) error {
 func (g *positionsGroup) load(ctx context.Context) (positions, error) {
 	next, err := g.admin.Committed(ctx, g.group, false)
 	if err == nil {
-		err = g.learn(ctx)
+		err = g.refreshProducers(ctx)
 	}
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (g *positionsGroup) save(ctx context.Context, done positions) error {
 	})
 	for of := range changed {
 		if _, ok := g.partition(of); !ok {
-			if err := g.learn(ctx); err != nil {
+			if err := g.refreshProducers(ctx); err != nil {
 				return err
 			}
 			break

@@ -42,19 +42,19 @@ type Producer struct {
 
 	outbox *outbox // Nil unless the producer is durable. Owned by run.
 
-	mu      sync.Mutex
-	machine *rfc46.Producer
-	moved   chan struct{}   // Closed and replaced when records are acknowledged or persisted.
-	kept    uint64          // One past the last record in the outbox.
-	failed  error           // An outbox error, after which nothing is published.
-	met     map[string]bool // The peers that have subscribed.
-	joined  time.Time
-	// gathered counts the records published since the current write or send began.
-	gathered int
-	sending  bool
-	leaving  []rfc46.Send // The messages being written or sent. run reuses the slice.
+	mu           sync.Mutex
+	machine      *rfc46.Producer
+	progress     chan struct{}   // Closed and replaced when records are acknowledged or persisted.
+	persistedEnd uint64          // One past the last record in the outbox.
+	failed       error           // An outbox error, after which nothing is published.
+	subscribers  map[string]bool // The peers that have subscribed.
+	joined       time.Time
+	// pendingCount counts the records published since the current write or send began.
+	pendingCount int
+	sending      bool
+	inFlight     []rfc46.Send // The messages being written or sent. run reuses the slice.
 
-	wake    mesh.Bell
+	wake    mesh.Signal
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
@@ -68,8 +68,8 @@ func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if topic == "" || rfc46.CheckName(topic) != nil {
 		return nil, fmt.Errorf("%w: %q", ErrTopic, topic)
 	}
-	p := &Producer{topic: topic, config: orDefault(o.Config), log: orSilent(o.Log), moved: make(chan struct{}), wake: mesh.NewBell()}
-	p.met, p.joined = map[string]bool{}, time.Now()
+	p := &Producer{topic: topic, config: orDefault(o.Config), log: orDiscard(o.Log), progress: make(chan struct{}), wake: mesh.NewSignal()}
+	p.subscribers, p.joined = map[string]bool{}, time.Now()
 	p.closing, p.close = context.WithCancel(context.Background())
 	if err := p.join(); err != nil {
 		if p.outbox != nil {
@@ -77,7 +77,7 @@ func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 		}
 		return nil, err
 	}
-	p.closed = once(p.end)
+	p.closed = once(p.shutDown)
 	p.running.Go(p.run)
 	return p, nil
 }
@@ -90,37 +90,37 @@ func (p *Producer) join() error {
 		if p.outbox, address, resume, err = openOutbox(x.Dir, p.topic, x.Sync); err != nil {
 			return err
 		}
-		p.kept = resume.First + uint64(len(resume.Contents))
+		p.persistedEnd = resume.First + uint64(len(resume.Contents))
 	}
 	p.machine = rfc46.NewProducer(time.Now(), rfc46.ProducerOptions{
 		Address: address, Topic: p.topic, HeadInterval: x.HeadInterval, MinAcks: x.MinAcks, TerminateUnacked: x.TerminateUnacked,
 		MaxRecords: x.MaxRecords, MaxBytes: x.MaxBytes, Resume: resume,
 	})
-	mo, err := p.config.node(p.log)
+	mo, err := p.config.meshOptions(p.log)
 	if err != nil {
 		return err
 	}
 	mo.Address, mo.Publisher, mo.HighWater = address, zmtp.XPub, x.HighWatermark // To its peers, an XPUB socket is a PUB socket.
-	mo.HighWaterBytes = queueSpace(x.MaxBytes, x.MaxRecords, p.topic)
+	mo.HighWaterBytes = peerQueueBytes(x.MaxBytes, x.MaxRecords, p.topic)
 	mo.Inlets = []mesh.Inlet{{Prefixes: rfc46.ProducerPrefixes(address), HighWater: x.HighWatermark, Receive: p.receive}}
-	mo.Subscribed, mo.Left = p.subscribed, p.left
+	mo.Subscribed, mo.Left = p.subscribed, p.peerLeft
 	p.mu.Lock() // The first message must wait until node is set.
 	defer p.mu.Unlock()
 	p.node, err = mesh.Join(mo)
 	return err
 }
 
-// minQueue is the smallest queue limit for a peer, in bytes.
-const minQueue = 64 << 20
+// minQueueBytes is the smallest queue limit for a peer, in bytes.
+const minQueueBytes = 64 << 20
 
-// queueSpace returns the queue limit for a peer: all unacknowledged records and their headers. With less, a
+// peerQueueBytes returns the queue limit for a peer: all unacknowledged records and their headers. With less, a
 // producer that outpaces a store would drop messages and have to resend them.
-func queueSpace(bytes, records int, topic string) int {
+func peerQueueBytes(bytes, records int, topic string) int {
 	head := 96 + 2*len(topic)
 	if records > (math.MaxInt-bytes)/head {
 		return math.MaxInt
 	}
-	return max(minQueue, bytes+records*head)
+	return max(minQueueBytes, bytes+records*head)
 }
 
 func orDefault(c *Config) *Config {
@@ -130,7 +130,7 @@ func orDefault(c *Config) *Config {
 	return c
 }
 
-func orSilent(l *slog.Logger) *slog.Logger {
+func orDiscard(l *slog.Logger) *slog.Logger {
 	if l == nil {
 		return slog.New(slog.DiscardHandler)
 	}
@@ -160,11 +160,11 @@ func (p *Producer) Publish(ctx context.Context, record []byte) (sequence uint64,
 			return 0, err
 		}
 		sequence, err := p.publishOneLocked(record)
-		moved := p.moved
+		progress := p.progress
 		p.mu.Unlock()
 		switch {
 		case err == nil:
-			p.wake.Ring()
+			p.wake.Notify()
 			return sequence, nil
 		case errors.Is(err, rfc46.ErrTerminated):
 			return 0, ErrClosed
@@ -173,23 +173,23 @@ func (p *Producer) Publish(ctx context.Context, record []byte) (sequence uint64,
 		case !errors.Is(err, rfc46.ErrFull):
 			return 0, err
 		}
-		if err := p.await(ctx, moved); err != nil {
+		if err := p.await(ctx, progress); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// maxGathered limits the records that may be published while earlier ones are being persisted or wait for slow
+// maxPendingRecords limits the records that may be published while earlier ones are being persisted or wait for slow
 // peers.
-const maxGathered = 1 << 14
+const maxPendingRecords = 1 << 14
 
 func (p *Producer) publishOneLocked(record []byte) (uint64, error) {
-	if p.sending && p.gathered >= maxGathered {
+	if p.sending && p.pendingCount >= maxPendingRecords {
 		return 0, rfc46.ErrFull
 	}
 	sequence, err := p.machine.Publish(time.Now(), record)
 	if err == nil {
-		p.gathered++
+		p.pendingCount++
 	}
 	return sequence, err
 }
@@ -202,9 +202,9 @@ func (p *Producer) usableLocked() error {
 }
 
 // await waits until records are acknowledged or persisted.
-func (p *Producer) await(ctx context.Context, moved <-chan struct{}) error {
+func (p *Producer) await(ctx context.Context, progress <-chan struct{}) error {
 	select {
-	case <-moved:
+	case <-progress:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -224,12 +224,12 @@ func (p *Producer) Flush(ctx context.Context) error {
 	p.mu.Unlock()
 	for {
 		p.mu.Lock()
-		first, moved, failed := p.machine.First(), p.moved, p.failed
+		first, progress, failed := p.machine.First(), p.progress, p.failed
 		p.mu.Unlock()
 		if first >= end || failed != nil {
 			return failed
 		}
-		if err := p.await(ctx, moved); err != nil {
+		if err := p.await(ctx, progress); err != nil {
 			return err
 		}
 	}
@@ -243,12 +243,12 @@ func (p *Producer) Persist(ctx context.Context) error {
 	p.mu.Unlock()
 	for p.outbox != nil {
 		p.mu.Lock()
-		kept, moved, failed := p.kept, p.moved, p.failed
+		kept, progress, failed := p.persistedEnd, p.progress, p.failed
 		p.mu.Unlock()
 		if kept >= end || failed != nil {
 			return failed
 		}
-		if err := p.await(ctx, moved); err != nil {
+		if err := p.await(ctx, progress); err != nil {
 			return err
 		}
 	}
@@ -268,21 +268,21 @@ func (p *Producer) Unacked() (records, bytes int) {
 // durable. Further calls wait for the first and return its result.
 func (p *Producer) Close(ctx context.Context) error { return p.closed(ctx) }
 
-func (p *Producer) end(ctx context.Context) error {
+func (p *Producer) shutDown(ctx context.Context) error {
 	p.mu.Lock()
 	p.machine.Terminate()
-	p.tellAllLocked() // This wakes blocked calls of Publish.
+	p.notifyWaitersLocked() // This wakes blocked calls of Publish.
 	p.mu.Unlock()
-	p.wake.Ring()
+	p.wake.Notify()
 	for {
 		p.mu.Lock()
-		done, moved := p.machine.Done() || p.failed != nil, p.moved
+		done, progress := p.machine.Done() || p.failed != nil, p.progress
 		p.mu.Unlock()
-		if done || p.await(ctx, moved) != nil {
+		if done || p.await(ctx, progress) != nil {
 			break
 		}
 	}
-	p.part(ctx)
+	p.awaitDiscovery(ctx)
 	p.close()
 	p.running.Wait()
 	unacked, _ := p.Unacked()
@@ -292,7 +292,7 @@ func (p *Producer) end(ctx context.Context) error {
 	}
 	err := errors.Join(p.failed, left)
 	if p.outbox != nil {
-		p.outbox.forget(p.machine.First(), p.log)
+		p.outbox.deleteAcked(p.machine.First(), p.log)
 		err = errors.Join(err, p.outbox.close())
 	}
 	if unacked > 0 && p.config.Producer.MinAcks >= 0 {
@@ -312,15 +312,15 @@ func once(do func(context.Context) error) func(context.Context) error {
 }
 
 const (
-	// acquaintance is a producer's minimum lifetime, because peers may not have discovered it before then.
-	acquaintance = 250 * time.Millisecond
-	// maxMet limits the number of tracked peers.
-	maxMet = 1 << 14
+	// minLifetime is a producer's minimum lifetime, because peers may not have discovered it before then.
+	minLifetime = 250 * time.Millisecond
+	// maxTrackedPeers limits the number of tracked peers.
+	maxTrackedPeers = 1 << 14
 )
 
-// part gives peers time to learn of the producer before it leaves. A store may have acknowledged everything before
+// awaitDiscovery gives peers time to learn of the producer before it leaves. A store may have acknowledged everything before
 // a consumer connects, and C consumers fetch only partitions that they have heard of.
-func (p *Producer) part(ctx context.Context) {
+func (p *Producer) awaitDiscovery(ctx context.Context) {
 	x := &p.config.Producer
 	p.mu.Lock()
 	silent := p.machine.Next() == 0 || x.TerminateUnacked || p.failed != nil
@@ -330,17 +330,17 @@ func (p *Producer) part(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, x.HeadInterval)
 	defer cancel()
-	soonest := p.joined.Add(min(acquaintance, x.HeadInterval))
-	for ctx.Err() == nil && (time.Now().Before(soonest) || p.unknown()) {
-		pause(ctx, breath)
+	soonest := p.joined.Add(min(minLifetime, x.HeadInterval))
+	for ctx.Err() == nil && (time.Now().Before(soonest) || p.hasUninformedPeer()) {
+		pause(ctx, slowPeerWait)
 	}
 }
 
-// unknown reports whether a peer has not subscribed yet or has not been sent the head.
-func (p *Producer) unknown() bool {
+// hasUninformedPeer reports whether a peer has not subscribed yet or has not been sent the head.
+func (p *Producer) hasUninformedPeer() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.machine.Welcomes() || slices.ContainsFunc(p.node.Peers(), func(x rfc46.Peer) bool { return !p.met[x.Address] })
+	return p.machine.HeadPending() || slices.ContainsFunc(p.node.Peers(), func(x rfc46.Peer) bool { return !p.subscribers[x.Address] })
 }
 
 func pause(ctx context.Context, d time.Duration) {
@@ -362,63 +362,63 @@ func (p *Producer) receive(b *zmtp.Batch, from string) {
 		}
 		p.machine.Handle(&m, from)
 	}
-	p.tellLocked(first)
+	p.notifyIfAckedLocked(first)
 	p.mu.Unlock()
 	b.Release()
-	p.wake.Ring()
+	p.wake.Notify()
 }
 
-// tellLocked wakes waiters if the first unacknowledged record has changed.
-func (p *Producer) tellLocked(first uint64) {
+// notifyIfAckedLocked wakes waiters if the first unacknowledged record has changed.
+func (p *Producer) notifyIfAckedLocked(first uint64) {
 	if p.machine.First() != first || p.machine.Done() {
-		p.tellAllLocked()
+		p.notifyWaitersLocked()
 	}
 }
 
-func (p *Producer) tellAllLocked() {
-	close(p.moved)
-	p.moved = make(chan struct{})
+func (p *Producer) notifyWaitersLocked() {
+	close(p.progress)
+	p.progress = make(chan struct{})
 }
 
 func (p *Producer) subscribed(prefix []byte) {
 	p.mu.Lock()
 	p.machine.Subscribed(time.Now(), prefix)
-	if len(prefix) > 1 && len(p.met) < maxMet {
-		p.met[string(prefix[1:])] = true // Every node subscribes to its own address.
+	if len(prefix) > 1 && len(p.subscribers) < maxTrackedPeers {
+		p.subscribers[string(prefix[1:])] = true // Every node subscribes to its own address.
 	}
 	p.mu.Unlock()
-	p.wake.Ring()
+	p.wake.Notify()
 }
 
-func (p *Producer) left(peer rfc46.Peer) {
+func (p *Producer) peerLeft(peer rfc46.Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.machine.Gone(peer.Address)
-	delete(p.met, peer.Address)
+	p.machine.StoreLeft(peer.Address)
+	delete(p.subscribers, peer.Address)
 }
 
 const (
-	// served is the number of fetched records that are sent in one turn.
-	served = 256
-	// breath is how long responses wait for a peer's full queue, and the pause afterwards.
-	breath = 5 * time.Millisecond
+	// fetchRecordsPerTurn is the number of fetched records that are sent in one turn.
+	fetchRecordsPerTurn = 256
+	// slowPeerWait is how long responses wait for a peer's full queue, and the pause afterwards.
+	slowPeerWait = 5 * time.Millisecond
 )
 
 // run sends the state machine's messages. Publish only adds records to the state machine, so that many are sent
 // together.
 func (p *Producer) run() {
-	alarm := time.NewTimer(0)
-	defer alarm.Stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	for {
 		select {
 		case <-p.closing.Done():
 			p.turn()
 			return
 		case <-p.wake:
-		case <-alarm.C:
+		case <-timer.C:
 		}
 		next := p.turn()
-		alarm.Reset(next)
+		timer.Reset(next)
 	}
 }
 
@@ -429,12 +429,12 @@ func (p *Producer) turn() time.Duration {
 	now := time.Now()
 	first := p.machine.First()
 	p.machine.Tick(now)
-	more := p.machine.Serve(served)
+	more := p.machine.Serve(fetchRecordsPerTurn)
 	slow := p.publishLocked()
-	p.tellLocked(first)
+	p.notifyIfAckedLocked(first)
 	switch {
 	case slow:
-		return breath
+		return slowPeerWait
 	case more:
 		return 0
 	}
@@ -449,34 +449,34 @@ func (p *Producer) turn() time.Duration {
 // fetching peer reads slowly, because a peer that gets an incomplete response retries only after a second.
 func (p *Producer) publishLocked() (slow bool) {
 	sends := p.machine.Drain()
-	answers := len(sends) // Responses come last.
-	for answers > 0 && isAnswer(&sends[answers-1]) {
-		answers--
+	responses := len(sends) // Responses come last.
+	for responses > 0 && isResponse(&sends[responses-1]) {
+		responses--
 	}
-	if p.outbox == nil && !p.config.Producer.BackPressure && answers == len(sends) {
+	if p.outbox == nil && !p.config.Producer.BackPressure && responses == len(sends) {
 		p.node.Publish(sends)
 		return false
 	}
-	p.leaving = append(p.leaving[:0], sends...)
-	sends = p.leaving
-	p.sending, p.gathered = true, 0
-	if p.outbox != nil && !p.keepLocked(sends) {
-		sends, answers = nil, 0
+	p.inFlight = append(p.inFlight[:0], sends...)
+	sends = p.inFlight
+	p.sending, p.pendingCount = true, 0
+	if p.outbox != nil && !p.persistLocked(sends) {
+		sends, responses = nil, 0
 	}
 	p.mu.Unlock()
-	p.publish(sends[:answers])
-	unsent := p.answer(sends[answers:])
+	p.publish(sends[:responses])
+	unsent := p.sendResponses(sends[responses:])
 	p.mu.Lock()
 	p.machine.Unserved(unsent)
 	p.sending = false
-	p.tellAllLocked()
-	if clear(p.leaving); cap(p.leaving) > 2*maxGathered {
-		p.leaving = nil
+	p.notifyWaitersLocked()
+	if clear(p.inFlight); cap(p.inFlight) > 2*maxPendingRecords {
+		p.inFlight = nil
 	}
 	return len(unsent) > 0
 }
 
-func isAnswer(s *rfc46.Send) bool {
+func isResponse(s *rfc46.Send) bool {
 	return s.Kind == rfc46.DirectRecord || s.Kind == rfc46.DirectHead
 }
 
@@ -490,33 +490,33 @@ func (p *Producer) publish(sends []rfc46.Send) {
 	}
 }
 
-// answer sends responses, waits briefly for a slow peer, and returns the unsent ones.
-func (p *Producer) answer(sends []rfc46.Send) (unsent []rfc46.Send) {
+// sendResponses sends responses, waits briefly for a slow peer, and returns the unsent ones.
+func (p *Producer) sendResponses(sends []rfc46.Send) (unsent []rfc46.Send) {
 	if len(sends) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(p.closing, breath)
+	ctx, cancel := context.WithTimeout(p.closing, slowPeerWait)
 	defer cancel()
 	done, _ := p.node.PublishWait(ctx, sends)
 	return sends[done:]
 }
 
-// keepLocked writes new records to the outbox and reports whether they may be published. It releases the lock, so
+// persistLocked writes new records to the outbox and reports whether they may be published. It releases the lock, so
 // records published in the meantime form the next batch.
-func (p *Producer) keepLocked(sends []rfc46.Send) bool {
+func (p *Producer) persistLocked(sends []rfc46.Send) bool {
 	if p.failed != nil {
 		return false
 	}
 	first := p.machine.First()
 	p.mu.Unlock()
-	p.outbox.forget(first, p.log)
-	err := p.outbox.keep(sends)
+	p.outbox.deleteAcked(first, p.log)
+	err := p.outbox.persist(sends)
 	p.mu.Lock()
-	p.kept = uint64(p.outbox.log.End())
+	p.persistedEnd = uint64(p.outbox.log.End())
 	if err != nil {
 		p.failed = fmt.Errorf("%w: %w", ErrDir, err)
 		p.log.Error("cannot persist records, not publishing them", "err", err)
 	}
-	p.tellAllLocked()
+	p.notifyWaitersLocked()
 	return err == nil
 }

@@ -22,32 +22,32 @@ const readBytes = 512 << 10
 
 // reader is the node that serves fetches; see [mesh.FetchServer].
 type reader struct {
-	*mesh.Desk
+	*mesh.FetchServer
 	logs *storelog.Logs
 	log  *slog.Logger
 
 	// Owned by run.
-	buf        []byte
-	complained time.Time // When a read error was last logged.
+	buf           []byte
+	errorLoggedAt time.Time // When a read error was last logged.
 }
 
 func newReader(logs *storelog.Logs, address, writer string, log *slog.Logger) *reader {
 	machine := rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: writer})
-	r := &reader{Desk: mesh.NewDesk(machine), logs: logs, log: log}
+	r := &reader{FetchServer: mesh.NewFetchServer(machine), logs: logs, log: log}
 	for _, p := range logs.Partitions() {
-		r.holds(p)
+		r.updateRange(p)
 	}
-	logs.Watch(r.holds)
+	logs.Watch(r.updateRange)
 	return r
 }
 
-// holds records a log's range. If a log does not start at 0, its earlier records are gone, and a peer that fetches
+// updateRange records a log's range. If a log does not start at 0, its earlier records are gone, and a peer that fetches
 // them is told so.
-func (r *reader) holds(p *storelog.Partition) {
+func (r *reader) updateRange(p *storelog.Partition) {
 	r.Lock()
 	defer r.Unlock()
 	if end := p.End(); end > 0 {
-		r.Machine.Holds(p.Number, p.Partition, 0, p.Start(), end)
+		r.Machine.SetRange(p.Number, p.Partition, 0, p.Start(), end)
 	}
 }
 
@@ -57,7 +57,7 @@ func (r *reader) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.Bell:
+		case <-r.Wakeup:
 		}
 		for r.Turn(ctx, r.source) && ctx.Err() == nil {
 		}
@@ -65,16 +65,16 @@ func (r *reader) run(ctx context.Context) {
 }
 
 // source returns the function that reads a partition's log.
-func (r *reader) source(number int) func(*mesh.Answer) {
-	return func(a *mesh.Answer) { // This runs without the lock, which the writers of logs need.
+func (r *reader) source(number int) func(*mesh.Response) {
+	return func(a *mesh.Response) { // This runs without the lock, which the writers of logs need.
 		if log := r.logs.Log(r.logs.Partition(number)); log != nil {
-			r.answer(log, a)
+			r.respond(log, a)
 		}
 	}
 }
 
-// answer reads records and sends them.
-func (r *reader) answer(log *commitlog.Log, a *mesh.Answer) {
+// respond reads records and sends them.
+func (r *reader) respond(log *commitlog.Log, a *mesh.Response) {
 	from := model.Offset(a.Read.First)
 	batches, err := r.read(log, from)
 	large := false
@@ -92,7 +92,7 @@ func (r *reader) answer(log *commitlog.Log, a *mesh.Answer) {
 		}
 	}
 	a.Flush()
-	r.complain(&a.Read, err)
+	r.logReadError(&a.Read, err)
 	if large {
 		r.buf = nil // The socket now owns the buffer, because it does not copy large frames.
 	}
@@ -118,16 +118,16 @@ func records(batches []byte, from, end model.Offset, err *error) iter.Seq[record
 	}
 }
 
-// complainInterval limits how often read errors are logged, because peers keep retrying.
-const complainInterval = time.Minute
+// errorLogInterval limits how often read errors are logged, because peers keep retrying.
+const errorLogInterval = time.Minute
 
-// complain logs a read error. Other stores may still have the records. Losing a race with retention is not an
+// logReadError logs a read error. Other stores may still have the records. Losing a race with retention is not an
 // error.
-func (r *reader) complain(read *rfc46.Read, err error) {
-	if err == nil || errors.Is(err, commitlog.ErrOutOfRange) || time.Since(r.complained) < complainInterval {
+func (r *reader) logReadError(read *rfc46.Read, err error) {
+	if err == nil || errors.Is(err, commitlog.ErrOutOfRange) || time.Since(r.errorLoggedAt) < errorLogInterval {
 		return
 	}
-	r.complained = time.Now()
+	r.errorLoggedAt = time.Now()
 	r.log.Error("cannot read records", "topic", read.Subject, "producer", read.Address, "partition", read.Number, "err", err)
 }
 

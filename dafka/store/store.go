@@ -65,7 +65,7 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 	o := mesh.Options{
 		Bind: c.Beacon.Bind, Host: c.Beacon.Address, ToTowers: c.Beacon.Sub, FromTowers: c.Beacon.Pub,
 		Interval: c.Beacon.Interval, Timeout: c.Beacon.Timeout, HighWater: c.Store.HighWatermark,
-		HighWaterBytes: queued, Linger: linger, Security: security, Log: log,
+		HighWaterBytes: peerQueueBytes, Linger: linger, Security: security, Log: log,
 	}
 	id := s.logs.Directory()
 	writes, reads := strings.ToUpper(hex.EncodeToString(id[:])), mesh.NewAddress()
@@ -82,16 +82,16 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 	ctx, s.stop = context.WithCancel(context.Background())
 	s.running.Go(func() { s.reader.run(ctx) })
 	s.running.Go(func() { s.writer.run(ctx) })
-	s.running.Go(func() { s.logs.Keep(ctx) })
+	s.running.Go(func() { s.logs.Maintain(ctx) })
 	return nil
 }
 
 const (
 	// linger is how long a closing store may take to send its last messages.
 	linger = 2 * time.Second
-	// queued limits the bytes queued for one peer, in addition to store/high_watermark, because many peers may read
+	// peerQueueBytes limits the bytes queued for one peer, in addition to store/high_watermark, because many peers may read
 	// slowly.
-	queued = 8 << 20
+	peerQueueBytes = 8 << 20
 )
 
 // Close leaves the mesh and closes the logs. Records that are not stored by then were not acknowledged. ctx limits
@@ -102,13 +102,13 @@ func (s *Store) Close(ctx context.Context) error {
 		s.stop()
 		s.running.Wait()
 		err := errors.Join(s.writer.node.Close(ctx), s.reader.Node.Close(ctx))
-		s.closed = errors.Join(s.logs.Close(), left(ctx, err))
+		s.closed = errors.Join(s.logs.Close(), ignoreIfCancelled(ctx, err))
 	})
 	return s.closed
 }
 
-// left drops the error of leaving the mesh if the caller stopped waiting.
-func left(ctx context.Context, err error) error {
+// ignoreIfCancelled drops the error of leaving the mesh if the caller stopped waiting.
+func ignoreIfCancelled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -152,7 +152,7 @@ type Stats struct {
 func (s *Store) Stats() Stats {
 	l := s.logs.Stats()
 	return Stats{
-		dafka.Stats(s.writer.node.Stats()), dafka.Stats(s.reader.Node.Stats()), l.Records, l.Bytes, l.Syncs, l.Refused,
-		s.reader.Served.Load(), l.Dropped, s.writer.strangers(), l.Full,
+		dafka.Stats(s.writer.node.Stats()), dafka.Stats(s.reader.Node.Stats()), l.Records, l.Bytes, l.Syncs, l.Rejected,
+		s.reader.Served.Load(), l.Dropped, s.writer.overLimitCount(), l.Full,
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 // While the disk is stalled, a store buffers no more than its backlog limit, however much is published. It resumes
 // when the disk does.
-func TestHeldIsBounded(t *testing.T) {
+func TestBacklogIsBounded(t *testing.T) {
 	c := dafka.DefaultConfig()
 	c.Tower.Sub, c.Tower.Pub, c.Beacon.Bind, c.Beacon.Address = "tcp://127.0.0.1:*", "tcp://127.0.0.1:*", "tcp://127.0.0.1:*", "127.0.0.1"
 	c.Beacon.Interval, c.Producer.HeadInterval, c.Store.DB = 50*time.Millisecond, 100*time.Millisecond, "/store"
@@ -29,12 +29,12 @@ func TestHeldIsBounded(t *testing.T) {
 	defer tw.Close(context.Background())
 	c.Beacon.Sub, c.Beacon.Pub = []string{tw.Sub()}, []string{tw.Pub()}
 
-	stands, goes := make(chan struct{}), make(chan struct{})
+	stalled, resume := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	s, err := New(c, Options{FS: vfs.NewFaulty(vfs.NewMem(), func(op vfs.Op) error {
 		if op.Kind == vfs.OpSync && strings.Contains(op.Path, "/large-0/") {
-			once.Do(func() { close(stands) })
-			<-goes
+			once.Do(func() { close(stalled) })
+			<-resume
 		}
 		return nil
 	})})
@@ -44,7 +44,7 @@ func TestHeldIsBounded(t *testing.T) {
 	defer s.Close(context.Background())
 	const most = 1 << 20
 	s.writer.mu.Lock()
-	s.writer.backlog.Most = most
+	s.writer.backlog.Limit = most
 	s.writer.mu.Unlock()
 
 	p, err := dafka.NewProducer("large", dafka.ProducerOptions{Config: c})
@@ -58,7 +58,7 @@ func TestHeldIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	<-stands
+	<-stalled
 	for full := false; !full && ctx.Err() == nil; time.Sleep(time.Millisecond) {
 		s.writer.mu.Lock()
 		if full = s.writer.backlog.Bytes() >= most; s.writer.backlog.Bytes() > most+(1<<20) {
@@ -69,7 +69,7 @@ func TestHeldIsBounded(t *testing.T) {
 	if n := s.Stats().Records; n != 0 {
 		t.Errorf("%d records are stored although the disk is stalled", n)
 	}
-	close(goes)
+	close(resume)
 	if err := p.Close(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -85,28 +85,28 @@ func TestTooManyProducers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer logs.Close()
-	var said bytes.Buffer
-	w := newWriter(logs, "WRITER", "READER", slog.New(slog.NewTextHandler(&said, nil)))
+	var logged bytes.Buffer
+	w := newWriter(logs, "WRITER", "READER", slog.New(slog.NewTextHandler(&logged, nil)))
 	now := time.Now()
 	w.machine = rfc46.NewWriter(now, rfc46.WriterOptions{Address: "WRITER", MaxPartitions: 1}, nil, nil)
-	told := func() int {
-		w.take()
-		return strings.Count(said.String(), "partition limit reached")
+	logCount := func() int {
+		w.drainEffects()
+		return strings.Count(logged.String(), "partition limit reached")
 	}
 	publish := func(producer string, sequence uint64) {
 		w.machine.Handle(now, &rfc46.Message{Kind: rfc46.Record, Subject: []byte("t"), Address: []byte(producer), Sequence: sequence}, []byte("x"), producer)
 	}
 	publish("A", 0)
-	if n := told(); n != 0 {
+	if n := logCount(); n != 0 {
 		t.Error("logged although the limit is not reached")
 	}
 	publish("B", 0)
 	publish("B", 1)
-	if n := told(); n != 1 {
-		t.Errorf("logged %d times: %s", n, &said)
+	if n := logCount(); n != 1 {
+		t.Errorf("logged %d times: %s", n, &logged)
 	}
 	publish("B", 2)
-	if n := told(); n != 1 {
+	if n := logCount(); n != 1 {
 		t.Errorf("logged %d times within a minute", n)
 	}
 }

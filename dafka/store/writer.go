@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// maxHeld limits the bytes of messages that wait to be stored. The same amount may be being written.
-const maxHeld = 32 << 20
+// maxBacklogBytes limits the bytes of messages that wait to be stored. The same amount may be being written.
+const maxBacklogBytes = 32 << 20
 
 // writer is the node that receives records. Its inlets pass them to the state machine, and run stores them and
 // sends the resulting messages.
@@ -27,20 +27,20 @@ type writer struct {
 	machine *rfc46.Writer
 	backlog *mesh.Backlog
 
-	wake mesh.Bell
+	wake mesh.Signal
 
 	// Owned by run.
 	work     rfc46.Work
 	storing  []*zmtp.Batch
 	outcomes []storelog.Outcome
 	// rejectedLogged is the number of rejected messages when that was last logged, at rejectedLoggedAt.
-	turnedAway   uint64
-	turnedAwayAt time.Time
+	rejectedLogged   uint64
+	rejectedLoggedAt time.Time
 }
 
 func newWriter(logs *storelog.Logs, address, reader string, log *slog.Logger) *writer {
-	w := &writer{logs: logs, log: log, wake: mesh.NewBell(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
-	w.backlog = mesh.NewBacklog(&w.mu, maxHeld)
+	w := &writer{logs: logs, log: log, wake: mesh.NewSignal(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
+	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	var has []rfc46.Partition
 	var ends []uint64
 	for _, p := range logs.Partitions() {
@@ -85,14 +85,14 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	} else {
 		w.backlog.Add(b)
 	}
-	w.wake.Ring()
+	w.wake.Notify()
 }
 
 func (w *writer) subscribed(prefix []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machine.Subscribed(prefix)
-	w.wake.Ring()
+	w.wake.Notify()
 }
 
 // close unblocks receive.
@@ -102,16 +102,16 @@ func (w *writer) close() {
 	w.backlog.Close()
 }
 
-func (w *writer) strangers() uint64 {
+func (w *writer) overLimitCount() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.machine.Strangers()
+	return w.machine.OverLimit()
 }
 
 // run stores records until ctx ends, and then stores the backlog.
 func (w *writer) run(ctx context.Context) {
-	alarm := time.NewTimer(0)
-	defer alarm.Stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -119,64 +119,64 @@ func (w *writer) run(ctx context.Context) {
 			}
 			return
 		case <-w.wake:
-		case <-alarm.C:
+		case <-timer.C:
 		}
 		for w.turn() {
 		}
 		w.mu.Lock()
 		at := w.machine.Deadline()
 		w.mu.Unlock()
-		alarm.Reset(time.Until(at))
+		timer.Reset(time.Until(at))
 	}
 }
 
 // turn reports the last write to the state machine, sends its messages and stores the new records. It returns true
 // if it stored any, because their outcome needs another turn.
 func (w *writer) turn() bool {
-	w.take()
+	w.drainEffects()
 	w.node.Publish(w.work.Sends)
 	w.outcomes = nil
 	if len(w.work.Runs) > 0 {
 		w.outcomes = w.logs.Append(w.work.Runs)
 	}
-	w.work.Forget()
+	w.work.Clear()
 	w.storing = mesh.Release(w.storing)
 	return len(w.outcomes) > 0
 }
 
-// take is the part of a turn that holds the lock. It copies the effects, because the state machine keeps running
+// drainEffects is the part of a turn that holds the lock. It copies the effects, because the state machine keeps running
 // while they are performed.
-func (w *writer) take() {
+func (w *writer) drainEffects() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
 	for i := range w.outcomes {
-		w.noteLocked(now, &w.outcomes[i])
+		w.reportOutcomeLocked(now, &w.outcomes[i])
 	}
 	w.machine.Tick(now)
 	e := w.machine.Drain()
-	w.work.Take(e)
+	w.work.CopyFrom(e)
 	for _, s := range e.Skips {
 		w.log.Warn("skipping records that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 	w.storing = w.backlog.Take(w.storing)
-	w.complainLocked(now)
+	w.logPartitionLimitLocked(now)
 }
 
-// complainLocked logs that the partition limit is reached.
-func (w *writer) complainLocked(now time.Time) {
-	n := w.machine.Strangers()
-	if n == w.turnedAway || now.Sub(w.turnedAwayAt) < complainInterval {
+// logPartitionLimitLocked logs that the partition limit is reached.
+func (w *writer) logPartitionLimitLocked(now time.Time) {
+	n := w.machine.OverLimit()
+	if n == w.rejectedLogged || now.Sub(w.rejectedLoggedAt) < errorLogInterval {
 		return
 	}
-	w.turnedAway, w.turnedAwayAt = n, now
+	w.rejectedLogged, w.rejectedLoggedAt = n, now
 	w.log.Error("partition limit reached, not storing records of new producers: every producer and topic ever seen takes one partition; use a new store directory (store/db)",
 		"partitions", w.machine.Partitions(), "messages", n)
 }
 
-func (w *writer) noteLocked(now time.Time, o *storelog.Outcome) {
+func (w *writer) reportOutcomeLocked(now time.Time, o *storelog.Outcome) {
 	if o.Err != nil {
-		w.machine.Refused(now, o.Number, o.End)
+		w.machine.AppendFailed(now, o.Number, o.End)
 	}
 	w.machine.Stored(o.Number, o.Stored)
 }

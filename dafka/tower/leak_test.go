@@ -17,7 +17,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Close stops all goroutines of every role, whatever state the node is in.
-func TestNothingIsLeft(t *testing.T) {
+func TestCloseLeaksNoGoroutines(t *testing.T) {
 	c := dafka.DefaultConfig()
 	const local = "tcp://127.0.0.1:*"
 	c.Tower.Sub, c.Tower.Pub, c.Beacon.Bind, c.Beacon.Address, c.Store.DB = local, local, local, "127.0.0.1", t.TempDir()
@@ -55,11 +55,11 @@ func TestNothingIsLeft(t *testing.T) {
 	must(t, o.Close(ctx))
 	must(t, s.Close(ctx))
 	must(t, tw.Close(ctx))
-	refused(t, c)
+	checkFailedStarts(t, c)
 }
 
 // checkFailedStarts creates nodes whose constructors must fail.
-func refused(t *testing.T, c *dafka.Config) {
+func checkFailedStarts(t *testing.T, c *dafka.Config) {
 	taken, err := tower.New(c, nil)
 	must(t, err)
 	defer func() { _ = taken.Close(context.Background()) }()

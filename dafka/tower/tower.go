@@ -19,13 +19,13 @@ import (
 
 // Tower is a running tower.
 type Tower struct {
-	hears, speaks *zmtp.Socket
-	sub, pub      string
-	rewrite       rfc46.Tower
-	log           *slog.Logger
-	told, odd     atomic.Uint64
-	cancel        context.CancelFunc
-	running       sync.WaitGroup
+	subSocket, pubSocket *zmtp.Socket
+	sub, pub             string
+	rewrite              rfc46.Tower
+	log                  *slog.Logger
+	forwarded, malformed atomic.Uint64
+	cancel               context.CancelFunc
+	running              sync.WaitGroup
 }
 
 // Stats holds a tower's counters.
@@ -49,8 +49,8 @@ func New(c *dafka.Config, log *slog.Logger) (*Tower, error) {
 		return nil, err
 	}
 	t := &Tower{log: log, rewrite: rfc46.Tower{Own: ownAddress()}}
-	t.hears = zmtp.New(security.Listening(zmtp.Options{Kind: zmtp.XSub, Log: log}))
-	t.speaks = zmtp.New(security.Listening(zmtp.Options{Kind: zmtp.XPub, Welcome: rfc46.Welcome(), Log: log}))
+	t.subSocket = zmtp.New(security.Listening(zmtp.Options{Kind: zmtp.XSub, Log: log}))
+	t.pubSocket = zmtp.New(security.Listening(zmtp.Options{Kind: zmtp.XPub, Welcome: rfc46.Welcome(), Log: log}))
 	if err := t.bind(c.Tower.Sub, c.Tower.Pub); err != nil {
 		return nil, errors.Join(err, t.closeSockets(context.Background()))
 	}
@@ -64,15 +64,15 @@ func New(c *dafka.Config, log *slog.Logger) (*Tower, error) {
 // bind opens the sockets. The tower subscribes to beacons even before it has subscribers itself.
 func (t *Tower) bind(sub, pub string) (err error) {
 	for _, prefix := range rfc46.BeaconPrefixes() {
-		err = errors.Join(err, t.hears.Subscribe(prefix))
+		err = errors.Join(err, t.subSocket.Subscribe(prefix))
 	}
 	if err != nil {
 		return err
 	}
-	if t.sub, err = t.hears.Bind(sub); err != nil {
+	if t.sub, err = t.subSocket.Bind(sub); err != nil {
 		return err
 	}
-	t.pub, err = t.speaks.Bind(pub)
+	t.pub, err = t.pubSocket.Bind(pub)
 	return err
 }
 
@@ -85,7 +85,7 @@ func (t *Tower) Pub() string { return t.pub }
 // run forwards beacons.
 func (t *Tower) run(ctx context.Context) {
 	for {
-		b, err := t.hears.Receive(ctx)
+		b, err := t.subSocket.Receive(ctx)
 		if err != nil {
 			return
 		}
@@ -93,13 +93,13 @@ func (t *Tower) run(ctx context.Context) {
 		for _, m := range b.Messages {
 			beacon, err := rfc46.ParseBeacon(m)
 			if err != nil {
-				t.odd.Add(1)
+				t.malformed.Add(1)
 				continue
 			}
 			peer := t.rewrite.Rewrite(beacon, from)
 			t.log.Debug("beacon", "address", peer.Address, "endpoint", peer.Endpoint)
-			t.speaks.Send(peer.Frames()...)
-			t.told.Add(1)
+			t.pubSocket.Send(peer.Frames()...)
+			t.forwarded.Add(1)
 		}
 		b.Release()
 	}
@@ -108,7 +108,7 @@ func (t *Tower) run(ctx context.Context) {
 // drain discards subscription messages, which a tower does not need.
 func (t *Tower) drain(ctx context.Context) {
 	for {
-		b, err := t.speaks.Receive(ctx)
+		b, err := t.pubSocket.Receive(ctx)
 		if err != nil {
 			return
 		}
@@ -150,8 +150,8 @@ func ownAddress() netip.Addr {
 // Stats returns the tower's counters.
 func (t *Tower) Stats() Stats {
 	return Stats{
-		Nodes: len(t.speaks.Peers()), Beacons: t.told.Load(),
-		Malformed: t.odd.Load() + t.hears.Stats().Malformed + t.speaks.Stats().Malformed,
+		Nodes: len(t.pubSocket.Peers()), Beacons: t.forwarded.Load(),
+		Malformed: t.malformed.Load() + t.subSocket.Stats().Malformed + t.pubSocket.Stats().Malformed,
 	}
 }
 
@@ -164,5 +164,5 @@ func (t *Tower) Close(ctx context.Context) error {
 }
 
 func (t *Tower) closeSockets(ctx context.Context) error {
-	return errors.Join(t.hears.Close(ctx), t.speaks.Close(ctx))
+	return errors.Join(t.subSocket.Close(ctx), t.pubSocket.Close(ctx))
 }

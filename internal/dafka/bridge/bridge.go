@@ -37,11 +37,11 @@ type Options struct {
 
 // Bridge connects a broker to a Dafka mesh.
 type Bridge struct {
-	o      Options
-	writer *writer
-	reader *reader
-	live   *live
-	admits *admits
+	o         Options
+	writer    *writer
+	reader    *reader
+	publisher *publisher
+	admission *admission
 
 	mu struct {
 		sync.Mutex
@@ -53,7 +53,7 @@ type Bridge struct {
 	running sync.WaitGroup
 
 	// Counters for Stats.
-	records, bytes, refused, published atomic.Uint64
+	records, bytes, rejected, published atomic.Uint64
 }
 
 // Start joins the mesh with the partitions in image. No other node needs to be up yet. Pass later images to
@@ -68,18 +68,18 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	at := &o.Config.Beacon
 	mo := mesh.Options{
 		Bind: at.Bind, Host: at.Address, ToTowers: at.Sub, FromTowers: at.Pub, Interval: at.Interval, Timeout: at.Timeout,
-		HighWater: o.Config.Store.HighWatermark, HighWaterBytes: queued, Linger: linger, Security: security, Beside: o.Address, Log: o.Log,
+		HighWater: o.Config.Store.HighWatermark, HighWaterBytes: peerQueueBytes, Linger: linger, Security: security, Sibling: o.Address, Log: o.Log,
 	}
 	reads := mesh.NewAddress()
-	b.admits = newAdmits(b)
+	b.admission = newAdmission(b)
 	b.writer = newWriter(b, o.Address, reads)
 	b.reader = newReader(b, reads, o.Address)
-	b.live = newLive(b)
+	b.publisher = newPublisher(b)
 	b.Publish(nil, image)
 	if err := b.reader.Join(reads, mo); err != nil {
 		return nil, err
 	}
-	mo.Bind, mo.Beside = mesh.NextPort(mo.Bind), reads
+	mo.Bind, mo.Sibling = mesh.NextPort(mo.Bind), reads
 	if err := b.writer.join(mo); err != nil {
 		return nil, errors.Join(err, b.reader.Node.Close(context.Background()))
 	}
@@ -87,22 +87,22 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	ctx, b.stop = context.WithCancel(context.Background())
 	b.running.Go(func() { b.writer.run(ctx) })
 	b.running.Go(func() { b.reader.run(ctx) })
-	b.running.Go(func() { b.live.run(ctx) })
-	b.running.Go(func() { b.admits.run(ctx) })
+	b.running.Go(func() { b.publisher.run(ctx) })
+	b.running.Go(func() { b.admission.run(ctx) })
 	return b, nil
 }
 
 const (
 	// linger is how long queued messages may take to be sent when the broker stops.
 	linger = time.Second
-	// queued limits each peer's send queue in bytes, in addition to the store/high_watermark message limit, because
+	// peerQueueBytes limits each peer's send queue in bytes, in addition to the store/high_watermark message limit, because
 	// there may be many slow subscribers.
-	queued = 8 << 20
+	peerQueueBytes = 8 << 20
 )
 
 // Publish applies a metadata image, which this node's replicas must already have applied.
 func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
-	if d != nil && !concerns(d) {
+	if d != nil && !affectsMesh(d) {
 		return
 	}
 	b.mu.Lock()
@@ -110,31 +110,31 @@ func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
 	if image.End() >= b.mu.image.End() {
 		b.mu.image = image
 	}
-	b.lookLocked()
+	b.rebuildTableLocked()
 }
 
-// look retries partitions whose replicas were unavailable.
-func (b *Bridge) look() {
+// retryUnavailable retries partitions whose replicas were unavailable.
+func (b *Bridge) retryUnavailable() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if slices.ContainsFunc(b.mu.table.parts, func(p *part) bool { return p.replica == nil }) {
-		b.lookLocked()
+	if slices.ContainsFunc(b.mu.table.parts, func(p *meshPartition) bool { return p.replica == nil }) {
+		b.rebuildTableLocked()
 	}
 }
 
-func (b *Bridge) lookLocked() {
+func (b *Bridge) rebuildTableLocked() {
 	t := newTable(b.mu.table, b.mu.image, b.o.Self, b.o.Partition)
-	if !t.anew && len(t.parts) == len(b.mu.table.parts) {
+	if !t.rebuilt && len(t.parts) == len(b.mu.table.parts) {
 		return
 	}
 	b.mu.table = t
-	b.reader.follow(t)
-	b.writer.follow(t)
-	b.live.follow(t)
+	b.reader.applyTable(t)
+	b.writer.applyTable(t)
+	b.publisher.applyTable(t)
 }
 
-// concerns reports whether a metadata delta can affect the mesh's partitions.
-func concerns(d *metadata.Delta) bool {
+// affectsMesh reports whether a metadata delta can affect the mesh's partitions.
+func affectsMesh(d *metadata.Delta) bool {
 	if len(d.Topics) > 0 {
 		return true
 	}
@@ -152,7 +152,7 @@ func (b *Bridge) Close(ctx context.Context) {
 	b.writer.close()
 	b.stop()
 	b.running.Wait()
-	b.live.forget()
+	b.publisher.stopAll()
 	_ = b.writer.node.Close(ctx) // Peers refetch any messages they miss.
 	_ = b.reader.Node.Close(ctx)
 }
@@ -174,6 +174,6 @@ func (b *Bridge) Stats() Stats {
 	b.mu.Unlock()
 	return Stats{
 		b.writer.node.Stats(), b.reader.Node.Stats(), parts, b.records.Load(), b.bytes.Load(),
-		b.refused.Load(), b.reader.Served.Load(), b.published.Load(),
+		b.rejected.Load(), b.reader.Served.Load(), b.published.Load(),
 	}
 }

@@ -22,24 +22,24 @@ var now = time.UnixMilli(1_700_000_000_000)
 
 // testCluster is a metadata image to which the controller's records are applied, and in-memory partitions that
 // follow it.
-type cluster struct {
+type testCluster struct {
 	*testing.T
-	config *config.Broker
-	track  *metadata.Tracker
-	rules  controller.Rules
-	fs     *vfs.Mem
-	parts  map[model.TopicID]map[int32]*partition.Partition
+	config  *config.Broker
+	tracker *metadata.Tracker
+	rules   controller.Rules
+	fs      *vfs.Mem
+	parts   map[model.TopicID]map[int32]*partition.Partition
 	// missing are partitions that cannot be served.
 	missing map[model.Partition]bool
 }
 
-func newCluster(t *testing.T) *cluster {
+func newCluster(t *testing.T) *testCluster {
 	b, _, err := config.Load(config.Sources{Options: []string{"node.id=1"}, MemoryBytes: 1 << 30})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{
-		T: t, config: b, track: metadata.NewTracker(metadata.Empty()), fs: vfs.NewMem(),
+	c := &testCluster{
+		T: t, config: b, tracker: metadata.NewTracker(metadata.Empty()), fs: vfs.NewMem(),
 		parts: map[model.TopicID]map[int32]*partition.Partition{}, missing: map[model.Partition]bool{},
 	}
 	c.rules = controller.Rules{Config: b, Random: rand.NewChaCha8([32]byte{}), Place: func(model.Partition) model.UUID { return model.UUID{7} }}
@@ -48,27 +48,27 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-func (c *cluster) image() *metadata.Image { return c.track.Image() }
+func (c *testCluster) image() *metadata.Image { return c.tracker.Image() }
 
-func (c *cluster) apply(records []metadata.Record, err error) {
+func (c *testCluster) apply(records []metadata.Record, err error) {
 	c.Helper()
 	if err != nil {
 		c.Fatal(err)
 	}
-	if _, err := c.track.Apply(c.image().End(), records); err != nil {
+	if _, err := c.tracker.Apply(c.image().End(), records); err != nil {
 		c.Fatal(err)
 	}
 }
 
 // addProducers registers Dafka producers for a topic.
-func (c *cluster) producers(topic string, addresses ...string) {
+func (c *testCluster) addProducers(topic string, addresses ...string) {
 	c.Helper()
 	records, errs := c.rules.DafkaProducers(c.image(), []controller.DafkaTopic{{Name: topic, Producers: addresses}}, 1000)
 	c.apply(records, errs[0])
 }
 
 // createTopic creates a Kafka topic. configs holds key and value pairs.
-func (c *cluster) topic(name string, partitions int32, configs ...string) {
+func (c *testCluster) createTopic(name string, partitions int32, configs ...string) {
 	c.Helper()
 	s := controller.TopicSpec{Name: name, Partitions: partitions, Replication: 1}
 	for i := 0; i < len(configs); i += 2 {
@@ -81,7 +81,7 @@ func (c *cluster) topic(name string, partitions int32, configs ...string) {
 	c.apply(records, err)
 }
 
-func (c *cluster) alter(topic, key, value string) {
+func (c *testCluster) alter(topic, key, value string) {
 	c.Helper()
 	records, errs, err := c.rules.AlterConfigs(c.image(), []controller.ConfigChange{{
 		Resource: metadata.Resource{Type: metadata.ResourceTopic, Name: topic}, Keys: []controller.KeyChange{{Name: key, Value: value}},
@@ -92,14 +92,14 @@ func (c *cluster) alter(topic, key, value string) {
 	c.apply(records, err)
 }
 
-func (c *cluster) delete(topic string) {
+func (c *testCluster) delete(topic string) {
 	c.Helper()
 	records, errs := c.rules.DeleteTopics(c.image(), []model.TopicID{c.image().Topic(topic).ID})
 	c.apply(records, errs[0])
 }
 
 // find returns a partition and creates it if needed, as the replica manager does.
-func (c *cluster) find(id model.TopicID, p model.Partition) (*partition.Partition, error) {
+func (c *testCluster) find(id model.TopicID, p model.Partition) (*partition.Partition, error) {
 	if c.missing[p] {
 		return nil, partition.ErrOffline
 	}
@@ -113,10 +113,10 @@ func (c *cluster) find(id model.TopicID, p model.Partition) (*partition.Partitio
 	return c.parts[id][p.Index], nil
 }
 
-// syncing syncs a partition as soon as it is dirty.
-type syncing struct{ partition.NoDisk }
+// syncingDisk syncs a partition as soon as it is dirty.
+type syncingDisk struct{ partition.NoDisk }
 
-func (syncing) Dirty(x *partition.Partition) {
+func (syncingDisk) Dirty(x *partition.Partition) {
 	go func() {
 		if s, err := x.BeginSync(); err == nil {
 			x.FinishSync(s, s.Flush())
@@ -125,7 +125,7 @@ func (syncing) Dirty(x *partition.Partition) {
 }
 
 // open opens a partition that is synced as soon as it is dirty.
-func (c *cluster) open(dir string, p model.Partition, overrides map[string]string) *partition.Partition {
+func (c *testCluster) open(dir string, p model.Partition, overrides map[string]string) *partition.Partition {
 	c.Helper()
 	cfg, err := config.ResolveTopic(c.config, overrides)
 	if err != nil {
@@ -136,7 +136,7 @@ func (c *cluster) open(dir string, p model.Partition, overrides map[string]strin
 	}
 	x, err := partition.Open(partition.Options{
 		FS: c.fs, Dir: dir, ID: p, Self: 1, Config: &cfg, ProducerExpiry: time.Hour, Unverified: true,
-		Disk: syncing{},
+		Disk: syncingDisk{},
 	})
 	if err != nil {
 		c.Fatal(err)
@@ -146,7 +146,7 @@ func (c *cluster) open(dir string, p model.Partition, overrides map[string]strin
 }
 
 // bridge returns a bridge that is not connected to a mesh.
-func (c *cluster) bridge() *Bridge {
+func (c *testCluster) bridge() *Bridge {
 	b := &Bridge{o: Options{
 		Config: dafka.DefaultConfig(), Self: 1, Partition: c.find, Rules: c.rules, MaxPartitions: 1000,
 		Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler),
@@ -157,7 +157,7 @@ func (c *cluster) bridge() *Bridge {
 		},
 	}}
 	b.mu.table, b.mu.image = &table{}, metadata.Empty()
-	b.admits, b.writer, b.reader, b.live = newAdmits(b), newWriter(b, "W", "R"), newReader(b, "R", "W"), newLive(b)
+	b.admission, b.writer, b.reader, b.publisher = newAdmission(b), newWriter(b, "W", "R"), newReader(b, "R", "W"), newPublisher(b)
 	return b
 }
 

@@ -13,18 +13,18 @@ import (
 // readBytes is how much of a log is read at once.
 const readBytes = 512 << 10
 
-// pages reads partitions as the mesh sees them. One goroutine uses it.
-type pages struct{ buf []byte }
+// logReader reads partitions as the mesh sees them. One goroutine uses it.
+type logReader struct{ buf []byte }
 
-// page is the state of one log read.
-type page struct {
-	p         *part
+// logRead is the state of one log read.
+type logRead struct {
+	p         *meshPartition
 	next, end model.Offset
 	aborted   []commitlog.AbortedTxn
 	each      func(sequence uint64, content []byte) bool
 	large     bool
-	// hole is the offset at which a Dafka producer's log resumes after a gap.
-	hole model.Offset
+	// gapEnd is the offset at which a Dafka producer's log resumes after a gap.
+	gapEnd model.Offset
 }
 
 // read passes records in [first, end) to each, in order and without gaps, until each returns false. It may stop
@@ -32,8 +32,8 @@ type page struct {
 // the log has a permanent gap at first, hole is the offset at which it resumes.
 //
 // It returns [partition.ErrOutOfRange] if first is below the log start offset.
-func (s *pages) read(p *part, first, end uint64, each func(uint64, []byte) bool) (hole uint64, err error) {
-	g := page{p: p, next: model.Offset(first), end: model.Offset(end), each: each}
+func (s *logReader) read(p *meshPartition, first, end uint64, each func(uint64, []byte) bool) (gapEnd uint64, err error) {
+	g := logRead{p: p, next: model.Offset(first), end: model.Offset(end), each: each}
 	r, err := p.replica.Read(partition.ReadRequest{
 		From: g.next, MaxBytes: readBytes, Isolation: p.isolation(), CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch, MinOneBatch: true,
 	})
@@ -51,7 +51,7 @@ func (s *pages) read(p *part, first, end uint64, each func(uint64, []byte) bool)
 	if err != nil {
 		return 0, err
 	}
-	s.keep(batches)
+	s.retainBuffer(batches)
 	err = g.batches(batches)
 	if g.large {
 		s.buf = nil
@@ -59,18 +59,18 @@ func (s *pages) read(p *part, first, end uint64, each func(uint64, []byte) bool)
 	if g.next > model.Offset(first) {
 		return 0, err
 	}
-	return uint64(g.hole), err
+	return uint64(g.gapEnd), err
 }
 
-// keep retains b for the next read unless it is unusually large.
-func (s *pages) keep(b []byte) {
+// retainBuffer retains b for the next read unless it is unusually large.
+func (s *logReader) retainBuffer(b []byte) {
 	s.buf = nil
 	if cap(b) <= 2*readBytes {
 		s.buf = b[:0]
 	}
 }
 
-func (g *page) batches(rest []byte) (err error) {
+func (g *logRead) batches(rest []byte) (err error) {
 	var b record.Batch
 	for more := true; more && len(rest) > 0 && g.next < g.end; {
 		if b, rest, err = record.Next(rest); err == nil && b.ComputeCRC() != b.CRC() {
@@ -91,13 +91,13 @@ func (g *page) batches(rest []byte) (err error) {
 }
 
 // visible reports whether a batch has records for a client.
-func (g *page) visible(b record.Batch) bool {
+func (g *logRead) visible(b record.Batch) bool {
 	return !b.IsControl() && !(b.IsTransactional() && slices.ContainsFunc(g.aborted, func(t commitlog.AbortedTxn) bool {
 		return t.ProducerID == b.ProducerID() && t.First <= b.BaseOffset() && b.LastOffset() < t.Last
 	}))
 }
 
-func (g *page) records(b record.Batch) (more bool, err error) {
+func (g *logRead) records(b record.Batch) (more bool, err error) {
 	for x, err := range b.Records(0) {
 		switch {
 		case err != nil:
@@ -118,10 +118,10 @@ func (g *page) records(b record.Batch) (more bool, err error) {
 
 // fill emits empty records up to offset to in a published partition. In a stored partition it records a gap
 // instead.
-func (g *page) fill(to model.Offset) (more bool) {
+func (g *logRead) fill(to model.Offset) (more bool) {
 	if !g.p.published {
-		if to > g.next && g.hole == 0 {
-			g.hole = to
+		if to > g.next && g.gapEnd == 0 {
+			g.gapEnd = to
 		}
 		return to <= g.next
 	}

@@ -16,15 +16,15 @@ import (
 
 // published is a published partition and the records that mesh consumers must see.
 type published struct {
-	*cluster
-	part *part
+	*testCluster
+	part *meshPartition
 	want []string // By sequence.
 }
 
 func newPublished(t *testing.T) *published {
 	c := newCluster(t)
 	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "segment.bytes": "1048576"})
-	return &published{c, &part{replica: x, published: true}, nil}
+	return &published{c, &meshPartition{replica: x, published: true}, nil}
 }
 
 func (p *published) plain(codec record.Codec, values ...string) {
@@ -55,11 +55,11 @@ func (p *published) end(id model.ProducerID, committed bool) {
 }
 
 // read reads from one sequence up to another.
-func (p *published) read(s *pages, from, to int) (got []string) {
+func (p *published) read(s *logReader, from, to int) (got []string) {
 	p.Helper()
 	for from < to {
 		was := from
-		hole, err := s.read(p.part, uint64(from), uint64(to), func(sequence uint64, content []byte) bool {
+		gapEnd, err := s.read(p.part, uint64(from), uint64(to), func(sequence uint64, content []byte) bool {
 			if sequence != uint64(from) {
 				p.Fatalf("sequence %d, want %d", sequence, from)
 			}
@@ -67,8 +67,8 @@ func (p *published) read(s *pages, from, to int) (got []string) {
 			from++
 			return true
 		})
-		if hole != 0 || err != nil {
-			p.Fatalf("at %d: hole %d, %v", from, hole, err)
+		if gapEnd != 0 || err != nil {
+			p.Fatalf("at %d: hole %d, %v", from, gapEnd, err)
 		}
 		if from == was {
 			return got
@@ -78,7 +78,7 @@ func (p *published) read(s *pages, from, to int) (got []string) {
 }
 
 // Mesh consumers see a published partition without gaps, and no records of open or aborted transactions.
-func TestPages(t *testing.T) {
+func TestReadPublishedPartition(t *testing.T) {
 	for seed := range uint64(12) {
 		p := newPublished(t)
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -110,8 +110,8 @@ func TestPages(t *testing.T) {
 				wrote[id] += int32(len(values))
 			}
 		}
-		_, stable := p.part.holds()
-		var s pages
+		_, stable := p.part.offsetRange()
+		var s logReader
 		for range 50 {
 			from := r.IntN(len(p.want))
 			to := from + r.IntN(len(p.want)+10-from)
@@ -124,13 +124,13 @@ func TestPages(t *testing.T) {
 }
 
 // Records that a Dafka producer has permanently lost are a gap, and those that retention deleted are out of range.
-func TestPagesOfProducers(t *testing.T) {
+func TestReadStoredPartition(t *testing.T) {
 	c := newCluster(t)
-	c.producers("letters", "A")
+	c.addProducers("letters", "A")
 	b := c.bridge()
 	b.Publish(nil, c.image())
 	p := b.mu.table.parts[0]
-	k := newKeeper(b)
+	k := newAppender(b)
 	run := func(first uint64, contents ...string) rfc46.Run {
 		r := rfc46.Run{Partition: p.Partition, First: first}
 		for _, s := range contents {
@@ -138,18 +138,18 @@ func TestPagesOfProducers(t *testing.T) {
 		}
 		return r
 	}
-	for _, o := range k.keep(t.Context(), b.mu.table, []rfc46.Run{run(5, "f", "g"), run(9, "j")}) {
+	for _, o := range k.appendRuns(t.Context(), b.mu.table, []rfc46.Run{run(5, "f", "g"), run(9, "j")}) {
 		if o.err != nil {
 			t.Fatal(o.err)
 		}
 	}
 	f := func(first, end uint64, want string, wantHole uint64, wantErr error) {
 		t.Helper()
-		var s pages
+		var s logReader
 		got := ""
-		hole, err := s.read(p, first, end, func(_ uint64, content []byte) bool { got += string(content); return true })
-		if got != want || hole != wantHole || !errors.Is(err, wantErr) {
-			t.Errorf("from %d to %d: %q, hole %d, %v; want %q, %d, %v", first, end, got, hole, err, want, wantHole, wantErr)
+		gapEnd, err := s.read(p, first, end, func(_ uint64, content []byte) bool { got += string(content); return true })
+		if got != want || gapEnd != wantHole || !errors.Is(err, wantErr) {
+			t.Errorf("from %d to %d: %q, hole %d, %v; want %q, %d, %v", first, end, got, gapEnd, err, want, wantHole, wantErr)
 		}
 	}
 	f(5, 10, "fg", 0, nil)
@@ -167,10 +167,10 @@ func TestPagesOfProducers(t *testing.T) {
 }
 
 // Compacted records are sent as empty records, even if a read begins or ends among them.
-func TestPagesOfCompacted(t *testing.T) {
+func TestReadCompactedPartition(t *testing.T) {
 	c := newCluster(t)
 	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "dafka.producers": "A"}) // This partition accepts records with offset gaps.
-	p := &published{c, &part{replica: x, published: true}, nil}
+	p := &published{c, &meshPartition{replica: x, published: true}, nil}
 	for _, first := range []model.Offset{2, 4, 7, 20} {
 		p.want = append(p.want, make([]string, int(first)-len(p.want))...)
 		p.want = append(p.want, fmt.Sprint(first), fmt.Sprint(first+1))
@@ -178,8 +178,8 @@ func TestPagesOfCompacted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	start, end := p.part.holds()
-	var s pages
+	start, end := p.part.offsetRange()
+	var s logReader
 	for from := start; from < end; from++ {
 		for to := from; to <= end; to++ {
 			if got, want := p.read(&s, int(from), int(to)), p.want[from:to]; !slices.Equal(got, want) {
@@ -191,22 +191,22 @@ func TestPagesOfCompacted(t *testing.T) {
 
 // Runs are committed exactly once when appendRuns returns. A run that cannot be stored is rejected along with all
 // later ones.
-func TestKeep(t *testing.T) {
+func TestAppendRuns(t *testing.T) {
 	c := newCluster(t)
-	c.producers("letters", "A", "B")
+	c.addProducers("letters", "A", "B")
 	b := c.bridge()
 	b.Publish(nil, c.image())
 	a, other := b.mu.table.parts[0].Partition, b.mu.table.parts[1].Partition
-	k := newKeeper(b)
-	f := func(p rfc46.Partition, first uint64, n int, end uint64, refused bool) {
+	k := newAppender(b)
+	f := func(p rfc46.Partition, first uint64, n int, end uint64, rejected bool) {
 		t.Helper()
 		r := rfc46.Run{Partition: p, Number: 3, First: first}
 		for i := range n {
 			r.Contents = append(r.Contents, fmt.Appendf(nil, "%s %d", p.Address, first+uint64(i)))
 		}
-		o := k.keep(t.Context(), b.mu.table, []rfc46.Run{r})[0]
-		if o.number != 3 || o.end != end || !refused && o.committed != end || refused != (o.err != nil) {
-			t.Errorf("%d from %d: %+v; want end %d, rejected %v", n, first, o, end, refused)
+		o := k.appendRuns(t.Context(), b.mu.table, []rfc46.Run{r})[0]
+		if o.number != 3 || o.end != end || !rejected && o.committed != end || rejected != (o.err != nil) {
+			t.Errorf("%d from %d: %+v; want end %d, rejected %v", n, first, o, end, rejected)
 		}
 	}
 	f(a, 0, 10, 10, false)
@@ -220,7 +220,7 @@ func TestKeep(t *testing.T) {
 	f(other, 1, 5000, 5001, false)
 
 	next := uint64(0)
-	var s pages
+	var s logReader
 	for next < 40_008 {
 		was := next
 		if _, err := s.read(b.mu.table.parts[0], next, 40_008, func(sequence uint64, content []byte) bool {

@@ -12,71 +12,71 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// live publishes topics with dafka.publish. It sends records as they become stable, and periodic heads. Consumers
+// publisher publishes topics with dafka.publish. It sends records as they become stable, and periodic heads. Consumers
 // fetch missed records from the reader.
-type live struct {
-	b     *Bridge
-	wake  mesh.Bell
-	pages pages
-	sends []rfc46.Send
+type publisher struct {
+	b         *Bridge
+	wake      mesh.Signal
+	logReader logReader
+	sends     []rfc46.Send
 
 	mu    sync.Mutex
-	feeds map[*part]*feed
+	feeds map[*meshPartition]*feed
 	due   []*feed // Feeds that need a check.
 }
 
 // feed is a partition that is published.
 type feed struct {
-	l    *live
-	part *part
-	next uint64               // Next sequence to publish; owned by run.
-	need *partition.FetchWait // The registered wait for data, or nil; used by run and stopAll.
-	due  bool                 // It is in live.due.
-	over bool                 // No longer published.
+	l     *publisher
+	part  *meshPartition
+	next  uint64               // Next sequence to publish; owned by run.
+	wait  *partition.FetchWait // The registered wait for data, or nil; used by run and stopAll.
+	due   bool                 // It is in live.due.
+	ended bool                 // No longer published.
 }
 
-func newLive(b *Bridge) *live {
-	return &live{b: b, wake: mesh.NewBell(), feeds: map[*part]*feed{}}
+func newPublisher(b *Bridge) *publisher {
+	return &publisher{b: b, wake: mesh.NewSignal(), feeds: map[*meshPartition]*feed{}}
 }
 
-// follow applies a new table. A new partition is published from its current end; its head announces the earlier
+// applyTable applies a new table. A new partition is published from its current end; its head announces the earlier
 // records.
-func (l *live) follow(t *table) {
+func (l *publisher) applyTable(t *table) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	here := map[*part]bool{}
+	here := map[*meshPartition]bool{}
 	for _, p := range t.parts {
 		if !p.published || p.replica == nil {
 			continue
 		}
 		here[p] = true
 		if l.feeds[p] == nil {
-			_, end := p.holds()
+			_, end := p.offsetRange()
 			l.feeds[p] = &feed{l: l, part: p, next: end}
-			l.dueLocked(l.feeds[p])
+			l.markDueLocked(l.feeds[p])
 		}
 	}
 	for p, f := range l.feeds {
 		if !here[p] {
-			l.overLocked(f)
+			l.endFeedLocked(f)
 		}
 	}
 }
 
-func (l *live) overLocked(f *feed) {
-	f.over = true
+func (l *publisher) endFeedLocked(f *feed) {
+	f.ended = true
 	delete(l.feeds, f.part)
-	if f.need != nil {
-		f.part.replica.CancelAwaitData(f.need)
+	if f.wait != nil {
+		f.part.replica.CancelAwaitData(f.wait)
 	}
 }
 
-// forget ends all feeds.
-func (l *live) forget() {
+// stopAll ends all feeds.
+func (l *publisher) stopAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, f := range l.feeds {
-		l.overLocked(f)
+		l.endFeedLocked(f)
 	}
 }
 
@@ -84,20 +84,20 @@ func (l *live) forget() {
 func (f *feed) Wake() {
 	f.l.mu.Lock()
 	defer f.l.mu.Unlock()
-	f.l.dueLocked(f)
+	f.l.markDueLocked(f)
 }
 
-func (l *live) dueLocked(f *feed) {
-	if f.due || f.over {
+func (l *publisher) markDueLocked(f *feed) {
+	if f.due || f.ended {
 		return
 	}
 	f.due = true
 	l.due = append(l.due, f)
-	l.wake.Ring()
+	l.wake.Notify()
 }
 
 // run publishes until ctx ends.
-func (l *live) run(ctx context.Context) {
+func (l *publisher) run(ctx context.Context) {
 	heads := time.NewTicker(l.b.o.Config.Producer.HeadInterval)
 	defer heads.Stop()
 	for {
@@ -105,10 +105,10 @@ func (l *live) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-heads.C:
-			l.heads()
+			l.publishHeads()
 		case <-l.wake:
 		}
-		for _, f := range l.take() {
+		for _, f := range l.takeDue() {
 			if ctx.Err() == nil {
 				l.publish(f)
 			}
@@ -116,7 +116,7 @@ func (l *live) run(ctx context.Context) {
 	}
 }
 
-func (l *live) take() []*feed {
+func (l *publisher) takeDue() []*feed {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	due := l.due
@@ -128,9 +128,9 @@ func (l *live) take() []*feed {
 }
 
 // publish publishes some of a partition's records and arranges to be called again when there are more.
-func (l *live) publish(f *feed) {
+func (l *publisher) publish(f *feed) {
 	seen, err := f.part.replica.State(model.NoEpoch)
-	if err != nil || l.isOver(f) {
+	if err != nil || l.hasEnded(f) {
 		return // publishHeads retries the feed unless it has ended.
 	}
 	end := uint64(seen.LastStable)
@@ -139,40 +139,40 @@ func (l *live) publish(f *feed) {
 		f.next = end // There are no peers; later ones catch up through heads.
 	}
 	if f.next < end {
-		l.records(f, end)
-		l.b.reader.holds(f.part)
+		l.publishRecords(f, end)
+		l.b.reader.updateRange(f.part)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if f.over {
+	if f.ended {
 		return
 	}
 	if f.next < end || !l.awaitLocked(f, seen) {
-		l.dueLocked(f)
+		l.markDueLocked(f)
 	}
 }
 
-// isOver reports whether a feed has ended. It is called after the partition's end is read, so that records appended
+// hasEnded reports whether a feed has ended. It is called after the partition's end is read, so that records appended
 // after publishing was turned off are not published.
-func (l *live) isOver(f *feed) bool {
+func (l *publisher) hasEnded(f *feed) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return f.over
+	return f.ended
 }
 
 // awaitLocked reports whether the feed will be woken.
-func (l *live) awaitLocked(f *feed, seen partition.State) bool {
-	if f.need != nil {
-		f.part.replica.CancelAwaitData(f.need)
+func (l *publisher) awaitLocked(f *feed, seen partition.State) bool {
+	if f.wait != nil {
+		f.part.replica.CancelAwaitData(f.wait)
 	}
-	f.need = partition.NewFetchWait(f, 1, partition.ReadCommitted)
-	return f.part.replica.AwaitData(seen, f.need) || f.part.replica.Err() != nil
+	f.wait = partition.NewFetchWait(f, 1, partition.ReadCommitted)
+	return f.part.replica.AwaitData(seen, f.wait) || f.part.replica.Err() != nil
 }
 
-func (l *live) records(f *feed, end uint64) {
+func (l *publisher) publishRecords(f *feed, end uint64) {
 	p := f.part
 	l.sends = l.sends[:0]
-	_, err := l.pages.read(p, f.next, end, func(sequence uint64, content []byte) bool {
+	_, err := l.logReader.read(p, f.next, end, func(sequence uint64, content []byte) bool {
 		l.sends = append(l.sends, rfc46.Send{
 			Message: rfc46.Message{Kind: rfc46.Record, Topic: p.subject, Address: p.address, Subject: p.subject, Sequence: sequence},
 			Content: content,
@@ -194,13 +194,13 @@ func (l *live) records(f *feed, end uint64) {
 // headsAtATime is how many heads are handed to the socket at once.
 const headsAtATime = 1024
 
-// heads announces the last record of each partition, as a producer does, and schedules a check of every feed.
-func (l *live) heads() {
+// publishHeads announces the last record of each partition, as a producer does, and schedules a check of every feed.
+func (l *publisher) publishHeads() {
 	l.mu.Lock()
 	feeds := make([]*feed, 0, len(l.feeds))
 	for _, f := range l.feeds {
 		feeds = append(feeds, f)
-		l.dueLocked(f)
+		l.markDueLocked(f)
 	}
 	l.mu.Unlock()
 	l.sends = l.sends[:0]

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// part maps a mesh partition to a local topic partition.
-type part struct {
+// meshPartition maps a mesh partition to a local topic partition.
+type meshPartition struct {
 	rfc46.Partition
 	replica *partition.Partition // Nil while it cannot be served.
 	topic   model.TopicID
@@ -26,20 +26,20 @@ type part struct {
 }
 
 // same reports whether p and q are the same mapping.
-func (p *part) same(q *part) bool {
+func (p *meshPartition) same(q *meshPartition) bool {
 	return p.Partition == q.Partition && p.replica == q.replica && p.topic == q.topic && p.index == q.index && p.published == q.published
 }
 
 // isolation returns the isolation level for mesh reads, which never see open transactions.
-func (p *part) isolation() partition.Isolation {
+func (p *meshPartition) isolation() partition.Isolation {
 	if p.published {
 		return partition.ReadCommitted
 	}
 	return partition.ReadUncommitted
 }
 
-// holds returns the offset range that the mesh can read.
-func (p *part) holds() (start, end uint64) {
+// offsetRange returns the offset range that the mesh can read.
+func (p *meshPartition) offsetRange() (start, end uint64) {
 	s, err := p.replica.State(model.NoEpoch)
 	if err != nil {
 		return 0, 0
@@ -49,22 +49,22 @@ func (p *part) holds() (start, end uint64) {
 
 // table is the immutable set of mesh partitions in a metadata image.
 type table struct {
-	parts []*part // Indexes are stable across tables unless rebuilt is set.
-	by    map[rfc46.Partition]*part
-	// anew is set if parts of the previous table were removed or replaced.
-	anew bool
+	parts []*meshPartition // Indexes are stable across tables unless rebuilt is set.
+	by    map[rfc46.Partition]*meshPartition
+	// rebuilt is set if parts of the previous table were removed or replaced.
+	rebuilt bool
 }
 
 // newTable builds the table for an image. find returns this node's replicas.
 func newTable(was *table, image *metadata.Image, self model.NodeID, find func(model.TopicID, model.Partition) (*partition.Partition, error)) *table {
-	wanted := map[rfc46.Partition]*part{}
-	var order []*part
+	wanted := map[rfc46.Partition]*meshPartition{}
+	var order []*meshPartition
 	controller.DafkaTopics(image, func(t *metadata.Topic, producers []string) {
 		for i, p := range t.Partitions {
 			if p.Leader != self || len(producers) > 0 && i >= len(producers) {
 				continue
 			}
-			x := &part{topic: t.ID, index: int32(i), published: len(producers) == 0}
+			x := &meshPartition{topic: t.ID, index: int32(i), published: len(producers) == 0}
 			x.Subject, x.Address = t.Name, Address(t.ID, int32(i))
 			if !x.published {
 				x.Address = producers[i]
@@ -79,16 +79,16 @@ func newTable(was *table, image *metadata.Image, self model.NodeID, find func(mo
 }
 
 // next returns t's successor, which holds the wanted parts.
-func (t *table) next(wanted map[rfc46.Partition]*part, order []*part) *table {
+func (t *table) next(wanted map[rfc46.Partition]*meshPartition, order []*meshPartition) *table {
 	n := &table{by: wanted}
 	for _, p := range t.parts {
 		x := wanted[p.Partition]
 		if x == nil || !x.same(p) {
-			n.anew = true
+			n.rebuilt = true
 			break
 		}
 	}
-	if n.anew {
+	if n.rebuilt {
 		n.parts = order
 		return n
 	}

@@ -16,7 +16,7 @@ import (
 func TestTable(t *testing.T) {
 	c := newCluster(t)
 	at := &table{}
-	f := func(anew bool, want ...string) {
+	f := func(rebuilt bool, want ...string) {
 		t.Helper()
 		at = newTable(at, c.image(), 1, c.find)
 		var got []string
@@ -34,21 +34,21 @@ func TestTable(t *testing.T) {
 			address := strings.Replace(p.Address, id(c, p.Subject), "ID", 1)
 			got = append(got, fmt.Sprintf("%s-%d %s%s", p.Subject, p.index, kind, address))
 		}
-		if !slices.Equal(got, want) || at.anew != anew {
-			t.Errorf("%q, rebuilt %v; want %q, %v", got, at.anew, want, anew)
+		if !slices.Equal(got, want) || at.rebuilt != rebuilt {
+			t.Errorf("%q, rebuilt %v; want %q, %v", got, at.rebuilt, want, rebuilt)
 		}
 	}
 	f(false)
-	c.topic("kafkas", 2)
-	c.producers("letters", "A", "B")
+	c.createTopic("kafkas", 2)
+	c.addProducers("letters", "A", "B")
 	f(false, "letters-0 from A", "letters-1 from B")
-	c.topic("a", 2, "dafka.publish", "true")
-	c.producers("letters", "C")
+	c.createTopic("a", 2, "dafka.publish", "true")
+	c.addProducers("letters", "C")
 	f(false, "letters-0 from A", "letters-1 from B", "a-0 as "+Address(topicID(c, "a"), 0), "a-1 as "+Address(topicID(c, "a"), 1), "letters-2 from C")
 	c.alter("a", "dafka.publish", "false")
 	f(true, "letters-0 from A", "letters-1 from B", "letters-2 from C")
 	c.delete("letters")
-	c.producers("letters", "B")
+	c.addProducers("letters", "B")
 	f(true, "letters-0 from B")
 	f(false, "letters-0 from B")
 	c.missing[model.Partition{Topic: "letters"}] = true
@@ -58,9 +58,9 @@ func TestTable(t *testing.T) {
 	f(true, "letters-0 from B")
 }
 
-func topicID(c *cluster, name string) model.TopicID { return c.image().Topic(name).ID }
+func topicID(c *testCluster, name string) model.TopicID { return c.image().Topic(name).ID }
 
-func id(c *cluster, name string) string { return topicID(c, name).String() }
+func id(c *testCluster, name string) string { return topicID(c, name).String() }
 
 // Partitions are published under distinct addresses in the format of C producers.
 func TestAddress(t *testing.T) {
@@ -76,10 +76,10 @@ func TestAddress(t *testing.T) {
 
 // A new producer gets a partition before its messages are handled, or is rejected for a while without affecting
 // others. The set of rejected producers is bounded.
-func TestAdmits(t *testing.T) {
+func TestAdmission(t *testing.T) {
 	c := newCluster(t)
 	b := c.bridge()
-	c.topic("kafkas", 1)
+	c.createTopic("kafkas", 1)
 	hear := func(topic, address string) bool {
 		return b.writer.admittedLocked(&rfc46.Message{Kind: rfc46.Head, Subject: []byte(topic), Address: []byte(address)})
 	}
@@ -90,33 +90,33 @@ func TestAdmits(t *testing.T) {
 			batch.Messages = append(batch.Messages, zmtp.Message{rfc46.Append(nil, &m)})
 		}
 	}
-	fresh := b.writer.fresh(batch)
-	if len(fresh) != 6 || hear("letters", "A") {
-		t.Errorf("new producers: %v", fresh)
+	newProducers := b.writer.newProducers(batch)
+	if len(newProducers) != 6 || hear("letters", "A") {
+		t.Errorf("new producers: %v", newProducers)
 	}
-	b.admits.admit(t.Context(), fresh)
+	b.admission.admit(t.Context(), newProducers)
 	b.Publish(nil, c.image())
-	for _, p := range fresh {
+	for _, p := range newProducers {
 		if want := p.Subject == "letters" && p.Address != "C,"; hear(p.Subject, p.Address) != want {
 			t.Errorf("%v is admitted: %v", p, !want)
 		}
 	}
-	if fresh := b.writer.fresh(batch); len(fresh) != 0 {
-		t.Errorf("a rejected producer is proposed again: %v", fresh)
+	if newProducers := b.writer.newProducers(batch); len(newProducers) != 0 {
+		t.Errorf("a rejected producer is proposed again: %v", newProducers)
 	}
-	for i := range 2 * maxRefused {
-		b.admits.refuse(rfc46.Partition{Subject: "many", Address: fmt.Sprint(i)}, errNoPart)
+	for i := range 2 * maxRejected {
+		b.admission.reject(rfc46.Partition{Subject: "many", Address: fmt.Sprint(i)}, errPartitionGone)
 	}
-	if n := len(b.admits.mu.refused); n > maxRefused {
+	if n := len(b.admission.mu.rejected); n > maxRejected {
 		t.Errorf("%d rejected", n)
 	}
 }
 
 // A wait for admission ends when the bridge stops.
-func TestAdmitsEnds(t *testing.T) {
+func TestAdmissionWaitEndsOnStop(t *testing.T) {
 	b := newCluster(t).bridge()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	b.admits.run(ctx)
-	b.admits.wait([]rfc46.Partition{{Subject: "letters", Address: "A"}})
+	b.admission.run(ctx)
+	b.admission.wait([]rfc46.Partition{{Subject: "letters", Address: "A"}})
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// maxHeld limits the bytes of messages waiting to be stored. The same amount again may be in the process of being
+// maxBacklogBytes limits the bytes of messages waiting to be stored. The same amount again may be in the process of being
 // stored.
-const maxHeld = 32 << 20
+const maxBacklogBytes = 32 << 20
 
 // writer is the node that collects records. Its inlets feed them to the state machine; run stores them and sends
 // the state machine's messages.
@@ -23,28 +23,28 @@ type writer struct {
 	node *mesh.Node
 	o    rfc46.WriterOptions
 
-	mu      sync.Mutex
-	table   *table
-	age     int // Number of times the state machine was rebuilt.
-	machine *rfc46.Writer
-	last    *part // Partition of the last message.
-	backlog *mesh.Backlog
+	mu         sync.Mutex
+	table      *table
+	generation int // Number of times the state machine was rebuilt.
+	machine    *rfc46.Writer
+	last       *meshPartition // Partition of the last message.
+	backlog    *mesh.Backlog
 
-	wake mesh.Bell
+	wake mesh.Signal
 
 	// Owned by run.
-	work    rfc46.Work
-	storing []*zmtp.Batch
-	from    *table // The table that work.Runs belong to.
-	fromAge int    // The value of generation when they were drained.
-	keeper  keeper
+	work           rfc46.Work
+	storing        []*zmtp.Batch
+	workTable      *table // The table that work.Runs belong to.
+	workGeneration int    // The value of generation when they were drained.
+	appender       appender
 }
 
 func newWriter(b *Bridge, address, reader string) *writer {
-	w := &writer{b: b, table: &table{}, wake: mesh.NewBell(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
-	w.backlog = mesh.NewBacklog(&w.mu, maxHeld)
+	w := &writer{b: b, table: &table{}, wake: mesh.NewSignal(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
+	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	w.machine = rfc46.NewWriter(time.Now(), w.o, nil, nil)
-	w.keeper = newKeeper(b)
+	w.appender = newAppender(b)
 	return w
 }
 
@@ -60,14 +60,14 @@ func (w *writer) join(o mesh.Options) (err error) {
 	return err
 }
 
-// follow applies a new table. If partitions were removed or replaced, the state machine is rebuilt from the logs,
+// applyTable applies a new table. If partitions were removed or replaced, the state machine is rebuilt from the logs,
 // and the records it had buffered are fetched again.
-func (w *writer) follow(t *table) {
+func (w *writer) applyTable(t *table) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	begins := len(w.table.parts) == 0 // The first table's partitions may already have records.
 	w.table, w.last = t, nil
-	if !t.anew && !begins {
+	if !t.rebuilt && !begins {
 		return
 	}
 	var has []rfc46.Partition
@@ -76,23 +76,23 @@ func (w *writer) follow(t *table) {
 		if p.published || p.replica == nil {
 			continue
 		}
-		_, end := p.holds()
+		_, end := p.offsetRange()
 		has, ends = append(has, p.Partition), append(ends, end)
 	}
-	w.age++
+	w.generation++
 	w.machine = rfc46.NewWriter(time.Now(), w.o, has, ends)
 	w.backlog.Drop()
-	w.wake.Ring()
+	w.wake.Notify()
 }
 
-// takes reports whether records of a partition of the mesh are stored.
-func (w *writer) takes(p *part) bool { return !p.published && p.replica != nil }
+// stores reports whether records of a partition of the mesh are stored.
+func (w *writer) stores(p *meshPartition) bool { return !p.published && p.replica != nil }
 
 // receive handles records, heads and messages from other stores. It blocks while the backlog is full and until the
 // admission of new producers is decided.
 func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
-	if fresh := w.fresh(b); len(fresh) > 0 {
-		w.b.admits.wait(fresh)
+	if newProducers := w.newProducers(b); len(newProducers) > 0 {
+		w.b.admission.wait(newProducers)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -117,12 +117,12 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	} else {
 		w.backlog.Add(b)
 	}
-	w.wake.Ring()
+	w.wake.Notify()
 }
 
-// fresh returns the producers in a batch that are neither admitted nor rejected. Adjacent messages usually differ
+// newProducers returns the producers in a batch that are neither admitted nor rejected. Adjacent messages usually differ
 // only in their sequence numbers, and are then examined once.
-func (w *writer) fresh(b *zmtp.Batch) (all []rfc46.Partition) {
+func (w *writer) newProducers(b *zmtp.Batch) (all []rfc46.Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	const sequence = 8 // Bytes, at the end.
@@ -133,7 +133,7 @@ func (w *writer) fresh(b *zmtp.Batch) (all []rfc46.Partition) {
 		if len(first) == len(last) && len(first) > sequence && bytes.Equal(first[:len(first)-sequence], last[:len(last)-sequence]) {
 			continue
 		}
-		if _, err := m.ParseFrames(frames); err != nil || !concernsPart(m.Kind) {
+		if _, err := m.ParseFrames(frames); err != nil || !refersToPartition(m.Kind) {
 			continue
 		}
 		last = first
@@ -141,15 +141,15 @@ func (w *writer) fresh(b *zmtp.Batch) (all []rfc46.Partition) {
 			continue
 		}
 		p := rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}
-		if !slices.Contains(all, p) && !w.b.admits.isRefused(p) {
+		if !slices.Contains(all, p) && !w.b.admission.isRejected(p) {
 			all = append(all, p)
 		}
 	}
 	return all
 }
 
-// concernsPart reports whether messages of kind k refer to a partition.
-func concernsPart(k rfc46.Kind) bool {
+// refersToPartition reports whether messages of kind k refer to a partition.
+func refersToPartition(k rfc46.Kind) bool {
 	switch k {
 	case rfc46.Record, rfc46.Head, rfc46.DirectRecord, rfc46.DirectHead:
 		return true
@@ -158,7 +158,7 @@ func concernsPart(k rfc46.Kind) bool {
 }
 
 // knownLocked is the partition of a message, or nil.
-func (w *writer) knownLocked(m *rfc46.Message) *part {
+func (w *writer) knownLocked(m *rfc46.Message) *meshPartition {
 	if p := w.last; p != nil && string(m.Address) == p.Address && string(m.Subject) == p.Subject {
 		return p
 	}
@@ -172,22 +172,22 @@ func (w *writer) knownLocked(m *rfc46.Message) *part {
 // admittedLocked reports whether the state machine should see m. It filters out producers that have no partition
 // here.
 func (w *writer) admittedLocked(m *rfc46.Message) bool {
-	if !concernsPart(m.Kind) {
+	if !refersToPartition(m.Kind) {
 		return true
 	}
 	p := w.knownLocked(m)
 	if p == nil {
-		w.b.refused.Add(1)
+		w.b.rejected.Add(1)
 		return false
 	}
-	return w.takes(p)
+	return w.stores(p)
 }
 
 func (w *writer) subscribed(prefix []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machine.Subscribed(prefix)
-	w.wake.Ring()
+	w.wake.Notify()
 }
 
 // close unblocks waiting inlets.
@@ -199,58 +199,58 @@ func (w *writer) close() {
 
 // run stores incoming records until ctx ends.
 func (w *writer) run(ctx context.Context) {
-	alarm := time.NewTimer(0)
-	defer alarm.Stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-w.wake:
-		case <-alarm.C:
+		case <-timer.C:
 		}
 		for w.turn(ctx) && ctx.Err() == nil {
 		}
 		w.mu.Lock()
 		at := w.machine.Deadline()
 		w.mu.Unlock()
-		alarm.Reset(time.Until(at))
+		timer.Reset(time.Until(at))
 	}
 }
 
 // turn sends the state machine's messages, stores its runs and reports the outcomes to it. It returns true if there
 // were any runs, since there are then more messages to send.
 func (w *writer) turn(ctx context.Context) bool {
-	w.take()
+	w.drainEffects()
 	w.node.Publish(w.work.Sends)
-	outcomes := w.keeper.keep(ctx, w.from, w.work.Runs)
-	w.told(outcomes)
-	w.work.Forget()
+	outcomes := w.appender.appendRuns(ctx, w.workTable, w.work.Runs)
+	w.reportOutcomes(outcomes)
+	w.work.Clear()
 	w.storing = mesh.Release(w.storing)
 	return len(outcomes) > 0
 }
 
-// take copies the state machine's effects, because it keeps running while they are carried out.
-func (w *writer) take() {
+// drainEffects copies the state machine's effects, because it keeps running while they are carried out.
+func (w *writer) drainEffects() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machine.Tick(time.Now())
 	e := w.machine.Drain()
-	w.work.Take(e)
+	w.work.CopyFrom(e)
 	for _, s := range e.Skips {
 		w.b.o.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 	w.storing = w.backlog.Take(w.storing)
-	w.from, w.fromAge = w.table, w.age
+	w.workTable, w.workGeneration = w.table, w.generation
 }
 
-// told reports outcomes to the reader, and to the state machine unless it has been rebuilt since.
-func (w *writer) told(outcomes []outcome) {
+// reportOutcomes reports outcomes to the reader, and to the state machine unless it has been rebuilt since.
+func (w *writer) reportOutcomes(outcomes []outcome) {
 	w.mu.Lock()
-	if w.age == w.fromAge {
+	if w.generation == w.workGeneration {
 		now := time.Now()
 		for _, o := range outcomes {
 			if o.err != nil {
-				w.machine.Refused(now, o.number, o.end)
+				w.machine.AppendFailed(now, o.number, o.end)
 			}
 			w.machine.Stored(o.number, o.committed)
 		}
@@ -258,7 +258,7 @@ func (w *writer) told(outcomes []outcome) {
 	w.mu.Unlock()
 	for _, o := range outcomes {
 		if o.part != nil {
-			w.b.reader.holds(o.part)
+			w.b.reader.updateRange(o.part)
 		}
 	}
 }

@@ -9,17 +9,17 @@ import (
 // Backlog holds the batches that a store has received but not yet stored, whose contents its [rfc46.Writer] still
 // references. Callers must hold the state machine's lock.
 type Backlog struct {
-	Most   int           // Limit on Bytes; the last batch may exceed it.
+	Limit  int           // Limit on Bytes; the last batch may exceed it.
 	held   []*zmtp.Batch // Batches that the state machine references.
 	bytes  int           // Total size of held.
 	space  sync.Cond     // Signaled when held is emptied, urgent drops or the backlog closes.
 	urgent int           // Waiting fetch responses, which take priority over published records.
-	over   bool
+	closed bool
 }
 
 // NewBacklog returns an empty backlog guarded by l, the state machine's lock.
-func NewBacklog(l sync.Locker, most int) *Backlog {
-	b := &Backlog{Most: most}
+func NewBacklog(l sync.Locker, limit int) *Backlog {
+	b := &Backlog{Limit: limit}
 	b.space.L = l
 	return b
 }
@@ -33,10 +33,10 @@ func (b *Backlog) Await(urgent bool) bool {
 		b.urgent++
 		defer func() { b.urgent--; b.space.Broadcast() }()
 	}
-	for !b.over && (b.bytes >= b.Most || !urgent && b.urgent > 0) {
+	for !b.closed && (b.bytes >= b.Limit || !urgent && b.urgent > 0) {
 		b.space.Wait()
 	}
-	return !b.over
+	return !b.closed
 }
 
 // Add holds a batch.
@@ -59,7 +59,7 @@ func (b *Backlog) Drop() { b.held = Release(b.Take(nil)) }
 
 // Close unblocks all callers of Await.
 func (b *Backlog) Close() {
-	b.over = true
+	b.closed = true
 	b.space.Broadcast()
 }
 

@@ -50,7 +50,7 @@ func (w *tower) bind(s *zmtp.Socket, endpoint string) string {
 
 // Peers reply only to the first beacon that they receive, so a node does not send it before it can receive the
 // replies.
-func TestIntroduction(t *testing.T) {
+func TestFirstBeaconWaitsForTower(t *testing.T) {
 	for _, speaksFirst := range []bool{false, true} {
 		w := newTower(t)
 		if err := w.to.Subscribe([]byte("B")); err != nil {

@@ -13,21 +13,21 @@ import (
 const (
 	// recordsPerTurn is the number of records sent to one requester per turn. sendChunk is the number passed to the
 	// socket per call.
-	answeredRecords = 1 << 14
-	sentAtOnce      = 512
-	// headsAtOnce is the number of partitions scanned for head requests per turn.
-	headsAtOnce = 4096
-	// slow is how long to wait for a requester with a full queue when no other requester can be served.
-	slow = 10 * time.Millisecond
+	recordsPerTurn = 1 << 14
+	sendChunk      = 512
+	// headsPerTurn is the number of partitions scanned for head requests per turn.
+	headsPerTurn = 4096
+	// slowRequesterWait is how long to wait for a requester with a full queue when no other requester can be served.
+	slowRequesterWait = 10 * time.Millisecond
 )
 
 // FetchServer drives a [rfc46.Reader], the store node that serves requests. Its inlet feeds requests to the state
 // machine. When Wakeup fires, the owner of the records calls Turn until no work remains.
-type Desk struct {
+type FetchServer struct {
 	sync.Mutex // Guards Machine and the owner's related state.
 	Machine    *rfc46.Reader
 	Node       *Node
-	Bell       Bell
+	Wakeup     Signal
 	Served     atomic.Uint64 // Records sent.
 
 	// State used only by Turn.
@@ -36,10 +36,12 @@ type Desk struct {
 }
 
 // NewFetchServer returns the fetch server of a node that has not joined yet.
-func NewDesk(m *rfc46.Reader) *Desk { return &Desk{Machine: m, Bell: NewBell()} }
+func NewFetchServer(m *rfc46.Reader) *FetchServer {
+	return &FetchServer{Machine: m, Wakeup: NewSignal()}
+}
 
 // Join joins a mesh.
-func (d *Desk) Join(address string, o Options) (err error) {
+func (d *FetchServer) Join(address string, o Options) (err error) {
 	o.Address, o.Publisher, o.Subscribed = address, zmtp.XPub, d.subscribed
 	o.Inlets = []Inlet{{Prefixes: rfc46.ReaderPrefixes(address), HighWater: o.HighWater, Receive: d.receive}}
 	d.Lock() // The first received batch must wait until Node is set.
@@ -49,7 +51,7 @@ func (d *Desk) Join(address string, o Options) (err error) {
 }
 
 // receive handles a batch of requests.
-func (d *Desk) receive(b *zmtp.Batch, _ string) {
+func (d *FetchServer) receive(b *zmtp.Batch, _ string) {
 	d.Lock()
 	var m rfc46.Message
 	for _, frames := range b.Messages {
@@ -61,10 +63,10 @@ func (d *Desk) receive(b *zmtp.Batch, _ string) {
 	}
 	b.Release()
 	d.publishUnlock()
-	d.Bell.Ring()
+	d.Wakeup.Notify()
 }
 
-func (d *Desk) subscribed(prefix []byte) {
+func (d *FetchServer) subscribed(prefix []byte) {
 	d.Lock()
 	d.Machine.Subscribed(prefix)
 	d.publishUnlock()
@@ -73,45 +75,45 @@ func (d *Desk) subscribed(prefix []byte) {
 // publishUnlock releases the lock and then sends the state machine's pending messages, so that they do not
 // accumulate. It unlocks first because the socket may be blocked on a slow peer, which must not stall other
 // goroutines.
-func (d *Desk) publishUnlock() {
+func (d *FetchServer) publishUnlock() {
 	sends := append([]rfc46.Send(nil), d.Machine.Drain()...)
 	d.Unlock()
 	d.Node.Publish(sends)
 }
 
-// Answer is the part of a fetch response that is being sent.
-type Answer struct {
-	Read    rfc46.Read
-	Next    uint64 // One past the last record that was sent.
-	Blocked bool   // The requester is not reading.
-	Moved   bool   // The log start offset is past the one the state machine knows.
-	Gap     uint64 // If nonzero, the log has a gap at Read.First and resumes here.
+// Response is the part of a fetch response that is being sent.
+type Response struct {
+	Read          rfc46.Read
+	Next          uint64 // One past the last record that was sent.
+	Blocked       bool   // The requester is not reading.
+	StartAdvanced bool   // The log start offset is past the one the state machine knows.
+	Gap           uint64 // If nonzero, the log has a gap at Read.First and resumes here.
 
-	desk *Desk
-	ctx  context.Context
-	wait time.Duration // How long to wait for a slow requester.
+	server *FetchServer
+	ctx    context.Context
+	wait   time.Duration // How long to wait for a slow requester.
 }
 
-// Nothing reports whether no record was sent.
-func (a *Answer) Nothing() bool { return a.Next == a.Read.First }
+// IsEmpty reports whether no record was sent.
+func (a *Response) IsEmpty() bool { return a.Next == a.Read.First }
 
 // Expected returns the sequence number of the next record to pass to Add.
-func (a *Answer) Expected() uint64 { return a.Next + uint64(len(a.desk.sends)) }
+func (a *Response) Expected() uint64 { return a.Next + uint64(len(a.server.sends)) }
 
 // Add queues a record and reports whether the requester accepts more. content must stay valid until the response is
 // flushed.
-func (a *Answer) Add(content []byte) bool {
-	d := a.desk
+func (a *Response) Add(content []byte) bool {
+	d := a.server
 	d.sends = append(d.sends, rfc46.Send{Message: a.Read.Message(a.Expected()), Content: content})
-	if len(d.sends) == sentAtOnce {
+	if len(d.sends) == sendChunk {
 		a.Flush()
 	}
 	return !a.Blocked
 }
 
 // Flush sends the queued records.
-func (a *Answer) Flush() {
-	d := a.desk
+func (a *Response) Flush() {
+	d := a.server
 	if a.Blocked || len(d.sends) == 0 {
 		return
 	}
@@ -124,31 +126,31 @@ func (a *Answer) Flush() {
 
 // Turn serves some pending requests and reports whether more remain. It calls source with the lock held, passing
 // the state machine's partition number, and then calls the returned function without the lock to fill the response.
-func (d *Desk) Turn(ctx context.Context, source func(number int) func(*Answer)) bool {
+func (d *FetchServer) Turn(ctx context.Context, source func(number int) func(*Response)) bool {
 	d.Lock()
 	machine := d.Machine
-	more := machine.ServeHeads(headsAtOnce)
-	read, ok := machine.Next(answeredRecords)
-	askers := machine.Askers()
+	more := machine.ServeHeads(headsPerTurn)
+	read, ok := machine.Next(recordsPerTurn)
+	requesters := machine.PendingFetches()
 	d.sends = append(d.sends[:0], machine.Drain()...)
-	var fill func(*Answer)
+	var fill func(*Response)
 	if ok {
 		fill = source(read.Number)
 	}
 	d.Unlock()
-	d.Node.publishFor(ctx, slow, d.sends)
+	d.Node.publishFor(ctx, slowRequesterWait, d.sends)
 	d.sends = d.sends[:0]
 	if !ok {
 		return more
 	}
-	a := Answer{Read: read, Next: read.First, desk: d, ctx: ctx}
-	if d.stalled >= askers {
-		a.wait = slow
+	a := Response{Read: read, Next: read.First, server: d, ctx: ctx}
+	if d.stalled >= requesters {
+		a.wait = slowRequesterWait
 	}
 	fill(&a)
 	a.Flush()
 	d.sends = d.sends[:0]
-	if d.stalled++; !a.Blocked || !a.Nothing() {
+	if d.stalled++; !a.Blocked || !a.IsEmpty() {
 		d.stalled = 0
 	}
 	d.Lock()
@@ -157,8 +159,8 @@ func (d *Desk) Turn(ctx context.Context, source func(number int) func(*Answer)) 
 	case d.Machine != machine: // The state machine was replaced; the requester will retry.
 	case a.Gap > 0:
 		machine.Gap(read, a.Gap)
-	case a.Nothing() && (a.Blocked || a.Moved):
-		machine.Later(read)
+	case a.IsEmpty() && (a.Blocked || a.StartAdvanced):
+		machine.Postpone(read)
 	default:
 		machine.Served(read, a.Next)
 	}

@@ -47,7 +47,7 @@ type Options struct {
 	Linger   time.Duration
 	Security *Security
 	// Beside, if set, is the address of another node with the same owner. This node does not connect to it.
-	Beside string
+	Sibling string
 
 	// Subscribed is called for each subscription to an XPub. SubscribedBy also receives the connection. Left is
 	// called when a peer leaves. Each may be nil.
@@ -166,13 +166,13 @@ func (n *Node) run() {
 		n.running.Go(func() { n.receive(ctx, s, n.o.Inlets[i].Receive) })
 	}
 	if n.o.Publisher == zmtp.XPub {
-		n.running.Go(func() { n.hearSubscriptions(ctx) })
+		n.running.Go(func() { n.receiveSubscriptions(ctx) })
 	}
-	heard := make(chan rfc46.Peer, 64)
+	announcements := make(chan rfc46.Peer, 64)
 	listening, welcome := make(chan struct{}, 1), make(chan struct{})
-	n.running.Go(func() { n.hearTowers(ctx, heard, welcome) })
+	n.running.Go(func() { n.receiveFromTowers(ctx, announcements, welcome) })
 	n.running.Go(func() { n.awaitTowers(ctx, listening) })
-	n.running.Go(func() { n.meet(ctx, heard, listening, welcome) })
+	n.running.Go(func() { n.runDiscovery(ctx, announcements, listening, welcome) })
 }
 
 func (n *Node) receive(ctx context.Context, s *zmtp.Socket, to func(*zmtp.Batch, string)) {
@@ -185,7 +185,7 @@ func (n *Node) receive(ctx context.Context, s *zmtp.Socket, to func(*zmtp.Batch,
 	}
 }
 
-func (n *Node) hearSubscriptions(ctx context.Context) {
+func (n *Node) receiveSubscriptions(ctx context.Context) {
 	for {
 		b, err := n.publisher.Receive(ctx)
 		if err != nil {
@@ -225,11 +225,11 @@ func (n *Node) Publish(sends []rfc46.Send) (dropped int) {
 	}
 	n.send.Lock()
 	defer n.send.Unlock()
-	for some := range slices.Chunk(sends, encodedAtOnce) {
-		_, d := n.publisher.SendBatch(n.encodeLocked(some))
+	for chunk := range slices.Chunk(sends, encodeChunk) {
+		_, d := n.publisher.SendBatch(n.encodeLocked(chunk))
 		dropped += d
 	}
-	n.forgetLocked()
+	n.releaseBuffersLocked()
 	return dropped
 }
 
@@ -241,9 +241,9 @@ func (n *Node) PublishWait(ctx context.Context, sends []rfc46.Send) (done int, e
 	}
 	n.send.Lock()
 	defer n.send.Unlock()
-	defer n.forgetLocked()
-	for some := range slices.Chunk(sends, encodedAtOnce) {
-		sent, err := n.publisher.SendWait(ctx, n.encodeLocked(some))
+	defer n.releaseBuffersLocked()
+	for chunk := range slices.Chunk(sends, encodeChunk) {
+		sent, err := n.publisher.SendWait(ctx, n.encodeLocked(chunk))
 		if done += sent; err != nil {
 			return done, err
 		}
@@ -251,9 +251,9 @@ func (n *Node) PublishWait(ctx context.Context, sends []rfc46.Send) (done int, e
 	return done, nil
 }
 
-// encodedAtOnce is the number of messages encoded at a time. It is small enough that the buffer is still in the CPU
+// encodeChunk is the number of messages encoded at a time. It is small enough that the buffer is still in the CPU
 // cache when it is copied, and can be retained.
-const encodedAtOnce = 512
+const encodeChunk = 512
 
 // encodeLocked packs first frames into one reused buffer, because the socket copies them. A frame too long to be
 // copied gets its own allocation.
@@ -276,21 +276,21 @@ func (n *Node) encodeLocked(sends []rfc46.Send) []zmtp.Message {
 	return x.messages
 }
 
-// scratch is the largest buffer retained between calls.
-const scratch = 256 << 10
+// maxRetainedBuffer is the largest buffer retained between calls.
+const maxRetainedBuffer = 256 << 10
 
-// forgetLocked drops references to contents and frees oversized buffers.
-func (n *Node) forgetLocked() {
+// releaseBuffersLocked drops references to contents and frees oversized buffers.
+func (n *Node) releaseBuffersLocked() {
 	x := &n.send
 	clear(x.pairs)
 	clear(x.messages)
-	if cap(x.frames) > scratch {
+	if cap(x.frames) > maxRetainedBuffer {
 		x.frames, x.messages, x.pairs = nil, nil, nil
 	}
 }
 
-// Listeners returns the connections of the node's subscribers.
-func (n *Node) Listeners() []*zmtp.Peer { return n.publisher.Peers() }
+// Subscribers returns the connections of the node's subscribers.
+func (n *Node) Subscribers() []*zmtp.Peer { return n.publisher.Peers() }
 
 // Malformed counts a malformed message.
 func (n *Node) Malformed() { n.malformed.Add(1) }

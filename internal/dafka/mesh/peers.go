@@ -28,8 +28,8 @@ func (n *Node) Peers() []rfc46.Peer {
 	return all
 }
 
-// hearTowers forwards peer announcements and welcome messages from towers.
-func (n *Node) hearTowers(ctx context.Context, to chan<- rfc46.Peer, welcome chan<- struct{}) {
+// receiveFromTowers forwards peer announcements and welcome messages from towers.
+func (n *Node) receiveFromTowers(ctx context.Context, to chan<- rfc46.Peer, welcome chan<- struct{}) {
 	for {
 		b, err := n.towers.from.Receive(ctx)
 		if err != nil {
@@ -49,7 +49,7 @@ func (n *Node) hearTowers(ctx context.Context, to chan<- rfc46.Peer, welcome cha
 				}
 				continue
 			}
-			if n.o.Beside != "" && peer.Address == n.o.Beside {
+			if n.o.Sibling != "" && peer.Address == n.o.Sibling {
 				continue
 			}
 			select {
@@ -77,11 +77,11 @@ func (n *Node) awaitTowers(ctx context.Context, listening chan<- struct{}) {
 	}
 }
 
-// meet drives the peer state machine. Peers reply to the first beacon they receive, and C peers to no later one, so
+// runDiscovery drives the peer state machine. Peers reply to the first beacon they receive, and C peers to no later one, so
 // it is sent once the node and the tower are subscribed to each other.
-func (n *Node) meet(ctx context.Context, heard <-chan rfc46.Peer, listening, welcome <-chan struct{}) {
-	alarm := time.NewTimer(n.o.Interval) // Fallback for a tower that sends no welcome.
-	defer alarm.Stop()
+func (n *Node) runDiscovery(ctx context.Context, announcements <-chan rfc46.Peer, listening, welcome <-chan struct{}) {
+	timer := time.NewTimer(n.o.Interval) // Fallback for a tower that sends no welcome.
+	defer timer.Stop()
 	var towers struct{ listen, speak int }
 	introduce := func() {
 		if towers.listen > 0 && towers.speak > 0 {
@@ -99,20 +99,20 @@ func (n *Node) meet(ctx context.Context, heard <-chan rfc46.Peer, listening, wel
 		case <-welcome:
 			towers.speak = min(towers.speak+1, len(n.o.FromTowers))
 			introduce()
-		case p := <-heard:
-			n.turn(func() { n.peers.Handle(time.Now(), p) })
+		case p := <-announcements:
+			n.update(func() { n.peers.Handle(time.Now(), p) })
 			if n.addressAt(p.Endpoint) == p.Address {
 				n.connectTo(p)
 			}
-		case <-alarm.C:
-			n.turn(func() { n.peers.Tick(time.Now()) })
-			alarm.Reset(time.Until(n.peers.Deadline()))
+		case <-timer.C:
+			n.update(func() { n.peers.Tick(time.Now()) })
+			timer.Reset(time.Until(n.peers.Deadline()))
 		}
 	}
 }
 
 // update applies change to the state machine and carries out the effects. Only runDiscovery calls it.
-func (n *Node) turn(change func()) {
+func (n *Node) update(change func()) {
 	n.peers.Lock()
 	change()
 	e := n.peers.Drain()

@@ -1,13 +1,13 @@
 package mesh
 
 // Signal wakes the goroutine that receives from it. Pending notifications coalesce into one.
-type Bell chan struct{}
+type Signal chan struct{}
 
 // NewSignal returns a Signal.
-func NewBell() Bell { return make(Bell, 1) }
+func NewSignal() Signal { return make(Signal, 1) }
 
 // Notify fires the signal without blocking.
-func (b Bell) Ring() {
+func (b Signal) Notify() {
 	select {
 	case b <- struct{}{}:
 	default:

@@ -11,9 +11,9 @@ import (
 // Two records are published before the store starts, and one after. The producer finishes when they are
 // acknowledged, and a later consumer gets all three from the store.
 func TestStoreAPI(t *testing.T) {
-	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "hello"})
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "hello"})
 	for _, content := range []string{"1", "2"} {
-		if _, err := p.Publish(morning, []byte(content)); err != nil {
+		if _, err := p.Publish(startTime, []byte(content)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -24,15 +24,15 @@ func TestStoreAPI(t *testing.T) {
 	}
 	p.ending = false
 
-	w := NewWriter(morning, WriterOptions{Address: "W", Reader: "R"}, nil, nil)
+	w := NewWriter(startTime, WriterOptions{Address: "W", Reader: "R"}, nil, nil)
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
 	log := map[uint64][]byte{}
-	if _, err := p.Publish(morning, []byte("3")); err != nil {
+	if _, err := p.Publish(startTime, []byte("3")); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
 		for _, s := range p.Drain() {
-			w.Handle(morning, &s.Message, s.Content, "P")
+			w.Handle(startTime, &s.Message, s.Content, "P")
 		}
 		out := w.Drain()
 		for _, run := range out.Runs {
@@ -40,7 +40,7 @@ func TestStoreAPI(t *testing.T) {
 				log[run.First+uint64(i)] = content
 			}
 			w.Stored(run.Number, run.End())
-			r.Holds(run.Number, run.Partition, 0, 0, run.End())
+			r.SetRange(run.Number, run.Partition, 0, 0, run.End())
 		}
 		for _, s := range append(out.Sends, w.Drain().Sends...) {
 			p.Handle(&s.Message, "W")
@@ -53,11 +53,11 @@ func TestStoreAPI(t *testing.T) {
 	}
 
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
-	c.Subscribe(morning, "hello")
+	c.Subscribe(startTime, "hello")
 	r.Subscribed([]byte("LC"))
 	for range 3 {
 		for _, s := range r.Drain() {
-			c.Handle(morning, &s.Message, s.Content, "R")
+			c.Handle(startTime, &s.Message, s.Content, "R")
 		}
 		out := c.Drain()
 		c.out.Deliveries = out.Deliveries
@@ -68,12 +68,12 @@ func TestStoreAPI(t *testing.T) {
 		for read, ok := r.Next(100); ok; read, ok = r.Next(100) {
 			for i := range uint64(read.Count) {
 				m := read.Message(read.First + i)
-				c.Handle(morning, &m, log[m.Sequence], "R")
+				c.Handle(startTime, &m, log[m.Sequence], "R")
 			}
 			r.Served(read, read.First+uint64(read.Count))
 		}
 	}
-	c.does(`deliver hello/P 0 "1"`, `deliver hello/P 1 "2"`, `deliver hello/P 2 "3"`)
+	c.expectEffects(`deliver hello/P 0 "1"`, `deliver hello/P 1 "2"`, `deliver hello/P 2 "3"`)
 }
 
 // A node is reached at its advertised host until its beacons stop. Without an advertised host, it is reached at the
@@ -81,8 +81,8 @@ func TestStoreAPI(t *testing.T) {
 func TestBeaconAPI(t *testing.T) {
 	tower := Tower{Own: netip.MustParseAddr("192.0.2.1")}
 	loopback := netip.MustParseAddr("127.0.0.1")
-	peers := NewPeers(morning, PeersOptions{Address: "receiver"})
-	peers.Tick(morning)
+	peers := NewPeers(startTime, PeersOptions{Address: "receiver"})
+	peers.Tick(startTime)
 	peers.Drain()
 	announce := func(b Beacon) {
 		t.Helper()
@@ -94,21 +94,21 @@ func TestBeaconAPI(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		peers.Handle(morning, peer)
+		peers.Handle(startTime, peer)
 	}
 	announce(Beacon{Address: "sender", Host: "somestring", Port: 1000})
-	there := []Peer{{"sender", "tcp://somestring:1000"}}
-	if d := cmp.Diff(there, peers.Drain().Connect); d != "" {
+	found := []Peer{{"sender", "tcp://somestring:1000"}}
+	if d := cmp.Diff(found, peers.Drain().Connect); d != "" {
 		t.Error(d)
 	}
-	for now := morning; now.Before(after(4 * time.Second)); now = now.Add(time.Second) {
+	for now := startTime; now.Before(after(4 * time.Second)); now = now.Add(time.Second) {
 		peers.Tick(now)
 		if gone := peers.Drain().Disconnect; len(gone) > 0 {
-			t.Errorf("%v are gone after %v", gone, now.Sub(morning))
+			t.Errorf("%v are gone after %v", gone, now.Sub(startTime))
 		}
 	}
 	peers.Tick(after(4 * time.Second))
-	if d := cmp.Diff(there, peers.Drain().Disconnect); d != "" {
+	if d := cmp.Diff(found, peers.Drain().Disconnect); d != "" {
 		t.Error(d)
 	}
 	announce(Beacon{Address: "sender", Port: 1000})

@@ -28,14 +28,14 @@ func benchRecords(b *testing.B, kind Kind, topic string, f func(m *Message, cont
 
 // Each iteration publishes and encodes one record. Records are acknowledged a thousand at a time.
 func BenchmarkProducer(b *testing.B) {
-	p := NewProducer(morning, ProducerOptions{Address: producerID, Topic: "letters"})
+	p := NewProducer(startTime, ProducerOptions{Address: producerID, Topic: "letters"})
 	content := benchContent()
 	acked := ack(producerID, "letters", 0)
 	var frame []byte
 	b.ReportAllocs()
 	b.SetBytes(int64(len(content)))
 	for b.Loop() {
-		sequence, err := p.Publish(morning, content)
+		sequence, err := p.Publish(startTime, content)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -54,9 +54,9 @@ func BenchmarkProducer(b *testing.B) {
 // Each iteration receives and delivers one record.
 func BenchmarkConsumer(b *testing.B) {
 	c := NewConsumer(ConsumerOptions{Address: consumerID, Reset: Earliest})
-	c.Subscribe(morning, "letters")
+	c.Subscribe(startTime, "letters")
 	benchRecords(b, Record, "letters", func(m *Message, content []byte, last bool) {
-		c.Handle(morning, m, content, "")
+		c.Handle(startTime, m, content, "")
 		if last {
 			c.Drain()
 		}
@@ -69,19 +69,19 @@ func BenchmarkConsumer(b *testing.B) {
 // Each iteration receives one record while the consumer catches up on many partitions in turn.
 func BenchmarkConsumerCatchUp(b *testing.B) {
 	c := NewConsumer(ConsumerOptions{Address: consumerID, Reset: Earliest})
-	c.Subscribe(morning, "letters")
+	c.Subscribe(startTime, "letters")
 	const partitions = 16
 	var addresses [partitions][]byte
 	for i := range addresses {
 		addresses[i] = []byte(producerID[:31] + string(rune('A'+i)))
 		m := record(DirectHead, consumerID, string(addresses[i]), "letters", 1<<40)
-		c.Handle(morning, m, nil, "")
+		c.Handle(startTime, m, nil, "")
 	}
 	n := uint64(0)
 	benchRecords(b, DirectRecord, consumerID, func(m *Message, content []byte, last bool) {
 		m.Address, m.Sequence = addresses[n%partitions], n/partitions
 		n++
-		c.Handle(morning, m, content, "")
+		c.Handle(startTime, m, content, "")
 		if last {
 			c.Drain()
 		}
@@ -90,9 +90,9 @@ func BenchmarkConsumerCatchUp(b *testing.B) {
 
 // Each iteration receives one record. Records are stored and acknowledged a thousand at a time.
 func BenchmarkWriter(b *testing.B) {
-	w := NewWriter(morning, WriterOptions{Address: "W", Reader: "R"}, nil, nil)
+	w := NewWriter(startTime, WriterOptions{Address: "W", Reader: "R"}, nil, nil)
 	benchRecords(b, Record, "letters", func(m *Message, content []byte, last bool) {
-		w.Handle(morning, m, content, "")
+		w.Handle(startTime, m, content, "")
 		if !last {
 			return
 		}
@@ -109,7 +109,7 @@ func BenchmarkWriter(b *testing.B) {
 // Each iteration encodes the first frame of one record in a fetch response.
 func BenchmarkReader(b *testing.B) {
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
-	r.Holds(0, Partition{"letters", producerID}, 0, 0, 1<<60)
+	r.SetRange(0, Partition{"letters", producerID}, 0, 0, 1<<60)
 	r.Handle(fetch(producerID, consumerID, "letters", 0, 1<<32-1))
 	var frame []byte
 	read, _ := r.Next(batch)

@@ -45,12 +45,12 @@ func (c *cConsumer) handle(now time.Time, m *Message) *Message {
 func TestCConsumerCatchesUp(t *testing.T) {
 	const all = 250_000
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
-	r.Holds(0, Partition{"t", "P"}, 0, 0, all)
+	r.SetRange(0, Partition{"t", "P"}, 0, 0, all)
 	c := &cConsumer{last: math.MaxUint64, asked: map[[2]uint64]bool{}}
 	r.Handle(&Message{Kind: GetHeads, Topic: []byte("t"), Address: []byte("C")})
 	give := func(sends []Send) {
 		for i := range sends {
-			if q := c.handle(morning, &sends[i].Message); q != nil {
+			if q := c.handle(startTime, &sends[i].Message); q != nil {
 				r.Handle(q)
 			}
 		}
@@ -60,7 +60,7 @@ func TestCConsumerCatchesUp(t *testing.T) {
 	for read, ok := r.Next(1000); ok; read, ok = r.Next(1000) {
 		for i := range uint64(read.Count) {
 			m := read.Message(read.First + i)
-			if q := c.handle(morning, &m); q != nil {
+			if q := c.handle(startTime, &m); q != nil {
 				r.Handle(q)
 			}
 		}
@@ -76,19 +76,19 @@ func TestCConsumerCatchesUp(t *testing.T) {
 func TestCStore(t *testing.T) {
 	const all = 250_000
 	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
-	c.Subscribe(morning, "t")
+	c.Subscribe(startTime, "t")
 	c.Drain()
 	hello := storeHello("C", "S")
-	c.Handle(morning, hello, nil, "S")
-	c.Handle(morning, hello, nil, "S")
+	c.Handle(startTime, hello, nil, "S")
+	c.Handle(startTime, hello, nil, "S")
 	expect(t, showAll(c.Drain().Sends), `W S from C ["t"]`, `W S from C ["t"]`)
-	c.Handle(morning, record(DirectHead, "C", "P", "t", all-1), nil, "S")
+	c.Handle(startTime, record(DirectHead, "C", "P", "t", all-1), nil, "S")
 	next, fetches := uint64(0), 0
 	for asked := c.Drain().Sends; len(asked) > 0; asked = asked[1:] {
 		fetches++
 		q := asked[0]
 		for s := q.Sequence; s <= q.Sequence+uint64(q.Count) && s < all; s++ {
-			c.Handle(morning, record(DirectRecord, "C", "P", "t", s), nil, "S")
+			c.Handle(startTime, record(DirectRecord, "C", "P", "t", s), nil, "S")
 			out := c.Drain()
 			for range out.Deliveries {
 				next++
@@ -106,12 +106,12 @@ func TestCStore(t *testing.T) {
 // If an ACK to a C producer is lost, the store repeats it on the next HEAD, so that the producer can exit.
 func TestCProducerEnds(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
-	w.comes(0, record(Record, "t", "P", "t", 0), "P")
-	w.does(`append to 0 t/P 0 [0]`)
+	w.receive(0, record(Record, "t", "P", "t", 0), "P")
+	w.expectEffects(`append to 0 t/P 0 [0]`)
 	w.Stored(0, 1)
-	w.does(`K P t 0`) // Lost.
-	w.comes(time.Second, record(Head, "t", "P", "t", 0), "P")
-	w.does(`K P t 0`)
+	w.expectEffects(`K P t 0`) // Lost.
+	w.receive(time.Second, record(Head, "t", "P", "t", 0), "P")
+	w.expectEffects(`K P t 0`)
 }
 
 // Every kind of message from jdafka is dropped.

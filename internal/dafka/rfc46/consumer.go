@@ -32,11 +32,11 @@ type ConsumerOptions struct {
 	Positions map[Partition]uint64
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
 	Retry, MaxRetry time.Duration
-	// Patience is how long to wait for another source of a record that a store reports as deleted by retention
+	// SkipTimeout is how long to wait for another source of a record that a store reports as deleted by retention
 	// (default 5 s). The record is then skipped and the application is notified.
-	Patience time.Duration
-	// AskHeads is the interval between head requests to stores, in case a response was lost (default 60 s).
-	AskHeads time.Duration
+	SkipTimeout time.Duration
+	// HeadRequestInterval is the interval between head requests to stores, in case a response was lost (default 60 s).
+	HeadRequestInterval time.Duration
 	// MaxPartitions limits the tracked partitions (default 131,072). Messages for further partitions are dropped
 	// and counted.
 	MaxPartitions int
@@ -78,17 +78,17 @@ type Consumer struct {
 	o      ConsumerOptions
 	topics []string // Sorted.
 	fetcher
-	all   []*followed // In order of discovery.
-	known map[Partition]*followed
-	last  *followed // Partition of the last message.
-	askAt time.Time // Time of the next head request, or zero.
-	// strangers counts messages dropped because of MaxPartitions.
-	strangers uint64
+	all           []*trackedPartition // In order of discovery.
+	known         map[Partition]*trackedPartition
+	last          *trackedPartition // Partition of the last message.
+	headRequestAt time.Time         // Time of the next head request, or zero.
+	// overLimit counts messages dropped because of MaxPartitions.
+	overLimit uint64
 	out       ConsumerEffects
 }
 
-// followed is a partition that the consumer has a position in.
-type followed struct {
+// trackedPartition is a partition that the consumer has a position in.
+type trackedPartition struct {
 	cursor
 	// wanted reports whether the application currently subscribes to the partition's topic.
 	wanted bool
@@ -96,56 +96,56 @@ type followed struct {
 
 // NewConsumer returns a consumer without topics.
 func NewConsumer(o ConsumerOptions) *Consumer {
-	o.AskHeads = orSpan(o.AskHeads, time.Minute)
+	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
 	o.MaxPartitions = orDefault(o.MaxPartitions, 1<<17)
-	c := &Consumer{o: o, known: map[Partition]*followed{}}
-	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orSpan(o.Patience, 5*time.Second), o.chunk)
+	c := &Consumer{o: o, known: map[Partition]*trackedPartition{}}
+	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 5*time.Second), o.chunk)
 	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.compare) {
-		c.follow(p, o.Positions[p])
+		c.track(p, o.Positions[p])
 	}
 	return c
 }
 
-// asksHeads reports whether the consumer needs the stores' heads, either to start from the earliest record or to
+// needsHeads reports whether the consumer needs the stores' heads, either to start from the earliest record or to
 // continue from a position. The C implementation asks only in the first case, so with the latest policy it misses
 // the tail of a partition whose producer fails before the tail is fetched.
-func (c *Consumer) asksHeads() bool { return c.o.Reset == Earliest || len(c.all) > 0 }
+func (c *Consumer) needsHeads() bool { return c.o.Reset == Earliest || len(c.all) > 0 }
 
 // Subscribe adds a topic, which must pass [CheckName]. The empty topic matches all topics. The caller must
 // subscribe to [TopicPrefixes] before it publishes the resulting messages.
 func (c *Consumer) Subscribe(now time.Time, topic string) {
-	at, there := slices.BinarySearch(c.topics, topic)
-	if there {
+	at, found := slices.BinarySearch(c.topics, topic)
+	if found {
 		return
 	}
 	c.topics = slices.Insert(c.topics, at, topic)
-	c.sift()
-	c.askAt = now.Add(c.o.AskHeads)
-	if c.asksHeads() {
+	c.updateWanted()
+	c.headRequestAt = now.Add(c.o.HeadRequestInterval)
+	if c.needsHeads() {
 		c.getHeads(topic)
 	}
 }
 
 // Unsubscribe removes a topic. Its positions are kept in case the topic is subscribed to again.
 func (c *Consumer) Unsubscribe(topic string) {
-	if at, there := slices.BinarySearch(c.topics, topic); there {
+	if at, found := slices.BinarySearch(c.topics, topic); found {
 		c.topics = slices.Delete(c.topics, at, at+1)
-		c.sift()
+		c.updateWanted()
 	}
 	if len(c.topics) == 0 {
-		c.askAt = time.Time{}
+		c.headRequestAt = time.Time{}
 	}
 }
 
 // Subscription returns the subscribed topics, sorted.
 func (c *Consumer) Subscription() []string { return slices.Clone(c.topics) }
 
-// sift recomputes which partitions are wanted and cancels the fetches of the others.
-func (c *Consumer) sift() {
+// updateWanted recomputes which partitions are wanted and cancels the fetches of the others.
+func (c *Consumer) updateWanted() {
 	c.last = nil
 	for _, f := range c.all {
 		if f.wanted = c.wants(f.Subject); !f.wanted {
-			c.rest(&f.cursor)
+			c.stopFetch(&f.cursor)
 		}
 	}
 }
@@ -154,8 +154,8 @@ func (c *Consumer) wants(subject string) bool {
 	if c.o.Siblings {
 		return slices.ContainsFunc(c.topics, func(t string) bool { return strings.HasPrefix(subject, t) })
 	}
-	_, there := slices.BinarySearch(c.topics, subject)
-	return there || len(c.topics) > 0 && c.topics[0] == ""
+	_, found := slices.BinarySearch(c.topics, subject)
+	return found || len(c.topics) > 0 && c.topics[0] == ""
 }
 
 func (c *Consumer) getHeads(topic string) {
@@ -165,16 +165,16 @@ func (c *Consumer) getHeads(topic string) {
 // Subscribed handles a subscription to prefix on the consumer's publisher. If the subscriber is a store, the
 // consumer sends it a CONSUMER-HELLO.
 func (c *Consumer) Subscribed(prefix []byte) {
-	c.listens(prefix)
+	c.resendForSubscriber(prefix)
 	if len(prefix) > 1 && len(prefix) <= 1+maxName && Kind(prefix[0]) == ConsumerHello {
-		c.greet(prefix[1:])
+		c.sendHello(prefix[1:])
 	}
 }
 
-// greet tells a store's reader which heads are wanted.
-func (c *Consumer) greet(reader []byte) {
+// sendHello tells a store's reader which heads are wanted.
+func (c *Consumer) sendHello(reader []byte) {
 	hello := Message{Kind: ConsumerHello, Topic: slices.Clone(reader), Address: c.self}
-	if c.asksHeads() {
+	if c.needsHeads() {
 		hello.Topics = MakeTopics(c.topics...)
 	}
 	c.sends = append(c.sends, Send{Message: hello})
@@ -196,7 +196,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 		case DirectHead:
 			c.directHead(now, m, from)
 		default:
-			c.greet(m.Address)
+			c.sendHello(m.Address)
 		}
 	case Head:
 		c.head(now, m)
@@ -209,17 +209,17 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 	case f == nil || m.Sequence < f.next:
 	case m.Sequence == f.next:
 		c.out.Deliveries = append(c.out.Deliveries, Delivery{Partition: f.Partition, Sequence: m.Sequence, Content: content})
-		c.took(now, &f.cursor)
+		c.advance(now, &f.cursor)
 	default:
-		f.exists(m.Sequence)
-		c.want(now, &f.cursor)
+		f.markPublished(m.Sequence)
+		c.fetchIfMissing(now, &f.cursor)
 	}
 }
 
 func (c *Consumer) head(now time.Time, m *Message) {
 	if f := c.find(m); f != nil {
-		f.exists(m.Sequence)
-		c.want(now, &f.cursor)
+		f.markPublished(m.Sequence)
+		c.fetchIfMissing(now, &f.cursor)
 	}
 }
 
@@ -230,25 +230,25 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	if f == nil {
 		return
 	}
-	f.exists(m.Sequence)
-	c.want(now, &f.cursor)
+	f.markPublished(m.Sequence)
+	c.fetchIfMissing(now, &f.cursor)
 	switch {
 	case m.First <= f.next:
-		c.hasIt(&f.cursor)
+		c.resetBackoff(&f.cursor)
 	case from != f.Address:
-		c.isGone(now, &f.cursor, m.First)
+		c.recordDeleted(now, &f.cursor, m.First)
 	}
 }
 
 // find returns the message's partition and starts tracking it if it is new. It returns nil if the partition is not
 // wanted or cannot be tracked.
-func (c *Consumer) find(m *Message) *followed {
+func (c *Consumer) find(m *Message) *trackedPartition {
 	if c.last != nil && c.last.is(m.Subject, m.Address) {
 		return c.last
 	}
 	f := c.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]
 	if f == nil {
-		f = c.meet(m)
+		f = c.discover(m)
 	}
 	if f == nil || !f.wanted {
 		return nil
@@ -257,16 +257,16 @@ func (c *Consumer) find(m *Message) *followed {
 	return f
 }
 
-func (c *Consumer) meet(m *Message) *followed {
+func (c *Consumer) discover(m *Message) *trackedPartition {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Address)}
 	if !c.wants(p.Subject) || m.Kind == DirectHead && c.o.Reset != Earliest {
 		return nil // Not subscribed, or old records that the reset policy excludes.
 	}
 	if len(c.known) >= c.o.MaxPartitions {
-		c.strangers++
+		c.overLimit++
 		return nil
 	}
-	return c.follow(p, c.start(m))
+	return c.track(p, c.start(m))
 }
 
 // start returns the initial position, given the first message of a partition.
@@ -280,8 +280,8 @@ func (c *Consumer) start(m *Message) uint64 {
 	return m.Sequence
 }
 
-func (c *Consumer) follow(p Partition, next uint64) *followed {
-	f := &followed{cursor: newCursor(p), wanted: c.wants(p.Subject)}
+func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
+	f := &trackedPartition{cursor: newCursor(p), wanted: c.wants(p.Subject)}
 	f.next, f.end = next, next
 	c.known[p] = f
 	c.all = append(c.all, f)
@@ -294,11 +294,11 @@ func (c *Consumer) Tick(now time.Time) {
 		c.out.Skips = append(c.out.Skips, Skip{Partition: cur.Partition, From: cur.next, To: to})
 		cur.next = to
 	})
-	if c.askAt.IsZero() || now.Before(c.askAt) {
+	if c.headRequestAt.IsZero() || now.Before(c.headRequestAt) {
 		return
 	}
-	c.askAt = now.Add(c.o.AskHeads)
-	if !c.asksHeads() {
+	c.headRequestAt = now.Add(c.o.HeadRequestInterval)
+	if !c.needsHeads() {
 		return
 	}
 	for _, topic := range c.topics {
@@ -307,7 +307,7 @@ func (c *Consumer) Tick(now time.Time) {
 }
 
 // Deadline returns when Tick must next be called, or zero.
-func (c *Consumer) Deadline() time.Time { return sooner(c.deadline(), c.askAt) }
+func (c *Consumer) Deadline() time.Time { return earlier(c.deadline(), c.headRequestAt) }
 
 // Drain returns the pending effects. They are valid until the next method call.
 func (c *Consumer) Drain() ConsumerEffects {
@@ -338,5 +338,5 @@ func (c *Consumer) Lag() map[Partition]uint64 {
 	return lag
 }
 
-// Strangers returns the number of messages dropped because of MaxPartitions.
-func (c *Consumer) Strangers() uint64 { return c.strangers }
+// OverLimit returns the number of messages dropped because of MaxPartitions.
+func (c *Consumer) OverLimit() uint64 { return c.overLimit }

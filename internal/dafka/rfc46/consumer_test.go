@@ -12,32 +12,32 @@ import (
 // live. With the latest policy, it starts at the second.
 func TestConsumerAPI(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
-	c.Subscribe(morning, "hello")
-	c.does(`G hello from C`)
-	c.comes(0, record(Record, "hello", "P", "hello", 1))
-	c.does(`F P from C hello 0 +100000`)
-	c.comes(0, record(DirectRecord, "C", "P", "hello", 0))
-	c.comes(0, record(DirectRecord, "C", "P", "hello", 1))
-	c.comes(0, record(DirectRecord, "C", "P", "hello", 1)) // A duplicate from a store.
-	c.comes(0, record(Record, "hello", "P", "hello", 2))
-	c.does(`deliver hello/P 0 "0"`, `deliver hello/P 1 "1"`, `deliver hello/P 2 "2"`)
+	c.Subscribe(startTime, "hello")
+	c.expectEffects(`G hello from C`)
+	c.receive(0, record(Record, "hello", "P", "hello", 1))
+	c.expectEffects(`F P from C hello 0 +100000`)
+	c.receive(0, record(DirectRecord, "C", "P", "hello", 0))
+	c.receive(0, record(DirectRecord, "C", "P", "hello", 1))
+	c.receive(0, record(DirectRecord, "C", "P", "hello", 1)) // A duplicate from a store.
+	c.receive(0, record(Record, "hello", "P", "hello", 2))
+	c.expectEffects(`deliver hello/P 0 "0"`, `deliver hello/P 1 "1"`, `deliver hello/P 2 "2"`)
 
 	c = newConsumerTest(t, ConsumerOptions{})
-	c.Subscribe(morning, "hello")
-	c.comes(0, record(Record, "hello", "P", "hello", 1))
-	c.does(`deliver hello/P 1 "1"`)
-	c.comes(0, record(Record, "hello", "P", "hello", 0))
-	c.does()
+	c.Subscribe(startTime, "hello")
+	c.receive(0, record(Record, "hello", "P", "hello", 1))
+	c.expectEffects(`deliver hello/P 1 "1"`)
+	c.receive(0, record(Record, "hello", "P", "hello", 0))
+	c.expectEffects()
 }
 
 func TestReset(t *testing.T) {
 	f := func(o ConsumerOptions, m *Message, want ...string) {
 		t.Helper()
 		c := newConsumerTest(t, o)
-		c.Subscribe(morning, "t")
+		c.Subscribe(startTime, "t")
 		c.Drain()
-		c.comes(0, m)
-		c.does(want...)
+		c.receive(0, m)
+		c.expectEffects(want...)
 	}
 	head, direct := record(Head, "t", "P", "t", 3), record(DirectHead, "C", "P", "t", 3)
 	all := ConsumerOptions{Reset: Earliest}
@@ -57,10 +57,10 @@ func TestReset(t *testing.T) {
 	f(at, record(Record, "t", "P", "t", 1))
 	f(at, record(Record, "t", "P", "t", 2), `deliver t/P 2 "2"`)
 	c := newConsumerTest(t, at)
-	c.Subscribe(morning, "t")
-	c.does(`G t from C`)
-	c.comes(0, storeHello("C", "S"))
-	c.does(`W S from C ["t"]`)
+	c.Subscribe(startTime, "t")
+	c.expectEffects(`G t from C`)
+	c.receive(0, storeHello("C", "S"))
+	c.expectEffects(`W S from C ["t"]`)
 	if d := cmp.Diff(at.Positions, c.Positions()); d != "" {
 		t.Error(d)
 	}
@@ -68,30 +68,30 @@ func TestReset(t *testing.T) {
 
 // A consumer with the latest policy that misses the tail of a partition, whose producer is gone, learns of it from
 // the stores. The simulation found this case (seed 3923).
-func TestLatestEnd(t *testing.T) {
-	c := newConsumerTest(t, ConsumerOptions{AskHeads: time.Minute})
-	c.Subscribe(morning, "t")
+func TestLatestPolicyFetchesTailFromStores(t *testing.T) {
+	c := newConsumerTest(t, ConsumerOptions{HeadRequestInterval: time.Minute})
+	c.Subscribe(startTime, "t")
 	c.Tick(after(time.Minute))
-	c.does() // It tracks no partition yet.
-	c.comes(0, record(Record, "t", "P", "t", 2))
-	c.does(`deliver t/P 2 "2"`)
+	c.expectEffects() // It tracks no partition yet.
+	c.receive(0, record(Record, "t", "P", "t", 2))
+	c.expectEffects(`deliver t/P 2 "2"`)
 	c.Tick(after(2 * time.Minute))
-	c.does(`G t from C`)
-	c.comes(0, record(DirectHead, "C", "P", "t", 6))
-	c.comes(0, record(DirectHead, "C", "Q", "t", 6)) // An old partition.
-	c.does(`F P from C t 3 +99997`)
+	c.expectEffects(`G t from C`)
+	c.receive(0, record(DirectHead, "C", "P", "t", 6))
+	c.receive(0, record(DirectHead, "C", "Q", "t", 6)) // An old partition.
+	c.expectEffects(`F P from C t 3 +99997`)
 }
 
 // A subscription also receives the topics that start with the subscribed one.
-func TestSiblings(t *testing.T) {
+func TestSubscriptionMatchesTopicPrefix(t *testing.T) {
 	f := func(o ConsumerOptions, topic string, want ...string) {
 		t.Helper()
 		c := newConsumerTest(t, o)
-		c.Subscribe(morning, topic)
+		c.Subscribe(startTime, topic)
 		for _, subject := range []string{"id", "idle", "other"} {
-			c.comes(0, record(Record, subject, "P", subject, 0))
+			c.receive(0, record(Record, subject, "P", subject, 0))
 		}
-		c.does(want...)
+		c.expectEffects(want...)
 		if n := len(c.Positions()); n != len(want) {
 			t.Errorf("it tracks %d partitions", n)
 		}
@@ -104,24 +104,24 @@ func TestSiblings(t *testing.T) {
 
 func TestUnsubscribe(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
-	c.Subscribe(morning, "b")
-	c.Subscribe(morning, "a")
-	c.Subscribe(morning, "a")
-	c.does(`G b from C`, `G a from C`)
+	c.Subscribe(startTime, "b")
+	c.Subscribe(startTime, "a")
+	c.Subscribe(startTime, "a")
+	c.expectEffects(`G b from C`, `G a from C`)
 	if d := cmp.Diff([]string{"a", "b"}, c.Subscription()); d != "" {
 		t.Error(d)
 	}
-	c.comes(0, record(Record, "a", "P", "a", 0))
-	c.comes(0, record(Record, "a", "P", "a", 2))
-	c.does(`F P from C a 1 +99999`, `deliver a/P 0 "0"`)
+	c.receive(0, record(Record, "a", "P", "a", 0))
+	c.receive(0, record(Record, "a", "P", "a", 2))
+	c.expectEffects(`F P from C a 1 +99999`, `deliver a/P 0 "0"`)
 	c.Unsubscribe("a")
 	c.Unsubscribe("never")
-	c.comes(0, record(Record, "a", "P", "a", 1))
+	c.receive(0, record(Record, "a", "P", "a", 1))
 	c.Tick(after(10 * time.Second))
-	c.does()
-	c.Subscribe(morning, "a")
-	c.comes(0, record(Record, "a", "P", "a", 3))
-	c.does(`G a from C`, `F P from C a 1 +99999`)
+	c.expectEffects()
+	c.Subscribe(startTime, "a")
+	c.receive(0, record(Record, "a", "P", "a", 3))
+	c.expectEffects(`G a from C`, `F P from C a 1 +99999`)
 	c.Unsubscribe("a")
 	c.Unsubscribe("b")
 	if d := c.Deadline(); !d.IsZero() {
@@ -132,58 +132,58 @@ func TestUnsubscribe(t *testing.T) {
 // An unanswered fetch is retried with growing backoff, which a store's head resets. A fetch that makes slow progress
 // is not repeated.
 func TestRetry(t *testing.T) {
-	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, AskHeads: time.Hour})
-	c.Subscribe(morning, "t")
+	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, HeadRequestInterval: time.Hour})
+	c.Subscribe(startTime, "t")
 	c.Drain()
-	c.comes(0, record(Head, "t", "P", "t", 9))
-	c.does(`F P from C t 0 +100000`)
+	c.receive(0, record(Head, "t", "P", "t", 9))
+	c.expectEffects(`F P from C t 0 +100000`)
 	due := func(want time.Duration) {
 		t.Helper()
 		d := c.Deadline()
-		if got := d.Sub(morning); got != want {
+		if got := d.Sub(startTime); got != want {
 			t.Fatalf("due after %v, want %v", got, want)
 		}
 		c.Tick(d.Add(-1))
-		c.does()
+		c.expectEffects()
 		c.Tick(d)
-		c.does(`F P from C t 0 +100000`)
+		c.expectEffects(`F P from C t 0 +100000`)
 	}
-	c.comes(0, record(Head, "t", "P", "t", 9))
-	c.comes(0, record(Record, "t", "P", "t", 10))
-	c.does()
+	c.receive(0, record(Head, "t", "P", "t", 9))
+	c.receive(0, record(Record, "t", "P", "t", 10))
+	c.expectEffects()
 	for _, s := range []time.Duration{1, 3, 7, 15, 23, 31} {
 		due(s * time.Second)
 	}
-	c.comes(31500*time.Millisecond, record(DirectHead, "C", "P", "t", 9))
-	c.does()
+	c.receive(31500*time.Millisecond, record(DirectHead, "C", "P", "t", 9))
+	c.expectEffects()
 	due(32 * time.Second)
 
-	c.comes(33*time.Second, record(DirectRecord, "C", "P", "t", 0))
-	c.does(`deliver t/P 0 "0"`)
+	c.receive(33*time.Second, record(DirectRecord, "C", "P", "t", 0))
+	c.expectEffects(`deliver t/P 0 "0"`)
 	c.Tick(c.Deadline())
-	c.does() // The fetch has made progress.
+	c.expectEffects() // The fetch has made progress.
 	c.Tick(c.Deadline())
-	c.does(`F P from C t 1 +99999`)
+	c.expectEffects(`F P from C t 1 +99999`)
 	for i := range uint64(10) {
-		c.comes(60*time.Second, record(DirectRecord, "C", "P", "t", i+1))
+		c.receive(60*time.Second, record(DirectRecord, "C", "P", "t", i+1))
 	}
 	c.Drain()
 	if d := c.Deadline(); !d.Equal(after(time.Hour)) {
 		t.Errorf("the consumer has caught up, but a timer is due at %v", d)
 	}
 	c.Tick(c.Deadline())
-	c.does(`G t from C`)
+	c.expectEffects(`G t from C`)
 }
 
 // If more than one chunk is missing, each fetch follows the last without waiting for a head.
 func TestChunks(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
-	c.Subscribe(morning, "t")
+	c.Subscribe(startTime, "t")
 	c.Drain()
-	c.comes(0, record(DirectHead, "C", "P", "t", 250_000))
-	c.does(`F P from C t 0 +100000`)
+	c.receive(0, record(DirectHead, "C", "P", "t", 250_000))
+	c.expectEffects(`F P from C t 0 +100000`)
 	for i := range uint64(250_001) {
-		c.comes(0, record(DirectRecord, "C", "P", "t", i))
+		c.receive(0, record(DirectRecord, "C", "P", "t", i))
 		out := c.Drain()
 		if n := len(out.Deliveries); n != 1 {
 			t.Fatalf("%d deliveries of record %d", n, i)
@@ -205,7 +205,7 @@ func TestSkip(t *testing.T) {
 	start := func(o ConsumerOptions) consumerTest {
 		o.Reset = Earliest
 		c := newConsumerTest(t, o)
-		c.Subscribe(morning, "t")
+		c.Subscribe(startTime, "t")
 		c.Drain()
 		return c
 	}
@@ -215,46 +215,46 @@ func TestSkip(t *testing.T) {
 		return m
 	}
 	c := start(ConsumerOptions{})
-	c.comes(0, gone(500, 999))
-	c.does(`F P from C t 0 +100000`)
-	c.comes(time.Second, gone(700, 1200)) // Another store has deleted more.
+	c.receive(0, gone(500, 999))
+	c.expectEffects(`F P from C t 0 +100000`)
+	c.receive(time.Second, gone(700, 1200)) // Another store has deleted more.
 	for c.Deadline().Before(after(5 * time.Second)) {
 		now := c.Deadline()
 		c.Tick(now)
-		c.does(`F P from C t 0 +100000`)
-		c.comes(now.Sub(morning), gone(700, 1200))
+		c.expectEffects(`F P from C t 0 +100000`)
+		c.receive(now.Sub(startTime), gone(700, 1200))
 	}
 	c.Tick(after(5 * time.Second))
-	c.does(`F P from C t 500 +99500`, `skip t/P 0 to 500`)
-	c.comes(6*time.Second, record(DirectRecord, "C", "P", "t", 500))
-	c.does(`deliver t/P 500 "500"`)
+	c.expectEffects(`F P from C t 500 +99500`, `skip t/P 0 to 500`)
+	c.receive(6*time.Second, record(DirectRecord, "C", "P", "t", 500))
+	c.expectEffects(`deliver t/P 500 "500"`)
 
 	// Another node has them after all.
 	c = start(ConsumerOptions{})
-	c.comes(0, gone(500, 999))
+	c.receive(0, gone(500, 999))
 	c.Drain()
-	c.comes(time.Second, record(DirectRecord, "C", "P", "t", 0))
-	c.does(`deliver t/P 0 "0"`)
+	c.receive(time.Second, record(DirectRecord, "C", "P", "t", 0))
+	c.expectEffects(`deliver t/P 0 "0"`)
 	c.Tick(after(5 * time.Second))
 	c.Tick(after(6 * time.Second))
-	c.does(`F P from C t 1 +99999`)
+	c.expectEffects(`F P from C t 1 +99999`)
 
 	// A single report that is not repeated is not enough, because its sender may be gone.
 	c = start(ConsumerOptions{})
-	c.comes(0, gone(500, 999))
+	c.receive(0, gone(500, 999))
 	for c.Deadline().Before(after(20 * time.Second)) {
 		c.Tick(c.Deadline())
 	}
 	if n := len(c.Drain().Skips); n != 0 {
 		t.Errorf("it skipped %d times", n)
 	}
-	c.comes(20*time.Second, gone(500, 999))
+	c.receive(20*time.Second, gone(500, 999))
 	c.Tick(c.Deadline())
-	c.does(`F P from C t 500 +99500`, `skip t/P 0 to 500`)
+	c.expectEffects(`F P from C t 500 +99500`, `skip t/P 0 to 500`)
 
 	// A producer that no longer has the records says nothing about the stores.
 	c = start(ConsumerOptions{})
-	c.Handle(morning, gone(500, 999), nil, "P")
+	c.Handle(startTime, gone(500, 999), nil, "P")
 	for range 10 {
 		c.Tick(c.Deadline())
 	}
@@ -264,39 +264,39 @@ func TestSkip(t *testing.T) {
 
 	// All records are gone, so there is nothing to fetch, only a position to continue from.
 	c = start(ConsumerOptions{})
-	c.comes(0, gone(1000, 999))
+	c.receive(0, gone(1000, 999))
 	c.Drain()
 	for range 3 {
 		now := c.Deadline()
 		c.Tick(now)
-		c.comes(now.Sub(morning), gone(1000, 999))
+		c.receive(now.Sub(startTime), gone(1000, 999))
 	}
-	c.does(`F P from C t 0 +100000`, `F P from C t 0 +100000`, `skip t/P 0 to 1000`)
+	c.expectEffects(`F P from C t 0 +100000`, `F P from C t 0 +100000`, `skip t/P 0 to 1000`)
 	if d := c.Deadline(); !d.Equal(after(time.Minute)) {
-		t.Errorf("due at %v", d.Sub(morning))
+		t.Errorf("due at %v", d.Sub(startTime))
 	}
 }
 
 // A consumer tracks at most MaxPartitions partitions, and ignores messages addressed to other nodes.
 func TestConsumerBounds(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, MaxPartitions: 2})
-	c.Subscribe(morning, "")
+	c.Subscribe(startTime, "")
 	c.Drain()
 	for i := range 3 {
-		c.comes(0, record(Record, "t", fmt.Sprint("P", i), "t", 0))
+		c.receive(0, record(Record, "t", fmt.Sprint("P", i), "t", 0))
 	}
-	c.does(`deliver t/P0 0 "0"`, `deliver t/P1 0 "0"`)
-	if c.Strangers() != 1 {
-		t.Errorf("%d messages over the partition limit", c.Strangers())
+	c.expectEffects(`deliver t/P0 0 "0"`, `deliver t/P1 0 "0"`)
+	if c.OverLimit() != 1 {
+		t.Errorf("%d messages over the partition limit", c.OverLimit())
 	}
-	c.comes(0, record(DirectRecord, "D", "P0", "t", 1))
-	c.comes(0, record(DirectHead, "D", "P0", "t", 1))
-	c.comes(0, storeHello("D", "S"))
-	c.comes(0, fetch("P", "D", "t", 0, 1))
-	c.comes(0, ack("P", "t", 1))
-	c.does()
-	c.comes(0, record(Head, "t", "P0", "t", MaxSequence))
-	c.does(`F P0 from C t 1 +99999`)
+	c.receive(0, record(DirectRecord, "D", "P0", "t", 1))
+	c.receive(0, record(DirectHead, "D", "P0", "t", 1))
+	c.receive(0, storeHello("D", "S"))
+	c.receive(0, fetch("P", "D", "t", 0, 1))
+	c.receive(0, ack("P", "t", 1))
+	c.expectEffects()
+	c.receive(0, record(Head, "t", "P0", "t", MaxSequence))
+	c.expectEffects(`F P0 from C t 1 +99999`)
 	if d := cmp.Diff(map[Partition]uint64{{"t", "P0"}: MaxSequence}, c.Lag()); d != "" {
 		t.Error(d)
 	}

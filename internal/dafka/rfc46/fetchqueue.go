@@ -1,46 +1,48 @@
 package rfc46
 
-// question is a fetch request for a range of a partition that has not been fully served.
-type question struct {
-	asker     []byte
+// fetchRequest is a fetch request for a range of a partition that has not been fully served.
+type fetchRequest struct {
+	requester []byte
 	partition int // The reader's partition number; 0 in a producer.
 	next, end uint64
 }
 
-// asked identifies a request. A new request for a partition replaces the same requester's earlier one.
-type asked struct {
-	asker     string
+// requestKey identifies a request. A new request for a partition replaces the same requester's earlier one.
+type requestKey struct {
+	requester string
 	partition int
 }
 
-// questions is a bounded set of fetch requests, served round-robin so that a long one does not block the others.
+// fetchQueue is a bounded set of fetch requests, served round-robin so that a long one does not block the others.
 // Requests over the limit are dropped, and the requester retries.
-type questions struct {
+type fetchQueue struct {
 	max   int
-	ring  []*question
+	ring  []*fetchRequest
 	turn  int // Index in ring of the next request to serve.
-	known map[asked]*question
+	known map[requestKey]*fetchRequest
 }
 
-func newQuestions(most int) questions { return questions{max: most, known: map[asked]*question{}} }
+func newFetchQueue(limit int) fetchQueue {
+	return fetchQueue{max: limit, known: map[requestKey]*fetchRequest{}}
+}
 
-// ask adds a request and reports whether there was space for it.
-func (q *questions) ask(asker []byte, partition int, next, end uint64) bool {
-	if old := q.known[asked{string(asker), partition}]; old != nil {
+// add adds a request and reports whether there was space for it.
+func (q *fetchQueue) add(requester []byte, partition int, next, end uint64) bool {
+	if old := q.known[requestKey{string(requester), partition}]; old != nil {
 		old.next, old.end = next, end
 		return true
 	}
 	if len(q.ring) >= q.max {
 		return false
 	}
-	it := &question{asker: append([]byte(nil), asker...), partition: partition, next: next, end: end}
-	q.known[asked{string(asker), partition}] = it
+	it := &fetchRequest{requester: append([]byte(nil), requester...), partition: partition, next: next, end: end}
+	q.known[requestKey{string(requester), partition}] = it
 	q.ring = append(q.ring, it)
 	return true
 }
 
 // pick returns the next request to serve, or nil.
-func (q *questions) pick() *question {
+func (q *fetchQueue) pick() *fetchRequest {
 	if len(q.ring) == 0 {
 		return nil
 	}
@@ -48,12 +50,12 @@ func (q *questions) pick() *question {
 	return q.ring[q.turn]
 }
 
-// pass advances to the following request.
-func (q *questions) pass() { q.turn++ }
+// advance advances to the following request.
+func (q *fetchQueue) advance() { q.turn++ }
 
 // drop removes a request.
-func (q *questions) drop(it *question) {
-	delete(q.known, asked{string(it.asker), it.partition})
+func (q *fetchQueue) drop(it *fetchRequest) {
+	delete(q.known, requestKey{string(it.requester), it.partition})
 	for i, other := range q.ring {
 		if other == it {
 			q.ring = append(q.ring[:i], q.ring[i+1:]...)

@@ -58,11 +58,11 @@ func FuzzMachines(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c := choices(data)
-		now := morning
-		p := NewProducer(now, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 5, MaxBytes: 20, MaxAskers: 3, MinAcks: c.of(4) - 1})
+		now := startTime
+		p := NewProducer(now, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 5, MaxBytes: 20, MaxRequesters: 3, MinAcks: c.of(4) - 1})
 		cons := NewConsumer(ConsumerOptions{Address: "C", Reset: Reset(c.of(3)), Siblings: c.of(2) == 0, MaxPartitions: 3, chunk: 3})
 		w := NewWriter(now, WriterOptions{Address: "W", Reader: "R", MaxPartitions: 3, chunk: 3}, nil, nil)
-		r := NewReader(ReaderOptions{Address: "R", Writer: "W", MaxAskers: 3})
+		r := NewReader(ReaderOptions{Address: "R", Writer: "W", MaxRequesters: 3})
 		for len(c) > 0 {
 			m, from := c.message(), string(c.name())
 			p.Handle(m, from)
@@ -70,8 +70,8 @@ func FuzzMachines(f *testing.F) {
 			w.Handle(now, m, nil, from)
 			r.Handle(m)
 			act(t, &c, &now, p, cons, w, r)
-			if len(cons.known) > 3 || len(cons.heap) > 3 || len(w.parts) > 3 || len(w.heap) > 3 || len(r.asks.ring) > 3 || len(r.heads) > 3 ||
-				len(p.asks.ring) > 3 || len(p.asks.known) != len(p.asks.ring) || len(r.asks.known) != len(r.asks.ring) {
+			if len(cons.known) > 3 || len(cons.heap) > 3 || len(w.parts) > 3 || len(w.heap) > 3 || len(r.fetches.ring) > 3 || len(r.heads) > 3 ||
+				len(p.fetches.ring) > 3 || len(p.fetches.known) != len(p.fetches.ring) || len(r.fetches.known) != len(r.fetches.ring) {
 				t.Fatal("a limit was exceeded")
 			}
 			if n, bytes := p.Unacked(); n > 5 || bytes > 20 {
@@ -87,7 +87,7 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 	case 0:
 		_, _ = p.Publish(*now, make([]byte, c.of(8)))
 	case 1:
-		p.Gone(string(c.name()))
+		p.StoreLeft(string(c.name()))
 	case 2:
 		cons.Subscribe(*now, string(c.name()))
 	case 3:
@@ -99,12 +99,12 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 		w.Subscribed(prefix)
 		r.Subscribed(prefix)
 	case 5, 6:
-		obey(c, *now, w, r)
+		applyEffects(c, *now, w, r)
 	case 7:
 		if n := len(r.parts); n > 0 {
 			h := r.parts[c.of(n)]
 			if h.end > h.start {
-				r.Holds(r.known[h.Partition], h.Partition, h.begin, h.start+1, h.end)
+				r.SetRange(r.known[h.Partition], h.Partition, h.begin, h.start+1, h.end)
 			}
 		}
 	case 8:
@@ -113,7 +113,7 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 		*now = now.Add(time.Duration(c.of(4000)*20) * time.Millisecond)
 	}
 	for range 100 {
-		if d := sooner(sooner(p.Deadline(), cons.Deadline()), w.Deadline()); d.IsZero() || d.After(*now) {
+		if d := earlier(earlier(p.Deadline(), cons.Deadline()), w.Deadline()); d.IsZero() || d.After(*now) {
 			drainAll(t, p, cons, r)
 			return
 		}
@@ -124,10 +124,10 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 	t.Fatal("a timer stays due forever")
 }
 
-func obey(c *choices, now time.Time, w *Writer, r *Reader) {
+func applyEffects(c *choices, now time.Time, w *Writer, r *Reader) {
 	for _, run := range w.Drain().Runs {
 		if c.of(5) == 0 {
-			w.Refused(now, run.Number, run.First)
+			w.AppendFailed(now, run.Number, run.First)
 			continue
 		}
 		w.Stored(run.Number, run.End())
@@ -135,7 +135,7 @@ func obey(c *choices, now time.Time, w *Writer, r *Reader) {
 		if run.Number < len(r.parts) && r.parts[run.Number].end > 0 {
 			start = r.parts[run.Number].start
 		}
-		r.Holds(run.Number, run.Partition, 0, start, run.End())
+		r.SetRange(run.Number, run.Partition, 0, start, run.End())
 	}
 }
 

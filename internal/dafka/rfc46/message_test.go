@@ -45,7 +45,7 @@ func TestCapturedMessages(t *testing.T) {
 			var read Message
 			if err := read.Parse(b); err != nil {
 				t.Errorf("%x: %v", b, err)
-			} else if d := cmp.Diff(plain(m), plain(read)); d != "" {
+			} else if d := cmp.Diff(normalized(m), normalized(read)); d != "" {
 				t.Errorf("%x:\n%s", b, d)
 			}
 		}
@@ -89,7 +89,7 @@ func TestCapturedSizes(t *testing.T) {
 }
 
 // normalized returns a message in a form that treats empty and nil slices alike.
-func plain(m Message) map[string]any {
+func normalized(m Message) map[string]any {
 	return map[string]any{
 		"kind": string(m.Kind), "topic": string(m.Topic), "address": string(m.Address), "subject": string(m.Subject),
 		"sequence": m.Sequence, "count": m.Count, "first": m.First, "topics": names(m.Topics),
@@ -104,7 +104,7 @@ func names(topics Topics) []string {
 	return names
 }
 
-func TestFirst(t *testing.T) {
+func TestDirectHeadFirstExtension(t *testing.T) {
 	m := Message{Kind: DirectHead, Topic: []byte("c"), Address: []byte("p"), Subject: []byte("s"), Sequence: 9, First: 7}
 	var read Message
 	if err := read.Parse(Append(nil, &m)); err != nil || read.First != 7 || read.Sequence != 9 {

@@ -7,11 +7,11 @@ import (
 
 // A new subscriber to heads gets a HEAD for the earlier records, after the producer has had time to connect to it.
 // Subscribers that arrive close together share one HEAD.
-func TestHeadForNewcomers(t *testing.T) {
+func TestHeadForNewSubscribers(t *testing.T) {
 	begin := time.Unix(1000, 0)
 	p := NewProducer(begin, ProducerOptions{Address: "A", Topic: "letters"})
 	p.Subscribed(begin, Head.Prefix("letters"))
-	if p.Tick(begin); len(p.Drain()) != 0 || !p.Deadline().IsZero() || p.Welcomes() {
+	if p.Tick(begin); len(p.Drain()) != 0 || !p.Deadline().IsZero() || p.HeadPending() {
 		t.Error("a HEAD before the first record")
 	}
 	if _, err := p.Publish(begin, []byte("x")); err != nil {
@@ -35,14 +35,14 @@ func TestHeadForNewcomers(t *testing.T) {
 	} {
 		ms := func(n int) time.Time { return begin.Add(time.Duration(n) * time.Millisecond) }
 		for due := p.Deadline(); !due.After(ms(x.at)); due = p.Deadline() {
-			if p.Tick(due); p.Welcomes() {
+			if p.Tick(due); p.HeadPending() {
 				t.Errorf("%s: the previous HEAD was not sent", x.name)
 			}
 		}
 		for range 100 {
 			p.Subscribed(ms(x.at), x.prefix)
 		}
-		if p.Deadline() != ms(x.until) || p.Welcomes() != (x.until != 1000) {
+		if p.Deadline() != ms(x.until) || p.HeadPending() != (x.until != 1000) {
 			t.Errorf("%s: the HEAD is due at %v", x.name, p.Deadline())
 		}
 	}
@@ -56,7 +56,7 @@ func TestHeadForNewcomers(t *testing.T) {
 }
 
 // A new subscriber to fetches has missed the latest ones, so they are resent once. Fetches for other nodes are not.
-func TestFetchForNewcomers(t *testing.T) {
+func TestFetchIsResentForNewSubscribers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
 	c.Subscribe(now, "letters")

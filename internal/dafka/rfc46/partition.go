@@ -40,12 +40,12 @@ type cursor struct {
 	end  uint64 // One past the last that is known to exist.
 
 	// The in-flight fetch, if until is nonzero.
-	asked uint64    // First sequence, or the position at the last check.
-	until uint64    // One past the last sequence requested.
-	tries int       // Unanswered attempts, plus the current one.
-	sent  time.Time // Time of the last attempt.
-	due   time.Time // Time of the next check.
-	place int       // Index in fetcher.heap.
+	fetchFrom uint64    // First sequence, or the position at the last check.
+	fetchEnd  uint64    // One past the last sequence requested.
+	tries     int       // Unanswered attempts, plus the current one.
+	sent      time.Time // Time of the last attempt.
+	due       time.Time // Time of the next check.
+	heapIndex int       // Index in fetcher.heap.
 
 	// gone, if nonzero, is the lowest start offset reported by peers that no longer have the next record. goneSince
 	// and goneAt are the times of the first and the latest report.
@@ -61,17 +61,17 @@ func (c *cursor) is(subject, address []byte) bool {
 	return string(address) == c.Address && string(subject) == c.Subject
 }
 
-// exists records that the given sequence number has been published.
-func (c *cursor) exists(sequence uint64) { c.end = max(c.end, sequence+1) }
+// markPublished records that the given sequence number has been published.
+func (c *cursor) markPublished(sequence uint64) { c.end = max(c.end, sequence+1) }
 
 // fetcher fetches the records that cursors are missing, with retries.
 type fetcher struct {
 	self     []byte // The requester's address.
 	retry    time.Duration
 	maxRetry time.Duration
-	// patience is how long to wait for a record that was reported as deleted before skipping it.
-	patience time.Duration
-	chunk    uint64
+	// skipTimeout is how long to wait for a record that was reported as deleted before skipping it.
+	skipTimeout time.Duration
+	chunk       uint64
 
 	heap  []*cursor // Fetching cursors, as a min-heap by due.
 	sends []Send
@@ -85,13 +85,13 @@ const chunkSize = 100_000
 // failed before any store had them.
 const maxTries = 12
 
-func newFetcher(self string, retry, maxRetry, patience time.Duration, chunk int) fetcher {
-	f := fetcher{self: []byte(self), retry: orSpan(retry, time.Second), patience: patience, chunk: uint64(orDefault(chunk, chunkSize))}
-	f.maxRetry = max(orSpan(maxRetry, 8*time.Second), f.retry)
+func newFetcher(self string, retry, maxRetry, skipTimeout time.Duration, chunk int) fetcher {
+	f := fetcher{self: []byte(self), retry: orDuration(retry, time.Second), skipTimeout: skipTimeout, chunk: uint64(orDefault(chunk, chunkSize))}
+	f.maxRetry = max(orDuration(maxRetry, 8*time.Second), f.retry)
 	return f
 }
 
-func orSpan(d, otherwise time.Duration) time.Duration {
+func orDuration(d, otherwise time.Duration) time.Duration {
 	if d == 0 {
 		return otherwise
 	}
@@ -105,9 +105,9 @@ func orDefault(n, otherwise int) int {
 	return n
 }
 
-// want starts a fetch if c is missing records and has none in flight.
-func (f *fetcher) want(now time.Time, c *cursor) {
-	if c.until == 0 && c.next < c.end {
+// fetchIfMissing starts a fetch if c is missing records and has none in flight.
+func (f *fetcher) fetchIfMissing(now time.Time, c *cursor) {
+	if c.fetchEnd == 0 && c.next < c.end {
 		f.fetch(now, c)
 	}
 }
@@ -118,31 +118,31 @@ func (f *fetcher) fetch(now time.Time, c *cursor) {
 		Kind: Fetch, Topic: c.address, Address: f.self, Subject: c.subject, Sequence: c.next, Count: uint32(count),
 	}})
 	wait := min(f.retry<<min(c.tries, 16), f.maxRetry)
-	fresh := c.until == 0
-	c.asked, c.until, c.tries, c.sent, c.due = c.next, c.next+count, c.tries+1, now, now.Add(wait)
-	if until := c.goneSince.Add(f.patience); c.gone > c.next && until.After(now) && until.Before(c.due) {
+	fresh := c.fetchEnd == 0
+	c.fetchFrom, c.fetchEnd, c.tries, c.sent, c.due = c.next, c.next+count, c.tries+1, now, now.Add(wait)
+	if until := c.goneSince.Add(f.skipTimeout); c.gone > c.next && until.After(now) && until.Before(c.due) {
 		c.due = until
 	}
 	if fresh {
-		c.place = len(f.heap)
+		c.heapIndex = len(f.heap)
 		f.heap = append(f.heap, c)
 	}
-	f.fix(c.place)
+	f.fix(c.heapIndex)
 }
 
-// later schedules a fetch for c after the retry backoff, unless the records arrive first.
-func (f *fetcher) later(now time.Time, c *cursor) {
-	f.rest(c)
-	c.asked, c.until, c.sent, c.due, c.place = c.next, c.next+1, now, now.Add(f.retry), len(f.heap)
+// scheduleFetch schedules a fetch for c after the retry backoff, unless the records arrive first.
+func (f *fetcher) scheduleFetch(now time.Time, c *cursor) {
+	f.stopFetch(c)
+	c.fetchFrom, c.fetchEnd, c.sent, c.due, c.heapIndex = c.next, c.next+1, now, now.Add(f.retry), len(f.heap)
 	f.heap = append(f.heap, c)
-	f.fix(c.place)
+	f.fix(c.heapIndex)
 }
 
-// took advances c past the record at c.next.
-func (f *fetcher) took(now time.Time, c *cursor) {
+// advance advances c past the record at c.next.
+func (f *fetcher) advance(now time.Time, c *cursor) {
 	c.next++
 	c.end = max(c.end, c.next)
-	if c.until != 0 {
+	if c.fetchEnd != 0 {
 		f.proceed(now, c)
 	}
 }
@@ -152,23 +152,23 @@ func (f *fetcher) proceed(now time.Time, c *cursor) {
 	c.gone = 0
 	switch {
 	case c.next >= c.end:
-		f.rest(c)
-	case c.next >= c.until:
+		f.stopFetch(c)
+	case c.next >= c.fetchEnd:
 		c.tries = 0
 		f.fetch(now, c)
 	}
 }
 
-// rest ends c's fetch.
-func (f *fetcher) rest(c *cursor) {
-	if c.until == 0 {
+// stopFetch ends c's fetch.
+func (f *fetcher) stopFetch(c *cursor) {
+	if c.fetchEnd == 0 {
 		return
 	}
-	c.until, c.tries, c.gone = 0, 0, 0
+	c.fetchEnd, c.tries, c.gone = 0, 0, 0
 	last := len(f.heap) - 1
-	at := c.place
+	at := c.heapIndex
 	f.heap[at] = f.heap[last]
-	f.heap[at].place = at
+	f.heap[at].heapIndex = at
 	f.heap[last] = nil
 	f.heap = f.heap[:last]
 	if at < last {
@@ -176,49 +176,49 @@ func (f *fetcher) rest(c *cursor) {
 	}
 }
 
-// hasIt handles a store's report that it has c.next by shortening c's backoff to the initial value.
-func (f *fetcher) hasIt(c *cursor) {
-	if c.until != 0 {
-		f.hurry(c, c.sent.Add(f.retry))
+// resetBackoff handles a store's report that it has c.next by shortening c's backoff to the initial value.
+func (f *fetcher) resetBackoff(c *cursor) {
+	if c.fetchEnd != 0 {
+		f.rescheduleEarlier(c, c.sent.Add(f.retry))
 	}
 }
 
-// listens handles a subscription to prefix on the publisher. A newly connected subscriber to fetches has missed
+// resendForSubscriber handles a subscription to prefix on the publisher. A newly connected subscriber to fetches has missed
 // those just sent, so they are resent once.
-func (f *fetcher) listens(prefix []byte) {
-	if len(prefix) == 0 || Kind(prefix[0]) != Fetch || len(f.heap) > maxHurried {
+func (f *fetcher) resendForSubscriber(prefix []byte) {
+	if len(prefix) == 0 || Kind(prefix[0]) != Fetch || len(f.heap) > maxResentFetches {
 		return
 	}
 	for _, c := range slices.Clone(f.heap) {
 		if c.tries == 1 && bytes.HasPrefix(c.address, prefix[1:]) {
-			f.hurry(c, c.sent.Add(welcomeInterval))
+			f.rescheduleEarlier(c, c.sent.Add(resendDelay))
 		}
 	}
 }
 
-// welcomeInterval is the minimum delay before a fetch is resent for a new subscriber.
-const welcomeInterval = 10 * time.Millisecond
+// resendDelay is the minimum delay before a fetch is resent for a new subscriber.
+const resendDelay = 10 * time.Millisecond
 
-// maxHurried bounds the work that a subscription can cause. With more fetches in flight, the regular retries
+// maxResentFetches bounds the work that a subscription can cause. With more fetches in flight, the regular retries
 // suffice.
-const maxHurried = 1024
+const maxResentFetches = 1024
 
-// isGone records that a peer no longer has any record before first.
-func (f *fetcher) isGone(now time.Time, c *cursor, first uint64) {
-	if c.until == 0 {
+// recordDeleted records that a peer no longer has any record before first.
+func (f *fetcher) recordDeleted(now time.Time, c *cursor, first uint64) {
+	if c.fetchEnd == 0 {
 		return // No fetch is in flight, so the response is stale.
 	}
 	if c.gone == 0 {
 		c.gone, c.goneSince = first, now
 	}
 	c.gone, c.goneAt = min(c.gone, first), now
-	f.hurry(c, c.goneSince.Add(f.patience))
+	f.rescheduleEarlier(c, c.goneSince.Add(f.skipTimeout))
 }
 
-func (f *fetcher) hurry(c *cursor, due time.Time) {
+func (f *fetcher) rescheduleEarlier(c *cursor, due time.Time) {
 	if due.Before(c.due) {
 		c.due = due
-		f.fix(c.place)
+		f.fix(c.heapIndex)
 	}
 }
 
@@ -228,31 +228,31 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 	for len(f.heap) > 0 && !f.heap[0].due.After(now) {
 		c := f.heap[0]
 		switch {
-		case c.next > c.asked: // Slow, but making progress.
-			c.asked, c.tries, c.due = c.next, 1, now.Add(f.retry)
+		case c.next > c.fetchFrom: // Slow, but making progress.
+			c.fetchFrom, c.tries, c.due = c.next, 1, now.Add(f.retry)
 			f.fix(0)
-		case f.skips(now, c):
+		case f.shouldSkip(now, c):
 			skip(c, c.gone)
 			c.end, c.tries = max(c.end, c.next), 0
 			if c.gone = 0; c.next >= c.end {
-				f.rest(c)
+				f.stopFetch(c)
 			} else {
 				f.fetch(now, c)
 			}
 		case c.tries >= maxTries:
 			c.end = c.next
-			f.rest(c)
+			f.stopFetch(c)
 		default:
 			f.fetch(now, c)
 		}
 	}
 }
 
-// skips reports whether c.next has been unavailable for the whole timeout and the latest fetch was also answered
+// shouldSkip reports whether c.next has been unavailable for the whole timeout and the latest fetch was also answered
 // with a report of its deletion. One early report is not enough: its sender may have been misidentified or may have
 // left.
-func (f *fetcher) skips(now time.Time, c *cursor) bool {
-	return c.gone > c.next && !now.Before(c.goneSince.Add(f.patience)) && !c.goneAt.Before(c.sent)
+func (f *fetcher) shouldSkip(now time.Time, c *cursor) bool {
+	return c.gone > c.next && !now.Before(c.goneSince.Add(f.skipTimeout)) && !c.goneAt.Before(c.sent)
 }
 
 // deadline returns when tick must next be called, or zero.
@@ -286,11 +286,11 @@ func (f *fetcher) fix(i int) {
 func (f *fetcher) swap(i, j int) {
 	h := f.heap
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i, j
+	h[i].heapIndex, h[j].heapIndex = i, j
 }
 
-// sooner is the earlier of two deadlines, where zero means never.
-func sooner(a, b time.Time) time.Time {
+// earlier is the earlier of two deadlines, where zero means never.
+func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
 	}

@@ -51,8 +51,8 @@ const sweepInterval = time.Second
 
 // NewPeers returns the peers of a node that is about to send its first beacon.
 func NewPeers(now time.Time, o PeersOptions) *Peers {
-	o.Interval = orSpan(o.Interval, time.Second)
-	o.Timeout = orSpan(o.Timeout, 4*time.Second)
+	o.Interval = orDuration(o.Interval, time.Second)
+	o.Timeout = orDuration(o.Timeout, 4*time.Second)
 	o.MaxPeers = orDefault(o.MaxPeers, 4096)
 	return &Peers{o: o, known: map[string]*peerState{}, beaconAt: now, sweepAt: now.Add(sweepInterval)}
 }
@@ -104,7 +104,7 @@ func (p *Peers) Tick(now time.Time) {
 func byEndpoint(a, b Peer) int { return strings.Compare(a.Endpoint, b.Endpoint) }
 
 // Deadline returns when Tick must next be called.
-func (p *Peers) Deadline() time.Time { return sooner(p.beaconAt, p.sweepAt) }
+func (p *Peers) Deadline() time.Time { return earlier(p.beaconAt, p.sweepAt) }
 
 // Drain returns the pending effects. The driver applies Disconnect before Connect. They are valid until the next
 // method call.

@@ -36,8 +36,8 @@ type ProducerOptions struct {
 	TerminateUnacked bool
 	// MaxRecords and MaxBytes limit the buffer (defaults: one million and 256 MiB).
 	MaxRecords, MaxBytes int
-	// MaxAskers limits concurrent fetch requests (default 1024).
-	MaxAskers int
+	// MaxRequesters limits concurrent fetch requests (default 1024).
+	MaxRequesters int
 	// Resume is the saved state of an earlier incarnation with the same address.
 	Resume *ProducerState
 }
@@ -59,18 +59,18 @@ type ProducerState struct {
 //
 // Outgoing messages accumulate until [Producer.Drain].
 type Producer struct {
-	o       ProducerOptions
-	topic   []byte
-	address []byte
-	kept    ring
-	acks    []storeAck
-	headAt  time.Time
-	toldAt  time.Time // Time of the last HEAD, or of the first record.
-	// welcomes is set if a new subscriber is waiting for the HEAD at headAt.
-	welcomes bool
-	ending   bool
-	asks     questions
-	sends    []Send
+	o          ProducerOptions
+	topic      []byte
+	address    []byte
+	unacked    ring
+	acks       []storeAck
+	headAt     time.Time
+	lastHeadAt time.Time // Time of the last HEAD, or of the first record.
+	// headPending is set if a new subscriber is waiting for the HEAD at headAt.
+	headPending bool
+	ending      bool
+	fetches     fetchQueue
+	sends       []Send
 }
 
 // storeAck is what a store has acknowledged.
@@ -90,7 +90,7 @@ func NewProducer(now time.Time, o ProducerOptions) *Producer {
 	o.MinAcks = max(orDefault(o.MinAcks, 1), NoAcks)
 	o.MaxRecords = orDefault(o.MaxRecords, 1_000_000)
 	o.MaxBytes = orDefault(o.MaxBytes, 256<<20)
-	p := &Producer{o: o, topic: []byte(o.Topic), address: []byte(o.Address), asks: newQuestions(orDefault(o.MaxAskers, 1024))}
+	p := &Producer{o: o, topic: []byte(o.Topic), address: []byte(o.Address), fetches: newFetchQueue(orDefault(o.MaxRequesters, 1024))}
 	if o.Resume != nil {
 		p.resume(now)
 	}
@@ -98,13 +98,13 @@ func NewProducer(now time.Time, o ProducerOptions) *Producer {
 }
 
 func (p *Producer) resume(now time.Time) {
-	p.kept.first = p.o.Resume.First
+	p.unacked.first = p.o.Resume.First
 	for _, content := range p.o.Resume.Contents {
-		p.kept.push(content)
+		p.unacked.push(content)
 	}
 	p.o.Resume = nil
-	if p.kept.end() > 0 {
-		p.toldAt, p.headAt = now, now
+	if p.unacked.end() > 0 {
+		p.lastHeadAt, p.headAt = now, now
 	}
 }
 
@@ -121,25 +121,25 @@ func (p *Producer) Publish(now time.Time, content []byte) (uint64, error) {
 		if p.o.MinAcks != NoAcks {
 			return 0, ErrFull
 		}
-		p.kept.drop(1)
+		p.unacked.drop(1)
 	}
-	sequence := p.kept.end()
-	p.kept.push(content)
+	sequence := p.unacked.end()
+	p.unacked.push(content)
 	p.sends = append(p.sends, p.record(Record, p.topic, sequence))
 	if sequence == 0 {
-		p.toldAt, p.headAt = now, now.Add(p.o.HeadInterval)
+		p.lastHeadAt, p.headAt = now, now.Add(p.o.HeadInterval)
 	}
 	return sequence, nil
 }
 
 func (p *Producer) full(more int) bool {
-	return p.kept.len() >= p.o.MaxRecords || p.kept.bytes+more > p.o.MaxBytes && p.kept.len() > 0
+	return p.unacked.len() >= p.o.MaxRecords || p.unacked.bytes+more > p.o.MaxBytes && p.unacked.len() > 0
 }
 
 func (p *Producer) record(kind Kind, topic []byte, sequence uint64) Send {
 	return Send{
 		Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: sequence},
-		Content: p.kept.at(sequence),
+		Content: p.unacked.at(sequence),
 	}
 }
 
@@ -148,7 +148,7 @@ func (p *Producer) Handle(m *Message, from string) {
 	switch {
 	case string(m.Topic) != p.o.Address:
 	case m.Kind == Ack && string(m.Subject) == p.o.Topic:
-		p.ack(from, min(m.Sequence+1, p.kept.end()))
+		p.ack(from, min(m.Sequence+1, p.unacked.end()))
 	case m.Kind == Fetch && string(m.Subject) == p.o.Topic:
 		p.fetch(m)
 	}
@@ -177,14 +177,14 @@ func (p *Producer) ack(from string, end uint64) {
 }
 
 func (p *Producer) release(end uint64) {
-	if end > p.kept.first {
-		p.kept.drop(int(end - p.kept.first))
+	if end > p.unacked.first {
+		p.unacked.drop(int(end - p.unacked.first))
 	}
 }
 
-// Gone discards the acknowledgements of a store that left, so that it does not count twice if it returns under
+// StoreLeft discards the acknowledgements of a store that left, so that it does not count twice if it returns under
 // another address.
-func (p *Producer) Gone(store string) {
+func (p *Producer) StoreLeft(store string) {
 	p.acks = slices.DeleteFunc(p.acks, func(a storeAck) bool { return a.store == store })
 }
 
@@ -192,37 +192,37 @@ func (p *Producer) Gone(store string) {
 // buffered sequence. A store that joins after all others are gone can start there.
 func (p *Producer) fetch(m *Message) {
 	switch {
-	case m.Sequence < p.kept.first:
+	case m.Sequence < p.unacked.first:
 		head := p.head(DirectHead, slices.Clone(m.Address))
-		head.First = p.kept.first
+		head.First = p.unacked.first
 		p.sends = append(p.sends, head)
-	case m.Sequence < p.kept.end() && m.Count > 0:
-		p.asks.ask(m.Address, 0, m.Sequence, m.Sequence+uint64(m.Count))
+	case m.Sequence < p.unacked.end() && m.Count > 0:
+		p.fetches.add(m.Address, 0, m.Sequence, m.Sequence+uint64(m.Count))
 	}
 }
 
 // Serve responds to fetches with at most limit records and reports whether work remains. The caller paces its calls
 // to the rate at which subscribers read.
-func (p *Producer) Serve(most int) bool {
+func (p *Producer) Serve(limit int) bool {
 	const turn = 256 // Records per requester per turn.
-	for most > 0 {
-		q := p.asks.pick()
+	for limit > 0 {
+		q := p.fetches.pick()
 		if q == nil {
 			return false
 		}
-		if q.next < p.kept.first { // Stores have it by now.
-			p.asks.drop(q)
+		if q.next < p.unacked.first { // Stores have it by now.
+			p.fetches.drop(q)
 			continue
 		}
-		end := min(q.end, p.kept.end(), q.next+uint64(min(most, turn)))
+		end := min(q.end, p.unacked.end(), q.next+uint64(min(limit, turn)))
 		for ; q.next < end; q.next++ {
-			p.sends = append(p.sends, p.record(DirectRecord, q.asker, q.next))
-			most--
+			p.sends = append(p.sends, p.record(DirectRecord, q.requester, q.next))
+			limit--
 		}
-		p.asks.pass()
-		p.answered(q)
+		p.fetches.advance()
+		p.finishIfServed(q)
 	}
-	return p.asks.pick() != nil
+	return p.fetches.pick() != nil
 }
 
 // Unserved requeues messages from Serve that could not be sent to a slow subscriber.
@@ -232,10 +232,10 @@ func (p *Producer) Unserved(sends []Send) {
 		if s.Kind != DirectRecord {
 			continue // A head is sent again after the records, or periodically.
 		}
-		q := p.asks.known[asked{string(s.Topic), 0}]
+		q := p.fetches.known[requestKey{string(s.Topic), 0}]
 		switch {
 		case q == nil:
-			p.asks.ask(s.Topic, 0, s.Sequence, s.Sequence+1)
+			p.fetches.add(s.Topic, 0, s.Sequence, s.Sequence+1)
 		case s.Sequence < q.next:
 			q.next = s.Sequence
 		case s.Sequence == q.end:
@@ -244,20 +244,20 @@ func (p *Producer) Unserved(sends []Send) {
 	}
 }
 
-// answered removes a request if it is fully served. It sends a head if more records exist, because a C consumer
+// finishIfServed removes a request if it is fully served. It sends a head if more records exist, because a C consumer
 // would not fetch them otherwise.
-func (p *Producer) answered(q *question) {
-	if q.next < q.end && q.next < p.kept.end() {
+func (p *Producer) finishIfServed(q *fetchRequest) {
+	if q.next < q.end && q.next < p.unacked.end() {
 		return
 	}
-	p.asks.drop(q)
-	if q.next < p.kept.end() {
-		p.sends = append(p.sends, p.head(DirectHead, q.asker))
+	p.fetches.drop(q)
+	if q.next < p.unacked.end() {
+		p.sends = append(p.sends, p.head(DirectHead, q.requester))
 	}
 }
 
 func (p *Producer) head(kind Kind, topic []byte) Send {
-	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: p.kept.end() - 1}}
+	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: p.unacked.end() - 1}}
 }
 
 // Tick sends a HEAD if one is due.
@@ -266,12 +266,12 @@ func (p *Producer) Tick(now time.Time) {
 		return
 	}
 	p.sends = append(p.sends, p.head(Head, p.topic))
-	p.toldAt, p.headAt, p.welcomes = now, now.Add(p.o.HeadInterval), false
+	p.lastHeadAt, p.headAt, p.headPending = now, now.Add(p.o.HeadInterval), false
 }
 
-// welcomeDelay is the delay between a subscription to heads and the HEAD sent for it. It gives the producer time to
+// newSubscriberHeadDelay is the delay between a subscription to heads and the HEAD sent for it. It gives the producer time to
 // connect to the subscriber, because a C consumer fetches only once per HEAD.
-const welcomeDelay = 100 * time.Millisecond
+const newSubscriberHeadDelay = 100 * time.Millisecond
 
 // Subscribed handles a subscription to prefix on the producer's publisher. A new subscriber to heads has missed
 // earlier records, so the next HEAD is rescheduled to follow shortly. Subscribers that arrive close together share
@@ -280,14 +280,14 @@ func (p *Producer) Subscribed(now time.Time, prefix []byte) {
 	if p.headAt.IsZero() || len(prefix) == 0 || Kind(prefix[0]) != Head || !bytes.HasPrefix(p.topic, prefix[1:]) {
 		return
 	}
-	at := now.Add(min(welcomeDelay, p.o.HeadInterval))
-	if at.Before(p.headAt) || !at.After(p.toldAt.Add(2*p.o.HeadInterval)) {
-		p.headAt, p.welcomes = at, true
+	at := now.Add(min(newSubscriberHeadDelay, p.o.HeadInterval))
+	if at.Before(p.headAt) || !at.After(p.lastHeadAt.Add(2*p.o.HeadInterval)) {
+		p.headAt, p.headPending = at, true
 	}
 }
 
-// Welcomes reports whether new subscribers are waiting for a HEAD.
-func (p *Producer) Welcomes() bool { return p.welcomes }
+// HeadPending reports whether new subscribers are waiting for a HEAD.
+func (p *Producer) HeadPending() bool { return p.headPending }
 
 // Deadline returns when Tick must next be called, or zero.
 func (p *Producer) Deadline() time.Time { return p.headAt }
@@ -305,14 +305,14 @@ func (p *Producer) Terminate() { p.ending = true }
 // Done reports whether the producer is terminated and need not wait for acknowledgements. A producer that needs no
 // store never waits.
 func (p *Producer) Done() bool {
-	return p.ending && (p.kept.len() == 0 || p.o.TerminateUnacked || p.o.MinAcks == NoAcks)
+	return p.ending && (p.unacked.len() == 0 || p.o.TerminateUnacked || p.o.MinAcks == NoAcks)
 }
 
 // First returns the first buffered sequence number, or Next if the buffer is empty.
-func (p *Producer) First() uint64 { return p.kept.first }
+func (p *Producer) First() uint64 { return p.unacked.first }
 
 // Next returns the sequence number of the next record.
-func (p *Producer) Next() uint64 { return p.kept.end() }
+func (p *Producer) Next() uint64 { return p.unacked.end() }
 
 // Unacked returns the number and size of the buffered records.
-func (p *Producer) Unacked() (records, bytes int) { return p.kept.len(), p.kept.bytes }
+func (p *Producer) Unacked() (records, bytes int) { return p.unacked.len(), p.unacked.bytes }

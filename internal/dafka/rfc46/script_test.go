@@ -10,9 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var morning = time.UnixMilli(1_700_000_000_000)
+var startTime = time.UnixMilli(1_700_000_000_000)
 
-func after(d time.Duration) time.Time { return morning.Add(d) }
+func after(d time.Duration) time.Time { return startTime.Add(d) }
 
 // show formats a message on one line.
 func show(s *Send) string {
@@ -62,8 +62,8 @@ func record(kind Kind, topic, producer, subject string, sequence uint64) *Messag
 	return &Message{Kind: kind, Topic: []byte(topic), Address: []byte(producer), Subject: []byte(subject), Sequence: sequence}
 }
 
-func fetch(producer, asker, subject string, first uint64, count uint32) *Message {
-	return &Message{Kind: Fetch, Topic: []byte(producer), Address: []byte(asker), Subject: []byte(subject), Sequence: first, Count: count}
+func fetch(producer, requester, subject string, first uint64, count uint32) *Message {
+	return &Message{Kind: Fetch, Topic: []byte(producer), Address: []byte(requester), Subject: []byte(subject), Sequence: first, Count: count}
 }
 
 func ack(producer, subject string, sequence uint64) *Message {
@@ -85,7 +85,7 @@ func newConsumerTest(t *testing.T, o ConsumerOptions) consumerTest {
 	return consumerTest{t, NewConsumer(o)}
 }
 
-func (c consumerTest) does(want ...string) {
+func (c consumerTest) expectEffects(want ...string) {
 	c.t.Helper()
 	out := c.Drain()
 	got := showAll(out.Sends)
@@ -99,52 +99,52 @@ func (c consumerTest) does(want ...string) {
 }
 
 // receive delivers a message whose content is its sequence number.
-func (c consumerTest) comes(at time.Duration, m *Message) {
+func (c consumerTest) receive(at time.Duration, m *Message) {
 	c.Handle(after(at), m, fmt.Append(nil, m.Sequence), "")
 }
 
 // These are scenarios 1 to 5 of the C project's feature files.
 func TestConsumerFeatures(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
-	c.comes(0, storeHello("C", "S"))
-	c.does(`W S from C []`)
+	c.receive(0, storeHello("C", "S"))
+	c.expectEffects(`W S from C []`)
 
 	c = newConsumerTest(t, ConsumerOptions{Reset: Earliest})
-	c.Subscribe(morning, "hello")
-	c.does(`G hello from C`)
-	c.comes(0, storeHello("C", "S"))
-	c.does(`W S from C ["hello"]`)
+	c.Subscribe(startTime, "hello")
+	c.expectEffects(`G hello from C`)
+	c.receive(0, storeHello("C", "S"))
+	c.expectEffects(`W S from C ["hello"]`)
 	c.Subscribed([]byte("WS"))
-	c.does(`W S from C ["hello"]`)
+	c.expectEffects(`W S from C ["hello"]`)
 	c.Subscribed([]byte("LS"))
 	c.Subscribed([]byte("W"))
 	c.Subscribed(nil)
-	c.does()
+	c.expectEffects()
 
-	c.comes(0, record(Record, "hello", "P", "hello", 1))
-	c.does(`F P from C hello 0 +100000`)
-	c.comes(0, record(Record, "hello", "P", "hello", 0))
-	c.does(`deliver hello/P 0 "0"`)
+	c.receive(0, record(Record, "hello", "P", "hello", 1))
+	c.expectEffects(`F P from C hello 0 +100000`)
+	c.receive(0, record(Record, "hello", "P", "hello", 0))
+	c.expectEffects(`deliver hello/P 0 "0"`)
 
 	c = newConsumerTest(t, ConsumerOptions{})
-	c.Subscribe(morning, "hello")
-	c.does()
-	c.comes(0, storeHello("C", "S"))
-	c.does(`W S from C []`)
-	c.comes(0, record(Record, "hello", "P", "hello", 2))
-	c.does(`deliver hello/P 2 "2"`)
-	c.comes(0, storeHello("C", "S"))
-	c.does(`W S from C ["hello"]`) // So that it gets the rest if the producer fails.
+	c.Subscribe(startTime, "hello")
+	c.expectEffects()
+	c.receive(0, storeHello("C", "S"))
+	c.expectEffects(`W S from C []`)
+	c.receive(0, record(Record, "hello", "P", "hello", 2))
+	c.expectEffects(`deliver hello/P 2 "2"`)
+	c.receive(0, storeHello("C", "S"))
+	c.expectEffects(`W S from C ["hello"]`) // So that it gets the rest if the producer fails.
 }
 
 // These are scenarios 6 and 7 of the C project's feature files.
 func TestProducerFeatures(t *testing.T) {
-	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "hello", HeadInterval: 100 * time.Millisecond, TerminateUnacked: true})
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "hello", HeadInterval: 100 * time.Millisecond, TerminateUnacked: true})
 	p.Tick(after(time.Hour))
 	if d := p.Deadline(); !d.IsZero() {
 		t.Errorf("a head is due at %v, before the first record", d)
 	}
-	if _, err := p.Publish(morning, []byte("one")); err != nil {
+	if _, err := p.Publish(startTime, []byte("one")); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, showAll(p.Drain()), `M hello from P hello 0 "one"`)
@@ -170,7 +170,7 @@ func TestProducerFeatures(t *testing.T) {
 	if !p.Done() {
 		t.Error("not done although it may leave records unacknowledged")
 	}
-	if _, err := p.Publish(morning, nil); err != ErrTerminated {
+	if _, err := p.Publish(startTime, nil); err != ErrTerminated {
 		t.Errorf("published after the end: %v", err)
 	}
 }
@@ -178,11 +178,11 @@ func TestProducerFeatures(t *testing.T) {
 // This is the C implementation's test of unacknowledged records, with the contents checked too.
 func TestUnacked(t *testing.T) {
 	const million = 1_000_000
-	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 2 * million})
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 2 * million})
 	publish := func(n int) {
 		t.Helper()
 		for range n {
-			if _, err := p.Publish(morning, fmt.Append(nil, p.Next())); err != nil {
+			if _, err := p.Publish(startTime, fmt.Append(nil, p.Next())); err != nil {
 				t.Fatal(err)
 			}
 			p.Drain()
@@ -238,9 +238,9 @@ func TestUnacked(t *testing.T) {
 
 // A producer handles fetches past its last record and for other partitions.
 func TestProducerFetch(t *testing.T) {
-	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MaxAskers: 2})
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MaxRequesters: 2})
 	for i := range 1000 {
-		if _, err := p.Publish(morning, fmt.Append(nil, i)); err != nil {
+		if _, err := p.Publish(startTime, fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -302,10 +302,10 @@ func TestProducerFetch(t *testing.T) {
 }
 
 func TestBackPressure(t *testing.T) {
-	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 3, MaxBytes: 10})
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 3, MaxBytes: 10})
 	f := func(content string, want error) {
 		t.Helper()
-		if _, err := p.Publish(morning, []byte(content)); err != want {
+		if _, err := p.Publish(startTime, []byte(content)); err != want {
 			t.Errorf("%q: %v, want %v", content, err, want)
 		}
 	}
@@ -322,7 +322,7 @@ func TestBackPressure(t *testing.T) {
 		t.Errorf("keeps %d to %d", p.First(), p.Next())
 	}
 
-	p = NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MinAcks: NoAcks, MaxRecords: 3, MaxBytes: 10})
+	p = NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MinAcks: NoAcks, MaxRecords: 3, MaxBytes: 10})
 	for range 10 {
 		f("1234", nil)
 	}
@@ -337,9 +337,9 @@ func TestBackPressure(t *testing.T) {
 
 // Records are kept until MinAcks distinct stores have acknowledged them.
 func TestMinAcks(t *testing.T) {
-	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", MinAcks: 2})
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MinAcks: 2})
 	for range 10 {
-		if _, err := p.Publish(morning, nil); err != nil {
+		if _, err := p.Publish(startTime, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -356,7 +356,7 @@ func TestMinAcks(t *testing.T) {
 	f("S3", 4, 5)
 	f("S2", 99, 6)
 	f("S2", 7, 6)
-	p.Gone("S2")
+	p.StoreLeft("S2")
 	f("S4", 6, 6) // S1 has 5, S4 has 6.
 	f("S2", 6, 7)
 	p.Terminate()
@@ -371,20 +371,20 @@ func TestMinAcks(t *testing.T) {
 }
 
 func TestResume(t *testing.T) {
-	p := NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{First: 7, Contents: [][]byte{[]byte("7"), []byte("8")}}})
-	if d := p.Deadline(); !d.Equal(morning) {
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{First: 7, Contents: [][]byte{[]byte("7"), []byte("8")}}})
+	if d := p.Deadline(); !d.Equal(startTime) {
 		t.Errorf("the head is due at %v", d)
 	}
-	p.Tick(morning)
+	p.Tick(startTime)
 	expect(t, showAll(p.Drain()), `H t from P t 8`)
-	if n, err := p.Publish(morning, []byte("9")); n != 9 || err != nil {
+	if n, err := p.Publish(startTime, []byte("9")); n != 9 || err != nil {
 		t.Errorf("published as %d, %v", n, err)
 	}
 	p.Handle(fetch("P", "S", "t", 7, 100), "S")
 	p.Serve(100)
 	expect(t, showAll(p.Drain()), `M t from P t 9 "9"`, `D S from P t 7 "7"`, `D S from P t 8 "8"`, `D S from P t 9 "9"`)
 
-	p = NewProducer(morning, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{}})
+	p = NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{}})
 	if d := p.Deadline(); !d.IsZero() {
 		t.Errorf("a head is due at %v, although there are no records", d)
 	}

@@ -13,44 +13,44 @@ import (
 // messages when its queue is full, and loses all queued messages when it breaks. A tower, while it is up, announces
 // nodes to each other.
 
-type world struct {
-	tally
+type simulation struct {
+	eventCounts
 	t    testing.TB
 	seed uint64
 	rng  *rand.Rand
 	now  time.Time
 
-	nodes []*node  // The running nodes.
-	free  []string // Endpoints that stopped nodes have freed for reuse.
-	lanes []*lane
-	tower bool
+	nodes       []*node  // The running nodes.
+	free        []string // Endpoints that stopped nodes have freed for reuse.
+	connections []*connection
+	tower       bool
 	// faultsStopped is set once no more faults are injected.
-	quiet  bool
-	lives  int // A counter for node names.
-	space  int // The queue limit of a connection, in messages.
-	frames []byte
+	faultsStopped bool
+	nodeCount     int // A counter for node names.
+	queueLimit    int // The queue limit of a connection, in messages.
+	frames        []byte
 
-	stores    []*store
-	producers []*producer
-	consumers []*consumer
-	truth     map[Partition][]string // What was published.
-	trimmed   map[Partition]uint64   // The highest log start offset that any store has had.
-	topics    []string
-	minAcks   int
-	retention bool
+	stores           []*store
+	producers        []*producer
+	consumers        []*consumer
+	publishedRecords map[Partition][]string // What was published.
+	trimmed          map[Partition]uint64   // The highest log start offset that any store has had.
+	topics           []string
+	minAcks          int
+	retention        bool
 	// loss is the probability that a message is lost, in thousandths.
 	loss int
 }
 
 // node is what all roles have in common.
 type node struct {
-	w        *world
-	address  string
-	endpoint string
-	peers    *Peers
-	lanes    map[string]*lane // Its subscriber connections, by endpoint.
-	stalled  bool             // It does not read at present.
-	prefixes func() [][]byte
+	w           *simulation
+	address     string
+	endpoint    string
+	peers       *Peers
+	connections map[string]*connection // Its subscriber connections, by endpoint.
+	stalled     bool                   // It does not read at present.
+	prefixes    func() [][]byte
 	// subscribed is nil for nodes that do not see subscriptions.
 	subscribed func(prefix []byte)
 	handle     func(m *Message, content []byte, from string)
@@ -60,27 +60,27 @@ type node struct {
 }
 
 // connection links the subscriber to with the publisher from at an endpoint.
-type lane struct {
+type connection struct {
 	to       *node
 	endpoint string
 	peer     string // The publisher's address according to its beacon.
 	from     *node  // Nil while there is no connection.
-	letters  []letter
+	queue    []queuedMessage
 }
 
-type letter struct{ frame, content []byte }
+type queuedMessage struct{ frame, content []byte }
 
-func (w *world) fatalf(format string, args ...any) {
+func (w *simulation) fatalf(format string, args ...any) {
 	w.t.Helper()
 	w.t.Fatalf("seed %d: %s", w.seed, fmt.Sprintf(format, args...))
 }
 
 // shouldFail returns true one time in n, while faults are injected.
-func (w *world) disaster(n int) bool { return !w.quiet && w.rng.IntN(n) == 0 }
+func (w *simulation) shouldFail(n int) bool { return !w.faultsStopped && w.rng.IntN(n) == 0 }
 
-func (w *world) newNode(kind, address string) *node {
-	w.lives++
-	n := &node{w: w, address: address, endpoint: fmt.Sprintf("tcp://%s-%d:1", kind, w.lives), lanes: map[string]*lane{}}
+func (w *simulation) newNode(kind, address string) *node {
+	w.nodeCount++
+	n := &node{w: w, address: address, endpoint: fmt.Sprintf("tcp://%s-%d:1", kind, w.nodeCount), connections: map[string]*connection{}}
 	if len(w.free) > 0 && w.rng.IntN(2) == 0 {
 		at := w.rng.IntN(len(w.free))
 		n.endpoint = w.free[at]
@@ -93,18 +93,18 @@ func (w *world) newNode(kind, address string) *node {
 }
 
 // kill stops a node without notifying its peers.
-func (w *world) kill(n *node) {
+func (w *simulation) kill(n *node) {
 	w.nodes = slices.DeleteFunc(w.nodes, func(o *node) bool { return o == n })
 	w.free = append(w.free, n.endpoint)
-	w.lanes = slices.DeleteFunc(w.lanes, func(l *lane) bool { return l.to == n })
-	for _, l := range w.lanes {
+	w.connections = slices.DeleteFunc(w.connections, func(l *connection) bool { return l.to == n })
+	for _, l := range w.connections {
 		if l.from == n {
-			l.from, l.letters = nil, nil
+			l.from, l.queue = nil, nil
 		}
 	}
 }
 
-func (w *world) at(endpoint string) *node {
+func (w *simulation) at(endpoint string) *node {
 	for _, n := range w.nodes {
 		if n.endpoint == endpoint {
 			return n
@@ -119,18 +119,18 @@ func (n *node) publish(sends []Send) {
 	for i := range sends {
 		w.frames = Append(w.frames[:0], &sends[i].Message)
 		frame := bytes.Clone(w.frames)
-		for _, l := range w.lanes {
+		for _, l := range w.connections {
 			if l.from == n && l.to.wants(frame) {
-				w.post(l, letter{frame, sends[i].Content})
+				w.post(l, queuedMessage{frame, sends[i].Content})
 			}
 		}
 	}
 }
 
-func (w *world) post(l *lane, it letter) {
+func (w *simulation) post(l *connection, it queuedMessage) {
 	switch {
-	case w.quiet:
-	case len(l.letters) >= w.space:
+	case w.faultsStopped:
+	case len(l.queue) >= w.queueLimit:
 		w.dropped++
 		return
 	case w.rng.IntN(1000) < w.loss:
@@ -138,9 +138,9 @@ func (w *world) post(l *lane, it letter) {
 		return
 	case w.rng.IntN(100) == 0:
 		w.doubled++
-		l.letters = append(l.letters, it)
+		l.queue = append(l.queue, it)
 	}
-	l.letters = append(l.letters, it)
+	l.queue = append(l.queue, it)
 }
 
 func (n *node) wants(frame []byte) bool {
@@ -148,25 +148,25 @@ func (n *node) wants(frame []byte) bool {
 }
 
 // connect establishes a connection if a node listens at the endpoint.
-func (w *world) connect(l *lane) {
+func (w *simulation) connect(l *connection) {
 	if l.from = w.at(l.endpoint); l.from == nil {
 		return
 	}
 	for _, prefix := range l.to.prefixes() {
-		l.from.sees(prefix)
+		l.from.notifySubscription(prefix)
 	}
 }
 
-func (n *node) sees(prefix []byte) {
-	if n.subscribed != nil && !n.w.disaster(30) {
+func (n *node) notifySubscription(prefix []byte) {
+	if n.subscribed != nil && !n.w.shouldFail(30) {
 		n.subscribed(prefix)
 	}
 }
 
 // deliver delivers the oldest message of a connection.
-func (w *world) deliver(l *lane) {
-	it := l.letters[0]
-	l.letters = l.letters[1:]
+func (w *simulation) deliver(l *connection) {
+	it := l.queue[0]
+	l.queue = l.queue[1:]
 	var m Message
 	frames := [][]byte{it.frame, it.content}
 	if !Kind(it.frame[0]).HasContent() {
@@ -180,90 +180,90 @@ func (w *world) deliver(l *lane) {
 		w.fetches++
 	}
 	if *trace {
-		w.t.Logf("%8.3f %s <- %s: %s", w.now.Sub(morning).Seconds(), l.to.address, l.peer, show(&Send{Message: m, Content: content}))
+		w.t.Logf("%8.3f %s <- %s: %s", w.now.Sub(startTime).Seconds(), l.to.address, l.peer, show(&Send{Message: m, Content: content}))
 	}
 	l.to.handle(&m, content, l.peer)
 }
 
 // runTimers runs a node's due timers and applies its peer effects.
-func (n *node) beat() {
+func (n *node) runTimers() {
 	n.peers.Tick(n.w.now)
-	n.obeyPeers()
+	n.applyPeerEffects()
 	n.tick()
 }
 
-func (n *node) obeyPeers() {
+func (n *node) applyPeerEffects() {
 	w := n.w
 	out := n.peers.Drain()
 	gone, come, renamed, beacon := slices.Clone(out.Disconnect), slices.Clone(out.Connect), slices.Clone(out.Renamed), out.Beacon
 	for _, p := range gone {
-		l := n.lanes[p.Endpoint]
-		delete(n.lanes, p.Endpoint)
-		w.lanes = slices.DeleteFunc(w.lanes, func(o *lane) bool { return o == l })
+		l := n.connections[p.Endpoint]
+		delete(n.connections, p.Endpoint)
+		w.connections = slices.DeleteFunc(w.connections, func(o *connection) bool { return o == l })
 		if n.gone != nil {
 			n.gone(p.Address)
 		}
 		w.disconnects++
 	}
 	for _, p := range come {
-		l := &lane{to: n, endpoint: p.Endpoint, peer: p.Address}
-		n.lanes[p.Endpoint] = l
-		w.lanes = append(w.lanes, l)
+		l := &connection{to: n, endpoint: p.Endpoint, peer: p.Address}
+		n.connections[p.Endpoint] = l
+		w.connections = append(w.connections, l)
 	}
 	for _, p := range renamed {
-		n.lanes[p.Endpoint].peer = p.Address
+		n.connections[p.Endpoint].peer = p.Address
 	}
 	if beacon && w.tower {
-		w.tell(Peer{Address: n.address, Endpoint: n.endpoint})
+		w.announce(Peer{Address: n.address, Endpoint: n.endpoint})
 	}
 }
 
 // announce makes the tower announce a node to all nodes.
-func (w *world) tell(p Peer) {
+func (w *simulation) announce(p Peer) {
 	for _, n := range slices.Clone(w.nodes) {
-		if w.at(n.endpoint) == n && !w.disaster(10) {
+		if w.at(n.endpoint) == n && !w.shouldFail(10) {
 			n.peers.Handle(w.now, p)
-			n.obeyPeers()
+			n.applyPeerEffects()
 		}
 	}
 }
 
 // breakConnection closes a random connection and drops its queued messages.
-func (w *world) breakLane() {
-	if len(w.lanes) > 0 {
-		l := w.lanes[w.rng.IntN(len(w.lanes))]
-		l.from, l.letters = nil, nil
+func (w *simulation) breakConnection() {
+	if len(w.connections) > 0 {
+		l := w.connections[w.rng.IntN(len(w.connections))]
+		l.from, l.queue = nil, nil
 		w.broken++
 	}
 }
 
 // step performs one random action.
-func (w *world) step() {
+func (w *simulation) step() {
 	switch w.rng.IntN(10) {
 	case 0, 1, 2, 3, 4, 5:
-		w.someLane()
+		w.stepConnection()
 	case 6:
-		w.pass(time.Duration(w.rng.IntN(300)) * time.Millisecond)
+		w.advance(time.Duration(w.rng.IntN(300)) * time.Millisecond)
 	case 7:
-		w.someProducer()
+		w.stepProducer()
 	case 8:
 		w.stores[w.rng.IntN(len(w.stores))].flush()
 	default:
-		w.someDisaster()
+		w.injectFault()
 	}
 }
 
 // stepConnection delivers a few messages of a random connection, or establishes it.
-func (w *world) someLane() {
-	first := w.rng.IntN(len(w.lanes) + 1)
-	for i := range w.lanes {
-		l := w.lanes[(first+i)%len(w.lanes)]
+func (w *simulation) stepConnection() {
+	first := w.rng.IntN(len(w.connections) + 1)
+	for i := range w.connections {
+		l := w.connections[(first+i)%len(w.connections)]
 		if l.from == nil && w.at(l.endpoint) != nil {
 			w.connect(l)
 			return
 		}
-		if len(l.letters) > 0 && !l.to.stalled {
-			for range min(1+w.rng.IntN(20), len(l.letters)) {
+		if len(l.queue) > 0 && !l.to.stalled {
+			for range min(1+w.rng.IntN(20), len(l.queue)) {
 				w.deliver(l)
 			}
 			return
@@ -271,33 +271,33 @@ func (w *world) someLane() {
 	}
 }
 
-func (w *world) pass(d time.Duration) {
+func (w *simulation) advance(d time.Duration) {
 	w.now = w.now.Add(d)
 	for _, n := range slices.Clone(w.nodes) {
-		n.beat()
+		n.runTimers()
 	}
 }
 
 // runQuietly delivers all messages, without faults, for the given time.
-func (w *world) rest(d time.Duration) {
+func (w *simulation) runQuietly(d time.Duration) {
 	for until := w.now.Add(d); w.now.Before(until); {
 		for w.settle() {
 		}
 		next := until
 		for _, n := range w.nodes {
-			next = sooner(next, sooner(n.peers.Deadline(), n.deadline()))
+			next = earlier(next, earlier(n.peers.Deadline(), n.deadline()))
 		}
-		w.pass(max(next.Sub(w.now), 0))
+		w.advance(max(next.Sub(w.now), 0))
 	}
 }
 
 // settle delivers all queued messages and reports whether there were any.
-func (w *world) settle() (moved bool) {
-	for _, l := range slices.Clone(w.lanes) {
+func (w *simulation) settle() (moved bool) {
+	for _, l := range slices.Clone(w.connections) {
 		if l.from == nil {
 			w.connect(l)
 		}
-		for len(l.letters) > 0 {
+		for len(l.queue) > 0 {
 			moved = true
 			w.deliver(l)
 		}

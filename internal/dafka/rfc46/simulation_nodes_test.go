@@ -8,7 +8,7 @@ import (
 
 // producer is a simulated producer, which is restarted after a crash.
 type producer struct {
-	w       *world
+	w       *simulation
 	topic   string
 	durable bool
 	ending  bool
@@ -26,13 +26,13 @@ func (p *producer) start() {
 	o := ProducerOptions{Topic: p.topic, MinAcks: w.minAcks, MaxRecords: 60}
 	if p.durable && p.address != "" {
 		o.Resume = &ProducerState{First: p.first}
-		for _, content := range w.truth[p.partition()][p.first:] {
+		for _, content := range w.publishedRecords[p.partition()][p.first:] {
 			o.Resume.Contents = append(o.Resume.Contents, []byte(content))
 		}
 		w.resumes++
 	} else {
 		p.address, p.first = w.newID("P"), 0
-		w.truth[p.partition()] = nil
+		w.publishedRecords[p.partition()] = nil
 	}
 	o.Address, p.ending = p.address, false
 	p.machine = NewProducer(w.now, o)
@@ -42,7 +42,7 @@ func (p *producer) start() {
 	n.handle = func(m *Message, _ []byte, from string) {
 		before := p.machine.First()
 		p.machine.Handle(m, from)
-		p.released(before)
+		p.checkReleased(before)
 		p.drain()
 	}
 	if w.rng.IntN(2) == 0 { // The socket of a C producer does not report subscriptions.
@@ -50,12 +50,12 @@ func (p *producer) start() {
 	}
 	n.tick = func() { p.machine.Tick(w.now); p.drain() }
 	n.deadline = p.machine.Deadline
-	n.gone = p.machine.Gone
-	n.beat()
+	n.gone = p.machine.StoreLeft
+	n.runTimers()
 }
 
 // checkReleased verifies that every released record is stored.
-func (p *producer) released(from uint64) {
+func (p *producer) checkReleased(from uint64) {
 	w := p.w
 	need := w.minAcks
 	if w.wipes > 0 {
@@ -63,7 +63,7 @@ func (p *producer) released(from uint64) {
 	}
 	for s := from; s < p.machine.First(); s++ {
 		w.released++
-		if n := w.copies(p.partition(), s); n < need {
+		if n := w.replicaCount(p.partition(), s); n < need {
 			w.fatalf("%v: record %d was released, but is in only %d stores", p.partition(), s, n)
 		}
 	}
@@ -75,7 +75,7 @@ func (p *producer) released(from uint64) {
 func (p *producer) publish() {
 	w := p.w
 	if p.ending {
-		p.end()
+		p.restartIfDone()
 		return
 	}
 	content := fmt.Sprintf("%s/%d/%x", p.address, p.machine.Next(), w.rng.Uint32())
@@ -84,13 +84,13 @@ func (p *producer) publish() {
 	}
 	switch sequence, err := p.machine.Publish(w.now, []byte(content)); {
 	case err == ErrFull:
-		w.refused++
+		w.rejected++
 	case err != nil:
 		w.fatalf("publish: %v", err)
-	case sequence != uint64(len(w.truth[p.partition()])):
-		w.fatalf("published as %d, want %d", sequence, len(w.truth[p.partition()]))
+	case sequence != uint64(len(w.publishedRecords[p.partition()])):
+		w.fatalf("published as %d, want %d", sequence, len(w.publishedRecords[p.partition()]))
 	default:
-		w.truth[p.partition()] = append(w.truth[p.partition()], content)
+		w.publishedRecords[p.partition()] = append(w.publishedRecords[p.partition()], content)
 		w.published++
 	}
 	p.drain()
@@ -119,7 +119,7 @@ func (p *producer) terminate() {
 }
 
 // restartIfDone starts a new producer if this one has finished.
-func (p *producer) end() {
+func (p *producer) restartIfDone() {
 	if p.machine.Done() {
 		p.w.terminated++
 		p.w.kill(p.node)
@@ -129,7 +129,7 @@ func (p *producer) end() {
 
 // store is a writer and a reader, with a disk that may lose unsynced data.
 type store struct {
-	w             *world
+	w             *simulation
 	id            string
 	disk          map[Partition]*disk
 	writer        *Writer // Nil while it is down.
@@ -157,10 +157,10 @@ func (s *store) start() {
 			s.order, ends = append(s.order, p), append(ends, d.end)
 		}
 	}
-	s.writer = NewWriter(w.now, WriterOptions{Address: s.id, Reader: s.readerAddress, chunk: 7, AskHeads: 20 * time.Second}, s.order, ends)
+	s.writer = NewWriter(w.now, WriterOptions{Address: s.id, Reader: s.readerAddress, chunk: 7, HeadRequestInterval: 20 * time.Second}, s.order, ends)
 	s.reader = NewReader(ReaderOptions{Address: s.readerAddress, Writer: s.id})
 	for number := range s.order {
-		s.tellReader(number)
+		s.updateReader(number)
 	}
 	s.wNode, s.rNode = w.newNode("w", s.id), w.newNode("r", s.readerAddress)
 	n := s.wNode
@@ -168,7 +168,7 @@ func (s *store) start() {
 	n.subscribed = func(prefix []byte) { s.writer.Subscribed(prefix); s.drain() }
 	n.handle = func(m *Message, content []byte, from string) {
 		s.writer.Handle(w.now, m, bytes.Clone(content), from)
-		if w.rng.IntN(4) == 0 || w.quiet {
+		if w.rng.IntN(4) == 0 || w.faultsStopped {
 			s.drain()
 		}
 	}
@@ -180,8 +180,8 @@ func (s *store) start() {
 	n.handle = func(m *Message, _ []byte, _ string) { s.reader.Handle(m); s.serve() }
 	n.tick = s.serve
 	n.deadline = func() time.Time { return time.Time{} }
-	s.wNode.beat()
-	s.rNode.beat()
+	s.wNode.runTimers()
+	s.rNode.runTimers()
 }
 
 // drain appends the writer's pending runs.
@@ -202,10 +202,10 @@ func (s *store) drain() {
 		if r.First < s.appended[r.Number] {
 			s.w.fatalf("%v: a run from %d, where the log ends at %d", r.Partition, r.First, s.appended[r.Number])
 		}
-		if s.w.disaster(40) {
+		if s.w.shouldFail(40) {
 			s.w.failedWrites++
 			refused[r.Number] = true
-			s.writer.Refused(s.w.now, r.Number, s.appended[r.Number])
+			s.writer.AppendFailed(s.w.now, r.Number, s.appended[r.Number])
 			continue
 		}
 		r.Contents = append([][]byte(nil), r.Contents...)
@@ -217,7 +217,7 @@ func (s *store) drain() {
 
 // check verifies that a run matches what was published.
 func (s *store) check(r *Run) {
-	truth := s.w.truth[r.Partition]
+	truth := s.w.publishedRecords[r.Partition]
 	for i, content := range r.Contents {
 		sequence := r.First + uint64(i)
 		if sequence >= uint64(len(truth)) || truth[sequence] != string(content) {
@@ -233,7 +233,7 @@ func (s *store) flush() bool {
 	}
 	s.drain()
 	synced := len(s.pending)
-	if synced > 0 && !s.w.quiet {
+	if synced > 0 && !s.w.faultsStopped {
 		synced = s.w.rng.IntN(synced + 1)
 	}
 	runs := s.pending[:synced]
@@ -250,16 +250,16 @@ func (s *store) flush() bool {
 		}
 		d.end = r.End()
 		s.writer.Stored(r.Number, d.end)
-		s.tellReader(r.Number)
+		s.updateReader(r.Number)
 	}
 	s.drain()
 	s.serve()
 	return len(runs) > 0
 }
 
-func (s *store) tellReader(number int) {
+func (s *store) updateReader(number int) {
 	d := s.disk[s.order[number]]
-	s.reader.Holds(number, s.order[number], d.begin, d.start, d.end)
+	s.reader.SetRange(number, s.order[number], d.begin, d.start, d.end)
 }
 
 // serve serves the reader's pending requests.
@@ -277,7 +277,7 @@ func (s *store) serve() {
 		}
 		d, next := s.disk[read.Partition], read.First
 		for ; next < read.First+uint64(read.Count) && d.has[next]; next++ {
-			s.rNode.publish([]Send{{Message: read.Message(next), Content: []byte(w.truth[read.Partition][next])}})
+			s.rNode.publish([]Send{{Message: read.Message(next), Content: []byte(w.publishedRecords[read.Partition][next])}})
 		}
 		s.reader.Served(read, next)
 		s.rNode.publish(s.reader.Drain())
@@ -301,7 +301,7 @@ func (s *store) trim() {
 	d.start, d.trimmed = to, to
 	s.w.trimmed[s.order[number]] = max(s.w.trimmed[s.order[number]], to)
 	s.w.trims++
-	s.tellReader(number)
+	s.updateReader(number)
 }
 
 func (s *store) crashOrStart() {
@@ -317,14 +317,14 @@ func (s *store) crashOrStart() {
 	for _, r := range s.pending {
 		w.unsynced += len(r.Contents)
 	}
-	if w.minAcks > 1 && w.wipes == 0 && w.disaster(4) {
+	if w.minAcks > 1 && w.wipes == 0 && w.shouldFail(4) {
 		w.wipes++
 		s.id, s.disk = w.newID("S"), map[Partition]*disk{}
 	}
 }
 
 // verify checks that the store has every record that any store has.
-func (s *store) judge() {
+func (s *store) verify() {
 	w := s.w
 	for _, p := range w.partitions() {
 		end := w.stored(p)
@@ -347,7 +347,7 @@ func (s *store) judge() {
 
 // consumer is a simulated consumer whose application stores its positions.
 type consumer struct {
-	w       *world
+	w       *simulation
 	reset   Reset
 	topic   string
 	node    *node
@@ -359,7 +359,7 @@ type consumer struct {
 func (c *consumer) start() {
 	w := c.w
 	address := w.newID("C")
-	c.machine = NewConsumer(ConsumerOptions{Address: address, Reset: c.reset, Positions: c.next, chunk: 7, AskHeads: 20 * time.Second})
+	c.machine = NewConsumer(ConsumerOptions{Address: address, Reset: c.reset, Positions: c.next, chunk: 7, HeadRequestInterval: 20 * time.Second})
 	c.node = w.newNode("c", address)
 	n := c.node
 	n.prefixes = func() [][]byte { return append(ConsumerPrefixes(address), TopicPrefixes(c.topic)...) }
@@ -368,7 +368,7 @@ func (c *consumer) start() {
 	n.tick = func() { c.machine.Tick(w.now); c.drain() }
 	n.deadline = c.machine.Deadline
 	c.machine.Subscribe(w.now, c.topic)
-	n.beat()
+	n.runTimers()
 }
 
 func (c *consumer) crash() {
@@ -402,7 +402,7 @@ func (c *consumer) deliver(d *Delivery) {
 	case d.Sequence != next:
 		w.fatalf("%v: %d after %d", d.Partition, d.Sequence, next)
 	}
-	if truth := w.truth[d.Partition]; d.Sequence >= uint64(len(truth)) || truth[d.Sequence] != string(d.Content) {
+	if truth := w.publishedRecords[d.Partition]; d.Sequence >= uint64(len(truth)) || truth[d.Sequence] != string(d.Content) {
 		w.fatalf("%v: record %d is delivered as %q", d.Partition, d.Sequence, d.Content)
 	}
 	c.next[d.Partition] = d.Sequence + 1
@@ -420,7 +420,7 @@ func (c *consumer) skip(s Skip) {
 }
 
 // verify checks that the consumer has received every available record.
-func (c *consumer) judge() {
+func (c *consumer) verify() {
 	w := c.w
 	for _, p := range w.partitions() {
 		if c.topic != "" && c.topic != p.Subject {

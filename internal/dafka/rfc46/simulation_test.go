@@ -12,65 +12,65 @@ import (
 )
 
 var (
-	usual = flag.Int("rfc46.seeds", 100, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
-	trace = flag.Bool("rfc46.trace", false, "log all messages of TestSimulation")
+	simulationSeeds = flag.Int("rfc46.seeds", 100, "number of seeds for TestSimulation, multiplied by $BARNABAS_WORLDS")
+	trace           = flag.Bool("rfc46.trace", false, "log all messages of TestSimulation")
 )
 
 // Producers, consumers, stores and a tower crash, stall and lose messages. The records of a partition must be
 // delivered in order, once and with the right content, and an acknowledged record must be in the required number of
 // stores. Once the faults stop, every record arrives and all fetches end.
-func TestWorlds(t *testing.T) {
-	n := seeds.Count(*usual)
-	var total tally
-	for seed := range seeds.Each(t, *usual) {
-		total.add(playWorld(t, seed))
+func TestSimulation(t *testing.T) {
+	n := seeds.Count(*simulationSeeds)
+	var total eventCounts
+	for seed := range seeds.Each(t, *simulationSeeds) {
+		total.add(runSimulation(t, seed))
 		if seeds.Single() {
 			return
 		}
 	}
 	t.Logf("%+v", total)
 	if n >= 100 {
-		total.mustBeLively(t)
+		total.mustAllOccur(t)
 	}
 }
 
-func playWorld(t testing.TB, seed uint64) tally {
-	w := newWorld(t, seed)
+func runSimulation(t testing.TB, seed uint64) eventCounts {
+	w := newSimulation(t, seed)
 	for range 1500 {
 		w.step()
 	}
 	w.quiesce()
-	w.judge()
-	return w.tally
+	w.verify()
+	return w.eventCounts
 }
 
 // eventCounts counts what happened, so that a simulation in which nothing happens cannot pass.
-type tally struct {
-	published, refused, delivered, released int
-	lost, dropped, doubled, broken          int
-	fetches, disconnects                    int
-	producerCrashes, resumes, storeCrashes  int
-	consumerCrashes, wipes, towers, stalls  int
-	unsynced, failedWrites, trims, skips    int
-	adopted, terminated, reused             int
+type eventCounts struct {
+	published, rejected, delivered, released int
+	lost, dropped, doubled, broken           int
+	fetches, disconnects                     int
+	producerCrashes, resumes, storeCrashes   int
+	consumerCrashes, wipes, towers, stalls   int
+	unsynced, failedWrites, trims, skips     int
+	adopted, terminated, reused              int
 }
 
-func (a *tally) fields() []*int {
+func (a *eventCounts) fields() []*int {
 	return []*int{
-		&a.published, &a.refused, &a.delivered, &a.released, &a.lost, &a.dropped, &a.doubled, &a.broken, &a.fetches, &a.disconnects,
+		&a.published, &a.rejected, &a.delivered, &a.released, &a.lost, &a.dropped, &a.doubled, &a.broken, &a.fetches, &a.disconnects,
 		&a.producerCrashes, &a.resumes, &a.storeCrashes, &a.consumerCrashes, &a.wipes, &a.towers, &a.stalls,
 		&a.unsynced, &a.failedWrites, &a.trims, &a.skips, &a.adopted, &a.terminated, &a.reused,
 	}
 }
 
-func (a *tally) add(b tally) {
+func (a *eventCounts) add(b eventCounts) {
 	more := b.fields()
 	for i, n := range a.fields() {
 		*n += *more[i]
 	}
 }
 
-func (a *tally) mustBeLively(t *testing.T) {
+func (a *eventCounts) mustAllOccur(t *testing.T) {
 	for i, n := range a.fields() {
 		if *n == 0 {
 			t.Errorf("something (%d) never happened: %+v", i, a)
@@ -78,10 +78,10 @@ func (a *tally) mustBeLively(t *testing.T) {
 	}
 }
 
-func newWorld(t testing.TB, seed uint64) *world {
-	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 6)), now: morning, tower: true, truth: map[Partition][]string{}, trimmed: map[Partition]uint64{}}
+func newSimulation(t testing.TB, seed uint64) *simulation {
+	w := &simulation{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 6)), now: startTime, tower: true, publishedRecords: map[Partition][]string{}, trimmed: map[Partition]uint64{}}
 	w.topics = []string{"id", "idle", "x"}[:1+w.rng.IntN(3)]
-	w.space = 5 + w.rng.IntN(100)
+	w.queueLimit = 5 + w.rng.IntN(100)
 	w.loss = []int{0, 10, 100, 300}[w.rng.IntN(4)]
 	w.retention = w.rng.IntN(3) == 0
 	stores := 1 + w.rng.IntN(3)
@@ -105,12 +105,12 @@ func newWorld(t testing.TB, seed uint64) *world {
 	return w
 }
 
-func (w *world) newID(kind string) string {
-	w.lives++
-	return fmt.Sprint(kind, w.lives)
+func (w *simulation) newID(kind string) string {
+	w.nodeCount++
+	return fmt.Sprint(kind, w.nodeCount)
 }
 
-func (w *world) someProducer() {
+func (w *simulation) stepProducer() {
 	p := w.producers[w.rng.IntN(len(w.producers))]
 	if p.node == nil {
 		p.start()
@@ -121,27 +121,27 @@ func (w *world) someProducer() {
 	}
 }
 
-func (w *world) someDisaster() {
+func (w *simulation) injectFault() {
 	s := w.stores[w.rng.IntN(len(w.stores))]
 	switch w.rng.IntN(9) {
 	case 0:
-		w.breakLane()
+		w.breakConnection()
 	case 1:
-		if p := w.producers[w.rng.IntN(len(w.producers))]; p.node != nil && w.disaster(4) {
+		if p := w.producers[w.rng.IntN(len(w.producers))]; p.node != nil && w.shouldFail(4) {
 			p.crash()
 		}
 	case 2:
-		if w.disaster(3) {
+		if w.shouldFail(3) {
 			s.crashOrStart()
 		}
 	case 3:
-		if w.disaster(3) {
+		if w.shouldFail(3) {
 			c := w.consumers[w.rng.IntN(len(w.consumers))]
 			c.crash()
 			c.start()
 		}
 	case 4:
-		if w.disaster(6) {
+		if w.shouldFail(6) {
 			w.tower = !w.tower
 			w.towers++
 		}
@@ -152,15 +152,15 @@ func (w *world) someDisaster() {
 	case 7:
 		s.trim()
 	case 8:
-		if w.disaster(8) {
+		if w.shouldFail(8) {
 			w.producers[w.rng.IntN(len(w.producers))].terminate()
 		}
 	}
 }
 
 // quiesce stops the faults, restarts the nodes that can return, and waits.
-func (w *world) quiesce() {
-	w.quiet, w.tower, w.loss = true, true, 0
+func (w *simulation) quiesce() {
+	w.faultsStopped, w.tower, w.loss = true, true, 0
 	for _, n := range w.nodes {
 		n.stalled = false
 	}
@@ -174,33 +174,33 @@ func (w *world) quiesce() {
 			p.start()
 		}
 	}
-	w.rest(300 * time.Second)
+	w.runQuietly(300 * time.Second)
 	before := w.fetches
-	w.rest(30 * time.Second)
+	w.runQuietly(30 * time.Second)
 	if n := w.fetches - before; n > 0 {
 		w.fatalf("%d fetches at the end", n)
 	}
 }
 
-func (w *world) judge() {
+func (w *simulation) verify() {
 	for _, s := range w.stores {
-		s.judge()
+		s.verify()
 	}
 	for _, p := range w.producers {
 		if n, _ := p.machine.Unacked(); n > 0 {
 			w.fatalf("producer %s has %d unacknowledged records", p.node.address, n)
 		}
-		if p.machine.Next() != uint64(len(w.truth[p.partition()])) {
-			w.fatalf("producer %s is at %d of %d", p.node.address, p.machine.Next(), len(w.truth[p.partition()]))
+		if p.machine.Next() != uint64(len(w.publishedRecords[p.partition()])) {
+			w.fatalf("producer %s is at %d of %d", p.node.address, p.machine.Next(), len(w.publishedRecords[p.partition()]))
 		}
 	}
 	for _, c := range w.consumers {
-		c.judge()
+		c.verify()
 	}
 }
 
 // stored is one past the last record of a partition that any store has.
-func (w *world) stored(p Partition) (end uint64) {
+func (w *simulation) stored(p Partition) (end uint64) {
 	for _, s := range w.stores {
 		if d := s.disk[p]; d != nil {
 			end = max(end, d.end)
@@ -210,7 +210,7 @@ func (w *world) stored(p Partition) (end uint64) {
 }
 
 // replicaCount returns how many stores have a record, or had it until retention deleted it.
-func (w *world) copies(p Partition, sequence uint64) (n int) {
+func (w *simulation) replicaCount(p Partition, sequence uint64) (n int) {
 	for _, s := range w.stores {
 		if d := s.disk[p]; d != nil && (d.has[sequence] || d.trimmed > sequence) {
 			n++
@@ -220,9 +220,9 @@ func (w *world) copies(p Partition, sequence uint64) (n int) {
 }
 
 // partitions returns every partition that has existed, in order.
-func (w *world) partitions() []Partition {
+func (w *simulation) partitions() []Partition {
 	var all []Partition
-	for p := range w.truth {
+	for p := range w.publishedRecords {
 		all = append(all, p)
 	}
 	slices.SortFunc(all, Partition.compare)

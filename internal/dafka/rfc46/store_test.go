@@ -16,13 +16,13 @@ type writerTest struct {
 
 func newWriterTest(t *testing.T, o WriterOptions, has []Partition, ends []uint64) writerTest {
 	o.Address, o.Reader = "W", "R"
-	w := writerTest{t, NewWriter(morning, o, has, ends)}
-	w.Tick(morning)
-	w.does(`G  from W`)
+	w := writerTest{t, NewWriter(startTime, o, has, ends)}
+	w.Tick(startTime)
+	w.expectEffects(`G  from W`)
 	return w
 }
 
-func (w writerTest) does(want ...string) {
+func (w writerTest) expectEffects(want ...string) {
 	w.t.Helper()
 	out := w.Drain()
 	got := showAll(out.Sends)
@@ -35,7 +35,7 @@ func (w writerTest) does(want ...string) {
 	expect(w.t, got, want...)
 }
 
-func (w writerTest) comes(at time.Duration, m *Message, from string) {
+func (w writerTest) receive(at time.Duration, m *Message, from string) {
 	w.Handle(after(at), m, fmt.Append(nil, m.Sequence), from)
 }
 
@@ -43,47 +43,47 @@ func (w writerTest) comes(at time.Duration, m *Message, from string) {
 // one run, and acknowledges what is stored.
 func TestWriter(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
-	w.comes(0, record(Record, "t", "P", "t", 2), "P")
-	w.comes(0, record(Head, "t", "P", "t", 2), "P")
-	w.does(`F P from W t 0 +100000`)
+	w.receive(0, record(Record, "t", "P", "t", 2), "P")
+	w.receive(0, record(Head, "t", "P", "t", 2), "P")
+	w.expectEffects(`F P from W t 0 +100000`)
 	for i := range uint64(3) {
-		w.comes(0, record(DirectRecord, "W", "P", "t", i), "P")
+		w.receive(0, record(DirectRecord, "W", "P", "t", i), "P")
 	}
-	w.comes(0, record(Record, "t", "Q", "t", 0), "Q")
-	w.comes(0, record(Record, "t", "P", "t", 3), "P")
+	w.receive(0, record(Record, "t", "Q", "t", 0), "Q")
+	w.receive(0, record(Record, "t", "P", "t", 3), "P")
 	if n, bytes := w.Pending(); n != 5 || bytes != 5 {
 		t.Errorf("%d records of %d bytes are pending", n, bytes)
 	}
-	w.does(`append to 0 t/P 0 [0 1 2 3]`, `append to 1 t/Q 0 [0]`)
+	w.expectEffects(`append to 0 t/P 0 [0 1 2 3]`, `append to 1 t/Q 0 [0]`)
 	if n, bytes := w.Pending(); n != 0 || bytes != 0 {
 		t.Errorf("%d records of %d bytes are pending", n, bytes)
 	}
-	w.comes(0, record(Record, "t", "P", "t", 2), "P")
-	w.comes(0, record(Head, "t", "P", "t", 3), "P")
-	w.does() // The record is in a run, but not stored yet.
+	w.receive(0, record(Record, "t", "P", "t", 2), "P")
+	w.receive(0, record(Head, "t", "P", "t", 3), "P")
+	w.expectEffects() // The record is in a run, but not stored yet.
 	w.Stored(0, 4)
 	w.Stored(1, 1)
-	w.does(`K P t 3`, `K Q t 0`)
+	w.expectEffects(`K P t 3`, `K Q t 0`)
 	w.Stored(0, 4)
-	w.does()
+	w.expectEffects()
 
 	// A producer that missed the ACK gets it again, once for all records.
-	w.comes(0, record(Head, "t", "P", "t", 3), "P")
-	w.comes(0, record(Record, "t", "P", "t", 2), "P")
-	w.comes(0, record(DirectRecord, "W", "P", "t", 1), "P")
-	w.does(`K P t 3`)
-	w.comes(0, record(DirectHead, "W", "P", "t", 3), "R2")
-	w.does()
+	w.receive(0, record(Head, "t", "P", "t", 3), "P")
+	w.receive(0, record(Record, "t", "P", "t", 2), "P")
+	w.receive(0, record(DirectRecord, "W", "P", "t", 1), "P")
+	w.expectEffects(`K P t 3`)
+	w.receive(0, record(DirectHead, "W", "P", "t", 3), "R2")
+	w.expectEffects()
 }
 
 // A restarted store continues at the end of its logs.
 func TestWriterRestart(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, []Partition{{"t", "P"}, {"t", "Q"}}, []uint64{4, 0})
-	w.comes(0, record(Head, "t", "P", "t", 3), "P")
-	w.comes(0, record(Head, "t", "Q", "t", 0), "Q")
-	w.does(`F Q from W t 0 +100000`, `K P t 3`)
-	w.comes(0, record(Record, "t", "P", "t", 4), "P")
-	w.does(`append to 0 t/P 4 [4]`)
+	w.receive(0, record(Head, "t", "P", "t", 3), "P")
+	w.receive(0, record(Head, "t", "Q", "t", 0), "Q")
+	w.expectEffects(`F Q from W t 0 +100000`, `K P t 3`)
+	w.receive(0, record(Record, "t", "P", "t", 4), "P")
+	w.expectEffects(`append to 0 t/P 4 [4]`)
 	if w.Partitions() != 2 {
 		t.Errorf("%d partitions", w.Partitions())
 	}
@@ -91,40 +91,40 @@ func TestWriterRestart(t *testing.T) {
 
 // Records that could not be stored are fetched again after a delay. A record for the log end that arrives meanwhile
 // is accepted.
-func TestRefused(t *testing.T) {
+func TestFailedAppendIsRefetched(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
 	for i := range uint64(3) {
-		w.comes(0, record(Record, "t", "P", "t", i), "P")
+		w.receive(0, record(Record, "t", "P", "t", i), "P")
 	}
-	w.does(`append to 0 t/P 0 [0 1 2]`)
-	w.comes(0, record(Record, "t", "P", "t", 3), "P")
-	w.Refused(morning, 0, 1)
-	w.does()
+	w.expectEffects(`append to 0 t/P 0 [0 1 2]`)
+	w.receive(0, record(Record, "t", "P", "t", 3), "P")
+	w.AppendFailed(startTime, 0, 1)
+	w.expectEffects()
 	if n, bytes := w.Pending(); n != 0 || bytes != 0 {
 		t.Errorf("%d records of %d bytes are pending", n, bytes)
 	}
 	w.Stored(0, 1)
-	w.does(`K P t 0`)
-	w.comes(0, record(Record, "t", "P", "t", 4), "P")
-	w.does()
+	w.expectEffects(`K P t 0`)
+	w.receive(0, record(Record, "t", "P", "t", 4), "P")
+	w.expectEffects()
 	w.Tick(after(time.Second))
-	w.does(`F P from W t 1 +99999`)
-	w.comes(0, record(DirectRecord, "W", "P", "t", 1), "P")
-	w.does(`append to 0 t/P 1 [1]`)
+	w.expectEffects(`F P from W t 1 +99999`)
+	w.receive(0, record(DirectRecord, "W", "P", "t", 1), "P")
+	w.expectEffects(`append to 0 t/P 1 [1]`)
 }
 
 // Stores greet each other and request each other's heads, but not their own.
-func TestStoresMeet(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{AskHeads: time.Minute}, nil, nil)
-	w.comes(0, storeHello("W", "R"), "R")
+func TestStoresExchangeHeads(t *testing.T) {
+	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Minute}, nil, nil)
+	w.receive(0, storeHello("W", "R"), "R")
 	w.Subscribed([]byte("WR"))
-	w.does()
-	w.comes(0, storeHello("W", "R2"), "R2")
-	w.does(`W R2 from W [""]`)
+	w.expectEffects()
+	w.receive(0, storeHello("W", "R2"), "R2")
+	w.expectEffects(`W R2 from W [""]`)
 	w.Subscribed([]byte("WR2"))
-	w.does(`W R2 from W [""]`)
+	w.expectEffects(`W R2 from W [""]`)
 	w.Tick(after(time.Minute))
-	w.does(`G  from W`)
+	w.expectEffects(`G  from W`)
 
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
 	r.Subscribed([]byte("LW"))
@@ -139,58 +139,58 @@ func TestStoresMeet(t *testing.T) {
 // A producer's responses are ignored while another store may have the record, because C producers respond with wrong
 // contents.
 func TestStoresArePreferred(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{AskHeads: time.Hour}, nil, nil)
-	w.comes(0, record(DirectHead, "W", "P", "t", 1), "R2")
-	w.does(`F P from W t 0 +100000`)
-	w.comes(0, record(DirectRecord, "W", "P", "t", 0), "P")
-	w.does()
-	w.comes(0, record(DirectRecord, "W", "P", "t", 0), "R2")
-	w.does(`append to 0 t/P 0 [0]`)
-	w.comes(0, record(DirectRecord, "W", "P", "t", 1), "P")
-	w.does()
+	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Hour}, nil, nil)
+	w.receive(0, record(DirectHead, "W", "P", "t", 1), "R2")
+	w.expectEffects(`F P from W t 0 +100000`)
+	w.receive(0, record(DirectRecord, "W", "P", "t", 0), "P")
+	w.expectEffects()
+	w.receive(0, record(DirectRecord, "W", "P", "t", 0), "R2")
+	w.expectEffects(`append to 0 t/P 0 [0]`)
+	w.receive(0, record(DirectRecord, "W", "P", "t", 1), "P")
+	w.expectEffects()
 	w.Tick(after(time.Second))
-	w.does() // The fetch has made progress in the last second.
+	w.expectEffects() // The fetch has made progress in the last second.
 	w.Tick(after(2 * time.Second))
-	w.does(`F P from W t 1 +99999`)
-	w.comes(0, record(DirectRecord, "W", "P", "t", 1), "P")
-	w.does(`append to 0 t/P 1 [1]`) // No store responded.
+	w.expectEffects(`F P from W t 1 +99999`)
+	w.receive(0, record(DirectRecord, "W", "P", "t", 1), "P")
+	w.expectEffects(`append to 0 t/P 1 [1]`) // No store responded.
 	// No store has the next one.
-	w.comes(0, record(Head, "t", "P", "t", 2), "P")
-	w.comes(0, record(DirectRecord, "W", "P", "t", 2), "P")
-	w.does(`F P from W t 2 +99998`, `append to 0 t/P 2 [2]`)
+	w.receive(0, record(Head, "t", "P", "t", 2), "P")
+	w.receive(0, record(DirectRecord, "W", "P", "t", 2), "P")
+	w.expectEffects(`F P from W t 2 +99998`, `append to 0 t/P 2 [2]`)
 	// Live records have the right contents.
-	w.comes(0, record(DirectHead, "W", "P", "t", 3), "R2")
-	w.comes(0, record(Record, "t", "P", "t", 3), "P")
-	w.does(`F P from W t 3 +99997`, `append to 0 t/P 3 [3]`)
+	w.receive(0, record(DirectHead, "W", "P", "t", 3), "R2")
+	w.receive(0, record(Record, "t", "P", "t", 3), "P")
+	w.expectEffects(`F P from W t 3 +99997`, `append to 0 t/P 3 [3]`)
 }
 
 // A store that missed records which no node has any more starts after them.
-func TestAdopt(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{AskHeads: time.Hour}, nil, nil)
-	w.comes(0, record(Head, "t", "P", "t", 20), "P")
-	w.does(`F P from W t 0 +100000`)
+func TestWriterSkipsLostRecords(t *testing.T) {
+	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Hour}, nil, nil)
+	w.receive(0, record(Head, "t", "P", "t", 20), "P")
+	w.expectEffects(`F P from W t 0 +100000`)
 	m := record(DirectHead, "W", "P", "t", 20)
 	m.First = 10
-	w.comes(0, m, "P") // The producer has no earlier ones; stores may.
+	w.receive(0, m, "P") // The producer has no earlier ones; stores may.
 	for w.Deadline().Before(after(30 * time.Second)) {
 		now := w.Deadline()
 		w.Tick(now)
-		w.comes(now.Sub(morning), m, "P")
+		w.receive(now.Sub(startTime), m, "P")
 	}
 	w.Drain()
 	w.Tick(after(30 * time.Second))
-	w.does(`F P from W t 10 +99990`, `skip t/P 0 to 10`)
-	w.comes(31*time.Second, record(DirectRecord, "W", "P", "t", 10), "P")
+	w.expectEffects(`F P from W t 10 +99990`, `skip t/P 0 to 10`)
+	w.receive(31*time.Second, record(DirectRecord, "W", "P", "t", 10), "P")
 	// The same again, with a run that is not drained yet.
 	m.First, m.Sequence = 15, 30
-	w.comes(31*time.Second, m, "R2")
+	w.receive(31*time.Second, m, "R2")
 	for w.Deadline().Before(after(61 * time.Second)) {
 		now := w.Deadline()
 		w.Tick(now)
-		w.comes(now.Sub(morning), m, "R2")
+		w.receive(now.Sub(startTime), m, "R2")
 	}
 	w.Tick(after(61 * time.Second))
-	w.comes(62*time.Second, record(DirectRecord, "W", "P", "t", 15), "R2")
+	w.receive(62*time.Second, record(DirectRecord, "W", "P", "t", 15), "R2")
 	out := w.Writer.Drain()
 	var got []string
 	for i := range out.Runs {
@@ -198,21 +198,21 @@ func TestAdopt(t *testing.T) {
 	}
 	expect(t, got, "10 to 11", "15 to 16")
 	w.Stored(0, 11)
-	w.does(`K P t 10`)
+	w.expectEffects(`K P t 10`)
 }
 
 func TestWriterBounds(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{MaxPartitions: 1, AskHeads: time.Hour}, nil, nil)
-	w.comes(0, record(Head, "t", "P", "t", MaxSequence), "")
-	w.comes(0, record(Record, "t", "Q", "t", 0), "")
-	w.does(`F P from W t 0 +100000`)
-	w.comes(0, record(DirectRecord, "X", "P", "t", 0), "")
-	w.comes(0, record(DirectHead, "X", "P", "t", 0), "")
-	w.comes(0, storeHello("X", "S"), "")
-	w.comes(0, fetch("P", "C", "t", 0, 1), "")
-	w.does()
-	if w.Strangers() != 1 {
-		t.Errorf("%d messages over the partition limit", w.Strangers())
+	w := newWriterTest(t, WriterOptions{MaxPartitions: 1, HeadRequestInterval: time.Hour}, nil, nil)
+	w.receive(0, record(Head, "t", "P", "t", MaxSequence), "")
+	w.receive(0, record(Record, "t", "Q", "t", 0), "")
+	w.expectEffects(`F P from W t 0 +100000`)
+	w.receive(0, record(DirectRecord, "X", "P", "t", 0), "")
+	w.receive(0, record(DirectHead, "X", "P", "t", 0), "")
+	w.receive(0, storeHello("X", "S"), "")
+	w.receive(0, fetch("P", "C", "t", 0, 1), "")
+	w.expectEffects()
+	if w.OverLimit() != 1 {
+		t.Errorf("%d messages over the partition limit", w.OverLimit())
 	}
 }
 
@@ -223,13 +223,13 @@ type readerTest struct {
 }
 
 // expectEffects serves the reader's requests, a few records at a time, and checks the messages.
-func (r readerTest) does(most int, want ...string) {
+func (r readerTest) expectEffects(limit int, want ...string) {
 	r.t.Helper()
-	for r.ServeHeads(most) {
+	for r.ServeHeads(limit) {
 	}
 	got := showAll(r.Drain())
 	for {
-		read, ok := r.Next(most)
+		read, ok := r.Next(limit)
 		if !ok {
 			break
 		}
@@ -244,31 +244,31 @@ func (r readerTest) does(most int, want ...string) {
 }
 
 func TestReader(t *testing.T) {
-	r := readerTest{t, NewReader(ReaderOptions{Address: "R", Writer: "W", MaxAskers: 3})}
+	r := readerTest{t, NewReader(ReaderOptions{Address: "R", Writer: "W", MaxRequesters: 3})}
 	r.Handle(fetch("P", "C", "id", 0, 1))
-	r.Holds(0, Partition{"id", "P"}, 0, 0, 5)
-	r.Holds(2, Partition{"idle", "P"}, 0, 3, 5)
-	r.Holds(3, Partition{"x", "Q"}, 3, 3, 5)
-	r.does(1)
+	r.SetRange(0, Partition{"id", "P"}, 0, 0, 5)
+	r.SetRange(2, Partition{"idle", "P"}, 0, 3, 5)
+	r.SetRange(3, Partition{"x", "Q"}, 3, 3, 5)
+	r.expectEffects(1)
 
 	// Exactly the requested records, and a head if there are more.
 	r.Handle(fetch("P", "C", "id", 3, 2))
-	r.does(100, `D C from P id 3 "3"`, `D C from P id 4 "4"`)
+	r.expectEffects(100, `D C from P id 3 "3"`, `D C from P id 4 "4"`)
 	r.Handle(fetch("P", "C", "id", 1, 2))
-	r.does(1, `D C from P id 1 "1"`, `D C from P id 2 "2"`, `E C from P id 4`)
+	r.expectEffects(1, `D C from P id 1 "1"`, `D C from P id 2 "2"`, `E C from P id 4`)
 	r.Handle(fetch("P", "C", "id", 4, 1<<32-1))
-	r.does(100, `D C from P id 4 "4"`)
+	r.expectEffects(100, `D C from P id 4 "4"`)
 	r.Handle(fetch("P", "C", "id", 5, 1))
 	r.Handle(fetch("P", "C", "id", 4, 0))
 	r.Handle(fetch("P", "W", "id", 4, 1))
 	r.Handle(fetch("Q", "C", "id", 4, 1))
-	r.does(100)
+	r.expectEffects(100)
 
 	// Records that retention deleted are reported. Those that this store never had are left to other stores.
 	r.Handle(fetch("P", "C", "idle", 0, 1))
-	r.does(100, `E C from P idle 4 none before 3`)
+	r.expectEffects(100, `E C from P idle 4 none before 3`)
 	r.Handle(fetch("Q", "C", "x", 0, 1))
-	r.does(100)
+	r.expectEffects(100)
 
 	// Requesters are served in turn, and three requests fit.
 	r.Handle(fetch("P", "C1", "id", 0, 100))
@@ -276,59 +276,59 @@ func TestReader(t *testing.T) {
 	r.Handle(fetch("P", "C3", "id", 4, 1))
 	r.Handle(fetch("P", "C4", "id", 4, 1))
 	r.Handle(fetch("P", "C1", "id", 3, 100)) // This replaces its earlier request.
-	r.does(1, `D C1 from P id 3 "3"`, `D C2 from P id 0 "0"`, `E C2 from P id 4`, `D C3 from P id 4 "4"`, `D C1 from P id 4 "4"`)
+	r.expectEffects(1, `D C1 from P id 3 "3"`, `D C2 from P id 0 "0"`, `E C2 from P id 4`, `D C3 from P id 4 "4"`, `D C1 from P id 4 "4"`)
 
-	head := func(asker string, topics ...string) {
-		r.Handle(&Message{Kind: ConsumerHello, Topic: []byte("R"), Address: []byte(asker), Topics: MakeTopics(topics...)})
+	head := func(requester string, topics ...string) {
+		r.Handle(&Message{Kind: ConsumerHello, Topic: []byte("R"), Address: []byte(requester), Topics: MakeTopics(topics...)})
 	}
 	head("C", "id")
-	r.does(1, `E C from P id 4`, `E C from P idle 4 none before 3`)
+	r.expectEffects(1, `E C from P id 4`, `E C from P idle 4 none before 3`)
 	head("C", "x", "idl")
-	r.does(1, `E C from P idle 4 none before 3`, `E C from Q x 4`)
+	r.expectEffects(1, `E C from P idle 4 none before 3`, `E C from Q x 4`)
 	head("C")
 	head("W", "")
 	r.Handle(&Message{Kind: ConsumerHello, Topic: []byte("R2"), Address: []byte("C"), Topics: MakeTopics("")})
-	r.does(1)
+	r.expectEffects(1)
 	r.Handle(&Message{Kind: GetHeads, Address: []byte("C")})
-	r.does(1, `E C from P id 4`, `E C from P idle 4 none before 3`, `E C from Q x 4`)
+	r.expectEffects(1, `E C from P id 4`, `E C from P idle 4 none before 3`, `E C from Q x 4`)
 	for i := range 4 {
 		head(fmt.Sprint("C", i), "x")
 		head(fmt.Sprint("C", i), "x")
 	}
-	r.does(1, `E C0 from Q x 4`, `E C1 from Q x 4`, `E C2 from Q x 4`)
+	r.expectEffects(1, `E C0 from Q x 4`, `E C1 from Q x 4`, `E C2 from Q x 4`)
 }
 
 // The log changes while a response is in progress.
-func TestReaderMeanwhile(t *testing.T) {
+func TestLogChangesDuringResponse(t *testing.T) {
 	r := readerTest{t, NewReader(ReaderOptions{Address: "R", Writer: "W"})}
-	r.Holds(0, Partition{"t", "P"}, 0, 0, 5)
+	r.SetRange(0, Partition{"t", "P"}, 0, 0, 5)
 	r.Handle(fetch("P", "C", "t", 0, 10))
 	read, _ := r.Next(2)
 	if read.First != 0 || read.Count != 2 {
 		t.Fatalf("read %+v", read)
 	}
 	r.Served(read, 2)
-	r.Holds(0, Partition{"t", "P"}, 0, 4, 6) // Retention, and a new record.
-	r.does(1, `E C from P t 5 none before 4`)
+	r.SetRange(0, Partition{"t", "P"}, 0, 4, 6) // Retention, and a new record.
+	r.expectEffects(1, `E C from P t 5 none before 4`)
 	r.Handle(fetch("P", "C", "t", 4, 10))
-	r.does(1, `D C from P t 4 "4"`, `D C from P t 5 "5"`)
+	r.expectEffects(1, `D C from P t 4 "4"`, `D C from P t 5 "5"`)
 
 	// The requester sent a new fetch while its response was being read.
 	r.Handle(fetch("P", "C", "t", 5, 1))
 	read, _ = r.Next(2)
 	r.Handle(fetch("P", "C", "t", 4, 1))
 	r.Served(read, 6)
-	r.does(1, `D C from P t 4 "4"`, `E C from P t 5 none before 4`)
+	r.expectEffects(1, `D C from P t 4 "4"`, `E C from P t 5 none before 4`)
 
 	// The log has a gap, or cannot be read.
 	r.Handle(fetch("P", "C", "t", 4, 1))
 	read, _ = r.Next(2)
 	r.Served(read, 4)
-	r.does(1)
+	r.expectEffects(1)
 }
 
 func TestPeers(t *testing.T) {
-	p := NewPeers(morning, PeersOptions{Address: "me", MaxPeers: 2})
+	p := NewPeers(startTime, PeersOptions{Address: "me", MaxPeers: 2})
 	does := func(want PeersEffects) {
 		t.Helper()
 		got := p.Drain()
@@ -344,9 +344,9 @@ func TestPeers(t *testing.T) {
 	a, b := Peer{"a", "tcp://a:1"}, Peer{"b", "tcp://b:1"}
 	p.Tick(p.Deadline())
 	does(PeersEffects{Beacon: true})
-	p.Handle(morning, Peer{"me", "tcp://me:1"})
+	p.Handle(startTime, Peer{"me", "tcp://me:1"})
 	does(PeersEffects{})
-	p.Handle(morning, a)
+	p.Handle(startTime, a)
 	does(PeersEffects{Beacon: true, Connect: []Peer{a}})
 	p.Handle(after(time.Second), a)
 	does(PeersEffects{})
@@ -364,7 +364,7 @@ func TestPeers(t *testing.T) {
 		now := p.Deadline()
 		p.Tick(now)
 		if gone := p.Drain().Disconnect; len(gone) > 0 {
-			ticks = append(ticks, now.Sub(morning))
+			ticks = append(ticks, now.Sub(startTime))
 			if len(gone) != 1 {
 				t.Errorf("gone: %v", gone)
 			}

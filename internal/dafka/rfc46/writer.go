@@ -14,11 +14,11 @@ type WriterOptions struct {
 	Reader string
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
 	Retry, MaxRetry time.Duration
-	// Patience is how long to wait for another source of records reported as deleted before skipping them. The
+	// SkipTimeout is how long to wait for another source of records reported as deleted before skipping them. The
 	// default of 30 s is longer than a store restart.
-	Patience time.Duration
-	// AskHeads is the interval between head requests to other stores (default 60 s).
-	AskHeads time.Duration
+	SkipTimeout time.Duration
+	// HeadRequestInterval is the interval between head requests to other stores (default 60 s).
+	HeadRequestInterval time.Duration
 	// MaxPartitions limits the partitions (default 262,144). Messages for further partitions are dropped and
 	// counted.
 	MaxPartitions int
@@ -57,8 +57,8 @@ type Work struct {
 	contents [][]byte
 }
 
-// Take copies the effects.
-func (w *Work) Take(e WriterEffects) {
+// CopyFrom copies the effects.
+func (w *Work) CopyFrom(e WriterEffects) {
 	w.Sends = append(w.Sends[:0], e.Sends...)
 	w.Runs, w.contents = w.Runs[:0], w.contents[:0]
 	for _, r := range e.Runs {
@@ -69,8 +69,8 @@ func (w *Work) Take(e WriterEffects) {
 	}
 }
 
-// Forget drops the references to messages and contents.
-func (w *Work) Forget() {
+// Clear drops the references to messages and contents.
+func (w *Work) Clear() {
 	clear(w.Sends)
 	clear(w.Runs)
 	clear(w.contents)
@@ -88,47 +88,47 @@ func (w *Work) Forget() {
 type Writer struct {
 	o WriterOptions
 	fetcher
-	parts []*written // By number.
-	known map[Partition]*written
-	last  *written // Partition of the last message.
-	askAt time.Time
-	owed  []*written // Partitions to acknowledge.
-	runs  []Run      // Spare capacity holds memory for reuse.
-	skips []Skip
+	parts         []*writerPartition // By number.
+	known         map[Partition]*writerPartition
+	last          *writerPartition // Partition of the last message.
+	headRequestAt time.Time
+	pendingAcks   []*writerPartition // Partitions to acknowledge.
+	runs          []Run              // Spare capacity holds memory for reuse.
+	skips         []Skip
 	// Totals over runs.
 	records, bytes int
-	strangers      uint64
+	overLimit      uint64
 }
 
-// written is a partition of a writer. cursor.next is one past the last record
+// writerPartition is a partition of a writer. cursor.next is one past the last record
 // that is in the log or in a run.
-type written struct {
+type writerPartition struct {
 	cursor
-	number int
-	stored uint64 // The log end offset.
-	owed   bool   // It is in Writer.owed.
-	run    int    // Its open run in Writer.runs, or -1.
-	// elsewhere is the highest log end offset reported by another store.
-	elsewhere uint64
-	// trusts is set if the producer's responses are accepted because no store responded.
-	trusts bool
+	number     int
+	stored     uint64 // The log end offset.
+	ackPending bool   // It is in Writer.pendingAcks.
+	run        int    // Its open run in Writer.runs, or -1.
+	// otherStoreEnd is the highest log end offset reported by another store.
+	otherStoreEnd uint64
+	// trustsProducer is set if the producer's responses are accepted because no store responded.
+	trustsProducer bool
 }
 
 // NewWriter returns the writer of a store with the given partitions and log end offsets. The partitions are
 // numbered from 0 in that order.
 func NewWriter(now time.Time, o WriterOptions, has []Partition, ends []uint64) *Writer {
-	o.AskHeads = orSpan(o.AskHeads, time.Minute)
+	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
 	o.MaxPartitions = orDefault(o.MaxPartitions, 1<<18)
-	w := &Writer{o: o, known: map[Partition]*written{}, askAt: now}
-	w.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orSpan(o.Patience, 30*time.Second), o.chunk)
+	w := &Writer{o: o, known: map[Partition]*writerPartition{}, headRequestAt: now}
+	w.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 30*time.Second), o.chunk)
 	for i, p := range has {
 		w.add(p, ends[i])
 	}
 	return w
 }
 
-func (w *Writer) add(p Partition, end uint64) *written {
-	it := &written{cursor: newCursor(p), number: len(w.parts), stored: end, run: -1}
+func (w *Writer) add(p Partition, end uint64) *writerPartition {
+	it := &writerPartition{cursor: newCursor(p), number: len(w.parts), stored: end, run: -1}
 	it.next, it.end = end, end
 	w.parts = append(w.parts, it)
 	w.known[p] = it
@@ -138,14 +138,14 @@ func (w *Writer) add(p Partition, end uint64) *written {
 // Subscribed handles a subscription to prefix on the writer's publisher. If the subscriber is another store's
 // reader, the writer requests its heads.
 func (w *Writer) Subscribed(prefix []byte) {
-	w.listens(prefix)
+	w.resendForSubscriber(prefix)
 	if len(prefix) > 1 && len(prefix) <= 1+maxName && Kind(prefix[0]) == ConsumerHello {
-		w.greet(prefix[1:])
+		w.sendHello(prefix[1:])
 	}
 }
 
-// greet asks another store's reader for all its heads.
-func (w *Writer) greet(reader []byte) {
+// sendHello asks another store's reader for all its heads.
+func (w *Writer) sendHello(reader []byte) {
 	if string(reader) != w.o.Reader {
 		w.sends = append(w.sends, Send{Message: Message{
 			Kind: ConsumerHello, Topic: slices.Clone(reader), Address: w.self, Topics: MakeTopics(""),
@@ -173,27 +173,27 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 		case DirectHead:
 			w.directHead(now, m, from)
 		default:
-			w.greet(m.Address)
+			w.sendHello(m.Address)
 		}
 	}
 }
 
-func (w *Writer) record(now time.Time, p *written, sequence uint64, content []byte) {
+func (w *Writer) record(now time.Time, p *writerPartition, sequence uint64, content []byte) {
 	switch {
 	case sequence < p.stored:
-		w.owe(p) // The sender may have missed the ACK.
+		w.queueAck(p) // The sender may have missed the ACK.
 	case sequence < p.next:
 	case sequence == p.next:
-		w.take(p, content)
-		w.took(now, &p.cursor)
+		w.addToRun(p, content)
+		w.advance(now, &p.cursor)
 	default:
-		p.exists(sequence)
-		w.want(now, &p.cursor)
+		p.markPublished(sequence)
+		w.fetchIfMissing(now, &p.cursor)
 	}
 }
 
-// take puts the content of p.next into p's run.
-func (w *Writer) take(p *written, content []byte) {
+// addToRun puts the content of p.next into p's run.
+func (w *Writer) addToRun(p *writerPartition, content []byte) {
 	if p.run < 0 {
 		p.run = len(w.runs)
 		w.open(Run{Partition: p.Partition, Number: p.number, First: p.next})
@@ -219,8 +219,8 @@ func (w *Writer) directRecord(now time.Time, m *Message, content []byte, from st
 	if p == nil {
 		return
 	}
-	p.trusts = p.until != 0 && (p.trusts || p.tries > 1)
-	if from == p.Address && m.Sequence < p.elsewhere && !p.trusts {
+	p.trustsProducer = p.fetchEnd != 0 && (p.trustsProducer || p.tries > 1)
+	if from == p.Address && m.Sequence < p.otherStoreEnd && !p.trustsProducer {
 		return
 	}
 	w.record(now, p, m.Sequence, content)
@@ -231,10 +231,10 @@ func (w *Writer) head(now time.Time, m *Message) {
 	switch {
 	case p == nil:
 	case m.Sequence < p.stored:
-		w.owe(p)
+		w.queueAck(p)
 	default:
-		p.exists(m.Sequence)
-		w.want(now, &p.cursor)
+		p.markPublished(m.Sequence)
+		w.fetchIfMissing(now, &p.cursor)
 	}
 }
 
@@ -244,26 +244,26 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 		return
 	}
 	if from != p.Address {
-		p.elsewhere = max(p.elsewhere, m.Sequence+1)
+		p.otherStoreEnd = max(p.otherStoreEnd, m.Sequence+1)
 	}
-	p.exists(m.Sequence)
-	w.want(now, &p.cursor)
+	p.markPublished(m.Sequence)
+	w.fetchIfMissing(now, &p.cursor)
 	if m.First > p.next {
-		w.isGone(now, &p.cursor, m.First)
+		w.recordDeleted(now, &p.cursor, m.First)
 	} else {
-		w.hasIt(&p.cursor)
+		w.resetBackoff(&p.cursor)
 	}
 }
 
 // find returns the message's partition, creating it if needed, or nil if MaxPartitions is reached.
-func (w *Writer) find(m *Message) *written {
+func (w *Writer) find(m *Message) *writerPartition {
 	if w.last != nil && w.last.is(m.Subject, m.Address) {
 		return w.last
 	}
 	p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]
 	if p == nil {
 		if len(w.parts) >= w.o.MaxPartitions {
-			w.strangers++
+			w.overLimit++
 			return nil
 		}
 		p = w.add(Partition{Subject: string(m.Subject), Address: string(m.Address)}, 0)
@@ -276,37 +276,37 @@ func (w *Writer) find(m *Message) *written {
 func (w *Writer) Stored(number int, end uint64) {
 	if p := w.parts[number]; end > p.stored {
 		p.stored = end
-		w.owe(p)
+		w.queueAck(p)
 	}
 }
 
-// Refused reports that a run could not be appended and that the log ends at end. Later records will be fetched
+// AppendFailed reports that a run could not be appended and that the log ends at end. Later records will be fetched
 // again. The driver must discard the partition's later runs that it has already drained, since they are no longer
 // contiguous.
-func (w *Writer) Refused(now time.Time, number int, end uint64) {
+func (w *Writer) AppendFailed(now time.Time, number int, end uint64) {
 	p := w.parts[number]
 	if p.run >= 0 {
 		r := &w.runs[p.run]
-		w.forget(r)
+		w.discardRun(r)
 		r.Contents = r.Contents[:0]
 		p.run = -1
 	}
 	p.end = max(p.end, p.next)
 	p.next, p.stored = end, min(p.stored, end)
-	w.later(now, &p.cursor) // An immediate refetch would spin on a failed disk.
+	w.scheduleFetch(now, &p.cursor) // An immediate refetch would spin on a failed disk.
 }
 
-func (w *Writer) forget(r *Run) {
+func (w *Writer) discardRun(r *Run) {
 	w.records -= len(r.Contents)
 	for _, content := range r.Contents {
 		w.bytes -= len(content)
 	}
 }
 
-func (w *Writer) owe(p *written) {
-	if !p.owed {
-		p.owed = true
-		w.owed = append(w.owed, p)
+func (w *Writer) queueAck(p *writerPartition) {
+	if !p.ackPending {
+		p.ackPending = true
+		w.pendingAcks = append(w.pendingAcks, p)
 	}
 }
 
@@ -316,10 +316,10 @@ func (w *Writer) Pending() (records, bytes int) { return w.records, w.bytes }
 // Tick runs the timers that are due.
 func (w *Writer) Tick(now time.Time) {
 	w.tick(now, w.skip)
-	if now.Before(w.askAt) {
+	if now.Before(w.headRequestAt) {
 		return
 	}
-	w.askAt = now.Add(w.o.AskHeads)
+	w.headRequestAt = now.Add(w.o.HeadRequestInterval)
 	w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
 }
 
@@ -332,12 +332,12 @@ func (w *Writer) skip(c *cursor, to uint64) {
 }
 
 // Deadline returns when Tick must next be called.
-func (w *Writer) Deadline() time.Time { return sooner(w.deadline(), w.askAt) }
+func (w *Writer) Deadline() time.Time { return earlier(w.deadline(), w.headRequestAt) }
 
 // Drain returns the pending effects. They are valid until the next method call.
 func (w *Writer) Drain() WriterEffects {
-	for _, p := range w.owed {
-		p.owed = false
+	for _, p := range w.pendingAcks {
+		p.ackPending = false
 		if p.stored > 0 {
 			w.sends = append(w.sends, Send{Message: Message{Kind: Ack, Topic: p.address, Subject: p.subject, Sequence: p.stored - 1}})
 		}
@@ -345,14 +345,14 @@ func (w *Writer) Drain() WriterEffects {
 	for i := range w.runs {
 		w.parts[w.runs[i].Number].run = -1
 	}
-	out := WriterEffects{Sends: w.sends, Runs: w.filled(), Skips: w.skips}
-	w.owed, w.sends, w.runs, w.skips = w.owed[:0], w.sends[:0], w.runs[:0], w.skips[:0]
+	out := WriterEffects{Sends: w.sends, Runs: w.nonEmptyRuns(), Skips: w.skips}
+	w.pendingAcks, w.sends, w.runs, w.skips = w.pendingAcks[:0], w.sends[:0], w.runs[:0], w.skips[:0]
 	w.records, w.bytes = 0, 0
 	return out
 }
 
-// filled returns the non-empty runs. Refused leaves empty ones behind.
-func (w *Writer) filled() []Run {
+// nonEmptyRuns returns the non-empty runs. Refused leaves empty ones behind.
+func (w *Writer) nonEmptyRuns() []Run {
 	full := 0
 	for i := range w.runs {
 		if len(w.runs[i].Contents) > 0 {
@@ -366,5 +366,5 @@ func (w *Writer) filled() []Run {
 // Partitions returns the partition count. All partition numbers are below it.
 func (w *Writer) Partitions() int { return len(w.parts) }
 
-// Strangers returns the number of messages dropped because of MaxPartitions.
-func (w *Writer) Strangers() uint64 { return w.strangers }
+// OverLimit returns the number of messages dropped because of MaxPartitions.
+func (w *Writer) OverLimit() uint64 { return w.overLimit }

@@ -20,25 +20,25 @@ const (
 	batchRecords = 1 << 14
 	// writeBytes is the target size of one write, capped by the segment size.
 	writeBytes = 2 << 20
-	// keptBytes is the largest buffer retained between writes.
-	keptBytes = 2*writeBytes + batchBytes
+	// maxRetainedBuffer is the largest buffer retained between writes.
+	maxRetainedBuffer = 2*writeBytes + batchBytes
 )
 
 // appender is the state that Append keeps between calls.
 type appender struct {
-	builder *record.Builder
-	buf     []byte
-	out     []Outcome
-	touched []*Partition
-	bad     map[rfc46.Partition]bool // Partitions that failed in this call.
-	madeDir bool
-	choice  datadir.SyncStrategy
-	refusal refusal
+	builder    *record.Builder
+	buf        []byte
+	out        []Outcome
+	touched    []*Partition
+	failed     map[rfc46.Partition]bool // Partitions that failed in this call.
+	createdDir bool
+	choice     datadir.SyncStrategy
+	failure    failureState
 }
 
 func (a *appender) init() {
 	a.builder = record.NewBuilder(record.BuilderOptions{})
-	a.bad = map[rfc46.Partition]bool{}
+	a.failed = map[rfc46.Partition]bool{}
 }
 
 // Outcome is the result of appending a run.
@@ -60,17 +60,17 @@ var errFull = fmt.Errorf("storelog: the disk is full except for the reserve: %w"
 // run, are valid until the next call.
 func (l *Logs) Append(runs []rfc46.Run) []Outcome {
 	a := &l.a
-	a.out, a.touched, a.madeDir = a.out[:0], a.touched[:0], false
-	clear(a.bad)
+	a.out, a.touched, a.createdDir = a.out[:0], a.touched[:0], false
+	clear(a.failed)
 	err := l.numberAll(runs)
 	for i := range runs {
 		a.out = append(a.out, l.appendRun(&runs[i], err))
 	}
-	if cap(a.buf) > keptBytes {
+	if cap(a.buf) > maxRetainedBuffer {
 		a.buf = nil
 	}
 	l.finish(runs)
-	l.judge()
+	l.logFailureState()
 	return a.out
 }
 
@@ -80,17 +80,17 @@ func (l *Logs) numberAll(runs []rfc46.Run) error {
 	l.mu.RLock()
 	for i := range runs {
 		p := runs[i].Partition
-		if l.mu.known[p] == nil && !l.a.bad[p] {
-			l.a.bad[p] = true
+		if l.mu.known[p] == nil && !l.a.failed[p] {
+			l.a.failed[p] = true
 			fresh = append(fresh, p)
 		}
 	}
 	l.mu.RUnlock()
-	clear(l.a.bad)
+	clear(l.a.failed)
 	if len(fresh) > 0 && l.dir.ReserveSpent() {
 		return errFull
 	}
-	return l.number(fresh)
+	return l.assignNumbers(fresh)
 }
 
 func (l *Logs) appendRun(r *rfc46.Run, unnumbered error) Outcome {
@@ -102,7 +102,7 @@ func (l *Logs) appendRun(r *rfc46.Run, unnumbered error) Outcome {
 	switch {
 	case p == nil:
 		out.Err = unnumbered
-	case a.bad[r.Partition]:
+	case a.failed[r.Partition]:
 		out.Err = commitlog.ErrNotNext
 	case l.dir.ReserveSpent():
 		out.Err = errFull
@@ -110,15 +110,15 @@ func (l *Logs) appendRun(r *rfc46.Run, unnumbered error) Outcome {
 		out.Err = l.write(p, r)
 	}
 	if out.Err != nil {
-		a.bad[r.Partition] = true
+		a.failed[r.Partition] = true
 	}
 	return out
 }
 
 // write puts a run into the log, in batches.
 func (l *Logs) write(p *Partition, r *rfc46.Run) error {
-	l.closeMany()
-	log, err := l.ready(p, model.Offset(r.First))
+	l.closeIdleIfNeeded()
+	log, err := l.prepareLog(p, model.Offset(r.First))
 	if err != nil {
 		return err
 	}
@@ -129,32 +129,32 @@ func (l *Logs) write(p *Partition, r *rfc46.Run) error {
 	now, atOnce := l.o.Now().UnixMilli(), int(min(writeBytes, l.o.SegmentBytes))
 	buf, next := l.a.buf[:0], model.Offset(r.First)
 	for rest := r.Contents; len(rest) > 0; {
-		n, whole := cut(rest), len(buf)
+		n, whole := batchLength(rest), len(buf)
 		if buf, err = l.encode(buf, next, now, rest[:n]); err != nil {
 			return err
 		}
 		next, rest = next+model.Offset(n), rest[n:]
 		if whole > 0 && len(buf) > atOnce {
-			if err := l.put(log, buf[:whole]); err != nil {
+			if err := l.appendBatches(log, buf[:whole]); err != nil {
 				return err
 			}
 			buf = append(buf[:0], buf[whole:]...)
 		}
 	}
-	if err := l.put(log, buf); err != nil {
+	if err := l.appendBatches(log, buf); err != nil {
 		return err
 	}
 	l.a.buf = buf
 	return nil
 }
 
-// ready returns the partition's log, prepared for an append at offset first.
-func (l *Logs) ready(p *Partition, first model.Offset) (log *commitlog.Log, err error) {
+// prepareLog returns the partition's log, prepared for an append at offset first.
+func (l *Logs) prepareLog(p *Partition, first model.Offset) (log *commitlog.Log, err error) {
 	if log = p.log.Load(); log == nil {
-		if log, err = l.make(p); err != nil {
+		if log, err = l.createLog(p); err != nil {
 			return nil, err
 		}
-		l.a.madeDir = true
+		l.a.createdDir = true
 	}
 	if err := log.Err(); err != nil {
 		return nil, err
@@ -168,8 +168,8 @@ func (l *Logs) ready(p *Partition, first model.Offset) (log *commitlog.Log, err 
 	return log, nil
 }
 
-// cut returns how many of contents go into the next batch.
-func cut(contents [][]byte) int {
+// batchLength returns how many of contents go into the next batch.
+func batchLength(contents [][]byte) int {
 	size := 0
 	for i, c := range contents {
 		if size += len(c); i > 0 && (size > batchBytes || i == batchRecords) {
@@ -191,7 +191,7 @@ func (l *Logs) encode(buf []byte, base model.Offset, now int64, contents [][]byt
 		}
 	}
 	out, _, err := b.Build(buf)
-	if b.Size() > keptBytes {
+	if b.Size() > maxRetainedBuffer {
 		l.a.builder = record.NewBuilder(record.BuilderOptions{})
 	}
 	if err != nil {
@@ -200,8 +200,8 @@ func (l *Logs) encode(buf []byte, base model.Offset, now int64, contents [][]byt
 	return out, nil
 }
 
-// put appends batches. A record larger than a segment gets a segment of its own.
-func (l *Logs) put(log *commitlog.Log, batches []byte) error {
+// appendBatches appends batches. A record larger than a segment gets a segment of its own.
+func (l *Logs) appendBatches(log *commitlog.Log, batches []byte) error {
 	l.makeSpace(int64(len(batches)))
 	_, err := log.AppendAt(batches)
 	if !errors.Is(err, commitlog.ErrTooLarge) {
@@ -219,7 +219,7 @@ func (l *Logs) put(log *commitlog.Log, batches []byte) error {
 func (l *Logs) finish(runs []rfc46.Run) {
 	a := &l.a
 	var lost error
-	if l.o.Sync && a.madeDir {
+	if l.o.Sync && a.createdDir {
 		lost = l.dir.SyncEntries()
 	}
 	if l.o.Sync && lost == nil {
@@ -234,11 +234,11 @@ func (l *Logs) finish(runs []rfc46.Run) {
 			o.Stored, o.End = o.Partition.End(), o.Partition.next()
 		}
 		if o.Err == nil && o.Stored < r.End() {
-			o.Err = l.why(o.Partition, lost)
+			o.Err = l.failureCause(o.Partition, lost)
 		}
 		if o.Err != nil {
-			l.stat.refused.Add(uint64(len(r.Contents)))
-			a.refusal.err = o.Err
+			l.stat.rejected.Add(uint64(len(r.Contents)))
+			a.failure.err = o.Err
 			continue
 		}
 		l.stat.records.Add(uint64(len(r.Contents)))
@@ -256,7 +256,7 @@ func (p *Partition) next() uint64 {
 	return 0
 }
 
-func (l *Logs) why(p *Partition, lost error) error {
+func (l *Logs) failureCause(p *Partition, lost error) error {
 	if lost != nil {
 		return lost
 	}
@@ -319,25 +319,25 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 	return failed
 }
 
-// refusal tracks append failures for logging.
-type refusal struct {
-	err   error
-	since time.Time
-	told  bool
+// failureState tracks append failures for logging.
+type failureState struct {
+	err    error
+	since  time.Time
+	logged bool
 }
 
-// judge logs once when appends start to fail and once when they recover.
-func (l *Logs) judge() {
-	r := &l.a.refusal
+// logFailureState logs once when appends start to fail and once when they recover.
+func (l *Logs) logFailureState() {
+	r := &l.a.failure
 	switch now := l.o.Now(); {
-	case r.err != nil && !r.told:
-		r.told = true
+	case r.err != nil && !r.logged:
+		r.logged = true
 		l.o.Log.Error("cannot store records, not acknowledging them", "dir", l.dir.Path(), "err", r.err)
 		fallthrough
 	case r.err != nil:
 		r.since = now
-	case r.told && now.Sub(r.since) > quietAfter:
-		r.told = false
+	case r.logged && now.Sub(r.since) > quietAfter:
+		r.logged = false
 		l.o.Log.Info("storing records again", "dir", l.dir.Path())
 	}
 	r.err = nil

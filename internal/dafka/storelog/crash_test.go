@@ -26,7 +26,7 @@ func scanRecords(each func(value []byte)) func(record.Batch) error {
 }
 
 // ackedPartition is what a store has acknowledged for a partition.
-type promise struct {
+type ackedPartition struct {
 	number int
 	end    uint64
 }
@@ -48,10 +48,10 @@ func crash(t *testing.T, seed uint64) {
 	if err := h.logs.Close(); err != nil {
 		t.Fatal(err)
 	}
-	promised := map[rfc46.Partition]promise{}
+	acked := map[rfc46.Partition]ackedPartition{}
 	type cut struct {
-		disk     *vfs.Mem
-		promised map[rfc46.Partition]promise
+		disk  *vfs.Mem
+		acked map[rfc46.Partition]ackedPartition
 	}
 	var cuts []cut
 	var one sync.Mutex // Logs are opened by several goroutines.
@@ -60,11 +60,11 @@ func crash(t *testing.T, seed uint64) {
 		defer one.Unlock()
 		if (op.Durable() || op.Kind == vfs.OpWrite) && rng.IntN(120) == 0 && len(cuts) < 5 {
 			h.dropReserve()
-			c := cut{h.mem.KillClone(), maps.Clone(promised)}
+			c := cut{h.mem.KillClone(), maps.Clone(acked)}
 			if rng.IntN(2) == 0 {
 				c.disk = h.mem.CrashClone(rng)
 				if !synced {
-					c.promised = nil // Only check that it starts and that its contents are valid.
+					c.acked = nil // Only check that it starts and that its contents are valid.
 				}
 			}
 			cuts = append(cuts, c)
@@ -77,67 +77,67 @@ func crash(t *testing.T, seed uint64) {
 			h.restart()
 		}
 		if rng.IntN(10) == 0 {
-			h.now = h.now.Add(markInterval)
+			h.now = h.now.Add(checkpointInterval)
 			h.logs.Tick()
 		}
 		var runs []rfc46.Run
 		for range 1 + rng.IntN(4) {
 			p := part("t"+strconv.Itoa(rng.IntN(3)), "P"+strconv.Itoa(rng.IntN(3)))
 			if len(runs) == 0 || p != runs[len(runs)-1].Partition {
-				runs = append(runs, run(p, promised[p].end, 1+rng.IntN(20)))
+				runs = append(runs, run(p, acked[p].end, 1+rng.IntN(20)))
 			}
 		}
 		for _, o := range h.logs.Append(runs) {
 			if o.Err == nil {
-				promised[o.Partition.Partition] = promise{o.Partition.Number, o.Stored}
+				acked[o.Partition.Partition] = ackedPartition{o.Partition.Number, o.Stored}
 			}
 		}
 	}
 	for _, c := range cuts {
-		n := h.on(c.disk)
-		for p, want := range c.promised {
+		n := h.reopenOn(c.disk)
+		for p, want := range c.acked {
 			if it := n.find(p); it.Number != want.number || it.End() < want.end {
 				t.Fatalf("%v is number %d up to %d, acknowledged %+v", p, it.Number, it.End(), want)
 			}
 		}
 		// Recovered records count as stored, so they must be as durable as appended ones.
 		ends := n.ends()
-		n = n.cutAgain(rng)
-		n.haveAll(ends)
+		n = n.crashAgain(rng)
+		n.expectAtLeast(ends)
 		for p := range ends {
 			n.append(run(p, n.find(p).End(), 5))
 		}
 		ends = n.ends()
-		n = n.cutAgain(rng)
-		n.haveAll(ends)
+		n = n.crashAgain(rng)
+		n.expectAtLeast(ends)
 		n.append(run(part("new", "P"), 0, 1))
 		n.restart()
-		n.haveAll(ends)
+		n.expectAtLeast(ends)
 	}
 }
 
 // dropReserve makes clones cheap: it is most of the disk.
 func (h *harness) dropReserve() { _ = h.mem.Remove("/store/" + datadir.ReserveFile) }
 
-func (h *harness) cutAgain(rng *rand.Rand) *harness {
+func (h *harness) crashAgain(rng *rand.Rand) *harness {
 	h.Helper()
 	h.dropReserve()
 	if h.o.Sync {
-		return h.on(h.mem.CrashClone(rng))
+		return h.reopenOn(h.mem.CrashClone(rng))
 	}
-	return h.on(h.mem.KillClone())
+	return h.reopenOn(h.mem.KillClone())
 }
 
-func (h *harness) ends() map[rfc46.Partition]promise {
-	ends := map[rfc46.Partition]promise{}
+func (h *harness) ends() map[rfc46.Partition]ackedPartition {
+	ends := map[rfc46.Partition]ackedPartition{}
 	for _, p := range h.logs.Partitions() {
-		ends[p.Partition] = promise{p.Number, p.End()}
+		ends[p.Partition] = ackedPartition{p.Number, p.End()}
 	}
 	return ends
 }
 
 // expectAtLeast checks that all partitions reach at least these end offsets.
-func (h *harness) haveAll(ends map[rfc46.Partition]promise) {
+func (h *harness) expectAtLeast(ends map[rfc46.Partition]ackedPartition) {
 	h.Helper()
 	for p, want := range ends {
 		it := h.find(p)

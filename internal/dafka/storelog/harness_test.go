@@ -49,7 +49,7 @@ func (h *harness) restart() {
 }
 
 // reopenOn returns a harness on another disk.
-func (h *harness) on(mem *vfs.Mem) *harness {
+func (h *harness) reopenOn(mem *vfs.Mem) *harness {
 	h.Helper()
 	n := &harness{TB: h.TB, mem: mem, fs: mem, now: h.now, o: h.o}
 	n.open()

@@ -67,10 +67,10 @@ type Logs struct {
 		known    map[rfc46.Partition]*Partition
 		watchers []func(*Partition)
 	}
-	a    appender
-	keep keeper
-	brim brim
-	stat struct{ records, bytes, syncs, refused, dropped atomic.Uint64 }
+	a           appender
+	maintenance maintenance
+	diskLimit   diskLimit
+	stat        struct{ records, bytes, syncs, rejected, dropped atomic.Uint64 }
 }
 
 // Partition is the log of what one producer published on one topic.
@@ -122,8 +122,8 @@ func Open(path string, o Options) (*Logs, error) {
 	l := &Logs{o: o, dir: dir}
 	l.mu.known = map[rfc46.Partition]*Partition{}
 	l.a.init()
-	l.keep.init()
-	l.brim.holders = map[*Partition]struct{}{}
+	l.maintenance.init()
+	l.diskLimit.holders = map[*Partition]struct{}{}
 	if err := l.recover(); err != nil {
 		return nil, errors.Join(err, l.closeLogs(), dir.Close())
 	}
@@ -135,9 +135,9 @@ func (l *Logs) recover() error {
 	if err != nil {
 		return fmt.Errorf("storelog: %w", err)
 	}
-	l.keep.marks = datadir.RecoveryPoints{}
+	l.maintenance.recoveryPoints = datadir.RecoveryPoints{}
 	if r.HasPoints {
-		maps.Copy(l.keep.marks, r.Points)
+		maps.Copy(l.maintenance.recoveryPoints, r.Points)
 	}
 	if err := l.openManifest(&r); err != nil {
 		return fmt.Errorf("storelog: %w", err)
@@ -197,7 +197,7 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 }
 
 func (l *Logs) options() commitlog.Options {
-	o := commitlog.Options{SegmentBytes: l.o.SegmentBytes, Events: l.tell}
+	o := commitlog.Options{SegmentBytes: l.o.SegmentBytes, Events: l.logEvent}
 	if l.o.Age > 0 {
 		// Otherwise a low-volume partition would keep its records for a week.
 		o.SegmentAge = max(l.o.Age/8, time.Minute)
@@ -205,8 +205,8 @@ func (l *Logs) options() commitlog.Options {
 	return o
 }
 
-// tell logs commit log events.
-func (l *Logs) tell(e commitlog.Event) {
+// logEvent logs commit log events.
+func (l *Logs) logEvent(e commitlog.Event) {
 	level := slog.LevelDebug
 	switch e.Kind {
 	case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventSyncedDataLost:
@@ -282,7 +282,7 @@ func (l *Logs) changed(p *Partition) {
 // returned.
 func (l *Logs) Close() error {
 	l.sweep()
-	err := l.mark()
+	err := l.checkpoint()
 	err = errors.Join(err, l.closeLogs())
 	if err == nil {
 		err = l.dir.WriteCleanShutdown(-1)
@@ -307,7 +307,7 @@ func (l *Logs) closeLogs() error {
 type Stats struct {
 	Records, Bytes uint64 // Appended; bytes of contents.
 	Syncs          uint64 // Group syncs.
-	Refused        uint64 // Records that could not be appended.
+	Rejected       uint64 // Records that could not be appended.
 	Dropped        uint64 // Segments that retention deleted.
 	Full           bool   // The disk is full or nearly full, so records are rejected.
 }
@@ -315,5 +315,5 @@ type Stats struct {
 // Stats returns the counters.
 func (l *Logs) Stats() Stats {
 	s := &l.stat
-	return Stats{s.records.Load(), s.bytes.Load(), s.syncs.Load(), s.refused.Load(), s.dropped.Load(), l.dir.ReserveSpent()}
+	return Stats{s.records.Load(), s.bytes.Load(), s.syncs.Load(), s.rejected.Load(), s.dropped.Load(), l.dir.ReserveSpent()}
 }

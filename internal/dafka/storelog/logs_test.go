@@ -19,7 +19,7 @@ import (
 )
 
 // A partition keeps its number, whatever its topic name.
-func TestNumbers(t *testing.T) {
+func TestPartitionNumbersAreStable(t *testing.T) {
 	h := newHarness(t, Options{Sync: true})
 	topics := []string{"a", "a b", "a_b", "..", ".", "", "__cluster_metadata", "ümläut", strings.Repeat("z", 255), string([]byte{1, 0xff}), "x-0", "x"}
 	for round := range 3 {
@@ -84,7 +84,7 @@ func span(from, to uint64) (s []uint64) {
 }
 
 // A record may be larger than a segment, and then gets a segment of its own.
-func TestLarge(t *testing.T) {
+func TestRecordLargerThanSegment(t *testing.T) {
 	h := newHarness(t, Options{SegmentBytes: 1 << 20})
 	large := bytes.Repeat([]byte("0123456789"), 500_000)
 	r := rfc46.Run{Partition: part("l", "P"), Contents: [][]byte{{}, large, nil, large, []byte("end")}}
@@ -104,10 +104,10 @@ func TestLarge(t *testing.T) {
 
 // No segment exceeds its size limit, however large an append and however small its records.
 func TestSegmentBytes(t *testing.T) {
-	const most = 1 << 20
+	const limit = 1 << 20
 	f := func(size, n int) {
 		t.Helper()
-		h := newHarness(t, Options{SegmentBytes: most})
+		h := newHarness(t, Options{SegmentBytes: limit})
 		r := rfc46.Run{Partition: part("l", "P"), Contents: make([][]byte, n)}
 		for i := range r.Contents {
 			r.Contents[i] = make([]byte, size)
@@ -125,7 +125,7 @@ func TestSegmentBytes(t *testing.T) {
 				continue
 			}
 			segments++
-			if info, err := h.mem.Stat(dir + "/" + file.Name); err != nil || info.Size > most {
+			if info, err := h.mem.Stat(dir + "/" + file.Name); err != nil || info.Size > limit {
 				t.Errorf("records of %d bytes: %s has %d bytes, %v", size, file.Name, info.Size, err)
 			}
 		}
@@ -142,7 +142,7 @@ func TestSegmentBytes(t *testing.T) {
 }
 
 // A directory has one owner, and a store and a broker cannot open each other's.
-func TestOwner(t *testing.T) {
+func TestDirectoryHasOneOwner(t *testing.T) {
 	h := newHarness(t, Options{})
 	if _, err := Open("/store", h.o); !errors.Is(err, vfs.ErrLocked) {
 		t.Error(err)
@@ -214,8 +214,8 @@ func TestDirectoryLost(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	for _, sync := range []bool{true, false} {
 		t.Run(fmt.Sprint(sync), func(t *testing.T) {
-			var said bytes.Buffer
-			h := newHarness(t, Options{Sync: sync, Log: slog.New(slog.NewTextHandler(&said, nil))})
+			var logged bytes.Buffer
+			h := newHarness(t, Options{Sync: sync, Log: slog.New(slog.NewTextHandler(&logged, nil))})
 			a, b := part("a", "P"), part("b", "P")
 			h.append(run(a, 0, 100))
 			h.mem.SetCapacity(1)
@@ -236,8 +236,8 @@ func TestFullDisk(t *testing.T) {
 			h.now = h.now.Add(time.Hour)
 			h.append(run(b, 10, 1))
 			for _, line := range []string{"cannot store records", "storing records again"} {
-				if n := strings.Count(said.String(), line); n != 1 {
-					t.Errorf("%q is logged %d times:\n%s", line, n, &said)
+				if n := strings.Count(logged.String(), line); n != 1 {
+					t.Errorf("%q is logged %d times:\n%s", line, n, &logged)
 				}
 			}
 			h.restart()
@@ -320,7 +320,7 @@ func TestRetention(t *testing.T) {
 }
 
 // The files of idle partitions are closed, and reopened on use.
-func TestManyOpen(t *testing.T) {
+func TestIdleFilesAreClosed(t *testing.T) {
 	h := newHarness(t, Options{})
 	var runs []rfc46.Run
 	for i := range 200 {
@@ -331,7 +331,7 @@ func TestManyOpen(t *testing.T) {
 		h.now = h.now.Add(time.Hour)
 		h.logs.Tick()
 	}
-	if n := len(h.logs.keep.mu.open); n != 0 {
+	if n := len(h.logs.maintenance.mu.open); n != 0 {
 		t.Errorf("%d are open", n)
 	}
 	for i := range runs {

@@ -18,54 +18,54 @@ const (
 	tickInterval = time.Second
 	// checkpointInterval is the interval between recovery point checkpoints, which bounds what recovery must read. It is
 	// added again for every partitionsPerInterval partitions, because all recovery points share one file.
-	markInterval = 5 * time.Second
-	markedAtOnce = 20_000
+	checkpointInterval    = 5 * time.Second
+	partitionsPerInterval = 20_000
 	// maxOpen is the approximate limit on partitions with open files.
 	maxOpen = 2048
-	// complainInterval is the minimum interval between repeated error logs.
-	complainInterval = time.Minute
+	// errorLogInterval is the minimum interval between repeated error logs.
+	errorLogInterval = time.Minute
 )
 
 // maintenance is the state of Maintain.
-type keeper struct {
+type maintenance struct {
 	// Used only by Maintain's goroutine.
-	marks                datadir.RecoveryPoints
-	nextMark, complained time.Time
+	recoveryPoints                datadir.RecoveryPoints
+	nextCheckpoint, errorLoggedAt time.Time
 
 	opened atomic.Int64 // Partitions that were used since the last sweep.
 	wake   chan struct{}
 	mu     struct {
 		lockorder.Mutex[lockorder.StoreMaintenance]
 		// dirty holds partitions that may have changed since the last checkpoint; open holds those that may have open files.
-		unmarked, open map[*Partition]struct{}
+		dirty, open map[*Partition]struct{}
 	}
 }
 
-func (k *keeper) init() {
+func (k *maintenance) init() {
 	k.wake = make(chan struct{}, 1)
-	k.mu.unmarked, k.mu.open = map[*Partition]struct{}{}, map[*Partition]struct{}{}
+	k.mu.dirty, k.mu.open = map[*Partition]struct{}{}, map[*Partition]struct{}{}
 }
 
 // touch notes that a partition is used.
 func (l *Logs) touch(p *Partition) {
-	if !p.used.Load() && p.used.CompareAndSwap(false, true) && l.keep.opened.Add(1) > maxOpen {
+	if !p.used.Load() && p.used.CompareAndSwap(false, true) && l.maintenance.opened.Add(1) > maxOpen {
 		select {
-		case l.keep.wake <- struct{}{}:
+		case l.maintenance.wake <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// closeMany closes files if too many may be open.
-func (l *Logs) closeMany() {
-	if l.keep.opened.Load() > maxOpen {
+// closeIdleIfNeeded closes files if too many may be open.
+func (l *Logs) closeIdleIfNeeded() {
+	if l.maintenance.opened.Load() > maxOpen {
 		l.sweep()
 		l.sweep() // The first sweep only identifies the idle partitions.
 	}
 }
 
-// Keep checkpoints recovery points, enforces retention and closes idle files until ctx ends.
-func (l *Logs) Keep(ctx context.Context) {
+// Maintain checkpoints recovery points, enforces retention and closes idle files until ctx ends.
+func (l *Logs) Maintain(ctx context.Context) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
@@ -74,8 +74,8 @@ func (l *Logs) Keep(ctx context.Context) {
 			return
 		case <-tick.C:
 			l.Tick()
-		case <-l.keep.wake:
-			l.closeMany()
+		case <-l.maintenance.wake:
+			l.closeIdleIfNeeded()
 		}
 	}
 }
@@ -84,28 +84,28 @@ func (l *Logs) Keep(ctx context.Context) {
 func (l *Logs) Tick() {
 	now := l.o.Now()
 	l.retain(now)
-	l.relieve()
+	l.enforceDiskLimit()
 	l.dir.RestoreReserve()
-	if now.Before(l.keep.nextMark) {
+	if now.Before(l.maintenance.nextCheckpoint) {
 		return
 	}
-	l.keep.nextMark = now.Add(markInterval * time.Duration(1+len(l.keep.marks)/markedAtOnce))
+	l.maintenance.nextCheckpoint = now.Add(checkpointInterval * time.Duration(1+len(l.maintenance.recoveryPoints)/partitionsPerInterval))
 	l.sweep()
-	if err := l.mark(); err != nil && now.Sub(l.keep.complained) >= complainInterval {
-		l.keep.complained = now
+	if err := l.checkpoint(); err != nil && now.Sub(l.maintenance.errorLoggedAt) >= errorLogInterval {
+		l.maintenance.errorLoggedAt = now
 		l.o.Log.Error("cannot checkpoint recovery points, the next start may take longer", "dir", l.dir.Path(), "err", err)
 	}
 }
 
 // sweep closes the files of partitions unused since the previous sweep.
 func (l *Logs) sweep() {
-	k := &l.keep
+	k := &l.maintenance
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.opened.Store(0)
 	for _, p := range l.Partitions() {
 		if p.used.Load() && p.used.Swap(false) {
-			k.mu.open[p], k.mu.unmarked[p] = struct{}{}, struct{}{}
+			k.mu.open[p], k.mu.dirty[p] = struct{}{}, struct{}{}
 		} else if _, open := k.mu.open[p]; !open {
 			continue
 		} else {
@@ -117,15 +117,15 @@ func (l *Logs) sweep() {
 	}
 }
 
-// mark checkpoints each log's recovery point, so that the next start need not read below it.
-func (l *Logs) mark() error {
-	k := &l.keep
+// checkpoint checkpoints each log's recovery point, so that the next start need not read below it.
+func (l *Logs) checkpoint() error {
+	k := &l.maintenance
 	k.mu.Lock()
-	unmarked := k.mu.unmarked
-	k.mu.unmarked = map[*Partition]struct{}{}
+	dirty := k.mu.dirty
+	k.mu.dirty = map[*Partition]struct{}{}
 	k.mu.Unlock()
-	errs := []error{l.dir.SyncAhead(len(unmarked))}
-	fresh := maps.Clone(k.marks)
+	errs := []error{l.dir.SyncAhead(len(dirty))}
+	fresh := maps.Clone(k.recoveryPoints)
 	changed := false
 	take := func(name model.Partition, log *commitlog.Log) {
 		if have, ok := fresh[name]; log.Err() != nil || ok && have.Offset == log.End() && have.Start == log.Start() {
@@ -138,10 +138,10 @@ func (l *Logs) mark() error {
 		}
 		fresh[name], changed = m, true
 	}
-	for p := range unmarked {
+	for p := range dirty {
 		if log := p.log.Load(); log != nil {
 			take(p.name, log)
-			if len(unmarked) > maxOpen { // It may have opened a file.
+			if len(dirty) > maxOpen { // It may have opened a file.
 				log.Idle()
 				log.Idle()
 			}
@@ -151,11 +151,11 @@ func (l *Logs) mark() error {
 	if changed {
 		if err := l.dir.WriteRecoveryPoints(fresh, false); err != nil {
 			k.mu.Lock()
-			maps.Copy(k.mu.unmarked, unmarked)
+			maps.Copy(k.mu.dirty, dirty)
 			k.mu.Unlock()
 			return errors.Join(append(errs, err)...)
 		}
-		k.marks = fresh
+		k.recoveryPoints = fresh
 	}
 	return errors.Join(errs...)
 }

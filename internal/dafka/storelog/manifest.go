@@ -78,14 +78,14 @@ func (l *Logs) addLocked(p rfc46.Partition) *Partition {
 	return it
 }
 
-// maxLegal is the number of topic bytes used in a directory name. Kafka allows 249, and a number follows.
-const maxLegal = 200
+// maxTopicInDirName is the number of topic bytes used in a directory name. Kafka allows 249, and a number follows.
+const maxTopicInDirName = 200
 
 // legalName converts a topic for use in a directory name, replacing characters that Kafka does not allow with
 // underscores. Partition numbers disambiguate collisions.
 func legalName(topic string) string {
 	var b strings.Builder
-	for i := 0; i < len(topic) && i < maxLegal; i++ {
+	for i := 0; i < len(topic) && i < maxTopicInDirName; i++ {
 		switch c := topic[i]; {
 		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '-', c == '_', c == '.' && i > 0:
 			b.WriteByte(c)
@@ -101,8 +101,8 @@ func legalName(topic string) string {
 	}
 }
 
-// number durably assigns numbers to new partitions.
-func (l *Logs) number(fresh []rfc46.Partition) error {
+// assignNumbers durably assigns numbers to new partitions.
+func (l *Logs) assignNumbers(fresh []rfc46.Partition) error {
 	if len(fresh) == 0 {
 		return nil
 	}
@@ -133,8 +133,8 @@ func (l *Logs) number(fresh []rfc46.Partition) error {
 	return nil
 }
 
-// make creates a partition's directory and log.
-func (l *Logs) make(p *Partition) (*commitlog.Log, error) {
+// createLog creates a partition's directory and log.
+func (l *Logs) createLog(p *Partition) (*commitlog.Log, error) {
 	dir := l.dir.LogPath(p.name.String())
 	if err := l.o.FS.MkdirAll(dir); err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// lookInterval is the delay before a partition is checked again if retention was due but could delete nothing.
-const lookInterval = 10 * time.Second
+// retentionRetryInterval is the delay before a partition is checked again if retention was due but could delete nothing.
+const retentionRetryInterval = 10 * time.Second
 
 // retain enforces time and size retention.
 func (l *Logs) retain(now time.Time) {
@@ -22,7 +22,7 @@ func (l *Logs) retain(now time.Time) {
 	for _, p := range l.Partitions() {
 		if log := p.log.Load(); log != nil && !now.Before(p.due) {
 			l.retainOne(now, p, log)
-			p.due = l.dueAgain(now, log)
+			p.due = l.nextRetentionCheck(now, log)
 		}
 	}
 }
@@ -33,13 +33,13 @@ func (l *Logs) retainOne(now time.Time, p *Partition, log *commitlog.Log) {
 	if err == nil {
 		err = l.delete(now, p, log, r)
 	}
-	l.failed(err)
+	l.logRetentionError(err)
 }
 
-// dueAgain returns the time of a log's next retention check: when its first segment expires, or soon if there is a
+// nextRetentionCheck returns the time of a log's next retention check: when its first segment expires, or soon if there is a
 // size limit.
-func (l *Logs) dueAgain(now time.Time, log *commitlog.Log) time.Time {
-	soon := now.Add(lookInterval)
+func (l *Logs) nextRetentionCheck(now time.Time, log *commitlog.Log) time.Time {
+	soon := now.Add(retentionRetryInterval)
 	if l.o.Bytes > 0 {
 		return soon
 	}
@@ -65,13 +65,13 @@ func (l *Logs) delete(now time.Time, p *Partition, log *commitlog.Log, r commitl
 	return errors.Join(err, err2)
 }
 
-// failed logs a retention error, with rate limiting. Offline logs have already been reported.
-func (l *Logs) failed(err error) {
+// logRetentionError logs a retention error, with rate limiting. Offline logs have already been reported.
+func (l *Logs) logRetentionError(err error) {
 	if err == nil || errors.Is(err, commitlog.ErrOffline) || errors.Is(err, commitlog.ErrClosed) {
 		return
 	}
 	now := l.o.Now().UnixNano()
-	if last := l.brim.complained.Load(); now-last >= int64(complainInterval) && l.brim.complained.CompareAndSwap(last, now) {
+	if last := l.diskLimit.errorLoggedAt.Load(); now-last >= int64(errorLogInterval) && l.diskLimit.errorLoggedAt.CompareAndSwap(last, now) {
 		l.o.Log.Error("retention cannot delete records", "dir", l.dir.Path(), "err", err)
 	}
 }
@@ -79,25 +79,25 @@ func (l *Logs) failed(err error) {
 // diskLimit enforces DiskPercent. Above the limit it deletes the oldest sealed segments across all partitions, and
 // if none is left, it rolls the largest active segment. Maintain checks every second. The appender also checks once
 // it has used up the headroom, so that fast producers cannot outrun retention.
-type brim struct {
-	mu   lockorder.Mutex[lockorder.StoreTrim]
-	left int64 // Bytes that may be written before the next check.
+type diskLimit struct {
+	mu       lockorder.Mutex[lockorder.StoreTrim]
+	headroom int64 // Bytes that may be written before the next check.
 	// holders are partitions with deleted segments that readers may still hold open, so that their space is not yet
 	// free.
-	holders map[*Partition]struct{}
-	said    time.Time
-	stuck   bool
-	// complained is the time of the last logged deletion error, in Unix nanoseconds.
-	complained atomic.Int64
+	holders  map[*Partition]struct{}
+	warnedAt time.Time
+	stuck    bool
+	// errorLoggedAt is the time of the last logged deletion error, in Unix nanoseconds.
+	errorLoggedAt atomic.Int64
 }
 
 const (
-	// brimStuck is the number of bytes that may be written before the next check if nothing could be deleted.
-	brimStuck = 16 << 20
-	// brimHeld is how long a deleted file that is still open counts as free space.
-	brimHeld = 10 * time.Second
-	// brimSays is the minimum interval between warnings about deleted segments.
-	brimSays = time.Minute
+	// headroomWhenStuck is the number of bytes that may be written before the next check if nothing could be deleted.
+	headroomWhenStuck = 16 << 20
+	// openFileGrace is how long a deleted file that is still open counts as free space.
+	openFileGrace = 10 * time.Second
+	// deletionWarnInterval is the minimum interval between warnings about deleted segments.
+	deletionWarnInterval = time.Minute
 )
 
 // makeSpace must be called before every write.
@@ -105,61 +105,61 @@ func (l *Logs) makeSpace(bytes int64) {
 	if l.o.DiskPercent == 0 {
 		return
 	}
-	l.brim.mu.Lock()
-	defer l.brim.mu.Unlock()
-	if l.brim.left -= bytes; l.brim.left <= 0 {
-		l.relieveLocked()
-		l.brim.left -= bytes
+	l.diskLimit.mu.Lock()
+	defer l.diskLimit.mu.Unlock()
+	if l.diskLimit.headroom -= bytes; l.diskLimit.headroom <= 0 {
+		l.enforceDiskLimitLocked()
+		l.diskLimit.headroom -= bytes
 	}
 }
 
-// relieve deletes segments until file system usage is within the limit.
-func (l *Logs) relieve() {
+// enforceDiskLimit deletes segments until file system usage is within the limit.
+func (l *Logs) enforceDiskLimit() {
 	if l.o.DiskPercent == 0 {
 		return
 	}
-	l.brim.mu.Lock()
-	defer l.brim.mu.Unlock()
-	l.relieveLocked()
+	l.diskLimit.mu.Lock()
+	defer l.diskLimit.mu.Unlock()
+	l.enforceDiskLimitLocked()
 }
 
-func (l *Logs) relieveLocked() {
-	b, now := &l.brim, l.o.Now()
-	over, err := l.over(now)
+func (l *Logs) enforceDiskLimitLocked() {
+	b, now := &l.diskLimit, l.o.Now()
+	over, err := l.bytesOverLimit(now)
 	if err != nil {
-		l.failed(err)
-		b.left = brimStuck
+		l.logRetentionError(err)
+		b.headroom = headroomWhenStuck
 		return
 	}
-	if over > 0 && now.Sub(b.said) >= brimSays {
-		b.said = now
+	if over > 0 && now.Sub(b.warnedAt) >= deletionWarnInterval {
+		b.warnedAt = now
 		l.o.Log.Warn("disk usage exceeds store/retention_disk_percent, deleting the oldest segments", "dir", l.dir.Path(), "percent", l.o.DiskPercent)
 	}
 	if over > 0 {
 		over -= l.dropOldest(now, over)
 	}
-	if b.left = -over; over <= 0 {
+	if b.headroom = -over; over <= 0 {
 		b.stuck = false
 		return
 	}
-	b.left = brimStuck
+	b.headroom = headroomWhenStuck
 	if !b.stuck {
 		b.stuck = true
 		l.o.Log.Error("disk usage exceeds store/retention_disk_percent, but no segment can be deleted", "dir", l.dir.Path(), "percent", l.o.DiskPercent, "bytes", over)
 	}
 }
 
-// over returns the usage above the limit in bytes, which is negative below the limit.
-func (l *Logs) over(now time.Time) (int64, error) {
+// bytesOverLimit returns the usage above the limit in bytes, which is negative below the limit.
+func (l *Logs) bytesOverLimit(now time.Time) (int64, error) {
 	u, err := l.dir.Usage()
 	if err != nil {
 		return 0, err
 	}
 	held := int64(0)
-	for p := range l.brim.holders {
-		bytes := p.log.Load().HeldBytes(now.Add(-brimHeld))
+	for p := range l.diskLimit.holders {
+		bytes := p.log.Load().HeldBytes(now.Add(-openFileGrace))
 		if held = max(held, bytes); bytes == 0 {
-			delete(l.brim.holders, p)
+			delete(l.diskLimit.holders, p)
 		}
 	}
 	return u.Above(int64(l.o.DiskPercent)) - held, nil
@@ -183,7 +183,7 @@ func (l *Logs) dropOldest(now time.Time, wanted int64) (freed int64) {
 	return freed
 }
 
-func (l *Logs) dropFrom(queue *segments, now time.Time, wanted int64) (freed int64) {
+func (l *Logs) dropFrom(queue *segmentHeap, now time.Time, wanted int64) (freed int64) {
 	for len(*queue) > 0 && freed < wanted {
 		first := &(*queue)[0]
 		n := l.drop(now, first.p, first.Bytes)
@@ -202,8 +202,8 @@ func (l *Logs) dropFrom(queue *segments, now time.Time, wanted int64) (freed int
 func (l *Logs) drop(now time.Time, p *Partition, bytes int64) int64 {
 	log, start := p.log.Load(), p.Start()
 	err := l.delete(now, p, log, commitlog.Retention{Oldest: 1, Limit: model.Offset(p.stored.Load())})
-	l.failed(err)
-	l.brim.holders[p] = struct{}{}
+	l.logRetentionError(err)
+	l.diskLimit.holders[p] = struct{}{}
 	if p.Start() == start {
 		return 0
 	}
@@ -220,27 +220,27 @@ func droppable(p *Partition) (o commitlog.Oldest, ok bool) {
 	return o, err == nil && o.Sealed && o.Bytes > 0
 }
 
-// segments is a heap of first segments, the oldest at 0.
-type segments []oldest
+// segmentHeap is a heap of first segments, the oldest at 0.
+type segmentHeap []oldest
 
 type oldest struct {
 	p *Partition
 	commitlog.Oldest
 }
 
-func (s segments) Len() int           { return len(s) }
-func (s segments) Less(i, j int) bool { return s[i].Time < s[j].Time }
-func (s segments) Swap(i, j int)      { s[i], s[j] = s[j], s[i] }
-func (s *segments) Push(x any)        { *s = append(*s, x.(oldest)) }
-func (s *segments) Pop() any {
+func (s segmentHeap) Len() int           { return len(s) }
+func (s segmentHeap) Less(i, j int) bool { return s[i].Time < s[j].Time }
+func (s segmentHeap) Swap(i, j int)      { s[i], s[j] = s[j], s[i] }
+func (s *segmentHeap) Push(x any)        { *s = append(*s, x.(oldest)) }
+func (s *segmentHeap) Pop() any {
 	last := (*s)[len(*s)-1]
 	*s = (*s)[:len(*s)-1]
 	return last
 }
 
 // sealed returns each partition's first segment, if it can be deleted.
-func (l *Logs) sealed() segments {
-	var s segments
+func (l *Logs) sealed() segmentHeap {
+	var s segmentHeap
 	for _, p := range l.Partitions() {
 		if o, ok := droppable(p); ok {
 			s = append(s, oldest{p, o})
@@ -263,6 +263,6 @@ func (l *Logs) sealLargest() bool {
 		return false
 	}
 	err := l.dir.WithReserve(largest.Roll)
-	l.failed(err)
+	l.logRetentionError(err)
 	return err == nil
 }

@@ -69,24 +69,24 @@ const (
 	initiateSize = cookieSize + shortNonce + 32 + vouchSize + box.Overhead // And metadata.
 )
 
-// counted is a nonce that ends in a counter.
-func counted(prefix string, n uint64) *[24]byte {
+// counterNonce is a nonce that ends in a counter.
+func counterNonce(prefix string, n uint64) *[24]byte {
 	var nonce [24]byte
 	copy(nonce[:16], prefix)
 	binary.BigEndian.PutUint64(nonce[16:], n)
 	return &nonce
 }
 
-// random returns a nonce that ends in 16 random bytes, which are sent to the peer.
-func random(prefix string) *[24]byte {
+// randomNonce returns a nonce that ends in 16 random bytes, which are sent to the peer.
+func randomNonce(prefix string) *[24]byte {
 	var nonce [24]byte
 	copy(nonce[:8], prefix)
 	_, _ = rand.Read(nonce[8:])
 	return &nonce
 }
 
-// received is a nonce whose 16 bytes came from the peer.
-func received(prefix string, b []byte) *[24]byte {
+// peerNonce is a nonce whose 16 bytes came from the peer.
+func peerNonce(prefix string, b []byte) *[24]byte {
 	var nonce [24]byte
 	copy(nonce[:8], prefix)
 	copy(nonce[8:], b)
@@ -122,10 +122,10 @@ type curveClient struct {
 func (c *curveClient) first() []byte {
 	hello := appendCommand(nil, curveHello, []byte{1, 0}, make([]byte, helloPadding), c.public[:])
 	hello = binary.BigEndian.AppendUint64(hello, 1)
-	return box.Seal(hello, make([]byte, 64), counted(nonceHello, 1), (*[32]byte)(&c.curve.ServerKey), (*[32]byte)(&c.secret))
+	return box.Seal(hello, make([]byte, 64), counterNonce(nonceHello, 1), (*[32]byte)(&c.curve.ServerKey), (*[32]byte)(&c.secret))
 }
 
-func (c *curveClient) handle(name string, rest []byte) ([]byte, *agreement, error) {
+func (c *curveClient) handle(name string, rest []byte) ([]byte, *handshakeResult, error) {
 	switch {
 	case name == curveWelcome && len(rest) == welcomeSize && c.shared == nil:
 		reply, err := c.initiate(rest)
@@ -140,7 +140,7 @@ func (c *curveClient) handle(name string, rest []byte) ([]byte, *agreement, erro
 // initiate opens a WELCOME, and proves with a vouch that the permanent key is
 // this connection's.
 func (c *curveClient) initiate(welcome []byte) ([]byte, error) {
-	nonce := received(nonceWelcome, welcome[:longNonce])
+	nonce := peerNonce(nonceWelcome, welcome[:longNonce])
 	plain, ok := box.Open(nil, welcome[longNonce:], nonce, (*[32]byte)(&c.curve.ServerKey), (*[32]byte)(&c.secret))
 	if !ok {
 		return nil, errBox(curveWelcome)
@@ -151,19 +151,19 @@ func (c *curveClient) initiate(welcome []byte) ([]byte, error) {
 
 	public := c.curve.Secret.Public()
 	vouched := append(append([]byte(nil), c.public[:]...), c.curve.ServerKey[:]...)
-	n := random(nonceVouch)
+	n := randomNonce(nonceVouch)
 	content := append(append([]byte(nil), public[:]...), n[8:]...)
 	content = box.Seal(content, vouched, n, (*[32]byte)(&server), (*[32]byte)(&c.curve.Secret))
 	content = append(content, c.metadata...)
 
 	reply := appendCommand(nil, curveInitiate, cookie)
 	reply = binary.BigEndian.AppendUint64(reply, 2)
-	return box.SealAfterPrecomputation(reply, content, counted(nonceInitiate, 2), c.shared), nil
+	return box.SealAfterPrecomputation(reply, content, counterNonce(nonceInitiate, 2), c.shared), nil
 }
 
-func (c *curveClient) ready(rest []byte) (*agreement, error) {
+func (c *curveClient) ready(rest []byte) (*handshakeResult, error) {
 	n := binary.BigEndian.Uint64(rest)
-	metadata, ok := box.OpenAfterPrecomputation(nil, rest[shortNonce:], counted(nonceReady, n), c.shared)
+	metadata, ok := box.OpenAfterPrecomputation(nil, rest[shortNonce:], counterNonce(nonceReady, n), c.shared)
 	if !ok {
 		return nil, errBox(commandReady)
 	}
@@ -173,7 +173,7 @@ func (c *curveClient) ready(rest []byte) (*agreement, error) {
 	}
 	session := newCurveSession(c.shared, nonceMessageClient, nonceMessageServer)
 	session.sent, session.got = 2, n
-	return &agreement{socketType: socketType, key: &c.curve.ServerKey, cipher: session}, nil
+	return &handshakeResult{socketType: socketType, key: &c.curve.ServerKey, cipher: session}, nil
 }
 
 // curveServer is the server side of the handshake, which sends WELCOME and then READY. The protocol only requires
@@ -191,7 +191,7 @@ type curveServer struct {
 
 func (s *curveServer) first() []byte { return nil }
 
-func (s *curveServer) handle(name string, rest []byte) ([]byte, *agreement, error) {
+func (s *curveServer) handle(name string, rest []byte) ([]byte, *handshakeResult, error) {
 	switch {
 	case name == curveHello && len(rest) == helloSize && s.cookie == nil:
 		reply, err := s.welcome(rest)
@@ -210,27 +210,27 @@ func (s *curveServer) welcome(hello []byte) ([]byte, error) {
 	rest := hello[2+helloPadding:]
 	s.client, rest = Key(rest[:32]), rest[32:]
 	s.hello = binary.BigEndian.Uint64(rest)
-	if _, ok := box.Open(nil, rest[shortNonce:], counted(nonceHello, s.hello), (*[32]byte)(&s.client), (*[32]byte)(&s.curve.Secret)); !ok {
+	if _, ok := box.Open(nil, rest[shortNonce:], counterNonce(nonceHello, s.hello), (*[32]byte)(&s.client), (*[32]byte)(&s.curve.Secret)); !ok {
 		return nil, errBox(curveHello)
 	}
-	s.cookie = s.bake()
+	s.cookie = s.newCookie()
 	content := append(append([]byte(nil), s.public[:]...), s.cookie...)
-	n := random(nonceWelcome)
+	n := randomNonce(nonceWelcome)
 	reply := appendCommand(nil, curveWelcome, n[8:])
 	return box.Seal(reply, content, n, (*[32]byte)(&s.client), (*[32]byte)(&s.curve.Secret)), nil
 }
 
-// bake creates the cookie. Its key is discarded, because the returned cookie is only compared with the original.
-func (s *curveServer) bake() []byte {
+// newCookie creates the cookie. Its key is discarded, because the returned cookie is only compared with the original.
+func (s *curveServer) newCookie() []byte {
 	var key [32]byte
 	_, _ = rand.Read(key[:])
-	n := random(nonceCookie)
+	n := randomNonce(nonceCookie)
 	secrets := append(append([]byte(nil), s.client[:]...), s.secret[:]...)
 	return secretbox.Seal(n[8:], secrets, n, &key)
 }
 
 // admit decrypts an INITIATE, verifies the vouch and authorizes the client.
-func (s *curveServer) admit(initiate []byte) ([]byte, *agreement, error) {
+func (s *curveServer) admit(initiate []byte) ([]byte, *handshakeResult, error) {
 	if string(initiate[:cookieSize]) != string(s.cookie) {
 		return nil, nil, fmt.Errorf("%w: another cookie in INITIATE", ErrMalformed)
 	}
@@ -238,7 +238,7 @@ func (s *curveServer) admit(initiate []byte) ([]byte, *agreement, error) {
 	n := binary.BigEndian.Uint64(rest)
 	var shared [32]byte
 	box.Precompute(&shared, (*[32]byte)(&s.client), (*[32]byte)(&s.secret))
-	content, ok := box.OpenAfterPrecomputation(nil, rest[shortNonce:], counted(nonceInitiate, n), &shared)
+	content, ok := box.OpenAfterPrecomputation(nil, rest[shortNonce:], counterNonce(nonceInitiate, n), &shared)
 	if !ok || n <= s.hello {
 		return nil, nil, errBox(curveInitiate)
 	}
@@ -252,19 +252,19 @@ func (s *curveServer) admit(initiate []byte) ([]byte, *agreement, error) {
 	}
 	if ask := s.curve.Authenticate; ask != nil {
 		if err := ask(client, s.remote); err != nil {
-			return nil, nil, &refusal{reasonNotAllowed, fmt.Errorf("%w: client %v: %w", errNotAllowed, client, err)}
+			return nil, nil, &rejection{reasonNotAllowed, fmt.Errorf("%w: client %v: %w", errNotAllowed, client, err)}
 		}
 	}
 	reply := binary.BigEndian.AppendUint64(appendCommand(nil, commandReady), 1)
-	reply = box.SealAfterPrecomputation(reply, s.metadata, counted(nonceReady, 1), &shared)
+	reply = box.SealAfterPrecomputation(reply, s.metadata, counterNonce(nonceReady, 1), &shared)
 	session := newCurveSession(&shared, nonceMessageServer, nonceMessageClient)
 	session.sent, session.got = 1, n
-	return reply, &agreement{socketType: socketType, key: &client, cipher: session}, nil
+	return reply, &handshakeResult{socketType: socketType, key: &client, cipher: session}, nil
 }
 
 // checkVouch verifies that the holder of the permanent key opened this connection.
 func (s *curveServer) checkVouch(client Key, vouch []byte) error {
-	plain, ok := box.Open(nil, vouch[longNonce:], received(nonceVouch, vouch[:longNonce]), (*[32]byte)(&client), (*[32]byte)(&s.secret))
+	plain, ok := box.Open(nil, vouch[longNonce:], peerNonce(nonceVouch, vouch[:longNonce]), (*[32]byte)(&client), (*[32]byte)(&s.secret))
 	public := s.curve.Secret.Public()
 	if !ok || Key(plain[:32]) != s.client || Key(plain[32:]) != public {
 		return errBox("the vouch")
@@ -284,7 +284,7 @@ type curveSession struct {
 }
 
 func newCurveSession(shared *[32]byte, ours, theirs string) *curveSession {
-	return &curveSession{shared: *shared, ours: *counted(ours, 0), theirs: *counted(theirs, 0)}
+	return &curveSession{shared: *shared, ours: *counterNonce(ours, 0), theirs: *counterNonce(theirs, 0)}
 }
 
 // Flags inside a MESSAGE.

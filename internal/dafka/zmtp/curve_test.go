@@ -48,7 +48,7 @@ func TestCurve(t *testing.T) {
 }
 
 // A client is rejected if it has the wrong server key, is not authorized, or does not use CURVE.
-func TestCurveRefuses(t *testing.T) {
+func TestCurveRejectsUnauthorizedClients(t *testing.T) {
 	server, client := curvePair()
 	known := client.Secret.Public()
 	server.Authenticate = func(k Key, remote net.Addr) error {
@@ -59,9 +59,9 @@ func TestCurveRefuses(t *testing.T) {
 	}
 	pub := open(t, Options{Kind: XPub, Curve: server})
 	endpoint := bind(t, pub)
-	_, stranger := GenerateKey()
+	_, unknownKey := GenerateKey()
 	wrong, _ := GenerateKey()
-	for _, c := range []*Curve{nil, {Secret: stranger, ServerKey: client.ServerKey}, {Secret: client.Secret, ServerKey: wrong}} {
+	for _, c := range []*Curve{nil, {Secret: unknownKey, ServerKey: client.ServerKey}, {Secret: client.Secret, ServerKey: wrong}} {
 		before := pub.Stats().Malformed
 		sub := open(t, Options{Kind: Sub, Curve: c})
 		subscribe(t, sub, "a")
@@ -69,12 +69,12 @@ func TestCurveRefuses(t *testing.T) {
 		for pub.Stats().Malformed == before {
 			runtime.Gosched()
 		}
-		if c != nil && c.Secret == stranger { // The client receives the reason.
+		if c != nil && c.Secret == unknownKey { // The client receives the reason.
 			for sub.Stats().Malformed == 0 {
 				runtime.Gosched()
 			}
 		}
-		_ = sub.Close(patient(t))
+		_ = sub.Close(testContext(t))
 		if n := len(pub.Peers()); n != 0 {
 			t.Errorf("%d peers", n)
 		}
@@ -86,11 +86,11 @@ func TestCurveRefuses(t *testing.T) {
 }
 
 // runHandshake runs both sides of a handshake without a network. change may modify each command in transit.
-func handshakes(change func(step int, name string, rest []byte) []byte) (server, client *agreement, err error) {
+func runHandshake(change func(step int, name string, rest []byte) []byte) (server, client *handshakeResult, err error) {
 	sc, cc := curvePair()
 	metadata := appendProperty(nil, "Socket-Type", []byte("SUB"))
 	sides := [2]mechanism{sc.mechanism(metadata, nil), cc.mechanism(metadata, nil)}
-	var ends [2]*agreement
+	var ends [2]*handshakeResult
 	next := sides[1].first()
 	for step := 0; next != nil; step++ {
 		to := step % 2
@@ -98,7 +98,7 @@ func handshakes(change func(step int, name string, rest []byte) []byte) (server,
 		if err != nil {
 			return nil, nil, err
 		}
-		var end *agreement
+		var end *handshakeResult
 		if next, end, err = sides[to].handle(name, change(step, name, rest)); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -113,7 +113,7 @@ func unchanged(_ int, _ string, rest []byte) []byte { return rest }
 
 // Every byte of every command is authenticated, except for the padding of HELLO.
 func TestCurveTampering(t *testing.T) {
-	if s, c, err := handshakes(unchanged); err != nil || s.socketType != "SUB" || c.socketType != "SUB" {
+	if s, c, err := runHandshake(unchanged); err != nil || s.socketType != "SUB" || c.socketType != "SUB" {
 		t.Fatal(s, c, err)
 	}
 	for step, size := range []int{helloSize, welcomeSize, initiateSize + 20, 40} {
@@ -121,7 +121,7 @@ func TestCurveTampering(t *testing.T) {
 			if step == 0 && i > 0 && i < 2+helloPadding {
 				continue
 			}
-			_, _, err := handshakes(func(s int, _ string, rest []byte) []byte {
+			_, _, err := runHandshake(func(s int, _ string, rest []byte) []byte {
 				if s == step {
 					rest[i] ^= 1
 				}
@@ -136,7 +136,7 @@ func TestCurveTampering(t *testing.T) {
 
 // A vouch is valid for one connection to one server, and the nonce must increase.
 func TestCurveVouch(t *testing.T) {
-	stranger, _ := GenerateKey()
+	unknownKey, _ := GenerateKey()
 	f := func(want bool, about, to *Key, nonce uint64) {
 		t.Helper()
 		sc, cc := curvePair()
@@ -153,12 +153,12 @@ func TestCurveVouch(t *testing.T) {
 		if to == nil {
 			to = &cc.ServerKey
 		}
-		n := random(nonceVouch)
+		n := randomNonce(nonceVouch)
 		public, shared := cc.Secret.Public(), [32]byte{}
 		box.Precompute(&shared, (*[32]byte)(&server.public), (*[32]byte)(&client.secret))
 		content := slices.Concat(public[:], n[8:], box.Seal(nil, slices.Concat(about[:], to[:]), n, (*[32]byte)(&server.public), (*[32]byte)(&cc.Secret)), metadata)
 		initiate := binary.BigEndian.AppendUint64(bytes.Clone(server.cookie), nonce)
-		initiate = box.SealAfterPrecomputation(initiate, content, counted(nonceInitiate, nonce), &shared)
+		initiate = box.SealAfterPrecomputation(initiate, content, counterNonce(nonceInitiate, nonce), &shared)
 		_, end, err := server.handle(curveInitiate, initiate)
 		if (err == nil) != want || (end != nil) != want {
 			t.Errorf("%v, want success: %v", err, want)
@@ -166,14 +166,14 @@ func TestCurveVouch(t *testing.T) {
 	}
 	f(true, nil, nil, 2)
 	f(true, nil, nil, 77)
-	f(false, &stranger, nil, 2)
-	f(false, nil, &stranger, 2)
+	f(false, &unknownKey, nil, 2)
+	f(false, nil, &unknownKey, 2)
 	f(false, nil, nil, 1)
 }
 
 // An encrypted frame can be decrypted once, in order, and only by the peer.
 func TestCurveMessages(t *testing.T) {
-	s, c, err := handshakes(unchanged)
+	s, c, err := runHandshake(unchanged)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,11 +239,11 @@ func FuzzCurve(f *testing.F) {
 		if _, end, err := sides[at%2].handle(name, rest); err == nil || end != nil {
 			t.Errorf("%q got through", name)
 		}
-		s, c, err := handshakes(unchanged)
+		s, c, err := runHandshake(unchanged)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, a := range []*agreement{s, c} {
+		for _, a := range []*handshakeResult{s, c} {
 			if _, err := a.cipher.open(body); err == nil {
 				t.Error("a forged message was opened")
 			}
@@ -252,7 +252,7 @@ func FuzzCurve(f *testing.F) {
 }
 
 // An unencrypted frame after a CURVE handshake closes the connection.
-func TestCurveClear(t *testing.T) {
+func TestCurveRejectsUnencryptedFrames(t *testing.T) {
 	server, client := curvePair()
 	sub := open(t, Options{Kind: Sub, Curve: server})
 	subscribe(t, sub, "")

@@ -107,7 +107,7 @@ func (s *Socket) isClosed() bool {
 // connector is one endpoint that the socket is to be connected to.
 type connector struct {
 	cancel context.CancelFunc
-	again  chan struct{} // Signaled to redial immediately.
+	redial chan struct{} // Signaled to redial immediately.
 }
 
 // Connect dials endpoint in the background and redials after every failure or disconnection until Disconnect. If
@@ -127,19 +127,19 @@ func (s *Socket) Connect(endpoint string) error {
 		return ErrClosed
 	}
 	if c := s.connectors[endpoint]; c != nil {
-		c.hurry()
+		c.redialNow()
 		return nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &connector{cancel, make(chan struct{}, 1)}
 	s.connectors[endpoint] = c
-	s.running.Go(func() { s.keepConnected(ctx, c.again, endpoint, net.JoinHostPort(host, port)) })
+	s.running.Go(func() { s.keepConnected(ctx, c.redial, endpoint, net.JoinHostPort(host, port)) })
 	return nil
 }
 
-func (c *connector) hurry() {
+func (c *connector) redialNow() {
 	select {
-	case c.again <- struct{}{}:
+	case c.redial <- struct{}{}:
 	default:
 	}
 }
@@ -158,7 +158,7 @@ func (s *Socket) Disconnect(endpoint string) error {
 	for p := range s.peers {
 		if p.endpoint == endpoint {
 			p.finishLocked()
-			p.deadline = time.AfterFunc(max(s.options.Linger, 0), p.sever)
+			p.deadline = time.AfterFunc(max(s.options.Linger, 0), p.closeNow)
 		}
 	}
 	return nil

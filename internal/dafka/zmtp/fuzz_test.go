@@ -42,8 +42,8 @@ func FuzzFrames(f *testing.F) {
 	f.Add(append([]byte{2, 0, 0, 0, 0, 0, 0, 0x40, 0}, make([]byte, 0x4000)...), 100)
 	f.Add([]byte{2, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, 1)
 	f.Fuzz(func(t *testing.T, stream []byte, step int) {
-		whole, wholeErr := cut(stream, len(stream)+1)
-		parts, partsErr := cut(stream, max(step, 1))
+		whole, wholeErr := readFrames(stream, len(stream)+1)
+		parts, partsErr := readFrames(stream, max(step, 1))
 		if !bytes.Equal(whole, parts) || wholeErr.Error() != partsErr.Error() {
 			t.Errorf("at once % x, %v; in parts % x, %v", whole, wholeErr, parts, partsErr)
 		}
@@ -54,8 +54,8 @@ func FuzzFrames(f *testing.F) {
 }
 
 // readFrames reads all frames of a stream that arrives in steps, and returns them in short form.
-func cut(stream []byte, step int) (bodies []byte, err error) {
-	r := reader{conn: &steps{rest: stream, step: step}, limit: 1 << 20}
+func readFrames(stream []byte, step int) (bodies []byte, err error) {
+	r := reader{conn: &chunkedConn{rest: stream, step: step}, limit: 1 << 20}
 	for {
 		f, err := r.next()
 		if err != nil {
@@ -66,13 +66,13 @@ func cut(stream []byte, step int) (bodies []byte, err error) {
 }
 
 // chunkedConn is a connection that returns a few bytes per read.
-type steps struct {
+type chunkedConn struct {
 	net.Conn
 	rest []byte
 	step int
 }
 
-func (s *steps) Read(p []byte) (int, error) {
+func (s *chunkedConn) Read(p []byte) (int, error) {
 	if len(s.rest) == 0 {
 		return 0, io.EOF
 	}
@@ -124,7 +124,7 @@ func fuzzPeer(f *testing.F, kind Kind, other string) {
 		here, there := net.Pipe()
 		s.running.Go(func() { s.serve(here, "") })
 		go func() { _, _ = io.Copy(io.Discard, there) }()
-		_ = there.SetDeadline(time.Now().Add(patience))
+		_ = there.SetDeadline(time.Now().Add(testTimeout))
 		_, _ = there.Write(append(append(greeting(1), ready(other)...), stream...))
 		_ = there.Close()
 		s.running.Wait() // The connection has closed and must leave no state behind.

@@ -24,20 +24,20 @@ const (
 // errNotAllowed rejects a connection that did not violate the protocol.
 var errNotAllowed = errors.New("not allowed")
 
-// refusal is an errNotAllowed whose reason is sent to the peer in an ERROR command.
-type refusal struct {
+// rejection is an errNotAllowed whose reason is sent to the peer in an ERROR command.
+type rejection struct {
 	reason string
 	error
 }
 
-func (r *refusal) Unwrap() error { return r.error }
+func (r *rejection) Unwrap() error { return r.error }
 
 const (
 	reasonSocketType = "Incompatible socket type"
 	reasonNotAllowed = "400" // The status that libzmq's authenticators use (RFC 27).
 
 	// rejectLinger is how long a rejected peer has to read the reason.
-	farewell = time.Second
+	rejectLinger = time.Second
 )
 
 func appendGreeting(dst []byte, mechanism string, server bool) []byte {
@@ -80,11 +80,11 @@ type mechanism interface {
 	first() []byte
 	// handle processes the peer's next command. A non-nil end completes the handshake; the reply, if any, is sent
 	// first.
-	handle(name string, rest []byte) (reply []byte, end *agreement, err error)
+	handle(name string, rest []byte) (reply []byte, end *handshakeResult, err error)
 }
 
-// agreement is the result of a handshake.
-type agreement struct {
+// handshakeResult is the result of a handshake.
+type handshakeResult struct {
 	socketType string
 	key        *Key   // The peer's key, if authenticated by CURVE.
 	cipher     cipher // Nil: none.
@@ -102,20 +102,20 @@ type null struct{ metadata []byte }
 
 func (n null) first() []byte { return appendCommand(nil, commandReady, n.metadata) }
 
-func (n null) handle(name string, rest []byte) ([]byte, *agreement, error) {
+func (n null) handle(name string, rest []byte) ([]byte, *handshakeResult, error) {
 	if name != commandReady {
 		return nil, nil, fmt.Errorf("%w: %q in place of READY", ErrMalformed, name)
 	}
 	socketType, err := parseProperties(rest)
-	return nil, &agreement{socketType: socketType}, err
+	return nil, &handshakeResult{socketType: socketType}, err
 }
 
 // maxHandshakeCommand is more than any command of a handshake needs: INITIATE has
 // 257 bytes and metadata.
 const maxHandshakeCommand = 8 << 10
 
-// greet queues the greeting. All 64 bytes are sent at once, because some peers send theirs only after receiving it.
-func (p *Peer) greet() {
+// sendGreeting queues the greeting. All 64 bytes are sent at once, because some peers send theirs only after receiving it.
+func (p *Peer) sendGreeting() {
 	name, server := "NULL", false
 	if c := p.socket.options.Curve; c != nil {
 		name, server = "CURVE", c.Server
@@ -123,8 +123,8 @@ func (p *Peer) greet() {
 	p.queue.raw(appendGreeting(nil, name, server))
 }
 
-// shakeHands performs the handshake.
-func (p *Peer) shakeHands() error {
+// handshake performs the handshake.
+func (p *Peer) handshake() error {
 	end := time.Now().Add(p.socket.options.HandshakeTimeout)
 	if err := p.conn.SetReadDeadline(end); err != nil {
 		return err
@@ -136,13 +136,13 @@ func (p *Peer) shakeHands() error {
 	if first := m.first(); first != nil {
 		p.queue.command(first)
 	}
-	a, err := p.agree(m)
+	a, err := p.runMechanism(m)
 	if err != nil {
 		return err
 	}
-	if !p.socket.options.Kind.speaksTo(a.socketType) {
+	if !p.socket.options.Kind.isCompatibleWith(a.socketType) {
 		err := fmt.Errorf("%w: a %.20q socket at a %v", errNotAllowed, a.socketType, p.socket.options.Kind)
-		return &refusal{reasonSocketType, err}
+		return &rejection{reasonSocketType, err}
 	}
 	p.key, p.cipher = a.key, a.cipher
 	if a.cipher != nil {
@@ -179,8 +179,8 @@ func (p *Peer) readGreeting() (mechanism, error) {
 	return m, nil
 }
 
-// agree exchanges commands until the mechanism has ended.
-func (p *Peer) agree(m mechanism) (*agreement, error) {
+// runMechanism exchanges commands until the mechanism has ended.
+func (p *Peer) runMechanism(m mechanism) (*handshakeResult, error) {
 	p.in.limit = maxHandshakeCommand
 	for {
 		f, err := p.in.next()
@@ -210,15 +210,15 @@ func (p *Peer) agree(m mechanism) (*agreement, error) {
 	}
 }
 
-// refuse sends the peer the reason for its rejection, if err has one, and waits briefly for it to disconnect.
-func (p *Peer) refuse(err error) {
-	var r *refusal
+// reject sends the peer the reason for its rejection, if err has one, and waits briefly for it to disconnect.
+func (p *Peer) reject(err error) {
+	var r *rejection
 	if !errors.As(err, &r) {
 		return
 	}
 	p.queue.command(appendCommand(nil, commandError, []byte{byte(len(r.reason))}, []byte(r.reason)))
 	p.queue.end()
-	if p.conn.SetDeadline(time.Now().Add(farewell)) == nil {
+	if p.conn.SetDeadline(time.Now().Add(rejectLinger)) == nil {
 		_, _ = io.Copy(io.Discard, p.conn)
 	}
 }

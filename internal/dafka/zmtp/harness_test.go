@@ -14,11 +14,11 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // testTimeout is far longer than any step takes, even on a busy machine.
-const patience = time.Minute
+const testTimeout = time.Minute
 
-func patient(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -28,7 +28,7 @@ func open(t testing.TB, o Options) *Socket {
 	t.Helper()
 	s := New(o)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		_ = s.Close(ctx)
 	})
@@ -67,7 +67,7 @@ func expectEvents(t testing.TB, s *Socket, want ...string) (from *Peer) {
 	t.Helper()
 	var got []string
 	for len(got) < len(want) {
-		b, err := s.Receive(patient(t))
+		b, err := s.Receive(testContext(t))
 		if err != nil {
 			t.Fatalf("after %q: %v", got, err)
 		}
@@ -92,7 +92,7 @@ func expectMessages(t testing.TB, s *Socket, want ...string) (from *Peer) {
 	t.Helper()
 	var got []string
 	for len(got) < len(want) {
-		b, err := s.Receive(patient(t))
+		b, err := s.Receive(testContext(t))
 		if err != nil {
 			t.Fatalf("after %q: %v", got, err)
 		}

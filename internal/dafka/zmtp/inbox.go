@@ -28,8 +28,8 @@ func newInbox(maxMessages, maxBytes int) *inbox {
 	return i
 }
 
-// weigh returns a batch's cost against the limits, including per-message overhead.
-func weigh(b *Batch) (messages, bytes int) {
+// batchCost returns a batch's cost against the limits, including per-message overhead.
+func batchCost(b *Batch) (messages, bytes int) {
 	n := len(b.Messages) + len(b.Subscriptions)
 	return n, b.bytes + 64*n
 }
@@ -37,7 +37,7 @@ func weigh(b *Batch) (messages, bytes int) {
 // put waits for space and adds b. It returns false if the connection is cut or the
 // inbox closed before that.
 func (i *inbox) put(b *Batch, cut *atomic.Bool) bool {
-	messages, bytes := weigh(b)
+	messages, bytes := batchCost(b)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	for !i.closed && !cut.Load() && i.messages > 0 && (i.messages+messages > i.maxMessages || i.bytes+bytes > i.maxBytes) {
@@ -85,7 +85,7 @@ func (i *inbox) get(ctx context.Context) (*Batch, error) {
 		clear(i.batches[n:])
 		i.batches, i.first = i.batches[:n], 0
 	}
-	messages, bytes := weigh(b)
+	messages, bytes := batchCost(b)
 	i.messages -= messages
 	i.bytes -= bytes
 	i.emptied.Signal()

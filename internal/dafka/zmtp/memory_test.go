@@ -10,21 +10,23 @@ import (
 
 // memoryNetwork connects dialers and listeners with pipes, for tests in virtual time. A pipe has no buffer, so a
 // write waits for the reader.
-type memory struct {
+type memoryNetwork struct {
 	mu        sync.Mutex
 	listeners map[string]*memoryListener
 	dials     atomic.Int64 // Includes failed attempts.
 }
 
-func newMemory() *memory { return &memory{listeners: map[string]*memoryListener{}} }
+func newMemoryNetwork() *memoryNetwork {
+	return &memoryNetwork{listeners: map[string]*memoryListener{}}
+}
 
-func (m *memory) options(o Options) Options {
+func (m *memoryNetwork) options(o Options) Options {
 	o.Dial, o.Listen = m.dial, m.listen
 	return o
 }
 
 type memoryListener struct {
-	network *memory
+	network *memoryNetwork
 	address string
 	conns   chan net.Conn
 	closed  chan struct{}
@@ -36,7 +38,7 @@ type memoryAddr string
 func (memoryAddr) Network() string  { return "tcp" }
 func (a memoryAddr) String() string { return string(a) }
 
-func (m *memory) listen(_, address string) (net.Listener, error) {
+func (m *memoryNetwork) listen(_, address string) (net.Listener, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.listeners[address] != nil {
@@ -47,7 +49,7 @@ func (m *memory) listen(_, address string) (net.Listener, error) {
 	return l, nil
 }
 
-func (m *memory) dial(ctx context.Context, _, address string) (net.Conn, error) {
+func (m *memoryNetwork) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	m.dials.Add(1)
 	m.mu.Lock()
 	l := m.listeners[address]

@@ -23,9 +23,9 @@ const (
 	maxBatchBytes    = 64 << 10
 )
 
-// A frame up to ownFrame bytes is copied into its batch; a larger one gets memory
+// A frame up to maxCopiedFrame bytes is copied into its batch; a larger one gets memory
 // of its own, into which it is read.
-const ownFrame = 8 << 10
+const maxCopiedFrame = 8 << 10
 
 // Batch holds up to 256 messages, or XPUB subscriptions, received together from one peer. The receiver owns it and
 // calls Release when done; an unreleased batch is garbage collected. Small frames share memory, so copy a frame to
@@ -60,7 +60,7 @@ func (b *Batch) Bytes() int { return b.bytes }
 func (b *Batch) add(f frame) {
 	body := f.body
 	if !f.owned {
-		body = b.keep(body)
+		body = b.copyIn(body)
 	}
 	b.bytes += len(body)
 	b.frames = append(b.frames, body)
@@ -70,9 +70,9 @@ func (b *Batch) add(f frame) {
 	}
 }
 
-// keep returns a copy of p that lives as long as the batch.
-func (b *Batch) keep(p []byte) []byte {
-	if len(p) > ownFrame {
+// copyIn returns a copy of p that lives as long as the batch.
+func (b *Batch) copyIn(p []byte) []byte {
+	if len(p) > maxCopiedFrame {
 		return bytes.Clone(p)
 	}
 	if cap(b.arena)-len(b.arena) < len(p) { // Earlier frames keep the old arena alive.
@@ -101,12 +101,12 @@ func (b *Batch) full() bool {
 
 func (b *Batch) empty() bool { return len(b.Messages)+len(b.Subscriptions) == 0 }
 
-// rest moves the message that is not yet complete to a batch of its own, so that
+// splitIncomplete moves the message that is not yet complete to a batch of its own, so that
 // b can be handed over.
-func (b *Batch) rest() *Batch {
+func (b *Batch) splitIncomplete() *Batch {
 	next := batches.Get().(*Batch)
 	for _, f := range b.frames[b.open:] {
-		next.add(frame{flags: flagMore, body: f, owned: len(f) > ownFrame})
+		next.add(frame{flags: flagMore, body: f, owned: len(f) > maxCopiedFrame})
 	}
 	b.drop()
 	return next
@@ -115,12 +115,12 @@ func (b *Batch) rest() *Batch {
 func newBatch(from *Peer) *Batch {
 	b := batches.Get().(*Batch)
 	b.From = from
-	b.expect(from.usual)
+	b.preallocate(from.lastBatchSize)
 	return b
 }
 
-// expect preallocates space for messages in a batch that has never been used.
-func (b *Batch) expect(messages int) {
+// preallocate preallocates space for messages in a batch that has never been used.
+func (b *Batch) preallocate(messages int) {
 	if b.Messages == nil && messages > 0 {
 		b.Messages = make([]Message, 0, messages)
 		b.frames = make([][]byte, 0, 2*messages)

@@ -11,7 +11,7 @@ func TestBatchMemory(t *testing.T) {
 	for i := range 60 {
 		sizes = append(sizes, i*i%1500)
 	}
-	sizes = append(sizes, ownFrame, ownFrame+1, 0, maxBatchBytes, 3)
+	sizes = append(sizes, maxCopiedFrame, maxCopiedFrame+1, 0, maxBatchBytes, 3)
 	for _, known := range []bool{false, true} {
 		b, ahead := new(Batch), 40_000
 		for i, size := range sizes {
@@ -34,11 +34,11 @@ func TestBatchMemory(t *testing.T) {
 // A new batch is preallocated to the size of the last one, and a reused batch keeps its capacity.
 func TestBatchSpace(t *testing.T) {
 	b := new(Batch)
-	b.expect(0)
-	if b.expect(100); cap(b.Messages) != 100 || cap(b.frames) != 200 || !b.empty() {
+	b.preallocate(0)
+	if b.preallocate(100); cap(b.Messages) != 100 || cap(b.frames) != 200 || !b.empty() {
 		t.Errorf("%+v", b)
 	}
-	if b.expect(1000); cap(b.Messages) != 100 {
+	if b.preallocate(1000); cap(b.Messages) != 100 {
 		t.Errorf("%+v", b)
 	}
 }

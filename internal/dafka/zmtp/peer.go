@@ -16,16 +16,16 @@ type Peer struct {
 	remote   net.Addr
 	conn     net.Conn
 	queue    *queue
-	cut      atomic.Bool // Set to stop delivery from this peer.
+	closed   atomic.Bool // Set to stop delivery from this peer.
 
 	// Owned by the reader goroutine.
-	in      reader
-	minor   byte // The peer's ZMTP 3 minor version.
-	cipher  cipher
-	batch   *Batch // Nil if nothing has arrived since the last delivery.
-	usual   int    // Message count of the last batch.
-	size    int    // Size of the incomplete message.
-	pending bool   // More frames of the message follow.
+	in            reader
+	minor         byte // The peer's ZMTP 3 minor version.
+	cipher        cipher
+	batch         *Batch // Nil if nothing has arrived since the last delivery.
+	lastBatchSize int    // Message count of the last batch.
+	size          int    // Size of the incomplete message.
+	pending       bool   // More frames of the message follow.
 
 	key *Key // Set before ready.
 
@@ -65,7 +65,7 @@ func (s *Socket) serve(conn net.Conn, endpoint string) bool {
 		_ = conn.Close()
 		return false
 	}
-	p.greet()
+	p.sendGreeting()
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
@@ -75,7 +75,7 @@ func (s *Socket) serve(conn net.Conn, endpoint string) bool {
 	_ = conn.Close()
 	p.queue.abort()
 	<-written
-	ready := s.leave(p)
+	ready := s.removePeer(p)
 	s.log.Debug("connection closed", "peer", p.String(), "err", err)
 	if errors.Is(err, ErrMalformed) || errors.Is(err, errNotAllowed) {
 		s.counts.malformed.Add(1)
@@ -108,8 +108,8 @@ func (s *Socket) admit(conn net.Conn, endpoint string) *Peer {
 	return p
 }
 
-// leave forgets a peer and what it subscribed to.
-func (s *Socket) leave(p *Peer) (ready bool) {
+// removePeer forgets a peer and what it subscribed to.
+func (s *Socket) removePeer(p *Peer) (ready bool) {
 	s.mu.Lock()
 	delete(s.peers, p)
 	if p.endpoint == "" {
@@ -120,7 +120,7 @@ func (s *Socket) leave(p *Peer) (ready bool) {
 	}
 	ready = p.ready
 	s.mu.Unlock()
-	s.forget(p)
+	s.cancelSubscriptions(p)
 	return ready
 }
 
@@ -142,13 +142,13 @@ func (p *Peer) finishLocked() {
 	if p.ready && p.socket.options.Kind.publishes() {
 		p.queue.end()
 	} else {
-		p.sever()
+		p.closeNow()
 	}
 }
 
-// sever ends a connection at once.
-func (p *Peer) sever() {
-	p.cut.Store(true)
+// closeNow ends a connection at once.
+func (p *Peer) closeNow() {
+	p.closed.Store(true)
 	_ = p.conn.Close()
 	p.queue.abort()
 	p.socket.inbox.wake()
@@ -156,8 +156,8 @@ func (p *Peer) sever() {
 
 // read is the reader's goroutine.
 func (p *Peer) read() error {
-	if err := p.shakeHands(); err != nil {
-		p.refuse(err)
+	if err := p.handshake(); err != nil {
+		p.reject(err)
 		return fmt.Errorf("handshake: %w", err)
 	}
 	if err := p.socket.attach(p); err != nil {
@@ -234,7 +234,7 @@ func (p *Peer) pong(rest []byte) error {
 		p.in.idle = ttl
 	}
 	context := rest[2:min(len(rest), 2+maxPingContext)]
-	p.queue.lifeSign(appendCommand(nil, commandPong, context))
+	p.queue.heartbeat(appendCommand(nil, commandPong, context))
 	return nil
 }
 
@@ -254,7 +254,7 @@ func (p *Peer) startPings() (stop func()) {
 			case <-done:
 				return
 			case <-ticks.C:
-				p.queue.lifeSign(ping)
+				p.queue.heartbeat(ping)
 			}
 		}
 	}()

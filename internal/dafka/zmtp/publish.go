@@ -17,12 +17,12 @@ const (
 	maxAllSubscriptions = 512 << 20
 	subscriptionEntries = 256
 
-	// sentAtOnce is the number of messages queued before the locks are released for writers and other senders.
-	sentAtOnce = 256
+	// sendChunk is the number of messages queued before the locks are released for writers and other senders.
+	sendChunk = 256
 
-	// forgotten is the number of a closed connection's prefixes cancelled per lock acquisition, so that senders do
+	// cancelChunk is the number of a closed connection's prefixes cancelled per lock acquisition, so that senders do
 	// not wait for all of them.
-	forgotten = 512
+	cancelChunk = 512
 )
 
 // Send queues a message for every peer subscribed to a prefix of its first frame. It returns the number of peers it
@@ -40,8 +40,8 @@ func (s *Socket) Send(frames ...[]byte) (peers, dropped int) {
 // SendBatch is like Send for each message, but cheaper. The caller may reuse the slice and any frames of up to
 // MaxCopied bytes. The counts are totals.
 func (s *Socket) SendBatch(messages []Message) (peers, dropped int) {
-	for some := range slices.Chunk(messages, sentAtOnce) {
-		p, d := s.sendSome(some)
+	for chunk := range slices.Chunk(messages, sendChunk) {
+		p, d := s.sendSome(chunk)
 		peers += p
 		dropped += d
 	}
@@ -65,7 +65,7 @@ func (s *Socket) sendSome(messages []Message) (peers, dropped int) {
 // does not read blocks only the caller.
 func (s *Socket) SendWait(ctx context.Context, messages []Message) (done int, err error) {
 	for done < len(messages) {
-		n, full, err := s.sendFitting(messages[done:min(len(messages), done+sentAtOnce)])
+		n, full, err := s.sendFitting(messages[done:min(len(messages), done+sendChunk)])
 		if done += n; err != nil {
 			return done, err
 		}
@@ -209,7 +209,7 @@ func (p *Peer) subscribe(prefix []byte, on bool) error {
 	if err != nil || count < 0 || s.options.Kind != XPub {
 		return err
 	}
-	p.tell(Subscription{Prefix: prefix, Subscribe: on, Count: count})
+	p.addEvent(Subscription{Prefix: prefix, Subscribe: on, Count: count})
 	return nil
 }
 
@@ -260,32 +260,32 @@ func (s *Socket) removeLocked(p *Peer, prefix string) {
 	s.wantsSize -= len(prefix) + subscriptionEntries
 }
 
-// forget cancels all subscriptions of a closed connection. An XPUB reports them to its owner.
-func (s *Socket) forget(p *Peer) {
+// cancelSubscriptions cancels all subscriptions of a closed connection. An XPUB reports them to its owner.
+func (s *Socket) cancelSubscriptions(p *Peer) {
 	s.mu.Lock()
 	prefixes := slices.Sorted(maps.Keys(p.wants))
 	s.mu.Unlock()
-	for some := range slices.Chunk(prefixes, forgotten) {
+	for chunk := range slices.Chunk(prefixes, cancelChunk) {
 		s.mu.Lock()
-		for _, prefix := range some {
+		for _, prefix := range chunk {
 			s.removeLocked(p, prefix)
 		}
 		s.mu.Unlock()
-		for _, prefix := range some {
+		for _, prefix := range chunk {
 			if s.options.Kind == XPub {
-				p.tell(Subscription{Prefix: []byte(prefix)})
+				p.addEvent(Subscription{Prefix: []byte(prefix)})
 			}
 		}
 	}
 	p.deliver()
 }
 
-// tell adds an event to the batch.
-func (p *Peer) tell(e Subscription) {
+// addEvent adds an event to the batch.
+func (p *Peer) addEvent(e Subscription) {
 	if p.batch == nil {
 		p.batch = newBatch(p)
 	}
-	e.Prefix = p.batch.keep(e.Prefix)
+	e.Prefix = p.batch.copyIn(e.Prefix)
 	p.batch.bytes += len(e.Prefix)
 	p.batch.Subscriptions = append(p.batch.Subscriptions, e)
 	if p.batch.full() {

@@ -97,9 +97,9 @@ func (q *queue) control(flags byte, body []byte) bool {
 	return true
 }
 
-// lifeSign queues a PING or PONG unless enough is already queued to show liveness once the peer reads. A peer that
+// heartbeat queues a PING or PONG unless enough is already queued to show liveness once the peer reads. A peer that
 // does not read therefore costs no more memory.
-func (q *queue) lifeSign(body []byte) {
+func (q *queue) heartbeat(body []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.ending && q.bytes < chunkBytes {

@@ -11,31 +11,31 @@ import (
 )
 
 // rawPeer is a peer that a test drives with raw bytes.
-type raw struct {
+type rawPeer struct {
 	t    testing.TB
 	conn net.Conn
 }
 
 // dial connects a raw peer to a socket.
-func dial(t testing.TB, endpoint string) raw {
+func dial(t testing.TB, endpoint string) rawPeer {
 	t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(endpoint, "tcp://"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newRaw(t, conn)
+	return newRawPeer(t, conn)
 }
 
-func newRaw(t testing.TB, conn net.Conn) raw {
+func newRawPeer(t testing.TB, conn net.Conn) rawPeer {
 	t.Helper()
 	t.Cleanup(func() { _ = conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
-	return raw{t, conn}
+	return rawPeer{t, conn}
 }
 
-func (r raw) write(parts ...[]byte) {
+func (r rawPeer) write(parts ...[]byte) {
 	r.t.Helper()
 	if _, err := r.conn.Write(bytes.Join(parts, nil)); err != nil {
 		r.t.Fatal(err)
@@ -43,7 +43,7 @@ func (r raw) write(parts ...[]byte) {
 }
 
 // expect reads as many bytes as there are, and compares them.
-func (r raw) expect(parts ...[]byte) {
+func (r rawPeer) expect(parts ...[]byte) {
 	r.t.Helper()
 	want := bytes.Join(parts, nil)
 	got := make([]byte, len(want))
@@ -56,7 +56,7 @@ func (r raw) expect(parts ...[]byte) {
 }
 
 // expectEnd reads until the socket closes the connection.
-func (r raw) expectEnd() {
+func (r rawPeer) expectEnd() {
 	r.t.Helper()
 	_, err := io.Copy(io.Discard, r.conn)
 	if e := net.Error(nil); errors.As(err, &e) && e.Timeout() {
@@ -66,7 +66,7 @@ func (r raw) expectEnd() {
 }
 
 // greet performs the handshake as a socket of the given type and ZMTP 3 minor version.
-func (r raw) greet(socketType string, minor byte) {
+func (r rawPeer) greet(socketType string, minor byte) {
 	r.t.Helper()
 	r.write(greeting(minor), ready(socketType))
 	got := make([]byte, greetingSize)

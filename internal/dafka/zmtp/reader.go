@@ -33,7 +33,7 @@ func (r *reader) next() (frame, error) {
 			start := r.r + n
 			r.r = start + size
 			return frame{flags: flags, body: r.buf[start:r.r:r.r]}, nil
-		case n > 0 && size > ownFrame:
+		case n > 0 && size > maxCopiedFrame:
 			r.r += n
 			body, err := r.large(size)
 			return frame{flags: flags, body: body, owned: true}, err

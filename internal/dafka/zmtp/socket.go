@@ -45,8 +45,8 @@ func (k Kind) String() string {
 
 func (k Kind) publishes() bool { return k == Pub || k == XPub }
 
-// speaksTo reports whether a peer's Socket-Type is compatible with k.
-func (k Kind) speaksTo(socketType string) bool {
+// isCompatibleWith reports whether a peer's Socket-Type is compatible with k.
+func (k Kind) isCompatibleWith(socketType string) bool {
 	if k.publishes() {
 		return socketType == "SUB" || socketType == "XSUB"
 	}
@@ -108,17 +108,17 @@ const (
 )
 
 func (o *Options) setDefaults() {
-	or(&o.SendHighWater, defaultHighWater)
-	or(&o.SendHighWaterBytes, defaultHighWaterBytes)
-	or(&o.ReceiveHighWater, defaultHighWater)
-	or(&o.ReceiveHighWaterBytes, defaultHighWaterBytes)
-	or(&o.MaxMessage, defaultMaxMessage)
-	or(&o.MaxPeers, defaultMaxPeers)
-	or(&o.HandshakeTimeout, defaultHandshake)
-	or(&o.ReconnectMin, defaultReconnectMin)
-	or(&o.ReconnectMax, defaultReconnectMax)
-	or(&o.Linger, defaultLinger)
-	or(&o.Heartbeat.Timeout, o.Heartbeat.Interval)
+	setDefault(&o.SendHighWater, defaultHighWater)
+	setDefault(&o.SendHighWaterBytes, defaultHighWaterBytes)
+	setDefault(&o.ReceiveHighWater, defaultHighWater)
+	setDefault(&o.ReceiveHighWaterBytes, defaultHighWaterBytes)
+	setDefault(&o.MaxMessage, defaultMaxMessage)
+	setDefault(&o.MaxPeers, defaultMaxPeers)
+	setDefault(&o.HandshakeTimeout, defaultHandshake)
+	setDefault(&o.ReconnectMin, defaultReconnectMin)
+	setDefault(&o.ReconnectMax, defaultReconnectMax)
+	setDefault(&o.Linger, defaultLinger)
+	setDefault(&o.Heartbeat.Timeout, o.Heartbeat.Interval)
 	if o.Dial == nil {
 		// Retry an unresponsive address before the kernel's connect timeout.
 		o.Dial = (&net.Dialer{Timeout: dialTimeout}).DialContext
@@ -131,7 +131,7 @@ func (o *Options) setDefaults() {
 	}
 }
 
-func or[T comparable](p *T, value T) {
+func setDefault[T comparable](p *T, value T) {
 	var zero T
 	if *p == zero {
 		*p = value
@@ -237,7 +237,7 @@ func (s *Socket) Flush(ctx context.Context) error {
 // allow, and a publisher waits that long for its peers to read everything. It returns an error if messages were
 // lost. All goroutines have exited when it returns.
 func (s *Socket) Close(ctx context.Context) error {
-	s.shut()
+	s.beginClose()
 	s.inbox.close()
 	done := make(chan struct{})
 	go func() {
@@ -252,7 +252,7 @@ func (s *Socket) Close(ctx context.Context) error {
 	case <-linger.C:
 	case <-ctx.Done():
 	}
-	unsent := s.severAll()
+	unsent := s.closeAllNow()
 	<-done
 	if unsent > 0 {
 		return fmt.Errorf("zmtp: close: %w: %d messages", ErrUnsent, unsent)
@@ -260,8 +260,8 @@ func (s *Socket) Close(ctx context.Context) error {
 	return nil
 }
 
-// shut closes the listeners and connectors, and starts closing the connections.
-func (s *Socket) shut() {
+// beginClose closes the listeners and connectors, and starts closing the connections.
+func (s *Socket) beginClose() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
@@ -276,13 +276,13 @@ func (s *Socket) shut() {
 	}
 }
 
-// severAll ends all connections and returns how many messages waited for them.
-func (s *Socket) severAll() (unsent int) {
+// closeAllNow ends all connections and returns how many messages waited for them.
+func (s *Socket) closeAllNow() (unsent int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for p := range s.peers {
 		unsent += p.queue.queued()
-		p.sever()
+		p.closeNow()
 	}
 	return unsent
 }

@@ -127,7 +127,7 @@ func TestSendHighWater(t *testing.T) {
 					r.expect(appendFrame(nil, flags, f))
 				}
 			}
-			if err := pub.Flush(patient(t)); err != nil || p.Queued() != 0 {
+			if err := pub.Flush(testContext(t)); err != nil || p.Queued() != 0 {
 				t.Errorf("%d messages wait, %v", p.Queued(), err)
 			}
 		})
@@ -148,7 +148,7 @@ func TestSendWait(t *testing.T) {
 	r.write(command("SUBSCRIBE", "a"))
 	expectEvents(t, pub, "+a 1")
 	messages := slices.Repeat([]Message{{[]byte("a"), make([]byte, 1<<20)}}, 100)
-	ctx, cancel := context.WithCancelCause(patient(t))
+	ctx, cancel := context.WithCancelCause(testContext(t))
 	enough := errors.New("enough")
 	go func() {
 		p := pub.Peers()[0]
@@ -167,14 +167,14 @@ func TestSendWait(t *testing.T) {
 		}
 		_ = r.conn.Close() // Without subscribers, SendWait never blocks.
 	}()
-	if n, err := pub.SendWait(patient(t), messages[done:]); err != nil || done+n != len(messages) {
+	if n, err := pub.SendWait(testContext(t), messages[done:]); err != nil || done+n != len(messages) {
 		t.Errorf("then %d were sent, %v", n, err)
 	}
 	if s := pub.Stats(); s.Dropped != 0 {
 		t.Errorf("%+v", s)
 	}
-	_ = pub.Close(patient(t))
-	if _, err := pub.SendWait(patient(t), messages); !errors.Is(err, ErrClosed) {
+	_ = pub.Close(testContext(t))
+	if _, err := pub.SendWait(testContext(t), messages); !errors.Is(err, ErrClosed) {
 		t.Errorf("after Close: %v", err)
 	}
 }
@@ -194,7 +194,7 @@ func TestReceiveHighWater(t *testing.T) {
 		sending.Go(func() {
 			for i := range each {
 				m := Message{fmt.Appendf(nil, "%d %06d", n, i), make([]byte, 100)}
-				if _, err := pub.SendWait(patient(t), []Message{m}); err != nil {
+				if _, err := pub.SendWait(testContext(t), []Message{m}); err != nil {
 					t.Error(err)
 				}
 			}
@@ -207,7 +207,7 @@ func TestReceiveHighWater(t *testing.T) {
 			t.Errorf("%d messages wait", n)
 		}
 		sub.inbox.mu.Unlock()
-		b, err := sub.Receive(patient(t))
+		b, err := sub.Receive(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -226,7 +226,7 @@ func TestReceiveHighWater(t *testing.T) {
 
 // A batch larger than sendChunk is sent completely and in order.
 func TestLongBatch(t *testing.T) {
-	const count = 3*sentAtOnce + 1
+	const count = 3*sendChunk + 1
 	pub := open(t, Options{Kind: XPub, SendHighWater: count})
 	sub := open(t, Options{Kind: Sub})
 	subscribe(t, sub, "")
@@ -242,14 +242,14 @@ func TestLongBatch(t *testing.T) {
 		t.Errorf("%d sent, %d dropped", peers, dropped)
 	}
 	expectMessages(t, sub, want...)
-	if done, err := pub.SendWait(patient(t), messages); done != count || err != nil {
+	if done, err := pub.SendWait(testContext(t), messages); done != count || err != nil {
 		t.Errorf("%d sent, %v", done, err)
 	}
 	expectMessages(t, sub, want...)
 }
 
 // A batch is not modified until it is released.
-func TestBatchIsTheReceivers(t *testing.T) {
+func TestUnreleasedBatchIsNotReused(t *testing.T) {
 	pub, sub := open(t, Options{Kind: XPub}), open(t, Options{Kind: Sub})
 	subscribe(t, sub, "")
 	connect(t, sub, bind(t, pub))
@@ -258,10 +258,10 @@ func TestBatchIsTheReceivers(t *testing.T) {
 	next := 0
 	for sent := 0; next < 3000; {
 		for range 10 {
-			pub.Send(fmt.Appendf(nil, "%05d", sent), make([]byte, sent%(2*ownFrame)), fmt.Appendf(nil, "%05d", sent))
+			pub.Send(fmt.Appendf(nil, "%05d", sent), make([]byte, sent%(2*maxCopiedFrame)), fmt.Appendf(nil, "%05d", sent))
 			sent++
 		}
-		b, err := sub.Receive(patient(t))
+		b, err := sub.Receive(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -304,7 +304,7 @@ func TestReceiveEnds(t *testing.T) {
 			ended <- err
 		}()
 	}
-	if err := sub.Close(patient(t)); err != nil {
+	if err := sub.Close(testContext(t)); err != nil {
 		t.Error(err)
 	}
 	for range 2 {
@@ -314,7 +314,7 @@ func TestReceiveEnds(t *testing.T) {
 	}
 	_, bound := sub.Bind("tcp://127.0.0.1:*")
 	connected := sub.Connect("tcp://127.0.0.1:1")
-	if !errors.Is(bound, ErrClosed) || !errors.Is(connected, ErrClosed) || sub.Close(patient(t)) != nil {
+	if !errors.Is(bound, ErrClosed) || !errors.Is(connected, ErrClosed) || sub.Close(testContext(t)) != nil {
 		t.Errorf("a closed socket returns %v and %v", bound, connected)
 	}
 }
@@ -361,7 +361,7 @@ func TestEndpoints(t *testing.T) {
 func TestMaxPeers(t *testing.T) {
 	pub := open(t, Options{Kind: XPub, MaxPeers: 2})
 	endpoint := bind(t, pub)
-	var rs []raw
+	var rs []rawPeer
 	for range 2 {
 		r := dial(t, endpoint)
 		r.greet("SUB", 1)
@@ -380,7 +380,7 @@ func TestMaxPeers(t *testing.T) {
 }
 
 // Concurrent senders, subscribers and reconnections do not interfere with each other.
-func TestTurmoil(t *testing.T) {
+func TestConcurrentUse(t *testing.T) {
 	pub := open(t, Options{Kind: XPub})
 	endpoint := bind(t, pub)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -409,7 +409,7 @@ func TestTurmoil(t *testing.T) {
 			for range 30 {
 				connect(t, sub, endpoint)
 				subscribe(t, sub, "a", "ab", "b")
-				if _, err := sub.Receive(patient(t)); err != nil {
+				if _, err := sub.Receive(testContext(t)); err != nil {
 					t.Error(err)
 				}
 				for _, p := range []string{"a", "ab", "b"} {

@@ -113,25 +113,25 @@ func (p *Peer) deliver() {
 	}
 	p.batch = nil
 	if b.partial() > 0 {
-		p.batch = b.rest()
+		p.batch = b.splitIncomplete()
 		p.batch.From = p
 	}
 	s := p.socket
 	if !s.options.Kind.publishes() {
-		s.sift(b)
+		s.filterBatch(b)
 	}
 	n := len(b.Messages)
-	p.usual = n
-	if b.empty() || !s.inbox.put(b, &p.cut) {
+	p.lastBatchSize = n
+	if b.empty() || !s.inbox.put(b, &p.closed) {
 		b.Release()
 		return
 	}
 	s.counts.received.Add(uint64(n))
 }
 
-// sift removes messages that match no subscription. Publishers can send these while a CANCEL is in flight, and
+// filterBatch removes messages that match no subscription. Publishers can send these while a CANCEL is in flight, and
 // always send the welcome message.
-func (s *Socket) sift(b *Batch) {
+func (s *Socket) filterBatch(b *Batch) {
 	s.filter.RLock()
 	defer s.filter.RUnlock()
 	kept := b.Messages[:0]

@@ -13,12 +13,12 @@ import (
 )
 
 // inVirtualTime runs a test in virtual time, with an in-memory network.
-func inTime(t *testing.T, f func(t *testing.T, m *memory)) {
+func inVirtualTime(t *testing.T, f func(t *testing.T, m *memoryNetwork)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { f(t, newMemory()) })
+	synctest.Test(t, func(t *testing.T) { f(t, newMemoryNetwork()) })
 }
 
-const somewhere = "tcp://somewhere:1"
+const testEndpoint = "tcp://somewhere:1"
 
 func bindAt(t *testing.T, s *Socket, endpoint string) {
 	t.Helper()
@@ -35,23 +35,23 @@ func closeNow(t *testing.T, s *Socket) {
 }
 
 // A second Connect redials immediately instead of waiting for the backoff.
-func TestConnectAgain(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+func TestConnectRedialsImmediately(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: Sub, ReconnectMin: time.Hour, ReconnectMax: time.Hour}))
 		defer closeNow(t, sub)
 		subscribe(t, sub, "a")
-		connect(t, sub, somewhere)
+		connect(t, sub, testEndpoint)
 		synctest.Wait()
 		pub := New(m.options(Options{Kind: XPub}))
 		defer closeNow(t, pub)
-		bindAt(t, pub, somewhere)
+		bindAt(t, pub, testEndpoint)
 		begin := time.Now()
-		connect(t, sub, somewhere)
+		connect(t, sub, testEndpoint)
 		expectEvents(t, pub, "+a 1")
 		if took := time.Since(begin); took > 0 {
 			t.Errorf("after %v", took)
 		}
-		connect(t, sub, somewhere) // It is connected: nothing happens.
+		connect(t, sub, testEndpoint) // It is connected: nothing happens.
 		time.Sleep(time.Minute)
 		if n := m.dials.Load(); n != 2 {
 			t.Errorf("dialled %d times", n)
@@ -61,11 +61,11 @@ func TestConnectAgain(t *testing.T) {
 
 // Without a listener, the reconnect backoff doubles up to its maximum, with some jitter.
 func TestBackOff(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: Sub, ReconnectMin: 100 * time.Millisecond, ReconnectMax: 2 * time.Second}))
 		defer closeNow(t, sub)
 		subscribe(t, sub, "a")
-		connect(t, sub, somewhere)
+		connect(t, sub, testEndpoint)
 		synctest.Wait()
 		for _, pause := range []time.Duration{100, 200, 400, 800, 1600, 2000, 2000} {
 			pause *= time.Millisecond
@@ -85,11 +85,11 @@ func TestBackOff(t *testing.T) {
 		}
 		pub := New(m.options(Options{Kind: XPub}))
 		defer closeNow(t, pub)
-		bindAt(t, pub, somewhere)
+		bindAt(t, pub, testEndpoint)
 		expectEvents(t, pub, "+a 1")
 		begin := time.Now() // A successful connection resets the backoff.
 		for _, p := range pub.Peers() {
-			p.sever()
+			p.closeNow()
 		}
 		b, err := pub.Receive(context.Background())
 		if err != nil || !b.Subscriptions[0].Subscribe || time.Since(begin) > 151*time.Millisecond {
@@ -100,19 +100,19 @@ func TestBackOff(t *testing.T) {
 
 // A peer that does not complete the handshake in time is disconnected.
 func TestHandshakeTimeout(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: Pub}))
 		defer closeNow(t, pub)
-		bindAt(t, pub, somewhere)
-		for _, said := range [][]byte{nil, greeting(1)[:30], greeting(1), append(greeting(1), 4, 100, 5)} {
+		bindAt(t, pub, testEndpoint)
+		for _, sent := range [][]byte{nil, greeting(1)[:30], greeting(1), append(greeting(1), 4, 100, 5)} {
 			conn, err := m.dial(t.Context(), "tcp", "somewhere:1")
 			if err != nil {
 				t.Fatal(err)
 			}
 			begin := time.Now()
-			go conn.Write(said)
+			go conn.Write(sent)
 			if _, err := io.Copy(io.Discard, conn); err != nil || time.Since(begin) != defaultHandshake {
-				t.Errorf("after %d bytes it took %v, %v", len(said), time.Since(begin), err)
+				t.Errorf("after %d bytes it took %v, %v", len(sent), time.Since(begin), err)
 			}
 		}
 	})
@@ -120,14 +120,14 @@ func TestHandshakeTimeout(t *testing.T) {
 
 // A peer that is silent for the interval plus the timeout is disconnected. One that responds to PINGs is not.
 func TestHeartbeat(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: XPub, Heartbeat: Heartbeat{Interval: time.Second, Timeout: 3 * time.Second, TTL: 5 * time.Second}}))
 		defer closeNow(t, pub)
-		bindAt(t, pub, somewhere)
+		bindAt(t, pub, testEndpoint)
 		sub := New(m.options(Options{Kind: Sub}))
 		defer closeNow(t, sub)
 		subscribe(t, sub, "a")
-		connect(t, sub, somewhere)
+		connect(t, sub, testEndpoint)
 		expectEvents(t, pub, "+a 1")
 		peers := pub.Peers()
 		time.Sleep(time.Hour)
@@ -140,7 +140,7 @@ func TestHeartbeat(t *testing.T) {
 			t.Fatal(err)
 		}
 		begin := time.Now()
-		r := raw{t, conn}
+		r := rawPeer{t, conn}
 		// The peer's longer TTL does not extend the timeout.
 		go conn.Write(slices.Concat(greeting(1), ready("SUB"), command("PING", "\xff\xff")))
 		r.expect([]byte("\xff\x00\x00\x00\x00\x00\x00\x00\x00"), greeting(1)[9:], ready("XPUB"), command("PONG", ""))
@@ -156,10 +156,10 @@ func TestHeartbeat(t *testing.T) {
 
 // A peer is disconnected if nothing follows its PING within the TTL.
 func TestTimeToLive(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: Sub}))
 		defer closeNow(t, sub)
-		bindAt(t, sub, somewhere)
+		bindAt(t, sub, testEndpoint)
 		conn, err := m.dial(t.Context(), "tcp", "somewhere:1")
 		if err != nil {
 			t.Fatal(err)
@@ -170,7 +170,7 @@ func TestTimeToLive(t *testing.T) {
 			conn.Write(command("PING", "\x00\x0f"))
 		}()
 		begin := time.Now()
-		raw{t, conn}.expectEnd()
+		rawPeer{t, conn}.expectEnd()
 		if took := time.Since(begin); took != time.Hour+1500*time.Millisecond {
 			t.Errorf("cut off after %v", took)
 		}
@@ -179,17 +179,17 @@ func TestTimeToLive(t *testing.T) {
 
 // Close waits for the queues up to the linger time, and reports lost messages.
 func TestLinger(t *testing.T) {
-	f := func(linger, patience, want time.Duration, lost bool) {
+	f := func(linger, timeout, want time.Duration, lost bool) {
 		t.Helper()
-		inTime(t, func(t *testing.T, m *memory) {
+		inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 			pub := New(m.options(Options{Kind: XPub, Linger: linger}))
-			bindAt(t, pub, somewhere)
+			bindAt(t, pub, testEndpoint)
 			conn, err := m.dial(t.Context(), "tcp", "somewhere:1")
 			if err != nil {
 				t.Fatal(err)
 			}
 			go conn.Write(append(append(greeting(1), ready("SUB")...), command("SUBSCRIBE", "")...))
-			r := raw{t, conn}
+			r := rawPeer{t, conn}
 			r.expect([]byte("\xff\x00\x00\x00\x00\x00\x00\x00\x00"), greeting(1)[9:], ready("XPUB"))
 			expectEvents(t, pub, "+ 1")
 			send(pub, "last")
@@ -197,7 +197,7 @@ func TestLinger(t *testing.T) {
 			if !lost {
 				go func() { time.Sleep(want); r.expectEnd() }()
 			}
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			begin := time.Now()
 			err = pub.Close(ctx)
@@ -215,25 +215,25 @@ func TestLinger(t *testing.T) {
 
 // On Disconnect a publisher first sends its queue, and a subscriber closes immediately.
 func TestDisconnect(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: XSub}))
 		defer closeNow(t, sub)
-		bindAt(t, sub, somewhere)
+		bindAt(t, sub, testEndpoint)
 		subscribe(t, sub, "a")
 		pub := New(m.options(Options{Kind: XPub}))
 		defer closeNow(t, pub)
 		for range 3 {
-			connect(t, pub, somewhere)
-			connect(t, pub, somewhere) // Already connected.
+			connect(t, pub, testEndpoint)
+			connect(t, pub, testEndpoint) // Already connected.
 			expectEvents(t, pub, "+a 1")
 			send(pub, "a", "1")
 			send(pub, "a", "2")
-			if err := pub.Disconnect(somewhere); err != nil {
+			if err := pub.Disconnect(testEndpoint); err != nil {
 				t.Fatal(err)
 			}
 			expectMessages(t, sub, "a|1", "a|2")
 			expectEvents(t, pub, "-a 0")
-			if err := pub.Disconnect(somewhere); !errors.Is(err, ErrEndpoint) {
+			if err := pub.Disconnect(testEndpoint); !errors.Is(err, ErrEndpoint) {
 				t.Errorf("disconnected twice: %v", err)
 			}
 			time.Sleep(time.Hour)
@@ -246,7 +246,7 @@ func TestDisconnect(t *testing.T) {
 
 // IPv6 addresses are in brackets, and a bound endpoint can be connected to.
 func TestIPv6(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		const endpoint = "tcp://[fe80::1%eth0]:5556"
 		pub := New(m.options(Options{Kind: XPub}))
 		defer closeNow(t, pub)
@@ -264,7 +264,7 @@ func TestIPv6(t *testing.T) {
 
 // A subscriber that does not read delays Disconnect for the linger time, and no longer.
 func TestDisconnectStalled(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		l, err := m.listen("tcp", "somewhere:1")
 		if err != nil {
 			t.Fatal(err)
@@ -272,17 +272,17 @@ func TestDisconnectStalled(t *testing.T) {
 		defer l.Close()
 		pub := New(m.options(Options{Kind: XPub, Linger: 7 * time.Second}))
 		defer closeNow(t, pub)
-		connect(t, pub, somewhere)
+		connect(t, pub, testEndpoint)
 		conn, err := l.Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
 		go conn.Write(slices.Concat(greeting(1), ready("SUB"), command("SUBSCRIBE", "a")))
-		r := raw{t, conn}
+		r := rawPeer{t, conn}
 		r.expect([]byte("\xff\x00\x00\x00\x00\x00\x00\x00\x00"), greeting(1)[9:], ready("XPUB"))
 		expectEvents(t, pub, "+a 1")
 		send(pub, "a")
-		if err := pub.Disconnect(somewhere); err != nil {
+		if err := pub.Disconnect(testEndpoint); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(7*time.Second - time.Nanosecond)
@@ -298,14 +298,14 @@ func TestDisconnectStalled(t *testing.T) {
 
 // A reader that waits for space in the inbox ends with its connection.
 func TestDisconnectFullInbox(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: XPub}))
 		defer closeNow(t, pub)
-		bindAt(t, pub, somewhere)
+		bindAt(t, pub, testEndpoint)
 		sub := New(m.options(Options{Kind: Sub, ReceiveHighWater: 1}))
 		defer closeNow(t, sub)
 		subscribe(t, sub, "")
-		connect(t, sub, somewhere)
+		connect(t, sub, testEndpoint)
 		expectEvents(t, pub, "+ 1")
 		for range 3 {
 			send(pub, "x")
@@ -314,7 +314,7 @@ func TestDisconnectFullInbox(t *testing.T) {
 		if n := sub.Stats().Received; n != 1 {
 			t.Errorf("%d messages are in an inbox for one", n)
 		}
-		if err := sub.Disconnect(somewhere); err != nil {
+		if err := sub.Disconnect(testEndpoint); err != nil {
 			t.Fatal(err)
 		}
 		if synctest.Wait(); len(sub.Peers()) != 0 {
@@ -325,20 +325,20 @@ func TestDisconnectFullInbox(t *testing.T) {
 
 // A listener keeps accepting after Accept fails.
 func TestAcceptFails(t *testing.T) {
-	inTime(t, func(t *testing.T, m *memory) {
+	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		o := m.options(Options{Kind: XPub})
 		failures := 0
 		o.Listen = func(network, address string) (net.Listener, error) {
 			l, err := m.listen(network, address)
-			return &failing{l, &failures}, err
+			return &failingListener{l, &failures}, err
 		}
 		pub := New(o)
 		defer closeNow(t, pub)
-		bindAt(t, pub, somewhere)
+		bindAt(t, pub, testEndpoint)
 		sub := New(m.options(Options{Kind: Sub}))
 		defer closeNow(t, sub)
 		subscribe(t, sub, "a")
-		connect(t, sub, somewhere)
+		connect(t, sub, testEndpoint)
 		expectEvents(t, pub, "+a 1")
 		if failures != 3 {
 			t.Errorf("%d failures", failures)
@@ -346,12 +346,12 @@ func TestAcceptFails(t *testing.T) {
 	})
 }
 
-type failing struct {
+type failingListener struct {
 	net.Listener
 	times *int
 }
 
-func (f *failing) Accept() (net.Conn, error) {
+func (f *failingListener) Accept() (net.Conn, error) {
 	if *f.times < 3 {
 		*f.times++
 		return nil, errors.New("too many open files")

@@ -62,7 +62,7 @@ func (t *trie[T]) at(prefix string) *T {
 			n = c
 			break
 		}
-		same := common(c.label, prefix)
+		same := commonPrefixLen(c.label, prefix)
 		if same < len(c.label) {
 			c.split(same)
 		}
@@ -79,8 +79,8 @@ func (n *node[T]) split(size int) {
 	*n = node[T]{label: n.label[:size], firsts: []byte{lower.label[0]}, children: []*node[T]{&lower}}
 }
 
-// common returns the length of the common prefix of a and b.
-func common(a, b string) int {
+// commonPrefixLen returns the length of the common prefix of a and b.
+func commonPrefixLen(a, b string) int {
 	i := 0
 	for i < len(a) && i < len(b) && a[i] == b[i] {
 		i++

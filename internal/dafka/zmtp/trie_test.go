@@ -46,7 +46,7 @@ func TestTrie(t *testing.T) {
 			if place := tree.get(topic); (place != nil) != has(model, topic) || place != nil && *place != model[topic] {
 				t.Fatalf("get %q: %v in %v", topic, place, model)
 			}
-			if !tight(&tree.root) {
+			if !isCompact(&tree.root) {
 				t.Fatalf("the trie has a redundant node for %v", model)
 			}
 		}
@@ -60,9 +60,9 @@ func TestTrie(t *testing.T) {
 }
 
 // isCompact reports whether each node below n is a prefix in use or a branch.
-func tight(n *node[int]) bool {
+func isCompact(n *node[int]) bool {
 	for _, c := range n.children {
-		if !c.used && len(c.children) < 2 || !tight(c) {
+		if !c.used && len(c.children) < 2 || !isCompact(c) {
 			return false
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // A socket sends all 64 bytes of its greeting before receiving one, because libzmq waits for them.
-func TestGreetingAtOnce(t *testing.T) {
+func TestGreetingIsSentImmediately(t *testing.T) {
 	pub := open(t, Options{Kind: Pub})
 	r := dial(t, bind(t, pub))
 	ours := greeting(1)
@@ -22,7 +22,7 @@ func TestGreetingAtOnce(t *testing.T) {
 
 // Peers of ZMTP 3.0 and 3.1 subscribe in both forms, and frames may come byte by
 // byte.
-func TestBothForms(t *testing.T) {
+func TestPublisherAcceptsBothSubscriptionForms(t *testing.T) {
 	for minor := range byte(2) {
 		pub := open(t, Options{Kind: XPub, Welcome: []byte("W")})
 		r := dial(t, bind(t, pub))
@@ -50,7 +50,7 @@ func TestBothForms(t *testing.T) {
 }
 
 // A subscriber uses messages for a ZMTP 3.0 publisher, and commands for a 3.1 publisher.
-func TestForms(t *testing.T) {
+func TestSubscriptionFormFollowsPeerVersion(t *testing.T) {
 	for minor := range byte(2) {
 		sub := open(t, Options{Kind: Sub})
 		subscribe(t, sub, "a", "a", "b")
@@ -157,7 +157,7 @@ func TestMalformed(t *testing.T) {
 }
 
 // A peer that is rejected without violating the protocol receives the reason.
-func TestRefusal(t *testing.T) {
+func TestRejectedPeerGetsReason(t *testing.T) {
 	pub := open(t, Options{Kind: Pub})
 	r := dial(t, bind(t, pub))
 	r.greet("DEALER", 1)
@@ -166,7 +166,7 @@ func TestRefusal(t *testing.T) {
 }
 
 // A claimed frame length allocates no memory until its bytes arrive.
-func TestClaims(t *testing.T) {
+func TestClaimedLengthAllocatesNothing(t *testing.T) {
 	sub := open(t, Options{Kind: Sub, MaxMessage: 1 << 30})
 	subscribe(t, sub, "")
 	endpoint := bind(t, sub)
@@ -193,7 +193,7 @@ func TestManyFrames(t *testing.T) {
 	r := dial(t, bind(t, sub))
 	r.greet("PUB", 1)
 	r.write(bytes.Repeat(message(1, ""), maxFrames-1), message(0, "last"))
-	b, err := sub.Receive(patient(t))
+	b, err := sub.Receive(testContext(t))
 	if err != nil || len(b.Messages) != 1 || len(b.Messages[0]) != maxFrames || string(b.Messages[0][maxFrames-1]) != "last" {
 		t.Fatalf("%v: %d messages", err, len(b.Messages))
 	}

@@ -16,11 +16,11 @@ func Parse(text []byte) (*Section, error) {
 		level, s, err := parseLine(strings.TrimRight(line, " \t\r\n"))
 		switch {
 		case err != nil:
-			return nil, &Error{Line: number, Why: err.Error()}
+			return nil, &Error{Line: number, Reason: err.Error()}
 		case s == nil:
 			continue
 		case level >= len(path):
-			return nil, &Error{Line: number, Why: fmt.Sprintf("%q is on level %d, but there is nothing above it on level %d", s.Name, level, level-1)}
+			return nil, &Error{Line: number, Reason: fmt.Sprintf("%q is on level %d, but there is nothing above it on level %d", s.Name, level, level-1)}
 		}
 		s.Line = number
 		path[level].Children = append(path[level].Children, s)

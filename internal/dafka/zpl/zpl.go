@@ -22,11 +22,11 @@ type Section struct {
 
 // Error is a syntax error and its line.
 type Error struct {
-	Line int // 1-based.
-	Why  string
+	Line   int // 1-based.
+	Reason string
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("zpl: line %d: %s", e.Line, e.Why) }
+func (e *Error) Error() string { return fmt.Sprintf("zpl: line %d: %s", e.Line, e.Reason) }
 
 // Get returns the value at a path such as "beacon/pub_address" and reports whether there is one. If a name repeats,
 // only the first section is searched.

@@ -59,7 +59,7 @@ func TestErrors(t *testing.T) {
 		t.Helper()
 		_, err := Parse([]byte(text))
 		var e *Error
-		if !errors.As(err, &e) || e.Line != line || !strings.Contains(e.Why, why) {
+		if !errors.As(err, &e) || e.Line != line || !strings.Contains(e.Reason, why) {
 			t.Errorf("%q: got %v, want line %d: %s", text, err, line, why)
 		}
 	}
@@ -146,9 +146,9 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func (s *Section) flat(dst []string, above string) []string {
+func (s *Section) flat(dst []string, parent string) []string {
 	for _, c := range s.Children {
-		at := above + "/" + c.Name
+		at := parent + "/" + c.Name
 		if c.HasValue {
 			dst = append(dst, at+"="+c.Value)
 		}
