@@ -318,8 +318,8 @@ const (
 	maxTrackedPeers = 1 << 14
 )
 
-// awaitDiscovery gives peers time to learn of the producer before it leaves. A store may have acknowledged everything before
-// a consumer connects, and C consumers fetch only partitions that they have heard of.
+// awaitDiscovery gives peers time to learn of the producer before it leaves. A store may have acknowledged
+// everything before a consumer connects, and C consumers fetch only partitions that they have heard of.
 func (p *Producer) awaitDiscovery(ctx context.Context) {
 	x := &p.config.Producer
 	p.mu.Lock()

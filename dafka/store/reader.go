@@ -41,8 +41,8 @@ func newReader(logs *storelog.Logs, address, writer string, log *slog.Logger) *r
 	return r
 }
 
-// updateRange records a log's range. If a log does not start at 0, its earlier records are gone, and a peer that fetches
-// them is told so.
+// updateRange records a log's range. If a log does not start at 0, its earlier records are gone, and a peer that
+// fetches them is told so.
 func (r *reader) updateRange(p *storelog.Partition) {
 	r.Lock()
 	defer r.Unlock()

@@ -89,8 +89,8 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 const (
 	// linger is how long a closing store may take to send its last messages.
 	linger = 2 * time.Second
-	// peerQueueBytes limits the bytes queued for one peer, in addition to store/high_watermark, because many peers may read
-	// slowly.
+	// peerQueueBytes limits the bytes queued for one peer, in addition to store/high_watermark, because many peers may
+	// read slowly.
 	peerQueueBytes = 8 << 20
 )
 

@@ -144,8 +144,8 @@ func (w *writer) turn() bool {
 	return len(w.outcomes) > 0
 }
 
-// drainEffects is the part of a turn that holds the lock. It copies the effects, because the state machine keeps running
-// while they are performed.
+// drainEffects is the part of a turn that holds the lock. It copies the effects, because the state machine keeps
+// running while they are performed.
 func (w *writer) drainEffects() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -80,8 +80,8 @@ func (m *Mem) SetCapacity(bytes int64) {
 	m.mu.used = m.mu.root.size()
 }
 
-// SetLimitedFeatures simulates the many network and container file systems that cannot preallocate space, and whose SyncFS
-// succeeds without doing anything.
+// SetLimitedFeatures simulates the many network and container file systems that cannot preallocate space, and whose
+// SyncFS succeeds without doing anything.
 func (m *Mem) SetLimitedFeatures() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -130,8 +130,8 @@ func (f osFile) Allocate(n int64) error {
 	return nil
 }
 
-// isUnsupported reports whether a system call is unavailable for this file system or process. Sandboxes return EPERM, and
-// some file systems EINVAL.
+// isUnsupported reports whether a system call is unavailable for this file system or process. Sandboxes return
+// EPERM, and some file systems EINVAL.
 func isUnsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL)
 }

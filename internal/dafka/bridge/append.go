@@ -64,9 +64,9 @@ func newAppender(b *Bridge) appender {
 	return appender{b: b, builder: record.NewBuilder(record.BuilderOptions{}), committed: make(commitSignal, 1), failed: map[*meshPartition]error{}}
 }
 
-// appendRuns appends all runs and then waits for them to commit, so that they are synced together. Runs of one partition
-// must be in order; if one is rejected, so are the later ones. The outcomes, one per run, are valid until the next
-// call.
+// appendRuns appends all runs and then waits for them to commit, so that they are synced together. Runs of one
+// partition must be in order; if one is rejected, so are the later ones. The outcomes, one per run, are valid until
+// the next call.
 func (k *appender) appendRuns(ctx context.Context, t *table, runs []rfc46.Run) []outcome {
 	k.out, k.waits = k.out[:0], k.waits[:0]
 	clear(k.failed)

@@ -95,8 +95,8 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 const (
 	// linger is how long queued messages may take to be sent when the broker stops.
 	linger = time.Second
-	// peerQueueBytes limits each peer's send queue in bytes, in addition to the store/high_watermark message limit, because
-	// there may be many slow subscribers.
+	// peerQueueBytes limits each peer's send queue in bytes, in addition to the store/high_watermark message limit,
+	// because there may be many slow subscribers.
 	peerQueueBytes = 8 << 20
 )
 

@@ -54,8 +54,8 @@ func (r *reader) updateRange(p *meshPartition) {
 	r.updateRangeLocked(p)
 }
 
-// updateRangeLocked passes a partition's offset range to the state machine. A log that starts above 0 has lost its first
-// records, here or at all other stores, and requesters of those records are told so.
+// updateRangeLocked passes a partition's offset range to the state machine. A log that starts above 0 has lost its
+// first records, here or at all other stores, and requesters of those records are told so.
 func (r *reader) updateRangeLocked(p *meshPartition) {
 	place, known := r.indexes[p]
 	if !known || p.replica == nil {

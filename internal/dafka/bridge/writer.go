@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// maxBacklogBytes limits the bytes of messages waiting to be stored. The same amount again may be in the process of being
-// stored.
+// maxBacklogBytes limits the bytes of messages waiting to be stored. The same amount again may be in the process of
+// being stored.
 const maxBacklogBytes = 32 << 20
 
 // writer is the node that collects records. Its inlets feed them to the state machine; run stores them and sends
@@ -120,8 +120,8 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	w.wake.Notify()
 }
 
-// newProducers returns the producers in a batch that are neither admitted nor rejected. Adjacent messages usually differ
-// only in their sequence numbers, and are then examined once.
+// newProducers returns the producers in a batch that are neither admitted nor rejected. Adjacent messages usually
+// differ only in their sequence numbers, and are then examined once.
 func (w *writer) newProducers(b *zmtp.Batch) (all []rfc46.Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -46,7 +46,7 @@ type Options struct {
 	// Linger is how long Close waits for published messages to be sent.
 	Linger   time.Duration
 	Security *Security
-	// Beside, if set, is the address of another node with the same owner. This node does not connect to it.
+	// Sibling, if set, is the address of another node with the same owner. This node does not connect to it.
 	Sibling string
 
 	// Subscribed is called for each subscription to an XPub. SubscribedBy also receives the connection. Left is

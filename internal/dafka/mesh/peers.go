@@ -77,8 +77,8 @@ func (n *Node) awaitTowers(ctx context.Context, listening chan<- struct{}) {
 	}
 }
 
-// runDiscovery drives the peer state machine. Peers reply to the first beacon they receive, and C peers to no later one, so
-// it is sent once the node and the tower are subscribed to each other.
+// runDiscovery drives the peer state machine. Peers reply to the first beacon they receive, and C peers to no later
+// one, so it is sent once the node and the tower are subscribed to each other.
 func (n *Node) runDiscovery(ctx context.Context, announcements <-chan rfc46.Peer, listening, welcome <-chan struct{}) {
 	timer := time.NewTimer(n.o.Interval) // Fallback for a tower that sends no welcome.
 	defer timer.Stop()

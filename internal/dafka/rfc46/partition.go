@@ -183,8 +183,8 @@ func (f *fetcher) resetBackoff(c *cursor) {
 	}
 }
 
-// resendForSubscriber handles a subscription to prefix on the publisher. A newly connected subscriber to fetches has missed
-// those just sent, so they are resent once.
+// resendForSubscriber handles a subscription to prefix on the publisher. A newly connected subscriber to fetches has
+// missed those just sent, so they are resent once.
 func (f *fetcher) resendForSubscriber(prefix []byte) {
 	if len(prefix) == 0 || Kind(prefix[0]) != Fetch || len(f.heap) > maxResentFetches {
 		return

@@ -269,8 +269,8 @@ func (p *Producer) Tick(now time.Time) {
 	p.lastHeadAt, p.headAt, p.headPending = now, now.Add(p.o.HeadInterval), false
 }
 
-// newSubscriberHeadDelay is the delay between a subscription to heads and the HEAD sent for it. It gives the producer time to
-// connect to the subscriber, because a C consumer fetches only once per HEAD.
+// newSubscriberHeadDelay is the delay between a subscription to heads and the HEAD sent for it. It gives the
+// producer time to connect to the subscriber, because a C consumer fetches only once per HEAD.
 const newSubscriberHeadDelay = 100 * time.Millisecond
 
 // Subscribed handles a subscription to prefix on the producer's publisher. A new subscriber to heads has missed

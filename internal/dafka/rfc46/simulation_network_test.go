@@ -113,7 +113,7 @@ func (w *simulation) at(endpoint string) *node {
 	return nil
 }
 
-// publish sends a message to all who subscribed.
+// publish sends a message to all subscribers.
 func (n *node) publish(sends []Send) {
 	w := n.w
 	for i := range sends {

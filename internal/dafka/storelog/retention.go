@@ -11,7 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// retentionRetryInterval is the delay before a partition is checked again if retention was due but could delete nothing.
+// retentionRetryInterval is the delay before a partition is checked again if retention was due but could delete
+// nothing.
 const retentionRetryInterval = 10 * time.Second
 
 // retain enforces time and size retention.
@@ -36,8 +37,8 @@ func (l *Logs) retainOne(now time.Time, p *Partition, log *commitlog.Log) {
 	l.logRetentionError(err)
 }
 
-// nextRetentionCheck returns the time of a log's next retention check: when its first segment expires, or soon if there is a
-// size limit.
+// nextRetentionCheck returns the time of a log's next retention check: when its first segment expires, or soon if
+// there is a size limit.
 func (l *Logs) nextRetentionCheck(now time.Time, log *commitlog.Log) time.Time {
 	soon := now.Add(retentionRetryInterval)
 	if l.o.Bytes > 0 {

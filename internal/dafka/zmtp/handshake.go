@@ -114,7 +114,8 @@ func (n null) handle(name string, rest []byte) ([]byte, *handshakeResult, error)
 // 257 bytes and metadata.
 const maxHandshakeCommand = 8 << 10
 
-// sendGreeting queues the greeting. All 64 bytes are sent at once, because some peers send theirs only after receiving it.
+// sendGreeting queues the greeting. All 64 bytes are sent at once, because some peers send theirs only after
+// receiving it.
 func (p *Peer) sendGreeting() {
 	name, server := "NULL", false
 	if c := p.socket.options.Curve; c != nil {

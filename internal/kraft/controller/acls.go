@@ -15,15 +15,15 @@ import (
 // CreateACLs adds ACLs and returns an error or nil for each. An existing ACL is left unchanged.
 func CreateACLs(image *metadata.Image, rules []acl.Binding, random io.Reader) (records []metadata.Record, rejected []error, err error) {
 	rejected = make([]error, len(rules))
-	produced := map[acl.Binding]bool{}
+	added := map[acl.Binding]bool{}
 	for i, r := range rules {
 		if rejected[i] = checkACL(&r); rejected[i] == nil && strings.Contains(r.Host, "/") {
 			rejected[i] = requireLevel(image, cidrACLLevel, "CIDR-based ACL host patterns require metadata version 4.4-IV1 or later.")
 		}
-		if rejected[i] != nil || produced[r] || image.ACLs().Has(&r) {
+		if rejected[i] != nil || added[r] || image.ACLs().Has(&r) {
 			continue
 		}
-		produced[r] = true
+		added[r] = true
 		if r.ID, err = model.NewUUID(random); err != nil {
 			return nil, nil, err
 		}
@@ -65,8 +65,8 @@ func checkACL(r *acl.Binding) error {
 }
 
 // DeleteACLs removes the ACLs that match the filters. For each filter it returns the matches or an error.
-func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata.Record, gone [][]*acl.Binding, rejected []error) {
-	gone, rejected = make([][]*acl.Binding, len(filters)), make([]error, len(filters))
+func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata.Record, matches [][]*acl.Binding, rejected []error) {
+	matches, rejected = make([][]*acl.Binding, len(filters)), make([]error, len(filters))
 	removed := map[model.UUID]bool{}
 	for i := range filters {
 		f := &filters[i]
@@ -78,7 +78,7 @@ func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata
 			if !f.Matches(r) {
 				continue
 			}
-			gone[i] = append(gone[i], r)
+			matches[i] = append(matches[i], r)
 			if removed[r.ID] {
 				continue
 			}
@@ -88,5 +88,5 @@ func DeleteACLs(image *metadata.Image, filters []acl.Filter) (records []metadata
 			records = append(records, metadata.Record{Message: m})
 		}
 	}
-	return records, gone, rejected
+	return records, matches, rejected
 }

@@ -225,8 +225,8 @@ func (r Rules) CheckNode(image *metadata.Image, c *ConfigChange) error {
 	return r.effective(image).CheckDynamic(want, named)
 }
 
-// ConfigAfter returns this node's configuration after a change to its own settings. It returns nil for other changes and
-// for those that CheckNode rejects.
+// ConfigAfter returns this node's configuration after a change to its own settings. It returns nil for other changes
+// and for those that CheckNode rejects.
 func (r Rules) ConfigAfter(image *metadata.Image, c *ConfigChange) *config.Broker {
 	if c.Resource.Type != metadata.ResourceBroker || c.Resource.Name == "" || r.CheckNode(image, c) != nil {
 		return nil
@@ -266,7 +266,8 @@ func (c *ConfigChange) node() (model.NodeID, error) {
 	return model.NodeID(id), nil
 }
 
-// resultingBrokerConfig returns a broker's resulting configuration, with the error messages of Kafka's broker-side validation.
+// resultingBrokerConfig returns a broker's resulting configuration, with the error messages of Kafka's broker-side
+// validation.
 func (c *ConfigChange) resultingBrokerConfig(image *metadata.Image) (map[string]string, error) {
 	want := map[string]string{}
 	if !c.Replace {

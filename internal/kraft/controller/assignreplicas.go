@@ -79,8 +79,8 @@ func (a directoryAssigner) assign(self model.NodeID, topic model.TopicID, index 
 	return v.build(), wire.None
 }
 
-// partitionSet is the set of partitions seen in a request. Each is evaluated against the image from before the request, so
-// none may appear twice.
+// partitionSet is the set of partitions seen in a request. Each is evaluated against the image from before the
+// request, so none may appear twice.
 type partitionSet map[partitionKey]struct{}
 
 type partitionKey struct {

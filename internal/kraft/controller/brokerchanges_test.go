@@ -120,10 +120,10 @@ func TestEligibleLeaders(t *testing.T) {
 // down cleanly. One partition has min.insync.replicas=3, and the other has its only replica on that broker.
 func TestBrokerFailureMatchesKafka(t *testing.T) {
 	three := func(l *sessionCluster) { l.testCluster.alter(configChange(topicNamed("t"), "min.insync.replicas=3")) }
-	f := func(replicationFactor []model.NodeID, prepare func(*sessionCluster), killed, registered, back, stopped leadership) {
+	f := func(replicas []model.NodeID, prepare func(*sessionCluster), killed, registered, back, stopped leadership) {
 		t.Helper()
 		l := newSessionCluster(t, 1, 2, 3)
-		l.create(topicOn(replicationFactor...))
+		l.create(topicOn(replicas...))
 		prepare(l)
 		l.fence(2)
 		l.expectLeadership("killed", killed)
@@ -254,7 +254,7 @@ func TestAlterPartition(t *testing.T) {
 	f("newer partition epoch", wire.NotController, func(_ *request, w *isrChange) { w.PartitionEpoch++ })
 	f("stale partition epoch", wire.InvalidUpdateVersion, func(_ *request, w *isrChange) { w.PartitionEpoch-- })
 	f("ISR without the leader", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = []member{{BrokerID: 1, BrokerEpoch: -1}} })
-	f("nobody", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = nil })
+	f("empty ISR", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = nil })
 	f("duplicate ISR member", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, w.NewIsrWithEpochs...) })
 	f("member is not a replica", wire.InvalidRequest, func(_ *request, w *isrChange) { w.NewIsrWithEpochs = append(w.NewIsrWithEpochs, member{BrokerID: 9}) })
 	f("fenced", wire.IneligibleReplica, func(_ *request, w *isrChange) {

@@ -40,8 +40,8 @@ func TestChainsSetting(t *testing.T) {
 	if _, err := l.testCluster.rules.StateTopic(l.tracker.Image(), OffsetsTopic); err != nil {
 		t.Error(err)
 	}
-	_, produced, err := l.testCluster.rules.CreateTopics(l.tracker.Image(), []TopicSpec{{Name: "xylophone", Partitions: 1, Replication: 1}})
-	if err != nil || !errors.Is(produced[0].Err, ErrInvalidReplication) {
-		t.Errorf("a chain whose nodes are gone: %v, %v", err, produced[0].Err)
+	_, created, err := l.testCluster.rules.CreateTopics(l.tracker.Image(), []TopicSpec{{Name: "xylophone", Partitions: 1, Replication: 1}})
+	if err != nil || !errors.Is(created[0].Err, ErrInvalidReplication) {
+		t.Errorf("a chain whose nodes are gone: %v, %v", err, created[0].Err)
 	}
 }

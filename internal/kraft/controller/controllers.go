@@ -85,8 +85,8 @@ func unregisteredController(id model.NodeID) metadata.Record {
 	return metadata.Record{Message: m}
 }
 
-// UnfenceLegacySoleBroker unfences a cluster's only broker if it sends no heartbeats because it believes it is alone: see
-// [PredatesDedicatedControllers]. No other broker could lead in its place.
+// UnfenceLegacySoleBroker unfences a cluster's only broker if it sends no heartbeats because it believes it is
+// alone: see [PredatesDedicatedControllers]. No other broker could lead in its place.
 func (r Rules) UnfenceLegacySoleBroker(image *metadata.Image) []metadata.Record {
 	all := image.Brokers()
 	if len(all) != 1 || !PredatesDedicatedControllers(all[0]) {
@@ -97,9 +97,9 @@ func (r Rules) UnfenceLegacySoleBroker(image *metadata.Image) []metadata.Record 
 	return r.changeBrokers(image, &next)
 }
 
-// PredatesDedicatedControllers reports whether a broker runs a Barnabas release that is unaware of dedicated controllers. As
-// the only broker it sends no heartbeats. As the active controller it would secure the cluster without giving
-// dedicated controllers the key.
+// PredatesDedicatedControllers reports whether a broker runs a Barnabas release that is unaware of dedicated
+// controllers. As the only broker it sends no heartbeats. As the active controller it would secure the cluster
+// without giving dedicated controllers the key.
 func PredatesDedicatedControllers(b *metadata.Broker) bool {
 	return b != nil && !b.Supports(metadata.ControllerVersion) &&
 		slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// crashEvidence is the evidence that a broker has crashed before its session expires: the OS resets its connections, and
-// its port refuses new ones. A refused connection alone proves nothing (a restarting listener, a proxy, a
+// crashEvidence is the evidence that a broker has crashed before its session expires: the OS resets its connections,
+// and its port refuses new ones. A refused connection alone proves nothing (a restarting listener, a proxy, a
 // firewall), and fencing a live broker loses acks=1 records. So all of these must hold, for one incarnation and
 // since its last heartbeat:
 //

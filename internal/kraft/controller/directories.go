@@ -46,8 +46,8 @@ type Placement struct {
 	Directory model.UUID
 }
 
-// forEachSoleReplica visits the partitions where a broker has the only replica, or is the leader and the only registered
-// replica.
+// forEachSoleReplica visits the partitions where a broker has the only replica, or is the leader and the only
+// registered replica.
 func forEachSoleReplica(image *metadata.Image, self model.NodeID, visit func(t *metadata.Topic, index int32, p *metadata.Partition)) {
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {

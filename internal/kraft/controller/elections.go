@@ -42,9 +42,9 @@ func (r Rules) electLeader(
 	}
 	v := newPartitionUpdate(image, policies(t), t, id.Index)
 	v.preferred, v.unclean, v.requested = e == Preferred, e == Unclean, true
-	eligibleToLead := v.canLead
+	canLead := v.canLead
 	v.canLead = func(n model.NodeID) bool {
-		return eligibleToLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))
+		return canLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))
 	}
 	if v.Leader != model.NoNode && v.canLead(v.Leader) && (e == Unclean || v.Leader == v.Replicas[0]) {
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())

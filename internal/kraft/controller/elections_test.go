@@ -96,7 +96,7 @@ func TestReassign(t *testing.T) {
 	}
 	alone := partitionState{ids(1), ids(1), nil, nil, 1}
 	f("unchanged assignment", ids(1), true, nil, alone)
-	f("nobody", []model.NodeID{}, false, ErrInvalidAssignment, alone)
+	f("no replicas", []model.NodeID{}, false, ErrInvalidAssignment, alone)
 	f("twice", ids(1, 1), false, ErrInvalidAssignment, alone)
 	f("unknown", ids(9), false, ErrInvalidAssignment, alone)
 	f("different replication factor", ids(1, 2), true, ErrInvalidReplication, alone)

@@ -53,9 +53,9 @@ const kraftVersion = "kraft.version"
 // KRaft returns that feature as quorum voters advertise it.
 func KRaft() Feature { return Feature{kraftVersion, 0, 1, 0} }
 
-// unimplementedFeatures returns the features whose level may be set although Barnabas does not implement them. An upgrade to a
-// Kafka release version sets all of its features atomically. The share and streams group levels are stored for a
-// future release; kraft.version stays 0 with a single voter.
+// unimplementedFeatures returns the features whose level may be set although Barnabas does not implement them. An
+// upgrade to a Kafka release version sets all of its features atomically. The share and streams group levels are
+// stored for a future release; kraft.version stays 0 with a single voter.
 func unimplementedFeatures() []Feature {
 	return []Feature{KRaft(), {"share.version", 0, 2, 0}, {"streams.version", 0, 1, 0}}
 }
@@ -173,8 +173,8 @@ func (r Rules) updateFeature(image *metadata.Image, u FeatureUpdate) error {
 	return nil
 }
 
-// unsupportedByNode returns a message naming another node that does not support a level, or "". Nodes that registered no
-// features are skipped.
+// unsupportedByNode returns a message naming another node that does not support a level, or "". Nodes that
+// registered no features are skipped.
 func (r Rules) unsupportedByNode(image *metadata.Image, u FeatureUpdate) string {
 	for _, b := range image.Nodes() {
 		if u.Level == 0 || b.ID == model.NodeID(r.Config.NodeID) || len(b.Features) == 0 {

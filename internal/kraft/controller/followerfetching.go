@@ -12,7 +12,8 @@ import (
 // fetching enabled, a follower failure therefore bumps the epoch: see partitionUpdate.updateLeader. Disabling follower
 // fetching must bump it too, so that no client is stranded.
 
-// redirectConsumersToLeader bumps the leader epoch of partitions for which the config changes disable follower fetching.
+// redirectConsumersToLeader bumps the leader epoch of partitions for which the config changes disable follower
+// fetching.
 func (r Rules) redirectConsumersToLeader(image *metadata.Image, changes []metadata.Record) ([]metadata.Record, error) {
 	isMode := func(c metadata.Record) bool {
 		m, ok := c.Message.(*wire.ConfigRecord)

@@ -107,8 +107,8 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	return l.rules.changeBrokers(image, &next), resp
 }
 
-// isNeededForMinISR reports whether a partition would drop below min.insync.replicas without a broker while another replica
-// is back and catching up. Deferring the shutdown makes a rolling restart safe without manual pacing. If all
+// isNeededForMinISR reports whether a partition would drop below min.insync.replicas without a broker while another
+// replica is back and catching up. Deferring the shutdown makes a rolling restart safe without manual pacing. If all
 // brokers stop together, none waits.
 func (l *Liveness) isNeededForMinISR(image *metadata.Image, b *metadata.Broker) (needed bool) {
 	policies := l.rules.policies(image)

@@ -216,7 +216,7 @@ func (l *sessionCluster) restartDirect(id model.NodeID) {
 func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
 	type event func(l *sessionCluster)
 	hangup := func(l *sessionCluster) { l.Disconnected(2, l.tracker.Image().Broker(2).Epoch, l.now) }
-	rejected := func(by model.NodeID) event {
+	refusedBy := func(by model.NodeID) event {
 		return func(l *sessionCluster) { l.ProbeRefused(2, l.tracker.Image().Broker(2).Epoch, by, l.now) }
 	}
 	f := func(what string, dead bool, events ...event) {
@@ -236,25 +236,25 @@ func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
 			t.Errorf("%s: fenced %v", what, got)
 		}
 	}
-	f("crashed", true, hangup, rejected(1), rejected(3), rejected(1))
+	f("crashed", true, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
 	f("there may be a proxy", false, func(l *sessionCluster) {
 		l.register(registrationRequest(2), noSession)
 		l.heartbeat(2)
-	}, hangup, rejected(1), rejected(3), rejected(1))
-	f("it accepted a connection in between", false, hangup, rejected(1), rejected(3), func(l *sessionCluster) {
+	}, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
+	f("it accepted a connection in between", false, hangup, refusedBy(1), refusedBy(3), func(l *sessionCluster) {
 		l.ProbeSucceeded(2, l.tracker.Image().Broker(2).Epoch, l.now)
-	}, rejected(1), rejected(3))
-	f("still connected", false, rejected(1), rejected(3), rejected(1))
-	f("refused once", false, hangup, rejected(1), rejected(3))
-	f("no other node was refused", false, hangup, rejected(1), rejected(1), rejected(1))
-	f("a probe by the broker itself does not count", false, hangup, rejected(1), rejected(2), rejected(1))
-	f("only other nodes were refused", false, hangup, rejected(3), rejected(4), rejected(3))
-	f("a heartbeat came since", false, hangup, rejected(1), rejected(3), func(l *sessionCluster) { l.heartbeat(2) }, rejected(1))
+	}, refusedBy(1), refusedBy(3))
+	f("still connected", false, refusedBy(1), refusedBy(3), refusedBy(1))
+	f("refused once", false, hangup, refusedBy(1), refusedBy(3))
+	f("no other node was refused", false, hangup, refusedBy(1), refusedBy(1), refusedBy(1))
+	f("a probe by the broker itself does not count", false, hangup, refusedBy(1), refusedBy(2), refusedBy(1))
+	f("only other nodes were refused", false, hangup, refusedBy(3), refusedBy(4), refusedBy(3))
+	f("a heartbeat came since", false, hangup, refusedBy(1), refusedBy(3), func(l *sessionCluster) { l.heartbeat(2) }, refusedBy(1))
 	f("it is shutting down", false, func(l *sessionCluster) {
 		l.create(topicOn(2, 3, 1))
 		l.heartbeat(2, wantShutDown)
-	}, hangup, rejected(1), rejected(3), rejected(1))
-	f("an old incarnation", false, hangup, rejected(1), rejected(3), func(l *sessionCluster) { l.ProbeRefused(2, 0, 1, l.now) })
+	}, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
+	f("an old incarnation", false, hangup, refusedBy(1), refusedBy(3), func(l *sessionCluster) { l.ProbeRefused(2, 0, 1, l.now) })
 	f("the second crash within a session timeout", false, func(l *sessionCluster) {
 		epoch := l.tracker.Image().Broker(4).Epoch
 		l.Disconnected(4, epoch, l.now)
@@ -262,5 +262,5 @@ func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
 			l.ProbeRefused(4, epoch, by, l.now)
 		}
 		l.advance(0)
-	}, hangup, rejected(1), rejected(3), rejected(1))
+	}, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
 }

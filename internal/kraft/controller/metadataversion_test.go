@@ -38,7 +38,8 @@ func TestMetadataVersionDowngrades(t *testing.T) {
 	}
 }
 
-// Each operation is rejected one level below the metadata.version that introduced its record, and accepted from there on.
+// Each operation is rejected one level below the metadata.version that introduced its record, and accepted from
+// there on.
 func TestMetadataVersionGates(t *testing.T) {
 	for level, try := range map[int16]func(Rules, *metadata.Image) error{
 		11: func(_ Rules, image *metadata.Image) error {

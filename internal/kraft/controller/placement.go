@@ -130,12 +130,12 @@ func (r Rules) unfencedBrokers(image *metadata.Image) []*metadata.Broker {
 	return slices.DeleteFunc(r.usableBrokers(image), func(b *metadata.Broker) bool { return b.Fenced })
 }
 
-// minBrokersForReplication is the cluster size from which the default replication factor is 3, so that one broker can fail without
-// data loss or downtime.
+// minBrokersForReplication is the cluster size from which the default replication factor is 3, so that one broker
+// can fail without data loss or downtime.
 const minBrokersForReplication = 3
 
-// defaultReplicationFactor returns the default replication factor. Kafka's default of 1 applies while only one broker is live,
-// however many are registered.
+// defaultReplicationFactor returns the default replication factor. Kafka's default of 1 applies while only one
+// broker is live, however many are registered.
 func (r Rules) defaultReplicationFactor(image *metadata.Image) int16 {
 	if r.Config.ReplicationGiven || !r.canReplicateByDefault(image) {
 		return r.Config.ReplicationFactor
@@ -147,8 +147,8 @@ func (r Rules) canReplicateByDefault(image *metadata.Image) bool {
 	return len(r.usableBrokers(image)) >= minBrokersForReplication && len(r.unfencedBrokers(image)) >= minBrokersForReplication-1
 }
 
-// withDefaultMinISR adds min.insync.replicas=2 to a topic's settings if its replication factor is at least 3 and the setting is
-// not configured anywhere.
+// withDefaultMinISR adds min.insync.replicas=2 to a topic's settings if its replication factor is at least 3 and the
+// setting is not configured anywhere.
 func (r Rules) withDefaultMinISR(image *metadata.Image, configs map[string]string, replicationFactor int) map[string]string {
 	if _, isSet := configs[minISR]; isSet || r.Config.MinISRGiven || replicationFactor < minBrokersForReplication || r.effective(image).Topic.MinISR > 1 {
 		return configs

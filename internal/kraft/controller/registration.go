@@ -75,8 +75,8 @@ func (r Rules) BrokerRegistration(
 	return append(records, r.partitionChanges(image, lost, next)...), resp
 }
 
-// keptAckedRecords reports whether a returning broker still has every record of a partition that it acknowledged: the directory
-// is present, and the broker shut down cleanly or had synced the records.
+// keptAckedRecords reports whether a returning broker still has every record of a partition that it acknowledged:
+// the directory is present, and the broker shut down cleanly or had synced the records.
 func keptAckedRecords(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic, p *metadata.Partition) bool {
 	if old == nil {
 		return false

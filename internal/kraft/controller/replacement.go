@@ -57,8 +57,8 @@ const maxConcurrentReplacements = 16
 // ReplaceBroker starts reassigning a failed broker's replicas, a few partitions at a time, preferring a rack without a
 // replica and then the least loaded broker. It is called until nothing is left to do; replicas with no target stay.
 // A reassignment that waits for the failed broker is retargeted. A broker in maintenance mode is not replaced.
-func (r Rules) ReplaceBroker(image *metadata.Image, removed model.NodeID, now time.Time) []metadata.Record {
-	if now.Before(r.effective(image).Cluster.Maintenance[int32(removed)]) {
+func (r Rules) ReplaceBroker(image *metadata.Image, failed model.NodeID, now time.Time) []metadata.Record {
+	if now.Before(r.effective(image).Cluster.Maintenance[int32(failed)]) {
 		return nil
 	}
 	load, moving := map[model.NodeID]int{}, 0
@@ -67,7 +67,7 @@ func (r Rules) ReplaceBroker(image *metadata.Image, removed model.NodeID, now ti
 			for _, n := range p.Replicas {
 				load[n]++
 			}
-			if len(without(p.Adding, p.ISR)) > 0 && !slices.Contains(p.Adding, removed) {
+			if len(without(p.Adding, p.ISR)) > 0 && !slices.Contains(p.Adding, failed) {
 				moving++
 			}
 		}
@@ -78,18 +78,18 @@ func (r Rules) ReplaceBroker(image *metadata.Image, removed model.NodeID, now ti
 	live := slices.DeleteFunc(r.unfencedBrokers(image), func(b *metadata.Broker) bool { return r.isUnwritable(b) || r.isCordoned(image, b) })
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
-			if !remainsReplica(p, removed) || p.Leader == model.NoNode || moving >= maxConcurrentReplacements {
+			if !remainsReplica(p, failed) || p.Leader == model.NoNode || moving >= maxConcurrentReplacements {
 				continue
 			}
-			to := replacementBroker(image, live, p, removed, load)
+			to := replacementBroker(image, live, p, failed, load)
 			if to == model.NoNode {
 				continue
 			}
 			v := newPartitionUpdate(image, policies(t), t, int32(i))
 			replicas := without(p.Replicas, p.Removing)
-			replicas[slices.Index(replicas, removed)] = to
-			if slices.Contains(p.Adding, removed) && !slices.Contains(p.ISR, removed) { // It never caught up, so a cancellation must not revert to it.
-				v.Replicas = without(v.Replicas, []model.NodeID{removed})
+			replicas[slices.Index(replicas, failed)] = to
+			if slices.Contains(p.Adding, failed) && !slices.Contains(p.ISR, failed) { // It never caught up, so a cancellation must not revert to it.
+				v.Replicas = without(v.Replicas, []model.NodeID{failed})
 			}
 			v.startReassignment(replicas)
 			records = append(records, v.build()...)
@@ -102,21 +102,21 @@ func (r Rules) ReplaceBroker(image *metadata.Image, removed model.NodeID, now ti
 }
 
 // replacementBroker chooses the broker that takes over a replica, or NoNode if all candidates already have one.
-func replacementBroker(image *metadata.Image, live []*metadata.Broker, p *metadata.Partition, removed model.NodeID, load map[model.NodeID]int) model.NodeID {
+func replacementBroker(image *metadata.Image, live []*metadata.Broker, p *metadata.Partition, failed model.NodeID, load map[model.NodeID]int) model.NodeID {
 	shared := func(b *metadata.Broker) int {
 		if b.Rack != nil && slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
 			other := image.Broker(n)
-			return n != removed && remainsReplica(p, n) && other != nil && other.Rack != nil && *other.Rack == *b.Rack
+			return n != failed && remainsReplica(p, n) && other != nil && other.Rack != nil && *other.Rack == *b.Rack
 		}) {
 			return 1
 		}
 		return 0
 	}
-	eligibleToLead := slices.DeleteFunc(slices.Clone(live), func(b *metadata.Broker) bool { return b.ID == removed || slices.Contains(p.Replicas, b.ID) })
-	if len(eligibleToLead) == 0 {
+	candidates := slices.DeleteFunc(slices.Clone(live), func(b *metadata.Broker) bool { return b.ID == failed || slices.Contains(p.Replicas, b.ID) })
+	if len(candidates) == 0 {
 		return model.NoNode
 	}
-	return slices.MinFunc(eligibleToLead, func(a, b *metadata.Broker) int {
+	return slices.MinFunc(candidates, func(a, b *metadata.Broker) int {
 		return cmp.Or(cmp.Compare(shared(a), shared(b)), cmp.Compare(load[a.ID], load[b.ID]))
 	}).ID
 }

@@ -106,8 +106,8 @@ func (v *partitionUpdate) build() []metadata.Record {
 	return []metadata.Record{{Message: m, Version: partitionChangeVersion}}
 }
 
-// completeReassignment completes a reassignment once all adding replicas are in sync. If the replication factor shrinks, it
-// waits for all remaining replicas, so that the ISR shrinks no more than necessary.
+// completeReassignment completes a reassignment once all adding replicas are in sync. If the replication factor
+// shrinks, it waits for all remaining replicas, so that the ISR shrinks no more than necessary.
 func (v *partitionUpdate) completeReassignment() {
 	if len(v.Removing)+len(v.Adding) == 0 {
 		return

@@ -284,7 +284,7 @@ func (w *simulation) checkTransition(before, now *metadata.Partition) {
 	complete := slices.Concat(before.ISR, before.ELR, w.joining)
 	elected := now.Leader != model.NoNode && now.LeaderEpoch > before.LeaderEpoch
 	unclean := elected && !slices.Contains(complete, now.Leader)
-	eligibleToLead := func(n model.NodeID) bool { return hasOnlineReplica(w.image().Broker(n), now) }
+	canLead := func(n model.NodeID) bool { return hasOnlineReplica(w.image().Broker(n), now) }
 	switch {
 	case now.PartitionEpoch <= before.PartitionEpoch || now.LeaderEpoch < before.LeaderEpoch || now.Leader != before.Leader && now.LeaderEpoch == before.LeaderEpoch:
 		w.fail("epochs went from %+v to %+v", before, now)
@@ -292,7 +292,7 @@ func (w *simulation) checkTransition(before, now *metadata.Partition) {
 		w.fail("the leader is not in sync: %+v", now)
 	case w.disabledRule == allRules && slices.ContainsFunc(now.ELR, func(n model.NodeID) bool { return slices.Contains(now.ISR, n) }):
 		w.fail("a replica is in both the ISR and the ELR: %+v", now)
-	case now.Leader == model.NoNode && slices.ContainsFunc(slices.Concat(now.ISR, now.ELR), eligibleToLead):
+	case now.Leader == model.NoNode && slices.ContainsFunc(slices.Concat(now.ISR, now.ELR), canLead):
 		w.fail("no leader although a replica is electable: %+v", now)
 	case unclean && (len(before.LastKnownELR) != 1 || before.LastKnownELR[0] != now.Leader || now.Recovery != recovering):
 		w.fail("elected uncleanly: from %+v to %+v", before, now)

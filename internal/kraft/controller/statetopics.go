@@ -52,8 +52,8 @@ func (r Rules) stateTopic(name string) TopicSpec {
 	return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: configs}
 }
 
-// stateReplicationFactor returns the achievable replication factor. With fewer than three brokers it falls back to 1, which
-// can later grow to 3. With 2, losing either replica would stop the groups.
+// stateReplicationFactor returns the achievable replication factor. With fewer than three brokers it falls back to
+// 1, which can later grow to 3. With 2, losing either replica would stop the groups.
 func (r Rules) stateReplicationFactor(image *metadata.Image, configured int16) int16 {
 	have := int16(len(r.unfencedBrokers(image)))
 	if r.canReplicateByDefault(image) {
@@ -68,7 +68,8 @@ func (r Rules) stateReplicationFactor(image *metadata.Image, configured int16) i
 	return 1
 }
 
-// maxStateTopicReassignments bounds the concurrent reassignments of a coordinator's topic, so that group clients are not affected.
+// maxStateTopicReassignments bounds the concurrent reassignments of a coordinator's topic, so that group clients are
+// not affected.
 const maxStateTopicReassignments = 8
 
 // GrowStateTopics raises the replication factor of the coordinators' topics from 1 to 3, a few partitions at a

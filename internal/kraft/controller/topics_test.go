@@ -106,9 +106,9 @@ func TestTopicNameCollisions(t *testing.T) {
 	f("a.bc", "a_b", "")
 
 	c := newCluster(t, 1)
-	for _, produced := range c.create(topicSpec("p.q"), topicSpec("p_q")) {
-		if produced.Err != nil {
-			t.Error(produced.Err)
+	for _, created := range c.create(topicSpec("p.q"), topicSpec("p_q")) {
+		if created.Err != nil {
+			t.Error(created.Err)
 		}
 	}
 }

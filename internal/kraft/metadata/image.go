@@ -59,8 +59,8 @@ type Partition struct {
 	Created model.Offset
 }
 
-// ReplicationFactor returns the replication factor, excluding adding replicas, so that a reassignment does not raise the
-// required ISR size.
+// ReplicationFactor returns the replication factor, excluding adding replicas, so that a reassignment does not raise
+// the required ISR size.
 func (p *Partition) ReplicationFactor() int { return len(p.Replicas) - len(p.Adding) }
 
 // Topic is one topic. Partitions is indexed by partition.

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// pendingChange is the result of one change, or of a proposal that changes nothing. It is held until everything before end
-// is committed.
+// pendingChange is the result of one change, or of a proposal that changes nothing. It is held until everything
+// before end is committed.
 type pendingChange struct {
 	end       model.Offset
 	delta     *metadata.Delta

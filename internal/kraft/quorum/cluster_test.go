@@ -317,7 +317,7 @@ func TestQuorumGrowsToThreeAndFiveVoters(t *testing.T) {
 
 // A failed leader is replaced, and rejoins as a follower when it is back.
 func TestLeaderFailover(t *testing.T) {
-	f := func(n int, die func(*clusterNode), isDown time.Duration) {
+	f := func(n int, die func(*clusterNode), maxOutage time.Duration) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, n, nil)
@@ -327,7 +327,7 @@ func TestLeaderFailover(t *testing.T) {
 			die(old)
 			began := time.Now()
 			c.create("b")
-			if took := time.Since(began); took > isDown {
+			if took := time.Since(began); took > maxOutage {
 				t.Errorf("no leader for %v", took)
 			}
 			old.start()
@@ -450,14 +450,14 @@ func TestLaggingFollowerFetchesSnapshot(t *testing.T) {
 		c.create("a")
 		c.awaitTopics("a")
 		i := slices.IndexFunc(c.nodes, func(m *clusterNode) bool { return m != c.leader() })
-		timeout := c.nodes[i]
-		timeout.shutDown()
+		lagging := c.nodes[i]
+		lagging.shutDown()
 		created := []string{"a"}
 		for i := range 30 {
 			created = append(created, fmt.Sprintf("t%02d", i))
 			c.create(created[i+1])
 		}
-		timeout.start()
+		lagging.start()
 		c.awaitTopics(created...)
 	})
 }

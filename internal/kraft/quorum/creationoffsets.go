@@ -18,8 +18,8 @@ import (
 // offset.
 const creationOffsetsFile = "barnabas-created"
 
-// saveCreationOffsets sets and persists the creation offsets of this node's partitions in a snapshot from the leader that
-// is not published yet.
+// saveCreationOffsets sets and persists the creation offsets of this node's partitions in a snapshot from the leader
+// that is not published yet.
 func (q *Quorum) saveCreationOffsets(s snapshot) error {
 	created := datadir.Offsets{{Topic: metadata.LogTopic}: s.Offset}
 	s.image.Topics("", func(t *metadata.Topic) bool {

@@ -112,7 +112,8 @@ type loopCall struct {
 	done chan bool    // Receives whether the call succeeded.
 }
 
-// runOnLoop runs a function on the event loop and returns once its effects are on disk. It reports whether that succeeded.
+// runOnLoop runs a function on the event loop and returns once its effects are on disk. It reports whether that
+// succeeded.
 func (q *Quorum) runOnLoop(ctx context.Context, do func() error) bool {
 	c := loopCall{do, make(chan bool, 1)}
 	select {

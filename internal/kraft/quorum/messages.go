@@ -76,14 +76,14 @@ type peerResponse struct {
 	records []byte
 }
 
-// decodeResponse decodes a Kafka response. A response that does not cover the metadata log becomes an error with an epoch
-// that has no effect.
+// decodeResponse decodes a Kafka response. A response that does not cover the metadata log becomes an error with an
+// epoch that has no effect.
 func (q *Quorum) decodeResponse(response wire.Response) peerResponse {
 	a := peerResponse{Response: raft.Response{Error: wire.UnknownServerError, Epoch: model.NoEpoch, Leader: model.NoNode}}
 	setResult := func(code int16, leader, epoch int32) {
 		a.Error, a.Leader, a.Epoch = wire.ErrorCode(code), model.NodeID(leader), model.Epoch(epoch)
 	}
-	known := func(id int32, host string, port uint16) {
+	setLeaderAddress := func(id int32, host string, port uint16) {
 		if model.NodeID(id) == a.Leader {
 			a.at = address{a.Leader, strings.Clone(host), port}
 		}
@@ -96,7 +96,7 @@ func (q *Quorum) decodeResponse(response wire.Response) peerResponse {
 			a.Granted = p.VoteGranted
 		}
 		for _, e := range m.NodeEndpoints {
-			known(e.NodeID, e.Host, e.Port)
+			setLeaderAddress(e.NodeID, e.Host, e.Port)
 		}
 	case *wire.BeginQuorumEpochResponse:
 		if m.ErrorCode == 0 && len(m.Topics) == 1 && len(m.Topics[0].Partitions) == 1 {
@@ -104,7 +104,7 @@ func (q *Quorum) decodeResponse(response wire.Response) peerResponse {
 			setResult(p.ErrorCode, p.LeaderID, p.LeaderEpoch)
 		}
 		for _, e := range m.NodeEndpoints {
-			known(e.NodeID, e.Host, e.Port)
+			setLeaderAddress(e.NodeID, e.Host, e.Port)
 		}
 	case *wire.EndQuorumEpochResponse:
 		if m.ErrorCode == 0 && len(m.Topics) == 1 && len(m.Topics[0].Partitions) == 1 {
@@ -124,7 +124,7 @@ func (q *Quorum) decodeResponse(response wire.Response) peerResponse {
 			}
 		}
 		for _, e := range m.NodeEndpoints {
-			known(e.NodeID, e.Host, uint16(e.Port))
+			setLeaderAddress(e.NodeID, e.Host, uint16(e.Port))
 		}
 	}
 	return a

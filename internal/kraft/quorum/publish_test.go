@@ -114,9 +114,9 @@ func TestAwaitOffset(t *testing.T) {
 		if err := n.AwaitOffset(t.Context(), end); err != nil {
 			t.Error(err)
 		}
-		timeout, cancel := context.WithTimeout(t.Context(), time.Second)
+		shortCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := n.AwaitOffset(timeout, end+1); !errors.Is(err, context.DeadlineExceeded) {
+		if err := n.AwaitOffset(shortCtx, end+1); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 		reached := make(chan error)

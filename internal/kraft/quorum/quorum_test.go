@@ -591,7 +591,7 @@ func runCrashSimulation(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	disk := vfs.NewMem()
 	disk.SetCapacity(8 << 20) // No space for a reserve, which costs time to clone.
-	results := expectedTopics{map[string]int{}, map[string]int{}}
+	expected := expectedTopics{map[string]int{}, map[string]int{}}
 	created := 0
 	for range 4 {
 		left := 1 + rng.IntN(60)
@@ -610,14 +610,14 @@ func runCrashSimulation(seed uint64) error {
 		})
 		n, err := start(fs, func(o *Options) { o.SnapshotBytes = 2500 })
 		if err == nil {
-			if err := results.check(n.Image()); err != nil {
+			if err := expected.check(n.Image()); err != nil {
 				return err
 			}
 			for range 40 {
 				if after != nil {
 					break
 				}
-				results.change(n, rng, &created)
+				expected.change(n, rng, &created)
 			}
 			n.stop()
 		} else if after == nil {
@@ -632,7 +632,7 @@ func runCrashSimulation(seed uint64) error {
 		return err
 	}
 	defer n.stop()
-	return results.check(n.Image())
+	return expected.check(n.Image())
 }
 
 // change proposes a random change and records the result.
@@ -656,7 +656,7 @@ func (a *expectedTopics) change(n *node, rng *rand.Rand, created *int) {
 
 func (a *expectedTopics) live() (out []string) {
 	for name, n := range a.topics {
-		if _, proposed := a.pending[name]; n > 0 && !proposed {
+		if _, pending := a.pending[name]; n > 0 && !pending {
 			out = append(out, name)
 		}
 	}
@@ -670,11 +670,11 @@ func (a *expectedTopics) check(i *metadata.Image) error {
 		if t := i.Topic(name); t != nil {
 			got = len(t.Partitions)
 		}
-		other, proposed := a.pending[name]
-		if got != want && !(proposed && got == other) {
+		other, pending := a.pending[name]
+		if got != want && !(pending && got == other) {
 			return fmt.Errorf("topic %s has %d partitions, but %d were acknowledged", name, got, want)
 		}
-		if proposed {
+		if pending {
 			a.topics[name] = got // The outcome is known now.
 			delete(a.pending, name)
 		}

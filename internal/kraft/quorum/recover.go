@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// recoveryGap is how far recovery advances epochs and offsets. Lost nodes, and nodes that join later, may have seen newer
-// ones than this node, and theirs must compare as stale.
+// recoveryGap is how far recovery advances epochs and offsets. Lost nodes, and nodes that join later, may have seen
+// newer ones than this node, and theirs must compare as stale.
 const recoveryGap = 1_000_000
 
 // ErrMajoritySurvives means that a majority of voters survives, so starting them restores the quorum.
@@ -89,8 +89,8 @@ func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID
 	return out
 }
 
-// removeLostReplicas removes the replicas on lost nodes from a partition. If no replica would remain, the partition is left
-// visibly leaderless instead.
+// removeLostReplicas removes the replicas on lost nodes from a partition. If no replica would remain, the partition
+// is left visibly leaderless instead.
 func removeLostReplicas(m *wire.PartitionRecord, isLost func(int32) bool) {
 	if !slices.ContainsFunc(m.Replicas, func(id int32) bool { return !isLost(id) }) {
 		return

@@ -180,11 +180,11 @@ func (q *Quorum) serveSnapshot(ctx context.Context, r *wire.FetchSnapshotRequest
 	if len(r.Topics) != 1 || r.Topics[0].Name != metadata.LogTopic || len(r.Topics[0].Partitions) != 1 {
 		return errorResponse(r, wire.InvalidRequest)
 	}
-	proposed := &r.Topics[0].Partitions[0]
-	from := raft.Replica{ID: model.NodeID(r.ReplicaID), Directory: proposed.ReplicaDirectoryID}
+	requested := &r.Topics[0].Partitions[0]
+	from := raft.Replica{ID: model.NodeID(r.ReplicaID), Directory: requested.ReplicaDirectoryID}
 	var resp raft.Response
 	done := q.runOnLoop(ctx, func() error {
-		resp = q.raft.Serve(q.opts.Now(), raft.Request{Kind: raft.FetchSnapshot, From: from, Epoch: model.Epoch(proposed.CurrentLeaderEpoch)})
+		resp = q.raft.Serve(q.opts.Now(), raft.Request{Kind: raft.FetchSnapshot, From: from, Epoch: model.Epoch(requested.CurrentLeaderEpoch)})
 		return nil
 	})
 	if !done {
@@ -194,9 +194,9 @@ func (q *Quorum) serveSnapshot(ctx context.Context, r *wire.FetchSnapshotRequest
 	t := wire.Extend(&m.Topics)
 	t.Name = metadata.LogTopic
 	p := wire.Extend(&t.Partitions)
-	p.ErrorCode, p.Position = int16(resp.Error), proposed.Position
+	p.ErrorCode, p.Position = int16(resp.Error), requested.Position
 	p.CurrentLeader = wire.FetchSnapshotResponseLeaderIDAndEpoch{LeaderID: int32(resp.Leader), LeaderEpoch: int32(resp.Epoch)}
-	p.SnapshotID = wire.FetchSnapshotResponseSnapshotID(proposed.SnapshotID)
+	p.SnapshotID = wire.FetchSnapshotResponseSnapshotID(requested.SnapshotID)
 	if resp.Error == wire.None {
 		p.ErrorCode = int16(q.readSnapshotInto(p, min(r.MaxBytes, fetchMaxBytes)))
 	}
@@ -244,7 +244,8 @@ func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorC
 }
 
 const (
-	// removeVoterTimeout is the timeout for replacing a removed voter, and removeVoterPollInterval is the polling interval.
+	// removeVoterTimeout is the timeout for replacing a removed voter, and removeVoterPollInterval is the polling
+	// interval.
 	removeVoterTimeout      = 15 * time.Second
 	removeVoterPollInterval = 100 * time.Millisecond
 )

@@ -46,8 +46,8 @@ func (q *Quorum) prepareDir() error {
 	return q.fs.SyncDir(q.opts.Dir.Path())
 }
 
-// bootstrapVoters bootstraps the log of a new cluster with several voters. As in Kafka's storage format command, an empty
-// snapshot lists the voters. It also writes a quorum-state with no vote cast.
+// bootstrapVoters bootstraps the log of a new cluster with several voters. As in Kafka's storage format command, an
+// empty snapshot lists the voters. It also writes a quorum-state with no vote cast.
 func (q *Quorum) bootstrapVoters() error {
 	_, err := q.fs.Stat(q.path(stateFile))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -18,8 +18,8 @@ const (
 	maxStateBytes = 1 << 20
 )
 
-// staticQuorumState is Kafka's quorum-state at data version 0, for a quorum whose voter set is not in the log. In Barnabas
-// that means a sole voter.
+// staticQuorumState is Kafka's quorum-state at data version 0, for a quorum whose voter set is not in the log. In
+// Barnabas that means a sole voter.
 type staticQuorumState struct {
 	ClusterID     string  `json:"clusterId"`
 	LeaderID      int32   `json:"leaderId"`

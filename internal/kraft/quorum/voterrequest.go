@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// RequestToBecomeVoter makes this node ask to become a voter now, rather than at the next periodic check. A node calls it once the
-// cluster has accepted it, which shortens the time in which a new cluster depends on its first node alone.
+// RequestToBecomeVoter makes this node ask to become a voter now, rather than at the next periodic check. A node
+// calls it once the cluster has accepted it, which shortens the time in which a new cluster depends on its first
+// node alone.
 func (q *Quorum) RequestToBecomeVoter(ctx context.Context) {
 	q.runOnLoop(ctx, func() error {
 		if !q.raft.IsVoter(q.self) {

@@ -105,8 +105,8 @@ type voterRequest struct {
 	at    time.Time
 }
 
-// recordVoterRequest records a replica's request to become a voter or to update its endpoints, and reports whether the request
-// is satisfied.
+// recordVoterRequest records a replica's request to become a voter or to update its endpoints, and reports whether
+// the request is satisfied.
 func (q *Quorum) recordVoterRequest(v raft.Voter) (bool, error) {
 	now := q.opts.Now()
 	if len(v.Endpoints) == 0 { // An operator's request, which has only the replica's identity.
@@ -198,9 +198,9 @@ func nextVoters(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []
 	return nil
 }
 
-// shrinkVoters returns the next voter set of a shrinking cluster, or nil if no change is due. A departing voter is removed
-// without a replacement, and then one more, because an even-sized quorum tolerates no more failures than one with a
-// voter less.
+// shrinkVoters returns the next voter set of a shrinking cluster, or nil if no change is due. A departing voter is
+// removed without a replacement, and then one more, because an even-sized quorum tolerates no more failures than one
+// with a voter less.
 func shrinkVoters(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica) []raft.Voter {
 	at := slices.IndexFunc(voters, leaves)
 	if at < 0 && len(voters)%2 == 0 {

@@ -17,6 +17,6 @@
 // A Follower with no successful fetch within the fetch timeout becomes Prospective. An observer (a non-voter) is
 // only ever Unattached or Follower, and searches for the leader instead.
 //
-// After each call, the caller must persist [Machine.PersistentState] before it sends anything. It must also perform and report
-// the write that [Machine.HandleResponse] requests before the next call.
+// After each call, the caller must persist [Machine.PersistentState] before it sends anything. It must also perform
+// and report the write that [Machine.HandleResponse] requests before the next call.
 package raft

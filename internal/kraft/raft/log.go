@@ -78,8 +78,8 @@ func (m *Machine) Trimmed(snapshot Position) {
 	}
 }
 
-// advanceHighWatermark moves the high watermark to the offset that a majority of voters has synced, provided that this covers a
-// record of the leader's own epoch (Raft, 5.4.2).
+// advanceHighWatermark moves the high watermark to the offset that a majority of voters has synced, provided that
+// this covers a record of the leader's own epoch (Raft, 5.4.2).
 func (m *Machine) advanceHighWatermark(now time.Time) {
 	if m.role != Leader || len(m.Voters()) == 0 {
 		return
@@ -111,15 +111,16 @@ func (m *Machine) commit(at model.Offset) {
 	}
 }
 
-// ErrVoterChangePending means that the voter set cannot change yet: another change is uncommitted, or the leader is new.
+// ErrVoterChangePending means that the voter set cannot change yet: another change is uncommitted, or the leader is
+// new.
 var ErrVoterChangePending = errors.New("raft: the voters cannot change now")
 
 // ErrTooManyVoterChanges means that more than one voter would change.
 var ErrTooManyVoterChanges = errors.New("raft: voters must change one at a time")
 
-// CheckVoterChange checks whether the leader may append a new voter set, which takes effect as soon as it is appended. Old
-// and new majorities overlap if the sets differ by one voter. A sole voter may add several, because it is its own
-// majority and has the record first.
+// CheckVoterChange checks whether the leader may append a new voter set, which takes effect as soon as it is
+// appended. Old and new majorities overlap if the sets differ by one voter. A sole voter may add several, because it
+// is its own majority and has the record first.
 func (m *Machine) CheckVoterChange(to []Voter) error {
 	if !m.IsActiveLeader() && m.disabledRule != ruleChangeEpoch || m.voterSets[len(m.voterSets)-1].end > m.highWatermark && m.disabledRule != ruleOneChange {
 		return ErrVoterChangePending

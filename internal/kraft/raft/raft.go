@@ -148,8 +148,8 @@ func (m *Machine) End() model.Offset { return m.end }
 // HighWatermark returns the high watermark.
 func (m *Machine) HighWatermark() model.Offset { return m.highWatermark }
 
-// IsActiveLeader reports whether the replica is the leader and has committed a record in its epoch, so that it may accept
-// writes.
+// IsActiveLeader reports whether the replica is the leader and has committed a record in its epoch, so that it may
+// accept writes.
 func (m *Machine) IsActiveLeader() bool {
 	return m.role == Leader && m.highWatermark > m.epochStartOffset
 }
@@ -299,8 +299,8 @@ func (m *Machine) randomElectionTimeout() time.Duration {
 	return m.opts.ElectionTimeout + time.Duration(m.opts.Random.Int64N(int64(m.opts.ElectionTimeout)+1))
 }
 
-// electionBackoff returns a delay that staggers elections when all voters lose the leader at once: the first voter campaigns,
-// and the next only if that fails.
+// electionBackoff returns a delay that staggers elections when all voters lose the leader at once: the first voter
+// campaigns, and the next only if that fails.
 func (m *Machine) electionBackoff() time.Duration {
 	rank := 1
 	for _, v := range m.Voters() {

@@ -166,8 +166,8 @@ func (m *Machine) RequestFailed(now time.Time, r Request) {
 	}
 }
 
-// LeaderGone reports that no process is listening at the leader's address. A follower then starts a pre-vote early, which
-// succeeds if the other voters see the same.
+// LeaderGone reports that no process is listening at the leader's address. A follower then starts a pre-vote early,
+// which succeeds if the other voters see the same.
 func (m *Machine) LeaderGone(now time.Time) {
 	if m.role == Follower {
 		m.fetched = false

@@ -8,8 +8,9 @@ import "time"
 
 func (m *Machine) isRestored(now time.Time) bool { return now.Before(m.opts.UnanimousUntil) }
 
-// mayGrantAfterRestore reports whether a restored voter may consider a request for its vote. Without a leader every voter asks
-// for pre-votes, which shows its epoch and log. The candidate needs the newest log, and an epoch in which none has voted.
+// mayGrantAfterRestore reports whether a restored voter may consider a request for its vote. Without a leader every
+// voter asks for pre-votes, which shows its epoch and log. The candidate needs the newest log, and an epoch in which
+// none has voted.
 func (m *Machine) mayGrantAfterRestore(now time.Time, r Request) bool {
 	if !m.isRestored(now) {
 		return true

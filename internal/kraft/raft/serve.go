@@ -57,8 +57,8 @@ func (m *Machine) response(code wire.ErrorCode) Response {
 	return Response{Error: code, Epoch: m.state.Epoch, Leader: m.state.Leader}
 }
 
-// shouldGrantVote decides whether to grant a vote in this epoch. A follower with a live leader rejects pre-votes, so that a
-// partitioned replica cannot disrupt the quorum.
+// shouldGrantVote decides whether to grant a vote in this epoch. A follower with a live leader rejects pre-votes, so
+// that a partitioned replica cannot disrupt the quorum.
 func (m *Machine) shouldGrantVote(r Request) bool {
 	if r.Last.before(m.logEnd()) && m.disabledRule != ruleUpToDate {
 		return false

@@ -1,5 +1,5 @@
-// Package backoff computes how long a client waits before it retries: exponential backoff with jitter, with the defaults of
-// Kafka's clients (KIP-580). It must not know what is being retried.
+// Package backoff computes how long a client waits before it retries: exponential backoff with jitter, with the
+// defaults of Kafka's clients (KIP-580). It must not know what is being retried.
 package backoff
 
 import (
@@ -23,14 +23,15 @@ func Delay(earlierFailures int) time.Duration {
 }
 
 // Schedule lets partitions that fail together retry together, so that one metadata request serves all of them. With
-// independent jitter, each of thousands of partitions would send its own. The zero value is ready to use; it is not safe
-// for concurrent use.
+// independent jitter, each of thousands of partitions would send its own. The zero value is ready to use; it is not
+// safe for concurrent use.
 type Schedule struct {
 	at       time.Time
 	failures int
 }
 
-// Next returns when to retry: at the pending retry, unless the caller has failed less often and so deserves an earlier one.
+// Next returns when to retry: at the pending retry, unless the caller has failed less often and so deserves an
+// earlier one.
 func (s *Schedule) Next(now time.Time, earlierFailures int) time.Time {
 	if !s.at.After(now) || earlierFailures < s.failures {
 		s.at, s.failures = now.Add(Delay(earlierFailures)), earlierFailures

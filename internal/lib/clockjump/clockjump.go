@@ -48,7 +48,8 @@ func (c *Clock) Observe(now time.Time) (jumped time.Duration) {
 	return 0
 }
 
-// elapsedAndAdjustment returns the time that elapsed between two readings, and the amount by which the clock was adjusted.
+// elapsedAndAdjustment returns the time that elapsed between two readings, and the amount by which the clock was
+// adjusted.
 func elapsedAndAdjustment(last, now time.Time) (passed, set time.Duration) {
 	// Round(0) strips the monotonic reading, which Sub would otherwise use.
 	wall := now.Round(0).Sub(last.Round(0))

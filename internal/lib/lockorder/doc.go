@@ -3,7 +3,7 @@
 //
 //	mu struct {
 //		lockorder.Mutex[lockorder.Disk]
-//		marks datadir.Marks
+//		points datadir.RecoveryPoints
 //	}
 //
 // A goroutine that holds a lock may take only locks of higher ranks. It may never hold two of the same rank,

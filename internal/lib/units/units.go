@@ -59,8 +59,8 @@ func FormatBytes(n float64) string {
 	return fmt.Sprintf("%.0f B", n)
 }
 
-// FormatExactBytes formats a byte count without rounding, in a unit in which it is a whole number below 1000, or else without
-// a unit.
+// FormatExactBytes formats a byte count without rounding, in a unit in which it is a whole number below 1000, or
+// else without a unit.
 func FormatExactBytes(n int) string {
 	for _, u := range byteUnits() {
 		if unit := int(u.bytes); n != 0 && unit > 1 && n%unit == 0 && n/unit < 1000 {

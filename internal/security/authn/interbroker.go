@@ -8,8 +8,8 @@ import (
 // interBrokerIterations is the SCRAM iteration count, the same as that of 'barnabas user add'.
 const interBrokerIterations = 8192
 
-// InterBrokerUser is the user for inter-broker authentication. Each node knows it from its own configuration, because SCRAM
-// users are in the metadata, which a node gets only after authenticating.
+// InterBrokerUser is the user for inter-broker authentication. Each node knows it from its own configuration,
+// because SCRAM users are in the metadata, which a node gets only after authenticating.
 type InterBrokerUser struct {
 	mechanism string
 	user      func() string

@@ -29,8 +29,8 @@ type scram struct {
 	keys                Keys
 }
 
-// maxScramMessageBytes limits a message's size, because the first is held until the second arrives. It allows a 4 KiB name and
-// any client's nonce.
+// maxScramMessageBytes limits a message's size, because the first is held until the second arrives. It allows a 4
+// KiB name and any client's nonce.
 const maxScramMessageBytes = 5 << 10
 
 var errScram = errors.New("authn: invalid SCRAM message")
@@ -128,8 +128,8 @@ const (
 	kafkaSaltAlphabet    = "0123456789abcdefghijklmnopqrstuvwxyz"
 )
 
-// similarCredential picks the real user whose credential an unknown user name will resemble. All nodes pick the same one,
-// and adding or removing users affects few names (rendezvous hashing).
+// similarCredential picks the real user whose credential an unknown user name will resemble. All nodes pick the same
+// one, and adding or removing users affects few names (rendezvous hashing).
 func (u *Users) similarCredential(mechanism, user string) Keys {
 	like, best := Keys{Salt: []byte(barnabasSaltAlphabet[:26]), Iterations: 8192}, uint64(0)
 	if u.ForEachScramUser == nil {
@@ -147,9 +147,9 @@ func (u *Users) similarCredential(mechanism, user string) Keys {
 	return like
 }
 
-// fakeCredential returns a fake credential that no password matches. It resembles a real user's, with the same iteration
-// count and kind of salt. Like a real salt, this one is the same on all nodes and across restarts. Nothing derived
-// from a password may go into it, because that would allow offline guessing.
+// fakeCredential returns a fake credential that no password matches. It resembles a real user's, with the same
+// iteration count and kind of salt. Like a real salt, this one is the same on all nodes and across restarts. Nothing
+// derived from a password may go into it, because that would allow offline guessing.
 func (u *Users) fakeCredential(mechanism, user string) Keys {
 	like := u.similarCredential(mechanism, user)
 	text := func(secret []byte, what string) []byte {

@@ -49,7 +49,7 @@ type CleanOptions struct {
 	BufferBytes int
 	// Pace, if not nil, is called with the number of bytes read or written and may wait.
 	Pace func(ctx context.Context, bytes int) error
-	// Space, if not nil, reports whether the disk has space for this many more bytes. It may wait for space.
+	// HasSpace, if not nil, reports whether the disk has space for this many more bytes. It may wait for space.
 	HasSpace func(bytes int64) bool
 	// KeysRequired makes the pass fail with ErrNoKey on a record without a key. Otherwise such records are removed,
 	// as in Kafka.
@@ -158,8 +158,8 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 	return p.result, l.wrap("clean", err)
 }
 
-// translateError translates an error that was only caused by a concurrent change to the log, or by the log closing or going
-// offline.
+// translateError translates an error that was only caused by a concurrent change to the log, or by the log closing
+// or going offline.
 func (p *cleanPass) translateError(err error) error {
 	l := p.l
 	l.mu.Lock()

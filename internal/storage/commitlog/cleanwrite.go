@@ -17,8 +17,8 @@ import (
 // along with it.
 const writebackChunk = 1 << 20
 
-// errSegmentOverflow reports that a compacted segment would overflow the 32-bit positions of its index. Only recompression
-// can make a nearly full segment grow that far.
+// errSegmentOverflow reports that a compacted segment would overflow the 32-bit positions of its index. Only
+// recompression can make a nearly full segment grow that far.
 var errSegmentOverflow = errors.New("commitlog: compacted segment would be too large")
 
 // cleanWriter writes a replacement segment to .cleaned files. If it replaces a single segment, it writes nothing

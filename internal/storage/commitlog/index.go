@@ -19,8 +19,8 @@ const (
 	timeWidth   = 12 // int64 timestamp, int32 offset - base.
 	// indexBlock is how much of an index is written at once.
 	indexBlock = 4096
-	// cachedBlockBytes is how much of an index is read and cached at once. 2048 entries cover at least 8 MiB of batches, so
-	// only one in eight 1 MiB fetches reads the index.
+	// cachedBlockBytes is how much of an index is read and cached at once. 2048 entries cover at least 8 MiB of batches,
+	// so only one in eight 1 MiB fetches reads the index.
 	cachedBlockBytes = 2048 * offsetWidth
 )
 
@@ -313,8 +313,8 @@ func entryTime(e []byte) (ts int64, rel uint32) {
 	return int64(binary.BigEndian.Uint64(e)), binary.BigEndian.Uint32(e[8:])
 }
 
-// isValidOffsetEntry distinguishes an offset index entry from zeros. No entry has position 0, because the first batch is
-// never indexed.
+// isValidOffsetEntry distinguishes an offset index entry from zeros. No entry has position 0, because the first
+// batch is never indexed.
 func isValidOffsetEntry(e, first []byte) bool {
 	_, pos := entryOffset(e)
 	if first == nil {

@@ -49,17 +49,17 @@ func (s *PendingSync) JournalEntry(buf []byte, maxBytes int) (JournalEntry, bool
 // files to a later sync.
 func (s *PendingSync) Journaled() { s.journaled = true }
 
-// IsSyncedBelow reports whether the log's own files are durable below an offset, so that the journal is no longer needed
-// for that range.
+// IsSyncedBelow reports whether the log's own files are durable below an offset, so that the journal is no longer
+// needed for that range.
 func (l *Log) IsSyncedBelow(end model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.synced >= min(end, l.mu.end)
 }
 
-// dependsOnJournal reports whether any record below an offset is durable only in the journal. Its segment must not be deleted
-// yet, because syncs would then skip it. A power failure could bring the segment back without its tail, and
-// recovery would drop everything after it.
+// dependsOnJournal reports whether any record below an offset is durable only in the journal. Its segment must not
+// be deleted yet, because syncs would then skip it. A power failure could bring the segment back without its tail,
+// and recovery would drop everything after it.
 func (l *Log) dependsOnJournal(below model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

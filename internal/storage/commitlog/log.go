@@ -486,8 +486,8 @@ func (l *Log) snapshotRolled(old *segment) error {
 	return nil
 }
 
-// releasePreallocation frees a segment's unused preallocated space. Errors are ignored, because deleting the segment frees the
-// space at the latest.
+// releasePreallocation frees a segment's unused preallocated space. Errors are ignored, because deleting the segment
+// frees the space at the latest.
 func (l *Log) releasePreallocation(s *segment) {
 	if !s.reserved {
 		return

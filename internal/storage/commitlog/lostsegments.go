@@ -37,8 +37,8 @@ func (l *Log) handleLostFirstSegments(retired bool) error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// isPlaceholder reports whether a segment stands in for lost ones. The gap after it is for a repair to fill, so recovery
-// keeps the segments that follow.
+// isPlaceholder reports whether a segment stands in for lost ones. The gap after it is for a repair to fill, so
+// recovery keeps the segments that follow.
 func (l *Log) isPlaceholder(s *segment) bool {
 	if s != l.mu.segments[0] || s.size > 0 {
 		return false

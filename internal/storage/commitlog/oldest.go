@@ -80,7 +80,8 @@ func (l *Log) holdLocked(removed []deletedSegment, now time.Time) {
 	}
 }
 
-// HeldBytes returns the size of the largest file that was removed after the given time and that a reader still has open.
+// HeldBytes returns the size of the largest file that was removed after the given time and that a reader still has
+// open.
 func (l *Log) HeldBytes(after time.Time) (bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

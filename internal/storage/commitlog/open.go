@@ -130,8 +130,8 @@ func (ls *dirListing) indexed(s *segment) bool {
 	return s.size == 0 || ls.indexFiles[FileName(s.base, indexSuffix)] && ls.indexFiles[FileName(s.base, timeSuffix)]
 }
 
-// finishInterruptedWork finishes the previous owner's interrupted work. It removes the files left by retention or an incomplete
-// compaction, and swaps in the result of a complete one.
+// finishInterruptedWork finishes the previous owner's interrupted work. It removes the files left by retention or an
+// incomplete compaction, and swaps in the result of a complete one.
 func (l *Log) finishInterruptedWork(ls dirListing) (dirListing, error) {
 	for _, name := range ls.stale {
 		if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
@@ -290,8 +290,8 @@ func (l *Log) isGapAllowed(before, s *segment, from int64, end model.Offset) boo
 	return l.opts.WrittenByKafka || from < 0 || s.base-before.base > maxRelative || l.isPlaceholder(before)
 }
 
-// acceptSegment accepts a segment without recovery and returns its end offset, if known. As in Kafka, it rebuilds missing
-// indexes, without which reads would work but be slow.
+// acceptSegment accepts a segment without recovery and returns its end offset, if known. As in Kafka, it rebuilds
+// missing indexes, without which reads would work but be slow.
 func (l *Log) acceptSegment(s *segment, ls dirListing) (model.Offset, error) {
 	if s.base == l.recoveryPoint.Segment && !l.recoveryPoint.IsZero() {
 		l.adoptRecoveryPoint(s)
@@ -310,8 +310,8 @@ func (l *Log) adoptRecoveryPoint(s *segment) {
 	s.timesKnown, s.maxTime, s.maxTimeOffset = true, l.recoveryPoint.MaxTimestamp, l.recoveryPoint.MaxTimestampOffset
 }
 
-// dropSegmentsFrom removes the segments from index good on. If anything was truncated, it makes the removal durable before any
-// append, so that dropped data cannot reappear after new records.
+// dropSegmentsFrom removes the segments from index good on. If anything was truncated, it makes the removal durable
+// before any append, so that dropped data cannot reappear after new records.
 func (l *Log) dropSegmentsFrom(good int, changed bool) error {
 	dropped := l.mu.segments[good:]
 	l.mu.segments = slices.Clip(l.mu.segments[:good])

@@ -102,8 +102,8 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Reconfigure applies the segment and index options, which may change while the log is open. It ignores the other fields
-// of o.
+// Reconfigure applies the segment and index options, which may change while the log is open. It ignores the other
+// fields of o.
 func (l *Log) Reconfigure(o Options) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -113,8 +113,8 @@ func (l *Log) Reconfigure(o Options) {
 	l.opts.setDefaults()
 }
 
-// RecoveryPoint is a recovery point: everything in the directory below this position is durable and verified. With the zero
-// RecoveryPoint, nothing is trusted.
+// RecoveryPoint is a recovery point: everything in the directory below this position is durable and verified. With
+// the zero RecoveryPoint, nothing is trusted.
 type RecoveryPoint struct {
 	// Offset is the log end offset at the recovery point.
 	Offset model.Offset

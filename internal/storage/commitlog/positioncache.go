@@ -12,8 +12,8 @@ type cachedPosition struct {
 	pos             int64
 }
 
-// positionCache caches where recent reads and appends ended, so that sequential readers need no index lookup. The oldest
-// entry is evicted first. An idle log has none.
+// positionCache caches where recent reads and appends ended, so that sequential readers need no index lookup. The
+// oldest entry is evicted first. An idle log has none.
 type positionCache struct {
 	ring []cachedPosition // Grows up to maxCachedPositions.
 	n    int              // The number of positions ever added; the latest is number n-1.

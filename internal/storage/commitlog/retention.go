@@ -130,8 +130,8 @@ func (l *Log) olderThan(s *segment, t time.Time) (bool, error) {
 	return ts < t.UnixMilli(), err
 }
 
-// renameToDeleted renames segment files to .deleted, oldest first. Renaming the .log file is what deletes a segment. That
-// rename is made durable before the indexes and the next segment follow, so a crash leaves neither a gap nor a
+// renameToDeleted renames segment files to .deleted, oldest first. Renaming the .log file is what deletes a segment.
+// That rename is made durable before the indexes and the next segment follow, so a crash leaves neither a gap nor a
 // segment without its transaction index.
 func (l *Log) renameToDeleted(dropped []*segment) error {
 	if err := l.syncDirEntries(); err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// FinishAll is [PendingRecoveryPoint.Finish] for many logs on one file system, and returns an error or nil for each. sync syncs
-// the whole file system. It is called once for file contents and once more for renames, whereas Finish syncs
-// several files per log. If sync is nil, because it is unavailable or not worthwhile, each log is finished
+// FinishAll is [PendingRecoveryPoint.Finish] for many logs on one file system, and returns an error or nil for each.
+// sync syncs the whole file system. It is called once for file contents and once more for renames, whereas Finish
+// syncs several files per log. If sync is nil, because it is unavailable or not worthwhile, each log is finished
 // separately.
 func FinishAll(pendingPoints []*PendingRecoveryPoint, sync func() error) (points []RecoveryPoint, errs []error) {
 	points, errs = make([]RecoveryPoint, len(pendingPoints)), make([]error, len(pendingPoints))
@@ -91,8 +91,8 @@ func (m *PendingRecoveryPoint) renameStaged() error {
 	return l.wrap("recovery point", m.renameSnapshotHeld())
 }
 
-// renameSnapshotHeld renames the snapshot to its final name. If the log was truncated since BeginRecoveryPoint, it discards
-// the snapshot, because other records may now have its offsets. The caller holds append, which excludes
+// renameSnapshotHeld renames the snapshot to its final name. If the log was truncated since BeginRecoveryPoint, it
+// discards the snapshot, because other records may now have its offsets. The caller holds append, which excludes
 // truncations.
 func (m *PendingRecoveryPoint) renameSnapshotHeld() error {
 	l := m.l

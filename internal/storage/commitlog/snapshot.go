@@ -129,8 +129,8 @@ func (l *Log) removeSnapshots(above model.Offset) error {
 	return nil
 }
 
-// RecoveryPointStored tells the log that the caller has durably stored a recovery point, so the snapshots that only earlier ones
-// need can be deleted. Until then, a restart may find any recovery point since the last stored one.
+// RecoveryPointStored tells the log that the caller has durably stored a recovery point, so the snapshots that only
+// earlier ones need can be deleted. Until then, a restart may find any recovery point since the last stored one.
 func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 	l.removal.Lock()
 	defer l.removal.Unlock()

@@ -173,9 +173,9 @@ type PendingRecoveryPoint struct {
 	staged        staged
 }
 
-// BeginRecoveryPoint captures the state for a new recovery point, without syncing anything. snapshot is the encoded producer
-// state at the log end offset, or nil if it is empty. The caller must not move the log end offset until BeginRecoveryPoint
-// returns.
+// BeginRecoveryPoint captures the state for a new recovery point, without syncing anything. snapshot is the encoded
+// producer state at the log end offset, or nil if it is empty. The caller must not move the log end offset until
+// BeginRecoveryPoint returns.
 func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error) {
 	l.append.Lock()
 	defer l.append.Unlock()

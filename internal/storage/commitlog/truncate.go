@@ -71,11 +71,11 @@ func (l *Log) truncationPoint(s *segment, to model.Offset) (pos int64, end model
 	return sc.pos, end, sc.err
 }
 
-// truncateSegments removes the segments from index gone on and shortens s.
-func (l *Log) truncateSegments(dropped int, s *segment, pos int64, end model.Offset) error {
-	removed := l.mu.segments[dropped:]
+// truncateSegments removes the segments from index firstRemoved on and shortens s.
+func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end model.Offset) error {
+	removed := l.mu.segments[firstRemoved:]
 	l.mu.Lock()
-	l.mu.segments = slices.Clone(l.mu.segments[:dropped])
+	l.mu.segments = slices.Clone(l.mu.segments[:firstRemoved])
 	l.mu.generation++
 	l.mu.positions.reset()
 	l.mu.end = end

@@ -194,8 +194,8 @@ func (l *Log) truncateTxns(s *segment, end model.Offset) error {
 	return l.truncateTxnFile(s, n)
 }
 
-// truncateTxnFile durably truncates the transaction index to n entries. Another marker may reuse a removed entry's offset,
-// and must not be mistaken for an abort after a crash.
+// truncateTxnFile durably truncates the transaction index to n entries. Another marker may reuse a removed entry's
+// offset, and must not be mistaken for an abort after a crash.
 func (l *Log) truncateTxnFile(s *segment, n int) error {
 	f, err := l.fs.OpenWrite(l.path(s.base, txnSuffix))
 	if errors.Is(err, fs.ErrNotExist) {

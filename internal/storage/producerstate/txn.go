@@ -58,8 +58,8 @@ func (s *State) applyMarker(b record.Batch, c record.Control) (CompletedTxn, boo
 	return done, true
 }
 
-// SetHighWatermark reports the high watermark. Transactions whose marker is below it no longer hold back the last stable
-// offset.
+// SetHighWatermark reports the high watermark. Transactions whose marker is below it no longer hold back the last
+// stable offset.
 func (s *State) SetHighWatermark(hw model.Offset) {
 	if len(s.undecided) == 0 {
 		return

@@ -37,7 +37,8 @@ func Check(t *Tree, layers Layers) []Finding {
 	return slices.Compact(found)
 }
 
-// ApplyExceptions removes the findings that exceptions.txt allows, and adds a finding for each exception that matches none.
+// ApplyExceptions removes the findings that exceptions.txt allows, and adds a finding for each exception that
+// matches none.
 func ApplyExceptions(found []Finding, exceptions string) ([]Finding, error) {
 	for line := range strings.Lines(exceptions) {
 		words := strings.Fields(line)

@@ -97,8 +97,8 @@ func (w *writer) work(done <-chan struct{}) error {
 	}
 }
 
-// recoveryTimeout is how long a cluster may take to get back in sync after the faults end, allowing for session timeouts,
-// elections and replication.
+// recoveryTimeout is how long a cluster may take to get back in sync after the faults end, allowing for session
+// timeouts, elections and replication.
 const recoveryTimeout = 2 * time.Minute
 
 // Settle waits until the quorum has the expected voters and every broker reports a full ISR for every partition.

@@ -222,7 +222,8 @@ func TestControlledShutdownSetting(t *testing.T) {
 	}
 }
 
-// Acknowledged records survive a power failure of all nodes with the default durability, and with Kafka's flush settings.
+// Acknowledged records survive a power failure of all nodes with the default durability, and with Kafka's flush
+// settings.
 func TestFlushSettingsSurvivePowerFailure(t *testing.T) {
 	for _, settings := range [][]string{{"durability=fsync"}, {"durability=os", "log.flush.interval.messages=1"}} {
 		withBrokerSettings(t, onEveryBroker(settings...), func(t *testing.T, c *Cluster) {

@@ -35,7 +35,8 @@ func (d dataLoss) String() string {
 	}[d]
 }
 
-// loseData applies a data loss to every partition of the writers' topics on a stopped node. earlier is its disk at an earlier time.
+// loseData applies a data loss to every partition of the writers' topics on a stopped node. earlier is its disk at
+// an earlier time.
 func (c *Cluster) loseData(n *node, how dataLoss, earlier *vfs.Mem) error {
 	switch how {
 	case restoreBackup:

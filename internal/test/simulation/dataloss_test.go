@@ -19,8 +19,8 @@ import (
 // onlyVoter among the options of withReplicatedTopic keeps replicas off node 1, and makes it the only voter.
 const onlyVoter = "cluster.drained=1"
 
-// withReplicatedTopic runs f on a cluster with one topic that has three replicas and small segments. It ends by checking that every
-// acknowledged record can be read and that all replicas are identical.
+// withReplicatedTopic runs f on a cluster with one topic that has three replicas and small segments. It ends by
+// checking that every acknowledged record can be read and that all replicas are identical.
 func withReplicatedTopic(t *testing.T, nodes, partitions int, configs map[string]string, options []string, f func(c *Cluster, w *writer)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
@@ -88,8 +88,8 @@ func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	}
 }
 
-// withLastInSync runs f on a partition with two rounds of records, in a cluster that keeps its quorum while all replicas are down.
-// earlier is the disk of the first replica between the rounds.
+// withLastInSync runs f on a partition with two rounds of records, in a cluster that keeps its quorum while all
+// replicas are down. earlier is the disk of the first replica between the rounds.
 func withLastInSync(t *testing.T, configs map[string]string, options []string, f func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem)) {
 	withReplicatedTopic(t, 5, 1, configs, append(options, onlyVoter), func(c *Cluster, w *writer) {
 		m, err := w.describe(c.seeds[0])
@@ -214,8 +214,8 @@ func TestClusterRepairsDataLoss(t *testing.T) {
 	}
 }
 
-// Turning unclean.leader.election.enable on takes effect without automatic leader rebalancing, and the longer of the two
-// stale replicas is elected. The complete replica truncates when it returns, long after the election.
+// Turning unclean.leader.election.enable on takes effect without automatic leader rebalancing, and the longer of the
+// two stale replicas is elected. The complete replica truncates when it returns, long after the election.
 func TestUncleanElectionSettings(t *testing.T) {
 	options := []string{"auto.leader.rebalance.enable=false", "unclean.leader.election.interval.ms=5000"}
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {

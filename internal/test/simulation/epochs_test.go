@@ -12,7 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Earlier releases stored any epoch that a Vote request named, and then overflowed. Such a cluster recovers by a restart.
+// Earlier releases stored any epoch that a Vote request named, and then overflowed. Such a cluster recovers by a
+// restart.
 func TestStoredLastEpochIsDiscarded(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		must(t, w.produce(0))

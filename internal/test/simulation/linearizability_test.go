@@ -51,13 +51,13 @@ func topicModel() porcupine.Model {
 		},
 		Init: func() []any { return []any{false} },
 		Step: func(state, input, output any) []any {
-			existing, wanted := state.(bool), input.(command).create
+			exists, wanted := state.(bool), input.(command).create
 			switch {
 			case output.(outcome) == outcomeUnknown:
-				return []any{existing, wanted}
-			case output.(outcome) == outcomeDone && existing == wanted:
+				return []any{exists, wanted}
+			case output.(outcome) == outcomeDone && exists == wanted:
 				return nil // Another client's command has already had this effect, and none has undone it.
-			case output.(outcome) == outcomeNoOp && existing != wanted:
+			case output.(outcome) == outcomeNoOp && exists != wanted:
 				return nil
 			}
 			return []any{wanted}
@@ -190,14 +190,14 @@ func checkLinearizable(t *testing.T, c *Cluster) {
 		}
 	}
 	working.Wait()
-	observed := 0
+	completed := 0
 	for _, o := range history {
 		if o.Output != outcomeUnknown {
-			observed++
+			completed++
 		}
 	}
-	if observed < len(history)/2 {
-		t.Errorf("only %d of %d commands got a response", observed, len(history))
+	if completed < len(history)/2 {
+		t.Errorf("only %d of %d commands got a response", completed, len(history))
 	}
 	for _, ofTopic := range topicModel().Partition(history) {
 		if !porcupine.CheckOperations(topicModel(), ofTopic) {

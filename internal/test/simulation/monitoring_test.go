@@ -41,7 +41,8 @@ func (l *capturedLog) take() string {
 	return l.text.String()
 }
 
-// withMonitoredCluster runs f on three nodes with a topic of six partitions, each of which has records. Node i has the id i+1.
+// withMonitoredCluster runs f on three nodes with a topic of six partitions, each of which has records. Node i has
+// the id i+1.
 func withMonitoredCluster(t *testing.T, mode string, f func(t *testing.T, c *Cluster, w *writer, log *capturedLog)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, log := &Cluster{seed: 1, rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}, new(capturedLog)
@@ -160,7 +161,8 @@ func (w *writer) commitPartitions(t *testing.T, group string, offset func(partit
 	}))
 }
 
-// TestMetricsOnThreeNodes checks that every node has every documented metric, and that the sums over the cluster are right.
+// TestMetricsOnThreeNodes checks that every node has every documented metric, and that the sums over the cluster are
+// right.
 func TestMetricsOnThreeNodes(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/operating/metrics.md")
 	must(t, err)

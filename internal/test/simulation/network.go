@@ -161,8 +161,8 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	existing, back := link{h.name, to}, link{to, h.name}
-	if !h.net.traverse(existing, ctx.Done()) || !h.net.traverse(back, ctx.Done()) {
+	forth, back := link{h.name, to}, link{to, h.name}
+	if !h.net.traverse(forth, ctx.Done()) || !h.net.traverse(back, ctx.Done()) {
 		return nil, context.Cause(ctx)
 	}
 	h.net.mu.Lock()
@@ -183,7 +183,7 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	go h.forward(existing, out, in)
+	go h.forward(forth, out, in)
 	go d.host.forward(back, in, out)
 	return near, nil
 }

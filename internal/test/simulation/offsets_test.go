@@ -79,9 +79,9 @@ func TestListOffsetsWhileDegraded(t *testing.T) {
 				c.nodes[(slices.Index(c.nodes, leader)+1)%3].crash(powerCut, 0)
 				w.produceUnreplicated(t, leader.address())
 				for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(time.Second) {
-					requested := time.Now()
+					sentAt := time.Now()
 					got, want := w.listOffset(leader.address(), consumerReplica, -1, latestOffset), fmt.Sprint("offset ", w.parts[0].acked)
-					if took := time.Since(requested); got != want || took > 500*time.Millisecond {
+					if took := time.Since(sentAt); got != want || took > 500*time.Millisecond {
 						t.Fatalf("got %s after %v, want %s", got, took, want)
 					}
 				}

@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// A replica that is rebuilt from a compacted log never learns of a leader epoch whose records were all replaced. When it
-// leads, a follower whose log ends in that epoch truncates and catches up, although its records were committed.
+// A replica that is rebuilt from a compacted log never learns of a leader epoch whose records were all replaced.
+// When it leads, a follower whose log ends in that epoch truncates and catches up, although its records were
+// committed.
 func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
 	options := []string{"log.cleaner.backoff.ms=1000", "log.cleaner.dedupe.buffer.size=2000000", "auto.leader.rebalance.enable=false"}
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
@@ -27,8 +28,8 @@ func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
 	})
 }
 
-// The checksum of a batch does not cover its leader epoch. If recovery finds one that the controller never assigned, the
-// partition still gets a leader, and the batch is repaired.
+// The checksum of a batch does not cover its leader epoch. If recovery finds one that the controller never assigned,
+// the partition still gets a leader, and the batch is repaired.
 func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 	for _, at := range []int64{inLeaderEpoch - 2, inLeaderEpoch} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {

@@ -10,7 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A leader that cannot reach a transaction's coordinator fails the write after request.timeout.ms, with a retriable error.
+// A leader that cannot reach a transaction's coordinator fails the write after request.timeout.ms, with a retriable
+// error.
 func TestRequestTimeoutSetting(t *testing.T) {
 	withBrokerSettings(t, onEveryBroker("request.timeout.ms=700"), func(t *testing.T, c *Cluster) {
 		x := &transactor{writer: c.addPlainWriter(t, 3, nil)}

@@ -38,8 +38,8 @@ type topic struct {
 	parts        []partitionState
 }
 
-// partitionState is an idempotent producer's state for a partition. An unacknowledged batch is resent, across restarts too,
-// until it is acknowledged.
+// partitionState is an idempotent producer's state for a partition. An unacknowledged batch is resent, across
+// restarts too, until it is acknowledged.
 type partitionState struct {
 	sequence int32
 	pending  []string

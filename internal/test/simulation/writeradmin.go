@@ -186,9 +186,9 @@ func (w *writer) checkExtraTopics(at string) error {
 			}
 		}
 	}
-	for name, existing := range w.extraTopics {
-		if names[name] != existing {
-			return fmt.Errorf("%s exists: %v, want %v", name, names[name], existing)
+	for name, want := range w.extraTopics {
+		if names[name] != want {
+			return fmt.Errorf("%s exists: %v, want %v", name, names[name], want)
 		}
 	}
 	return nil

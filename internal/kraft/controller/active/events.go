@@ -10,11 +10,11 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// EventLog logs the changes in availability that an operator follows during an outage: partitions that go offline or come
-// back, and brokers that return and catch up.
+// EventLog logs the changes in availability that an operator follows during an outage: partitions that go offline or
+// come back, and brokers that return and catch up.
 //
-// It compares committed metadata images, so it does not matter which decision caused a change. Every node tracks the state
-// and only the active controller logs, so a controller failover in the middle of an outage loses no event.
+// It compares committed metadata images, so it does not matter which decision caused a change. Every node tracks the
+// state and only the active controller logs, so a controller failover in the middle of an outage loses no event.
 type EventLog struct {
 	log      *slog.Logger
 	isActive func() bool

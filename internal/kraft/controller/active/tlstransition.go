@@ -90,8 +90,8 @@ func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) erro
 	})
 }
 
-// checkPlaintextWorks rolls back if the nodes can recognize each other only by the key. One step further, no controller could
-// undo the change.
+// checkPlaintextWorks rolls back if the nodes can recognize each other only by the key. One step further, no
+// controller could undo the change.
 func (w *tlsTransition) checkPlaintextWorks(ctx context.Context, image *metadata.Image) error {
 	return w.forEachNode(ctx, image, func(b *metadata.Broker, _ clustertls.Sender) error {
 		accepts, err := w.opts.AcceptsPlaintext(ctx, b.ID)
