@@ -7,5 +7,5 @@ import "sync"
 // Without the tag "ranked", the locks are exactly those of package sync.
 var (
 	_ *sync.Mutex   = (*Mutex[Disk])(nil)
-	_ *sync.RWMutex = (*RWMutex[Table])(nil)
+	_ *sync.RWMutex = (*RWMutex[PartitionTable])(nil)
 )

@@ -4,5 +4,5 @@ package commitlog
 
 import "math"
 
-// descriptors returns the process's limit on open file descriptors.
-func descriptors() int { return math.MaxInt }
+// descriptorLimit returns the process's limit on open file descriptors.
+func descriptorLimit() int { return math.MaxInt }
