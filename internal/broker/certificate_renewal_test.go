@@ -93,7 +93,7 @@ func TestCertificatesExpire(t *testing.T) {
 				produce(first)
 				c := dial()
 				if c.isAlive() != accepted {
-					w.t.Fatalf("%s, step %d: gets in: %t", what, i, !accepted)
+					w.t.Fatalf("%s, step %d: accepted: %t", what, i, !accepted)
 				} else if accepted {
 					produce(c)
 				}
@@ -105,12 +105,12 @@ func TestCertificatesExpire(t *testing.T) {
 		during(1, true, "half written")
 		renew()
 		during(8, true, "renewed in time")
-		during(3, false, "the broker's has ended")
+		during(3, false, "broker certificate expired")
 		renew()
 		during(6, true, "renewed late")
-		during(1, false, "the client's has ended")
+		during(1, false, "client certificate expired")
 		o.Certificates[0], _ = shortLivedCertificate(w.t, "olga", time.Minute, &authority)
-		during(1, true, "the client's is renewed")
+		during(1, true, "client certificate renewed")
 	})
 }
 

@@ -31,7 +31,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 		}
 		w.propose(metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceBroker}, "max.connections", new("10")))
 		if !<-waiting {
-			t.Error("who waited was not let in")
+			t.Error("a waiting connection was not accepted")
 		}
 	})
 }
@@ -61,7 +61,7 @@ func TestConnectionRateQuotaPerIP(t *testing.T) {
 				n++
 			}
 			if n != want {
-				t.Errorf("%s: %d served before the first was turned away, want %d", ip, n, want)
+				t.Errorf("%s: %d served before the first was rejected, want %d", ip, n, want)
 			}
 		}
 	})

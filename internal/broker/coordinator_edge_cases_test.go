@@ -49,10 +49,10 @@ func TestTransactionOverDeletedTopic(t *testing.T) {
 			w.createTopic("t")
 			p, _ := w.initProducer(10 * time.Second)
 			if code := w.addPartitionToTxn(p); code != 0 {
-				t.Fatalf("enlisted: error %d", code)
+				t.Fatalf("AddPartitionsToTxn: error %d", code)
 			}
 			if code := w.produceInTxn("t", p, "lost"); code != 0 {
-				t.Fatalf("written: error %d", code)
+				t.Fatalf("Produce: error %d", code)
 			}
 			w.deleteTopic("t")
 			if restart {
@@ -60,7 +60,7 @@ func TestTransactionOverDeletedTopic(t *testing.T) {
 				time.Sleep(5 * time.Second)
 			}
 			if code := wire.ErrorCode(w.addPartitionToTxn(p)); code != wire.UnknownTopicOrPartition {
-				t.Errorf("enlisted what is no more: %v", code)
+				t.Errorf("AddPartitionsToTxn for a deleted topic: %v", code)
 			}
 			end(w, p)
 			time.Sleep(30 * time.Second)
@@ -69,7 +69,7 @@ func TestTransactionOverDeletedTopic(t *testing.T) {
 			}
 			w.createTopic("t") // A new topic of the same name is not part of the transaction.
 			if p, _ = w.initProducer(10 * time.Second); w.addPartitionToTxn(p) != 0 || w.produceInTxn("t", p, "kept") != 0 || w.endTxn(p, true) != 0 {
-				t.Error("the next transaction cannot be")
+				t.Error("the next transaction failed")
 			}
 			time.Sleep(5 * time.Second)
 			if got := w.describeTxn().TransactionState; got != "CompleteCommit" {
@@ -236,7 +236,7 @@ func TestPendingOffsetsOfDeletedTopic(t *testing.T) {
 		add := wire.NewAddOffsetsToTxnRequest()
 		add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.GroupID = "x", int64(p.ID), p.Epoch, "g"
 		if code := roundTripVersion[*wire.AddOffsetsToTxnResponse](w.mainClient(), add, 3).ErrorCode; code != 0 {
-			t.Fatalf("added: error %d", code)
+			t.Fatalf("AddOffsetsToTxn: error %d", code)
 		}
 		req := wire.NewTxnOffsetCommitRequest()
 		req.TransactionalID, req.GroupID, req.ProducerID, req.ProducerEpoch = "x", "g", int64(p.ID), p.Epoch
@@ -247,7 +247,7 @@ func TestPendingOffsetsOfDeletedTopic(t *testing.T) {
 		w.deleteTopic("t")
 		time.Sleep(time.Second)
 		if code := w.endTxn(p, true); code != 0 {
-			t.Errorf("ended: error %d", code)
+			t.Errorf("EndTxn: error %d", code)
 		}
 		time.Sleep(10 * time.Second)
 		if got := w.describeTxn().TransactionState; got != "CompleteCommit" {
@@ -281,7 +281,7 @@ func TestDuplicateNamesAreDescribedOnce(t *testing.T) {
 				t.Fatal("the connection is closed")
 			}
 			if b := c.readFrame(); len(b) < 20 || len(b) > 10_000 {
-				t.Errorf("%s version %d is answered with %d bytes", req.Key(), version, len(b))
+				t.Errorf("%s version %d got a response of %d bytes", req.Key(), version, len(b))
 			}
 		}
 		again := func(s string) (list []string) {

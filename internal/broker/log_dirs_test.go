@@ -213,7 +213,7 @@ func TestReorderedLogDirsAreRejected(t *testing.T) {
 		f("/b", "/b has been in use, and the metadata log (__cluster_metadata-0) is in none")
 		f("/new,/b", "/b has been in use")
 		if _, err := mem.Stat("/new"); err == nil {
-			t.Error("a start that was refused made a directory")
+			t.Error("a failed startup created a directory")
 		}
 		ok("/a,/b")
 		ok("/b,/a", "metadata.log.dir=/a")

@@ -45,7 +45,7 @@ func TestAlterAndDescribeBrokerLoggers(t *testing.T) {
 		alter("replicas", 0, "TRACE")
 		f("replicas", "TRACE")
 		if !w.b.log("replicas").Enabled(t.Context(), slog.LevelInfo) || w.b.log("api").Enabled(t.Context(), slog.LevelInfo) {
-			t.Error("the level is told and not kept")
+			t.Error("the level is described but not applied")
 		}
 		alter("replicas", 1, "")
 		f("replicas", "WARN")

@@ -81,7 +81,7 @@ func TestTransactionMarkersAddNoTimeLag(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.commitAt("g", "t", 0)
 		if _, page := httpGet(t, w.b, "/metrics"); !strings.Contains(page, `lag_records{group="g",topic="t"} 1`) || !strings.Contains(page, `lag_seconds{group="g",topic="t"} 0`) {
-			t.Error("a marker is taken for a record")
+			t.Error("a transaction marker counts as an unread record")
 		}
 	})
 }

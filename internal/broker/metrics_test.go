@@ -201,7 +201,7 @@ func TestSlowScrapesTimeOut(t *testing.T) {
 		time.Sleep(httpapi.WriteTimeout + time.Second)
 		all = append(all, scrape())
 		if code := status(all[httpapi.MaxScrapes+1]); code != http.StatusOK {
-			t.Errorf("after others did not read for %v: %d", httpapi.WriteTimeout, code)
+			t.Errorf("after other scrapers did not read for %v: %d", httpapi.WriteTimeout, code)
 		}
 		for _, c := range all {
 			c.Close()

@@ -35,7 +35,7 @@ func TestCertificateIdentifiesNodes(t *testing.T) {
 					t.Fatalf("%s is not accepted as a client", file)
 				}
 				if got := c.send(wire.NewVoteRequest(), 0) && c.readFrame() != nil; got != want {
-					t.Errorf("%q: Vote with %s is answered: %t", authorizer, file, got)
+					t.Errorf("%q: Vote with %s got a response: %t", authorizer, file, got)
 				}
 			}
 		})

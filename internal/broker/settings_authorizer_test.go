@@ -35,7 +35,7 @@ func TestAuthorizerSettings(t *testing.T) {
 				t.Errorf("allow.everyone.if.no.acl.found=%s: %v", open, e)
 			}
 			if !strings.Contains(w.log.String(), `msg="access allowed" room=api user=olga host=10.0.0.1 operation=CREATE type=TOPIC name=a api=CreateTopics`) {
-				t.Errorf("the log does not tell who made a topic:\n%s", w.log.String())
+				t.Errorf("the log does not say who created the topic:\n%s", w.log.String())
 			}
 			logged := strings.Contains(w.log.String(), `msg="access denied" room=api user=pepi host=10.0.0.1 operation=CREATE type=TOPIC name=b api=CreateTopics`)
 			if logged != (want != wire.None) {
@@ -57,7 +57,7 @@ func TestUnauthenticatedClientIsNotANode(t *testing.T) {
 				c := w.dialFrom(clientIP, "127.0.0.1:"+port)
 				api, _ := wire.LookupAPI(req.Key())
 				if c.send(req, api.MaxVersion) && c.readFrame() != nil {
-					t.Errorf("%s by %s is answered to a stranger", req.Key(), port)
+					t.Errorf("%s by %s got a response without authentication", req.Key(), port)
 				}
 			}
 		}

@@ -38,14 +38,14 @@ func checkBrokerSetting[T comparable](t *testing.T, option string, unset, set T,
 	switch update {
 	case config.ClusterWide:
 		if byDefault := name + "=" + k.Default; k.HasDefault {
-			run("all given "+option+", one "+byDefault, nil, func(w *fixture) { w.setClusterConfig(option); w.setBrokerConfig("1", byDefault) }, unset)
-			run("with "+option+", all given "+byDefault, []string{option}, func(w *fixture) { w.setClusterConfig(byDefault) }, unset)
+			run("cluster default "+option+", per-broker "+byDefault, nil, func(w *fixture) { w.setClusterConfig(option); w.setBrokerConfig("1", byDefault) }, unset)
+			run("with "+option+", cluster default "+byDefault, []string{option}, func(w *fixture) { w.setClusterConfig(byDefault) }, unset)
 		}
-		run("all given "+option, nil, func(w *fixture) { w.setClusterConfig(option) }, set)
+		run("cluster default "+option, nil, func(w *fixture) { w.setClusterConfig(option) }, set)
 		fallthrough
 	case config.PerBroker:
-		run("one given "+option, nil, func(w *fixture) { w.setBrokerConfig("1", option) }, set)
-		run("none given "+name+" any more", nil, func(w *fixture) { w.setBrokerConfig("1", option); w.setBrokerConfig("1", name) }, unset)
+		run("per-broker "+option, nil, func(w *fixture) { w.setBrokerConfig("1", option) }, set)
+		run("deleted "+name, nil, func(w *fixture) { w.setBrokerConfig("1", option); w.setBrokerConfig("1", name) }, unset)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestRequestSettings(t *testing.T) {
 
 func TestTopicCreationSettings(t *testing.T) {
 	metadata := func(w *fixture) wire.MetadataResponseTopic {
-		name := "wished"
+		name := "auto-created"
 		req := wire.NewMetadataRequest()
 		req.Topics = []wire.MetadataRequestTopic{{Name: &name}}
 		roundTrip[*wire.MetadataResponse](w.mainClient(), req)
@@ -121,7 +121,7 @@ func TestTopicCreationSettings(t *testing.T) {
 	checkBrokerSetting(t, "default.replication.factor=2", false, true, func(w *fixture) bool {
 		metadata(w)
 		w.stop()
-		logged := strings.Contains(w.log.String(), "wished: Unable to replicate the partition 2 time(s)")
+		logged := strings.Contains(w.log.String(), "auto-created: Unable to replicate the partition 2 time(s)")
 		w.start()
 		return logged
 	})

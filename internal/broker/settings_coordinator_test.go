@@ -319,14 +319,14 @@ func TestTransactionSettings(t *testing.T) {
 		}
 	}
 	gone := int16(wire.TransactionalIDNotFound)
-	checkBrokerSetting(t, "transactional.id.expiration.ms=60000", 0, gone, after(2*time.Hour+5*time.Minute))
-	checkBrokerSetting(t, "transaction.remove.expired.transaction.cleanup.interval.ms=36000000", gone, 0, after(2*time.Hour+5*time.Minute), "transactional.id.expiration.ms=60000")
+	checkBrokerSetting(t, "transactional.id.expiration.ms=60000", 0, gone, after(time.Hour+5*time.Minute))
+	checkBrokerSetting(t, "transaction.remove.expired.transaction.cleanup.interval.ms=36000000", gone, 0, after(time.Hour+5*time.Minute), "transactional.id.expiration.ms=60000")
 	checkBrokerSetting(t, "transaction.abort.timed.out.transaction.cleanup.interval.ms=600000", "CompleteAbort", "Ongoing", func(w *fixture) string {
 		w.createTopic("t")
 		time.Sleep(time.Minute) // Wait for the first timeout check.
 		p, _ := w.initProducer(10 * time.Second)
 		if code := w.addPartitionToTxn(p); code != 0 {
-			t.Errorf("enlisted: error %d", code)
+			t.Errorf("AddPartitionsToTxn: error %d", code)
 		}
 		time.Sleep(time.Minute)
 		return w.describeTxn().TransactionState

@@ -77,7 +77,7 @@ func TestMoveSettings(t *testing.T) {
 
 func TestDiskPercent(t *testing.T) {
 	checkBrokerSetting(t, "log.retention.disk.percent=50", 5, 4, func(w *fixture) int {
-		w.mem.SetCapacity(40 << 20)
+		w.limitDisk(40 << 20)
 		w.createTopic("t", "segment.bytes=1048576")
 		for range 5 {
 			w.produceValues("t", strings.Repeat("x", 900<<10))
@@ -125,17 +125,22 @@ func TestMetadataLogSettings(t *testing.T) {
 		}
 	}
 	value := strings.Repeat("x", 32_000)
-	many := func(suffix string) func(w *fixture) int {
+	// many writes batches of 160 kB to the metadata log.
+	many := func(batches int, suffix string) func(w *fixture) int {
 		return func(w *fixture) int {
-			for i := range 600 {
-				w.setBrokerConfig("1", fmt.Sprint("my.own.", i%5, "=", i, value))
+			for i := range batches {
+				var settings []string
+				for key := range 5 {
+					settings = append(settings, fmt.Sprint("my.own.", key, "=", i, value))
+				}
+				w.alterConfigs(brokerResource, "1", settings...)
 			}
 			time.Sleep(time.Minute)
 			return len(w.files("/a/__cluster_metadata-0", suffix))
 		}
 	}
 	checkBrokerSetting(t, "metadata.log.segment.ms=90000", 1, 3, logs(".log"))
-	checkBrokerSetting(t, "metadata.log.segment.bytes=8388608", 1, 3, many(".log"))
+	checkBrokerSetting(t, "metadata.log.segment.bytes=8388608", 1, 3, many(120, ".log"))
 	checkBrokerSetting(t, "metadata.log.max.snapshot.interval.ms=60000", 0, 1, logs(".checkpoint"))
-	checkBrokerSetting(t, "metadata.log.max.record.bytes.between.snapshots=1000000", 0, 1, many(".checkpoint"))
+	checkBrokerSetting(t, "metadata.log.max.record.bytes.between.snapshots=1000000", 0, 1, many(10, ".checkpoint"))
 }

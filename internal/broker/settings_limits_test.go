@@ -148,7 +148,7 @@ func TestListenerSettings(t *testing.T) {
 	}
 	_, _, err = config.Load(config.Sources{Options: append(two, "listener.security.protocol.map=IN:PLAINTEXT,OUT:SASL_SSL")})
 	if err == nil || !strings.Contains(err.Error(), "SASL_SSL") {
-		t.Errorf("a protocol that is not there: %v", err)
+		t.Errorf("a protocol that is not configured: %v", err)
 	}
 }
 
@@ -184,18 +184,18 @@ func TestListenersChange(t *testing.T) {
 		f("added", "open", "open")
 		c := w.dialFrom(clientIP, "127.0.0.1:1234")
 		if b := roundTrip[*wire.MetadataResponse](c, wire.NewMetadataRequest()).Brokers[0]; b.Port != 1234 {
-			t.Errorf("told to go to port %d", b.Port)
+			t.Errorf("advertised port %d", b.Port)
 		}
 		w.restart()
-		f("started anew", "open", "open")
+		f("after a restart", "open", "open")
 		c = w.dialFrom(clientIP, "127.0.0.1:1234")
 		w.setBrokerConfig("1", "listeners=PLAINTEXT://127.0.0.1:9092")
-		f("taken away", "open", "closed")
+		f("removed", "open", "closed")
 		if c.isAlive() {
-			t.Error("a connection to a closed listener lives")
+			t.Error("a connection to a closed listener is still open")
 		}
 		w.setBrokerConfig("1", "listeners=PLAINTEXT://127.0.0.1:6666")
 		w.restart()
-		f("moved to where it cannot be", "open", "absent")
+		f("moved to a port in use", "open", "absent")
 	})
 }

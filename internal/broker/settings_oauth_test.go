@@ -88,7 +88,7 @@ func TestOAuthSettings(t *testing.T) {
 		// The session expires with the token.
 		time.Sleep(time.Minute + time.Second)
 		if c.conn.SetDeadline(time.Now().Add(time.Minute)); c.send(wire.NewMetadataRequest(), 9) && c.readFrame() != nil {
-			t.Error("a login outlives its token")
+			t.Error("a session outlives its token")
 		}
 		// A key that the issuer no longer publishes is not accepted.
 		if err := os.WriteFile(file, []byte(strings.Replace(string(text), `"kid":"1"`, `"kid":"2"`, 1)), 0o600); err != nil {

@@ -39,12 +39,12 @@ func TestSASLSessionExpires(t *testing.T) {
 		}
 		time.Sleep(61 * time.Second)
 		if getsMetadata(old) {
-			t.Error("the login of a client that speaks version 0 counts for ever")
+			t.Error("the session of a version 0 client did not expire")
 		}
 
 		other := w.dialFrom(clientIP, "127.0.0.1:9094")
 		if lifetime, rejection := other.authenticate(sasl.Plain("olga", "castle")); lifetime != 30*time.Second || rejection != "" {
-			t.Errorf("the life of a mechanism's logins: %v, %q", lifetime, rejection)
+			t.Errorf("session lifetime of a mechanism: %v, %q", lifetime, rejection)
 		}
 
 		c := w.dialFrom(clientIP, "127.0.0.1:9093")
@@ -56,7 +56,7 @@ func TestSASLSessionExpires(t *testing.T) {
 			t.Errorf("new password: %s", rejection)
 		}
 		if _, rejection := c.authenticate(sasl.Plain("olga", "castle")); !strings.Contains(rejection, "Invalid username") {
-			t.Errorf("a login is renewed with the password of before: %q", rejection)
+			t.Errorf("reauthentication with the old password: %q", rejection)
 		}
 	})
 }
@@ -78,7 +78,7 @@ func TestSASLHandshakeV0(t *testing.T) {
 				t.Fatal(err)
 			}
 			if in := c.readFrame() != nil && c.send(wire.NewMetadataRequest(), 9) && c.readFrame() != nil; in != want {
-				t.Errorf("%q: let in: %v", token, in)
+				t.Errorf("%q: authenticated: %v", token, in)
 			}
 		}
 	})

@@ -67,7 +67,7 @@ func TestSASLSettings(t *testing.T) {
 				t.Errorf("%s: %q, want %q", m.Name(), rejection, want)
 			}
 			if in := getsMetadata(c); in != (want == "") {
-				t.Errorf("%s, %q: answered afterwards: %v", m.Name(), want, in)
+				t.Errorf("%s, %q: served afterwards: %v", m.Name(), want, in)
 			}
 		}
 		f(users(), sasl.Plain("olga", `ca"stle`), "")
@@ -75,7 +75,7 @@ func TestSASLSettings(t *testing.T) {
 		began := time.Now()
 		f(users(), sasl.Plain("olga", "village"), "Invalid username or password")
 		if took := time.Since(began); took != 700*time.Millisecond {
-			t.Errorf("who guesses waits %v", took)
+			t.Errorf("a failed authentication was delayed by %v", took)
 		}
 		f(users(), sasl.Plain("klamm", ""), "password not specified")
 		f(users(), sasl.Plain("klamm", "x"), "Invalid username or password")
@@ -88,11 +88,11 @@ func TestSASLSettings(t *testing.T) {
 		} {
 			c := users()
 			if !c.isAlive() {
-				t.Error("ApiVersions is not answered")
+				t.Error("ApiVersions got no response")
 			}
 			api, _ := wire.LookupAPI(op.Key())
 			if c.send(op, api.MaxVersion) && c.readFrame() != nil {
-				t.Errorf("%s is answered to a stranger", op.Key())
+				t.Errorf("%s got a response without authentication", op.Key())
 			}
 		}
 
@@ -132,14 +132,14 @@ func TestSASLSettings(t *testing.T) {
 		}
 		time.Sleep(50 * time.Second)
 		if !getsMetadata(c) {
-			t.Error("a renewed login has ended")
+			t.Error("the session expired despite reauthentication")
 		}
 		other := scram()
 		f(other, sasl.ScramSHA512("olga", "forest"), "")
 		f(other, sasl.ScramSHA512("frieda", "forest"), "another user")
 		time.Sleep(11 * time.Second)
 		if getsMetadata(c) {
-			t.Error("a login counts for ever")
+			t.Error("the session did not expire")
 		}
 
 		// Unauthenticated clients are limited in request size and in time.
@@ -147,22 +147,22 @@ func TestSASLSettings(t *testing.T) {
 		req := wire.NewSaslAuthenticateRequest()
 		req.AuthBytes = make([]byte, 1000)
 		if big.send(req, 2) && big.readFrame() != nil {
-			t.Error("a stranger's request of more than sasl.server.max.receive.size is read")
+			t.Error("an unauthenticated request of more than sasl.server.max.receive.size is read")
 		}
 		silent, slow := users(), users()
 		time.Sleep(20 * time.Second)
 		if !slow.isAlive() {
-			t.Error("gone after 20 s")
+			t.Error("disconnected after 20 s")
 		}
 		time.Sleep(11 * time.Second)
 		if slow.isAlive() || silent.isAlive() {
-			t.Error("a stranger stays for ever")
+			t.Error("an unauthenticated connection was not closed")
 		}
 		known := users()
 		f(known, sasl.Plain("pepi", "village"), "")
 		time.Sleep(5 * time.Minute)
 		if !getsMetadata(known) {
-			t.Error("who is known had to go")
+			t.Error("an authenticated connection was closed")
 		}
 
 		// A listener without SASL rejects the handshake.

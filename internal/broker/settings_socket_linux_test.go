@@ -204,7 +204,7 @@ func TestHTTPListener(t *testing.T) {
 			t.Fatal(err)
 		}
 		if b.HTTPAddr() != nil != want {
-			t.Errorf("%q: pages at %v", at, b.HTTPAddr())
+			t.Errorf("%q: HTTP listener at %v", at, b.HTTPAddr())
 		}
 		if want {
 			cl := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}

@@ -76,7 +76,7 @@ func TestTLSSettings(t *testing.T) {
 		f("127.0.0.1:9096", &tls.Config{}, true)
 		f("127.0.0.1:9096", &tls.Config{GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &untrusted, nil }}, false)
 		if w.dialFrom(clientIP, "127.0.0.1:9093").isAlive() {
-			t.Error("who does not encrypt is answered")
+			t.Error("a plaintext client got a response")
 		}
 		if !w.dialFrom(clientIP, "127.0.0.1:9092").isAlive() {
 			t.Error("the listener without TLS is closed")
@@ -89,7 +89,7 @@ func TestTLSSettings(t *testing.T) {
 		req.Topics = nil // All topics.
 		m := roundTrip[*wire.MetadataResponse](c, req)
 		if m.Brokers[0].Port != 9093 || len(m.Topics[0].Partitions) != 3000 {
-			t.Errorf("told to go to port %d; %d partitions", m.Brokers[0].Port, len(m.Topics[0].Partitions))
+			t.Errorf("advertised port %d; %d partitions", m.Brokers[0].Port, len(m.Topics[0].Partitions))
 		}
 
 		// A dynamic change applies at once and after a restart.
@@ -127,7 +127,7 @@ func TestDynamicKeystoreSettings(t *testing.T) {
 				t.Fatal("closed")
 			}
 			if got := c.conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName; got != wantName {
-				t.Errorf("%s: met %s, want %s", setting, got, wantName)
+				t.Errorf("%s: server certificate of %s, want %s", setting, got, wantName)
 			}
 		})
 	}
@@ -154,7 +154,7 @@ func TestLostTruststoreKeepsListenerClosed(t *testing.T) {
 		w.alterConfigs(brokerResource, "1", "listener.name.ssl.ssl.client.auth=required", "listener.name.ssl.ssl.truststore.location="+trusted)
 		synctest.Wait()
 		if w.dialTLS("127.0.0.1:9093", &tls.Config{}).isAlive() {
-			t.Error("let in without a certificate")
+			t.Error("accepted without a certificate")
 		}
 		if err := os.Remove(trusted); err != nil {
 			t.Fatal(err)
@@ -162,7 +162,7 @@ func TestLostTruststoreKeepsListenerClosed(t *testing.T) {
 		w.restart()
 		for _, b := range w.b.Bound() {
 			if b.Name == "SSL" {
-				t.Error("the listener is open to everybody")
+				t.Error("the listener is open without client authentication")
 			}
 		}
 		if !w.dialFrom(clientIP, "127.0.0.1:9092").isAlive() {

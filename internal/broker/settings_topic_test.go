@@ -37,25 +37,25 @@ func checkTopicSetting[T comparable](t *testing.T, s topicSetting, unset, set T,
 		})
 	}
 	nothing := func(*fixture) {}
-	run("nothing set beside "+s.topic, nil, nil, nothing, unset)
+	run("without "+s.topic, nil, nil, nothing, unset)
 	if s.topic != "" {
 		name, _, _ := strings.Cut(s.topic, "=")
 		run("topic with "+s.topic, nil, []string{s.topic}, nothing, set)
-		run("topic given "+s.topic, nil, nil, func(w *fixture) { w.alterConfigs(topicResource, "t", s.topic) }, set)
-		run("topic without "+name+" any more", nil, []string{s.topic}, func(w *fixture) { w.alterConfigs(topicResource, "t", name) }, unset)
+		run("topic altered to "+s.topic, nil, nil, func(w *fixture) { w.alterConfigs(topicResource, "t", s.topic) }, set)
+		run("topic without "+name, nil, []string{s.topic}, func(w *fixture) { w.alterConfigs(topicResource, "t", name) }, unset)
 	}
 	for _, b := range s.brokerDefaults {
 		run("broker with "+b, []string{b}, nil, nothing, set)
 		name, _, _ := strings.Cut(b, "=")
 		if k, _ := config.LookupBrokerKey(name); !k.ReadOnly() {
 			if byDefault := name + "=" + k.Default; k.HasDefault {
-				run("topic with "+s.topic+", all brokers given "+byDefault, nil, []string{s.topic}, func(w *fixture) { w.setClusterConfig(byDefault) }, set)
-				run("all brokers given "+b+", the broker "+byDefault, nil, nil, func(w *fixture) { w.setClusterConfig(b); w.setBrokerConfig("1", byDefault) }, unset)
-				run("file with "+b+", all brokers given "+byDefault, []string{b}, nil, func(w *fixture) { w.setClusterConfig(byDefault) }, unset)
+				run("topic with "+s.topic+", cluster default "+byDefault, nil, []string{s.topic}, func(w *fixture) { w.setClusterConfig(byDefault) }, set)
+				run("cluster default "+b+", per-broker "+byDefault, nil, nil, func(w *fixture) { w.setClusterConfig(b); w.setBrokerConfig("1", byDefault) }, unset)
+				run("file with "+b+", cluster default "+byDefault, []string{b}, nil, func(w *fixture) { w.setClusterConfig(byDefault) }, unset)
 			}
-			run("all brokers given "+b, nil, nil, func(w *fixture) { w.setClusterConfig(b) }, set)
-			run("the broker given "+b, nil, nil, func(w *fixture) { w.setBrokerConfig("1", b) }, set)
-			run("nobody given "+name+" any more", nil, nil, func(w *fixture) {
+			run("cluster default "+b, nil, nil, func(w *fixture) { w.setClusterConfig(b) }, set)
+			run("per-broker "+b, nil, nil, func(w *fixture) { w.setBrokerConfig("1", b) }, set)
+			run("deleted default "+name, nil, nil, func(w *fixture) {
 				w.setClusterConfig(b)
 				w.setBrokerConfig("1", b)
 				w.setClusterConfig(name)
@@ -73,31 +73,37 @@ const (
 )
 
 func TestRetentionSettings(t *testing.T) {
+	// Virtual time is not free, because the node's periodic tasks run through it. So only the settings whose unit is
+	// hours are tested with hours.
+	often := []string{"log.retention.check.interval.ms=10000"}
+	deletedAfter := func(retention time.Duration) func(w *fixture) string {
+		return func(w *fixture) string {
+			w.produceValues("t", "x")
+			time.Sleep(retention - 5*time.Second)
+			before := w.partition("t", 0).Log().Start()
+			time.Sleep(20 * time.Second)
+			return fmt.Sprint(before, w.partition("t", 0).Log().Start())
+		}
+	}
 	checkTopicSetting(t, topicSetting{
-		topic:          "retention.ms=7200000",
-		brokerDefaults: []string{"log.retention.ms=7200000", "log.retention.minutes=120", "log.retention.hours=2"},
-	}, "0 0", "0 1", func(w *fixture) string {
-		w.produceValues("t", "x")
-		time.Sleep(110 * time.Minute)
-		before := w.partition("t", 0).Log().Start()
-		time.Sleep(20 * time.Minute)
-		return fmt.Sprint(before, w.partition("t", 0).Log().Start())
-	})
+		topic: "retention.ms=120000", brokerDefaults: []string{"log.retention.ms=120000", "log.retention.minutes=2"}, brokerOptions: often,
+	}, "0 0", "0 1", deletedAfter(2*time.Minute))
+	checkTopicSetting(t, topicSetting{brokerDefaults: []string{"log.retention.hours=1"}, brokerOptions: often}, "0 0", "0 1", deletedAfter(time.Hour))
 	checkTopicSetting(t, topicSetting{
-		topic: "retention.bytes=1000", brokerDefaults: []string{"log.retention.bytes=1000"}, topicConfigs: []string{"internal.segment.bytes=600"},
+		topic: "retention.bytes=1000", brokerDefaults: []string{"log.retention.bytes=1000"}, topicConfigs: []string{"internal.segment.bytes=600"}, brokerOptions: often,
 	}, "5 5", "5 2", func(w *fixture) string {
 		for range 5 {
 			w.produceValues("t", strings.Repeat("x", 500))
 		}
 		before := w.partition("t", 0).Log().Segments()
-		time.Sleep(20 * time.Minute)
+		time.Sleep(time.Minute)
 		return fmt.Sprint(before, w.partition("t", 0).Log().Segments())
 	})
 	checkTopicSetting(t, topicSetting{
-		topic: "retention.topic.bytes=16000", brokerDefaults: []string{"log.retention.topic.bytes=16000"},
+		topic: "retention.topic.bytes=16000", brokerDefaults: []string{"log.retention.topic.bytes=16000"}, brokerOptions: often,
 	}, "all all", "most less", func(w *fixture) string {
 		kept := func() string {
-			time.Sleep(20 * time.Minute)
+			time.Sleep(time.Minute)
 			switch size := w.partition("t", 0).Log().Size(); {
 			case size > 40000:
 				return "all"
@@ -122,9 +128,10 @@ func TestRetentionSettings(t *testing.T) {
 		return alone + " " + kept()
 	})
 	for _, purge := range []topicSetting{{topic: "retention.ms=0"}, {topic: "retention.bytes=0", brokerDefaults: []string{"log.retention.bytes=0"}}} {
+		purge.brokerOptions = often
 		checkTopicSetting(t, purge, "0 1", "1 1", func(w *fixture) string {
 			w.produceValues("t", "x")
-			time.Sleep(20 * time.Minute)
+			time.Sleep(time.Minute)
 			s, _ := w.partition("t", 0).State(model.NoEpoch)
 			return fmt.Sprint(s.Start, s.End)
 		})
@@ -165,22 +172,25 @@ func TestSegmentSettings(t *testing.T) {
 	}
 	checkTopicSetting(t, topicSetting{topic: "segment.bytes=1048576", brokerDefaults: []string{"log.segment.bytes=1048576"}}, 1, 3, three(600<<10))
 	checkTopicSetting(t, topicSetting{topic: "internal.segment.bytes=1000"}, 1, 3, three(600))
-	checkTopicSetting(t, topicSetting{
-		topic: "segment.ms=3600000", brokerDefaults: []string{"log.roll.ms=3600000", "log.roll.hours=1"},
-	}, 1, 3, func(w *fixture) int {
-		for range 3 {
+	rolledAfter := func(age time.Duration) func(w *fixture) int {
+		return func(w *fixture) int {
 			w.produceValues("t", "x")
-			time.Sleep(61 * time.Minute)
+			for _, wait := range []time.Duration{age - time.Second, 2 * time.Second} { // Only the second append rolls.
+				time.Sleep(wait)
+				w.produceValues("t", "x")
+			}
+			return segments(w)
 		}
-		return segments(w)
-	})
-	// With jitter, it is practically impossible that all segments reach segment.ms.
+	}
+	checkTopicSetting(t, topicSetting{topic: "segment.ms=60000", brokerDefaults: []string{"log.roll.ms=60000"}}, 1, 2, rolledAfter(time.Minute))
+	checkTopicSetting(t, topicSetting{brokerDefaults: []string{"log.roll.hours=1"}}, 1, 2, rolledAfter(time.Hour))
+	// With jitter, it is practically impossible that all segments reach segment.ms, at which the jitter is capped.
 	checkTopicSetting(t, topicSetting{
-		topic: "segment.jitter.ms=3600000", brokerDefaults: []string{"log.roll.jitter.ms=3600000", "log.roll.jitter.hours=1"}, topicConfigs: []string{"segment.ms=3600000"},
+		topic: "segment.jitter.ms=3600000", brokerDefaults: []string{"log.roll.jitter.ms=3600000", "log.roll.jitter.hours=1"}, topicConfigs: []string{"segment.ms=6000"},
 	}, true, false, func(w *fixture) bool {
 		for range 41 {
 			w.produceValues("t", "x")
-			time.Sleep(30 * time.Minute)
+			time.Sleep(3 * time.Second)
 		}
 		return segments(w) == 14
 	})
@@ -234,7 +244,7 @@ func TestFlushSettings(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.createTopic("t", "flush.messages=1")
 		if !safe(w) {
-			t.Error("flush.messages=1: answered before a sync")
+			t.Error("flush.messages=1: acknowledged before a sync")
 		}
 	})
 	checkTopicSetting(t, topicSetting{topic: "flush.ms=5000", brokerDefaults: []string{
