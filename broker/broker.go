@@ -90,7 +90,7 @@ func (o *Options) load() (*config.Broker, error) {
 	for name, value := range o.Settings {
 		switch name {
 		case "log.dirs", "log.dir", "listeners", "cluster.join":
-			return nil, fmt.Errorf("broker: %s is an option of its own, and no setting here", name)
+			return nil, fmt.Errorf("broker: %s cannot be given in Settings: use the field Dir, Listen or Join of Options", name)
 		}
 		flags[name] = value
 	}
@@ -104,9 +104,9 @@ func (o *Options) load() (*config.Broker, error) {
 	listen := o.Listen
 	switch {
 	case o.Private && (o.Listen != "" || o.Listener != nil), o.Listen != "" && o.Listener != nil:
-		return nil, errors.New("broker: only one of Listen, Listener and Private can be")
+		return nil, errors.New("broker: set only one of Listen, Listener and Private")
 	case o.Private && len(o.Join) > 0:
-		return nil, errors.New("broker: a node that others cannot reach is no part of a cluster")
+		return nil, errors.New("broker: a Private broker cannot join a cluster, because other nodes cannot reach it")
 	case o.Listener != nil:
 		listen = o.Listener.Addr().String()
 	case listen == "":

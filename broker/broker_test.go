@@ -101,8 +101,8 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 		}
 	}
 	f(Options{Private: true, Listen: "127.0.0.1:9092"}, "only one of")
-	f(Options{Private: true, Join: []string{"127.0.0.1:9092"}}, "no part of a cluster")
-	f(Options{Settings: map[string]string{"log.dirs": "x"}}, "an option of its own")
+	f(Options{Private: true, Join: []string{"127.0.0.1:9092"}}, "cannot join a cluster")
+	f(Options{Settings: map[string]string{"log.dirs": "x"}}, "cannot be given in Settings")
 	f(Options{Settings: map[string]string{"num.partitons": "3"}}, "num.partitions")
 	f(Options{Settings: map[string]string{"num.partitions": "many"}}, "num.partitions")
 	f(Options{Listen: "nowhere"}, "nowhere")

@@ -19,6 +19,6 @@
 // A node whose disk was replaced has lost its promise. As long as no node has bootstrapped, it adopts the same
 // promise again, with its old directory ID. That is safe because the old disk has never been asked for a vote. To
 // keep the first node from making a second proposal, the others must not adopt a promise from an earlier
-// incarnation of it. An incarnation (Life) is one run of a process. Requests are numbered, and a response is
+// incarnation of it. An incarnation is one run of a process. Requests are numbered, and a response is
 // ignored if another incarnation appeared after the request was sent.
 package bootstrap

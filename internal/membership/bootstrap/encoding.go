@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 )
 
@@ -30,10 +31,10 @@ func EncodeResponse(s Status) ([]byte, error) { return json.Marshal(s) }
 // DecodeResponse decodes a response.
 func DecodeResponse(response []byte) (s Status, err error) {
 	if err = json.Unmarshal(response, &s); err == nil && (s.Incarnation == "" || s.Address == "") {
-		err = fmt.Errorf("no life or no address")
+		err = errors.New("it has no incarnation id or no address")
 	}
 	if err != nil {
-		err = fmt.Errorf("founding: a node says what makes no sense: %w", err)
+		err = fmt.Errorf("bootstrap: invalid status from another node: %w", err)
 	}
 	return s, err
 }

@@ -20,26 +20,28 @@ type MissingNodesError struct {
 // Error implements error.
 func (e *MissingNodesError) Error() string {
 	if e.Promised == "" {
-		text := fmt.Sprintf("%d of %d nodes are there: %s", len(e.Known), e.Size, strings.Join(e.Known, ", "))
+		text := fmt.Sprintf("%d of %d nodes are present: %s", len(e.Known), e.Size, strings.Join(e.Known, ", "))
 		if e.Cause != nil {
 			text += "; " + e.Cause.Error()
 		}
 		return text
 	}
-	return fmt.Sprintf("%s have not promised to found the cluster %s; if one of them will not come back, empty the data directories of all", strings.Join(e.Addresses, ", "), e.Promised)
+	return fmt.Sprintf("%s have not yet agreed to bootstrap cluster %s; if one of them is gone for good, empty the data directories of all bootstrapping nodes", strings.Join(e.Addresses, ", "), e.Promised)
 }
 
 type awaitingProposalError string
 
 // Error implements error.
-func (e awaitingProposalError) Error() string { return fmt.Sprintf("%s proposes a cluster", string(e)) }
+func (e awaitingProposalError) Error() string {
+	return fmt.Sprintf("%s has not proposed the cluster yet", string(e))
+}
 
 // duplicateAddressError reports another node that advertises this node's address.
 type duplicateAddressError struct{ at, address string }
 
 // Error implements error.
 func (e duplicateAddressError) Error() string {
-	return fmt.Sprintf("the node at %s says that it is reached at %s, as this one does: give each an address of its own (advertised.listeners)", e.at, e.address)
+	return fmt.Sprintf("the node at %s advertises %s, as this node does: give each node its own address (advertised.listeners)", e.at, e.address)
 }
 
 // checkMembers returns why this node and the known ones cannot bootstrap a cluster, or nil.
@@ -50,18 +52,18 @@ func (m *Machine) checkMembers(known []*peer) error {
 		all = append(all, o.Address)
 		switch same := ids[o.Node]; {
 		case o.Promise != nil:
-			return fmt.Errorf("%s has promised to found the cluster %s with %s; if that is of an earlier attempt, empty its data directory", o.Address, o.Promise.Cluster, o.Promise.addresses())
+			return fmt.Errorf("%s has agreed to bootstrap cluster %s with %s; if that is left from an earlier attempt, empty its data directory", o.Address, o.Promise.Cluster, o.Promise.addresses())
 		case o.Size != m.self.Size:
-			return fmt.Errorf("%s wants to found a cluster of %d nodes, and this one a cluster of %d: give both the same number", o.Address, o.Size, m.self.Size)
+			return fmt.Errorf("%s expects to bootstrap a cluster of %d nodes, but this node expects %d: set the same cluster.bootstrap.expect on both", o.Address, o.Size, m.self.Size)
 		case o.Node != model.NoNode && same != "":
-			return fmt.Errorf("%s and %s both have node.id %d: give one another", same, o.Address, o.Node)
+			return fmt.Errorf("%s and %s both have node.id %d: change it on one of them", same, o.Address, o.Node)
 		}
 		ids[o.Node] = o.Address
 	}
 	slices.Sort(all)
 	switch {
 	case len(all) > m.self.Size:
-		return fmt.Errorf("%d nodes want to found a cluster of %d: %s; stop %d of them, and let them join when it is there", len(all), m.self.Size, strings.Join(all, ", "), len(all)-m.self.Size)
+		return fmt.Errorf("%d nodes are trying to bootstrap a cluster of %d: %s; stop %d of them, and let them join once the cluster exists", len(all), m.self.Size, strings.Join(all, ", "), len(all)-m.self.Size)
 	case len(all) < m.self.Size:
 		return &MissingNodesError{Known: all, Size: m.self.Size, Cause: m.firstFailure()}
 	}

@@ -32,13 +32,13 @@ func TestWaitingNodeExplainsWhy(t *testing.T) {
 		change(&s)
 		return s
 	}
-	f("1 of 3 nodes are there: 10.0.0.1:9092; no answer")
-	f("4 nodes want to found a cluster of 3: 10.0.0.1:9092, 10.0.0.2:9092, 10.0.0.3:9092, 10.0.0.4:9092; stop 1 of them", status(2), status(3), status(4))
-	f("wants to found a cluster of 5 nodes, and this one a cluster of 3", as(2, func(s *bootstrap.Status) { s.Size = 5 }))
+	f("1 of 3 nodes are present: 10.0.0.1:9092; no response")
+	f("4 nodes are trying to bootstrap a cluster of 3: 10.0.0.1:9092, 10.0.0.2:9092, 10.0.0.3:9092, 10.0.0.4:9092; stop 1 of them", status(2), status(3), status(4))
+	f("expects to bootstrap a cluster of 5 nodes, but this node expects 3", as(2, func(s *bootstrap.Status) { s.Size = 5 }))
 	seven := func(s *bootstrap.Status) { s.Node = 7 }
 	f("10.0.0.2:9092 and 10.0.0.3:9092 both have node.id 7", as(2, seven), as(3, seven))
-	f("the node at 10.0.0.2:9092 says that it is reached at 10.0.0.1:9092, as this one does", as(2, func(s *bootstrap.Status) { s.Address = "10.0.0.1:9092" }))
-	f("has promised to found the cluster x with a:1, b:1, c:1", as(2, func(s *bootstrap.Status) {
+	f("the node at 10.0.0.2:9092 advertises 10.0.0.1:9092, as this node does", as(2, func(s *bootstrap.Status) { s.Address = "10.0.0.1:9092" }))
+	f("has agreed to bootstrap cluster x with a:1, b:1, c:1", as(2, func(s *bootstrap.Status) {
 		s.Promise = &bootstrap.Promise{Cluster: "x", Members: []bootstrap.Member{{Address: "a:1"}, {Address: "b:1"}, {Address: "c:1"}}}
 	}))
 	f("10.0.0.2:9092", as(2, func(s *bootstrap.Status) { s.Cluster = "x" }))
@@ -56,7 +56,7 @@ func TestRequestEncoding(t *testing.T) {
 	}
 	for _, bad := range []string{"", "{}", "founding {}", "founding", `founding {"life":1}`} {
 		if _, err := bootstrap.DecodeRequest([]byte(bad)); err == nil {
-			t.Errorf("%q is understood", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 }

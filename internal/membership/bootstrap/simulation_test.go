@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-var simulationSeeds = flag.Int("world.seeds", 300, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var simulationSeeds = flag.Int("world.seeds", 300, "seeds of TestSimulation, times $BARNABAS_WORLDS")
 
 // simulation is a set of nodes on a network that loses and delays messages, with disks that get replaced.
 type simulation struct {
@@ -50,7 +50,7 @@ type message struct {
 	status      bootstrap.Status
 }
 
-var errLost = errors.New("no answer")
+var errLost = errors.New("no response")
 
 func newSimulation(seed uint64, voters, size int, wipes bool) *simulation {
 	w := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), faulty: true, wipes: wipes, voted: map[string]bool{}}
@@ -184,7 +184,7 @@ func (w *simulation) bootstrapCluster(n *node) error {
 	p := n.disk
 	me := p.Members[p.Self].Directory
 	if w.voted[me] {
-		return fmt.Errorf("%s founds %s anew with the id of a disk that may have voted", n.address, p.Cluster)
+		return fmt.Errorf("%s bootstraps %s again with the id of a disk that may have voted", n.address, p.Cluster)
 	}
 	for _, o := range w.nodes {
 		if o.bootstrapped && o.cluster == p.Cluster {
@@ -272,13 +272,13 @@ func TestSimulation(t *testing.T) {
 		w := newSimulation(seed, voters, size, seed%2 == 0 && size == voters)
 		for range 100 + w.rng.IntN(600) {
 			if err := w.step(voters); err != nil {
-				t.Fatalf("world %d, moment %d: %v", seed, w.now, err)
+				t.Fatalf("seed %d, tick %d: %v", seed, w.now, err)
 			}
 		}
 		w.faulty = false
 		for until := w.now + 800; w.now < until && !w.settled(); {
 			if err := w.step(voters); err != nil {
-				t.Fatalf("world %d, moment %d: %v", seed, w.now, err)
+				t.Fatalf("seed %d, tick %d: %v", seed, w.now, err)
 			}
 		}
 		switch {
@@ -294,10 +294,10 @@ func TestSimulation(t *testing.T) {
 					t.Log(n.address, n.cluster, n.bootstrapped)
 				}
 			}
-			t.Fatalf("world %d: no cluster after all faults", seed)
+			t.Fatalf("seed %d: no cluster after all faults", seed)
 		}
 	}
 	if n := seeds.Count(*simulationSeeds); abandoned > n/20+1 {
-		t.Errorf("%d of %d clusters had lost most disks: too many to learn from", abandoned, n)
+		t.Errorf("%d of %d clusters lost a majority of their disks, which is too many for a meaningful test", abandoned, n)
 	}
 }

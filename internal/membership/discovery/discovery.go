@@ -53,7 +53,7 @@ type Finder struct {
 // lookupResult is the result of a lookup.
 type lookupResult struct {
 	addresses []string
-	err       error // Errors for the places that did not resolve.
+	err       error // Errors for the seeds that did not resolve.
 	at        time.Time
 }
 
@@ -89,7 +89,7 @@ func (f *Finder) withHints(all []string) []string {
 	return all
 }
 
-// Lookup returns all current addresses as HOST:PORT, and an error for the places that did not resolve.
+// Lookup returns all current addresses as HOST:PORT, and an error for the seeds that did not resolve.
 func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	last := f.last.Load()
 	if !last.at.IsZero() && time.Since(last.at) < minLookupInterval {
@@ -158,7 +158,7 @@ func (f *Finder) resolveHost(ctx context.Context, host, port string) ([]string, 
 func lookupError(name string, err error) error {
 	var e *net.DNSError
 	if errors.As(err, &e) && e.IsNotFound {
-		return fmt.Errorf("DNS does not know %s yet", name)
+		return fmt.Errorf("%s is not in DNS yet", name)
 	}
 	return fmt.Errorf("DNS: %w", err)
 }

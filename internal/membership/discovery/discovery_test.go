@@ -63,9 +63,9 @@ func TestSeedsResolveToAllAddresses(t *testing.T) {
 	}
 	f("10.0.0.5:9092 [::1]:9092", "", "10.0.0.5:9092", "[::1]:9092", "10.0.0.5:9092")
 	f("10.0.0.1:9092 10.0.0.2:9092 [fd00::3]:9092", "", "kafka-headless:9092")
-	f("10.0.0.7:9093 10.0.0.8:9094", "DNS does not know c.example.com yet", "srv:_barnabas._tcp.example.com")
-	f("10.0.0.7:1", "DNS does not know nowhere yet", "nowhere:1", "a.example.com:1")
-	f("", "DNS does not know _x._tcp.example.com yet", "srv:_x._tcp.example.com")
+	f("10.0.0.7:9093 10.0.0.8:9094", "c.example.com is not in DNS yet", "srv:_barnabas._tcp.example.com")
+	f("10.0.0.7:1", "nowhere is not in DNS yet", "nowhere:1", "a.example.com:1")
+	f("", "_x._tcp.example.com is not in DNS yet", "srv:_x._tcp.example.com")
 }
 
 // Names are resolved again, but at most once a second.
@@ -93,7 +93,7 @@ func TestLookupsAreRateLimited(t *testing.T) {
 		time.Sleep(time.Second)
 		known("10.0.0.2:9092")
 		if z.lookups != 3 {
-			t.Errorf("DNS was asked %d times, want 3", z.lookups)
+			t.Errorf("DNS was queried %d times, want 3", z.lookups)
 		}
 		cancel()
 	})

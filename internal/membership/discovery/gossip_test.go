@@ -132,13 +132,13 @@ func TestGossipSpreadsAddresses(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 			}
-			t.Errorf("%s: hears of %q, want %q", cluster, g.Addresses(cluster), want)
+			t.Errorf("%s: sees %q, want %q", cluster, g.Addresses(cluster), want)
 		}
 		awaitAddresses(one, "x", "10.0.0.2:9092")
 		awaitAddresses(two, "x", "10.0.0.1:9092")
 		awaitAddresses(three, "", "10.0.0.1:9092", "10.0.0.2:9092")
 		if got := wrongKey.Addresses("x"); len(got) > 0 {
-			t.Errorf("who has another key hears of %q", got)
+			t.Errorf("a node with another key sees %q", got)
 		}
 		if err := three.Announce(at("10.0.0.3:9092", 3, "y")); err != nil {
 			t.Error(err)
@@ -162,6 +162,6 @@ func TestGossipSpreadsAddresses(t *testing.T) {
 func TestOversizedTagsAreRejected(t *testing.T) {
 	_, err := discovery.NewGossip(discovery.GossipOptions{Listen: "127.0.0.1:1", Tags: discovery.Tags{Address: fmt.Sprintf("%500d:1", 1)}})
 	if err == nil {
-		t.Error("500 bytes of address are taken")
+		t.Error("an address of 500 bytes was accepted")
 	}
 }

@@ -19,12 +19,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Errors of Ask, besides those of package conn.
+// Errors of Send, besides those of package conn.
 var (
 	// ErrBackoff means that the request was not sent because the peer failed recently.
-	ErrBackoff = errors.New("peers: no answer from there lately")
+	ErrBackoff = errors.New("peers: backing off after a failure")
 	// ErrPeerMoved means that Forget was called while the request was in flight.
-	ErrPeerMoved = errors.New("peers: the node is not there any more")
+	ErrPeerMoved = errors.New("peers: the node has moved or restarted")
 	// ErrClosed says that Close was called.
 	ErrClosed = errors.New("peers: closed")
 )
@@ -40,7 +40,7 @@ type Options struct {
 	SASL func(address string) sasl.Mechanism
 	// ConnectTimeout limits dialing and the initial handshake; 0 means 10 s.
 	ConnectTimeout time.Duration
-	// RequestTimeout limits the total duration of Ask; 0 means 30 s, as in Kafka. A timeout counts as a peer
+	// RequestTimeout limits the total duration of Send; 0 means 30 s, as in Kafka. A timeout counts as a peer
 	// failure, so no request may ask the peer to wait longer.
 	RequestTimeout time.Duration
 	// Backoff is the initial backoff for a failed address and MaxBackoff its limit. 0 means 50 ms and 1 s
@@ -172,7 +172,7 @@ func As[A wire.Response](a wire.Response, err error) (resp A, _ error) {
 	}
 	resp, ok := a.(A)
 	if !ok {
-		err = fmt.Errorf("peers: answered with %T", a)
+		err = fmt.Errorf("peers: unexpected response type %T", a)
 	}
 	return resp, err
 }

@@ -120,7 +120,7 @@ func withPeers(t *testing.T, do func(*testing.T, *network, *peers.Peers)) {
 		p.Close()
 		n.all.Wait()
 		if _, err := p.Send(t.Context(), "a", wire.NewBrokerHeartbeatRequest()); !errors.Is(err, peers.ErrClosed) {
-			t.Errorf("asked after Close: %v", err)
+			t.Errorf("Send after Close: %v", err)
 		}
 	})
 }
@@ -162,7 +162,7 @@ func TestRedialKeepsRequestsInFlight(t *testing.T) {
 			t.Errorf("%v after %d calls", err, n.dialled("a"))
 		}
 		if synctest.Wait(); len(old) > 0 {
-			t.Fatal("a request under way was ended:", <-old)
+			t.Fatal("a request in flight was failed:", <-old)
 		}
 		p.Forget("a")
 		if err := <-old; !errors.Is(err, peers.ErrPeerMoved) {
@@ -181,7 +181,7 @@ func TestFailedAddressBacksOff(t *testing.T) {
 			}
 			time.Sleep(wait - 1)
 			if err := sendHeartbeat(t, p, "a"); !errors.Is(err, peers.ErrBackoff) {
-				t.Fatalf("attempt %d, asked too early: %v", i, err)
+				t.Fatalf("attempt %d, during the backoff: %v", i, err)
 			}
 			time.Sleep(time.Nanosecond)
 			wait = min(2*wait, time.Second)
@@ -209,19 +209,19 @@ func TestOnlyOneRequestProbes(t *testing.T) {
 				n.setState("a", s)
 				n.setState("b", responding)
 				if err := sendHeartbeat(t, p, "a"); err == nil {
-					t.Fatal("answered")
+					t.Fatal("the request succeeded")
 				}
 				time.Sleep(time.Second)
 				var one sync.WaitGroup
 				one.Go(func() {
 					if err := sendHeartbeat(t, p, "a"); err == nil || errors.Is(err, peers.ErrBackoff) {
-						t.Errorf("the one who looks: %v", err)
+						t.Errorf("the probing request: %v", err)
 					}
 				})
 				synctest.Wait()
 				began := time.Now()
 				if err := sendHeartbeat(t, p, "a"); !errors.Is(err, peers.ErrBackoff) {
-					t.Errorf("another: %v", err)
+					t.Errorf("another request: %v", err)
 				}
 				if err := sendHeartbeat(t, p, "b"); err != nil {
 					t.Error(err)
@@ -239,7 +239,7 @@ func TestOnlyOneRequestProbes(t *testing.T) {
 func TestCancellationIsNotAPeerFailure(t *testing.T) {
 	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
 		if err := sendHeartbeat(t, p, "a"); err == nil {
-			t.Fatal("answered")
+			t.Fatal("the request succeeded")
 		}
 		time.Sleep(time.Second)
 		n.setState("a", unreachable)
@@ -285,7 +285,7 @@ func TestWaitingFetchDelaysNoOtherRequest(t *testing.T) {
 		}
 		fetch.Wait()
 		if took := time.Since(began); took != 30*time.Second {
-			t.Errorf("a fetch was given up after %v", took)
+			t.Errorf("a fetch timed out after %v", took)
 		}
 	})
 }

@@ -37,7 +37,7 @@ type authority struct {
 // newAuthority derives the CA from the cluster key, identically on every node.
 func newAuthority(key []byte, now func() time.Time) (*authority, error) {
 	if len(key) != KeyBytes {
-		return nil, fmt.Errorf("a key of %d bytes, not %d", len(key), KeyBytes)
+		return nil, fmt.Errorf("the key has %d bytes, want %d", len(key), KeyBytes)
 	}
 	a := &authority{key: ed25519.NewKeyFromSeed(key), roots: x509.NewCertPool(), now: now}
 	a.root = &x509.Certificate{
@@ -103,9 +103,9 @@ func (a *authority) handshake(ctx context.Context, c net.Conn) (net.Conn, error)
 	c.Close()
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return nil, errors.New("trust: the node there has another cluster.key than this one")
+		return nil, errors.New("cluster TLS: the other node has another cluster.key")
 	case errors.As(err, new(x509.CertificateInvalidError)):
-		return nil, fmt.Errorf("trust: the clock of the node there, or of this one, is weeks off: %w", err)
+		return nil, fmt.Errorf("cluster TLS: the clocks of the two nodes are weeks apart: %w", err)
 	}
-	return nil, fmt.Errorf("trust: no TLS with the node there, which lacks the cluster.key, or has another listener for nodes: %w", err)
+	return nil, fmt.Errorf("cluster TLS: handshake failed; the other node lacks cluster.key or uses a different inter-broker listener: %w", err)
 }

@@ -83,7 +83,7 @@ func TestOnlyNodesWithTheKeyConnect(t *testing.T) {
 		c, presented := accept(b)
 		_ = tls.Client(c, unverified).Handshake() // In TLS 1.3, the client learns of a rejection only later.
 		if <-presented != nil {
-			t.Error("a client without the key is let in")
+			t.Error("a client without the key was accepted")
 		}
 		c.Close()
 	}
@@ -155,11 +155,11 @@ func TestInvalidKeyTransferIsRejected(t *testing.T) {
 	}
 	k := open(t, Options{})
 	f(senderTo(k).SendKey(0, keyOf(1)), "epoch 1, not 0")
-	f(senderTo(k).SendKey(1, []byte("short")), "cannot open")
+	f(senderTo(k).SendKey(1, []byte("short")), "cannot decrypt")
 	var replayed []byte
 	must(t, Sender(func(q []byte) ([]byte, error) { replayed = q; return k.Handle(q, 1), nil }).SendKey(1, keyOf(1)), senderTo(k).SendKey(1, keyOf(2)))
 	_, err := k.handle(replayed, 1)
-	f(err, "cannot open")
+	f(err, "cannot decrypt")
 	must(t, k.Apply(DialTLS, 1))
 	f(senderTo(k).SendKey(1, keyOf(3)), "in use")
 	f(senderTo(open(t, Options{Key: keyOf(1)})).SendKey(1, keyOf(2)), "another cluster.key")
@@ -192,7 +192,7 @@ func FuzzHandle(f *testing.F) {
 	k := open(f, Options{})
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		if k.Handle(payload, 1); k.mu.stored.Key != nil {
-			t.Error("a key was taken that nobody sealed")
+			t.Error("a key was stored that was not encrypted for this node")
 		}
 	})
 }

@@ -37,15 +37,15 @@ func Read(fsys vfs.FS, dir string) (Stored, error) {
 		return Stored{}, nil
 	}
 	if err != nil {
-		return Stored{}, fmt.Errorf("trust: %w", err)
+		return Stored{}, fmt.Errorf("cluster TLS: %w", err)
 	}
 	var v versioned
 	err = json.Unmarshal(b, &v) // Never report this error: it may quote the key.
 	switch {
 	case v.Version > fileVersion:
-		return Stored{}, fmt.Errorf("trust: %s is of version %d: install a newer release", path, v.Version)
+		return Stored{}, fmt.Errorf("cluster TLS: %s has version %d: install a newer release", path, v.Version)
 	case err != nil || v.Version != fileVersion || !v.isValid():
-		return Stored{}, fmt.Errorf("trust: %s is damaged: copy that of another node", path)
+		return Stored{}, fmt.Errorf("cluster TLS: %s is damaged: copy it from another node", path)
 	}
 	return v.Stored, nil
 }

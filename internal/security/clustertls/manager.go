@@ -46,9 +46,9 @@ func (s Step) String() string {
 }
 
 // ErrNoKey means that the cluster's step requires a key that this node lacks.
-var ErrNoKey = errors.New("trust: the cluster is secured, and this node lacks its key: set cluster.key to what barnabas cluster key prints on another node")
+var ErrNoKey = errors.New("cluster TLS: the cluster is secured, and this node lacks its key: set cluster.key to what barnabas cluster key prints on another node")
 
-// Options configure a Keeper.
+// Options configure a Manager.
 type Options struct {
 	FS  vfs.FS
 	Dir string // The metadata log's directory. It must exist before the first write.
@@ -85,7 +85,7 @@ func Open(o Options) (*Manager, error) {
 		return nil, err
 	}
 	if s := k.mu.stored; o.Key != nil && s.Step >= DialTLS && !sameKey(o.Key, s.Key) {
-		return nil, fmt.Errorf("trust: cluster.key is not the key of this node's cluster: leave it out, or delete %s if all nodes are to have the new one", filepath.Join(o.Dir, keyFile))
+		return nil, fmt.Errorf("cluster TLS: cluster.key is not the key of this node's cluster: remove the setting, or delete %s if you are changing the key on all nodes", filepath.Join(o.Dir, keyFile))
 	}
 	return k, k.activate(k.mu.stored)
 }
@@ -97,7 +97,7 @@ func (k *Manager) activate(s Stored) (err error) {
 	next := &activeState{step: s.Step}
 	if s.Step > Plain && s.Key != nil {
 		if next.authority, err = newAuthority(s.Key, k.opts.Now); err != nil {
-			return fmt.Errorf("trust: %w", err)
+			return fmt.Errorf("cluster TLS: %w", err)
 		}
 	}
 	if was := k.current.Swap(next); was != nil && was.step != next.step {
@@ -111,7 +111,7 @@ func (k *Manager) storeLocked(s Stored) error {
 		return nil
 	}
 	if err := s.write(k.opts.FS, k.opts.Dir); err != nil {
-		return fmt.Errorf("trust: %w", err)
+		return fmt.Errorf("cluster TLS: %w", err)
 	}
 	k.mu.stored = s
 	return k.activate(s)
@@ -152,7 +152,7 @@ func (k *Manager) NewKey() []byte {
 	return key
 }
 
-// Step returns the step in effect on this node. A nil Keeper is at Plain.
+// Step returns the step in effect on this node. A nil Manager is at Plain.
 func (k *Manager) Step() Step {
 	if k == nil {
 		return Plain
@@ -176,7 +176,7 @@ func (k *Manager) WrapClient(ctx context.Context, c net.Conn) (net.Conn, error) 
 	return c, nil
 }
 
-// IsNodeCertificate reports whether a certificate that passed an Accepting handshake still authenticates a node. A connection
+// IsNodeCertificate reports whether a certificate that passed a handshake with ServerConfig still authenticates a node. A connection
 // may outlive the key.
 func (k *Manager) IsNodeCertificate(c *x509.Certificate) bool {
 	if c == nil {

@@ -38,7 +38,7 @@ type Status struct {
 // IsRequest reports whether an envelope holds a request of this package.
 func IsRequest(b []byte) bool { return bytes.HasPrefix(b, []byte(prefix)) }
 
-// Sender sends a request to one node and returns the result of its [Keeper.Answer].
+// Sender sends a request to one node and returns the result of its [Manager.Handle].
 type Sender func(payload []byte) (response []byte, err error)
 
 // Status requests the node's status.
@@ -95,7 +95,7 @@ func (k *Manager) handle(text []byte, epoch model.Epoch) (s Status, err error) {
 		return s, err
 	}
 	if q.Epoch != epoch {
-		return s, fmt.Errorf("its controller is that of epoch %d, not %d", epoch, q.Epoch)
+		return s, fmt.Errorf("it follows the controller of epoch %d, not %d", epoch, q.Epoch)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -112,12 +112,12 @@ func (k *Manager) handle(text []byte, epoch model.Epoch) (s Status, err error) {
 
 func (k *Manager) storeSealedKeyLocked(sealed []byte) error {
 	if k.mu.opener == nil {
-		return errors.New("it has started anew")
+		return errors.New("it has restarted")
 	}
 	key, err := hpke.Open(k.mu.opener, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(Feature), sealed)
 	switch {
 	case err != nil || len(key) != KeyBytes:
-		return errors.New("it cannot open the key")
+		return errors.New("it cannot decrypt the key")
 	case k.opts.Key != nil && !sameKey(key, k.opts.Key):
 		return errors.New("its configuration has another cluster.key")
 	case k.mu.stored.Step >= DialTLS:

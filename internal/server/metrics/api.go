@@ -9,31 +9,31 @@ import (
 func apiMetrics() []metric {
 	labels := []string{"api"}
 	return []metric{
-		{"api_requests_total", counter, "Requests by API. A jump tells which kind of client came, or went astray.", labels},
-		{"api_request_seconds", secondsHistogram, "Time from reading a request to its answer, waits included. When Produce is slow look at replicas_flush_seconds; Fetch waits for records by design.", labels},
-		{"api_request_work_seconds", secondsHistogram, "Of that, the time without waiting. When it rises with the load the node is busy: add cores, or spread partitions.", labels},
-		{"api_request_wait_seconds", secondsHistogram, "Of that, the wait for a sync, for more records or for a timeout, of those that had to wait. Long for Produce: the disk is slow.", labels},
-		{"api_request_bytes_total", counter, "Bytes of requests. Divided by api_requests_total, the size of one; when it grows, look what its clients have begun to send.", labels},
-		{"api_answer_bytes_total", counter, "Bytes of responses. Divided by api_requests_total, the size of one; large ones of Metadata: let clients ask for single topics.", labels},
+		{"api_requests_total", counter, "Requests by API. A sudden rise shows which kind of client is new or misbehaving.", labels},
+		{"api_request_seconds", secondsHistogram, "Total time from reading a request to its response. If Produce is slow, check replicas_flush_seconds; Fetch waits for records by design.", labels},
+		{"api_request_work_seconds", secondsHistogram, "Time spent processing a request, without waits. If it rises with the load, add CPU cores or move partitions to other brokers.", labels},
+		{"api_request_wait_seconds", secondsHistogram, "Time that delayed requests waited for a sync, more records or a timeout. If it is high for Produce, the disk is slow.", labels},
+		{"api_request_bytes_total", counter, "Bytes of requests. Divide by api_requests_total for the mean request size.", labels},
+		{"api_answer_bytes_total", counter, "Bytes of responses. Divide by api_requests_total for the mean size; if Metadata responses are large, have clients request only their own topics.", labels},
 		{"api_parked_answers", gauge, "Requests waiting for a response: long polls, and writes waiting for a sync. If many are Produce requests, the disk is slow.", labels},
 		{"api_errors_total", counter, "Error responses, by API and Kafka error name. Check the clients' logs; UNKNOWN_SERVER_ERROR is a bug in Barnabas.", []string{"api", "code"}},
-		{"api_malformed_requests_total", counter, "Requests that could not be understood and closed their connection. The log says who sends them.", nil},
-		{"api_produced_bytes_total", counter, "Bytes of record batches appended for clients. Compare with what the disks can write, and with retention: it is what fills them.", nil},
-		{"api_produced_records_total", counter, "Records appended for clients. If 0 although producers run: look at api_produce_errors_total, and at their logs.", nil},
-		{"api_produced_batches_total", counter, "Batches appended for clients. Few records in each: raise linger.ms and batch.size of the producers.", nil},
-		{"api_produce_errors_total", counter, "Partitions of Produce requests answered with an error. If it rises: api_errors_total has the codes.", nil},
+		{"api_malformed_requests_total", counter, "Requests that could not be decoded, after which the connection was closed. The log names the client.", nil},
+		{"api_produced_bytes_total", counter, "Bytes of record batches that producers appended. Compare the rate with disk throughput, and multiply it by the retention time to estimate disk use.", nil},
+		{"api_produced_records_total", counter, "Records that producers appended. If it does not rise although producers run, check api_produce_errors_total and the producers' logs.", nil},
+		{"api_produced_batches_total", counter, "Batches that producers appended. If they hold few records each, raise linger.ms and batch.size on the producers.", nil},
+		{"api_produce_errors_total", counter, "Partitions in Produce responses that had an error. If it rises, api_errors_total has the error codes.", nil},
 		{"api_fetched_bytes_total", counter, "Bytes of record batches sent to consumers and to followers. If it is far more than replication and the known consumers explain, find the client that keeps re-reading topics.", nil},
-		{"api_fetch_errors_total", counter, "Partitions of Fetch requests answered with an error. If it rises: api_errors_total has the codes.", nil},
-		{"api_fetch_sessions", gauge, "Fetch sessions cached. At max.incremental.fetch.session.cache.slots readers send longer requests: raise it.", nil},
+		{"api_fetch_errors_total", counter, "Partitions in Fetch responses that had an error. If it rises, api_errors_total has the error codes.", nil},
+		{"api_fetch_sessions", gauge, "Cached incremental fetch sessions. At max.incremental.fetch.session.cache.slots, further clients send full fetch requests: raise the limit.", nil},
 		{"coordinator_memory_bytes", gauge, "Approximate memory used by groups, committed offsets and transactional ids. New ones are rejected at 80 percent of the " +
 			"limit: delete unused groups (barnabas group list), find the client that keeps creating them, or raise " +
 			"coordinator.memory.max.bytes.", nil},
 		{"coordinator_memory_limit_bytes", gauge, "Memory limit of the coordinators. If coordinator_memory_bytes approaches it, raise coordinator.memory.max.bytes or add memory.", nil},
-		{"coordinator_refusals_total", counter, "Times that a new group, member, offset or transactional id was rejected because the coordinators' memory is full. If not 0: do what coordinator_memory_bytes says.", nil},
-		{"quota_entities", gauge, "Users, clients and addresses that a quota is set for, by the quota's key. More than you know of: barnabas quota list names them.", []string{"key"}},
+		{"coordinator_refusals_total", counter, "New groups, members, offsets or transactional ids that were rejected at the coordinator memory limit. If it rises, see coordinator_memory_bytes.", nil},
+		{"quota_entities", gauge, "Users, client ids and IP addresses that have a quota, by quota key. To see them, run barnabas quota list.", []string{"key"}},
 		{"quota_clients", gauge, "Clients to which a quota applies, by quota key. If 0 although a quota is set, its user or client id is misspelled or unused.", []string{"key"}},
 		{"quota_throttled_answers_total", counter, "Throttled responses, by quota key. If the client is important, raise its quota.", []string{"key"}},
-		{"quota_throttle_seconds_total", counter, "Time that clients were told to wait, all together, by the quota's key. Rising by more than 1 a second: one client or more does nothing but wait; raise its quota, or let it send less.", []string{"key"}},
+		{"quota_throttle_seconds_total", counter, "Total throttle time of all clients, by quota key. A rate above 1 equals at least one client that is always throttled: raise its quota or reduce its traffic.", []string{"key"}},
 	}
 }
 

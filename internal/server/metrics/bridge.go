@@ -6,15 +6,15 @@ import (
 
 func bridgeMetrics() []metric {
 	return []metric{
-		{"bridge_peers", gauge, "Nodes of the Dafka mesh that the broker hears, with dafka.enable. If 0 although there are some: no tower can be reached, or keys differ.", nil},
-		{"bridge_partitions", gauge, "Partitions of Dafka producers that the broker stores, and partitions that it publishes. Near dafka.max.partitions: producers are about to be refused; delete topics, or raise it.", nil},
-		{"bridge_stored_records_total", counter, "Records of Dafka producers that were stored. If it does not rise although they publish: see bridge_peers and bridge_refused_messages_total.", nil},
-		{"bridge_stored_bytes_total", counter, "Bytes of the contents of those records. Compare with retention: it is what fills the disk.", nil},
-		{"bridge_refused_messages_total", counter, "Messages of Dafka producers that get no partition, and records that could not be stored. If it rises: the log says whose, and why.", nil},
-		{"bridge_served_records_total", counter, "Records that were sent to Dafka nodes that missed them. If it stays high: the network loses messages, or consumers are slow.", nil},
-		{"bridge_published_records_total", counter, "Records of topics with dafka.publish that were published. If it does not rise although they are produced: see bridge_peers, and the log.", nil},
-		{"bridge_dropped_messages_total", counter, "Messages that did not fit the queue of a Dafka node that reads slowly. It asks for the records again: constantly many, make it faster.", nil},
-		{"bridge_malformed_messages_total", counter, "Messages from the Dafka mesh that were not understood. If it rises: a node speaks another version, or is hostile.", nil},
+		{"bridge_peers", gauge, "Dafka nodes that the broker is connected to (dafka.enable). If it is 0 although nodes are running, no tower is reachable or the keys differ.", nil},
+		{"bridge_partitions", gauge, "Dafka partitions that the broker stores or publishes. At dafka.max.partitions, new producers are rejected: delete topics or raise the limit.", nil},
+		{"bridge_stored_records_total", counter, "Records stored from Dafka producers. If it does not rise although they publish, check bridge_peers and bridge_refused_messages_total.", nil},
+		{"bridge_stored_bytes_total", counter, "Payload bytes stored from Dafka producers. Multiply the rate by the retention time to estimate disk use.", nil},
+		{"bridge_refused_messages_total", counter, "Messages from Dafka producers that got no partition or could not be stored. If it rises, the log names the producer and the reason.", nil},
+		{"bridge_served_records_total", counter, "Records resent to Dafka nodes that had missed them. If the rate stays high, the network loses messages or consumers are slow.", nil},
+		{"bridge_published_records_total", counter, "Records published to the mesh from topics with dafka.publish. If it does not rise although records are produced, check bridge_peers and the log.", nil},
+		{"bridge_dropped_messages_total", counter, "Messages dropped because the queue to a slow Dafka node was full. The node fetches them again; if this happens constantly, speed that node up.", nil},
+		{"bridge_malformed_messages_total", counter, "Messages from the Dafka mesh that could not be decoded. If it rises, a node uses another protocol version or is hostile.", nil},
 	}
 }
 

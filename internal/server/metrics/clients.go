@@ -7,18 +7,18 @@ import (
 func clientMetrics() []metric {
 	labels := []string{"metric", "software", "version"}
 	return []metric{
-		{"client_pushes_total", counter, "Pushes of client metrics (KIP-714). None although there are subscriptions: the clients have enable.metrics.push=false, or match none.", nil},
-		{"client_push_bytes_total", counter, "Bytes of those pushes. Many: raise interval.ms of the subscriptions, or subscribe to less.", nil},
-		{"client_push_seconds", secondsHistogram, "Time to read a push and add it up. Long: clients push too much at once, so subscribe to less.", nil},
-		{"client_pushes_malformed_total", counter, "Pushes that could not be read. The client library that sends them has a bug.", nil},
-		{"client_throttled_total", counter, "Requests of telemetry that came before the push interval was over. A client that does not wait has a bug.", nil},
-		{"client_unknown_subscription_total", counter, "Pushes for a subscription that has changed: the client requests it again. If it stays high: something changes subscriptions all the time.", nil},
-		{"client_instances", gauge, "Client instances that asked for a subscription lately. If 0 although there are clients: they are older than KIP-714, or have enable.metrics.push=false.", nil},
-		{"client_points_dropped_total", counter, "Data points that found no place, because clients push too many different metrics: subscribe to fewer.", nil},
-		{"client_points_unasked_total", counter, "Data points that no subscription asks for. If it rises: a client library pushes more than it was told to, or a subscription has just changed.", nil},
-		{"client_counts_total", counter, "Counters that clients push, added up over all clients by metric and by their software. The metric says what it is (KIP-714 lists them).", labels},
-		{"client_values", summary, "Values that clients push: their sum and how many. The rate of the sum divided by the rate of the count is the mean over clients and time. Values below 0, by which clients say never, are left out.", labels},
-		{"client_values_max", gauge, "The greatest of these values in the last 5 to 10 minutes. Far above the mean, one client is in trouble: look at its own metrics.", labels},
+		{"client_pushes_total", counter, "Pushes of client metrics (KIP-714). If there are none despite subscriptions, the clients have enable.metrics.push=false or match no subscription.", nil},
+		{"client_push_bytes_total", counter, "Bytes of pushed client metrics. To reduce them, raise interval.ms of the subscriptions or subscribe to fewer metrics.", nil},
+		{"client_push_seconds", secondsHistogram, "Time to decode and aggregate a push. If it is high, subscribe to fewer metrics.", nil},
+		{"client_pushes_malformed_total", counter, "Pushes that could not be decoded. The client library that sends them has a bug.", nil},
+		{"client_throttled_total", counter, "Telemetry requests that arrived before the push interval had elapsed. The client library that sends them has a bug.", nil},
+		{"client_unknown_subscription_total", counter, "Pushes for an outdated subscription, after which the client requests the current one. If it keeps rising, something keeps changing the subscriptions.", nil},
+		{"client_instances", gauge, "Client instances that recently requested their subscriptions. If it is 0 despite active clients, they predate KIP-714 or have enable.metrics.push=false.", nil},
+		{"client_points_dropped_total", counter, "Data points dropped because clients push too many distinct metrics. Subscribe to fewer metrics.", nil},
+		{"client_points_unasked_total", counter, "Data points that match no subscription. If it rises, a client library pushes more than was requested, or a subscription has just changed.", nil},
+		{"client_counts_total", counter, "Counters that clients push, summed over all clients by metric and client software. KIP-714 describes each metric.", labels},
+		{"client_values", summary, "Sum and count of the gauge and histogram values that clients push. Divide the rate of the sum by the rate of the count for the mean over clients and time. Negative values, which clients use for \"never\", are omitted.", labels},
+		{"client_values_max", gauge, "Maximum of client_values in the last 5 to 10 minutes. If it is far above the mean, one client has a problem: check that client's own metrics.", labels},
 	}
 }
 

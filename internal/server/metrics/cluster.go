@@ -9,17 +9,17 @@ import (
 
 func clusterMetrics() []metric {
 	return []metric{
-		{"metadata_topics", gauge, "Topics of the cluster. Growing by itself: clients make them by mistake, so set auto.create.topics.enable=false.", nil},
-		{"metadata_partitions", gauge, "Partitions of the cluster. Tens of thousands make starts longer: let topics have fewer.", nil},
+		{"metadata_topics", gauge, "Topics in the cluster. If it grows unexpectedly, clients create topics by mistake: set auto.create.topics.enable=false.", nil},
+		{"metadata_partitions", gauge, "Partitions in the cluster. Tens of thousands slow down startup, so use fewer partitions per topic.", nil},
 		{"metadata_brokers", gauge, "Registered brokers, by state. Restart or unregister a fenced broker.", []string{"state"}},
-		{"metadata_offset", gauge, "End of the metadata log. It grows with every change of topics and configurations: when it never rests, find out who changes them.", nil},
+		{"metadata_offset", gauge, "Log end offset of the metadata log, which grows with every change of topics or configs. If it never stops growing, find the client that makes the changes.", nil},
 		{"metadata_epoch", gauge, "Leader epoch of the metadata log. It rises with every controller election, and with every start of a single node. If it keeps rising, look in the logs for restarts and network trouble.", nil},
 		{"metadata_controller", gauge, "1 on the active controller and 0 on all other nodes. If the sum over a cluster is not 1, check that a majority of voters is up and connected.", []string{"cluster"}},
-		{"metadata_leaders", gauge, "Partitions that this node leads. 0 in a cluster that works: it is fenced, or has just started.", nil},
+		{"metadata_leaders", gauge, "Partitions that this node leads. If it is 0 in a healthy cluster, the broker is fenced or has just started.", nil},
 		{"metadata_leaderless_partitions", gauge, "Offline partitions, which have no leader. If not 0, start the brokers that have their replicas.", nil},
 		{"metadata_under_replicated_partitions", gauge, "Under-replicated partitions that this node leads. If it stays above 0, a broker is down or slow.", nil},
-		{"metadata_under_min_isr_partitions", gauge, "Partitions that this node leads with fewer in-sync replicas than min.insync.replicas. If not 0: acks=all is rejected, so bring replicas back.", nil},
-		{"metadata_at_min_isr_partitions", gauge, "Partitions that this node leads with just min.insync.replicas in sync, and more replicas. One more failure stops acks=all.", nil},
+		{"metadata_under_min_isr_partitions", gauge, "Partitions that this node leads whose ISR is smaller than min.insync.replicas. They reject acks=all: bring the missing replicas back.", nil},
+		{"metadata_at_min_isr_partitions", gauge, "Partitions that this node leads whose ISR has shrunk to exactly min.insync.replicas. After one more failure they reject acks=all.", nil},
 		{"metadata_chain_partitions", gauge, "Partitions replicated in chains (replication.mode=chain) in which this node is in sync, by its role: solo, head, middle or " +
 			"tail. If many are solo, their other replicas are down or lagging: check cluster status.", []string{"role"}},
 	}

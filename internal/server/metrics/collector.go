@@ -106,8 +106,8 @@ func (c *scrape) age(since int64) float64 {
 
 func nodeMetrics() []metric {
 	return []metric{
-		{"build_info", gauge, "Always 1; the labels say which version runs. Two versions in one cluster for longer than an upgrade: finish it.", []string{"version", "goversion"}},
-		{"ready", gauge, "1 while the node serves and none of its partitions is offline, as /ready says. 0 for longer than a start: look in the log.", nil},
+		{"build_info", gauge, "Always 1; the labels give the version. If a cluster runs two versions for long, finish the upgrade.", []string{"version", "goversion"}},
+		{"ready", gauge, "1 while the node serves clients and has no offline replicas, as /ready reports. If it stays 0 after startup, check the log.", nil},
 	}
 }
 

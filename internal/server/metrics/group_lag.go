@@ -19,12 +19,9 @@ const MaxLagSeries = 1000
 func groupMetrics() []metric {
 	labels := []string{"group", "topic"}
 	return []metric{
-		{"group_lag_records", gauge, "Consumer lag: records of a topic between the offsets that a group committed and the high watermarks, over all partitions " +
-			"whose leader responds. The group's coordinator reports it. If it grows: add consumers, or find out why they are slow. A " +
-			"group that nobody needs: delete it (barnabas group delete).", labels},
-		{"group_lag_seconds", gauge, "Age of the oldest record of a topic that a consumer group has not read, by the record's timestamp; 0 if it has read all. " +
-			"Growing by 1 a second: the group is stalled, so look whether its consumers run.", labels},
-		{"group_lags_hidden", gauge, "Groups, each with each of its topics, whose lag is not shown: only the 1000 that are furthest behind are. If not 0: delete groups that nobody needs; barnabas group lag --all has them all.", nil},
+		{"group_lag_records", gauge, "Consumer lag in records: the high watermarks minus the group's committed offsets, summed over the topic's partitions whose leader responds. The group's coordinator reports it. If it grows, add consumers or find out why they are slow. Delete an unused group with barnabas group delete.", labels},
+		{"group_lag_seconds", gauge, "Consumer lag in seconds: the age of the oldest unread record by its timestamp, or 0 if there is none. If it grows by 1 each second, the group is stalled: check that its consumers run.", labels},
+		{"group_lags_hidden", gauge, "Pairs of group and topic whose lag is not exported, because only the 1000 with the most lag are. If it is not 0, delete unused groups; barnabas group lag --all lists all of them.", nil},
 	}
 }
 

@@ -3,18 +3,18 @@ package metrics
 func listenerMetrics() []metric {
 	labels := []string{"listener"}
 	return []metric{
-		{"listener_connections", gauge, "Open client connections. Near max.connections, new ones wait: raise it, or find who does not close them.", labels},
-		{"listener_connections_accepted_total", counter, "Connections accepted. A high rate is a client that does not keep its connections: fix that client.", labels},
-		{"listener_connections_refused_total", counter, "Connections closed at once, because of max.connections.per.ip or a quota of their address. Raise the limit if they were welcome.", labels},
-		{"listener_connections_throttled_total", counter, "Of those, the ones that came faster than connection_creation_rate of their address allows. Look who connects.", labels},
-		{"listener_accept_wait_seconds_total", counter, "Time that accepting waited because of max.connections or max.connection.creation.rate. It grows by 1 a second while nobody is let in: raise them.", labels},
-		{"listener_sent_bytes_total", counter, "Bytes sent to clients. Compare with what the network can do.", labels},
-		{"listener_send_seconds", secondsHistogram, "Time to write responses to sockets. When it is long, clients read slowly or the network is full.", labels},
-		{"listener_muted_connections", gauge, "Connections that are not read now because their client is over a quota. If it stays high: the quotas are too low, or the clients too many.", labels},
-		{"listener_mutes_total", counter, "Times a connection was muted because of a quota. If it rises: quota_throttled_answers_total says which quota it is.", labels},
-		{"listener_frame_bytes", gauge, "Bytes of requests in memory. Near the limit reading pauses: raise queued.max.request.bytes or slow the clients.", nil},
-		{"listener_frame_limit_bytes", gauge, "Bytes of requests that may be in memory. listener_frame_bytes near it: raise queued.max.request.bytes, which sets it, or give the machine more memory.", nil},
-		{"listener_frame_wait_seconds", secondsHistogram, "Waits of requests for memory. If not 0: raise queued.max.request.bytes, or give the machine more memory.", nil},
+		{"listener_connections", gauge, "Open client connections. At max.connections, new ones wait: raise the limit, or find the client that leaks connections.", labels},
+		{"listener_connections_accepted_total", counter, "Connections accepted. A high rate means that a client does not reuse its connections.", labels},
+		{"listener_connections_refused_total", counter, "Connections closed at once because of max.connections.per.ip or an IP quota. Raise the limit if the clients are legitimate.", labels},
+		{"listener_connections_throttled_total", counter, "Refused connections that exceeded the connection_creation_rate quota of their IP address. Find the client that reconnects so often.", labels},
+		{"listener_accept_wait_seconds_total", counter, "Time that the acceptor was blocked by max.connections or max.connection.creation.rate. A rate near 1 means that no connection is accepted: raise these limits.", labels},
+		{"listener_sent_bytes_total", counter, "Bytes sent to clients. Compare the rate with the network bandwidth.", labels},
+		{"listener_send_seconds", secondsHistogram, "Time to write a response to the socket. If it is high, clients read slowly or the network is saturated.", labels},
+		{"listener_muted_connections", gauge, "Connections that are muted because their client exceeds a quota. If it stays high, raise the quotas or reduce the load.", labels},
+		{"listener_mutes_total", counter, "Times that a connection was muted because of a quota. If it rises, quota_throttled_answers_total shows which quota.", labels},
+		{"listener_frame_bytes", gauge, "Memory held by requests. At the limit, the broker stops reading from sockets: raise queued.max.request.bytes or throttle the clients.", nil},
+		{"listener_frame_limit_bytes", gauge, "Memory limit for requests. If listener_frame_bytes approaches it, raise queued.max.request.bytes or add memory.", nil},
+		{"listener_frame_wait_seconds", secondsHistogram, "Time that requests waited for memory. If there are any waits, raise queued.max.request.bytes or add memory.", nil},
 	}
 }
 

@@ -97,11 +97,11 @@ func TestMetricNamesAndHelp(t *testing.T) {
 	seen := map[string]bool{}
 	for _, m := range allMetrics() {
 		if seen[m.name] || !unit.MatchString(m.name) {
-			t.Errorf("%s: twice, or no name", m.name)
+			t.Errorf("%s: duplicate or invalid name", m.name)
 		}
 		seen[m.name] = true
 		if !strings.HasSuffix(m.help, ".") || len(m.help) < 15 {
-			t.Errorf("%s: no sentence: %q", m.name, m.help)
+			t.Errorf("%s: the help is not a sentence: %q", m.name, m.help)
 		}
 		// The help says what the metric is, and then what to do about it.
 		if what := strings.TrimSuffix(m.help, " Shown with metrics.partitions=true."); !strings.Contains(what, ". ") && !strings.Contains(what, ": ") {
@@ -116,27 +116,46 @@ func TestMetricNamesAndHelp(t *testing.T) {
 	}
 }
 
+// metricsIntroduction has ´ for the backticks that a raw string cannot contain.
+const metricsIntroduction = `# Metrics
+
+*This page is generated from the tables in ´internal/server/metrics´. Change them and run ´make golden´.*
+
+Each node serves these routes on ´http.listen´ (default 127.0.0.1:9644):
+
+| Route | Returns |
+|---|---|
+| ´/metrics´ | the metrics below in Prometheus' text format, and the standard ´go_*´ and ´process_*´ metrics |
+| ´/live´ | 200 unless the broker is stalled |
+| ´/ready´ | 200 while the node serves clients and has no offline replicas |
+| ´/cluster´ | the output of ´barnabas cluster status --json´ |
+
+[dashboard.json](../../deploy/dashboard.json) is a Grafana dashboard, and [alerts.yml](../../deploy/alerts.yml) has alerting rules for Prometheus.
+
+The number of series is bounded. No label holds a client id, user or IP address, and consumer lag is exported for the 1000 pairs of group and topic with the most lag.
+Per-partition metrics need ´metrics.partitions=true´. Durations are histograms in seconds, with buckets from 50 µs to 30 s.
+
+| Kafka's metric | In Barnabas |
+|---|---|
+| TotalTimeMs | ´api_request_seconds´ |
+| LocalTimeMs | ´api_request_work_seconds´ |
+| RemoteTimeMs | ´api_request_wait_seconds´ |
+| ResponseSendTimeMs | ´listener_send_seconds´ |
+| RequestQueueTimeMs | none, because there is no request queue |
+| PurgatorySize | ´api_parked_answers´ |
+
+## All metrics
+
+| Metric | Type | Labels | Meaning, and what to do |
+|---|---|---|---|
+`
+
 const metricsPage = "../../../docs/operating/metrics.md"
 
 // docs/operating/metrics.md is generated from the metric tables.
 func TestMetricsPage(t *testing.T) {
 	var b strings.Builder
-	b.WriteString(`# Metrics
-
-*Generated from the tables of internal/server/metrics by its test (` + "`go test ./internal/server/metrics -rewrite`" + `): change them, not this page.*
-
-` + "`http.listen`" + ` (127.0.0.1:9644) serves them at ` + "`/metrics`" + ` in Prometheus' text format, beside ` + "`/live`" + ` (the broker is not stalled) and ` + "`/ready`" + ` (it
-serves, and no partition is offline). ` + "`/cluster`" + ` is what ` + "`barnabas cluster status --json`" + ` says. Besides those below there are Go's own (` + "`go_*`" + `) and those of the process (` + "`process_*`" + `). No
-client id, user or address is in a label, and groups are only with their lag, the 1000 that are furthest behind. Series of single partitions are there with
-` + "`metrics.partitions=true`" + `. [dashboard.json](../../deploy/dashboard.json) is a Grafana dashboard, [alerts.yml](../../deploy/alerts.yml) has rules for Prometheus.
-
-Times are histograms in seconds with the bounds 50 µs to 30 s. What Kafka's operators know by other names: request times are
-` + "`api_request_seconds`" + ` (TotalTimeMs), ` + "`api_request_work_seconds`" + ` (LocalTimeMs), ` + "`api_request_wait_seconds`" + ` (RemoteTimeMs) and
-` + "`listener_send_seconds`" + ` (ResponseSendTimeMs); there is no request queue. Purgatory sizes are ` + "`api_parked_answers`" + `.
-
-| Metric | Type | Labels | What it says, and what to do |
-|---|---|---|---|
-`)
+	b.WriteString(strings.ReplaceAll(metricsIntroduction, "´", "`"))
 	for _, m := range allMetrics() {
 		fmt.Fprintf(&b, "| %s%s | %s | %s | %s |\n", metricPrefix, m.name, m.kind, strings.Join(m.labels, ", "), m.help)
 	}
@@ -147,6 +166,6 @@ Times are histograms in seconds with the bounds 50 µs to 30 s. What Kafka's ope
 	}
 	got, err := os.ReadFile(metricsPage)
 	if err != nil || string(got) != b.String() {
-		t.Errorf("docs/operating/metrics.md is not what the tables say: run go test ./internal/server/metrics -rewrite (%v)", err)
+		t.Errorf("docs/operating/metrics.md is out of date: run go test ./internal/server/metrics -rewrite (%v)", err)
 	}
 }

@@ -6,12 +6,12 @@ import (
 
 func scrubMetrics() []metric {
 	return []metric{
-		{"replicas_damaged_partitions", gauge, "Replicas on this node with corrupt or missing records that are not yet repaired. Not 0 for more than a few minutes: no other replica has the records; the log names the offsets and what to do.", nil},
+		{"replicas_damaged_partitions", gauge, "Replicas on this node with corrupt or missing records that are not yet repaired. If it stays above 0 for more than a few minutes, no other replica has the records; the log names the offsets and what to do.", nil},
 		{"replicas_damaged_ranges_found_total", counter, "Damaged offset ranges and indexes that reads or the scrubber have found. If it rises: check the disk, even if every repair succeeds.", nil},
-		{"replicas_repairs_total", counter, "Damaged replicas that became whole again. Not following replicas_damaged_ranges_found_total: see replicas_damaged_partitions.", nil},
-		{"replicas_scrubbed_bytes_total", counter, "Bytes that periodic scrubbing has verified. If it does not rise for longer than log.scrub.interval.ms: log.scrub.bytes.per.second is 0.", nil},
-		{"replicas_scrub_passes_total", counter, "Completed scrub passes over all logs of this node. Rising less often than log.scrub.interval.ms: raise log.scrub.bytes.per.second.", nil},
-		{"replicas_stale_rebuilds_total", counter, "Replicas that were replicated again from the start because they had missed tombstones. Rising without long downtime: raise delete.retention.ms.", nil},
+		{"replicas_repairs_total", counter, "Damaged replicas that were repaired. If it lags behind replicas_damaged_ranges_found_total, check replicas_damaged_partitions.", nil},
+		{"replicas_scrubbed_bytes_total", counter, "Bytes verified by periodic scrubbing. If it does not rise for longer than log.scrub.interval.ms, log.scrub.bytes.per.second is 0.", nil},
+		{"replicas_scrub_passes_total", counter, "Completed scrub passes over all logs of this node. If a pass takes longer than log.scrub.interval.ms, raise log.scrub.bytes.per.second.", nil},
+		{"replicas_stale_rebuilds_total", counter, "Replicas that were rebuilt from the leader because they had missed tombstones. If it rises without long downtime, raise delete.retention.ms.", nil},
 	}
 }
 

@@ -214,7 +214,7 @@ func TestReserveIsSpentAndRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d.ReserveSpent() {
-		t.Fatal("full before anybody needed the reserve")
+		t.Fatal("the reserve is spent before it was needed")
 	}
 	if err := d.WriteCheckpoint(LogStartFile, Offsets{{Topic: "t"}: 1}); err != nil {
 		t.Fatal(err)
@@ -278,7 +278,7 @@ func TestDamagedCheckpoints(t *testing.T) {
 		}
 		defer fs.Remove("/data/" + file)
 		if _, err := d.PeekRecovery(); !errors.Is(err, ErrDamaged) {
-			t.Errorf("%s, known %v: who changes nothing is told %v", file, known, err)
+			t.Errorf("%s, known %v: PeekRecovery returned %v", file, known, err)
 		}
 		r, err := d.TakeRecovery()
 		if want != "" && (err == nil || !strings.Contains(err.Error(), want)) || want == "" && (err != nil || len(r.Damaged) != 1 || r.HasPoints != known) {

@@ -58,7 +58,7 @@ func Open(fs vfs.FS, path string, want Identity, random io.Reader) (*Dir, error)
 		lock.Close()
 		return nil, err
 	}
-	// A full disk has no space for the reserve. Restore retries later.
+	// A full disk has no space for the reserve. RestoreReserve retries later.
 	d.reserve.spent.Store(d.makeReserve() != nil)
 	return d, nil
 }
@@ -296,7 +296,7 @@ func (d *Dir) SyncEntries() error {
 	return nil
 }
 
-// RenameLog durably renames a partition directory to the name that Rename gives it, and returns that name.
+// RenameLog durably renames a partition directory to the name that DirName gives it, and returns that name.
 // RemoveLog may follow at any time.
 func (d *Dir) RenameLog(p model.Partition, kind DirKind, random io.Reader) (name string, err error) {
 	id, err := model.NewUUID(random)

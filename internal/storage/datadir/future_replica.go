@@ -56,7 +56,7 @@ func (d *Dir) PromoteFuture(name string, p model.Partition, from model.UUID) err
 	return d.SyncEntries()
 }
 
-// DemoteToFuture undoes Promote for a future replica that could not replace the current log.
+// DemoteToFuture undoes PromoteFuture for a future replica that could not replace the current log.
 func (d *Dir) DemoteToFuture(p model.Partition, name string) error {
 	if err := d.fs.Rename(d.LogPath(p.String()), d.LogPath(name)); err != nil {
 		return fmt.Errorf("datadir: %w", err)

@@ -40,19 +40,19 @@ func TestPromoteFutureIsDurable(t *testing.T) {
 		return got, moved
 	}
 	if _, is := moved(mem); is {
-		t.Error("a log that is not there has moved")
+		t.Error("a missing log is reported as moved")
 	}
 	ok(d.PromoteFuture(name, p, from))
 	lost := mem.CrashClone(rand.New(rand.NewPCG(1, 1)))
 	if got, is := moved(lost); got != from || !is {
-		t.Error("a power cut took the name, or the note", got, is)
+		t.Error("a crash lost the rename or the barnabas-moved file", got, is)
 	}
 	ok(d.DemoteToFuture(p, name))
 	ok(d.PromoteFuture(name, p, from))
 	ok(d.ClearMovedFrom(p))
 	ok(d.ClearMovedFrom(p))
 	if _, is := moved(mem); is {
-		t.Error("moved for ever")
+		t.Error("the log is still reported as moved")
 	}
 }
 
@@ -106,6 +106,6 @@ func TestCheckDetectsFailedOrReplacedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d.Check() == nil {
-		t.Error("a directory that is gone works")
+		t.Error("Check passed on a removed directory")
 	}
 }

@@ -15,23 +15,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The journal temporarily holds the new batches (gains) of many logs, so that one sync makes them all durable; see
+// The journal temporarily holds the new batches of many logs, so that one sync makes them all durable; see
 // docs/formats/data-directory.md. It alternates between two files: one is written while the logs that the other
 // covers are synced.
 
 const (
 	journalFile    = "barnabas-journal-"
 	journalVersion = 1
-	// frameHeaderBytes is the size of a frame's length and checksum. frameEntriesOffset is where its gains begin, after the version
+	// frameHeaderBytes is the size of a frame's length and checksum. frameEntriesOffset is where its entries begin, after the version
 	// and frame number.
 	frameHeaderBytes, frameEntriesOffset = 8, 17
-	// entryHeaderBytes is the size of the header before a gain's topic name and batches.
+	// entryHeaderBytes is the size of the header before an entry's topic name and batches.
 	entryHeaderBytes = 16 + 4 + 8 + 4 + 2 + 4
 	// MaxJournalBytes limits each of the two files, and hence how much startup reads into memory.
 	MaxJournalBytes = 64 << 20
 )
 
-// Frame is a group of gains that are written together.
+// Frame is a group of entries that are written together.
 type Frame struct{ b []byte }
 
 // Reset empties the frame. It must be called before the first Add.
@@ -40,7 +40,7 @@ func (f *Frame) Reset() { f.b = append(f.b[:0], make([]byte, frameEntriesOffset)
 // Size returns the frame's size in bytes.
 func (f *Frame) Size() int { return len(f.b) }
 
-// Add adds the gain of a sync. It reports false if the gain is unavailable or exceeds maxBytes.
+// Add adds the entry of a sync. It reports false if the entry is unavailable or exceeds maxBytes.
 func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.PendingSync, maxBytes int) bool {
 	at := len(f.b)
 	b := append(append(f.b, make([]byte, entryHeaderBytes)...), p.Topic...)
@@ -158,7 +158,7 @@ type JournalKey struct {
 	TopicID model.TopicID
 }
 
-// ReadJournal returns the gains of each log, the oldest first.
+// ReadJournal returns the entries of each log, the oldest first.
 func (d *Dir) ReadJournal() (map[JournalKey][]commitlog.JournalEntry, error) {
 	var files [2][]byte
 	for i := range files {

@@ -65,11 +65,11 @@ func TestRenameFallsBackToCopy(t *testing.T) {
 					whole++
 				}
 				if l.Kind == Live && len(b) > 0 && (!known || err != nil) {
-					t.Errorf("cut %d: records without a topic id", i)
+					t.Errorf("crash %d: records without a topic id", i)
 				}
 			}
 			if kind == Stray && whole == 0 {
-				t.Errorf("cut %d: the log is nowhere whole", i)
+				t.Errorf("crash %d: no complete copy of the log is left", i)
 			}
 		}
 	}

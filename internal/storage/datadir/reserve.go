@@ -42,8 +42,8 @@ const NoReserveWarning = "this file system cannot reserve space: when it is full
 func (d *Dir) HasReserve() bool { return !d.reserve.none.Load() }
 
 // WithReserve runs an operation that must succeed on a full disk: a metadata or checkpoint write, a truncation or a
-// deletion. If f runs out of space, Spend frees the reserve and calls f again, so f must be safe to repeat. Full
-// then reports true, and record appends must stop so that they do not consume the freed space.
+// deletion. If f runs out of space, WithReserve frees the reserve and calls f again, so f must be safe to repeat.
+// ReserveSpent then reports true, and record appends must stop so that they do not consume the freed space.
 func (d *Dir) WithReserve(f func() error) error {
 	err := f()
 	if !vfs.IsNoSpace(err) {
@@ -64,7 +64,7 @@ func (d *Dir) freeReserve() bool {
 	return !errors.Is(err, fs.ErrNotExist) && err == nil
 }
 
-// ReserveSpent reports whether the reserve has been spent. Appends are rejected until Restore finds space again.
+// ReserveSpent reports whether the reserve has been spent. Appends are rejected until RestoreReserve finds space again.
 func (d *Dir) ReserveSpent() bool { return d.reserve.spent.Load() }
 
 // minFreeBytes is the default maximum batch size in bytes (message.max.bytes).
@@ -80,7 +80,7 @@ func (d *Dir) RejectsAppends() bool {
 	return err == nil && free < minFreeBytes
 }
 
-// LowOnSpace reports whether there is less free space than Restore requires, in which case deletions should not be
+// LowOnSpace reports whether there is less free space than RestoreReserve requires, in which case deletions should not be
 // delayed.
 func (d *Dir) LowOnSpace() bool {
 	free, _, err := d.Free()

@@ -33,8 +33,8 @@ func TestSyncStrategyAdaptsToTheDisk(t *testing.T) {
 	}
 	f("few files", 2, time.Millisecond, time.Microsecond, false)
 	f("many files", 16, 400*time.Microsecond, 1200*time.Microsecond, true)
-	f("gigabytes of others", 16, 400*time.Microsecond, 3*time.Second, false)
-	f("gigabytes of others, and large groups", 200, 400*time.Microsecond, 3*time.Second, false)
+	f("gigabytes of other dirty data", 16, 400*time.Microsecond, 3*time.Second, false)
+	f("gigabytes of other dirty data, and large groups", 200, 400*time.Microsecond, 3*time.Second, false)
 	f("a disk that syncs for free", 16, time.Microsecond, 200*time.Microsecond, false)
 }
 
