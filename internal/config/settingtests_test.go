@@ -68,7 +68,7 @@ func proofs() map[string]string {
 		"broker.TestDirectoryFailureSettings":  "log.dir.failure.timeout.ms",
 		"broker.TestMetadataLogSettings": "metadata.log.segment.ms metadata.log.segment.bytes metadata.log.max.snapshot.interval.ms " +
 			"metadata.log.max.record.bytes.between.snapshots",
-		"replication/replicas.TestFetchSettings": "replica.fetch.min.bytes replica.fetch.max.bytes replica.fetch.response.max.bytes replica.fetch.wait.max.ms " +
+		"replication/fetcher.TestFetchSettings": "replica.fetch.min.bytes replica.fetch.max.bytes replica.fetch.response.max.bytes replica.fetch.wait.max.ms " +
 			"replica.fetch.backoff.ms replica.socket.timeout.ms",
 		"kraft/controller.TestDrainedSetting":     "cluster.drained",
 		"kraft/controller.TestMaintenanceSetting": "cluster.maintenance",

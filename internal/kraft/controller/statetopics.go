@@ -116,3 +116,8 @@ func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *placer) []
 	}
 	return records
 }
+
+// IsInternalTopic reports whether name is one of Kafka's internal topics, which only coordinators write.
+func IsInternalTopic(name string) bool {
+	return name == OffsetsTopic || name == "__transaction_state" || name == "__share_group_state"
+}

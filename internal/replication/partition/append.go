@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"syscall"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -198,19 +197,13 @@ func (p *Partition) appendFailedLocked(err error, w *wakeList) error {
 		return err
 	case errors.Is(err, commitlog.ErrTooLarge):
 		return ErrTooLargeForSegment
-	case p.Log().Err() == nil && shortage(err):
+	case p.Log().Err() == nil && vfs.IsOutOfResources(err):
 		return offlineError(err)
 	}
 	return p.failLocked(err, w)
 }
 
 func offlineError(err error) error { return fmt.Errorf("%w: %w", ErrOffline, err) }
-
-// shortage reports whether err means that the process is out of file descriptors or memory. Such errors do not
-// indicate a disk failure.
-func shortage(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
-}
 
 // highWatermarkRoseLocked notifies waiters that the high watermark has risen. It may land inside the data of one append, so
 // at least one byte is reported, which wakes fetches that accept any amount.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -210,7 +211,7 @@ func (p *Partition) readFailed(err error) error {
 		return ErrNotLeader
 	case errors.Is(err, commitlog.ErrDamaged): // The log stays online, so that it can be repaired.
 		return err
-	case shortage(err):
+	case vfs.IsOutOfResources(err):
 		return offlineError(err)
 	}
 	p.Fail(err)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -126,7 +126,7 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 		yielder.begin()
 		if !c.cleanOne(ctx, tools) {
 			m.Release()
-			pause(ctx, cfg.Backoff)
+			backoff.Sleep(ctx, cfg.Backoff)
 		}
 	}
 }
@@ -316,12 +316,7 @@ func isInterruption(err error) bool {
 
 // isShortage reports whether err is a transient lack of disk space, file descriptors or memory.
 func isShortage(err error) bool {
-	for _, of := range []error{commitlog.ErrNoSpace, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
-		if errors.Is(err, of) {
-			return true
-		}
-	}
-	return vfs.IsNoSpace(err)
+	return errors.Is(err, commitlog.ErrNoSpace) || vfs.IsNoSpace(err) || vfs.IsOutOfResources(err)
 }
 
 // compactionFreeBytes is the disk space that compaction leaves free for other writers.

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -79,6 +80,11 @@ type fetchSession struct {
 	highWatermarks map[partitionID]model.Offset // The last high watermark sent.
 }
 
+type partitionID struct {
+	topic model.TopicID
+	index int32
+}
+
 var errNetwork = errors.New("network")
 
 // controllerID is the controller's node ID.
@@ -121,7 +127,7 @@ func (c *testCluster) config(id model.NodeID) *config.Broker {
 // expire fences nodes whose heartbeats have stopped.
 func (c *testCluster) expire(ctx context.Context) {
 	for ctx.Err() == nil {
-		pause(ctx, 500*time.Millisecond)
+		backoff.Sleep(ctx, 500*time.Millisecond)
 		c.mu.Lock()
 		c.applyLocked(c.mu.live.Expire(c.mu.tracker.Image(), time.Now())...)
 		c.mu.Unlock()
@@ -221,13 +227,13 @@ func (c *testCluster) publish(ctx context.Context, x *testNode) {
 			return
 		case p := <-x.images:
 			for c.networkError(controllerID, x.id) != nil && ctx.Err() == nil {
-				pause(ctx, 100*time.Millisecond)
+				backoff.Sleep(ctx, 100*time.Millisecond)
 			}
 			if ctx.Err() != nil {
 				return
 			}
 			if n%7 == 0 && c.batchImages.Load() {
-				pause(ctx, time.Duration(n%5)*700*time.Millisecond)
+				backoff.Sleep(ctx, time.Duration(n%5)*700*time.Millisecond)
 				from := p.delta.From
 				for more := len(x.images); more > 0; more-- {
 					p = <-x.images
@@ -248,7 +254,7 @@ func (c *testCluster) sendHeartbeats(ctx context.Context, x *testNode) {
 		if x.alive.Load() {
 			_, _ = c.callController(x, q)
 		}
-		pause(ctx, time.Second)
+		backoff.Sleep(ctx, time.Second)
 	}
 }
 

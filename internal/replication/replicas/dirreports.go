@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -59,7 +60,7 @@ func (r *Replicas) reportFailedDirs(ctx context.Context) {
 	defer cancel()
 	err := r.sendOfflineDirs(late, failed)
 	for err != nil && late.Err() == nil { // There may be another controller soon.
-		pause(late, reportBackoff)
+		backoff.Sleep(late, reportBackoff)
 		err = r.sendOfflineDirs(late, failed)
 	}
 	switch {

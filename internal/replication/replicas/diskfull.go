@@ -40,7 +40,7 @@ func (d *disk) retryPartitions() error {
 	r := d.owner
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	defer r.applyFetcherChanges()
+	defer r.fetchers.Apply()
 	d.mu.Lock()
 	retryable := d.mu.retryable
 	d.mu.retryable = map[model.Partition]bool{}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -206,7 +207,7 @@ func (r *Replicas) awaitFinished(ctx context.Context, m *move, x *replica) error
 				return err
 			}
 		}
-		pause(ctx, syncWaitInterval)
+		backoff.Sleep(ctx, syncWaitInterval)
 	}
 }
 
@@ -356,7 +357,7 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 				logged = true
 				r.opts.Log.Warn("log directory move is waiting for disk space", "topic", m.p.Topic, "partition", m.p.Index, "dir", m.to.dir.Path())
 			}
-			pause(ctx, moveRetry)
+			backoff.Sleep(ctx, moveRetry)
 			continue
 		}
 		n, err := f.Copy(piece)
@@ -364,7 +365,7 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 		m.end.Store(int64(f.End()))
 		switch {
 		case vfs.IsNoSpace(err):
-			pause(ctx, moveRetry)
+			backoff.Sleep(ctx, moveRetry)
 			continue
 		case err != nil:
 			return err
@@ -402,7 +403,7 @@ func (r *Replicas) throttleMove(ctx context.Context, m *move, bytes int) {
 	wait := r.moves.limiter.reserve(bytes)
 	for wait > 0 && ctx.Err() == nil && !m.cancelled.Load() && rate == r.moveRate() {
 		step := min(wait, moveRetry)
-		pause(ctx, step)
+		backoff.Sleep(ctx, step)
 		wait -= step
 	}
 }
@@ -494,7 +495,7 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 			return err
 		}
 		if r.reportDirAssignments(ctx); r.assignedDirOf(m.p) != m.to.id() {
-			pause(ctx, moveRetry)
+			backoff.Sleep(ctx, moveRetry)
 		}
 	}
 	r.changing.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 )
 
@@ -51,7 +52,7 @@ func (m *producerYielder) yield(ctx context.Context, bytes int, ended time.Time)
 	isBehind := m.moved < compactionLeadRatio*(m.appended()-m.before)
 	rest := time.Until(ended.Add(workerPauseFactor * ended.Sub(m.began)))
 	if rest > 0 && busy && !isBehind {
-		pause(ctx, rest)
+		backoff.Sleep(ctx, rest)
 	}
 	m.began = time.Now()
 }
@@ -95,7 +96,7 @@ func (p *rateLimiter) reserve(bytes int) time.Duration {
 // wait charges bytes and waits as long as the rate requires.
 func (p *rateLimiter) wait(ctx context.Context, bytes int) error {
 	if wait := p.reserve(bytes); wait > maxBurst {
-		pause(ctx, wait)
+		backoff.Sleep(ctx, wait)
 	}
 	return ctx.Err()
 }

@@ -163,7 +163,7 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 // fetchFrom fetches from one replica. Kafka and earlier releases treat the request as that of
 // a consumer: they neither verify the batches nor report how far they have compacted.
 func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
-	p, err := s.owner.fetchForRepair(ctx, node, partitionID{s.x.id, s.x.ID.Index}, from, repairBytes)
+	p, err := s.owner.fetchForRepair(ctx, node, s.x.id, s.x.ID.Index, from, repairBytes)
 	if err != nil {
 		return got, theirs, err
 	}
@@ -181,14 +181,14 @@ func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from mo
 
 // fetchForRepair sends a repair fetch for one partition. The other node verifies the batches
 // before it responds, and so finds its own damage there.
-func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, id partitionID, from model.Offset, maxBytes int32) (*wire.FetchResponsePartitionData, error) {
+func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, topic model.TopicID, index int32, from model.Offset, maxBytes int32) (*wire.FetchResponsePartitionData, error) {
 	const readCommitted = 1
 	q := wire.NewFetchRequest()
 	q.Repair, q.IsolationLevel, q.SessionEpoch, q.MaxWaitMs, q.MaxBytes = true, readCommitted, -1, 0, maxBytes
 	t := wire.Extend(&q.Topics)
-	t.TopicID = id.topic
+	t.TopicID = topic
 	p := wire.Extend(&t.Partitions)
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = id.index, int64(from), maxBytes
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, int64(from), maxBytes
 
 	ctx, cancel := context.WithTimeout(ctx, r.config.Load().Cluster.Fetch.Timeout)
 	defer cancel()

@@ -15,6 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
+	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -83,10 +85,9 @@ type Replicas struct {
 	hasReports atomic.Bool
 
 	moves      moves
-	fetchers   copiers
-	throttle   throttle
+	fetchers   *fetcher.Manager
 	activity   produceActivity
-	isrChanges wishes
+	isrChanges *alterisr.Sender
 	tasks      taskRunner
 
 	cleaner  *cleaner
@@ -127,9 +128,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
 	r.moves.wake = make(chan struct{}, 1)
-	r.fetchers.init()
-	r.throttle.owner = r
-	r.isrChanges.init(r)
+	r.initReplication()
 	r.tasks.wake = make(chan struct{}, 1)
 	r.cleaner = newCleaner(r)
 	r.scrubber.init(r)
@@ -190,7 +189,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 			d.failUnlessTransient("applied", d.writeApplied(image.End()))
 		}
 	}
-	r.applyFetcherChanges()
+	r.fetchers.Apply()
 	return nil
 }
 
@@ -334,7 +333,7 @@ func (r *Replicas) eachOpened(do func(*replica)) {
 func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	defer r.applyFetcherChanges()
+	defer r.fetchers.Apply()
 	r.image.Store(image)
 	r.expirePlans()
 	var made []newPartition
@@ -529,8 +528,8 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
 		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p),
 	})
-	r.follow(x, p)
-	r.isrChanges.Track(x, p)
+	r.fetchers.Follow(x.Partition, x.id, p)
+	r.isrChanges.Track(x.Partition, x.id, p)
 }
 
 // removeTopic removes the partitions of a deleted topic.
@@ -557,7 +556,7 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
 	}
 	x.disk.markCreated(p)
 	r.endMove(p)
-	r.queueChange(leaderChange{partitionID{topic, p.Index}, nil, model.NoNode, model.NoNode})
+	r.fetchers.Remove(topic, p.Index)
 	var err error
 	if x.Partition != nil {
 		r.isrChanges.Untrack(x.Partition)
@@ -624,4 +623,11 @@ func (r *Replicas) closeAll() {
 	for _, d := range r.disks {
 		d.journal.abandon()
 	}
+}
+
+func (r *Replicas) brokerEpoch() int64 {
+	if r.opts.BrokerEpoch == nil {
+		return -1
+	}
+	return r.opts.BrokerEpoch()
 }

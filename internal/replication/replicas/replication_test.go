@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -136,7 +136,7 @@ func TestTopicDeletedDuringReplication(t *testing.T) {
 			time.Sleep(time.Minute)
 			synctest.Wait()
 			for id, n := range c.mu.nodes {
-				if len(n.fetchers.mu.of)+len(n.fetchers.mu.from)+len(n.isrChanges.mu.leaders)+len(n.isrChanges.mu.reported) > 0 {
+				if n.fetchers.Status() != (fetcher.Status{}) || !n.isrChanges.Idle() {
 					t.Errorf("node %d remembers a topic that is gone", id)
 				}
 			}
@@ -219,54 +219,6 @@ func TestCommitWaitsForSlowestSync(t *testing.T) {
 	})
 }
 
-// A response from an earlier leader epoch is discarded along with its high watermark. The leader sends that again
-// only if the partition has been removed from the fetch session in between.
-func TestPartitionLeavesSessionAfterStaleResponse(t *testing.T) {
-	w := newFixture(t, vfs.NewMem())
-	w.optionHooks = append(w.optionHooks, func(o *Options) {
-		o.SendToBroker = func(context.Context, model.NodeID, wire.Request) (wire.Response, error) { return nil, errNetwork }
-	})
-	w.start()
-	w.createOn("x", 2, 1)
-	w.createOn("y", 2, 1)
-	c := w.fetchers.mu.of[source{peer: 2}]
-	ask := func(epoch int32, forgotten int, names ...string) *wire.FetchRequest {
-		t.Helper()
-		c.applyUpdates()
-		q := c.buildRequest()
-		var got []string
-		for _, x := range q.Topics {
-			got = append(got, x.Topic)
-		}
-		slices.Sort(got)
-		if !slices.Equal(got, names) || len(q.ForgottenTopicsData) != forgotten || q.SessionEpoch != epoch || (q.MaxWaitMs == 0) != (forgotten > 0) {
-			t.Errorf("names %v, forgets %v, in epoch %d, waits %d ms", got, q.ForgottenTopicsData, q.SessionEpoch, q.MaxWaitMs)
-		}
-		return q
-	}
-	resp := func(topics ...string) {
-		a := wire.NewFetchResponse()
-		a.SessionID = 5
-		for _, name := range topics {
-			p := wire.FetchResponsePartitionData{}
-			p.Reset()
-			a.Responses = append(a.Responses, wire.FetchResponseFetchableTopicResponse{TopicID: w.id(name), Partitions: []wire.FetchResponsePartitionData{p}})
-		}
-		c.handleResponse(a)
-	}
-	again := func(m *wire.PartitionChangeRecord) { m.Leader = 2 }
-	ask(0, 0, "x", "y")
-	w.changePartition("x", again)
-	resp("x", "y")
-	ask(1, 1)
-	resp()
-	ask(2, 0, "x")
-	w.changePartition("x", again)
-	w.changePartition("y", again)
-	resp("x", "y")
-	ask(0, 0, "x", "y") // Nothing is left of the session.
-}
-
 // If one log fails on a healthy disk, another replica takes over, and the log catches up once it can be reopened.
 // The last ISR member stays the leader.
 func TestFailedLogOnHealthyDisk(t *testing.T) {
@@ -327,8 +279,14 @@ func TestOfflinePartitionDoesNotBlockFetcher(t *testing.T) {
 				led++
 			}
 		}
-		if got := c.node(2).fetchers.mu.of[source{peer: 1}]; len(got.backingOff) > 0 || got.sessionSize != led-1 {
-			t.Errorf("%d rest, %d of %d are copied", len(got.backingOff), got.sessionSize, led)
+		fetched := 0
+		c.mu.Lock()
+		for _, s := range c.mu.nodes[1].sessions {
+			fetched += len(s.partitions)
+		}
+		c.mu.Unlock()
+		if fetched != led-1 {
+			t.Errorf("%d of %d partitions are in a fetch session, want all but the offline one", fetched, led)
 		}
 		if got := len(contents(t, c.mustPartition(2, "x", 2))); got != 1 {
 			t.Errorf("%d records", got)

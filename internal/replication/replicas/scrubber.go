@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -104,7 +105,7 @@ func (s *scrubber) run(ctx context.Context) {
 	var all sync.WaitGroup
 	all.Go(func() { s.scrubPeriodically(ctx) })
 	all.Go(func() { s.repairPending(ctx) })
-	for pause(ctx, unverifiedAppendAge); ctx.Err() == nil; pause(ctx, unverifiedAppendAge) {
+	for backoff.Sleep(ctx, unverifiedAppendAge); ctx.Err() == nil; backoff.Sleep(ctx, unverifiedAppendAge) {
 		s.owner.eachOpened(func(x *replica) { x.Log().AgeAppends() })
 	}
 	all.Wait()
@@ -125,12 +126,12 @@ func (s *scrubber) schedule(p model.Partition) {
 // while the node was down, and then one every log.scrub.interval.ms.
 func (s *scrubber) scrubPeriodically(ctx context.Context) {
 	var began time.Time
-	for pause(ctx, min(scrubPoll, s.owner.config.Load().FirstTask)); ctx.Err() == nil; {
+	for backoff.Sleep(ctx, min(scrubPoll, s.owner.config.Load().FirstTask)); ctx.Err() == nil; {
 		cfg := s.owner.config.Load().Scrub
 		if wait := cfg.Interval - time.Since(began); cfg.BytesPerSecond == 0 {
-			pause(ctx, scrubPoll)
+			backoff.Sleep(ctx, scrubPoll)
 		} else if wait > 0 {
-			pause(ctx, min(wait, scrubPoll))
+			backoff.Sleep(ctx, min(wait, scrubPoll))
 		} else if start := time.Now(); s.scrubAll(ctx) {
 			began = start
 			s.stats.Passes.Add(1)

@@ -14,7 +14,7 @@ import (
 func (r *Replicas) Reconfigure(b *config.Broker) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	defer r.applyFetcherChanges()
+	defer r.fetchers.Apply()
 	r.config.Store(b)
 	for _, d := range r.disks {
 		d.trimmer.reconfigure(b)
@@ -85,7 +85,7 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 			chained := x.Config().Chain
 			x.Configure(cfg)
 			if chained != cfg.Chain {
-				r.follow(x, t.Partitions[i])
+				r.fetchers.Follow(x.Partition, x.id, t.Partitions[i])
 			}
 			if !cfg.Compact {
 				r.cleaner.stop(x.Partition) // The records that the pass would remove must now be kept.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -255,7 +257,7 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 			}
 			return
 		}
-		pause(ctx, syncWaitInterval)
+		backoff.Sleep(ctx, syncWaitInterval)
 	}
 }
 
@@ -265,16 +267,6 @@ func (t *trimmer) disable() {
 	t.queueValid = false
 	t.stuck.Store(false)
 	t.nextRound()
-}
-
-// pause sleeps for d or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 // excessBytes returns the bytes by which usage exceeds the limit, negative if below it. The cleaner calls it too.
@@ -340,14 +332,9 @@ func (t *trimmer) handleError(err error) {
 	}
 }
 
-// internalTopic reports whether name is one of the broker's internal topics.
-func internalTopic(name string) bool {
-	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state"
-}
-
 // deletableSegment describes a partition's oldest segment if it may be deleted.
 func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
-	if internalTopic(x.ID.Topic) || x.Err() != nil {
+	if controller.IsInternalTopic(x.ID.Topic) || x.Err() != nil {
 		return o, false, nil
 	}
 	return x.DeletableSegment()
@@ -443,7 +430,7 @@ func (t *trimmer) rollLargest() bool {
 	var largest *replica
 	size := int64(0)
 	t.disk.each(func(x *replica) {
-		if internalTopic(x.ID.Topic) || x.Err() != nil || !x.Config().Delete {
+		if controller.IsInternalTopic(x.ID.Topic) || x.Err() != nil || !x.Config().Delete {
 			return
 		}
 		if n := x.Log().ActiveSize(); n > size {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -103,7 +104,7 @@ func (s *session) trim(topic *metadata.Topic, t *trim, late map[*partition.Parti
 	switch {
 	case err != nil:
 		return model.NoOffset, err
-	case internalTopic(topic.Name):
+	case controller.IsInternalTopic(topic.Name):
 		return model.NoOffset, wire.InvalidTopicException
 	case late[replica]:
 		return model.NoOffset, wire.RequestTimedOut

@@ -112,7 +112,7 @@ func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.Descri
 
 func (s *session) describePartitions(c *call, r *wire.DescribeTopicPartitionsResponse, t *metadata.Topic, first, end int) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, internalTopic(t.Name), s.rights(c, acl.Topic, t.Name)
+	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, controller.IsInternalTopic(t.Name), s.rights(c, acl.Topic, t.Name)
 	for i := first; i < end; i++ {
 		p := t.Partitions[i]
 		y := wire.Extend(&x.Partitions)

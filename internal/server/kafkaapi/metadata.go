@@ -142,7 +142,7 @@ func (s *session) topicsByName(image *metadata.Image, r *wire.MetadataResponse, 
 
 func (s *session) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.MetadataRequest, t *metadata.Topic) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, internalTopic(t.Name)
+	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, controller.IsInternalTopic(t.Name)
 	if q.IncludeTopicAuthorizedOperations {
 		x.TopicAuthorizedOperations = s.rights(c, acl.Topic, t.Name)
 	}
@@ -209,7 +209,7 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 	var seen places[string]
 	for i := range q.Topics {
 		name := *q.Topics[i].Name
-		if image.Topic(name) != nil || controller.CheckName(name) != nil || internalTopic(name) || !s.sees(c, acl.Topic, name) || !s.mayCreate(c, name) {
+		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !s.sees(c, acl.Topic, name) || !s.mayCreate(c, name) {
 			continue
 		}
 		if _, isNew := seen.at(name); isNew {

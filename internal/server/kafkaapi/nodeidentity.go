@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
@@ -124,7 +125,7 @@ func isSentByNodes(k wire.Key, resource string) bool {
 	case wire.FindCoordinatorKey: // See makeStateTopic.
 		return resource == ""
 	case wire.CreateTopicsKey:
-		return internalTopic(resource)
+		return controller.IsInternalTopic(resource)
 	}
 	return false
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -214,7 +215,7 @@ func (p *produceAnswer) append(c *call, x *produceScratch, t *metadata.Topic, in
 	if p.acks < acksAll || p.acks > 1 {
 		return wire.InvalidRequiredAcks
 	}
-	if internalTopic(t.Name) && c.client != adminClient {
+	if controller.IsInternalTopic(t.Name) && c.client != adminClient {
 		return wire.InvalidTopicException
 	}
 	if in.Index < 0 || int(in.Index) >= len(t.Partitions) {
@@ -290,14 +291,6 @@ const zstdProduce = 7
 
 // adminClient is the client id that may write to internal topics.
 const adminClient = "__admin_client"
-
-func internalTopic(name string) bool {
-	switch name {
-	case "__consumer_offsets", "__transaction_state", "__share_group_state":
-		return true
-	}
-	return false
-}
 
 // refuse sets a partition's error in the response.
 func (p *produceAnswer) refuse(c *call, out *wire.ProduceResponsePartitionProduceResponse, err error) {

@@ -36,7 +36,7 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 	changes := s.mutations(c, strictCreate)
 	defer changes.end(c)
 	rules := changes.rules()
-	if len(specs) == 1 && internalTopic(specs[0].Name) && c.envelope == nil && s.isNode() {
+	if len(specs) == 1 && controller.IsInternalTopic(specs[0].Name) && c.envelope == nil && s.isNode() {
 		rules = s.opts.Rules // A quota would mute the connection that carries the node's heartbeats.
 	}
 	err := s.propose(q.TimeoutMs, func(image *metadata.Image) (records []metadata.Record, err error) {

@@ -105,7 +105,7 @@ func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnReq
 	image := s.opts.Metadata.Image()
 	denied, missing := map[string]bool{}, false
 	for i := range topics {
-		if name := topics[i].Name; c.Version < firstBatchedAdd && (internalTopic(name) || !s.mayTopic(c, acl.Write, name)) {
+		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !s.mayTopic(c, acl.Write, name)) {
 			denied[name] = true
 			continue
 		}

@@ -1,4 +1,4 @@
-package replicas
+package fetcher
 
 import (
 	"context"
@@ -61,20 +61,20 @@ func (p *catchUpPacer) pauseAfter(now time.Time, took, busy time.Duration) time.
 }
 
 // recordProgress records how many records of a partition were fetched and how many were produced meanwhile.
-func (c *fetcher) recordProgress(x *partitionState, committed model.Offset) {
+func (f *fetcher) recordProgress(x *partitionState, committed model.Offset) {
 	written := model.Offset(0)
 	if x.lastHighWatermark != model.NoOffset {
 		written = max(0, committed-x.lastHighWatermark)
 	}
 	x.lastHighWatermark = committed
-	c.pacer.recordProgress(int64(x.Log().End()-x.position.End), int64(written))
+	f.pacer.recordProgress(int64(x.Log().End()-x.position.End), int64(written))
 }
 
-// yieldToProducers pauses after a fetch that was sent at asked, if appends are awaited on this broker or on the source.
+// yieldToProducers pauses after a fetch that was sent at the given time, if appends are awaited on this broker or on the source.
 // there is the busy time from the source's response. An assignment change ends the pause.
-func (c *fetcher) yieldToProducers(ctx context.Context, sent time.Time, sourceBusy time.Duration) {
+func (f *fetcher) yieldToProducers(ctx context.Context, sent time.Time, sourceBusy time.Duration) {
 	now := time.Now()
-	rest := c.pacer.pauseAfter(now, now.Sub(sent), max(sourceBusy, c.owner.YieldTime()))
+	rest := f.pacer.pauseAfter(now, now.Sub(sent), max(sourceBusy, f.manager.replicas.YieldTime()))
 	if rest <= 0 {
 		return
 	}
@@ -82,7 +82,7 @@ func (c *fetcher) yieldToProducers(ctx context.Context, sent time.Time, sourceBu
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-c.wake:
+	case <-f.wake:
 	case <-ctx.Done():
 	}
 }

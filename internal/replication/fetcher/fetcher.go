@@ -1,4 +1,4 @@
-package replicas
+package fetcher
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -26,18 +27,18 @@ const (
 // fetcher is a replica fetcher. It replicates all partitions for which one other broker is the leader or this node's
 // predecessor in a chain. It uses one goroutine, one connection and one fetch session (KIP-227), in which it lists
 // only partitions whose fetch position has changed. An error on one partition does not delay the others. Partitions
-// that are catching up have a separate fetcher; see [copier.handOver].
+// that are catching up have a separate fetcher; see [fetcher.handOver].
 //
 // A fetch offset acknowledges all records before it, which with durability=fsync must be on disk. The fetcher
 // therefore waits for the sync before it fetches again.
 type fetcher struct {
 	source
-	owner *Replicas
-	wake  chan struct{}
-	// interrupting is set while hurry runs.
+	manager *Manager
+	wake    chan struct{}
+	// interrupting is set while interruptLongPoll runs.
 	interrupting atomic.Bool
 	// updates are pending changes: partitions that are added, have a new epoch or, if the Partition is nil, are
-	// removed. It is guarded by the lock of copiers.
+	// removed. It is guarded by the Manager's lock.
 	updates map[partitionID]assignment
 
 	// The remaining fields belong to the fetcher's goroutine.
@@ -46,8 +47,8 @@ type fetcher struct {
 	due        []*partitionState // To be listed in the next request.
 	backingOff []*partitionState
 	outOfRange []*partitionState // See resetOutOfRange.
-	toReport   []*partitionState // To be reported to their leaders; see reporter.
-	// forgotten are the partitions to remove from the session, and named counts the others in it. A partition must
+	toReport   []*partitionState // To be reported to their leaders; see chainReporter.
+	// forgotten are the partitions to remove from the session, and sessionSize counts the others in it. A partition must
 	// be removed before it is listed again; otherwise the leader would omit the high watermark, which it assumes
 	// the follower knows.
 	forgotten    map[partitionID]struct{}
@@ -82,179 +83,179 @@ type partitionState struct {
 	lastHighWatermark model.Offset // The high watermark in the last response.
 }
 
-func newFetcher(r *Replicas, s source) *fetcher {
+func newFetcher(m *Manager, s source) *fetcher {
 	return &fetcher{
-		source: s, owner: r, wake: make(chan struct{}, 1), updates: map[partitionID]assignment{},
+		source: s, manager: m, wake: make(chan struct{}, 1), updates: map[partitionID]assignment{},
 		partitions: map[partitionID]*partitionState{}, forgotten: map[partitionID]struct{}{}, pendingStarts: map[*partitionState]struct{}{},
 	}
 }
 
-// queueUpdate queues a partition change for the fetcher. The caller holds the lock of copiers.
-func (c *fetcher) queueUpdate(id partitionID, n assignment) {
-	c.updates[id] = n
+// queueUpdate queues a partition change for the fetcher. The caller holds the Manager's lock.
+func (f *fetcher) queueUpdate(id partitionID, n assignment) {
+	f.updates[id] = n
 	select {
-	case c.wake <- struct{}{}:
+	case f.wake <- struct{}{}:
 	default:
 	}
 }
 
 // interruptLongPoll ends a long-polling fetch so that the fetcher picks up its pending changes. It relies on the leader
 // responding at once when a follower pipelines another request.
-func (c *fetcher) interruptLongPoll(ctx context.Context) {
-	defer c.interrupting.Store(false)
-	for ctx.Err() == nil && c.hasUpdates() {
+func (f *fetcher) interruptLongPoll(ctx context.Context) {
+	defer f.interrupting.Store(false)
+	for ctx.Err() == nil && f.hasUpdates() {
 		q := wire.NewFetchRequest()
-		q.ReplicaState.ReplicaID, q.MaxWaitMs, q.SessionEpoch = int32(c.owner.opts.Self), 0, -1
-		if _, err := c.send(ctx, q); err != nil {
+		q.ReplicaState.ReplicaID, q.MaxWaitMs, q.SessionEpoch = int32(f.manager.opts.Self), 0, -1
+		if _, err := f.send(ctx, q); err != nil {
 			return // Then no fetch is waiting either.
 		}
-		pause(ctx, initialBackoff)
+		backoff.Sleep(ctx, initialBackoff)
 	}
 }
 
-func (c *fetcher) hasUpdates() bool {
-	mu := &c.owner.fetchers.mu
+func (f *fetcher) hasUpdates() bool {
+	mu := &f.manager.mu
 	mu.Lock()
 	defer mu.Unlock()
-	return len(c.updates) > 0
+	return len(f.updates) > 0
 }
 
 // run replicates until ctx ends or no partitions are left.
-func (c *fetcher) run(ctx context.Context) {
-	for ctx.Err() == nil && c.applyUpdates() {
-		q := c.buildRequest()
+func (f *fetcher) run(ctx context.Context) {
+	for ctx.Err() == nil && f.applyUpdates() {
+		q := f.buildRequest()
 		if q == nil {
-			c.idle(ctx)
+			f.idle(ctx)
 			continue
 		}
 		sent := time.Now()
-		resp, err := peers.As[*wire.FetchResponse](c.send(ctx, q))
+		resp, err := peers.As[*wire.FetchResponse](f.send(ctx, q))
 		if err == nil && resp.ErrorCode != 0 {
 			err = wire.ErrorCode(resp.ErrorCode)
 		}
 		if err != nil {
-			c.handleFetchError(ctx, err)
+			f.handleFetchError(ctx, err)
 			continue
 		}
-		c.handleResponse(resp)
-		c.resetOutOfRange(ctx)
-		c.pacer.synced = c.awaitSync(ctx)
-		if len(c.toReport) > 0 {
-			c.owner.report(c.toReport)
-			c.toReport = nil
+		f.handleResponse(resp)
+		f.resetOutOfRange(ctx)
+		f.pacer.synced = f.awaitSync(ctx)
+		if len(f.toReport) > 0 {
+			f.manager.report(f.toReport)
+			f.toReport = nil
 		}
-		if c.catchUp {
-			c.yieldToProducers(ctx, sent, time.Duration(resp.BusyMs)*time.Millisecond)
+		if f.catchUp {
+			f.yieldToProducers(ctx, sent, time.Duration(resp.BusyMs)*time.Millisecond)
 		}
 	}
 }
 
 // send sends a request to the peer.
-func (c *fetcher) send(ctx context.Context, q wire.Request) (wire.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.owner.config.Load().Cluster.Fetch.Timeout)
+func (f *fetcher) send(ctx context.Context, q wire.Request) (wire.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Timeout)
 	defer cancel()
-	ask := c.owner.opts.SendToBroker
-	if c.catchUp && c.owner.opts.SendBulk != nil {
-		ask = c.owner.opts.SendBulk
+	send := f.manager.opts.Send
+	if f.catchUp && f.manager.opts.SendBulk != nil {
+		send = f.manager.opts.SendBulk
 	}
-	return ask(ctx, c.peer, q)
+	return send(ctx, f.peer, q)
 }
 
 // applyUpdates applies the pending changes. If no partitions are left, it unregisters the fetcher and returns false.
-func (c *fetcher) applyUpdates() bool {
-	mu := &c.owner.fetchers.mu
+func (f *fetcher) applyUpdates() bool {
+	mu := &f.manager.mu
 	mu.Lock()
-	updates := c.updates
-	c.updates = map[partitionID]assignment{}
-	if len(updates) == 0 && len(c.partitions) == 0 {
-		delete(mu.of, c.source)
+	updates := f.updates
+	f.updates = map[partitionID]assignment{}
+	if len(updates) == 0 && len(f.partitions) == 0 {
+		delete(mu.bySource, f.source)
 		mu.Unlock()
 		return false
 	}
 	mu.Unlock()
 	for id, n := range updates {
-		switch x := c.partitions[id]; {
+		switch x := f.partitions[id]; {
 		case n.Partition == nil && x != nil:
-			delete(c.partitions, id)
-			c.removeFromSession(x)
+			delete(f.partitions, id)
+			f.removeFromSession(x)
 		case n.Partition == nil:
 		case x == nil || x.assignment != n:
 			if x != nil {
-				c.removeFromSession(x)
+				f.removeFromSession(x)
 			}
-			c.partitions[id] = &partitionState{assignment: n, id: id, lastHighWatermark: model.NoOffset, caughtUp: !c.catchUp}
-			c.schedule(c.partitions[id])
-		case c.catchUp && n.IsInSync():
-			c.handOver(x)
+			f.partitions[id] = &partitionState{assignment: n, id: id, lastHighWatermark: model.NoOffset, caughtUp: !f.catchUp}
+			f.schedule(f.partitions[id])
+		case f.catchUp && n.IsInSync():
+			f.handOver(x)
 		default: // The epoch changed, which may have resolved its errors.
 			x.failures, x.retryAt = 0, time.Time{}
-			c.schedule(x)
+			f.schedule(x)
 		}
 	}
 	return true
 }
 
 // schedule schedules a partition for the next request.
-func (c *fetcher) schedule(x *partitionState) {
+func (f *fetcher) schedule(x *partitionState) {
 	if !x.due {
 		x.due = true
-		c.due = append(c.due, x)
+		f.due = append(f.due, x)
 	}
 }
 
 // removeFromSession takes a partition out of the session.
-func (c *fetcher) removeFromSession(x *partitionState) {
+func (f *fetcher) removeFromSession(x *partitionState) {
 	if x.inSession {
 		x.inSession = false
-		c.sessionSize--
-		c.forgotten[x.id] = struct{}{}
+		f.sessionSize--
+		f.forgotten[x.id] = struct{}{}
 	}
 }
 
 // backOff puts a partition in backoff.
-func (c *fetcher) backOff(x *partitionState, err error) {
-	c.removeFromSession(x)
+func (f *fetcher) backOff(x *partitionState, err error) {
+	f.removeFromSession(x)
 	x.failures++
 	now := time.Now()
-	x.retryAt = now.Add(c.backoffAfter(x.failures))
-	c.backingOff = append(c.backingOff, x)
-	if x.failures >= warnAfterFailures && !x.chained && now.Sub(c.lastWarning) >= warnInterval {
-		c.lastWarning = now
-		c.owner.opts.Log.Warn("replica fetcher cannot replicate some partitions, retrying; showing one of them", "topic", x.ID.Topic, "partition", x.ID.Index,
-			"peer", c.peer, "partitions", len(c.backingOff), "err", err)
+	x.retryAt = now.Add(f.backoffAfter(x.failures))
+	f.backingOff = append(f.backingOff, x)
+	if x.failures >= warnAfterFailures && !x.chained && now.Sub(f.lastWarning) >= warnInterval {
+		f.lastWarning = now
+		f.manager.opts.Log.Warn("replica fetcher cannot replicate some partitions, retrying; showing one of them", "topic", x.ID.Topic, "partition", x.ID.Index,
+			"peer", f.peer, "partitions", len(f.backingOff), "err", err)
 	}
 }
 
-func (c *fetcher) backoffAfter(failures int) time.Duration {
-	return min(c.owner.config.Load().Cluster.Fetch.Backoff, initialBackoff<<min(failures-1, 10))
+func (f *fetcher) backoffAfter(failures int) time.Duration {
+	return min(f.manager.opts.Config().Cluster.Fetch.Backoff, initialBackoff<<min(failures-1, 10))
 }
 
 // handleFetchError resets the fetch session and backs off.
-func (c *fetcher) handleFetchError(ctx context.Context, err error) {
-	c.sessionEpoch = 0
+func (f *fetcher) handleFetchError(ctx context.Context, err error) {
+	f.sessionEpoch = 0
 	if ctx.Err() != nil {
 		return
 	}
-	if c.failures++; c.failures == warnAfterFailures {
-		c.owner.opts.Log.Warn("replica fetcher cannot fetch from broker, retrying", "peer", c.peer, "err", err)
+	if f.failures++; f.failures == warnAfterFailures {
+		f.manager.opts.Log.Warn("replica fetcher cannot fetch from broker, retrying", "peer", f.peer, "err", err)
 	}
-	pause(ctx, c.backoffAfter(c.failures))
+	backoff.Sleep(ctx, f.backoffAfter(f.failures))
 }
 
 // idle waits for a partition change or the end of a backoff.
-func (c *fetcher) idle(ctx context.Context) {
-	t := time.NewTimer(c.capAtNextRetry(time.Minute))
+func (f *fetcher) idle(ctx context.Context) {
+	t := time.NewTimer(f.capAtNextRetry(time.Minute))
 	defer t.Stop()
 	select {
-	case <-c.wake:
+	case <-f.wake:
 	case <-t.C:
 	case <-ctx.Done():
 	}
 }
 
 // capAtNextRetry caps wait at the end of the earliest backoff.
-func (c *fetcher) capAtNextRetry(wait time.Duration) time.Duration {
-	for _, x := range c.backingOff {
+func (f *fetcher) capAtNextRetry(wait time.Duration) time.Duration {
+	for _, x := range f.backingOff {
 		wait = min(wait, time.Until(x.retryAt))
 	}
 	return max(wait, 0)
@@ -262,61 +263,61 @@ func (c *fetcher) capAtNextRetry(wait time.Duration) time.Duration {
 
 // buildRequest builds an incremental fetch, or a full fetch for a new session. It returns nil if there is nothing to
 // fetch.
-func (c *fetcher) buildRequest() *wire.FetchRequest {
-	if c.sessionEpoch == 0 {
-		clear(c.forgotten)
-		c.sessionSize = 0
-		for _, x := range c.partitions {
+func (f *fetcher) buildRequest() *wire.FetchRequest {
+	if f.sessionEpoch == 0 {
+		clear(f.forgotten)
+		f.sessionSize = 0
+		for _, x := range f.partitions {
 			x.inSession = false
-			c.schedule(x)
+			f.schedule(x)
 		}
 	}
 	now := time.Now()
-	c.backingOff = slices.DeleteFunc(c.backingOff, func(x *partitionState) bool {
+	f.backingOff = slices.DeleteFunc(f.backingOff, func(x *partitionState) bool {
 		if x.retryAt.After(now) {
 			return false
 		}
-		c.schedule(x)
+		f.schedule(x)
 		return true
 	})
-	c.schedulePendingStarts()
-	cfg := c.owner.config.Load().Cluster.Fetch
+	f.schedulePendingStarts()
+	cfg := f.manager.opts.Config().Cluster.Fetch
 	q := wire.NewFetchRequest()
 	q.DurableLogStart = true
-	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(c.owner.opts.Self), c.owner.brokerEpoch()
-	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(c.pacer.fetchBytes(now, cfg.ResponseBytes))
-	q.SessionID, q.SessionEpoch = c.sessionID, c.sessionEpoch
+	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(f.manager.opts.Self), f.manager.opts.BrokerEpoch()
+	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(f.pacer.fetchBytes(now, cfg.ResponseBytes))
+	q.SessionID, q.SessionEpoch = f.sessionID, f.sessionEpoch
 	topics := map[model.TopicID]int{}
-	due := c.due
-	c.due = nil
+	due := f.due
+	f.due = nil
 	for _, x := range due {
 		x.due = false
-		if _, ok := c.forgotten[x.id]; ok && c.partitions[x.id] == x {
-			c.schedule(x) // With the next request.
+		if _, ok := f.forgotten[x.id]; ok && f.partitions[x.id] == x {
+			f.schedule(x) // With the next request.
 			continue
 		}
-		if !c.updatePosition(x, now) {
+		if !f.updatePosition(x, now) {
 			continue
 		}
 		q.Topics = x.addToRequest(q.Topics, topics, &x.position, int32(cfg.MaxBytes))
 	}
-	for id := range c.forgotten {
+	for id := range f.forgotten {
 		q.ForgottenTopicsData = append(q.ForgottenTopicsData, wire.FetchRequestForgottenTopic{TopicID: id.topic, Partitions: []int32{id.index}})
 	}
 	switch {
-	case c.sessionSize > 0 && len(c.due) == 0:
-		q.MaxWaitMs = int32((c.capAtNextRetry(c.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Round up, to avoid spinning during the last millisecond.
-	case c.sessionSize == 0 && len(c.due) == 0:
+	case f.sessionSize > 0 && len(f.due) == 0:
+		q.MaxWaitMs = int32((f.capAtNextRetry(f.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Round up, to avoid spinning during the last millisecond.
+	case f.sessionSize == 0 && len(f.due) == 0:
 		return nil
-	case c.sessionSize == 0: // The session is empty, so start a new one.
-		c.sessionEpoch = 0
-		return c.buildRequest()
+	case f.sessionSize == 0: // The session is empty, so start a new one.
+		f.sessionEpoch = 0
+		return f.buildRequest()
 	}
-	clear(c.forgotten)
+	clear(f.forgotten)
 	return q
 }
 
-// addToRequest adds a partition to a fetch request. places maps topics to their indexes in all.
+// addToRequest adds a partition to a fetch request. indexes maps topics to their indexes in all.
 func (x *partitionState) addToRequest(all []wire.FetchRequestFetchTopic, indexes map[model.TopicID]int, at *partition.Position, maxBytes int32) []wire.FetchRequestFetchTopic {
 	n, ok := indexes[x.id.topic]
 	if !ok {
@@ -333,11 +334,11 @@ func (x *partitionState) addToRequest(all []wire.FetchRequestFetchTopic, indexes
 }
 
 // updatePosition updates a partition's fetch position and reports whether the request must list it.
-func (c *fetcher) updatePosition(x *partitionState, now time.Time) bool {
-	if c.partitions[x.id] != x || x.retryAt.After(now) {
+func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
+	if f.partitions[x.id] != x || x.retryAt.After(now) {
 		return false
 	}
-	position, wait := x.Position, c.owner.throttle.wait(x, now)
+	position, wait := x.Position, f.manager.throttle.wait(x, now)
 	if x.chained {
 		position = x.ChainPosition
 	} else {
@@ -346,85 +347,85 @@ func (c *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 	at, err := position()
 	switch {
 	case x.endsReplication(err):
-		c.removeFromSession(x)
+		f.removeFromSession(x)
 		return false
 	case wait > 0:
-		c.removeFromSession(x) // Otherwise the leader would keep sending records.
+		f.removeFromSession(x) // Otherwise the leader would keep sending records.
 		x.retryAt = now.Add(wait)
-		c.backingOff = append(c.backingOff, x)
+		f.backingOff = append(f.backingOff, x)
 		return false
 	case err != nil || x.Config().FsyncAcks && !x.chained && at.Synced < at.End:
-		c.backOff(x, err)
+		f.backOff(x, err)
 		return false
 	}
 	known := x.inSession && at.Epoch == x.position.Epoch && at.LastEpoch == x.position.LastEpoch && at.End == x.position.End && at.DurableStart == x.position.DurableStart
 	if at.StartPending && !x.chained {
-		c.pendingStarts[x] = struct{}{}
+		f.pendingStarts[x] = struct{}{}
 	}
 	if x.position = at; !x.inSession {
 		x.inSession = true
-		c.sessionSize++
+		f.sessionSize++
 	}
 	return !known
 }
 
 // handleResponse applies a fetch response to the partitions.
-func (c *fetcher) handleResponse(resp *wire.FetchResponse) {
-	c.failures = 0
-	switch c.sessionID = resp.SessionID; {
-	case c.sessionID == 0: // The leader's fetch session cache is full.
-		c.sessionEpoch = 0
-	case c.sessionEpoch == 1<<31-1:
-		c.sessionEpoch = 1
+func (f *fetcher) handleResponse(resp *wire.FetchResponse) {
+	f.failures = 0
+	switch f.sessionID = resp.SessionID; {
+	case f.sessionID == 0: // The leader's fetch session cache is full.
+		f.sessionEpoch = 0
+	case f.sessionEpoch == 1<<31-1:
+		f.sessionEpoch = 1
 	default:
-		c.sessionEpoch++
+		f.sessionEpoch++
 	}
 	for i := range resp.Responses {
 		t := &resp.Responses[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			if x := c.partitions[partitionID{t.TopicID, p.PartitionIndex}]; x != nil && x.inSession {
-				c.handlePartition(x, p)
+			if x := f.partitions[partitionID{t.TopicID, p.PartitionIndex}]; x != nil && x.inSession {
+				f.handlePartition(x, p)
 			}
 		}
 	}
 }
 
-func (c *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartitionData) {
+func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartitionData) {
 	var err error
 	moved := true
 	switch code := wire.ErrorCode(p.ErrorCode); {
 	case x.chained:
-		err = c.handleChainPartition(x, p)
+		err = f.handleChainPartition(x, p)
 		moved = len(p.Records) > 0
 	case code == wire.OffsetOutOfRange:
-		c.outOfRange = append(c.outOfRange, x)
+		f.outOfRange = append(f.outOfRange, x)
 		return
 	case code != wire.None:
 		err = code
 	case p.DivergingEpoch.EndOffset >= 0:
 		end := partition.EpochEnd{Epoch: model.Epoch(p.DivergingEpoch.Epoch), End: model.Offset(p.DivergingEpoch.EndOffset)}
-		err = c.owner.truncate(x.Partition, func() error { return x.TruncateDiverged(x.position, end) })
+		err = f.manager.replicas.Truncate(x.Partition, func() error { return x.TruncateDiverged(x.position, end) })
 		// The session takes this response's log start offset as known, and the follower needs it to join the ISR.
-		c.removeFromSession(x)
+		f.removeFromSession(x)
 	default:
 		leader := partition.LeaderProgress{HighWatermark: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
 		var admitted bool
-		if admitted, err = c.checkTombstones(x, p); admitted {
-			err = x.Replicate(x.position, p.Records, leader, c.owner.opts.Now())
+		if admitted, err = f.checkTombstones(x, p); admitted {
+			err = x.Replicate(x.position, p.Records, leader, f.manager.opts.Now())
 		}
 		x.caughtUp = x.Log().End() >= leader.HighWatermark
-		c.recordProgress(x, leader.HighWatermark)
-		c.owner.throttle.charge(x, len(p.Records), time.Now())
+		f.recordProgress(x, leader.HighWatermark)
+		f.manager.throttle.charge(x, len(p.Records), time.Now())
 		moved = len(p.Records) > 0 || leader.Start > x.position.DurableStart
 	}
-	c.reportCorruption(x, err)
-	c.finishPartition(x, err, moved)
+	f.reportCorruption(x, err)
+	f.finishPartition(x, err, moved)
 }
 
 // handleChainPartition applies records from the predecessor in a chain. Its errors and divergence never cause a truncation,
 // because only the leader's log is authoritative.
-func (c *fetcher) handleChainPartition(x *partitionState, p *wire.FetchResponsePartitionData) error {
+func (f *fetcher) handleChainPartition(x *partitionState, p *wire.FetchResponsePartitionData) error {
 	switch {
 	case p.ErrorCode != 0:
 		return wire.ErrorCode(p.ErrorCode)
@@ -435,31 +436,31 @@ func (c *fetcher) handleChainPartition(x *partitionState, p *wire.FetchResponseP
 		return err
 	}
 	now := time.Now()
-	err := x.ReplicateFromPredecessor(x.position, p.Records, model.Offset(p.HighWatermark), c.owner.opts.Now())
+	err := x.ReplicateFromPredecessor(x.position, p.Records, model.Offset(p.HighWatermark), f.manager.opts.Now())
 	x.caughtUp = err == nil && x.Log().End() >= model.Offset(p.HighWatermark)
 	if err == nil && len(p.Records) > 0 {
 		x.link.lastDelivery.Store(&now)
-		c.owner.throttle.charge(x, len(p.Records), now)
-		c.toReport = append(c.toReport, x)
+		f.manager.throttle.charge(x, len(p.Records), now)
+		f.toReport = append(f.toReport, x)
 	}
-	c.recordProgress(x, model.Offset(p.HighWatermark))
+	f.recordProgress(x, model.Offset(p.HighWatermark))
 	return err
 }
 
 // finishPartition handles the outcome of a response for one partition. moved means that its fetch position has changed.
-func (c *fetcher) finishPartition(x *partitionState, err error, moved bool) {
+func (f *fetcher) finishPartition(x *partitionState, err error, moved bool) {
 	switch {
 	case x.endsReplication(err):
-		c.removeFromSession(x)
+		f.removeFromSession(x)
 	case err != nil:
-		c.backOff(x, err)
+		f.backOff(x, err)
 	default:
 		x.failures = 0
 		if moved {
-			c.schedule(x)
+			f.schedule(x)
 		}
-		if c.catchUp == (x.caughtUp || x.IsInSync()) {
-			c.handOver(x)
+		if f.catchUp == (x.caughtUp || x.IsInSync()) {
+			f.handOver(x)
 		}
 	}
 }
@@ -472,21 +473,21 @@ func (x *partitionState) endsReplication(err error) bool {
 
 // resetOutOfRange handles OFFSET_OUT_OF_RANGE, which usually means that the leader has deleted the records. It asks for
 // the leader's log start offsets and restarts the partitions there.
-func (c *fetcher) resetOutOfRange(ctx context.Context) {
-	if len(c.outOfRange) == 0 {
+func (f *fetcher) resetOutOfRange(ctx context.Context) {
+	if len(f.outOfRange) == 0 {
 		return
 	}
-	lost := c.outOfRange
-	c.outOfRange = nil
+	lost := f.outOfRange
+	f.outOfRange = nil
 	const earliest = -2
 	q := wire.NewListOffsetsRequest()
-	q.ReplicaID = int32(c.owner.opts.Self)
+	q.ReplicaID = int32(f.manager.opts.Self)
 	for _, x := range lost {
 		q.Topics = append(q.Topics, wire.ListOffsetsRequestListOffsetsTopic{Name: x.ID.Topic, Partitions: []wire.ListOffsetsRequestListOffsetsPartition{
 			{PartitionIndex: x.ID.Index, CurrentLeaderEpoch: int32(x.position.Epoch), Timestamp: earliest},
 		}})
 	}
-	resp, err := peers.As[*wire.ListOffsetsResponse](c.send(ctx, q))
+	resp, err := peers.As[*wire.ListOffsetsResponse](f.send(ctx, q))
 	starts := map[model.Partition]wire.ListOffsetsResponseListOffsetsPartitionResponse{}
 	if err == nil {
 		for _, t := range resp.Topics {
@@ -499,36 +500,32 @@ func (c *fetcher) resetOutOfRange(ctx context.Context) {
 		start, ok := starts[x.ID]
 		switch code := wire.ErrorCode(start.ErrorCode); {
 		case err != nil:
-			c.backOff(x, err)
+			f.backOff(x, err)
 		case code != wire.None:
-			c.backOff(x, code)
+			f.backOff(x, code)
 		case !ok || start.Offset < 0:
-			c.backOff(x, wire.OffsetOutOfRange)
+			f.backOff(x, wire.OffsetOutOfRange)
 		default:
-			c.finishPartition(x, c.owner.truncate(x.Partition, func() error { return x.RestartAt(x.position, model.Offset(start.Offset)) }), true)
+			f.finishPartition(x, f.manager.replicas.Truncate(x.Partition, func() error { return x.RestartAt(x.position, model.Offset(start.Offset)) }), true)
 		}
 	}
 }
 
 // awaitSync waits until the fetched records are on disk, for topics with durability=fsync, and reports whether it
 // had to wait. A disk that takes too long delays only its own partitions.
-func (c *fetcher) awaitSync(ctx context.Context) (waited bool) {
-	late, cancel := context.WithTimeout(ctx, c.owner.config.Load().Cluster.Fetch.Wait)
+func (f *fetcher) awaitSync(ctx context.Context) (waited bool) {
+	timeout, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Wait)
 	defer cancel()
-	for _, x := range c.due {
-		for late.Err() == nil && x.Config().FsyncAcks && x.Err() == nil {
-			d, ok := x.Disk().(*disk)
-			if !ok {
-				break
-			}
-			synced := d.flusher.nextFlush()
-			if l := x.Log(); l.SyncedEnd() >= l.End() {
+	for _, x := range f.due {
+		for timeout.Err() == nil && x.Config().FsyncAcks && x.Err() == nil {
+			synced := f.manager.replicas.NextSync(x.Partition)
+			if l := x.Log(); synced == nil || l.SyncedEnd() >= l.End() {
 				break
 			}
 			waited = true
 			select {
 			case <-synced:
-			case <-late.Done():
+			case <-timeout.Done():
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package replicas
+package fetcher
 
 import (
 	"sync/atomic"
@@ -9,7 +9,7 @@ import (
 
 // With chain replication (replication.mode=chain) a follower has two replica fetchers, one for its predecessor and
 // one for the leader. While the predecessor delivers records, the partition is not fetched from the leader, and a
-// [reporter] sends the leader the follower's offsets. If the records stop, because the partition is idle or the
+// [chainReporter] sends the leader the follower's offsets. If the records stop, because the partition is idle or the
 // predecessor is down or slow, the follower fetches from the leader again. An isolated record thus takes the short
 // path, and a chain never waits for a failed member.
 
@@ -19,7 +19,7 @@ const predecessorTimeout = 200 * time.Millisecond
 // chainLink is a follower's position in a chain.
 type chainLink struct {
 	predecessor  model.NodeID              // The predecessor.
-	fetcher      *fetcher                  // Guarded by the lock of copiers.
+	fetcher      *fetcher                  // Guarded by the Manager's lock.
 	lastDelivery atomic.Pointer[time.Time] // When the predecessor last delivered records; nil after a reset.
 }
 

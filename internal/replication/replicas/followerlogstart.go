@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -13,9 +12,6 @@ import (
 // A follower reports a new log start offset to its leader only once it is durable, because the
 // leader then acknowledges DeleteRecords. The maintenance loop does the writing, so that replication does not
 // wait for it, and the replica fetcher polls for the result.
-
-// logStartPollInterval is the shortest time that a fetch waits while a log start offset is being written.
-const logStartPollInterval = 5 * time.Millisecond
 
 // LogStartMoved implements [partition.Disk].
 func (d *disk) LogStartMoved(p *partition.Partition) {
@@ -51,26 +47,4 @@ func (d *disk) persistPendingLogStarts() error {
 		}
 	}
 	return nil
-}
-
-// schedulePendingStarts has the next request look again at the partitions whose log start offset is being
-// written.
-func (c *fetcher) schedulePendingStarts() {
-	if len(c.pendingStarts) == 0 {
-		c.startWait = 0
-	}
-	for x := range c.pendingStarts {
-		c.schedule(x)
-	}
-	clear(c.pendingStarts)
-}
-
-// fetchWait shortens a fetch's wait while a log start offset is being written. The wait doubles
-// each time, in case the disk is slow or full.
-func (c *fetcher) fetchWait(configured time.Duration) time.Duration {
-	if len(c.pendingStarts) == 0 {
-		return configured
-	}
-	c.startWait = min(configured, max(logStartPollInterval, 2*c.startWait))
-	return c.startWait
 }

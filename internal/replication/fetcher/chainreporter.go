@@ -1,4 +1,4 @@
-package replicas
+package fetcher
 
 import (
 	"context"
@@ -18,32 +18,31 @@ const reportInterval = 5 * time.Millisecond
 // chainReporter sends one leader the offsets of partitions replicated through a chain. The responses carry the high
 // watermarks. It runs only while there is something to report.
 type chainReporter struct {
-	owner  *Replicas
-	leader model.NodeID
-	wake   chan struct{}
-	mu     struct {
+	manager *Manager
+	leader  model.NodeID
+	wake    chan struct{}
+	mu      struct {
 		lockorder.Mutex[lockorder.Reporter]
 		running bool
 		updates map[partitionID]*partitionState
 	}
 }
 
-func newChainReporter(r *Replicas, leader model.NodeID) *chainReporter {
-	p := &chainReporter{owner: r, leader: leader, wake: make(chan struct{}, 1)}
+func newChainReporter(m *Manager, leader model.NodeID) *chainReporter {
+	p := &chainReporter{manager: m, leader: leader, wake: make(chan struct{}, 1)}
 	p.mu.updates = map[partitionID]*partitionState{}
 	return p
 }
 
 // report queues reports to the leaders of partitions that received records from a predecessor.
-func (r *Replicas) report(some []*partitionState) {
-	c := &r.fetchers
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (m *Manager) report(some []*partitionState) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, x := range some {
-		to := c.mu.reporters[x.position.Leader]
+		to := m.mu.reporters[x.position.Leader]
 		if to == nil {
-			to = newChainReporter(r, x.position.Leader)
-			c.mu.reporters[x.position.Leader] = to
+			to = newChainReporter(m, x.position.Leader)
+			m.mu.reporters[x.position.Leader] = to
 		}
 		to.queue(x)
 	}
@@ -56,7 +55,7 @@ func (r *chainReporter) queue(x *partitionState) {
 	r.mu.running = true
 	r.mu.Unlock()
 	if begin {
-		r.owner.tasks.start(r.run)
+		r.manager.opts.Go(r.run)
 		return
 	}
 	select {
@@ -100,7 +99,7 @@ func (r *chainReporter) run(ctx context.Context) {
 // whether to wait before reporting the rest again.
 func (r *chainReporter) sendReport(ctx context.Context, open map[partitionID]*partitionState) (wait bool) {
 	q := wire.NewFetchRequest()
-	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(r.owner.opts.Self), r.owner.brokerEpoch()
+	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(r.manager.opts.Self), r.manager.opts.BrokerEpoch()
 	q.MaxWaitMs, q.MinBytes, q.SessionEpoch, q.DurableLogStart = 0, 0, -1, true
 	reported, now := map[partitionID]partition.Position{}, time.Now()
 	topics := map[model.TopicID]int{}
@@ -116,9 +115,9 @@ func (r *chainReporter) sendReport(ctx context.Context, open map[partitionID]*pa
 	if len(reported) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.owner.config.Load().Cluster.Fetch.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.manager.opts.Config().Cluster.Fetch.Timeout)
 	defer cancel()
-	resp, err := peers.As[*wire.FetchResponse](r.owner.opts.SendToBroker(ctx, r.leader, q))
+	resp, err := peers.As[*wire.FetchResponse](r.manager.opts.Send(ctx, r.leader, q))
 	if err != nil || resp.ErrorCode != 0 {
 		return true
 	}
@@ -142,6 +141,6 @@ func (r *chainReporter) handlePartition(x *partitionState, at partition.Position
 		return false
 	}
 	leader := partition.LeaderProgress{HighWatermark: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
-	err := x.ApplyLeaderProgress(at, leader, r.owner.opts.Now())
+	err := x.ApplyLeaderProgress(at, leader, r.manager.opts.Now())
 	return err == nil && leader.HighWatermark < x.Log().End()
 }

@@ -1,4 +1,4 @@
-package replicas
+package fetcher
 
 import (
 	"time"
@@ -11,16 +11,16 @@ import (
 // throttle limits catch-up replication to follower.replication.throttled.rate across all fetchers (KIP-73). In-sync
 // replicas are never throttled.
 type throttle struct {
-	owner *Replicas
-	mu    struct {
+	manager *Manager
+	mu      struct {
 		lockorder.Mutex[lockorder.Throttle]
 		pace quota.Pace
 	}
 }
 
 func (t *throttle) appliesTo(x *partitionState) (rate int64, held bool) {
-	rate = t.owner.config.Load().Cluster.Throttle.Follower
-	return rate, rate != config.Unlimited && config.IsThrottled(x.Config().ThrottledFollowers, x.ID.Index, int32(t.owner.opts.Self))
+	rate = t.manager.opts.Config().Cluster.Throttle.Follower
+	return rate, rate != config.Unlimited && config.IsThrottled(x.Config().ThrottledFollowers, x.ID.Index, int32(t.manager.opts.Self))
 }
 
 // wait returns how long to delay fetching a partition.

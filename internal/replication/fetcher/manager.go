@@ -1,0 +1,227 @@
+package fetcher
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Replicas is what the fetchers need from the replica manager. Fetchers call it concurrently.
+type Replicas interface {
+	// YieldTime returns how much longer replicas that are catching up should yield to producers on this broker.
+	YieldTime() time.Duration
+	// NextSync returns a channel that is closed when the partition's disk has synced what was appended so far, or has
+	// failed to. It returns nil if nothing syncs the partition.
+	NextSync(p *partition.Partition) <-chan struct{}
+	// Truncate runs do, which truncates the partition's log, deals with the consequences and returns the error of do.
+	Truncate(p *partition.Partition, do func() error) error
+	// RequestVerification asks a broker to verify its replica of a partition from an offset on. It may fail silently.
+	RequestVerification(ctx context.Context, broker model.NodeID, topic model.TopicID, index int32, from model.Offset)
+	// ReplicaDiscarded reports that a follower emptied its log because it had missed tombstones.
+	ReplicaDiscarded()
+}
+
+// SendFunc sends a request to another broker and waits for the response.
+type SendFunc func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
+
+// Options configure a [Manager].
+type Options struct {
+	Self model.NodeID
+	// Config returns the broker's current configuration.
+	Config func() *config.Broker
+	// BrokerEpoch returns this broker's current epoch.
+	BrokerEpoch func() int64
+	// Send is nil in a single-node cluster, where nothing is fetched.
+	Send SendFunc
+	// SendBulk is used for partitions that are catching up, and should have connections of its own. If it is nil,
+	// Send is used.
+	SendBulk SendFunc
+	// Go runs a task in a new goroutine, and cancels its context at shutdown. It must not block.
+	Go  func(task func(context.Context))
+	Now func() time.Time
+	Log *slog.Logger
+}
+
+// Manager tracks which partitions are fetched from which broker. It runs one fetcher per source broker, and a second
+// while some partitions are catching up. It is safe for concurrent use.
+type Manager struct {
+	opts     Options
+	replicas Replicas
+	throttle throttle
+
+	mu struct {
+		lockorder.Mutex[lockorder.Fetchers]
+		bySource    map[source]*fetcher
+		byPartition map[partitionID]*fetcher
+		// chains holds the links of partitions that use chain replication.
+		chains    map[partitionID]*chainLink
+		reporters map[model.NodeID]*chainReporter
+		// changes are queued for the fetchers; see Apply.
+		changes []leaderChange
+	}
+}
+
+// NewManager returns a Manager without partitions. It starts fetchers as they are needed.
+func NewManager(o Options, replicas Replicas) *Manager {
+	m := &Manager{opts: o, replicas: replicas}
+	m.throttle.manager = m
+	m.mu.bySource, m.mu.byPartition = map[source]*fetcher{}, map[partitionID]*fetcher{}
+	m.mu.chains, m.mu.reporters = map[partitionID]*chainLink{}, map[model.NodeID]*chainReporter{}
+	return m
+}
+
+// Status counts what a [Manager] is running.
+type Status struct {
+	// Partitions is the number of partitions that are fetched from a leader.
+	Partitions int
+	// Fetchers is the number of fetchers, of which CatchUpFetchers serve partitions that are catching up.
+	Fetchers, CatchUpFetchers int
+}
+
+// Status returns the current counts.
+func (m *Manager) Status() Status {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	status := Status{Partitions: len(m.mu.byPartition), Fetchers: len(m.mu.bySource)}
+	for s := range m.mu.bySource {
+		if s.catchUp {
+			status.CatchUpFetchers++
+		}
+	}
+	return status
+}
+
+// partitionID identifies a partition by topic ID, so it is unaffected by reuse of the topic name.
+type partitionID struct {
+	topic model.TopicID
+	index int32
+}
+
+// source identifies a fetcher by its peer and its class of partitions.
+type source struct {
+	peer model.NodeID
+	// catchUp selects partitions that are catching up. They are kept apart so that in-sync partitions, which producers
+	// wait for, do not wait behind large responses.
+	catchUp bool
+}
+
+// leaderChange sets the broker from which a partition is fetched. model.NoNode stops fetching.
+type leaderChange struct {
+	id          partitionID
+	p           *partition.Partition
+	leader      model.NodeID
+	predecessor model.NodeID // The predecessor in a chain, which is fetched from as well.
+}
+
+// Follow queues a change to fetch a partition from its leader if that is another broker, and otherwise to stop
+// fetching it. The change takes effect with [Manager.Apply].
+func (m *Manager) Follow(x *partition.Partition, topic model.TopicID, p *metadata.Partition) {
+	leader := p.Leader
+	if leader == m.opts.Self || m.opts.Send == nil {
+		leader = model.NoNode
+	}
+	change := leaderChange{partitionID{topic, x.ID.Index}, x, leader, model.NoNode}
+	if leader != model.NoNode && x.Config().Chain {
+		if b := p.Predecessor(m.opts.Self); b != leader {
+			change.predecessor = b
+		}
+	}
+	if x.Config().Chain {
+		if role := metadata.RoleIn(p.Chain(), m.opts.Self); role != "" {
+			m.opts.Log.Debug("chain role of partition", "topic", x.ID.Topic, "partition", x.ID.Index, "epoch", p.LeaderEpoch, "role", role)
+		}
+	}
+	m.queueChange(change)
+}
+
+// Remove queues a change to stop fetching a partition. It takes effect with [Manager.Apply].
+func (m *Manager) Remove(topic model.TopicID, index int32) {
+	m.queueChange(leaderChange{partitionID{topic, index}, nil, model.NoNode, model.NoNode})
+}
+
+func (m *Manager) queueChange(x leaderChange) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if x.leader != model.NoNode || m.mu.byPartition[x.id] != nil || len(m.mu.changes) > 0 {
+		m.mu.changes = append(m.mu.changes, x)
+	}
+}
+
+// Apply passes the queued changes to the fetchers all at once, because a fetcher that has sent a request for
+// some partitions waits for it before adding others.
+func (m *Manager) Apply() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, x := range m.mu.changes {
+		m.applyChangeLocked(x)
+	}
+	m.mu.changes = nil
+	for _, x := range m.mu.bySource {
+		if len(x.updates) > 0 && !x.interrupting.Swap(true) {
+			m.opts.Go(x.interruptLongPoll)
+		}
+	}
+}
+
+func (m *Manager) applyChangeLocked(x leaderChange) {
+	if was := m.mu.chains[x.id]; was != nil && was.predecessor != x.predecessor {
+		delete(m.mu.chains, x.id)
+		was.fetcher.queueUpdate(x.id, assignment{})
+	}
+	if was := m.mu.byPartition[x.id]; was != nil && was.peer != x.leader {
+		delete(m.mu.byPartition, x.id)
+		was.queueUpdate(x.id, assignment{})
+	}
+	if x.leader == model.NoNode {
+		return
+	}
+	if x.predecessor != model.NoNode {
+		l := m.mu.chains[x.id]
+		if l == nil {
+			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(source{x.predecessor, !x.p.IsInSync()})}
+			m.mu.chains[x.id] = l
+		}
+		l.lastDelivery.Store(nil) // The chain starts over in a new epoch.
+		l.fetcher.queueUpdate(x.id, assignment{x.p, l, true})
+	}
+	if m.mu.byPartition[x.id] == nil {
+		m.mu.byPartition[x.id] = m.fetcherLocked(source{x.leader, !x.p.IsInSync()})
+	}
+	m.mu.byPartition[x.id].queueUpdate(x.id, assignment{x.p, m.mu.chains[x.id], false})
+}
+
+// fetcherLocked returns the fetcher for a source, starting it if needed.
+func (m *Manager) fetcherLocked(s source) *fetcher {
+	if m.mu.bySource[s] == nil {
+		m.mu.bySource[s] = newFetcher(m, s)
+		m.opts.Go(m.mu.bySource[s].run)
+	}
+	return m.mu.bySource[s]
+}
+
+// handOver moves a partition that has caught up or fallen behind to the other fetcher for the same peer. No fetch
+// for it may be in flight. A pending change for the partition takes precedence.
+func (f *fetcher) handOver(x *partitionState) {
+	all := f.manager
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if _, ok := f.updates[x.id]; ok {
+		return
+	}
+	f.removeFromSession(x)
+	delete(f.partitions, x.id)
+	next := f.manager.fetcherLocked(source{f.peer, !f.catchUp})
+	if x.chained {
+		x.link.fetcher = next
+	} else {
+		all.mu.byPartition[x.id] = next
+	}
+	next.queueUpdate(x.id, x.assignment)
+}

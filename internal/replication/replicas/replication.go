@@ -1,0 +1,43 @@
+package replicas
+
+import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
+	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// initReplication creates the replica fetcher manager and the ISR change sender. Their goroutines run under Run.
+func (r *Replicas) initReplication() {
+	o := &r.opts
+	r.fetchers = fetcher.NewManager(fetcher.Options{
+		Self: o.Self, Config: r.config.Load, BrokerEpoch: r.brokerEpoch, Send: o.SendToBroker, SendBulk: o.SendBulk,
+		Go: r.tasks.start, Now: o.Now, Log: o.Log,
+	}, fetcherHost{r})
+	r.isrChanges = alterisr.NewSender(alterisr.Options{
+		Self: o.Self, BrokerEpoch: r.brokerEpoch, Send: o.SendToController, Go: r.tasks.start, Now: o.Now, Log: o.Log,
+	})
+}
+
+// fetcherHost implements [fetcher.Replicas], which keeps those methods out of the API of Replicas.
+type fetcherHost struct{ *Replicas }
+
+func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
+	if d, ok := p.Disk().(*disk); ok {
+		return d.flusher.nextFlush()
+	}
+	return nil
+}
+
+func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {
+	return h.truncate(p, do)
+}
+
+// RequestVerification sends a repair fetch, which makes the other broker verify the batches that it reads.
+func (h fetcherHost) RequestVerification(ctx context.Context, broker model.NodeID, topic model.TopicID, index int32, from model.Offset) {
+	_, _ = h.fetchForRepair(ctx, broker, topic, index, from, int32(h.config.Load().Cluster.Fetch.MaxBytes))
+}
+
+func (h fetcherHost) ReplicaDiscarded() { h.scrubber.stats.Rebuilt.Add(1) }

@@ -1,0 +1,46 @@
+package replicas
+
+import (
+	"context"
+	"sync"
+
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+)
+
+// taskRunner holds goroutines that are started on demand. Run starts them and waits for them.
+type taskRunner struct {
+	wake chan struct{}
+	mu   struct {
+		lockorder.Mutex[lockorder.DeferredStarts]
+		tasks []func(context.Context)
+	}
+}
+
+// start schedules task to run in a new goroutine.
+func (l *taskRunner) start(task func(context.Context)) {
+	l.mu.Lock()
+	l.mu.tasks = append(l.mu.tasks, task)
+	l.mu.Unlock()
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run starts the scheduled tasks until ctx ends.
+func (l *taskRunner) run(ctx context.Context, all *sync.WaitGroup) {
+	for {
+		l.mu.Lock()
+		tasks := l.mu.tasks
+		l.mu.tasks = nil
+		l.mu.Unlock()
+		for _, task := range tasks {
+			all.Go(func() { task(ctx) })
+		}
+		select {
+		case <-l.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
