@@ -41,6 +41,9 @@ type node struct {
 	data, synced []byte
 	dirty        map[int]struct{}
 	modTime      int64
+	// blank means that the file was preallocated and never written. data and synced then point into zeros, so that
+	// creating, syncing and cloning a large reserve file copies nothing.
+	blank bool
 
 	// names is what readers see, and durable is what survives every crash. Applying pending to durable yields
 	// names. Used for directories only.
@@ -485,8 +488,12 @@ func (n *node) crashFile(rng *rand.Rand, keep float64) *node {
 	}
 	c := newFile()
 	c.modTime = n.modTime
-	c.data = make([]byte, size)
-	copy(c.data, n.synced)
+	if c.blank = n.blank; c.blank {
+		c.data = zeros()[:size]
+	} else {
+		c.data = make([]byte, size)
+		copy(c.data, n.synced)
+	}
 	for _, page := range slices.Sorted(maps.Keys(n.dirty)) {
 		if rng.Float64() < 0.1 { // A torn page.
 			for s := page * pageSize; s < (page+1)*pageSize; s += sectorSize {
@@ -498,14 +505,16 @@ func (n *node) crashFile(rng *rand.Rand, keep float64) *node {
 			n.keep(c.data, page*pageSize, (page+1)*pageSize)
 		}
 	}
-	c.synced = slices.Clone(c.data)
+	if c.synced = c.data; !c.blank {
+		c.synced = slices.Clone(c.data)
+	}
 	return c
 }
 
 // keep copies what readers see of [from, to) into dst, as far as dst reaches.
 func (n *node) keep(dst []byte, from, to int) {
 	to = min(to, len(dst))
-	if from >= to {
+	if from >= to || n.blank {
 		return
 	}
 	k := 0
@@ -537,7 +546,10 @@ func (n *node) clone(seen map[*node]*node) *node {
 	c := &node{modTime: n.modTime}
 	seen[n] = c
 	if !n.isDir() {
-		c.data, c.synced, c.dirty = slices.Clone(n.data), slices.Clone(n.synced), maps.Clone(n.dirty)
+		c.data, c.synced, c.dirty, c.blank = n.data, n.synced, maps.Clone(n.dirty), n.blank
+		if !c.blank {
+			c.data, c.synced = slices.Clone(n.data), slices.Clone(n.synced)
+		}
 		return c
 	}
 	c.names, c.durable = map[string]*node{}, map[string]*node{}

@@ -220,3 +220,31 @@ func TestLockExcludesJava(t *testing.T) {
 		t.Fatal("a POSIX lock would be granted")
 	}
 }
+
+// Preallocated files share their memory until they are written, which must not show in any other file or clone.
+func TestPreallocatedFilesAreIndependent(t *testing.T) {
+	m := NewMem()
+	var last File
+	for _, name := range []string{"/a", "/b"} {
+		f, err := m.Create(name)
+		if err == nil {
+			err = errors.Join(f.Allocate(3), f.Sync(), m.SyncDir("/"))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		last = f
+	}
+	killed, crashed := m.KillClone(), m.CrashClone(rand.New(rand.NewPCG(1, 1)))
+	if _, err := last.WriteAt([]byte("x"), 1); errors.Join(err, last.Sync()) != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		fs         *Mem
+		name, want string
+	}{{m, "/b", "\x00x\x00"}, {m, "/a", "\x00\x00\x00"}, {killed, "/b", "\x00\x00\x00"}, {crashed, "/b", "\x00\x00\x00"}} {
+		if got, err := ReadFile(c.fs, c.name, 10); err != nil || string(got) != c.want {
+			t.Errorf("%s holds %q, %v; want %q", c.name, got, err, c.want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"sync"
 	"syscall"
 )
 
@@ -55,6 +56,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		}
 	}
 	if n > 0 {
+		f.n.unshare()
 		f.m.resizeLocked(f.n, max(len(f.n.data), int(off)+n))
 		copy(f.n.data[off:], p[:n])
 		f.n.touch(int(off), int(off)+n)
@@ -63,6 +65,19 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		return n, pathError("write", f.name, syscall.ENOSPC)
 	}
 	return n, nil
+}
+
+// maxBlank is the size up to which a file can be blank. It covers the reserve file of a data directory.
+const maxBlank = 16 << 20
+
+// zeros returns the contents that all blank files share. They are never written.
+var zeros = sync.OnceValue(func() []byte { return make([]byte, maxBlank) })
+
+// unshare gives a blank file memory of its own.
+func (n *node) unshare() {
+	if n.blank {
+		n.data, n.synced, n.blank = make([]byte, len(n.data)), make([]byte, len(n.synced)), false
+	}
 }
 
 // touch marks the pages of [from, to) as not synced.
@@ -77,10 +92,16 @@ func (m *Mem) resizeLocked(n *node, size int) {
 	old := len(n.data)
 	m.mu.used += int64(size - old)
 	n.modTime = m.mu.now
-	if size <= old {
+	if size > maxBlank {
+		n.unshare()
+	}
+	switch {
+	case n.blank:
+		n.data = zeros()[:size]
+	case size <= old:
 		clear(n.data[size:])
 		n.data = n.data[:size]
-	} else {
+	default:
 		n.data = append(n.data, make([]byte, size-old)...)
 	}
 	n.touch(min(size, old), max(size, old))
@@ -107,6 +128,11 @@ func (f *memFile) Sync() error {
 }
 
 func (n *node) syncData() {
+	if n.blank {
+		n.synced = n.data
+		clear(n.dirty)
+		return
+	}
 	for len(n.synced) < len(n.data) {
 		n.synced = append(n.synced, make([]byte, len(n.data)-len(n.synced))...)
 	}
@@ -137,6 +163,9 @@ func (f *memFile) Allocate(n int64) error {
 	}
 	if f.m.mu.capacity > 0 && grow > f.m.mu.capacity-f.m.mu.used {
 		return pathError("allocate", f.name, syscall.ENOSPC)
+	}
+	if len(f.n.data) == 0 && len(f.n.synced) == 0 {
+		f.n.blank = true
 	}
 	f.m.resizeLocked(f.n, int(n))
 	return nil
