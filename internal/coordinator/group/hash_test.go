@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"github.com/zeebo/xxh3"
 )
 
 // The hash is that of hash4j, the library that Kafka uses: testdata/xxh3.txt has
@@ -26,7 +28,7 @@ func TestHashIsKafkas(t *testing.T) {
 		for i := range b {
 			b[i] = byte(7*i + 3)
 		}
-		if got := xxh3(b); got != want {
+		if got := xxh3.Hash(b); got != want {
 			t.Errorf("%d bytes: %x, want %x", n, got, want)
 		}
 	}
@@ -40,7 +42,7 @@ func TestTextIsHashedAsJavaHasIt(t *testing.T) {
 	b = binary.LittleEndian.AppendUint64(b, 2)
 	b = appendText(b, "café-ok")
 	b = binary.LittleEndian.AppendUint32(b, 3)
-	if got := xxh3(b); got != 0x9cf35986d0f9a023 {
+	if got := xxh3.Hash(b); got != 0x9cf35986d0f9a023 {
 		t.Errorf("%x", got)
 	}
 	if n := javaLength("a😀é"); n != 4 {

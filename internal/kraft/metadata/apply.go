@@ -106,8 +106,8 @@ func (b *builder) addTopic(m *wire.TopicRecord) error {
 		return fmt.Errorf("%w: topic %q exists", ErrRecord, m.Name)
 	}
 	t := &Topic{Name: strings.Clone(m.Name), ID: m.TopicID, owner: b.owner}
-	b.byName.ReplaceOrInsert(t)
-	b.byID.ReplaceOrInsert(t)
+	b.byName.Set(t)
+	b.byID.Set(t)
 	b.delta.addTopic(t.ID)
 	return nil
 }
@@ -122,8 +122,8 @@ func (b *builder) editTopic(id model.TopicID) (*Topic, error) {
 		return old, nil
 	}
 	t := &Topic{Name: old.Name, ID: old.ID, Partitions: slices.Clone(old.Partitions), owner: b.owner}
-	b.byName.ReplaceOrInsert(t)
-	b.byID.ReplaceOrInsert(t)
+	b.byName.Set(t)
+	b.byID.Set(t)
 	b.delta.addTopic(id)
 	return t, nil
 }
@@ -247,7 +247,7 @@ func (b *builder) setConfig(m *wire.ConfigRecord) {
 	if len(values) == 0 {
 		b.configs.Delete(&configs{resource: r})
 	} else {
-		b.configs.ReplaceOrInsert(&configs{r, values})
+		b.configs.Set(&configs{r, values})
 	}
 	if !b.configured[r] {
 		if b.configured == nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
@@ -134,6 +134,11 @@ type Image struct {
 // btreeDegree is the B-tree degree. It keeps cloning a large image cheap.
 const btreeDegree = 16
 
+// newTree returns a B-tree without locks, which readers do not need because a published image is never modified.
+func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
+	return btree.NewBTreeGOptions(less, btree.Options{Degree: btreeDegree, NoLocks: true})
+}
+
 func lessName(a, b *Topic) bool { return a.Name < b.Name }
 func lessID(a, b *Topic) bool   { return bytes.Compare(a.ID[:], b.ID[:]) < 0 }
 func lessConfigs(a, b *configs) bool {
@@ -143,10 +148,10 @@ func lessConfigs(a, b *configs) bool {
 // Empty returns the image of a cluster that holds nothing.
 func Empty() *Image {
 	return &Image{
-		byName:   btree.NewG(btreeDegree, lessName),
-		byID:     btree.NewG(btreeDegree, lessID),
-		configs:  btree.NewG(btreeDegree, lessConfigs),
-		quotas:   btree.NewG(btreeDegree, lessQuota),
+		byName:   newTree(lessName),
+		byID:     newTree(lessID),
+		configs:  newTree(lessConfigs),
+		quotas:   newTree(lessQuota),
 		brokers:  map[model.NodeID]*Broker{},
 		features: map[string]int16{},
 
@@ -172,7 +177,7 @@ func (i *Image) TopicByID(id model.TopicID) *Topic {
 // Topics calls each for every topic from the name from on, in the order of
 // names, until it returns false.
 func (i *Image) Topics(from string, each func(*Topic) bool) {
-	i.byName.AscendGreaterOrEqual(&Topic{Name: from}, func(t *Topic) bool { return each(t) })
+	i.byName.Ascend(&Topic{Name: from}, func(t *Topic) bool { return each(t) })
 }
 
 // TopicCount returns the number of topics.
@@ -192,7 +197,7 @@ func (i *Image) Config(r Resource) map[string]string {
 // Configs calls each for every resource of a type that has something set, in
 // the order of names, until it returns false. The maps must not be changed.
 func (i *Image) Configs(t ResourceType, each func(name string, values map[string]string) bool) {
-	i.configs.AscendGreaterOrEqual(&configs{resource: Resource{Type: t}}, func(c *configs) bool {
+	i.configs.Ascend(&configs{resource: Resource{Type: t}}, func(c *configs) bool {
 		return c.resource.Type == t && each(c.resource.Name, c.values)
 	})
 }
@@ -223,6 +228,6 @@ func (i *Image) NextProducerID() model.ProducerID { return i.nextPID }
 // it.
 func (i *Image) clone() *Image {
 	c := *i
-	c.byName, c.byID, c.configs, c.quotas = i.byName.Clone(), i.byID.Clone(), i.configs.Clone(), i.quotas.Clone()
+	c.byName, c.byID, c.configs, c.quotas = i.byName.Copy(), i.byID.Copy(), i.configs.Copy(), i.quotas.Copy()
 	return &c
 }

@@ -78,7 +78,7 @@ func describeImage(i *Image) (out []string) {
 		}
 		return true
 	})
-	i.configs.Ascend(func(c *configs) bool {
+	i.configs.Scan(func(c *configs) bool {
 		addLine("config %v %v", c.resource, c.values)
 		return true
 	})

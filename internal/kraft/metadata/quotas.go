@@ -20,7 +20,7 @@ func lessQuota(a, b *Quota) bool { return a.Entity.Compare(b.Entity) < 0 }
 // Quotas calls each for every entity that has quotas, in the order of
 // entities, until it returns false.
 func (i *Image) Quotas(each func(*Quota) bool) {
-	i.quotas.Ascend(func(q *Quota) bool { return each(q) })
+	i.quotas.Scan(func(q *Quota) bool { return each(q) })
 }
 
 // Quota returns what is set for an entity, or nil.
@@ -117,7 +117,7 @@ func (b *builder) setQuota(m *wire.ClientQuotaRecord) bool {
 	if len(values) == 0 {
 		b.quotas.Delete(&Quota{Entity: e})
 	} else {
-		b.quotas.ReplaceOrInsert(&Quota{e.Clone(), values})
+		b.quotas.Set(&Quota{e.Clone(), values})
 	}
 	b.delta.Quotas = true
 	return true

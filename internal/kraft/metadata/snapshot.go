@@ -21,7 +21,7 @@ func (i *Image) Snapshot() []Record {
 		add(n.record())
 	}
 	out = append(out, i.otherRecords...)
-	i.byName.Ascend(func(t *Topic) bool {
+	i.byName.Scan(func(t *Topic) bool {
 		topic := wire.NewTopicRecord()
 		topic.Name, topic.TopicID = t.Name, t.ID
 		add(topic, 0)
@@ -30,7 +30,7 @@ func (i *Image) Snapshot() []Record {
 		}
 		return true
 	})
-	i.configs.Ascend(func(c *configs) bool {
+	i.configs.Scan(func(c *configs) bool {
 		for _, key := range slices.Sorted(maps.Keys(c.values)) {
 			add(ConfigRecord(c.resource, key, new(c.values[key])), 0)
 		}
