@@ -207,7 +207,7 @@ func consumers(b *testing.B, members, partitions int) (*Machine, time.Time) {
 			}
 		}
 	}
-	if s := m.groups["g"].listed(); s.GroupState != "Stable" {
+	if s := m.protocolOf(m.groups["g"]).listing(m.groups["g"]); s.GroupState != "Stable" {
 		b.Fatal(show(s))
 	}
 	return m, now
@@ -269,7 +269,7 @@ func BenchmarkClassicJoin(b *testing.B) {
 			}
 			run(b, m, now, Request{Body: sync, Version: 3})
 		}
-		if s := m.groups["g"].listed(); s.GroupState != "Stable" {
+		if s := m.protocolOf(m.groups["g"]).listing(m.groups["g"]); s.GroupState != "Stable" {
 			b.Fatal(show(s))
 		}
 	}

@@ -62,9 +62,8 @@
 //   - a waiting JoinGroup or SyncGroup gets REBALANCE_IN_PROGRESS when its
 //     member sends another, where Kafka drops the first.
 //
-// Files: input defines the inputs and machine dispatches them. hard holds Apply
-// and the durable state, soft the volatile state, and memory the accounting.
-// offsets, commit, fetch and expire handle offsets; classic, join and sync
-// classic groups; member, consumer, beat, reconcile, regex and watch consumer
-// groups; migrate and classicside the migration between them.
+// [Machine] only dispatches. The work is done by one manager per protocol (classic_*.go, consumer_*.go) and one for
+// offsets (offset_*.go), which share the groups, timers, memory budget and output in shard.go. Machine sees the
+// protocol managers through the interface protocol, and the offset manager sees them through offsetPolicy. The only
+// direct dependency is that of the consumer manager on the classic manager, for migration.
 package group

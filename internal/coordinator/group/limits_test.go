@@ -379,7 +379,7 @@ func TestRegexesAreResolvedInSteps(t *testing.T) {
 	q := beatOf("g", "m0", s.groups["g"].consumer.members["m0"].epoch)
 	s.ask(1, q)
 	steps := 0
-	for ; s.jobs["g"] != nil; steps++ {
+	for ; s.consumer.jobs["g"] != nil; steps++ {
 		s.obey(s.Handle(s.now, 0, nil))
 	}
 	if steps < 5 {

@@ -2,60 +2,51 @@ package group
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"math"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Machine is the coordinator of the groups of one shard.
+// Machine is the coordinator of the groups of one shard. It only dispatches: each input goes to the manager of the
+// group's protocol or to the offset manager.
 type Machine struct {
-	opts     Options
-	settings config.Groups
-	image    *metadata.Image
+	*shard
+	classic  *classicManager
+	consumer *consumerManager
+	offsets  *offsetManager
+	// protocols are the managers of all group types.
+	protocols []protocol
 
-	// Durable state, built from the log by Apply. Groups have volatile parts too.
-	groups  map[string]*group
-	pending map[model.ProducerID]transaction
-	order   uint64 // The sequence number of the last offset record.
-	bytes   int    // The memory of all durable and volatile state: see memory.go.
-
-	soft
-
-	// What Handle returns, and its memory.
-	script   script
-	producer *record.Producer
-	marker   *coordinator.Marker
-	replies  []coordinator.Reply
-	sends    []any
-	batches  []coordinator.Batch
-	reader   wire.Reader // Of Apply.
-	keys     keys
-	wants    []want
+	rang       map[string]bool // Groups for which the timers of the current input have written records.
+	sweepTimer timer
+	sweeping   []string // Groups that are still to be swept.
 }
 
-// group is the durable and volatile state of one group.
-type group struct {
-	id string
+// protocol manages the groups of one type. A new type implements it, joins Machine.protocols and protocolOf, and
+// adds its APIs to request.
+type protocol interface {
+	offsetPolicy
 
-	// Durable state.
-	offsets  offsets
-	open     open
-	record   *wire.GroupMetadataRecordValue // Of a classic group.
-	consumer *consumer
-	held     int // The memory of pending transactional offsets, in bytes.
-	mostHeld int // The peak of held.
-
-	// Volatile state.
-	classic    *classic
-	watch      *watch // Of a consumer group.
-	unrecorded uint64 // Its number among the unrecorded groups, or 0.
-	doomed     bool   // The group is dropped with its last record.
+	// applyRecord applies a record if its type belongs to this protocol, and reports whether it does.
+	applyRecord(recordType int16, value []byte) (known bool, err error)
+	// resume starts the timers of a group that was loaded from the log.
+	resume(g *group)
+	// expireSession removes a member whose session timeout has expired.
+	expireSession(g *group, member string)
+	// isEmpty reports whether the group has no members.
+	isEmpty(g *group) bool
+	// listing describes the group for ListGroups.
+	listing(g *group) wire.ListGroupsResponseListedGroup
+	// writeTombstones deletes the protocol's records of an empty group.
+	writeTombstones(g *group)
+	// release drops the manager's references to a group that is being removed, whatever its type.
+	release(g *group)
 }
 
 var _ coordinator.Machine = (*Machine)(nil)
@@ -68,12 +59,84 @@ func New(o Options) *Machine {
 	if o.Image == nil {
 		o.Image = metadata.Empty()
 	}
-	m := &Machine{
-		opts: o, settings: usable(o.Settings), image: o.Image, groups: map[string]*group{}, pending: map[model.ProducerID]transaction{},
-		soft: newSoft(),
+	s := &shard{opts: o, settings: usable(o.Settings), image: o.Image, groups: map[string]*group{}}
+	m := &Machine{shard: s, rang: map[string]bool{}, sweepTimer: timer{alarm: sweepAlarm}}
+	m.classic = newClassicManager(s)
+	m.consumer = newConsumerManager(s, m.classic)
+	m.offsets = newOffsetManager(s, func(g *group) offsetPolicy { return m.protocolOf(g) })
+	m.protocols = []protocol{m.classic, m.consumer}
+	s.onDrop = func(g *group) {
+		for _, p := range m.protocols {
+			p.release(g)
+		}
 	}
-	m.newTopics = m.version()
 	return m
+}
+
+// protocolOf returns the manager of a group's current type. A group with only offsets is an empty classic group.
+func (m *Machine) protocolOf(g *group) protocol {
+	if g.consumer != nil {
+		return m.consumer
+	}
+	return m.classic
+}
+
+// Apply implements [coordinator.Machine]. It ignores records of share groups and streams groups, and unknown types
+// and versions.
+func (m *Machine) Apply(o coordinator.Origin, key, value []byte) error {
+	m.reader.Reset(key)
+	kind := m.reader.Int16()
+	err := m.reader.Err()
+	if err == nil {
+		err = m.apply(o, kind, value)
+	}
+	if err != nil && !errors.Is(err, wire.ErrVersion) {
+		return fmt.Errorf("group: read a record of type %d: %w", kind, err)
+	}
+	return nil
+}
+
+func (m *Machine) apply(o coordinator.Origin, recordType int16, value []byte) error {
+	if recordType == offsetRecord || recordType == legacyOffsetRecord {
+		return m.offsets.applyOffset(o, value)
+	}
+	for _, p := range m.protocols {
+		if known, err := p.applyRecord(recordType, value); known {
+			return err
+		}
+	}
+	return nil
+}
+
+// ApplyMarker implements [coordinator.Machine].
+func (m *Machine) ApplyMarker(o coordinator.Origin, commit bool) error {
+	return m.offsets.applyMarker(o, commit)
+}
+
+// Loaded implements [coordinator.Machine]. Sessions begin now.
+func (m *Machine) Loaded(now time.Time) {
+	m.look(now)
+	m.timers.start(&m.sweepTimer, m.now+m.settings.OffsetsCheck)
+	for _, id := range sortedKeys(m.groups) {
+		g := m.groups[id]
+		m.protocolOf(g).resume(g)
+	}
+}
+
+// Deadline implements [coordinator.Machine].
+func (m *Machine) Deadline() time.Time {
+	at, ok := m.timers.next()
+	if !ok {
+		return time.Time{}
+	}
+	return earlier(m.clock.Add(at-m.now), m.wall.Due())
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // Handle implements [coordinator.Machine]. The returned batches are valid until the next call.
@@ -85,7 +148,7 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 	case Request:
 		m.request(to, &in)
 	case Marker:
-		m.endTransaction(to, in)
+		m.offsets.endTransaction(to, in)
 	case News:
 		m.news(in)
 	}
@@ -95,106 +158,11 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 func (m *Machine) begin(now time.Time) {
 	m.look(now)
 	if cap(m.script.memory) > keptMemory { // There may be a hundred shards.
-		m.script, m.keys, m.batches = script{}, keys{}, nil
+		m.script, m.offsets.keys, m.batches = script{}, keys{}, nil
 		m.reader.Reset(nil)
 	}
 	m.script.reset()
 	m.producer, m.marker, m.replies, m.sends = nil, nil, nil, nil
-}
-
-// finish turns the written records into batches, splitting them if needed. The offsets of one commit are never
-// split. If a crash leaves only part of a group's records, its members rejoin or are reassigned.
-func (m *Machine) finish() coordinator.Effects {
-	e := coordinator.Effects{Replies: m.replies, Sends: m.sends}
-	m.batches = m.batches[:0]
-	switch records := m.script.records; {
-	case m.marker != nil:
-		m.batches = append(m.batches, coordinator.Batch{Producer: m.producer, Marker: m.marker})
-	case m.producer != nil:
-		m.batches = append(m.batches, coordinator.Batch{Records: records, Producer: m.producer})
-	case m.fits():
-		if len(records) > 0 {
-			m.batches = append(m.batches, coordinator.Batch{Records: records})
-		}
-	default:
-		m.cut(records)
-	}
-	e.Batches = m.batches
-	return e
-}
-
-// fits reports whether what was written is small enough for one batch.
-func (m *Machine) fits() bool { return m.script.bytes+record.HeaderSize <= m.opts.MaxBatch }
-
-// eachFits reports whether each written record fits a batch. If not, it sends TooLarge to the node, because the
-// client's error gives no reason.
-func (m *Machine) eachFits(group string) bool {
-	if m.script.largest+record.HeaderSize <= m.opts.MaxBatch {
-		return true
-	}
-	m.sends = append(m.sends, TooLarge{Group: group, Bytes: m.script.largest, Limit: m.opts.MaxBatch - record.HeaderSize})
-	return false
-}
-
-// TooLarge is sent when a group's record exceeds the batch size and is not written. A member's assignment is one
-// record, which holds about 35,000 partitions of as many topics.
-type TooLarge struct {
-	Group        string
-	Bytes, Limit int
-}
-
-func (m *Machine) cut(records []coordinator.Record) {
-	first, bytes := 0, record.HeaderSize
-	for i, r := range records {
-		size := len(r.Key) + len(r.Value) + recordOverhead
-		if i > first && bytes+size > m.opts.MaxBatch {
-			m.batches = append(m.batches, coordinator.Batch{Records: records[first:i]})
-			first, bytes = i, record.HeaderSize
-		}
-		bytes += size
-	}
-	m.batches = append(m.batches, coordinator.Batch{Records: records[first:]})
-}
-
-// reply queues the reply to an input, if it wants one.
-func (m *Machine) reply(to coordinator.Token, answer any) {
-	if to != 0 {
-		m.replies = append(m.replies, coordinator.Reply{To: to, Answer: answer})
-	}
-}
-
-// request dispatches a request by API.
-func (m *Machine) request(to coordinator.Token, q *Request) {
-	switch body := q.Body.(type) {
-	case *wire.OffsetCommitRequest:
-		m.reply(to, m.commit(q, body))
-	case *wire.HeartbeatRequest:
-		m.reply(to, m.heartbeat(body))
-	case *wire.ConsumerGroupHeartbeatRequest:
-		m.reply(to, m.consumerHeartbeat(q, body))
-	case *wire.OffsetFetchRequest:
-		m.reply(to, m.fetch(q, body))
-	case *wire.TxnOffsetCommitRequest:
-		m.reply(to, m.txnCommit(q, body))
-	case *wire.JoinGroupRequest:
-		m.join(parked{to, q.Version}, q, body)
-	case *wire.SyncGroupRequest:
-		m.sync(to, q, body)
-	case *wire.LeaveGroupRequest:
-		m.reply(to, m.leave(q, body))
-	case *wire.OffsetDeleteRequest:
-		m.reply(to, m.deleteOffsets(body))
-	case *wire.ListGroupsRequest:
-		m.reply(to, m.list(body))
-	case *wire.DescribeGroupsRequest:
-		m.reply(to, m.describe(q, body))
-	case *wire.DeleteGroupsRequest:
-		m.reply(to, m.deleteGroups(body))
-	case *wire.ConsumerGroupDescribeRequest:
-		m.reply(to, m.consumerDescribe(body))
-	default:
-		m.reply(to, wire.UnknownServerError)
-	}
 }
 
 // usable fills in Kafka's defaults where zero would make no sense.
@@ -213,8 +181,54 @@ func usable(s config.Groups) config.Groups {
 	return s
 }
 
-// version returns the version of the current metadata image: the offset of its last record, as in Kafka.
-func (m *Machine) version() int64 { return int64(m.image.End()) - 1 }
+// ring fires the timers that are due. It fires at most one that writes records per group, because the next must see
+// those records applied.
+func (m *Machine) ring() {
+	clear(m.rang)
+	for m.script.bytes < m.opts.MaxBatch {
+		t := m.timers.due(m.now)
+		if t == nil {
+			return
+		}
+		alone := t.alarm == sweepAlarm
+		if m.rang[t.group] || alone && len(m.script.records) > 0 {
+			m.timers.start(t, m.now)
+			return
+		}
+		before := len(m.script.records)
+		m.alarm(t)
+		if len(m.script.records) > before {
+			m.rang[t.group] = true
+		}
+		// Sweeps and regex resolution run in steps, so yield to other inputs.
+		if alone || t.alarm == regexAlarm {
+			return
+		}
+	}
+}
 
-// group returns a group, or nil if it is unknown.
-func (m *Machine) group(id string) *group { return m.groups[id] }
+// alarm dispatches a timer that has fired.
+func (m *Machine) alarm(t *timer) {
+	if t.alarm == sweepAlarm {
+		m.sweep()
+		return
+	}
+	g := m.groups[t.group]
+	if g == nil {
+		return
+	}
+	switch t.alarm {
+	case sessionAlarm:
+		m.protocolOf(g).expireSession(g, t.member)
+	case joinAlarm:
+		m.classic.joinTimeout(g)
+	case syncAlarm:
+		m.classic.syncTimeout(g)
+	case pendingAlarm:
+		m.classic.pendingTimeout(g, t.member)
+	case revokeAlarm, rejoinAlarm, resyncAlarm:
+		m.consumer.expireSession(g, t.member)
+	case regexAlarm:
+		m.consumer.resolve(g)
+	}
+}

@@ -32,24 +32,14 @@ const (
 const usualMetadata = 32
 
 // count adjusts the memory charge by bytes.
-func (m *Machine) count(bytes int) {
+func (m *shard) count(bytes int) {
 	m.bytes += bytes
 	m.opts.Memory.Add(bytes)
 }
 
 // hasMemory reports whether a group may grow by bytes. g is nil for a new group.
-func (m *Machine) hasMemory(g *group, bytes int) bool {
+func (m *shard) hasMemory(g *group, bytes int) bool {
 	return m.opts.Memory.Fits(bytes, g != nil && g.kept())
-}
-
-// countHeld tracks a group's pending transactional offsets. The peak stays charged, so that a group that could run
-// a transaction can run another.
-func (m *Machine) countHeld(g *group, bytes int) {
-	g.held += bytes
-	if more := g.held - g.mostHeld; more > 0 {
-		g.mostHeld = g.held
-		m.count(more)
-	}
 }
 
 func (g *group) bytes() int { return groupBytes + len(g.id) }
@@ -89,21 +79,21 @@ func protocolBytes(protocols []wire.JoinGroupRequestProtocol) (n int) {
 // count adjusts a classic group's memory charge by bytes.
 func (c *classic) count(bytes int) {
 	c.counted += bytes
-	if c.machine != nil {
-		c.machine.count(bytes)
+	if c.shard != nil {
+		c.shard.count(bytes)
 	}
 }
 
 // begin starts charging a group's memory to the machine; endClassic stops it.
-func (c *classic) begin(m *Machine) {
-	c.machine = m
-	m.count(c.counted)
+func (c *classic) begin(s *shard) {
+	c.shard = s
+	s.count(c.counted)
 }
 
 func (g *group) endClassic() {
-	if c := g.classic; c != nil && c.machine != nil {
-		c.machine.count(-c.counted)
-		c.machine = nil
+	if c := g.classic; c != nil && c.shard != nil {
+		c.shard.count(-c.counted)
+		c.shard = nil
 	}
 	g.classic = nil
 }
@@ -148,11 +138,11 @@ func (r *resolved) bytesOf(regex string) int {
 	return n
 }
 
-// count adjusts a consumer group's memory charge by bytes. A tentative group has no machine.
+// count adjusts a consumer group's memory charge by bytes. A tentative group has no shard.
 func (c *consumer) count(bytes int) {
 	c.counted += bytes
-	if c.machine != nil {
-		c.machine.count(bytes)
+	if c.shard != nil {
+		c.shard.count(bytes)
 	}
 }
 
@@ -188,22 +178,9 @@ func (s *step) grownBy(g *group) int {
 	return n
 }
 
-// mayGrow checks that a step fits the memory budget. If not, a new member or a metadata change is rejected. An
-// unchanged member keeps its assignment and gets a retriable error.
-func (m *Machine) mayGrow(g *group, s *step) *refusal {
-	if len(m.script.records) == 0 || m.hasMemory(g, s.grownBy(g)) {
-		return nil
-	}
-	old := s.c.members[s.replacedOr(s.next.id)]
-	if old == nil || s.replaced == "" && !s.next.toldTheSame(old) {
-		return refuse(wire.GroupMaxSizeReached, "The coordinator has no memory left for this.")
-	}
-	return refuseAs(wire.CoordinatorLoadInProgress)
-}
-
 // growth is how much more a group takes after a commit.
 type growth struct {
-	machine *Machine
+	shard   *shard
 	group   *group // Nil if it is new.
 	txn     bool
 	offsets offsets // Those that change.
@@ -211,27 +188,10 @@ type growth struct {
 	bytes   int     // The cost of the offsets accepted so far.
 }
 
-func (m *Machine) growthBy(who *committer) growth {
-	x := growth{machine: m, group: m.groups[who.group], txn: who.txn}
-	switch {
-	case x.group == nil:
-		x.base = groupBytes + len(who.group)
-	case !x.txn:
-		x.offsets = x.group.offsets
-	}
-	if x.txn {
-		x.offsets = m.pending[who.producer][who.group]
-		if x.offsets == nil {
-			x.base += transactionBytes
-		}
-	}
-	return x
-}
-
 // take accepts an offset if it is no larger than the one it replaces, or fits the budget.
 func (x *growth) take(topic string, c *committed) bool {
 	more := x.offsets.more(topic, c)
-	if more > 0 && !x.machine.hasMemory(x.group, x.with(x.bytes+more)) {
+	if more > 0 && !x.shard.hasMemory(x.group, x.with(x.bytes+more)) {
 		return false
 	}
 	x.bytes += max(0, more)

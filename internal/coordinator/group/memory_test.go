@@ -39,7 +39,7 @@ func (m *Machine) weigh() (n int) {
 			}
 		}
 	}
-	for _, j := range m.jobs {
+	for _, j := range m.consumer.jobs {
 		n += j.counted
 	}
 	return n
@@ -51,7 +51,7 @@ func (m *Machine) countedRight() error {
 		return fmt.Errorf("%d bytes are kept, %d were counted", n, m.bytes)
 	}
 	held := map[string]int{}
-	for _, t := range m.pending {
+	for _, t := range m.offsets.pending {
 		for id, o := range t {
 			held[id] += transactionBytes + 2*o.bytes()
 		}

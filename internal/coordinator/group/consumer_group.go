@@ -19,8 +19,8 @@ type consumer struct {
 	regexes         map[string]*resolved
 	// oldTopics means that the log has an obsolete record of a type that Kafka wrote before 4.0.
 	oldTopics bool
-	machine   *Machine // Nil while the group is tentative.
-	counted   int      // Its memory in bytes.
+	shard     *shard // Nil while the group is tentative.
+	counted   int    // Its memory in bytes.
 
 	// Indexes derived from members and regexes.
 	static      map[string]string // Maps an instance ID to its member ID.

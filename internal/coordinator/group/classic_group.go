@@ -51,7 +51,7 @@ type classic struct {
 	joining      int               // How many members await a JoinGroup response.
 	bytes        int               // The members' size in the group's record.
 	held         int               // The memory of all their protocols.
-	machine      *Machine          // Nil while the group is tentative, and after it has ended.
+	shard        *shard            // Nil while the group is tentative, and after it has ended.
 	counted      int               // Total memory in bytes: see memory.go.
 
 	// topics are those that the members subscribe to, if that is known: the
@@ -97,7 +97,7 @@ func newClassic(g *group, millis int64) *classic {
 
 // live returns the live state of a classic group. If there is none, it is built from the group's record, or created
 // empty.
-func (m *Machine) live(g *group) *classic {
+func (m *classicManager) live(g *group) *classic {
 	if g.classic != nil {
 		return g.classic
 	}
@@ -112,7 +112,7 @@ func (m *Machine) live(g *group) *classic {
 		}
 		c.findTopics()
 	}
-	c.begin(m)
+	c.begin(m.shard)
 	g.classic = c
 	return c
 }
@@ -130,8 +130,11 @@ func classicMemberFrom(group string, r *wire.GroupMetadataRecordValue, v *wire.G
 	return member
 }
 
-// reviveClassic starts the session timers of a group loaded from the log.
-func (m *Machine) reviveClassic(g *group) {
+// resume starts the session timers of a group loaded from the log.
+func (m *classicManager) resume(g *group) {
+	if g.record == nil || len(g.record.Members) == 0 {
+		return
+	}
 	c := m.live(g)
 	for _, id := range c.ids() {
 		m.alive(c.members[id])
@@ -151,7 +154,7 @@ func (c *classic) ids() []string { return sortedKeys(c.members) }
 func (c *classic) usesConsumerProtocol() bool { return c.protocolType == consumerProtocol }
 
 // moveTo changes the state.
-func (m *Machine) moveTo(c *classic, s classicState) {
+func (m *classicManager) moveTo(c *classic, s classicState) {
 	c.before, c.state, c.since = c.state, s, m.millis
 }
 
@@ -194,7 +197,7 @@ func (member *classicMember) size() int {
 }
 
 // remove removes a member or a pending member. If that was the leader, the member with the lowest ID takes over.
-func (m *Machine) remove(c *classic, id string) {
+func (m *classicManager) remove(c *classic, id string) {
 	if member := c.members[id]; member != nil {
 		delete(c.members, id)
 		c.countProtocols(member, -1)
@@ -221,14 +224,14 @@ func (m *Machine) remove(c *classic, id string) {
 }
 
 // pend records that a member was given an ID. unpend records that it has joined or never will.
-func (m *Machine) pend(c *classic, id string, session int32) {
+func (m *classicManager) pend(c *classic, id string, session int32) {
 	t := &timer{alarm: pendingAlarm, group: c.group.id, member: id}
 	c.pending[id] = t
 	c.count(pendingBytes + len(id))
 	m.in(t, session)
 }
 
-func (m *Machine) unpend(c *classic, id string) {
+func (m *classicManager) unpend(c *classic, id string) {
 	if t := c.pending[id]; t != nil {
 		m.timers.stop(t)
 		c.count(-pendingBytes - len(id))
@@ -237,7 +240,7 @@ func (m *Machine) unpend(c *classic, id string) {
 }
 
 // forgetPending drops all pending members.
-func (m *Machine) forgetPending(c *classic) {
+func (m *classicManager) forgetPending(c *classic) {
 	for id := range c.pending {
 		m.unpend(c, id)
 	}
@@ -310,7 +313,7 @@ func (member *classicMember) satisfied() bool {
 }
 
 // alive restarts a member's session timer.
-func (m *Machine) alive(member *classicMember) { m.in(&member.timer, member.session) }
+func (m *classicManager) alive(member *classicMember) { m.in(&member.timer, member.session) }
 
 // validate checks a member ID and instance ID.
 func (c *classic) validate(id string, instance *string) wire.ErrorCode {
@@ -354,7 +357,7 @@ func (c *classic) findTopics() {
 // subscriptions are unknown, no offsets expire.
 func (c *classic) setTopics(topics map[string]bool) bool {
 	more := topicBytes * (len(topics) - len(c.topics))
-	if c.machine != nil && !c.machine.hasMemory(c.group, more) {
+	if c.shard != nil && !c.shard.hasMemory(c.group, more) {
 		return false
 	}
 	c.count(more)

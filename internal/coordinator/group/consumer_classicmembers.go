@@ -10,7 +10,7 @@ import (
 // generation is its member epoch. There is no leader, and each member rebalances on its own.
 
 // joinConsumer handles JoinGroup from a classic member.
-func (m *Machine) joinConsumer(g *group, p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *consumerManager) joinConsumer(g *group, p parked, q *Request, body *wire.JoinGroupRequest) {
 	r, no := m.joinsConsumer(g, p, q, body)
 	if no != nil {
 		m.script.reset()
@@ -19,7 +19,7 @@ func (m *Machine) joinConsumer(g *group, p parked, q *Request, body *wire.JoinGr
 	m.reply(p.to, r)
 }
 
-func (m *Machine) joinsConsumer(g *group, p parked, q *Request, body *wire.JoinGroupRequest) (*wire.JoinGroupResponse, *refusal) {
+func (m *consumerManager) joinsConsumer(g *group, p parked, q *Request, body *wire.JoinGroupRequest) (*wire.JoinGroupResponse, *refusal) {
 	c, unknown := g.consumer, body.MemberID == ""
 	if !m.mayUpgrade() && !m.mayDowngrade() {
 		return nil, refuseAs(wire.InconsistentGroupProtocol)
@@ -54,7 +54,7 @@ func (m *Machine) joinsConsumer(g *group, p parked, q *Request, body *wire.JoinG
 
 // whoJoins finds the member that sent a JoinGroup. A new member may use an ID that it was given earlier, which was
 // not recorded.
-func (m *Machine) whoJoins(s *step, body *wire.JoinGroupRequest, unknown bool) (*member, *refusal) {
+func (m *consumerManager) whoJoins(s *step, body *wire.JoinGroupRequest, unknown bool) (*member, *refusal) {
 	known := s.c.members[body.MemberID]
 	if body.GroupInstanceID == nil {
 		if known == nil {
@@ -78,7 +78,7 @@ func (m *Machine) whoJoins(s *step, body *wire.JoinGroupRequest, unknown bool) (
 	return old, nil
 }
 
-func (m *Machine) joinStep(g *group, s *step, p parked, q *Request, body *wire.JoinGroupRequest, told *wire.ConsumerProtocolSubscription) (*wire.JoinGroupResponse, *refusal) {
+func (m *consumerManager) joinStep(g *group, s *step, p parked, q *Request, body *wire.JoinGroupRequest, told *wire.ConsumerProtocolSubscription) (*wire.JoinGroupResponse, *refusal) {
 	downgrades := m.endsNew(s.c, body.GroupInstanceID)
 	next := *s.member
 	s.next = &next
@@ -139,13 +139,13 @@ func (s *step) replacedOr(id string) string {
 
 // endsNew reports whether a static member that rejoins as a classic member was the last to use the consumer
 // protocol, so that the group can be downgraded.
-func (m *Machine) endsNew(c *consumer, instance *string) bool {
+func (m *consumerManager) endsNew(c *consumer, instance *string) bool {
 	old := c.staticMember(instance)
 	return old != nil && old.classic == nil && c.classics == len(c.members)-1 && m.mayDowngrade() && len(c.members) <= m.settings.MaxSize
 }
 
 // ownedBy returns the partitions that a classic member reports as owned.
-func (m *Machine) ownedBy(told *wire.ConsumerProtocolSubscription) []wire.ConsumerGroupHeartbeatRequestTopicPartitions {
+func (m *consumerManager) ownedBy(told *wire.ConsumerProtocolSubscription) []wire.ConsumerGroupHeartbeatRequestTopicPartitions {
 	owned := []wire.ConsumerGroupHeartbeatRequestTopicPartitions{}
 	for _, p := range told.OwnedPartitions {
 		if t := m.image.Topic(p.Topic); t != nil {
@@ -173,7 +173,7 @@ func (c *consumer) classicMemberOf(id string, instance *string) (*member, wire.E
 }
 
 // syncConsumer handles SyncGroup from a classic member.
-func (m *Machine) syncConsumer(g *group, body *wire.SyncGroupRequest) *wire.SyncGroupResponse {
+func (m *consumerManager) syncConsumer(g *group, body *wire.SyncGroupRequest) *wire.SyncGroupResponse {
 	c := g.consumer
 	member, code := c.classicMemberOf(body.MemberID, body.GroupInstanceID)
 	protocolType := consumerProtocol
@@ -208,7 +208,7 @@ func (c *classicSide) protocol() string {
 }
 
 // heartbeatConsumer handles Heartbeat from a classic member.
-func (m *Machine) heartbeatConsumer(g *group, body *wire.HeartbeatRequest) wire.ErrorCode {
+func (m *consumerManager) heartbeatConsumer(g *group, body *wire.HeartbeatRequest) wire.ErrorCode {
 	c := g.consumer
 	member, code := c.classicMemberOf(body.MemberID, body.GroupInstanceID)
 	switch {
@@ -226,7 +226,7 @@ func (m *Machine) heartbeatConsumer(g *group, body *wire.HeartbeatRequest) wire.
 }
 
 // leaveConsumer handles LeaveGroup for members of a consumer group, of either protocol.
-func (m *Machine) leaveConsumer(g *group, leavers []wire.LeaveGroupRequestMemberIdentity, answers []wire.LeaveGroupResponseMemberResponse) {
+func (m *consumerManager) leaveConsumer(g *group, leavers []wire.LeaveGroupRequestMemberIdentity, answers []wire.LeaveGroupResponseMemberResponse) {
 	var gone []*member
 	for i, who := range leavers {
 		member := g.consumer.members[who.MemberID]

@@ -1,8 +1,6 @@
 package group
 
 import (
-	"fmt"
-
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -27,24 +25,8 @@ type committer struct {
 	producer      model.ProducerID // Of txn.
 }
 
-// refusal is a Kafka error code with its message.
-type refusal struct {
-	code    wire.ErrorCode
-	message string
-}
-
-// refuse returns a refusal with a formatted message. The message may contain client-supplied names, so it is
-// truncated to the maximum string length.
-func refuse(code wire.ErrorCode, format string, args ...any) *refusal {
-	message := fmt.Sprintf(format, args...)
-	return &refusal{code, message[:min(len(message), maxText)]}
-}
-
-// refuseAs returns a refusal with Kafka's default message.
-func refuseAs(code wire.ErrorCode) *refusal { return &refusal{code, code.Message()} }
-
 // topicOf finds a topic that is named, from some version on, by its id.
-func (m *Machine) topicOf(byID bool, name string, id model.TopicID) (*metadata.Topic, wire.ErrorCode) {
+func (m *offsetManager) topicOf(byID bool, name string, id model.TopicID) (*metadata.Topic, wire.ErrorCode) {
 	if byID {
 		if t := m.image.TopicByID(id); t != nil {
 			return t, wire.None
@@ -61,7 +43,7 @@ func hasPartition(t *metadata.Topic, n int32) bool { return n >= 0 && int(n) < l
 
 // metadataTooLarge reports whether offset metadata exceeds the limit. Kafka counts UTF-16 code units, of which
 // there are never more than bytes.
-func (m *Machine) metadataTooLarge(s *string) bool {
+func (m *offsetManager) metadataTooLarge(s *string) bool {
 	limit := m.settings.MetadataMaxBytes
 	return s != nil && len(*s) > limit && javaLength(*s) > limit
 }
@@ -77,7 +59,7 @@ type want struct {
 
 // wish queues an offset to commit if its partition exists. Like Kafka, it rejects unknown partitions before the
 // group is checked.
-func (m *Machine) wish(w want, unknown wire.ErrorCode) {
+func (m *offsetManager) wish(w want, unknown wire.ErrorCode) {
 	switch {
 	case w.topic == nil:
 		*w.code = int16(unknown)
@@ -89,7 +71,7 @@ func (m *Machine) wish(w want, unknown wire.ErrorCode) {
 }
 
 // commit handles OffsetCommit.
-func (m *Machine) commit(q *Request, body *wire.OffsetCommitRequest) *wire.OffsetCommitResponse {
+func (m *offsetManager) commit(q *Request, body *wire.OffsetCommitRequest) *wire.OffsetCommitResponse {
 	r := wire.NewOffsetCommitResponse()
 	m.wants = m.wants[:0]
 	r.Topics = make([]wire.OffsetCommitResponseTopic, len(body.Topics))
@@ -112,7 +94,7 @@ func (m *Machine) commit(q *Request, body *wire.OffsetCommitRequest) *wire.Offse
 }
 
 // txnCommit handles TxnOffsetCommit. The offsets take effect when the transaction commits.
-func (m *Machine) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest) *wire.TxnOffsetCommitResponse {
+func (m *offsetManager) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest) *wire.TxnOffsetCommitResponse {
 	r := wire.NewTxnOffsetCommitResponse()
 	m.wants = m.wants[:0]
 	r.Topics = make([]wire.TxnOffsetCommitResponseTopic, len(body.Topics))
@@ -143,20 +125,20 @@ func (m *Machine) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest) *wire
 }
 
 // grant sets the same error code on all queued offsets.
-func (m *Machine) grant(code wire.ErrorCode) {
+func (m *offsetManager) grant(code wire.ErrorCode) {
 	for i := range m.wants {
 		*m.wants[i].code = int16(code)
 	}
 }
 
 // commitAll commits the queued offsets. A group-level error rejects all of them.
-func (m *Machine) commitAll(who *committer, expires int64) {
+func (m *offsetManager) commitAll(who *committer, expires int64) {
 	if len(m.wants) == 0 {
 		return
 	}
-	early, code := m.mayCommit(who)
+	check, code := m.mayCommit(who)
 	if code == wire.None {
-		code = m.commitEach(who, early, expires)
+		code = m.commitEach(who, check, expires)
 	}
 	if code != wire.None {
 		m.script.reset()
@@ -165,7 +147,7 @@ func (m *Machine) commitAll(who *committer, expires int64) {
 	clear(m.wants) // They reference the request.
 }
 
-func (m *Machine) commitEach(who *committer, early latecomer, expires int64) wire.ErrorCode {
+func (m *offsetManager) commitEach(who *committer, check commitCheck, expires int64) wire.ErrorCode {
 	c := committed{at: m.millis, expires: expires}
 	growth := m.growthBy(who)
 	for i := range m.wants {
@@ -174,8 +156,10 @@ func (m *Machine) commitEach(who *committer, early latecomer, expires int64) wir
 			*w.code = int16(wire.OffsetMetadataTooLarge)
 			continue
 		}
-		if code := early.check(w.topic.ID, w.partition, who.generation); code != wire.None {
-			return code
+		if check != nil {
+			if code := check(w.topic.ID, w.partition, who.generation); code != wire.None {
+				return code
+			}
 		}
 		c.partition, c.leaderEpoch, c.offset = w.partition, w.leaderEpoch, w.offset
 		c.metadata, c.topicID = textOf(w.metadata), w.topic.ID
@@ -191,93 +175,18 @@ func (m *Machine) commitEach(who *committer, early latecomer, expires int64) wir
 	return wire.None
 }
 
-// latecomer is a member of a consumer group whose commit is of an older epoch.
-// It may commit for the partitions that it had then and still has (KIP-1251).
-type latecomer struct{ member *member }
-
-func (l latecomer) check(id model.TopicID, partition, epoch int32) wire.ErrorCode {
-	if l.member == nil {
-		return wire.None
-	}
-	got, ok := l.member.assigned.epoch(id, partition)
-	if !ok {
-		got, ok = l.member.revoking.epoch(id, partition)
-	}
-	if ok && epoch >= got {
-		return wire.None
-	}
-	return l.member.stale()
-}
-
-// stale returns the error code for a member with a wrong epoch.
-func (m *member) stale() wire.ErrorCode {
-	if m.classic != nil {
-		return wire.IllegalGeneration
-	}
-	return wire.StaleMemberEpoch
-}
-
 // mayCommit checks that the committer may commit to its group.
-func (m *Machine) mayCommit(who *committer) (latecomer, wire.ErrorCode) {
+func (m *offsetManager) mayCommit(who *committer) (commitCheck, wire.ErrorCode) {
 	g := m.group(who.group)
 	switch {
 	case g == nil && who.generation < 0:
-		return latecomer{}, wire.None // A commit without group membership creates a simple group.
+		return nil, wire.None // A commit without group membership creates a simple group.
 	case g == nil && (who.txn && who.version >= txnIDVersion || !who.txn && who.version >= memberEpochVersion):
-		return latecomer{}, wire.GroupIDNotFound
+		return nil, wire.GroupIDNotFound
 	case g == nil:
-		return latecomer{}, wire.IllegalGeneration
-	case g.consumer != nil:
-		return g.consumer.mayCommit(who)
+		return nil, wire.IllegalGeneration
 	}
-	return latecomer{}, m.mayCommitClassic(g, who)
-}
-
-func (m *Machine) mayCommitClassic(g *group, who *committer) wire.ErrorCode {
-	c := g.classic
-	if c == nil || c.state == empty {
-		if who.generation < 0 {
-			return wire.None
-		}
-		return wire.UnknownMemberID
-	}
-	switch {
-	case who.generation >= 0 || who.member != "" || who.instance != nil:
-		if code := c.validate(who.member, who.instance); code != wire.None {
-			return code
-		}
-		if who.generation != c.generation {
-			return wire.IllegalGeneration
-		}
-	case !who.txn:
-		return wire.UnknownMemberID
-	}
-	switch {
-	case who.txn:
-	case c.state == completing:
-		return wire.RebalanceInProgress
-	default:
-		m.alive(c.members[who.member])
-	}
-	return wire.None
-}
-
-func (c *consumer) mayCommit(who *committer) (latecomer, wire.ErrorCode) {
-	if who.generation < 0 && len(c.members) == 0 || who.txn && who.generation == -1 && who.member == "" && who.instance == nil {
-		return latecomer{}, wire.None
-	}
-	member := c.members[who.member]
-	switch {
-	case member == nil:
-		return latecomer{}, wire.UnknownMemberID
-	case !who.txn && member.classic == nil && who.version < memberEpochVersion:
-		return latecomer{}, wire.UnsupportedVersion
-	case who.generation == member.epoch:
-		return latecomer{}, wire.None
-	case who.generation > member.epoch:
-		return latecomer{}, member.stale()
-	}
-	return latecomer{member}, wire.None
+	return m.policyOf(g).validateCommit(g, who)
 }
 
 // known maps an error code to one that the client understands. Old TxnOffsetCommit versions predate member epochs.

@@ -35,7 +35,7 @@ const (
 )
 
 // changeRegex writes what follows from a member's new expression.
-func (m *Machine) changeRegex(s *step) (regexChange, *refusal) {
+func (m *consumerManager) changeRegex(s *step) (regexChange, *refusal) {
 	old, next := s.member.regex, s.next.regex
 	if old == next {
 		return regexSame, nil
@@ -108,7 +108,7 @@ type job struct {
 
 // lookForTopics starts resolving the group's expressions if that is due. Only topics that the client may describe
 // can match.
-func (m *Machine) lookForTopics(g *group, s *step, q *Request) {
+func (m *consumerManager) lookForTopics(g *group, s *step, q *Request) {
 	wanted := s.c.wantRegexWith(s.member, s.next)
 	if m.jobs[g.id] != nil || len(wanted) == 0 {
 		return
@@ -139,7 +139,7 @@ func (m *Machine) lookForTopics(g *group, s *step, q *Request) {
 
 // grow updates a job's memory charge. It returns false if the increase, plus beside bytes about to be applied, does
 // not fit.
-func (m *Machine) grow(g *group, j *job, beside int) bool {
+func (m *consumerManager) grow(g *group, j *job, beside int) bool {
 	bytes := 0
 	for i, e := range j.expressions {
 		if e != nil {
@@ -155,7 +155,7 @@ func (m *Machine) grow(g *group, j *job, beside int) bool {
 }
 
 // endJob discards a group's resolution job.
-func (m *Machine) endJob(id string) {
+func (m *consumerManager) endJob(id string) {
 	if j := m.jobs[id]; j != nil {
 		m.count(-j.counted)
 		delete(m.jobs, id)
@@ -163,7 +163,7 @@ func (m *Machine) endJob(id string) {
 }
 
 // resolve runs one step of a group's job.
-func (m *Machine) resolve(g *group) {
+func (m *consumerManager) resolve(g *group) {
 	j := m.jobs[g.id]
 	if j == nil {
 		return
@@ -211,7 +211,7 @@ func (j *job) step() (done bool) {
 }
 
 // resolved records a job's matches, and bumps the group epoch if they changed.
-func (m *Machine) resolved(g *group, j *job) {
+func (m *consumerManager) resolved(g *group, j *job) {
 	c, before := g.consumer, m.script.here()
 	counts := make(map[string]subscribers, len(c.subscribers))
 	for topic, n := range c.subscribers {

@@ -12,7 +12,7 @@ import (
 // retarget returns the member's target assignment. If the group epoch is ahead of the assignment epoch, it computes
 // a new one, at most once per group.consumer.assignment.interval.ms so that members that join together are assigned
 // together.
-func (m *Machine) retarget(s *step) (epoch int32, target assign.Assignment) {
+func (m *consumerManager) retarget(s *step) (epoch int32, target assign.Assignment) {
 	if s.c.assignmentEpoch >= s.epoch || !m.mayAssign(s) {
 		return s.c.assignmentEpoch, s.c.target(s.next)
 	}
@@ -40,12 +40,12 @@ func (m *Machine) retarget(s *step) (epoch int32, target assign.Assignment) {
 	return s.epoch, target
 }
 
-func (m *Machine) mayAssign(s *step) bool {
+func (m *consumerManager) mayAssign(s *step) bool {
 	at := s.c.assignedAt // A future time means that the clock has been set back.
 	return at == 0 || m.millis < at || m.millis >= at+m.assignmentInterval(s.id)
 }
 
-func (m *Machine) partitions(id model.TopicID) int {
+func (m *consumerManager) partitions(id model.TopicID) int {
 	if t := m.image.TopicByID(id); t != nil {
 		return len(t.Partitions)
 	}
@@ -69,7 +69,7 @@ func (s *step) memberOf(id string) *member {
 }
 
 // assignees returns the members to assign, sorted by ID, with their previous targets.
-func (m *Machine) assignees(s *step) []assign.Member {
+func (m *consumerManager) assignees(s *step) []assign.Member {
 	ids := make([]string, 0, len(s.c.members)+1)
 	for id := range s.c.members {
 		if id != s.replaced && id != s.next.id {
@@ -113,7 +113,7 @@ func (s *step) isSame(members int) bool {
 }
 
 // wanted fills in which topics the members want.
-func (m *Machine) wanted(s *step, g *assign.Group) {
+func (m *consumerManager) wanted(s *step, g *assign.Group) {
 	for i := range g.Members {
 		if i > 0 && g.Same {
 			g.Members[i].Topics = g.Members[0].Topics
@@ -124,7 +124,7 @@ func (m *Machine) wanted(s *step, g *assign.Group) {
 }
 
 // topicIDs are the topics that a member wants and that exist, in order.
-func (m *Machine) topicIDs(c *consumer, member *member) []model.TopicID {
+func (m *consumerManager) topicIDs(c *consumer, member *member) []model.TopicID {
 	var ids []model.TopicID
 	collect := func(names []string) {
 		for _, name := range names {
@@ -143,7 +143,7 @@ func (m *Machine) topicIDs(c *consumer, member *member) []model.TopicID {
 
 // reconcile moves the member toward its target assignment and records the result. The member revokes partitions
 // outside its target and gains those that other members have released.
-func (m *Machine) reconcile(s *step, epoch int32, target assign.Assignment, owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) *refusal {
+func (m *consumerManager) reconcile(s *step, epoch int32, target assign.Assignment, owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) *refusal {
 	changed := !slices.Equal(s.member.topics, s.next.topics) || s.member.regex != s.next.regex
 	if !changed && s.next.reconciled(epoch) {
 		return nil
@@ -162,7 +162,7 @@ func (m *Machine) reconcile(s *step, epoch int32, target assign.Assignment, owne
 
 // reconciler brings one member nearer to its target.
 type reconciler struct {
-	m       *Machine
+	m       *consumerManager
 	c       *consumer
 	member  *member
 	epoch   int32 // Of the target.

@@ -27,14 +27,14 @@ type memberWatch struct {
 	resync  *timer
 }
 
-func (m *Machine) watchOf(g *group) *watch {
+func (m *consumerManager) watchOf(g *group) *watch {
 	if g.watch == nil {
 		g.watch = &watch{members: map[string]*memberWatch{}}
 	}
 	return g.watch
 }
 
-func (m *Machine) watchMember(g *group, id string) *memberWatch {
+func (m *consumerManager) watchMember(g *group, id string) *memberWatch {
 	w := m.watchOf(g)
 	mw := w.members[id]
 	if mw == nil {
@@ -44,7 +44,7 @@ func (m *Machine) watchMember(g *group, id string) *memberWatch {
 	return mw
 }
 
-func (m *Machine) unwatchMember(g *group, id string) {
+func (m *consumerManager) unwatchMember(g *group, id string) {
 	if g.watch == nil || g.watch.members[id] == nil {
 		return
 	}
@@ -56,7 +56,7 @@ func (m *Machine) unwatchMember(g *group, id string) {
 	m.timers.stop(mw.resync)
 }
 
-func (m *Machine) unwatch(g *group) {
+func (m *consumerManager) unwatch(g *group) {
 	if g.watch == nil {
 		return
 	}
@@ -66,8 +66,8 @@ func (m *Machine) unwatch(g *group) {
 	g.watch = nil
 }
 
-// watchLoaded starts the timers of a group loaded from the log.
-func (m *Machine) watchLoaded(g *group) {
+// resume starts the timers of a group loaded from the log.
+func (m *consumerManager) resume(g *group) {
 	for _, id := range g.consumer.ids() {
 		m.beatsAgain(g, id)
 		if member := g.consumer.members[id]; member.state == revoking {
@@ -77,18 +77,18 @@ func (m *Machine) watchLoaded(g *group) {
 }
 
 // watchClassics starts the session timers of classic members whose group is being upgraded.
-func (m *Machine) watchClassics(g *group, c *consumer) {
+func (m *consumerManager) watchClassics(g *group, c *consumer) {
 	for _, id := range c.ids() {
 		m.in(&m.watchMember(g, id).session, c.members[id].classic.session)
 	}
 }
 
 // beatsAgain restarts a member's session timer.
-func (m *Machine) beatsAgain(g *group, id string) {
+func (m *consumerManager) beatsAgain(g *group, id string) {
 	m.in(&m.watchMember(g, id).session, m.session(g.id))
 }
 
-func (m *Machine) revokeTimer(g *group, id string) *timer {
+func (m *consumerManager) revokeTimer(g *group, id string) *timer {
 	mw := m.watchMember(g, id)
 	if mw.revoke == nil {
 		mw.revoke = &timer{alarm: revokeAlarm, group: g.id, member: id}
@@ -97,7 +97,7 @@ func (m *Machine) revokeTimer(g *group, id string) *timer {
 }
 
 // watchRevocation starts the rebalance timeout of a member that must revoke partitions, and stops it otherwise.
-func (m *Machine) watchRevocation(g *group, s *step) {
+func (m *consumerManager) watchRevocation(g *group, s *step) {
 	moved := !s.next.isWhere(s.member) || s.next.id != s.member.id
 	switch {
 	case !moved || s.next.classic != nil:
@@ -109,7 +109,7 @@ func (m *Machine) watchRevocation(g *group, s *step) {
 }
 
 // expectJoin starts a classic member's timeout for rejoining, unless it is already running.
-func (m *Machine) expectJoin(g *group, member *member) {
+func (m *consumerManager) expectJoin(g *group, member *member) {
 	mw := m.watchMember(g, member.id)
 	if mw.rejoin == nil {
 		mw.rejoin = &timer{alarm: rejoinAlarm, group: g.id, member: member.id}
@@ -120,7 +120,7 @@ func (m *Machine) expectJoin(g *group, member *member) {
 }
 
 // expectSync starts a classic member's timeout for SyncGroup.
-func (m *Machine) expectSync(g *group, id string, millis int32) {
+func (m *consumerManager) expectSync(g *group, id string, millis int32) {
 	mw := m.watchMember(g, id)
 	m.timers.stop(mw.rejoin)
 	if mw.resync == nil {
@@ -129,20 +129,24 @@ func (m *Machine) expectSync(g *group, id string, millis int32) {
 	m.in(mw.resync, millis)
 }
 
-// refresh marks the metadata hash as stale in groups that subscribe to any of topics.
-func (m *Machine) refresh(topics []string) {
+// refresh marks the metadata hash as stale in groups that subscribe to any of topics. created means that
+// one of them is new, so that regular expressions must be resolved again.
+func (m *consumerManager) refresh(topics []string, created bool) {
+	if created {
+		m.newTopics = m.version()
+	}
 	for _, g := range m.groups {
 		if g.consumer == nil || g.watch == nil || !g.watch.fresh {
 			continue
 		}
-		if slices.ContainsFunc(topics, g.isSubscribed) {
+		if slices.ContainsFunc(topics, func(topic string) bool { return m.isSubscribed(g, topic) }) {
 			g.watch.fresh = false
 		}
 	}
 }
 
-// fence removes a member whose session or rebalance timeout has expired.
-func (m *Machine) fence(g *group, id string) {
+// expireSession removes a member whose session or rebalance timeout has expired.
+func (m *consumerManager) expireSession(g *group, id string) {
 	if g.consumer == nil {
 		return
 	}
@@ -153,7 +157,7 @@ func (m *Machine) fence(g *group, id string) {
 
 // own returns a per-group config, clamped to the broker's bounds, or usual if it is not set.
 
-func (m *Machine) own(group, key string, usual, low, high time.Duration) time.Duration {
+func (m *consumerManager) own(group, key string, usual, low, high time.Duration) time.Duration {
 	text, ok := m.image.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group})[key]
 	if !ok {
 		return usual
@@ -166,19 +170,19 @@ func (m *Machine) own(group, key string, usual, low, high time.Duration) time.Du
 }
 
 // session returns a group's session timeout in milliseconds.
-func (m *Machine) session(group string) int32 {
+func (m *consumerManager) session(group string) int32 {
 	s := &m.settings
 	return int32(m.own(group, "consumer.session.timeout.ms", s.ConsumerSession, s.MinConsumerSession, s.MaxConsumerSession).Milliseconds())
 }
 
 // heartbeatInterval returns a group's heartbeat interval in milliseconds.
-func (m *Machine) heartbeatInterval(group string) int32 {
+func (m *consumerManager) heartbeatInterval(group string) int32 {
 	s := &m.settings
 	return int32(m.own(group, "consumer.heartbeat.interval.ms", s.ConsumerHeartbeat, s.MinHeartbeat, s.MaxHeartbeat).Milliseconds())
 }
 
 // assignmentInterval returns the minimum time between a group's assignments, in milliseconds.
-func (m *Machine) assignmentInterval(group string) int64 {
+func (m *consumerManager) assignmentInterval(group string) int64 {
 	s := &m.settings
 	return m.own(group, "consumer.assignment.interval.ms", s.AssignmentInterval, s.MinAssignment, s.MaxAssignment).Milliseconds()
 }

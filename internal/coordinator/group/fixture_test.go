@@ -279,8 +279,8 @@ func (m *Machine) dump() string {
 			dumpConsumer(&b, g.consumer)
 		}
 	}
-	pids := make([]model.ProducerID, 0, len(m.pending))
-	for id, txn := range m.pending {
+	pids := make([]model.ProducerID, 0, len(m.offsets.pending))
+	for id, txn := range m.offsets.pending {
 		if len(txn) > 0 {
 			pids = append(pids, id)
 		}
@@ -288,9 +288,9 @@ func (m *Machine) dump() string {
 	slices.Sort(pids)
 	for _, id := range pids {
 		fmt.Fprintf(&b, "transaction of %d\n", id)
-		for _, group := range sortedKeys(m.pending[id]) {
+		for _, group := range sortedKeys(m.offsets.pending[id]) {
 			fmt.Fprintf(&b, "  group %s\n", group)
-			dumpOffsets(&b, "    ", m.pending[id][group])
+			dumpOffsets(&b, "    ", m.offsets.pending[id][group])
 		}
 	}
 	return b.String()
@@ -359,14 +359,14 @@ func (m *Machine) check() error {
 		for topic, t := range g.open {
 			for n, ids := range t {
 				for _, pid := range ids {
-					if m.pending[pid][id].get(topic, n) == nil {
+					if m.offsets.pending[pid][id].get(topic, n) == nil {
 						return fmt.Errorf("group %s: %s-%d is held by %d, which does not know", id, topic, n, pid)
 					}
 				}
 			}
 		}
 	}
-	for pid, txn := range m.pending {
+	for pid, txn := range m.offsets.pending {
 		for id, held := range txn {
 			for topic, t := range held {
 				for _, c := range t.list {

@@ -10,19 +10,19 @@ import (
 
 // A group migrates between protocols online (KIP-848). A classic group of consumers is upgraded when the first
 // member joins with the consumer protocol, and downgraded when the last such member leaves. In between, classic
-// members are served from the consumer group's state: see classicside.go.
+// members are served from the consumer group's state: see consumer_classicmembers.go.
 
 // mayUpgrade and mayDowngrade are the group.consumer.migration.policy.
-func (m *Machine) mayUpgrade() bool { return m.policyIs("bidirectional", "upgrade") }
+func (m *consumerManager) mayUpgrade() bool { return m.policyIs("bidirectional", "upgrade") }
 
-func (m *Machine) mayDowngrade() bool { return m.policyIs("bidirectional", "downgrade") }
+func (m *consumerManager) mayDowngrade() bool { return m.policyIs("bidirectional", "downgrade") }
 
-func (m *Machine) policyIs(names ...string) bool {
+func (m *consumerManager) policyIs(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, m.settings.MigrationPolicy) })
 }
 
 // upgrade converts a non-empty classic group to a consumer group and writes its records.
-func (m *Machine) upgrade(g *group) (*consumer, *refusal) {
+func (m *consumerManager) upgrade(g *group) (*consumer, *refusal) {
 	c := g.classic
 	no := func(why string) *refusal {
 		return refuse(wire.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
@@ -57,7 +57,7 @@ func (m *Machine) upgrade(g *group) (*consumer, *refusal) {
 }
 
 // writeConsumer writes a consumer group whole.
-func (m *Machine) writeConsumer(id string, c *consumer) {
+func (m *consumerManager) writeConsumer(id string, c *consumer) {
 	ids := c.ids()
 	for _, member := range ids {
 		m.script.told(id, c.members[member])
@@ -73,7 +73,7 @@ func (m *Machine) writeConsumer(id string, c *consumer) {
 }
 
 // upgradeMember converts a classic member to a consumer group member, keeping its assignment.
-func (m *Machine) upgradeMember(c *classic, old *classicMember) (member *member, why string) {
+func (m *consumerManager) upgradeMember(c *classic, old *classicMember) (member *member, why string) {
 	const malformed = "the embedded consumer protocol is malformed"
 	member = newMember(old.id)
 	var assigned assign.Assignment
@@ -123,28 +123,8 @@ func assignmentOf(h holding) (a assign.Assignment) {
 	return a
 }
 
-// endClassic fails the waiting requests and stops the timers of a group that is no longer classic.
-func (m *Machine) endClassic(g *group) {
-	c := g.classic
-	if c == nil {
-		return
-	}
-	for _, id := range c.ids() {
-		member := c.members[id]
-		if member.join != nil {
-			m.answerJoin(c, member, joinError(member.join.version, id, wire.RebalanceInProgress))
-		}
-		m.answerSync(c, member, wire.RebalanceInProgress)
-		m.timers.stop(&member.timer)
-	}
-	m.forgetPending(c)
-	m.timers.stop(&c.joinTimer)
-	m.timers.stop(&c.syncTimer)
-	g.endClassic()
-}
-
 // expel removes members from a consumer group. If only classic members remain, the group may be downgraded.
-func (m *Machine) expel(g *group, members ...*member) {
+func (m *consumerManager) expel(g *group, members ...*member) {
 	c := g.consumer
 	if m.classicsRemain(c, members) && m.downgrade(g, members, nil, "", true) {
 		return
@@ -182,7 +162,7 @@ func (m *Machine) expel(g *group, members ...*member) {
 }
 
 // classicsRemain reports whether a group can be downgraded once the given members are removed.
-func (m *Machine) classicsRemain(c *consumer, without []*member) bool {
+func (m *consumerManager) classicsRemain(c *consumer, without []*member) bool {
 	classics, all := c.classics, len(c.members)-len(without)
 	for _, member := range without {
 		if member.classic != nil {
@@ -194,7 +174,7 @@ func (m *Machine) classicsRemain(c *consumer, without []*member) bool {
 
 // downgrade converts a consumer group to a classic group, omitting the members in without and optionally replacing
 // one with joins. It reports whether it succeeded.
-func (m *Machine) downgrade(g *group, without []*member, joins *member, replaced string, rebalance bool) bool {
+func (m *consumerManager) downgrade(g *group, without []*member, joins *member, replaced string, rebalance bool) bool {
 	c := g.consumer
 	next := newClassic(g, m.millis)
 	next.state, next.protocolType, next.generation = classicStable, consumerProtocol, c.epoch
@@ -234,17 +214,17 @@ func (m *Machine) downgrade(g *group, without []*member, joins *member, replaced
 	m.unwatch(g)
 	g.endClassic()
 	g.classic = next
-	next.begin(m)
+	next.begin(m.shard)
 	for _, id := range next.ids() {
-		m.alive(next.members[id])
+		m.classic.alive(next.members[id])
 	}
 	if rebalance {
-		m.prepare(next)
+		m.classic.prepare(next)
 	}
 	return true
 }
 
-func (m *Machine) downgradeMember(group string, old *member) *classicMember {
+func (m *consumerManager) downgradeMember(group string, old *member) *classicMember {
 	return &classicMember{
 		id: old.id, instance: old.instance, clientID: old.clientID, clientHost: old.clientHost, rebalance: old.rebalanceTimeout,
 		session: old.classic.session, protocols: old.classic.protocols,
@@ -254,7 +234,7 @@ func (m *Machine) downgradeMember(group string, old *member) *classicMember {
 
 // writeAssignment writes an assignment as the leader of a classic group would, in
 // the version that the member speaks.
-func (m *Machine) writeAssignment(a assign.Assignment, metadata []byte) ([]byte, bool) {
+func (m *consumerManager) writeAssignment(a assign.Assignment, metadata []byte) ([]byte, bool) {
 	version, _, ok := consumerVersion(metadata)
 	if !ok {
 		return nil, false

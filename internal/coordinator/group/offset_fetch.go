@@ -1,7 +1,6 @@
 package group
 
 import (
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -16,7 +15,7 @@ const topErrorVersion = 2
 const noOffset = -1
 
 // fetch handles OffsetFetch for one or several groups.
-func (m *Machine) fetch(q *Request, body *wire.OffsetFetchRequest) *wire.OffsetFetchResponse {
+func (m *offsetManager) fetch(q *Request, body *wire.OffsetFetchRequest) *wire.OffsetFetchResponse {
 	r := wire.NewOffsetFetchResponse()
 	if q.Version >= groupsVersion {
 		r.Groups = make([]wire.OffsetFetchResponseGroup, len(body.Groups))
@@ -45,12 +44,14 @@ func (m *Machine) fetch(q *Request, body *wire.OffsetFetchRequest) *wire.OffsetF
 	return r
 }
 
-func (m *Machine) fetchGroup(version int16, in *wire.OffsetFetchRequestGroup, stable bool, out *wire.OffsetFetchResponseGroup) {
+func (m *offsetManager) fetchGroup(version int16, in *wire.OffsetFetchRequestGroup, stable bool, out *wire.OffsetFetchResponseGroup) {
 	out.GroupID = in.GroupID
 	g := m.group(in.GroupID)
-	if code := g.mayFetch(in); code != wire.None {
-		m.fetchError(version, in, out, code)
-		return
+	if g != nil {
+		if code := m.policyOf(g).validateFetch(g, in); code != wire.None {
+			m.fetchError(version, in, out, code)
+			return
+		}
 	}
 	var held open
 	if stable && g != nil {
@@ -114,7 +115,7 @@ func offsetAnswer(c *committed, held bool, id wire.UUID) wire.OffsetFetchRespons
 }
 
 // fetchAll is all that a group has committed.
-func (m *Machine) fetchAll(version int16, g *group, held open) (list []wire.OffsetFetchResponseTopics) {
+func (m *offsetManager) fetchAll(version int16, g *group, held open) (list []wire.OffsetFetchResponseTopics) {
 	for _, name := range g.offsets.topics() {
 		out := wire.OffsetFetchResponseTopics{Name: name}
 		if version >= fetchIDVersion {
@@ -135,22 +136,7 @@ func (m *Machine) fetchAll(version int16, g *group, held open) (list []wire.Offs
 	return list
 }
 
-// mayFetch validates the member ID and epoch, if the request has them.
-func (g *group) mayFetch(in *wire.OffsetFetchRequestGroup) wire.ErrorCode {
-	if g == nil || g.consumer == nil || in.MemberID == nil && in.MemberEpoch < 0 {
-		return wire.None
-	}
-	member := g.consumer.members[textOf(in.MemberID)]
-	switch {
-	case member == nil:
-		return wire.UnknownMemberID
-	case member.epoch != in.MemberEpoch:
-		return member.stale()
-	}
-	return wire.None
-}
-
-func (m *Machine) fetchError(version int16, in *wire.OffsetFetchRequestGroup, out *wire.OffsetFetchResponseGroup, code wire.ErrorCode) {
+func (m *offsetManager) fetchError(version int16, in *wire.OffsetFetchRequestGroup, out *wire.OffsetFetchResponseGroup, code wire.ErrorCode) {
 	if version >= topErrorVersion {
 		out.ErrorCode = int16(code)
 		return
@@ -158,62 +144,4 @@ func (m *Machine) fetchError(version int16, in *wire.OffsetFetchRequestGroup, ou
 	for i := range in.Topics {
 		out.Topics = append(out.Topics, fetched(&in.Topics[i], func(int32) wire.OffsetFetchResponsePartitions { return unknownOffset(code) }))
 	}
-}
-
-// deleteOffsets handles OffsetDelete.
-func (m *Machine) deleteOffsets(body *wire.OffsetDeleteRequest) *wire.OffsetDeleteResponse {
-	r := wire.NewOffsetDeleteResponse()
-	g := m.group(body.GroupID)
-	if code := g.mayDeleteOffsets(body.GroupID); code != wire.None {
-		r.ErrorCode = int16(code)
-		return r
-	}
-	r.Topics = make([]wire.OffsetDeleteResponseTopic, len(body.Topics))
-	for i := range body.Topics {
-		in, out := &body.Topics[i], &r.Topics[i]
-		t := m.image.Topic(in.Name)
-		out.Name, out.Partitions = in.Name, make([]wire.OffsetDeleteResponsePartition, len(in.Partitions))
-		for j, p := range in.Partitions {
-			out.Partitions[j] = wire.OffsetDeleteResponsePartition{
-				PartitionIndex: p.PartitionIndex, ErrorCode: int16(m.deleteOffset(g, t, in.Name, p.PartitionIndex)),
-			}
-		}
-	}
-	return r
-}
-
-func (g *group) mayDeleteOffsets(id string) wire.ErrorCode {
-	switch {
-	case id == "":
-		return wire.InvalidGroupID
-	case g == nil:
-		return wire.GroupIDNotFound
-	case g.consumer == nil && g.classic != nil && g.classic.state != empty && !g.classic.usesConsumerProtocol():
-		return wire.NonEmptyGroup // The members' subscriptions are unknown.
-	}
-	return wire.None
-}
-
-func (m *Machine) deleteOffset(g *group, t *metadata.Topic, name string, partition int32) wire.ErrorCode {
-	switch {
-	case t == nil || !hasPartition(t, partition):
-		return wire.UnknownTopicOrPartition
-	case g.isSubscribed(name):
-		return wire.GroupSubscribedToTopic
-	case g.offsets.get(name, partition) != nil || g.open.has(name, partition):
-		m.script.forgetOffset(g.id, name, partition)
-	}
-	return wire.None
-}
-
-// isSubscribed reports whether the group has members that may want a topic.
-func (g *group) isSubscribed(topic string) bool {
-	switch {
-	case g.consumer != nil:
-		_, ok := g.consumer.subscribers[topic]
-		return ok
-	case g.classic != nil:
-		return g.classic.isSubscribed(topic)
-	}
-	return false // It has no members.
 }

@@ -80,29 +80,7 @@ func (c *classic) roll() []wire.JoinGroupResponseMember {
 	return list
 }
 
-// join handles JoinGroup.
-func (m *Machine) join(p parked, q *Request, body *wire.JoinGroupRequest) {
-	session := time.Duration(body.SessionTimeoutMs) * time.Millisecond
-	switch {
-	case body.GroupID == "":
-		m.reply(p.to, joinError(p.version, body.MemberID, wire.InvalidGroupID))
-		return
-	case session < m.settings.MinSessionTimeout || session > m.settings.MaxSessionTimeout:
-		m.reply(p.to, joinError(p.version, body.MemberID, wire.InvalidSessionTimeout))
-		return
-	}
-	if p.version == 0 {
-		body.RebalanceTimeoutMs = body.SessionTimeoutMs
-	}
-	g := m.group(body.GroupID)
-	if g != nil && g.consumer != nil && len(g.consumer.members) > 0 {
-		m.joinConsumer(g, p, q, body)
-		return
-	}
-	m.joinClassic(g, p, q, body)
-}
-
-func (m *Machine) joinClassic(g *group, p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *classicManager) joinClassic(g *group, p parked, q *Request, body *wire.JoinGroupRequest) {
 	unknown := body.MemberID == ""
 	if !unknown && (g == nil || g.consumer != nil) {
 		m.reply(p.to, joinError(p.version, body.MemberID, wire.UnknownMemberID))
@@ -128,7 +106,7 @@ func (m *Machine) joinClassic(g *group, p parked, q *Request, body *wire.JoinGro
 
 // forgetUnused drops state that was created for a failed join, and converts an empty consumer group that classic
 // members are joining.
-func (m *Machine) forgetUnused(g *group, c *classic) {
+func (m *classicManager) forgetUnused(g *group, c *classic) {
 	switch {
 	case c.isIdle():
 		if g.classic == c {
@@ -144,7 +122,7 @@ func (m *Machine) forgetUnused(g *group, c *classic) {
 }
 
 // accepts reports whether the group takes one member more.
-func (m *Machine) accepts(c *classic, id string) bool {
+func (m *classicManager) accepts(c *classic, id string) bool {
 	member := c.members[id]
 	switch c.state {
 	case empty:
@@ -157,7 +135,7 @@ func (m *Machine) accepts(c *classic, id string) bool {
 
 // hasSpace reports whether a member fits the memory and record size limits, either as an addition or in place of
 // instead.
-func (m *Machine) hasSpace(c *classic, member, instead *classicMember) bool {
+func (m *classicManager) hasSpace(c *classic, member, instead *classicMember) bool {
 	bytes, held, more, members := c.bytes+member.size(), c.held+member.held(), member.bytes(), len(c.members)
 	if instead != nil {
 		bytes, held, more, members = bytes-instead.size(), held-instead.held(), more-instead.bytes(), members-1
@@ -172,7 +150,7 @@ func (member *classicMember) saying(id string, body *wire.JoinGroupRequest) *cla
 	return &next
 }
 
-func (m *Machine) joinNew(c *classic, p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *classicManager) joinNew(c *classic, p parked, q *Request, body *wire.JoinGroupRequest) {
 	if body.GroupInstanceID != nil {
 		id := m.newClassicID(*body.GroupInstanceID)
 		if old, ok := c.static[*body.GroupInstanceID]; ok {
@@ -199,7 +177,7 @@ func (m *Machine) joinNew(c *classic, p parked, q *Request, body *wire.JoinGroup
 }
 
 // joinAgain handles a JoinGroup that has a member ID.
-func (m *Machine) joinAgain(c *classic, p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *classicManager) joinAgain(c *classic, p parked, q *Request, body *wire.JoinGroupRequest) {
 	if c.pending[body.MemberID] != nil {
 		if body.GroupInstanceID != nil {
 			m.reply(p.to, joinError(p.version, body.MemberID, wire.UnknownMemberID)) // Such an id was never given to a static member.
@@ -235,7 +213,7 @@ func (m *Machine) joinAgain(c *classic, p parked, q *Request, body *wire.JoinGro
 	}
 }
 
-func (m *Machine) addMember(c *classic, p parked, q *Request, body *wire.JoinGroupRequest, id string) {
+func (m *classicManager) addMember(c *classic, p parked, q *Request, body *wire.JoinGroupRequest, id string) {
 	id = strings.Clone(id)
 	member := &classicMember{
 		id: id, instance: keptText(body.GroupInstanceID), clientID: q.ClientID, clientHost: q.ClientHost, rebalance: body.RebalanceTimeoutMs,
@@ -276,7 +254,7 @@ func keptText(s *string) *string {
 
 // updateMember updates a member from a JoinGroup. An earlier JoinGroup that is still waiting gets
 // REBALANCE_IN_PROGRESS.
-func (m *Machine) updateMember(c *classic, member *classicMember, p *parked, body *wire.JoinGroupRequest) {
+func (m *classicManager) updateMember(c *classic, member *classicMember, p *parked, body *wire.JoinGroupRequest) {
 	c.countProtocols(member, -1)
 	member.protocols = kept(body.Protocols)
 	c.countProtocols(member, 1)
@@ -290,7 +268,7 @@ func (m *Machine) updateMember(c *classic, member *classicMember, p *parked, bod
 }
 
 // answerJoin responds to a member's waiting JoinGroup.
-func (m *Machine) answerJoin(c *classic, member *classicMember, r *wire.JoinGroupResponse) {
+func (m *classicManager) answerJoin(c *classic, member *classicMember, r *wire.JoinGroupResponse) {
 	if member.join != nil {
 		m.reply(member.join.to, r)
 		member.join = nil
@@ -299,7 +277,7 @@ func (m *Machine) answerJoin(c *classic, member *classicMember, r *wire.JoinGrou
 }
 
 // answerSync fails a member's waiting SyncGroup.
-func (m *Machine) answerSync(c *classic, member *classicMember, code wire.ErrorCode) {
+func (m *classicManager) answerSync(c *classic, member *classicMember, code wire.ErrorCode) {
 	if member.syncing {
 		m.reply(member.sync, syncError(code))
 		member.syncing, member.sync = false, 0
@@ -308,7 +286,7 @@ func (m *Machine) answerSync(c *classic, member *classicMember, code wire.ErrorC
 
 // replaceStatic replaces the member of a static instance. It avoids a rebalance if the chosen protocol is unchanged
 // (KIP-345, KIP-814).
-func (m *Machine) replaceStatic(c *classic, p parked, body *wire.JoinGroupRequest, old, id string) {
+func (m *classicManager) replaceStatic(c *classic, p parked, body *wire.JoinGroupRequest, old, id string) {
 	leader := c.leader
 	member := m.rename(c, old, id)
 	m.updateMember(c, member, &p, body)
@@ -342,7 +320,7 @@ func (m *Machine) replaceStatic(c *classic, p parked, body *wire.JoinGroupReques
 }
 
 // rename gives a static member a new ID, and fences requests waiting under the old one.
-func (m *Machine) rename(c *classic, old, id string) *classicMember {
+func (m *classicManager) rename(c *classic, old, id string) *classicMember {
 	member := c.members[old]
 	m.timers.stop(&member.timer)
 	if member.join != nil {
@@ -370,7 +348,7 @@ func (m *Machine) rename(c *classic, old, id string) *classicMember {
 }
 
 // rebalanceOrComplete starts a rebalance, or advances the current one.
-func (m *Machine) rebalanceOrComplete(c *classic) {
+func (m *classicManager) rebalanceOrComplete(c *classic) {
 	if c.state == preparing {
 		m.completeIfAll(c)
 		return
@@ -380,14 +358,14 @@ func (m *Machine) rebalanceOrComplete(c *classic) {
 
 // completeIfAll completes the join phase if all members have joined. The initial rebalance delay is never cut
 // short.
-func (m *Machine) completeIfAll(c *classic) {
+func (m *classicManager) completeIfAll(c *classic) {
 	if c.state == preparing && c.before != empty && c.allJoined() {
 		m.complete(c)
 	}
 }
 
 // prepare begins a rebalance.
-func (m *Machine) prepare(c *classic) {
+func (m *classicManager) prepare(c *classic) {
 	if c.state == completing {
 		for _, id := range c.ids() {
 			member := c.members[id]
@@ -416,7 +394,7 @@ func (m *Machine) prepare(c *classic) {
 }
 
 // joinTimeout completes the join phase, or extends the initial delay if new members arrived during it.
-func (m *Machine) joinTimeout(g *group) {
+func (m *classicManager) joinTimeout(g *group) {
 	c := g.classic
 	if c == nil || c.state != preparing {
 		return
@@ -432,7 +410,7 @@ func (m *Machine) joinTimeout(g *group) {
 }
 
 // complete starts the next generation with the members that have joined. Static members stay even if they have not.
-func (m *Machine) complete(c *classic) {
+func (m *classicManager) complete(c *classic) {
 	m.timers.stop(&c.joinTimer)
 	c.first = false
 	for _, id := range c.ids() {
@@ -489,7 +467,7 @@ func (c *classic) electJoined() bool {
 }
 
 // pendingTimeout removes a member that was given an ID and did not join.
-func (m *Machine) pendingTimeout(g *group, id string) {
+func (m *classicManager) pendingTimeout(g *group, id string) {
 	c := g.classic
 	if c == nil || c.pending[id] == nil {
 		return
@@ -502,14 +480,14 @@ func (m *Machine) pendingTimeout(g *group, id string) {
 }
 
 // forgetIdle drops live state that adds nothing to the group's record.
-func (m *Machine) forgetIdle(g *group) {
+func (m *classicManager) forgetIdle(g *group) {
 	if c := g.classic; c != nil && c.isIdle() && (g.record != nil || g.kept()) && len(m.script.records) == 0 {
 		g.endClassic()
 	}
 }
 
-// sessionTimeout removes a member whose session has expired.
-func (m *Machine) sessionTimeout(g *group, id string) {
+// expireSession removes a member whose session has expired.
+func (m *classicManager) expireSession(g *group, id string) {
 	c := g.classic
 	if c == nil || c.members[id] == nil || c.members[id].satisfied() {
 		return
@@ -519,7 +497,7 @@ func (m *Machine) sessionTimeout(g *group, id string) {
 }
 
 // afterRemoval starts or advances a rebalance after members were removed.
-func (m *Machine) afterRemoval(c *classic) {
+func (m *classicManager) afterRemoval(c *classic) {
 	switch {
 	case c.state == classicStable || c.state == completing:
 		m.prepare(c)

@@ -7,33 +7,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// protocolVersion is the first SyncGroup version with the protocol type and name (KIP-559).
-const protocolVersion = 5
-
 func syncError(code wire.ErrorCode) *wire.SyncGroupResponse {
 	r := wire.NewSyncGroupResponse()
 	r.ErrorCode = int16(code)
 	return r
 }
 
-// sync handles SyncGroup.
-func (m *Machine) sync(to coordinator.Token, q *Request, body *wire.SyncGroupRequest) {
-	g := m.group(body.GroupID)
-	switch {
-	case q.Version >= protocolVersion && (body.ProtocolType == nil || body.ProtocolName == nil):
-		m.reply(to, syncError(wire.InconsistentGroupProtocol))
-	case body.GroupID == "":
-		m.reply(to, syncError(wire.InvalidGroupID))
-	case g != nil && g.consumer != nil && len(g.consumer.members) > 0:
-		m.reply(to, m.syncConsumer(g, body))
-	case g == nil || g.classic == nil || g.classic.state == empty:
-		m.reply(to, syncError(wire.UnknownMemberID))
-	default:
-		m.syncClassic(to, g.classic, body)
-	}
-}
-
-func (m *Machine) syncClassic(to coordinator.Token, c *classic, body *wire.SyncGroupRequest) {
+func (m *classicManager) syncClassic(to coordinator.Token, c *classic, body *wire.SyncGroupRequest) {
 	code := c.validate(body.MemberID, body.GroupInstanceID)
 	switch {
 	case code != wire.None:
@@ -75,7 +55,7 @@ func (c *classic) synced(member *classicMember) *wire.SyncGroupResponse {
 }
 
 // storeAssignment records the leader's assignment and responds to all waiting members.
-func (m *Machine) storeAssignment(c *classic, assignments []wire.SyncGroupRequestAssignment) {
+func (m *classicManager) storeAssignment(c *classic, assignments []wire.SyncGroupRequestAssignment) {
 	for _, member := range c.members {
 		member.assignment = nil
 	}
@@ -112,7 +92,7 @@ func (m *Machine) storeAssignment(c *classic, assignments []wire.SyncGroupReques
 }
 
 // syncTimeout removes the members that have not sent SyncGroup.
-func (m *Machine) syncTimeout(g *group) {
+func (m *classicManager) syncTimeout(g *group) {
 	c := g.classic
 	if c == nil || c.state != completing && c.state != classicStable || len(c.unsynced) == 0 {
 		return
@@ -123,24 +103,7 @@ func (m *Machine) syncTimeout(g *group) {
 	m.prepare(c)
 }
 
-// heartbeat handles Heartbeat.
-func (m *Machine) heartbeat(body *wire.HeartbeatRequest) *wire.HeartbeatResponse {
-	r := wire.NewHeartbeatResponse()
-	g := m.group(body.GroupID)
-	switch {
-	case body.GroupID == "":
-		r.ErrorCode = int16(wire.InvalidGroupID)
-	case g != nil && g.consumer != nil:
-		r.ErrorCode = int16(m.heartbeatConsumer(g, body))
-	case g == nil || g.classic == nil:
-		r.ErrorCode = int16(wire.UnknownMemberID)
-	default:
-		r.ErrorCode = int16(m.heartbeatClassic(g.classic, body))
-	}
-	return r
-}
-
-func (m *Machine) heartbeatClassic(c *classic, body *wire.HeartbeatRequest) wire.ErrorCode {
+func (m *classicManager) heartbeatClassic(c *classic, body *wire.HeartbeatRequest) wire.ErrorCode {
 	if code := c.validate(body.MemberID, body.GroupInstanceID); code != wire.None {
 		return code
 	}
@@ -154,40 +117,7 @@ func (m *Machine) heartbeatClassic(c *classic, body *wire.HeartbeatRequest) wire
 	return wire.None
 }
 
-// membersVersion is the version of LeaveGroup from which several may leave at
-// once (KIP-345).
-const membersVersion = 3
-
-// leave handles LeaveGroup.
-func (m *Machine) leave(q *Request, body *wire.LeaveGroupRequest) *wire.LeaveGroupResponse {
-	r := wire.NewLeaveGroupResponse()
-	if body.GroupID == "" {
-		r.ErrorCode = int16(wire.InvalidGroupID)
-		return r
-	}
-	leavers := body.Members
-	if q.Version < membersVersion {
-		leavers = []wire.LeaveGroupRequestMemberIdentity{{MemberID: body.MemberID}}
-	}
-	r.Members = make([]wire.LeaveGroupResponseMemberResponse, len(leavers))
-	for i := range leavers {
-		r.Members[i].MemberID, r.Members[i].GroupInstanceID = leavers[i].MemberID, leavers[i].GroupInstanceID
-		r.Members[i].ErrorCode = int16(wire.UnknownMemberID)
-	}
-	switch g := m.group(body.GroupID); {
-	case g != nil && g.consumer != nil:
-		m.leaveConsumer(g, leavers, r.Members)
-	case g != nil && g.classic != nil:
-		m.leaveClassic(g.classic, leavers, r.Members)
-		m.forgetIdle(g)
-	}
-	if q.Version < membersVersion {
-		r.ErrorCode, r.Members = r.Members[0].ErrorCode, nil
-	}
-	return r
-}
-
-func (m *Machine) leaveClassic(c *classic, leavers []wire.LeaveGroupRequestMemberIdentity, answers []wire.LeaveGroupResponseMemberResponse) {
+func (m *classicManager) leaveClassic(c *classic, leavers []wire.LeaveGroupRequestMemberIdentity, answers []wire.LeaveGroupResponseMemberResponse) {
 	left := false
 	for i := range leavers {
 		code := m.leaveOne(c, &leavers[i])
@@ -203,7 +133,7 @@ func (m *Machine) leaveClassic(c *classic, leavers []wire.LeaveGroupRequestMembe
 	}
 }
 
-func (m *Machine) leaveOne(c *classic, who *wire.LeaveGroupRequestMemberIdentity) wire.ErrorCode {
+func (m *classicManager) leaveOne(c *classic, who *wire.LeaveGroupRequestMemberIdentity) wire.ErrorCode {
 	id := who.MemberID
 	switch {
 	case id == "" && who.GroupInstanceID != nil && c.static[*who.GroupInstanceID] != "":

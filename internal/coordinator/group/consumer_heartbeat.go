@@ -27,10 +27,10 @@ func TakesConsumers(settings *config.Groups, image *metadata.Image) bool {
 	return image.Feature("group.version") >= 1 && (len(p) == 0 || slices.Contains(p, consumerType))
 }
 
-func (m *Machine) consumersEnabled() bool { return TakesConsumers(&m.settings, m.image) }
+func (m *consumerManager) consumersEnabled() bool { return TakesConsumers(&m.settings, m.image) }
 
 // consumerHeartbeat handles ConsumerGroupHeartbeat.
-func (m *Machine) consumerHeartbeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *wire.ConsumerGroupHeartbeatResponse {
+func (m *consumerManager) consumerHeartbeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *wire.ConsumerGroupHeartbeatResponse {
 	r := wire.NewConsumerGroupHeartbeatResponse()
 	if !m.consumersEnabled() {
 		r.ErrorCode = int16(wire.UnsupportedVersion)
@@ -61,7 +61,7 @@ func isBlank(p *string) bool {
 }
 
 // checkBeat validates a heartbeat without looking at the group.
-func (m *Machine) checkBeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *refusal {
+func (m *consumerManager) checkBeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *refusal {
 	bad := func(message string) *refusal { return &refusal{wire.InvalidRequest, message} }
 	switch known := q.Version >= ownIDVersion || body.MemberEpoch > 0 || body.MemberEpoch == leaveEpoch; {
 	case known && isBlank(&body.MemberID):
@@ -109,7 +109,7 @@ type step struct {
 }
 
 // beat handles a heartbeat from a current or joining member.
-func (m *Machine) beat(q *Request, body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
+func (m *consumerManager) beat(q *Request, body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
 	joins := body.MemberEpoch == joinEpoch
 	g := m.group(body.GroupID)
 	s := &step{id: body.GroupID}
@@ -197,7 +197,7 @@ func assignmentAnswer(h holding) *wire.ConsumerGroupHeartbeatResponseAssignment 
 }
 
 // consumerFor finds the consumer group of a step. A joining member may create it, or convert a classic group.
-func (m *Machine) consumerFor(g *group, s *step, joins bool) *refusal {
+func (m *consumerManager) consumerFor(g *group, s *step, joins bool) *refusal {
 	switch {
 	case g == nil && !joins:
 		return refuse(wire.GroupIDNotFound, "Consumer group %s not found.", s.id)
@@ -205,7 +205,7 @@ func (m *Machine) consumerFor(g *group, s *step, joins bool) *refusal {
 		s.c = g.consumer
 	case g != nil && !joins:
 		return notConsumer(s.id)
-	case g == nil || g.isEmpty():
+	case g == nil || m.classic.isEmpty(g):
 		if g != nil && g.record != nil {
 			m.script.forgetClassic(g.id)
 		}
@@ -223,7 +223,7 @@ func (m *Machine) consumerFor(g *group, s *step, joins bool) *refusal {
 }
 
 // mayEnter checks that the group has room for a new member.
-func (m *Machine) mayEnter(c *consumer, id string, instance *string) *refusal {
+func (m *consumerManager) mayEnter(c *consumer, id string, instance *string) *refusal {
 	limit := min(m.settings.ConsumerMaxSize, maxMembers)
 	if c.staticMember(instance) != nil || len(c.members) < limit || id != "" && c.members[id] != nil {
 		return nil
@@ -232,7 +232,7 @@ func (m *Machine) mayEnter(c *consumer, id string, instance *string) *refusal {
 }
 
 // whoBeats finds the member that a heartbeat comes from.
-func (m *Machine) whoBeats(s *step, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *refusal) {
+func (m *consumerManager) whoBeats(s *step, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *refusal) {
 	if body.InstanceID != nil {
 		return m.staticBeats(s, body, joins)
 	}
@@ -250,7 +250,7 @@ func noMember(group, id string) *refusal {
 	return refuse(wire.UnknownMemberID, "Member %s is not a member of group %s.", id, group)
 }
 
-func (m *Machine) staticBeats(s *step, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *refusal) {
+func (m *consumerManager) staticBeats(s *step, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *refusal) {
 	old := s.c.staticMember(body.InstanceID)
 	switch {
 	case joins && old == nil:
@@ -276,7 +276,7 @@ func fencedBy(old *member, id, instance string) *refusal {
 }
 
 // replaceMember writes the records that move a static member's state to a new member ID.
-func (m *Machine) replaceMember(s *step, old *member, id string) *member {
+func (m *consumerManager) replaceMember(s *step, old *member, id string) *member {
 	next := *old
 	next.id, next.epoch, next.previous = id, 0, 0
 	s.replaced = old.id
@@ -324,7 +324,7 @@ func (h holding) covers(owned []wire.ConsumerGroupHeartbeatRequestTopicPartition
 }
 
 // tell records changed member metadata, and returns its effect on the group's regular expressions.
-func (m *Machine) tell(s *step, q *Request) (regexChange, *refusal) {
+func (m *consumerManager) tell(s *step, q *Request) (regexChange, *refusal) {
 	if s.c.members[s.next.id] == nil || !s.next.toldTheSame(s.member) {
 		m.script.told(s.id, s.next)
 	}
@@ -351,7 +351,7 @@ func (c *consumer) assignorsWith(member, next *member) map[string]int {
 }
 
 // assignorOf is the assignor that a group uses.
-func (m *Machine) assignorOf(counts map[string]int) string {
+func (m *consumerManager) assignorOf(counts map[string]int) string {
 	if name := preferred(counts); name != "" && slices.Contains(m.settings.Assignors, name) {
 		return name
 	}
@@ -359,7 +359,7 @@ func (m *Machine) assignorOf(counts map[string]int) string {
 }
 
 // bump increments the group epoch if the caller asks for it or the subscribed topics' metadata has changed.
-func (m *Machine) bump(s *step, g *group, bump bool) {
+func (m *consumerManager) bump(s *step, g *group, bump bool) {
 	if !bump && g != nil && g.watch != nil && g.watch.fresh && g.consumer == s.c {
 		return
 	}
@@ -415,7 +415,7 @@ func (c *consumer) wantRegexWith(member, next *member) map[string]int {
 }
 
 // hashOf is the hash of topics that are subscribed to and exist.
-func (m *Machine) hashOf(topics map[string]subscribers) int64 {
+func (m *consumerManager) hashOf(topics map[string]subscribers) int64 {
 	hashes := make([]uint64, 0, len(topics))
 	for _, name := range sortedKeys(topics) {
 		t := m.image.Topic(name)
@@ -441,12 +441,12 @@ func (m *Machine) hashOf(topics map[string]subscribers) int64 {
 const maxHashes = 10_000
 
 // enter updates the group's volatile state to match the records being written.
-func (m *Machine) enter(g *group, s *step) *group {
+func (m *consumerManager) enter(g *group, s *step) *group {
 	if g == nil {
 		g = m.make(s.id)
 	}
 	if s.upgraded {
-		m.endClassic(g)
+		m.classic.endClassic(g)
 		m.watchClassics(g, s.c)
 	}
 	m.watchOf(g).fresh = true
@@ -457,7 +457,7 @@ func (m *Machine) enter(g *group, s *step) *group {
 }
 
 // leaveBeat handles a heartbeat from a leaving member.
-func (m *Machine) leaveBeat(body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
+func (m *consumerManager) leaveBeat(body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
 	g := m.group(body.GroupID)
 	switch {
 	case g == nil:
@@ -486,4 +486,17 @@ func (m *Machine) leaveBeat(body *wire.ConsumerGroupHeartbeatRequest, r *wire.Co
 	}
 	m.expel(g, member)
 	return nil
+}
+
+// mayGrow checks that a step fits the memory budget. If not, a new member or a metadata change is rejected. An
+// unchanged member keeps its assignment and gets a retriable error.
+func (m *consumerManager) mayGrow(g *group, s *step) *refusal {
+	if len(m.script.records) == 0 || m.hasMemory(g, s.grownBy(g)) {
+		return nil
+	}
+	old := s.c.members[s.replacedOr(s.next.id)]
+	if old == nil || s.replaced == "" && !s.next.toldTheSame(old) {
+		return refuse(wire.GroupMaxSizeReached, "The coordinator has no memory left for this.")
+	}
+	return refuseAs(wire.CoordinatorLoadInProgress)
 }

@@ -1,0 +1,70 @@
+package group
+
+import (
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// dead is the state reported for a group that is unknown or not classic.
+const dead = "Dead"
+
+// notFoundVersion is the version of DescribeGroups from which a group that is
+// not known is an error.
+const notFoundVersion = 6
+
+// describe handles DescribeGroups.
+func (m *classicManager) describe(q *Request, body *wire.DescribeGroupsRequest) *wire.DescribeGroupsResponse {
+	r := wire.NewDescribeGroupsResponse()
+	r.Groups = make([]wire.DescribeGroupsResponseDescribedGroup, len(body.Groups))
+	for i, id := range body.Groups {
+		out := &r.Groups[i]
+		out.Reset()
+		out.GroupID = id
+		g := m.group(id)
+		if g != nil && g.consumer == nil {
+			g.describeClassic(out)
+			continue
+		}
+		out.GroupState = dead
+		if q.Version >= notFoundVersion {
+			no := notFound(id)
+			if g != nil {
+				no = refuse(wire.GroupIDNotFound, "Group %s is not a classic group.", id)
+			}
+			out.ErrorCode, out.ErrorMessage = int16(no.code), &no.message
+		}
+	}
+	return r
+}
+
+// classicState is the state and the protocol type of a classic group.
+func (g *group) classicState() (classicState, string) {
+	switch {
+	case g.classic != nil:
+		return g.classic.state, g.classic.protocolType
+	case g.record != nil:
+		return empty, g.record.ProtocolType
+	}
+	return empty, ""
+}
+
+func (g *group) describeClassic(out *wire.DescribeGroupsResponseDescribedGroup) {
+	state, protocolType := g.classicState()
+	out.GroupState, out.ProtocolType = state.String(), protocolType
+	c := g.classic
+	if c == nil {
+		return
+	}
+	if state == classicStable {
+		out.ProtocolData = textOf(c.protocol)
+	}
+	for _, id := range c.ids() {
+		member := c.members[id]
+		described := wire.DescribeGroupsResponseDescribedGroupMember{
+			MemberID: id, GroupInstanceID: member.instance, ClientID: member.clientID, ClientHost: member.clientHost, MemberAssignment: member.assignment,
+		}
+		if state == classicStable {
+			described.MemberMetadata = member.metadata(out.ProtocolData)
+		}
+		out.Members = append(out.Members, described)
+	}
+}

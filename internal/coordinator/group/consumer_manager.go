@@ -1,0 +1,150 @@
+package group
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// consumerManager runs the consumer group protocol (KIP-848), in which the coordinator computes the assignment. It
+// also serves the classic members of such groups.
+type consumerManager struct {
+	*shard
+	// classic is used only to convert groups between the two protocols.
+	classic *classicManager
+
+	jobs map[string]*job // Regular expression resolutions in progress, by group.
+	// newTopics is the metadata version in which a topic was last created.
+	newTopics int64
+	hashes    map[string]hashed
+	hashing   []byte
+}
+
+// hashed is the hash of a topic as it was.
+type hashed struct {
+	topic *metadata.Topic
+	hash  uint64
+}
+
+func newConsumerManager(s *shard, classic *classicManager) *consumerManager {
+	return &consumerManager{shard: s, classic: classic, jobs: map[string]*job{}, newTopics: s.version(), hashes: map[string]hashed{}}
+}
+
+func (m *consumerManager) applyRecord(recordType int16, value []byte) (bool, error) {
+	switch recordType {
+	case wire.ConsumerGroupMetadataRecordType:
+		return true, m.applyEpoch(value)
+	case wire.ConsumerGroupPartitionMetadataRecordType:
+		return true, m.applyOldTopics(value)
+	case wire.ConsumerGroupMemberMetadataRecordType:
+		return true, m.applyTold(value)
+	case wire.ConsumerGroupTargetAssignmentMetadataRecordType:
+		return true, m.applyTargetEpoch(value)
+	case wire.ConsumerGroupTargetAssignmentMemberRecordType:
+		return true, m.applyTarget(value)
+	case wire.ConsumerGroupCurrentMemberAssignmentRecordType:
+		return true, m.applyCurrent(value)
+	case wire.ConsumerGroupRegularExpressionRecordType:
+		return true, m.applyRegex(value)
+	}
+	return false, nil
+}
+
+func (m *consumerManager) isEmpty(g *group) bool { return len(g.consumer.members) == 0 }
+
+func (m *consumerManager) listing(g *group) wire.ListGroupsResponseListedGroup {
+	return wire.ListGroupsResponseListedGroup{GroupID: g.id, ProtocolType: consumerProtocol, GroupState: g.consumer.state(), GroupType: consumerType}
+}
+
+func (m *consumerManager) writeTombstones(g *group) {
+	m.script.forgetConsumer(g.id, g.consumer, "", "")
+}
+
+func (m *consumerManager) release(g *group) {
+	m.unwatch(g)
+	m.endJob(g.id)
+}
+
+func (m *consumerManager) validateCommit(g *group, who *committer) (commitCheck, wire.ErrorCode) {
+	stale, code := g.consumer.mayCommit(who)
+	if stale.member == nil {
+		return nil, code
+	}
+	return stale.check, code
+}
+
+func (c *consumer) mayCommit(who *committer) (latecomer, wire.ErrorCode) {
+	if who.generation < 0 && len(c.members) == 0 || who.txn && who.generation == -1 && who.member == "" && who.instance == nil {
+		return latecomer{}, wire.None
+	}
+	member := c.members[who.member]
+	switch {
+	case member == nil:
+		return latecomer{}, wire.UnknownMemberID
+	case !who.txn && member.classic == nil && who.version < memberEpochVersion:
+		return latecomer{}, wire.UnsupportedVersion
+	case who.generation == member.epoch:
+		return latecomer{}, wire.None
+	case who.generation > member.epoch:
+		return latecomer{}, member.stale()
+	}
+	return latecomer{member}, wire.None
+}
+
+// latecomer is a member of a consumer group whose commit is of an older epoch.
+// It may commit for the partitions that it had then and still has (KIP-1251).
+type latecomer struct{ member *member }
+
+func (l latecomer) check(id model.TopicID, partition, epoch int32) wire.ErrorCode {
+	got, ok := l.member.assigned.epoch(id, partition)
+	if !ok {
+		got, ok = l.member.revoking.epoch(id, partition)
+	}
+	if ok && epoch >= got {
+		return wire.None
+	}
+	return l.member.stale()
+}
+
+// stale returns the error code for a member with a wrong epoch.
+func (m *member) stale() wire.ErrorCode {
+	if m.classic != nil {
+		return wire.IllegalGeneration
+	}
+	return wire.StaleMemberEpoch
+}
+
+func (m *consumerManager) validateFetch(g *group, in *wire.OffsetFetchRequestGroup) wire.ErrorCode {
+	if in.MemberID == nil && in.MemberEpoch < 0 {
+		return wire.None
+	}
+	member := g.consumer.members[textOf(in.MemberID)]
+	switch {
+	case member == nil:
+		return wire.UnknownMemberID
+	case member.epoch != in.MemberEpoch:
+		return member.stale()
+	}
+	return wire.None
+}
+
+func (m *consumerManager) validateOffsetDelete(*group) wire.ErrorCode { return wire.None }
+
+func (m *consumerManager) isSubscribed(g *group, topic string) bool {
+	_, ok := g.consumer.subscribers[topic]
+	return ok
+}
+
+func (m *consumerManager) retentionStart(*group) (since int64, ok bool) { return 0, true }
+
+// newConsumerID generates a member ID for a client that sent none (ConsumerGroupHeartbeat version 0, and classic
+// members of a consumer group). It is a UUID in Kafka's format, which never starts with a dash.
+func (m *consumerManager) newConsumerID() string {
+	for {
+		b := m.randomBytes()
+		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+		if id := model.UUID(b).String(); id[0] != '-' {
+			return id
+		}
+	}
+}

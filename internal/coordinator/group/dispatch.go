@@ -1,0 +1,182 @@
+package group
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// JoinGroup, SyncGroup, Heartbeat and LeaveGroup are valid for both classic and consumer groups, and ListGroups and
+// DeleteGroups for groups of any type. This file validates them and passes them to the right manager.
+
+// request dispatches a request by API.
+func (m *Machine) request(to coordinator.Token, q *Request) {
+	switch body := q.Body.(type) {
+	case *wire.OffsetCommitRequest:
+		m.reply(to, m.offsets.commit(q, body))
+	case *wire.HeartbeatRequest:
+		m.reply(to, m.heartbeat(body))
+	case *wire.ConsumerGroupHeartbeatRequest:
+		m.reply(to, m.consumer.consumerHeartbeat(q, body))
+	case *wire.OffsetFetchRequest:
+		m.reply(to, m.offsets.fetch(q, body))
+	case *wire.TxnOffsetCommitRequest:
+		m.reply(to, m.offsets.txnCommit(q, body))
+	case *wire.JoinGroupRequest:
+		m.join(parked{to, q.Version}, q, body)
+	case *wire.SyncGroupRequest:
+		m.sync(to, q, body)
+	case *wire.LeaveGroupRequest:
+		m.reply(to, m.leave(q, body))
+	case *wire.OffsetDeleteRequest:
+		m.reply(to, m.offsets.deleteOffsets(body))
+	case *wire.ListGroupsRequest:
+		m.reply(to, m.list(body))
+	case *wire.DescribeGroupsRequest:
+		m.reply(to, m.classic.describe(q, body))
+	case *wire.DeleteGroupsRequest:
+		m.reply(to, m.deleteGroups(body))
+	case *wire.ConsumerGroupDescribeRequest:
+		m.reply(to, m.consumer.consumerDescribe(body))
+	default:
+		m.reply(to, wire.UnknownServerError)
+	}
+}
+
+// join handles JoinGroup.
+func (m *Machine) join(p parked, q *Request, body *wire.JoinGroupRequest) {
+	session := time.Duration(body.SessionTimeoutMs) * time.Millisecond
+	switch {
+	case body.GroupID == "":
+		m.reply(p.to, joinError(p.version, body.MemberID, wire.InvalidGroupID))
+		return
+	case session < m.settings.MinSessionTimeout || session > m.settings.MaxSessionTimeout:
+		m.reply(p.to, joinError(p.version, body.MemberID, wire.InvalidSessionTimeout))
+		return
+	}
+	if p.version == 0 {
+		body.RebalanceTimeoutMs = body.SessionTimeoutMs
+	}
+	g := m.group(body.GroupID)
+	if g != nil && g.consumer != nil && len(g.consumer.members) > 0 {
+		m.consumer.joinConsumer(g, p, q, body)
+		return
+	}
+	m.classic.joinClassic(g, p, q, body)
+}
+
+// protocolVersion is the first SyncGroup version with the protocol type and name (KIP-559).
+const protocolVersion = 5
+
+// sync handles SyncGroup.
+func (m *Machine) sync(to coordinator.Token, q *Request, body *wire.SyncGroupRequest) {
+	g := m.group(body.GroupID)
+	switch {
+	case q.Version >= protocolVersion && (body.ProtocolType == nil || body.ProtocolName == nil):
+		m.reply(to, syncError(wire.InconsistentGroupProtocol))
+	case body.GroupID == "":
+		m.reply(to, syncError(wire.InvalidGroupID))
+	case g != nil && g.consumer != nil && len(g.consumer.members) > 0:
+		m.reply(to, m.consumer.syncConsumer(g, body))
+	case g == nil || g.classic == nil || g.classic.state == empty:
+		m.reply(to, syncError(wire.UnknownMemberID))
+	default:
+		m.classic.syncClassic(to, g.classic, body)
+	}
+}
+
+// heartbeat handles Heartbeat.
+func (m *Machine) heartbeat(body *wire.HeartbeatRequest) *wire.HeartbeatResponse {
+	r := wire.NewHeartbeatResponse()
+	g := m.group(body.GroupID)
+	switch {
+	case body.GroupID == "":
+		r.ErrorCode = int16(wire.InvalidGroupID)
+	case g != nil && g.consumer != nil:
+		r.ErrorCode = int16(m.consumer.heartbeatConsumer(g, body))
+	case g == nil || g.classic == nil:
+		r.ErrorCode = int16(wire.UnknownMemberID)
+	default:
+		r.ErrorCode = int16(m.classic.heartbeatClassic(g.classic, body))
+	}
+	return r
+}
+
+// membersVersion is the version of LeaveGroup from which several may leave at
+// once (KIP-345).
+const membersVersion = 3
+
+// leave handles LeaveGroup.
+func (m *Machine) leave(q *Request, body *wire.LeaveGroupRequest) *wire.LeaveGroupResponse {
+	r := wire.NewLeaveGroupResponse()
+	if body.GroupID == "" {
+		r.ErrorCode = int16(wire.InvalidGroupID)
+		return r
+	}
+	leavers := body.Members
+	if q.Version < membersVersion {
+		leavers = []wire.LeaveGroupRequestMemberIdentity{{MemberID: body.MemberID}}
+	}
+	r.Members = make([]wire.LeaveGroupResponseMemberResponse, len(leavers))
+	for i := range leavers {
+		r.Members[i].MemberID, r.Members[i].GroupInstanceID = leavers[i].MemberID, leavers[i].GroupInstanceID
+		r.Members[i].ErrorCode = int16(wire.UnknownMemberID)
+	}
+	switch g := m.group(body.GroupID); {
+	case g != nil && g.consumer != nil:
+		m.consumer.leaveConsumer(g, leavers, r.Members)
+	case g != nil && g.classic != nil:
+		m.classic.leaveClassic(g.classic, leavers, r.Members)
+		m.classic.forgetIdle(g)
+	}
+	if q.Version < membersVersion {
+		r.ErrorCode, r.Members = r.Members[0].ErrorCode, nil
+	}
+	return r
+}
+
+// list handles ListGroups.
+func (m *Machine) list(body *wire.ListGroupsRequest) *wire.ListGroupsResponse {
+	r := wire.NewListGroupsResponse()
+	wanted := func(filter []string, value string) bool {
+		return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(strings.TrimSpace(f), value) })
+	}
+	for _, id := range sortedKeys(m.groups) {
+		g := m.groups[id]
+		listed := m.protocolOf(g).listing(g)
+		if wanted(body.StatesFilter, listed.GroupState) && wanted(body.TypesFilter, listed.GroupType) {
+			r.Groups = append(r.Groups, listed)
+		}
+	}
+	return r
+}
+
+// deleteGroups handles DeleteGroups.
+func (m *Machine) deleteGroups(body *wire.DeleteGroupsRequest) *wire.DeleteGroupsResponse {
+	r := wire.NewDeleteGroupsResponse()
+	seen := map[string]bool{}
+	for _, id := range body.GroupsNames {
+		if seen[id] {
+			continue // Kafka returns one result per group.
+		}
+		seen[id] = true
+		r.Results = append(r.Results, wire.DeleteGroupsResponseDeletableGroupResult{GroupID: id, ErrorCode: int16(m.deleteGroup(id))})
+	}
+	return r
+}
+
+func (m *Machine) deleteGroup(id string) wire.ErrorCode {
+	g := m.group(id)
+	switch {
+	case g == nil:
+		return wire.GroupIDNotFound
+	case !m.protocolOf(g).isEmpty(g):
+		return wire.NonEmptyGroup
+	}
+	m.offsets.forgetOffsets(g)
+	m.forget(g)
+	return wire.None
+}

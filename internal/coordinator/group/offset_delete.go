@@ -1,0 +1,134 @@
+package group
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// deleteOffsets handles OffsetDelete.
+func (m *offsetManager) deleteOffsets(body *wire.OffsetDeleteRequest) *wire.OffsetDeleteResponse {
+	r := wire.NewOffsetDeleteResponse()
+	g := m.group(body.GroupID)
+	if code := m.mayDeleteOffsets(g, body.GroupID); code != wire.None {
+		r.ErrorCode = int16(code)
+		return r
+	}
+	r.Topics = make([]wire.OffsetDeleteResponseTopic, len(body.Topics))
+	for i := range body.Topics {
+		in, out := &body.Topics[i], &r.Topics[i]
+		t := m.image.Topic(in.Name)
+		out.Name, out.Partitions = in.Name, make([]wire.OffsetDeleteResponsePartition, len(in.Partitions))
+		for j, p := range in.Partitions {
+			out.Partitions[j] = wire.OffsetDeleteResponsePartition{
+				PartitionIndex: p.PartitionIndex, ErrorCode: int16(m.deleteOffset(g, t, in.Name, p.PartitionIndex)),
+			}
+		}
+	}
+	return r
+}
+
+func (m *offsetManager) mayDeleteOffsets(g *group, id string) wire.ErrorCode {
+	switch {
+	case id == "":
+		return wire.InvalidGroupID
+	case g == nil:
+		return wire.GroupIDNotFound
+	}
+	return m.policyOf(g).validateOffsetDelete(g)
+}
+
+func (m *offsetManager) deleteOffset(g *group, t *metadata.Topic, name string, partition int32) wire.ErrorCode {
+	switch {
+	case t == nil || !hasPartition(t, partition):
+		return wire.UnknownTopicOrPartition
+	case m.policyOf(g).isSubscribed(g, name):
+		return wire.GroupSubscribedToTopic
+	case g.offsets.get(name, partition) != nil || g.open.has(name, partition):
+		m.script.forgetOffset(g.id, name, partition)
+	}
+	return wire.None
+}
+
+// expireOffsets writes tombstones for a group's expired offsets. It returns how many it examined, and whether any remain.
+func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
+	policy := m.policyOf(g)
+	remaining = len(g.open) > 0
+	since, ok := policy.retentionStart(g)
+	if !ok {
+		return 0, remaining || len(g.offsets) > 0
+	}
+	for _, name := range g.offsets.topics() {
+		topic := g.offsets[name]
+		examined += len(topic.list)
+		if policy.isSubscribed(g, name) {
+			remaining = true
+			continue
+		}
+		for _, c := range topic.sorted() {
+			if !g.open.has(name, c.partition) && m.expired(&c, since) {
+				m.script.forgetOffset(g.id, name, c.partition)
+			} else {
+				remaining = true
+			}
+		}
+	}
+	return examined, remaining
+}
+
+func (m *offsetManager) expired(c *committed, since int64) bool {
+	if c.expires >= 0 {
+		return m.aged >= c.expires
+	}
+	if since == 0 {
+		since = c.at
+	}
+	return m.aged-since >= m.settings.OffsetsRetention.Milliseconds()
+}
+
+// forgetOffsets writes tombstones for all of a group's offsets, including pending transactional ones.
+func (m *offsetManager) forgetOffsets(g *group) {
+	for _, name := range g.offsets.topics() {
+		for _, c := range g.offsets[name].sorted() {
+			m.script.forgetOffset(g.id, name, c.partition)
+		}
+	}
+	for _, name := range sortedKeys(g.open) {
+		for _, n := range sortedPartitions(g.open[name]) {
+			if g.offsets.get(name, n) == nil {
+				m.script.forgetOffset(g.id, name, n)
+			}
+		}
+	}
+}
+
+// topicsGone deletes the offsets of deleted topics. A topic recreated under the same name has a different ID.
+func (m *offsetManager) topicsGone(gone []*metadata.Topic) {
+	for _, id := range sortedKeys(m.groups) {
+		g := m.groups[id]
+		for _, t := range gone {
+			m.topicGone(g, t)
+		}
+	}
+}
+
+func (m *offsetManager) topicGone(g *group, t *metadata.Topic) {
+	of := func(c *committed) bool { return c != nil && (c.topicID.IsZero() || c.topicID == t.ID) }
+	if topic := g.offsets[t.Name]; topic != nil {
+		for _, c := range topic.sorted() {
+			if of(&c) {
+				m.script.forgetOffset(g.id, t.Name, c.partition)
+			}
+		}
+	}
+	for _, n := range sortedPartitions(g.open[t.Name]) {
+		if of(g.offsets.get(t.Name, n)) {
+			continue // The tombstone is already written.
+		}
+		for _, p := range g.open[t.Name][n] {
+			if of(m.pending[p][g.id].get(t.Name, n)) {
+				m.script.forgetOffset(g.id, t.Name, n)
+				break
+			}
+		}
+	}
+}

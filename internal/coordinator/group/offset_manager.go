@@ -1,0 +1,207 @@
+package group
+
+import (
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// offsetManager stores the committed offsets of all groups, including those of open transactions. It knows nothing of
+// members or rebalances, and asks the group's protocol through offsetPolicy.
+type offsetManager struct {
+	*shard
+	policyOf func(*group) offsetPolicy
+
+	pending map[model.ProducerID]transaction
+	order   uint64 // The sequence number of the last offset record.
+
+	// Scratch space, reused between inputs.
+	keys  keys
+	wants []want
+}
+
+// offsetPolicy is how a group's protocol governs the group's offsets.
+type offsetPolicy interface {
+	// validateCommit checks that a client may commit. A non-nil commitCheck must also accept each partition.
+	validateCommit(g *group, who *committer) (commitCheck, wire.ErrorCode)
+	// validateFetch checks the member ID and epoch of an OffsetFetch, if it has them.
+	validateFetch(g *group, in *wire.OffsetFetchRequestGroup) wire.ErrorCode
+	// validateOffsetDelete checks that the group's offsets may be deleted at all.
+	validateOffsetDelete(g *group) wire.ErrorCode
+	// isSubscribed reports whether the group has members that may consume a topic.
+	isSubscribed(g *group, topic string) bool
+	// retentionStart returns when the retention period of the offsets starts, in milliseconds since 1970; 0 means at
+	// each commit. It returns false if members may still need the offsets.
+	retentionStart(g *group) (since int64, ok bool)
+}
+
+// commitCheck returns an error code if a committer in the given epoch may not commit for a partition.
+type commitCheck func(topic model.TopicID, partition, epoch int32) wire.ErrorCode
+
+func newOffsetManager(s *shard, policyOf func(*group) offsetPolicy) *offsetManager {
+	return &offsetManager{shard: s, policyOf: policyOf, pending: map[model.ProducerID]transaction{}}
+}
+
+// Types of the offset commit records.
+const (
+	legacyOffsetRecord = wire.LegacyOffsetCommitRecordType
+	offsetRecord       = wire.OffsetCommitRecordType
+)
+
+// keys is Apply's scratch space for the most frequent record type.
+type keys struct {
+	offset      wire.OffsetCommitRecordKey
+	offsetValue wire.OffsetCommitRecordValue
+}
+
+func (m *offsetManager) applyOffset(o coordinator.Origin, value []byte) error {
+	// Both kinds have the same keys, and the values of the older kind are the
+	// first version of the newer one's.
+	k, v := &m.keys.offset, &m.keys.offsetValue
+	if err := m.readKey(k); err != nil {
+		return err
+	}
+	if value == nil {
+		m.forgetOffset(k)
+		return nil
+	}
+	m.reader.Reset(value)
+	version := m.reader.Int16()
+	if err := wire.ReadExactly(&m.reader, v, version); err != nil {
+		return err
+	}
+	m.order++
+	c := committed{
+		partition: k.Partition, leaderEpoch: v.LeaderEpoch, offset: v.Offset, at: v.CommitTimestamp, expires: v.ExpireTimestamp,
+		order: m.order, metadata: v.Metadata, topicID: v.TopicID,
+	}
+	g := m.found(k.Group, value)
+	if o.Producer != nil {
+		m.hold(g, k.Topic, c, o.Producer.ID)
+		return nil
+	}
+	m.putOffset(g, k.Topic, c)
+	return nil
+}
+
+func (m *offsetManager) putOffset(g *group, topic string, c committed) {
+	if g.offsets == nil {
+		g.offsets = offsets{}
+	}
+	m.count(g.offsets.put(topic, c))
+}
+
+// hold keeps an offset until its transaction ends.
+func (m *offsetManager) hold(g *group, topic string, c committed, id model.ProducerID) {
+	txn := m.pending[id]
+	if txn == nil {
+		txn = transaction{}
+		m.pending[id] = txn
+	}
+	if txn[g.id] == nil {
+		txn[g.id] = offsets{}
+		m.countHeld(g, transactionBytes)
+	}
+	m.countHeld(g, 2*txn[g.id].put(topic, c)) // Once more for open.
+	if g.open == nil {
+		g.open = open{}
+	}
+	g.open.add(topic, c.partition, id)
+}
+
+func (m *offsetManager) forgetOffset(k *wire.OffsetCommitRecordKey) {
+	g := m.groups[k.Group]
+	if g == nil {
+		return
+	}
+	m.order++
+	m.count(-g.offsets.remove(k.Topic, k.Partition))
+	for _, id := range g.open[k.Topic][k.Partition] {
+		m.unhold(g, id, k)
+	}
+	g.open.clear(k.Topic, k.Partition)
+	m.tidy(g)
+}
+
+// unhold takes an offset out of a transaction.
+func (m *offsetManager) unhold(g *group, id model.ProducerID, k *wire.OffsetCommitRecordKey) {
+	t := m.pending[id]
+	o := t[k.Group]
+	m.countHeld(g, -2*o.remove(k.Topic, k.Partition))
+	if o != nil && len(o) == 0 {
+		m.countHeld(g, -transactionBytes)
+		delete(t, k.Group)
+	}
+	if len(t) == 0 {
+		delete(m.pending, id)
+	}
+}
+
+// applyMarker commits or discards the offsets of a transaction.
+func (m *offsetManager) applyMarker(o coordinator.Origin, commit bool) error {
+	txn := m.pending[o.Producer.ID]
+	delete(m.pending, o.Producer.ID)
+	for id, held := range txn {
+		g := m.groups[id]
+		if g == nil {
+			continue // Its tombstones would have taken the offsets along.
+		}
+		m.countHeld(g, -transactionBytes-2*held.bytes())
+		for topic, list := range held {
+			for i := range list.list {
+				m.endPending(g, topic, &list.list[i], o.Producer.ID, commit)
+			}
+		}
+		m.tidy(g)
+	}
+	return nil
+}
+
+// endPending commits or discards one pending transactional offset. A later commit takes precedence, because
+// compaction would keep only that one.
+func (m *offsetManager) endPending(g *group, topic string, c *committed, id model.ProducerID, commit bool) {
+	g.open.remove(topic, c.partition, id)
+	if !commit {
+		return
+	}
+	if now := g.offsets.get(topic, c.partition); now == nil || now.order < c.order {
+		m.putOffset(g, topic, *c)
+	}
+}
+
+// endTransaction writes a transaction marker. The log validates the producer and coordinator epochs: see
+// [coordinator.Admitter].
+func (m *offsetManager) endTransaction(to coordinator.Token, in Marker) {
+	in.Producer.Sequence = record.NoSequence
+	m.producer = &in.Producer
+	m.marker = &coordinator.Marker{Committed: in.Committed, CoordinatorEpoch: in.CoordinatorEpoch, TransactionVersion: in.TransactionVersion}
+	m.reply(to, wire.None)
+}
+
+// countHeld tracks a group's pending transactional offsets. The peak stays charged, so that a group that could run
+// a transaction can run another.
+func (m *offsetManager) countHeld(g *group, bytes int) {
+	g.held += bytes
+	if more := g.held - g.mostHeld; more > 0 {
+		g.mostHeld = g.held
+		m.count(more)
+	}
+}
+
+func (m *offsetManager) growthBy(who *committer) growth {
+	x := growth{shard: m.shard, group: m.groups[who.group], txn: who.txn}
+	switch {
+	case x.group == nil:
+		x.base = groupBytes + len(who.group)
+	case !x.txn:
+		x.offsets = x.group.offsets
+	}
+	if x.txn {
+		x.offsets = m.pending[who.producer][who.group]
+		if x.offsets == nil {
+			x.base += transactionBytes
+		}
+	}
+	return x
+}

@@ -1,0 +1,206 @@
+package group
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// shard is the state that all group protocols and the offset manager share: the groups, the clock, the timers, the
+// memory budget and the output of the current input.
+type shard struct {
+	opts     Options
+	settings config.Groups
+	image    *metadata.Image
+
+	groups map[string]*group
+	bytes  int // The memory of all durable and volatile state: see memory.go.
+	// onDrop is called before a group is removed from groups, so that the protocols can release their references.
+	onDrop func(*group)
+	reader wire.Reader // Reads the record that is being applied.
+
+	wall   clockjump.Clock
+	clock  time.Time     // The current wall-clock time; zero during replay.
+	now    time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
+	millis int64         // clock in milliseconds since 1970.
+	aged   int64         // The time used for offset expiry, in milliseconds since 1970.
+	timers timers
+
+	// The output of the current input, and its memory.
+	script   script
+	producer *record.Producer
+	marker   *coordinator.Marker
+	replies  []coordinator.Reply
+	sends    []any
+	batches  []coordinator.Batch
+}
+
+// group is the durable and volatile state of one group.
+type group struct {
+	id string
+
+	// Durable state.
+	offsets  offsets
+	open     open
+	record   *wire.GroupMetadataRecordValue // Of a classic group.
+	consumer *consumer
+	held     int // The memory of pending transactional offsets, in bytes.
+	mostHeld int // The peak of held.
+
+	// Volatile state.
+	classic    *classic
+	watch      *watch // Of a consumer group.
+	unrecorded uint64 // Its number among the unrecorded groups, or 0.
+	doomed     bool   // The group is dropped with its last record.
+}
+
+// kept reports whether the group has durable state.
+func (g *group) kept() bool {
+	return g.record != nil || g.consumer != nil || len(g.offsets) > 0 || len(g.open) > 0
+}
+
+// group returns a group, or nil if it is unknown.
+func (m *shard) group(id string) *group { return m.groups[id] }
+
+// found returns a record's group, creating it unless the record is a tombstone.
+func (m *shard) found(id string, value []byte) *group {
+	g := m.groups[id]
+	if g == nil && value != nil {
+		g = m.make(id)
+	}
+	return g
+}
+
+func (m *shard) make(id string) *group {
+	g := &group{id: strings.Clone(id)}
+	m.groups[g.id] = g
+	m.count(g.bytes())
+	return g
+}
+
+// tidy drops a group that has no durable state left. As in Kafka, a group that has only lost its offsets remains
+// until the next sweep.
+func (m *shard) tidy(g *group) {
+	if g.doomed || m.clock.IsZero() {
+		m.drop(g)
+	}
+}
+
+// drop forgets a group of which nothing is left.
+func (m *shard) drop(g *group) {
+	if !g.kept() && g.classic == nil && g.watch == nil {
+		m.onDrop(g)
+		delete(m.groups, g.id)
+		m.count(-g.bytes() - g.mostHeld)
+	}
+}
+
+// readKey reads the rest of a key.
+func (m *shard) readKey(key wire.CoordinatorKey) error { return wire.ReadExactly(&m.reader, key, 0) }
+
+// readValue decodes a value from a copy of b, so that it can be retained.
+func readValue(b []byte, value wire.Message) error {
+	_, err := wire.ReadCoordinatorValue(bytes.Clone(b), value)
+	return err
+}
+
+// version returns the version of the current metadata image: the offset of its last record, as in Kafka.
+func (m *shard) version() int64 { return int64(m.image.End()) - 1 }
+
+func (m *shard) look(now time.Time) {
+	m.wall.Observe(now)
+	m.clock, m.now, m.millis, m.aged = now, m.wall.Elapsed(), now.UnixMilli(), m.wall.ExpiryTime(now).UnixMilli()
+}
+
+// in starts a timer that fires after millis milliseconds.
+func (m *shard) in(t *timer, millis int32) {
+	m.timers.start(t, m.now+time.Duration(millis)*time.Millisecond)
+}
+
+// finish turns the written records into batches, splitting them if needed. The offsets of one commit are never
+// split. If a crash leaves only part of a group's records, its members rejoin or are reassigned.
+func (m *shard) finish() coordinator.Effects {
+	e := coordinator.Effects{Replies: m.replies, Sends: m.sends}
+	m.batches = m.batches[:0]
+	switch records := m.script.records; {
+	case m.marker != nil:
+		m.batches = append(m.batches, coordinator.Batch{Producer: m.producer, Marker: m.marker})
+	case m.producer != nil:
+		m.batches = append(m.batches, coordinator.Batch{Records: records, Producer: m.producer})
+	case m.fits():
+		if len(records) > 0 {
+			m.batches = append(m.batches, coordinator.Batch{Records: records})
+		}
+	default:
+		m.cut(records)
+	}
+	e.Batches = m.batches
+	return e
+}
+
+// fits reports whether what was written is small enough for one batch.
+func (m *shard) fits() bool { return m.script.bytes+record.HeaderSize <= m.opts.MaxBatch }
+
+// eachFits reports whether each written record fits a batch. If not, it sends TooLarge to the node, because the
+// client's error gives no reason.
+func (m *shard) eachFits(group string) bool {
+	if m.script.largest+record.HeaderSize <= m.opts.MaxBatch {
+		return true
+	}
+	m.sends = append(m.sends, TooLarge{Group: group, Bytes: m.script.largest, Limit: m.opts.MaxBatch - record.HeaderSize})
+	return false
+}
+
+// TooLarge is sent when a group's record exceeds the batch size and is not written. A member's assignment is one
+// record, which holds about 35,000 partitions of as many topics.
+type TooLarge struct {
+	Group        string
+	Bytes, Limit int
+}
+
+func (m *shard) cut(records []coordinator.Record) {
+	first, bytes := 0, record.HeaderSize
+	for i, r := range records {
+		size := len(r.Key) + len(r.Value) + recordOverhead
+		if i > first && bytes+size > m.opts.MaxBatch {
+			m.batches = append(m.batches, coordinator.Batch{Records: records[first:i]})
+			first, bytes = i, record.HeaderSize
+		}
+		bytes += size
+	}
+	m.batches = append(m.batches, coordinator.Batch{Records: records[first:]})
+}
+
+// reply queues the reply to an input, if it wants one.
+func (m *shard) reply(to coordinator.Token, answer any) {
+	if to != 0 {
+		m.replies = append(m.replies, coordinator.Reply{To: to, Answer: answer})
+	}
+}
+
+// randomBytes fills the id of a new member.
+func (m *shard) randomBytes() (b [16]byte) {
+	for i := 0; i < len(b); i += 8 {
+		v := m.opts.Rand.Uint64()
+		for j := range 8 {
+			b[i+j] = byte(v >> (8 * j))
+		}
+	}
+	return b
+}
+
+// maxText is the most bytes that a string may have on the wire.
+const maxText = 1<<15 - 1
+
+// Types of groups, as Kafka names them.
+const (
+	classicType  = "classic"
+	consumerType = "consumer"
+)
