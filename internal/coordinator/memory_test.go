@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Shards share one limit, a fifth of which is for what is known; what one holds
-// is given back when it ends.
-func TestMemory(t *testing.T) {
+// Shards share one limit, a fifth of which is reserved for existing entries. A shard's share is released when it
+// ends.
+func TestMemoryBudgetIsSharedByShards(t *testing.T) {
 	m := NewMemory(1000)
 	a, b := m.Share(), m.Share()
 	a.Add(500)
@@ -25,7 +25,7 @@ func TestMemory(t *testing.T) {
 	f(b, 300, true, true)
 	f(b, 301, true, false)
 	f(b, -1, false, true)
-	b.Add(1000) // A log that is loaded.
+	b.Add(1000) // Loading a log ignores the limit.
 	f(a, 0, false, true)
 	f(a, 1, true, false)
 	if m.Held() != 1700 || m.Refused() != 3 || m.Limit() != 1000 {
@@ -44,16 +44,15 @@ func TestMemory(t *testing.T) {
 	f(NewMemory(0).Share(), 1<<40, false, true)
 }
 
-// large is an input that takes memory while it waits; its machine does nothing
-// with it.
+// large is an input that takes memory while it is queued. The machine ignores it.
 type large struct{ bytes int }
 
 func (l large) HeldBytes() int { return l.bytes }
 
-// What waits for shards is bounded by what it takes, too, over all shards; what
-// was handled, refused or lost makes space.
+// The memory of queued inputs is limited across all shards, and is released when they are handled, rejected or
+// dropped.
 func TestQueuedBytesAreBounded(t *testing.T) {
-	all := NewMemory(200 << 20) // A quarter may wait.
+	all := NewMemory(200 << 20) // A quarter of it may be queued.
 	log := &memory{}
 	r := NewRuntime(Options{New: newSums, Now: time.Now, MaxBatch: 1 << 10, Memory: all})
 	one, two := newShard(r, 0, 0, log), newShard(r, 1, 0, log)
@@ -68,7 +67,7 @@ func TestQueuedBytesAreBounded(t *testing.T) {
 			t.Fatalf("%+v: %v, want %v", in, err, want)
 		}
 	}
-	f(one, large{300 << 20}, nil) // One may always.
+	f(one, large{300 << 20}, nil) // A sole input is always accepted.
 	f(two, large{1}, ErrUnavailable)
 	f(two, ask{"k"}, nil)
 	if err := one.turn(); err != nil {
@@ -81,6 +80,6 @@ func TestQueuedBytesAreBounded(t *testing.T) {
 	f(one, large{20 << 20}, nil)
 	one.finish()
 	if n := all.queued.Load(); n != 0 {
-		t.Errorf("%d bytes are counted that wait nowhere", n)
+		t.Errorf("%d bytes are still counted as queued", n)
 	}
 }

@@ -3,7 +3,7 @@ package coordinator
 import "testing"
 
 // The hashes are Java's "…".hashCode().
-func TestPartitionIsJavas(t *testing.T) {
+func TestPartitionUsesJavaHashCode(t *testing.T) {
 	for key, hash := range map[string]int32{
 		"": 0, "a": 97, "console-consumer-1": 35782224, "Aa": 2112, "BB": 2112, "größe": 98762257, "\U0001F600": 1772899,
 	} {
@@ -11,8 +11,8 @@ func TestPartitionIsJavas(t *testing.T) {
 			t.Errorf("hash of %q is %d, want %d", key, got, hash)
 		}
 	}
-	// Its hash is the least there is.
+	// Its hash is math.MinInt32.
 	if got := Partition("polygenelubricants", 50); got != 0 {
-		t.Errorf("partition of the least hash is %d", got)
+		t.Errorf("partition of the minimum hash is %d", got)
 	}
 }

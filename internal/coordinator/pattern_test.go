@@ -19,16 +19,16 @@ func TestCompilePattern(t *testing.T) {
 		}
 	}
 	f("orders", "orders", true)
-	f("orders", "orders-2", false) // All of the name.
+	f("orders", "orders-2", false) // The whole name must match.
 	f("a|b", "ab", false)
 	f("orders-[0-9]{1,3}", "orders-123", true)
 	f("", "", true)
 	f(`(?:x{30}){30}`, strings.Repeat("x", 900), true)
-	f("(a*)*b", strings.Repeat("a", 10_000), false) // An engine that goes back would never end.
+	f("(a*)*b", strings.Repeat("a", 10_000), false) // A backtracking engine would never finish.
 }
 
-// Expressions that are refused cost next to nothing, however much they stand for.
-func TestCompilePatternRefuses(t *testing.T) {
+// Rejecting an expression takes little memory, however large it would be when compiled.
+func TestCompilePatternRejectsCheaply(t *testing.T) {
 	f := func(expression, want string) {
 		t.Helper()
 		var before, after runtime.MemStats

@@ -14,11 +14,11 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// sums is a machine that adds numbers up by name.
+// sums is a machine that keeps a sum for each name.
 type sums struct {
 	total    map[string]int
 	pending  map[model.ProducerID]map[string]int
-	waiting  []Token // For a tick.
+	waiting  []Token // Inputs that wait for the deadline.
 	deadline time.Time
 	loaded   time.Time
 }
@@ -99,7 +99,7 @@ func (m *sums) ApplyMarker(o Origin, committed bool) error {
 func (m *sums) Loaded(now time.Time) { m.loaded = now }
 func (m *sums) Deadline() time.Time  { return m.deadline }
 
-// memory is a log whose commits are up to the test.
+// memory is an in-memory log whose commits the test controls.
 type memory struct {
 	mu struct {
 		sync.Mutex
@@ -162,14 +162,14 @@ func (l *memory) Replay(each func(record.Batch) error) (model.Offset, error) {
 	return end, nil
 }
 
-// waiter waits for the log to be committed up to end, or to be another's.
+// waiter waits for the log to be committed up to end, or for its epoch to end.
 type waiter struct {
 	end   model.Offset
 	epoch model.Epoch
 	wake  func()
 }
 
-// set changes what the log says, and wakes who waited for that.
+// set changes the log's state and wakes the affected waiters.
 func (l *memory) set(change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -194,7 +194,7 @@ type stage struct {
 	sends []any
 }
 
-// patience is more than any stage takes but the one that is about it.
+// patience is longer than any test runs, except the one that tests it.
 const patience = time.Minute
 
 func play(t *testing.T, byHand bool, act func(*stage)) {
@@ -213,7 +213,7 @@ func play(t *testing.T, byHand bool, act func(*stage)) {
 	})
 }
 
-// give submits an input and returns where its answer will be.
+// give submits an input and returns the holder of its reply.
 func (s *stage) give(t *testing.T, in any) *answer {
 	t.Helper()
 	a := &answer{}
@@ -260,7 +260,7 @@ func TestRepliesWaitForCommit(t *testing.T) {
 		a, b := s.give(t, add{"k", 2, nil}), s.give(t, ask{"k"})
 		c := s.give(t, shout{"hear"})
 		a.none(t)
-		b.none(t) // It has seen what is not committed.
+		b.none(t) // It has read uncommitted state.
 		if len(s.sends) > 0 {
 			t.Fatal("sent before the commit")
 		}
@@ -268,17 +268,17 @@ func TestRepliesWaitForCommit(t *testing.T) {
 		synctest.Wait()
 		a.want(t, 2, nil)
 		b.want(t, 2, nil)
-		c.none(t) // It wants no answer.
+		c.none(t) // The machine does not reply to it.
 		if len(s.sends) != 1 || s.sends[0] != "hear" {
 			t.Fatalf("sends are %v", s.sends)
 		}
-		s.give(t, ask{"k"}).want(t, 2, nil) // Nothing is under way: at once.
+		s.give(t, ask{"k"}).want(t, 2, nil) // With nothing uncommitted, the reply is immediate.
 	})
 }
 
-// TestPatience: who waits too long for a log that hangs is told so, and finds
-// later that it was done; what is to be sent waits on.
-func TestPatience(t *testing.T) {
+// A reply that waits too long for the commit fails, although its records may still be committed later. Sends keep
+// waiting.
+func TestCommitTimeout(t *testing.T) {
 	play(t, true, func(s *stage) {
 		a := s.give(t, add{"k", 2, nil})
 		time.Sleep(patience / 2)
@@ -306,7 +306,7 @@ func TestPatience(t *testing.T) {
 	})
 }
 
-func TestReplayGivesTheSame(t *testing.T) {
+func TestReplayRestoresState(t *testing.T) {
 	play(t, false, func(s *stage) {
 		one := &record.Producer{ID: 1, Sequence: record.NoSequence}
 		two := &record.Producer{ID: 2, Sequence: record.NoSequence}
@@ -327,7 +327,7 @@ func TestReplayGivesTheSame(t *testing.T) {
 	})
 }
 
-func TestOldEpochIsRefused(t *testing.T) {
+func TestOldEpochIsFenced(t *testing.T) {
 	play(t, true, func(s *stage) {
 		a := s.give(t, add{"a", 1, nil})
 		s.log.set(func() { s.log.mu.epoch = 2 })
@@ -336,7 +336,7 @@ func TestOldEpochIsRefused(t *testing.T) {
 		s.give(t, ask{"a"}).want(t, nil, ErrNotCoordinator)
 		s.Lead(0, 2, s.log)
 		synctest.Wait()
-		s.give(t, ask{"a"}).want(t, nil, ErrLoading) // What it found is not committed.
+		s.give(t, ask{"a"}).want(t, nil, ErrLoading) // The replayed records are not committed yet.
 		s.log.commit()
 		synctest.Wait()
 		s.give(t, ask{"a"}).want(t, 1, nil)
@@ -345,13 +345,13 @@ func TestOldEpochIsRefused(t *testing.T) {
 	})
 }
 
-func TestRefusedAppendStartsAnew(t *testing.T) {
+func TestFailedAppendReloadsShard(t *testing.T) {
 	play(t, false, func(s *stage) {
 		s.give(t, add{"a", 1, nil})
 		waiting := s.give(t, wait{time.Hour})
 		s.log.set(func() { s.log.mu.refuse = errors.New("disk full") })
 		s.give(t, add{"a", 1, nil}).want(t, nil, ErrUnavailable)
-		waiting.want(t, nil, ErrUnavailable) // The machine that knew of it is gone.
+		waiting.want(t, nil, ErrUnavailable) // The machine that held it was discarded.
 		s.give(t, ask{"a"}).want(t, nil, ErrLoading)
 		s.log.set(func() { s.log.mu.refuse = nil })
 		time.Sleep(reloadPause)
@@ -360,7 +360,7 @@ func TestRefusedAppendStartsAnew(t *testing.T) {
 	})
 }
 
-// picky is a log that refuses one producer.
+// picky is a log that rejects one producer.
 type picky struct {
 	*memory
 	refuses model.ProducerID
@@ -375,8 +375,7 @@ func (l picky) Admit(b Batch) error {
 	return nil
 }
 
-// Who is refused because of his producer is refused alone.
-func TestRefusedProducer(t *testing.T) {
+func TestRejectedProducerFailsOnlyItsOwnInputs(t *testing.T) {
 	play(t, false, func(s *stage) {
 		s.Resign(0)
 		s.Lead(0, 0, picky{s.log, 2})
@@ -392,7 +391,7 @@ func TestRefusedProducer(t *testing.T) {
 	})
 }
 
-func TestDeadline(t *testing.T) {
+func TestMachineDeadlineFires(t *testing.T) {
 	play(t, false, func(s *stage) {
 		a := s.give(t, wait{time.Minute})
 		time.Sleep(time.Minute - time.Millisecond)
@@ -433,7 +432,7 @@ func TestBatchesAreBoundedAndGrouped(t *testing.T) {
 func TestQueueIsBounded(t *testing.T) {
 	r := NewRuntime(Options{Now: time.Now})
 	s := newShard(r, 0, 0, nil)
-	s.mu.state = serving // And nobody serves.
+	s.mu.state = serving // No goroutine drains the queue.
 	for range maxQueue {
 		if err := s.submit(ask{}, nil); err != nil {
 			t.Fatal(err)
@@ -444,7 +443,7 @@ func TestQueueIsBounded(t *testing.T) {
 	}
 }
 
-func TestCloseAnswersAll(t *testing.T) {
+func TestCloseFailsAllPendingInputs(t *testing.T) {
 	play(t, true, func(s *stage) {
 		a, b := s.give(t, add{"a", 1, nil}), s.give(t, wait{time.Hour})
 		s.Close()

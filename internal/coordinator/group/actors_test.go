@@ -10,13 +10,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// newborn is when a dead client comes back, if ever.
+// newborn returns when a stopped client restarts.
 func (w *world) newborn() time.Time {
 	return w.now.Add(time.Duration(w.IntN(20_000)) * time.Millisecond)
 }
 
-// classicActor is a consumer with the classic protocol. It gives up all it has
-// before it joins (an eager one).
+// classicActor is a consumer with the classic protocol and eager rebalancing: it revokes all partitions before it
+// joins.
 type classicActor struct {
 	group, who string
 	instance   *string
@@ -24,10 +24,10 @@ type classicActor struct {
 	generation int32
 	protocol   string
 	state      string                         // joining, syncing, stable
-	roll       []wire.JoinGroupResponseMember // Of a leader.
-	skip       bool                           // It has nothing to deal out.
-	saw        string                         // The topics that it dealt out.
-	busy       int                            // Counts lives and requests, so that late answers are known.
+	roll       []wire.JoinGroupResponseMember // The member list, if it is the leader.
+	skip       bool                           // It was told to skip the assignment.
+	saw        string                         // The topics for which it computed the assignment.
+	busy       int                            // Counts restarts and requests, to recognize stale responses.
 	waits      bool
 	owned      map[string][]int32
 	deadUntil  time.Time
@@ -94,7 +94,7 @@ func (c *classicActor) act(w *world) {
 	}
 }
 
-// reset forgets all.
+// reset discards the member's state.
 func (c *classicActor) reset() {
 	c.busy++
 	c.id, c.generation, c.state, c.saw, c.owned, c.waits = "", 0, "joining", "", nil, false
@@ -102,8 +102,7 @@ func (c *classicActor) reset() {
 
 func (c *classicActor) rejoin() { c.state, c.owned = "joining", nil }
 
-// call sends a request; done is called unless the client died, or the answer got
-// lost and it asks again.
+// call sends a request. done is not called if the client has restarted or the response is lost.
 func (c *classicActor) call(w *world, version int16, body wire.Request, done func(any)) {
 	c.busy++
 	life := c.busy
@@ -181,8 +180,7 @@ func (c *classicActor) sync(w *world) {
 	})
 }
 
-// assignAll is what a leader does: it deals partitions out in turn to those who
-// want the topic.
+// assignAll assigns partitions round-robin to their subscribers, as a group leader does.
 func assignAll(w *world, roll []wire.JoinGroupResponseMember) []wire.SyncGroupRequestAssignment {
 	takers := map[string][]int{}
 	for i, member := range roll {
@@ -228,7 +226,7 @@ func (c *classicActor) failed(w *world, code wire.ErrorCode) {
 	case wire.UnknownMemberID:
 		c.id = ""
 	case wire.FencedInstanceID:
-		c.reset() // Another life of its own did that.
+		c.reset() // Another incarnation of this instance has fenced it.
 	case wire.RebalanceInProgress, wire.IllegalGeneration:
 	default:
 		w.refused(code, fmt.Errorf("%s: %v", c.who, code))
@@ -244,17 +242,17 @@ func (c *classicActor) beat(w *world) {
 			c.failed(w, code)
 			return
 		}
-		// The leader looks after its topics.
+		// The leader rejoins when the subscribed topics change.
 		if c.roll != nil && c.stale(w) {
 			c.rejoin()
 		}
 	})
 }
 
-// stale reports whether what the leader dealt out is not what there is.
+// stale reports whether the topics have changed since the leader's assignment.
 func (c *classicActor) stale(w *world) bool { return c.saw != c.look(w) }
 
-// look sums up the topics that the members want.
+// look summarizes the subscribed topics.
 func (c *classicActor) look(w *world) (sum string) {
 	for _, topic := range []string{"t", "u"} {
 		wanted := slices.ContainsFunc(c.roll, func(m wire.JoinGroupResponseMember) bool {
@@ -291,8 +289,8 @@ type consumerActor struct {
 	beatAt     time.Time
 	topics     []string
 	regex      *string
-	full       bool // The next heartbeat says all.
-	told       bool // What it owns it has said.
+	full       bool // The next heartbeat has all fields.
+	told       bool // It has reported the partitions that it owns.
 }
 
 func newConsumerActor(w *world, i int, group string) *consumerActor {
@@ -312,7 +310,7 @@ func newConsumerActor(w *world, i int, group string) *consumerActor {
 	return c
 }
 
-// born begins a new life.
+// born starts a new incarnation with a new member ID.
 func (c *consumerActor) born() {
 	c.lives++
 	c.busy++
@@ -349,7 +347,7 @@ func (c *consumerActor) settled(w *world) error {
 	return nil
 }
 
-// check: what a member believes to own is its own, as long as it is a member.
+// check verifies that the coordinator agrees with the member on the partitions that it owns.
 func (c *consumerActor) check(w *world) error {
 	g := w.groups[c.group]
 	if c.dead || c.epoch <= 0 || g == nil || g.consumer == nil {
@@ -364,7 +362,7 @@ func (c *consumerActor) check(w *world) error {
 			_, has := member.assigned.epoch(id, n)
 			_, had := member.revoking.epoch(id, n)
 			if !has && !had {
-				return fmt.Errorf("%s of %s at epoch %d believes to own %v-%d: %+v", c.who, c.group, c.epoch, id, n, *member)
+				return fmt.Errorf("%s of %s at epoch %d considers itself the owner of %v-%d: %+v", c.who, c.group, c.epoch, id, n, *member)
 			}
 		}
 	}
@@ -390,14 +388,14 @@ func (c *consumerActor) act(w *world) {
 	case c.waits || w.now.Before(c.beatAt):
 		return
 	}
-	// What is not its own any more it gives up, sooner or later.
+	// It revokes partitions after a random delay.
 	if w.IntN(3) > 0 || !w.trouble {
 		c.reconcile()
 	}
 	c.beat(w)
 }
 
-// reconcile makes what is owned what was assigned.
+// reconcile adopts the last assignment.
 func (c *consumerActor) reconcile() {
 	if c.target == nil {
 		return
@@ -414,8 +412,7 @@ func (c *consumerActor) beat(w *world) {
 	r.GroupID, r.MemberID, r.MemberEpoch, r.InstanceID = c.group, c.id, c.epoch, c.instance
 	said := c.told && !c.full && c.epoch != 0
 	if c.epoch == 0 || c.full {
-		// An assignment that it has not made its own may not be meant any more: the
-		// answer has one.
+		// An assignment that it has not adopted may be outdated; the response brings the current one.
 		c.target = nil
 		r.RebalanceTimeoutMs, r.SubscribedTopicNames, r.SubscribedTopicRegex = 5000, slices.Clone(c.topics), c.regex
 		if r.SubscribedTopicNames == nil && c.regex == nil {
@@ -432,7 +429,7 @@ func (c *consumerActor) beat(w *world) {
 		r.TopicPartitions = append(r.TopicPartitions, wire.ConsumerGroupHeartbeatRequestTopicPartitions{TopicID: id, Partitions: slices.Clone(c.owned[id])})
 	}
 	if said {
-		r.TopicPartitions = nil // As before: the coordinator must not think that it gave something up.
+		r.TopicPartitions = nil // Null means unchanged, so the coordinator must not assume a revocation.
 	}
 	c.full, c.told = false, true
 	c.busy++

@@ -16,8 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// benchLog commits at once what it is given, and forgets it: it replays only
-// what it was made with.
+// benchLog commits appends at once and discards them. It replays only its initial batches.
 type benchLog struct {
 	batches []record.Batch
 	end     model.Offset
@@ -82,7 +81,7 @@ func benchOptions(c *cluster) Options {
 	return Options{Settings: s, Image: c.image(), Rand: rand.New(rand.NewPCG(1, 2)), MaxBatch: 1 << 20}
 }
 
-// A million offsets are loaded: below a second.
+// BenchmarkLoad loads a million offsets, which should take less than a second.
 func BenchmarkLoad(b *testing.B) {
 	const records = 1_000_000
 	l, c := offsetsLog(b, records), benchCluster()
@@ -98,8 +97,7 @@ func BenchmarkLoad(b *testing.B) {
 	b.ReportMetric(float64(records)*float64(b.N)/b.Elapsed().Seconds(), "records/s")
 }
 
-// One consumer of a hundred commits the offset of one partition, through the
-// runtime; all hundred do that at once.
+// BenchmarkCommit has a hundred consumers each commit one partition's offset concurrently, through the runtime.
 func BenchmarkCommit(b *testing.B) {
 	c := benchCluster()
 	r := coordinator.NewRuntime(coordinator.Options{New: func(int32, *coordinator.Share) coordinator.Machine { return New(benchOptions(c)) }, Now: time.Now, MaxBatch: 1 << 20})
@@ -151,7 +149,7 @@ func run(b *testing.B, m *Machine, now time.Time, in any) coordinator.Effects {
 	return e
 }
 
-// What the machine alone takes for a commit.
+// BenchmarkCommitAlone measures a commit without the runtime.
 func BenchmarkCommitAlone(b *testing.B) {
 	m, now := New(benchOptions(benchCluster())), time.Now()
 	m.Loaded(now)
@@ -174,7 +172,7 @@ func BenchmarkFetchAlone(b *testing.B) {
 	}
 }
 
-// consumers is a machine with a group of many, that is stable.
+// consumers returns a machine with a large, stable consumer group.
 func consumers(b *testing.B, members, partitions int) (*Machine, time.Time) {
 	c := newCluster()
 	for n := 0; n < partitions; n += 100 {
@@ -229,8 +227,7 @@ func BenchmarkHeartbeat(b *testing.B) {
 	}
 }
 
-// A hundred members join over a thousand partitions, one after the other, until
-// all have what they should.
+// BenchmarkJoin has a hundred members join one by one, until a thousand partitions are assigned.
 func BenchmarkJoin(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
@@ -275,8 +272,8 @@ func BenchmarkClassicJoin(b *testing.B) {
 	}
 }
 
-// What ten thousand idle groups take: below 100 MB. Each has ten offsets; those
-// with members have one.
+// BenchmarkMemory measures ten thousand idle groups, which should take less than 100 MB. Each has ten offsets and
+// at most one member.
 func BenchmarkMemory(b *testing.B) {
 	const groups = 10_000
 	f := func(name string, make func(m *Machine, now time.Time, id string)) {

@@ -13,10 +13,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Members as the client library has them join, work for long, leave and die, in both protocols
-// and with all strategies, while answers are lost and the coordinator fails over. What a member
-// of the group reads nobody else of the group reads; when all is quiet, everything is read.
-func TestMemberWorlds(t *testing.T) {
+// Members from the client library join, stay busy, leave and crash, with both protocols and all assignors, while
+// responses are lost and the coordinator fails over. No two members may consume the same partition, and once the
+// faults end every partition must be consumed.
+func TestClientLibrarySimulation(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds.Each(t, *worldSeeds/4) {
 		if err := playMembers(seed); err != nil {
@@ -61,16 +61,16 @@ func playMembers(seed uint64) error {
 	return w.quiet()
 }
 
-// memberActor drives a member as package consume does, for a program that is now and then busy.
+// memberActor drives a member as package consume does, for an application that is sometimes too busy to poll.
 type memberActor struct {
 	who       string
 	o         clients.Options
 	m         *clients.Member // Nil while it is dead.
 	lives     int
 	topics    []string
-	read      []clients.Partition // By the program.
-	change    *clients.Change     // Is being carried out.
-	asked     int                 // Counts requests, so that late answers are known.
+	read      []clients.Partition // The partitions that the application consumes.
+	change    *clients.Change     // The assignment change in progress.
+	asked     int                 // Counts requests, to recognize stale responses.
 	waits     bool
 	busyUntil time.Time
 	deadUntil time.Time
@@ -98,7 +98,7 @@ func (c *memberActor) settled(*world) error {
 	return nil
 }
 
-// member reports that the coordinator counts on it.
+// member reports whether the coordinator considers it a current member.
 func (c *memberActor) member(w *world) bool {
 	g := w.groups["members"]
 	if c.m == nil || g == nil {
@@ -119,7 +119,7 @@ func (c *memberActor) member(w *world) bool {
 	return false
 }
 
-// check: two members of the group never read the same.
+// check verifies that no two members consume the same partition.
 func (c *memberActor) check(w *world) error {
 	if !c.member(w) {
 		return nil
@@ -152,7 +152,7 @@ func (c *memberActor) act(w *world) {
 			c.m.Poll(w.now, true)
 		}
 		return
-	case errors.Is(c.m.Err(), clients.ErrFenced), w.trouble && w.IntN(50) == 0: // Whoever runs a program that was fenced starts it anew.
+	case errors.Is(c.m.Err(), clients.ErrFenced), w.trouble && w.IntN(50) == 0: // A fenced application is restarted.
 		w.say("%s dies, %v", c.who, c.m.Err())
 		c.die(w)
 		return
@@ -176,7 +176,7 @@ func (c *memberActor) die(w *world) {
 	c.m, c.read, c.change, c.waits, c.deadUntil = nil, nil, nil, false, w.newborn()
 }
 
-// poll does what the group wants, in two steps: others look in between.
+// poll applies assignment changes in two steps, so that other actors can observe the state in between.
 func (c *memberActor) poll(w *world) {
 	c.m.Poll(w.now, true)
 	if c.change != nil {
@@ -203,7 +203,7 @@ func (c *memberActor) next(w *world) {
 			w.fail(fmt.Errorf("%s left and reads %v", c.who, c.read))
 		}
 		c.die(w)
-	case step.Know, w.IntN(10) == 0 && step.Request == nil: // The cluster is looked at now and then.
+	case step.Know, w.IntN(10) == 0 && step.Request == nil: // Metadata is refreshed occasionally.
 		var topics []clients.Topic
 		for _, name := range c.m.Wants() {
 			if t := w.cluster.image().Topic(name); t != nil {

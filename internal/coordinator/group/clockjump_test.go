@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// A clock that is set ahead by years costs no group its offsets if it is set
-// right within the hour; one that stays there is believed after that.
-func TestOffsetsOutliveLeaps(t *testing.T) {
+// A clock that jumps ahead by years and is corrected within an hour expires no offsets. After that hour the new
+// time applies.
+func TestOffsetsSurviveClockJump(t *testing.T) {
 	s := quickStage(t, Options{})
 	s.ask(9, commitOf("g", 3, ""))
 	f := func(where string, kept bool) {
@@ -30,14 +30,14 @@ func TestOffsetsOutliveLeaps(t *testing.T) {
 	s.wait(50 * time.Minute)
 	f("wrong again", true)
 	s.wait(30 * time.Minute)
-	f("a clock that is believed", false)
+	f("after the new time has taken effect", false)
 	if s.groups["meanwhile"] == nil {
 		t.Error("what was committed by the new clock is gone")
 	}
 }
 
-// A clock that is set back keeps no group from being assigned anew.
-func TestAssignmentsOutliveLeaps(t *testing.T) {
+// Setting the clock back does not delay the next assignment.
+func TestAssignmentAfterClockIsSetBack(t *testing.T) {
 	s := quickStage(t, Options{})
 	join := func(id string) {
 		q := beatOf("g", id, joinEpoch)
@@ -53,8 +53,8 @@ func TestAssignmentsOutliveLeaps(t *testing.T) {
 	}
 }
 
-// Sessions are about time that passed.
-func TestSessionsOutliveLeaps(t *testing.T) {
+// Session timeouts use elapsed time, not the wall clock.
+func TestSessionsIgnoreClockJumps(t *testing.T) {
 	s := quickStage(t, Options{})
 	q := beatOf("g", "m", joinEpoch)
 	q.SubscribedTopicNames = []string{"t"}
@@ -70,6 +70,6 @@ func TestSessionsOutliveLeaps(t *testing.T) {
 	}
 	s.wait(50 * time.Second)
 	if n := len(s.groups["g"].consumer.members); n > 0 {
-		t.Errorf("%d members are silent, and in the group", n)
+		t.Errorf("%d members outlived their session timeout", n)
 	}
 }

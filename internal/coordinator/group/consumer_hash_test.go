@@ -10,9 +10,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// The hash is that of hash4j, the library that Kafka uses: testdata/xxh3.txt has
-// what it says for so many bytes 3, 10, 17 and so on.
-func TestHashIsKafkas(t *testing.T) {
+// The hash equals that of hash4j, the library that Kafka uses. testdata/xxh3.txt has its results for various
+// lengths of the byte sequence 3, 10, 17 and so on.
+func TestHashMatchesKafka(t *testing.T) {
 	t.Parallel()
 	data, err := os.ReadFile("testdata/xxh3.txt")
 	if err != nil {
@@ -34,8 +34,8 @@ func TestHashIsKafkas(t *testing.T) {
 	}
 }
 
-// A string is its UTF-16 units and their number.
-func TestTextIsHashedAsJavaHasIt(t *testing.T) {
+// A string is hashed as its UTF-16 code units followed by their number.
+func TestStringsAreHashedAsUTF16(t *testing.T) {
 	t.Parallel()
 	b := []byte{0}
 	b = binary.LittleEndian.AppendUint64(b, 1)

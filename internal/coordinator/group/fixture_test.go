@@ -20,11 +20,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster makes images.
+// cluster builds metadata images.
 type cluster struct {
 	tracker *metadata.Tracker
 	made    byte                     // Topics so far.
-	ids     map[string]model.TopicID // Of topics that get ids of elsewhere.
+	ids     map[string]model.TopicID // Topic IDs that were assigned by a real Kafka.
 }
 
 func newCluster() *cluster {
@@ -98,7 +98,7 @@ func (l *logged) origin() coordinator.Origin {
 	return o
 }
 
-// play lets a machine take the batch in.
+// play applies the batch to a machine.
 func (l *logged) play(m *Machine) error {
 	if l.marker != nil {
 		return m.ApplyMarker(l.origin(), l.marker.Committed)
@@ -123,23 +123,23 @@ func logOf(b coordinator.Batch, at int64) logged {
 	return l
 }
 
-// stage is a machine over a log that commits at once.
+// stage is a machine with a log that commits at once.
 type stage struct {
 	*Machine
 	cluster *cluster
 	opts    Options
 	now     time.Time
 	log     []logged
-	fresh   int // From here on the log was not shown.
+	fresh   int // The first batch that has not been printed.
 	token   coordinator.Token
 	answers map[coordinator.Token]any
 	sends   []any
 	seed    uint64
-	strict  testing.TB // Holds batches and answers to what they must be.
+	strict  testing.TB // If set, batches and responses are validated.
 	asked   map[coordinator.Token]Request
 }
 
-// quick settings make scripts short.
+// quick returns settings with short timeouts.
 func quick() config.Groups {
 	return config.Groups{
 		InitialDelay: 3 * time.Second, MinSessionTimeout: 6 * time.Second, MaxSessionTimeout: 30 * time.Minute,
@@ -154,16 +154,16 @@ func newStage(o Options) *stage {
 	return s
 }
 
-// load makes a machine of a log.
+// load replaces the machine with one that has replayed a log.
 func (s *stage) load(log []logged) {
 	s.seed++
-	clear(s.asked) // They are told that the shard is lost.
+	clear(s.asked) // Pending requests fail in a failover.
 	s.opts.Memory.Release()
 	s.Machine = s.replayWith(s.opts.Memory, log)
 	s.Loaded(s.now)
 }
 
-// replay is what another machine makes of a log.
+// replay returns a separate machine that has replayed a log.
 func (s *stage) replay(log []logged) *Machine { return s.replayWith(nil, log) }
 
 func (s *stage) replayWith(memory *coordinator.Share, log []logged) *Machine {
@@ -179,19 +179,19 @@ func (s *stage) replayWith(memory *coordinator.Share, log []logged) *Machine {
 	return m
 }
 
-// give hands an input over and returns its token.
+// give submits an input and returns its token.
 func (s *stage) give(in any) coordinator.Token {
 	s.token++
 	s.obey(s.Handle(s.now, s.token, in))
 	return s.token
 }
 
-// news hands over what the cluster is now.
+// news submits the current metadata image.
 func (s *stage) news(d *metadata.Delta) {
 	s.obey(s.Handle(s.now, 0, News{Image: s.cluster.image(), Delta: d}))
 }
 
-// ask hands a request over and returns the answer, nil if there is none yet.
+// ask submits a request and returns the response, or nil if there is none yet.
 func (s *stage) ask(version int16, body wire.Request) any {
 	in := Request{Body: body, Version: version, ClientID: "client", ClientHost: "/127.0.0.1"}
 	s.asked[s.token+1] = in
@@ -225,7 +225,7 @@ func (s *stage) obey(e coordinator.Effects) {
 	}
 }
 
-// inspect holds an answer to its request.
+// inspect checks that a response has the right type and can be encoded.
 func (s *stage) inspect(q Request, answer any) {
 	a, ok := answer.(wire.Response)
 	if !ok || reflect.TypeOf(a) != reflect.TypeOf(q.Body.NewResponse()) {
@@ -255,7 +255,7 @@ func (s *stage) wait(d time.Duration) {
 	s.now = end
 }
 
-// dump writes down the hard state of a machine.
+// dump formats the durable state of a machine.
 func (m *Machine) dump() string {
 	var b strings.Builder
 	for _, id := range sortedKeys(m.groups) {
@@ -324,7 +324,7 @@ func dumpConsumer(b *strings.Builder, c *consumer) {
 	}
 }
 
-// check holds a machine's hard state to what follows from it.
+// check verifies the indexes that are derived from the durable state.
 func (m *Machine) check() error {
 	for id, g := range m.groups {
 		if c := g.consumer; c != nil {
@@ -347,7 +347,7 @@ func (m *Machine) check() error {
 				}
 				return d
 			}
-			for instance, member := range c.static { // Of two members it has the later.
+			for instance, member := range c.static { // If two members have the same instance ID, the index has the later one.
 				if of := c.members[member]; of == nil || textOf(of.instance) != instance {
 					return fmt.Errorf("group %s: instance %s is %s", id, instance, show(of))
 				}
@@ -360,7 +360,7 @@ func (m *Machine) check() error {
 			for n, ids := range t {
 				for _, pid := range ids {
 					if m.offsets.pending[pid][id].get(topic, n) == nil {
-						return fmt.Errorf("group %s: %s-%d is held by %d, which does not know", id, topic, n, pid)
+						return fmt.Errorf("group %s: %s-%d is held by %d, whose transaction lacks it", id, topic, n, pid)
 					}
 				}
 			}
@@ -371,7 +371,7 @@ func (m *Machine) check() error {
 			for topic, t := range held {
 				for _, c := range t.list {
 					if g := m.groups[id]; g == nil || !slices.Contains(g.open[topic][c.partition], pid) {
-						return fmt.Errorf("group %s: %s-%d is held by %d in secret", id, topic, c.partition, pid)
+						return fmt.Errorf("group %s: %s-%d is held by %d but is not in the group's index", id, topic, c.partition, pid)
 					}
 				}
 			}
@@ -380,7 +380,7 @@ func (m *Machine) check() error {
 	return nil
 }
 
-// owned finds a partition that two members have.
+// owned returns an error if a partition has two owners.
 func (m *Machine) owned() error {
 	for id, g := range m.groups {
 		if g.consumer == nil {
@@ -397,7 +397,7 @@ func (m *Machine) owned() error {
 	return nil
 }
 
-// topicNumbers are those of topics whose ids do not end in them.
+// topicNumbers holds the short numbers of topics whose IDs do not end in them.
 var topicNumbers = map[model.UUID]byte{}
 
 // show writes a message with the fields that are not zero.
@@ -460,8 +460,7 @@ func showValue(b *strings.Builder, v reflect.Value) {
 	}
 }
 
-// showField writes a field; codes by their names, and what consumers embed as
-// what it says.
+// showField formats a field, with error codes by name and the embedded consumer protocol decoded.
 func showField(b *strings.Builder, name string, f reflect.Value) {
 	if name == "ErrorCode" {
 		b.WriteString(wire.ErrorCode(f.Int()).Error())

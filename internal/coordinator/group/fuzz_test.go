@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// worldLogs are the logs of worlds in which something happened.
+// worldLogs returns the logs of n simulations that wrote enough records.
 func worldLogs(n int) (logs [][]logged) {
 	for seed := uint64(0); len(logs) < n; seed++ {
 		w := newWorld(seed)
@@ -30,7 +30,7 @@ func worldLogs(n int) (logs [][]logged) {
 	return logs
 }
 
-// tape is hostile input: numbers and bytes, one after the other.
+// tape is fuzz input, read as a sequence of numbers and byte strings.
 type tape []byte
 
 func (t *tape) byte() byte {
@@ -42,7 +42,7 @@ func (t *tape) byte() byte {
 	return b
 }
 
-// bytes are preceded by their number; the highest is nil.
+// bytes reads a length-prefixed byte string. The highest length means nil.
 func (t *tape) bytes() []byte {
 	n := int(t.byte())<<8 | int(t.byte())
 	if n == 0xffff {
@@ -61,7 +61,7 @@ func appendBytes(to, b []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(to, uint16(len(b))), b...)
 }
 
-// What precedes a record or marker on a tape.
+// The tags that precede a record or marker in the input of FuzzApply.
 const (
 	plainRecord = iota
 	txnRecord
@@ -89,7 +89,7 @@ func tapeOf(log []logged) (t []byte) {
 	return t
 }
 
-// readLog reads a tape until a record is refused.
+// readLog decodes fuzz input as a log.
 func readLog(t tape) (log []logged) {
 	for len(t) > 0 {
 		l := logged{at: 1_700_000_000_000}
@@ -108,9 +108,8 @@ func readLog(t tape) (log []logged) {
 	return log
 }
 
-// FuzzApply lets a machine load records that nobody in his senses wrote. It
-// refuses them or stays whole: what it derives is right, a second load makes the
-// same, and all that comes after is answered.
+// FuzzApply loads arbitrary records. The machine must reject them or stay consistent: its indexes are correct, a
+// second load gives the same state, and later requests get responses.
 func FuzzApply(f *testing.F) {
 	for _, log := range worldLogs(12) {
 		f.Add(tapeOf(log))
@@ -148,7 +147,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// askAround asks what everybody may ask of a group, and joins it both ways.
+// askAround sends a group the requests that need no membership, and joins it with both protocols.
 func askAround(s *stage, id string) {
 	if len(id) > maxText {
 		return
@@ -176,7 +175,7 @@ func classicJoin(group, member, protocol string) *wire.JoinGroupRequest {
 	}
 }
 
-// What may happen on a tape of requests.
+// The events in the input of FuzzRequests.
 const (
 	aRequest = iota
 	timePasses
@@ -192,7 +191,7 @@ var groupAPIs = []wire.Key{
 	wire.ListGroupsKey, wire.DescribeGroupsKey, wire.DeleteGroupsKey, wire.ConsumerGroupHeartbeatKey, wire.ConsumerGroupDescribeKey, wire.TxnOffsetCommitKey,
 }
 
-// recording is a world whose requests go to a tape.
+// recording returns the requests of a simulation as fuzz input.
 func recording(seed uint64) (t []byte) {
 	w := newWorld(seed)
 	w.spy = func(in any) {
@@ -221,9 +220,8 @@ func recording(seed uint64) (t []byte) {
 	return t
 }
 
-// FuzzRequests lets strangers ask anything. Whatever they say, they are answered
-// once, with what can be written; batches are small enough, and the log says all
-// that is known.
+// FuzzRequests sends arbitrary requests. Each must get exactly one encodable response, batches must fit, and
+// replaying the log must give the machine's state.
 func FuzzRequests(f *testing.F) {
 	for seed := range uint64(12) {
 		f.Add(recording(seed))
@@ -250,7 +248,7 @@ func FuzzRequests(f *testing.F) {
 		}
 		s.wait(31 * time.Minute)
 		if n := len(s.asked); n > 0 {
-			t.Fatalf("%d wait for ever", n)
+			t.Fatalf("%d requests never got a response", n)
 		}
 	})
 }
@@ -282,8 +280,8 @@ func perform(s *stage, in *tape) {
 	}
 }
 
-// The fuzz targets' inputs are what they say.
-func TestTapes(t *testing.T) {
+// The seed inputs of the fuzz targets decode to what was recorded.
+func FuzzSeedsRoundTrip(t *testing.T) {
 	log := worldLogs(1)[0]
 	o := Options{Settings: quick(), Rand: rand.New(rand.NewPCG(1, 1))}
 	m, again := New(o), New(o)
@@ -311,6 +309,6 @@ func TestTapes(t *testing.T) {
 		batches += len(s.log)
 	}
 	if batches < 50 {
-		t.Fatalf("%d batches came of the recordings", batches)
+		t.Fatalf("%d batches were written for the recorded requests", batches)
 	}
 }

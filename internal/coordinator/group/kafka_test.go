@@ -35,9 +35,8 @@ var (
 	kafkaScript  = flag.String("kafka.script", "*", "the scripts to play with it")
 )
 
-// Kafka answers the scripts as the machine does, and writes the same records.
-// It takes a quarter of an hour, because Kafka has a clock, and is run by hand:
-// go test -tags kafka -kafka COMMAND.
+// Kafka gives the same responses to the scripts as the machine, and writes the same records. The test takes a
+// quarter of an hour because Kafka runs in real time, so it is run manually: go test -tags kafka -kafka COMMAND.
 func TestScriptsOnKafka(t *testing.T) {
 	if *kafka == "" {
 		t.Fatal("no -kafka")
@@ -72,8 +71,7 @@ func TestScriptsOnKafka(t *testing.T) {
 	}
 }
 
-// canonical is an output without what differs from run to run: moments, and the
-// order in which maps are walked.
+// canonical removes from an output what differs between runs: timestamps and map order.
 func canonical(out string) string {
 	out = regexp.MustCompile(`(\w*Timestamp):\d+`).ReplaceAllString(out, "$1:…")
 	out = regexp.MustCompile(`(regex|RegularExpression .*Version):\d+`).ReplaceAllString(out, "$1:…")
@@ -91,7 +89,7 @@ func canonical(out string) string {
 	return strings.Join(blocks, "\n\n")
 }
 
-// sortLists brings the structs in each list into an order.
+// sortLists sorts the structs in each list.
 func sortLists(s string) string {
 	var out strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -120,8 +118,8 @@ func sortLists(s string) string {
 	return out.String()
 }
 
-// kafkaPeer is a Kafka that is given what a script says. Each request has a
-// connection of its own, because Kafka answers those of one in turn.
+// kafkaPeer runs a script against Kafka. Each request has its own connection, because Kafka handles the requests of
+// one connection in sequence.
 type kafkaPeer struct {
 	t          *testing.T
 	properties map[string]string
@@ -169,10 +167,10 @@ func (k *kafkaPeer) start(how ...string) {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	time.Sleep(time.Second) // It loads.
+	time.Sleep(time.Second) // The coordinator is loading.
 }
 
-// ask sends a request; the answer comes by the channel, if ever.
+// ask sends a request and returns the channel for its response.
 func (k *kafkaPeer) ask(client string, q wire.Request, version int16) chan any {
 	conn, err := net.Dial("tcp", *kafkaAddress)
 	if err != nil {
@@ -210,7 +208,7 @@ func (k *kafkaPeer) ask(client string, q wire.Request, version int16) chan any {
 	return got
 }
 
-// do sends a request that is answered at once.
+// do sends a request and waits for the response.
 func (k *kafkaPeer) do(client string, q wire.Request, version int16) any {
 	k.t.Helper()
 	select {
@@ -225,7 +223,7 @@ func (k *kafkaPeer) do(client string, q wire.Request, version int16) any {
 	}
 }
 
-// give hands an input over, and gives Kafka time to do what follows.
+// give sends an input and gives Kafka time to process it.
 func (k *kafkaPeer) give(p *player, in any) {
 	p.token++
 	to := p.token
@@ -259,7 +257,7 @@ func (k *kafkaPeer) endTransaction(in Marker) chan any {
 	return got
 }
 
-// collect takes what Kafka has answered and written by now.
+// collect gathers the responses and records that Kafka has produced so far.
 func (k *kafkaPeer) collect(p *player) {
 	k.calls = slices.DeleteFunc(k.calls, func(c *kafkaCall) bool {
 		select {
@@ -312,8 +310,7 @@ func logOfBatch(t testing.TB, b record.Batch) logged {
 	return l
 }
 
-// play does what has to do with the cluster and with time, and reports whether
-// that was it.
+// play runs commands that concern the cluster or the clock, and reports whether the command was one of them.
 func (k *kafkaPeer) play(p *player, verb, name string, a args) bool {
 	switch verb {
 	case "topic":
@@ -385,7 +382,7 @@ func (k *kafkaPeer) configure(kind metadata.ResourceType, name, key, value strin
 	time.Sleep(300 * time.Millisecond)
 }
 
-// set changes settings. Most of Kafka's need another start.
+// set changes settings. Kafka needs a restart for most of them.
 func (k *kafkaPeer) set(a args) {
 	millis := func(text string) string {
 		d, err := time.ParseDuration(text)

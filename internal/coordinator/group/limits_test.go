@@ -24,9 +24,9 @@ func (s *stage) joins(q *wire.JoinGroupRequest) *wire.JoinGroupResponse {
 	return r
 }
 
-// Strangers who ask for member ids of ever other groups fill no memory: the
-// oldest groups are forgotten, and who comes back late is told to begin anew.
-func TestUnrecordedAreForgotten(t *testing.T) {
+// Clients that request member IDs for more and more groups cannot exhaust memory. The oldest groups are evicted,
+// and a late client gets UNKNOWN_MEMBER_ID.
+func TestUnrecordedGroupsAreEvicted(t *testing.T) {
 	s := quickStage(t, Options{})
 	name := func(i int) string { return fmt.Sprint("g", i) }
 	var first, last string
@@ -48,7 +48,7 @@ func TestUnrecordedAreForgotten(t *testing.T) {
 	if r := s.joins(classicJoin(name(maxUnrecorded+49), last, "range")); r != nil {
 		t.Errorf("the last: %s", show(r))
 	}
-	// Ids that nobody used go with their session, and their groups with the sweep.
+	// Unused member IDs expire with their session, and the sweep removes their groups.
 	s.wait(11 * time.Minute)
 	if len(s.groups) > 0 || len(s.log) == 0 {
 		t.Errorf("%d groups, %d batches", len(s.groups), len(s.log))
@@ -58,9 +58,8 @@ func TestUnrecordedAreForgotten(t *testing.T) {
 	}
 }
 
-// A group whose members wait for their first generation stays when others are
-// forgotten.
-func TestUnrecordedWithMembersStay(t *testing.T) {
+// A group whose members wait for their first generation is not evicted.
+func TestUnrecordedGroupWithMembersIsKept(t *testing.T) {
 	s := quickStage(t, Options{})
 	q := classicJoin("waits", "", "range")
 	q.MemberID = s.joins(q).MemberID
@@ -91,7 +90,7 @@ func TestPendingMembersAreBounded(t *testing.T) {
 	}
 }
 
-// What a classic group's members say of themselves has to fit a record.
+// The metadata of a classic group's members must fit in one record.
 func TestSubscriptionsAreBounded(t *testing.T) {
 	s := quickStage(t, Options{MaxBatch: 10_000})
 	join := func(size int) *wire.JoinGroupResponse {
@@ -114,12 +113,12 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 	}
 	s.wait(5 * time.Second)
 	if len(s.asked) > 0 {
-		t.Errorf("%d wait", len(s.asked))
+		t.Errorf("%d requests are still waiting", len(s.asked))
 	}
 }
 
-// Protocols that are not chosen are not written, and kept nevertheless: they are
-// bounded, too, also for one who joins again.
+// Protocols that are not chosen are kept in memory although they are not written, so they are limited too, also
+// when a member rejoins.
 func TestProtocolsAreBounded(t *testing.T) {
 	s := quickStage(t, Options{MaxBatch: 10_000})
 	join := func(q *wire.JoinGroupRequest, protocols int) wire.ErrorCode {
@@ -150,14 +149,14 @@ func TestProtocolsAreBounded(t *testing.T) {
 	if code := join(second, 60); code != wire.GroupMaxSizeReached {
 		t.Errorf("it grows: %v", code)
 	}
-	s.wait(time.Minute) // Their sessions are over.
+	s.wait(time.Minute) // Their sessions expire.
 	if c := s.groups["g"].classic; c != nil && c.held != 0 {
-		t.Errorf("%d bytes are held by nobody", c.held)
+		t.Errorf("%d bytes are still accounted without members", c.held)
 	}
 }
 
-// So are the members of all groups together, for a stranger can name ever other
-// groups; who is there already stays, and who goes makes space.
+// The members of all groups share a memory limit, because a client can create any number of groups. Existing
+// members stay, and departing ones free space.
 func TestMembersOfAllGroupsAreBounded(t *testing.T) {
 	s := quickStage(t, Options{Memory: coordinator.NewMemory(270_000).Share()})
 	var last *wire.JoinGroupRequest
@@ -176,20 +175,19 @@ func TestMembersOfAllGroupsAreBounded(t *testing.T) {
 		t.Errorf("%d refused, %d bytes held", refused, s.bytes)
 	}
 	if r := s.joins(last); r != nil {
-		t.Errorf("one who is there: %s", show(r))
+		t.Errorf("an existing member: %s", show(r))
 	}
-	s.wait(10 * time.Minute) // Their sessions are over.
+	s.wait(10 * time.Minute) // Their sessions expire.
 	if s.bytes != 0 {
-		t.Errorf("%d bytes are held by nobody", s.bytes)
+		t.Errorf("%d bytes are still accounted without members", s.bytes)
 	}
 	if r := s.joins(classicJoin("another", "", "range")); wire.ErrorCode(r.ErrorCode) != wire.MemberIDRequired {
 		t.Error(show(r))
 	}
 }
 
-// An assignment that is too large to write is refused with Kafka's code, and the
-// group goes on.
-func TestLargeAssignmentIsRefused(t *testing.T) {
+// An assignment that is too large to write is rejected with Kafka's error code, and the group stays usable.
+func TestLargeAssignmentIsRejected(t *testing.T) {
 	s := quickStage(t, Options{MaxBatch: 10_000})
 	q := classicJoin("g", "", "range")
 	q.MemberID = s.joins(q).MemberID
@@ -208,9 +206,8 @@ func TestLargeAssignmentIsRefused(t *testing.T) {
 	}
 }
 
-// A member that would have more topics than a record can have is refused with
-// Kafka's code, and the node hears why.
-func TestManyTopicsAreRefused(t *testing.T) {
+// A member whose topics do not fit in a record is rejected with Kafka's error code, and the broker is told why.
+func TestMemberWithTooManyTopicsIsRejected(t *testing.T) {
 	s := quickStage(t, Options{MaxBatch: 3000})
 	for i := range 115 {
 		s.news(s.cluster.grow(fmt.Sprintf("x%03d", i), 1))
@@ -247,8 +244,8 @@ func commitOf(group string, partitions int, metadata string) *wire.OffsetCommitR
 	return q
 }
 
-// A commit is one batch, or nothing.
-func TestLargeCommitIsRefused(t *testing.T) {
+// An offset commit is written as one batch or not at all.
+func TestLargeCommitIsRejected(t *testing.T) {
 	s := quickStage(t, Options{MaxBatch: 10_000})
 	s.news(s.cluster.grow("t", 200))
 	before := len(s.log)
@@ -263,8 +260,8 @@ func TestLargeCommitIsRefused(t *testing.T) {
 	}
 }
 
-// The end of many offsets is written in batches that fit.
-func TestLargeDeletionsAreCut(t *testing.T) {
+// The tombstones of many offsets are split into batches that fit.
+func TestLargeDeletionsAreSplit(t *testing.T) {
 	s := quickStage(t, Options{MaxBatch: 10_000})
 	s.news(s.cluster.grow("t", 400))
 	for n := range 4 {
@@ -284,8 +281,8 @@ func TestLargeDeletionsAreCut(t *testing.T) {
 	}
 }
 
-// Sweeps of topics and of what expired are done bit by bit, too.
-func TestSweepsAreCut(t *testing.T) {
+// Tombstones for deleted topics and expired offsets are split into batches too.
+func TestSweepsAreSplit(t *testing.T) {
 	f := func(name string, end func(s *stage)) {
 		t.Run(name, func(t *testing.T) {
 			s := quickStage(t, Options{MaxBatch: 4000})
@@ -316,7 +313,7 @@ func beatOf(group, member string, epoch int32) *wire.ConsumerGroupHeartbeatReque
 	return q
 }
 
-// Expressions made to cost a lot are refused, or take bits of time.
+// Expensive regular expressions are rejected, as are too many in one group.
 func TestRegexesAreBounded(t *testing.T) {
 	s := quickStage(t, Options{})
 	beat := func(member, regex string) (wire.ErrorCode, string) {
@@ -395,10 +392,9 @@ func TestRegexesAreResolvedInSteps(t *testing.T) {
 	f("((a{20}){4}b)*topic-25.*", 1)
 }
 
-// What a member says stays, whatever becomes of the frames that its requests
-// came in: a member would hold the whole frame else, with all that a stranger
-// put into it.
-func TestMembersHoldNoFrames(t *testing.T) {
+// A member keeps copies of its metadata. Otherwise it would keep the whole request frame alive, whose size the
+// client controls.
+func TestMembersDoNotRetainRequestFrames(t *testing.T) {
 	s := quickStage(t, Options{})
 	var frames [][]byte
 	framed := func(q wire.Request) wire.Request {

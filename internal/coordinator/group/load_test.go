@@ -12,9 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What is not ours is skipped: share groups, streams groups, and what later
-// versions of Kafka may write.
-func TestOthersRecordsAreSkipped(t *testing.T) {
+// Records of share groups, streams groups and future Kafka versions are skipped.
+func TestUnknownRecordTypesAreSkipped(t *testing.T) {
 	m := New(Options{Settings: quick()})
 	ours := map[int16]bool{
 		legacyOffsetRecord: true, offsetRecord: true, wire.GroupMetadataRecordType: true, wire.ConsumerGroupMetadataRecordType: true,
@@ -49,8 +48,8 @@ func TestOthersRecordsAreSkipped(t *testing.T) {
 	}
 }
 
-// Values of versions to come are skipped, too; what is broken is an error.
-func TestRecordsThatCannotBeRead(t *testing.T) {
+// Values of future versions are skipped, and malformed ones are an error.
+func TestUnreadableRecords(t *testing.T) {
 	f := func(name string, key wire.CoordinatorKey, value []byte, want error) {
 		t.Helper()
 		k, err := wire.AppendCoordinatorKey(nil, key)
@@ -79,8 +78,8 @@ func TestRecordsThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// Offsets of long ago have keys of type 0 and values without leader epoch.
-func TestOldOffsets(t *testing.T) {
+// Old offset records have keys of type 0 and values without a leader epoch.
+func TestLegacyOffsetRecords(t *testing.T) {
 	m := New(Options{Settings: quick()})
 	apply := func(kind int16, partition int32, value string) {
 		t.Helper()
@@ -103,8 +102,7 @@ func TestOldOffsets(t *testing.T) {
 	}
 }
 
-// A marker of a producer that the shard never heard of changes nothing.
-func TestMarkerOfAStranger(t *testing.T) {
+func TestMarkerOfUnknownProducerIsIgnored(t *testing.T) {
 	m := New(Options{})
 	if err := m.ApplyMarker(coordinator.Origin{Producer: &record.Producer{ID: 7}}, true); err != nil || m.dump() != "" {
 		t.Errorf("%v\n%s", err, m.dump())

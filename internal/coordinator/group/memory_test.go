@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// weigh counts all that the machine keeps anew.
+// weigh recomputes the memory of the machine's state.
 func (m *Machine) weigh() (n int) {
 	for _, g := range m.groups {
 		n += g.bytes() + g.mostHeld + g.offsets.bytes() + recordBytes(g.record)
@@ -45,7 +45,7 @@ func (m *Machine) weigh() (n int) {
 	return n
 }
 
-// counted holds what was counted change by change to what there is.
+// countedRight checks the incrementally accounted memory against a recomputation.
 func (m *Machine) countedRight() error {
 	if n := m.weigh(); n != m.bytes {
 		return fmt.Errorf("%d bytes are kept, %d were counted", n, m.bytes)
@@ -73,8 +73,8 @@ func inUse() int {
 	return int(s.HeapAlloc)
 }
 
-// What is counted is about what is used, never far less: a limit that a stranger
-// can stretch is none. Not parallel: others would be counted.
+// The accounted memory is close to the real usage and never far below it, or clients could exceed the limit. The
+// test is not parallel, because it would measure other tests too.
 func TestMemoryIsCounted(t *testing.T) {
 	f := func(name string, fill func(s *stage)) {
 		t.Run(name, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestMemoryIsCounted(t *testing.T) {
 			}
 		})
 	}
-	// quietly asks, and keeps nothing of what is written.
+	// quietly sends a request and discards the records that it writes.
 	quietly := func(s *stage, version int16, q wire.Request) {
 		s.ask(version, q)
 		s.log = s.log[:0]
@@ -118,7 +118,7 @@ func TestMemoryIsCounted(t *testing.T) {
 			quietly(s, 3, q)
 		}
 	})
-	f("ids that were given out", func(s *stage) {
+	f("pending members", func(s *stage) {
 		for range maxPending {
 			quietly(s, 9, classicJoin("g", "", "range"))
 		}
@@ -132,7 +132,7 @@ func TestMemoryIsCounted(t *testing.T) {
 		s.wait(4 * time.Second)
 		s.log = nil
 	})
-	f("classic groups that want much", func(s *stage) {
+	f("classic groups with large subscriptions", func(s *stage) {
 		var topics []string
 		for i := range 5000 {
 			topics = append(topics, fmt.Sprint(i))
@@ -152,7 +152,7 @@ func TestMemoryIsCounted(t *testing.T) {
 			quietly(s, 1, q)
 		}
 	})
-	f("consumers that want much", func(s *stage) {
+	f("consumers with large subscriptions", func(s *stage) {
 		for i := range 50 {
 			q := beatOf(name(i), "m", joinEpoch)
 			for n := range 2000 {
@@ -178,21 +178,21 @@ func TestMemoryIsCounted(t *testing.T) {
 	})
 }
 
-// small is a stage with so many bytes.
+// smallStage returns a fixture with a memory limit.
 func smallStage(t *testing.T, bytes int64) (*stage, *coordinator.Memory) {
 	m := coordinator.NewMemory(bytes)
 	return quickStage(t, Options{Memory: m.Share()}), m
 }
 
-// Strangers who name ever other groups, partitions, members and transactions fill
-// the memory that there is, and no more. Those who were there go on.
-func TestStrangersFillNoMemory(t *testing.T) {
+// Clients that keep creating groups, offsets, members and transactions cannot exceed the memory limit, and existing
+// groups keep working.
+func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	const limit = 300_000
 	s, memory := smallStage(t, limit)
 	s.strict = t
 	s.news(s.cluster.grow("t", 50))
 
-	// Those who were there.
+	// The existing groups.
 	s.ask(9, commitOf("known", 10, "usual metadata"))
 	consumer := beatOf("new", "m", joinEpoch)
 	consumer.SubscribedTopicNames = []string{"t"}
@@ -270,10 +270,10 @@ func TestStrangersFillNoMemory(t *testing.T) {
 	f("regex", wire.GroupMaxSizeReached, wire.None)
 	f("metadata", wire.InvalidCommitOffsetSize, wire.None)
 	if memory.Refused() == 0 {
-		t.Error("nobody was refused")
+		t.Error("the memory limit rejected nothing")
 	}
 
-	// Who is known goes on, also when there is nothing left at all.
+	// Existing members and offsets keep working even when no memory is left.
 	s.opts.Memory.Add(limit)
 	for i := range 10 {
 		for _, p := range s.ask(9, commitOf("known", 10, fmt.Sprint("usual metadata ", i))).(*wire.OffsetCommitResponse).Topics[0].Partitions {
@@ -298,7 +298,7 @@ func TestStrangersFillNoMemory(t *testing.T) {
 	s.wait(4 * time.Second)
 	sync.GenerationID = 2
 	if r := s.ask(3, sync).(*wire.SyncGroupResponse); r.ErrorCode != 0 || string(r.Assignment) != "mine" {
-		t.Errorf("a rebalance of those who are there: %s", show(r))
+		t.Errorf("a rebalance of existing members: %s", show(r))
 	}
 	// Topics grow: a member keeps what it has until there is space.
 	s.news(s.cluster.grow("t", 500))
@@ -310,11 +310,11 @@ func TestStrangersFillNoMemory(t *testing.T) {
 	}
 	s.wait(40 * time.Second)
 	if got := s.groups["new"].consumer.members["m"]; got != m {
-		t.Errorf("who waits for memory is %+v", got)
+		t.Errorf("the member that waits for memory changed to %+v", got)
 	}
 	s.opts.Memory.Add(-limit)
 
-	// The end of what there is makes space.
+	// Ending transactions and deleting groups frees the memory.
 	for i := range 3000 {
 		s.obey(s.Handle(s.now, 0, Marker{Producer: recordProducer(i)}))
 	}
@@ -334,8 +334,7 @@ func TestStrangersFillNoMemory(t *testing.T) {
 	}
 }
 
-// A log is loaded whatever it takes.
-func TestLoadRefusesNothing(t *testing.T) {
+func TestLoadIgnoresMemoryLimit(t *testing.T) {
 	s := quickStage(t, Options{})
 	for i := range 100 {
 		s.ask(9, commitOf(fmt.Sprint("g", i), 4, ""))
@@ -348,7 +347,7 @@ func TestLoadRefusesNothing(t *testing.T) {
 	before := s.dump()
 	s.load(s.log)
 	if got := s.dump(); got != before {
-		t.Error("the log says something else than the machine")
+		t.Error("the replayed state differs from the machine's")
 	}
 	if memory.Held() != int64(s.bytes) || s.weigh() != s.bytes {
 		t.Errorf("%d bytes are held, %d were counted, %d are there", memory.Held(), s.bytes, s.weigh())
@@ -366,8 +365,7 @@ func recordProducer(i int) (p record.Producer) {
 	return p
 }
 
-// An expression that matches more than there is memory for matches nothing, until
-// there is.
+// An expression whose matches do not fit in memory matches nothing until they do.
 func TestRegexesWaitForMemory(t *testing.T) {
 	s, memory := smallStage(t, 15_000)
 	for i := range 200 {

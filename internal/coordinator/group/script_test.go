@@ -22,9 +22,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the outputs in testdata/*.script")
 
-// Scripts are blocks of commands, a line "----", and what they printed; a blank
-// line ends a block. Lines with # are comments. A client has a name, and
-// remembers what it was told: its member id, its generation or epoch.
+// A script is a series of blocks separated by blank lines: commands, a line "----", and their output. Lines that
+// start with # are comments. Each client has a name, and remembers its member ID and its generation or epoch.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.script")
 	if err != nil || len(files) == 0 {
@@ -78,7 +77,7 @@ func (p *player) run(text string) string {
 	return out.String()
 }
 
-// client is somebody who talks to the machine.
+// client is a named client in a script.
 type client struct {
 	name, id   string
 	group      string
@@ -87,7 +86,7 @@ type client struct {
 	protocol   string
 }
 
-// asker is a client that asked in a version.
+// asker identifies the client and API version of a pending request.
 type asker struct {
 	name    string
 	version int16
@@ -96,8 +95,7 @@ type asker struct {
 // peer is a broker that plays a script instead of the machine: see kafka_test.go.
 type peer interface {
 	give(p *player, in any)
-	// play does what has to do with the cluster and with time, and reports whether
-	// that was it.
+	// play runs commands that concern the cluster or the clock, and reports whether the command was one of them.
 	play(p *player, verb, name string, a args) bool
 }
 
@@ -106,11 +104,11 @@ type player struct {
 	*stage
 	t       *testing.T
 	clients map[string]*client
-	parked  map[coordinator.Token]asker // Who waits.
-	kafka   peer                        // Nil if a machine is played with.
+	parked  map[coordinator.Token]asker // The pending requests.
+	kafka   peer                        // Nil if the script runs against the machine.
 	out     strings.Builder
 	hide    bool     // Records are not shown.
-	lacks   []string // Commands and arguments of the machine alone, which are left out.
+	lacks   []string // Commands and arguments that only the machine supports, which are skipped.
 }
 
 // args are the key=value words of a command; a word alone is "true".
@@ -135,7 +133,7 @@ func (a args) text(key, otherwise string) string {
 	return otherwise
 }
 
-// maybe is null without the key.
+// maybe returns nil if the key is absent.
 func (a args) maybe(key string) *string {
 	if v, ok := a[key]; ok {
 		return &v
@@ -150,7 +148,7 @@ func (a args) list(key string) []string {
 	return strings.Split(a[key], ",")
 }
 
-// take returns what was said, with names in the place of ids.
+// take returns the output so far, with client names in place of member IDs.
 func (p *player) take() string {
 	text := p.out.String()
 	p.out.Reset()
@@ -187,7 +185,7 @@ func (p *player) flush() {
 	}
 }
 
-// received is an answer as it is read at the other end.
+// received returns a response after encoding and decoding it, as a client sees it.
 func (p *player) received(a any, version int16) any {
 	r, ok := a.(wire.Response)
 	if !ok {
@@ -246,7 +244,7 @@ func (c *client) instanceID() *string {
 	return &c.instance
 }
 
-// send gives a request for a client.
+// send submits a request on behalf of a client.
 func (p *player) send(c *client, a args, version int64, body wire.Request) {
 	q := Request{Body: body, Version: int16(a.num("v", version)), ClientID: c.name, ClientHost: "/10.0.0.1"}
 	if pattern, ok := a["sees"]; ok {
@@ -316,7 +314,7 @@ func (p *player) play(line string) {
 		p.out.WriteString(p.dump())
 	default:
 		c := p.client(name, a)
-		if as, ok := a["as"]; ok && as != "true" { // Under another id, this once.
+		if as, ok := a["as"]; ok && as != "true" { // Use another member ID for this request only.
 			other := *c
 			other.id = as
 			c = &other
@@ -419,8 +417,8 @@ func (p *player) request(verb string, c *client, a args) {
 	}
 }
 
-// protocols are those of a JoinGroup: names with topics, as range:t+u. Of
-// protocol types other than consumers' the metadata is what stands there.
+// protocols parses the protocols of a JoinGroup: names with topics, such as range:t+u. For protocol types other
+// than "consumer" the text is the raw metadata.
 func (p *player) protocols(a args) (list []wire.JoinGroupRequestProtocol) {
 	for _, w := range strings.Split(a.text("protocols", "range:t"), ",") {
 		name, topics, _ := strings.Cut(w, ":")

@@ -21,15 +21,14 @@ import (
 )
 
 var (
-	worldSeeds = flag.Int("world.seeds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
-	worldTalk  = flag.Bool("world.talk", false, "say what happens")
+	worldSeeds = flag.Int("group.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
+	worldTalk  = flag.Bool("group.trace", false, "print the events of simulations")
 )
 
-// Clients of both protocols join, leave, die, commit and read, while the shard
-// loses appends, fails over and is compacted. All the time the records say what
-// the machine knows, and a partition has one owner; when everybody is left in
-// peace, every partition has an owner and nobody waits.
-func TestWorlds(t *testing.T) {
+// Clients of both protocols join, leave, crash, commit and fetch offsets, while the shard loses appends, fails over
+// and is compacted. Replaying the log must always give the machine's state, and no partition may have two owners.
+// Once the faults end, every partition must have an owner and no request may be left waiting.
+func TestSimulation(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds.Each(t, *worldSeeds) {
 		if err := playWorld(seed); err != nil {
@@ -38,23 +37,23 @@ func TestWorlds(t *testing.T) {
 	}
 }
 
-// errDown is what clients are told when the shard is lost.
+// errDown is the error that clients get while the shard is unavailable.
 var errDown = errors.New("down")
 
 // world is a shard, its log and its clients.
 type world struct {
 	*rand.Rand
 	*stage
-	committed int // Batches of the log.
+	committed int // The number of committed batches.
 	waiting   []reply
 	owed      map[coordinator.Token]*call
 	clients   []actor
-	trouble   bool                // Appends may be lost, and the shard.
-	memory    *coordinator.Memory // Nil if there is enough.
-	tight     bool                // There was not, once.
-	most      int64               // That was held, after a load.
+	trouble   bool                // Appends may be lost and the shard may fail over.
+	memory    *coordinator.Memory // Nil if memory is unlimited.
+	tight     bool                // Memory was limited at some point.
+	most      int64               // The memory held after the last load.
 	readyAt   time.Time
-	spy       func(in any) // Sees what clients ask.
+	spy       func(in any) // If set, it is called with each client input.
 	err       error
 }
 
@@ -73,9 +72,9 @@ type call struct {
 // actor is a client. It acts when its turn comes.
 type actor interface {
 	act(w *world)
-	// settled says why the client is not content, when all is quiet.
+	// settled returns an error if the client has not reached a stable state.
 	settled(w *world) error
-	// check holds what the client believes to what the machine knows.
+	// check compares the client's state with the machine's.
 	check(w *world) error
 }
 
@@ -103,7 +102,7 @@ func newWorld(seed uint64) *world {
 	s.OffsetsCheck = time.Minute
 	o := Options{Settings: s}
 	if w.IntN(4) == 0 {
-		o.MaxBatch = 3000 // Scripts are cut.
+		o.MaxBatch = 3000 // Small enough that records are split into batches.
 	}
 	if w.IntN(5) == 0 {
 		w.memory = coordinator.NewMemory(1000 + w.Int64N(20_000))
@@ -122,7 +121,7 @@ func (w *world) say(format string, args ...any) {
 	}
 }
 
-// shown is written out when somebody listens.
+// shown formats a value lazily, only if tracing is on.
 type shown struct{ v any }
 
 func (s shown) String() string {
@@ -133,7 +132,7 @@ func (s shown) String() string {
 }
 
 func (w *world) populate() {
-	kind := w.IntN(4) // Classic, consumers, both in one group, all of that.
+	kind := w.IntN(4) // Classic members, consumer protocol members, a mixed group, or all three.
 	for i := range 1 + w.IntN(4) {
 		if kind != 1 {
 			w.clients = append(w.clients, newClassicActor(w, i, "classic"))
@@ -170,7 +169,7 @@ func (w *world) hand(in any, done func(any, error)) {
 	w.take(w.Handle(w.now, w.token, in))
 }
 
-// take does what the runtime does.
+// take applies effects as the runtime does.
 func (w *world) take(e coordinator.Effects) {
 	for _, b := range e.Batches {
 		l := logOf(b, w.now.UnixMilli())
@@ -211,7 +210,7 @@ func (w *world) fail(err error) {
 	}
 }
 
-// commit commits some of the log, and lets answers go.
+// commit advances the high watermark and delivers the responses below it.
 func (w *world) commit(upTo int) {
 	w.committed = max(w.committed, upTo)
 	for len(w.waiting) > 0 && w.waiting[0].end <= w.committed {
@@ -219,7 +218,7 @@ func (w *world) commit(upTo int) {
 		w.waiting = w.waiting[1:]
 		c := w.owed[r.To]
 		if c == nil {
-			w.fail(fmt.Errorf("token %d is answered and not owed", r.To))
+			w.fail(fmt.Errorf("token %d got a reply that nothing waits for", r.To))
 			continue
 		}
 		delete(w.owed, r.To)
@@ -227,7 +226,7 @@ func (w *world) commit(upTo int) {
 	}
 }
 
-// crash loses the shard, and the log from some batch on.
+// crash fails the shard over, truncating the log to end batches.
 func (w *world) crash(end int) {
 	w.say("crash, %d of %d batches stay", end, len(w.log))
 	w.log = w.log[:end]
@@ -246,7 +245,7 @@ func (w *world) crash(end int) {
 	}
 }
 
-// step lets something happen.
+// step performs one random action and checks the invariants.
 func (w *world) step() error {
 	if err := w.countedRight(); err != nil {
 		return err
@@ -271,9 +270,8 @@ func (w *world) step() error {
 	return w.verify()
 }
 
-// bounded holds what is counted to what there is space for. What a log brings is
-// taken, whatever it is, but does not grow. What a transaction commits for the
-// first time comes on top of what it held: half of that at most.
+// bounded checks the accounted memory against the limit. A loaded log may exceed the limit but must not grow
+// further. A transaction that commits new offsets may add up to half of what it held.
 func (w *world) bounded() error {
 	m := w.memory
 	if m == nil {
@@ -289,7 +287,7 @@ func (w *world) bounded() error {
 	return nil
 }
 
-// refused is told of a refusal that is a fault unless there is no memory left.
+// refused fails the simulation unless the memory limit explains the error code.
 func (w *world) refused(code wire.ErrorCode, fault error) {
 	if !w.tight || code != wire.GroupMaxSizeReached && code != wire.CoordinatorLoadInProgress {
 		w.fail(fault)
@@ -318,7 +316,7 @@ func (w *world) pass(d time.Duration) {
 	}
 }
 
-// verify holds the machine to its log, and the clients to the machine.
+// verify checks the machine against its log, and the clients against the machine.
 func (w *world) verify() error {
 	if w.err != nil {
 		return w.err
@@ -343,8 +341,7 @@ func (w *world) verify() error {
 	return nil
 }
 
-// compact cleans a part of the log, as the cleaner does, and holds the result
-// to what was before.
+// compact compacts a prefix of the log, and checks that replaying it gives the same state.
 func (w *world) compact() error {
 	clean := compacted(w.log, w.IntN(w.committed+1), w.IntN(2) == 0)
 	if want, got := w.replay(w.log).dump(), w.replay(clean).dump(); want != got {
@@ -360,8 +357,8 @@ func (w *world) compact() error {
 	return nil
 }
 
-// compacted leaves of the batches below a point the last record of each key. What
-// an open transaction holds up stays, aborted records do not, and tombstones may.
+// compacted keeps the last record of each key in the first upTo batches. It stops at an open transaction, removes
+// aborted records, and optionally removes tombstones.
 func compacted(log []logged, upTo int, dropTombstones bool) []logged {
 	type txn struct {
 		first, end int
@@ -418,18 +415,17 @@ func compacted(log []logged, upTo int, dropTombstones bool) []logged {
 	return clean
 }
 
-// patience is how long everybody is given to come to rest, calm how long they
-// have to stay there.
+// patience is how long the clients have to become stable, and stablePeriod how long they must stay so.
 const patience, calm = 150 * time.Second, 15 * time.Second
 
-// quiet leaves everybody in peace, and sees whether they are content and stay so.
+// quiet ends all faults, and checks that the clients become stable and stay so.
 func (w *world) quiet() error {
 	w.say("quiet")
-	w.trouble, w.memory, w.Machine.opts.Memory, w.opts.Memory = false, nil, nil, nil // There is space for all.
+	w.trouble, w.memory, w.Machine.opts.Memory, w.opts.Memory = false, nil, nil, nil // Remove the memory limit.
 	unrest, since := errors.New("nothing was seen yet"), w.now
 	for end := w.now.Add(patience); unrest != nil || w.now.Sub(since) < calm; {
 		if w.now.After(end) {
-			return fmt.Errorf("no rest: %w\n%s", unrest, w.dump())
+			return fmt.Errorf("the clients did not become stable: %w\n%s", unrest, w.dump())
 		}
 		w.pass(time.Second)
 		w.commit(len(w.log))
@@ -447,7 +443,7 @@ func (w *world) quiet() error {
 	return nil
 }
 
-// unrest says why not everybody is content.
+// unrest returns an error if a request is stuck or a client is not stable.
 func (w *world) unrest() error {
 	for to, c := range w.owed {
 		if w.now.Sub(c.began) > calm {
@@ -462,7 +458,7 @@ func (w *world) unrest() error {
 	return w.owners()
 }
 
-// owners holds what clients have to what the topics have.
+// owners checks that every subscribed partition has exactly one owner.
 func (w *world) owners() error {
 	owner := map[string]string{}
 	wanted := map[string]map[string]bool{}
@@ -501,7 +497,7 @@ func (w *world) owners() error {
 			}
 			for n := range t.Partitions {
 				if key := fmt.Sprintf("%s %s-%d", group, topic, n); owner[key] == "" {
-					return fmt.Errorf("%s belongs to nobody", key)
+					return fmt.Errorf("%s has no owner", key)
 				}
 			}
 		}
@@ -556,7 +552,7 @@ func (w *world) tell(d *metadata.Delta) {
 	w.take(w.Handle(w.now, 0, News{Image: w.cluster.image(), Delta: d}))
 }
 
-// handCommitter commits by hand, and reads what it committed.
+// handCommitter commits offsets without group membership, and fetches them.
 type handCommitter struct {
 	partition   int32
 	sent, acked int64 // The last of each; acked is 0 before the first.
@@ -613,10 +609,10 @@ type txnActor struct {
 	pid       model.ProducerID
 	partition int32
 	sent      int64
-	inTxn     []int64 // What this transaction may commit: one of these.
-	sure      bool    // It is the last of these.
+	inTxn     []int64 // The offsets that this transaction may have written.
+	sure      bool    // The last of them was acknowledged.
 	decided   int     // 1 commit, 2 abort.
-	possible  []int64 // What may be committed; nil is nothing.
+	possible  []int64 // The possible committed offsets; nil means none.
 	busy      bool
 }
 
@@ -652,7 +648,7 @@ func (x *txnActor) write(w *world) {
 	})
 }
 
-// end ends the transaction, until that is acknowledged.
+// end sends the transaction's marker, and is repeated until that is acknowledged.
 func (x *txnActor) end(w *world) {
 	x.busy = true
 	commit := x.decided == 1

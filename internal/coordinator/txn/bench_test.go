@@ -24,8 +24,7 @@ func run(b *testing.B, m *Machine, now time.Time, to coordinator.Token, in any) 
 	return e
 }
 
-// A transaction over ten partitions: they are joined in one request, then EndTxn,
-// then its markers.
+// BenchmarkTransaction adds ten partitions in one request, ends the transaction and reports its markers.
 func BenchmarkTransaction(b *testing.B) {
 	m := New(Options{Settings: settings(), TransactionVersion: 2})
 	now := time.UnixMilli(1_700_000_000_000)
@@ -50,8 +49,8 @@ func BenchmarkTransaction(b *testing.B) {
 	}
 }
 
-// EndTxn and the markers of one partition, which version 1 clients begin anew
-// with each transaction.
+// BenchmarkEndTxn measures EndTxn and the marker of one partition, which version 1 clients add again for each
+// transaction.
 func BenchmarkEndTxn(b *testing.B) {
 	m := New(Options{Settings: settings(), TransactionVersion: 2})
 	now := time.UnixMilli(1_700_000_000_000)
@@ -76,7 +75,7 @@ func BenchmarkEndTxn(b *testing.B) {
 	}
 }
 
-// What a hundred thousand transactional ids take.
+// BenchmarkMemory measures a hundred thousand transactional IDs.
 func BenchmarkMemory(b *testing.B) {
 	const ids = 100_000
 	for b.Loop() {
@@ -99,7 +98,7 @@ func BenchmarkMemory(b *testing.B) {
 	}
 }
 
-// A shard of a million records is read again.
+// BenchmarkLoad replays a million records.
 func BenchmarkLoad(b *testing.B) {
 	m := New(Options{})
 	var log []coordinator.Record

@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Whatever is in the log, Apply refuses it or keeps all of it: what the machine
-// writes about it says the same, and is small enough.
+// Apply must reject a record or keep all of it: the record that the machine would write has the same content and
+// fits in a batch.
 func FuzzApply(f *testing.F) {
 	log, err := os.ReadFile(filepath.Join("testdata", "kafka-4.4.0.log"))
 	if err != nil {
@@ -41,7 +41,7 @@ func FuzzApply(f *testing.F) {
 		m := New(Options{Settings: settings(), TransactionVersion: 2})
 		if m.Apply(coordinator.Origin{}, key, value) != nil || len(m.ids) == 0 {
 			if len(m.ids) != 0 || m.bytes != 0 {
-				t.Fatal("refused, and kept")
+				t.Fatal("the record was rejected but changed the state")
 			}
 			return
 		}
@@ -64,9 +64,8 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// Requests of all kinds and versions, in any order, with anything in them: each
-// is answered with what its API answers, the answer can be sent, and the log
-// says what the machine knows.
+// Arbitrary requests of all APIs and versions must each get an encodable response of the right type, and replaying
+// the log must give the machine's state.
 func FuzzRequests(f *testing.F) {
 	seed := func(requests ...wire.Request) {
 		var b []byte

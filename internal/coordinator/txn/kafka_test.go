@@ -19,10 +19,8 @@ import (
 
 var rewriteState = flag.Bool("rewrite-state", false, "rewrite testdata/kafka-4.4.0.state")
 
-// testdata/kafka-4.4.0.log is what Kafka 4.4.0 wrote to the partitions of
-// __transaction_state, one after the other, while it played scripts of
-// testdata/kafka. It loads, and of each record the machine would write the same
-// bytes.
+// testdata/kafka-4.4.0.log holds the partitions of __transaction_state, concatenated, as Kafka 4.4.0 wrote them for
+// the scripts in testdata/kafka. The machine must load it, and would write the same bytes for each record.
 func TestLoadKafka(t *testing.T) {
 	log, err := os.ReadFile("testdata/kafka-4.4.0.log")
 	if err != nil {
@@ -66,8 +64,8 @@ func TestLoadKafka(t *testing.T) {
 	}
 }
 
-// sameBytes compares a record of Kafka's with what the machine makes of the
-// state that it has led to. Kafka has no order of topics.
+// sameBytes compares a record from Kafka with the one that the machine writes for the resulting state. Kafka does
+// not sort topics.
 func sameBytes(t *testing.T, m *Machine, r record.Record) {
 	t.Helper()
 	id, v := decode(t, r.Key, r.Value)

@@ -19,7 +19,7 @@ type Machine struct {
 	ids   map[string]*entry
 	bytes int // The memory of ids.
 
-	// Volatile state: see soft.go.
+	// Volatile state: see background.go.
 	wall     clockjump.Clock
 	open     map[string]*entry // Those that are ongoing.
 	resend   []string          // Those whose markers must be sent again after a load.
@@ -52,7 +52,7 @@ type entry struct {
 	// begun is when the transaction became ongoing, in elapsed time, so that clock changes do not affect its
 	// timeout.
 	begun time.Duration
-	// While the transaction is prepared, sent holds the sorted partitions of the current attempt. has contains a
+	// While the transaction is prepared, sent holds the sorted partitions of the current attempt. written contains a
 	// bit for each one reported as written, and missing counts the rest.
 	attempt uint64
 	sent    []model.Partition

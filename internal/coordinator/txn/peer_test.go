@@ -34,8 +34,8 @@ type machinePeer struct {
 	log     []coordinator.Record
 	nextID  model.ProducerID
 	byHand  bool           // Markers are written when the script says so.
-	drought bool           // There are no producer ids.
-	pending []WriteMarkers // Sent and not written.
+	drought bool           // No producer IDs are available.
+	pending []WriteMarkers // Markers that were requested and are not written yet.
 	events  []string
 }
 
@@ -46,7 +46,7 @@ func newMachinePeer(t *testing.T) *machinePeer {
 	return p
 }
 
-// load makes a new machine from a log.
+// load replaces the machine with one that has replayed a log.
 func (p *machinePeer) load(log []coordinator.Record) {
 	p.opts.Memory.Release()
 	p.m, p.pending = New(p.opts), nil
@@ -59,7 +59,7 @@ func (p *machinePeer) load(log []coordinator.Record) {
 	p.due()
 }
 
-// handle gives an input and obeys what follows.
+// handle submits an input and applies its effects.
 func (p *machinePeer) handle(to coordinator.Token, in any) any {
 	e := p.m.Handle(p.now, to, in)
 	for _, b := range e.Batches {
@@ -173,11 +173,11 @@ func decode(t *testing.T, key, val []byte) (id string, v value) {
 func (p *machinePeer) play(command string, a args) string {
 	p.events = nil
 	switch command {
-	case "markers": // by hand, or by themselves
+	case "markers": // Choose between manual and automatic markers.
 		p.byHand = a.has("hand")
 	case "write":
 		p.markers(a)
-	case "leap": // The clock is set.
+	case "leap": // The wall clock jumps.
 		p.now = p.now.Add(must(time.ParseDuration(a.words[0])))
 	case "restart":
 		p.load(p.log)
@@ -207,8 +207,7 @@ func (p *machinePeer) play(command string, a args) string {
 	return strings.Join(append(p.events, "ok"), "\n")
 }
 
-// markers says that markers of a transactional id were written: all that are
-// pending, or some.
+// markers reports some or all pending markers of a transactional ID as written.
 func (p *machinePeer) markers(a args) {
 	pending := slices.DeleteFunc(slices.Clone(p.pending), func(w WriteMarkers) bool { return w.TransactionalID != a.id })
 	if len(a.topics) == 0 && a.num("older", 0) == 0 {
@@ -228,7 +227,7 @@ func (p *machinePeer) markers(a args) {
 	}
 }
 
-// compacted is a log of which compaction has left the last record of each key.
+// compacted returns the last record of each key.
 func compacted(log []coordinator.Record) (out []coordinator.Record) {
 	last := map[string]int{}
 	for i, r := range log {
@@ -247,7 +246,7 @@ type kafkaPeer struct {
 	t     *testing.T
 	conn  net.Conn
 	count int32
-	hasty bool // Nothing is under way: there is nothing to wait for.
+	hasty bool // No transaction is completing, so requests need not wait.
 }
 
 func newKafkaPeer(t *testing.T, address string) *kafkaPeer {
@@ -302,7 +301,7 @@ func (p *kafkaPeer) do(q wire.Request, version int16) wire.Response {
 	return answer
 }
 
-// ask waits until all that was decided is complete, as the machine's peer does.
+// ask sends a request and waits until all prepared transactions are complete, as machinePeer does.
 func (p *kafkaPeer) ask(q wire.Request, version int16, _ model.Partition) wire.Response {
 	for {
 		r := p.do(q, version)

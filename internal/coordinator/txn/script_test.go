@@ -25,9 +25,8 @@ var (
 		"its transaction.abort.timed.out.transaction.cleanup.interval.ms is 1000")
 )
 
-// The scripts in testdata/kafka are answered, and their records were written,
-// by Kafka 4.4.0. Those in testdata/own are about what Kafka cannot be made to
-// show, or does otherwise.
+// The responses and records in testdata/kafka were recorded from Kafka 4.4.0. The scripts in testdata/own cover
+// what cannot be provoked in Kafka, and intentional differences.
 func TestScripts(t *testing.T) {
 	dirs := []string{"testdata/kafka", "testdata/own"}
 	if *kafka != "" {
@@ -60,10 +59,10 @@ func playFile(t *testing.T, name string, ours bool) {
 	}
 }
 
-// peer is who plays a script.
+// peer runs a script: the machine, or a real Kafka.
 type peer interface {
-	// ask gives a request and returns the answer, once all markers of what it
-	// decided are written. group is where AddOffsetsToTxn's group is.
+	// ask sends a request and returns the response, once any resulting markers are written. group is the offsets
+	// partition for AddOffsetsToTxn.
 	ask(q wire.Request, version int16, group model.Partition) wire.Response
 	sleep(time.Duration)
 	// records returns the values that were written for a transactional id, each
@@ -82,7 +81,7 @@ type player struct {
 	t *testing.T
 	peer
 	own    *machinePeer // The same peer, if it is a machine.
-	prefix string       // Of transactional ids: scripts share a Kafka.
+	prefix string       // A prefix for transactional IDs, because scripts share one Kafka.
 	ids    []int64
 	seen   map[string]int // Records that were printed.
 }
@@ -222,7 +221,7 @@ func (p *player) play(line string) string {
 	switch words[0] {
 	case "init":
 		return p.init(a, epoch)
-	case "inits": // so many times
+	case "inits": // Repeat InitProducerId.
 		n, out := a.words[1], ""
 		if k, ok := p.peer.(*kafkaPeer); ok {
 			k.hasty = true
@@ -346,7 +345,7 @@ func topicText(name string, partitions []int32) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprintf("%s:%v", name, partitions), "]"), " ", ",") + "]"
 }
 
-// list prints those of this script.
+// list prints the transactional IDs of this script.
 func (p *player) list(a args) string {
 	q := wire.NewListTransactionsRequest()
 	if s, ok := a.values["states"]; ok {
@@ -374,8 +373,7 @@ func (p *player) list(a args) string {
 	return strings.Join(append(out, errorName(r.ErrorCode)), "\n")
 }
 
-// newRecords prints the records that were not printed yet, the last of them. Of
-// timestamps it says which are equal.
+// newRecords prints the last records that have not been printed yet. For timestamps it shows only which are equal.
 func (p *player) newRecords(id string, last int) string {
 	var out []string
 	all := p.records(id)

@@ -15,7 +15,7 @@ func topic(n int) (id model.TopicID) {
 	return id
 }
 
-// setting is a group that changes.
+// setting is a group whose members and topics change.
 type setting struct {
 	sizes   map[model.TopicID]int
 	members []Member
@@ -30,8 +30,8 @@ func (s *setting) group() Group {
 	return Group{s.members, same, func(id model.TopicID) int { return s.sizes[id] }}
 }
 
-// check holds an assignment to what all assignors promise: every partition that
-// somebody wants has one owner, who wants it.
+// check verifies what all assignors guarantee: every subscribed partition has exactly one owner, which subscribes
+// to it.
 func (s *setting) check(out []Assignment) error {
 	owner := map[string]int{}
 	wanted := map[model.TopicID]bool{}
@@ -68,8 +68,8 @@ func (s *setting) check(out []Assignment) error {
 	return nil
 }
 
-// spread is how many partitions more the richest has than the poorest of those
-// who could take one from it.
+// spread returns the largest difference in partition count between a member and another that could take one of its
+// partitions.
 func (s *setting) spread(out []Assignment) int {
 	worst := 0
 	for i, a := range out {
@@ -95,9 +95,9 @@ func kept(before, after Assignment) (n int) {
 	return n
 }
 
-// Members come and go, topics grow, subscriptions change; all the time every
-// partition has one owner, and those who may be even are.
-func TestWorlds(t *testing.T) {
+// Members join and leave, topics grow and subscriptions change. Every partition must always have one owner, and
+// members with the same subscription must be balanced.
+func TestSimulation(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds.Each(t, 1000) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -155,18 +155,18 @@ func play(r *rand.Rand) error {
 		for i := range out {
 			s.members[i].Had = out[i]
 		}
-		// What nobody asked to change does not change.
+		// Assigning again without a change must move nothing.
 		for i, again := range Uniform(s.group()) {
 			if !again.Equal(out[i]) {
-				return fmt.Errorf("step %d: uniform moves partitions of %s for nothing", step, s.members[i].ID)
+				return fmt.Errorf("step %d: uniform moves partitions of %s without a reason", step, s.members[i].ID)
 			}
 		}
 	}
 	return nil
 }
 
-// One more member takes its share and nothing else moves.
-func TestUniformKeeps(t *testing.T) {
+// A new member takes its share, and no other partition moves.
+func TestUniformIsSticky(t *testing.T) {
 	t.Parallel()
 	s := &setting{sizes: map[model.TopicID]int{topic(1): 12, topic(2): 12}}
 	for i := range 3 {
@@ -189,9 +189,8 @@ func TestUniformKeeps(t *testing.T) {
 	}
 }
 
-// Members that say they had what does not exist, or what others had, get what
-// they should.
-func TestHadIsDoubted(t *testing.T) {
+// Previous assignments with nonexistent or duplicate partitions still yield a valid result.
+func TestInvalidPreviousAssignmentsAreIgnored(t *testing.T) {
 	t.Parallel()
 	lie := Assignment{{topic(1), []int32{-1, 0, 1, 2, 7, 1 << 30}}, {topic(9), []int32{0}}}
 	for _, same := range []bool{true, false} {
@@ -207,7 +206,7 @@ func TestHadIsDoubted(t *testing.T) {
 	}
 }
 
-func TestRangeOrder(t *testing.T) {
+func TestRangeOrdersStaticMembersFirst(t *testing.T) {
 	t.Parallel()
 	one, two := topic(1), topic(2)
 	s := &setting{sizes: map[model.TopicID]int{one: 5, two: 2}, members: []Member{
@@ -222,9 +221,8 @@ func TestRangeOrder(t *testing.T) {
 	}
 }
 
-// A member for whom nothing is left has nothing, and nobody is asked for a
-// topic that is gone.
-func TestNothing(t *testing.T) {
+// Groups without members, without subscriptions or with a deleted topic get empty assignments.
+func TestEmptyAssignments(t *testing.T) {
 	t.Parallel()
 	gone := Group{Members: []Member{{ID: "a", Topics: []model.TopicID{topic(1)}}}, Partitions: func(model.TopicID) int { return -1 }}
 	for _, g := range []Group{{}, gone, {Members: []Member{{ID: "a"}}, Same: true, Partitions: func(model.TopicID) int { return 1 }}} {

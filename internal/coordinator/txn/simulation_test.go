@@ -18,12 +18,12 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var usual = flag.Int("txn.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var usual = flag.Int("txn.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
 
-// Clients with transactions over some partitions, their zombies, a shard that
-// fails over, markers on the way: no transaction is torn, none hangs, no record
-// of an aborted one is visible, none of a committed one is lost.
-func TestWorlds(t *testing.T) {
+// Transactional producers and their zombies write to several partitions, while the shard fails over and markers are
+// delayed. Every transaction must be atomic and must end; no aborted record may be visible, and no committed one
+// lost.
+func TestSimulation(t *testing.T) {
 	n := seeds.Count(*usual)
 	total := tally{}
 	for seed := range seeds.Each(t, *usual) {
@@ -44,7 +44,7 @@ func TestWorlds(t *testing.T) {
 	}
 }
 
-// tally counts what happened, lest a world in which nothing happens passes.
+// tally counts events, so that a simulation in which nothing happens cannot pass.
 type tally struct {
 	committed, aborted, unknown, timeouts, failovers, reloads, fenced, refused, rotations, unwelcome int
 }
@@ -59,7 +59,7 @@ func (a *tally) add(b *tally) {
 func (a *tally) mustBeLively(t *testing.T) {
 	for _, n := range []int{a.committed, a.aborted, a.unknown, a.timeouts, a.failovers, a.reloads, a.fenced, a.refused, a.rotations, a.unwelcome} {
 		if n == 0 {
-			t.Errorf("something never happened: %+v", a)
+			t.Errorf("some kind of event never occurred: %+v", a)
 		}
 	}
 }
@@ -73,7 +73,7 @@ type world struct {
 
 	// The shard.
 	opts      Options
-	share     *coordinator.Share // Nil if there is memory enough.
+	share     *coordinator.Share // Nil if memory is unlimited.
 	epoch     int32
 	m         *Machine
 	log       []coordinator.Record
@@ -84,10 +84,10 @@ type world struct {
 	parts    []*part
 	clients  []*client
 	attempts []*attempt
-	// mail is what is on its way. What has the same lane arrives in order.
+	// mail holds the messages in flight. Those with the same lane arrive in order.
 	mail  []letter
 	steps int
-	// quiet says that no more disasters happen.
+	// quiet means that no more faults are injected.
 	quiet bool
 }
 
@@ -125,7 +125,7 @@ func (w *world) fatalf(format string, args ...any) {
 	w.t.Fatalf("seed %d: %s", w.seed, fmt.Sprintf(format, args...))
 }
 
-// one in n, as long as disasters happen.
+// disaster returns true once in n calls, until the faults end.
 func (w *world) disaster(n int) bool { return !w.quiet && w.rng.IntN(n) == 0 }
 
 func (w *world) step() {
@@ -147,8 +147,7 @@ func (w *world) step() {
 	w.due()
 }
 
-// act lets a client do something. For one that is dead another comes, unless
-// it has come already.
+// act has a client take a step. A stopped client is replaced, unless it already has a successor.
 func (w *world) act(i int) {
 	c := w.clients[i]
 	if !c.dead {
@@ -162,7 +161,7 @@ func (w *world) act(i int) {
 	}
 }
 
-// strike is a disaster.
+// strike injects a random fault.
 func (w *world) strike() {
 	switch w.rng.IntN(5) {
 	case 0:
@@ -204,7 +203,7 @@ func replayed(t *testing.T, o Options, log []coordinator.Record) *Machine {
 	return m
 }
 
-// hard is all that a machine knows from its log.
+// hard formats the durable state of a machine.
 func hard(m *Machine) map[string]string {
 	out := map[string]string{}
 	for id, e := range m.ids {
@@ -240,7 +239,7 @@ func (w *world) submit(in any, done func(answer any)) {
 			w.log = append(w.log, r)
 		}
 	}
-	if len(e.Batches) > 0 && w.disaster(60) { // The log did not take it.
+	if len(e.Batches) > 0 && w.disaster(60) { // The append failed.
 		w.reloads++
 		w.log = w.log[:len(w.log)-len(e.Batches)]
 		w.lose()
@@ -267,7 +266,7 @@ func (w *world) due() {
 	}
 }
 
-// commit commits the log up to an end, and gives what waits for that.
+// commit advances the high watermark and delivers the replies and sends below it.
 func (w *world) commit(end int) {
 	w.committed = max(w.committed, end)
 	for len(w.parked) > 0 && w.parked[0].end <= w.committed {
@@ -280,7 +279,7 @@ func (w *world) commit(end int) {
 	}
 }
 
-// lose tells all who wait that they wait in vain.
+// lose fails all pending replies.
 func (w *world) lose() {
 	parked := w.parked
 	w.parked = nil
@@ -289,7 +288,7 @@ func (w *world) lose() {
 	}
 }
 
-// failover loses some of what was not committed; compaction may have been here.
+// failover loses some uncommitted records, and may compact the log.
 func (w *world) failover() {
 	if w.quiet {
 		return
@@ -332,7 +331,7 @@ func (w *world) send(what any) {
 func (w *world) writeMarker(s WriteMarkers, epoch int32, p *part) {
 	lane := fmt.Sprint(epoch, s.TransactionalID, p.id)
 	if s.TransactionVersion >= epochTwo {
-		lane = "" // Its epoch alone tells it from what comes later.
+		lane = "" // Only its epoch distinguishes it from later markers.
 	}
 	w.post(lane, func() {
 		kind := record.Abort
@@ -371,8 +370,7 @@ func (w *world) report(s WriteMarkers, epoch int32, p *part) {
 	})
 }
 
-// useUpEpochs brings a transactional id to its last epoch: other clients were
-// here.
+// useUpEpochs advances a transactional ID to its last epoch, as if many producers had used it.
 func (w *world) useUpEpochs() {
 	ids := slices.Sorted(maps.Keys(w.m.ids))
 	if len(ids) == 0 || w.quiet {
@@ -395,7 +393,7 @@ func (w *world) useUpEpochs() {
 	w.rotations++
 }
 
-// post sends a letter. Some take long.
+// post sends a message, sometimes with a long delay.
 func (w *world) post(lane string, deliver func()) {
 	due := 0
 	if w.disaster(8) {
@@ -404,7 +402,7 @@ func (w *world) post(lane string, deliver func()) {
 	w.mail = append(w.mail, letter{lane, due, deliver})
 }
 
-// deliver delivers a letter: the first of its lane.
+// deliver delivers the first message of a random lane.
 func (w *world) deliver() {
 	if len(w.mail) == 0 {
 		return
@@ -421,7 +419,7 @@ func (w *world) deliver() {
 	l.deliver()
 }
 
-// quiesce lets everything come to its end, without new disasters.
+// quiesce ends all faults and lets all transactions finish.
 func (w *world) quiesce() {
 	w.quiet = true
 	for _, c := range w.clients {
@@ -454,7 +452,7 @@ func (w *world) quiesce() {
 	}
 }
 
-// judge compares what clients were told with what is in the partitions.
+// judge compares the outcomes that clients saw with the partitions' contents.
 func (w *world) judge() {
 	w.sameAfterReplay()
 	type fate struct{ committed, aborted int }
@@ -509,7 +507,7 @@ func (w *world) judge() {
 	}
 }
 
-// weigh counts all that the machine keeps anew.
+// weigh recomputes the memory of the machine's state.
 func (m *Machine) weigh() (n int) {
 	for _, e := range m.ids {
 		n += e.cost()

@@ -15,12 +15,11 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var usual = flag.Int("coordinator.worlds", 1000, "worlds of TestWorlds, times $BARNABAS_WORLDS")
+var usual = flag.Int("coordinator.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
 
-// A shard whose log refuses appends, commits late, or is another's for a while:
-// nothing is answered before it is committed, what was answered is there in the
-// end, once, and nobody waits for ever.
-func TestWorlds(t *testing.T) {
+// A shard's log rejects appends, commits late and changes leaders. No reply may precede its commit, every
+// acknowledged write must be applied exactly once, and every input must get a reply.
+func TestSimulation(t *testing.T) {
 	n := seeds.Count(*usual)
 	seen := map[string]int{}
 	for seed := range seeds.Each(t, *usual) {
@@ -48,17 +47,17 @@ type world struct {
 	*rand.Rand
 	t     *testing.T
 	seed  uint64
-	seen  map[string]int // What happened in all worlds.
+	seen  map[string]int // Event counts across all seeds.
 	epoch model.Epoch
 	asked []*request
-	open  map[model.ProducerID][]*request // Of transactions that have not ended.
+	open  map[model.ProducerID][]*request // The requests of open transactions.
 }
 
-// request adds one to a name of its own.
+// request increments a name that no other request uses.
 type request struct {
 	name   string
 	answer answer
-	// Of transactions: how it ended, if that was answered.
+	// For transactional requests: the outcome, if it was acknowledged.
 	transactional, committed, aborted bool
 }
 
@@ -82,7 +81,7 @@ func (w *world) step() {
 	default:
 		time.Sleep(time.Duration(w.IntN(3000)) * time.Millisecond)
 	}
-	if w.IntN(2) == 0 { // Else several things come at once.
+	if w.IntN(2) == 0 { // Otherwise several events arrive together.
 		synctest.Wait()
 	}
 }
@@ -98,12 +97,12 @@ func (w *world) add(of *record.Producer) {
 	}
 	w.submit(r, add{r.name, 1, of}, func() {
 		if !w.isCommitted(r.name) {
-			w.t.Errorf("seed %d: %s is answered, and not committed", w.seed, r.name)
+			w.t.Errorf("seed %d: %s got a reply before it was committed", w.seed, r.name)
 		}
 	})
 }
 
-// end ends a transaction. Only of one whose end was answered is anything known.
+// end ends a transaction. Its outcome is known only if the marker is acknowledged.
 func (w *world) end(id model.ProducerID, commit bool) {
 	r, parts := &request{name: "end"}, w.open[id]
 	delete(w.open, id)
@@ -140,8 +139,7 @@ func (w *world) isCommitted(name string) bool {
 	return false
 }
 
-// failover gives the log to another, who cuts off what is not committed, and
-// back.
+// failover starts a new leader epoch, after another leader has truncated the uncommitted records.
 func (w *world) failover() {
 	w.seen["failover"]++
 	w.epoch++
@@ -168,7 +166,7 @@ func (w *world) failover() {
 	w.Lead(0, w.epoch, w.log)
 }
 
-// settle lets the shard be in peace, and looks at what has become of all.
+// settle ends all faults and checks the outcome of every request.
 func (w *world) settle() {
 	w.log.set(func() { w.log.byHand, w.log.mu.refuse, w.log.mu.committed = false, nil, w.log.mu.end })
 	time.Sleep(2 * reloadPause)
@@ -194,7 +192,7 @@ func (w *world) judge(r *request) {
 	got, _ := total.v.(int)
 	at, most := 0, 1
 	switch {
-	case r.answer.err != nil: // It may have come to pass.
+	case r.answer.err != nil: // It may or may not have been applied.
 	case r.transactional && r.committed, !r.transactional:
 		at = 1
 	case r.aborted:

@@ -24,7 +24,7 @@ type partWait struct {
 	done func(ok bool)
 }
 
-// append returns one past where a batch is. A repeat is where the original is.
+// append returns the end offset of a batch, or of the original if it is a duplicate.
 func (p *part) append(b record.Batch, o producerstate.CheckOptions) (model.Offset, error) {
 	v, err := p.s.Check(b, o)
 	if err != nil {
@@ -63,8 +63,7 @@ func (p *part) commit(to model.Offset) {
 	}
 }
 
-// crash loses what is above some offset that is committed at least; the new
-// leader knows what the log says.
+// crash truncates the log at or above the high watermark, and rebuilds the producer state from it.
 func (p *part) crash() {
 	if p.w.quiet {
 		return
@@ -88,7 +87,7 @@ func (p *part) crash() {
 	p.check()
 }
 
-// check compares the stable offset with what the log says.
+// check compares the last stable offset with the log's contents.
 func (p *part) check() {
 	first, stable := map[model.ProducerID]model.Offset{}, p.hw
 	for _, b := range p.batches {
@@ -112,7 +111,7 @@ func (p *part) check() {
 	}
 }
 
-// fates tells for each record whether it is committed; of whom is its value.
+// fates calls each for every record, with the transaction that wrote it and whether that committed.
 func (p *part) fates(each func(a int, offset model.Offset, committed bool)) {
 	open := map[model.ProducerID][]record.Batch{}
 	for _, b := range p.batches {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// errAgain says that nobody knows what became of a batch.
+// errAgain means that the outcome of a batch is unknown.
 var errAgain = errors.New("not now")
 
 type outcome string
@@ -26,14 +26,14 @@ type attempt struct {
 	number  int
 	outcome outcome
 	acked   map[model.Partition][]model.Offset
-	doubt   bool // A commit was asked for, and not answered.
+	doubt   bool // A commit was requested and has no response.
 }
 
 // client is a producer with a transactional id. It does one thing at a time.
 type client struct {
 	w       *world
 	id      string
-	modern  bool // Transactions version 2.
+	modern  bool // It uses transaction version 2.
 	who     identity
 	known   bool // It has an epoch.
 	dead    bool
@@ -46,8 +46,8 @@ type client struct {
 	abort   bool         // Something went wrong: it can only abort.
 	retry   record.Batch // Sent, and not acknowledged.
 	at      int          // Where.
-	// waits says that a batch is sent; asked counts them, and what was given up
-	// is not listened to.
+	// waits means that a batch is in flight. batchCount counts the batches, so that responses to abandoned ones are
+	// ignored.
 	waits bool
 	asked int
 }
@@ -80,8 +80,8 @@ func (c *client) act() {
 	}
 }
 
-// ask sends a request; requests and answers may be lost. A modern client's
-// request may come twice, the second time whenever it likes.
+// ask sends a request. Requests and responses may be lost, and a version 2 request may be duplicated with any
+// delay.
 func (c *client) ask(q func() (wire.Request, int16), got func(r wire.Response)) {
 	c.busy = true
 	c.request(q, func(r wire.Response) {
@@ -142,7 +142,7 @@ func (c *client) init() {
 	})
 }
 
-// become takes over a producer's identity; sequences begin anew with it.
+// become adopts a producer ID and epoch, and resets the sequence numbers.
 func (c *client) become(id int64, epoch int16) {
 	who := identity{model.ProducerID(id), epoch}
 	if who != c.who {
@@ -166,7 +166,7 @@ func (c *client) fail(code wire.ErrorCode) bool {
 	return true
 }
 
-// die leaves the transaction to its time-out.
+// die stops the client, leaving its transaction to time out.
 func (c *client) die() {
 	c.dead, c.retry = true, nil
 }
@@ -204,7 +204,7 @@ func codeOf(list []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult)
 	return wire.ErrorCode(list[0].ResultsByPartition[0].PartitionErrorCode)
 }
 
-// produce sends a batch, as a request to the leader, who asks the coordinator.
+// produce sends a batch to the partition leader, which verifies it with the coordinator.
 func (c *client) produce() {
 	c.busy, c.waits = true, true
 	c.asked++
@@ -268,7 +268,7 @@ func (c *client) append(txn sent, p *part, batch record.Batch, g producerstate.G
 	})
 }
 
-// answered is the end of a Produce.
+// answered handles the result of a Produce request.
 func (c *client) answered(txn sent, p *part, end model.Offset, err error) {
 	if txn.asked != c.asked {
 		return
@@ -316,7 +316,7 @@ func (c *client) end() {
 			c.known = false
 		case c.modern:
 			c.become(x.ProducerID, x.ProducerEpoch)
-		case c.abort: // What became of its last sequence is not known: a new epoch is needed.
+		case c.abort: // The outcome of its last sequence number is unknown, so it needs a new epoch.
 			c.known = false
 		}
 		c.txn, c.ending = nil, false
